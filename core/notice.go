@@ -35,4 +35,5 @@ const (
 	TopicAudit    Topic = "audit"
 	TopicPatching Topic = "patching"
 	TopicTask     Topic = "task"
+	TopicSource   Topic = "source"
 )

@@ -104,6 +104,8 @@ var (
 	SecretValues = register(core.KindSecretValue, core.LevelApplications, func(v *core.SecretValue) int { return v.Format }, nil)
 	Certificates = register(core.KindCertificate, core.LevelDelivery, func(v *core.HostCertificate) int { return v.Format }, nil)
 	Environments = register(core.KindEnvironment, core.LevelDelivery, func(v *core.Environment) int { return v.Format }, nil)
+	Sources      = register(core.KindSource, core.LevelDelivery, func(v *core.Source) int { return v.Format }, nil)
+	SourceStates = register(core.KindSourceStatus, core.LevelDelivery, func(v *core.SourceStatus) int { return v.Format }, nil)
 	RecoveryKeys = register(core.KindRecoveryKey, core.LevelApplications, func(v *core.RecoveryKey) int { return v.Format }, nil)
 	Findings     = register(core.KindFinding, 1, func(v *core.Finding) int { return v.Format }, func(v core.Finding) keys {
 		return keys{service: v.Service, node: v.Node}

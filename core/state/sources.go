@@ -1,0 +1,61 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+)
+
+// SourceOf returns the name of the source that declares a service; empty: none does.
+func SourceOf(r Reader, service string) string {
+	for name, status := range SourceStates.All(r) {
+		if slices.Contains(status.Services, service) {
+			return name
+		}
+	}
+	return ""
+}
+
+// SourceView returns a source with its status.
+func SourceView(r Reader, source core.Source) core.SourceView {
+	status, _ := SourceStates.Get(r, source.Name)
+	v := core.SourceView{Source: source, Status: status, State: core.SourcePending, Message: "the leader has not read the branch yet"}
+	switch {
+	case source.Paused != "":
+		v.State, v.Message = core.SourcePaused, "paused by "+source.Paused
+	case status.Generation != source.Generation:
+	case status.Failing != nil:
+		v.State, v.Message = core.SourceUnreachable, status.Failing.Error
+	case status.Refused != nil:
+		v.State, v.Message = core.SourceRefused, fmt.Sprintf("commit %s was refused: %s", status.Refused.Commit.Short(), status.Refused.Error)
+	case status.Applied != nil:
+		v.State, v.Message = CommitOutcome(r, status.Applied)
+	}
+	return v
+}
+
+// CommitOutcome summarises the rollouts of an applied commit. The message never has output of instances, because forges show it.
+func CommitOutcome(r Reader, applied *core.AppliedCommit) (_ core.SourceState, message string) {
+	var running, superseded []string
+	for _, id := range applied.Rollouts {
+		rollout, exists := Rollouts.Get(r, id)
+		switch {
+		case !exists, rollout.Phase.Good():
+		case rollout.Phase == core.RolloutSuperseded:
+			superseded = append(superseded, id)
+		case rollout.Phase.Over():
+			return core.SourceFailed, fmt.Sprintf("rollout %s has failed; for the cause: instar rollout show %s", id, id)
+		default:
+			running = append(running, id)
+		}
+	}
+	switch {
+	case len(running) > 0:
+		return core.SourceRollingOut, "rolling out " + strings.Join(running, ", ")
+	case len(superseded) > 0:
+		return core.SourceApplied, "a later change has superseded rollout " + strings.Join(superseded, ", ")
+	}
+	return core.SourceApplied, fmt.Sprintf("commit %s is applied", applied.Commit.Short())
+}
