@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/instarhq/instar/plugins/nodefile"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // directory is a source that is stored as a canonical tar file: sorted entries, with only the metadata that a tree keeps

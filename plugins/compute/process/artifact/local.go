@@ -9,8 +9,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/instarhq/instar/plugins/nodefile"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // local is a file or a directory of this node.

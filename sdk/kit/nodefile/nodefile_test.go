@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/instarhq/instar/plugins/nodefile"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
 // tree creates files below a directory that every user may enter. Names that end with / are directories, and a text that
