@@ -28,11 +28,11 @@ shop:
 	@for version in 1 2 3; do mkdir -p build/shop/$$version && \
 	  $(STATIC) -ldflags "-s -w -X main.version=$$version" -o build/shop/$$version/shop ./examples/shop || exit 1; done
 
-demo: programs ## replaces the shop under load, tells the story, writes build/demo.json
-	$(SCRATCH) $(GO) run ./e2e/demo
+demo: programs ## replaces the shop under load, tells the story, writes build/demo.json; KEEP=1 keeps the cluster running
+	$(SCRATCH) $(GO) run ./e2e/demo $(if $(KEEP),-keep)
 
 demo-patching: programs scanner ## an advisory comes, and a shop that has the vulnerability is patched under load
-	$(SCRATCH) $(GO) run ./e2e/demo -patching
+	$(SCRATCH) $(GO) run ./e2e/demo -patching $(if $(KEEP),-keep)
 
 test: ## all tests; installs what is lacking
 	$(SCRATCH) .ci/test

@@ -7,9 +7,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"syscall"
 )
@@ -18,14 +20,22 @@ func main() {
 	bin := flag.String("bin", "build/bin", "folder with the binaries")
 	out := flag.String("out", "build/demo.json", "file for the figures")
 	patched := flag.Bool("patching", false, "tell the story of a vulnerable package instead, which has no figures")
+	keep := flag.Bool("keep", false, "keep the cluster running at the end, with its console, until Ctrl-C")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	var err error
+	scenes := story
 	if *patched {
-		err = perform(ctx, *bin, patching, func(*stage) error { return nil })
-	} else {
-		err = perform(ctx, *bin, story, func(s *stage) error { return s.conclude(ctx, *out) })
+		scenes = patching
 	}
+	err := perform(ctx, *bin, scenes, func(s *stage) (err error) {
+		if !*patched {
+			err = s.conclude(ctx, *out)
+		}
+		if *keep {
+			err = errors.Join(err, s.keep(ctx))
+		}
+		return err
+	})
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
@@ -61,4 +71,16 @@ func (s *stage) conclude(ctx context.Context, out string) error {
 	}
 	s.say("figures written to %s", out)
 	return figures.verdict()
+}
+
+// keep serves the console of the cluster until ctx ends.
+func (s *stage) keep(ctx context.Context) error {
+	fmt.Printf("\nThe cluster runs until you press Ctrl-C.\n  shop     http://%s/\n  client   INSTAR_ADDR=%s %s status\n  console  ",
+		s.shop, s.node.Address, s.node.Binary("instar"))
+	console := exec.CommandContext(ctx, s.node.Binary("instar"), "console")
+	console.Env, console.Stdout, console.Stderr = s.node.Environment(), os.Stdout, os.Stderr
+	if err := console.Run(); ctx.Err() == nil {
+		return err
+	}
+	return nil
 }
