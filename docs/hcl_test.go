@@ -139,7 +139,7 @@ func check(t *testing.T, text string, drivers schemas) {
 	}
 	path := filepath.Join(dir, "block.hcl")
 	first := body.Blocks[0]
-	configuration := len(body.Attributes) > 0 || slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme"}, first.Type) || len(first.Labels) == 2
+	configuration := len(body.Attributes) > 0 || slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso"}, first.Type) || len(first.Labels) == 2
 	ofPolicies := first.Type == "policy" || first.Type == "test"
 	if !configuration && !ofPolicies {
 		text = declaration(text, body)

@@ -26,6 +26,16 @@ api {
   # listen = "10.0.0.1:4747"         # HTTPS with the cluster's CA; without a cluster block loopback only, and no TLS
 }
 
+# Users of the console and of `instar login -sso` sign in with your identity provider: docs/sign-in.md.
+# sso {
+#   issuer             = "https://id.example.com/realms/staff"
+#   client_id          = "instar"
+#   client_secret_file = "/etc/instar/sso.secret"
+#   role "viewer" {
+#     groups = ["staff"]
+#   }
+# }
+
 # telemetry {
 #   listen = "127.0.0.1:9290"        # answers Prometheus without credentials (docs/observability.md)
 # }

@@ -18,12 +18,15 @@ func (u *ui) loginCommand() *cli.Command {
 		Name: "login", Usage: "log in to a cluster, and make it the default of later commands", ArgsUsage: "ADDRESS",
 		Description: "Example:\n  instar login https://n1.example.org:4747 -token-file ci.token -ca-digest sha256:1f3a…\n\n" +
 			"instar cluster init prints the digest of the CA. Without -ca-digest, the command shows the digest of the server and asks\n" +
-			"you to confirm it. The token comes from -token-file, from INSTAR_TOKEN, or from a prompt.",
+			"you to confirm it. The token comes from -token-file, from INSTAR_TOKEN, or from a prompt. With -sso, you sign in with\n" +
+			"a browser instead.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "token-file", Usage: "the `FILE` with the API token; - is standard input"},
 			&cli.StringFlag{Name: "ca-digest", Usage: "the `DIGEST` that the CA of the cluster must have, sha256:…"},
 			&cli.StringFlag{Name: "cert", Usage: "the `FILE` with a client certificate, instead of a token; needs -key"},
 			&cli.StringFlag{Name: "key", Usage: "the `FILE` with the key of the certificate"},
+			&cli.BoolFlag{Name: "sso", Usage: "sign in with the identity provider of the cluster, instead of a token"},
+			&cli.UintFlag{Name: "port", Value: signInPort, Usage: "with -sso: the `PORT` of localhost to which the browser comes back"},
 			&cli.StringFlag{Name: "name", Usage: "the `NAME` of the saved context (default: that of the cluster)"},
 		},
 		Action: u.login,
@@ -106,7 +109,11 @@ func (u *ui) pin(c *cli.Context, address string) (string, error) {
 }
 
 // credentials reads the certificate or token. A socket needs neither: the server gets the user from the kernel.
-func (u *ui) credentials(c *cli.Context, s *saved) error {
+func (u *ui) credentials(c *cli.Context, s *saved) (err error) {
+	if c.Bool("sso") {
+		s.Token, err = u.signIn(c, s.options())
+		return err
+	}
 	if c.String("cert") != "" || c.String("key") != "" {
 		for flag, into := range map[string]*string{"cert": &s.Certificate, "key": &s.Key} {
 			if c.String(flag) == "" {

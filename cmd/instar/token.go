@@ -173,19 +173,22 @@ func (u *ui) apiTokenRevoke(c *cli.Context, api *client.Client, name string) err
 	}
 	var found []client.Token
 	for _, k := range items {
-		if k.ID == name || k.Principal == name || k.Principal == "token:"+name || k.Principal == "cert:"+name {
+		if k.ID == name || k.Principal == name || k.Principal == "token:"+name || k.Principal == "cert:"+name || k.Principal == "sso:"+name {
 			found = append(found, k)
 		}
 	}
-	switch len(found) {
-	case 1:
-	case 0:
+	if len(found) == 0 {
 		return &exitError{code: exitFailed, message: fmt.Sprintf("there is no token %q", name), hint: "instar token list shows them"}
-	default:
-		return usage("%q matches %s and %s", name, found[0].Principal, found[1].Principal).withHint("give the id or the full name")
 	}
-	if _, err := api.RevokeToken(c.Context, writeOptions(c), found[0].ID); err != nil {
-		return err
+	for _, k := range found {
+		if k.Principal != found[0].Principal {
+			return usage("%q matches %s and %s", name, found[0].Principal, k.Principal).withHint("give the id or the full name")
+		}
+	}
+	for _, k := range found { // a user has a token for each sign-in
+		if _, err := api.RevokeToken(c.Context, writeOptions(c), k.ID); err != nil {
+			return err
+		}
 	}
 	say(u.out, "%s is revoked\n", found[0].Principal)
 	return nil

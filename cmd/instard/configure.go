@@ -48,6 +48,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		Targets: targets(file), Logger: logger, LogTail: tail,
 	}
 	config.Membership = membership(file)
+	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Maintain = maintenance(file)
 	config.ACME = certificates.Authority(file.ACME) // with -dev there is none
 	if c.Bool("dev") {

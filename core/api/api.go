@@ -112,6 +112,7 @@ type Config struct {
 	Inventory  Inventory                         // nil: this node imports neither bills of materials nor advisories
 	Snapshots  Snapshots                         // nil: this node makes none
 	Membership Membership                        // nil: this node is standalone
+	SSO        IdentityProvider                  // nil: there is no single sign-on
 	SecretKeys SecretKeys                        // nil: there are none
 	Ready      func() string                     // what the replica waits for; empty: it is current; nil: always ready
 	Signers    []note.Signer                     // sign checkpoints, proofs and exports
@@ -222,11 +223,13 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerReport(api)
 	s.registerStatus(api)
 	s.registerTokens(api)
+	s.registerSingleSignOn(api)
 	s.registerCluster(api)
 	s.registerCertificates(api)
 	s.registerCheckpoints(api)
 	s.registerSnapshots(api)
 	s.registerRecovery(api)
+	s.registerObjects(api)
 	s.registerWatch(api)
 	s.registerEvents(api)
 	s.registerDebug(api)
@@ -284,7 +287,11 @@ func withDefaults(c Config) Config {
 // limit limits the size of bodies.
 func limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/v1/restore" && r.URL.Path != documentsPath { // these read files of any size as a stream
+		switch r.URL.Path {
+		case "/v1/restore", documentsPath: // these read files of any size as a stream
+		case signInPath:
+			r.Body = http.MaxBytesReader(w, r.Body, maxSignIn)
+		default:
 			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		}
 		next.ServeHTTP(w, r)

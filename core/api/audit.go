@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +23,8 @@ type listRecordsInput struct {
 	Principal string    `query:"principal" maxLength:"255"`
 	Verb      string    `query:"verb" maxLength:"255" doc:"A verb, or its part before a dot: service"`
 	Object    string    `query:"object" maxLength:"300" doc:"kind/id of an object that the record changes; or only the kind"`
+	Reason    string    `query:"reason" maxLength:"1024" doc:"A part of the reason, in upper or lower case"`
+	Without   []string  `query:"without" maxItems:"20" doc:"Leave out principals that begin with one of these: controller,agent:"`
 	Since     time.Time `query:"since"`
 	Until     time.Time `query:"until"`
 }
@@ -106,6 +109,12 @@ func (in *listRecordsInput) matches(rec *core.Record) bool {
 		return false
 	}
 	if in.Verb != "" && m.Verb != in.Verb && !strings.HasPrefix(m.Verb, in.Verb+".") {
+		return false
+	}
+	if !strings.Contains(strings.ToLower(m.Reason), strings.ToLower(in.Reason)) {
+		return false
+	}
+	if slices.ContainsFunc(in.Without, func(prefix string) bool { return strings.HasPrefix(m.Principal, prefix) }) {
 		return false
 	}
 	if !in.Until.IsZero() && m.Time.After(in.Until) {

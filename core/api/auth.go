@@ -12,6 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/identity"
+	"github.com/instarhq/instar/core/identity/sso"
 	"github.com/instarhq/instar/core/identity/token"
 	"github.com/instarhq/instar/core/ratelimit"
 	"github.com/instarhq/instar/core/state"
@@ -175,8 +176,12 @@ func (s *server) certificate(leaf *x509.Certificate) (identity.Caller, error) {
 // callerOf returns the caller of a Token object, unless the token has expired.
 func (s *server) callerOf(t core.Token, what string) (identity.Caller, error) {
 	if !t.Expires.IsZero() && !s.Now().Before(t.Expires) {
+		hint := "an administrator can issue another one: instar token create"
+		if strings.HasPrefix(t.Principal, sso.Prefix) {
+			hint = "sign in again: instar login -sso ADDRESS"
+		}
 		return identity.Caller{Principal: identity.Anonymous}, core.Errorf(core.CodeDenied, "the %s of %s expired on %s",
-			what, t.Principal, t.Expires.Format(time.RFC3339)).WithHint("an administrator can issue another one: instar token create")
+			what, t.Principal, t.Expires.Format(time.RFC3339)).WithHint("%s", hint)
 	}
 	return identity.Caller{Principal: t.Principal, Role: t.Role, Services: t.Services, Permissions: t.Permissions}, nil
 }

@@ -35,9 +35,9 @@ var sessionUsers = rule{roles: []core.AccessRole{core.AccessAdmin}, permission: 
 // always refused.
 var rules = map[string]rule{
 	"health": public, "livez": public, "readyz": public, // without details for anonymous callers
-	"whoami": everyone,
+	"whoami": everyone, "show-sso": public, "sign-in": public,
 
-	"status": everyone, "watch": everyone, "events": everyone, "metrics": everyone, "query-metrics": everyone,
+	"status": everyone, "watch": everyone, "list-objects": everyone, "events": everyone, "metrics": everyone, "query-metrics": everyone,
 	"list-services": everyone, "show-service": everyone, "list-revisions": everyone, "show-revision": everyone, "diff-revisions": everyone,
 	"list-rollouts": everyone, "show-rollout": everyone, "list-instances": everyone, "show-instance": everyone,
 	"list-routes": everyone, "show-route": everyone, "show-load": everyone, "list-nodes": everyone, "list-drivers": everyone, "show-config": everyone,

@@ -63,6 +63,7 @@ func (f *Forwarding) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case isLeaderRead(r) && f.Leader() != "":
+			r.Body = http.NoBody
 			f.write(w, r, next)
 		case r.Method == http.MethodGet || r.Method == http.MethodHead:
 			f.read(w, r, next)
@@ -80,10 +81,11 @@ func isSessionInput(r *http.Request) bool {
 	return ok
 }
 
-// isLeaderRead reports whether the leader should answer a read, as it decides on the scaling with its own measurements.
+// isLeaderRead reports whether the leader should answer a read. It decides on the scaling with its own measurements, and
+// signs users in with its own configuration.
 func isLeaderRead(r *http.Request) bool {
 	ok, _ := path.Match("/v1/services/*/scaling", r.URL.Path)
-	return ok && r.Method == http.MethodGet
+	return (ok || r.URL.Path == ssoPath) && r.Method == http.MethodGet
 }
 
 // LeaderOnly wraps the handlers for requests that another node has forwarded. They are not forwarded again.

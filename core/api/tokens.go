@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -18,8 +17,6 @@ import (
 const (
 	// certificateLifetime is the default lifetime of a client certificate.
 	certificateLifetime = 30 * 24 * time.Hour
-	// maxServices is the maximum number of services in one token.
-	maxServices = 100
 	// forgetAfter is the time for which an expired token stays in the lists.
 	forgetAfter = 7 * 24 * time.Hour
 )
@@ -27,7 +24,7 @@ const (
 // TokenView is a token without the digest of its secret.
 type TokenView struct {
 	ID          string          `json:"id"`
-	Principal   string          `json:"principal"` // token:NAME, or cert:NAME for a client certificate
+	Principal   string          `json:"principal"` // token:NAME; cert:NAME for a client certificate; sso:USER after a sign-in
 	Role        core.AccessRole `json:"role"`
 	Services    []string        `json:"services,omitempty"`
 	Created     time.Time       `json:"created"`
@@ -156,7 +153,7 @@ func (s *server) newToken(ctx context.Context, in *createTokenInput) (core.Token
 	if err := core.CheckName("token", b.Name); err != nil {
 		return core.Token{}, "", err
 	}
-	if err := checkServices(b.Role, b.Services); err != nil {
+	if err := identity.CheckServices(b.Role, b.Services); err != nil {
 		return core.Token{}, "", err
 	}
 	if b.Expires < 0 {
@@ -187,31 +184,4 @@ func (s *server) newToken(ctx context.Context, in *createTokenInput) (core.Token
 		t.Expires = now.Add(certificateLifetime)
 	}
 	return t, "", nil
-}
-
-// checkServices checks the services of a token. Only a deployer's token has some.
-func checkServices(role core.AccessRole, services []string) error {
-	if role != core.AccessDeployer {
-		if len(services) > 0 {
-			return core.Errorf(core.CodeInvalid, "the role %s is not limited to services", role).WithHint("only a deployer's token has services")
-		}
-		return nil
-	}
-	if len(services) == 0 || len(services) > maxServices {
-		return core.Errorf(core.CodeInvalid, "a deployer's token has 1 to %d services, not %d", maxServices, len(services)).
-			WithHint("-service NAME, or -service 'web-*' for all services with this prefix")
-	}
-	for _, name := range services {
-		if name == "*" {
-			return core.Errorf(core.CodeInvalid, "* is not a valid service of a deployer").WithHint("for all services: -role operator; for a prefix: 'web-*'")
-		}
-		// A prefix may end with a hyphen, a name may not.
-		if err := core.CheckName("service", strings.TrimSuffix(strings.TrimSuffix(name, "*"), "-")); err != nil {
-			return err
-		}
-	}
-	if sorted := slices.Sorted(slices.Values(services)); len(slices.Compact(sorted)) != len(services) {
-		return core.Errorf(core.CodeInvalid, "a service is named twice")
-	}
-	return nil
 }

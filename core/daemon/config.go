@@ -35,6 +35,7 @@ type Config struct {
 	Listen     string            // address of the API over TCP, loopback only; empty: none
 	Metrics    string            // address for Prometheus without credentials; empty: none
 	Targets    []Target
+	Console    Console
 	Maintain   Maintenance // of the machine
 	Membership *Membership // of a cluster with several nodes; nil: a single node
 	Logger     hclog.Logger
@@ -133,6 +134,9 @@ func (c *Config) complete() error {
 		if _, _, err := net.SplitHostPort(c.Metrics); err != nil {
 			return core.Errorf(core.CodeInvalid, "metrics address %q: %w", c.Metrics, err).WithHint("write host:port, as in 127.0.0.1:9290")
 		}
+	}
+	if err := c.completeConsole(); err != nil {
+		return err
 	}
 	if c.Membership != nil {
 		return c.Membership.complete()

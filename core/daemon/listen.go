@@ -46,8 +46,10 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 	config.Observer = nil // each request is counted at the node that received it from the client
 	d.peers().Serve(api.New(config))
 	config.Forward, config.Observer = forwarding.Handler, d.telemetry
-	handler := api.New(config)
-	if err := d.startTCP(ctx, handler, d.member.credentials.API("h2", "http/1.1")); err != nil {
+	handler := withConsole(api.New(config))
+	secure := d.member.credentials.API("h2", "http/1.1")
+	secure.GetConfigForClient = d.cfg.Console.configFor
+	if err := d.startTCP(ctx, handler, secure); err != nil {
 		return err
 	}
 	d.api.set(handler)
@@ -68,7 +70,7 @@ func (d *Daemon) handler() (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return api.New(config), nil
+	return withConsole(api.New(config)), nil
 }
 
 func (d *Daemon) apiConfig() (api.Config, error) {
@@ -83,7 +85,7 @@ func (d *Daemon) apiConfig() (api.Config, error) {
 		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, Version: d.cfg.Version, Origin: d.store.Origin(), Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
-		Explain: explainer.Explain, Simulate: explainer.Simulate,
+		Explain: explainer.Explain, Simulate: explainer.Simulate, SSO: d.cfg.Console.provider,
 		Query: d.queries.Query, Inventory: d.inventory(), SecretKeys: d.secrets,
 	}, nil
 }

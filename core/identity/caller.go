@@ -111,3 +111,33 @@ func matchesService(pattern, service string) bool {
 	}
 	return pattern == service
 }
+
+// maxServices is the maximum number of services in one token.
+const maxServices = 100
+
+// CheckServices checks the services of a token. Only a deployer's token has some.
+func CheckServices(role core.AccessRole, services []string) error {
+	if role != core.AccessDeployer {
+		if len(services) > 0 {
+			return core.Errorf(core.CodeInvalid, "the role %s is not limited to services", role).WithHint("only a deployer's token has services")
+		}
+		return nil
+	}
+	if len(services) == 0 || len(services) > maxServices {
+		return core.Errorf(core.CodeInvalid, "a deployer's token has 1 to %d services, not %d", maxServices, len(services)).
+			WithHint("-service NAME, or -service 'web-*' for all services with this prefix")
+	}
+	for _, name := range services {
+		if name == "*" {
+			return core.Errorf(core.CodeInvalid, "* is not a valid service of a deployer").WithHint("for all services: -role operator; for a prefix: 'web-*'")
+		}
+		// A prefix may end with a hyphen, a name may not.
+		if err := core.CheckName("service", strings.TrimSuffix(strings.TrimSuffix(name, "*"), "-")); err != nil {
+			return err
+		}
+	}
+	if sorted := slices.Sorted(slices.Values(services)); len(slices.Compact(sorted)) != len(services) {
+		return core.Errorf(core.CodeInvalid, "a service is named twice")
+	}
+	return nil
+}

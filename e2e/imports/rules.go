@@ -104,6 +104,7 @@ var Rules = []Rule{
 			root + "/cmd/instar/...", root + "/cmd/internal/build",
 			// driver install and remove work on the local machine, with or without a daemon.
 			root + "/core/driverhost/lockfile", root + "/core/driverhost/description", root + "/core/daemon/nodeconfig",
+			root + "/core/identity", root + "/core/identity/sso", // parts of a node's configuration
 			root + "/proto", // driver new writes the .proto files
 			// driver verify runs the conformance suites with a binary, without a daemon.
 			root + "/sdk/...", root + "/sdk",
@@ -113,7 +114,7 @@ var Rules = []Rule{
 	{
 		Of: []string{
 			root + "/...", "!" + root + "/core/coretest/...", "!" + root + "/core/api/apitest", "!" + root + "/core/scanner/scannertest", "!" + root + "/cmd/clitest", "!" + root + "/sdk/sdktest/...", "!" + root + "/e2e/...",
-			"!" + root + "/plugins/compute/docker/dockertest",
+			"!" + root + "/plugins/compute/docker/dockertest", "!" + root + "/core/identity/sso/ssotest",
 		},
 		Direct: true,
 		Ban:    []string{"testing"},

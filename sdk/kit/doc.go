@@ -1,5 +1,5 @@
 // Package kit is the parent of small packages with code that most drivers need. They are independent of each other, and
-// depend only on package sdk and the standard library.
+// depend only on package sdk, the standard library and golang.org/x/sys.
 //
 //	durable   writes files that survive a crash, and explains errors of full disks
 //	calls     running calls, which end when the driver is closed
@@ -8,5 +8,6 @@
 //	retry     pauses that end with their context, and back-off
 //	watch     Probe and Watch for any number of callers, with polling, events, or both
 //	inmemory  files that must not be written to a disk, such as secrets
+//	nodefile  opens files of the node that a user has named, if that user may read them
 //	routing   for traffic drivers: generations of routes, shared listeners, the route of a request
 package kit

@@ -16,6 +16,10 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
+// PinnedProtocol is the name in ALPN with which a client asks for the certificate of the node, if the API address also has one for
+// browsers. The server never selects it.
+const PinnedProtocol = "instar-pinned"
+
 // Options are the address of a daemon, and the credentials for it.
 type Options struct {
 	Address string // unix:///PATH, https://HOST:PORT or http://HOST:PORT
@@ -98,6 +102,7 @@ func (o Options) tls() (*tls.Config, error) {
 	if o.CA != "" && !roots.AppendCertsFromPEM([]byte(o.CA)) {
 		return nil, core.Errorf(core.CodeInvalid, "there is no certificate in the CA that was given")
 	}
+	c.NextProtos = []string{"h2", "http/1.1", PinnedProtocol}
 	// The check of Go compares host names. Here any node of the cluster is accepted under any name.
 	c.InsecureSkipVerify = true //nolint:gosec // VerifyConnection checks the certificate
 	c.VerifyConnection = func(state tls.ConnectionState) error {
@@ -170,6 +175,7 @@ func Inspect(ctx context.Context, address string) (Authority, error) {
 	host := strings.TrimPrefix(e.base, "https://")
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: 10 * time.Second}, Config: &tls.Config{
 		MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, //nolint:gosec // the caller verifies the CA
+		NextProtos: []string{"http/1.1", PinnedProtocol},
 	}}
 	conn, err := dialer.DialContext(ctx, "tcp", host)
 	if err != nil {

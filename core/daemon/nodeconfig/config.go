@@ -10,6 +10,7 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/identity/sso"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -30,6 +31,9 @@ type Config struct {
 	Volumes    []string     // directories that services may name as sources of volumes
 	ACME       ACME         // where certificates of routes come from
 	Targets    []Target     // in the order of the file
+
+	SSO              *sso.Config // nil: no single sign-on
+	Certificate, Key string      // files for browsers at the API address
 
 	files map[string]*hcl.File
 }

@@ -114,9 +114,12 @@ type root struct {
 		Labels map[string]string `hcl:"labels,optional"`
 	} `hcl:"node,block"`
 	API *struct {
-		Socket string `hcl:"socket,optional"`
-		Listen string `hcl:"listen,optional"`
+		Socket      string `hcl:"socket,optional"`
+		Listen      string `hcl:"listen,optional"`
+		Certificate string `hcl:"certificate,optional"`
+		Key         string `hcl:"key,optional"`
 	} `hcl:"api,block"`
+	SSO       *ssoBlock `hcl:"sso,block"`
 	Telemetry *struct {
 		Listen string `hcl:"listen,optional"`
 	} `hcl:"telemetry,block"`
@@ -162,7 +165,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 		c.Node, c.Labels = r.Node.Name, r.Node.Labels
 	}
 	if r.API != nil {
-		c.Socket, c.Listen = r.API.Socket, r.API.Listen
+		c.Socket, c.Listen, c.Certificate, c.Key = r.API.Socket, r.API.Listen, r.API.Certificate, r.API.Key
 	}
 	if r.Telemetry != nil {
 		c.Metrics = r.Telemetry.Listen
@@ -174,7 +177,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 		c.LogLevel, c.LogJSON = r.Log.Level, r.Log.JSON
 	}
 	c.ACME = acmeOf(&r)
-	diags := append(c.checkPaths(body), c.checkACME(body)...)
+	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO))
 	if r.Member != nil {
 		m := r.Member
 		if m.Name != "" {

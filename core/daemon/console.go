@@ -1,0 +1,54 @@
+package daemon
+
+import (
+	"crypto/tls"
+	"net/http"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api"
+	"github.com/instarhq/instar/core/apiserver"
+	"github.com/instarhq/instar/core/identity/sso"
+	"github.com/instarhq/instar/core/web"
+)
+
+// Console configures the access of people with browsers.
+type Console struct {
+	SSO              *sso.Config // nil: users sign in with tokens only
+	Certificate, Key string      // files for the API address; empty: it has only the certificate of the node
+
+	provider  api.IdentityProvider
+	configFor func(*tls.ClientHelloInfo) (*tls.Config, error)
+}
+
+// completeConsole reads the files of the console's configuration.
+func (c *Config) completeConsole() (err error) {
+	if c.Console.SSO != nil {
+		if c.Console.provider, err = sso.New(*c.Console.SSO); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.Console.Certificate == "" && c.Console.Key == "":
+		return nil
+	case c.Console.Certificate == "" || c.Console.Key == "":
+		return core.Errorf(core.CodeInvalid, "api: certificate and key need each other")
+	case c.Membership == nil:
+		return core.Errorf(core.CodeInvalid, "api: a node without a cluster does not use TLS").
+			WithHint("add a cluster block, which one node may have as well, and run instar cluster init")
+	}
+	certificate, err := apiserver.LoadBrowserCertificate(c.Console.Certificate, c.Console.Key, c.Logger.Named("http"))
+	if err != nil {
+		return err
+	}
+	c.Console.configFor = certificate.ConfigFor
+	return nil
+}
+
+// withConsole serves the files of the console beside the API. They contain no data, so they need no token.
+func withConsole(handler http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", handler)
+	mux.Handle("GET /console/", web.Handler())
+	mux.Handle("GET /{$}", http.RedirectHandler("/console/", http.StatusFound))
+	return mux
+}
