@@ -1,0 +1,120 @@
+package ec2
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
+	awsretry "github.com/aws/aws-sdk-go-v2/aws/retry"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/cloudwatch"
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/keyed"
+)
+
+const (
+	requestTimeout = 20 * time.Second
+	maxAttempts    = 4
+)
+
+// target is one region of an AWS account, with one configuration.
+type target struct {
+	name, cluster, dir string
+	config             targetConfig
+
+	ec2        *ec2.Client
+	s3         *s3.Client
+	cloudwatch *cloudwatch.Client
+	inventory  *inventory
+	services   keyed.Mutex // serialises the launches of a service, so that each one counts those before it
+
+	mu       sync.Mutex
+	images   map[string]*image // by digest
+	warnings map[string]string // by the feature that does not work
+}
+
+func newTarget(ctx context.Context, req sdk.ConfigureRequest, config targetConfig) (*target, error) {
+	account, err := loadAccount(ctx, config)
+	if err != nil {
+		return nil, sdk.InvalidConfig("env", "the AWS configuration is not valid: %w", err)
+	}
+	t := &target{
+		name: req.Target, cluster: req.Cluster, dir: req.StateDir, config: config,
+		ec2: ec2.NewFromConfig(account), cloudwatch: cloudwatch.NewFromConfig(account),
+		s3:     s3.NewFromConfig(account, func(o *s3.Options) { o.UsePathStyle = config.Endpoint != "" }),
+		images: map[string]*image{}, warnings: map[string]string{},
+	}
+	t.inventory = newInventory(t.ec2, t.cluster, t.name)
+	return t, nil
+}
+
+// exported has the variables of the attribute env that are set in this process. The AWS SDK reads them only from there.
+var exported struct {
+	sync.Mutex
+	env map[string]string
+}
+
+func loadAccount(ctx context.Context, config targetConfig) (_ aws.Config, err error) {
+	exported.Lock()
+	defer exported.Unlock()
+	for name := range exported.env {
+		if _, kept := config.Env[name]; !kept {
+			err = errors.Join(err, os.Unsetenv(name))
+		}
+	}
+	for name, value := range config.Env {
+		err = errors.Join(err, os.Setenv(name, value))
+	}
+	if exported.env = config.Env; err != nil {
+		return aws.Config{}, err
+	}
+	return awsconfig.LoadDefaultConfig(ctx,
+		awsconfig.WithRegion(config.Region), awsconfig.WithBaseEndpoint(config.Endpoint),
+		awsconfig.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(requestTimeout)),
+		// A presigned URL expires with the credentials that have signed it, and a machine needs time to boot.
+		awsconfig.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = 5 * time.Minute }),
+		awsconfig.WithRetryer(func() aws.Retryer {
+			return awsretry.NewStandard(func(o *awsretry.StandardOptions) {
+				o.MaxAttempts, o.MaxBackoff = maxAttempts, config.PollEvery.Duration
+				o.RateLimiter = ratelimit.None // the default one stops all retries after a period of throttling
+			})
+		}))
+}
+
+// pause is the time between two reads while a call waits for a machine.
+func (t *target) pause() time.Duration { return t.config.PollEvery.Duration / 4 }
+
+// warn records why a feature does not work, or that it works again. The target's health shows it.
+func (t *target) warn(feature string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.warnings, feature)
+	if err != nil {
+		t.warnings[feature] = err.Error()
+	}
+}
+
+// health makes one small request, because every node with this target probes it.
+func (t *target) health(ctx context.Context) sdk.Health {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	h := sdk.Health{Healthy: true, Attributes: map[string]string{"region": t.config.Region, sdk.NodeAddress: sdk.NoNodeAddress}}
+	_, err := t.ec2.DescribeInstances(ctx, &ec2.DescribeInstancesInput{Filters: t.inventory.filters, MaxResults: aws.Int32(5)})
+	if err != nil && !isThrottled(err) {
+		h.Healthy, h.Reason = false, explain(err).Error()
+	}
+	t.warn("spot notices", t.inventory.noticeError())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.Copy(h.Attributes, t.warnings)
+	return h
+}
