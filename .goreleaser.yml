@@ -85,7 +85,7 @@ nfpms:
     description: |-
       Replaces running infrastructure instead of changing it.
       A cluster of daemons gives every change of a service new instances, moves the traffic when they
-      are verified, keeps the old ones warm for an instant way back, and records all of it in a log
+      are verified, keeps the old ones warm for an instant rollback, and records all of it in a log
       that an auditor can verify.
     license: Apache-2.0
     section: admin

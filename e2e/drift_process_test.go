@@ -112,7 +112,7 @@ func TestI10WhatServesStays(t *testing.T) {
 				t.Fatal(err)
 			}
 			h.look()
-			h.await("nothing is to be said", func() bool { return len(h.service().Drifts) == 0 && len(h.instances()) == 3 })
+			h.await("no drift is reported", func() bool { return len(h.service().Drifts) == 0 && len(h.instances()) == 3 })
 			h.same(before)
 			h.told(h.program+" is missing since ", ": 3 instances will be replaced")
 		}},

@@ -65,7 +65,7 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 	// The following changes will be lost: revision 2 is rolled back, and revision 1 gets one more instance.
 	baking := c.rollout()
 	c.must("rollout", "abort", baking.ID())
-	c.await("the way back", func() bool { return c.rollout().Phase == core.RolloutRolledBack })
+	c.await("the rollback", func() bool { return c.rollout().Phase == core.RolloutRolledBack })
 	c.must("service", "scale", "shop", "3")
 	c.await("a third instance", func() bool { return len(c.serving()) == 3 })
 	c.await("the end of revision 2", func() bool { return len(c.births.alive()) == 3 })

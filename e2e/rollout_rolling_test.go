@@ -27,7 +27,7 @@ func TestRollingWithoutFailedRequests(t *testing.T) {
 	c.hold(judge.Bounded)
 
 	c.refuse(append(rolling, "max_surge=100%", "max_unavailable=0", "version=3", "unhealthy_after=6s", "bake=20s")...)
-	c.settles("the way back", 6)
+	c.settles("the rollback", 6)
 	if r = c.rollout(); r.Phase != core.RolloutRolledBack || r.To != 3 || c.service().Service.Active != 2 {
 		t.Fatalf("rollout %s is %s: %+v", r.ID(), r.Phase, r.Failure)
 	}

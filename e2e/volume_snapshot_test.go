@@ -108,7 +108,7 @@ service "shop" {
 		t.Error("the data is not that of the second revision")
 	}
 	if out := c.must("volume", "snapshot", "list", "shop"); strings.Count(out, "saved") != 3 {
-		t.Errorf("r2, r3, and what the restore has replaced are to be there:\n%s", out)
+		t.Errorf("r2, r3, and what the restore has replaced must exist:\n%s", out)
 	}
 	c.must("volume", "snapshot", "remove", "shop", "r2", "-yes")
 	c.await("the snapshot is deleted", func() bool {

@@ -8,7 +8,7 @@ data_dir = "/var/lib/instar"
 # `instar driver install BINARY` puts it in its place.
 # plugin_dirs = ["/usr/local/lib/instar"]
 
-# The name of a cluster that is begun here, and of this node; by default the host's.
+# The name of a new cluster, and of this node. The default name of a node is the host name.
 cluster = "main"
 
 # node {
@@ -18,7 +18,7 @@ cluster = "main"
 
 # A cluster of several nodes: docs/cluster.md. Without this block the node is standalone.
 # cluster {
-#   listen = "10.0.0.1:4748"         # where only members speak; other machines must reach it
+#   listen = "10.0.0.1:4748"         # for other members, which must reach it
 # }
 
 api {
@@ -40,7 +40,7 @@ api {
 #   listen = "127.0.0.1:9290"        # answers Prometheus without credentials (docs/observability.md)
 # }
 
-# What brings this machine up to date when `instar patch run -nodes` comes to it: docs/patching.md has scripts.
+# The command with which `instar patch run -nodes` updates this machine: docs/patching.md has scripts.
 # maintenance {
 #   command = ["/usr/local/sbin/update-machine"]
 #   timeout = "30m"
@@ -60,7 +60,7 @@ log {
   level = "info"
 }
 
-# The targets: a driver, a name, and what the driver wants to know (`instar driver docs NAME`).
+# The targets: a driver, a name, and the attributes of the driver (`instar driver docs NAME`).
 
 compute "process" "local" {}
 

@@ -17,7 +17,7 @@ func (u *ui) eventsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "events", Usage: "show what has happened in the cluster",
 		Description: "Examples:\n  instar events -since 24h\n  instar events -f -service shop\n\n" +
-			"Events tell of rollouts, failed instances, nodes, drivers, members and snapshots. Each comes from a record of the audit\n" +
+			"Events report rollouts, failed instances, nodes, drivers, members and snapshots. Each comes from a record of the audit\n" +
 			"log: instar audit show SEQ. With -f, -o json prints one object per line.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "f", Aliases: []string{"follow"}, Usage: "keep printing new events"},

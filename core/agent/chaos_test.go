@@ -188,7 +188,7 @@ func (c *chaos) judge() error {
 		switch {
 		case inst.Desired == core.DesiredDestroy:
 			if phase != core.InstanceGone {
-				errs = append(errs, fmt.Errorf("%s is to be destroyed and %s", id, phase))
+				errs = append(errs, fmt.Errorf("%s must be destroyed, and is %s", id, phase))
 			}
 		case phase == core.InstanceFailed && strings.Contains(c.status(id).Failure.Message, driverAway):
 			// The driver was unreachable for too long, so the instance has failed.

@@ -182,7 +182,7 @@ func (c *trafficClient) Release(ctx context.Context, route string) error {
 	return run(ctx, c.t, "Release", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Release(ctx, route) })
 }
 
-// Every client is a counter; a driver that is none answers Unsupported.
+// Every client is a counter; a driver that does not count answers Unsupported.
 var _ sdk.LatencyCounter = (*trafficClient)(nil)
 
 func (c *trafficClient) CountLatencies(ctx context.Context, route string) ([]sdk.EndpointLatencies, error) {

@@ -22,7 +22,7 @@ func (c Config) Impatient() Config {
 
 // SoundAtOnce treats every started driver as working.
 func (c Config) SoundAtOnce() Config {
-	c.timing.sound = time.Nanosecond
+	c.timing.stable = time.Nanosecond
 	return c
 }
 

@@ -106,7 +106,7 @@ func (t *target) isBad(s *session, crashed bool) bool {
 
 // settle deletes the previous binary when the new one has worked for some time.
 func (t *target) settle(s *session) {
-	if s.settled || s.up.IsZero() || time.Since(s.up) < s.timing.sound {
+	if s.settled || s.up.IsZero() || time.Since(s.up) < s.timing.stable {
 		return
 	}
 	s.settled = true

@@ -36,19 +36,19 @@ func (t *target) supervise(ctx context.Context) {
 			pause.reset() // a new binary was installed
 		}
 		tried = t.binary()
-		sound, err := t.live(ctx)
+		stable, err := t.live(ctx)
 		if ctx.Err() != nil {
 			again = nil
 			continue
 		}
 		var wait time.Duration // no pause after a long successful run, because clients need a killed data plane immediately
-		if sound {
+		if stable {
 			pause.reset()
 		} else {
 			wait = pause.next()
 		}
 		t.count(&t.failures)
-		t.log.Error("driver is away", "error", sentence(err), "next_attempt", wait.Round(time.Millisecond))
+		t.log.Error("driver is down", "error", sentence(err), "next_attempt", wait.Round(time.Millisecond))
 		t.setStatus(func(s *core.Target) { s.Healthy, s.Reason = false, sentence(err) })
 		again = time.After(wait)
 	}
@@ -63,9 +63,9 @@ func (t *target) binary() core.Digest {
 	return img.digest
 }
 
-// live starts a process and supervises it until it ends or must be replaced. sound reports whether it ran long enough to
+// live starts a process and supervises it until it ends or must be replaced. stable reports whether it ran long enough to
 // reset the back-off.
-func (t *target) live(ctx context.Context) (sound bool, err error) {
+func (t *target) live(ctx context.Context) (stable bool, err error) {
 	_, version := t.wanted()
 	s, err := t.acquire(ctx)
 	if err != nil {
@@ -74,18 +74,18 @@ func (t *target) live(ctx context.Context) (sound bool, err error) {
 	}
 	s, err = t.stay(ctx, s)
 	t.publish(nil)
-	sound = !s.up.IsZero() && time.Since(s.up) > s.timing.sound
+	stable = !s.up.IsZero() && time.Since(s.up) > s.timing.stable
 	if ctx.Err() != nil {
 		s.leave()
-		return sound, ctx.Err()
+		return stable, ctx.Err()
 	}
-	if !s.up.IsZero() && !sound {
+	if !s.up.IsZero() && !stable {
 		t.isBad(s, true)
 	}
 	if stopErr := s.stop(); stopErr != nil {
-		return sound, errors.Join(err, stopErr)
+		return stable, errors.Join(err, stopErr)
 	}
-	return sound, errors.Join(err, t.forget())
+	return stable, errors.Join(err, t.forget())
 }
 
 // stay configures the process and supervises it. It returns the last session, which is another one after an upgrade, and

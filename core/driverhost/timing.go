@@ -21,9 +21,9 @@ type timing struct {
 	stop time.Duration
 	// drain is the maximum duration of calls to an old process after a new one has taken over.
 	drain time.Duration
-	// sound is the running time after which a driver's earlier failures are forgotten. After a later failure it is
+	// stable is the running time after which a driver's earlier failures are forgotten. After a later failure it is
 	// restarted immediately.
-	sound time.Duration
+	stable time.Duration
 	// patience is the time for which an upgrade that interrupts calls waits until no long one is running.
 	patience time.Duration
 }
@@ -31,6 +31,6 @@ type timing struct {
 var defaultTiming = timing{
 	handshake: 10 * time.Second, describe: 5 * time.Second, configure: 30 * time.Second, probe: 10 * time.Second,
 	ping: 5 * time.Second, attach: 10 * time.Second, look: 5 * time.Second, deaf: time.Minute,
-	pause: time.Second, stop: 30 * time.Second, drain: 30 * time.Second, sound: time.Minute,
+	pause: time.Second, stop: 30 * time.Second, drain: 30 * time.Second, stable: time.Minute,
 	patience: 10 * time.Minute,
 }

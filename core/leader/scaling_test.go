@@ -131,7 +131,7 @@ func TestInstancesThatAllFailAtThePeak(t *testing.T) {
 }
 
 // A new revision in the middle of a rise: green has as many instances as blue needs, nothing goes before the end, and
-// the way back has enough of them.
+// a rollback has enough of them.
 func TestRolloutInTheMiddleOfTheRise(t *testing.T) {
 	for _, strategy := range []core.Strategy{core.StrategyBlueGreen, core.StrategyRolling} {
 		t.Run(string(strategy), func(t *testing.T) {

@@ -173,7 +173,7 @@ func (h *History) Load(r io.Reader, now time.Time) error {
 		if err := decoder.Decode(s); err != nil {
 			return err
 		}
-		if !s.Usage.sound(2) || !s.Traffic.sound(4) {
+		if !s.Usage.isValid(2) || !s.Traffic.isValid(4) {
 			return errStale
 		}
 		all[s.About.ID] = s
@@ -183,7 +183,7 @@ func (h *History) Load(r io.Reader, now time.Time) error {
 		return err
 	}
 	for _, t := range latencies {
-		if t == nil || !t.sound(histogramBins) {
+		if t == nil || !t.isValid(histogramBins) {
 			return errStale
 		}
 	}
@@ -193,8 +193,8 @@ func (h *History) Load(r io.Reader, now time.Time) error {
 	return nil
 }
 
-// sound reports whether a track from a file is usable.
-func (t *track) sound(columns int) bool {
+// isValid reports whether a track from a file is usable.
+func (t *track) isValid(columns int) bool {
 	if t == nil {
 		return true
 	}

@@ -207,7 +207,7 @@ func (a *nodes) check(n *core.PatchNode, m *Machine) {
 	}
 	a.serve(n)
 	if !mended && len(n.Fixes)+len(n.Restart) > 0 {
-		a.stop(n, "the command has mended nothing. The node takes instances again")
+		a.stop(n, "the command has fixed nothing. The node takes instances again")
 		return
 	}
 	a.enter(n, core.StepPatched, "")

@@ -117,7 +117,7 @@ func TestNodesStop(t *testing.T) {
 			w.ran("n1", nil)
 			w.nodes["n1"].Restart, w.nodes["n1"].Open = []string{"kernel"}, []string{"CVE-1"}
 			return w.step(0)
-		}, "n1 failed, n2 skipped", "mended nothing"},
+		}, "n1 failed, n2 skipped", "fixed nothing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, "n1", "n2")

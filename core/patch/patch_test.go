@@ -49,7 +49,7 @@ func TestRulesThatAreRefused(t *testing.T) {
 		}
 	}
 	rule, _ := patch.ParseRule("1.4.x")
-	for tag, want := range map[string]string{"latest": "has no number", "1.4": "none of the versions", "1.5.1": "none of the versions", "1.4.7": ""} {
+	for tag, want := range map[string]string{"latest": "has no number", "1.4": "not a version that matches", "1.5.1": "not a version that matches", "1.4.7": ""} {
 		if err := rule.Check(tag); want == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", tag, err)
 		}

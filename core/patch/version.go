@@ -90,7 +90,7 @@ func (r *Rule) Check(tag string) error {
 	case !is:
 		return fmt.Errorf("%q has no number, so that none can be newer: name a version", tag)
 	case !r.allows(&v):
-		return fmt.Errorf("%q is none of the versions that %q stands for", tag, r.text)
+		return fmt.Errorf("%q is not a version that matches %q", tag, r.text)
 	}
 	return nil
 }

@@ -130,8 +130,8 @@ var (
 		flag("tls", "whether it terminates TLS", func(r *core.RouteSpec) bool { return r.TLS != nil }),
 		length("drain", "", func(r *core.RouteSpec) core.Duration { return r.Drain }),
 	)
-	rolloutKind = known.define("rollout", "The way from one revision to the next.",
-		text("strategy", "`blue_green`, `rolling` or `recreate`", func(r *core.RolloutSpec) string { return string(r.Strategy) }),
+	rolloutKind = known.define("rollout", "How a new revision replaces the old one.",
+		text("strategy", "`blue_green`, `canary`, `rolling` or `recreate`", func(r *core.RolloutSpec) string { return string(r.Strategy) }),
 		length("bake", "", func(r *core.RolloutSpec) core.Duration { return r.Bake }),
 		length("keep_previous", "", func(r *core.RolloutSpec) core.Duration { return r.KeepPrevious }),
 		length("progress_deadline", "", func(r *core.RolloutSpec) core.Duration { return r.ProgressDeadline }),
@@ -142,7 +142,7 @@ var (
 			}
 			return r.Approval.By
 		}),
-		flag("approved_by_others", "whether the approval of the one who applied the revision does not count", func(r *core.RolloutSpec) bool {
+		flag("approved_by_others", "whether the user who applied the revision cannot approve it", func(r *core.RolloutSpec) bool {
 			return r.Approval != nil && r.Approval.NotAuthor
 		}),
 		flag("analysis", "whether the bake and the canary steps compare the new revision with the old one", func(r *core.RolloutSpec) bool { return r.Analysis != nil }),
@@ -159,7 +159,7 @@ var (
 	)
 	serviceKind = known.define("service", "A service as it is declared and pinned.",
 		text("name", "", func(s *stateSource) string { return s.name }),
-		number("count", "how many instances there are to be", func(s *stateSource) int { return s.Count }),
+		number("count", "the desired number of instances", func(s *stateSource) int { return s.Count }),
 		number("revision", "0 for a revision that the change makes", func(s *stateSource) int { return s.Revision }),
 		part("artifact", "", artifactKind, func(s *stateSource) *core.Artifact { return &s.Spec.Artifact }),
 		part("compute", "", computeKind, func(s *stateSource) *computeSource {
@@ -183,7 +183,7 @@ var (
 	)
 	changeKind = known.define("change", "Who changes the service, and how.",
 		text("verb", "`apply`, `scale`, `rollback`, `return` (to a checkpoint) or `autoscale`", func(c *changeSource) string { return c.Verb }),
-		text("principal", "who asks: `token:ci`, `user:root`", func(c *changeSource) string { return c.Principal }),
+		text("principal", "the user: `token:ci`, `local:root`, `sso:user@example.com`", func(c *changeSource) string { return c.Principal }),
 		text("role", "`admin`, `operator` or `deployer`", func(c *changeSource) string { return string(c.Role) }),
 		text("reason", "as given with the change; empty: none", func(c *changeSource) string { return c.Reason }),
 		list("differences", "between what runs and what would run; for a new service all that it declares", differenceKind, func(c *changeSource) []core.Diff { return c.differences }),
@@ -201,7 +201,7 @@ var variables = []variable{
 	{"service", "as it would be after the change, or as it runs", serviceKind.typ},
 	{"previous", "the service as it runs before the change; `null` for a new service. Only changes have it", serviceKind.typ},
 	{"change", "who changes the service, and how. Only changes have it", changeKind.typ},
-	{"now", "when policies are asked", types.TimestampType},
+	{"now", "the time of the evaluation", types.TimestampType},
 	{"nodes", "of the cluster, sorted by name", types.NewListType(nodeKind.typ)},
 }
 

@@ -15,7 +15,7 @@ func Reference() string {
 	b.WriteString(`<!-- Made by make generate from core/policy: change it there. -->
 # Policies: reference
 
-[Policies](policies.md) tells how to write, test and apply them. Here is all that a condition can see, and every built-in rule.
+[Policies](policies.md) explains how to write, test and apply them. This page lists all variables of conditions, and every built-in rule.
 
 ## Variables
 

@@ -48,18 +48,18 @@ var definitions = []definition{
 	{
 		name:    "limits",
 		doc:     "Instances have limits of processor and memory.",
-		options: []option{{"cpu", "the most that an instance may be given, as in `resources`", false}, {"memory", "the most that an instance may be given", false}},
+		options: []option{{"cpu", "the highest allowed limit, as in `resources`", false}, {"memory", "the highest allowed limit", false}},
 		prepare: prepareLimits,
 	},
 	{
 		name: "no-root",
 		doc: "Instances do not run as root. The driver docker takes the image's user if the service has no `user`, and that user is not known before it runs. So `user` is required. " +
-			"The driver process gives each instance a user of its own; only `user = \"root\"` breaks the rule. Of other drivers the attribute `user` is looked at, if there is one.",
+			"The driver process gives each instance a user of its own; only `user = \"root\"` breaks the rule. For other drivers, the rule checks the attribute `user`, if there is one.",
 		prepare: withoutOptions(checkNoRoot),
 	},
 	{
 		name:    "max-age",
-		doc:     "No instance gets too old: they should be replaced, to run what was mended since. It is about what runs; changes are not held back.",
+		doc:     "No instance is older than `age`. The rule checks running instances, and refuses no change.",
 		options: []option{{"age", "`30d`", true}},
 		prepare: prepareMaxAge,
 	},
@@ -70,14 +70,14 @@ var definitions = []definition{
 	},
 	{
 		name:    "instances",
-		doc:     "A service has several instances, so that it goes on without one of them. With automatic scaling `min` counts. A service with 0 instances is switched off and keeps the rule.",
+		doc:     "A service has several instances, so that it survives the loss of one. With automatic scaling `min` counts. A service with 0 instances is switched off, and passes.",
 		options: []option{{"least", "default 2", false}},
 		prepare: prepareInstances,
 	},
 	{
 		name: "vulnerabilities",
-		doc: "The artifact has no known vulnerability of a severity. What was accepted or does not affect the service does not count. A policy that is broken names the " +
-			"vulnerabilities. An artifact that was never looked into keeps the rule, and the plan says so, unless `known` is set.",
+		doc: "The artifact has no known vulnerability of a severity. Vulnerabilities that are accepted, or do not affect the service, do not count. A policy that is broken names the " +
+			"vulnerabilities. An artifact that was not scanned passes, and the plan says so, unless `known` is set.",
 		options: []option{
 			{"severity", "the least that counts: `critical` (default), `high`, `medium` or `low`; with `exploited` the default is any", false},
 			{"grace", "how long one may be known before it counts, as in `14d`; default 0", false},
@@ -89,8 +89,8 @@ var definitions = []definition{
 	},
 	{
 		name: "patched",
-		doc: "The artifact is not one that services were patched away from. The policy `patched-away` has this rule, and is in force without being declared. " +
-			"It also refuses more instances of such an artifact, and the way back to it; fewer instances are always possible.",
+		doc: "No patch has replaced the artifact. The policy `patched-away` has this rule, and is in force without being declared. " +
+			"It also refuses more instances of such an artifact, and rollbacks to it; fewer instances are always possible.",
 		prepare: withoutOptions(checkPatched),
 	},
 	{
@@ -99,7 +99,7 @@ var definitions = []definition{
 		ofChanges: true,
 		options: []option{
 			{"window", "a block with a label, `from`, `to` and `zone` (default UTC): of each week, as in `from = \"Fri 16:00\"`, or once, as in `from = \"2026-12-19 18:00\"`", true},
-			{"verbs", "which changes are held back; default `[\"apply\", \"return\"]`", false},
+			{"verbs", "the changes that are refused; default `[\"apply\", \"return\"]`", false},
 		},
 		prepare: prepareFreeze,
 	},

@@ -123,7 +123,7 @@ func (c *classifier) compareKnown(inst *core.Instance, l *Listed) (core.Class, s
 	case status.Fingerprint != "" && status.Fingerprint != l.Fingerprint:
 		return core.ClassDrifted, "it is not as it was made: its fingerprint has changed"
 	case inst.Desired != core.DesiredRun:
-		return core.ClassAdopt, "on its way out: " + inst.Reason
+		return core.ClassAdopt, "draining: " + inst.Reason
 	case l.Unhealthy != "":
 		return core.ClassAdopt, "runs, but its health check fails: " + l.Unhealthy
 	}

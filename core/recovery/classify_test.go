@@ -82,7 +82,7 @@ func TestClassify(t *testing.T) {
 		detail string           // a part of it
 	}{
 		"as it was left":                      {as, seen(nil), core.ClassAdopt, ""},
-		"on its way out":                      {func(i *core.Instance, _ *core.InstanceStatus) { i.Desired, i.Reason = core.DesiredDrain, "superseded" }, seen(nil), core.ClassAdopt, "on its way out: superseded"},
+		"draining":                            {func(i *core.Instance, _ *core.InstanceStatus) { i.Desired, i.Reason = core.DesiredDrain, "superseded" }, seen(nil), core.ClassAdopt, "draining: superseded"},
 		"runs and is not well":                {as, seen(func(l *recovery.Listed) { l.Unhealthy = "503" }), core.ClassAdopt, "503"},
 		"placed before the snapshot was made": {func(_ *core.Instance, s *core.InstanceStatus) { s.Phase, s.Fingerprint = core.InstancePlaced, "" }, seen(nil), core.ClassAdopt, ""},
 

@@ -64,7 +64,7 @@ func TestPatchFaults(t *testing.T) {
 	t.Parallel()
 	for blocks, want := range map[string]string{
 		`patch { follow = "1.4.2" }`: `write "1.4.2.x"`,
-		`patch { follow = "1.5.x" }`: `"1.4.2" is none of the versions`,
+		`patch { follow = "1.5.x" }`: `"1.4.2" is not a version that matches`,
 		`patch { auto = "critcal" }`: `Did you mean "critical"?`,
 		`patch { auto = true }`:      `Unknown severity`,
 		`patch { folow = "1.4.x" }`:  `follow`,

@@ -16,7 +16,7 @@ var (
 
 	snapshotLast     = gauge("instar_snapshot_last_success_timestamp_seconds", "When a schedule's newest snapshot was taken. From the leader only.", "schedule")
 	snapshotBytes    = gauge("instar_snapshot_last_size_bytes", "Size of a schedule's newest snapshot. From the leader only.", "schedule")
-	snapshotInterval = gauge("instar_snapshot_interval_seconds", "How often a schedule is to take a snapshot. From the leader only.", "schedule")
+	snapshotInterval = gauge("instar_snapshot_interval_seconds", "The interval of a snapshot schedule. From the leader only.", "schedule")
 	snapshotFailing  = gauge("instar_snapshot_failing", "Whether a schedule's newest attempt failed. From the leader only.", "schedule")
 	drillLast        = gauge("instar_drill_timestamp_seconds", "When a restore drill was done last. From the leader only.")
 	drillFailed      = gauge("instar_drill_failed", "Whether the last restore drill failed. From the leader only.")

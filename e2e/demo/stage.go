@@ -77,7 +77,7 @@ func (s *stage) close(err error) error {
 	if s.cluster != nil {
 		if err != nil {
 			for i, n := range s.cluster.Nodes {
-				fmt.Fprintf(os.Stderr, "demo: the last words of %s:\n%s\n", s.cluster.Names[i], n.Log(25))
+				fmt.Fprintf(os.Stderr, "demo: the end of the log of %s:\n%s\n", s.cluster.Names[i], n.Log(25))
 			}
 		}
 		err = errors.Join(err, s.cluster.Teardown(ctx))

@@ -1,4 +1,4 @@
-# A greeting that has no instance while nobody comes.
+# A greeting that has no instance while there are no requests.
 
 variable "greeting" { type = string }
 variable "artifact" { type = string }

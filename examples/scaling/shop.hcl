@@ -31,13 +31,13 @@ variable "work" {
 variable "least" {
   type        = number
   default     = 2
-  description = "0: there is no instance while nobody comes, and the first request waits for one"
+  description = "0: no instance runs while there are no requests, and the first request waits for one"
 }
 
 variable "quiet" {
   type        = string
   default     = "1m"
-  description = "for how long fewer instances have to be enough before some go"
+  description = "how long the load must stay low before instances are removed"
 }
 
 service "shop" {

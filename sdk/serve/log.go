@@ -55,7 +55,7 @@ var logLevel = func() hclog.Level {
 // logFile is the file that standard error has become; nil without one.
 var logFile atomic.Pointer[rotatingFile]
 
-// redirectLog replaces standard error by the log file, for loggers, for the runtime's own last words and
+// redirectLog replaces standard error by the log file, for loggers, for the runtime's crash reports and
 // for programs that the driver starts: a pipe to a daemon that has died would kill this process at the
 // next line.
 func redirectLog() error {
@@ -75,7 +75,7 @@ func redirectLog() error {
 // redirectOutput returns options that, at the first call, point os.Stdout, os.Stderr and file descriptor 1,
 // which has served for the handshake, at the log file.
 // go-plugin points them at pipes that only a connected daemon empties: a driver that prints would block as
-// soon as the daemon is away. The pipes have been installed before the first call can arrive.
+// soon as the daemon has stopped. The pipes have been installed before the first call can arrive.
 func redirectOutput() []grpc.ServerOption {
 	var once sync.Once
 	take := func() {

@@ -25,7 +25,7 @@ type Outcome struct {
 	lockfile.Installation
 	Replaced string `json:"replaced,omitempty"` // the version before, if there was another one
 	Already  bool   `json:"already"`            // it was there, and nothing has changed
-	Searched bool   `json:"searched"`           // instard looks into the directory
+	Searched bool   `json:"searched"`           // instard searches the directory
 }
 
 // Install copies a binary into the driver directory and adds it to the lock file. It checks the digest first, then starts the copy once

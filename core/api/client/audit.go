@@ -66,13 +66,13 @@ type Consistency struct {
 	Hashes []core.Hash   `json:"hashes"`
 }
 
-// ConsistencyProof returns the proof that the log with second records (0: the present one) extends the log with first records.
+// ConsistencyProof returns the proof that the log with second records (0: the current one) extends the log with first records.
 func (c *Client) ConsistencyProof(ctx context.Context, first, second uint64) (Consistency, error) {
 	q := url.Values{"first": {strconv.FormatUint(first, 10)}, "second": {strconv.FormatUint(second, 10)}}
 	return get[Consistency](ctx, c, "/v1/audit/consistency", q)
 }
 
-// Head reads the tree head of the given size (0: the present one).
+// Head reads the tree head of the given size (0: the current one).
 func (c *Client) Head(ctx context.Context, size uint64) (core.TreeHead, error) {
 	return get[core.TreeHead](ctx, c, "/v1/audit/head", url.Values{"size": {strconv.FormatUint(size, 10)}})
 }

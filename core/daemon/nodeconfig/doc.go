@@ -1,4 +1,4 @@
-// Package nodeconfig reads the configuration of a node: what instard -config FILE|DIR is given.
+// Package nodeconfig reads the configuration of a node, the argument of instard -config FILE|DIR.
 //
 //	data_dir    = "/var/lib/instar"
 //	plugin_dirs = ["/usr/lib/instar/plugins"]

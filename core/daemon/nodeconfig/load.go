@@ -280,7 +280,7 @@ func (c *Config) checkPaths(body hcl.Body) hcl.Diagnostics {
 	return diags
 }
 
-// checkACME finds what no certificate authority can be asked with.
+// checkACME validates the acme block.
 func (c *Config) checkACME(body hcl.Body) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	wrong := func(format string, args ...any) {
@@ -301,7 +301,7 @@ func (c *Config) checkACME(body hcl.Body) hcl.Diagnostics {
 	return diags
 }
 
-// add takes a target block whose names are sound and which is the only one of its name.
+// add adds a target block. Its names must be valid and unique.
 func (c *Config) add(kind core.DriverKind, t *target, seen map[string]hcl.Range) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	for what, name := range map[string]string{"driver": t.Driver, "target": t.Name} {

@@ -22,7 +22,7 @@ const (
 	maxNotices = 50
 )
 
-// notify sends the notices of a batch that need a person or tell what went back.
+// notify sends the notices of a batch that need a person or report a rollback.
 func (w *worker) notify(ctx context.Context, b batch) error {
 	var notices []receiver.Notice
 	for i := range b.records {

@@ -214,5 +214,5 @@ func damaged(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return core.Errorf(core.CodeCorrupt, "the snapshot is cut off")
 	}
-	return core.Errorf(core.CodeCorrupt, "the snapshot is damaged, or is none: %w", err)
+	return core.Errorf(core.CodeCorrupt, "the snapshot is damaged, or the file is not a snapshot: %w", err)
 }

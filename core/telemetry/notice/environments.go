@@ -8,7 +8,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// describeEnvironment tells of new environments, of rollouts of several services that switch together, and of removed environments.
+// describeEnvironment reports new environments, rollouts of several services that switch together, and removed environments.
 func (w *writer) describeEnvironment() {
 	before := oldObject[core.Environment](w)
 	now, ok := newObject(w, state.Environments)

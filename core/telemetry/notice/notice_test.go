@@ -88,7 +88,7 @@ func TestSentences(t *testing.T) {
 		{
 			core.KindInstance, "shop-a", &core.Instance{Format: 1, ID: "shop-a", Node: "n1", Desired: core.DesiredRun},
 			&core.Instance{Format: 1, ID: "shop-a", Node: "n1", Desired: core.DesiredRun, Reason: "moved to where there is more room, as local:ann has asked"},
-			"instance shop-a on n1 is to be replaced: moved to where there is more room, as local:ann has asked", core.SeverityNotice,
+			"instance shop-a on n1 will be replaced: moved to where there is more room, as local:ann has asked", core.SeverityNotice,
 		},
 		{
 			core.KindInstance, "shop-a", &core.Instance{Format: 1, ID: "shop-a", Desired: core.DesiredRun},

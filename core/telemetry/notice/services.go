@@ -62,7 +62,7 @@ func (w *writer) describeRollout() {
 		w.add(core.TopicRollout, notable, about, "rollout %s has begun: revision %s%s", now.ID(), formatRevisions(&now), withReason(now.Reason))
 	}
 	if before != nil && before.AbortAsked == "" && now.AbortAsked != "" {
-		w.add(core.TopicRollout, warning, about, "rollout %s is to be aborted: %s", now.ID(), now.AbortAsked)
+		w.add(core.TopicRollout, warning, about, "rollout %s will be aborted: %s", now.ID(), now.AbortAsked)
 	}
 	if before != nil && now.Phase == core.RolloutCanary && now.Canary.Paused != "" && (before.Canary == nil || before.Canary.Paused == "") {
 		w.add(core.TopicRollout, warning, about, "rollout %s is %s", now.ID(), now.Canary.Paused)
@@ -207,6 +207,6 @@ func (w *writer) describeReplacement() {
 	}
 	if before := oldObject[core.Instance](w); before != nil && before.Reason == "" {
 		about := core.Notice{Service: now.Service, Node: now.Node}
-		w.add(core.TopicInstance, notable, about, "instance %s on %s is to be replaced: %s", now.ID, now.Node, now.Reason)
+		w.add(core.TopicInstance, notable, about, "instance %s on %s will be replaced: %s", now.ID, now.Node, now.Reason)
 	}
 }

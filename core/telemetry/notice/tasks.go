@@ -31,7 +31,7 @@ func (w *writer) describeTaskRun() {
 		}
 		w.add(core.TopicTask, severity, about, "task %s of %s %s%s", now.Task, now.Service, taskEnd(now.State), withReason(now.Result().Message))
 	case now.Cancel != "" && before != nil && before.Cancel == "":
-		w.add(core.TopicTask, notable, about, "task %s of %s is to end: %s", now.Task, now.Service, now.Cancel)
+		w.add(core.TopicTask, notable, about, "task %s of %s is cancelled: %s", now.Task, now.Service, now.Cancel)
 	case len(now.Attempts) > 0 && (before == nil || len(before.Attempts) < len(now.Attempts)):
 		w.add(core.TopicTask, notable, about, "task %s of %s has begun on %s%s%s", now.Task, now.Service, about.Node, attemptText(len(now.Attempts)), withReason(taskCause(&now)))
 	}

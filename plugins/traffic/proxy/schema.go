@@ -79,7 +79,7 @@ func (d *Driver) describe() sdk.Description {
 		Name: "proxy", Version: Version, Kind: sdk.KindTraffic, Scope: sdk.ScopeNode,
 		Doc: "A reverse proxy inside the driver itself: HTTP/1.1, HTTP/2 with and without TLS, WebSocket, TLS termination " +
 			"with certificate files that are read again when they change, and plain TCP. A request is in flight on exactly " +
-			"one revision; a switch loses none. Nothing else has to be installed.",
+			"one revision; a switch loses none. It needs no other program.",
 		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky},
 		Target:       targetSchema,
 		Workload:     routeSchema,

@@ -63,7 +63,7 @@ func (s *Slow) Stop() error {
 	return err
 }
 
-// trickle gives a body at a rate, and after a number of bytes waits until there is to be more.
+// trickle gives a body at a rate, and after a number of bytes waits until the test lets it continue.
 type trickle struct {
 	io.ReadCloser
 	ctx  context.Context
