@@ -47,6 +47,14 @@ type Target struct {
 	Unlimited Unlimited `json:"unlimited,omitzero"`
 	// NodeAddress is the IP address at which the instances of a compute target reach their node, or none. Empty: they share its loopback interface.
 	NodeAddress string `json:"node_address,omitempty"`
+	// Unsupported has the features that a traffic target lacks.
+	Unsupported Unsupported `json:"unsupported,omitzero"`
+}
+
+// Unsupported has, for each feature that a traffic target lacks, the reason and the solution. Empty: the feature works.
+type Unsupported struct {
+	Split  string `json:"split,omitempty"`  // weights and previews
+	Counts string `json:"counts,omitempty"` // of requests and errors
 }
 
 // Unlimited has, for each resource that a target cannot limit, the reason and the solution. Empty: limits are enforced.

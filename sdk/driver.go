@@ -131,6 +131,13 @@ const (
 	UnlimitedMemory = "unlimited.memory"
 )
 
+// Attributes of Health that a traffic driver sets if its data plane lacks a feature, also while it is unhealthy. The value is the
+// reason and what to do. The daemon refuses declarations that need the feature.
+const (
+	UnsupportedSplit  = "unsupported.split"  // weights and previews: canaries and smoke checks
+	UnsupportedCounts = "unsupported.counts" // of requests and errors: max_error_rate and scaling by requests
+)
+
 // NodeAddress is an attribute of Health that a compute driver sets if its instances do not share the loopback interface of
 // their node. The value is the IP address at which they reach the node, such as the gateway of a bridge, or NoNodeAddress.
 const (

@@ -208,6 +208,7 @@ func (t *target) refreshAny(s *session) {
 		st.Capacity = core.Resources{CPU: health.Capacity.CPU, Memory: health.Capacity.Memory}
 		st.Unlimited = core.Unlimited{CPU: health.Attributes[sdk.UnlimitedCPU], Memory: health.Attributes[sdk.UnlimitedMemory]}
 		st.NodeAddress = health.Attributes[sdk.NodeAddress]
+		st.Unsupported = core.Unsupported{Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts]}
 	})
 }
 
