@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,6 +115,8 @@ func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	var how outcome
 	err := durable.ReadJSON(filepath.Join(dir, resultFile), &how)
 	switch {
+	case err == nil && how.Terminated && time.Since(how.Ended) < r.restart:
+		return nil, nil //nolint:nilnil // a shutdown can end the command before it ends the daemon
 	case err == nil && how.Failure != "":
 		run := r.newResult(j.Began, patch, false, how.Failure+core.Excerpt(how.lastLine())+"; all that it wrote is in "+filepath.Join(dir, outputFile))
 		run.Failure.Logs = how.Logs
@@ -194,6 +195,8 @@ type outcome struct {
 	Ended   time.Time `json:"ended"`
 	Failure string    `json:"failure,omitempty"`
 	Logs    []string  `json:"logs,omitempty"`
+	// Terminated: SIGTERM has ended the command or its last program, before the timeout.
+	Terminated bool `json:"terminated,omitempty"`
 }
 
 func (o *outcome) lastLine() string {
@@ -225,18 +228,18 @@ func Supervise(ctx context.Context, dir string) error {
 	if err := errors.Join(started.Sync(), started.Close(), durable.SyncDir(dir)); err != nil {
 		return err
 	}
-	how := outcome{Failure: j.run(ctx, filepath.Join(dir, outputFile))}
+	how := j.run(ctx, filepath.Join(dir, outputFile))
 	how.Ended, how.Logs = time.Now().UTC().Round(0), lastLines(filepath.Join(dir, outputFile))
 	return durable.WriteJSON(filepath.Join(dir, resultFile), &how)
 }
 
-// run runs the command, and returns why it has failed; empty: it has succeeded.
-func (j *job) run(ctx context.Context, output string) string {
+// run runs the command, and returns whether and why it has failed.
+func (j *job) run(ctx context.Context, output string) outcome {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout.Std())
 	defer cancel()
 	file, err := os.OpenFile(output, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
-		return err.Error()
+		return outcome{Failure: err.Error()}
 	}
 	defer func() { _ = file.Close() }()
 	cmd := exec.CommandContext(ctx, j.Command[0], j.Command[1:]...)
@@ -248,14 +251,25 @@ func (j *job) run(ctx context.Context, output string) string {
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
-		return ""
-	case ctx.Err() != nil:
+		return outcome{}
+	case ctx.Err() != nil && cmd.Process != nil:
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // its remaining processes
-		return fmt.Sprintf("the command took longer than %s and was ended", j.Timeout)
-	case errors.As(err, &exit) && exit.ExitCode() >= 0:
-		return fmt.Sprintf("the command has ended with status %d", exit.ExitCode())
+		return outcome{Failure: fmt.Sprintf("the command took longer than %s and was ended", j.Timeout)}
+	case !errors.As(err, &exit):
+		return outcome{Failure: startFailure(cmd.Path, err)}
+	case exit.ExitCode() >= 0: // a shell adds 128 to the signal that has ended a program
+		return outcome{Failure: fmt.Sprintf("the command has ended with status %d", exit.ExitCode()), Terminated: exit.ExitCode() == 128+int(syscall.SIGTERM)}
 	}
-	return cmp.Or(strings.TrimPrefix(err.Error(), "fork/exec "), "the command has failed")
+	status, _ := exit.Sys().(syscall.WaitStatus)
+	return outcome{Failure: "the command was ended by a " + err.Error(), Terminated: status.Signal() == syscall.SIGTERM}
+}
+
+// startFailure explains why a program cannot start. If the first line of a script is wrong, the error of the kernel names the wrong cause.
+func startFailure(program string, err error) string {
+	if _, missing := os.Stat(program); missing == nil && (errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOEXEC)) {
+		return program + " cannot start: a script must begin with #! and an installed interpreter, and have neither a byte order mark nor Windows line ends"
+	}
+	return strings.TrimPrefix(err.Error(), "fork/exec ")
 }
 
 // lastLines returns the last lines of a file.

@@ -23,11 +23,11 @@ type facts struct {
 
 // readFacts reads the facts of the machine whose file system is at root. changed: the package databases have changed since
 // before was read.
-func readFacts(root string, changed bool, before facts) (f facts, err error) {
+func readFacts(root string, changed bool, before facts, programs ...program) (f facts, err error) {
 	f = facts{system: systemName(root), kernel: runningKernel(root), packages: before.packages, status: before.status}
 	if changed {
 		f.status = readStatus(root)
-		if f.packages, err = digestOf(root); err != nil {
+		if f.packages, err = digestOf(root, programs...); err != nil {
 			return before, err
 		}
 	}

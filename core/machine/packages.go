@@ -48,12 +48,17 @@ func databaseFiles(root string) []string {
 	return names
 }
 
-// digestOf returns a digest of the package databases and the running kernel; empty: no known package manager.
-func digestOf(root string) (core.Digest, error) { return copyPackages(root, "") }
+// digestOf returns a digest of the package databases, the running kernel and the programs; empty: no known package manager.
+func digestOf(root string, programs ...program) (core.Digest, error) {
+	return copyPackages(root, "", programs...)
+}
 
-// databaseSignature returns a text that changes with the package databases. It needs less time than digestOf.
-func databaseSignature(root string) string {
+// databaseSignature returns a text that changes with the package databases and the programs. It needs less time than digestOf.
+func databaseSignature(root string, programs ...program) string {
 	sum := sha256.New()
+	for _, p := range programs {
+		_, _ = fmt.Fprintln(sum, p.name, p.build) // it cannot fail
+	}
 	for _, name := range databaseFiles(root) {
 		if info, err := os.Stat(filepath.Join(root, name)); err == nil {
 			_, _ = fmt.Fprintln(sum, name, info.Size(), info.ModTime().UnixNano()) // it cannot fail
@@ -64,7 +69,7 @@ func databaseSignature(root string) string {
 
 // copyPackages copies the files that a scanner needs into a directory, with the same paths, and returns their digest. If
 // into is empty, it copies nothing.
-func copyPackages(root, into string) (core.Digest, error) {
+func copyPackages(root, into string, programs ...program) (core.Digest, error) {
 	names := databaseFiles(root)
 	if len(names) == 0 {
 		return "", nil
@@ -77,6 +82,11 @@ func copyPackages(root, into string) (core.Digest, error) {
 	}
 	for _, name := range names {
 		if err := copyFile(filepath.Join(root, name), into, name, sum); err != nil {
+			return "", err
+		}
+	}
+	for _, p := range programs {
+		if err := p.copy(into, sum); err != nil {
 			return "", err
 		}
 	}

@@ -124,12 +124,13 @@ func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
 	}
 	before, _ := state.Machines.Get(view, r.Node)
 	ended := run != nil && (before.Run == nil || before.Run.Patch != run.Patch || before.Run.Ended.IsZero())
-	wait := r.readMachine(ended)
+	programs := ownPrograms()
+	wait := r.readMachine(ended, programs)
 	if err := r.publish(ctx, nil); err != nil {
 		return 0, err
 	}
 	now := r.describe(&before, run)
-	err = r.Bills.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) { return copyPackages(r.Root, dir) })
+	err = r.Bills.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) { return copyPackages(r.Root, dir, programs...) })
 	if core.CodeOf(err) == core.CodeConflict {
 		r.signature = "" // the packages have changed again
 		return quiet, nil
@@ -142,8 +143,8 @@ func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
 
 // readMachine updates the known facts of the machine, and returns the pause until the next call. It waits until package
 // managers have made no changes for quiet, unless now is true.
-func (r *Reporter) readMachine(now bool) time.Duration {
-	is := databaseSignature(r.Root)
+func (r *Reporter) readMachine(now bool, programs []program) time.Duration {
+	is := databaseSignature(r.Root, programs...)
 	if is != r.signature && r.signature != "" && !now {
 		if is != r.changed {
 			r.changed, r.since = is, time.Now()
@@ -152,7 +153,7 @@ func (r *Reporter) readMachine(now bool) time.Duration {
 			return left
 		}
 	}
-	known, err := readFacts(r.Root, is != r.signature, r.known)
+	known, err := readFacts(r.Root, is != r.signature, r.known, programs...)
 	if err != nil {
 		r.log.Warn("cannot read the packages of this machine", "error", err)
 		return checkEvery
