@@ -74,6 +74,8 @@ type Result struct {
 	Value   float64
 	Exceeds bool
 	Err     error
+	// Lacks says which data the value does not include; empty: none. Such a value can fail, but not pass.
+	Lacks string
 }
 
 // Judge returns the verdict. Its Outcome is empty if the step goes on.
@@ -223,6 +225,8 @@ func (in *Input) query(i int) core.Comparison {
 		c.Outcome = core.OutcomeFail
 	case Exceeds(q, r.Value):
 		c.Outcome = core.OutcomeInconclusive // it may be one value only
+	case r.Lacks != "":
+		c.Outcome, c.Text = core.OutcomeInconclusive, fmt.Sprintf("query %q has only a part of its data: %s", q.Name, clip(r.Lacks))
 	}
 	return c
 }

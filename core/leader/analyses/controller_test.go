@@ -145,6 +145,8 @@ func TestQueries(t *testing.T) {
 		outcome core.Outcome
 	}{
 		"below": {1, nil, core.OutcomePass}, "above": {7, nil, core.OutcomeFail}, "no data": {0, errors.New("there is no data"), core.OutcomeError},
+		"a part is below": {1, &measure.PartialError{Reason: "n2 did not answer"}, core.OutcomeInconclusive},
+		"a part is above": {7, &measure.PartialError{Reason: "n2 did not answer"}, core.OutcomeFail},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, spec)

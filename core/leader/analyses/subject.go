@@ -13,6 +13,8 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/analysis"
 	"github.com/instarhq/instar/core/measure"
+	"github.com/instarhq/instar/core/planning"
+	"github.com/instarhq/instar/core/rollout"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -107,14 +109,18 @@ func (s *subject) lacks(load *measure.Load) string {
 	return "the measurements of " + strings.Join(missing, ", ") + " are missing"
 }
 
-// comparable reports whether both revisions have HTTP routes, and whether the data planes of all of them count latencies.
+// comparable reports whether both revisions have HTTP routes or links, and whether the data planes of all of them count latencies.
 func (s *subject) comparable() (http, latency bool) {
 	latency = true
 	for _, revision := range []int{s.rollout.From, s.rollout.To} {
 		rev, exists := state.Revisions.Get(s.view, core.RevisionID(s.rollout.Service, revision))
 		http = false
-		for i := range rev.Spec.Routes {
-			if route := &rev.Spec.Routes[i]; exists && route.Protocol == core.ProtocolHTTP {
+		routes := rev.Spec.Routes
+		if link, ok := rollout.LinkRoute(rev.Service, &rev.Spec, nil); ok && len(planning.Callers(s.view, rev.Service)) > 0 {
+			routes = append(slices.Clip(routes), link)
+		}
+		for i := range routes {
+			if route := &routes[i]; exists && route.Protocol == core.ProtocolHTTP {
 				http = true
 				latency = latency && s.countsLatencies(route.Driver)
 			}
@@ -155,7 +161,8 @@ func (c *Controller) ask(ctx context.Context, s *subject, begin time.Time) []ana
 		result.Exceeds = true
 		for ago := time.Duration(0); ago < queryEvery && result.Err == nil; ago += measure.Step {
 			value, err := c.Queries.Number(ctx, measured, s.at.Add(-ago))
-			if partial := (*measure.PartialError)(nil); err != nil && !errors.As(err, &partial) {
+			var partial *measure.PartialError
+			if err != nil && !errors.As(err, &partial) {
 				if ago == 0 {
 					result.Err = err
 				}
@@ -164,6 +171,9 @@ func (c *Controller) ask(ctx context.Context, s *subject, begin time.Time) []ana
 			}
 			if ago == 0 {
 				result.Value = value
+			}
+			if partial != nil {
+				result.Lacks = partial.Reason
 			}
 			if !analysis.Exceeds(q, value) || s.at.Add(-ago).Before(begin) {
 				result.Exceeds = false
