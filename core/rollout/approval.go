@@ -81,6 +81,15 @@ func approvers(r *core.Rollout) (names []string) {
 	return names
 }
 
+// isSamePerson compares two principals. A local user has another principal at the socket of each node: "local:ann", "local:ann@n2".
+func isSamePerson(a, b string) bool {
+	if strings.HasPrefix(a, "local:") {
+		a, _, _ = strings.Cut(a, "@")
+		b, _, _ = strings.Cut(b, "@")
+	}
+	return a == b
+}
+
 // Approve adds the decision of a person about the current step of the rollout in progress.
 func Approve(v View, decision core.Approval, now time.Time) (Change, error) {
 	if err := checkNotDeleted(&v); err != nil {
@@ -91,10 +100,10 @@ func Approve(v View, decision core.Approval, now time.Time) (Change, error) {
 		return Change{}, core.Errorf(core.CodeConflict, "service %q has no rollout that waits for an approval", v.Service.Name).
 			WithObject(core.KindService, v.Service.Name).WithHint("`instar rollout list %s -active` shows the current one", v.Service.Name)
 	}
-	if r.Current().Approval.NotAuthor && decision.By == r.Author && !decision.Rejected {
+	if r.Current().Approval.NotAuthor && isSamePerson(decision.By, r.Author) && !decision.Rejected {
 		return Change{}, core.Errorf(core.CodeDenied, "%s has applied revision %d, and another person must approve it", r.Author, r.To).WithObject(core.KindRollout, r.ID())
 	}
-	if !decision.Rejected && slices.Contains(approvers(r), decision.By) {
+	if !decision.Rejected && slices.ContainsFunc(approvers(r), func(by string) bool { return isSamePerson(by, decision.By) }) {
 		return Change{Service: v.Service, Note: fmt.Sprintf("%s has already approved rollout %s", decision.By, r.ID())}, nil
 	}
 	changed := *r
@@ -105,7 +114,9 @@ func Approve(v View, decision core.Approval, now time.Time) (Change, error) {
 
 // checkApproved refuses a rollback to a revision that needs an approval and has never served: rollbacks need none.
 func checkApproved(v *View, to int, history []core.Rollout) error {
-	if v.spec(to).Rollout.Approval == nil || HasServed(history, to) {
+	spec := &v.spec(to).Rollout
+	inStep := slices.ContainsFunc(spec.Canary, func(s core.CanaryStep) bool { return s.Approval != nil })
+	if spec.Approval == nil && !inStep || HasServed(history, to) {
 		return nil
 	}
 	return core.Errorf(core.CodeDenied, "revision %d of service %q has never served, and needs an approval", to, v.Service.Name).

@@ -99,3 +99,39 @@ func TestFullPromotionStopsAtAnApproval(t *testing.T) {
 		t.Errorf("the rollout is %s, %+v", w.rollout().Phase, w.rollout().Canary)
 	}
 }
+
+func TestLocalUserCountsOnceOnAllNodes(t *testing.T) {
+	w := startApproval(t)
+	r := w.rollout()
+	r.Author = "local:ann"
+	w.rollouts[r.Number] = r
+	if _, err := rollout.Approve(w.view(), core.Approval{By: "local:ann@n2"}, w.now); core.CodeOf(err) != core.CodeDenied {
+		t.Errorf("the author approves on another node: %v", err)
+	}
+	decide(t, w, core.Approval{By: "local:bob@n2"})
+	if c := decide(t, w, core.Approval{By: "local:bob@n3"}); c.Note == "" {
+		t.Error("a second approval on another node counts")
+	}
+}
+
+// The approval of a step is also needed if the old revision has no requests to share. A rollback does not avoid it either.
+func TestApprovalOfSkippedStep(t *testing.T) {
+	for _, rejected := range []bool{false, true} {
+		w := deployed(t, specOf())
+		w.specs[2] = canaryOf("web")
+		w.specs[2].Rollout.Canary[1].Approval = &core.ApprovalSpec{By: 1, Within: core.Duration(time.Hour)}
+		must(t, w.apply(2, 3))
+		if w.settle(30 * time.Minute); w.service.Active != 1 || !strings.Contains(w.last.Waiting, "0 of 1 approvals") {
+			t.Fatalf("revision %d is active: %s", w.service.Active, w.last.Waiting)
+		}
+		decide(t, w, core.Approval{By: "bob", Rejected: rejected})
+		if !rejected {
+			wantEnd(t, w, 2, 3)
+			continue
+		}
+		w.settle(time.Minute)
+		if _, err := rollout.Rollback(w.view(), 2, []core.Rollout{w.rollouts[1], w.rollouts[2]}, "rollback", w.now); core.CodeOf(err) != core.CodeDenied {
+			t.Errorf("a rollback to the rejected revision: %v", err)
+		}
+	}
+}

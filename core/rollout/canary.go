@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core"
@@ -32,11 +31,13 @@ func (p *planner) canary(r *core.Rollout) (entered bool) {
 	case healthy < p.service.Count:
 		p.wait("%d of %d instances of revision %d are healthy%s", healthy, p.service.Count, r.To, p.failureDetail(r.To))
 		return false
-	case r.Canary.Promoted != "" && p.isApproved(r, until): // also without a verdict
-		return p.enterNext(r, r.Canary.Promoted)
+	case r.Canary.Promoted != "" && r.Canary.Paused == "": // also without a verdict
+		return p.isApproved(r, until) && p.enterNext(r, r.Canary.Promoted)
 	case r.Canary.Paused != "":
 		p.wait("%s; %s. To go on: instar rollout resume %s", share, r.Canary.Paused, r.ID())
 		return false
+	case step.Approval != nil && !p.hasRequestsToShare(r): // there is nothing to measure
+		return p.isApproved(r, until) && p.enterNext(r, "")
 	case step.Manual:
 		p.wait("%s until an operator decides: instar rollout promote %s, or abort", share, r.ID())
 		return false
@@ -75,14 +76,14 @@ func (p *planner) canaryFailure(r *core.Rollout) *core.Failure {
 	return p.refusal(r, r.Canary.Since.Add(r.Current().Pause.Std()))
 }
 
-// nextStep returns the index of the step after the current one. A canary that is promoted fully skips its other steps, except those that
-// need an approval.
-func nextStep(r *core.Rollout) int {
-	if r.Phase != core.RolloutCanary {
-		return 1 + slices.IndexFunc(r.Steps, func(s core.Step) bool { return s.Phase == r.Phase })
-	}
-	next := r.Canary.Step + 1
-	for r.Canary.Full && next < len(r.Steps) && r.Steps[next].Phase == core.RolloutCanary && r.Steps[next].Approval == nil {
+// nextStep returns the index of the step after the current one. A canary that is promoted fully, or has no requests to share, skips its
+// other steps, except those that need an approval.
+func (p *planner) nextStep(r *core.Rollout) int {
+	next := r.CurrentIndex() + 1
+	for next < len(r.Steps) && r.Steps[next].Phase == core.RolloutCanary && r.Steps[next].Approval == nil {
+		if full := r.Canary != nil && r.Canary.Full; !full && p.hasRequestsToShare(r) {
+			break
+		}
 		next++
 	}
 	return next

@@ -40,7 +40,7 @@ func (p *planner) runStep() (entered bool) {
 
 // enterNext enters the phase of the next step. After the last step the rollout has succeeded.
 func (p *planner) enterNext(r *core.Rollout, note string) bool {
-	i := nextStep(r)
+	i := p.nextStep(r)
 	if !p.mayLeave(r, i) {
 		return false
 	}
@@ -49,13 +49,6 @@ func (p *planner) enterNext(r *core.Rollout, note string) bool {
 	}
 	switch r.Steps[i].Phase {
 	case core.RolloutCanary:
-		if !p.hasRequestsToShare(r) {
-			if !p.passes(r, core.PointReady) {
-				return false
-			}
-			r.Phase, r.Canary = core.RolloutCanary, &core.Canary{Step: i, Full: true}
-			return p.enterNext(r, note)
-		}
 		r.Canary, r.Failure = &core.Canary{Step: i}, nil
 		note = strings.TrimPrefix(fmt.Sprintf("%s; revision %d gets %d %% of the requests", note, r.To, r.Steps[i].Weight), "; ")
 	case core.RolloutSwitching:
