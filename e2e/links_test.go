@@ -174,6 +174,18 @@ func TestI8CallsBetweenNodes(t *testing.T) {
 // TestCallWakesService calls a service that has scaled to zero. The call waits for its first instance.
 func TestCallWakesService(t *testing.T) {
 	t.Parallel()
+	callSleeper(t, "")
+}
+
+// TestCallWakesServiceOfEnvironment does the same with a call that leads to one revision.
+func TestCallWakesServiceOfEnvironment(t *testing.T) {
+	t.Parallel()
+	callSleeper(t, `environment "shop" { services = ["web", "api"] }`)
+}
+
+// callSleeper applies two services and more declarations, and sends a request when the called service has no instance.
+func callSleeper(t *testing.T, more string) {
+	t.Helper()
 	c := newCluster(t)
 	program, err := buildCalls()
 	failOn(t, err)
@@ -206,7 +218,8 @@ service "web" {
   health "http" { path = "/health" }
   route "web" { listen = %[2]q }
   rollout { bake = "0s" }
-}`, program, c.listen), 0o600))
+}
+%[3]s`, program, c.listen, more), 0o600))
 	c.must("apply", "-yes", file)
 	c.await("api has no instance", func() bool {
 		view, err := c.node.API.Service(c.Context(), "api", 0)

@@ -2,6 +2,7 @@ package planning
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/rollout"
@@ -76,6 +77,27 @@ func (w *Writer) RemoveEnvironment(tx *state.Tx, is *core.Environment, services 
 	for _, name := range is.Services {
 		if view, exists := View(tx, name, tx.Seq()); exists && !view.Service.Deleting {
 			w.Advance(tx, view, rollout.Delete(view, w.Now))
+		}
+	}
+	if is.CopyOf != "" {
+		removeDataOfCopy(tx, is)
+	}
+}
+
+// removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names get neither. Volumes that
+// are older than the copy, or belong to a service that was added under another name, stay.
+func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
+	isMember := func(service string) bool { return slices.Contains(is.Services, service) }
+	for id, volume := range state.Volumes.All(tx) {
+		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() && !volume.Created.Before(is.Created) {
+			volume.Removed = volume.Number
+			state.Volumes.Put(tx, id, volume)
+		}
+	}
+	for name, secret := range state.Secrets.All(tx) {
+		if slices.ContainsFunc(secret.Services, isMember) {
+			secret.Services = slices.DeleteFunc(slices.Clone(secret.Services), isMember)
+			state.Secrets.Put(tx, name, secret)
 		}
 	}
 }

@@ -40,26 +40,32 @@ func awaited(r state.Reader, v *rollout.View) (waits []string) {
 		return nil
 	}
 	for _, name := range v.Specs[v.Rollout.To].DependsOn {
-		if why := notServing(r, name); why != "" {
+		if why := notServing(r, name, v.Rollout.Environment); why != "" {
 			waits = append(waits, fmt.Sprintf("service %s, which %s", name, why))
 		}
 	}
 	return waits
 }
 
-// notServing says why a service does not serve; empty if it does.
-func notServing(r state.Reader, name string) string {
+// notServing says why a service does not serve; empty if it does. If it switches together with the waiting service, it cannot get traffic
+// before that one runs. Then a healthy instance of its new revision is enough.
+func notServing(r state.Reader, name string, together *core.EnvironmentRollout) string {
 	svc, there := state.Services.Get(r, name)
+	revision := svc.Active
+	newest, _ := state.Rollouts.Get(r, core.RolloutID(name, svc.Rollouts))
+	if together != nil && newest.Environment != nil && newest.Environment.ID() == together.ID() {
+		revision = newest.To
+	}
 	switch {
 	case !there || svc.Deleting:
 		return "does not exist"
-	case svc.Active == 0:
+	case revision == 0:
 		return "has not started yet"
 	case svc.Count == 0:
 		return "" // it starts with the first request, or an operator has stopped it
 	}
 	for id, inst := range state.Instances.By(r, state.ByService, name) {
-		if status, _ := state.InstanceStatuses.Get(r, id); inst.Revision == svc.Active && inst.Desired == core.DesiredRun && status.Healthy {
+		if status, _ := state.InstanceStatuses.Get(r, id); inst.Revision == revision && inst.Desired == core.DesiredRun && status.Healthy {
 			return ""
 		}
 	}

@@ -102,10 +102,14 @@ func (p *planner) pinnedLinks() (links []core.Route) {
 		call := core.Call{Service: p.service.Name, Revision: revision}
 		spec.Name = call.Link()
 		endpoints := p.endpoints(revision, len(p.servingInstances(revision)) == 0, &spec)
-		links = append(links, core.Route{
+		route := core.Route{
 			Format: core.Format, Name: spec.Name, Service: p.service.Name, Spec: spec,
 			Pools: []core.Pool{{Revision: revision, Weight: fullWeight, Endpoints: endpoints}},
-		})
+		}
+		if revision == p.service.Active { // a waiting call starts an instance of this revision only
+			route.Hold = p.holdOf(&route)
+		}
+		links = append(links, route)
 	}
 	return links
 }

@@ -1,0 +1,64 @@
+package leader_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// openMarket applies the services as the environment market, and waits until they serve.
+func (w *world) openMarket(services []core.Declared) {
+	w.t.Helper()
+	_, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: services, Environments: []core.DeclaredEnvironment{{Name: "market", Services: market}}}, nil)
+	w.must(err)
+	w.serves(1, 1, 1)
+}
+
+// A service cannot wait until another one of its environment has traffic, because both switch together.
+func TestDependenciesInAnEnvironment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		services := versions(1, 1, 1)
+		services[0].Spec.DependsOn, services[2].Spec.DependsOn = []string{"search"}, []string{"api"}
+		newWorld(t).openMarket(services)
+	})
+}
+
+func TestCopyLeavesNoData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.openMarket(versions(1, 1, 1))
+		_, err := w.ops.CopyEnvironment(w.ctx, ann(), "market", core.EnvironmentCopy{As: "review"})
+		w.must(err)
+		w.rest("review-web", 1, 1)
+		_, err = w.state.Update(w.ctx, core.Meta{Principal: "test", Verb: "test.put"}, func(tx *state.Tx) error {
+			copied, _ := state.Environments.Get(tx, "review")
+			for _, v := range []core.Volume{
+				{Service: "web", Name: "data", Created: copied.Created},
+				{Service: "review-web", Name: "data", Created: copied.Created},
+				{Service: "review-web", Name: "older"},
+			} {
+				v.Format, v.Number = core.Format, 1
+				state.Volumes.Put(tx, v.ID(), v)
+			}
+			state.Secrets.Put(tx, "db", core.Secret{Format: core.Format, Name: "db", Services: []string{"review-web", "web"}})
+			return nil
+		})
+		w.must(err)
+		for _, name := range []string{"review", "market"} {
+			_, err = w.ops.RemoveEnvironment(w.ctx, ann(), name, true)
+			w.must(err)
+		}
+		w.until("both are removed", func(v *state.View) bool { return state.Environments.Seq(v, "market") == 0 })
+		for id, volume := range state.Volumes.All(w.state.View()) {
+			if volume.Exists() == (id == "review-web/data") {
+				t.Errorf("volume %s exists: %t", id, volume.Exists())
+			}
+		}
+		if secret, _ := state.Secrets.Get(w.state.View(), "db"); !slices.Equal(secret.Services, []string{"web"}) {
+			t.Errorf("the secret is for %v", secret.Services)
+		}
+	})
+}
