@@ -10,6 +10,8 @@ import (
 type Drift struct {
 	Message string    `json:"message"` // for example "/usr/bin/python3.11 has changed"
 	Since   time.Time `json:"since"`   // when it changed, or was found to have changed
+	// Urgent: the backend will end the instance soon, so its replacement cannot wait.
+	Urgent bool `json:"urgent,omitempty"`
 }
 
 // DriftCause is one cause of drift of a service's instances.

@@ -146,6 +146,8 @@ type Drift struct {
 	// the same sentence, for all instances.
 	Changes []string
 	Since   time.Time // when it has changed; zero if unknown
+	// Urgent: the backend will end the instance soon, as after a spot notice. It is replaced at once, also during a rollout.
+	Urgent bool
 }
 
 // FingerprintLost is the fingerprint of a running instance whose definition the driver has lost. It can be listed and

@@ -43,6 +43,7 @@ const (
 	CapContents  Capability = "contents"  // compute: the driver is a ContentReader
 	CapEvidence  Capability = "evidence"  // compute: the driver is an EvidenceFinder
 	CapVersions  Capability = "versions"  // compute: the driver is a VersionLister
+	CapCheck     Capability = "check"     // compute: the driver is a WorkloadChecker
 	CapCommand   Capability = "command"   // compute: Create uses InstanceSpec.Command, and the workload schema has the attribute "command"
 	CapSecrets   Capability = "secrets"   // compute: Create supports Secrets and secret Mounts
 	CapTerminal  Capability = "terminal"  // compute: the driver is an Attacher

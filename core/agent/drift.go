@@ -83,7 +83,7 @@ func driftOf(s *core.InstanceStatus, seen *sdk.Instance, version string, now tim
 		if len(seen.Drift.Changes) == 0 {
 			return nil
 		}
-		drift.Message = strings.Join(seen.Drift.Changes, "; ")
+		drift.Message, drift.Urgent = strings.Join(seen.Drift.Changes, "; "), seen.Drift.Urgent
 		if !seen.Drift.Since.IsZero() {
 			drift.Since = seen.Drift.Since.UTC()
 		}
@@ -104,7 +104,7 @@ func sameDrift(a, b *core.Drift) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
-	return a.Message == b.Message && a.Since.Equal(b.Since)
+	return a.Message == b.Message && a.Since.Equal(b.Since) && a.Urgent == b.Urgent
 }
 
 // mayHaveDrifted reports whether an event differs from the known drift of the instance.
@@ -114,8 +114,8 @@ func (w *worker) mayHaveDrifted(seen *sdk.Instance) bool {
 	if seen.State != sdk.StateRunning || w.status.Phase < core.InstanceRunning || w.inst.Run != "" {
 		return false
 	}
-	if seen.Drift != nil {
-		return (len(seen.Drift.Changes) > 0) != (w.status.Drift != nil)
+	if known := w.status.Drift; seen.Drift != nil {
+		return (len(seen.Drift.Changes) > 0) != (known != nil) || known != nil && known.Urgent != seen.Drift.Urgent
 	}
 	return (seen.Fingerprint != w.status.Fingerprint) != (w.status.Drift != nil)
 }

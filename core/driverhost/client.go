@@ -152,6 +152,16 @@ func (c *computeClient) ListVersions(ctx context.Context, source string) ([]stri
 	})
 }
 
+func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	return run(ctx, c.t, "CheckWorkload", quickCall, func(ctx context.Context, d sdk.Compute) error {
+		checker, ok := d.(sdk.WorkloadChecker)
+		if !ok {
+			return sdk.Unsupported("%s does not check workloads", c.t.key)
+		}
+		return checker.CheckWorkload(ctx, spec)
+	})
+}
+
 type trafficClient struct{ driverClient }
 
 var _ sdk.Traffic = (*trafficClient)(nil)

@@ -181,7 +181,7 @@ func (o *Operations) complete(ctx context.Context, set core.Set) (core.Set, erro
 		}
 		d.Spec.Artifact, known[key] = pinned, pinned
 	}
-	return set, nil
+	return set, o.checkWorkloads(ctx, view, set)
 }
 
 // plannedCreates makes the part of the plan that is known before artifacts are pinned: services that do not exist yet.

@@ -10,10 +10,13 @@ import (
 // An instance that serves and must be replaced stays in its routes until its replacement serves (invariant I10). It does
 // not matter why: an operator asked for it, its node is drained, or it has drifted.
 
-// isReplacementAsked reports whether an operator asked to replace an instance, or to drain its node.
+// isReplacementAsked reports whether an operator asked to replace an instance or to drain its node, or its backend will
+// end it.
 func (p *planner) isReplacementAsked(inst *Instance) bool {
-	return inst.Reason != "" || p.v.node(&inst.Instance).DrainReason != ""
+	return inst.Reason != "" || p.v.node(&inst.Instance).DrainReason != "" || inst.isUrgent()
 }
+
+func (i *Instance) isUrgent() bool { return i.Status.Drift != nil && i.Status.Drift.Urgent }
 
 // isRolling reports whether a rollout replaces instances within its own bounds now.
 func (p *planner) isRolling() bool {
@@ -62,17 +65,19 @@ func (p *planner) replacementReason(i int) string {
 	switch {
 	case inst.Reason != "":
 		return ""
-	case p.isDriftDue(inst):
+	case p.isDriftDue(inst), inst.isUrgent():
 		return inst.Status.Drift.Message
 	}
 	return p.nodeReason(i)
 }
 
-// replacementOrder returns the instances of a group that serve and must be replaced: first those that an operator asked to
-// replace, then drifted ones, then those on drained nodes.
+// replacementOrder returns the instances of a group that serve and must be replaced: first urgent ones, then those that an
+// operator asked to replace, then drifted ones, then those on drained nodes.
 func (p *planner) replacementOrder(g *group) []int {
 	rank := func(i int) int {
 		switch inst := &p.v.Instances[i]; {
+		case inst.isUrgent():
+			return -1
 		case inst.Reason != "":
 			return 0
 		case p.v.node(&inst.Instance).DrainReason == "":
@@ -130,10 +135,16 @@ func hasNoSurge(spec *core.RolloutSpec) bool {
 }
 
 // replacementSurge returns how many instances beyond count may exist while some are replaced: max_surge if the revision
-// declares it and only serving instances are replaced, else a quarter of count.
+// declares it and only serving instances are replaced, else a quarter of count, or one for each urgent replacement.
 func (p *planner) replacementSurge(revision, count int) int {
 	g, limits := p.group(revision), rollingLimits(&p.v.spec(revision).Rollout)
-	usual := max(1, count/4)
+	urgent := 0
+	for _, i := range g.of(classReplacing) {
+		if p.v.Instances[i].isUrgent() {
+			urgent++
+		}
+	}
+	usual := max(1, count/4, urgent)
 	if p.budget != nil || limits == nil || g.count(classUnhealthy)+g.count(classDown) > 0 {
 		return usual // during a rolling step, the budget is the limit
 	}

@@ -208,6 +208,27 @@ func TestDriftDuringARollout(t *testing.T) {
 	}
 }
 
+// A cloud can take back all machines at the same time, also during a rollout.
+func TestUrgentDriftDoesNotWait(t *testing.T) {
+	w := deployed(t, specOf("web"))
+	w.specs[2] = specOf("web")
+	must(t, w.apply(2, 3))
+	until(t, w, core.RolloutBaking)
+	ending := w.live(2)
+	for _, id := range ending {
+		w.report(id, func(s *core.InstanceStatus) {
+			s.Drift = &core.Drift{Message: "spot notice", Since: w.now, Urgent: true}
+		})
+	}
+	w.plan(99)
+	if w.created != 9 {
+		t.Fatalf("%d replacements were created at once, want 3", w.created-6)
+	}
+	wantPools(t, w, "1:0[01 02 03] 2:100[04 05 06]")
+	wantEnd(t, w, 2, 3)
+	wantPools(t, w, "2:100[07 08 09]")
+}
+
 func TestDriftIsReportedOnce(t *testing.T) {
 	w := deployed(t, specOf("web"))
 	w.setDrift("/usr/bin/python3 has changed", w.live(1)...)
@@ -245,6 +266,7 @@ func TestI10Invariant(t *testing.T) {
 func (m *machine) drift(t *rapid.T) {
 	node := rapid.SampledFrom([]string{"n1", "n2", "n3", "everywhere"}).Draw(t, "where")
 	back := rapid.IntRange(0, 3).Draw(t, "back") == 0
+	urgent := rapid.IntRange(0, 3).Draw(t, "urgent") == 0
 	for _, id := range slices.Sorted(maps.Keys(m.instances)) {
 		if s := m.statuses[id]; s.Phase != core.InstanceRunning || node != "everywhere" && m.instances[id].Node != node {
 			continue
@@ -252,7 +274,7 @@ func (m *machine) drift(t *rapid.T) {
 		if back {
 			m.report(id, func(s *core.InstanceStatus) { s.Drift = nil })
 		} else {
-			m.setDrift("a file has changed", id)
+			m.report(id, func(s *core.InstanceStatus) { s.Drift = &core.Drift{Message: "a file has changed", Since: m.now, Urgent: urgent} })
 		}
 	}
 }

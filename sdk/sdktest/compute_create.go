@@ -150,6 +150,21 @@ var computeCreate = []computeCheck{
 		wantInvalid(c, err, "no_such_attribute")
 		c.nothingOf(spec.ID)
 	}},
+	{"check/schema", "CheckWorkload accepts a valid declaration without an instance, and refuses what the workload schema does not allow", func(c *computeRun) {
+		c.needsCapability(sdk.CapCheck)
+		checker, ok := c.Driver.(sdk.WorkloadChecker)
+		if !ok {
+			c.Fatalf("the driver declares capability %q but does not implement sdk.WorkloadChecker", sdk.CapCheck)
+		}
+		spec := c.spec()
+		check := func(config json.RawMessage) error {
+			return checker.CheckWorkload(c.Context(), sdk.InstanceSpec{Service: spec.Service, Artifact: spec.Artifact, Config: config, Ports: spec.Ports, Resources: spec.Resources})
+		}
+		if err := check(spec.Config); err != nil {
+			c.Errorf("CheckWorkload of a valid declaration: %v", err)
+		}
+		checkRefusals(c, refusals(c, describe(c.Context(), c, c.Driver).Workload, c.Config), check)
+	}},
 	{"create/schema", "Create refuses a configuration that the workload schema does not allow, and leaves nothing", func(c *computeRun) {
 		spec := c.spec()
 		schema := describe(c.Context(), c, c.Driver).Workload

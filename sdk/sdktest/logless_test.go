@@ -16,10 +16,11 @@ type logless struct {
 	sdk.EvidenceFinder
 	sdk.Attacher
 	sdk.VersionLister
+	sdk.WorkloadChecker
 }
 
 func withoutLogs(_ sdktest.T, d sdk.Compute) sdk.Compute {
-	return &logless{d, d.(sdk.ArtifactKeeper), d.(sdk.ContentReader), d.(sdk.EvidenceFinder), d.(sdk.Attacher), d.(sdk.VersionLister)}
+	return &logless{d, d.(sdk.ArtifactKeeper), d.(sdk.ContentReader), d.(sdk.EvidenceFinder), d.(sdk.Attacher), d.(sdk.VersionLister), d.(sdk.WorkloadChecker)}
 }
 
 func (d *logless) Describe(ctx context.Context) (sdk.Description, error) {

@@ -272,3 +272,12 @@ func (d *soundCompute) Destroy(ctx context.Context, id string, grace time.Durati
 	}
 	return nil
 }
+
+// CheckWorkload implements sdk.WorkloadChecker.
+func (d *soundCompute) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
+	if d.is("accepts every declaration") {
+		return nil
+	}
+	_, err := d.behaviourOf(spec)
+	return err
+}

@@ -99,6 +99,7 @@ var wrongCompute = []wrong{
 	{"has nothing for a scanner", "content/read"},
 	{"has nothing for a scanner", "content/missing"},
 	{"has no versions of what does not exist", "versions/missing-source"},
+	{"accepts every declaration", "check/schema"},
 	{"returns other kinds of evidence", "evidence/attached"},
 	{"takes nothing attached for an error", "evidence/none"},
 	{"ignores callbacks' errors", "evidence/callback-error"},

@@ -248,7 +248,7 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 		}
 	}
 	if i.Drift != nil {
-		w.Drift = &driverv1.Drift{Since: timeToWire(i.Drift.Since)}
+		w.Drift = &driverv1.Drift{Since: timeToWire(i.Drift.Since), Urgent: i.Drift.Urgent}
 		for _, change := range i.Drift.Changes {
 			w.Drift.Changes = append(w.Drift.Changes, text(change))
 		}
@@ -269,7 +269,7 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 		}
 	}
 	if d := w.GetDrift(); d != nil {
-		i.Drift = &sdk.Drift{Changes: d.GetChanges(), Since: timeFromWire(d.GetSince())}
+		i.Drift = &sdk.Drift{Changes: d.GetChanges(), Since: timeFromWire(d.GetSince()), Urgent: d.GetUrgent()}
 	}
 	return i
 }

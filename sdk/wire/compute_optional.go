@@ -13,11 +13,12 @@ import (
 
 // Every client implements the optional interfaces. The error is Unsupported if the driver does not.
 var (
-	_ sdk.ArtifactKeeper = (*computeClient)(nil)
-	_ sdk.ContentReader  = (*computeClient)(nil)
-	_ sdk.EvidenceFinder = (*computeClient)(nil)
-	_ sdk.VersionLister  = (*computeClient)(nil)
-	_ sdk.Attacher       = (*computeClient)(nil)
+	_ sdk.ArtifactKeeper  = (*computeClient)(nil)
+	_ sdk.ContentReader   = (*computeClient)(nil)
+	_ sdk.EvidenceFinder  = (*computeClient)(nil)
+	_ sdk.WorkloadChecker = (*computeClient)(nil)
+	_ sdk.VersionLister   = (*computeClient)(nil)
+	_ sdk.Attacher        = (*computeClient)(nil)
 )
 
 // chunk is the largest number of an artifact's bytes in one message.
@@ -209,6 +210,21 @@ func (s *computeServer) ListVersions(ctx context.Context, req *driverv1.ListVers
 		return nil, toStatus(ctx, err)
 	}
 	return &driverv1.ListVersionsResponse{Versions: versions}, nil
+}
+
+// CheckWorkload implements sdk.WorkloadChecker.
+func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	_, err := c.compute.CheckWorkload(ctx, &driverv1.CheckWorkloadRequest{Spec: specToWire(spec)})
+	return fromStatus(ctx, err)
+}
+
+// CheckWorkload answers driverv1.ComputeService.
+func (s *computeServer) CheckWorkload(ctx context.Context, req *driverv1.CheckWorkloadRequest) (*driverv1.CheckWorkloadResponse, error) {
+	checker, ok := s.impl.(sdk.WorkloadChecker)
+	if !ok {
+		return nil, toStatus(ctx, sdk.Unsupported("this driver does not check workloads"))
+	}
+	return &driverv1.CheckWorkloadResponse{}, toStatus(ctx, checker.CheckWorkload(ctx, specFromWire(req.GetSpec())))
 }
 
 // Attach implements sdk.Attacher.

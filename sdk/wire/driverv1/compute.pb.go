@@ -649,7 +649,9 @@ type Drift struct {
 	// same sentence, for all instances.
 	Changes []string `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
 	// When it has changed, if that is known; always the same.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The backend will end the instance soon, as after a spot notice. The daemon replaces it at once, also during a rollout.
+	Urgent        bool `protobuf:"varint,3,opt,name=urgent,proto3" json:"urgent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -696,6 +698,13 @@ func (x *Drift) GetSince() *timestamppb.Timestamp {
 		return x.Since
 	}
 	return nil
+}
+
+func (x *Drift) GetUrgent() bool {
+	if x != nil {
+		return x.Urgent
+	}
+	return false
 }
 
 // ResolveRequest has the artifact to pin.
@@ -2521,6 +2530,89 @@ func (x *ListVersionsResponse) GetVersions() []string {
 	return nil
 }
 
+// CheckWorkloadRequest has the declaration.
+type CheckWorkloadRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only with service, artifact, config, ports and resources.
+	Spec          *CreateRequest `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckWorkloadRequest) Reset() {
+	*x = CheckWorkloadRequest{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckWorkloadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckWorkloadRequest) ProtoMessage() {}
+
+func (x *CheckWorkloadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckWorkloadRequest.ProtoReflect.Descriptor instead.
+func (*CheckWorkloadRequest) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *CheckWorkloadRequest) GetSpec() *CreateRequest {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+// CheckWorkloadResponse means that the driver has found no mistake.
+type CheckWorkloadResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckWorkloadResponse) Reset() {
+	*x = CheckWorkloadResponse{}
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckWorkloadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckWorkloadResponse) ProtoMessage() {}
+
+func (x *CheckWorkloadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_instar_driver_v1_compute_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckWorkloadResponse.ProtoReflect.Descriptor instead.
+func (*CheckWorkloadResponse) Descriptor() ([]byte, []int) {
+	return file_instar_driver_v1_compute_proto_rawDescGZIP(), []int{40}
+}
+
 var File_instar_driver_v1_compute_proto protoreflect.FileDescriptor
 
 const file_instar_driver_v1_compute_proto_rawDesc = "" +
@@ -2567,10 +2659,11 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x05drift\x18\f \x01(\v2\x17.instar.driver.v1.DriftR\x05drift\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
 	"\x05Drift\x12\x18\n" +
 	"\achanges\x18\x01 \x03(\tR\achanges\x120\n" +
-	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"z\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
+	"\x06urgent\x18\x03 \x01(\bR\x06urgent\"z\n" +
 	"\x0eResolveRequest\x126\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\x120\n" +
 	"\x04rule\x18\x02 \x01(\v2\x1c.instar.driver.v1.SourceRuleR\x04rule\"R\n" +
@@ -2681,7 +2774,10 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x13ListVersionsRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\"2\n" +
 	"\x14ListVersionsResponse\x12\x1a\n" +
-	"\bversions\x18\x01 \x03(\tR\bversions*\xa1\x01\n" +
+	"\bversions\x18\x01 \x03(\tR\bversions\"K\n" +
+	"\x14CheckWorkloadRequest\x123\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1f.instar.driver.v1.CreateRequestR\x04spec\"\x17\n" +
+	"\x15CheckWorkloadResponse*\xa1\x01\n" +
 	"\rInstanceState\x12\x1e\n" +
 	"\x1aINSTANCE_STATE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17INSTANCE_STATE_CREATING\x10\x01\x12\x1a\n" +
@@ -2691,7 +2787,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\fEvidenceKind\x12\x1d\n" +
 	"\x19EVIDENCE_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17EVIDENCE_KIND_SIGNATURE\x10\x01\x12\x16\n" +
-	"\x12EVIDENCE_KIND_BILL\x10\x022\xea\t\n" +
+	"\x12EVIDENCE_KIND_BILL\x10\x022\xcc\n" +
+	"\n" +
 	"\x0eComputeService\x12N\n" +
 	"\aResolve\x12 .instar.driver.v1.ResolveRequest\x1a!.instar.driver.v1.ResolveResponse\x12J\n" +
 	"\x05Fetch\x12\x1e.instar.driver.v1.FetchRequest\x1a\x1f.instar.driver.v1.FetchResponse0\x01\x12K\n" +
@@ -2707,7 +2804,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x0eImportArtifact\x12'.instar.driver.v1.ImportArtifactRequest\x1a(.instar.driver.v1.ImportArtifactResponse(\x01\x12O\n" +
 	"\x06Attach\x12\x1f.instar.driver.v1.AttachRequest\x1a .instar.driver.v1.AttachResponse(\x010\x01\x12_\n" +
 	"\fFindEvidence\x12%.instar.driver.v1.FindEvidenceRequest\x1a&.instar.driver.v1.FindEvidenceResponse0\x01\x12]\n" +
-	"\fListVersions\x12%.instar.driver.v1.ListVersionsRequest\x1a&.instar.driver.v1.ListVersionsResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
+	"\fListVersions\x12%.instar.driver.v1.ListVersionsRequest\x1a&.instar.driver.v1.ListVersionsResponse\x12`\n" +
+	"\rCheckWorkload\x12&.instar.driver.v1.CheckWorkloadRequest\x1a'.instar.driver.v1.CheckWorkloadResponseB7Z5github.com/instarhq/instar/sdk/wire/driverv1;driverv1b\x06proto3"
 
 var (
 	file_instar_driver_v1_compute_proto_rawDescOnce sync.Once
@@ -2722,7 +2820,7 @@ func file_instar_driver_v1_compute_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_compute_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(InstanceState)(0),             // 0: instar.driver.v1.InstanceState
 	(EvidenceKind)(0),              // 1: instar.driver.v1.EvidenceKind
@@ -2765,81 +2863,86 @@ var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(*FindEvidenceResponse)(nil),   // 38: instar.driver.v1.FindEvidenceResponse
 	(*ListVersionsRequest)(nil),    // 39: instar.driver.v1.ListVersionsRequest
 	(*ListVersionsResponse)(nil),   // 40: instar.driver.v1.ListVersionsResponse
-	nil,                            // 41: instar.driver.v1.Instance.AddressesEntry
-	nil,                            // 42: instar.driver.v1.CreateRequest.EnvEntry
-	nil,                            // 43: instar.driver.v1.CreateRequest.SecretsEntry
-	(*timestamppb.Timestamp)(nil),  // 44: google.protobuf.Timestamp
-	(*Resources)(nil),              // 45: instar.driver.v1.Resources
-	(*durationpb.Duration)(nil),    // 46: google.protobuf.Duration
+	(*CheckWorkloadRequest)(nil),   // 41: instar.driver.v1.CheckWorkloadRequest
+	(*CheckWorkloadResponse)(nil),  // 42: instar.driver.v1.CheckWorkloadResponse
+	nil,                            // 43: instar.driver.v1.Instance.AddressesEntry
+	nil,                            // 44: instar.driver.v1.CreateRequest.EnvEntry
+	nil,                            // 45: instar.driver.v1.CreateRequest.SecretsEntry
+	(*timestamppb.Timestamp)(nil),  // 46: google.protobuf.Timestamp
+	(*Resources)(nil),              // 47: instar.driver.v1.Resources
+	(*durationpb.Duration)(nil),    // 48: google.protobuf.Duration
 }
 var file_instar_driver_v1_compute_proto_depIdxs = []int32{
-	44, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
+	46, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: instar.driver.v1.Instance.state:type_name -> instar.driver.v1.InstanceState
-	41, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
-	44, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	43, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
+	46, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
 	6,  // 4: instar.driver.v1.Instance.exit:type_name -> instar.driver.v1.Exit
 	8,  // 5: instar.driver.v1.Instance.drift:type_name -> instar.driver.v1.Drift
-	44, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
+	46, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
 	2,  // 7: instar.driver.v1.ResolveRequest.artifact:type_name -> instar.driver.v1.Artifact
 	10, // 8: instar.driver.v1.ResolveRequest.rule:type_name -> instar.driver.v1.SourceRule
 	2,  // 9: instar.driver.v1.ResolveResponse.artifact:type_name -> instar.driver.v1.Artifact
 	2,  // 10: instar.driver.v1.FetchRequest.artifact:type_name -> instar.driver.v1.Artifact
 	2,  // 11: instar.driver.v1.CreateRequest.artifact:type_name -> instar.driver.v1.Artifact
-	42, // 12: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
+	44, // 12: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
 	3,  // 13: instar.driver.v1.CreateRequest.ports:type_name -> instar.driver.v1.Port
-	45, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
+	47, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
 	4,  // 15: instar.driver.v1.CreateRequest.mounts:type_name -> instar.driver.v1.Mount
-	46, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
-	43, // 17: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
+	48, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
+	45, // 17: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
 	5,  // 18: instar.driver.v1.CreateRequest.volumes:type_name -> instar.driver.v1.Volume
 	7,  // 19: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
-	46, // 20: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
+	48, // 20: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
 	7,  // 21: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
 	7,  // 22: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
 	7,  // 23: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
-	44, // 24: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	46, // 25: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
+	46, // 24: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	48, // 25: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
 	30, // 26: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
-	44, // 27: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
+	46, // 27: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
 	2,  // 28: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
 	1,  // 29: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
 	10, // 30: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
 	1,  // 31: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
-	9,  // 32: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
-	12, // 33: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
-	14, // 34: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
-	18, // 35: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
-	20, // 36: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
-	22, // 37: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
-	24, // 38: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
-	26, // 39: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
-	28, // 40: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
-	31, // 41: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
-	33, // 42: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
-	35, // 43: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
-	15, // 44: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
-	37, // 45: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
-	39, // 46: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
-	11, // 47: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
-	13, // 48: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
-	17, // 49: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
-	19, // 50: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
-	21, // 51: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
-	23, // 52: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
-	25, // 53: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
-	27, // 54: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
-	29, // 55: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
-	32, // 56: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
-	34, // 57: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
-	36, // 58: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
-	16, // 59: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
-	38, // 60: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
-	40, // 61: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
-	47, // [47:62] is the sub-list for method output_type
-	32, // [32:47] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	14, // 32: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	9,  // 33: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
+	12, // 34: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
+	14, // 35: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
+	18, // 36: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
+	20, // 37: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
+	22, // 38: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
+	24, // 39: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
+	26, // 40: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
+	28, // 41: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
+	31, // 42: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
+	33, // 43: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
+	35, // 44: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
+	15, // 45: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
+	37, // 46: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
+	39, // 47: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
+	41, // 48: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
+	11, // 49: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
+	13, // 50: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
+	17, // 51: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
+	19, // 52: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
+	21, // 53: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
+	23, // 54: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
+	25, // 55: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
+	27, // 56: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
+	29, // 57: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
+	32, // 58: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
+	34, // 59: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
+	36, // 60: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
+	16, // 61: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
+	38, // 62: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
+	40, // 63: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
+	42, // 64: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
+	49, // [49:65] is the sub-list for method output_type
+	33, // [33:49] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_compute_proto_init() }
@@ -2854,7 +2957,7 @@ func file_instar_driver_v1_compute_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_compute_proto_rawDesc), len(file_instar_driver_v1_compute_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

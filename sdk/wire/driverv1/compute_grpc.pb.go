@@ -34,6 +34,7 @@ const (
 	ComputeService_Attach_FullMethodName         = "/instar.driver.v1.ComputeService/Attach"
 	ComputeService_FindEvidence_FullMethodName   = "/instar.driver.v1.ComputeService/FindEvidence"
 	ComputeService_ListVersions_FullMethodName   = "/instar.driver.v1.ComputeService/ListVersions"
+	ComputeService_CheckWorkload_FullMethodName  = "/instar.driver.v1.ComputeService/CheckWorkload"
 )
 
 // ComputeServiceClient is the client API for ComputeService service.
@@ -132,6 +133,11 @@ type ComputeServiceClient interface {
 	// Errors: NOT_FOUND if the source does not exist; UNAVAILABLE if it does not answer; INVALID_CONFIG at
 	// "artifact.source" if it has no versions or refuses access.
 	ListVersions(ctx context.Context, in *ListVersionsRequest, opts ...grpc.CallOption) (*ListVersionsResponse, error)
+	// CheckWorkload checks a declaration when it is planned or applied, and creates nothing. One node answers for all, so
+	// it must not check what differs between nodes. Only with capability "check".
+	//
+	// Errors: INVALID_CONFIG refuses the declaration. The daemon ignores other errors.
+	CheckWorkload(ctx context.Context, in *CheckWorkloadRequest, opts ...grpc.CallOption) (*CheckWorkloadResponse, error)
 }
 
 type computeServiceClient struct {
@@ -352,6 +358,16 @@ func (c *computeServiceClient) ListVersions(ctx context.Context, in *ListVersion
 	return out, nil
 }
 
+func (c *computeServiceClient) CheckWorkload(ctx context.Context, in *CheckWorkloadRequest, opts ...grpc.CallOption) (*CheckWorkloadResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckWorkloadResponse)
+	err := c.cc.Invoke(ctx, ComputeService_CheckWorkload_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ComputeServiceServer is the server API for ComputeService service.
 // All implementations must embed UnimplementedComputeServiceServer
 // for forward compatibility.
@@ -448,6 +464,11 @@ type ComputeServiceServer interface {
 	// Errors: NOT_FOUND if the source does not exist; UNAVAILABLE if it does not answer; INVALID_CONFIG at
 	// "artifact.source" if it has no versions or refuses access.
 	ListVersions(context.Context, *ListVersionsRequest) (*ListVersionsResponse, error)
+	// CheckWorkload checks a declaration when it is planned or applied, and creates nothing. One node answers for all, so
+	// it must not check what differs between nodes. Only with capability "check".
+	//
+	// Errors: INVALID_CONFIG refuses the declaration. The daemon ignores other errors.
+	CheckWorkload(context.Context, *CheckWorkloadRequest) (*CheckWorkloadResponse, error)
 	mustEmbedUnimplementedComputeServiceServer()
 }
 
@@ -502,6 +523,9 @@ func (UnimplementedComputeServiceServer) FindEvidence(*FindEvidenceRequest, grpc
 }
 func (UnimplementedComputeServiceServer) ListVersions(context.Context, *ListVersionsRequest) (*ListVersionsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListVersions not implemented")
+}
+func (UnimplementedComputeServiceServer) CheckWorkload(context.Context, *CheckWorkloadRequest) (*CheckWorkloadResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckWorkload not implemented")
 }
 func (UnimplementedComputeServiceServer) mustEmbedUnimplementedComputeServiceServer() {}
 func (UnimplementedComputeServiceServer) testEmbeddedByValue()                        {}
@@ -730,6 +754,24 @@ func _ComputeService_ListVersions_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ComputeService_CheckWorkload_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckWorkloadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ComputeServiceServer).CheckWorkload(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ComputeService_CheckWorkload_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ComputeServiceServer).CheckWorkload(ctx, req.(*CheckWorkloadRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ComputeService_ServiceDesc is the grpc.ServiceDesc for ComputeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -764,6 +806,10 @@ var ComputeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListVersions",
 			Handler:    _ComputeService_ListVersions_Handler,
+		},
+		{
+			MethodName: "CheckWorkload",
+			Handler:    _ComputeService_CheckWorkload_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

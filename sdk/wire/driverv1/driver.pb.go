@@ -339,7 +339,8 @@ type DescribeResponse struct {
 	Scope Scope `protobuf:"varint,4,opt,name=scope,proto3,enum=instar.driver.v1.Scope" json:"scope,omitempty"`
 	// One paragraph for `instar driver docs`; not empty.
 	Doc string `protobuf:"bytes,5,opt,name=doc,proto3" json:"doc,omitempty"`
-	// Optional features. All kinds: "target-removal" (RemoveTarget). Compute: "logs" (Logs), "usage" (Usage), "artifacts"
+	// Optional features. All kinds: "target-removal" (RemoveTarget). Compute: "check"
+	// (CheckWorkload), "versions" (ListVersions), "logs" (Logs), "usage" (Usage), "artifacts"
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"

@@ -1,11 +1,36 @@
 package operations
 
 import (
+	"context"
 	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
 )
+
+// WorkloadChecker is a Resolver that can ask a compute driver about a declaration.
+type WorkloadChecker interface {
+	CheckWorkload(ctx context.Context, service string, spec *core.Spec) error
+}
+
+// checkWorkloads refuses the declarations that their drivers call invalid. If a driver cannot answer, the rollout finds the mistake.
+func (o *Operations) checkWorkloads(ctx context.Context, r state.Reader, set core.Set) error {
+	checker, ok := o.resolver.(WorkloadChecker)
+	if !ok {
+		return nil
+	}
+	for i := range set.Services {
+		d := &set.Services[i]
+		if !can(r, core.DriverCompute, d.Spec.Compute.Driver, sdk.CapCheck) {
+			continue
+		}
+		if err := checker.CheckWorkload(ctx, d.Name, &d.Spec); core.CodeOf(err) == core.CodeInvalid {
+			return core.Errorf(core.CodeInvalid, "service %q, compute %q: %w", d.Name, d.Spec.Compute.Driver, err).WithObject(core.KindService, d.Name)
+		}
+	}
+	return nil
+}
 
 // checkTrafficTargets refuses declarations that rely on a feature which a target of their routes lacks. Otherwise a smoke check would
 // pass at the old revision, and a service would look idle and free of errors.
