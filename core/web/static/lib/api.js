@@ -1,0 +1,136 @@
+/** @file The client of the API. Paths are relative to /v1/. docs/openapi.json describes the answers. */
+
+import { fromText, randomText, toByteString } from './bytes.js';
+import { adjustClock, MINUTE, SECOND, sleep } from './time.js';
+
+/** How often a write is sent, a second apart. That outlasts an election. */
+const WRITE_ATTEMPTS = 15;
+
+/** The token for all requests, and what happens when the API refuses it. */
+export const credentials = { token: '', onRefused: () => {} };
+
+/** A failed request. The status 0 means that there was no answer. */
+export class Problem extends Error {
+  constructor(status, message, hint) {
+    super(message);
+    this.status = status;
+    this.hint = hint;
+  }
+
+  /** Whether the same request may succeed later. */
+  get isTemporary() {
+    return [0, 502, 503, 504].includes(this.status);
+  }
+}
+
+/** Returns "?a=1" for the values that are not empty. */
+export function queryString(values = {}) {
+  const text = new URLSearchParams(Object.entries(values).filter(([, value]) => value)).toString();
+  return text && `?${text}`;
+}
+
+/**
+ * @typedef {object} Options
+ * @property {object} [query]
+ * @property {object} [body] Sent as JSON.
+ * @property {string} [reason] For the audit log.
+ * @property {string} [requestID] Makes a repeated write happen once.
+ * @property {AbortSignal} [signal]
+ */
+
+/**
+ * Sends a request, and throws a Problem unless it succeeds.
+ * @param {string} method
+ * @param {string} path
+ * @param {Options} options
+ * @returns {Promise<Response>}
+ */
+export async function request(method, path, { query, body, reason, requestID, signal } = {}) {
+  const { token } = credentials;
+  const headers = new Headers();
+  if (token) headers.set('Authorization', `Bearer ${token}`);
+  if (body) headers.set('Content-Type', 'application/json');
+  if (reason) headers.set('Instar-Reason', toByteString(fromText(reason.replace(/\p{Cc}/gu, ' '))));
+  if (requestID) headers.set('Request-Id', requestID);
+
+  let response;
+  try {
+    response = await fetch(`/v1/${path}${queryString(query)}`, { method, headers, signal, body: JSON.stringify(body), cache: 'no-store' });
+  } catch {
+    throw new Problem(0, 'The node does not answer.', 'Check your connection, or open the console of another node.');
+  }
+  adjustClock(response.headers.get('Date'));
+  if (response.ok) return response;
+
+  const answer = await response.json().catch(() => ({})); // a proxy may answer with a page
+  const problem = new Problem(response.status, answer.detail ?? `The server answered with the status ${response.status}.`, answer.hint);
+  if (response.status === 401 && token === credentials.token) credentials.onRefused(problem);
+  throw problem;
+}
+
+/** Reads one JSON answer. */
+export async function get(path, query) {
+  return (await request('GET', path, { query, signal: AbortSignal.timeout(MINUTE) })).json();
+}
+
+/** Sends a body once, and returns the JSON answer. */
+export async function post(path, body) {
+  return (await request('POST', path, { body })).json();
+}
+
+/** Reads all pages of a list. */
+export async function list(path, query) {
+  const items = [];
+  let cursor;
+  do {
+    const page = await get(path, { ...query, limit: 1000, cursor });
+    items.push(...(page.items ?? []));
+    cursor = page.next;
+  } while (cursor);
+  return items;
+}
+
+/** Reads the stored objects of a kind into a Map by id. The query may have `at` and `prefix`. */
+export async function objects(kind, query) {
+  return new Map((await list('objects', { kind, ...query })).map(({ id, object }) => [id, object]));
+}
+
+/** Resolves to undefined if a request fails: for data without which a view is still useful. */
+export const optional = (promise) => promise.catch(() => undefined);
+
+/**
+ * Changes the cluster. It repeats the request while there is no leader or no answer; the change still happens once.
+ * @param {string} method
+ * @param {string} path
+ * @param {Options} options
+ */
+export async function write(method, path, { requestID = randomText(), signal, ...options }) {
+  for (let attempt = 1; ; attempt++) {
+    signal?.throwIfAborted();
+    try {
+      return await (await request(method, path, { ...options, requestID, signal })).json();
+    } catch (error) {
+      if (!error.isTemporary || attempt === WRITE_ATTEMPTS) throw error;
+    }
+    await sleep(SECOND);
+  }
+}
+
+/** Yields the lines of a stream. EventSource is no alternative, because it cannot send a token. */
+export async function* lines(path, query, signal) {
+  const response = await request('GET', path, { query, signal });
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const complete = (rest + chunk.value).split('\n');
+    rest = complete.pop();
+    yield* complete;
+  }
+}
+
+/** Yields the data of server-sent events, including heartbeats. */
+export async function* events(path, query, signal) {
+  for await (const line of lines(path, query, signal)) {
+    if (line.startsWith('data:')) yield JSON.parse(line.slice('data:'.length));
+  }
+}

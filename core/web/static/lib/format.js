@@ -1,0 +1,49 @@
+/** @file Numbers and times as text. A value that was not measured is a dash, which is not the same as 0. */
+
+import { DAY, HOUR, MINUTE, SECOND } from './time.js';
+
+export const NONE = '–';
+
+const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+const small = new Intl.NumberFormat('en', { maximumFractionDigits: 2 });
+const orNone = (format) => (value) => (value === undefined || value === null ? NONE : format(value));
+const pad = (n) => String(n).padStart(2, '0');
+
+export const number = orNone((n) => (Math.abs(n) >= 10 ? whole : small).format(n));
+export const percent = orNone((share) => `${number(100 * share)}%`);
+export const seconds = orNone((s) => (s < 1 ? `${number(1000 * s)} ms` : `${number(s)} s`));
+
+export const bytes = orNone((n) => {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), units.length - 1);
+  return `${number(n / 1024 ** power)} ${units[power]}`;
+});
+
+/** Returns "1 node" or "3 nodes". */
+export const count = (n, noun, plural = `${noun}s`) => `${number(n)} ${n === 1 ? noun : plural}`;
+
+/** Returns "rolled back" for "rolled_back". */
+export const words = (name) => name.replaceAll('_', ' ');
+
+/** Returns milliseconds in their largest sensible unit: "90s", "5m". */
+export function duration(ms) {
+  const [size, unit] = [[DAY, 'd'], [HOUR, 'h'], [MINUTE, 'm']].find(([length]) => ms >= 2 * length) ?? [SECOND, 's'];
+  return `${Math.max(0, Math.floor(ms / size))}${unit}`;
+}
+
+/** Shortens a duration of the API: "1h" for "1h0m0s". */
+export const period = (text) => text.replace(/(?<=[hm])(0m)?0s$/, '').replace(/(\.\d)\d+/, '$1');
+
+/** Returns "2026-03-01", in the user's time zone. */
+export function date(time) {
+  const t = new Date(time);
+  return `${t.getFullYear()}-${pad(t.getMonth() + 1)}-${pad(t.getDate())}`;
+}
+
+/** Returns "14:05:09", in the user's time zone. */
+export function clock(time) {
+  const t = new Date(time);
+  return [t.getHours(), t.getMinutes(), t.getSeconds()].map(pad).join(':');
+}
+
+export const dateTime = (time) => `${date(time)} ${clock(time)}`;

@@ -1,0 +1,106 @@
+/** @file An open view: its address, and its data, which it keeps current. */
+
+import { queryString } from './api.js';
+import { redraw } from './dom.js';
+import { connection } from './live.js';
+import { SECOND, visible } from './time.js';
+
+/**
+ * @typedef {object} View
+ * @property {string} title
+ * @property {() => Promise<object>} [load] Reads the data for render.
+ * @property {(data: object) => import('./dom.js').Content} render
+ * @property {string[]} [kinds] The kinds of objects whose changes need a new load. Default: all.
+ * @property {boolean} [polls] The data also changes without an event, as measurements do.
+ */
+
+/** Nodes measure at this interval. */
+const POLL_INTERVAL = 5 * SECOND;
+const MIN_PAUSE = SECOND / 4;
+
+export class Page {
+  /** @type {object | undefined} The latest data. It stays when a later load fails. */
+  data;
+  /** @type {Error | undefined} Why the latest load failed. */
+  error;
+
+  #closed = new AbortController();
+  #isStale = false;
+  #isUrgent = false;
+  #isLoading = false;
+  #endPause = () => {};
+
+  /** @param {(page: Page) => View} createView */
+  constructor(createView) {
+    const [, path, query] = location.hash.match(/^#?([^?]*)(.*)$/);
+    this.address = location.hash;
+    this.path = path.split('/').filter(Boolean);
+    this.query = Object.fromEntries(new URLSearchParams(query));
+    /** Aborts when the user leaves the view. */
+    this.signal = this.#closed.signal;
+    this.view = createView(this);
+
+    const timer = setInterval(() => {
+      if (this.view.polls || this.error?.isTemporary || connection.state !== 'live') this.changed();
+    }, POLL_INTERVAL);
+    this.signal.addEventListener('abort', () => clearInterval(timer));
+    this.changed();
+    redraw();
+  }
+
+  close() {
+    this.#closed.abort();
+  }
+
+  /** Puts settings of the view into its address, so that the user can send it. */
+  setQuery(values) {
+    Object.assign(this.query, values);
+    history.replaceState(null, '', `#/${this.path.join('/')}${queryString(this.query)}`);
+  }
+
+  /** Loads without delay, because the user waits. */
+  reload(query = {}) {
+    if (this.signal.aborted) return;
+    this.setQuery(query);
+    this.#isUrgent = true;
+    this.#endPause();
+    this.changed();
+  }
+
+  /** Loads soon, if the view shows objects of this kind. Without a kind, anything may have changed. */
+  changed(kind) {
+    if (kind && this.view.kinds?.includes(kind) === false) return;
+    this.#isStale = true;
+    if (!this.#isLoading) this.#loadWhileStale();
+  }
+
+  /** Runs one load at a time. The pause grows with the duration of a load, so a large cluster is not kept busy. */
+  async #loadWhileStale() {
+    this.#isLoading = true;
+    while (this.#isStale && !this.signal.aborted) {
+      this.#isStale = this.#isUrgent = false;
+      const began = performance.now();
+      await this.#load();
+      if (!this.#isUrgent) await this.#pause(Math.min(MIN_PAUSE + 2 * (performance.now() - began), POLL_INTERVAL));
+      await visible();
+    }
+    this.#isLoading = false;
+  }
+
+  async #load() {
+    try {
+      this.data = (await this.view.load?.()) ?? {};
+      this.error = undefined;
+    } catch (error) {
+      this.error = error;
+    }
+    redraw();
+  }
+
+  #pause(ms) {
+    return new Promise((resolve) => {
+      this.#endPause = resolve;
+      setTimeout(resolve, ms);
+    });
+  }
+}

@@ -1,0 +1,79 @@
+/** @file The user of the console. The token is kept in the storage of the tab; new tabs get it from open ones. */
+
+import { credentials, get, optional } from './api.js';
+import { redraw } from './dom.js';
+import { finishSSO, isReturnFromSSO } from './sso.js';
+
+const TOKEN_KEY = 'instar.token';
+
+export const session = {
+  /** @type {object | undefined} The answer of /v1/whoami. */
+  user: undefined,
+  /** @type {Error | undefined} Why the user must sign in again. */
+  error: undefined,
+  /** @type {object | undefined} The answer of /v1/sso. */
+  sso: undefined,
+  onChange: () => {},
+};
+
+const otherTabs = new BroadcastChannel('instar.session');
+
+otherTabs.onmessage = ({ data: { type, token } }) => {
+  if (type === 'ask' && session.user) otherTabs.postMessage({ type: 'offer', token: credentials.token });
+  if (type === 'offer' && !session.user && !credentials.token) signIn(token);
+  if (type === 'sign-out' && token === credentials.token) endSession();
+};
+
+credentials.onRefused = (problem) => {
+  if (session.user) endSession(problem);
+};
+
+/** Signs in with a token. The empty token succeeds where the API needs none. */
+export async function signIn(token) {
+  try {
+    if (/[^!-~]/.test(token)) throw new Error('This is not a token. A token begins with instar_ and has no spaces.');
+    credentials.token = token;
+    session.user = await get('whoami');
+  } catch (error) {
+    await endSession(token || error.isTemporary ? error : undefined);
+    return;
+  }
+  sessionStorage.setItem(TOKEN_KEY, token);
+  session.error = undefined;
+  session.onChange();
+}
+
+/** Forgets the token in all tabs. */
+export function signOut() {
+  otherTabs.postMessage({ type: 'sign-out', token: credentials.token });
+  return endSession();
+}
+
+async function endSession(error) {
+  if (!error?.isTemporary) sessionStorage.removeItem(TOKEN_KEY);
+  credentials.token = '';
+  session.user = undefined;
+  session.error = error;
+  session.onChange();
+  session.sso = await optional(get('sso'));
+  redraw();
+}
+
+/** Signs in without asking: with the answer of the identity provider, or with a token from the address, this tab or another one. */
+export async function restoreSession() {
+  if (isReturnFromSSO()) {
+    await finishSSO().then(signIn, endSession);
+    return;
+  }
+  const given = location.hash.startsWith('#token=') && new URLSearchParams(location.hash.slice(1)).get('token');
+  if (given !== false) history.replaceState(null, '', '#/');
+  await signIn(given || sessionStorage.getItem(TOKEN_KEY) || '');
+  if (!session.user && !session.error) otherTabs.postMessage({ type: 'ask' });
+}
+
+// The API decides what a user may do. These functions only hide what it would refuse.
+
+export const canOperate = () => ['admin', 'operator'].includes(session.user.role);
+export const canAudit = () => canOperate() || session.user.role === 'auditor';
+export const canDeploy = () => canOperate() || session.user.role === 'deployer';
+export const canReadLogs = () => session.user.role !== 'viewer';

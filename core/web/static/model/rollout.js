@@ -1,0 +1,52 @@
+/** @file Facts about a Rollout of the API. The Go type core.Rollout has the same rules. */
+
+export const rolloutID = (rollout) => `${rollout.service}/${rollout.number}`;
+
+/** Reports whether the new revision has taken over. */
+export const isGood = ({ phase }) => phase === 'retiring' || phase === 'succeeded';
+export const hasFailed = ({ phase }) => ['failed', 'rolling_back', 'rolled_back'].includes(phase);
+
+/** Reports whether the rollout is complete for the user. */
+export const isDone = (rollout) => isGood(rollout) || ['failed', 'rolled_back', 'superseded'].includes(rollout.phase);
+
+/** Returns the index of the current step, or of the one in which the rollout stopped. */
+export function stepIndex({ phase, steps = [], history = [], canary }) {
+  if (phase === 'succeeded') return steps.length;
+  const reached = [...history.map((entry) => entry.phase), phase].findLast((name) => steps.some((step) => step.phase === name));
+  return reached === 'canary' && canary ? canary.step : steps.findIndex((step) => step.phase === reached);
+}
+
+/** Returns the step that the rollout is in; an empty one if it has stopped. */
+export function currentStep(rollout) {
+  const step = rollout.steps?.[stepIndex(rollout)];
+  return step?.phase === rollout.phase ? step : {};
+}
+
+/** Returns how many approvals the current step still needs. */
+export function missingApprovals(rollout) {
+  const given = (rollout.approvals ?? []).filter(({ step, rejected }) => step === stepIndex(rollout) && !rejected);
+  return Math.max(0, (currentStep(rollout).approval?.by ?? 0) - given.length);
+}
+
+export const isPaused = (rollout) => rollout.phase === 'canary' && Boolean(rollout.canary?.paused);
+export const needsPerson = (rollout) => missingApprovals(rollout) > 0 || isPaused(rollout) || Boolean(currentStep(rollout).manual);
+
+/** Returns the sentence that `instar apply` prints for a rollout that has not succeeded. */
+export function failureSentence(rollout) {
+  const note = rollout.phase === 'superseded' ? rollout.history?.at(-1).note : undefined;
+  return `rollout ${rolloutID(rollout)} ${rollout.phase}: ${rollout.failure?.message ?? note ?? rollout.reason}`;
+}
+
+/**
+ * Returns the periods in which each revision of a service had the traffic, oldest first.
+ * @returns {{revision: number, from: number, to: number}[]}
+ */
+export function servingPeriods(rollouts) {
+  const switches = [];
+  for (const rollout of rollouts.filter((r) => r.switched_at)) {
+    switches.push({ revision: rollout.to, from: Date.parse(rollout.switched_at) });
+    if (rollout.phase === 'rolled_back') switches.push({ revision: rollout.from, from: Date.parse(rollout.phase_at) });
+  }
+  switches.sort((a, b) => a.from - b.from);
+  return switches.map((period, i) => ({ ...period, to: switches[i + 1]?.from ?? Infinity }));
+}

@@ -1,0 +1,63 @@
+/** @file The address of each view. */
+
+import { card, empty, heading, link } from './ui/parts.js';
+import { auditView } from './views/audit.js';
+import { driverView } from './views/driver.js';
+import { driversView } from './views/drivers.js';
+import { eventsView } from './views/events.js';
+import { instancesView } from './views/instances.js';
+import { logsView } from './views/logs.js';
+import { nodesView } from './views/nodes.js';
+import { overviewView } from './views/overview.js';
+import { policiesView } from './views/policies.js';
+import { recordView } from './views/record.js';
+import { reportsView } from './views/reports.js';
+import { rolloutView } from './views/rollout.js';
+import { rolloutsView } from './views/rollouts.js';
+import { scalingView } from './views/scaling.js';
+import { scalingsView } from './views/scalings.js';
+import { serviceView } from './views/service.js';
+import { snapshotsView } from './views/snapshots.js';
+import { timeMachineView } from './views/time-machine.js';
+import { vulnerabilitiesView } from './views/vulnerabilities.js';
+
+/** A view gets its page, and the parts of the address that stand for each "*". */
+const routes = new Map([
+  ['', overviewView],
+  ['services/*', serviceView],
+  ['rollouts', rolloutsView],
+  ['rollouts/*/*', rolloutView],
+  ['scaling', scalingsView],
+  ['scaling/*', scalingView],
+  ['instances', instancesView],
+  ['instances/*', logsView],
+  ['events', eventsView],
+  ['time', timeMachineView],
+  ['audit', auditView],
+  ['audit/*', recordView],
+  ['policies', policiesView],
+  ['vulnerabilities', vulnerabilitiesView],
+  ['reports', reportsView],
+  ['nodes', nodesView],
+  ['snapshots', snapshotsView],
+  ['drivers', driversView],
+  ['drivers/*/*', driverView],
+]);
+
+/** Names in an address become parts of paths of the API, so they have no characters with a meaning there. */
+const NAME = /^\w[\w.-]*$/;
+
+/**
+ * Creates the view for the address of a page.
+ * @param {import('./lib/page.js').Page} page
+ * @returns {import('./lib/page.js').View}
+ */
+export function viewAt(page) {
+  const [section = '', ...names] = page.path;
+  const view = routes.get(section + '/*'.repeat(names.length));
+  if (view && names.every((name) => NAME.test(name))) return view(page, ...names);
+  return {
+    title: 'Not found',
+    render: () => [heading('Not found'), card('Unknown address', empty('The console has no such view. ', link('#/', 'Go to the overview')))],
+  };
+}

@@ -1,0 +1,64 @@
+/** @file The dialog that confirms each change and asks for its reason, and the message after it. */
+
+import { randomText } from '../lib/bytes.js';
+import { h } from '../lib/dom.js';
+import { SECOND } from '../lib/time.js';
+import { form, input, submit, Task } from './form.js';
+import { icon } from './icons.js';
+import { button, problem } from './parts.js';
+
+const TOAST_TIME = 6 * SECOND;
+
+/**
+ * @typedef {object} Change
+ * @property {string} label The verb on the button.
+ * @property {string} title
+ * @property {string} effect What will happen.
+ * @property {import('../lib/dom.js').Content} [details] A plan, or more fields.
+ * @property {'primary' | 'danger'} [kind]
+ * @property {(options: import('../lib/api.js').Options, values: object) => Promise<object>} send Gets the options for write().
+ */
+
+/** @type {{change: Change, task: Task, requestID: string, closed: AbortController} | undefined} */
+let current;
+let outcome = { text: '', until: 0 };
+
+/** Opens the dialog. All attempts from it have one request id, so the change happens at most once. @param {Change} change */
+export function confirmChange(change) {
+  const requestID = randomText();
+  const closed = new AbortController();
+  const task = new Task(async (values) => {
+    const { note, receipt } = await change.send({ requestID, reason: values.reason, signal: closed.signal }, values);
+    outcome = { text: note ?? (receipt?.seq ? `Done, as record ${receipt.seq} of the audit log.` : 'Done.'), until: Date.now() + TOAST_TIME };
+    if (!closed.signal.aborted) closeDialog();
+  });
+  current = { change, task, requestID, closed };
+}
+
+/** A button that opens the dialog. @param {Change} change */
+export const changeButton = (change) => button(change.label, () => confirmChange(change), change.kind);
+
+/** Closes the dialog, and stops repeating its request. */
+export function closeDialog() {
+  current?.closed.abort();
+  current = undefined;
+  document.querySelector('dialog')?.close(); // returns the focus to the button
+}
+
+/** The open dialog, if there is one. */
+export function dialog() {
+  if (!current) return undefined;
+  const { change, task, requestID } = current;
+  const rendered = (element) => element.open || element.showModal();
+  return h('dialog', { key: requestID, 'aria-labelledby': 'dialog-title', rendered, oncancel: closeDialog },
+    form('stack', task.run,
+      h('h2', { id: 'dialog-title' }, change.title),
+      h('p.muted', change.effect),
+      change.details,
+      input('Reason, for the audit log', 'reason', { maxlength: 300 }),
+      problem(task.error),
+      h('div.row.end', button(task.isRunning ? 'Stop waiting' : 'Cancel', closeDialog), submit(change.label, task, change.kind))));
+}
+
+/** The outcome of the latest change, for some seconds. */
+export const toast = () => h('div.toast', { role: 'status' }, Date.now() < outcome.until && h('p', icon('good'), outcome.text));

@@ -1,0 +1,87 @@
+/** @file How several views show the same objects: services, instances, rollouts and nodes. */
+
+import { bytes, NONE, number } from '../lib/format.js';
+import { isGood, isPaused, rolloutID } from '../model/rollout.js';
+import { ago, badge, code, link } from './parts.js';
+import { revision, transition } from './revisions.js';
+import { table } from './table.js';
+
+export const serviceLink = (name) => link(`#/services/${name}`, name);
+export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
+export const recordLink = (seq) => link(`#/audit/${seq}`, `#${seq}`);
+
+/** Returns the state of a ServiceView in one word. */
+export function serviceState({ service, healthy }) {
+  if (service.deleting) return 'deleting';
+  if (service.count === 0) return 'idle';
+  if (!service.active) return 'not serving';
+  if (healthy === 0) return 'down';
+  return healthy < service.count ? 'degraded' : 'healthy';
+}
+
+/** Returns the state of an InstanceView in one word. */
+export function instanceState({ instance, status }) {
+  if (instance.run) return 'task';
+  if (['failed', 'lost', 'gone'].includes(status?.phase)) return status.phase;
+  if (instance.desired !== 'run') return instance.desired === 'drain' ? 'draining' : 'stopping';
+  if (status?.healthy) return 'healthy';
+  return status?.verified ? 'unhealthy' : 'starting';
+}
+
+/** Returns the state of a NodeView in one word. */
+export function nodeState({ member, status }) {
+  if (member && member.state !== 'active') return member.state;
+  const state = status?.state ?? 'ready';
+  return state === 'ready' && member?.drain ? 'draining' : state;
+}
+
+export function rolloutBadge(rollout) {
+  if (isGood(rollout)) return badge('succeeded');
+  return badge(isPaused(rollout) ? 'paused' : rollout.phase);
+}
+
+/** Returns the measurements in an answer of /v1/load by instance. */
+export const loadByInstance = (load) => new Map(load?.instances?.map((figures) => [figures.instance, figures]));
+
+/** A table of InstanceView. With the result of loadByInstance, it has measurements. */
+export function instanceTable(rows, loads) {
+  const measured = (title, name, format) => loads && [title, ({ instance }) => format(loads.get(instance.id)?.[name]), 'number'];
+  return table({
+    label: 'Instances',
+    rows,
+    key: ({ instance }) => instance.id,
+    none: 'No instances.',
+    columns: [
+      ['Instance', ({ instance }) => instanceLink(instance.id)],
+      ['State', (view) => badge(instanceState(view))],
+      ['Service', ({ instance }) => serviceLink(instance.service)],
+      ['Revision', ({ instance }) => revision(instance.revision)],
+      ['Node', ({ instance }) => instance.node],
+      measured('Requests/s', 'requests', number),
+      measured('CPU', 'cpu', number),
+      measured('Memory', 'memory', bytes),
+      ['Created', ({ instance }) => ago(instance.created), 'number'],
+    ],
+  });
+}
+
+/** Returns the Rollout of each RolloutView, newest first. */
+export const newestRollouts = (views) => views.map((view) => view.rollout).sort((a, b) => Date.parse(b.started) - Date.parse(a.started));
+
+/** A table of Rollout. */
+export function rolloutTable(label, rows, none) {
+  return table({
+    label,
+    rows,
+    none,
+    key: rolloutID,
+    columns: [
+      ['Rollout', (rollout) => link(`#/rollouts/${rolloutID(rollout)}`, rolloutID(rollout))],
+      ['State', rolloutBadge],
+      ['Revisions', transition],
+      ['Reason', (rollout) => rollout.failure?.message ?? rollout.reason, 'wide'],
+      ['By', (rollout) => rollout.author ?? NONE],
+      ['Started', (rollout) => ago(rollout.started), 'number'],
+    ],
+  });
+}

@@ -1,0 +1,81 @@
+/** @file The small parts that all views are made of. */
+
+import { h } from '../lib/dom.js';
+import { dateTime, duration, NONE, words } from '../lib/format.js';
+import { now } from '../lib/time.js';
+import { icon } from './icons.js';
+
+/** @typedef {'good' | 'info' | 'warn' | 'bad'} Tone */
+
+/** The states of the API by their tone. All others are grey. */
+const STATES = {
+  good: ['healthy', 'ready', 'succeeded', 'pass', 'added', 'created', 'create'],
+  info: ['provisioning', 'verifying', 'canary', 'switching', 'baking', 'starting', 'decision', 'changed', 'return', 'scale', 'update'],
+  warn: ['warning', 'warn', 'approving', 'paused', 'draining', 'degraded', 'unreachable', 'inconclusive', 'rolling_back', 'medium'],
+  bad: ['critical', 'high', 'deny', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'down', 'lost', 'removed', 'deleted'],
+};
+
+/** @returns {Tone | undefined} */
+export const toneOf = (state) => Object.keys(STATES).find((tone) => STATES[tone].includes(state));
+
+export const badge = (state, tone = toneOf(state)) => h('span.badge', { class: tone }, words(state));
+export const link = (href, ...content) => h('a', { href }, content);
+export const muted = (...content) => h('span.muted', content);
+export const code = (text) => h('code', text);
+export const empty = (...content) => h('p.empty', content);
+export const padded = (...content) => h('div.padded', content);
+export const columns = (...cards) => h('div.columns', cards);
+
+/** Text for screen readers only. */
+export const spoken = (text) => h('span.spoken', text);
+
+/** @param {'primary' | 'danger'} [kind] */
+export const button = (label, onclick, kind) => h('button.button', { type: 'button', key: label, class: kind, onclick }, label);
+
+/** The head of a view. `parent` is a link to the view above it. */
+export function heading(title, { parent, state, about, actions } = {}) {
+  return h('div.heading',
+    h('div',
+      h('div.title', parent && h('span.parent', parent), h('h1', title), state),
+      about && h('p.muted', about)),
+    h('div.row', actions));
+}
+
+/** A section with a title. `aside` stands beside the title. */
+export function card(title, content, aside) {
+  return h('section.card', h('div.card-head', h('h2', title), h('div.row', aside)), content);
+}
+
+/** A message that stands out. @param {Tone} tone */
+export function callout(tone, message, ...details) {
+  return h('div.callout', { class: tone, role: tone === 'bad' ? 'alert' : 'status' }, icon(tone), h('div', h('p', h('strong', message)), details));
+}
+
+/** An error with its remedy; nothing without an error. */
+export const problem = (error) => error && callout('bad', error.message, error.hint && h('p', error.hint));
+
+/** Large numbers, each as [label, value, note]. */
+export function figures(...all) {
+  return h('dl.figures', all.map(([label, value, note]) => h('div', h('dt', label), h('dd', h('b', value), ' ', muted(note)))));
+}
+
+/** Values by their labels. Empty values are left out. */
+export function facts(values) {
+  const present = Object.entries(values).filter(([, value]) => value || value === 0);
+  return h('dl.facts', present.map(([label, value]) => h('div', { key: label }, h('dt', label), h('dd', value))));
+}
+
+/** A time as "5m ago" or "in 2h". */
+export function ago(time) {
+  if (!time) return NONE;
+  const past = now() - new Date(time);
+  return h('time', { title: dateTime(time) }, past > -1000 ? `${duration(past)} ago` : `in ${duration(-past)}`);
+}
+
+/** A list of the API's Diff. */
+export function diff(changes) {
+  return changes?.length > 0 && h('ul.diff', changes.map((change) =>
+    h('li', h('span', change.path), ' ',
+      change.old && h('del', spoken('from '), change.old), ' ',
+      change.new && h('ins', spoken('to '), change.new))));
+}

@@ -1,0 +1,54 @@
+/** @file Tables. A long one has only its visible rows in the document. */
+
+import { h } from '../lib/dom.js';
+import { empty } from './parts.js';
+
+/** Up to this many rows are all in the document, where the browser's search finds them. */
+const MAX_PLAIN_ROWS = 200;
+/** In pixels, as in parts.css. */
+const ROW_HEIGHT = 44;
+/** Rows above and below the visible ones, for fast scrolling and the Tab key. */
+const SPARE_ROWS = 12;
+
+/** @type {Map<string, Element>} The scrolling element of each table, by label. */
+const scrollers = new Map();
+
+/**
+ * A title, a function that returns the content of a cell, and a layout. A wide column takes the spare room and wraps.
+ * @typedef {[string, (row: object) => import('../lib/dom.js').Content, ('number' | 'wide')?]} Column
+ */
+
+function visibleRange(label, total) {
+  const length = Math.ceil(innerHeight / ROW_HEIGHT) + 2 * SPARE_ROWS;
+  const top = Math.floor((scrollers.get(label)?.scrollTop ?? 0) / ROW_HEIGHT);
+  const first = Math.max(0, Math.min(top - SPARE_ROWS, total - length));
+  return [first, Math.min(first + length, total)];
+}
+
+const spacer = (rows) => rows > 0 && h('tr', { 'aria-hidden': 'true', style: { height: `${rows * ROW_HEIGHT}px` } });
+
+/**
+ * @param {object} table
+ * @param {string} table.label Unique in its view.
+ * @param {object[]} [table.rows]
+ * @param {(Column | false)[]} table.columns
+ * @param {(row: object) => string} [table.key] Identifies a row, so that the focus stays with it.
+ * @param {import('../lib/dom.js').Content} [table.none] Shown instead of an empty table.
+ */
+export function table({ label, rows, columns, key, none = 'None.' }) {
+  if (!rows?.length) return empty(none);
+  const shown = columns.filter(Boolean);
+  const isLong = rows.length > MAX_PLAIN_ROWS;
+  const [first, end] = isLong ? visibleRange(label, rows.length) : [0, rows.length];
+  const onscroll = (event) => scrollers.set(label, event.target);
+
+  return h('div.table', { class: isLong && 'long', role: 'group', 'aria-label': label, tabindex: 0, onscroll },
+    h('table', { 'aria-rowcount': rows.length + 1 },
+      h('thead', h('tr', { 'aria-rowindex': 1 }, shown.map(([title, , layout]) => h('th', { scope: 'col', class: layout }, title)))),
+      h('tbody',
+        spacer(first),
+        rows.slice(first, end).map((row, i) =>
+          h('tr', { key: key?.(row) ?? first + i, 'aria-rowindex': first + i + 2 },
+            shown.map(([, cell, layout]) => h('td', { class: layout }, cell(row))))),
+        spacer(rows.length - end))));
+}

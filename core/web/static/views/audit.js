@@ -1,0 +1,85 @@
+/** @file The audit explorer: searches the log by who, what, why and when. */
+
+import { get, queryString } from '../lib/api.js';
+import { h } from '../lib/dom.js';
+import { saveFile } from '../lib/files.js';
+import { count, dateTime } from '../lib/format.js';
+import { checkbox, form, input, submit, Task } from '../ui/form.js';
+import { recordLink } from '../ui/objects.js';
+import { button, card, code, heading, muted, problem } from '../ui/parts.js';
+import { table } from '../ui/table.js';
+
+/** The beginnings of the principals under which instar records its own work. */
+const INTERNAL_PRINCIPALS = 'controller,agent:';
+
+/** Returns the time of a datetime-local field for the API, which explains an invalid one. */
+const timestamp = (local) => local && (new Date(local).toJSON() ?? local);
+
+async function saveCheckpoint() {
+  const { head, note } = await get('audit/checkpoint');
+  saveFile(`checkpoint-${head.size}.txt`, note);
+}
+
+/** @returns {import('../lib/page.js').View} */
+export function auditView(page) {
+  const saving = new Task(saveCheckpoint);
+
+  function load() {
+    const { principal, verb, object, reason, since, until, before, all } = page.query;
+    const without = !all && !principal && INTERNAL_PRINCIPALS;
+    return get('audit/records', { principal, verb, object, reason, before, without, since: timestamp(since), until: timestamp(until), limit: 50 });
+  }
+
+  const pageLink = (label, before) => h('a.button', { href: `#/audit${queryString({ ...page.query, before })}` }, label);
+
+  const render = ({ items, next, seq }) => [
+    heading('Audit log', {
+      about: `${count(seq, 'record')}. Keep a checkpoint outside the cluster, and you can prove later that none was changed.`,
+      actions: button('Download checkpoint', saving.run),
+    }),
+    problem(saving.error),
+    h('div.card.padded', { role: 'search' }, searchForm(page)),
+    card('Records', recordTable(items, next), [page.query.before && pageLink('Newest'), next && pageLink('Older', next)]),
+  ];
+  return { title: 'Audit log', kinds: page.query.before ? [] : undefined, load, render };
+}
+
+function searchForm(page) {
+  const criterion = (label, name, props) => input(label, name, { value: page.query[name], ...props });
+  function search(values) {
+    const trimmed = Object.entries(values).map(([name, value]) => [name, value.trim()]);
+    page.reload({ before: undefined, all: undefined, ...Object.fromEntries(trimmed) });
+  }
+  return form('stack', search,
+    h('div.inline',
+      criterion('Who', 'principal', { placeholder: 'token:ci' }),
+      criterion('What', 'verb', { placeholder: 'service.apply' }),
+      criterion('Object', 'object', { placeholder: 'service/shop' }),
+      criterion('Why', 'reason', { placeholder: 'a part of the reason' })),
+    h('div.inline',
+      criterion('From', 'since', { type: 'datetime-local' }),
+      criterion('Until', 'until', { type: 'datetime-local' }),
+      checkbox('Include what instar did by itself', 'all', { checked: Boolean(page.query.all) }),
+      submit('Search')));
+}
+
+function recordTable(rows, next) {
+  function written({ txn: { ops } }) {
+    const { kind, id } = ops.find((op) => op.kind === 'service') ?? ops[0];
+    return [`${kind}/${id}`, ops.length > 1 && muted(` +${ops.length - 1}`)];
+  }
+  return table({
+    label: 'Records',
+    rows,
+    key: (row) => row.seq,
+    none: next ? `No record matches, back to record ${next}. "Older" continues the search.` : 'No record matches.',
+    columns: [
+      ['Record', (row) => recordLink(row.seq)],
+      ['Time', (row) => muted(dateTime(row.txn.meta.time))],
+      ['Who', (row) => row.txn.meta.principal],
+      ['What', (row) => code(row.txn.meta.verb)],
+      ['Objects', written],
+      ['Why', (row) => row.txn.meta.reason, 'wide'],
+    ],
+  });
+}

@@ -1,0 +1,22 @@
+/** @file All instances of the cluster. */
+
+import { list } from '../lib/api.js';
+import { count } from '../lib/format.js';
+import { filterBox, filtered } from '../ui/form.js';
+import { instanceState, instanceTable } from '../ui/objects.js';
+import { card, heading } from '../ui/parts.js';
+
+/** @returns {import('../lib/page.js').View} */
+export function instancesView(page) {
+  const { node } = page.query;
+  const title = node ? `Instances on ${node}` : 'Instances';
+
+  function render(all) {
+    const rows = filtered(page, all, (view) => `${view.instance.id} ${view.instance.node} ${instanceState(view)}`);
+    return [
+      heading(title, { about: 'Open an instance to follow its logs.' }),
+      card(count(rows.length, 'instance'), instanceTable(rows), filterBox(page, 'Filter instances')),
+    ];
+  }
+  return { title, kinds: ['instance', 'instance_status'], load: () => list('instances', { node }), render };
+}

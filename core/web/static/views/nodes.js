@@ -1,0 +1,51 @@
+/** @file The nodes of the cluster, with their targets. */
+
+import { get, list, optional, queryString, write } from '../lib/api.js';
+import { h } from '../lib/dom.js';
+import { count, NONE } from '../lib/format.js';
+import { canOperate } from '../lib/session.js';
+import { changeButton } from '../ui/dialog.js';
+import { nodeState } from '../ui/objects.js';
+import { ago, badge, callout, card, figures, heading, link, toneOf } from '../ui/parts.js';
+import { table } from '../ui/table.js';
+
+/** @returns {import('../lib/page.js').View} */
+export function nodesView() {
+  const load = () => Promise.all([list('cluster/nodes'), optional(get('cluster/status'))]);
+  return { title: 'Nodes', kinds: ['node', 'node_status', 'member'], polls: true, load, render };
+}
+
+const render = ([rows, cluster]) => [
+  heading('Nodes', { about: 'Every node has the whole state. The voters elect the leader.' }),
+  cluster?.risks?.map(({ severity, message, hint }) => callout(toneOf(severity) ?? 'info', message, h('p', hint))),
+  cluster && figures(
+    ['Leader', cluster.leader || 'none', `term ${cluster.term}`],
+    ['Voters', cluster.voters, `quorum ${cluster.quorum}`],
+    ['Failures that the cluster survives', Math.max(cluster.tolerates, 0)]),
+  card(count(rows.length, 'node'), table({
+    label: 'Nodes',
+    rows,
+    key: (row) => row.name,
+    columns: [
+      ['Node', (row) => h('b', row.name)],
+      ['State', (row) => badge(nodeState(row))],
+      ['Role', (row) => (row.leader ? 'leader' : (row.member?.role ?? NONE))],
+      ['Address', (row) => row.member?.address ?? NONE],
+      ['Runs', (row) => link(`#/instances${queryString({ node: row.name })}`, count(row.instances, 'instance'))],
+      ['Targets', (row) => h('div.row', row.node?.targets?.map(targetLink)), 'wide'],
+      ['Version', (row) => row.node?.version],
+      ['Started', (row) => ago(row.node?.started)],
+      canOperate() && ['Action', (row) => row.member?.state === 'active' && drainButton(row), 'number'],
+    ],
+  })),
+];
+
+function targetLink({ kind, driver, name, healthy }) {
+  return link(`#/drivers/${kind}/${driver}`, `${driver}/${name}`, !healthy && [' ', badge('unhealthy')]);
+}
+
+function drainButton({ name, member }) {
+  const send = (options) => write(member.drain ? 'DELETE' : 'POST', `nodes/${name}/drain`, options);
+  if (member.drain) return changeButton({ label: 'End drain', title: `End the drain of ${name}`, effect: 'The node gets new instances again.', send });
+  return changeButton({ label: 'Drain', title: `Drain ${name}`, effect: 'Its instances are replaced on other nodes, and it gets no new ones.', send });
+}

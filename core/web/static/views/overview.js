@@ -1,0 +1,136 @@
+/** @file The overview: what needs a person, then all services and nodes. */
+
+import { get, list, optional } from '../lib/api.js';
+import { h } from '../lib/dom.js';
+import { count, duration, NONE, number, percent, seconds } from '../lib/format.js';
+import { DAY, HOUR, MINUTE, now } from '../lib/time.js';
+import { findConcerns } from '../model/attention.js';
+import { isDone, rolloutID } from '../model/rollout.js';
+import { filterBox, filtered, select } from '../ui/form.js';
+import { icon } from '../ui/icons.js';
+import { nodeState, rolloutBadge, serviceLink, serviceState } from '../ui/objects.js';
+import { badge, button, callout, card, code, figures, heading, link, muted, spoken, toneOf } from '../ui/parts.js';
+import { bands } from '../ui/revisions.js';
+import { table } from '../ui/table.js';
+
+const PERIODS = { hour: HOUR, day: DAY, week: 7 * DAY, month: 30 * DAY };
+const PERIOD_LABELS = { hour: 'Last hour', day: 'Last day', week: 'Last week', month: 'Last month' };
+const FIRST_CONCERNS = 5;
+
+/** @returns {import('../lib/page.js').View} */
+export function overviewView(page) {
+  const history = { rollouts: new Map(), read: 0 };
+
+  /** The list of all rollouts is long, so it is read once a minute. The status has the newest one of each service. */
+  async function loadRollouts(status) {
+    const views = status.services.map((view) => view.rollout).filter(Boolean);
+    const isOld = Date.now() - history.read > MINUTE;
+    const stored = isOld ? await list('rollouts') : [];
+    if (isOld) Object.assign(history, { rollouts: new Map(), read: Date.now() });
+    for (const { rollout } of [...stored, ...views]) history.rollouts.set(rolloutID(rollout), rollout);
+    return [...history.rollouts.values()];
+  }
+
+  async function load() {
+    const [status, nodes, cluster, measured, vulnerable] = await Promise.all([
+      get('status'), list('cluster/nodes'), optional(get('cluster/status')), optional(get('load')), optional(get('vulnerabilities')),
+    ]);
+    const rollouts = await loadRollouts(status);
+    return {
+      status,
+      nodes: nodes.filter((node) => nodeState(node) !== 'removed'),
+      concerns: findConcerns(status, cluster),
+      services: joinServices(status, rollouts, measured, vulnerable),
+      oldest: rollouts.reduce((time, rollout) => Math.min(time, Date.parse(rollout.started)), now()),
+    };
+  }
+
+  const render = ({ status, nodes, concerns, services, oldest }) => [
+    heading('Overview', { about: status.leader ? `${status.leader} is the leader · instar ${status.version}` : 'The cluster has no leader' }),
+    attention(page, concerns),
+    totals(services, nodes),
+    serviceCard(page, services, oldest),
+    card('Nodes', h('ul.tiles.padded', nodes.map(nodeTile)), link('#/nodes', 'Details')),
+  ];
+  return { title: 'Overview', polls: true, load, render };
+}
+
+/** Adds its rollouts, its load and the number of its open vulnerabilities to each ServiceView. */
+function joinServices(status, rollouts, measured, vulnerable) {
+  const rolloutsOf = Map.groupBy(rollouts, (rollout) => rollout.service);
+  const loadOf = new Map(measured?.services?.map((load) => [load.service, load]));
+  const affected = (vulnerable?.vulnerabilities ?? []).flatMap(({ services }) =>
+    [...new Set(services?.filter((one) => one.status === 'open').map((one) => one.service))]);
+  const vulnerabilitiesOf = Map.groupBy(affected, (name) => name);
+  return status.services.map((view) => {
+    const { name } = view.service;
+    return { ...view, name, rollouts: rolloutsOf.get(name) ?? [], load: loadOf.get(name) ?? {}, vulnerabilities: vulnerabilitiesOf.get(name)?.length };
+  });
+}
+
+function attention(page, concerns) {
+  if (concerns.length === 0) return callout('good', 'Nothing needs your attention.');
+  const shown = page.query.concerns ? concerns : concerns.slice(0, FIRST_CONCERNS);
+  function item({ severity, message, hint, href }) {
+    const tone = toneOf(severity);
+    return h('li', { key: message },
+      h('span.symbol', { class: tone }, icon(tone ?? 'info'), spoken(severity)),
+      h('div', h('p', message), hint && h('p.muted', hint)),
+      href && h('a.button', { href, class: severity === 'decision' && 'primary' }, severity === 'decision' ? 'Review' : 'Open', spoken(`: ${message}`)));
+  }
+  return card('Needs attention', h('ul.concerns', shown.map(item)),
+    shown.length < concerns.length && button(`Show all ${concerns.length}`, () => page.setQuery({ concerns: 'all' })));
+}
+
+function totals(services, nodes) {
+  const sum = (valueOf) => services.reduce((total, service) => total + (valueOf(service) ?? 0), 0);
+  const requests = services.some(({ load }) => 'requests' in load) ? sum(({ load }) => load.requests) : undefined;
+  const rollingOut = services.filter(isRollingOut).length;
+  return figures(
+    ['Services', number(services.length), rollingOut > 0 && `${rollingOut} rolling out`],
+    ['Healthy instances', number(sum(({ healthy }) => healthy)), `of ${number(sum(({ service }) => service.count))}`],
+    ['Requests per second', number(requests), requests > 0 && `${percent(sum(({ load }) => load.errors) / requests)} errors`],
+    ['Ready nodes', nodes.filter((node) => nodeState(node) === 'ready').length, `of ${nodes.length}`]);
+}
+
+const isRollingOut = ({ rollout: view }) => view && !isDone(view.rollout);
+
+function findings({ name, violations, vulnerabilities, drifts }) {
+  const all = [
+    violations?.length && link('#/policies', badge(count(violations.length, 'violation'), 'warn')),
+    vulnerabilities && link(`#/vulnerabilities?service=${name}`, badge(count(vulnerabilities, 'vulnerability', 'vulnerabilities'), 'bad')),
+    drifts?.length && badge('drift', 'warn'),
+  ].filter(Boolean);
+  return all.length > 0 ? all.map((finding) => [finding, ' ']) : muted(NONE);
+}
+
+function serviceCard(page, services, oldest) {
+  const period = Object.hasOwn(PERIODS, page.query.period) ? page.query.period : 'day';
+  const start = Math.max(oldest, now() - PERIODS[period]);
+  const progress = ({ rollout }) => link(`#/rollouts/${rolloutID(rollout)}`, rolloutBadge(rollout));
+  const content = table({
+    label: 'Services',
+    rows: filtered(page, services, (row) => `${row.name} ${serviceState(row)}`),
+    key: (row) => row.name,
+    none: services.length > 0 ? 'No service matches the filter.' : ['No services yet. Begin with ', code('instar init'), '.'],
+    columns: [
+      ['Service', (row) => serviceLink(row.name)],
+      ['State', (row) => (isRollingOut(row) ? progress(row.rollout) : badge(serviceState(row)))],
+      ['Healthy', (row) => [row.healthy, muted(` / ${row.service.count}`)], 'number'],
+      [`Revisions in the last ${duration(now() - start)}`, (row) => bands(row.rollouts, start), 'wide'],
+      ['Req/s', (row) => number(row.load.requests), 'number'],
+      ['p99', (row) => seconds(row.load.latency), 'number'],
+      ['CPU', (row) => number(row.load.cpu), 'number'],
+      ['Findings', findings],
+    ],
+  });
+  const onchange = (event) => page.setQuery({ period: event.target.value });
+  return card('Services', content, [filterBox(page, 'Filter services'), select(PERIOD_LABELS, { 'aria-label': 'Period', value: period, onchange })]);
+}
+
+function nodeTile(node) {
+  const role = node.leader ? 'leader' : node.member?.role;
+  return h('li', { key: node.name },
+    h('div', h('b', node.name), h('p.muted', role && `${role} · `, count(node.instances, 'instance'))),
+    badge(nodeState(node)));
+}

@@ -1,0 +1,134 @@
+/** @file One rollout, live: its steps, the share of the traffic, the instances, and the measurements that decide. */
+
+import { get, list, objects, optional } from '../lib/api.js';
+import { h } from '../lib/dom.js';
+import { clock, count, duration, number, period } from '../lib/format.js';
+import { now } from '../lib/time.js';
+import { failureSentence, hasFailed, isDone, isGood, needsPerson, stepIndex } from '../model/rollout.js';
+import { icon } from '../ui/icons.js';
+import { instanceLink, instanceState, loadByInstance, rolloutBadge, serviceLink } from '../ui/objects.js';
+import { ago, badge, callout, card, columns, diff, empty, heading, link, muted, padded, spoken } from '../ui/parts.js';
+import { colourOf, revision, trafficBar, transition } from '../ui/revisions.js';
+import { rolloutActions } from './rollout-actions.js';
+import { analysisCard } from './rollout-analysis.js';
+
+const STEP_NAMES = {
+  provisioning: 'Provision', verifying: 'Verify', approving: 'Approval', canary: 'Canary', switching: 'Switch', baking: 'Bake', retiring: 'Keep warm',
+};
+/** For each revision. The view of the service has all. */
+const MAX_INSTANCES = 12;
+
+/** @returns {import('../lib/page.js').View} */
+export function rolloutView(page, service, ordinal) {
+  const id = `${service}/${ordinal}`;
+  let changes;
+
+  async function load() {
+    const [{ rollout, progress }, current, instances, routes, verdicts, measured] = await Promise.all([
+      get(`rollouts/${id}`), get(`services/${service}`), list('instances', { service }), list('routes', { service }),
+      objects('verdict', { prefix: id }), optional(get('load', { service })),
+    ]);
+    if (rollout.from) changes ??= (await optional(get(`services/${service}/diff`, { from: rollout.from, to: rollout.to })))?.changes;
+    return { rollout, progress, newest: current.service.rollouts, instances, routes, verdict: verdicts.get(id), loads: loadByInstance(measured) };
+  }
+
+  function render({ rollout, progress, newest, instances, routes, verdict, loads }) {
+    const isNewest = newest === rollout.number;
+    return [
+      heading(id, {
+        parent: link('#/rollouts', 'Rollouts'),
+        state: rolloutBadge(rollout),
+        about: [serviceLink(service), ' ', transition(rollout), ' · started ', ago(rollout.started), rollout.author && ` by ${rollout.author}`],
+        actions: isNewest ? rolloutActions(rollout) : h('a.button', { href: `#/rollouts/${service}/${newest}` }, 'Newest rollout'),
+      }),
+      summary(rollout, progress),
+      rollout.steps && steps(rollout, progress),
+      columns(isNewest && trafficCard(routes, instances, loads), analysisCard(rollout, verdict)),
+      columns(
+        card('History', history(rollout)),
+        card('Changes', changes?.length ? padded(diff(changes)) : empty('There is no earlier revision to compare with.'))),
+    ];
+  }
+  return { title: `Rollout ${id}`, polls: true, load, render };
+}
+
+/** The state in a sentence, with the output of failed instances. */
+function summary(rollout, { waiting, undecided, troubles = [] }) {
+  const output = (logs) => logs?.length > 0 && h('pre', logs.join('\n'));
+  if (hasFailed(rollout)) return callout('bad', failureSentence(rollout), output(rollout.failure?.logs));
+  if (rollout.phase === 'superseded') return callout('info', failureSentence(rollout));
+  if (isGood(rollout)) return callout('good', `Revision ${rollout.to} has taken over.`);
+  const tone = needsPerson(rollout) || undecided ? 'warn' : 'info';
+  return callout(tone, `Waits for ${waiting ?? 'the next step'}`,
+    undecided && h('p', undecided),
+    troubles.slice(0, 3).map(({ instance, node, message, logs }) => [h('p', `${instance} on ${node}: ${message}`), output(logs)]));
+}
+
+/** Returns what a step is declared to wait for. */
+function stepPlan(step) {
+  if (step.approval) return count(step.approval.by, 'approval');
+  if (step.manual) return 'until promoted';
+  if (step.pause) return period(step.pause);
+  return step.tasks?.join(', ') ?? { provisioning: 'new instances', verifying: 'health checks', switching: 'all traffic' }[step.phase];
+}
+
+/** Returns how far the current step is. */
+function stepProgress(step, progress) {
+  const until = { canary: progress.step_until, baking: progress.bake_until, retiring: progress.keep_until }[step.phase];
+  if (Date.parse(until) > now()) return `${duration(Date.parse(until) - now())} left`;
+  if (step.phase === 'provisioning') return `${progress.created} of ${progress.wanted} created`;
+  if (step.phase === 'verifying') return `${progress.healthy} of ${progress.wanted} healthy`;
+  if (step.phase === 'switching' && step.replace) return `${progress.replaced ?? 0} of ${progress.wanted} replaced`;
+  return stepPlan(step);
+}
+
+function steps(rollout, progress) {
+  const reached = stepIndex(rollout);
+  const hasStopped = hasFailed(rollout) || (isDone(rollout) && !isGood(rollout));
+  function stateOf(index) {
+    if (index !== reached) return index < reached ? 'done' : 'ahead';
+    return hasStopped ? 'stopped' : 'current';
+  }
+  return h('ol.card.steps', { 'aria-label': 'Steps' }, rollout.steps.map((step, index) => {
+    const state = stateOf(index);
+    return h('li', { class: state, 'aria-current': state === 'current' && 'step' },
+      h('span.mark', state === 'done' && icon('check'), state === 'stopped' && icon('cross'), spoken(state)),
+      h('b', STEP_NAMES[step.phase] ?? step.phase, step.weight && ` ${step.weight}%`),
+      muted(state === 'current' ? stepProgress(step, progress) : stepPlan(step)));
+  }));
+}
+
+function trafficCard(routes, instances, loads) {
+  const serving = instances.filter(({ instance }) => !instance.run);
+  const pools = [...Map.groupBy(serving, ({ instance }) => instance.revision)].sort(([a], [b]) => a - b);
+  return card('Traffic and instances', padded(
+    routes.map(({ route }) => trafficBar(route)),
+    h('div.pools', pools.map(([ordinal, members]) => pool(ordinal, members, loads)))));
+}
+
+/** The instances of one revision. Of many, it shows those first that start, drain or fail. */
+function pool(ordinal, members, loads) {
+  const { healthy = [], others = [] } = Object.groupBy(members, (view) => (instanceState(view) === 'healthy' ? 'healthy' : 'others'));
+  const shown = members.length > MAX_INSTANCES ? [...others, ...healthy].slice(0, MAX_INSTANCES) : members;
+  function tile(view) {
+    const { id, node } = view.instance;
+    const requests = loads.get(id)?.requests;
+    return h('li', { key: id, class: instanceState(view) },
+      h('div', instanceLink(id), h('p.muted', node, requests !== undefined && ` · ${number(requests)} req/s`)),
+      badge(instanceState(view)));
+  }
+  return h('div.pool', { key: ordinal, class: colourOf(ordinal) },
+    h('h3', revision(ordinal), ' ', muted(`${healthy.length} of ${members.length} healthy`)),
+    h('ul.tiles', shown.map(tile)),
+    shown.length < members.length && link(`#/services/${members[0].instance.service}`, `${members.length - shown.length} more`));
+}
+
+function history({ history: phases = [], approvals = [], verdicts = [] }) {
+  const entries = [
+    ...verdicts.map(({ at, outcome, text }) => ({ at, state: outcome, text })),
+    ...approvals.map(({ at, by, reason, rejected }) => ({ at, state: rejected ? 'rejected' : 'approved', text: [`by ${by}`, reason && `: ${reason}`] })),
+    ...phases.map(({ at, phase, note }) => ({ at, state: phase, text: note })),
+  ].sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
+  const items = entries.map(({ at, state, text }, key) => h('li', { key }, muted(clock(at)), h('span', badge(state)), h('span', text)));
+  return h('ol.history.padded', items.reverse());
+}

@@ -1,0 +1,97 @@
+/** @file One service: its load, revisions, instances and rollouts. */
+
+import { get, list, optional, write } from '../lib/api.js';
+import { h } from '../lib/dom.js';
+import { bytes, dateTime, number, seconds } from '../lib/format.js';
+import { canAudit, canDeploy } from '../lib/session.js';
+import { changeButton } from '../ui/dialog.js';
+import { input } from '../ui/form.js';
+import { instanceTable, loadByInstance, newestRollouts, rolloutTable, serviceState } from '../ui/objects.js';
+import { ago, badge, callout, card, code, figures, heading, link, padded } from '../ui/parts.js';
+import { bands, revision, trafficBar } from '../ui/revisions.js';
+import { table } from '../ui/table.js';
+
+/** @returns {import('../lib/page.js').View} */
+export function serviceView(page, service) {
+  async function load() {
+    const [view, revisions, instances, rollouts, routes, measured] = await Promise.all([
+      get(`services/${service}`), get(`services/${service}/revisions`),
+      list('instances', { service }), list('rollouts', { service }), list('routes', { service }), optional(get('load', { service })),
+    ]);
+    return { view, revisions: revisions.items, instances, rollouts: newestRollouts(rollouts), routes, measured };
+  }
+  return { title: service, polls: true, load, render };
+}
+
+function render({ view, revisions, instances, rollouts, routes, measured }) {
+  const { service } = view;
+  const load = measured?.services?.[0] ?? {};
+  return [
+    heading(service.name, { parent: link('#/', 'Overview'), state: badge(serviceState(view)), actions: actions(view) }),
+    view.waiting && callout('warn', `Waits for ${view.waiting}`),
+    view.troubles?.slice(0, 3).map(({ instance, node, message, logs }) =>
+      callout('bad', `${instance} on ${node}: ${message}`, logs && h('pre', logs.join('\n')))),
+    view.violations?.map(({ policy, message }) => callout('warn', `Violates the policy ${policy}`, h('p', message))),
+    view.drifts?.map(({ message }) => callout('warn', 'Drift', h('p', message))),
+    figures(
+      ['Healthy instances', view.healthy, `of ${service.count}`],
+      ['Requests per second', number(load.requests), load.errors > 0 && `${number(load.errors)} fail`],
+      ['Latency, p99', seconds(load.latency)],
+      ['CPU cores', number(load.cpu), `${bytes(load.memory)} memory`]),
+    routes.length > 0 && card('Traffic', padded(routes.map(({ route }) => trafficBar(route)))),
+    card('Instances', instanceTable(instances, loadByInstance(measured))),
+    card('Revisions', [rollouts.length > 0 && timeline(rollouts), revisionTable(service, revisions)]),
+    card('Rollouts', rolloutTable('Rollouts', rollouts)),
+  ];
+}
+
+function timeline(rollouts) {
+  const start = Date.parse(rollouts.at(-1).started);
+  return padded(h('div', bands(rollouts, start), h('div.axis', h('span', dateTime(start)), h('span', 'now'))));
+}
+
+function actions({ service: { name, count }, scaling }) {
+  return [
+    h('a.button', { href: `#/events?service=${name}` }, 'Events'),
+    canAudit() && h('a.button', { href: `#/audit?object=service/${name}` }, 'Audit log'),
+    scaling && h('a.button', { href: `#/scaling/${name}` }, 'Scaling'),
+    canDeploy() && !scaling && changeButton({
+      label: 'Scale',
+      title: `Scale ${name}`,
+      effect: 'New instances get requests when they are healthy. Surplus instances drain first.',
+      details: input('Instances', 'count', { type: 'number', min: 0, required: true, value: count }),
+      send: (options, values) => write('POST', `services/${name}/scale`, { ...options, body: { count: Number(values.count) } }),
+    }),
+    canDeploy() && changeButton({
+      label: 'Restart',
+      title: `Restart ${name}`,
+      effect: 'Every instance is replaced by a new one of the same revision.',
+      send: (options) => write('POST', `services/${name}/restart`, options),
+    }),
+  ];
+}
+
+function revisionTable(service, rows) {
+  function use({ number: to }) {
+    if (to === service.active) return badge('active', 'good');
+    if (to === service.revision) return badge('desired', 'info');
+    return canDeploy() && changeButton({
+      label: `Roll back to r${to}`,
+      title: `Roll ${service.name} back to revision ${to}`,
+      effect: `Revision ${to} gets the traffic when its instances are healthy.`,
+      send: (options) => write('POST', `services/${service.name}/rollback`, { ...options, body: { to } }),
+    });
+  }
+  return table({
+    label: 'Revisions',
+    rows,
+    key: (row) => row.number,
+    columns: [
+      ['Revision', (row) => revision(row.number)],
+      ['Artifact', (row) => code(row.spec.artifact?.source), 'wide'],
+      ['Driver', ({ spec: { compute } }) => link(`#/drivers/compute/${compute.driver}`, compute.driver)],
+      ['Created', (row) => ago(row.created)],
+      ['Use', use, 'number'],
+    ],
+  });
+}
