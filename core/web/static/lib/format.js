@@ -5,7 +5,7 @@ import { DAY, HOUR, MINUTE, SECOND } from './time.js';
 export const NONE = '–';
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
-const small = new Intl.NumberFormat('en', { maximumFractionDigits: 2 });
+const small = new Intl.NumberFormat('en', { maximumSignificantDigits: 2, maximumFractionDigits: 3, roundingPriority: 'lessPrecision' });
 const orNone = (format) => (value) => (value === undefined || value === null ? NONE : format(value));
 const pad = (n) => String(n).padStart(2, '0');
 

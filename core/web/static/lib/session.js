@@ -1,6 +1,6 @@
 /** @file The user of the console. The token is kept in the storage of the tab; new tabs get it from open ones. */
 
-import { credentials, get, optional } from './api.js';
+import { credentials, get } from './api.js';
 import { redraw } from './dom.js';
 import { finishSSO, isReturnFromSSO } from './sso.js';
 
@@ -11,7 +11,7 @@ export const session = {
   user: undefined,
   /** @type {Error | undefined} Why the user must sign in again. */
   error: undefined,
-  /** @type {object | undefined} The answer of /v1/sso. */
+  /** @type {object | undefined} The answer of /v1/sso, or its error. */
   sso: undefined,
   onChange: () => {},
 };
@@ -35,7 +35,7 @@ export async function signIn(token) {
     credentials.token = token;
     session.user = await get('whoami');
   } catch (error) {
-    await endSession(token || error.isTemporary ? error : undefined);
+    endSession(token || error.isTemporary ? error : undefined);
     return;
   }
   sessionStorage.setItem(TOKEN_KEY, token);
@@ -46,16 +46,22 @@ export async function signIn(token) {
 /** Forgets the token in all tabs. */
 export function signOut() {
   otherTabs.postMessage({ type: 'sign-out', token: credentials.token });
-  return endSession();
+  endSession();
 }
 
-async function endSession(error) {
+function endSession(error) {
   if (!error?.isTemporary) sessionStorage.removeItem(TOKEN_KEY);
   credentials.token = '';
   session.user = undefined;
   session.error = error;
   session.onChange();
-  session.sso = await optional(get('sso'));
+  redraw();
+  findProvider();
+}
+
+/** Runs in the background, so that tokens work while the identity provider does not answer. */
+async function findProvider() {
+  session.sso = await get('sso').catch((error) => ({ error }));
   redraw();
 }
 

@@ -1,17 +1,26 @@
 /** @file Finds what needs a person. */
 
 import { count } from '../lib/format.js';
-import { failureSentence, hasFailed, isDone, needsPerson, rolloutID } from './rollout.js';
+import { failureSentence, hasFailed, isDone, needsPerson, rolloutID, waitingSentence } from './rollout.js';
 
 /** @typedef {{severity: string, message: string, hint?: string, href?: string}} Concern */
 
 const ORDER = ['critical', 'decision', 'warning', 'notice'];
 
+/** The view for the command that the hint of a risk names. */
+const VIEWS = new Map([
+  ['cluster', '#/nodes'],
+  ['policy', '#/policies'],
+  ['vulnerabilities', '#/vulnerabilities'],
+  ['patch', '#/vulnerabilities'],
+  ['snapshot', '#/snapshots'],
+]);
+
 function* serviceConcerns({ service, healthy, rollout: view, troubles, waiting }) {
   const rollout = view?.rollout;
   const href = rollout && `#/rollouts/${rolloutID(rollout)}`;
   if (rollout && needsPerson(rollout)) {
-    const hint = view.progress.waiting && `Waits for ${view.progress.waiting}`;
+    const hint = waitingSentence(view.progress);
     yield { severity: 'decision', message: `Revision ${rollout.to} of ${service.name} needs a decision`, hint, href };
   }
   if (rollout && hasFailed(rollout)) yield { severity: 'warning', message: failureSentence(rollout), href };
@@ -36,7 +45,7 @@ function* serviceConcerns({ service, healthy, rollout: view, troubles, waiting }
 export function findConcerns(status, cluster) {
   const all = [
     ...(cluster?.risks ?? []).map((risk) => ({ ...risk, href: '#/nodes' })),
-    ...(status.risks ?? []),
+    ...(status.risks ?? []).map((risk) => ({ ...risk, href: VIEWS.get(risk.hint?.match(/\binstar (\w+)/)?.[1]) })),
     ...status.services.flatMap((view) => [...serviceConcerns(view)]),
   ];
   const distinct = new Map(all.map((concern) => [concern.message, concern]));

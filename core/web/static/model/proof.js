@@ -66,7 +66,7 @@ export async function proveRecord(seq, raw, checkpointText, keysText) {
     throw new Error(`This record or the log does not match your checkpoint. ${origins}`);
   }
   return [
-    `The record on this page has the hash ${toHex(leaf).slice(0, 16)}….`,
+    `The hash of this record begins with ${toHex(leaf).slice(0, 16)}.`,
     `It is record ${seq} of the ${checkpoint.size} records in your checkpoint, and the log has only grown since.`,
     signer ? `${signer} has signed the checkpoint.` : 'The signature was not checked, because you gave no key.',
   ];

@@ -31,6 +31,9 @@ export function missingApprovals(rollout) {
 export const isPaused = (rollout) => rollout.phase === 'canary' && Boolean(rollout.canary?.paused);
 export const needsPerson = (rollout) => missingApprovals(rollout) > 0 || isPaused(rollout) || Boolean(currentStep(rollout).manual);
 
+/** Returns what a rollout waits for, without the command for terminals: the console has buttons. */
+export const waitingSentence = ({ waiting }) => waiting?.replace(/: instar rollout .*$/, '').replace(/^revision/, 'Revision');
+
 /** Returns the sentence that `instar apply` prints for a rollout that has not succeeded. */
 export function failureSentence(rollout) {
   const note = rollout.phase === 'superseded' ? rollout.history?.at(-1).note : undefined;

@@ -76,6 +76,7 @@ export function ago(time) {
 export function diff(changes) {
   return changes?.length > 0 && h('ul.diff', changes.map((change) =>
     h('li', h('span', change.path), ' ',
-      change.old && h('del', spoken('from '), change.old), ' ',
+      change.old && h('del', spoken('from '), change.old),
+      change.old && change.new ? muted(' → ') : ' ',
       change.new && h('ins', spoken('to '), change.new))));
 }

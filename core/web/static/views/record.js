@@ -63,7 +63,7 @@ function proofForm(proof) {
   const onchange = async ({ target: { files: [file] } }) => file && trust('checkpoint', await readTextFile(file));
   return form('stack', proof.run,
     h('p.muted', 'Bring a checkpoint that was kept outside the cluster. Your browser computes the hashes from this record up to its root.'),
-    field('Checkpoint', h('textarea', { name: 'checkpoint', rows: 6, required: true, spellcheck: 'false', value: trusted.checkpoint, oninput })),
+    field('Checkpoint', h('textarea', { name: 'checkpoint', rows: 7, required: true, spellcheck: 'false', value: trusted.checkpoint, oninput })),
     input('Or a file with checkpoints', 'file', { type: 'file', onchange }),
     input('Public keys of nodes (optional)', 'keys', { placeholder: 'the content of signer.pub', spellcheck: 'false', value: trusted.keys, oninput }),
     h('div.row', submit('Verify', proof)),

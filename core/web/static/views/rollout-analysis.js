@@ -23,8 +23,15 @@ export function analysisCard(rollout, stored) {
 
   const { weight } = rollout.steps[verdict.step];
   return card('Measurements',
-    padded(verdict.comparisons.map((one) => comparison(rollout, one)), h('p.muted', verdict.text)),
+    padded(verdict.comparisons.map((one) => comparison(rollout, one)), h('p.muted', verdictSentence(verdict))),
     [muted(`${weight ? `canary ${weight}%` : 'bake'}, at ${clock(verdict.at)}`), badge(verdict.outcome)]);
+}
+
+/** Returns why a Verdict is no pass. The text of a pass would repeat every number. */
+export function verdictSentence({ outcome, text, comparisons }) {
+  const counted = comparisons?.find((one) => one.new_requests);
+  if (outcome !== 'pass' || !counted) return text;
+  return `Within all limits, after ${number(counted.new_requests)} requests to the new revision.`;
 }
 
 function limits({ errors, latency, cpu, requests, queries = [] }) {

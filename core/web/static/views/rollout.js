@@ -2,15 +2,15 @@
 
 import { get, list, objects, optional } from '../lib/api.js';
 import { h } from '../lib/dom.js';
-import { clock, count, duration, number, period } from '../lib/format.js';
+import { clock, count, duration, number, percent, period, seconds } from '../lib/format.js';
 import { now } from '../lib/time.js';
-import { failureSentence, hasFailed, isDone, isGood, needsPerson, stepIndex } from '../model/rollout.js';
+import { failureSentence, hasFailed, isDone, isGood, stepIndex, waitingSentence } from '../model/rollout.js';
 import { icon } from '../ui/icons.js';
 import { instanceLink, instanceState, loadByInstance, rolloutBadge, serviceLink } from '../ui/objects.js';
 import { ago, badge, callout, card, columns, diff, empty, heading, link, muted, padded, spoken } from '../ui/parts.js';
 import { colourOf, revision, trafficBar, transition } from '../ui/revisions.js';
 import { rolloutActions } from './rollout-actions.js';
-import { analysisCard } from './rollout-analysis.js';
+import { analysisCard, verdictSentence } from './rollout-analysis.js';
 
 const STEP_NAMES = {
   provisioning: 'Provision', verifying: 'Verify', approving: 'Approval', canary: 'Canary', switching: 'Switch', baking: 'Bake', retiring: 'Keep warm',
@@ -53,14 +53,14 @@ export function rolloutView(page, service, ordinal) {
 }
 
 /** The state in a sentence, with the output of failed instances. */
-function summary(rollout, { waiting, undecided, troubles = [] }) {
+function summary(rollout, progress) {
+  const { undecided, troubles = [] } = progress;
   const output = (logs) => logs?.length > 0 && h('pre', logs.join('\n'));
   if (hasFailed(rollout)) return callout('bad', failureSentence(rollout), output(rollout.failure?.logs));
   if (rollout.phase === 'superseded') return callout('info', failureSentence(rollout));
   if (isGood(rollout)) return callout('good', `Revision ${rollout.to} has taken over.`);
-  const tone = needsPerson(rollout) || undecided ? 'warn' : 'info';
-  return callout(tone, `Waits for ${waiting ?? 'the next step'}`,
-    undecided && h('p', undecided),
+  if (undecided) return callout('warn', `Waits for ${undecided}`);
+  return callout('info', waitingSentence(progress) ?? 'The next step begins.',
     troubles.slice(0, 3).map(({ instance, node, message, logs }) => [h('p', `${instance} on ${node}: ${message}`), output(logs)]));
 }
 
@@ -69,7 +69,7 @@ function stepPlan(step) {
   if (step.approval) return count(step.approval.by, 'approval');
   if (step.manual) return 'until promoted';
   if (step.pause) return period(step.pause);
-  return step.tasks?.join(', ') ?? { provisioning: 'new instances', verifying: 'health checks', switching: 'all traffic' }[step.phase];
+  return step.tasks?.join(', ') ?? { provisioning: 'new instances', verifying: 'health checks', switching: 'all traffic' }[step.phase] ?? '0s';
 }
 
 /** Returns how far the current step is. */
@@ -112,10 +112,14 @@ function pool(ordinal, members, loads) {
   const shown = members.length > MAX_INSTANCES ? [...others, ...healthy].slice(0, MAX_INSTANCES) : members;
   function tile(view) {
     const { id, node } = view.instance;
-    const requests = loads.get(id)?.requests;
+    const { requests, errors, latency } = loads.get(id) ?? {};
     return h('li', { key: id, class: instanceState(view) },
-      h('div', instanceLink(id), h('p.muted', node, requests !== undefined && ` · ${number(requests)} req/s`)),
-      badge(instanceState(view)));
+      instanceLink(id),
+      badge(instanceState(view)),
+      h('p.muted', node,
+        requests !== undefined && ` · ${number(requests)} req/s`,
+        latency !== undefined && ` · p99 ${seconds(latency)}`,
+        errors > 0 && h('b', ` · ${percent(errors / requests)} errors`)));
   }
   return h('div.pool', { key: ordinal, class: colourOf(ordinal) },
     h('h3', revision(ordinal), ' ', muted(`${healthy.length} of ${members.length} healthy`)),
@@ -125,7 +129,7 @@ function pool(ordinal, members, loads) {
 
 function history({ history: phases = [], approvals = [], verdicts = [] }) {
   const entries = [
-    ...verdicts.map(({ at, outcome, text }) => ({ at, state: outcome, text })),
+    ...verdicts.map((verdict) => ({ at: verdict.at, state: verdict.outcome, text: verdictSentence(verdict) })),
     ...approvals.map(({ at, by, reason, rejected }) => ({ at, state: rejected ? 'rejected' : 'approved', text: [`by ${by}`, reason && `: ${reason}`] })),
     ...phases.map(({ at, phase, note }) => ({ at, state: phase, text: note })),
   ].sort((a, b) => Date.parse(a.at) - Date.parse(b.at));

@@ -39,13 +39,13 @@ export function scalingView(page, service) {
   }
 
   function render({ scaling, decision, simulation, isTrial }) {
-    const { override, count, min, max } = scaling;
+    const { override, min, max } = scaling;
     const onchange = (event) => page.reload({ since: event.target.value });
     return [
       heading(service, {
         parent: link('#/scaling', 'Scaling'),
         state: scalingBadge(scaling),
-        about: `The count is ${count}, and may be ${min} to ${max}.`,
+        about: `Scales between ${min} and ${max} instances.`,
         actions: [h('a.button', { href: `#/services/${service}` }, 'Service'), canDeploy() && overrideButton(scaling)],
       }),
       callout('info', decision.text, override && h('p', `Suspended by ${override.by} until ${dateTime(override.until)}. `, override.reason)),

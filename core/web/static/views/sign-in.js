@@ -4,7 +4,7 @@ import { h } from '../lib/dom.js';
 import { session, signIn } from '../lib/session.js';
 import { beginSSO } from '../lib/sso.js';
 import { form, input, submit, Task } from '../ui/form.js';
-import { button, code, problem } from '../ui/parts.js';
+import { button, callout, code, problem } from '../ui/parts.js';
 
 const withToken = new Task(({ token }) => signIn(token.trim()));
 const withProvider = new Task(() => beginSSO(session.sso.authorization_url));
@@ -16,6 +16,7 @@ export function signInForm() {
       h('img', { src: 'logo.svg', alt: '', width: 44, height: 44 }),
       h('h1', 'Sign in to instar'),
       problem(withProvider.error ?? session.error),
+      session.sso?.error?.status === 503 && callout('warn', 'Single sign-on is not available.', h('p', session.sso.error.message)),
       hasProvider && [button('Continue with single sign-on', withProvider.run, 'primary'), h('p.divider', 'or')],
       form('stack', withToken.run,
         input('Token', 'token', { type: 'password', required: true, placeholder: 'instar_…' }),

@@ -15,7 +15,10 @@ import { table } from '../ui/table.js';
 /** The number of differences that are shown at first, and that each click adds. */
 const CHANGES_STEP = 10;
 
-/** The address has the records `at` and `compare`. Each follows the newest record while it is absent. @returns {import('../lib/page.js').View} */
+/**
+ * The address has the records `at` and `compare`. Each follows the newest record while it is absent.
+ * @returns {import('../lib/page.js').View}
+ */
 export function timeMachineView(page) {
   let shownChanges = CHANGES_STEP;
   const planning = new Task(planReturn);
@@ -52,8 +55,11 @@ export function timeMachineView(page) {
       slider(page, 'at', 'Moment', moment, newest),
       slider(page, 'compare', 'Compared with', other, newest),
       h('div.row.spread',
-        form('inline', jump.run, input('Time', 'time', { type: 'datetime-local', step: 1, required: true }), submit('Jump', jump, '')),
+        form('inline', jump.run,
+          input('Time', 'time', { type: 'datetime-local', step: 1, required: true, value: page.query.at && dateTime(moment.meta.time) }),
+          submit('Jump', jump, '')),
         h('div.row',
+          checkpoints.length > 0 && muted('Checkpoints'),
           checkpoints.map(({ name, seq }) => button(name, () => page.reload({ at: seq }))),
           button('Now', () => page.reload({ at: undefined, compare: undefined }))))),
     columns(
