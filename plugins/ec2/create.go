@@ -124,11 +124,12 @@ func (t *target) runMachine(ctx context.Context, r *request, p placement) error 
 			return durable.Explain(err, t.dir)
 		}
 		out, err := t.ec2.RunInstances(ctx, in, func(o *ec2.Options) { o.Retryer = aws.NopRetryer{} })
-		if err == nil {
-			for _, launched := range out.Instances {
-				launched.Tags = in.TagSpecifications[0].Tags // the answer need not have them
-				t.inventory.add(launched)
+		if err == nil && len(out.Instances) > 0 {
+			out.Instances[0].Tags = in.TagSpecifications[0].Tags            // the answer need not have them
+			if m := newMachine(out.Instances[0]); !m.isLaunchedByDriver() { // it would never be listed
+				return errors.Join(sdk.Unsupported("this cloud replaces client tokens, so the driver cannot tell its machines from copies"), t.terminate(ctx, m))
 			}
+			t.inventory.add(out.Instances[0])
 		}
 		if !isThrottled(err) || attempt == maxAttempts || backoff.Wait(ctx) != nil {
 			return err

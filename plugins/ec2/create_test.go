@@ -74,6 +74,13 @@ func TestI4DuplicatesAreTerminated(t *testing.T) {
 	}
 }
 
+func TestI4ReplacedTokensLeaveNoMachine(t *testing.T) {
+	a := newAccount(t, nil)
+	a.Behave(ec2test.Behavior{Token: "ABCDE"})
+	a.refuse(a.spec("web-1", nil), sdk.CodeUnsupported, "client tokens")
+	a.await("the end of the machine", func() bool { return len(a.Machines()) == 0 })
+}
+
 func TestStaleAnswersLoseNoMachine(t *testing.T) {
 	a := newAccount(t, nil)
 	spec := a.spec("web-1", nil)

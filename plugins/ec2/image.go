@@ -62,7 +62,7 @@ func (t *target) findImage(ctx context.Context, source, digest string) (found *i
 	}
 	switch {
 	case strings.Contains(codeOf(err), "NotFound"), hasCode(err, "InvalidAMIID.Unavailable"):
-		return nil, sdk.NotFound("%s is not available in %s: %s", source, t.config.Region, explain(err).Error())
+		return nil, sdk.NotFound("%s is not available in %s (%s); images and launch templates belong to one region", source, t.config.Region, codeOf(err))
 	case err != nil:
 		return nil, explain(err)
 	case found == nil && digest != "":

@@ -154,7 +154,9 @@ func (r *request) setDisks(in *ec2.RunInstancesInput) error {
 			return aws.ToString(d.DeviceName) == aws.ToString(disk.DeviceName)
 		}
 		if disk.Ebs != nil && !slices.ContainsFunc(in.BlockDeviceMappings, isSame) {
-			in.BlockDeviceMappings = append(in.BlockDeviceMappings, types.BlockDeviceMapping{DeviceName: disk.DeviceName, Ebs: &types.EbsBlockDevice{}})
+			in.BlockDeviceMappings = append(in.BlockDeviceMappings, types.BlockDeviceMapping{
+				DeviceName: disk.DeviceName, Ebs: &types.EbsBlockDevice{VolumeSize: disk.Ebs.VolumeSize},
+			})
 		}
 	}
 	for _, disk := range in.BlockDeviceMappings {

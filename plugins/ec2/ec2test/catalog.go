@@ -84,6 +84,7 @@ type Image struct {
 	Architecture string `xml:"architecture"`
 	Root         string `xml:"rootDeviceName"`
 	Disk         string `xml:"blockDeviceMapping>item>deviceName"`
+	GiB          int    `xml:"blockDeviceMapping>item>ebs>volumeSize"`
 	DeletesDisk  bool   `xml:"blockDeviceMapping>item>ebs>deleteOnTermination"`
 }
 
@@ -92,7 +93,7 @@ func (c *Cloud) AddImage(id, name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	created := fmt.Sprintf("%d-01-01T00:00:00.000Z", 2020+len(c.images))
-	c.images = append(c.images, Image{id, name, "available", created, "x86_64", "/dev/xvda", "/dev/xvda", false})
+	c.images = append(c.images, Image{id, name, "available", created, "x86_64", "/dev/xvda", "/dev/xvda", 8, false})
 }
 
 func (c *Cloud) describeImages(q query, out *response) *failure {

@@ -28,6 +28,7 @@ type Behavior struct {
 	ThrottleEach int           // every nth call of each action is throttled
 	PageSize     int           // the most items on a page; 0: as requested
 	IgnoreTokens bool          // like some compatible clouds
+	Token        string        // replaces the client token of every machine
 	LoseLaunches int           // so many launches succeed, but the caller gets an internal error
 	ConsoleBytes int           // 0: 64 KiB
 	Xen          bool          // machines have no live console

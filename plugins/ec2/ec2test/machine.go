@@ -145,11 +145,14 @@ func (c *Cloud) runInstances(q query, out *response) *failure {
 		return fail("InvalidParameterValue", "A tag or the client token exceeds the maximum length")
 	case len(template.Interfaces) > 0 && (q.Has("SubnetId") || q.Has("SecurityGroupId.1")):
 		return fail("InvalidParameterCombination", "Network interfaces and an instance-level subnet ID may not be specified on the same request")
+	case q.Has("BlockDeviceMapping.1.DeviceName") && !q.Has("BlockDeviceMapping.1.Ebs.VolumeSize"):
+		return fail("MissingParameter", "The request must contain the parameter size or snapshotId")
 	case q.Has("KeyName"):
 		return fail("InvalidKeyPair.NotFound", "The key pair '%s' does not exist", q.Get("KeyName"))
 	case slices.ContainsFunc(c.behavior.Full, func(full string) bool { return full == m.Zone || full == m.Type || full == m.Lifecycle }):
 		return fail("InsufficientInstanceCapacity", "We currently do not have sufficient %s capacity in the Availability Zone you requested (%s).", m.Type, m.Zone)
 	}
+	m.Token = cmp.Or(c.behavior.Token, m.Token)
 	ctx, cancel := context.WithCancel(context.Background())
 	m.shutDown = cancel
 	c.machines, out.Instances = append(c.machines, m), []*Machine{m}
