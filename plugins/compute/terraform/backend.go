@@ -27,6 +27,7 @@ const (
 	workspacePrefix = "instar-"
 	recordResource  = "instar_record"
 	resultResource  = "instar_result"
+	unsavedState    = "errored.tfstate"
 	overrideFile    = "instar_override.tf.json"
 )
 
@@ -108,6 +109,30 @@ func (j *job) endRemote(ctx context.Context, tf *tfexec.Terraform, out *output, 
 		return err
 	}
 	return tf.ApplyJSON(ctx, out, tfexec.Target("terraform_data."+resultResource))
+}
+
+// selectRemote selects the workspace of an instance, which another node may have created. It returns false if there is none.
+// If terraform could not store its state there, it has left a file, and only that has all resources.
+func (j *job) selectRemote(ctx context.Context, tf *tfexec.Terraform) (bool, error) {
+	if len(j.Backend) == 0 {
+		return true, nil
+	}
+	name := workspacePrefix + filepath.Base(j.Dir)
+	there, _, err := tf.WorkspaceList(ctx)
+	if err != nil || !slices.Contains(there, name) {
+		return false, err
+	}
+	if err := tf.WorkspaceSelect(ctx, name); err != nil {
+		return false, err
+	}
+	unsaved := filepath.Join(j.Dir, workDir, unsavedState)
+	if _, err := os.Stat(unsaved); errors.Is(err, os.ErrNotExist) {
+		return true, nil
+	}
+	if err := tf.StatePush(ctx, unsaved, tfexec.Force(true), tfexec.Lock(false)); err != nil { // its own lock may be left
+		return false, err
+	}
+	return true, os.Remove(unsaved)
 }
 
 // removeRemote removes the workspace of an instance of which nothing is left.

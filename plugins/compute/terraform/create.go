@@ -1,6 +1,7 @@
 package terraform
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/hashicorp/terraform-config-inspect/tfconfig"
 
@@ -60,8 +62,12 @@ func (t *target) begin(ctx context.Context, spec sdk.InstanceSpec) (*instance, *
 	i.mu.Lock()
 	r, over := i.run, i.applied != nil || i.began
 	i.mu.Unlock()
-	if r == nil && !over {
-		r, err = t.start(i, false)
+	if r != nil || over {
+		return i, r, nil
+	}
+	hidden, err := secretsOf(spec, i.record.Ports)
+	if err == nil {
+		r, err = t.start(i, false, hidden)
 	}
 	return i, r, err
 }
@@ -106,13 +112,17 @@ func (t *target) prepare(ctx context.Context, spec sdk.InstanceSpec) (*instance,
 	if _, err := os.Stat(module); err != nil {
 		return nil, sdk.NotFound("module %s has not been fetched", spec.Artifact.Digest)
 	}
-	rec := record{Spec: spec, Ports: map[string]int{}, Created: time.Now().UTC()}
+	rec := record{Spec: withoutSecrets(spec), Ports: map[string]int{}, Created: time.Now().UTC()}
 	for _, p := range spec.Ports {
-		number, err := portNumber(p, rec.Ports)
+		number, err := t.portNumber(p, rec.Ports)
 		if err != nil {
 			return nil, err
 		}
 		rec.Ports[p.Name] = number
+	}
+	hidden, err := secretsOf(spec, rec.Ports)
+	if err != nil {
+		return nil, err
 	}
 	variables, err := variablesOf(module, w.Inputs, &rec)
 	if err != nil {
@@ -125,6 +135,9 @@ func (t *target) prepare(ctx context.Context, spec sdk.InstanceSpec) (*instance,
 	rec.Fingerprint = digestOf(text)
 	err = t.write(ctx, &rec, func(_, work string) error {
 		if err := os.CopyFS(work, os.DirFS(module)); err != nil {
+			return err
+		}
+		if err := hidden.declare(work); err != nil {
 			return err
 		}
 		return durable.WriteJSON(filepath.Join(work, variablesFile), variables)
@@ -170,12 +183,15 @@ func (t *target) write(ctx context.Context, rec *record, fill func(dir, work str
 // aboutVariable is a variable that gets everything that instar knows of the instance, if the module declares it.
 const aboutVariable = "instar"
 
+// isReserved reports whether instar sets a variable.
+func isReserved(name string) bool { return name == aboutVariable || name == secretsVariable }
+
 // variablesOf returns the values for the module's variables.
 func variablesOf(module string, inputs map[string]json.RawMessage, rec *record) (map[string]any, error) {
 	declared, _ := tfconfig.LoadModule(module) // Resolve has refused an invalid one
 	values := map[string]any{}
 	for name, input := range inputs {
-		if declared.Variables[name] == nil || name == aboutVariable {
+		if declared.Variables[name] == nil || isReserved(name) {
 			return nil, sdk.InvalidConfig("inputs."+name, "the module has no variable %q for inputs; it has %s", name, known(declared))
 		}
 		value, err := expanded(input, rec)
@@ -192,18 +208,22 @@ func variablesOf(module string, inputs map[string]json.RawMessage, rec *record) 
 		}
 		env[name] = value
 	}
-	files := map[string]string{}
+	files, encoded := map[string]string{}, map[string][]byte{}
 	for _, m := range rec.Spec.Mounts {
 		if !filepath.IsLocal(m.Path) || filepath.Clean(m.Path) != m.Path || m.Path == "." {
 			return nil, sdk.InvalidConfig("mount", "path %q does not stay inside the instance", m.Path)
 		}
-		files[m.Path] = string(m.Data)
+		encoded[m.Path] = append([]byte{}, m.Data...) // nil would become null
+		if utf8.Valid(m.Data) {
+			files[m.Path] = string(m.Data)
+		}
 	}
 	if declared.Variables[aboutVariable] != nil {
 		values[aboutVariable] = map[string]any{
 			"instance": rec.Spec.ID, "service": rec.Spec.Service, "revision": rec.Spec.Revision, "ports": rec.Ports, "env": env, "files": files,
+			"files_base64": encoded, "resources": map[string]float64{"cpu": float64(rec.Spec.Resources.CPU) / 1000, "memory": float64(rec.Spec.Resources.Memory)},
 		}
-	} else if len(env)+len(files) > 0 {
+	} else if len(env)+len(encoded) > 0 {
 		return nil, sdk.InvalidConfig("env", `the module would not get env and files: it has no variable "instar"`)
 	}
 	return values, nil
@@ -211,7 +231,7 @@ func variablesOf(module string, inputs map[string]json.RawMessage, rec *record) 
 
 func known(m *tfconfig.Module) string {
 	names := slices.Sorted(maps.Keys(m.Variables))
-	names = slices.DeleteFunc(names, func(name string) bool { return name == aboutVariable })
+	names = slices.DeleteFunc(names, isReserved)
 	if len(names) == 0 {
 		return "none"
 	}
@@ -221,7 +241,9 @@ func known(m *tfconfig.Module) string {
 // expanded replaces the placeholders in every text of a value.
 func expanded(input json.RawMessage, rec *record) (any, error) {
 	var value any
-	if err := json.Unmarshal(input, &value); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(input))
+	decoder.UseNumber() // a float64 would round large numbers
+	if err := decoder.Decode(&value); err != nil {
 		return nil, err
 	}
 	return expand(value, rec)
@@ -255,17 +277,22 @@ const (
 )
 
 // portNumber returns the declared port, or one that is free on this node, in case the module starts something here.
-func portNumber(p sdk.Port, taken map[string]int) (int, error) {
+func (t *target) portNumber(p sdk.Port, taken map[string]int) (int, error) {
 	if p.Number != 0 {
 		return p.Number, nil
 	}
+	used := slices.Collect(maps.Values(taken))
+	for _, i := range t.all() { // they may not listen yet
+		used = slices.AppendSeq(used, maps.Values(i.record.Ports))
+	}
 	for range 100 {
 		number := firstPort + rand.IntN(lastPort-firstPort+1) //nolint:gosec // need not be secure
-		l, err := net.Listen("tcp", join("127.0.0.1", number))
-		if err != nil || slices.Contains(slices.Collect(maps.Values(taken)), number) {
+		if slices.Contains(used, number) {
 			continue
 		}
-		return number, l.Close()
+		if l, err := net.Listen("tcp", join("127.0.0.1", number)); err == nil {
+			return number, l.Close()
+		}
 	}
 	return 0, sdk.Unavailable(time.Second, "port %q: no port from %d to %d is free", p.Name, firstPort, lastPort)
 }

@@ -59,10 +59,7 @@ func (t *target) destroy(ctx context.Context, id string) error {
 		if !created {
 			return t.forget(i)
 		}
-		if err := os.Remove(filepath.Join(i.dir, destroyedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if r, err = t.start(i, true); err != nil {
+		if r, err = t.startDestroy(i); err != nil {
 			return err
 		}
 	}
@@ -77,4 +74,15 @@ func (t *target) destroy(ctx context.Context, id string) error {
 		return sdk.Unavailable(destroyAgain, "terraform destroy of instance %s: %s", id, end.Error)
 	}
 	return t.forget(i)
+}
+
+// startDestroy starts the job that destroys an instance.
+func (t *target) startDestroy(i *instance) (*run, error) {
+	if err := os.Remove(filepath.Join(i.dir, destroyedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if err := durable.WriteFile(filepath.Join(i.dir, destroyingFile), nil, 0o600); err != nil {
+		return nil, err
+	}
+	return t.start(i, true, secrets{})
 }

@@ -3,7 +3,6 @@ package terraform
 import (
 	"context"
 	"io"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -76,14 +75,19 @@ func (t *target) checkDrift(ctx context.Context, i *instance) error {
 	return nil
 }
 
-// compare returns a sentence for each resource that differs from the state.
+// compare returns a sentence for each resource that has changed, and that terraform would change back. Providers also
+// report values that they compute, such as the time of the last use. These are not drift.
 func (t *target) compare(ctx context.Context, i *instance) ([]string, error) {
 	j, err := t.job(i, false)
 	if err != nil {
 		return nil, err
 	}
-	tf, err := terraformIn(filepath.Join(i.dir, workDir), j.Binary, j.Env, j.Plugins)
+	out := &output{log: io.Discard}
+	tf, err := j.open(ctx, out)
 	if err != nil {
+		return nil, err
+	}
+	if exists, err := j.selectRemote(ctx, tf); !exists {
 		return nil, err
 	}
 	if err := j.unseal(); err != nil {
@@ -94,10 +98,15 @@ func (t *target) compare(ctx context.Context, i *instance) ([]string, error) {
 			t.log.Error("the plain state of an instance cannot be removed", "instance", i.record.Spec.ID, "error", err)
 		}
 	}()
-	out := &output{log: io.Discard}
-	if _, err := tf.PlanJSON(ctx, out, tfexec.RefreshOnly(true), tfexec.Lock(false)); err != nil {
+	if _, err := tf.PlanJSON(ctx, out, tfexec.Lock(false)); err != nil {
 		return nil, sdk.Unavailable(0, "%s", out.explain(err))
 	}
-	slices.Sort(out.drifted)
-	return out.drifted, nil
+	var changes []string
+	for _, c := range out.drifted {
+		if slices.Contains(out.planned, c.Resource.Address) {
+			changes = append(changes, driftText(c.Resource.Address, c.Action))
+		}
+	}
+	slices.Sort(changes)
+	return changes, nil
 }

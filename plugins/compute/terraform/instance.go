@@ -113,7 +113,9 @@ func (t *target) views(cluster string) []sdk.Instance {
 
 // forget removes the files of an instance of which nothing is left.
 func (t *target) forget(i *instance) error {
-	if err := durable.RemoveTree(i.dir); err != nil {
+	// The next process could not read a folder that is half removed. It removes those whose name is not an id.
+	removed := filepath.Join(filepath.Dir(i.dir), ".removed-"+i.record.Spec.ID)
+	if err := durable.Rename(i.dir, removed); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -122,5 +124,5 @@ func (t *target) forget(i *instance) error {
 	v := i.view()
 	v.State, v.Exit = sdk.StateDestroyed, nil
 	t.changes.Changed(v)
-	return nil
+	return durable.RemoveTree(removed)
 }

@@ -48,6 +48,7 @@ type job struct {
 	Key     string            `json:"key"` // encrypts the state; empty: the backend has it
 	Plugins string            `json:"plugins"`
 	Backend map[string]string `json:"backend"`
+	Secrets secrets           `json:"secrets"` // only for the application
 	// Alone: every other job of the instance ran on this node, and has ended. So a lock of its state is left from one that was
 	// killed.
 	Alone bool `json:"alone"`
@@ -64,16 +65,17 @@ type result struct {
 
 // The files of an instance.
 const (
-	recordFile    = "record.json"
-	beganFile     = "began"          // terraform may have created something
-	appliedFile   = "applied.json"   // the result of the application
-	destroyedFile = "destroyed.json" // the result of the last attempt to destroy
-	lockFile      = "lock"           // is locked while a job runs
-	logFile       = "log"
-	workDir       = "work"      // the module, with its inputs and, while terraform runs, the state
-	sealedFile    = "state.age" // the encrypted state
-	variablesFile = "instar.auto.tfvars.json"
-	planFile      = "instar.tfplan"
+	recordFile     = "record.json"
+	beganFile      = "began"          // terraform may have created something
+	appliedFile    = "applied.json"   // the result of the application
+	destroyingFile = "destroying"     // every job from now on destroys
+	destroyedFile  = "destroyed.json" // the result of the last attempt to destroy
+	lockFile       = "lock"           // is locked while a job runs
+	logFile        = "log"
+	workDir        = "work"                        // the module, with its inputs and, while terraform runs, the state
+	sealedFile     = "state.age"                   // the encrypted state
+	variablesFile  = "zzz-instar.auto.tfvars.json" // terraform reads it after those of the module
+	planFile       = "instar.tfplan"
 )
 
 // lockDescriptor is the file descriptor of the lock that a job inherits.
@@ -99,7 +101,12 @@ func runJob(in io.Reader) error {
 	if j.Destroy {
 		do, name = j.destroy, destroyedFile
 	}
-	r := do(ctx, log)
+	done, err := j.Secrets.provide(filepath.Join(j.Dir, workDir))
+	r := result{Error: fmt.Sprintf("pass the secrets to terraform: %v", err), Nothing: true}
+	if err == nil {
+		r = do(ctx, log)
+		done()
+	}
 	r.At = time.Now().UTC()
 	return errors.Join(j.seal(), log.Close(), durable.WriteJSON(filepath.Join(j.Dir, name), r))
 }
@@ -179,7 +186,11 @@ func (j *job) destroy(ctx context.Context, log io.Writer) result {
 		return result{Error: err.Error()}
 	}
 	tf, err := j.open(ctx, out)
+	exists := false
 	if err == nil {
+		exists, err = j.selectRemote(ctx, tf)
+	}
+	if err == nil && exists {
 		err = j.destroyAll(ctx, tf, out)
 	}
 	if err == nil {

@@ -14,10 +14,16 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// TestMain also runs the jobs that drivers of these tests start.
+// TestMain also runs the jobs that drivers of these tests start, and the provider of TestDrift.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == "run-job" {
 		terraform.Main()
+		return
+	}
+	if len(os.Args) == 2 && os.Args[1] == "provider" {
+		if serveProvider() != nil {
+			os.Exit(1)
+		}
 		return
 	}
 	os.Exit(m.Run())
@@ -86,9 +92,15 @@ func spec(t *testing.T, d *terraform.Driver, module, id string, ports ...sdk.Por
 // create applies a module of testdata.
 func create(t *testing.T, d *terraform.Driver, module, id string, ports ...sdk.Port) sdk.Instance {
 	t.Helper()
-	i, err := d.Create(t.Context(), spec(t, d, module, id, ports...))
+	return run(t, d, spec(t, d, module, id, ports...))
+}
+
+// run creates an instance, which must run.
+func run(t *testing.T, d *terraform.Driver, s sdk.InstanceSpec) sdk.Instance {
+	t.Helper()
+	i, err := d.Create(t.Context(), s)
 	if err != nil || i.State != sdk.StateRunning {
-		t.Fatalf("%+v, %v", i, err)
+		t.Fatalf("%s, %+v, %v", i.State, i.Exit, err)
 	}
 	return i
 }
@@ -102,5 +114,31 @@ func await(t *testing.T, what string, condition func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timeout while waiting for %s", what)
 		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// sharedBackend returns attributes of a target whose states are in a directory.
+func sharedBackend(t *testing.T) map[string]any {
+	dir := t.TempDir()
+	return map[string]any{"backend": map[string]string{"type": "local", "path": filepath.Join(dir, "default"), "workspace_dir": dir}}
+}
+
+// s3Backend returns attributes of a target whose states are in the bucket "states" of a server.
+func s3Backend(url string) map[string]any {
+	return map[string]any{
+		"backend": map[string]string{
+			"type": "s3", "bucket": "states", "key": "instar", "region": "us-east-1", "use_lockfile": "true", "use_path_style": "true",
+			"skip_credentials_validation": "true", "skip_requesting_account_id": "true", "skip_metadata_api_check": "true", "skip_s3_checksum": "true",
+		},
+		"env": map[string]string{
+			"AWS_ENDPOINT_URL": url, "AWS_ENDPOINT_URL_S3": url, "AWS_EC2_METADATA_DISABLED": "true", "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test",
+		},
 	}
 }

@@ -18,12 +18,14 @@ type message struct {
 	Time       time.Time   `json:"@timestamp"`
 	Type       string      `json:"type"`
 	Diagnostic *diagnostic `json:"diagnostic"`
-	Change     *struct {
-		Resource struct {
-			Address string `json:"addr"`
-		} `json:"resource"`
-		Action string `json:"action"`
-	} `json:"change"`
+	Change     *change     `json:"change"`
+}
+
+type change struct {
+	Resource struct {
+		Address string `json:"addr"`
+	} `json:"resource"`
+	Action string `json:"action"`
 }
 
 type diagnostic struct {
@@ -71,7 +73,8 @@ type output struct {
 	log     io.Writer
 	rest    []byte // the beginning of a line
 	errors  []*diagnostic
-	drifted []string
+	drifted []*change
+	planned []string // addresses
 }
 
 // Write implements io.Writer.
@@ -97,7 +100,10 @@ func (o *output) line(line []byte) {
 		o.errors = append(o.errors, m.Diagnostic)
 	}
 	if m.Type == "resource_drift" && m.Change != nil {
-		o.drifted = append(o.drifted, driftText(m.Change.Resource.Address, m.Change.Action))
+		o.drifted = append(o.drifted, m.Change)
+	}
+	if m.Type == "planned_change" && m.Change != nil {
+		o.planned = append(o.planned, m.Change.Resource.Address)
 	}
 }
 

@@ -28,11 +28,12 @@ type run struct {
 const pollEvery = 100 * time.Millisecond
 
 // start starts a job for an instance. The caller holds the instance's id, and no job runs.
-func (t *target) start(i *instance, destroy bool) (*run, error) {
+func (t *target) start(i *instance, destroy bool, hidden secrets) (*run, error) {
 	j, err := t.job(i, destroy)
 	if err != nil {
 		return nil, err
 	}
+	j.Secrets = hidden
 	if _, err := os.Stat(filepath.Join(i.dir, logFile)); err == nil {
 		j.Alone = true
 	}
@@ -92,8 +93,8 @@ func (t *target) ended(i *instance, r *run, err error) {
 func (t *target) resume(i *instance) error {
 	lock, err := tryLock(i.dir)
 	if err == nil {
-		defer func() { _ = lock.Close() }() // and so unlocks it
-		return seal(i.dir, t.key)
+		defer func() { _ = lock.Close() }()              // and so unlocks it
+		return errors.Join(i.read(), seal(i.dir, t.key)) // the job may have ended since the instance was read
 	}
 	if !errors.Is(err, errBusy) {
 		return err
@@ -102,7 +103,8 @@ func (t *target) resume(i *instance) error {
 	if err != nil {
 		return err
 	}
-	r := &run{ended: make(chan struct{})}
+	_, missing := os.Stat(filepath.Join(i.dir, destroyingFile))
+	r := &run{destroy: missing == nil, ended: make(chan struct{})}
 	r.pid, _ = strconv.Atoi(strings.TrimSpace(string(text))) // 0 if the driver was killed before it wrote it
 	i.mu.Lock()
 	i.run = r

@@ -13,10 +13,11 @@ import (
 	"filippo.io/age"
 
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/textfile"
 )
 
 // stateFiles are the names under which terraform writes a state in its folder.
-var stateFiles = []string{"terraform.tfstate", "terraform.tfstate.backup", "errored.tfstate"}
+var stateFiles = []string{"terraform.tfstate", "terraform.tfstate.backup", unsavedState}
 
 // seal encrypts the state that terraform has left, and removes the plain one.
 func (j *job) seal() error {
@@ -110,7 +111,7 @@ func readKey(file, stateDir string) (string, error) {
 	if path == "" {
 		path = filepath.Join(stateDir, "key")
 	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) && file == "" {
 		identity, err := age.GenerateX25519Identity()
 		if err != nil {

@@ -139,8 +139,11 @@ func (t *target) health(context.Context) sdk.Health {
 	if err != nil {
 		return sdk.Health{Reason: err.Error()}
 	}
+	const unlimited = "only the module can enforce limits; it gets them in var.instar.resources"
 	// A module may create its instances anywhere, so they do not reach this node's listeners.
-	return sdk.Health{Healthy: true, Attributes: map[string]string{"binary": binary, sdk.NodeAddress: sdk.NoNodeAddress}}
+	return sdk.Health{Healthy: true, Attributes: map[string]string{
+		"binary": binary, sdk.NodeAddress: sdk.NoNodeAddress, sdk.UnlimitedCPU: unlimited, sdk.UnlimitedMemory: unlimited,
+	}}
 }
 
 const healthEvery = 30 * time.Second

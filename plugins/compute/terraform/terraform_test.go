@@ -216,13 +216,7 @@ func TestKilledWithALock(t *testing.T) {
 	server := httptest.NewServer(gofakes3.New(store).Server())
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
-	d := open(t, dir, map[string]any{
-		"backend": map[string]string{
-			"type": "s3", "bucket": "states", "key": "instar", "region": "us-east-1", "use_lockfile": "true", "use_path_style": "true",
-			"skip_credentials_validation": "true", "skip_requesting_account_id": "true", "skip_metadata_api_check": "true", "skip_s3_checksum": "true",
-		},
-		"env": map[string]string{"AWS_ENDPOINT_URL_S3": server.URL, "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"},
-	})
+	d := open(t, dir, s3Backend(server.URL))
 	created := make(chan sdk.Instance, 1)
 	go func() {
 		i, err := d.Create(t.Context(), spec(t, d, "slow", "w-1"))

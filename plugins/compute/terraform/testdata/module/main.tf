@@ -1,6 +1,7 @@
 # A program of this machine as a resource, for tests.
 
 variable "instar" { type = any }
+variable "instar_secrets" { type = any }
 
 variable "fail" {
   type    = bool

@@ -1,0 +1,109 @@
+package terraform_test
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"github.com/instarhq/instar/plugins/compute/terraform"
+	"github.com/instarhq/instar/sdk"
+)
+
+// gate controls an instance of the module "gate".
+type gate struct {
+	t    *testing.T
+	dir  string
+	spec sdk.InstanceSpec
+}
+
+func newGate(t *testing.T, d *terraform.Driver, passed ...string) gate {
+	g := gate{t, t.TempDir(), spec(t, d, "gate", "w-1")}
+	g.spec.Config = json.RawMessage(`{"inputs": {"dir": "` + g.dir + `"}}`)
+	for _, step := range passed {
+		g.pass(step)
+	}
+	return g
+}
+
+func (g gate) pass(step string) { must(g.t, os.WriteFile(g.dir+"/"+step, nil, 0o600)) }
+
+func (g gate) await(steps string) {
+	await(g.t, steps, func() bool { return content(g.dir+"/steps") == steps })
+}
+
+// destroy destroys the instance, and checks that its resource was created and destroyed once.
+func (g gate) destroy(d *terraform.Driver) {
+	g.t.Helper()
+	must(g.t, d.Destroy(g.t.Context(), g.spec.ID, 0))
+	if steps := content(g.dir + "/steps"); steps != "create\ndestroy\n" {
+		g.t.Errorf("the steps were %q", steps)
+	}
+}
+
+func TestI4AnotherNodeDestroysTheResources(t *testing.T) {
+	t.Parallel()
+	target := sharedBackend(t)
+	first := open(t, t.TempDir(), target)
+	g := newGate(t, first, "create", "destroy")
+	run(t, first, g.spec)
+	g.destroy(open(t, t.TempDir(), target))
+}
+
+func TestANewDriverWaitsForARunningDestroy(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	first := open(t, dir, nil)
+	g := newGate(t, first, "create")
+	run(t, first, g.spec)
+	go func() { _ = first.Destroy(t.Context(), g.spec.ID, 0) }() // Close cancels it
+	g.await("create\ndestroy\n")
+	must(t, first.Close(t.Context()))
+	second := open(t, dir, nil)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if second.Destroy(ctx, g.spec.ID, 0) == nil {
+		t.Error("Destroy has returned before terraform")
+	}
+	g.pass("destroy")
+	g.destroy(second)
+}
+
+// TestI4BackendFailsDuringApply leaves the only complete state in errored.tfstate. Destroy must use that.
+func TestI4BackendFailsDuringApply(t *testing.T) {
+	t.Parallel()
+	store := s3mem.New()
+	must(t, store.CreateBucket("states"))
+	s3 := gofakes3.New(store).Server()
+	var down atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() {
+			w.WriteHeader(http.StatusForbidden) // as after credentials have expired
+			return
+		}
+		s3.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	d := open(t, t.TempDir(), s3Backend(server.URL))
+	g := newGate(t, d, "destroy")
+	var creating sync.WaitGroup
+	creating.Go(func() {
+		if i, err := d.Create(t.Context(), g.spec); err != nil || i.State != sdk.StateExited {
+			t.Errorf("%+v, %v", i, err)
+		}
+	})
+	g.await("create\n")
+	down.Store(true)
+	g.pass("create")
+	creating.Wait()
+	down.Store(false)
+	g.destroy(d)
+}
