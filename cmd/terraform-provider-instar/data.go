@@ -6,13 +6,30 @@ import (
 
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
 	"github.com/hashicorp/terraform-plugin-framework/datasource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"github.com/instarhq/instar/core/api/client"
 )
 
+// dataConnection is the connection of a data source.
+type dataConnection struct{ api *client.Client }
+
+func (d *dataConnection) Configure(_ context.Context, req datasource.ConfigureRequest, _ *datasource.ConfigureResponse) {
+	d.api, _ = req.ProviderData.(*client.Client) // nil while terraform only validates
+}
+
+// isConnected adds an error if the provider has no client.
+func (d *dataConnection) isConnected(resp *datasource.ReadResponse) bool {
+	if d.api == nil {
+		resp.Diagnostics.AddError("The configuration of the provider is not known yet",
+			"Add depends_on with the resource that has the address, so that this is read during the apply.")
+	}
+	return d.api != nil
+}
+
 // serviceData is the data source instar_service.
-type serviceData struct{ api *client.Client }
+type serviceData struct{ dataConnection }
 
 var _ datasource.DataSourceWithConfigure = (*serviceData)(nil)
 
@@ -22,10 +39,6 @@ type serviceDataModel struct {
 	Count    types.Int64  `tfsdk:"instances"`
 	Healthy  types.Int64  `tfsdk:"healthy"`
 	Routes   types.Map    `tfsdk:"routes"`
-}
-
-func (d *serviceData) Configure(_ context.Context, req datasource.ConfigureRequest, _ *datasource.ConfigureResponse) {
-	d.api, _ = req.ProviderData.(*client.Client) // nil while terraform only validates
 }
 
 func (*serviceData) Metadata(_ context.Context, _ datasource.MetadataRequest, resp *datasource.MetadataResponse) {
@@ -47,7 +60,7 @@ func (*serviceData) Schema(_ context.Context, _ datasource.SchemaRequest, resp *
 
 func (d *serviceData) Read(ctx context.Context, req datasource.ReadRequest, resp *datasource.ReadResponse) {
 	var m serviceDataModel
-	if resp.Diagnostics.Append(req.Config.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(req.Config.Get(ctx, &m)...); resp.Diagnostics.HasError() || !d.isConnected(resp) {
 		return
 	}
 	view, err := d.api.Service(ctx, m.Name.ValueString(), 0)
@@ -64,4 +77,48 @@ func (d *serviceData) Read(ctx context.Context, req datasource.ReadRequest, resp
 	resp.Diagnostics.Append(diags...)
 	m.Routes = values
 	resp.Diagnostics.Append(resp.State.Set(ctx, &m)...)
+}
+
+// nodesData is the data source instar_nodes.
+type nodesData struct{ dataConnection }
+
+type nodeModel struct {
+	Version string            `tfsdk:"version"`
+	API     string            `tfsdk:"api"`
+	Labels  map[string]string `tfsdk:"labels"`
+}
+
+func (*nodesData) Metadata(_ context.Context, _ datasource.MetadataRequest, resp *datasource.MetadataResponse) {
+	resp.TypeName = "instar_nodes"
+}
+
+func (*nodesData) Schema(_ context.Context, _ datasource.SchemaRequest, resp *datasource.SchemaResponse) {
+	node := schema.NestedAttributeObject{Attributes: map[string]schema.Attribute{
+		"version": schema.StringAttribute{Computed: true, Description: "The version of instard."},
+		"api":     schema.StringAttribute{Computed: true, Description: "The URL of its API; empty if it has only a socket."},
+		"labels":  schema.MapAttribute{Computed: true, ElementType: types.StringType, Description: "Its labels."},
+	}}
+	resp.Schema = schema.Schema{
+		Description: "The nodes of the cluster.",
+		Attributes:  map[string]schema.Attribute{"nodes": schema.MapNestedAttribute{Computed: true, NestedObject: node, Description: "By name."}},
+	}
+}
+
+func (d *nodesData) Read(ctx context.Context, _ datasource.ReadRequest, resp *datasource.ReadResponse) {
+	if !d.isConnected(resp) {
+		return
+	}
+	all, err := readPages(ctx, d.api.Nodes)
+	if err != nil {
+		addError(&resp.Diagnostics, "The nodes cannot be read", err)
+		return
+	}
+	nodes := map[string]nodeModel{}
+	for _, n := range all {
+		if n.Labels == nil {
+			n.Labels = map[string]string{} // lookup() fails for null
+		}
+		nodes[n.Name] = nodeModel{n.Version, n.API, n.Labels}
+	}
+	resp.Diagnostics.Append(resp.State.SetAttribute(ctx, path.Root("nodes"), nodes)...)
 }

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -22,20 +24,8 @@ type declaration struct {
 	Variables types.Map    `tfsdk:"variables"`
 }
 
-// isKnown reports whether terraform knows all values already.
-func (d *declaration) isKnown() bool {
-	unknown := d.Name.IsUnknown() || d.Files.IsUnknown() || d.Variables.IsUnknown()
-	for _, v := range d.Files.Elements() {
-		unknown = unknown || v.IsUnknown()
-	}
-	for _, v := range d.Variables.Elements() {
-		unknown = unknown || v.IsUnknown()
-	}
-	return !unknown
-}
-
-// load parses the files.
-func (d *declaration) load(ctx context.Context) (*spec.Sources, map[string]string, error) {
+// load parses the declared files, and more.
+func (d *declaration) load(ctx context.Context, more ...string) (*spec.Sources, map[string]string, error) {
 	var files []string
 	variables := map[string]string{}
 	problems := d.Files.ElementsAs(ctx, &files, false)
@@ -45,7 +35,7 @@ func (d *declaration) load(ctx context.Context) (*spec.Sources, map[string]strin
 	if problems.HasError() {
 		return nil, nil, fmt.Errorf("%s: %s", problems[0].Summary(), problems[0].Detail())
 	}
-	sources, diags := spec.Load(files)
+	sources, diags := spec.Load(append(files, more...))
 	return sources, variables, explain(sources, diags)
 }
 
@@ -61,23 +51,53 @@ func explain(sources *spec.Sources, diags hcl.Diagnostics) error {
 	return errors.New(text.String())
 }
 
+// loadWithConfigs parses the declared files, and a config block for each element of configs.
+func (d *declaration) loadWithConfigs(ctx context.Context, configs types.Map) (*spec.Sources, map[string]string, error) {
+	if len(configs.Elements()) == 0 {
+		return d.load(ctx)
+	}
+	var contents map[string]string
+	if configs.ElementsAs(ctx, &contents, false).HasError() {
+		return nil, nil, errors.New("configs: the content of a config must not be null")
+	}
+	var text []byte
+	for name, content := range contents {
+		text = fmt.Appendf(text, "config %q {\n  data_base64 = %q\n}\n", name, base64.StdEncoding.EncodeToString([]byte(content)))
+	}
+	f, err := os.CreateTemp("", "configs-*.hcl")
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = os.Remove(f.Name()) }() // it has been read by then
+	_, err = f.Write(text)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return nil, nil, err
+	}
+	return d.load(ctx, f.Name())
+}
+
 // service evaluates the declaration of one service, with the configs that it mounts.
-func (d *declaration) service(ctx context.Context, api *client.Client) (core.Set, error) {
-	sources, variables, err := d.load(ctx)
+func (d *declaration) service(ctx context.Context, api *client.Client, configs types.Map) (core.Set, error) {
+	sources, variables, err := d.loadWithConfigs(ctx, configs)
 	if err != nil {
 		return core.Set{}, err
 	}
-	drivers, err := allDrivers(ctx, api)
+	published, err := readPages(ctx, api.Drivers)
 	if err != nil {
 		return core.Set{}, err
 	}
-	all, diags := sources.Evaluate(spec.Options{Variables: variables, Schemas: drivers})
+	all, diags := sources.Evaluate(spec.Options{Variables: variables, Schemas: drivers(published)})
 	if err := explain(sources, diags); err != nil {
 		return core.Set{}, err
 	}
 	at := slices.IndexFunc(all.Services, func(s core.Declared) bool { return s.Name == d.Name.ValueString() })
 	if at < 0 {
 		return core.Set{}, fmt.Errorf("the files do not declare a service %q", d.Name.ValueString())
+	}
+	for _, secret := range all.Secrets {
+		if secret.From != nil && slices.Contains(secret.Services, d.Name.ValueString()) {
+			return core.Set{}, fmt.Errorf("the files give the secret %q a value; remove that, and set it with the resource instar_secret", secret.Name)
+		}
 	}
 	one := core.Set{Services: all.Services[at : at+1]}
 	for _, config := range all.Configs {
@@ -118,10 +138,11 @@ func (d drivers) Driver(kind core.DriverKind, name string) (core.Driver, bool) {
 	return core.Driver{}, false
 }
 
-func allDrivers(ctx context.Context, api *client.Client) (drivers, error) {
-	var all drivers
+// readPages returns all items of a list.
+func readPages[T any](ctx context.Context, read func(context.Context, client.List) (core.Page[T], error)) ([]T, error) {
+	var all []T
 	for list := (client.List{Limit: 1000}); ; {
-		page, err := api.Drivers(ctx, list)
+		page, err := read(ctx, list)
 		if err != nil {
 			return nil, err
 		}

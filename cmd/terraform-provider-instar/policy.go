@@ -49,7 +49,7 @@ func (r *policyResource) ModifyPlan(ctx context.Context, req resource.ModifyPlan
 		return
 	}
 	version := types.Int64Unknown()
-	if planned.isKnown() {
+	if req.Config.Raw.IsFullyKnown() {
 		declared, err := planned.policy(ctx)
 		var plan core.PolicyPlan
 		if err == nil {
@@ -59,7 +59,7 @@ func (r *policyResource) ModifyPlan(ctx context.Context, req resource.ModifyPlan
 			addError(&resp.Diagnostics, fmt.Sprintf("The plan of policy %q has failed", planned.Name.ValueString()), err)
 			return
 		}
-		if !plan.Changes() {
+		if !plan.Changes() && req.Plan.Raw.Equal(req.State.Raw) {
 			version = now.Version
 		}
 	}
@@ -93,7 +93,7 @@ func (r *policyResource) read(ctx context.Context, m *policyModel) error {
 
 func (r *policyResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m policyModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || r.api == nil {
 		return
 	}
 	err := r.read(ctx, &m)

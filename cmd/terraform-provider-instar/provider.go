@@ -48,6 +48,9 @@ func (instarProvider) Configure(ctx context.Context, req provider.ConfigureReque
 	if resp.Diagnostics.Append(req.Config.Get(ctx, &m)...); resp.Diagnostics.HasError() {
 		return
 	}
+	if !req.Config.Raw.IsFullyKnown() {
+		return // a default could be another cluster; terraform configures the provider again before it applies
+	}
 	api, err := client.Open(client.Options{
 		Address:  cmp.Or(m.Address.ValueString(), client.Discover(os.Getenv(client.EnvAddress))),
 		Token:    cmp.Or(m.Token.ValueString(), os.Getenv("INSTAR_TOKEN")),
@@ -70,10 +73,13 @@ func (instarProvider) Resources(context.Context) []func() resource.Resource {
 }
 
 func (instarProvider) DataSources(context.Context) []func() datasource.DataSource {
-	return []func() datasource.DataSource{func() datasource.DataSource { return &serviceData{} }}
+	return []func() datasource.DataSource{
+		func() datasource.DataSource { return &serviceData{} },
+		func() datasource.DataSource { return &nodesData{} },
+	}
 }
 
-// connection has the client that Configure has made. Resources and data sources embed it.
+// connection has the client that Configure has made. It is nil during a plan that does not know the address yet.
 type connection struct{ api *client.Client }
 
 func (c *connection) Configure(_ context.Context, req resource.ConfigureRequest, _ *resource.ConfigureResponse) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/hashicorp/terraform-plugin-framework/path"
@@ -28,6 +29,7 @@ type secretModel struct {
 	Name     types.String `tfsdk:"name"`
 	Value    types.String `tfsdk:"value"`
 	Version  types.Int64  `tfsdk:"version"`
+	Number   types.Int64  `tfsdk:"number"`
 	Services types.Set    `tfsdk:"services"`
 }
 
@@ -42,6 +44,7 @@ func (*secretResource) Schema(_ context.Context, _ resource.SchemaRequest, resp 
 			"name":     schema.StringAttribute{Required: true, Description: "The name of the secret.", PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()}},
 			"value":    schema.StringAttribute{Required: true, Sensitive: true, WriteOnly: true, Description: "The value. It is sent when version changes."},
 			"version":  schema.Int64Attribute{Required: true, Description: "Your number of the value. Change it to send another value."},
+			"number":   schema.Int64Attribute{Computed: true, Description: "The number that instar has given to the value."},
 			"services": schema.SetAttribute{Required: true, ElementType: types.StringType, Description: "The services that may have the secret."},
 		},
 	}
@@ -57,12 +60,17 @@ func (r *secretResource) Update(ctx context.Context, req resource.UpdateRequest,
 
 // setFrom sets the secret to the value in a configuration, since a plan does not have it.
 func (r *secretResource) setFrom(config tfsdk.Config) func(context.Context, *secretModel) error {
-	return func(ctx context.Context, _ *secretModel) error {
+	return func(ctx context.Context, planned *secretModel) error {
 		var m secretModel
 		if diags := config.Get(ctx, &m); diags.HasError() {
 			return fmt.Errorf("%s: %s", diags[0].Summary(), diags[0].Detail())
 		}
-		return r.set(ctx, &m)
+		if err := r.set(ctx, &m); err != nil {
+			return err
+		}
+		view, err := r.api.Secret(ctx, m.Name.ValueString())
+		planned.Number = types.Int64Value(int64(view.Secret.Value))
+		return err
 	}
 }
 
@@ -71,22 +79,24 @@ func (r *secretResource) set(ctx context.Context, m *secretModel) error {
 	if diags := m.Services.ElementsAs(ctx, &value.Services, false); diags.HasError() {
 		return fmt.Errorf("services: %s", diags[0].Detail())
 	}
+	if len(value.Services) == 0 { // the daemon would keep the previous services
+		return errors.New("services is empty; name at least one service, or remove the secret")
+	}
 	applied, err := r.api.SetSecret(ctx, client.Write{}, m.Name.ValueString(), value)
 	if err != nil {
 		return err
 	}
-	waiter := serviceResource{connection: r.connection}
-	return waiter.wait(ctx, applied.Rollouts)
+	return r.wait(ctx, applied.Rollouts)
 }
 
 func (r *secretResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m secretModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || r.api == nil {
 		return
 	}
 	view, err := r.api.Secret(ctx, m.Name.ValueString())
 	switch {
-	case core.IsNotFound(err):
+	case core.IsNotFound(err), err == nil && !view.Secret.Removed.IsZero():
 		resp.State.RemoveResource(ctx)
 	case err != nil:
 		addError(&resp.Diagnostics, fmt.Sprintf("Secret %q cannot be read", m.Name.ValueString()), err)
@@ -94,6 +104,9 @@ func (r *secretResource) Read(ctx context.Context, req resource.ReadRequest, res
 		services, diags := types.SetValueFrom(ctx, types.StringType, view.Secret.Services)
 		resp.Diagnostics.Append(diags...)
 		m.Services = services
+		if number := types.Int64Value(int64(view.Secret.Value)); !number.Equal(m.Number) {
+			m.Number, m.Version = number, types.Int64Null() // the value is not that of terraform, so the next apply sends it
+		}
 		resp.Diagnostics.Append(resp.State.Set(ctx, &m)...)
 	}
 }

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/path"
@@ -28,6 +28,8 @@ var (
 
 type serviceModel struct {
 	declaration
+	Configs  types.Map    `tfsdk:"configs"`
+	Timeout  types.String `tfsdk:"timeout"`
 	Reason   types.String `tfsdk:"reason"`
 	Revision types.Int64  `tfsdk:"revision"`
 }
@@ -50,6 +52,8 @@ func declarationAttributes(what string) map[string]schema.Attribute {
 
 func (*serviceResource) Schema(_ context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
 	attributes := declarationAttributes("service")
+	attributes["configs"] = schema.MapAttribute{Optional: true, ElementType: types.StringType, Description: "Contents of configs that the service mounts, by name, in addition to those in the files."}
+	attributes["timeout"] = schema.StringAttribute{Optional: true, Description: "How long apply waits for a rollout, such as 30m. By default until it ends."}
 	attributes["reason"] = schema.StringAttribute{Optional: true, Description: "The reason for changes in the audit log."}
 	attributes["revision"] = schema.Int64Attribute{Computed: true, Description: "The revision that serves."}
 	resp.Schema = schema.Schema{
@@ -63,33 +67,36 @@ func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPla
 	if req.Plan.Raw.IsNull() || req.State.Raw.IsNull() || r.api == nil {
 		return // it is created or deleted
 	}
-	var planned, now serviceModel
-	resp.Diagnostics.Append(req.Plan.Get(ctx, &planned)...)
-	resp.Diagnostics.Append(req.State.Get(ctx, &now)...)
-	if resp.Diagnostics.HasError() {
+	if !req.Config.Raw.IsFullyKnown() {
+		return // terraform plans an update, with an unknown revision
+	}
+	var planned serviceModel
+	if resp.Diagnostics.Append(req.Plan.Get(ctx, &planned)...); resp.Diagnostics.HasError() {
 		return
 	}
-	revision := types.Int64Unknown()
-	if planned.isKnown() {
-		set, err := planned.service(ctx, r.api)
-		var plan core.Plan
-		if err == nil {
-			plan, err = r.api.PlanFor(ctx, planned.Reason.ValueString(), set)
-		}
-		if err != nil {
-			addError(&resp.Diagnostics, fmt.Sprintf("The plan of service %q has failed", planned.Name.ValueString()), err)
-			return
-		}
-		changing, err := r.isChanging(ctx, planned.Name.ValueString())
-		if err != nil {
-			addError(&resp.Diagnostics, fmt.Sprintf("The plan of service %q has failed", planned.Name.ValueString()), err)
-			return
-		}
-		if !plan.Changes() && !changing {
-			revision = now.Revision
-		}
+	changes, err := r.hasChanges(ctx, &planned)
+	if e, ok := core.AsError(err); ok && strings.HasPrefix(e.Object, string(core.KindSecret)+"/") {
+		resp.Diagnostics.AddWarning("The service cannot use a secret yet", err.Error()+". That is no problem if this apply sets the secret first.")
+		changes, err = true, nil
 	}
-	resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("revision"), revision)...)
+	if err == nil && !changes {
+		changes, err = r.isChanging(ctx, planned.Name.ValueString())
+	}
+	if err != nil {
+		addError(&resp.Diagnostics, fmt.Sprintf("The plan of service %q has failed", planned.Name.ValueString()), err)
+	} else if changes {
+		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("revision"), types.Int64Unknown())...)
+	}
+}
+
+// hasChanges reports whether the declaration differs from the service in the cluster.
+func (r *serviceResource) hasChanges(ctx context.Context, m *serviceModel) (bool, error) {
+	set, err := m.service(ctx, r.api, m.Configs)
+	if err != nil {
+		return false, err
+	}
+	plan, err := r.api.PlanFor(ctx, m.Reason.ValueString(), set)
+	return plan.Changes(), err
 }
 
 // isChanging reports whether a rollout has not brought its revision into service yet. Then there is something to wait for.
@@ -103,7 +110,27 @@ func (r *serviceResource) isChanging(ctx context.Context, name string) (bool, er
 }
 
 func (r *serviceResource) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, r.apply)
+	put(ctx, req.Plan, &resp.State, &resp.Diagnostics, r.create)
+}
+
+// create does not overwrite a service that serves. It accepts one that a failed or interrupted apply has left.
+func (r *serviceResource) create(ctx context.Context, m *serviceModel) error {
+	view, err := r.api.Service(ctx, m.Name.ValueString(), 0)
+	if err != nil && !core.IsNotFound(err) {
+		return err
+	}
+	// A first revision that fails in its bake goes on serving.
+	failed := view.Rollout != nil && view.Rollout.Rollout.Phase == core.RolloutFailed && view.Rollout.Rollout.From == 0
+	if view.Service.Active > 0 && !view.Service.Deleting && !failed {
+		differs, err := r.hasChanges(ctx, m)
+		if err != nil {
+			return err
+		}
+		if differs {
+			return fmt.Errorf("the service %s exists with another declaration; take it over with `terraform import`, or use another name", m.Name)
+		}
+	}
+	return r.apply(ctx, m)
 }
 
 func (r *serviceResource) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
@@ -112,7 +139,12 @@ func (r *serviceResource) Update(ctx context.Context, req resource.UpdateRequest
 
 // apply declares the service, waits until the new revision serves, and sets m.Revision.
 func (r *serviceResource) apply(ctx context.Context, m *serviceModel) error {
-	set, err := m.service(ctx, r.api)
+	waiting, cancel, err := m.withTimeout(ctx)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	set, err := m.service(ctx, r.api, m.Configs)
 	if err != nil {
 		return err
 	}
@@ -120,7 +152,7 @@ func (r *serviceResource) apply(ctx context.Context, m *serviceModel) error {
 	if err != nil {
 		return err
 	}
-	if err := r.wait(ctx, applied.Rollouts); err != nil {
+	if err := r.wait(waiting, applied.Rollouts); err != nil {
 		return err
 	}
 	view, err := r.api.Service(ctx, m.Name.ValueString(), 0)
@@ -128,54 +160,22 @@ func (r *serviceResource) apply(ctx context.Context, m *serviceModel) error {
 	return err
 }
 
-// waitEvery is how often the state of a change is read.
-const waitEvery = 500 * time.Millisecond
-
-// wait returns when the new revisions serve, or with the reason why one does not.
-func (r *serviceResource) wait(ctx context.Context, rollouts []string) error {
-	for _, id := range rollouts {
-		for {
-			view, err := r.api.Rollout(ctx, id)
-			if err != nil {
-				return err
-			}
-			if view.Rollout.Phase.Good() {
-				break
-			}
-			if view.Rollout.Phase.Over() {
-				return rolloutError(id, &view.Rollout)
-			}
-			if err := pause(ctx); err != nil {
-				return fmt.Errorf("%w while rollout %s was %s; it goes on", err, id, view.Rollout.Phase)
-			}
-		}
+// withTimeout limits a context by the attribute timeout.
+func (m *serviceModel) withTimeout(ctx context.Context) (context.Context, context.CancelFunc, error) {
+	if m.Timeout.IsNull() {
+		return ctx, func() {}, nil
 	}
-	return nil
-}
-
-func rolloutError(id string, r *core.Rollout) error {
-	text := fmt.Sprintf("rollout %s is %s", id, r.Phase)
-	if r.Failure != nil {
-		text += ": " + r.Failure.Message
-		for _, line := range r.Failure.Logs {
-			text += "\n  " + line
-		}
+	limit, err := time.ParseDuration(m.Timeout.ValueString())
+	if err != nil || limit <= 0 {
+		return nil, nil, fmt.Errorf("timeout: %s is not a valid duration (example: 30m)", m.Timeout)
 	}
-	return errors.New(text)
-}
-
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(waitEvery):
-		return nil
-	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the timeout of %s has passed", limit))
+	return ctx, cancel, nil
 }
 
 func (r *serviceResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m serviceModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || r.api == nil {
 		return
 	}
 	view, err := r.api.Service(ctx, m.Name.ValueString(), 0)
@@ -197,10 +197,11 @@ func (r *serviceResource) Delete(ctx context.Context, req resource.DeleteRequest
 		return
 	}
 	_, err := r.api.DeleteService(ctx, client.Write{Reason: m.Reason.ValueString()}, m.Name.ValueString())
-	for err == nil {
-		if _, err = r.api.Service(ctx, m.Name.ValueString(), 0); err == nil {
-			err = pause(ctx)
-		}
+	if err == nil {
+		err = poll(ctx, func() (bool, error) {
+			_, err := r.api.Service(ctx, m.Name.ValueString(), 0)
+			return false, err
+		})
 	}
 	if !core.IsNotFound(err) {
 		addError(&resp.Diagnostics, fmt.Sprintf("Service %q is not deleted", m.Name.ValueString()), err)

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/instarhq/instar/core"
+)
+
+const (
+	// waitEvery is how often the state of a change is read.
+	waitEvery = 500 * time.Millisecond
+	// outageLimit is how long the daemon may be unreachable during a wait. A rollout survives its restart.
+	outageLimit = 5 * time.Minute
+)
+
+// poll calls isDone until it returns true, or an error that is not temporary.
+func poll(ctx context.Context, isDone func() (bool, error)) error {
+	for answered := time.Now(); ; {
+		done, err := isDone()
+		switch {
+		case done:
+			return nil
+		case err == nil:
+			answered = time.Now()
+		case ctx.Err() == nil && (!core.Retryable(err) || time.Since(answered) > outageLimit):
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("%w; the change goes on in the cluster", context.Cause(ctx))
+		case <-time.After(waitEvery):
+		}
+	}
+}
+
+// wait returns when the new revisions serve, or with the reason why one does not.
+func (c *connection) wait(ctx context.Context, rollouts []string) error {
+	for _, id := range rollouts {
+		var view core.RolloutView
+		err := poll(ctx, func() (_ bool, err error) {
+			view, err = c.api.Rollout(ctx, id)
+			return err == nil && (view.Rollout.Phase.Good() || view.Rollout.Phase.Over()), err
+		})
+		if err != nil {
+			return fmt.Errorf("rollout %s: %w", id, err)
+		}
+		if !view.Rollout.Phase.Good() {
+			return rolloutError(id, &view.Rollout)
+		}
+	}
+	return nil
+}
+
+func rolloutError(id string, r *core.Rollout) error {
+	text := fmt.Sprintf("rollout %s is %s", id, r.Phase)
+	if r.Failure != nil {
+		text += ": " + r.Failure.Message
+		for _, line := range r.Failure.Logs {
+			text += "\n  " + line
+		}
+	}
+	return errors.New(text)
+}
