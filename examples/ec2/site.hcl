@@ -18,7 +18,7 @@ service "site" {
     command = ["sh", "-c", "set -- $(hostname -I); exec python3 -m http.server --bind $1 --directory srv/site ${port.http}"]
   }
 
-  mount "page" {
+  mount "config" {
     config = "page"
     path   = "srv/site/index.html"
   }

@@ -1,0 +1,150 @@
+package e2e
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// ec2Programs returns a folder with all programs, the ec2 driver and its stand-in. The first build takes minutes.
+var ec2Programs = sync.OnceValues(func() (string, error) {
+	dir := filepath.Join(filepath.Dir(built.bin), "ec2")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir+"/", "./cmd/...", "./ec2test/standin")
+	cmd.Dir, cmd.Env = filepath.Join(built.repository, "plugins/ec2"), append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the ec2 driver: %w\n%s", err, out)
+	}
+	return dir, node.Link(dir, built.bin)
+})
+
+// ec2Cloud is a running stand-in.
+type ec2Cloud struct {
+	*testing.T
+	bin, url string
+}
+
+func startEC2(t *testing.T) *ec2Cloud {
+	bin, err := ec2Programs()
+	failOn(t, err)
+	cmd := exec.Command(filepath.Join(bin, "standin"), t.TempDir())
+	in, err := cmd.StdinPipe()
+	failOn(t, err)
+	out, err := cmd.StdoutPipe()
+	failOn(t, err)
+	failOn(t, cmd.Start())
+	t.Cleanup(func() { failOn(t, errors.Join(in.Close(), cmd.Wait())) })
+	url, err := bufio.NewReader(out).ReadString('\n')
+	failOn(t, err)
+	return &ec2Cloud{t, bin, strings.TrimSpace(url)}
+}
+
+const ec2Region = `region = "eu-central-1"`
+
+// target returns the attributes of a target that reaches only the stand-in.
+func (c *ec2Cloud) target() string {
+	return ec2Region + fmt.Sprintf(`
+		endpoint       = %q
+		poll_every     = "500ms"
+		visible_within = "5s"
+		env = {
+			AWS_ACCESS_KEY_ID = "test", AWS_SECRET_ACCESS_KEY = "test", AWS_EC2_METADATA_DISABLED = "true"
+			AWS_CONFIG_FILE = "/dev/null", AWS_SHARED_CREDENTIALS_FILE = "/dev/null"
+		}`, c.url)
+}
+
+func (c *ec2Cloud) control(command string) string {
+	c.Helper()
+	resp, err := http.Post(c.url+"/control/"+command, "", nil)
+	failOn(c.T, err)
+	body, err := io.ReadAll(resp.Body)
+	failOn(c.T, errors.Join(err, resp.Body.Close()))
+	return string(body)
+}
+
+// TestEC2Shop runs the shop on spot machines under load. No request fails while it is replaced and rolled back, its driver is
+// killed, the API of EC2 is down, and a machine gets a spot notice. Each instance is launched once.
+func TestEC2Shop(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	cloud := startEC2(t)
+	s := newCloudShop(t, cloud.bin, "ec2", cloud.target(), "image:amazon/al2023-*", fmt.Sprintf(`
+		instance_types = ["t3.micro"]
+		market         = "spot"
+		command        = ["sh", "-c", "echo booted; exec %[1]s/announce ${var.births} %[1]s/shop -listen $MACHINE_ADDRESS:${port.http}"]`, built.shop))
+	s.must(s.version(1)...)
+	if out := s.must("logs", "shop"); !strings.Contains(out, "booted") {
+		t.Errorf("the logs do not have the console:\n%s", out)
+	}
+	customers := s.customers(0.1)
+	s.replaceAndRollBack()
+
+	before := slices.Sorted(maps.Keys(s.serving()))
+	cloud.control("stop")
+	s.awaitTarget("unhealthy")
+	cloud.control("start")
+	s.awaitTarget("healthy")
+	cloud.control("notice/" + before[0])
+	s.await("the machine with the notice is replaced", func() bool { return s.births.alive()[before[0]] == 0 })
+	s.settles("the spot notice", 2)
+	if _, ok := s.serving()[before[1]]; !ok {
+		t.Errorf("%s was replaced without a notice", before[1])
+	}
+
+	if code, out := s.instar(append(s.version(9), "-var", "artifact=ami-0000000f")...); code == 0 || !strings.Contains(out, "not available in eu-central-1") {
+		t.Errorf("an unknown image: exit code %d\n%s", code, out)
+	}
+	s.satisfied(customers.Stop())
+	s.remove()
+	s.await("all machines are terminated", func() bool { return cloud.control("count") == "0" })
+}
+
+// TestEC2Page runs the commands of docs/drivers/ec2.md. Only the directories, the ports and the endpoint differ.
+func TestEC2Page(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	cloud := startEC2(t)
+	dir, err := node.TempDir()
+	failOn(t, err)
+	listen, err := node.FreeAddress()
+	failOn(t, err)
+	port, err := node.FreePort()
+	failOn(t, err)
+	here := strings.NewReplacer("/tmp/", dir+"/", "examples/ec2", dir, "127.0.0.1:8080", listen, "8000", fmt.Sprint(port), ec2Region, cloud.target())
+	for name, replaced := range map[string]string{"instard.hcl": ec2Region, "site.hcl": "127.0.0.1:8080"} {
+		text, err := os.ReadFile(filepath.Join(built.repository, "examples/ec2", name))
+		if err != nil || !strings.Contains(string(text), replaced) { // the test must never reach AWS
+			t.Fatalf("%s does not have %s: %v", name, replaced, err)
+		}
+		failOn(t, os.WriteFile(filepath.Join(dir, name), []byte(here.Replace(string(text))), 0o600))
+	}
+	shell := newShell(t, "PATH="+cloud.bin+":"+os.Getenv("PATH"))
+	t.Cleanup(func() {
+		shell.run("kill %1; wait")
+		if out, err := exec.Command(filepath.Join(cloud.bin, "instard"), "teardown", "-yes", "-data-dir", dir+"/instar").CombinedOutput(); err != nil {
+			t.Errorf("teardown: %v\n%s", err, out)
+		}
+		failOn(t, os.RemoveAll(dir))
+	})
+	for _, s := range tour(t, "docs/drivers/ec2.md", "Try it", 5) {
+		s.command = here.Replace(s.command)
+		if status, out := shell.run(s.command); status != "0" || !s.pattern().MatchString(out) {
+			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s", s.command, status, out, strings.Join(s.output, "\n"))
+		}
+		if strings.HasPrefix(s.command, "export ") { // a test is faster than a user
+			shell.run("timeout 240 sh -c 'until instar driver show ec2 2>&1 | grep -qw healthy; do sleep 0.1; done'")
+		}
+	}
+}

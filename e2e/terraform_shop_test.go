@@ -1,0 +1,148 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// terraformShopModule starts the shop on a loopback address of its own.
+const terraformShopModule = `
+variable "instar" { type = any }
+variable "programs" { type = string }
+variable "births" { type = string }
+
+locals { host = cidrhost("127.64.0.0/12", parseint(substr(md5(var.instar.instance), 0, 5), 16)) }
+
+resource "terraform_data" "shop" {
+  provisioner "local-exec" {
+    command = <<-EOT
+      printf %s "$CONFIG" > shop.json
+      setsid ${var.programs}/announce ${var.births} ${var.programs}/shop -config shop.json -listen ${local.host}:${var.instar.ports.http} > shop.log 2>&1 &
+      echo $! > pid
+    EOT
+    environment = merge(var.instar.env, {
+      CONFIG = var.instar.files["etc/shop.json"], INSTAR_INSTANCE = var.instar.instance, INSTAR_REVISION = var.instar.revision
+    })
+  }
+  provisioner "local-exec" {
+    when    = destroy
+    command = "kill $(cat pid) || true"
+  }
+}
+
+output "address" { value = local.host }
+`
+
+// cloudShop is the shop on a compute driver whose target belongs to the whole cluster.
+type cloudShop struct {
+	*cluster
+	driver, file, source string
+}
+
+// newCloudShop starts a daemon. target and workload are the attributes of the driver's blocks.
+func newCloudShop(t *testing.T, bin, driver, target, source, workload string) *cloudShop {
+	dir := t.TempDir()
+	config, file := filepath.Join(dir, "instard.hcl"), filepath.Join(dir, "shop.hcl")
+	failOn(t, os.WriteFile(config, fmt.Appendf(nil, "traffic \"proxy\" \"local\" {}\ncompute %q \"local\" {\n%s\n}\n", driver, target), 0o600))
+	usual, err := os.ReadFile("testdata/shop.hcl")
+	failOn(t, err)
+	port, err := node.FreePort()
+	failOn(t, err)
+	text := regexp.MustCompile(`compute "process" \{\n.*`).ReplaceAllLiteralString(string(usual), fmt.Sprintf("compute %q {\n%s", driver, workload))
+	text = strings.NewReplacer(`port "http" {}`, fmt.Sprintf(`port "http" { number = %d }`, port), `timeout     = "2s"`, `timeout = "20s"`).Replace(text)
+	failOn(t, os.WriteFile(file, []byte(text), 0o600))
+	s := &cloudShop{startCluster(t, node.Options{Bin: bin, Config: config}, func(string) {}), driver, file, source}
+	s.awaitTarget("healthy")
+	return s
+}
+
+func (s *cloudShop) awaitTarget(state string) {
+	s.Helper()
+	s.await("the target is "+state, func() bool {
+		_, out := s.instar("driver", "show", s.driver)
+		return strings.Contains(out, " "+state)
+	})
+}
+
+// version returns the arguments that apply a version.
+func (s *cloudShop) version(n int) []string {
+	args := s.shop("artifact="+s.source, fmt.Sprint("version=", n), "keep_previous=1s", "progress_deadline=4m")
+	args[2] = s.file
+	return args
+}
+
+// killAt applies a version, and kills the driver at each of the moments.
+func (s *cloudShop) killAt(version int, moments ...moment) {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), 2*patience)
+	defer cancel()
+	after, first := s.seq(), moments[0].what
+	done := s.start(s.version(version)...)
+	for event, err := range s.node.API.Watch(ctx, client.Watch{After: after}) {
+		failOn(s.T, err)
+		if event.Kind != "" && moments[0].at(event) {
+			s.killDriver(s.driver)
+			if moments = moments[1:]; len(moments) == 0 {
+				break
+			}
+		}
+	}
+	<-done
+	s.settles(first, 2)
+	if r := s.rollout(); len(moments) > 0 || r.Phase != core.RolloutSucceeded {
+		s.Fatalf("killed at %s: rollout %s is %s, and %d moments were not seen", first, r.ID(), r.Phase, len(moments))
+	}
+}
+
+// replaceAndRollBack replaces the shop while its driver is killed at every phase, and then rolls back.
+func (s *cloudShop) replaceAndRollBack() {
+	s.Helper()
+	for n, moments := range [][]moment{
+		{{"provisioning", enters(core.RolloutProvisioning)}, {"baking", enters(core.RolloutBaking)}},
+		{{"an instance running", instanceIs(core.InstanceRunning)}, {"retiring", enters(core.RolloutRetiring)}},
+		{{"verifying", enters(core.RolloutVerifying)}, {"an instance drained", desired(core.DesiredDrain)}},
+		{{"switching", enters(core.RolloutSwitching)}, {"an instance destroyed", desired(core.DesiredDestroy)}},
+	} {
+		s.killAt(n+2, moments...)
+		failOn(s.T, s.node.Restart(s.Context())) // or it would wait longer after each kill
+		s.awaitTarget("healthy")
+	}
+	s.must("rollback", "shop")
+	s.settles("the rollback", 2)
+	if active := s.service().Service.Active; active != 4 {
+		s.Errorf("revision %d serves after the rollback, want 4", active)
+	}
+}
+
+func (s *cloudShop) remove() {
+	s.Helper()
+	s.hold(judge.All)
+	s.must("service", "delete", "-yes", "shop")
+	s.await("no shop runs", func() bool { return len(s.births.alive()) == 0 })
+}
+
+// TestTerraformShop runs the shop as a module under load. No request fails, and each instance is applied once.
+func TestTerraformShop(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	module := t.TempDir()
+	failOn(t, os.WriteFile(filepath.Join(module, "main.tf"), []byte(terraformShopModule), 0o600))
+	s := newCloudShop(t, built.bin, "terraform", fmt.Sprintf("modules = [%q]\nbinary = %q", module, developmentTool(t, "tofu")),
+		module, fmt.Sprintf("inputs = { programs = %q, births = var.births }", built.shop))
+	s.must(s.version(1)...)
+	customers := s.customers(0.1)
+	s.replaceAndRollBack()
+	s.satisfied(customers.Stop())
+	s.remove()
+}
