@@ -93,9 +93,9 @@ func TestEC2Shop(t *testing.T) {
 
 	before := slices.Sorted(maps.Keys(s.serving()))
 	cloud.control("stop")
-	s.awaitTarget("unhealthy")
+	s.awaitTarget(false)
 	cloud.control("start")
-	s.awaitTarget("healthy")
+	s.awaitTarget(true)
 	cloud.control("notice/" + before[0])
 	s.await("the machine with the notice is replaced", func() bool { return s.births.alive()[before[0]] == 0 })
 	s.settles("the spot notice", 2)
@@ -103,9 +103,8 @@ func TestEC2Shop(t *testing.T) {
 		t.Errorf("%s was replaced without a notice", before[1])
 	}
 
-	if code, out := s.instar(append(s.version(9), "-var", "artifact=ami-0000000f")...); code == 0 || !strings.Contains(out, "not available in eu-central-1") {
-		t.Errorf("an unknown image: exit code %d\n%s", code, out)
-	}
+	s.refusePlan("var.artifact", `"ami-0000000f"`, "InvalidAMIID.NotFound")
+	s.refusePlan("t3.micro", "t3.mikro", "InvalidInstanceType")
 	s.satisfied(customers.Stop())
 	s.remove()
 	s.await("all machines are terminated", func() bool { return cloud.control("count") == "0" })
@@ -144,7 +143,7 @@ func TestEC2Page(t *testing.T) {
 			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s", s.command, status, out, strings.Join(s.output, "\n"))
 		}
 		if strings.HasPrefix(s.command, "export ") { // a test is faster than a user
-			shell.run("timeout 240 sh -c 'until instar driver show ec2 2>&1 | grep -qw healthy; do sleep 0.1; done'")
+			shell.run("timeout 240 sh -c 'until instar driver show ec2 2>&1 | grep -q \"  healthy\"; do sleep 0.1; done'")
 		}
 	}
 }

@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/instarhq/instar/core"
@@ -14,6 +16,7 @@ import (
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
 // terraformShopModule starts the shop on a loopback address of its own.
@@ -63,16 +66,46 @@ func newCloudShop(t *testing.T, bin, driver, target, source, workload string) *c
 	text = strings.NewReplacer(`port "http" {}`, fmt.Sprintf(`port "http" { number = %d }`, port), `timeout     = "2s"`, `timeout = "20s"`).Replace(text)
 	failOn(t, os.WriteFile(file, []byte(text), 0o600))
 	s := &cloudShop{startCluster(t, node.Options{Bin: bin, Config: config}, func(string) {}), driver, file, source}
-	s.awaitTarget("healthy")
+	s.awaitTarget(true)
 	return s
 }
 
-func (s *cloudShop) awaitTarget(state string) {
+func (s *cloudShop) awaitTarget(healthy bool) {
 	s.Helper()
-	s.await("the target is "+state, func() bool {
-		_, out := s.instar("driver", "show", s.driver)
-		return strings.Contains(out, " "+state)
+	s.await(fmt.Sprint("the health of the target is ", healthy), func() bool {
+		nodes, err := s.node.API.Nodes(s.Context(), client.List{})
+		return err == nil && len(nodes.Items) == 1 &&
+			slices.ContainsFunc(nodes.Items[0].Targets, func(t core.Target) bool { return t.Driver == s.driver && t.Healthy == healthy })
 	})
+}
+
+// kill kills the driver, and waits for its next process.
+func (s *cloudShop) kill() {
+	s.Helper()
+	target := "compute_" + s.driver + "_local"
+	first := s.driverPid(target)
+	if first <= 0 {
+		s.Fatal("the driver has no process")
+	}
+	failOn(s.T, syscall.Kill(first, syscall.SIGKILL))
+	s.await("the driver runs again", func() bool {
+		var record struct{ Current struct{ PID int } }
+		err := durable.ReadJSON(filepath.Join(s.node.DataDir(), "drivers/targets", target, "process.json"), &record)
+		return err == nil && record.Current.PID > 0 && record.Current.PID != first
+	})
+	s.awaitTarget(true)
+}
+
+// refusePlan replaces a text in the declaration by a mistake, which a plan must name.
+func (s *cloudShop) refusePlan(text, mistake, want string) {
+	s.Helper()
+	valid, err := os.ReadFile(s.file)
+	failOn(s.T, err)
+	file := filepath.Join(s.TempDir(), "shop.hcl")
+	failOn(s.T, os.WriteFile(file, []byte(strings.Replace(string(valid), text, mistake, 1)), 0o600))
+	if code, out := s.instar(append([]string{"plan", file}, s.version(1)[3:]...)...); code != 1 || !strings.Contains(out, want) {
+		s.Errorf("a plan with %s: exit code %d\n%s", mistake, code, out)
+	}
 }
 
 // version returns the arguments that apply a version.
@@ -92,7 +125,7 @@ func (s *cloudShop) killAt(version int, moments ...moment) {
 	for event, err := range s.node.API.Watch(ctx, client.Watch{After: after}) {
 		failOn(s.T, err)
 		if event.Kind != "" && moments[0].at(event) {
-			s.killDriver(s.driver)
+			s.kill()
 			if moments = moments[1:]; len(moments) == 0 {
 				break
 			}
@@ -116,7 +149,7 @@ func (s *cloudShop) replaceAndRollBack() {
 	} {
 		s.killAt(n+2, moments...)
 		failOn(s.T, s.node.Restart(s.Context())) // or it would wait longer after each kill
-		s.awaitTarget("healthy")
+		s.awaitTarget(true)
 	}
 	s.must("rollback", "shop")
 	s.settles("the rollback", 2)
@@ -141,6 +174,7 @@ func TestTerraformShop(t *testing.T) {
 	s := newCloudShop(t, built.bin, "terraform", fmt.Sprintf("modules = [%q]\nbinary = %q", module, developmentTool(t, "tofu")),
 		module, fmt.Sprintf("inputs = { programs = %q, births = var.births }", built.shop))
 	s.must(s.version(1)...)
+	s.refusePlan("programs =", "program =", "inputs.program")
 	customers := s.customers(0.1)
 	s.replaceAndRollBack()
 	s.satisfied(customers.Stop())

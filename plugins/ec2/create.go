@@ -84,6 +84,9 @@ func (t *target) findLaunched(ctx context.Context, id string) ([]*machine, *open
 // launch tries the placements until one has capacity.
 func (t *target) launch(ctx context.Context, spec sdk.InstanceSpec, w *workload, open *openLaunch) error {
 	r, err := t.newRequest(ctx, spec, w)
+	if err == nil {
+		err = t.setUserData(ctx, r)
+	}
 	if err != nil {
 		return err
 	}

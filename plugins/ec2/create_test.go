@@ -152,8 +152,8 @@ func TestSpotNotice(t *testing.T) {
 		if len(i.Drift.Changes) == 0 {
 			return nil
 		}
-		return fmt.Errorf("%s: %s", i.State, i.Drift.Changes[0])
-	}), sdk.CodeInternal, "running: EC2 has announced the end")
+		return fmt.Errorf("%s, urgent %v: %s", i.State, i.Drift.Urgent, i.Drift.Changes[0])
+	}), sdk.CodeInternal, "running, urgent true: EC2 has announced the end")
 	for _, id := range []string{"web-2", "web-3"} {
 		if m := a.create(a.spec(id, attributes{"market": "spot"})); m.Zone == first.Zone {
 			t.Errorf("%s uses the capacity that EC2 reclaims", id)
@@ -197,6 +197,9 @@ func TestBadWorkloads(t *testing.T) {
 		"one of the subnets must be in the same zone": {"volumes": attributes{"/data": ec2test.Volume}, "subnets": []string{ec2test.SubnetA}},
 	} {
 		a.refuse(a.spec("web-1", workload), sdk.CodeInvalidConfig, want)
+		if !strings.Contains(want, "RunInstances") {
+			a.wantError(a.driver.CheckWorkload(t.Context(), a.spec("", workload)), sdk.CodeInvalidConfig, want)
+		}
 	}
 	a.wantMachines(0)
 	a.refuse(a.spec("web-1", attributes{"subnets": []string{ec2test.SubnetA2}}), sdk.CodeInvalidConfig, "get no public address")

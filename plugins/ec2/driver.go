@@ -33,7 +33,10 @@ type Driver struct {
 	unlock func() error
 }
 
-var _ sdk.Compute = (*Driver)(nil)
+var (
+	_ sdk.Compute         = (*Driver)(nil)
+	_ sdk.WorkloadChecker = (*Driver)(nil)
+)
 
 // New returns a driver without a target.
 func New() *Driver { return &Driver{calls: calls.New()} }
@@ -42,7 +45,7 @@ func New() *Driver { return &Driver{calls: calls.New()} }
 func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "ec2", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeCluster, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapCommand, sdk.CapSecrets},
+		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapCommand, sdk.CapSecrets, sdk.CapCheck},
 		Target:       targetSchema, Workload: workloadSchema,
 	}, nil
 }
@@ -165,6 +168,20 @@ func (d *Driver) Prune(ctx context.Context, _ []string) (int64, error) {
 		clear(t.images)
 		t.mu.Unlock()
 		return statedir.PruneDestroyed(t.dir)
+	})
+}
+
+// CheckWorkload implements sdk.WorkloadChecker.
+func (d *Driver) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	return d.call(ctx, func(ctx context.Context, t *target) error {
+		w, err := decodeWorkload(spec)
+		if err == nil {
+			_, err = t.newRequest(ctx, spec, w)
+		}
+		if sdk.CodeOf(err) == sdk.CodeUnsupported {
+			return sdk.InvalidConfig("", "%w", err)
+		}
+		return err
 	})
 }
 

@@ -2,7 +2,6 @@ package ec2
 
 import (
 	"errors"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	awsretry "github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/instarhq/instar/sdk"
 )
@@ -59,8 +59,12 @@ func explain(err error) error {
 	action := strings.ToLower(op.Service()) + ":" + op.Operation()
 	answer, ok := errors.AsType[smithy.APIError](err)
 	if !ok {
-		if e, ok := errors.AsType[*net.OpError](err); ok && !strings.Contains(err.Error(), "credentials") {
-			return sdk.Unavailable(0, "%s: AWS is unreachable: %w", action, e.Err)
+		if e, ok := errors.AsType[*smithyhttp.RequestSendError](err); ok && !strings.Contains(err.Error(), "credentials") {
+			cause := e.Err
+			for errors.Unwrap(cause) != nil { // the outer errors have addresses that change
+				cause = errors.Unwrap(cause)
+			}
+			return sdk.Unavailable(0, "%s: AWS is unreachable: %w", action, cause)
 		}
 		return sdk.Unavailable(0, "%s has failed; check the target's region and credentials: %w", action, op.Err)
 	}

@@ -116,6 +116,7 @@ func (m *machine) drift() *sdk.Drift {
 	var d sdk.Drift
 	if m.notice != nil {
 		d.Changes, d.Since = []string{"EC2 has announced the end of the spot machine"}, aws.ToTime(m.notice.UpdateTime)
+		d.Urgent = true
 	}
 	if launched := m.tags[tagType]; launched != string(m.InstanceType) {
 		d.Changes = append(d.Changes, fmt.Sprintf("the instance type has changed from %s to %s", launched, m.InstanceType))

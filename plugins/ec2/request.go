@@ -31,6 +31,7 @@ type request struct {
 	types    []types.InstanceType
 	groups   []string
 	tags     map[string]string
+	script   string
 	userData string
 }
 
@@ -43,12 +44,13 @@ func firstList(lists ...[]string) []string {
 	return nil
 }
 
+// newRequest checks a workload, and only reads. The request has no user data yet.
 func (t *target) newRequest(ctx context.Context, spec sdk.InstanceSpec, w *workload) (*request, error) {
 	script, err := bootScript(spec, w)
 	if err != nil {
 		return nil, err
 	}
-	r := &request{spec: spec, workload: w}
+	r := &request{spec: spec, workload: w, script: script}
 	if r.image, err = t.pinnedImage(ctx, spec.Artifact); err != nil {
 		return nil, err
 	}
@@ -64,7 +66,7 @@ func (t *target) newRequest(ctx context.Context, spec sdk.InstanceSpec, w *workl
 		return nil, err
 	}
 	r.tags = t.tagsOf(r)
-	return r, t.setUserData(ctx, r, script)
+	return r, nil
 }
 
 func (t *target) tagsOf(r *request) map[string]string {

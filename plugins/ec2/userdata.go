@@ -27,9 +27,9 @@ const (
 
 // setUserData passes the boot script to the machine. User data is stored on the machine's disk, and many roles may read it.
 // So a script with secrets goes through the bucket, like one that is too large, and the user data has only a URL that expires.
-func (t *target) setUserData(ctx context.Context, r *request, script string) error {
+func (t *target) setUserData(ctx context.Context, r *request) error {
 	inherited := aws.ToString(r.image.defaults.UserData)
-	data, err := packUserData(inherited, script)
+	data, err := packUserData(inherited, r.script)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (t *target) setUserData(ctx context.Context, r *request, script string) err
 		return sdk.InvalidConfig("mounts", "environment and configs need %d bytes of user data, and EC2 allows %d; set bucket in the target %q",
 			len(data), maxUserData, t.name)
 	case hasSecrets || len(data) > maxUserData:
-		url, err := t.storeScript(ctx, r.spec.ID, script)
+		url, err := t.storeScript(ctx, r.spec.ID, r.script)
 		if err != nil {
 			return explain(err)
 		}

@@ -19,8 +19,9 @@ type Driver struct {
 }
 
 var (
-	_ sdk.Compute        = (*Driver)(nil)
-	_ sdk.ArtifactKeeper = (*Driver)(nil)
+	_ sdk.Compute         = (*Driver)(nil)
+	_ sdk.WorkloadChecker = (*Driver)(nil)
+	_ sdk.ArtifactKeeper  = (*Driver)(nil)
 )
 
 // New returns a driver without a target.
@@ -30,7 +31,7 @@ func New() *Driver { return &Driver{} }
 func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "terraform", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeCluster, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapArtifacts, sdk.CapSecrets},
+		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapArtifacts, sdk.CapSecrets, sdk.CapCheck},
 		Target:       targetSchema, Workload: workloadSchema,
 	}, nil
 }
@@ -139,6 +140,31 @@ func (d *Driver) Prune(ctx context.Context, keep []string) (int64, error) {
 	}
 	defer done()
 	return t.prune(ctx, keep)
+}
+
+// CheckWorkload implements sdk.WorkloadChecker. It checks the names and placeholders of the inputs.
+func (d *Driver) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	t, ctx, done, err := d.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	var w workload
+	if err := sdk.Decode(workloadSchema, spec.Config, &w); err != nil {
+		return err
+	}
+	if !isDigest.MatchString(spec.Artifact.Digest) {
+		return sdk.InvalidConfig("artifact.source", "the service needs an artifact with a module")
+	}
+	if err := t.fetchModule(ctx, spec.Artifact, nil); err != nil {
+		return sdk.Unavailable(0, "%w", err) // another node may have it
+	}
+	rec := record{Spec: spec, Ports: map[string]int{}}
+	for _, p := range spec.Ports {
+		rec.Ports[p.Name] = p.Number
+	}
+	_, err = variablesOf(t.modulePath(spec.Artifact.Digest), w.Inputs, &rec)
+	return err
 }
 
 // Create implements sdk.Compute. It returns when the module has been applied.
