@@ -1,0 +1,147 @@
+package compute
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/instarhq/instar/plugins/libvirt/image"
+	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/calls"
+	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/inmemory"
+	"github.com/instarhq/instar/sdk/kit/keyed"
+	"github.com/instarhq/instar/sdk/kit/statedir"
+	"github.com/instarhq/instar/sdk/kit/watch"
+)
+
+// stateFormat is the format of the state directory.
+const stateFormat = 1
+
+// target is one configuration of the driver. Configure replaces it, and does not change it.
+type target struct {
+	*session
+	config     targetConfig
+	name, node string
+	clusters   []string // all that the target was configured for
+	// home has the images and the directories of instances. QEMU cannot enter the state directory.
+	home   string
+	images image.Store
+	host   atomic.Pointer[host] // nil until it is probed
+}
+
+// session has what lasts from the first Configure until Close.
+type session struct {
+	stateDir string
+	unlock   func() error
+	calls    *calls.Group
+	pool     pool
+	seeds    *inmemory.Folder
+	locks    keyed.Mutex  // by the id of an instance
+	probing  keyed.Mutex  // held while the host is probed
+	pruning  sync.RWMutex // Create holds it for reading
+	changes  atomic.Int64 // counts the calls of Create and Destroy that have ended
+	watchers watch.Instances
+	probes   watch.Health
+}
+
+func openSession(ctx context.Context, stateDir string) (*session, error) {
+	seeds, err := inmemory.Open(stateDir)
+	if err != nil {
+		return nil, err
+	}
+	unlock, err := statedir.Lock(ctx, stateDir)
+	if err != nil {
+		return nil, err
+	}
+	if err := statedir.CheckFormat(stateDir, stateFormat); err != nil {
+		return nil, errors.Join(err, unlock())
+	}
+	return &session{stateDir: stateDir, unlock: unlock, calls: calls.New(), seeds: seeds}, nil
+}
+
+func (s *session) close(ctx context.Context) error {
+	err := s.calls.Close(ctx)
+	s.pool.close()
+	return errors.Join(err, s.unlock())
+}
+
+func newTarget(s *session, req sdk.ConfigureRequest, config targetConfig) (*target, error) {
+	if err := statedir.RaiseGeneration(s.stateDir, req.Cluster, req.Generation); err != nil {
+		return nil, err
+	}
+	clusters, err := statedir.Clusters(s.stateDir)
+	if err != nil {
+		return nil, err
+	}
+	t := &target{session: s, config: config, name: req.Target, node: req.Node, clusters: clusters}
+	t.home = filepath.Join(config.Storage, shortHash(s.stateDir))
+	t.images = image.Store{
+		Dir: filepath.Join(t.home, "images"), MaxSize: int64(config.MaxImageSize),
+		Credentials: config.RegistryConfig, InsecureRegistries: config.InsecureRegistries,
+	}
+	for _, dir := range []string{t.images.Dir, t.instanceDir("")} {
+		if err := makePassable(dir); err != nil {
+			return nil, sdk.InvalidConfig("storage", "%w", err)
+		}
+	}
+	return t, os.Chmod(t.home, 0o710) // probeHost gives it to QEMU's group
+}
+
+func (t *target) instanceDir(id string) string { return filepath.Join(t.home, "instances", id) }
+
+// makePassable creates a directory and its missing parents, so that QEMU can pass through them, whatever the umask is.
+func makePassable(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := makePassable(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o711); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o711)
+}
+
+func shortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:4])
+}
+
+// prune removes unused images, and the files of domains that were removed by hand.
+func (t *target) prune(ctx context.Context, keep []string) (int64, error) {
+	if !t.pruning.TryLock() {
+		return 0, nil // an instance is being created; the daemon calls Prune regularly
+	}
+	defer t.pruning.Unlock()
+	all, err := t.listAll(ctx) // also those of a cluster that had this state directory before
+	if err != nil {
+		return 0, err
+	}
+	keep = slices.Clone(keep)
+	exists := map[string]bool{}
+	for _, m := range all {
+		if m.record.StateDir == t.stateDir {
+			keep, exists[m.record.ID] = append(keep, m.record.Image), true
+		}
+	}
+	entries, err := os.ReadDir(t.instanceDir(""))
+	for _, entry := range entries {
+		if !exists[entry.Name()] {
+			err = errors.Join(err, durable.RemoveTree(t.instanceDir(entry.Name())))
+		}
+	}
+	err = errors.Join(err, t.seeds.Sweep(func(id string) bool { return exists[id] }), statedir.PruneDestroyed(t.stateDir))
+	if err != nil {
+		return 0, err
+	}
+	return t.images.Prune(keep)
+}

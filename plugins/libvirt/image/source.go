@@ -1,0 +1,147 @@
+package image
+
+import (
+	"context"
+	_ "crypto/sha256" // for go-digest
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+
+	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/nodefile"
+)
+
+// stallTimeout is how long a server may send nothing.
+const stallTimeout = time.Minute
+
+var webClient = &http.Client{Transport: &http.Transport{
+	Proxy:                 http.ProxyFromEnvironment,
+	TLSHandshakeTimeout:   stallTimeout,
+	ResponseHeaderTimeout: stallTimeout,
+	IdleConnTimeout:       stallTimeout,
+	DisableCompression:    true, // the checksum is that of the file as it is published
+}}
+
+// read adds the content of a source to a draft, and returns the checksum of the source.
+func (s Store) read(ctx context.Context, d *draft, source string, rule sdk.SourceRule) (checksum string, err error) {
+	scheme, rest, hasScheme := strings.Cut(source, "://")
+	switch scheme = strings.ToLower(scheme); {
+	case filepath.IsAbs(source):
+		return readPath(ctx, d, source, rule)
+	case scheme == "http", scheme == "https":
+		return readURL(ctx, d, source)
+	case scheme == "oci", scheme == "docker":
+		return s.readRegistry(ctx, d, rest)
+	case !hasScheme && strings.Contains(source, "/") && !strings.HasPrefix(source, "."):
+		return s.readRegistry(ctx, d, source)
+	}
+	return "", invalid("the source must be a path (./web.qcow2), an http or https URL, or an image in a registry (registry.example/web:1.2)")
+}
+
+func readPath(ctx context.Context, d *draft, path string, rule sdk.SourceRule) (string, error) {
+	files, err := nodefile.NewReader(nodefile.Rule{Private: rule.Private, Public: rule.Public})
+	if err != nil {
+		return "", err
+	}
+	file, err := open(files, path)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }() // read only
+	info, err := file.Stat()
+	if err != nil {
+		return "", err
+	}
+	if !info.IsDir() {
+		return readStream(ctx, d, file)
+	}
+	entries, err := file.ReadDir(0)
+	if err != nil {
+		return "", err
+	}
+	for _, entry := range entries {
+		part := partOf(entry.Name())
+		if part == "" || entry.IsDir() {
+			continue
+		}
+		content, err := open(files, path+"/"+entry.Name())
+		if err != nil {
+			return "", err
+		}
+		if err := errors.Join(d.addPart(ctx, part, content), content.Close()); err != nil {
+			return "", err
+		}
+	}
+	return d.digest(), nil
+}
+
+func open(files *nodefile.Reader, path string) (*os.File, error) {
+	file, _, err := files.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, sdk.NotFound("%s does not exist on this node", path)
+	}
+	if err != nil {
+		return nil, invalid("%w", err)
+	}
+	return file, nil
+}
+
+func readStream(ctx context.Context, d *draft, r io.Reader) (checksum string, err error) {
+	sum := digest.SHA256.Digester()
+	if err := d.addStream(ctx, io.TeeReader(r, sum.Hash())); err != nil {
+		return "", err
+	}
+	_, err = io.Copy(sum.Hash(), io.LimitReader(r, d.limit)) // the padding after an archive
+	return sum.Digest().String(), err
+}
+
+func readURL(ctx context.Context, d *draft, source string) (string, error) {
+	request, cancel := context.WithCancel(ctx)
+	defer cancel()
+	req, err := http.NewRequestWithContext(request, http.MethodGet, source, http.NoBody)
+	if err != nil || req.URL.Host == "" {
+		return "", invalid("the source is not a valid URL")
+	}
+	name := req.URL.Host + req.URL.Path // user and query may be credentials
+	resp, err := webClient.Do(req)
+	if err != nil {
+		return "", sdk.Unavailable(0, "download %s: %w", name, errors.Unwrap(err))
+	}
+	defer func() { _ = resp.Body.Close() }() // read only
+	if resp.StatusCode != http.StatusOK {
+		return "", statusError(name, resp.StatusCode)
+	}
+	return readStream(ctx, d, download{resp.Body, cancel})
+}
+
+func statusError(name string, status int) error {
+	switch {
+	case status == http.StatusNotFound, status == http.StatusGone:
+		return sdk.NotFound("%s does not exist", name)
+	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
+		return sdk.Unavailable(0, "%s: the server answers %d %s", name, status, http.StatusText(status))
+	}
+	return invalid("%s: the server answers %d %s", name, status, http.StatusText(status))
+}
+
+// download is the body of a response. It fails as Unavailable if the connection breaks or stalls.
+type download struct {
+	body   io.Reader
+	cancel func()
+}
+
+func (d download) Read(p []byte) (int, error) {
+	defer time.AfterFunc(stallTimeout, d.cancel).Stop()
+	n, err := d.body.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = sdk.Unavailable(0, "the download was interrupted: %w", err)
+	}
+	return n, err
+}

@@ -1,0 +1,55 @@
+#!/bin/sh
+# Runs the command of an instance, sends its output and exit status to the node, and powers the machine off.
+seed=/run/instar/seed
+
+# Prints the device of a port to the node. The kernel learns the names soon after it has loaded virtio_console.
+find_port() {
+  for _ in 1 2 3 4 5 6 7 8 9 10; do
+    for port in /sys/class/virtio-ports/*; do
+      if read -r name 2>/dev/null <"$port/name" && [ "$name" = "org.instar.$1" ]; then
+        echo "/dev/${port##*/}"
+        return
+      fi
+    done
+    sleep 1
+  done
+  echo /dev/console
+}
+
+finish() { # STATUS
+  echo "$1" >"$(find_port status)"
+  sync
+  [ ! -d /run/systemd/system ] || exec systemctl --no-block poweroff
+  poweroff -f
+}
+
+if [ ! -e /run/instar/prepared ]; then
+  echo "instar: cannot mount the volumes or install the files of the instance" >"$(find_port stderr)"
+  finish 125
+fi
+[ -e $seed/command ] || exit 0
+
+# A port can be opened only once. With a pipe in between, programs can open /dev/stdout.
+copiers=
+mkfifo /run/instar/stdout /run/instar/stderr
+for stream in stdout stderr; do
+  cat >"$(find_port $stream)" </run/instar/$stream &
+  copiers="$copiers $!"
+done
+
+cd /
+(set -a && . $seed/env && . /run/instar/seed/command) </dev/null >/run/instar/stdout 2>/run/instar/stderr &
+child=$!
+trap 'trap "" TERM; stopping=1; kill -TERM $child' TERM
+stopping=
+wait $child
+status=$?
+if [ -n "$stopping" ]; then
+  wait $child
+  status=$?
+fi
+
+# Children of the command may keep the pipes open.
+(sleep 5 && kill -KILL $copiers) 2>/dev/null &
+wait $copiers
+finish $status
