@@ -116,3 +116,39 @@ service "shop" {
 		return os.IsNotExist(err)
 	})
 }
+
+// TestSnapshotsOfADeletedService applies a service again whose snapshots are still there. Its rollouts have the same numbers as before, but
+// take and restore their own snapshots.
+func TestSnapshotsOfADeletedService(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	file := filepath.Join(c.dir, "shop.hcl")
+	failOn(t, os.WriteFile(file, fmt.Appendf(nil, `variable "word" {}
+service "shop" {
+  artifact { source = %q }
+  compute "process" { command = ["sh", "-c", "echo ${var.word} >> data/words; exec ./hello 127.0.0.1:${port.http}"] }
+  port "http" {}
+  health "http" {}
+  volume "data" {
+    path     = "data"
+    snapshot = true
+  }
+  rollout {
+    bake = "0s"
+    hold = "3m"
+  }
+}`, built.hello), 0o600))
+	for _, word := range []string{"first", "second"} {
+		c.must("apply", "-yes", file, "-var", "word="+word)
+		c.must("apply", "-yes", file, "-var", "word=damage")
+		c.must("rollback", "shop", "-restore-data")
+		c.must("service", "delete", "shop", "-yes", "-wait")
+	}
+	words, err := os.ReadFile(filepath.Join(c.node.DataDir(), "volumes/shop/data/1/words"))
+	if want := "first\nfirst\nsecond\nsecond\n"; err != nil || string(words) != want {
+		t.Errorf("the volume has %q, want %q; error %v", words, want, err)
+	}
+	if snapshots := c.volumeSnapshots(); len(snapshots) != 4 {
+		t.Errorf("want two snapshots of each service: %+v", snapshots)
+	}
+}

@@ -246,7 +246,10 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 		s := o.newSnapshot(tx, meta, from.Service, replaced)
 		s.Reason = "before the return to snapshot " + from.Name
 		if begun != nil {
-			s.Name, s.Rollout = rollout.RolloutSnapshot(begun), begun.ID()
+			s.Rollout = begun.ID()
+			if name := rollout.RolloutSnapshot(begun); state.VolumeSnapshots.Seq(tx, core.VolumeSnapshotID(s.Service, name)) == 0 {
+				s.Name = name // else a deleted service has left a snapshot with this name
+			}
 		}
 		state.VolumeSnapshots.Put(tx, s.ID(), s)
 		saved, restore.Saved = &s, s.Name

@@ -16,6 +16,9 @@ func RemoveRoute(tx *state.Tx, name string) {
 // removeService deletes the remaining objects of a service. It deletes the service itself last: while the service exists,
 // the planner requests the removal again.
 func (w *Writer) removeService(tx *state.Tx, name string) {
+	if !w.detachData(tx, name) {
+		return
+	}
 	for id := range state.InstanceStatuses.By(tx, state.ByService, name) {
 		state.InstanceStatuses.Delete(tx, id)
 	}

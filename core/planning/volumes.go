@@ -58,14 +58,37 @@ func readData(r state.Reader, v *rollout.View) (data rollout.Data) {
 			data.Volumes = append(data.Volumes, vol)
 		}
 	}
-	if v.Rollout != nil {
-		if s, ok := state.VolumeSnapshots.Get(r, core.VolumeSnapshotID(name, rollout.RolloutSnapshot(v.Rollout))); ok {
+	for _, s := range state.VolumeSnapshots.By(r, state.ByService, name) {
+		data.Names = append(data.Names, s.Name)
+		if v.Rollout != nil && s.Rollout == v.Rollout.ID() {
 			data.Snapshot = &s
 		}
+	}
+	if v.Rollout != nil {
 		if restore, ok := state.VolumeRestores.Get(r, name); ok && restore.Rollout == v.Rollout.ID() {
 			data.Restore = &restore
 		}
 	}
 	data.Busy = state.VolumesBusy(r, name)
 	return data
+}
+
+// detachData removes the numbers of rollouts and revisions from the snapshots and the restore of a deleted service. They outlive it, and a new
+// service with its name counts from 1 again. It returns false if the transaction is full before that is done.
+func (w *Writer) detachData(tx *state.Tx, service string) bool {
+	for id, s := range state.VolumeSnapshots.By(tx, state.ByService, service) {
+		if s.Rollout == "" && s.Revision == 0 {
+			continue
+		}
+		if w.Full(tx) {
+			return false
+		}
+		s.Rollout, s.Revision = "", 0
+		state.VolumeSnapshots.Put(tx, id, s)
+	}
+	if restore, _ := state.VolumeRestores.Get(tx, service); restore.Rollout != "" {
+		restore.Rollout = ""
+		state.VolumeRestores.Put(tx, service, restore)
+	}
+	return true
 }

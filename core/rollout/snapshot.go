@@ -12,6 +12,7 @@ type Data struct {
 	Volumes  []core.Volume        // without removed ones, sorted by name
 	Snapshot *core.VolumeSnapshot // taken by the newest rollout; nil: none
 	Restore  *core.VolumeRestore  // requested with the newest rollout; nil: none
+	Names    []string             // of all snapshots
 	// Busy says which snapshot or restore must end before an instance starts; empty: none.
 	Busy string
 }
@@ -49,6 +50,9 @@ func (p *planner) newSnapshot(r *core.Rollout) *core.VolumeSnapshot {
 	s := &core.VolumeSnapshot{
 		Format: core.Format, Service: r.Service, Name: RolloutSnapshot(r), Revision: r.From, Rollout: r.ID(),
 		Reason: fmt.Sprintf("before revision %d", r.To), State: core.VolumeWaiting, Created: p.now,
+	}
+	for n := 2; slices.Contains(p.v.Data.Names, s.Name); n++ { // a deleted service has left a snapshot with this name
+		s.Name = fmt.Sprintf("%s-%d", RolloutSnapshot(r), n)
 	}
 	for i := range p.v.Data.Volumes {
 		vol := &p.v.Data.Volumes[i]
