@@ -72,6 +72,15 @@ func TestNodesThatCannotBeSpared(t *testing.T) {
 			state.Volumes.Put(tx, "redis/data", core.Volume{Format: 1, Service: "redis", Name: "data", Node: "n2", Number: 1})
 			state.Instances.Put(tx, "redis-a", core.Instance{Format: 1, ID: "redis-a", Service: "redis", Revision: 1, Node: "n2", Desired: core.DesiredRun})
 		}, "service redis cannot leave node n2, as its volume redis/data is there"},
+		"a constraint": {func(tx *state.Tx) {
+			only := []core.Constraint{{Attribute: "node.name", Operator: "=", Values: []string{"n2"}}}
+			spec := core.Spec{Constraints: only}
+			spec.Compute.Driver = "process"
+			state.Nodes.Put(tx, "n3", core.Node{Format: 1, Name: "n3", Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}}})
+			state.Services.Put(tx, "redis", core.Service{Format: 1, Name: "redis", Active: 2})
+			state.Revisions.Put(tx, "redis/2", core.Revision{Format: 1, Service: "redis", Number: 2, Spec: spec})
+			state.Instances.Put(tx, "redis-a", core.Instance{Format: 1, ID: "redis-a", Service: "redis", Revision: 2, Node: "n2", Desired: core.DesiredRun})
+		}, "service redis cannot leave node n2, as no other node matches"},
 		"another patch": {func(tx *state.Tx) {
 			state.Patches.Put(tx, "other", core.Patch{Format: 1, ID: "other", State: core.PatchRunning, Nodes: []core.PatchNode{{Node: "n1", State: core.StepUpdating}}})
 		}, "patch other has node n1 out of service"},
