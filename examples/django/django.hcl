@@ -14,6 +14,11 @@ variable "title" {
   default = "Notes"
 }
 
+variable "listen" {
+  type    = string
+  default = "127.0.0.1:8010"
+}
+
 variable "database" {
   type        = string
   default     = "host=127.0.0.1 dbname=notes user=notes"
@@ -47,8 +52,9 @@ service "notes" {
   port "http" {}
 
   env = {
-    DATABASE = "${var.database} password=${secret.notes}"
-    TITLE    = var.title
+    DATABASE   = var.database
+    PGPASSWORD = secret.notes
+    TITLE      = var.title
   }
 
   # This check runs before the migration, so it must pass with the old database schema.
@@ -71,7 +77,7 @@ service "notes" {
   }
 
   route "notes" {
-    listen = "127.0.0.1:8010"
+    listen = var.listen
   }
 
   rollout {

@@ -8,7 +8,7 @@ DATABASES = {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": place.get("dbname"),
         "USER": place.get("user"),
-        "PASSWORD": place.get("password", ""),
+        "PASSWORD": os.environ.get("PGPASSWORD", ""),
         "HOST": place.get("host", ""),
         "PORT": place.get("port", ""),
     }

@@ -1,0 +1,130 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// djangoDatabase declares a PostgreSQL in which every role but shop needs its password.
+const djangoDatabase = `service "db" {
+  compute "process" {
+    command = ["sh", "-c", <<-EOT
+      %[1]s/initdb -N -E UTF8 -D data -U shop --auth=scram-sha-256 --pwfile=/proc/sys/kernel/random/uuid
+      sed -i '1i host all shop 127.0.0.1/32 trust' data/pg_hba.conf
+      exec %[1]s/postgres -D data -h 127.0.0.1 -p ${port.db} -k ''
+    EOT
+    ]
+    stop_signal = "SIGINT"
+  }
+  port "db" {}
+  health "tcp" { failures = 100 }
+  volume "data" { path = "data" }
+  route "db" {
+    listen   = %[2]q
+    protocol = "tcp"
+  }
+  rollout {
+    bake = "0s"
+    hold = "3m"
+  }
+}`
+
+const djangoMigration = `from django.db import migrations, models
+class Migration(migrations.Migration):
+    dependencies = [("notes", "0001_initial")]
+    operations = [migrations.AddField("note", "tag", models.TextField(null=True))]
+`
+
+// startDjangoDatabase runs the database with two roles that are used in turn, as in docs/data.md.
+func (c *cluster) startDjangoDatabase() *postgres {
+	c.Helper()
+	servers, err := filepath.Glob("/usr/lib/postgresql/*/bin")
+	if err != nil || len(servers) == 0 {
+		c.Fatalf("no PostgreSQL is installed (Debian's package postgresql): %v", err)
+	}
+	address, err := node.FreeAddress()
+	failOn(c.T, err)
+	file := filepath.Join(c.dir, "db.hcl")
+	failOn(c.T, os.WriteFile(file, fmt.Appendf(nil, djangoDatabase, servers[0], address), 0o600))
+	c.must("apply", "-yes", file)
+	_, port, err := net.SplitHostPort(address)
+	failOn(c.T, err)
+	p := &postgres{port: port}
+	c.await("PostgreSQL answers", func() bool { _, err := p.ask(c.Context(), "select 1"); return err == nil })
+	for _, role := range []string{"a", "b"} {
+		p.must(c.T, fmt.Sprintf("create role %[1]s login password 'password of %[1]s' in role shop; alter role %[1]s set role shop", role))
+	}
+	return p
+}
+
+// TestDjangoExample migrates examples/django while instard is killed, rolls it back, changes its password and scales it. A client writes all
+// the time. No request fails, and no write is lost.
+func TestDjangoExample(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := newCluster(t)
+	db, example := c.startDjangoDatabase(), filepath.Join(c.dir, "django")
+	failOn(t, os.CopyFS(example, os.DirFS("../examples/django")))
+	declared, err := os.ReadFile(filepath.Join(example, "django.hcl"))
+	failOn(t, err)
+	patient := strings.NewReplacer(`health "http" {`, "health \"http\" {\ntimeout = \"1m\"", "smoke {", "smoke {\ntimeout = \"1m\"") // for busy machines
+	failOn(t, os.WriteFile(filepath.Join(example, "django.hcl"), []byte(patient.Replace(string(declared))), 0o600))
+	apply := func(role, password string) []string {
+		return []string{
+			"apply", "-yes", example, "-var", "listen=" + c.listen, "-var", "password=" + password,
+			"-var", "database=host=127.0.0.1 dbname=postgres port=" + db.port + " user=" + role,
+		}
+	}
+	c.must(apply("a", "password of a")...)
+
+	writing, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		visitor := &http.Client{Timeout: patience}
+		for tick := time.Tick(100 * time.Millisecond); writing.Err() == nil; <-tick {
+			if _, err := askMarket(visitor, "http://"+c.listen+"/?note=hello", nil); err != nil {
+				t.Errorf("I8: failed: %v", err)
+				return
+			}
+			db.acked.Add(1)
+		}
+	})
+	failOn(t, os.WriteFile(filepath.Join(example, "site/notes/migrations/0002_tag.py"), []byte(djangoMigration), 0o644))
+	c.must(append(apply("a", "password of a"), "-detach")...)
+	c.await("the new revision runs", func() bool {
+		v, err := c.node.API.Rollout(t.Context(), "notes/2")
+		return err == nil && v.Rollout.Phase >= core.RolloutVerifying
+	})
+	failOn(t, c.node.Kill())
+	failOn(t, c.node.Start(t.Context()))
+	c.must("rollout", "watch", "notes/2")
+	c.must("rollback", "notes")
+	if code, out := c.instar(apply("b", "not the right one")...); code != 1 || !strings.Contains(out, "migrate") {
+		t.Errorf("a wrong password must fail the migration: exit code %d\n%s", code, out)
+	}
+	c.must(apply("b", "password of b")...)
+	c.must("service", "scale", "notes", "1")
+	c.await("one instance is left", func() bool {
+		v, err := c.node.API.Route(t.Context(), "notes")
+		return err == nil && len(v.Route.Pools[len(v.Route.Pools)-1].Endpoints) == 1
+	})
+	stop()
+	writer.Wait()
+	if rows := db.must(t, "select count(*) from notes_note where tag is null"); rows != fmt.Sprint(db.acked.Load()) || rows == "0" {
+		t.Errorf("%s rows for %d acknowledged writes", rows, db.acked.Load())
+	}
+}
