@@ -26,10 +26,10 @@ func (u *ui) rolloutCommand() *cli.Command {
 			Flags: []cli.Flag{&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3)"}}, Action: oneRollout(u.rolloutWatch),
 		},
 		{
-			Name: "abort", Usage: "stop a rollout and return all traffic to the revision before it", ArgsUsage: "SERVICE/NUMBER",
+			Name: "abort", Usage: "stop a rollout and return all traffic to the revision before it", ArgsUsage: "SERVICE[/NUMBER]",
 			Description: "Waits until the previous revision has all traffic. The exit code is also 0 if the rollout has already failed or is rolling back.\n\n" +
 				"Example:\n  instar rollout abort shop/3",
-			Flags: append(waitFlags(), reasonFlag()), Action: oneRollout(u.rolloutAbort),
+			Flags: append(waitFlags(), reasonFlag()), Action: oneArgument("rollout", u.abortNamed),
 		},
 	}, u.canaryCommands()...)}
 }
@@ -44,6 +44,21 @@ func oneRollout(do func(c *cli.Context, api *client.Client, id string) error) cl
 		}
 		return do(c, api, id)
 	})
+}
+
+// abortNamed aborts the rollout with an id, or the one that a service has in progress.
+func (u *ui) abortNamed(c *cli.Context, api *client.Client, name string) error {
+	if core.CheckName("service", name) != nil {
+		return oneRollout(u.rolloutAbort)(c)
+	}
+	service, err := api.Service(c.Context, name, 0)
+	if err != nil {
+		return err
+	}
+	if service.Rollout == nil || service.Rollout.Rollout.Phase.Done() {
+		return usage("service %q has no rollout in progress", name).withHint("to undo the latest one: instar rollback %s", name)
+	}
+	return u.rolloutAbort(c, api, service.Rollout.Rollout.ID())
 }
 
 func (u *ui) rolloutList(c *cli.Context, api *client.Client) error {

@@ -64,6 +64,9 @@ func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	switch {
 	case v.Rollout.Phase == core.RolloutProvisioning && strings.Contains(text, "room for "):
 		text = "free resources: " + text
+	case strings.Contains(text, "cannot end yet"), strings.Contains(text, "paused by its analysis"):
+		text = "its analysis: " + text
+	case strings.Contains(text, "instar rollout approve"): // also in a canary step
 	case v.Rollout.Phase >= core.RolloutBaking || v.Rollout.Phase == core.RolloutCanary || v.Progress.Healthy < v.Progress.Wanted:
 		text = ""
 	}

@@ -162,3 +162,18 @@ func TestLogSaysThatThereIsNoRoom(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}
 }
+
+func TestLogSaysThatAnAnalysisLacksData(t *testing.T) {
+	var out bytes.Buffer
+	s := NewScreen(&out, false, nil, table.Style{})
+	v := rollout(core.RolloutBaking)
+	v.Progress.Waiting = "the bake cannot end yet: revision 2 has answered fewer than 100 requests"
+	for i := range 6 {
+		if err := s.Show([]core.RolloutView{v}, start.Add(time.Duration(i)*time.Second)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if bytes.Count(out.Bytes(), []byte(v.Progress.Waiting)) != 1 {
+		t.Errorf("got\n%s", &out)
+	}
+}
