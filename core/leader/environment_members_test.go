@@ -62,3 +62,24 @@ func TestCopyLeavesNoData(t *testing.T) {
 		}
 	})
 }
+
+func TestServiceLeavesItsEnvironment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.openMarket(versions(1, 1, 1))
+		_, err := w.ops.Apply(w.ctx, ann(), core.Set{Environments: []core.DeclaredEnvironment{{Name: "market", Services: []string{"api", "search"}}}}, nil)
+		w.must(err)
+		w.until("web calls the revision of api that serves", func(v *state.View) bool { return pin(v, "web", "api") == 0 })
+	})
+}
+
+func TestCopyReplacesNoOtherService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.openMarket(versions(1, 1, 1))
+		w.apply(calling("old-api", 1))
+		if _, err := w.ops.CopyEnvironment(w.ctx, ann(), "market", core.EnvironmentCopy{As: "old"}); !core.IsConflict(err) {
+			t.Errorf("error %v, want a conflict", err)
+		}
+	})
+}

@@ -90,6 +90,10 @@ func (c *copier) service(name string) error {
 	if err := core.CheckName("service", copied); err != nil {
 		return err
 	}
+	if before, _ := state.Environments.Get(c.r, c.asked.As); state.Services.Seq(c.r, copied) != 0 && !slices.Contains(before.Services, copied) {
+		return core.Errorf(core.CodeConflict, "there is a service named %q already, which the copy would replace", copied).
+			WithObject(core.KindService, copied).WithHint("choose another name: instar environment copy %s -as NAME", c.from.Name)
+	}
 	s, err := c.renamed(&rev.Spec)
 	if err != nil {
 		return err
@@ -104,11 +108,46 @@ func (c *copier) service(name string) error {
 		return err
 	}
 	c.routes(&s)
+	removeSchedules(&s)
+	removeCanary(&s.Rollout)
 	if err := c.secrets(copied, &s); err != nil {
 		return err
 	}
 	c.set.Services = append(c.set.Services, core.Declared{Name: copied, Count: max(1, c.asked.Count), Spec: s, NoScale: true, NoPatch: true})
 	return nil
+}
+
+// removeSchedules lets the scheduled tasks of a copy run only on request. They would repeat the work of the original, often in the same
+// database. A task without a command of its own needs a schedule, so it is removed.
+func removeSchedules(s *core.Spec) {
+	s.Tasks = slices.DeleteFunc(s.Tasks, func(t core.TaskSpec) bool { return len(t.Command) == 0 })
+	for i := range s.Tasks {
+		t := &s.Tasks[i]
+		t.Schedule, t.Zone, t.Overlap = "", "", ""
+	}
+}
+
+// removeCanary removes the parts of a rollout that wait for requests, because a copy gets too few. An approval stays.
+func removeCanary(r *core.RolloutSpec) {
+	for i := range r.Canary {
+		r.Approval = cmp.Or(r.Approval, r.Canary[i].Approval)
+	}
+	r.Strategy, r.Canary, r.Sticky, r.Analysis = core.StrategyBlueGreen, nil, 0, nil
+}
+
+// withCopies returns the services of a declared secret, and those of their copies that have the secret now. Declarations do not name copies.
+func withCopies(r state.Reader, d *core.DeclaredSecret) []string {
+	services := slices.Clone(d.Services)
+	stored, _ := state.Secrets.Get(r, d.Name)
+	for name, is := range state.Environments.All(r) {
+		for _, original := range d.Services {
+			if copied := name + "-" + original; is.CopyOf != "" && slices.Contains(is.Services, copied) && slices.Contains(stored.Services, copied) {
+				services = append(services, copied)
+			}
+		}
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
 }
 
 // renamed returns a spec that calls the services of the copy instead of those of the environment.

@@ -38,7 +38,8 @@ func (o *Operations) joinEnvironments(ctx context.Context, r state.Reader, set *
 		set.Services[i].Spec = set.Services[i].Spec.WithoutPins()
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.after)) {
-		if err := o.addMembers(r, e.after[name].Services, name, set, plan); err != nil {
+		was, _ := state.Environments.Get(r, name) // a service that leaves must not call fixed revisions any more
+		if err := o.addMembers(r, slices.Concat(e.after[name].Services, was.Services), name, set, plan); err != nil {
 			return nil, err
 		}
 	}

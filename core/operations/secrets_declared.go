@@ -97,7 +97,8 @@ func (o *Operations) planValues(ctx context.Context, r state.Reader, set *core.S
 func planSecrets(r state.Reader, set *core.Set) ([]core.SecretPlan, error) {
 	var plans []core.SecretPlan
 	for i := range set.Secrets {
-		d := &set.Secrets[i]
+		d := set.Secrets[i]
+		d.Services = withCopies(r, &d)
 		p := core.SecretPlan{Secret: d.Name, Action: core.ActionNone, Services: d.Services}
 		s, ok := state.Secrets.Get(r, d.Name)
 		switch {
@@ -139,7 +140,7 @@ func putSecrets(tx *state.Tx, set *core.Set, plan *core.Plan, by string, now tim
 		}
 		d := &set.Secrets[i]
 		s, _ := state.Secrets.Get(tx, d.Name)
-		s.Format, s.Name, s.Services, s.Changed, s.By, s.Removed = core.Format, d.Name, d.Services, now.UTC().Round(0), by, time.Time{}
+		s.Format, s.Name, s.Services, s.Changed, s.By, s.Removed = core.Format, d.Name, plan.Secrets[i].Services, now.UTC().Round(0), by, time.Time{}
 		state.Secrets.Put(tx, d.Name, s)
 	}
 }
@@ -196,7 +197,7 @@ func mayDeclare(ctx context.Context, r state.Reader, set *core.Set) error {
 		d := &set.Secrets[i]
 		s, exists := state.Secrets.Get(r, d.Name)
 		exists = exists && s.Removed.IsZero()
-		if exists && len(d.Value) == 0 && slices.Equal(s.Services, d.Services) {
+		if exists && len(d.Value) == 0 && slices.Equal(s.Services, withCopies(r, d)) {
 			continue
 		}
 		if !exists && len(d.Value) == 0 { // another caller would set the value later, for services that this one has chosen

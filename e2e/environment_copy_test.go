@@ -1,0 +1,55 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestCopyBesideItsOriginal applies an environment with a secret again while it has a copy. The copy has neither the schedule nor the canary.
+func TestCopyBesideItsOriginal(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	file := filepath.Join(c.dir, "shop.hcl")
+	failOn(t, os.WriteFile(file, fmt.Appendf(nil, `variable "password" {
+  default   = "first"
+  sensitive = true
+}
+environment "market" { services = ["shop"] }
+secret "db" {
+  services = ["shop"]
+  value    = var.password
+}
+service "shop" {
+  artifact { source = %q }
+  compute "process" { command = ["./environment", "127.0.0.1:${port.http}"] }
+  port "http" {}
+  env = { PASSWORD = secret.db }
+  health "http" { healthy_for = "1ms" }
+  task "mail" {
+    schedule = "@yearly"
+    command  = ["true"]
+  }
+  route "shop" { listen = %q }
+  rollout {
+    strategy = "canary"
+    bake     = "0s"
+    step {
+      weight = 10
+      pause  = "manual"
+    }
+  }
+}`, built.market, c.listen), 0o600))
+	c.must("apply", "-yes", file)
+	c.must("environment", "copy", "market", "-as", "review")
+	if out := c.must("task", "list"); strings.Count(out, "@yearly") != 1 || !strings.Contains(out, "review-shop") {
+		t.Errorf("the copy must have the task without its schedule:\n%s", out)
+	}
+	c.must("apply", "-yes", "-detach", file, "-var", "password=second")
+	if out := c.must("environment", "copy", "market", "-as", "review"); !strings.Contains(out, "revision 2 serves") {
+		t.Errorf("the copy does not get the new password:\n%s", out)
+	}
+	c.must("rollout", "abort", "shop") // the original still waits in its canary
+}
