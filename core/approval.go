@@ -8,6 +8,8 @@ type ApprovalSpec struct {
 	Within Duration `json:"within"` // after that the rollout fails; default 24h
 	// NotAuthor: the approval of the one who applied the revision does not count.
 	NotAuthor bool `json:"not_author,omitempty"`
+	// From are the principals who may approve, sorted: "token:ann". Empty: all who may deploy the service.
+	From []string `json:"from,omitempty"`
 }
 
 // Approval is the decision of one person about a step of a rollout.

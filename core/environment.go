@@ -57,12 +57,13 @@ type CommonPoint int
 // The common points.
 const (
 	PointHealthy  CommonPoint = 10 // all instances are healthy; after it, tasks and smoke checks run
-	PointVerified CommonPoint = 20 // everything is verified; after it, canary steps begin
+	PointVerified CommonPoint = 20 // everything is verified; after it, people can approve
+	PointApproved CommonPoint = 25 // no service waits for an approval; after it, canary steps begin
 	PointReady    CommonPoint = 30 // nothing is left to do before the switch, which is one transaction
 	PointBaked    CommonPoint = 40 // the bake is over; after it, the old revisions may end
 )
 
-var commonPoints = phaseNames[CommonPoint]{PointHealthy: "healthy", PointVerified: "verified", PointReady: "ready", PointBaked: "baked"}
+var commonPoints = phaseNames[CommonPoint]{PointHealthy: "healthy", PointVerified: "verified", PointApproved: "approved", PointReady: "ready", PointBaked: "baked"}
 
 // String is the point's name.
 func (p CommonPoint) String() string { return commonPoints.name(p) }
@@ -75,7 +76,7 @@ func (p *CommonPoint) UnmarshalText(text []byte) error { return commonPoints.unm
 
 // Next returns the point after p; 0: there is none.
 func (p CommonPoint) Next() CommonPoint {
-	for _, next := range []CommonPoint{PointHealthy, PointVerified, PointReady, PointBaked} {
+	for _, next := range []CommonPoint{PointHealthy, PointVerified, PointApproved, PointReady, PointBaked} {
 		if next > p {
 			return next
 		}

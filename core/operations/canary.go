@@ -24,6 +24,20 @@ func checkSticky(r state.Reader, p *proposal) error {
 	return nil
 }
 
+// checkRequests refuses to update a service with a canary, or with an analysis of requests, if it gets no requests. A first revision needs
+// none, so its callers can be applied later.
+func checkRequests(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		declared := &s.spec.Rollout
+		needs := len(declared.Canary) > 0 || declared.Analysis != nil && len(declared.Analysis.Queries) == 0
+		if needs && p.by == verbApply && s.action == core.ActionUpdate && len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) {
+			return core.Errorf(core.CodeInvalid, "the rollout of service %q needs requests, but the service has no route, and no other service calls it", s.name).
+				WithObject(core.KindService, s.name).WithHint("add a route, or remove the strategy %q and the analysis", core.StrategyCanary)
+		}
+	}
+	return nil
+}
+
 // PauseRollout keeps a canary in its current step.
 func (o *Operations) PauseRollout(ctx context.Context, meta core.Meta, id string) (core.Applied, error) {
 	return o.changeRollout(ctx, meta, id, rollout.Pause)

@@ -40,7 +40,7 @@ func previewHostOf(r state.Reader, service string) string {
 }
 
 // maxCommonSteps is how many common steps fit into one transaction: the common points, and a rollback.
-const maxCommonSteps = 5
+const maxCommonSteps = 6
 
 // AdvanceTogether writes the common steps that the rollouts of an environment can take now. The services are those of one rollout of the
 // environment. It returns the phase that they have entered, 0 if nothing has changed.

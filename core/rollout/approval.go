@@ -100,10 +100,15 @@ func Approve(v View, decision core.Approval, now time.Time) (Change, error) {
 		return Change{}, core.Errorf(core.CodeConflict, "service %q has no rollout that waits for an approval", v.Service.Name).
 			WithObject(core.KindService, v.Service.Name).WithHint("`instar rollout list %s -active` shows the current one", v.Service.Name)
 	}
-	if r.Current().Approval.NotAuthor && isSamePerson(decision.By, r.Author) && !decision.Rejected {
+	isDecider := func(principal string) bool { return isSamePerson(principal, decision.By) }
+	if from := r.Current().Approval.From; len(from) > 0 && !decision.Rejected && !slices.ContainsFunc(from, isDecider) {
+		return Change{}, core.Errorf(core.CodeDenied, "%s may not approve revision %d", decision.By, r.To).
+			WithObject(core.KindRollout, r.ID()).WithHint("ask %s", strings.Join(from, " or "))
+	}
+	if r.Current().Approval.NotAuthor && isDecider(r.Author) && !decision.Rejected {
 		return Change{}, core.Errorf(core.CodeDenied, "%s has applied revision %d, and another person must approve it", r.Author, r.To).WithObject(core.KindRollout, r.ID())
 	}
-	if !decision.Rejected && slices.ContainsFunc(approvers(r), func(by string) bool { return isSamePerson(by, decision.By) }) {
+	if !decision.Rejected && slices.ContainsFunc(approvers(r), isDecider) {
 		return Change{Service: v.Service, Note: fmt.Sprintf("%s has already approved rollout %s", decision.By, r.ID())}, nil
 	}
 	changed := *r

@@ -135,3 +135,16 @@ func TestApprovalOfSkippedStep(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNamedPeopleApprove(t *testing.T) {
+	w := deployed(t, specOf("web"))
+	w.specs[2] = specOf("web")
+	w.specs[2].Rollout.Approval = &core.ApprovalSpec{By: 1, Within: core.Duration(time.Hour), From: []string{"local:bob"}}
+	must(t, w.apply(2, 3))
+	until(t, w, core.RolloutApproving)
+	if _, err := rollout.Approve(w.view(), core.Approval{By: "token:bob"}, w.now); core.CodeOf(err) != core.CodeDenied {
+		t.Errorf("another principal approves: %v", err)
+	}
+	decide(t, w, core.Approval{By: "local:bob@n2"})
+	wantEnd(t, w, 2, 3)
+}

@@ -37,6 +37,8 @@ func (p *planner) mayLeave(r *core.Rollout, next int) bool {
 	switch {
 	case r.Phase == core.RolloutVerifying && !p.passes(r, core.PointVerified):
 		return false
+	case next < len(r.Steps) && r.Steps[next].Phase == core.RolloutCanary: // its requests also reach the other new revisions
+		return p.passes(r, core.PointApproved)
 	case next < len(r.Steps) && r.Steps[next].Phase == core.RolloutSwitching:
 		return p.passes(r, core.PointReady)
 	case r.Phase == core.RolloutBaking:

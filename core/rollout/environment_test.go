@@ -381,3 +381,20 @@ func (s *shop) converge() {
 		}
 	}
 }
+
+// The canary of one service sends requests to the new revisions of the others, so it waits for their approvals.
+func TestCanaryWaitsForApprovalsOfEnvironment(t *testing.T) {
+	s := newShop(t)
+	api, web := s.services[0], s.services[2]
+	api.specs[2].Rollout.Approval = &core.ApprovalSpec{By: 1, Within: core.Duration(8 * time.Hour)}
+	web.specs[2] = canaryOf("web")
+	must(t, s.begin(core.RolloutDeploy, 2, s.services...))
+	s.settle(time.Minute)
+	s.setTime(api.now.Add(time.Hour)) // longer than the progress deadline
+	s.settle(time.Minute)
+	if want := []core.RolloutPhase{core.RolloutApproving, core.RolloutVerifying, core.RolloutVerifying}; !slices.Equal(s.phases(), want) {
+		t.Fatalf("before the approval: %v, want %v", s.phases(), want)
+	}
+	decide(t, api.world, core.Approval{By: "bob"})
+	s.until(t, "the canary begins", func() bool { return web.rollout().Phase == core.RolloutCanary })
+}

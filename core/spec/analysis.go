@@ -100,6 +100,9 @@ func (s *serviceChecker) analysis(a *core.AnalysisSpec, path ...string) {
 	for i := range s.spec.Routes {
 		isHTTP = isHTTP || s.spec.Routes[i].Protocol == core.ProtocolHTTP
 	}
+	for _, check := range s.spec.Health { // then calls of other services are HTTP requests
+		isHTTP = isHTTP || len(s.spec.Routes) == 0 && check.Type == core.CheckHTTP && check.Port == s.spec.LinkPort()
+	}
 	if len(a.Queries) == 0 && (!compared || !isHTTP) {
 		wrong("Nothing to compare", "An analysis compares the HTTP requests of two revisions, or looks at a query. This service has no http route, or all measures are off. Add a query, or remove the block.")
 	}

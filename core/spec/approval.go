@@ -3,6 +3,9 @@ package spec
 import (
 	"cmp"
 	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/hcl/v2"
@@ -10,7 +13,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var approvalSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "by"}, {Name: "within"}, {Name: "not_author"}}}
+var approvalSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "by"}, {Name: "within"}, {Name: "not_author"}, {Name: "from"}}}
+
+var approverRE = regexp.MustCompile(`^(token|cert|local):[^\s,]{1,255}$`)
 
 const (
 	defaultApprovalTime = 24 * time.Hour
@@ -20,14 +25,15 @@ const (
 // approval reads an approval block.
 func (f *fields) approval(block *hcl.Block, path []string) *core.ApprovalSpec {
 	a := f.read(block, approvalSchema, path...)
-	return &core.ApprovalSpec{By: a.positive("by", 1), Within: a.duration("within", defaultApprovalTime, false), NotAuthor: a.flag("not_author")}
+	return &core.ApprovalSpec{By: a.positive("by", 1), Within: a.duration("within", defaultApprovalTime, false), NotAuthor: a.flag("not_author"), From: a.texts("from")}
 }
 
 func normaliseApproval(a *core.ApprovalSpec) *core.ApprovalSpec {
 	if a == nil {
 		return nil
 	}
-	return &core.ApprovalSpec{By: cmp.Or(a.By, 1), Within: defaulted(a.Within, defaultApprovalTime), NotAuthor: a.NotAuthor}
+	from := slices.Compact(slices.Sorted(slices.Values(a.From)))
+	return &core.ApprovalSpec{By: cmp.Or(a.By, 1), Within: defaulted(a.Within, defaultApprovalTime), NotAuthor: a.NotAuthor, From: from}
 }
 
 // approval checks an approval block.
@@ -37,6 +43,14 @@ func (s *serviceChecker) approval(a *core.ApprovalSpec, path ...string) {
 	}
 	if a.By < 1 || a.By > maxApprovers {
 		s.fault("Out of range", fmt.Sprintf("by is how many people must approve. It must be between 1 and %d, not %d.", maxApprovers, a.By), below(path, "by")...)
+	}
+	for _, name := range a.From {
+		if !approverRE.MatchString(name) {
+			s.fault("Invalid approver", fmt.Sprintf(`%q is not a principal. Write "token:NAME", "cert:NAME" or "local:USER", as in the audit log.`, name), below(path, "from")...)
+		}
+	}
+	if len(a.From) > 0 && len(a.From) < a.By {
+		s.fault("Too few approvers", fmt.Sprintf("%d people must approve, but from names only %d.", a.By, len(a.From)), below(path, "from")...)
 	}
 	s.duration("within", a.Within, time.Minute, 30*24*time.Hour, below(path, "within")...)
 	if s.spec.Rollout.Strategy == core.StrategyRecreate {
@@ -51,6 +65,9 @@ func (f *flattener) approval(a *core.ApprovalSpec, at string) {
 	}
 	f.number(at+".by", int64(a.By))
 	f.duration(at+".within", a.Within)
+	if len(a.From) > 0 {
+		f.add(at+".from", "["+strings.Join(a.From, ", ")+"]")
+	}
 	if a.NotAuthor {
 		f.add(at+".not_author", "true")
 	}

@@ -59,7 +59,7 @@ func (s *serviceChecker) canary(r *core.RolloutSpec) {
 		}
 		return
 	}
-	if len(s.spec.Routes) == 0 {
+	if len(s.spec.Routes) == 0 && s.spec.LinkPort() == "" { // with a port, other services can call it
 		s.fault("No requests to share", fmt.Sprintf("The strategy %q gives the new revision a part of the requests, and the service has no route. Add one, or use %q.",
 			core.StrategyCanary, core.StrategyBlueGreen), "rollout", "strategy")
 	}

@@ -12,6 +12,8 @@ service "web" {
     }
     approval {
       within = "1s"
+      by     = 2
+      from   = ["ann"]
     }
     step {
       weight = 5

@@ -1,0 +1,54 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestCanaryOfCalledService compares the revisions of a service without a route by the calls of another service.
+func TestCanaryOfCalledService(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	common := fmt.Sprintf(`artifact { source = %q }
+  compute "process" { command = ["./environment", "127.0.0.1:${port.http}"] }
+  port "http" {}
+  health "http" {
+    path        = "/healthz"
+    healthy_for = "1ms"
+    failures    = 20
+  }`, built.market)
+	api, web := filepath.Join(c.dir, "api.hcl"), filepath.Join(c.dir, "web.hcl")
+	failOn(t, os.WriteFile(api, fmt.Appendf(nil, `variable "next" { default = "" }
+service "api" {
+  %s
+  env = { NEXT = var.next }
+  rollout {
+    strategy = "canary"
+    bake     = "0s"
+    step {
+      weight = 50
+      pause  = "1s"
+      analysis {}
+    }
+  }
+}`, common), 0o600))
+	failOn(t, os.WriteFile(web, fmt.Appendf(nil, `service "web" {
+  %s
+  env = { NEXT = service.api.url }
+  route "web" { listen = %q }
+  rollout { bake = "0s" }
+}`, common, c.listen), 0o600))
+	c.must("apply", "-yes", api)
+	broken := []string{"apply", "-yes", api, "-var", "next=not-a-url"}
+	if code, out := c.instar(broken...); code == 0 || !strings.Contains(out, "no other service calls it") {
+		t.Fatalf("a canary without callers: exit code %d\n%s", code, out)
+	}
+	c.must("apply", "-yes", web)
+	visitMarket(t, nil, c.listen)
+	if code, out := c.instar(broken...); code == 0 || !strings.Contains(out, "the error rate of revision 2") {
+		t.Errorf("a revision whose answers fail: exit code %d\n%s", code, out)
+	}
+}
