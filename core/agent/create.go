@@ -52,7 +52,7 @@ func (w *worker) create(ctx context.Context) {
 			if !retry.wait(ctx, err) {
 				return
 			}
-		case sdk.CodeOf(err) == sdk.CodeUnavailable && min(time.Since(began), time.Since(w.began)) < unavailableFor:
+		case sdk.CodeOf(err) == sdk.CodeUnavailable && (min(time.Since(began), time.Since(w.began)) < unavailableFor || w.isBeingCreated(ctx)):
 			if slow == nil {
 				w.log.Warn("cannot create the instance yet, retrying", "error", err)
 				slow = w.reportIfSlow(core.InstanceCreating)
@@ -65,6 +65,13 @@ func (w *worker) create(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// isBeingCreated reports whether the backend still works on an instance after the call has timed out. Then only the progress
+// deadline of the revision limits the time.
+func (w *worker) isBeingCreated(ctx context.Context) bool {
+	seen, err := w.findExisting(ctx)
+	return err == nil && seen.State == sdk.StateCreating
 }
 
 // createOnce fetches the artifact and calls the driver once.

@@ -251,7 +251,17 @@ type computeTarget struct {
 	onFetch   func(ctx context.Context, progress func(sdk.FetchProgress)) error
 	onDestroy func(id string) error
 	forge     func(*sdk.Instance) // changes what is listed
+	busyUntil time.Time           // the backend creates instances until then
 }
+
+func (c *computeTarget) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
+	if c.isBusy() {
+		return sdk.Instance{ID: id, State: sdk.StateCreating}, nil
+	}
+	return c.NoopCompute.Inspect(ctx, id)
+}
+
+func (c *computeTarget) isBusy() bool { return time.Now().Before(c.busyUntil) }
 
 func (c *computeTarget) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
 	c.mu.Lock()

@@ -70,6 +70,25 @@ func TestSlowCreateIsReported(t *testing.T) {
 	})
 }
 
+// A managed database can take longer to create than one call of a driver may last.
+func TestCreateOutlastsItsCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.compute.busyUntil = time.Now().Add(20 * time.Minute)
+		n.compute.FailCreate = func(sdk.InstanceSpec) error {
+			if n.compute.isBusy() {
+				return sdk.Unavailable(0, "the call has timed out")
+			}
+			return nil
+		}
+		n.deploy(revision(nil), "web-1")
+		n.after(19 * time.Minute)
+		n.wantPhase("web-1", core.InstanceCreating)
+		n.after(2 * time.Minute)
+		n.wantPhase("web-1", core.InstanceRunning)
+	})
+}
+
 func TestCreateFailures(t *testing.T) {
 	tests := []struct {
 		name      string
