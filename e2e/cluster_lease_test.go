@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/instarhq/instar/core"
@@ -94,6 +95,20 @@ func TestLeaseHolderStandsStill(t *testing.T) {
 	a.onlyBy(t, heir, from)
 	shoppers.leave(t)
 	a.oneRoot(t)
+}
+
+// A machine that is retired must not take the instances of the whole cluster with it.
+func TestTeardownKeepsSharedTargets(t *testing.T) {
+	t.Parallel()
+	a := newAccount(t)
+	a.declare(t, 0, 1)
+	holder, ids := a.succeeded(t, 0, 1)
+	retired := a.Node(holder)
+	failOn(t, retired.Stop(a.ctx))
+	if out := execute(t, retired.Binary("instard"), "teardown", "-yes", "-data-dir", retired.DataDir()); !strings.Contains(out, "add -shared") {
+		t.Errorf("teardown does not say what it has kept: %s", out)
+	}
+	a.onceAtBackend(t, ids)
 }
 
 // served adds routes on all nodes except the lease holder, and returns the holder.

@@ -37,7 +37,10 @@ func newApp() *cli.App {
 				UsageText: "instard teardown -data-dir DIR -yes",
 				Description: "Stop instard first. The state of the cluster in the directory is not changed: a later start with the same\n" +
 					"directory creates all instances again.",
-				Flags:  []cli.Flag{configFlag(), dataDirFlag(), &cli.BoolFlag{Name: "yes", Usage: "do not ask"}},
+				Flags: []cli.Flag{
+					configFlag(), dataDirFlag(), &cli.BoolFlag{Name: "yes", Usage: "do not ask"},
+					&cli.BoolFlag{Name: "shared", Usage: "on a member of a cluster: also stop the instances and routes of targets that all nodes share, such as a cloud account"},
+				},
 				Action: tearDown,
 			},
 			{

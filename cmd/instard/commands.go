@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/machine"
@@ -80,11 +81,18 @@ func tearDown(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	torn, err := teardown.Run(c.Context, dir, logger)
+	end := teardown.Run
+	if member, err := cluster.LoadRecord(dir); (member != nil || err != nil) && !c.Bool("shared") {
+		end = teardown.RunLocal
+	}
+	torn, err := end(c.Context, dir, logger)
 	if err != nil && torn == (teardown.Torn{}) {
 		return err
 	}
 	fmt.Fprintf(c.App.Writer, "stopped %d instances, %d routes and %d drivers of %s\n", torn.Instances, torn.Routes, torn.Targets, dir)
+	if torn.Shared > 0 {
+		fmt.Fprintln(c.App.Writer, "kept the instances and routes of targets that all nodes share; to stop them for the whole cluster, add -shared")
+	}
 	return err
 }
 

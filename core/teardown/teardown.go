@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,12 +27,22 @@ type Torn struct {
 	Instances int
 	Routes    int
 	Targets   int
+	Shared    int // targets whose instances and routes were kept
 }
 
 // Run ends all instances and routes of a data directory's drivers, and then the drivers. It uses only the drivers, so it
 // works if the store is damaged. It refuses a directory that a daemon uses. The error has everything that could not be
 // ended.
 func Run(ctx context.Context, dataDir string, logger hclog.Logger) (Torn, error) {
+	return (&teardown{}).run(ctx, dataDir, logger)
+}
+
+// RunLocal is like Run, but keeps the instances and routes of cluster-scoped targets, which other nodes still use.
+func RunLocal(ctx context.Context, dataDir string, logger hclog.Logger) (Torn, error) {
+	return (&teardown{keepsShared: true}).run(ctx, dataDir, logger)
+}
+
+func (t *teardown) run(ctx context.Context, dataDir string, logger hclog.Logger) (Torn, error) {
 	if _, err := os.Stat(dataDir); err != nil {
 		return Torn{}, fmt.Errorf("data directory: %w", err)
 	}
@@ -56,7 +67,6 @@ func Run(ctx context.Context, dataDir string, logger hclog.Logger) (Torn, error)
 	if err != nil {
 		return Torn{}, err
 	}
-	var t teardown
 	var group sync.WaitGroup
 	for _, target := range record.Targets {
 		group.Go(func() { t.note(t.target(ctx, host, record, &target)) })
@@ -69,8 +79,10 @@ func Run(ctx context.Context, dataDir string, logger hclog.Logger) (Torn, error)
 	return t.torn, errors.Join(t.errs...)
 }
 
-// teardown collects what several targets' ends bring about.
+// teardown collects the results of all targets.
 type teardown struct {
+	keepsShared bool
+
 	mu   sync.Mutex
 	torn Torn
 	errs []error
@@ -95,10 +107,15 @@ func (t *teardown) target(ctx context.Context, host *driverhost.Host, record *da
 	err := host.Open(ctx, driverhost.TargetConfig(*target))
 	if err == nil {
 		t.count(func(torn *Torn) { torn.Targets++ })
-		switch target.Kind {
-		case core.DriverCompute:
+		isShared := slices.ContainsFunc(host.Targets(), func(open core.Target) bool {
+			return open.Kind == target.Kind && open.Driver == target.Driver && open.Scope == core.ScopeCluster
+		})
+		switch {
+		case isShared && t.keepsShared && target.Kind != core.DriverMetrics:
+			t.count(func(torn *Torn) { torn.Shared++ })
+		case target.Kind == core.DriverCompute:
 			err = t.instances(ctx, host, record, target)
-		case core.DriverTraffic:
+		case target.Kind == core.DriverTraffic:
 			err = t.routes(ctx, host, target)
 		}
 	}

@@ -232,7 +232,11 @@ func (n *Node) Stop(ctx context.Context) error {
 // Teardown stops the daemon if it runs, and then all instances and drivers of its data directory.
 func (n *Node) Teardown(ctx context.Context) error {
 	stopped := n.Stop(ctx)
-	out, err := exec.CommandContext(ctx, filepath.Join(n.options.Bin, "instard"), "teardown", "-yes", "-data-dir", n.options.DataDir).CombinedOutput()
+	args := []string{"teardown", "-yes", "-data-dir", n.options.DataDir}
+	out, err := exec.CommandContext(ctx, n.Binary("instard"), args...).CombinedOutput()
+	if err == nil && strings.Contains(string(out), "add -shared") { // earlier versions do not have the flag
+		out, err = exec.CommandContext(ctx, n.Binary("instard"), append(args, "-shared")...).CombinedOutput()
+	}
 	if err != nil {
 		err = fmt.Errorf("instard teardown: %w\n%s", err, out)
 	}
