@@ -274,7 +274,9 @@ func (m *machine) drift(t *rapid.T) {
 		if back {
 			m.report(id, func(s *core.InstanceStatus) { s.Drift = nil })
 		} else {
-			m.report(id, func(s *core.InstanceStatus) { s.Drift = &core.Drift{Message: "a file has changed", Since: m.now, Urgent: urgent} })
+			m.report(id, func(s *core.InstanceStatus) {
+				s.Drift = &core.Drift{Message: "a file has changed", Since: m.now, Urgent: urgent}
+			})
 		}
 	}
 }
@@ -294,6 +296,9 @@ func (m *machine) controlI10(t *rapid.T) {
 	}
 	if m.service.Count == 0 {
 		return // an operator has aborted a rollout that came from a service without instances
+	}
+	if r := m.rollouts[m.service.Rollouts]; m.service.Active != m.service.Revision {
+		count = min(count, r.FromCount) // until the switch, the active revision keeps its count
 	}
 	for name, after := range m.serving() {
 		wanted := asked && m.minServing(count) <= 0
