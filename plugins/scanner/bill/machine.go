@@ -103,3 +103,11 @@ func (k kernel) aloneOfRPM(packages []pkg.Package) []pkg.Package {
 	}
 	return slices.DeleteFunc(packages, func(p pkg.Package) bool { return p.Type == syftpkg.RpmPkg && running[p.Name] && !runs(&p) })
 }
+
+// withoutOwnModules removes the modules of instar that were built from the same checkout as their program. They have no version of their own,
+// which would make every machine unknown.
+func withoutOwnModules(packages []pkg.Package) []pkg.Package {
+	return slices.DeleteFunc(packages, func(p pkg.Package) bool {
+		return strings.HasPrefix(p.Name, "github.com/instarhq/instar/") && !strings.HasPrefix(p.Version, "v")
+	})
+}

@@ -132,3 +132,33 @@ func TestKernelsOfRPM(t *testing.T) {
 		}
 	}
 }
+
+// The program of this test contains the same libraries as the scanner.
+func TestMachineWithTheScanner(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program, err := os.ReadFile(self)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := machineAt(t, "")
+	if err := os.WriteFile(filepath.Join(dir, "instar-scanner"), program, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	content, err := Make(scan.KindMachine, dir)
+	if err != nil || len(content.Unread) > 0 {
+		t.Fatalf("not read: %v, error %v", content.Unread, err)
+	}
+	found := false
+	for _, p := range content.Packages {
+		found = found || p.Name == "stdlib"
+		if p.Version == "UNKNOWN" {
+			t.Errorf("%s has no version", p.Name)
+		}
+	}
+	if !found {
+		t.Error("the bill does not have Go's standard library")
+	}
+}

@@ -70,7 +70,7 @@ func read(kind scan.Kind, path string, symbols cataloging.SymbolScope) ([]pkg.Pa
 	case scan.KindMachine:
 		packages, context, inventory, err = pkg.Provide(string(scan.KindDirectory)+":"+readable, config(kind, symbols))
 		if runs, wrong := readKernel(path); wrong == nil {
-			packages = runs.alone(packages)
+			packages = withoutOwnModules(runs.alone(packages))
 		} else if err == nil {
 			err = wrong
 		}
@@ -117,6 +117,11 @@ func config(kind scan.Kind, symbols cataloging.SymbolScope) pkg.ProviderConfig {
 	options := syft.DefaultCreateSBOMConfig()
 	if isDirectory(kind) || kind == scan.KindFile {
 		options.CatalogerSelection = options.CatalogerSelection.WithDefaults(pkgcataloging.DirectoryTag, pkgcataloging.ImageTag, filecataloging.FileTag)
+	}
+	if kind == scan.KindMachine { // its only programs are those of instar
+		// The scanner contains the marker by which it recognises .NET programs, and would count as a damaged one.
+		options.CatalogerSelection = options.CatalogerSelection.WithRemovals("dotnet")
+		options = options.WithParallelism(1) // several large programs at a time could exceed the memory limit of a small node
 	}
 	options.Packages.Golang = options.Packages.Golang.WithCaptureSymbols(symbols)
 	options.Compliance.MissingVersion = cataloging.ComplianceActionStub
