@@ -64,6 +64,8 @@ func (x *Exchange) CheckWorkload(ctx context.Context, service string, spec *core
 		return core.Errorf(core.CodeUnavailable, "node %s has no target of the driver %s that checks workloads", x.Node, spec.Compute.Driver)
 	}
 	checked := core.Spec{Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources}
+	// Drivers never see placeholders for other services, and their addresses are not known yet.
+	checked.Compute.Config = json.RawMessage(core.ReplaceAddresses(string(spec.Compute.Config), func(string) string { return "127.0.0.1:1" }))
 	workload, err := driverhost.InstanceSpec("", 0, core.Instance{Service: service}, core.Revision{Spec: checked}, nil)
 	if err != nil {
 		return err
