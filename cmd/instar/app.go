@@ -31,7 +31,7 @@ func newApp(u *ui) *cli.App {
 		Flags:                     globalFlags(),
 		Commands: []*cli.Command{
 			u.initCommand(), u.applyCommand(), u.planCommand(), u.validateCommand(), u.statusCommand(), u.topCommand(), u.rollbackCommand(), u.logsCommand(),
-			u.serviceCommand(), u.taskCommand(), u.runCommand(), u.scaleCommand(), u.revisionCommand(), u.rolloutCommand(), u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.certificateCommand(), u.environmentCommand(),
+			u.serviceCommand(), u.taskCommand(), u.runCommand(), u.scaleCommand(), u.revisionCommand(), u.rolloutCommand(), u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.certificateCommand(), u.environmentCommand(), u.sourceCommand(),
 			u.policyCommand(), u.sbomCommand(), u.advisoriesCommand(), u.vulnerabilitiesCommand(), u.patchCommand(), u.driftCommand(), u.nodeCommand(), u.clusterCommand(), u.driverCommand(), u.auditCommand(), u.reportCommand(), u.snapshotCommand(), u.recoveryCommand(), u.checkpointCommand(),
 			u.consoleCommand(), u.loginCommand(), u.contextCommand(), u.whoamiCommand(), u.tokenCommand(), u.secretCommand(), u.eventsCommand(), u.metricsCommand(), u.debugCommand(), u.completionCommand(), u.versionCommand(),
 		},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"os"
 	"strings"
 
@@ -38,8 +39,9 @@ func (u *ui) applyCommand() *cli.Command {
 func (u *ui) planCommand() *cli.Command {
 	return &cli.Command{
 		Name: "plan", Usage: "show what apply would change, and why", ArgsUsage: "FILE|DIR…",
-		Description: "Exit code 0: no change, 2: changes, 1: error. A service keeps its number of instances if its declaration has no count.\n\nExample:\n  instar plan shop.hcl -var version=2",
-		Flags:       append(specFlags(), &cli.StringFlag{Name: "reason", Usage: "the reason that apply will have: policies may require one"}), Action: connected(u.plan),
+		Description: "Exit code 0: no change, 2: changes, 1: error. A service keeps its number of instances if its declaration has no count.\n" +
+			"-o markdown prints the plan, or its error, for a comment on a merge request.\n\nExample:\n  instar plan shop.hcl -var version=2",
+		Flags: append(specFlags(), &cli.StringFlag{Name: "reason", Usage: "the reason that apply will have: policies may require one"}), Action: connected(u.plan),
 	}
 }
 
@@ -114,6 +116,14 @@ func variablesOf(c *cli.Context) (map[string]string, error) {
 
 // diagnose prints diagnostics with file, line and caret, or as JSON.
 func (u *ui) diagnose(c *cli.Context, sources *spec.Sources, diags hcl.Diagnostics) error {
+	if isMarkdown(c) {
+		var text strings.Builder
+		err := spec.Format(io.MultiWriter(&text, u.err), diags, sources.Files(), false, 0)
+		if diags.HasErrors() {
+			say(u.out, "%s", spec.ErrorMarkdown(text.String()))
+		}
+		return err
+	}
 	if machine(c) {
 		return u.show(c, map[string]any{"diagnostics": spec.Diagnostics(diags)}, nil)
 	}
@@ -142,12 +152,20 @@ func (u *ui) validate(c *cli.Context) error {
 	})
 }
 
+// isMarkdown reports whether the command is instar plan -o markdown.
+func isMarkdown(c *cli.Context) bool { return flag(c, "o") == "markdown" && c.Command.Name == "plan" }
+
 func (u *ui) plan(c *cli.Context, api *client.Client) error {
 	_, plan, err := u.planned(c, api)
+	if e, is := core.AsError(err); is && isMarkdown(c) {
+		say(u.out, "%s", spec.ErrorMarkdown(e.Error()+"\n"+e.Hint))
+	}
 	if err != nil {
 		return err
 	}
-	if err := u.show(c, plan, func() error { return u.printPlan(&plan) }); err != nil {
+	if isMarkdown(c) {
+		say(u.out, "%s", spec.PlanMarkdown(&plan, nil))
+	} else if err := u.show(c, plan, func() error { return u.printPlan(&plan) }); err != nil {
 		return err
 	}
 	if err := refusedPlan(&plan); err != nil {

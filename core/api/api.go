@@ -83,6 +83,7 @@ type Operations interface {
 	Tasks
 	Secrets
 	Patches
+	Sources
 }
 
 // LogSource reads the output of instances.
@@ -120,6 +121,8 @@ type Config struct {
 	// VerifyClient verifies a client certificate and returns the id of its Token object; nil: certificates are not accepted. See
 	// credentials.Store.VerifyClient.
 	VerifyClient func(*x509.Certificate) (string, error)
+	// Repositories plans sources and takes their webhooks; nil: this node cannot.
+	Repositories Repositories
 	// SignClient signs a client certificate for a Token object; nil: this node cannot.
 	SignClient func(ctx context.Context, csr []byte, token string, lifetime time.Duration) (pem string, expires time.Time, err error)
 	// Forward wraps the handlers, after authentication and authorization, and forwards requests to the leader. nil: this node answers
@@ -220,6 +223,7 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerDrift(api)
 	s.registerAudit(api)
 	s.registerStreams(api)
+	s.registerSources(api)
 	s.registerReport(api)
 	s.registerStatus(api)
 	s.registerTokens(api)
@@ -292,7 +296,7 @@ func limit(next http.Handler) http.Handler {
 		case signInPath:
 			r.Body = http.MaxBytesReader(w, r.Body, maxSignIn)
 		default:
-			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+			r.Body = http.MaxBytesReader(w, r.Body, bodyLimit(r))
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -18,12 +18,25 @@ type guard struct {
 	dataDir string
 }
 
-// Apply implements Operations. A deployer may apply only its own services, and config objects that one of them mounts.
+// Authorizer returns the check that the API makes before it applies a set for the caller in ctx. It is for sets from Git sources.
+func Authorizer(st *state.State, dataDir string) func(ctx context.Context, set core.Set) error {
+	return guard{state: st, dataDir: dataDir}.checkSet
+}
+
+// Apply implements Operations.
 func (g guard) Apply(ctx context.Context, meta core.Meta, set core.Set, expect map[string]uint64) (core.Applied, error) {
+	if err := g.checkSet(ctx, set); err != nil {
+		return core.Applied{}, err
+	}
+	return g.Operations.Apply(ctx, meta, set, expect)
+}
+
+// checkSet lets a deployer apply only its own services, and config objects that one of them mounts.
+func (g guard) checkSet(ctx context.Context, set core.Set) error {
 	mounted := map[string]bool{}
 	for i := range set.Services {
 		if err := mayChange(ctx, set.Services[i].Name); err != nil {
-			return core.Applied{}, err
+			return err
 		}
 		for _, m := range set.Services[i].Spec.Mounts {
 			mounted[m.Config] = true
@@ -31,14 +44,11 @@ func (g guard) Apply(ctx context.Context, meta core.Meta, set core.Set, expect m
 	}
 	for i := range set.Configs {
 		if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer && !mounted[set.Configs[i].Name] {
-			return core.Applied{}, core.Errorf(core.CodeDenied, "%s may not store the config object %q: none of the applied services mounts it",
+			return core.Errorf(core.CodeDenied, "%s may not store the config object %q: none of the applied services mounts it",
 				c.Principal, set.Configs[i].Name).WithObject(core.KindConfig, set.Configs[i].Name).WithHint("leave it out, or mount it")
 		}
 	}
-	if err := g.checkCertificates(ctx, set); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Apply(ctx, meta, set, expect)
+	return g.checkCertificates(ctx, set)
 }
 
 // Rollback implements Operations.

@@ -85,6 +85,10 @@ var rules = map[string]rule{
 	"verify-snapshot": operates, "drill": operates, "list-schedules": everyone, "put-schedule": operates, "delete-schedule": operates,
 	"restore": admins, "show-recovery": everyone, "approve-recovery": admins,
 
+	// A source is a principal like a token, and sends secrets to its URL. The handler of the webhook checks its signature.
+	"list-sources": everyone, "show-source": everyone, "plan-source": admins, "put-source": admins, "delete-source": admins,
+	"sync-source": operates, "pause-source": operates, "resume-source": operates, "source-webhook": public,
+
 	"debug": admins,
 
 	"list-tokens": adminsAndAuditors, "create-token": admins, "revoke-token": admins,

@@ -43,7 +43,7 @@ var shownBy = map[core.Kind]string{
 	core.KindSecret: "list-secrets", core.KindSecretValue: "list-records", core.KindRecoveryKey: "list-records",
 	core.KindCertificate: "list-certificates", core.KindEnvironment: "list-environments",
 	core.KindToken: "list-tokens", core.KindJoinToken: "list-join-tokens",
-	core.KindSource: "list-records", core.KindSourceStatus: "list-records",
+	core.KindSource: "list-sources", core.KindSourceStatus: "list-sources",
 	core.KindStream: "list-streams", core.KindStreamStatus: "list-streams",
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/bills"
 	"github.com/instarhq/instar/core/datadir"
 	"github.com/instarhq/instar/core/driverhost"
+	"github.com/instarhq/instar/core/leader/sources"
 	"github.com/instarhq/instar/core/leader/streams"
 	"github.com/instarhq/instar/core/links"
 	"github.com/instarhq/instar/core/measure/collect"
@@ -45,6 +46,7 @@ type Daemon struct {
 	state      *state.State
 	host       *driverhost.Host
 	operations *operations.Operations
+	gitSources *sources.Controller
 	mesh       *mesh.Mesh // nil: no other nodes
 	beats      *beats
 	relay      *relay.Relay // nil: no other nodes

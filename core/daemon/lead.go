@@ -4,10 +4,12 @@ import (
 	"context"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api"
 	"github.com/instarhq/instar/core/artifacts"
 	"github.com/instarhq/instar/core/leader"
 	"github.com/instarhq/instar/core/leader/certificates"
 	"github.com/instarhq/instar/core/leader/members"
+	"github.com/instarhq/instar/core/leader/sources"
 	"github.com/instarhq/instar/core/operations"
 	"github.com/instarhq/instar/core/planning"
 	"github.com/instarhq/instar/core/state"
@@ -25,9 +27,13 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 	return nil
 }
 
-// startOperations creates the commands of operators.
+// startOperations creates the commands of operators, and the controller of Git sources, which the API and the leader share.
 func (d *Daemon) startOperations(context.Context) error {
 	d.operations = operations.New(operations.Config{State: d.state, Node: d.cfg.Node, Resolver: d.artifacts, Signatures: d.artifacts, History: d.store, Secrets: d.secrets, Now: d.clock.Now})
+	d.gitSources = sources.New(sources.Config{
+		State: d.state, Verbs: d.operations, Secrets: d.secrets, Authorize: api.Authorizer(d.state, d.cfg.DataDir),
+		Cluster: d.store.ClusterName, Now: d.clock.Now, Logger: d.log,
+	})
 	return nil
 }
 
@@ -36,7 +42,7 @@ func (d *Daemon) startLeader(context.Context) error {
 	config := leader.Config{
 		Elector: d.store, State: d.state, Current: d.caughtUp, Liveness: d.beats.tracker, Scaling: d.scaling(), Analyses: d.analyses(), Streams: d.streams(), Patches: d.operations, Advisories: d.advisories,
 		Certificates: &certificates.Config{State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log},
-		Keeper:       d.snapshots.Keeper, Volumes: d.operations, Cluster: d.store.ClusterName(), Now: d.clock.Now, Logger: d.log,
+		Keeper:       d.snapshots.Keeper, Volumes: d.operations, Sources: d.gitSources, Cluster: d.store.ClusterName(), Now: d.clock.Now, Logger: d.log,
 	}
 	if m := d.cfg.Membership; m != nil {
 		config.Members = &members.Config{

@@ -86,6 +86,6 @@ func (d *Daemon) apiConfig() (api.Config, error) {
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, Version: d.cfg.Version, Origin: d.store.Origin(), Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
 		Explain: explainer.Explain, Simulate: explainer.Simulate, SSO: d.cfg.Console.provider,
-		Query: d.queries.Query, Inventory: d.inventory(), SecretKeys: d.secrets,
+		Query: d.queries.Query, Inventory: d.inventory(), SecretKeys: d.secrets, Repositories: d.gitSources,
 	}, nil
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/instarhq/instar/core/leader/scaling"
 	"github.com/instarhq/instar/core/leader/services"
 	"github.com/instarhq/instar/core/leader/snapshots"
+	"github.com/instarhq/instar/core/leader/sources"
 	"github.com/instarhq/instar/core/leader/streams"
 	"github.com/instarhq/instar/core/leader/tasks"
 	"github.com/instarhq/instar/core/leader/volumes"
@@ -54,6 +55,7 @@ func (c *Config) loops() []loop {
 		{"patching", c.patching},         // replaces old and vulnerable artifacts and instances
 		{"certificates", c.certify},      // certificates of routes
 		{"advisories", c.advise},         // which artifacts have known vulnerabilities
+		{"sources", c.sources},           // applies the branches of Git repositories
 	}
 }
 
@@ -76,6 +78,7 @@ type Config struct {
 	Patches      patching.Verbs       // nil: no patching
 	Advisories   advisories.Library   // nil: no advisories
 	Certificates *certificates.Config // nil: no certificates for routes
+	Sources      *sources.Controller  // nil: no Git sources
 	Keeper       *snapshot.Keeper
 	Volumes      snapshots.VolumeSaver // nil: schedules do not take new snapshots of volumes
 	Cluster      string                // its name, for snapshots
@@ -173,6 +176,14 @@ func (c *Config) streams(ctx context.Context) error {
 		return ctx.Err()
 	}
 	return streams.New(*c.Streams).Run(ctx)
+}
+
+func (c *Config) sources(ctx context.Context) error {
+	if c.Sources == nil {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return c.Sources.Run(ctx)
 }
 
 func (c *Config) advise(ctx context.Context) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -49,6 +50,7 @@ type Operations struct {
 	now        func() time.Time
 	rules      []rule // of admission
 	evaluator  compliance.Evaluator
+	claiming   sync.Mutex // held while the status of a source changes, so that two sources cannot claim one service
 }
 
 // New makes Operations.

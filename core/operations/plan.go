@@ -37,6 +37,7 @@ func (o *Operations) Plan(ctx context.Context, meta core.Meta, set core.Set) (co
 			return core.Plan{}, err
 		}
 		sp.Warnings = append(sp.Warnings, core.LimitsNotKept(&set.Services[i].Spec, state.Nodes.All(view))...)
+		warnOfSource(view, meta.Principal, &sp)
 		plan.Services = append(plan.Services, sp)
 	}
 	if _, err := o.joinEnvironments(ctx, view, &set, &plan); err != nil {

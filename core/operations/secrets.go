@@ -208,6 +208,9 @@ func (o *Operations) RemoveSecret(ctx context.Context, meta core.Meta, name stri
 			return core.Errorf(core.CodeConflict, "the secret %q is in use by %s", name, strings.Join(users, ", ")).WithObject(core.KindSecret, name).
 				WithHint("first deploy the services without it, or with another value; revisions that are kept for a rollback count, too")
 		}
+		if err := checkUnusedBySources(tx, &s, number); err != nil {
+			return err
+		}
 		s.Value = 0
 		for id, v := range state.SecretValues.Prefix(tx, name+"/") {
 			switch {

@@ -29,6 +29,11 @@ func (s *serviceDecoder) artifact() {
 		return
 	}
 	source := v.AsString()
+	if s.sources.repository != nil && isLocalPath(source) && !path.IsAbs(source) {
+		s.addError("Artifact in a repository", fmt.Sprintf(
+			"%q is a path in the repository, but drivers cannot read from there. Use a URL, an image, or an absolute path on the nodes.", source), rng)
+		return
+	}
 	if isLocalPath(source) {
 		s.spec.Artifact.Source = s.scope.absolute(source, rng.Filename)
 		return
@@ -39,7 +44,7 @@ func (s *serviceDecoder) artifact() {
 			source, file, "./"+path.Base(source)), rng)
 		return
 	}
-	if strings.Contains(source, "://") || source == "" {
+	if strings.Contains(source, "://") || source == "" || s.sources.repository != nil {
 		return
 	}
 	if _, err := os.Stat(filepath.Join(s.sources.Dir(rng.Filename), source)); err == nil {

@@ -38,6 +38,7 @@ var rootSchema = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "service", LabelNames: []string{"name"}},
 	{Type: "environment", LabelNames: []string{"name"}},
 	{Type: "policy", LabelNames: []string{"name"}},
+	{Type: "source", LabelNames: []string{"kind", "name"}},
 	{Type: "test", LabelNames: []string{"name"}},
 }}
 
@@ -48,25 +49,27 @@ var elsewhere = map[string]string{
 	"secret":      "Put secrets in separate files, and apply them with `instar apply`.",
 	"environment": "Put environments in separate files, and apply them with `instar apply`.",
 	"policy":      "Put policies in separate files, and apply them with `instar policy apply`.",
+	"source":      "Put sources in separate files, and apply them with `instar source apply`.",
 	"test":        "Put tests of policies next to the policies, and run them with `instar policy test`.",
 }
 
 // evaluation is the state of one Evaluate.
 type evaluation struct {
-	sources   *Sources
-	schemas   Schemas
-	scope     *scope
-	diags     hcl.Diagnostics
-	variables map[string]*variable
-	locals    map[string]*hcl.Attribute
-	digests   map[string]core.Digest // of the configs, by name
-	calls     map[string][]string    // services whose address a config uses, by the config's name
-	places    places
-	set       core.Set
-	policies  []core.DeclaredPolicy
-	cases     []policy.Case
-	kinds     []string // of the blocks to read
-	others    []string // of the blocks to ignore
+	sources    *Sources
+	schemas    Schemas
+	scope      *scope
+	diags      hcl.Diagnostics
+	variables  map[string]*variable
+	locals     map[string]*hcl.Attribute
+	digests    map[string]core.Digest // of the configs, by name
+	calls      map[string][]string    // services whose address a config uses, by the config's name
+	places     places
+	set        core.Set
+	policies   []core.DeclaredPolicy
+	gitSources []core.DeclaredSource
+	cases      []policy.Case
+	kinds      []string // of the blocks to read
+	others     []string // of the blocks to ignore
 }
 
 func newEvaluation(s *Sources, opts Options, kinds ...string) *evaluation {
@@ -113,9 +116,14 @@ func (e *evaluation) evaluate(opts Options, blocks []*hcl.Block) {
 			e.environment(block)
 		case "policy":
 			e.policy(block)
+		case "source":
+			e.gitSource(block)
 		case "test":
 			e.policyCase(block)
 		}
+	}
+	if e.scope.meter.exhausted() && !e.diags.HasErrors() { // for example, in the unused result of a condition
+		e.add(problem("Too much to evaluate", sentence(errWork.Error())))
 	}
 	if !e.diags.HasErrors() {
 		e.finish()
@@ -185,7 +193,7 @@ func (e *evaluation) collect() []*hcl.Block {
 }
 
 func (e *evaluation) declare(block *hcl.Block) {
-	v, diags := declareVariable(block)
+	v, diags := declareVariable(block, e.scope.meter)
 	e.add(diags)
 	if first, twice := e.variables[v.name]; twice {
 		e.duplicate("variable", v.name, block.DefRange, first.rng)

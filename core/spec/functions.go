@@ -17,10 +17,10 @@ import (
 // Functions returns the functions for HCL expressions. The paths of file, filebase64 and templatefile are relative to dir. No function
 // reads the environment, the clock or the network, so the same files and variables give the same set everywhere.
 func Functions(dir string) map[string]function.Function {
-	return functionsIn(dir, newMeter(maxWork))
+	return functionsIn(directory{path: dir}, newMeter(maxWork))
 }
 
-func functionsIn(dir string, m *meter) map[string]function.Function {
+func functionsIn(dir directory, m *meter) map[string]function.Function {
 	all := pureFunctions(m)
 	all["file"] = fileFunction(dir, m)
 	all["filebase64"] = fileBase64Function(dir, m)

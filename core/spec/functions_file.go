@@ -20,7 +20,20 @@ import (
 // MaxReadBytes is the largest file that file, filebase64 and templatefile read. A stored object cannot be larger.
 const MaxReadBytes = core.MaxValueBytes - 4<<10
 
-func fileFunction(dir string, m *meter) function.Function {
+// directory is where the relative paths of functions start.
+type directory struct {
+	repository Repository // nil: on this machine
+	path       string
+}
+
+func (d directory) join(path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(d.path, path)
+}
+
+func fileFunction(dir directory, m *meter) function.Function {
 	return textFunction("path", func(path string) (string, error) {
 		data, err := readNamed(dir, path, m)
 		if err != nil {
@@ -30,7 +43,7 @@ func fileFunction(dir string, m *meter) function.Function {
 	})
 }
 
-func fileBase64Function(dir string, m *meter) function.Function {
+func fileBase64Function(dir directory, m *meter) function.Function {
 	return textFunction("path", func(path string) (string, error) {
 		data, err := readNamed(dir, path, m)
 		return base64.StdEncoding.EncodeToString(data), err
@@ -38,15 +51,12 @@ func fileBase64Function(dir string, m *meter) function.Function {
 }
 
 // readNamed reads a file that a function names, relative to dir.
-func readNamed(dir, path string, m *meter) ([]byte, error) {
+func readNamed(dir directory, path string, m *meter) ([]byte, error) {
 	if path == "" {
 		return nil, errors.New("the path is empty")
 	}
-	full := path
-	if !filepath.IsAbs(path) {
-		full = filepath.Join(dir, path)
-	}
-	data, err := readFile(full, MaxReadBytes)
+	full := dir.join(path)
+	data, err := readFrom(dir.repository, full, MaxReadBytes)
 	if err != nil {
 		var perr *fs.PathError
 		if errors.As(err, &perr) {
@@ -81,7 +91,7 @@ func isWindowsScript(text []byte) bool {
 
 // templateFunction renders a file as an HCL template. Paths in the template are relative to the template. A template cannot call
 // templatefile, so there is no recursion.
-func templateFunction(dir string, m *meter) function.Function {
+func templateFunction(dir directory, m *meter) function.Function {
 	return function.New(&function.Spec{
 		Params: []function.Parameter{
 			{Name: "path", Type: cty.String},
@@ -98,7 +108,7 @@ func templateFunction(dir string, m *meter) function.Function {
 	})
 }
 
-func renderTemplate(dir, path string, vars cty.Value, m *meter) (string, error) {
+func renderTemplate(dir directory, path string, vars cty.Value, m *meter) (string, error) {
 	if t := vars.Type(); !t.IsObjectType() && !t.IsMapType() {
 		return "", function.NewArgErrorf(1, "the variables of a template must be an object, not a %s", t.FriendlyName())
 	}
@@ -122,11 +132,8 @@ func renderTemplate(dir, path string, vars cty.Value, m *meter) (string, error) 
 				path, rng.Start.Line, rng.Start.Column, ref.RootName(), suggest(ref.RootName(), keysOf(given)))
 		}
 	}
-	full := path
-	if !filepath.IsAbs(path) {
-		full = filepath.Join(dir, path)
-	}
-	functions := functionsIn(filepath.Dir(full), m)
+	full := dir.join(path)
+	functions := functionsIn(directory{dir.repository, filepath.Dir(full)}, m)
 	delete(functions, "templatefile")
 	m.instrument(expr)
 	v, diags := expr.Value(&hcl.EvalContext{Variables: given, Functions: functions})

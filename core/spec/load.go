@@ -27,6 +27,8 @@ type Sources struct {
 	order []source
 	work  int64 // budget of one Evaluate
 	files map[string]*hcl.File
+	// repository has the files; nil: they are on this machine.
+	repository Repository
 }
 
 // source is a file. Relative paths in it are relative to dir, which is absolute.

@@ -2,9 +2,12 @@ package spec
 
 import (
 	"errors"
+	"fmt"
 	"math"
+	"time"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/ext/typeexpr"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 )
@@ -21,12 +24,19 @@ const numberWork = 64
 
 var (
 	errWork     = errors.New("the files take too much work to evaluate, for example because of loops within loops")
+	errElements = fmt.Errorf("in a repository, a list or a map can have at most %d elements", maxElements)
 	errNumber   = errors.New("a number this large or this small is not supported")
 	errInfinite = errors.New("the value is infinite, because of a division by zero")
 )
 
 // meter counts the work of an evaluation, and stops it when the budget is spent.
-type meter struct{ left int64 }
+type meter struct {
+	left int64
+	// deadline ends the evaluation of a repository, which also has the limit maxElements; zero: the files are on this machine.
+	deadline time.Time
+}
+
+func (m *meter) isStrict() bool { return !m.deadline.IsZero() }
 
 func newMeter(work int64) *meter { return &meter{left: work} }
 
@@ -51,13 +61,44 @@ func (m *meter) chargeLoop(v cty.Value, body int64) error {
 	return m.spend(body * int64(v.LengthInt()))
 }
 
+// chargeDefaults charges an upper estimate of the values that the defaults of optional attributes add to v. Nested defaults multiply.
+func (m *meter) chargeDefaults(v cty.Value, defaults *typeexpr.Defaults) error {
+	if !m.isStrict() {
+		return nil
+	}
+	return m.spend(int64(min(countValues(v)*countDefaults(defaults)*numberWork, maxWork)))
+}
+
+// countValues returns the number of values in v, with v itself.
+func countValues(v cty.Value) (n float64) {
+	for range cty.DeepValues(v) {
+		n++
+	}
+	return n
+}
+
+// countDefaults returns the greatest number of values that defaults add to one value.
+func countDefaults(d *typeexpr.Defaults) (n float64) {
+	for _, v := range d.DefaultValues {
+		n += countValues(v)
+	}
+	for name, child := range d.Children {
+		times := 1.0
+		if v, has := d.DefaultValues[name]; has {
+			times = countValues(v)
+		}
+		n += times * countDefaults(child)
+	}
+	return n
+}
+
 // exhausted reports whether the budget is spent.
-func (m *meter) exhausted() bool { return m.left == 0 }
+func (m *meter) exhausted() bool { return m.left < 0 }
 
 // spend takes n from the budget.
 func (m *meter) spend(n int64) error {
-	if n > m.left {
-		m.left = 0
+	if n > m.left || m.isStrict() && time.Now().After(m.deadline) {
+		m.left = -1
 		return errWork
 	}
 	m.left -= n
@@ -76,7 +117,7 @@ func (m *meter) walk(v cty.Value, total *int64) error {
 	v, _ = v.Unmark()
 	*total += 8
 	if *total > m.left {
-		m.left = 0
+		m.left = -1
 		return errWork
 	}
 	if v.IsNull() || !v.IsKnown() {
@@ -89,6 +130,9 @@ func (m *meter) walk(v cty.Value, total *int64) error {
 		*total += numberWork
 		return checkNumber(v)
 	case v.CanIterateElements():
+		if m.isStrict() && v.LengthInt() > maxElements {
+			return errElements
+		}
 		for it := v.ElementIterator(); it.Next(); {
 			key, element := it.Element()
 			if key.Type() == cty.String {
@@ -180,6 +224,28 @@ func (m *meter) instrument(expr hcl.Expression) {
 		}
 		return nil
 	})
+}
+
+// instrumentType adds the meter to the only expressions that a type can contain: the defaults of optional attributes.
+func (m *meter) instrumentType(expr hcl.Expression) {
+	switch n := expr.(type) {
+	case *hclsyntax.FunctionCallExpr:
+		if len(n.Args) > 0 {
+			m.instrumentType(n.Args[0])
+		}
+		if len(n.Args) > 1 {
+			m.instrument(n.Args[1])
+			m.wrap(&n.Args[1], 0)
+		}
+	case *hclsyntax.ObjectConsExpr:
+		for _, item := range n.Items {
+			m.instrumentType(item.ValueExpr)
+		}
+	case *hclsyntax.TupleConsExpr:
+		for _, element := range n.Exprs {
+			m.instrumentType(element)
+		}
+	}
 }
 
 func (m *meter) wrap(expr *hclsyntax.Expression, body int64) {

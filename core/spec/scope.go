@@ -23,7 +23,7 @@ type scope struct {
 func newScope(sources *Sources) *scope {
 	return &scope{
 		sources:   sources,
-		meter:     newMeter(sources.work),
+		meter:     sources.newMeter(),
 		variables: map[string]cty.Value{},
 		locals:    map[string]cty.Value{},
 		functions: map[string]map[string]function.Function{},
@@ -70,7 +70,7 @@ func (s *scope) functionsOf(filename string) map[string]function.Function {
 	if f, ok := s.functions[dir]; ok {
 		return f
 	}
-	f := functionsIn(dir, s.meter)
+	f := functionsIn(directory{s.sources.repository, dir}, s.meter)
 	s.functions[dir] = f
 	return f
 }

@@ -43,6 +43,9 @@ func (e *evaluation) secret(block *hcl.Block) {
 		}
 		d.From = e.secretSource(block, name)
 	}
+	if d.From != nil && e.sources.repository != nil {
+		e.addError("Secret value in a repository", fmt.Sprintf("A repository cannot set the value of a secret. Set it with `instar secret set %s`.", name), block.DefRange)
+	}
 	e.set.Secrets = append(e.set.Secrets, d)
 }
 

@@ -36,7 +36,7 @@ var validationSchema = &hcl.BodySchema{
 }
 
 // declareVariable reads a variable block. Only its validations may contain references.
-func declareVariable(block *hcl.Block) (*variable, hcl.Diagnostics) {
+func declareVariable(block *hcl.Block, m *meter) (*variable, hcl.Diagnostics) {
 	content, diags := block.Body.Content(variableSchema)
 	v := &variable{name: block.Labels[0], typ: cty.DynamicPseudoType, rng: block.DefRange}
 	if !hclIdentifier(v.name) {
@@ -52,11 +52,12 @@ func declareVariable(block *hcl.Block) (*variable, hcl.Diagnostics) {
 		if !ok {
 			return cty.NilVal, hcl.Range{}
 		}
-		value, moreDiags := constantValue(attr, t)
+		value, moreDiags := constantValue(attr, t, m)
 		diags = append(diags, moreDiags...)
 		return value, attr.Expr.Range()
 	}
 	if attr, ok := content.Attributes["type"]; ok {
+		m.instrumentType(attr.Expr)
 		typ, defaults, moreDiags := typeexpr.TypeConstraintWithDefaults(attr.Expr)
 		diags = append(diags, moreDiags...)
 		if !moreDiags.HasErrors() {
@@ -70,7 +71,7 @@ func declareVariable(block *hcl.Block) (*variable, hcl.Diagnostics) {
 		v.sensitive = d.True()
 	}
 	if d, rng := constant("default", cty.DynamicPseudoType); d != cty.NilVal {
-		value, err := v.convert(d)
+		value, err := v.convert(d, m)
 		if err != nil {
 			diags = append(diags, v.wrongType(err, rng.Ptr(), "Its default"))
 			value = cty.DynamicVal
@@ -81,8 +82,7 @@ func declareVariable(block *hcl.Block) (*variable, hcl.Diagnostics) {
 }
 
 // constantValue evaluates an attribute without references. It returns NilVal after an error.
-func constantValue(attr *hcl.Attribute, t cty.Type) (cty.Value, hcl.Diagnostics) {
-	m := newMeter(maxWork)
+func constantValue(attr *hcl.Attribute, t cty.Type, m *meter) (cty.Value, hcl.Diagnostics) {
 	m.instrument(attr.Expr)
 	v, diags := attr.Expr.Value(&hcl.EvalContext{})
 	if diags.HasErrors() {
@@ -102,8 +102,11 @@ func constantValue(attr *hcl.Attribute, t cty.Type) (cty.Value, hcl.Diagnostics)
 }
 
 // convert converts a value to the type of the variable.
-func (v *variable) convert(given cty.Value) (cty.Value, error) {
+func (v *variable) convert(given cty.Value, m *meter) (cty.Value, error) {
 	if v.defaults != nil && !given.IsNull() {
+		if err := m.chargeDefaults(given, v.defaults); err != nil {
+			return cty.NilVal, err
+		}
 		given = v.defaults.Apply(given)
 	}
 	out, err := convert.Convert(given, v.typ)

@@ -49,7 +49,7 @@ func (e *evaluation) variableValue(v *variable, g *given) cty.Value {
 	if g != nil {
 		err := e.scope.meter.charge(g.value)
 		if err == nil {
-			value, err = v.convert(g.value)
+			value, err = v.convert(g.value, e.scope.meter)
 		}
 		if err != nil {
 			rng := g.rng
@@ -59,6 +59,11 @@ func (e *evaluation) variableValue(v *variable, g *given) cty.Value {
 			e.add(hcl.Diagnostics{v.wrongType(err, rng, "The value from "+g.what)})
 			return cty.DynamicVal
 		}
+	}
+	if value == cty.NilVal && e.sources.repository != nil {
+		e.addError("Variable without a value", fmt.Sprintf(
+			"The variable %q has no default%s. Give it one, or a value in the variables or var_files of the source.", v.name, v.purpose()), v.rng)
+		return cty.DynamicVal
 	}
 	if value == cty.NilVal {
 		e.addError("Variable without a value", fmt.Sprintf(
@@ -94,14 +99,18 @@ func (e *evaluation) environValues(environ []string) map[string]*given {
 }
 
 func (e *evaluation) optionValues(options map[string]string, values map[string]*given) {
+	what := "-var"
+	if e.sources.repository != nil {
+		what = "the source"
+	}
 	for _, name := range keysOf(options) {
 		v, declared := e.variables[name]
 		if !declared {
-			e.add(problem("Unknown variable", fmt.Sprintf("-var gives a value to %q, but no file declares that variable.%s",
-				name, suggest(name, keysOf(e.variables)))))
+			e.add(problem("Unknown variable", fmt.Sprintf("%s gives a value to %q, but no file declares that variable.%s",
+				strings.ToUpper(what[:1])+what[1:], name, suggest(name, keysOf(e.variables)))))
 			continue
 		}
-		values[name] = e.textValue(v, options[name], "-var")
+		values[name] = e.textValue(v, options[name], what)
 	}
 }
 
@@ -122,7 +131,7 @@ func (e *evaluation) textValue(v *variable, text, what string) *given {
 	}
 	expr, diags := parseExpression([]byte(text), what)
 	if !diags.HasErrors() {
-		value, moreDiags := constantValue(&hcl.Attribute{Name: v.name, Expr: expr}, cty.DynamicPseudoType)
+		value, moreDiags := constantValue(&hcl.Attribute{Name: v.name, Expr: expr}, cty.DynamicPseudoType, e.scope.meter)
 		if diags = append(diags, moreDiags...); !diags.HasErrors() {
 			return &given{value: value, what: what}
 		}
@@ -134,7 +143,7 @@ func (e *evaluation) textValue(v *variable, text, what string) *given {
 
 // fileValues reads a variable file: NAME = value lines, or a JSON object.
 func (e *evaluation) fileValues(path string, values map[string]*given) {
-	data, err := readFile(path, MaxFileBytes)
+	data, err := readFrom(e.sources.repository, path, MaxFileBytes)
 	if err != nil {
 		e.add(readProblem(path, err))
 		return
@@ -161,7 +170,7 @@ func (e *evaluation) fileValues(path string, values map[string]*given) {
 		if !e.expected(name, path, attr.NameRange.Ptr()) {
 			continue
 		}
-		value, diags := fileValue(attr)
+		value, diags := e.fileValue(attr)
 		e.add(diags)
 		if diags.HasErrors() {
 			value = cty.DynamicVal
@@ -171,7 +180,7 @@ func (e *evaluation) fileValues(path string, values map[string]*given) {
 }
 
 // fileValue reads a constant. true, false and null may be in upper case.
-func fileValue(attr *hcl.Attribute) (cty.Value, hcl.Diagnostics) {
+func (e *evaluation) fileValue(attr *hcl.Attribute) (cty.Value, hcl.Diagnostics) {
 	word := hcl.ExprAsKeyword(attr.Expr)
 	switch strings.ToLower(word) {
 	case "true":
@@ -181,7 +190,7 @@ func fileValue(attr *hcl.Attribute) (cty.Value, hcl.Diagnostics) {
 	case "null":
 		return cty.NullVal(cty.DynamicPseudoType), nil
 	case "":
-		return constantValue(attr, cty.DynamicPseudoType)
+		return constantValue(attr, cty.DynamicPseudoType, e.scope.meter)
 	}
 	return cty.NilVal, hcl.Diagnostics{unquotedProblem(attr.Name, attr.Expr.Range())}
 }

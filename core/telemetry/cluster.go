@@ -41,6 +41,7 @@ func (o output) addClusterMetrics(s *Sources) {
 	o.addAdvisories(view)
 	o.addSecrets(view)
 	o.addCertificates(view)
+	o.addGitSources(view)
 	o.addEnvironments(view)
 	o.addRoutes(view)
 	o.addNodes(s, view)

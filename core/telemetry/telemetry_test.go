@@ -109,6 +109,8 @@ func (c *cluster) fill(nodes, services, instances int) {
 		state.Secrets.Put(tx, "db", core.Secret{Format: 1, Name: "db", Value: 1, Values: 1})
 		state.SecretValues.Put(tx, "db/1", core.SecretValue{Format: 1, Secret: "db", Number: 1, Created: time.Unix(1700000000, 0)})
 		state.Certificates.Put(tx, "shop.example", core.HostCertificate{Format: 1, Host: "shop.example", Value: 1, Until: now.Add(time.Hour), Failures: 2})
+		state.Sources.Put(tx, "prod", core.Source{Format: 1, Name: "prod"})
+		state.SourceStates.Put(tx, "prod", core.SourceStatus{Format: 1, Name: "prod", Applied: &core.AppliedCommit{At: now}})
 		state.Environments.Put(tx, "market", core.Environment{Format: 1, Name: "market", Services: []string{"s1"}, Rollouts: 1})
 		state.Routes.Put(tx, "shop", core.Route{Format: 1, Name: "shop", Service: "s1", Generation: 1, Spec: core.RouteSpec{
 			Name: "shop", Driver: "proxy", Host: "shop.example", TLS: &core.TLS{ACME: "ops@example.com"},

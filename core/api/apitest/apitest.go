@@ -80,7 +80,7 @@ func New(t testing.TB, program ...string) *Fixture {
 		t.Fatal(err)
 	}
 	ops := operations.New(operations.Config{State: st, History: store, Secrets: sealer})
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, HostCertificates: ops, Environments: ops}, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, HostCertificates: ops, Environments: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
 	handler := api.New(api.Config{
 		State: st, Store: store, Operations: f.Ops, Logs: logSource{}, Signers: []note.Signer{signer}, Keys: []string{public},
 		Leader: f.leader, Heard: f.heard, Explain: f.explain, Simulate: f.simulate, Load: f.load, Node: "n1", Version: Version, Origin: "test/0000000000000000/1",
@@ -146,6 +146,7 @@ type Operations struct {
 	api.Patches
 	api.Volumes
 	api.HostCertificates
+	api.Sources
 	api.Environments
 
 	mu      sync.Mutex

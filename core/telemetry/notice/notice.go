@@ -63,6 +63,8 @@ var describers = map[core.Kind]func(*writer){
 	core.KindVolumeRestore:  (*writer).describeVolumeRestore,
 	core.KindStream:         (*writer).describeStream,
 	core.KindStreamStatus:   (*writer).describeStreamStatus,
+	core.KindSource:         (*writer).describeSource,
+	core.KindSourceStatus:   (*writer).describeSourceStatus,
 	core.KindBill:           (*writer).describeBill,
 	core.KindAdvisories:     (*writer).describeAdvisories,
 	core.KindMatching:       (*writer).describeMatching,

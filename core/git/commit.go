@@ -1,0 +1,190 @@
+package git
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/go-git/go-git/v5/plumbing/filemode"
+	"github.com/go-git/go-git/v5/plumbing/object"
+	"github.com/go-git/go-git/v5/plumbing/protocol/packp"
+
+	"github.com/instarhq/instar/core"
+)
+
+const (
+	maxLinks     = 16   // symbolic links in one path
+	maxLinkBytes = 4096 // the target of a symbolic link
+	maxBatch     = 500  // files in one request
+)
+
+// Commit is a fetched commit with its files. It is not safe for concurrent use.
+type Commit struct {
+	commit  object.Commit
+	objects objects
+	trees   map[plumbing.Hash]*object.Tree
+	// fetchFiles is nil if the server has sent all files.
+	fetchFiles func(ids []plumbing.Hash) error
+	err        error
+}
+
+// Fetch fetches a commit that a reference points to. Its files can be read until ctx ends or the Remote is closed.
+func (r *Remote) Fetch(ctx context.Context, id string) (*Commit, error) {
+	c := &Commit{objects: objects{byID: map[plumbing.Hash]*rawObject{}}, trees: map[plumbing.Hash]*object.Tree{}}
+	hash, smallFiles := plumbing.NewHash(id), packp.FilterBlobLimit(maxObjectBytes+1, packp.BlobLimitPrefixNone)
+	filter := smallFiles
+	if r.canFetchFiles() {
+		filter = packp.FilterBlobNone()
+		c.fetchFiles = func(ids []plumbing.Hash) error {
+			err := r.fetch(ctx, &c.objects, r.newRequest(ids...))
+			if err == nil || errors.Is(err, ErrTooLarge) {
+				return err
+			}
+			c.fetchFiles = nil // the capability does not tell whether the server also accepts ids of files
+			return r.fetchCommit(ctx, &c.objects, hash, smallFiles)
+		}
+	}
+	if err := r.fetchCommit(ctx, &c.objects, hash, filter); err != nil {
+		return nil, err
+	}
+	if err := c.objects.decode(hash, c.commit.Decode); err != nil {
+		return nil, fmt.Errorf("commit %s: %w", id, err)
+	}
+	return c, nil
+}
+
+// Describe returns the id, subject, author and time of the commit.
+func (c *Commit) Describe() core.Commit {
+	subject, _, _ := strings.Cut(strings.TrimSpace(c.commit.Message), "\n")
+	out := core.Commit{ID: c.commit.Hash.String(), Subject: strings.TrimSpace(subject), Author: c.commit.Author.String()}
+	if when := c.commit.Committer.When.UTC(); when.Year() > 0 && when.Year() <= 9999 { // JSON has no other years
+		out.Time = when
+	}
+	return out
+}
+
+// HasParent reports whether a commit is a direct parent of this one.
+func (c *Commit) HasParent(id string) bool {
+	return slices.Contains(c.commit.ParentHashes, plumbing.NewHash(id))
+}
+
+// Err returns the error of a failed fetch of files. Errors of reads are then not the commit's fault.
+func (c *Commit) Err() error { return c.err }
+
+// ListFiles returns the sorted names of the files and symbolic links in a directory.
+func (c *Commit) ListFiles(dir string) ([]string, error) {
+	entry, _, err := c.find(dir)
+	if err != nil {
+		return nil, err
+	}
+	tree, err := c.readTree(entry)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, e := range tree.Entries {
+		if e.Mode.IsFile() {
+			names = append(names, e.Name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// ReadFile returns the content of a file. It follows symbolic links within the repository.
+func (c *Commit) ReadFile(name string) ([]byte, error) {
+	entry, parent, err := c.find(name)
+	if err != nil {
+		return nil, err
+	}
+	if !entry.Mode.IsFile() {
+		return nil, errors.New("is a directory")
+	}
+	data, err := c.readBlob(entry, parent)
+	if bytes.HasPrefix(data, []byte("version https://git-lfs.github.com/spec/")) {
+		return nil, errors.New("is stored in Git LFS, which instar does not read")
+	}
+	return bytes.Clone(data), err
+}
+
+// find returns the entry of a path, and the directory that contains it.
+func (c *Commit) find(name string) (entry object.TreeEntry, parent *object.Tree, err error) {
+	root := object.TreeEntry{Mode: filemode.Dir, Hash: c.commit.TreeHash}
+	entry = root
+	for dir, links := "", 0; name != "" && name != "."; {
+		if parent, err = c.readTree(entry); err != nil {
+			return entry, nil, err
+		}
+		step, rest, _ := strings.Cut(name, "/")
+		i := slices.IndexFunc(parent.Entries, func(e object.TreeEntry) bool { return e.Name == step })
+		if i < 0 {
+			return entry, nil, fs.ErrNotExist
+		}
+		if entry = parent.Entries[i]; entry.Mode != filemode.Symlink {
+			dir, name = path.Join(dir, step), rest
+			continue
+		}
+		target, err := c.readBlob(entry, parent)
+		if err != nil {
+			return entry, nil, err
+		}
+		if links++; links > maxLinks || len(target) > maxLinkBytes {
+			return entry, nil, errors.New("has too many symbolic links")
+		}
+		if name = path.Join(dir, string(target), rest); path.IsAbs(string(target)) || !fs.ValidPath(name) {
+			return entry, nil, errors.New("is a symbolic link to a place outside the repository")
+		}
+		entry, dir = root, ""
+	}
+	return entry, parent, nil
+}
+
+func (c *Commit) readTree(entry object.TreeEntry) (*object.Tree, error) {
+	switch {
+	case entry.Mode == filemode.Submodule:
+		return nil, errors.New("is in a submodule, which instar does not read")
+	case entry.Mode != filemode.Dir:
+		return nil, errors.New("is not a directory")
+	case c.trees[entry.Hash] != nil:
+		return c.trees[entry.Hash], nil
+	}
+	tree := &object.Tree{}
+	if err := c.objects.decode(entry.Hash, tree.Decode); err != nil {
+		return nil, err
+	}
+	c.trees[entry.Hash] = tree
+	return tree, nil
+}
+
+func (c *Commit) readBlob(entry object.TreeEntry, parent *object.Tree) ([]byte, error) {
+	if _, requested := c.objects.byID[entry.Hash]; !requested && c.fetchFiles != nil && c.err == nil {
+		c.err = c.fetchFiles(c.requestSimilar(entry, parent))
+	}
+	if c.err != nil {
+		return nil, c.err
+	}
+	blob := c.objects.byID[entry.Hash]
+	if blob == nil {
+		return nil, fmt.Errorf("has more than %d MiB", maxObjectBytes>>20)
+	}
+	return blob.data, nil
+}
+
+// requestSimilar returns the ids of a file and of its neighbours with the same extension, which are probably read next. It marks them as
+// requested.
+func (c *Commit) requestSimilar(entry object.TreeEntry, parent *object.Tree) []plumbing.Hash {
+	ids, extension := []plumbing.Hash{entry.Hash}, path.Ext(entry.Name)
+	c.objects.byID[entry.Hash] = nil
+	for _, e := range parent.Entries {
+		if _, requested := c.objects.byID[e.Hash]; !requested && e.Mode.IsFile() && extension != "" && path.Ext(e.Name) == extension && len(ids) < maxBatch {
+			ids, c.objects.byID[e.Hash] = append(ids, e.Hash), nil
+		}
+	}
+	return ids
+}

@@ -1,0 +1,105 @@
+package forge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// MergeRequest is an open merge request, or pull request.
+type MergeRequest struct {
+	Number   int
+	Title    string
+	Head     string // its newest commit
+	MergeRef string // the reference at which the forge may keep the result of the merge
+}
+
+// pullRequest is a merge request of GitHub or Gitea.
+type pullRequest struct {
+	Number     int
+	Title      string
+	Head, Base struct {
+		Ref, SHA string
+		Repo     struct{ ID int64 }
+	}
+}
+
+type gitLabRequest struct {
+	IID    int
+	Title  string
+	SHA    string
+	Source int64 `json:"source_project_id"`
+	Target int64 `json:"target_project_id"`
+}
+
+// MergeRequests returns the open merge requests into a branch whose authors have write access: not those from forks, and not those that
+// Gitea creates from a push without a branch (AGit).
+func (c *Client) MergeRequests(ctx context.Context, branch string) (open []MergeRequest, _ error) {
+	if c.isGitLab() {
+		all, err := list[gitLabRequest](ctx, c, "/merge_requests", url.Values{"state": {"opened"}, "target_branch": {branch}})
+		for _, r := range all {
+			if r.Source != 0 && r.Source == r.Target && r.SHA != "" {
+				open = append(open, MergeRequest{r.IID, r.Title, r.SHA, fmt.Sprintf("refs/merge-requests/%d/merge", r.IID)})
+			}
+		}
+		return open, err
+	}
+	all, err := list[pullRequest](ctx, c, "/pulls", url.Values{"state": {"open"}, "base": {branch}})
+	for _, r := range all {
+		hasBranch := r.Head.Ref != "" && !strings.HasPrefix(r.Head.Ref, "refs/")
+		if r.Base.Ref == branch && r.Head.Repo.ID != 0 && r.Head.Repo.ID == r.Base.Repo.ID && hasBranch {
+			open = append(open, MergeRequest{r.Number, r.Title, r.Head.SHA, fmt.Sprintf("refs/pull/%d/merge", r.Number)})
+		}
+	}
+	return open, err
+}
+
+// Comment is a comment in Markdown. Each Name has one comment on a merge request or a commit.
+type Comment struct {
+	Name, Text string
+	OnlyEdit   bool // do not create it if there is none yet
+}
+
+func (c Comment) marker() string { return "<!-- " + c.Name + " -->" }
+func (c Comment) body() string   { return c.marker() + "\n" + strings.TrimSpace(c.Text) }
+
+// storedComment is a comment as a forge returns it. GitLab has the text of a commit's comment in Note.
+type storedComment struct {
+	ID         int64
+	Body, Note string
+}
+
+// CommentOnRequest creates or edits a comment on a merge request.
+func (c *Client) CommentOnRequest(ctx context.Context, number int, comment Comment) error {
+	path, editPath, edit, query := fmt.Sprintf("/issues/%d/comments", number), "/issues/comments", http.MethodPatch, url.Values{}
+	if c.isGitLab() {
+		path = fmt.Sprintf("/merge_requests/%d/notes", number)
+		editPath, edit, query = path, http.MethodPut, url.Values{"sort": {"asc"}}
+	}
+	all, err := list[storedComment](ctx, c, path, query)
+	if err != nil {
+		return err
+	}
+	fields := map[string]string{"body": comment.body()}
+	for _, stored := range slices.Backward(all) {
+		if !strings.HasPrefix(stored.Body, comment.marker()) {
+			continue
+		}
+		if stored.Body == comment.body() {
+			return nil
+		}
+		_, _, err := c.call(ctx, edit, fmt.Sprintf("%s/%d", editPath, stored.ID), fields)
+		if e, is := errors.AsType[*Error](err); !is || e.Status != http.StatusForbidden || e.RetryAfter > 0 {
+			return err
+		}
+		// The comment belongs to another user, for example to that of an earlier token.
+	}
+	if !comment.OnlyEdit {
+		_, _, err = c.call(ctx, http.MethodPost, path, fields)
+	}
+	return err
+}

@@ -1,0 +1,40 @@
+# A pipeline instead of a source: plans on pull requests, and an apply for main. Save it as .github/workflows/instar.yml.
+# The runner needs instar and gh, and must reach the API of the cluster. The token: instar token create ci -role deployer -service hello
+name: instar
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+
+concurrency: instar-${{ github.ref }}
+
+permissions:
+  contents: read
+  pull-requests: write
+
+env:
+  INSTAR_ADDR: ${{ vars.INSTAR_ADDR }}
+  INSTAR_CA_DIGEST: ${{ vars.INSTAR_CA_DIGEST }}
+  INSTAR_TOKEN: ${{ secrets.INSTAR_TOKEN }}
+
+jobs:
+  plan:
+    if: github.event.pull_request.head.repo.full_name == github.repository
+    runs-on: self-hosted
+    steps:
+      - uses: actions/checkout@v4
+      # Exit code 2 means that the plan has changes.
+      - run: instar plan services -var-file clusters/prod.hcl -o markdown > plan.md || test $? = 2
+      - if: ${{ !cancelled() }}
+        run: gh pr comment "$NUMBER" --body-file plan.md --edit-last --create-if-none
+        env:
+          GH_TOKEN: ${{ github.token }}
+          NUMBER: ${{ github.event.number }}
+
+  apply:
+    if: github.event_name == 'push'
+    runs-on: self-hosted
+    steps:
+      - uses: actions/checkout@v4
+      - run: instar apply services -var-file clusters/prod.hcl -yes -reason "$(git log -1 --format='%s (commit %H)')"

@@ -1,0 +1,2 @@
+greeting = "hello from staging"
+count    = 1
