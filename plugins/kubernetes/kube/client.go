@@ -1,0 +1,105 @@
+// Package kube connects both drivers to a namespace of a Kubernetes cluster.
+package kube
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/zclconf/go-cty/cty"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/instarhq/instar/sdk"
+)
+
+// The API group of instar, and the labels of all objects that the drivers create.
+const (
+	Group        = "instarhq.github.io"
+	LabelCluster = "instar.cluster"
+	LabelTarget  = "instar.target"
+)
+
+// Guide says how to prepare a cluster.
+const Guide = "Run `kubectl apply -f examples/kubernetes/setup.yaml` once. It creates the kind Instance, a namespace, and an account " +
+	"with the rights that the drivers need. instard must reach the addresses of Pods."
+
+// Schema has the attributes that the targets of both drivers share.
+var Schema = sdk.Schema{
+	{Name: "kubeconfig", Type: cty.String, Doc: "Path of the kubeconfig file. Default: ~/.kube/config."},
+	{Name: "context", Type: cty.String, Doc: "Context of the kubeconfig. Required if the file has more than one."},
+	{Name: "namespace", Type: cty.String, Default: cty.StringVal("instar"), Doc: "Namespace of all objects of this target. It must exist."},
+}
+
+// Config is what Schema describes.
+type Config struct {
+	Kubeconfig string `json:"kubeconfig"`
+	Context    string `json:"context"`
+	Namespace  string `json:"namespace"`
+}
+
+// Client calls an API server.
+type Client struct {
+	Namespace string
+	Server    string
+	rest      *rest.RESTClient
+}
+
+// NewClient reads the kubeconfig. It does not call the server.
+func NewClient(c Config) (*Client, error) {
+	if len(validation.IsDNS1123Label(c.Namespace)) > 0 {
+		return nil, sdk.InvalidConfig("namespace", "%q is not a valid namespace (example: shop-staging)", c.Namespace)
+	}
+	rules := &clientcmd.ClientConfigLoadingRules{ExplicitPath: cmp.Or(c.Kubeconfig, clientcmd.RecommendedHomeFile)}
+	file, err := rules.Load()
+	if err != nil {
+		return nil, sdk.InvalidConfig("kubeconfig", "%w", err)
+	}
+	// The current context is not used, because `kubectl config use-context` would move the target to another cluster.
+	contexts := slices.Sorted(maps.Keys(file.Contexts))
+	if c.Context == "" && len(contexts) == 1 {
+		c.Context = contexts[0]
+	}
+	if !slices.Contains(contexts, c.Context) {
+		return nil, sdk.InvalidConfig("context", "set it to one of the contexts of %s: %q", rules.ExplicitPath, contexts)
+	}
+	config, err := clientcmd.NewNonInteractiveClientConfig(*file, c.Context, &clientcmd.ConfigOverrides{}, nil).ClientConfig()
+	if err != nil {
+		return nil, sdk.InvalidConfig("kubeconfig", "%s: %w", rules.ExplicitPath, err)
+	}
+	scheme := runtime.NewScheme()
+	metav1.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"})
+	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
+	config.UserAgent = "instar"
+	config.QPS = -1 // the server limits its clients; the default of 5 calls a second would stall a rollout
+	client, err := rest.UnversionedRESTClientFor(config)
+	if err != nil {
+		return nil, sdk.InvalidConfig("kubeconfig", "%s: %w", rules.ExplicitPath, err)
+	}
+	return &Client{Namespace: c.Namespace, Server: config.Host, rest: client}, nil
+}
+
+// Hash returns a short digest that can be part of a name.
+func Hash(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// LabelValue returns the text if it is a valid value of a label, and otherwise its digest.
+func LabelValue(text string) string {
+	if len(validation.IsValidLabelValue(text)) > 0 {
+		return Hash(text)
+	}
+	return text
+}
+
+// IsName reports whether most kinds of objects accept a name.
+func IsName(name string) bool { return len(validation.IsDNS1123Subdomain(name)) == 0 }
