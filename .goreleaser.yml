@@ -57,6 +57,26 @@ builds:
     main: ./cmd/instar-metrics-prometheus
     binary: instar-metrics-prometheus
   - <<: *go
+    id: instar-compute-libvirt
+    dir: plugins/libvirt
+    main: ./cmd/instar-compute-libvirt
+    binary: instar-compute-libvirt
+  - <<: *go
+    id: instar-compute-kubernetes
+    dir: plugins/kubernetes
+    main: ./cmd/instar-compute-kubernetes
+    binary: instar-compute-kubernetes
+  - <<: *go
+    id: instar-traffic-kubernetes
+    dir: plugins/kubernetes
+    main: ./cmd/instar-traffic-kubernetes
+    binary: instar-traffic-kubernetes
+  - <<: *go
+    id: instar-compute-ec2
+    dir: plugins/ec2
+    main: ./cmd/instar-compute-ec2
+    binary: instar-compute-ec2
+  - <<: *go
     id: instar-scanner
     dir: plugins/scanner
     main: ./cmd/instar-scanner
@@ -71,6 +91,8 @@ archives:
       - README.md
       - CHANGELOG.md
       - docs/**/*.md
+      - docs/images/*.png
+      - examples/kubernetes/setup.yaml
       - src: packaging/instard.hcl
       - src: packaging/instard.service
       - src: packaging/hello.hcl
@@ -78,7 +100,22 @@ archives:
 nfpms:
   - &package
     id: packages
-    ids: [instard, instar, instar-compute-process, instar-compute-docker, instar-compute-terraform, terraform-provider-instar, instar-traffic-proxy, instar-traffic-haproxy, instar-traffic-relay, instar-metrics-instar, instar-metrics-prometheus]
+    ids:
+      - instard
+      - instar
+      - instar-compute-process
+      - instar-compute-docker
+      - instar-compute-terraform
+      - terraform-provider-instar
+      - instar-traffic-proxy
+      - instar-traffic-haproxy
+      - instar-traffic-relay
+      - instar-metrics-instar
+      - instar-metrics-prometheus
+      - instar-compute-libvirt
+      - instar-compute-kubernetes
+      - instar-traffic-kubernetes
+      - instar-compute-ec2
     formats: [deb, rpm]
     maintainer: The instar authors <maintainers@instarhq.example>
     homepage: https://github.com/instarhq/instar
@@ -106,6 +143,10 @@ nfpms:
         dst: /usr/share/doc/instar/CHANGELOG.md
       - src: docs/*.md
         dst: /usr/share/doc/instar/docs/
+      - src: docs/images/*.png
+        dst: /usr/share/doc/instar/docs/images/
+      - src: examples/kubernetes/setup.yaml
+        dst: /usr/share/doc/instar/examples/kubernetes/setup.yaml
       - src: docs/openapi.json
         dst: /usr/share/doc/instar/docs/openapi.json
       - src: docs/drivers/*.md
@@ -123,7 +164,7 @@ nfpms:
     deb:
       scripts:
         templates: packaging/templates # what debconf asks
-  # As large as all the others together.
+  # The largest program, which not every node needs.
   - <<: *package
     id: scanner
     package_name: instar-scanner

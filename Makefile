@@ -8,19 +8,21 @@ STATIC   = CGO_ENABLED=0 $(GO) build -trimpath
 SCRATCH  = .ci/scratch
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop demo demo-patching test soak lint proto proto-released generate chaos release release-snapshot package require-sdk tidy clean bench-haproxy bench-metrics bench-policy
+.PHONY: help build scanner programs shop demo demo-patching test soak lint proto proto-released screenshots generate chaos release release-snapshot package require-sdk tidy clean bench-haproxy bench-metrics bench-policy
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: programs scanner ## every binary into build/bin, and the example shop into build/shop
-	cd plugins/metrics && $(STATIC) -ldflags "-s -w" -o $(CURDIR)/build/bin/ ./cmd/...
+build: programs scanner $(addprefix driver-,metrics libvirt kubernetes ec2) ## every binary into build/bin, and the example shop into build/shop
+
+driver-%: ## metrics, libvirt, kubernetes or ec2: the drivers of one module
+	cd plugins/$* && $(STATIC) -ldflags "-s -w" -o $(CURDIR)/build/bin/ ./cmd/...
 
 scanner: ## the scanner alone, which takes some minutes when it is built for the first time
 	@mkdir -p build/bin
 	cd plugins/scanner && $(STATIC) -ldflags "-s -w -X main.version=$(VERSION)" -o $(CURDIR)/build/bin/ ./cmd/instar-scanner
 
-programs: shop ## the same without scanner and metrics drivers, which take long to build
+programs: shop ## only the main module, because the others take long to build
 	@mkdir -p build/bin
 	$(STATIC) -ldflags "-s -w -X main.version=$(VERSION)" -o build/bin/ ./cmd/...
 
@@ -51,6 +53,10 @@ proto: ## the generated code of proto/, and docs/drivers/reference.md
 proto-released: ## with a release: from now on `buf breaking` guards what is in proto/ today
 	"$$(.ci/tool buf)" build proto --exclude-source-info -o proto/released.txtpb
 
+screenshots: ## the pictures of the console in docs/images
+	.ci/setup
+	$(SCRATCH) $(GO) test -count=1 ./e2e/console -run TestScreenshots -images $(CURDIR)/docs/images
+
 generate: proto ## all generated files
 	$(GO) generate ./...
 
@@ -65,13 +71,14 @@ bench-policy: ## 1,000 services against 100 policies, beside Open Policy Agent
 	cd e2e/bench/policy/opa && GOWORK=off $(STATIC) -o $(CURDIR)/build/bench-opa .
 	$(SCRATCH) $(GO) run ./e2e/bench/policy
 
-bench-%: ## store, failover, proxy, switch, rollout, recreate, docker, idle, audit, scale, rush, environment or advisories: measures, writes build/bench-NAME.json
+bench-%: ## store, failover, proxy, switch, rollout, recreate, docker, vm, idle, audit, scale, rush, environment or advisories: measures, writes build/bench-NAME.json
 	@test -d e2e/bench/$* || { echo "there is no benchmark $*" >&2; exit 2; }
-	@case $* in proxy|store|failover|switch|recreate) .ci/setup .ci/packages-bench ;; docker) .ci/setup ;; esac
+	@case $* in proxy|store|failover|switch|recreate) .ci/setup .ci/packages-bench ;; docker|vm) .ci/setup ;; esac
 	$(SCRATCH) $(GO) run ./e2e/bench/$*
 
 bench-rollout bench-recreate bench-idle bench-docker bench-rush bench-scale bench-environment: programs
 bench-advisories: scanner
+bench-vm: programs driver-libvirt
 
 DURATION ?= 1m
 SEED     ?= 0

@@ -47,12 +47,11 @@ func TestEveryBinaryIsReleased(t *testing.T) {
 	if err != nil || len(commands) < 4 {
 		t.Fatalf("commands %v, error %v", commands, err)
 	}
-	metrics, err := filepath.Glob("../plugins/metrics/cmd/*/main.go")
-	if err != nil || len(metrics) == 0 {
-		t.Fatalf("metrics drivers %v, error %v", metrics, err)
+	others, err := filepath.Glob("../plugins/*/cmd/*/main.go")
+	if err != nil || len(others) == 0 {
+		t.Fatalf("programs of other modules %v, error %v", others, err)
 	}
-	commands = append(commands, metrics...)
-	commands = append(commands, "../plugins/scanner/cmd/instar-scanner/main.go")
+	commands = append(commands, others...)
 	var released []string
 	for _, build := range load(t).Builds {
 		released = append(released, build.Main)
@@ -70,7 +69,7 @@ func TestEveryBinaryIsReleased(t *testing.T) {
 	}
 }
 
-// Each binary is in one package: who installs both gets all.
+// Each binary is in exactly one package.
 func TestEveryBinaryIsPackaged(t *testing.T) {
 	r := load(t)
 	in := map[string]int{}
@@ -158,7 +157,7 @@ func TestUnitLeavesDriversAndInstancesRunning(t *testing.T) {
 // TestWorkspacesHaveTheirSdk: go.mod requires the sdk at a commit, and on a machine that has never built instar Go would look for
 // that commit in a proxy if no module of the workspace replaced it.
 func TestWorkspacesHaveTheirSdk(t *testing.T) {
-	for _, dir := range []string{"..", "../plugins/metrics", "../plugins/scanner"} {
+	for _, dir := range []string{"..", "../plugins/metrics", "../plugins/scanner", "../plugins/libvirt", "../plugins/kubernetes", "../plugins/ec2"} {
 		data, err := os.ReadFile(filepath.Join(dir, "go.work"))
 		if err != nil {
 			t.Fatal(err)
