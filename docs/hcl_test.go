@@ -52,7 +52,37 @@ func bundled(t *testing.T) schemas {
 		out[string(published.Kind)+"/"+published.Name] = published
 	}
 	out["metrics/instar"], out["metrics/prometheus"] = documented(t, "drivers/metrics-instar.md"), documented(t, "drivers/prometheus.md")
+	for driver, folder := range map[string]string{
+		"compute/libvirt": "libvirt", "compute/ec2": "ec2", "compute/kubernetes": "kubernetes", "traffic/kubernetes": "kubernetes",
+	} {
+		out[driver] = declared(t, filepath.Join("../plugins", folder))
+	}
 	return out
+}
+
+// declared returns the names of the attributes in the sources of a module whose dependencies this one must not have.
+func declared(t *testing.T, module string) core.Driver {
+	t.Helper()
+	var d core.Driver
+	attribute, seen := regexp.MustCompile(`Name: +"([a-z0-9_]+)",\s+Type:`), map[string]bool{}
+	err := filepath.WalkDir(module, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		for _, match := range attribute.FindAllStringSubmatch(string(text), -1) {
+			if !seen[match[1]] {
+				seen[match[1]] = true
+				d.Target = append(d.Target, core.Attribute{Name: match[1], Type: []byte(`"dynamic"`)})
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Workload = d.Target
+	return d
 }
 
 // documented returns the attributes in the table on the page of a driver. It is used for drivers in other modules,
@@ -139,9 +169,9 @@ func check(t *testing.T, text string, drivers schemas) {
 	}
 	path := filepath.Join(dir, "block.hcl")
 	first := body.Blocks[0]
-	configuration := len(body.Attributes) > 0 || slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso"}, first.Type) || len(first.Labels) == 2
+	configuration := len(body.Attributes) > 0 || slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso"}, first.Type) || len(first.Labels) == 2 && first.Type != "source"
 	ofPolicies := first.Type == "policy" || first.Type == "test"
-	if !configuration && !ofPolicies {
+	if !configuration && !ofPolicies && first.Type != "source" {
 		text = declaration(text, body)
 	}
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -152,12 +182,15 @@ func check(t *testing.T, text string, drivers schemas) {
 		return
 	}
 	sources, diags := spec.Load([]string{path})
-	if ofPolicies {
+	switch {
+	case ofPolicies:
 		_, diags = sources.Policies(spec.Options{})
 		if !diags.HasErrors() {
 			_, diags = sources.PolicyCases(spec.Options{})
 		}
-	} else if !diags.HasErrors() {
+	case first.Type == "source":
+		_, diags = sources.GitSources(spec.Options{})
+	case !diags.HasErrors():
 		_, diags = sources.Evaluate(spec.Options{Schemas: drivers, Environ: []string{"INSTAR_VAR_version=1", "INSTAR_VAR_smtp_password=hunter2"}})
 	}
 	if diags.HasErrors() {

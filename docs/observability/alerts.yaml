@@ -283,6 +283,13 @@ groups:
         annotations:
           summary: "The audit log stream {{ $labels.stream }} cannot reach its receiver"
           action: "instar audit stream list has the error"
+      - alert: InstarSourceFails
+        expr: instar_source_failing == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster does not follow the Git source {{ $labels.source }}"
+          action: "instar source show {{ $labels.source }} has the reason"
       - alert: InstarAPIErrors
         expr: sum by (job, instance) (rate(instar_api_requests_total{code=~"5.."}[5m])) > 0.1
         for: 5m

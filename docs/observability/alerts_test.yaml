@@ -265,3 +265,16 @@ tests:
             exp_annotations:
               summary: "The task report of web has run for 50m 0s and will be stopped at its timeout"
               action: "instar task logs web report -f shows its output; for the next run, declare a longer timeout"
+  - name: a Git source that fails
+    interval: 1m
+    input_series:
+      - {series: 'instar_source_failing{job="c",instance="n1",source="prod"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: InstarSourceFails, exp_alerts: []}
+      - eval_time: 16m
+        alertname: InstarSourceFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: c, instance: n1, source: prod}
+            exp_annotations:
+              summary: "The cluster does not follow the Git source prod"
+              action: "instar source show prod has the reason"
