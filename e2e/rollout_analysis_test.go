@@ -41,7 +41,7 @@ func (a analysed) ends() core.Rollout {
 
 // bad versions of the shop, each with the measure that finds it.
 var bad = []struct{ fault, pause, measure string }{
-	{"errors=0.2", "20s", "errors"},
+	{"errors=0.02", "10m", "errors"},
 	{"later=80ms", "20s", "p50"},
 	{"burn=10ms", "90s", "cpu"},
 }
@@ -73,6 +73,9 @@ func compareVersions(t *testing.T, rounds int) {
 		for _, b := range bad {
 			if rounds == 1 && b.measure == "cpu" {
 				continue // it takes a minute
+			}
+			if rounds == 1 && b.measure == "errors" {
+				b.fault, b.pause = "errors=0.2", "20s" // fewer requests show that
 			}
 			r := a.apply(fmt.Sprintf("version=%d-%s", round, b.measure), "pause="+b.pause, b.fault)
 			if r.Phase != core.RolloutFailed || len(r.Verdicts) != 1 || r.Verdicts[0].Outcome != core.OutcomeFail || !strings.Contains(r.Failure.Message, "step 1 of 1 failed: ") {

@@ -5,14 +5,26 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestI8Canary gives a new revision 5 % of the requests, kills instard during that time, and promotes it. Another one
 // becomes unhealthy as a canary, and loses its requests. No request fails.
 func TestI8Canary(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	settings := []string{"strategy=canary", "bake=0s", "keep_previous=0s"}
+	tryCanaries(t, newCluster(t), "proxy")
+}
+
+func TestI8CanaryBehindHAProxy(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c, _ := haproxyCluster(t)
+	tryCanaries(t, c, "haproxy")
+}
+
+func tryCanaries(t *testing.T, c *cluster, driver string) {
+	t.Helper()
+	settings := []string{"driver=" + driver, "strategy=canary", "bake=0s", "keep_previous=0s"}
 	c.deploy(append(settings, "version=1")...)
 	customers := c.customers(0.5)
 	c.crash("canary", enters(core.RolloutCanary), append(c.shop(append(settings, "version=2")...), "-detach")...)

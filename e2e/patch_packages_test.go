@@ -1,0 +1,66 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// oldPackages have real advisories. file is where a package manager records the version.
+var oldPackages = []struct{ vulnerability, file, text, old, fixed string }{
+	{"CVE-2021-44906", "node_modules/minimist/package.json", `{"name": "minimist", "version": "%s"}`, "1.2.5", "1.2.6"},
+	{"CVE-2018-18074", "site-packages/requests.dist-info/METADATA", "Metadata-Version: 2.1\nName: requests\nVersion: %s\n", "2.19.0", "2.20.0"},
+	{
+		"CVE-2023-5363", "var/lib/dpkg/status", "Package: libssl3\nStatus: install ok installed\nArchitecture: all\nSource: openssl\nVersion: %s\n\n",
+		"3.0.9-1", "3.0.11-1~deb12u2",
+	},
+}
+
+// An archive has old packages of npm, Python and Debian. Each is found, patched under load, and proved to be gone.
+func TestPackagesArePatchedUnderLoad(t *testing.T) {
+	soak.Only(t) // it builds the scanner
+	t.Parallel()
+	bin, content, out := t.TempDir(), t.TempDir(), t.TempDir()
+	failOn(t, node.Link(bin, built.bin))
+	failOn(t, node.BuildScanner(t.Context(), built.repository, bin))
+	failOn(t, os.CopyFS(content, os.DirFS(built.shop)))
+	archive, report := filepath.Join(out, "shop.tar"), filepath.Join(out, "report.html")
+	rebuild := func(file, text string) {
+		failOn(t, os.MkdirAll(filepath.Join(content, filepath.Dir(file)), 0o755))
+		failOn(t, os.WriteFile(filepath.Join(content, file), []byte(text), 0o644))
+		execute(t, "tar", "-C", content, "-cf", archive, ".")
+	}
+	rebuild("etc/os-release", "ID=debian\nVERSION_ID=\"12\"\n")
+	for _, p := range oldPackages {
+		rebuild(p.file, fmt.Sprintf(p.text, p.old))
+	}
+	c := startCluster(t, node.Options{Bin: bin}, func(string) {})
+	c.deploy("version=1", "artifact="+archive)
+	c.must("advisories", "import", filepath.Join(built.repository, "plugins/scanner/cmd/instar-scanner/testdata/records"))
+	customers := c.customers(0.1)
+	for _, p := range oldPackages {
+		isFound := func(want bool) func() bool {
+			return func() bool {
+				found, err := c.node.API.Vulnerabilities(c.Context(), "shop", p.vulnerability)
+				return err == nil && len(found.Items) > 0 == want
+			}
+		}
+		c.await(p.vulnerability+" is found", isFound(true))
+		rebuild(p.file, fmt.Sprintf(p.text, p.fixed))
+		c.must("patch", "run", "-yes", p.vulnerability)
+		c.await(p.vulnerability+" is gone", isFound(false))
+		if text := c.must("patch", "report", p.vulnerability, "-out", report); !strings.Contains(text, "instances affected, 0 remaining") {
+			t.Errorf("the report of %s:\n%s", p.vulnerability, text)
+		}
+		c.must("report", "verify", report)
+		failOn(t, os.Remove(report))
+	}
+	c.satisfied(customers.Stop())
+	c.hold(judge.All)
+}
