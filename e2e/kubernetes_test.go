@@ -30,13 +30,17 @@ import (
 // kubernetesShop has a route through each data plane: the proxy, kube-proxy, and a gateway.
 const kubernetesShop = `
 variable "version" { type = string }
+variable "user" { default = 1000 }
 variable "smoke" { default = "shop" }
 variable "error_rate" { default = 0 }
 
 service "shop" {
   count = 2
   artifact { source = "127.0.0.1:5000/shop:1" }
-  compute "kubernetes" { command = ["-listen", ":${port.http}"] }
+  compute "kubernetes" {
+    command = ["-listen", ":${port.http}"]
+    user    = var.user
+  }
   port "http" {}
   env = { SHOP_VERSION = var.version }
   health "http" {
@@ -221,6 +225,10 @@ traffic "kubernetes" "gateway" {
 			t.Fatalf("%s: exit code %d, want a refusal with %q\n%s", variable, code, remedy, out)
 		}
 	}
+	c.await("plan reports what the API server refuses", func() bool { // it ignores a slow server
+		_, out := c.instar("plan", shop, "-var", "version=1", "-var", "user=-1")
+		return strings.Contains(out, "runAsUser")
+	})
 	c.must(apply("1")...)
 	var err error
 	c.listen, err = k.Forward(t.Context(), 1, "127.0.0.1:8080")

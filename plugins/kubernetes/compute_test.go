@@ -195,7 +195,9 @@ func TestPodsThatCannotStart(t *testing.T) {
 		`"user": -1`:                                       "runAsUser",
 		`"scratch": ["tmp"]`:                               "absolute",
 	} {
-		wantError(t, s.try(s.spec(script(idle, ", ", attribute))), sdk.CodeInvalidConfig, text)
+		spec := s.spec(script(idle, ", ", attribute))
+		wantError(t, s.driver.CheckWorkload(t.Context(), spec), sdk.CodeInvalidConfig, text)
+		wantError(t, s.try(spec), sdk.CodeInvalidConfig, text)
 	}
 	unplaced, unpulled := s.spec(script(idle, `, "node_selector": {"disk": "ssd"}`)), s.spec(nil)
 	unpulled.Artifact.Digest = "sha256:" + strings.Repeat("0", 64)

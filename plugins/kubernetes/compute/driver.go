@@ -52,7 +52,7 @@ func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "kubernetes", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeCluster,
 		Doc:          "Runs each instance as a Pod of an image that is pinned by its digest. Kubernetes never restarts it: instar replaces it.",
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapVersions, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes},
+		Capabilities: []sdk.Capability{sdk.CapCheck, sdk.CapLogs, sdk.CapUsage, sdk.CapVersions, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes},
 		Target:       targetSchema, Workload: workloadSchema, Guide: kube.Guide,
 	}, nil
 }

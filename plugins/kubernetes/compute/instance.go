@@ -97,6 +97,7 @@ func (o objects) instance(cordoned []string) sdk.Instance {
 		i.State = sdk.StateExited
 	} else if stateOf(o.pod).Running != nil && i.Addresses != nil {
 		i.State, i.Drift.Changes = sdk.StateRunning, o.findChanges(cordoned)
+		i.Drift.Urgent = o.pod.DeletionTimestamp != nil
 	}
 	return i
 }

@@ -23,6 +23,24 @@ func newPoll() retry.Backoff {
 	return retry.Backoff{First: 100 * time.Millisecond, Most: 400 * time.Millisecond}
 }
 
+// CheckWorkload implements sdk.WorkloadChecker. A dry run applies the validation and the admission policies of the cluster.
+func (d *Driver) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	t, err := d.target()
+	if err != nil {
+		return err
+	}
+	spec.ID, spec.Cluster = spec.Service+"-check", t.cluster
+	p, err := t.newPlan(spec)
+	if err != nil {
+		return err
+	}
+	if spec.Artifact.Digest == "" {
+		return nil // policies may require the digest
+	}
+	p.setOwner("check") // policies may forbid Pods without an owner
+	return t.pods.Check(ctx, p.pod)
+}
+
 // Create implements sdk.Compute.
 func (d *Driver) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	t, err := d.target()
@@ -77,7 +95,7 @@ func (t *target) create(ctx context.Context, p *plan) error {
 }
 
 func (t *target) createPod(ctx context.Context, p *plan, by *owner) (*corev1.Pod, error) {
-	p.pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: ownerType.APIVersion, Kind: ownerType.Kind, Name: by.Name, UID: by.UID, Controller: new(true)}}
+	p.setOwner(by.UID)
 	for _, secret := range p.secrets {
 		secret.OwnerReferences, secret.Labels = p.pod.OwnerReferences, map[string]string{labelInstance: t.secretLabel(by.Name)}
 		if _, err := t.secrets.Create(ctx, secret); err != nil && !apierrors.IsAlreadyExists(err) {

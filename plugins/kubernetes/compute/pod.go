@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -64,6 +65,10 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (*plan, error) {
 		p.mount(corev1.VolumeMount{MountPath: dir}, corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}})
 	}
 	return p, cmp.Or(err, p.addCommand(&w), p.addEnv(), p.addVolumes(t.HostVolumes), p.addFiles())
+}
+
+func (p *plan) setOwner(uid types.UID) {
+	p.pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: ownerType.APIVersion, Kind: ownerType.Kind, Name: p.spec.ID, UID: uid, Controller: new(true)}}
 }
 
 func isID(id string) bool { return statedir.IsID(id) && kube.IsName(id) }

@@ -98,6 +98,15 @@ func (r Resource[T]) Create(ctx context.Context, object *T) (*T, error) {
 	return r.write(ctx, r.request(http.MethodPost, "", nil), object)
 }
 
+// Check asks whether the server would create an object.
+func (r Resource[T]) Check(ctx context.Context, object *T) error {
+	data, err := json.Marshal(object)
+	if err == nil {
+		_, err = call[struct{}](ctx, r.client, r.request(http.MethodPost, "", Query{"dryRun": metav1.DryRunAll}).Body(data))
+	}
+	return err
+}
+
 // Update replaces an object, unless it has changed since it was read.
 func (r Resource[T]) Update(ctx context.Context, name string, object *T) (*T, error) {
 	return r.write(ctx, r.request(http.MethodPut, name, nil), object)
