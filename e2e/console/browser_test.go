@@ -57,8 +57,13 @@ func (b browser) open(t *testing.T, address string) *tab {
 	go func() {
 		defer close(done)
 		for message, err := range messages {
-			if err == nil && (message.Type == chromedp.ConsoleException || strings.Contains(message.Text, "Content Security Policy")) {
+			switch {
+			case err != nil:
+				return
+			case message.Type == chromedp.ConsoleException, strings.Contains(message.Text, "Content Security Policy"):
 				t.Errorf("%s:%d: %s", message.URL, message.Line+1, message.Text)
+			case strings.Contains(message.Text, "net::"):
+				t.Logf("%s: %s", message.URL, message.Text)
 			}
 		}
 	}()
@@ -67,6 +72,7 @@ func (b browser) open(t *testing.T, address string) *tab {
 		<-done
 	})
 	p := &tab{t, ctx}
+	t.Cleanup(func() { p.do(chromedp.Navigate("about:blank")) }) // a window that is slow to close would offer its token to the next test
 	p.emulate(desktop, "light")
 	p.do(chromedp.Navigate(address))
 	p.await(`document.querySelector('h1')`)
@@ -211,7 +217,9 @@ func (p *tab) download(label, pattern string) string {
 func (p *tab) checkAccessibility() {
 	p.t.Helper()
 	if p.eval(`typeof axe`) == "undefined" {
-		p.eval("(() => {%s\n})()", built.axe)
+		script, err := os.ReadFile(built.axe)
+		check(p.t, err)
+		p.eval("(() => {%s\n})()", script)
 	}
 	// axe-core reads the page in several steps. The page must not be redrawn between them.
 	found := p.eval(`(async () => {

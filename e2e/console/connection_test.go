@@ -13,6 +13,7 @@ import (
 // The console of a follower makes a change during the election. The console of the killed leader says that it is offline, and catches up.
 func TestLeaderChange(t *testing.T) {
 	soak.Only(t)
+	t.Parallel()
 	c := startCluster(t, node.ClusterOptions{Voters: 3})
 	c.apply(t, service{Name: "shop", Version: "1", Count: 1})
 	leader, err := c.Leader(t.Context())
@@ -36,6 +37,13 @@ func TestLeaderChange(t *testing.T) {
 	check(t, c.Nodes[leader].Start(t.Context()))
 	atLeader.see("shop healthy 2 / 2")
 	atLeader.seeNo("is lost")
+
+	atLeader.visit("nodes")
+	atLeader.see("n1 ready", "n2 ready", "n3 ready")
+	atLeader.change("Drain")
+	atLeader.see("n1 draining")
+	atLeader.change("End drain")
+	atLeader.see("n1 ready")
 }
 
 // A gateway passes no stream, and loses the answer to a change. The change happens once, and the view shows it.
@@ -89,9 +97,9 @@ func (s *stage) testLogs(t *testing.T) {
 	p := s.openView(t, "instances?q=talker")
 	p.await(`document.querySelector('tbody a')`)
 	p.click(p.eval(`document.querySelector('tbody a').textContent`))
-	p.see("line 101 <img src=x> 000")
+	p.see("0 <img src=x> 000")
 	p.eval(`window.log = document.querySelector('.log')`)
-	p.await(`log.scrollTop > 0 && log.scrollWidth === log.clientWidth`)
+	p.await(`log.scrollTop > 500 && log.scrollWidth === log.clientWidth`)
 
 	p.eval(`log.scrollTop = 50`)
 	p.see("Follow")
@@ -104,4 +112,10 @@ func (s *stage) testLogs(t *testing.T) {
 	p.click("Follow")
 	p.eval(`window.numbers = () => Array.from(log.innerText.matchAll(/line (\d+)/g), (match) => Number(match[1]))`)
 	p.await(`numbers().at(-1) > %s + 5 && numbers().every((n, i, all) => n === all[0] + i)`, p.eval(`numbers().at(-1)`))
+
+	p.visit("instances?q=search")
+	p.click(p.eval(`document.querySelector('tbody a').textContent`))
+	p.see("msg=serving")
+	p.change("Replace")
+	p.see(" gone ", "msg=serving") // the output stays on the screen
 }

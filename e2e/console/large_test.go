@@ -7,6 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/performance"
+	"github.com/chromedp/chromedp"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -49,12 +54,7 @@ func (s *stage) testLargeCluster(t *testing.T) {
 	for _, view := range []struct{ address, middle, last string }{{"", "service-500", "service-999"}, {"instances", "instance-5000", "instance-9999"}} {
 		p.visit(view.address)
 		p.await(`window.list = document.querySelector('.table.long')`)
-		t.Logf("up to %s: the median frame takes %s ms while scrolling", view.last, p.eval(`(async () => {
-			const times = [];
-			list.scrollIntoView();
-			for (; times.length <= 60; list.scrollTop += 100) times.push(await new Promise(requestAnimationFrame));
-			return times.slice(1).map((time, i) => time - times[i]).sort((a, b) => a - b)[30].toFixed(1);
-		})()`))
+		t.Logf("up to %s: a frame of scrolling takes %s", view.last, p.measureScrolling())
 		p.eval(`list.scrollTop = list.scrollHeight / 2`)
 		p.see(view.middle)
 		p.eval(`list.scrollTop = list.scrollHeight`)
@@ -64,4 +64,23 @@ func (s *stage) testLargeCluster(t *testing.T) {
 		p.fill("q", view.middle)
 		p.see(view.middle)
 	}
+}
+
+// measureScrolling scrolls the list, and returns the CPU time of the page's main thread for each frame.
+func (p *tab) measureScrolling() time.Duration {
+	const frames = 60
+	_, err := chromedp.Call(p.ctx, performance.Enable, performance.EnableParams{})
+	check(p.t, err)
+	used := func() time.Duration {
+		result, err := chromedp.Call(p.ctx, performance.GetMetrics, cdp.Empty{})
+		check(p.t, err)
+		i := slices.IndexFunc(result.Metrics, func(m *performance.Metric) bool { return m.Name == "ThreadTime" })
+		return time.Duration(result.Metrics[i].Value * float64(time.Second))
+	}
+	before := used()
+	p.eval(`(async () => {
+		list.scrollIntoView();
+		for (let frame = 0; frame < %d; frame++, list.scrollTop += 50) await new Promise(requestAnimationFrame);
+	})()`, frames)
+	return (used() - before) / frames
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,43 +19,71 @@ var programs = []string{
 	"./cmd/instard", "./cmd/instar", "./cmd/instar-compute-process", "./cmd/instar-traffic-proxy", "./cmd/instar-traffic-relay", "./examples/shop",
 }
 
+// These variables pass the fields of built to the process in the network namespace.
+const (
+	envBin = "CONSOLE_TEST_BIN"
+	envAxe = "CONSOLE_TEST_AXE"
+)
+
 // built is prepared once for all tests.
-var built struct {
+var built = struct {
 	bin string // the folder with the programs
-	axe string // the script of axe-core
-}
+	axe string // the path of axe-core's script
+}{os.Getenv(envBin), os.Getenv(envAxe)}
 
 func TestMain(m *testing.M) {
-	if err := buildAndRun(m); err != nil {
+	flag.Parse()
+	if built.bin != "" {
+		os.Exit(m.Run())
+	}
+	if err := prepareAndRun(); err != nil {
 		fmt.Fprintln(os.Stderr, "console:", err)
 		os.Exit(1)
 	}
 }
 
-func buildAndRun(m *testing.M) (err error) {
+// prepareAndRun runs the tests in a second process. For root, it has its own network namespace: Chromium aborts its requests whenever
+// an interface changes (ERR_NETWORK_CHANGED), and as root the tests of other packages create interfaces.
+func prepareAndRun() (err error) {
 	if built.bin, err = node.TempDir(); err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(built.bin) }()
-	build := exec.Command("go", append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", built.bin + "/"}, programs...)...)
-	build.Dir, build.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the programs: %w\n%s", err, out)
-	}
-
-	install := exec.Command("axe/install")
-	install.Stderr = os.Stderr
-	path, err := install.Output()
-	if err != nil {
-		return fmt.Errorf("install axe-core: %w", err)
-	}
-	script, err := os.ReadFile(string(bytes.TrimSpace(path)))
-	if err != nil {
+	if err := prepare(); err != nil {
 		return err
 	}
-	built.axe = string(script)
-	m.Run() // package testing exits with its result
-	return nil
+	command := os.Args
+	if os.Geteuid() == 0 {
+		command = append([]string{"unshare", "--net", "sh", "-c", `ip link set lo up && exec "$@"`, "sh"}, command...)
+	}
+	tests := exec.Command(command[0], command[1:]...)
+	tests.Env = append(os.Environ(), envBin+"="+built.bin, envAxe+"="+built.axe)
+	tests.Stdout, tests.Stderr = os.Stdout, os.Stderr
+	return tests.Run()
+}
+
+// prepare does everything that may need a package registry.
+func prepare() (err error) {
+	if _, err := output("../..", "go", append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", built.bin + "/"}, programs...)...); err != nil {
+		return err
+	}
+	if !testing.Short() { // downloads the modules from which TestVulnerabilities builds the scanner
+		if _, err := output("../../plugins/scanner", "go", "list", "-deps", "./cmd/..."); err != nil {
+			return err
+		}
+	}
+	built.axe, err = output("axe", "./install")
+	return err
+}
+
+func output(dir, program string, args ...string) (string, error) {
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", cmd, err)
+	}
+	return string(bytes.TrimSpace(out)), nil
 }
 
 func check(t *testing.T, err error) {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -21,6 +22,12 @@ step {
   pause  = "manual"
 }`
 
+// seeCanary waits until both the steps and the traffic show a weight for revision 2.
+func (p *tab) seeCanary(weight int) {
+	p.t.Helper()
+	p.see(fmt.Sprintf("current Canary %d%%", weight), fmt.Sprintf("%d%% to r2", weight))
+}
+
 func (s *stage) testCanary(t *testing.T) {
 	cart := service{Name: "cart", Version: "1", Count: 2, Port: freePort(t)}
 	s.apply(t, cart)
@@ -33,7 +40,8 @@ func (s *stage) testCanary(t *testing.T) {
 	p.see("100% to r1", "r2 2 of 2 healthy")
 	p.click("Approve")
 	p.confirm("Approve", userText)
-	p.see("10% to r2", "by token:ops: "+userText)
+	p.seeCanary(10)
+	p.see("by token:ops: "+userText)
 	p.change("Pause")
 	p.see("cart/2 paused")
 	p.checkAccessibility()
@@ -43,15 +51,16 @@ func (s *stage) testCanary(t *testing.T) {
 	// A colleague is faster. The open dialog must not end the next step.
 	p.click("Promote")
 	s.instar(t, "rollout", "promote", "cart")
-	p.see("30% to r2")
+	p.seeCanary(30)
 	p.click("Promote")
 	p.see("in another step by now")
 	p.click("Cancel")
 
 	p.change("Promote")
-	p.see("60% to r2")
+	p.seeCanary(60)
 	p.change("Promote")
 	p.see("100% to r2", "Revision 2 has taken over")
+	p.await(`!document.querySelector('[aria-current=step]')`)
 	p.change("Roll back")
 	p.see("cart/3", "100% to r1", "Revision 1 has taken over")
 
@@ -62,6 +71,13 @@ func (s *stage) testCanary(t *testing.T) {
 	p.see("10% to r3")
 	p.change("Roll back")
 	p.see("100% to r1")
+	p.await(`/cart.4 (failed|rolled back)/.test(` + pageText + `)`)
+
+	cart.Version = "4"
+	s.apply(t, cart, "-detach")
+	p.click("Newest rollout")
+	p.change("Reject")
+	p.see("rejected by token:ops")
 
 	if result := run.Stop(); result.Failed() > 0 || len(result.Records) == 0 {
 		t.Errorf("%d of %d requests failed: %v", result.Failed(), len(result.Records), result.Failures(5))

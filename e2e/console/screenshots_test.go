@@ -39,6 +39,7 @@ step {
 // TestScreenshots makes the pictures of the docs. It also tests the views that need measurements of real load.
 func TestScreenshots(t *testing.T) {
 	soak.Only(t)
+	t.Parallel()
 	c := startCluster(t, node.ClusterOptions{Voters: 3})
 	port := freePort(t)
 	shop := service{Name: "shop", Version: "4.0", Count: 3, Port: port, Env: `SHOP_LATER = "20ms"`}

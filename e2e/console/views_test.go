@@ -53,6 +53,7 @@ func (s *stage) openView(t *testing.T, view string) *tab {
 }
 
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	s := startStage(t)
 	t.Run("views", s.testViews)
 	t.Run("token", s.testToken)
@@ -66,6 +67,7 @@ func TestConsole(t *testing.T) {
 
 func TestOperations(t *testing.T) {
 	soak.Only(t)
+	t.Parallel()
 	s := startStage(t)
 	t.Run("canary under load", s.testCanary)
 	t.Run("failed rollout", s.testFailedRollout)
@@ -163,6 +165,7 @@ func (s *stage) testSnapshotsAndReports(t *testing.T) {
 
 func TestVulnerabilities(t *testing.T) {
 	soak.Only(t)
+	t.Parallel()
 	bin, err := node.TempDir()
 	check(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(bin) })

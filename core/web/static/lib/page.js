@@ -28,6 +28,7 @@ export class Page {
   #isStale = false;
   #isUrgent = false;
   #isLoading = false;
+  #hadEvent = false;
   #endPause = () => {};
 
   /** @param {(page: Page) => View} createView */
@@ -40,9 +41,7 @@ export class Page {
     this.signal = this.#closed.signal;
     this.view = createView(this);
 
-    const timer = setInterval(() => {
-      if (this.view.polls || this.error?.isTemporary || connection.state !== 'live') this.changed();
-    }, POLL_INTERVAL);
+    const timer = setInterval(() => this.#poll(), POLL_INTERVAL);
     this.signal.addEventListener('abort', () => clearInterval(timer));
     this.changed();
     redraw();
@@ -71,7 +70,15 @@ export class Page {
   changed(kind) {
     if (kind && this.view.kinds?.includes(kind) === false) return;
     this.#isStale = true;
+    this.#hadEvent ||= Boolean(kind);
     if (!this.#isLoading) this.#loadWhileStale();
+  }
+
+  /** An event can arrive a moment before the API's lists have its change, so the last event is followed by one more load. */
+  #poll() {
+    const mayRecover = this.error && this.error.isTemporary !== false;
+    if (this.view.polls || this.#hadEvent || mayRecover || connection.state !== 'live') this.changed();
+    this.#hadEvent = false;
   }
 
   /** Runs one load at a time. The pause grows with the duration of a load, so a large cluster is not kept busy. */

@@ -9,6 +9,9 @@ export const hasFailed = ({ phase }) => ['failed', 'rolling_back', 'rolled_back'
 /** Reports whether the rollout is complete for the user. */
 export const isDone = (rollout) => isGood(rollout) || ['failed', 'rolled_back', 'superseded'].includes(rollout.phase);
 
+/** Reports whether a ServiceView has a rollout in progress. */
+export const isRollingOut = ({ rollout: view }) => Boolean(view) && !isDone(view.rollout);
+
 /** Returns the index of the current step, or of the one in which the rollout stopped. */
 export function stepIndex({ phase, steps = [], history = [], canary }) {
   if (phase === 'succeeded') return steps.length;
@@ -32,7 +35,7 @@ export const isPaused = (rollout) => rollout.phase === 'canary' && Boolean(rollo
 export const needsPerson = (rollout) => missingApprovals(rollout) > 0 || isPaused(rollout) || Boolean(currentStep(rollout).manual);
 
 /** Returns what a rollout waits for, without the command for terminals: the console has buttons. */
-export const waitingSentence = ({ waiting }) => waiting?.replace(/: instar rollout .*$/, '').replace(/^revision/, 'Revision');
+export const waitingSentence = ({ waiting }) => waiting?.replace(/(\. To [a-z ]+)?: instar rollout [^;]*/g, '').replace(/^revision/, 'Revision');
 
 /** Returns the sentence that `instar apply` prints for a rollout that has not succeeded. */
 export function failureSentence(rollout) {

@@ -1,13 +1,14 @@
 /** @file How several views show the same objects: services, instances, rollouts and nodes. */
 
 import { bytes, NONE, number } from '../lib/format.js';
-import { isGood, isPaused, rolloutID } from '../model/rollout.js';
+import { isGood, isPaused, isRollingOut, rolloutID } from '../model/rollout.js';
 import { ago, badge, code, link } from './parts.js';
 import { revision, transition } from './revisions.js';
 import { table } from './table.js';
 
 export const serviceLink = (name) => link(`#/services/${name}`, name);
 export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
+export const rolloutLink = (rollout, label = rolloutID(rollout)) => link(`#/rollouts/${rolloutID(rollout)}`, label);
 export const recordLink = (seq) => link(`#/audit/${seq}`, `#${seq}`);
 
 /** Returns the state of a ServiceView in one word. */
@@ -38,6 +39,11 @@ export function nodeState({ member, status }) {
 export function rolloutBadge(rollout) {
   if (isGood(rollout)) return badge('succeeded');
   return badge(isPaused(rollout) ? 'paused' : rollout.phase);
+}
+
+/** The state of a ServiceView, or of its rollout in progress. During a rollout, the count is that of the new revision. */
+export function serviceBadge(view) {
+  return isRollingOut(view) ? rolloutLink(view.rollout.rollout, rolloutBadge(view.rollout.rollout)) : badge(serviceState(view));
 }
 
 /** Returns the measurements in an answer of /v1/load by instance. */
@@ -76,7 +82,7 @@ export function rolloutTable(label, rows, none) {
     none,
     key: rolloutID,
     columns: [
-      ['Rollout', (rollout) => link(`#/rollouts/${rolloutID(rollout)}`, rolloutID(rollout))],
+      ['Rollout', rolloutLink],
       ['State', rolloutBadge],
       ['Revisions', transition],
       ['Reason', (rollout) => rollout.failure?.message ?? rollout.reason, 'wide'],

@@ -77,6 +77,16 @@ function sidebar(page) {
       credentials.token && iconButton('exit', 'Sign out', { onclick: signOut })));
 }
 
+/** A fault in a view must not leave an old screen that looks current. */
+function renderView(view, data) {
+  try {
+    return view.render(data);
+  } catch (error) {
+    reportError(error);
+    return [heading(view.title), problem({ message: `The console cannot show this view: ${error.message}`, hint: 'Reload the page, or use the command instar.' })];
+  }
+}
+
 /** The whole screen for a page. @param {import('../lib/page.js').Page} page */
 export function shell(page) {
   const { view, data, error } = page;
@@ -89,7 +99,7 @@ export function shell(page) {
           h('p', 'What you see may be out of date. The console reconnects by itself; every other node has a console, too.')),
         !data && heading(view.title),
         !(isLost && error?.isTemporary) && problem(error),
-        data ? view.render(data) : !error && h('p.empty.loading', 'Loading…')),
+        data ? renderView(view, data) : !error && h('p.empty.loading', 'Loading…')),
       toast()),
     dialog());
 }

@@ -1,6 +1,6 @@
 /** @file Tables. A long one has only its visible rows in the document. */
 
-import { h } from '../lib/dom.js';
+import { h, redraw } from '../lib/dom.js';
 import { empty } from './parts.js';
 
 /** Up to this many rows are all in the document, where the browser's search finds them. */
@@ -9,6 +9,8 @@ const MAX_PLAIN_ROWS = 200;
 const ROW_HEIGHT = 44;
 /** Rows above and below the visible ones, for fast scrolling and the Tab key. */
 const SPARE_ROWS = 12;
+/** Rows are exchanged this many at a time, so most frames of scrolling change nothing in the document. */
+const BATCH_ROWS = 4;
 
 /** @type {Map<string, Element>} The scrolling element of each table, by label. */
 const scrollers = new Map();
@@ -20,7 +22,7 @@ const scrollers = new Map();
 
 function visibleRange(label, total) {
   const length = Math.ceil(innerHeight / ROW_HEIGHT) + 2 * SPARE_ROWS;
-  const top = Math.floor((scrollers.get(label)?.scrollTop ?? 0) / ROW_HEIGHT);
+  const top = BATCH_ROWS * Math.floor((scrollers.get(label)?.scrollTop ?? 0) / ROW_HEIGHT / BATCH_ROWS);
   const first = Math.max(0, Math.min(top - SPARE_ROWS, total - length));
   return [first, Math.min(first + length, total)];
 }
@@ -40,9 +42,15 @@ export function table({ label, rows, columns, key, none = 'None.' }) {
   const shown = columns.filter(Boolean);
   const isLong = rows.length > MAX_PLAIN_ROWS;
   const [first, end] = isLong ? visibleRange(label, rows.length) : [0, rows.length];
-  const onscroll = (event) => scrollers.set(label, event.target);
 
-  return h('div.table', { class: isLong && 'long', role: 'group', 'aria-label': label, tabindex: 0, onscroll },
+  function rendered(element) {
+    scrollers.set(label, element);
+    element.onscroll = () => {
+      if (isLong && visibleRange(label, rows.length)[0] !== first) redraw();
+    };
+  }
+
+  return h('div.table', { class: isLong && 'long', role: 'group', 'aria-label': label, tabindex: 0, rendered },
     h('table', { 'aria-rowcount': rows.length + 1 },
       h('thead', h('tr', { 'aria-rowindex': 1 }, shown.map(([title, , layout]) => h('th', { scope: 'col', class: layout }, title)))),
       h('tbody',

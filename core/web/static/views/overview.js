@@ -5,10 +5,10 @@ import { h } from '../lib/dom.js';
 import { count, duration, NONE, number, percent, seconds } from '../lib/format.js';
 import { DAY, HOUR, MINUTE, now } from '../lib/time.js';
 import { findConcerns } from '../model/attention.js';
-import { isDone, rolloutID } from '../model/rollout.js';
+import { isRollingOut, rolloutID } from '../model/rollout.js';
 import { filterBox, filtered, select } from '../ui/form.js';
 import { icon } from '../ui/icons.js';
-import { nodeState, rolloutBadge, serviceLink, serviceState } from '../ui/objects.js';
+import { nodeState, serviceBadge, serviceLink, serviceState } from '../ui/objects.js';
 import { badge, button, callout, card, code, figures, heading, link, muted, spoken, toneOf } from '../ui/parts.js';
 import { bands } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
@@ -93,8 +93,6 @@ function totals(services, nodes) {
     ['Ready nodes', nodes.filter((node) => nodeState(node) === 'ready').length, `of ${nodes.length}`]);
 }
 
-const isRollingOut = ({ rollout: view }) => view && !isDone(view.rollout);
-
 function findings({ name, violations, vulnerabilities, drifts }) {
   const all = [
     violations?.length && link('#/policies', badge(count(violations.length, 'violation'), 'warn')),
@@ -107,7 +105,6 @@ function findings({ name, violations, vulnerabilities, drifts }) {
 function serviceCard(page, services, oldest) {
   const period = Object.hasOwn(PERIODS, page.query.period) ? page.query.period : 'day';
   const start = Math.max(oldest, now() - PERIODS[period]);
-  const progress = ({ rollout }) => link(`#/rollouts/${rolloutID(rollout)}`, rolloutBadge(rollout));
   const content = table({
     label: 'Services',
     rows: filtered(page, services, (row) => `${row.name} ${serviceState(row)}`),
@@ -115,7 +112,7 @@ function serviceCard(page, services, oldest) {
     none: services.length > 0 ? 'No service matches the filter.' : ['No services yet. Begin with ', code('instar init'), '.'],
     columns: [
       ['Service', (row) => serviceLink(row.name)],
-      ['State', (row) => (isRollingOut(row) ? progress(row.rollout) : badge(serviceState(row)))],
+      ['State', serviceBadge],
       ['Healthy', (row) => [row.healthy, muted(` / ${row.service.count}`)], 'number'],
       [`Revisions in the last ${duration(now() - start)}`, (row) => bands(row.rollouts, start), 'wide'],
       ['Req/s', (row) => number(row.load.requests), 'number'],

@@ -3,7 +3,7 @@
 import { h } from '../lib/dom.js';
 import { clock, number, percent, seconds } from '../lib/format.js';
 import { currentStep } from '../model/rollout.js';
-import { badge, card, code, empty, facts, muted, padded } from '../ui/parts.js';
+import { badge, card, facts, muted, padded } from '../ui/parts.js';
 import { colourOf } from '../ui/revisions.js';
 
 /** The built-in measures. Every other name is a query. */
@@ -14,11 +14,11 @@ const MEASURES = new Map([
   ['cpu', { label: 'CPU per request', format: seconds }],
 ]);
 
-/** Shows the latest Verdict of a rollout, and before the first one the declared limits. */
+/** Shows the latest Verdict of a rollout, and before the first one the declared limits. A rollout without an analysis has no card. */
 export function analysisCard(rollout, stored) {
   const verdict = stored ?? rollout.verdicts?.at(-1);
   const spec = currentStep(rollout).analysis ?? rollout.steps?.find((step) => step.analysis)?.analysis;
-  if (!spec) return card('Measurements', empty('This rollout does not compare its revisions. An ', code('analysis'), ' block adds that.'));
+  if (!spec) return undefined;
   if (!verdict?.comparisons) return card('Measurements', padded(h('p.muted', verdict?.text ?? 'No result yet. These are the limits:'), limits(spec)));
 
   const { weight } = rollout.steps[verdict.step];

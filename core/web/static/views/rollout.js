@@ -44,9 +44,7 @@ export function rolloutView(page, service, ordinal) {
       summary(rollout, progress),
       rollout.steps && steps(rollout, progress),
       columns(isNewest && trafficCard(routes, instances, loads), analysisCard(rollout, verdict)),
-      columns(
-        card('History', history(rollout)),
-        card('Changes', changes?.length ? padded(diff(changes)) : empty('There is no earlier revision to compare with.'))),
+      columns(card('History', history(rollout)), changes?.length > 0 && card('Changes', padded(diff(changes)))),
     ];
   }
   return { title: `Rollout ${id}`, polls: true, load, render };
@@ -103,6 +101,7 @@ function trafficCard(routes, instances, loads) {
   const pools = [...Map.groupBy(serving, ({ instance }) => instance.revision)].sort(([a], [b]) => a - b);
   return card('Traffic and instances', padded(
     routes.map(({ route }) => trafficBar(route)),
+    pools.length === 0 && empty('The service has no instances.'),
     h('div.pools', pools.map(([ordinal, members]) => pool(ordinal, members, loads)))));
 }
 

@@ -4,9 +4,10 @@ import { get, list, optional, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { bytes, dateTime, number, seconds } from '../lib/format.js';
 import { canAudit, canDeploy } from '../lib/session.js';
+import { isRollingOut, waitingSentence } from '../model/rollout.js';
 import { changeButton } from '../ui/dialog.js';
 import { input } from '../ui/form.js';
-import { instanceTable, loadByInstance, newestRollouts, rolloutTable, serviceState } from '../ui/objects.js';
+import { instanceTable, loadByInstance, newestRollouts, rolloutLink, rolloutTable, serviceBadge } from '../ui/objects.js';
 import { ago, badge, callout, card, code, figures, heading, link, padded } from '../ui/parts.js';
 import { bands, revision, trafficBar } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
@@ -27,7 +28,9 @@ function render({ view, revisions, instances, rollouts, routes, measured }) {
   const { service } = view;
   const load = measured?.services?.[0] ?? {};
   return [
-    heading(service.name, { parent: link('#/', 'Overview'), state: badge(serviceState(view)), actions: actions(view) }),
+    heading(service.name, { parent: link('#/', 'Overview'), state: serviceBadge(view), actions: actions(view) }),
+    isRollingOut(view) &&
+      callout('info', waitingSentence(view.rollout.progress) ?? 'A rollout is in progress.', h('p', rolloutLink(view.rollout.rollout, 'Open the rollout'))),
     view.waiting && callout('warn', `Waits for ${view.waiting}`),
     view.troubles?.slice(0, 3).map(({ instance, node, message, logs }) =>
       callout('bad', `${instance} on ${node}: ${message}`, logs && h('pre', logs.join('\n')))),
