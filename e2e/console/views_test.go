@@ -74,6 +74,7 @@ func TestOperations(t *testing.T) {
 	t.Run("time machine", s.testTimeMachine)
 	t.Run("snapshots and reports", s.testSnapshotsAndReports)
 	t.Run("instar console", s.testConsoleCommand)
+	t.Run("source", s.testSource)
 	t.Run("logs", s.testLogs)
 	t.Run("lost answer", s.testLostAnswer)
 	t.Run("hidden tab", s.testHiddenTab)
@@ -90,6 +91,7 @@ func (s *stage) testViews(t *testing.T) {
 		{"scaling", "search automatic 2 2 to 6"},
 		{"scaling/search", "between 2 and 6 instances"},
 		{"instances?q=search", "2 instances"},
+		{"sources", "follows no repository"},
 		{"events?service=shop", "shop/1"},
 		{"time", "shop r1 100% r1 1 / 1"},
 		{"audit", userText},

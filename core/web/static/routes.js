@@ -18,6 +18,7 @@ import { scalingView } from './views/scaling.js';
 import { scalingsView } from './views/scalings.js';
 import { serviceView } from './views/service.js';
 import { snapshotsView } from './views/snapshots.js';
+import { sourcesView } from './views/sources.js';
 import { timeMachineView } from './views/time-machine.js';
 import { vulnerabilitiesView } from './views/vulnerabilities.js';
 
@@ -31,6 +32,7 @@ const routes = new Map([
   ['scaling/*', scalingView],
   ['instances', instancesView],
   ['instances/*', logsView],
+  ['sources', sourcesView],
   ['events', eventsView],
   ['time', timeMachineView],
   ['audit', auditView],

@@ -13,6 +13,7 @@ const VIEWS = new Map([
   ['policy', '#/policies'],
   ['vulnerabilities', '#/vulnerabilities'],
   ['patch', '#/vulnerabilities'],
+  ['source', '#/sources'],
   ['snapshot', '#/snapshots'],
 ]);
 

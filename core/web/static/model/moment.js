@@ -3,7 +3,7 @@
 import { get, objects } from '../lib/api.js';
 
 /** The kinds that are compared, in the order in which they are shown. */
-const COMPARED = ['service', 'scaling', 'environment', 'policy', 'secret', 'volume', 'member', 'node_status', 'instance'];
+const COMPARED = ['service', 'scaling', 'environment', 'source', 'policy', 'secret', 'volume', 'member', 'node_status', 'instance'];
 const LOADED = [...COMPARED, 'instance_status', 'node', 'route'];
 /** Counters and times that change along with the fields that matter. */
 const BOOKKEEPING = new Set(['format', 'revisions', 'rollouts', 'keep_until', 'since', 'left', 'certificates']);

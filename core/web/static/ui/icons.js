@@ -9,6 +9,7 @@ const paths = {
   rollouts: 'M2 12h12M2 12c6 0 3-7.5 9-7.5h3M12 2.5l2 2-2 2',
   scaling: 'M2 13h3V9h3V6h3V3h3',
   instances: 'M8 2l5.5 3v6L8 14l-5.5-3V5zM2.5 5L8 8l5.5-3M8 8v6',
+  sources: 'M10.5 8a2.5 2.5 0 1 1-5 0 2.5 2.5 0 0 1 5 0M1.5 8h4M10.5 8h4',
   events: 'M1.5 8h3L6 3l4 10 1.5-5h3',
   time: `${CIRCLE}M8 4.5V8l2.5 1.5`,
   audit: 'M11.5 7a4.5 4.5 0 1 1-9 0 4.5 4.5 0 0 1 9 0M10.5 10.5L14 14',

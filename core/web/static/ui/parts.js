@@ -9,10 +9,10 @@ import { icon } from './icons.js';
 
 /** The states of the API by their tone. All others are grey. */
 const STATES = {
-  good: ['healthy', 'ready', 'succeeded', 'pass', 'added', 'created', 'create'],
-  info: ['provisioning', 'verifying', 'canary', 'switching', 'baking', 'starting', 'decision', 'changed', 'return', 'scale', 'update'],
+  good: ['healthy', 'ready', 'succeeded', 'applied', 'pass', 'added', 'created', 'create'],
+  info: ['provisioning', 'verifying', 'canary', 'switching', 'baking', 'rolling_out', 'starting', 'decision', 'changed', 'return', 'scale', 'update'],
   warn: ['warning', 'warn', 'approving', 'paused', 'draining', 'degraded', 'unreachable', 'inconclusive', 'rolling_back', 'medium'],
-  bad: ['critical', 'high', 'deny', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'down', 'lost', 'removed', 'deleted'],
+  bad: ['critical', 'high', 'deny', 'refused', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'down', 'lost', 'removed', 'deleted'],
 };
 
 /** @returns {Tone | undefined} */

@@ -16,6 +16,7 @@ const MENU = {
     { path: 'rollouts', label: 'Rollouts' },
     { path: 'scaling', label: 'Scaling' },
     { path: 'instances', label: 'Instances and logs' },
+    { path: 'sources', label: 'Git sources' },
   ],
   History: [
     { path: 'events', label: 'Events' },
