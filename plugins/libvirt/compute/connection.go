@@ -90,12 +90,33 @@ func (c *connection) close() { _ = c.socket.Close() } // nothing is buffered
 // run calls f, after the handshake if the connection is new.
 func (c *connection) run(f func(*libvirt.Libvirt) error) error {
 	if c.api == nil {
-		c.api = libvirt.NewWithDialer(dialers.NewAlreadyConnected(c.socket))
-		if err := c.api.ConnectToURI(libvirt.QEMUSystem); err != nil {
+		socket := handshakeSocket{c.socket, make(chan struct{})}
+		c.api = libvirt.NewWithDialer(dialers.NewAlreadyConnected(socket))
+		err := c.api.ConnectToURI(libvirt.QEMUSystem)
+		close(socket.connected)
+		if err != nil {
 			return err
 		}
 	}
 	return f(c.api)
+}
+
+// handshakeSocket delays an error until a successful handshake has returned. go-libvirt has a data race if the
+// connection ends at that moment, and then takes it for open.
+type handshakeSocket struct {
+	net.Conn
+	connected chan struct{}
+}
+
+func (s handshakeSocket) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	if err != nil {
+		select {
+		case <-s.connected:
+		case <-time.After(pollEvery): // the handshake waits for this error
+		}
+	}
+	return n, err
 }
 
 // call runs f with a connection. An error without a code becomes Unavailable. After a cancelled call, libvirt may still

@@ -116,20 +116,26 @@ func tryFirmware(ctx context.Context, api *libvirt.Libvirt, domainType string, b
 	if err != nil {
 		return "", err
 	}
-	domain, err := api.DomainCreateXML(text, libvirt.DomainStartAutodestroy) // it ends with the connection
+	// It ends with the connection. It starts paused, because the start would fail if it ended too soon.
+	domain, err := api.DomainCreateXML(text, libvirt.DomainStartAutodestroy|libvirt.DomainStartPaused)
+	if err == nil {
+		err = api.DomainResume(domain)
+	}
 	if isAnswer(err) {
 		return fmt.Sprintf("a test machine does not start with KVM: %v", err), nil
 	}
 	if err != nil {
 		return "", err
 	}
-	for {
+	for paused := 0; ; {
 		state, _, _, _, used, err := api.DomainGetInfo(domain)
 		switch {
 		case libvirt.IsNotFound(err):
 			return "", nil
 		case err != nil && !isAnswer(err): // libvirt cannot read the CPU time of a process that is ending
 			return "", err
+		case libvirt.DomainState(state) == libvirt.DomainPaused && paused < 100:
+			paused++ // for a moment when it ends, or for good after an error of KVM
 		case time.Duration(used) > budget, libvirt.DomainState(state) == libvirt.DomainPaused:
 			return "a test machine hangs with KVM", kill(api, domain)
 		}

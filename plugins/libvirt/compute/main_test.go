@@ -75,7 +75,7 @@ func runWithLibvirt(m *testing.M) (err error) {
 	disk := make([]byte, 1<<20)
 	copy(disk, "\xfa\xf4") // cli; hlt
 	copy(disk[510:], "\x55\xaa")
-	daemon := exec.Command("../../../.ci/libvirtd", bed.dir)
+	daemon := exec.Command("../../../.ci/libvirtd", bed.dir, "cpu", "cpuacct")
 	daemon.Stderr = os.Stderr
 	if bed.input, err = daemon.StdinPipe(); err != nil {
 		return err
