@@ -126,7 +126,7 @@ func (t *target) exitOf(ctx context.Context, m *machine) *sdk.Exit {
 		exit.Message += "; its exit status is unknown: " + err.Error()
 	}
 	for _, line := range console {
-		if match := labelled.FindStringSubmatch(line); match != nil && match[1] == "exit" {
+		if match := labelled.FindStringSubmatch(line); len(match) > 2 && match[1] == "exit" {
 			if code, err := strconv.Atoi(strings.TrimSpace(match[2])); err == nil {
 				exit = &sdk.Exit{Code: code, Message: fmt.Sprintf("exited with status %d on the machine %s", code, m.id())}
 				t.inventory.update(m.id(), func(m *machine) { m.exit = exit })

@@ -68,7 +68,7 @@ type account struct {
 func newAccount(t *testing.T, target attributes) *account {
 	t.Helper()
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "instar-ec2-")
+	dir, err := os.MkdirTemp("", "instar-ec2-") //nolint:usetesting // other users cannot enter t.TempDir
 	must(t, err)
 	must(t, os.Chmod(dir, 0o711)) // commands may run as another user
 	a := &account{T: t, Cloud: ec2test.New(dir)}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/keyed"
+	"github.com/instarhq/instar/sdk/serve"
 )
 
 const (
@@ -93,13 +94,16 @@ func loadAccount(ctx context.Context, config targetConfig) (_ aws.Config, err er
 // pause is the time between two reads while a call waits for a machine.
 func (t *target) pause() time.Duration { return t.config.PollEvery.Duration / 4 }
 
-// warn records why a feature does not work, or that it works again. The target's health shows it.
+// warn records why a feature does not work, or that it works again. It logs each cause once.
 func (t *target) warn(feature string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.warnings, feature)
-	if err != nil {
+	switch {
+	case err == nil:
+		delete(t.warnings, feature)
+	case t.warnings[feature] != err.Error():
 		t.warnings[feature] = err.Error()
+		serve.Logger("ec2").Warn("a feature does not work", "feature", feature, "error", err)
 	}
 }
 
