@@ -101,7 +101,7 @@ func (c *cluster) holdApply(files gittest.Files) (release func()) {
 		case <-released:
 		case <-c.t.Context().Done():
 		}
-		return nil
+		return c.t.Context().Err()
 	}))
 	c.git.Push("held", files)
 	c.await("the apply begins", held.Load)

@@ -132,12 +132,12 @@ func (c *cluster) setSecret(name, value string) {
 	c.must(err)
 }
 
-// follow declares a source for the cluster's server.
+// follow declares a source for the cluster's server. Without an interval, it depends on webhooks.
 func (c *cluster) follow(name string, s core.SourceSpec) {
 	c.t.Helper()
 	s.URL, s.CA, s.Credentials = c.git.URL, c.git.CA, "token"
 	if s.Interval == 0 {
-		s.WebhookSecret = "hook"
+		s.WebhookSecret, s.Interval = "hook", core.Duration(24*time.Hour)
 	}
 	c.written(c.ops.PutSource(c.t.Context(), admin, core.DeclaredSource{Name: name, Spec: s}))
 }

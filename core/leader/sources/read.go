@@ -97,7 +97,7 @@ func (f *follower) evaluate(ctx context.Context, commit *git.Commit) (*declarati
 	s, d := &f.source.Spec, &declaration{commit: commit.Describe()}
 	d.commit.Subject, d.commit.Author = spec.Line(d.commit.Subject, maxSubject), spec.Line(d.commit.Author, maxSubject)
 	if d.commit.Signer, d.invalid = verify(commit, s.SignedBy); d.invalid != nil {
-		return d, nil
+		return d, nil //nolint:nilerr // the declaration has the error
 	}
 	files, diags := spec.LoadRepository(commit, s.Path)
 	if !diags.HasErrors() {
