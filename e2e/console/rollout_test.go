@@ -41,7 +41,7 @@ func (s *stage) testCanary(t *testing.T) {
 	p.click("Approve")
 	p.confirm("Approve", userText)
 	p.seeCanary(10)
-	p.see("by token:ops: "+userText)
+	p.see("by token:ops: " + userText)
 	p.change("Pause")
 	p.see("cart/2 paused")
 	p.checkAccessibility()

@@ -2,7 +2,10 @@ package console
 
 import (
 	"bufio"
+	"context"
+	"net/http"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -10,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/identity/sso/ssotest"
+	"github.com/instarhq/instar/e2e/node"
 )
 
 func (s *stage) testToken(t *testing.T) {
@@ -84,4 +88,20 @@ func (s *stage) testConsoleCommand(t *testing.T) {
 	second.seeNo("Suspended by")
 	first.click("Sign out")
 	second.see("Sign in to instar")
+}
+
+// instard -dev has no members, and at first no services.
+func (s *stage) testDevelopmentNode(t *testing.T) {
+	dev, err := node.Start(t.Context(), node.Options{Bin: built.bin, DataDir: filepath.Join(s.dir, "dev")})
+	if dev != nil {
+		t.Cleanup(func() { check(t, dev.Teardown(context.WithoutCancel(t.Context()))) })
+	}
+	check(t, err)
+	alone := cluster{api: dev.API}
+	p := s.open(t, alone.consoleBehind(t, func(w http.ResponseWriter, r *http.Request, next http.Handler) { next.ServeHTTP(w, r) }))
+	p.see("No services yet", "Ready nodes 1 of 1")
+	for _, view := range []string{"rollouts", "scaling", "instances", "events", "time", "audit", "policies", "vulnerabilities", "nodes"} {
+		p.visit(view)
+		p.await(`document.querySelector('.card') && !/undefined|NaN/.test(document.body.innerText)`)
+	}
 }

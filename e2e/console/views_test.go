@@ -75,6 +75,7 @@ func TestOperations(t *testing.T) {
 	t.Run("snapshots and reports", s.testSnapshotsAndReports)
 	t.Run("instar console", s.testConsoleCommand)
 	t.Run("source", s.testSource)
+	t.Run("development node", s.testDevelopmentNode)
 	t.Run("logs", s.testLogs)
 	t.Run("lost answer", s.testLostAnswer)
 	t.Run("hidden tab", s.testHiddenTab)
