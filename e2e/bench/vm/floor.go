@@ -55,7 +55,8 @@ func newFloor(ctx context.Context, h *hypervisor.Hypervisor, count int) (*floor,
 		return nil, err
 	}
 	f := &floor{hypervisor: h, definition: strings.Replace(definition, found[1], copied, 1), guests: make([]guest, count)}
-	return f, f.startAll(ctx)
+	err = f.startAll(ctx)
+	return f, err
 }
 
 func (f *floor) replace(ctx context.Context) error {

@@ -135,7 +135,8 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (p *plan, err error) {
 	if p.image, err = t.images.Open(spec.Artifact.Digest); err != nil {
 		return nil, sdk.Unavailable(0, "%w", err) // the daemon fetches it again
 	}
-	return p, p.checkImage()
+	err = p.checkImage()
+	return p, err
 }
 
 func (p *plan) checkImage() error {
@@ -245,5 +246,6 @@ func (t *target) startDomain(api *libvirt.Libvirt, p *plan, h *host) (*machine, 
 		}
 	}
 	m.record.Started, m.record.Boot, m.record.Hardware = true, domain.ID, hardwareOf(&m.definition)
-	return m, m.saveRecord(api)
+	err = m.saveRecord(api)
+	return m, err
 }

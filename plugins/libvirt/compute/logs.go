@@ -22,7 +22,7 @@ import (
 const maxLine = 64 << 10
 
 // terminalCodes matches the sequences with which firmware and systemd clear the screen and set colours.
-var terminalCodes = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|[cM78])|\r`)
+var terminalCodes = regexp.MustCompile(`\x1b(\[[\d;?=!]*[A-Za-z]|[cM78])|\r`)
 
 // logs reads the serial console and the output of the command. Lines have no time, so existing lines come file by file:
 // the console first, and the stream with the latest output last.
