@@ -54,7 +54,7 @@ func newFloor(ctx context.Context, h *hypervisor.Hypervisor, count int) (*floor,
 	if err := errors.Join(err, os.WriteFile(copied, seed, 0o644)); err != nil {
 		return nil, err
 	}
-	f := &floor{hypervisor: h, definition: strings.Replace(definition, found[1], copied, 1), guests: make([]guest, count)}
+	f := &floor{hypervisor: h, definition: strings.ReplaceAll(definition, found[1], copied), guests: make([]guest, count)}
 	err = f.startAll(ctx)
 	return f, err
 }
