@@ -101,6 +101,9 @@ func fromStatus(ctx context.Context, err error) error {
 		}
 		return e
 	}
+	if st.Code() == codes.Canceled { // not by the caller, so the connection was closed
+		return sdk.Unavailable(0, "%s", st.Message())
+	}
 	code, ok := sdkCodes[st.Code()]
 	if !ok {
 		code = sdk.CodeInternal
