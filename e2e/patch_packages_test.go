@@ -41,7 +41,7 @@ func TestPackagesArePatchedUnderLoad(t *testing.T) {
 		rebuild(p.file, fmt.Sprintf(p.text, p.old))
 	}
 	c := startCluster(t, node.Options{Bin: bin}, func(string) {})
-	c.deploy("version=1", "artifact="+archive)
+	c.deploy("version=1", "keep_previous=0s", "artifact="+archive)
 	c.must("advisories", "import", filepath.Join(built.repository, "plugins/scanner/cmd/instar-scanner/testdata/records"))
 	customers := c.customers(0.1)
 	for _, p := range oldPackages {
