@@ -41,7 +41,7 @@ func (t *target) enter(ctx context.Context) (*session, error) {
 }
 
 // call runs one call with a deadline on the current process.
-func call[D sdk.Driver, R any](
+func call[D, R any](
 	ctx context.Context, t *target, method string, limit time.Duration, do func(context.Context, D) (R, error),
 ) (result R, err error) {
 	began := time.Now()
@@ -62,13 +62,13 @@ func call[D sdk.Driver, R any](
 }
 
 // run is like call, without a result.
-func run[D sdk.Driver](ctx context.Context, t *target, method string, limit time.Duration, do func(context.Context, D) error) error {
+func run[D any](ctx context.Context, t *target, method string, limit time.Duration, do func(context.Context, D) error) error {
 	_, err := call(ctx, t, method, limit, func(ctx context.Context, d D) (struct{}, error) { return struct{}{}, do(ctx, d) })
 	return err
 }
 
 // stream runs a call without a timeout. It ends with the session: an upgrade does not wait for streams.
-func stream[D sdk.Driver](ctx context.Context, t *target, method string, do func(context.Context, D) error) (err error) {
+func stream[D any](ctx context.Context, t *target, method string, do func(context.Context, D) error) (err error) {
 	defer func() { t.observe(ctx, method, time.Time{}, err) }()
 	s, err := t.enter(ctx)
 	if err != nil {

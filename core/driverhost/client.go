@@ -8,7 +8,22 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// The clients below forward each call to the current process of the target.
+// The clients below forward each call to the current process of the target. They wrap calls instead of the gRPC connection,
+// because timeouts depend on arguments, and an upgrade waits for some gRPC streams (Fetch) but not for others (Watch).
+// Like the clients of sdk/wire, they have all optional methods. A driver without one answers Unsupported.
+var (
+	_ sdk.Compute         = (*computeClient)(nil)
+	_ sdk.WorkloadChecker = (*computeClient)(nil)
+	_ sdk.ArtifactKeeper  = (*computeClient)(nil)
+	_ sdk.ContentReader   = (*computeClient)(nil)
+	_ sdk.EvidenceFinder  = (*computeClient)(nil)
+	_ sdk.Attacher        = (*computeClient)(nil)
+	_ sdk.VersionLister   = (*computeClient)(nil)
+	_ sdk.Traffic         = (*trafficClient)(nil)
+	_ sdk.LatencyCounter  = (*trafficClient)(nil)
+	_ sdk.Metrics         = (*metricsClient)(nil)
+	_ sdk.MetricsWriter   = (*metricsClient)(nil)
+)
 
 type driverClient struct{ t *target }
 
@@ -26,8 +41,6 @@ func (c driverClient) Probe(ctx context.Context, report func(sdk.Health) error) 
 }
 
 type computeClient struct{ driverClient }
-
-var _ sdk.Compute = (*computeClient)(nil)
 
 func (c *computeClient) Resolve(ctx context.Context, artifact sdk.Artifact) (sdk.Artifact, error) {
 	return call(ctx, c.t, "Resolve", bulkCall, func(ctx context.Context, d sdk.Compute) (sdk.Artifact, error) { return d.Resolve(ctx, artifact) })
@@ -69,102 +82,49 @@ func (c *computeClient) Prune(ctx context.Context, keep []string) (int64, error)
 	return call(ctx, c.t, "Prune", workCall, func(ctx context.Context, d sdk.Compute) (int64, error) { return d.Prune(ctx, keep) })
 }
 
-// Every client implements the interface. If the driver does not, the result is Unsupported.
-var _ sdk.ArtifactKeeper = (*computeClient)(nil)
-
 func (c *computeClient) ExportArtifact(ctx context.Context, digest string, w io.Writer) error {
-	return run(ctx, c.t, "ExportArtifact", bulkCall, func(ctx context.Context, d sdk.Compute) error {
-		keeper, err := keeperOf(c.t, d)
-		if err != nil {
-			return err
-		}
-		return keeper.ExportArtifact(ctx, digest, w)
+	return run(ctx, c.t, "ExportArtifact", bulkCall, func(ctx context.Context, d sdk.ArtifactKeeper) error {
+		return d.ExportArtifact(ctx, digest, w)
 	})
 }
 
 func (c *computeClient) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
-	return run(ctx, c.t, "ImportArtifact", bulkCall, func(ctx context.Context, d sdk.Compute) error {
-		keeper, err := keeperOf(c.t, d)
-		if err != nil {
-			return err
-		}
-		return keeper.ImportArtifact(ctx, digest, r)
+	return run(ctx, c.t, "ImportArtifact", bulkCall, func(ctx context.Context, d sdk.ArtifactKeeper) error {
+		return d.ImportArtifact(ctx, digest, r)
 	})
 }
-
-func keeperOf(t *target, d sdk.Compute) (sdk.ArtifactKeeper, error) {
-	if keeper, ok := d.(sdk.ArtifactKeeper); ok {
-		return keeper, nil
-	}
-	return nil, sdk.Unsupported("%s cannot export and import artifacts", t.key)
-}
-
-// Every client implements the interface. If the driver neither implements it nor exports artifacts, the result is
-// Unsupported.
-var _ sdk.ContentReader = (*computeClient)(nil)
 
 func (c *computeClient) ReadContent(ctx context.Context, digest string, w io.Writer) error {
-	return run(ctx, c.t, "ReadContent", bulkCall, func(ctx context.Context, d sdk.Compute) error {
-		reader, ok := d.(sdk.ContentReader)
-		if !ok {
-			return sdk.Unsupported("%s cannot list the content of artifacts", c.t.key)
-		}
-		return reader.ReadContent(ctx, digest, w)
+	return run(ctx, c.t, "ReadContent", bulkCall, func(ctx context.Context, d sdk.ContentReader) error {
+		return d.ReadContent(ctx, digest, w)
 	})
 }
-
-// Every client implements the interface. If the driver does not, the result is Unsupported.
-var _ sdk.EvidenceFinder = (*computeClient)(nil)
 
 func (c *computeClient) FindEvidence(ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
-	return run(ctx, c.t, "FindEvidence", workCall, func(ctx context.Context, d sdk.Compute) error {
-		finder, ok := d.(sdk.EvidenceFinder)
-		if !ok {
-			return sdk.Unsupported("%s cannot find attachments of artifacts", c.t.key)
-		}
-		return finder.FindEvidence(ctx, artifact, kinds, found)
+	return run(ctx, c.t, "FindEvidence", workCall, func(ctx context.Context, d sdk.EvidenceFinder) error {
+		return d.FindEvidence(ctx, artifact, kinds, found)
 	})
 }
-
-// Every client implements the interface. If the driver does not, the result is Unsupported.
-var _ sdk.Attacher = (*computeClient)(nil)
 
 func (c *computeClient) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
-	return stream(ctx, c.t, "Attach", func(ctx context.Context, d sdk.Compute) error {
-		attacher, ok := d.(sdk.Attacher)
-		if !ok {
-			return sdk.Unsupported("%s has no terminals", c.t.key)
-		}
-		return attacher.Attach(ctx, id, in, out)
+	return stream(ctx, c.t, "Attach", func(ctx context.Context, d sdk.Attacher) error {
+		return d.Attach(ctx, id, in, out)
 	})
 }
 
-// Every client implements the interface. If the driver does not, the result is Unsupported.
-var _ sdk.VersionLister = (*computeClient)(nil)
-
 func (c *computeClient) ListVersions(ctx context.Context, source string) ([]string, error) {
-	return call(ctx, c.t, "ListVersions", workCall, func(ctx context.Context, d sdk.Compute) ([]string, error) {
-		lister, ok := d.(sdk.VersionLister)
-		if !ok {
-			return nil, sdk.Unsupported("%s does not list versions", c.t.key)
-		}
-		return lister.ListVersions(ctx, source)
+	return call(ctx, c.t, "ListVersions", workCall, func(ctx context.Context, d sdk.VersionLister) ([]string, error) {
+		return d.ListVersions(ctx, source)
 	})
 }
 
 func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
-	return run(ctx, c.t, "CheckWorkload", quickCall, func(ctx context.Context, d sdk.Compute) error {
-		checker, ok := d.(sdk.WorkloadChecker)
-		if !ok {
-			return sdk.Unsupported("%s does not check workloads", c.t.key)
-		}
-		return checker.CheckWorkload(ctx, spec)
+	return run(ctx, c.t, "CheckWorkload", quickCall, func(ctx context.Context, d sdk.WorkloadChecker) error {
+		return d.CheckWorkload(ctx, spec)
 	})
 }
 
 type trafficClient struct{ driverClient }
-
-var _ sdk.Traffic = (*trafficClient)(nil)
 
 func (c *trafficClient) Apply(ctx context.Context, route sdk.Route) error {
 	return run(ctx, c.t, "Apply", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Apply(ctx, route) })
@@ -192,36 +152,20 @@ func (c *trafficClient) Release(ctx context.Context, route string) error {
 	return run(ctx, c.t, "Release", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Release(ctx, route) })
 }
 
-// Every client is a counter; a driver that does not count answers Unsupported.
-var _ sdk.LatencyCounter = (*trafficClient)(nil)
-
 func (c *trafficClient) CountLatencies(ctx context.Context, route string) ([]sdk.EndpointLatencies, error) {
-	return call(ctx, c.t, "CountLatencies", quickCall, func(ctx context.Context, d sdk.Traffic) ([]sdk.EndpointLatencies, error) {
-		counter, ok := d.(sdk.LatencyCounter)
-		if !ok {
-			return nil, sdk.Unsupported("%s does not count latencies", c.t.key)
-		}
-		return counter.CountLatencies(ctx, route)
+	return call(ctx, c.t, "CountLatencies", quickCall, func(ctx context.Context, d sdk.LatencyCounter) ([]sdk.EndpointLatencies, error) {
+		return d.CountLatencies(ctx, route)
 	})
 }
 
 type metricsClient struct{ driverClient }
 
-var _ sdk.Metrics = (*metricsClient)(nil)
-
 func (c *metricsClient) Query(ctx context.Context, q sdk.Query) (sdk.Result, error) {
 	return call(ctx, c.t, "Query", quickCall, func(ctx context.Context, d sdk.Metrics) (sdk.Result, error) { return d.Query(ctx, q) })
 }
 
-// Every client implements the interface. If the driver does not, the result is Unsupported.
-var _ sdk.MetricsWriter = (*metricsClient)(nil)
-
 func (c *metricsClient) Write(ctx context.Context, series []sdk.Series) error {
-	return run(ctx, c.t, "Write", quickCall, func(ctx context.Context, d sdk.Metrics) error {
-		writer, ok := d.(sdk.MetricsWriter)
-		if !ok {
-			return sdk.Unsupported("%s stores no samples", c.t.key)
-		}
-		return writer.Write(ctx, series)
+	return run(ctx, c.t, "Write", quickCall, func(ctx context.Context, d sdk.MetricsWriter) error {
+		return d.Write(ctx, series)
 	})
 }
