@@ -153,8 +153,10 @@ func TestAddressFromAgent(t *testing.T) {
 		`{"ip-address-type": "ipv4", "ip-address": %q, "prefix": 24}]}`
 	r.spec.Env = map[string]string{"ANSWER": fmt.Sprintf(`{"return": [`+entry+","+entry+"]}",
 		"docker0", "02:00:00:00:00:01", "203.0.113.1", "eth0", macOf(r.domain), "198.51.100.7")}
-	r.spec.Config = script(`exec <>/dev/$(grep -l guest_agent /sys/class/virtio-ports/*/name | cut -d/ -f5) >&0
-		while read -r request; do
+	r.spec.Config = script(`until grep -qs guest_agent /sys/class/virtio-ports/*/name; do sleep 1; done
+		exec <>/dev/$(grep -l guest_agent /sys/class/virtio-ports/*/name | cut -d/ -f5) >&0
+		while :; do
+			read -r request || { sleep 1; continue; } # the port reads as empty until libvirt has connected
 			case $request in *guest-sync*) echo "{\"return\": $(echo "$request" | tr -cd 0-9)}" ;; *) echo "$ANSWER" ;; esac
 		done`)
 	wantMatch(t, r.create().Addresses["http"], `^198.51.100.7:8080$`)
