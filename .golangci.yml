@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 90m # in CI it has the lowest priority, beside the tests
 
 linters:
   default: none
