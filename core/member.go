@@ -20,7 +20,8 @@ const (
 //	5  secrets, volumes, tasks, and bills of materials with advisories: LevelApplications
 //	6  certificates that renew themselves, snapshots of volumes, maintenance of machines, canaries: LevelDelivery
 //	7  health checks with commands and headers, modes of configs and values in them, steps with the weight 0: LevelPrograms
-const Level = LevelPrograms
+//	8  limits of tokens on reading, paused tasks, and what guards data and rights: LevelGuards
+const Level = LevelGuards
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -40,6 +41,9 @@ const LevelDelivery = 6
 
 // LevelPrograms is the level that came with what programs of others need in their declarations.
 const LevelPrograms = 7
+
+// LevelGuards is the level that came with stored guards, which an older member would ignore.
+const LevelGuards = 8
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"

@@ -75,7 +75,23 @@ func (p *proposal) changes(yield func(*proposed) bool) {
 // rule checks a proposal; r is the state before the change.
 type rule func(r state.Reader, p *proposal) error
 
-var rules = []rule{checkTotal, checkLevel, checkSize, checkRoutes, checkEmpty, checkTasks, checkHealthCommands, checkConfigPorts, checkSecrets, checkVolumes, checkCertificates, checkNeighbours, checkSticky, checkRequests, checkTrafficTargets}
+var rules = []rule{
+	checkTotal,
+	checkLevel,
+	checkSize,
+	checkRoutes,
+	checkEmpty,
+	checkTasks,
+	checkHealthCommands,
+	checkConfigPorts,
+	checkSecrets,
+	checkVolumes,
+	checkCertificates,
+	checkNeighbours,
+	checkSticky,
+	checkRequests,
+	checkTrafficTargets,
+}
 
 // admit checks every change of services: plan, apply, scale, rollback, and the return to a checkpoint, in the transaction that writes the change.
 // A new check is a new rule.
