@@ -74,7 +74,7 @@ func build(ctx context.Context, dir string) error {
 	}
 	built.bin, built.shop, built.hello = filepath.Join(dir, "bin"), filepath.Join(dir, "shop"), filepath.Join(dir, "hello")
 	built.market = filepath.Join(dir, "market")
-	if err := node.Build(ctx, built.repository, built.bin, soak.Race()); err != nil {
+	if err := node.BuildOrLink(ctx, built.repository, built.bin, soak.Race()); err != nil {
 		return err
 	}
 	for out, example := range map[string]string{built.shop: "./examples/shop", built.hello: "./examples/hello", built.market: "./examples/environment"} {

@@ -33,6 +33,15 @@ func Build(ctx context.Context, repository, out string, race bool) error {
 	return goBuild(ctx, repository, race, "-ldflags=-s -w", "-o", out+string(filepath.Separator), "./cmd/...")
 }
 
+// BuildOrLink is Build, unless INSTAR_TEST_BIN names a folder with programs that are built already. With those of an earlier
+// version, a test shows that it fails without a correction.
+func BuildOrLink(ctx context.Context, repository, out string, race bool) error {
+	if bin := os.Getenv("INSTAR_TEST_BIN"); bin != "" {
+		return Link(out, bin)
+	}
+	return Build(ctx, repository, out, race)
+}
+
 // BuildMetrics builds the metrics drivers, which are in a separate module, into the folder out.
 func BuildMetrics(ctx context.Context, repository, out string) error {
 	return buildModule(ctx, repository, "plugins/metrics", out)
