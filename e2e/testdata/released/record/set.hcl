@@ -2,7 +2,7 @@ variable "greeting" {
   default = "hello"
 }
 
-config "site" { data = "greeting = ${var.greeting}\n" }
+config "site" { data = "greeting = ${var.greeting}\nport = ${port.http}\ninstance = ${instance.id}\n" }
 
 secret "db" { services = ["shop"] }
 
@@ -10,10 +10,14 @@ service "shop" {
   count   = 1
   compute "process" { command = ["/bin/sleep", "100000"] }
   port "http" {}
-  env = { PGPASSWORD = secret.db, API = service.api.url }
+  env = { PGPASSWORD = secret.db, API = service.api.url, "log.level" = "info" }
   mount "config" {
     config = "site"
     path   = "run/site.conf"
+    mode   = "0555"
+  }
+  health "command" {
+    command = ["/bin/true"]
   }
   route "shop" {
     listen = "127.0.0.1:18454"
@@ -59,6 +63,10 @@ service "api" {
     strategy = "canary"
     sticky   = "1h"
     bake     = "0s"
+    step {
+      weight = 0
+      approval {}
+    }
     step {
       weight = 10
       analysis {}
