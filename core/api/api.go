@@ -209,6 +209,7 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	useProblems()
 	mux.HandleFunc("/", s.unknownPath)
 	api := humago.New(mux, c)
+	configureEventStreams(api)
 	s.registerApply(api)
 	s.registerServices(api)
 	s.registerRollouts(api)
@@ -250,7 +251,6 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerMetrics(api)
 	s.registerMetricsQuery(api)
 	s.registerProbes(api, func() string { return s.health().Waiting })
-	allowEmptyBytes(api)
 	return s, mux, api
 }
 

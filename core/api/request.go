@@ -6,8 +6,6 @@ import (
 	"iter"
 	"sort"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 )
@@ -104,17 +102,4 @@ func newestFirst[T any](all iter.Seq2[string, T], number func(T) int) []T {
 	}
 	sort.SliceStable(out, func(i, j int) bool { return number(out[i]) > number(out[j]) })
 	return out
-}
-
-// allowEmptyBytes accepts "" for the bytes of an empty file, which huma refuses as base64. Invalid base64 is still refused when the JSON is
-// decoded. The OpenAPI document stays the same.
-func allowEmptyBytes(api huma.API) {
-	for _, object := range api.OpenAPI().Components.Schemas.Map() {
-		for _, property := range object.Properties {
-			if property.ContentEncoding == "base64" {
-				property.ContentEncoding = ""
-				property.Extensions = map[string]any{"contentEncoding": "base64"}
-			}
-		}
-	}
 }
