@@ -18,8 +18,7 @@ func (s *State) Record(ctx context.Context, seq uint64) (core.Record, error) {
 	return core.Record{}, ctx.Err()
 }
 
-// At reads an object as of sequence number seq; CodeNotFound if it did not exist then.
-func (t Table[T]) At(ctx context.Context, s *State, id string, seq uint64) (T, error) {
+func (t *typedTable[T]) At(ctx context.Context, s *State, id string, seq uint64) (T, error) {
 	var v T
 	o, err := s.source.Get(ctx, t.kind, id, seq)
 	if err != nil {
@@ -32,9 +31,7 @@ func (t Table[T]) At(ctx context.Context, s *State, id string, seq uint64) (T, e
 	return e.value.(T), nil
 }
 
-// Decode returns the object that an operation of a record writes. ok is false if the operation is for another kind, a
-// delete, or not readable.
-func (t Table[T]) Decode(op *core.Op) (value T, ok bool) {
+func (t *typedTable[T]) Decode(op *core.Op) (value T, ok bool) {
 	if op.Kind != t.kind || op.Delete {
 		return value, false
 	}

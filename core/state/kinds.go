@@ -139,7 +139,7 @@ func register[T any](kind core.Kind, level int, format func(*T) int, index func(
 			return index(v)
 		},
 	}
-	return Table[T]{kind}
+	return &typedTable[T]{kind}
 }
 
 // Kinds returns all kinds of objects, sorted by name.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"context"
 	"iter"
 
 	"github.com/instarhq/instar/core"
@@ -21,7 +22,40 @@ const (
 )
 
 // Table gives typed access to one kind of object.
-type Table[T any] struct{ kind core.Kind }
+//
+// It is an interface to save compile time: Go compiles all methods of a generic struct again, for each kind, in every
+// package that uses the kind.
+type Table[T any] interface {
+	// Get returns the object with the given id.
+	Get(r Reader, id string) (T, bool)
+	// Find is Get with a CodeNotFound error for an object that does not exist.
+	Find(r Reader, id string) (T, error)
+	// Seq returns the sequence number of the record that wrote the object, 0 if it does not exist.
+	Seq(r Reader, id string) uint64
+	// All yields every object, ordered by id.
+	All(r Reader) iter.Seq2[string, T]
+	// Prefix yields every object whose id starts with prefix, ordered by id.
+	Prefix(r Reader, prefix string) iter.Seq2[string, T]
+	// By yields the objects whose index has the given key, ordered by id.
+	By(r Reader, index Index, key string) iter.Seq2[string, T]
+	// Having yields the objects that have any key in an index, ordered by key and id.
+	Having(r Reader, index Index) iter.Seq2[string, T]
+	// At reads an object as of sequence number seq; CodeNotFound if it did not exist then.
+	At(ctx context.Context, s *State, id string, seq uint64) (T, error)
+	// Decode returns the object that an operation of a record writes. ok is false if the operation is for another kind, a
+	// delete, or not readable.
+	Decode(op *core.Op) (value T, ok bool)
+	// Put writes an object in tx. Later reads from tx return it.
+	Put(tx *Tx, id string, value T)
+	// Delete removes an object in tx, if it exists.
+	Delete(tx *Tx, id string)
+	// RequireAbsent lets the transaction fail with a conflict if the object exists when it is committed. A transaction
+	// without writes is not proposed.
+	RequireAbsent(tx *Tx, id string)
+}
+
+// typedTable implements Table.
+type typedTable[T any] struct{ kind core.Kind }
 
 // entry is one object. It never changes; a write replaces it.
 type entry struct {
@@ -33,8 +67,7 @@ type entry struct {
 
 type keys struct{ service, node, parent string }
 
-// Get returns the object with the given id.
-func (t Table[T]) Get(r Reader, id string) (T, bool) {
+func (t *typedTable[T]) Get(r Reader, id string) (T, bool) {
 	var value T
 	e := lookup(r, t.kind, id)
 	if e == nil {
@@ -44,8 +77,7 @@ func (t Table[T]) Get(r Reader, id string) (T, bool) {
 	return value, ok
 }
 
-// Find is Get with a CodeNotFound error for an object that does not exist.
-func (t Table[T]) Find(r Reader, id string) (T, error) {
+func (t *typedTable[T]) Find(r Reader, id string) (T, error) {
 	v, ok := t.Get(r, id)
 	if !ok {
 		return v, core.Errorf(core.CodeNotFound, "%s %q does not exist", t.kind, id).WithObject(t.kind, id)
@@ -53,34 +85,32 @@ func (t Table[T]) Find(r Reader, id string) (T, error) {
 	return v, nil
 }
 
-// Seq returns the sequence number of the record that wrote the object, 0 if it does not exist.
-func (t Table[T]) Seq(r Reader, id string) uint64 {
+func (t *typedTable[T]) Seq(r Reader, id string) uint64 {
 	if e := lookup(r, t.kind, id); e != nil {
 		return e.seq
 	}
 	return 0
 }
 
-// All yields every object, ordered by id.
-func (t Table[T]) All(r Reader) iter.Seq2[string, T] { return t.Prefix(r, "") }
+func (t *typedTable[T]) All(r Reader) iter.Seq2[string, T] { return t.Prefix(r, "") }
 
-// Prefix yields every object whose id starts with prefix, ordered by id.
-func (t Table[T]) Prefix(r Reader, prefix string) iter.Seq2[string, T] {
+func (t *typedTable[T]) Prefix(r Reader, prefix string) iter.Seq2[string, T] {
 	return t.values(r, func(all *table) iter.Seq[*entry] { return all.prefixed(prefix) })
 }
 
-// By yields the objects whose index has the given key, ordered by id.
-func (t Table[T]) By(r Reader, index Index, key string) iter.Seq2[string, T] {
+func (t *typedTable[T]) By(r Reader, index Index, key string) iter.Seq2[string, T] {
 	return t.values(r, func(all *table) iter.Seq[*entry] { return all.indexed(index, key) })
 }
 
-// Having yields the objects that have any key in an index, ordered by key and id.
-func (t Table[T]) Having(r Reader, index Index) iter.Seq2[string, T] {
+func (t *typedTable[T]) Having(r Reader, index Index) iter.Seq2[string, T] {
 	return t.values(r, func(all *table) iter.Seq[*entry] { return all.keyed(index) })
 }
 
-// values yields the objects that exist when the iteration begins. The loop's body may write.
-func (t Table[T]) values(r Reader, choose func(*table) iter.Seq[*entry]) iter.Seq2[string, T] {
+// values yields the objects that exist when the iteration begins. The loop's body may write. It is not inlined,
+// because each copy would be compiled for every kind.
+//
+//go:noinline
+func (t *typedTable[T]) values(r Reader, choose func(*table) iter.Seq[*entry]) iter.Seq2[string, T] {
 	return func(yield func(string, T) bool) {
 		for e := range choose(r.objects().readable(t.kind)) {
 			if value, ok := r.objects().value(t.kind, e).(T); ok && !yield(e.id, value) {
@@ -90,11 +120,9 @@ func (t Table[T]) values(r Reader, choose func(*table) iter.Seq[*entry]) iter.Se
 	}
 }
 
-// Put writes an object in tx. Later reads from tx return it.
-func (t Table[T]) Put(tx *Tx, id string, value T) { tx.put(t.kind, id, value) }
+func (t *typedTable[T]) Put(tx *Tx, id string, value T) { tx.put(t.kind, id, value) }
 
-// Delete removes an object in tx, if it exists.
-func (t Table[T]) Delete(tx *Tx, id string) { tx.delete(t.kind, id) }
+func (t *typedTable[T]) Delete(tx *Tx, id string) { tx.delete(t.kind, id) }
 
 func lookup(r Reader, kind core.Kind, id string) *entry { return r.objects().get(kind, id) }
 

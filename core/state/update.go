@@ -29,9 +29,9 @@ type Tx struct {
 	err     error
 }
 
-// RequireAbsent lets the transaction fail with a conflict if the object exists when it is committed. A transaction
-// without writes is not proposed.
-func (t Table[T]) RequireAbsent(tx *Tx, id string) { tx.absent = append(tx.absent, opKey{t.kind, id}) }
+func (t *typedTable[T]) RequireAbsent(tx *Tx, id string) {
+	tx.absent = append(tx.absent, opKey{t.kind, id})
+}
 
 type opKey struct {
 	kind core.Kind
