@@ -12,6 +12,8 @@ var (
 	requireLine = regexp.MustCompile(`^(- /\S+|  code: 'MODULE_NOT_FOUND',|  requireStack: \[|    '/.*',?|  \])$`)
 	// goFileLine matches the second line of a frame of Go.
 	goFileLine = regexp.MustCompile(`^\t\S+\.(go|s):\d+`)
+	// kernelLine matches the call trace and the registers that Linux prints to the console of a virtual machine after a panic.
+	kernelLine = regexp.MustCompile(`^\[ *\d+\.\d+\] ( |(CPU|Hardware name|Tainted|Call [Tt]race|Code|Kernel Offset|R[A-Z0-9]{2}|[CF]S|[CD]R\d|PKRU):)`)
 )
 
 // keptFrameLines is the number of lines that stay of a long stack trace.
@@ -41,6 +43,6 @@ func lastOf(lines []string, n int) []string {
 }
 
 func isFrame(lines []string, i int) bool {
-	return frameLine.MatchString(lines[i]) || requireLine.MatchString(lines[i]) ||
+	return frameLine.MatchString(lines[i]) || requireLine.MatchString(lines[i]) || kernelLine.MatchString(lines[i]) ||
 		goFileLine.MatchString(lines[i]) || i+1 < len(lines) && goFileLine.MatchString(lines[i+1])
 }

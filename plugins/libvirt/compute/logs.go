@@ -66,27 +66,6 @@ func (t *target) logs(ctx context.Context, id string, opts sdk.LogOptions, line 
 	}
 }
 
-// lastConsoleLine returns the end of a message about a guest that has failed, or "" if its console is empty.
-func lastConsoleLine(dir string) string {
-	f := newLogFile(dir, consoleFile)
-	defer f.close()
-	lines, _ := f.read(true) // the message is also useful without them
-	var last string
-	for _, l := range lines {
-		if _, cause, found := strings.Cut(l.Text, "Kernel panic"); found {
-			last = "Kernel panic" + cause
-			break
-		}
-		if strings.TrimSpace(l.Text) != "" {
-			last = l.Text
-		}
-	}
-	if last == "" {
-		return ""
-	}
-	return fmt.Sprintf("; its console says %.200q", last)
-}
-
 // logFile reads a file that virtlogd writes. When the file is full, virtlogd renames it to NAME.0, that one to NAME.1,
 // and so on.
 type logFile struct {
