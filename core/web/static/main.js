@@ -39,7 +39,7 @@ addEventListener('hashchange', () => {
 });
 
 await restoreSession();
-mount(document.getElementById('app'), () => {
+mount(/** @type {Element} */ (document.getElementById('app')), () => {
   document.title = `${page?.view.title ?? 'Sign in'} · instar`;
   return page ? shell(page) : signInForm();
 });

@@ -1,4 +1,5 @@
 // instar-compute-script: a compute driver for instar in JavaScript.
+/* global VERSION -- build.mjs defines it */
 import { launchedByHost } from './instar/host.js';
 import { loadProgram } from './instar/program.js';
 import { supervise, supervisedDirectory } from './script/supervisor.js';

@@ -1,4 +1,5 @@
 // The code that is loaded when instard starts the driver: gRPC, the protocol and the driver.
+/* global VERSION -- build.mjs defines it */
 import { serve } from './instar/serve.js';
 import { ScriptDriver } from './script/driver.js';
 

@@ -9,7 +9,7 @@ export const HOME = new URL('.', location.href);
 /** How often a write is sent, a second apart. That outlasts an election. */
 const WRITE_ATTEMPTS = 15;
 
-/** The token for all requests, and what happens when the API refuses it. */
+/** @type {{token: string, onRefused: (problem: Problem) => void}} The token for all requests, and what happens when the API refuses it. */
 export const credentials = { token: '', onRefused: () => {} };
 
 /** A failed request. The status 0 means that there was no answer. */
@@ -25,6 +25,12 @@ export class Problem extends Error {
     return [0, 502, 503, 504].includes(this.status);
   }
 }
+
+/** Reports whether an error is a failed request that may succeed later. @param {unknown} error */
+export const isTemporary = (error) => error instanceof Problem && error.isTemporary;
+
+/** Returns the HTTP status of a failed request; 0 for other errors. @param {unknown} error */
+export const statusOf = (error) => (error instanceof Problem ? error.status : 0);
 
 /** Returns "?a=1" for the values that are not empty. */
 export function queryString(values = {}) {
@@ -124,7 +130,7 @@ export async function write(method, path, { requestID = randomText(), signal, ..
     try {
       return await (await request(method, path, { ...options, requestID, signal })).json();
     } catch (error) {
-      if (!error.isTemporary || attempt === WRITE_ATTEMPTS) throw error;
+      if (!isTemporary(error) || attempt === WRITE_ATTEMPTS) throw error;
     }
     await sleep(SECOND);
   }
@@ -133,11 +139,12 @@ export async function write(method, path, { requestID = randomText(), signal, ..
 /** Yields the lines of a stream. It does not use EventSource, which cannot send a token. */
 export async function* lines(path, query, signal) {
   const response = await request('GET', path, { query, signal });
+  if (!response.body) return;
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     const complete = (rest + chunk.value).split('\n');
-    rest = complete.pop();
+    rest = complete.pop() ?? '';
     yield* complete;
   }
 }

@@ -5,7 +5,7 @@
  * the focus, the selection, scroll positions and what the user has typed.
  */
 
-/** @typedef {Description | string | number | false | null | undefined | Content[]} Content */
+/** @typedef {Description | string | number | false | null | undefined | {length: number, [index: number]: Content}} Content */
 
 const SVG = 'http://www.w3.org/2000/svg';
 const TEXT = '#text';

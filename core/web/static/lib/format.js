@@ -24,9 +24,12 @@ export const count = (n, noun, plural = `${noun}s`) => `${number(n)} ${n === 1 ?
 /** Returns "rolled back" for "rolled_back". */
 export const words = (name) => name.replaceAll('_', ' ');
 
+/** @type {[number, string][]} */
+const UNITS = [[DAY, 'd'], [HOUR, 'h'], [MINUTE, 'm']];
+
 /** Returns milliseconds in their largest sensible unit: "90s", "5m". */
 export function duration(ms) {
-  const [size, unit] = [[DAY, 'd'], [HOUR, 'h'], [MINUTE, 'm']].find(([length]) => ms >= 2 * length) ?? [SECOND, 's'];
+  const [size, unit] = UNITS.find(([length]) => ms >= 2 * length) ?? [SECOND, 's'];
   return `${Math.max(0, Math.floor(ms / size))}${unit}`;
 }
 
@@ -50,7 +53,7 @@ export const zone = () => (isUTC ? 'UTC' : localZone);
 /** Returns "2026-03-01 14:05:09", in the user's time zone. */
 export function dateTime(time) {
   const t = new Date(time);
-  const shifted = new Date(t - (isUTC ? 0 : t.getTimezoneOffset() * MINUTE));
+  const shifted = new Date(t.getTime() - (isUTC ? 0 : t.getTimezoneOffset() * MINUTE));
   return shifted.toJSON()?.slice(0, 19).replace('T', ' ') ?? '';
 }
 

@@ -23,7 +23,7 @@ export const untilPolling = () => streaming.signal;
 /** Runs read, unless the streams of other tabs have taken the connections. */
 async function withFreeConnection(read) {
   // A file from the cache has no protocol.
-  const isLimited = !performance.getEntries().some((entry) => /^h[23]/.test(entry.nextHopProtocol));
+  const isLimited = !performance.getEntries().some((entry) => entry instanceof PerformanceResourceTiming && /^h[23]/.test(entry.nextHopProtocol));
   if (!isLimited || !navigator.locks) return read();
   for (let slot = 0; slot < STREAMING_TABS; slot++) {
     if (await navigator.locks.request(`instar.stream ${slot}`, { ifAvailable: true }, (lock) => lock && read().then(() => true))) break;

@@ -1,6 +1,6 @@
 /** @file An open view: its address, and its data, which it keeps current. */
 
-import { queryString } from './api.js';
+import { Problem, queryString } from './api.js';
 import { redraw } from './dom.js';
 import { connection } from './live.js';
 import { SECOND, visible } from './time.js';
@@ -33,7 +33,7 @@ export class Page {
 
   /** @param {(page: Page) => View} createView */
   constructor(createView) {
-    const [, path, query] = location.hash.match(/^#?([^?]*)(.*)$/);
+    const [, path, query] = location.hash.match(/^#?([^?]*)(.*)$/) ?? [];
     this.address = location.hash;
     this.path = path.split('/').filter(Boolean);
     this.query = Object.fromEntries(new URLSearchParams(query));
@@ -76,7 +76,7 @@ export class Page {
 
   /** An event can arrive a moment before the API's lists have its change, so the last event is followed by one more load. */
   #poll() {
-    const mayRecover = this.error && this.error.isTemporary !== false;
+    const mayRecover = this.error && (!(this.error instanceof Problem) || this.error.isTemporary);
     if (this.view.polls || this.#hadEvent || mayRecover || connection.state !== 'live') this.changed();
     this.#hadEvent = false;
   }
@@ -99,14 +99,14 @@ export class Page {
       this.data = (await this.view.load?.()) ?? {};
       this.error = undefined;
     } catch (error) {
-      this.error = error;
+      this.error = /** @type {Error} */ (error);
     }
     redraw();
   }
 
   #pause(ms) {
     return new Promise((resolve) => {
-      this.#endPause = resolve;
+      this.#endPause = () => resolve(undefined);
       setTimeout(resolve, ms);
     });
   }

@@ -1,6 +1,6 @@
 /** @file The user of the console. The token is kept in the storage of the tab; other tabs get it when they have none. */
 
-import { credentials, get, HOME } from './api.js';
+import { credentials, get, HOME, isTemporary } from './api.js';
 import { redraw } from './dom.js';
 import { finishSSO, isReturnFromSSO } from './sso.js';
 
@@ -35,7 +35,7 @@ async function signIn(token) {
     credentials.token = token;
     session.user = await get('whoami');
   } catch (error) {
-    endSession(token || error.isTemporary ? error : undefined);
+    endSession(token || isTemporary(error) ? error : undefined);
     return;
   }
   sessionStorage.setItem(TOKEN_KEY, token);

@@ -28,7 +28,7 @@ export function isReturnFromSSO() {
 /** Exchanges the provider's answer for a token, and restores the address that the user had asked for. */
 export async function finishSSO() {
   const answer = new URLSearchParams(location.search);
-  const attempt = JSON.parse(sessionStorage.getItem(ATTEMPT_KEY));
+  const attempt = JSON.parse(sessionStorage.getItem(ATTEMPT_KEY) ?? 'null');
   sessionStorage.removeItem(ATTEMPT_KEY);
   history.replaceState(null, '', REDIRECT_URI + (attempt?.view ?? ''));
 

@@ -20,7 +20,7 @@ function onpointermove({ clientX, currentTarget }) {
  * @param {{label: string, field: string, look: 'area' | 'line' | 'dashed'}[]} series
  */
 export function chart(samples, series) {
-  const [start, end] = [Date.parse(samples[0].at), Date.parse(samples.at(-1).at)];
+  const [start, end] = [Date.parse(samples[0].at), Date.parse(samples[samples.length - 1].at)];
   const peak = (field) => samples.reduce((most, sample) => Math.max(most, sample[field]), 0);
   const top = GRID_LINES * (Math.floor(Math.max(...series.map(({ field }) => peak(field))) / GRID_LINES) + 1);
   const x = (sample) => (100 * (Date.parse(sample.at) - start)) / (end - start);

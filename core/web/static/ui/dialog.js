@@ -27,7 +27,7 @@ let outcome = { text: '', until: 0 };
 export function confirmChange(change) {
   const requestID = randomText();
   const closed = new AbortController();
-  const task = new Task(async (values) => {
+  const task = new Task(async (/** @type {Object<string, string>} */ values) => {
     const { note, receipt } = await change.send({ requestID, reason: values.reason, signal: closed.signal }, values);
     outcome = { text: note ?? (receipt?.seq ? `Done, as record ${receipt.seq} of the audit log.` : 'Done.'), until: Date.now() + TOAST_TIME };
     if (!closed.signal.aborted) closeDialog();

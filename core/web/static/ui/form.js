@@ -24,7 +24,7 @@ export function submit(label, task, kind = 'primary') {
 export function form(layout, onSubmit, ...content) {
   function onsubmit(event) {
     event.preventDefault();
-    return onSubmit(Object.fromEntries(new FormData(event.target)));
+    return onSubmit(/** @type {Object<string, string>} */ (Object.fromEntries(new FormData(event.target))));
   }
   return h('form', { class: layout, onsubmit }, content);
 }
@@ -41,13 +41,16 @@ export function filtered(page, items, textOf) {
   return wanted ? items.filter((item) => wanted.every((word) => textOf(item).toLowerCase().includes(word))) : items;
 }
 
-/** Work that the user starts, with its outcome. A double click starts it once. */
+/**
+ * Work that the user starts, with its outcome. A double click starts it once.
+ * @template {unknown[]} [Arguments=[Object<string, string>]]
+ */
 export class Task {
   isRunning = false;
   result;
   error;
 
-  /** @param {(...args: unknown[]) => Promise<unknown>} work */
+  /** @param {(...args: Arguments) => Promise<unknown>} work */
   constructor(work) {
     this.work = work;
   }
@@ -56,6 +59,7 @@ export class Task {
     this.result = this.error = undefined;
   };
 
+  /** @param {Arguments} args */
   run = async (...args) => {
     if (this.isRunning) return;
     this.isRunning = true;

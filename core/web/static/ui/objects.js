@@ -8,6 +8,10 @@ import { table } from './table.js';
 
 export const serviceLink = (name) => link(`#/services/${name}`, name);
 export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
+/**
+ * @param {object} rollout
+ * @param {import('../lib/dom.js').Content} label
+ */
 export const rolloutLink = (rollout, label = rolloutID(rollout)) => link(`#/rollouts/${rolloutID(rollout)}`, label);
 export const recordLink = (seq) => link(`#/audit/${seq}`, `#${seq}`);
 

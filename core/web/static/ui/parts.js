@@ -16,7 +16,7 @@ const STATES = {
 };
 
 /** @returns {Tone | undefined} */
-export const toneOf = (state) => Object.keys(STATES).find((tone) => STATES[tone].includes(state));
+export const toneOf = (state) => /** @type {Tone[]} */ (Object.keys(STATES)).find((tone) => STATES[tone].includes(state));
 
 export const badge = (state, tone = toneOf(state)) => h('span.badge', { class: tone }, words(state));
 export const link = (href, ...content) => h('a', { href }, content);
@@ -32,7 +32,11 @@ export const spoken = (text) => h('span.spoken', text);
 /** @param {'primary' | 'danger'} [kind] */
 export const button = (label, onclick, kind) => h('button.button', { type: 'button', key: label, class: kind, onclick }, label);
 
-/** The head of a view. `parent` is a link to the view above it. */
+/**
+ * The head of a view. `parent` is a link to the view above it.
+ * @param {string} title
+ * @param {Partial<Record<'parent' | 'state' | 'about' | 'actions', import('../lib/dom.js').Content>>} parts
+ */
 export function heading(title, { parent, state, about, actions } = {}) {
   return h('div.heading',
     h('div',
@@ -68,7 +72,7 @@ export function facts(values) {
 /** A time as "5m ago" or "in 2h". */
 export function ago(time) {
   if (!time) return NONE;
-  const past = now() - new Date(time);
+  const past = now() - new Date(time).getTime();
   return h('time', { title: dateTime(time) }, past > -1000 ? `${duration(past)} ago` : `in ${duration(-past)}`);
 }
 

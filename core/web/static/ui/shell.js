@@ -1,6 +1,6 @@
 /** @file What surrounds every view: navigation, the user, the theme, and the state of the connection. */
 
-import { credentials } from '../lib/api.js';
+import { credentials, isTemporary } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { switchZone, zone } from '../lib/format.js';
 import { connection } from '../lib/live.js';
@@ -66,7 +66,7 @@ function menu([section = '']) {
 function sidebar(page) {
   const { origin = '', node, principal, role } = session.user;
   return h('header.sidebar', { class: isMenuOpen && 'open' },
-    h('button.button.skip', { type: 'button', onclick: () => document.querySelector('main').focus() }, 'Skip to content'),
+    h('button.button.skip', { type: 'button', onclick: () => document.querySelector('main')?.focus() }, 'Skip to content'),
     h('div.identity',
       h('img', { src: 'logo.svg', alt: '', width: 32, height: 32 }),
       h('p', h('b', 'instar'), muted(`${origin.split('/')[0]} · ${node}`)),
@@ -86,7 +86,7 @@ function renderView(view, data) {
     return view.render(data);
   } catch (error) {
     reportError(error);
-    return [heading(view.title), problem({ message: `The console cannot show this view: ${error.message}`, hint: 'Reload the page, or use the command instar.' })];
+    return [heading(view.title), problem({ message: `The console cannot show this view: ${/** @type {Error} */ (error).message}`, hint: 'Reload the page, or use the command instar.' })];
   }
 }
 
@@ -101,7 +101,7 @@ export function shell(page) {
         isLost && callout('warn', `The connection to ${session.user.node} is lost.`,
           h('p', 'What you see may be out of date. The console reconnects by itself; every other node has a console, too.')),
         !data && heading(view.title),
-        !(isLost && error?.isTemporary) && problem(error),
+        !(isLost && isTemporary(error)) && problem(error),
         data ? renderView(view, data) : !error && h('p.empty.loading', 'Loading…')),
       toast()),
     dialog());

@@ -39,19 +39,19 @@ const spacer = (rows) => rows > 0 && h('tr', { 'aria-hidden': 'true', style: { h
  */
 export function table({ label, rows, columns, key, none = 'None.' }) {
   if (!rows?.length) return empty(none);
-  const shown = columns.filter(Boolean);
+  const shown = /** @type {Column[]} */ (columns.filter(Boolean));
   const isLong = rows.length > MAX_PLAIN_ROWS;
   const [first, end] = isLong ? visibleRange(label, rows.length) : [0, rows.length];
 
   /** One long name must not push the other columns off the screen. */
   const fit = (content, layout) => (isLong || layout ? content : h('div.cell', content));
 
-  function rendered(element) {
+  const rendered = (element) => {
     scrollers.set(label, element);
     element.onscroll = () => {
       if (isLong && visibleRange(label, rows.length)[0] !== first) redraw();
     };
-  }
+  };
 
   return h('div.table', { class: isLong && 'long', role: 'group', 'aria-label': label, tabindex: 0, rendered },
     h('table', { 'aria-rowcount': rows.length + 1 },

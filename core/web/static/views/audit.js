@@ -56,7 +56,10 @@ export function auditView(page) {
 function searchForm(page) {
   const criterion = (label, name, props) => input(label, name, { value: page.query[name], ...props });
   const time = (label, name) => input(label, name, { type: 'datetime-local', value: dateTime(page.query[name]).slice(0, 16) });
-  /** The address has times in UTC, so that it shows the same records in every time zone. */
+  /**
+   * The address has times in UTC, so that it shows the same records in every time zone.
+   * @param {Object<string, string>} values
+   */
   function search({ since, until, ...texts }) {
     const trimmed = Object.entries(texts).map(([name, value]) => [name, value.trim()]);
     const [from, to] = [since, until].map((text) => text && parseTime(text).toJSON());

@@ -1,6 +1,6 @@
 /** @file One instance with its output, live. */
 
-import { get, lines, optional, write } from '../lib/api.js';
+import { get, lines, optional, statusOf, write } from '../lib/api.js';
 import { h, redraw } from '../lib/dom.js';
 import { saveFile } from '../lib/files.js';
 import { clock, count, dateTime } from '../lib/format.js';
@@ -16,12 +16,13 @@ const MAX_LINES = 1000;
 /** Of a line on the screen. A thousand lines of 64 KiB would freeze the browser. */
 const MAX_CHARACTERS = 2000;
 /** Colours and cursor movements for terminals. */
-const ESCAPES = /\x1b\[[0-?]*[ -/]*[@-~]/g;
+const ESCAPES = /\x1b\[[0-?]*[ -/]*[@-~]/g; // eslint-disable-line no-control-regex -- they begin with one
 
 const plainLine = (line, key) => ({ ...line, key, text: line.text.replace(ESCAPES, '') });
 
 /** Keeps the latest lines of an instance in the returned object. */
 function followOutput(id, signal) {
+  /** @type {{lines: {key: number, text: string, time?: string, stream?: string}[], error?: Error}} */
   const output = { lines: [], error: undefined };
   async function read(closed) {
     const received = []; // each connection begins with the tail, so it replaces the lines of the previous one
@@ -38,7 +39,7 @@ function followOutput(id, signal) {
     }
     if (received.length > 0) show();
   }
-  keepReading(signal, read, (error) => (output.error = error?.status && error.status !== 404 ? error : undefined));
+  keepReading(signal, read, (error) => (output.error = [0, 404].includes(statusOf(error)) ? undefined : error));
   return output;
 }
 
@@ -59,7 +60,7 @@ export function logsView(page, id) {
   function onscroll({ target }) {
     const isAtEnd = target.scrollHeight - target.scrollTop - target.clientHeight < 8;
     if (isAtEnd) held = undefined;
-    else if (target.scrollTop < followedTop) held ??= [...output.lines]; // a narrower window also moves the end away
+    else if (output && target.scrollTop < followedTop) held ??= [...output.lines]; // a narrower window also moves the end away
   }
 
   function rendered(element) {
@@ -73,7 +74,7 @@ export function logsView(page, id) {
     try {
       return await get(`instances/${id}`);
     } catch (error) {
-      if (error.status !== 404 || !output || (page.data && !page.data.instance.ended)) throw error;
+      if (statusOf(error) !== 404 || !output || (page.data && !page.data.instance.ended)) throw error;
       const ended = (await optional(get(`services/${id.replace(/-\w+$/, '')}/ended-logs`, { instance: id })))?.instances[0];
       if (!ended) throw error;
       output.lines = (ended.lines ?? []).map(plainLine);
@@ -81,7 +82,8 @@ export function logsView(page, id) {
     }
   }
 
-  function logCard() {
+  /** @param {ReturnType<typeof followOutput>} output */
+  function logCard(output) {
     const shown = filtered(page, held ?? output.lines, (line) => line.text);
     const content = h('div.log', { role: 'log', 'aria-live': 'off', 'aria-label': 'Output', tabindex: 0, onscroll, rendered },
       shown.map(logLine),
@@ -95,7 +97,7 @@ export function logsView(page, id) {
 
   function render(view) {
     const { instance, status } = view;
-    const isGone = Boolean(instance.ended) || page.error?.status === 404;
+    const isGone = Boolean(instance.ended) || statusOf(page.error) === 404;
     const trouble = status?.failure?.message ?? status?.unhealthy ?? instance.reason;
     return [
       heading(id, {
@@ -111,7 +113,7 @@ export function logsView(page, id) {
         }),
       }),
       trouble && callout('warn', trouble),
-      output ? [problem(output.error), logCard()] : card('Logs', empty('The role viewer does not allow reading the output of instances.')),
+      output ? [problem(output.error), logCard(output)] : card('Logs', empty('The role viewer does not allow reading the output of instances.')),
     ];
   }
   return { title: id, kinds: ['instance', 'instance_status'], load, render };

@@ -11,7 +11,10 @@ import { callout, card, code, heading, padded, problem } from '../ui/parts.js';
 const FRAMEWORKS = { soc2: 'SOC 2', iso27001: 'ISO/IEC 27001', patch: 'Patch of one vulnerability' };
 const FORMATS = { html: 'Page (HTML)', json: 'JSON' };
 
-/** Downloads a report for whole days in the user's time zone, and returns the name of the file. */
+/**
+ * Downloads a report for whole days in the user's time zone, and returns the name of the file.
+ * @param {Object<string, string>} values
+ */
 async function createReport({ framework, vulnerability, from, to, format, hashes }) {
   const end = parseTime(`${to}T24:00`);
   const query = {
@@ -20,7 +23,7 @@ async function createReport({ framework, vulnerability, from, to, format, hashes
     format,
     hashes: Boolean(hashes),
     from: parseTime(`${from}T00:00`).toJSON(),
-    to: end < now() && end.toJSON(),
+    to: end.getTime() < now() && end.toJSON(),
     zone: zone(),
   };
   const name = `${framework}-${from}-${to}.${format}`;

@@ -44,6 +44,7 @@ function advance(seen, verb) {
   };
 }
 
+/** @returns {import('../ui/dialog.js').Change} */
 function undo({ service, from }) {
   return {
     label: 'Roll back',

@@ -101,6 +101,7 @@ function outcome(simulation) {
 
 function readingTable({ targets = [], steps = [] }, rows) {
   const measures = new Map([...targets, ...steps].map(({ name, measure }) => [name, measure]));
+  /** @returns {import('../ui/table.js').Column} */
   const column = (title, valueOf) => [title, (row) => (FORMATS[measures.get(row.name)] ?? number)(valueOf(row)), 'number'];
   return table({
     label: 'Targets',

@@ -73,7 +73,8 @@ export function timeMachineView(page) {
 }
 
 /** Adds the differences between the active revisions to the change of a service. */
-async function addRevisionDiff({ kind, id, before, after, fields }) {
+async function addRevisionDiff(change) {
+  const { kind, id, before, after, fields } = change;
   if (kind !== 'service' || !before?.active || !after.active || before.active === after.active) return;
   const answer = await optional(get(`services/${id}/diff`, { from: before.active, to: after.active }));
   fields.push(...(answer?.changes ?? []));
@@ -132,7 +133,8 @@ function changeList(changes) {
 }
 
 /** Shows the plan of a return to a moment, and asks for the confirmation. */
-async function planReturn({ seq, meta }) {
+async function planReturn(moment) {
+  const { seq, meta } = moment;
   const to = { seq };
   const { plan, newer } = await post('return/plan', { to });
   const changed = (plan?.services ?? []).filter(({ action }) => action !== 'none');
