@@ -2,7 +2,7 @@
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 GO      ?= go
-# The product needs no C; make soak does, for the race detector.
+# The product needs no C; the race detector does.
 STATIC   = CGO_ENABLED=0 $(GO) build -trimpath
 # What starts daemons has a folder of its own, and everything that belongs to it ends with the command.
 SCRATCH  = .ci/scratch
@@ -36,13 +36,16 @@ demo: programs ## replaces the shop under load, tells the story, writes build/de
 demo-patching: programs scanner ## an advisory comes, and a shop that has the vulnerability is patched under load
 	$(SCRATCH) $(GO) run ./e2e/demo -patching $(if $(KEEP),-keep)
 
-test: ## all tests; installs what is lacking
+test: ## the short tests; installs what they need
 	$(SCRATCH) .ci/test
 
-soak: ## short tests with the race detector, and long ones; FULL=1 adds those that CI has no time for
-	$(SCRATCH) .ci/soak
+test-%: ## race, modules or upgrade: what CI runs beside make test and make lint
+	$(SCRATCH) .ci/soak $*
 
-lint: ## golangci-lint, buf and goreleaser over sources and configuration of all modules
+soak: ## the long tests, and every benchmark in short; FULL=1: all tests at full length, with the race detector
+	$(SCRATCH) .ci/soak $(if $(FULL),full,long) benchmarks
+
+lint: ## the linters, apidiff and tsc over sources and configuration of all modules
 	$(SCRATCH) .ci/lint
 
 proto: ## the generated code of proto/, and docs/drivers/reference.md

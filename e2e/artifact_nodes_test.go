@@ -10,12 +10,14 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 )
 
 // An artifact is a path on one of three machines, and is then deleted there. The other nodes get it from a node that has it.
 func TestArtifactOfOneNode(t *testing.T) {
 	t.Parallel()
+	need.Processor(t)
 	dir, err := node.TempDir()
 	if err != nil {
 		t.Fatal(err)
@@ -50,11 +52,7 @@ func TestArtifactOfOneNode(t *testing.T) {
 		if err := c.Teardown(end); err != nil {
 			t.Error(err)
 		}
-		if t.Failed() {
-			for i, n := range c.Nodes {
-				t.Logf("--- %s\n%s", c.Names[i], n.Log(40))
-			}
-		}
+		node.KeepLogs(t, c.Nodes...)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // syslogServer is an rsyslog server that writes its messages to a file.
@@ -129,6 +130,7 @@ func (s *syslogServer) complete(upTo uint64) bool {
 // The audit log arrives at a syslog server in order and without gaps, although the server is killed, its certificate expires and the leader
 // fails. The received records match the log.
 func TestAuditLogReachesSyslog(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	m, ctx := neighbours(t, func(o *node.ClusterOptions) { o.NodeConfig = func(int) string { return "" } })
 	server := newSyslogServer(t)

@@ -18,11 +18,14 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // TestCertificatesRenewThemselves has an authority ask one traffic node after the other, while customers come and the leader is killed
 // during an order.
 func TestCertificatesRenewThemselves(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	var ca *authority
 	m, ctx := newMembersOf(t, built.bin, func(o *node.ClusterOptions) {
@@ -71,6 +74,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 
 // TestCertificatesWithoutPort80 obtains and renews a certificate while the traffic nodes listen at port 443 only.
 func TestCertificatesWithoutPort80(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	var ca *authority
 	m, ctx := newMembersOf(t, built.bin, func(o *node.ClusterOptions) {
@@ -143,10 +147,8 @@ func (s *secureShop) begin(name string) {
 // until polls until the condition holds.
 func (s *secureShop) until(what string, condition func() bool) {
 	s.Helper()
-	for deadline := time.Now().Add(patience); !condition(); <-time.After(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.Fatalf("not within %s: %s\n%s", patience, what, s.must(0, "certificate", "list"))
-		}
+	if err := waittest.Poll(s.Context(), patience, what, waittest.Check(condition)); err != nil {
+		s.Fatalf("%v\n%s", err, s.must(0, "certificate", "list"))
 	}
 }
 

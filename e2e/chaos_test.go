@@ -6,13 +6,16 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/chaos"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestChaos draws its faults at random. The output shows the seed.
 func TestChaos(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
+	need.Root(t)
+	need.Processor(t)
 	config := chaos.Config{Bin: built.bin, Shop: built.shop, Race: soak.Race(), Duration: 3 * time.Minute, Seed: uint64(time.Now().Unix()), Out: t.Output()} //nolint:gosec // the year 1970
 	ctx, cancel := context.WithTimeout(t.Context(), config.Duration+10*time.Minute)
 	defer cancel()

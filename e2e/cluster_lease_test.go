@@ -99,6 +99,7 @@ func TestLeaseHolderStandsStill(t *testing.T) {
 
 // A machine that is retired must not take the instances of the whole cluster with it.
 func TestTeardownKeepsSharedTargets(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	a := newAccount(t)
 	a.declare(t, 0, 1)

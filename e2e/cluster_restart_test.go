@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -40,12 +41,8 @@ func newMembers(t *testing.T) (*members, context.Context) {
 // newMembersOf is like newMembers, with the binaries in a folder and changed options.
 func newMembersOf(t *testing.T, bin string, change ...func(*node.ClusterOptions)) (*members, context.Context) {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		if os.Getenv("CI") != "" {
-			t.Fatal("network namespaces need root, which continuous integration must have")
-		}
-		t.Skip("network namespaces need root")
-	}
+	need.Root(t)
+	need.Processor(t)
 	ctx, cancel := context.WithTimeout(context.Background(), membersLimit)
 	t.Cleanup(cancel)
 	hosts, err := lab.New(ctx, 4)
@@ -75,6 +72,7 @@ func newMembersOf(t *testing.T, bin string, change ...func(*node.ClusterOptions)
 // neighbours runs all voters on this machine, with its loopback interface.
 func neighbours(t *testing.T, change ...func(*node.ClusterOptions)) (*members, context.Context) {
 	t.Helper()
+	need.Processor(t)
 	ctx, cancel := context.WithTimeout(context.Background(), membersLimit)
 	t.Cleanup(cancel)
 	return &members{Cluster: startMembers(ctx, t, built.bin, change...), dial: (&net.Dialer{}).DialContext}, ctx
@@ -104,16 +102,7 @@ func startMembers(ctx context.Context, t *testing.T, bin string, change ...func(
 		if err := c.Teardown(end); err != nil {
 			t.Error(err)
 		}
-		if t.Failed() {
-			for i, n := range c.Nodes {
-				t.Logf("--- %s\n%s", c.Names[i], n.Log(40))
-				logs, _ := filepath.Glob(filepath.Join(n.DataDir(), "drivers/targets/traffic_*/log"))
-				for _, path := range logs {
-					data, _ := os.ReadFile(path)
-					t.Logf("--- %s: %s\n%s", c.Names[i], filepath.Base(filepath.Dir(path)), data)
-				}
-			}
-		}
+		node.KeepLogs(t, c.Nodes...)
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
@@ -250,7 +239,7 @@ func instances(ctx context.Context, t *testing.T, api *client.Client) []string {
 // Every instard restarts, one after the other, then the leader is killed. No request through any proxy fails, all writes succeed, and no instance
 // changes.
 func TestRollingRestartUnderLoad(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	c, ctx := newMembers(t)
 	addresses := serve(ctx, t, c)

@@ -11,12 +11,14 @@ import (
 	mobyclient "github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
 // TestDockerPullIsShown rolls out an image from a slow registry. The client and the API show the progress, and the audit log has few records of
 // it.
 func TestDockerPullIsShown(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newDockerCluster(t)
 	image, size, release := c.slowImage()

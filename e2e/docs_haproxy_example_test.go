@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/judge"
@@ -32,7 +33,7 @@ func TestDockerHAProxyExample(t *testing.T) {
 		m.do(s)
 	}
 	customers, err := load.Start(t.Context(), load.Config{
-		Target: m.relay("127.0.0.1:8080"), RevisionHeader: load.ShopRevisionHeader, Streams: load.ShopStreams(0.3),
+		Timeout: time.Minute, Target: m.relay("127.0.0.1:8080"), RevisionHeader: load.ShopRevisionHeader, Streams: load.ShopStreams(0.3),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -83,7 +83,7 @@ func (s step) pattern() *regexp.Regexp {
 
 // TestREADMETour runs both parts of the tour in one shell, and compares the output with the pages. Only the data directory and the port differ.
 func TestREADMETour(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	dir, err := node.TempDir()
 	if err != nil {

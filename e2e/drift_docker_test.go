@@ -19,6 +19,7 @@ import (
 
 // TestDockerDriftIsReplaced changes containers by hand. instar replaces each of them.
 func TestDockerDriftIsReplaced(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newDockerCluster(t)
 	c.image = c.shopWithShell()

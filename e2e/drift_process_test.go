@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // host is a cluster whose instances run a program of the host.
@@ -82,6 +83,7 @@ func (h *host) replaced(before map[string]core.InstanceView) {
 // TestI10WhatServesStays changes the program of all instances like a package manager does, and replaces instances by command, under load. No
 // request fails, and each cause is reported once.
 func TestI10WhatServesStays(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	h := newHost(t)
 	customers := h.customers(0.3)

@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/git/gittest"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 const gitWebhookSecret = "secret-of-the-webhook"
@@ -39,6 +40,7 @@ func gitWebhook(t *testing.T, address, source, secret string) int {
 
 // With examples/git, a push replaces a service under load. The leader is killed while it applies the commit, and the next one during the rollout.
 func TestGitPushReplacesAService(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	port, err := node.FreePort()
 	failOn(t, err)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -36,7 +37,7 @@ func (c *dockerEdge) apply(version int, variables ...string) {
 func (c *dockerEdge) everybody(scale float64) *load.Run {
 	c.Helper()
 	run, err := load.Start(c.Context(), load.Config{
-		Target: c.listen, RevisionHeader: load.ShopRevisionHeader,
+		Timeout: time.Minute, Target: c.listen, RevisionHeader: load.ShopRevisionHeader,
 		Streams: append(load.ShopStreams(scale), load.ShopIdlePosts(scale)),
 	})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/e2e/balancer"
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
@@ -35,6 +36,7 @@ traffic "haproxy" "edge" {
 // startHAProxy starts a real HAProxy, and returns its target block for instard.
 func startHAProxy(t *testing.T, checkInterval string) (b *balancer.Balancer, target string) {
 	t.Helper()
+	need.Program(t, "haproxy")
 	b, err := balancer.New(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/load"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // cluster is an instard with everything that a test needs.
@@ -74,9 +75,7 @@ func (c *cluster) tearDown() {
 		c.Errorf("instances outlived the teardown: %v", alive)
 	}
 	c.reportRaces()
-	if c.Failed() {
-		c.Logf("the daemon's last words:\n%s", c.node.Log(60))
-	}
+	node.KeepLogs(c, c.node)
 }
 
 // reportRaces fails the test if an instard or a driver reported a data race.
@@ -206,15 +205,7 @@ func (c *cluster) rollout() core.Rollout {
 // await polls until condition returns true.
 func (c *cluster) await(what string, condition func() bool) {
 	c.Helper()
-	deadline := time.Now().Add(patience)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !condition() {
-		if time.Now().After(deadline) {
-			c.Fatalf("not within %s: %s", patience, what)
-		}
-		<-tick.C
-	}
+	waittest.Until(c, what, condition)
 }
 
 // customers sends the usual requests to the shop until the returned run is stopped.

@@ -15,7 +15,10 @@ import (
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // shopAddress is the address of the shop on each machine.
@@ -39,11 +42,13 @@ func newMachines(t *testing.T) *machines {
 // newMachinesWith uses the binaries in a folder.
 func newMachinesWith(t *testing.T, bin string) *machines {
 	t.Helper()
+	need.Root(t)
+	need.Processor(t)
 	dir, err := node.TempDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), membersLimit)
 	t.Cleanup(cancel)
 	m := &machines{T: t, dir: dir, births: filepath.Join(dir, "births"), ctx: ctx}
 	if err := os.WriteFile(m.births, nil, 0o600); err != nil {
@@ -92,15 +97,7 @@ func (m *machines) tearDown() {
 	if err := m.Teardown(end); err != nil {
 		m.Error(err)
 	}
-	if m.Failed() {
-		for i, n := range m.Nodes {
-			m.Logf("--- %s\n%s", m.Names[i], n.Log(60))
-			for _, log := range []string{"traffic_relay_cluster", "traffic_proxy_local"} {
-				data, _ := os.ReadFile(filepath.Join(m.dir, m.Names[i], "drivers/targets", log, "log"))
-				m.Logf("--- %s of %s\n%s", log, m.Names[i], data)
-			}
-		}
-	}
+	node.KeepLogs(m, m.Nodes...)
 	if err := m.lab.Close(); err != nil {
 		m.Error(err)
 	}
@@ -136,7 +133,7 @@ func (m *machines) customers(scale float64) []*load.Run {
 			m.Fatal(err)
 		}
 		run, err := load.Start(m.ctx, load.Config{
-			Target: target, RevisionHeader: load.ShopRevisionHeader, Streams: load.ShopStreams(scale),
+			Target: target, RevisionHeader: load.ShopRevisionHeader, Timeout: time.Minute, Streams: load.ShopStreams(scale),
 		})
 		if err != nil {
 			m.Fatal(err)
@@ -177,6 +174,7 @@ func (m *machines) satisfied(runs []*load.Run) {
 // The configuration in docs/cluster.md works on separate machines, although all instances listen on 127.0.0.1: during a rollout, a rollback, the
 // failure of the leader, a stop of instard, and an upgrade of the relay, with requests to every node.
 func TestMachinesWithTheConfigurationOfTheManual(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	m := newMachines(t)
 	m.deploy(0, "1")
@@ -242,13 +240,5 @@ func (m *machines) upgradeRelays() {
 
 func (m *machines) await(what string, condition func() bool) {
 	m.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-m.ctx.Done():
-			m.Fatalf("never: %s", what)
-		}
-	}
+	waittest.Until(m, what, condition)
 }

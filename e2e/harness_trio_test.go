@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // trio is a cluster of three voters, each with a proxy, and a service on all of them.
@@ -105,15 +105,7 @@ func (tr *trio) must(t *testing.T, at int, args ...string) string {
 // await polls until condition returns true.
 func (tr *trio) await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for !condition() {
-		if time.Now().After(deadline) || tr.ctx.Err() != nil {
-			t.Fatalf("not within %s: %s", patience, what)
-		}
-		<-tick.C
-	}
+	failOn(t, waittest.Poll(tr.ctx, patience, what, waittest.Check(condition)))
 }
 
 // serving returns the healthy instances of the active revision with their nodes, according to a node; nil if that

@@ -15,7 +15,7 @@ import (
 // TestGoInstall simulates a release: it installs the programs with go install from a repository with the sources of the working tree, and runs a
 // service with them.
 func TestGoInstall(t *testing.T) {
-	soak.Only(t) // compiles all packages of the daemon again
+	soak.Only(t, soak.Full) // compiles all packages of the daemon again
 	t.Parallel()
 	source, bin := t.TempDir(), t.TempDir()
 	git := func(args ...string) string {

@@ -119,7 +119,7 @@ func TestI5NothingIsDestroyedInUse(t *testing.T) {
 			streams[i].Pace, streams[i].Rate = 500*time.Millisecond, 20
 		}
 	}
-	customers, err := load.Start(t.Context(), load.Config{Target: c.listen, RevisionHeader: load.ShopRevisionHeader, Streams: streams})
+	customers, err := load.Start(t.Context(), load.Config{Timeout: time.Minute, Target: c.listen, RevisionHeader: load.ShopRevisionHeader, Streams: streams})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -97,6 +97,7 @@ func noneFailed(t *testing.T, served int64, failed []string) {
 
 // TestI8Calls replaces a service that another one calls, rolls it back, scales it, and kills instard and the compute driver. No request fails.
 func TestI8Calls(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	program, err := buildCalls()
@@ -217,6 +218,7 @@ func TestCallWakesService(t *testing.T) {
 
 // TestCallWakesServiceOfEnvironment does the same with a call that leads to one revision.
 func TestCallWakesServiceOfEnvironment(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	callSleeper(t, `environment "shop" { services = ["web", "api"] }`)
 }

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // maintained is a cluster of three nodes whose machines need a restart until their maintenance command has run. The
@@ -83,12 +84,8 @@ func (m *maintained) must(t *testing.T, args ...string) string {
 
 func (m *maintained) await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !condition(); <-tick.C {
-		if time.Now().After(deadline) || m.ctx.Err() != nil {
-			t.Fatalf("not within %s: %s\n%s", patience, what, m.must(t, "patch", "list"))
-		}
+	if err := waittest.Poll(m.ctx, patience, what, waittest.Check(condition)); err != nil {
+		t.Fatalf("%v\n%s", err, m.must(t, "patch", "list"))
 	}
 }
 
@@ -149,6 +146,7 @@ func (m *maintained) over(t *testing.T, id string) core.Patch {
 
 // Machines are patched one after the other, that of the leader last. A daemon that restarts during the command finds it again.
 func TestMachinesAreBroughtUpToDate(t *testing.T) {
+	soak.Only(t)
 	m := newMaintained(t)
 	leader, err := m.Leader(m.ctx)
 	if err != nil {
@@ -194,6 +192,7 @@ func TestMachinesAreBroughtUpToDate(t *testing.T) {
 
 // If the maintenance command fails, the patch ends and the node stays drained. A patch never ends the drain of an operator.
 func TestMachineThatCannotBeUpdated(t *testing.T) {
+	soak.Only(t)
 	m := newMaintained(t)
 	m.file(t, "n2.fail", true)
 	p := m.over(t, m.begin(t, "n2"))

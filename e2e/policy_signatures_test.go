@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
@@ -26,6 +27,7 @@ policy "signed" {
 // TestDockerSignatures: a policy refuses an image until it is signed with the command in the error message. A policy with another key finds the
 // running service.
 func TestDockerSignatures(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newDockerCluster(t)
 	registry, err := c.engine.StartRegistry(c.Context(), false)

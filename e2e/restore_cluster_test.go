@@ -12,11 +12,13 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // A running cluster is restored from a snapshot, then a lost one, and then a lost one with automatic approval. The running instances are adopted each time,
 // and no request through any node fails.
 func TestClusterComesBackFromASnapshot(t *testing.T) {
+	soak.Only(t)
 	t.Parallel() // mostly waits
 	tr := newTrio(t)
 	before := tr.settled(t, 0, 3)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // analysed is a shop whose new revisions are compared with the old one.
@@ -53,6 +54,7 @@ var analysisRounds = flag.Int("analysis-rounds", 4, "versions of each kind in Te
 // TestAnalysis gives customers good and bad versions of the shop. Every bad one is rolled back, no good one is, and no more than
 // the canary's share of the requests reaches a bad one.
 func TestAnalysis(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	if testing.Short() {
 		compareVersions(t, 1)
@@ -132,6 +134,7 @@ func shareOf(records []load.Record, revision int) (reached, all int) {
 // TestAnalysisWithoutData has no customers, and kills the daemon in the middle of a step. Nothing is promoted before there is
 // enough data.
 func TestAnalysisWithoutData(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	a := analysed{newCluster(t)}
 	a.apply("version=1", "pause=1s")

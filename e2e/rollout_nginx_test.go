@@ -9,11 +9,13 @@ import (
 
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // TestNginxConfigurationIsReplaced replaces the configuration of nginx twice. Every request gets the old or the new page.
 func TestNginxConfigurationIsReplaced(t *testing.T) {
 	t.Parallel()
+	need.Program(t, "nginx")
 	c := newCluster(t)
 	apply := func(greeting string) {
 		t.Helper()
@@ -33,7 +35,7 @@ func TestNginxConfigurationIsReplaced(t *testing.T) {
 		return nil
 	}
 	customers, err := load.Start(t.Context(), load.Config{
-		Target: c.listen, RevisionHeader: load.ShopRevisionHeader, Streams: []load.Stream{
+		Timeout: time.Minute, Target: c.listen, RevisionHeader: load.ShopRevisionHeader, Streams: []load.Stream{
 			{Kind: load.KeepAlive, Rate: 60, Users: 8, Path: "/", Check: welcome},
 			{Kind: load.KeepAlive, Rate: 10, Users: 2, Path: "/large/file", Check: large},
 			{Kind: load.Fresh, Rate: 30, Path: "/", Check: welcome},

@@ -6,11 +6,13 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestRollingWithoutFailedRequests replaces six instances step by step under load, and kills instard during the rollout. Then a revision that becomes
 // unhealthy is rolled back automatically. No request fails (I8), enough instances always serve (I2), and max_surge is never exceeded.
 func TestRollingWithoutFailedRequests(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	rolling := []string{"strategy=rolling", "count=6", "keep_previous=0s"}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/judge"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // scaling applies a version of the shop with automatic scaling.
@@ -19,6 +20,7 @@ func (m *machines) scaling(at int, version string) {
 // TestScalingFollowsTheLoad triples the load on three machines and lowers it again. During the increase, the leader is killed and a new revision is
 // rolled out. No request fails, and there are always enough instances.
 func TestScalingFollowsTheLoad(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	m := newMachines(t)
 	m.scaling(0, "1")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // sleeper is a service on three nodes that scales to zero.
@@ -83,6 +84,7 @@ func (s *sleeper) visit(greeting string, nodes ...int) (wait func()) {
 // also if the leader is killed during that time. A new revision is verified although there are no requests. No request
 // fails.
 func TestServiceWithoutVisitorsHasNoInstance(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	m, ctx := newMembers(t)
 	dir, err := node.TempDir()

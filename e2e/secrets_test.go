@@ -26,6 +26,8 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // secretive is a cluster of three voters and a worker without instances. Its service returns its secret in every
@@ -41,6 +43,7 @@ type secretive struct {
 // TestSecretsAreNowhereElse searches for the values of secrets in all files and answers of instar, while the secrets change, are rolled back, deleted,
 // and restored from a snapshot, and while nodes fail.
 func TestSecretsAreNowhereElse(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	m, ctx := neighbours(t, func(o *node.ClusterOptions) { o.Workers = 1 })
 	s := &secretive{T: t, members: m, ctx: ctx, dir: filepath.Dir(m.Nodes[0].DataDir())}
@@ -141,7 +144,7 @@ func (s *secretive) must(args ...string) string {
 
 func (s *secretive) await(what string, ok func() bool) {
 	s.Helper()
-	(&trio{members: s.members, ctx: s.ctx}).await(s.T, what, ok)
+	waittest.Until(s, what, ok)
 }
 
 // set sets the value of a secret, and waits for the rollouts that this causes.

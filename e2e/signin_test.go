@@ -18,6 +18,7 @@ import (
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/identity/sso/ssotest"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 )
 
@@ -89,7 +90,7 @@ func TestSingleSignOn(t *testing.T) {
 	dir, err := node.TempDir()
 	failOn(t, err)
 	certificate, key := filepath.Join(dir, "console.crt"), filepath.Join(dir, "console.key")
-	failOn(t, exec.Command("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=console", "-addext", "subjectAltName=DNS:localhost",
+	failOn(t, exec.Command(need.Program(t, "openssl"), "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=console", "-addext", "subjectAltName=DNS:localhost",
 		"-keyout", key, "-out", certificate).Run())
 	port, err := node.FreePort()
 	failOn(t, err)
@@ -101,6 +102,7 @@ func TestSingleSignOn(t *testing.T) {
 	}})
 	t.Cleanup(func() {
 		failOn(t, c.Teardown(context.WithoutCancel(ctx)))
+		node.KeepLogs(t, c.Nodes...)
 		failOn(t, os.RemoveAll(dir))
 	})
 	failOn(t, err)

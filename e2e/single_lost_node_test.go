@@ -17,6 +17,7 @@ import (
 // TestSingleOnNodeCutOff: a disconnected node keeps the only instance of a service, which still serves its clients. The instance is not replaced until the
 // node answers or is removed, so two processes never run at the same time.
 func TestSingleOnNodeCutOff(t *testing.T) {
+	soak.Only(t)
 	t.Parallel() // mostly waits
 	tr := emptyTrio(t, built.bin, func(o *node.ClusterOptions) { o.Member = `node_grace = "1s"` })
 	never := tr.neverTwo(t)

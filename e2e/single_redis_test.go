@@ -15,6 +15,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // redisClient writes keys one after the other, and remembers the acknowledged ones.
@@ -81,6 +82,7 @@ func (r *redisClient) more(c *cluster) {
 // TestRedisLosesNothing upgrades and rolls back a Redis during writes, while instard and the compute driver are killed. No acknowledged write is lost,
 // and two servers never run at the same time.
 func TestRedisLosesNothing(t *testing.T) {
+	need.Program(t, "redis-server")
 	t.Parallel()
 	c := newCluster(t)
 	file := filepath.Join(c.dir, "redis.hcl")

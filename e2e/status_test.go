@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // answerLimit is the time limit for a command without a leader. instar promises ten seconds; the rest is for a busy
@@ -28,24 +30,21 @@ const honestLimit = 5 * time.Minute
 // awaitStatus waits until the status of a node is as expected.
 func awaitStatus(ctx context.Context, t *testing.T, n *node.Node, what string, ok func(*core.Status) bool) *core.Status {
 	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		s, err := n.API.Status(ctx)
-		if err == nil && ok(&s) {
-			return &s
+	var s core.Status
+	waittest.For(t, what, func() (err error) {
+		s, err = n.API.Status(ctx)
+		if err == nil && !ok(&s) {
+			return fmt.Errorf("the status is %+v", s)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("never: %s; the last status is %+v, %v", what, s, err)
-		}
-	}
+		return err
+	})
+	return &s
 }
 
 // instar status counts instances as healthy only if clients can reach them. Without a leader it says since when, and the error of every command
 // contains a solution.
 func TestStatusSaysWhatCanBeReached(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c, _ := newMembers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), honestLimit)
@@ -105,6 +104,7 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 // All instances are on one node because the others were drained, and rebalance distributes them again. Then a node leaves the cluster with its
 // proxy. No request fails.
 func TestRebalanceAndDeparture(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c, _ := newMembers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), honestLimit)

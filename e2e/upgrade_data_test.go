@@ -14,7 +14,9 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // releasedDir contains data of earlier versions. A JSON file beside each describes its content. There is also a
@@ -68,6 +70,7 @@ func fixtures(t *testing.T) []fixture {
 // routes have fixed ports, so each daemon runs in its own network.
 func TestDataOfEarlierVersions(t *testing.T) {
 	t.Parallel()
+	need.Root(t)
 	all := fixtures(t)
 	hosts, err := lab.New(t.Context(), len(all))
 	if err != nil {
@@ -224,6 +227,7 @@ func (f *fixture) verifyLog(c *cluster) {
 
 // TestProgramOfEarlierVersions compiles a program for the public packages of an earlier version, and a driver for its sdk, and runs them.
 func TestProgramOfEarlierVersions(t *testing.T) {
+	soak.Only(t, soak.Upgrade)
 	t.Parallel()
 	module := t.TempDir()
 	if err := os.CopyFS(module, os.DirFS(filepath.Join(releasedDir, "program"))); err != nil {

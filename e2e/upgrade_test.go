@@ -19,12 +19,11 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
-
-// lastRelease is the commit of the previous release.
-const lastRelease = "833ccbfc"
 
 // releasedPrograms are the programs of the release that the tests run.
 var releasedPrograms = []string{"instard", "instar", "instar-compute-process", "instar-traffic-proxy"}
@@ -32,6 +31,9 @@ var releasedPrograms = []string{"instard", "instar", "instar-compute-process", "
 // releasedBinaries builds the previous release from the history of the repository, once for each machine.
 func releasedBinaries(t *testing.T) string {
 	t.Helper()
+	last, err := os.ReadFile(filepath.Join(releasedDir, "last"))
+	failOn(t, err)
+	lastRelease := strings.TrimSpace(string(last))
 	cache, err := os.UserCacheDir()
 	failOn(t, err)
 	bin := filepath.Join(cache, "instar", "released", lastRelease+"-"+runtime.Version())
@@ -75,6 +77,8 @@ type site struct {
 
 func newSite(t *testing.T, bin string) *site {
 	t.Helper()
+	need.Root(t)
+	need.Processor(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	t.Cleanup(cancel)
 	dir, err := node.TempDir()
@@ -121,11 +125,7 @@ func (s *site) tearDown() {
 	defer cancel()
 	var errs []error
 	if s.Cluster != nil {
-		if s.Failed() {
-			for i, n := range s.Nodes {
-				s.Logf("the last words of %s:\n%s", s.Names[i], n.Log(40))
-			}
-		}
+		node.KeepLogs(s, s.Nodes...)
 		errs = append(errs, s.Teardown(ctx))
 	}
 	if s.hosts != nil {
@@ -152,17 +152,12 @@ func (s *site) apply(at int, greeting string, more ...string) {
 // await polls until lacking returns an empty text.
 func (s *site) await(what string, lacking func() string) {
 	s.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); ; <-tick.C {
-		lack := lacking()
-		if lack == "" {
-			return
+	waittest.For(s, what, func() error {
+		if lack := lacking(); lack != "" {
+			return errors.New(lack)
 		}
-		if time.Now().After(end) || s.ctx.Err() != nil {
-			s.Fatalf("not within %s: %s: %s", patience, what, lack)
-		}
-	}
+		return nil
+	})
 }
 
 // oldDriver returns the name of a driver process on machine i whose binary has been replaced.
@@ -228,7 +223,7 @@ func (s *site) unreached(i int) string {
 // TestUpgradeFromTheLastRelease replaces the binaries of three machines, one after the other, under load. The drivers are upgraded, too, the instances keep
 // running and stay reachable from every machine, and no request fails.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
-	soak.Only(t) // building the previous release takes minutes
+	soak.Only(t, soak.Upgrade) // building the previous release takes minutes
 	t.Parallel()
 	s := newSite(t, releasedBinaries(t))
 	s.apply(1, "hello")
@@ -259,7 +254,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 // TestUpgradeInTheMiddleOfRollouts replaces the binaries of each machine during a rollout, which a leader of another version may continue. All rollouts
 // succeed, and no request fails.
 func TestUpgradeInTheMiddleOfRollouts(t *testing.T) {
-	soak.Only(t) // building the previous release takes minutes
+	soak.Only(t, soak.Upgrade) // building the previous release takes minutes
 	t.Parallel()
 	s := newSite(t, releasedBinaries(t))
 	s.apply(1, "hello")

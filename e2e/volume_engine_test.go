@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	mobyclient "github.com/moby/moby/client"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestEngineVolume upgrades and rolls back a database whose data is in a named volume of Docker, while clients write. No write is lost. The volume
 // stays when the service is deleted. A volume that the node does not allow is refused, and so is a driver without an engine.
 func TestEngineVolume(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := dockerClusterBehind(t, "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\nvolumes {\n  allow = [\"engine:sales\"]\n}")
 	c.importLedger()

@@ -10,10 +10,12 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // applyRedis deploys a Redis with a volume as the service shop. more is added to the declaration.
 func (c *cluster) applyRedis(more string) *redisClient {
+	need.Program(c, "redis-server")
 	c.Helper()
 	file := filepath.Join(c.dir, "redis.hcl")
 	text := fmt.Sprintf(`service "shop" {

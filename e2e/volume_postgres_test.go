@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // postgres is a PostgreSQL behind a route, and a client that sells: each sale is a row.
@@ -51,6 +52,7 @@ func (p *postgres) sell(ctx context.Context) {
 
 // TestPostgresSnapshot takes a snapshot of a PostgreSQL under writes. After its restore, the database has every row that was acknowledged before.
 func TestPostgresSnapshot(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	servers, err := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")

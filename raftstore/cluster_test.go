@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // cluster has three stores with an in-memory network, for tests that need several nodes and network failures.
@@ -65,19 +66,9 @@ func (c *cluster) cut(node int) {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("after 2 m: %s is not so", what)
-		}
-		<-time.After(2 * time.Millisecond)
-	}
-}
-
 func (c *cluster) leader(not int) (leader int) {
 	c.t.Helper()
-	eventually(c.t, "there is a leader", func() bool {
+	waittest.Until(c.t, "there is a leader", func() bool {
 		for i, s := range c.stores {
 			if i != not && s != nil && s.IsLeader() {
 				leader = i
@@ -93,7 +84,7 @@ func (c *cluster) leader(not int) (leader int) {
 func (c *cluster) write(id string, not int) core.Receipt {
 	c.t.Helper()
 	var receipt core.Receipt
-	eventually(c.t, "the write "+id+" is committed", func() bool {
+	waittest.Until(c.t, "the write "+id+" is committed", func() bool {
 		var err error
 		receipt, err = c.stores[c.leader(not)].Propose(c.t.Context(), writeTxn(id, "x"))
 		if err != nil && !core.Retryable(err) {
@@ -115,7 +106,7 @@ func TestClusterAgrees(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, s := range c.stores {
-		eventually(t, name(i)+" has caught up", func() bool { return s.Seq() == 30 })
+		waittest.Until(t, name(i)+" has caught up", func() bool { return s.Seq() == 30 })
 		if got, err := s.Head(t.Context()); err != nil || got != head {
 			t.Errorf("%s has %+v, the leader %+v", name(i), got, head)
 		}
@@ -153,7 +144,7 @@ func TestLeaderIsCutOff(t *testing.T) {
 			return ctx.Err()
 		})
 	}()
-	eventually(t, "the leader's work runs", func() bool { return runs.Load() == 1 })
+	waittest.Until(t, "the leader's work runs", func() bool { return runs.Load() == 1 })
 
 	c.cut(old)
 	// A leader without a majority cannot commit: either the result is unknown, or the leader has already stepped down.
@@ -163,13 +154,13 @@ func TestLeaderIsCutOff(t *testing.T) {
 	if code := core.CodeOf(err); code != core.CodeTimeout && code != core.CodeNotLeader {
 		t.Errorf("the cut-off leader answered %v", err)
 	}
-	eventually(t, "the leader's work has ended", func() bool { return ends.Load() == 1 && !s.IsLeader() })
+	waittest.Until(t, "the leader's work has ended", func() bool { return ends.Load() == 1 && !s.IsLeader() })
 	c.write("second", old)
 
 	c.connect(0, 1, 2)
 	want := c.write("lost?", -1) // the same request id is committed once, whatever happened before
 	for i, s := range c.stores {
-		eventually(t, name(i)+" has caught up", func() bool { return s.Seq() >= want.Seq })
+		waittest.Until(t, name(i)+" has caught up", func() bool { return s.Seq() >= want.Seq })
 		if got, err := s.Get(t.Context(), core.KindService, "lost?", 0); err != nil || got.Seq != want.Seq {
 			t.Errorf("%s: %+v, %v", name(i), got, err)
 		}
@@ -204,7 +195,7 @@ func TestFollowerBehindTheLog(t *testing.T) {
 	s := openStore(t, Config{Dir: c.dirs[down], Node: name(down), Transport: c.transports[down], tune: smallLogs, segmentBytes: clusterSegment})
 	c.stores[down] = s
 	c.connect(0, 1, 2)
-	eventually(t, "the node has caught up", func() bool { return s.Seq() >= last.Seq })
+	waittest.Until(t, "the node has caught up", func() bool { return s.Seq() >= last.Seq })
 	if position := s.machine.Position(); position.Installed == 0 {
 		t.Fatalf("the node caught up without a snapshot: %+v", position)
 	}
@@ -212,7 +203,7 @@ func TestFollowerBehindTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	after := c.write("after", -1)
-	eventually(t, "the node follows", func() bool { return s.Seq() >= after.Seq })
+	waittest.Until(t, "the node follows", func() bool { return s.Seq() >= after.Seq })
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +230,7 @@ func TestClusterRestore(t *testing.T) {
 		t.Fatalf("after the restore %+v, the write got %+v", receipt, after)
 	}
 	for i, s := range c.stores {
-		eventually(t, name(i)+" has caught up", func() bool { return s.Origin() == receipt.Origin && s.Seq() == after.Seq })
+		waittest.Until(t, name(i)+" has caught up", func() bool { return s.Origin() == receipt.Origin && s.Seq() == after.Seq })
 		if _, err := s.Get(t.Context(), core.KindService, "second", 0); !core.IsNotFound(err) {
 			t.Errorf("%s still has what the restore took back: %v", name(i), err)
 		}

@@ -18,7 +18,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/raftstore/forward"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -159,7 +161,7 @@ func (p *processes) write(id, not string) (receipt core.Receipt) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	eventually(p.t, "the write "+id+" is committed", func() bool {
+	waittest.Until(p.t, "the write "+id+" is committed", func() bool {
 		for node := range p.running {
 			if node == not {
 				continue
@@ -182,7 +184,7 @@ func (p *processes) write(id, not string) (receipt core.Receipt) {
 
 func (p *processes) leader() (leader string) {
 	p.t.Helper()
-	eventually(p.t, "there is a leader", func() bool {
+	waittest.Until(p.t, "there is a leader", func() bool {
 		for node := range p.running {
 			ctx, cancel := context.WithTimeout(p.t.Context(), 2*time.Second)
 			progress, err := p.client.Progress(ctx, p.peer(node))
@@ -199,7 +201,7 @@ func (p *processes) leader() (leader string) {
 
 func (p *processes) caughtUp(node string, seq uint64) {
 	p.t.Helper()
-	eventually(p.t, node+" has caught up", func() bool {
+	waittest.Until(p.t, node+" has caught up", func() bool {
 		progress, err := p.client.Progress(p.t.Context(), p.peer(node))
 		return err == nil && progress.Seq >= seq
 	})
@@ -208,6 +210,7 @@ func (p *processes) caughtUp(node string, seq uint64) {
 // TestFailover kills and stops leaders, and measures the time until the next committed write.
 func TestFailover(t *testing.T) {
 	t.Parallel() // it mostly waits for elections
+	need.Processor(t)
 	p := newProcesses(t)
 	var writes []acked
 	count := 0

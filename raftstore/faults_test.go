@@ -13,11 +13,13 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // TestFaults injects random faults into each cluster. INSTAR_FAULTS sets the duration, and INSTAR_SEED repeats a
 // schedule.
 func TestFaults(t *testing.T) {
+	need.Processor(t)
 	length, seed := time.Minute, rand.Uint64()
 	if testing.Short() {
 		length = 4 * time.Second

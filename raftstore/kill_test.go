@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/raftstore/fsm"
 )
 
@@ -143,6 +144,7 @@ func runAndKill(t *testing.T, dir string, after int) []acked {
 // acknowledged write of all rounds with its receipt.
 func TestI6AcknowledgedWritesSurviveKills(t *testing.T) {
 	t.Parallel() // it mostly waits for processes
+	need.Processor(t)
 	rounds := 30
 	if testing.Short() {
 		rounds = 10

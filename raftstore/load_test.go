@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // TestFreshNodeGetsTheStateUnderLoad adds a node to a cluster that has truncated most of its log, over a slow connection,
@@ -52,7 +53,7 @@ func TestFreshNodeGetsTheStateUnderLoad(t *testing.T) {
 	if err := leader.AddNonvoter(t.Context(), "n2", c.network.raft["n2"]); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the fresh node has the state", func() bool { return fresh.machine.Position().Installed > 0 })
+	waittest.Until(t, "the fresh node has the state", func() bool { return fresh.machine.Position().Installed > 0 })
 	took := time.Since(began)
 	cancel()
 	writer.Wait()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/raftstore/forward"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // nodes are stores that are connected over loopback TCP, with forwarding.
@@ -113,7 +114,7 @@ func (c *nodes) isolate(name string) {
 
 func (c *nodes) leader(not ...string) (leader *node) {
 	c.t.Helper()
-	eventually(c.t, "there is a leader", func() bool {
+	waittest.Until(c.t, "there is a leader", func() bool {
 	search:
 		for name, n := range c.running {
 			for _, no := range not {
@@ -134,7 +135,7 @@ func (c *nodes) leader(not ...string) (leader *node) {
 func (c *nodes) follower() (follower *node) {
 	c.t.Helper()
 	leader := c.leader()
-	eventually(c.t, "there is a follower", func() bool {
+	waittest.Until(c.t, "there is a follower", func() bool {
 		for _, n := range c.running {
 			if n.Leader() == leader.Node() && n != leader {
 				follower = n
@@ -149,7 +150,7 @@ func (c *nodes) follower() (follower *node) {
 func (c *nodes) write(n *node, id string) core.Receipt {
 	c.t.Helper()
 	var receipt core.Receipt
-	eventually(c.t, "the write "+id+" is committed", func() bool {
+	waittest.Until(c.t, "the write "+id+" is committed", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
 		defer cancel()
 		var err error
@@ -174,7 +175,7 @@ func (c *nodes) agree() core.TreeHead {
 		c.t.Fatal(err)
 	}
 	for name, n := range c.running {
-		eventually(c.t, name+" has caught up", func() bool { return n.Seq() >= seq })
+		waittest.Until(c.t, name+" has caught up", func() bool { return n.Seq() >= seq })
 		if got, err := n.HeadAt(c.t.Context(), seq); err != nil || got != want {
 			c.t.Errorf("%s has %+v, %v; want %+v", name, got, err, want)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/raftstore/fsm"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func testQueue(now func() time.Time) *queue {
@@ -163,7 +164,7 @@ func TestCloseWhileWriting(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "writes come through", func() bool { return s.Seq() > 50 })
+	waittest.Until(t, "writes come through", func() bool { return s.Seq() > 50 })
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // TestRecover permanently loses two of three voters, makes the third a new cluster, and adds a new node to it.
@@ -73,7 +74,7 @@ func TestRecover(t *testing.T) {
 	if err := s.AddNonvoter(t.Context(), fresh, c.network.raft[fresh]); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the fresh node has caught up", func() bool { return n.Seq() >= s.Seq() })
+	waittest.Until(t, "the fresh node has caught up", func() bool { return n.Seq() >= s.Seq() })
 	if err := s.Promote(t.Context(), fresh); err != nil {
 		t.Fatal(err)
 	}

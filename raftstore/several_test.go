@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // TestForwarding writes and reads through every node.
@@ -92,7 +93,7 @@ func TestMembership(t *testing.T) {
 		if err := first.AddNonvoter(t.Context(), name, address); err != nil {
 			t.Errorf("again: %v", err)
 		}
-		eventually(t, name+" has caught up", func() bool { return n.Seq() >= first.Seq() })
+		waittest.Until(t, name+" has caught up", func() bool { return n.Seq() >= first.Seq() })
 		if err := first.Promote(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +132,7 @@ func TestMembership(t *testing.T) {
 		t.Fatal(err)
 	}
 	last := c.write(c.leader("n3"), "moved")
-	eventually(t, "the moved node follows", func() bool { return moved.Seq() >= last.Seq })
+	waittest.Until(t, "the moved node follows", func() bool { return moved.Seq() >= last.Seq })
 
 	leader := c.leader()
 	gone := c.follower()

@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/raftstore/forward"
 	"github.com/instarhq/instar/raftstore/fsm"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func TestInstallsWithoutProgress(t *testing.T) {
@@ -96,7 +97,7 @@ func TestDivergedFollowerStops(t *testing.T) {
 	c := newNodes(t, 3, comparesOften)
 	c.write(c.leader(), "first")
 	bad := c.follower()
-	eventually(t, "it has caught up", func() bool { return bad.Seq() == 1 })
+	waittest.Until(t, "it has caught up", func() bool { return bad.Seq() == 1 })
 	diverge(t, bad)
 	c.write(c.leader(bad.Node()), "second")
 	stopsAsDiverged(t, bad)
@@ -122,7 +123,7 @@ func TestDivergedLeaderStops(t *testing.T) {
 	c.write(c.leader(), "first")
 	bad := c.leader()
 	for _, n := range c.running {
-		eventually(t, "all have caught up", func() bool { return n.Seq() == 1 })
+		waittest.Until(t, "all have caught up", func() bool { return n.Seq() == 1 })
 	}
 	diverge(t, bad)
 	c.write(bad, "second") // this leader skips it, and the others do not

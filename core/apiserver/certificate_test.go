@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core/apiserver"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // A renewal writes two files, which do not match for a moment.
@@ -19,7 +20,7 @@ func TestBrowserCertificateIsRenewed(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"old", "new"} {
-		out, err := exec.Command("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN="+name,
+		out, err := exec.Command(need.Program(t, "openssl"), "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN="+name,
 			"-addext", "subjectAltName=DNS:instar.example.com", "-keyout", file(name+".key"), "-out", file(name+".crt")).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // The script in the manual verifies an export with only Python and openssl.
@@ -72,7 +73,7 @@ func TestScript(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		python := exec.CommandContext(t.Context(), "python3", "check-log.py", "log", "keys", "kept")
+		python := exec.CommandContext(t.Context(), need.Program(t, "python3"), "check-log.py", "log", "keys", "kept")
 		python.Dir = folder
 		out, err := python.CombinedOutput()
 		if (err != nil) != strings.HasPrefix(c.want, "NOT") || !bytes.Contains(out, []byte(c.want)) {

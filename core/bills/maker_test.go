@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/scanner/scannertest"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/scan"
 )
 
@@ -78,19 +79,12 @@ func (c *cluster) service(name, digest string, nodes ...string) {
 // await waits until the bill of a service's artifact meets a condition.
 func (c *cluster) await(digest string, wanted func(core.Bill) bool) core.Bill {
 	c.Helper()
-	watch := c.state.Watch()
-	defer watch.Stop()
-	for {
-		if bill, there := state.Bills.Get(c.state.View(), "docker@"+digest); there && wanted(bill) {
-			return bill
-		}
-		select {
-		case <-watch.Changed():
-			watch.Take()
-		case <-c.Context().Done():
-			c.Fatal("the bill did not come")
-		}
-	}
+	var bill core.Bill
+	waittest.Until(c, "the bill of "+digest, func() (there bool) {
+		bill, there = state.Bills.Get(c.state.View(), "docker@"+digest)
+		return there && wanted(bill)
+	})
+	return bill
 }
 
 // contents has the contents of artifacts by the name of their service, and the attached bills.

@@ -13,6 +13,8 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // member is a node of a test's cluster. It runs in this process.
@@ -33,6 +35,7 @@ type member struct {
 // newMember returns a node that is not running yet. It has no targets, so it needs no teardown.
 func newMember(t *testing.T, name string) *member {
 	t.Helper()
+	need.Processor(t)
 	parent, err := os.MkdirTemp("", "instar-") //nolint:usetesting // the paths of t.TempDir are too long for a socket
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +145,7 @@ func (m *member) api() *client.Client {
 
 func (m *member) await(what string, ok func() bool) {
 	m.Helper()
-	(&dir{T: m.T}).await(what, ok)
+	waittest.Until(m, what, ok)
 }
 
 // ready waits until the replica of the node is current.

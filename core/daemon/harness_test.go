@@ -22,6 +22,7 @@ import (
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/teardown"
 	e2enode "github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // limit is the timeout for conditions that normally need a second.
@@ -192,16 +193,7 @@ func (d *dir) snapshot() string {
 // await polls until ok returns true.
 func (d *dir) await(what string, ok func() bool) {
 	d.Helper()
-	deadline := time.After(limit)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			d.Fatalf("not within %s: %s", limit, what)
-		}
-	}
+	waittest.Until(d, what, ok)
 }
 
 // wantCode fails unless err has the code.

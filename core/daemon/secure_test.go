@@ -21,6 +21,7 @@ import (
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // secureNode is a cluster with one node, whose API uses TLS.
@@ -86,20 +87,7 @@ func newSecureNodeIn(d *dir, targets []daemon.Target) *secureNode {
 
 func (n *secureNode) until(what string, try func() error) {
 	n.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.Fatalf("%s: %v", what, err)
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-n.Context().Done():
-		}
-	}
+	waittest.For(n, what, try)
 }
 
 func (n *secureNode) open(token string) *client.Client {

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/driverhost"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // bad has every driver that cannot be described, with a part of the expected reason.
@@ -113,7 +114,7 @@ func TestBadDriversMarkOnlyTheirTargets(t *testing.T) {
 			t.Errorf("open %s: %v, want %q", name, err, reason)
 		}
 	}
-	eventually(t, patience, "good and panics healthy", func() bool {
+	waittest.Until(t, "good and panics healthy", func() bool {
 		n := 0
 		for _, target := range h.Targets() {
 			if target.Healthy {
@@ -177,7 +178,7 @@ func TestHangingCallsMarkTheTarget(t *testing.T) {
 		t.Errorf("open stuck: %v", err)
 	}
 	open(t, h, driverhost.TargetConfig{Kind: core.DriverCompute, Driver: "deaf", Name: "local"})
-	eventually(t, patience, "the reason of deaf", func() bool {
+	waittest.Until(t, "the reason of deaf", func() bool {
 		return strings.Contains(h.Targets()[0].Reason, "did not answer Probe within")
 	})
 }
@@ -190,10 +191,10 @@ func TestStoppedProcessIsReplaced(t *testing.T) {
 	healthy(t, h)
 	old := pid(t, cfg)
 	kill(t, old, syscall.SIGSTOP)
-	eventually(t, patience, "target unhealthy", func() bool {
+	waittest.Until(t, "target unhealthy", func() bool {
 		return strings.Contains(h.Targets()[0].Reason, "does not answer")
 	})
-	eventually(t, patience, "another process", func() bool {
+	waittest.Until(t, "another process", func() bool {
 		now, err := findPID(cfg)
 		return err == nil && now != old
 	})

@@ -207,15 +207,3 @@ func note(text string) json.RawMessage {
 
 // patience is the timeout for conditions that need a second on an idle machine.
 const patience = 2 * time.Minute
-
-// eventually polls until ok returns true. After the timeout, it fails the test with a description of the condition.
-func eventually(t *testing.T, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", limit, what)
-		}
-		<-time.After(10 * time.Millisecond)
-	}
-}

@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/driverhost"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -104,7 +105,7 @@ func TestDriverThatHoldsItsStateIsReplaced(t *testing.T) {
 		}
 	}
 	before := calls.Load()
-	eventually(t, 10*time.Second, "calls to the new process", func() bool { return calls.Load() > before })
+	waittest.Until(t, "calls to the new process", func() bool { return calls.Load() > before })
 	stop()
 	if err := <-failed; err != nil {
 		t.Errorf("a call failed during the upgrade: %v", err)
@@ -120,7 +121,7 @@ func TestOldDriverComesBack(t *testing.T) {
 			cfg, h, c := openAlone(t)
 			old := running(h)
 			upgradeAlone(t, cfg, fault)
-			eventually(t, time.Minute, "the old version, healthy, with the reason", func() bool {
+			waittest.Until(t, "the old version, healthy, with the reason", func() bool {
 				target := h.Targets()[0]
 				return target.Healthy && strings.Contains(target.Reason, "old version") && running(h) == old
 			})
@@ -128,7 +129,7 @@ func TestOldDriverComesBack(t *testing.T) {
 				t.Errorf("the old driver does not answer: %v", err)
 			}
 			want := upgradeAlone(t, cfg, "better")
-			eventually(t, time.Minute, "the repaired build", func() bool { return running(h) == want && h.Targets()[0].Reason == "" })
+			waittest.Until(t, "the repaired build", func() bool { return running(h) == want && h.Targets()[0].Reason == "" })
 		})
 	}
 }
@@ -138,7 +139,7 @@ func TestStatusNamesTheBinaryThatIsNotAccepted(t *testing.T) {
 	t.Parallel()
 	cfg, h, _ := openAlone(t)
 	installAs(t, cfg.PluginDirs[0], "instar-compute-alone", "better")
-	eventually(t, time.Minute, "a reason", func() bool {
+	waittest.Until(t, "a reason", func() bool {
 		target := h.Targets()[0]
 		return target.Healthy && strings.Contains(target.Reason, "old version") && strings.Contains(target.Reason, "instard lock")
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/driverhost"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func config(t *testing.T, plugins string) driverhost.Config {
@@ -58,7 +59,7 @@ func open(t *testing.T, h *driverhost.Host, cfg driverhost.TargetConfig) {
 
 func healthy(t *testing.T, h *driverhost.Host) {
 	t.Helper()
-	eventually(t, patience, "all targets healthy", func() bool {
+	waittest.Until(t, "all targets healthy", func() bool {
 		for _, target := range h.Targets() {
 			if !target.Healthy {
 				return false
@@ -181,7 +182,7 @@ func TestKilledDriverComesBack(t *testing.T) {
 	if err := <-watching; sdk.CodeOf(err) != sdk.CodeUnavailable {
 		t.Errorf("watch ended with %v", err)
 	}
-	eventually(t, patience, "target unhealthy", func() bool { return !h.Targets()[0].Healthy })
+	waittest.Until(t, "target unhealthy", func() bool { return !h.Targets()[0].Healthy })
 	if _, err := c.Inspect(t.Context(), "web-1"); sdk.CodeOf(err) != sdk.CodeUnavailable {
 		t.Errorf("call without a process: %v", err)
 	}
@@ -208,7 +209,7 @@ func TestSoundDriverComesBackAtOnce(t *testing.T) {
 		healthy(t, h)
 		before := pid(t, cfg)
 		kill(t, before, syscall.SIGKILL)
-		eventually(t, patience, "a line on the next attempt", func() bool { return strings.Contains(log.String(), "next_attempt=") })
+		waittest.Until(t, "a line on the next attempt", func() bool { return strings.Contains(log.String(), "next_attempt=") })
 		if got := log.String(); !strings.Contains(got, want) || (want == "next_attempt=" && strings.Contains(got, "=0s")) {
 			t.Errorf("want %s in %s", want, got)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/driverhost"
 	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func TestLockFile(t *testing.T) {
@@ -89,7 +90,7 @@ func TestWithoutAutoLockNothingIsLaunched(t *testing.T) {
 	}
 	binary := filepath.Join(cfg.PluginDirs[0], "instar-compute-good")
 	want := fmt.Sprintf("instard lock -data-dir %s %s", filepath.Dir(cfg.LockFile), binary)
-	eventually(t, patience, "a reason with a hint", func() bool { return strings.Contains(h.Targets()[0].Reason, want) })
+	waittest.Until(t, "a reason with a hint", func() bool { return strings.Contains(h.Targets()[0].Reason, want) })
 	if _, err := lockfile.Open(cfg.LockFile).Lock(binary); err != nil {
 		t.Fatal(err)
 	}

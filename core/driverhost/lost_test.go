@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core/driverhost"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // The complete state directory is lost while drivers run. The next host launches a new process, and ends the old one when
@@ -37,7 +38,7 @@ func TestLostStateDirectory(t *testing.T) {
 	second := start(t, cfg)
 	open(t, second, good("one"))
 	create(t, compute(t, second), "web-1")
-	eventually(t, patience, "the end of the old process", func() bool { return gone(old) })
+	waittest.Until(t, "the end of the old process", func() bool { return gone(old) })
 	if now := pid(t, cfg); gone(now) {
 		t.Errorf("the new process %d has ended, too", now)
 	}

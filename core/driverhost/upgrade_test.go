@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/driverhost"
 	"github.com/instarhq/instar/core/driverhost/lockfile"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func TestChangedBinaryTakesOver(t *testing.T) {
@@ -46,11 +47,11 @@ func TestChangedBinaryTakesOver(t *testing.T) {
 	if _, err := lockfile.Open(cfg.LockFile).Lock(binary); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, patience, "another process", func() bool { return pid(t, cfg) != old })
+	waittest.Until(t, "another process", func() bool { return pid(t, cfg) != old })
 	if err := <-watching; sdk.CodeOf(err) != sdk.CodeUnavailable {
 		t.Errorf("the stream to the old process ended with %v", err)
 	}
-	eventually(t, patience, "the old process gone", func() bool { return syscall.Kill(old, 0) != nil })
+	waittest.Until(t, "the old process gone", func() bool { return syscall.Kill(old, 0) != nil })
 	healthy(t, h)
 	create(t, compute(t, h), "web-1")
 	lines := configurations(t, cfg.StateDir)
@@ -242,7 +243,7 @@ func TestDriversFollowWhatRuns(t *testing.T) {
 	installAs(t, cfg.PluginDirs[0], "instar-compute-good", "changed")
 	binary := filepath.Join(cfg.PluginDirs[0], "instar-compute-good")
 	want := fmt.Sprintf("instard lock -data-dir %s %s", filepath.Dir(cfg.LockFile), binary)
-	eventually(t, patience, "a line with a hint", func() bool { return strings.Contains(log.String(), want) })
+	waittest.Until(t, "a line with a hint", func() bool { return strings.Contains(log.String(), want) })
 	if _, problems := h.Discover(t.Context()); len(problems) != 1 {
 		t.Errorf("problems with the changed binary: %v", problems)
 	}

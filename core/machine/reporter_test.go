@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // The test binary runs the command, as instard does.
@@ -97,19 +98,16 @@ func (n *node) wantsUpdate() {
 
 func (n *node) until(what string, is func(m *core.Machine) bool) core.Machine {
 	n.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for limit := time.After(2 * time.Minute); ; {
-		m, there := state.Machines.Get(n.state.View(), "n1")
-		if there && is(&m) {
-			return m
+	var m core.Machine
+	waittest.For(n.t, what, func() error {
+		var there bool
+		m, there = state.Machines.Get(n.state.View(), "n1")
+		if !there || !is(&m) {
+			return fmt.Errorf("it is %+v", m)
 		}
-		select {
-		case <-tick.C:
-		case <-limit:
-			n.t.Fatalf("not within two minutes: %s; it is %+v", what, m)
-		}
-	}
+		return nil
+	})
+	return m
 }
 
 func ended(m *core.Machine) bool { return m.Run != nil && !m.Run.Ended.IsZero() }

@@ -3,6 +3,7 @@ package snapshot_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/leader/snapshots"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // scheduling runs schedules until the test ends. Its clock advances only on command.
@@ -45,20 +47,16 @@ func scheduling(t *testing.T, f *fixture) (*state.State, *atomic.Int64) {
 // until waits until the schedule meets a condition.
 func until(t *testing.T, st *state.State, what string, done func(core.Schedule) bool) core.Schedule {
 	t.Helper()
-	deadline := time.After(time.Minute)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		schedule, ok := state.Schedules.Get(st.View(), "nightly")
-		if ok && done(schedule) {
-			return schedule
+	var schedule core.Schedule
+	waittest.For(t, what, func() error {
+		var there bool
+		schedule, there = state.Schedules.Get(st.View(), "nightly")
+		if !there || !done(schedule) {
+			return fmt.Errorf("it is %+v, failing %+v", schedule, schedule.Failing)
 		}
-		select {
-		case <-deadline:
-			t.Fatalf("%s: %+v, failing %+v", what, schedule, schedule.Failing)
-		case <-tick.C:
-		}
-	}
+		return nil
+	})
+	return schedule
 }
 
 // A schedule shows the reason of a failure, and retries. A failed snapshot does not count for the retention.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 var update = flag.Bool("update", false, "write the table of docs/observability.md")
@@ -119,10 +120,7 @@ func TestDocsNameRealMetrics(t *testing.T) {
 
 // promtool, of the Debian package prometheus, reads the rules and tries them.
 func TestAlertRules(t *testing.T) {
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Fatal("install the package prometheus (.ci/setup does): ", err)
-	}
+	promtool := need.Program(t, "promtool")
 	for _, args := range [][]string{{"check", "rules", "alerts.yaml"}, {"test", "rules", "alerts_test.yaml"}} {
 		cmd := exec.CommandContext(t.Context(), promtool, args...)
 		cmd.Dir = docs
@@ -137,7 +135,7 @@ func TestPromtoolReadsMetrics(t *testing.T) {
 	c := newCluster(t, true)
 	c.fill(3, 2, 12)
 	use(c.telemetry)
-	cmd := exec.CommandContext(t.Context(), "promtool", "check", "metrics")
+	cmd := exec.CommandContext(t.Context(), need.Program(t, "promtool"), "check", "metrics")
 	cmd.Stdin = strings.NewReader(c.scrape())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 )
 
@@ -30,6 +31,7 @@ type cluster struct {
 
 func startCluster(t *testing.T, options node.ClusterOptions) *cluster {
 	t.Helper()
+	need.Processor(t)
 	dir, err := node.TempDir()
 	check(t, err)
 	c := &cluster{dir: dir, port: freePort(t)}
@@ -45,6 +47,7 @@ func startCluster(t *testing.T, options node.ClusterOptions) *cluster {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
 		defer cancel()
+		node.KeepLogs(t, c.Nodes...)
 		check(t, c.Teardown(ctx))
 		_ = os.RemoveAll(dir)
 	})

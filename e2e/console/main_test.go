@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // patience is the time limit for what takes seconds on an idle machine.
@@ -33,7 +35,7 @@ var built = struct {
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if built.bin != "" {
+	if built.bin != "" || testing.Short() { // all tests are for make soak
 		os.Exit(m.Run())
 	}
 	if err := prepareAndRun(); err != nil {
@@ -67,10 +69,9 @@ func prepare() (err error) {
 	if _, err := output("../..", "go", append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", built.bin + "/"}, programs...)...); err != nil {
 		return err
 	}
-	if !testing.Short() { // downloads the modules from which TestVulnerabilities builds the scanner
-		if _, err := output("../../plugins/scanner", "go", "list", "-deps", "./cmd/..."); err != nil {
-			return err
-		}
+	// This downloads the modules from which TestVulnerabilities builds the scanner
+	if _, err := output("../../plugins/scanner", "go", "list", "-deps", "./cmd/..."); err != nil {
+		return err
 	}
 	built.axe, err = output("axe", "./install")
 	return err
@@ -95,12 +96,5 @@ func check(t *testing.T, err error) {
 
 // eventually reports whether a condition becomes true within patience.
 func eventually(condition func() bool) bool {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !condition(); <-tick.C {
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
+	return waittest.Poll(context.Background(), patience, "", waittest.Check(condition)) == nil
 }

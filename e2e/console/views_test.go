@@ -53,6 +53,7 @@ func (s *stage) openView(t *testing.T, view string) *tab {
 }
 
 func TestConsole(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	s := startStage(t)
 	t.Run("views", s.testViews)
@@ -114,11 +115,9 @@ func (s *stage) testViews(t *testing.T) {
 		p.visit(view.address)
 		p.see(view.text)
 		p.checkAccessibility()
-		if !testing.Short() {
-			p.emulate(phone, "dark")
-			p.checkAccessibility()
-			p.emulate(desktop, "light")
-		}
+		p.emulate(phone, "dark")
+		p.checkAccessibility()
+		p.emulate(desktop, "light")
 	}
 	p.emulate(phone, "dark")
 	p.click("Menu")

@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func TestHostsAndCuts(t *testing.T) {
+	need.Root(t)
 	l, err := lab.New(t.Context(), 2)
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +33,7 @@ func TestHostsAndCuts(t *testing.T) {
 		return err == nil && conn.Close() == nil
 	}
 	whole := func() bool { return reaches(1, 2) && reaches(2, 1) }
-	await(t, "the hosts reach each other", whole)
+	waittest.Until(t, "the hosts reach each other", whole)
 	for name, do := range map[string]func() error{
 		"one way":   func() error { return l.Cut(t.Context(), 1, 2) },
 		"both ways": func() error { return l.Part(t.Context(), 1, 2) },
@@ -54,17 +57,7 @@ func TestHostsAndCuts(t *testing.T) {
 		if err := errors.Join(l.Heal(t.Context()), l.Unplug(t.Context(), 1, false)); err != nil {
 			t.Fatal(err)
 		}
-		await(t, name+": healed", whole)
-	}
-}
-
-// await polls until isSo returns true.
-func await(t *testing.T, what string, isSo func() bool) {
-	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !isSo(); {
-		if time.Now().After(end) {
-			t.Fatalf("not within two minutes: %s", what)
-		}
+		waittest.Until(t, name+": healed", whole)
 	}
 }
 

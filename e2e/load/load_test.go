@@ -3,11 +3,13 @@ package load
 import (
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func isFine(e Exchange) error {
@@ -117,12 +119,7 @@ func TestIdleCloseIsNoFailure(t *testing.T) {
 }
 
 func TestNoListener(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	target := listener.Addr().String()
-	_ = listener.Close()
+	target := need.ClosedPort(t)
 	streams := []Stream{{Kind: WebSocket, Rate: 100, Users: 2, Path: "/", Session: time.Second}}
 	for _, s := range streamsFor(nil) {
 		streams = append(streams, s)
@@ -146,7 +143,7 @@ func TestSilentServerTimesOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { _, failed := r.Count(); return failed >= 5 })
+	waittest.Until(t, "five failed requests", func() bool { _, failed := r.Count(); return failed >= 5 })
 	result := r.Stop()
 	if got := outcomes(result); got[TransportError] != len(result.Records) {
 		t.Errorf("outcomes %v of %d, want transport errors only", got, len(result.Records))
@@ -167,7 +164,7 @@ func TestStallIsNotOmitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { n, _ := r.Count(); return n >= 39 })
+	waittest.Until(t, "39 requests", func() bool { n, _ := r.Count(); return n >= 39 })
 	result := r.Stop()
 	slow := 0
 	for _, record := range result.Records {

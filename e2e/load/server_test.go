@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // serve serves HTTP/1.1 and HTTP/2 on a free port.
@@ -98,20 +100,8 @@ func run(t *testing.T, target string, n int, streams ...Stream) *Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { got, _ := r.Count(); return got >= n })
+	waittest.Until(t, "the requests", func() bool { got, _ := r.Count(); return got >= n })
 	return r.Stop()
-}
-
-// await polls until condition returns true.
-func await(t *testing.T, condition func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(2 * patience)
-	for !condition() {
-		if time.Now().After(deadline) {
-			t.Fatalf("did not happen within %s", 2*patience)
-		}
-		<-time.After(5 * time.Millisecond)
-	}
 }
 
 func outcomes(r *Result) map[Outcome]int {

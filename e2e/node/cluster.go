@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // ClusterOptions is the configuration of a cluster of several instards.
@@ -270,16 +270,5 @@ func (c *Cluster) logs(lines int) string {
 }
 
 func await(ctx context.Context, what string, ok func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, startLimit)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("not within %s: %s: %w", startLimit, what, ctx.Err())
-		}
-	}
-	return nil
+	return waittest.Poll(ctx, startLimit, what, waittest.Check(ok))
 }

@@ -1,4 +1,5 @@
-// Package soak lets tests check whether they run in `make soak`, which has time for long tests, or in `make test`.
+// Package soak has the marks that give a test to `make soak`. The program marks finds them in the source, so a mark must
+// stand in the test function itself.
 package soak
 
 import (
@@ -7,13 +8,28 @@ import (
 	"testing"
 )
 
-// Only skips a test in `make test`.
-func Only(t testing.TB) {
+// Mark says how a long test runs. Without one, `make soak` runs it with programs that are built as in a release.
+type Mark int
+
+const (
+	// Raced tests have the race detector, also in the programs that they start.
+	Raced Mark = iota
+	// Upgrade tests begin with the last release. `make test-upgrade` runs them, for every change.
+	Upgrade
+	// Full tests run only in `make soak FULL=1`.
+	Full
+)
+
+// Only marks a test that `make test` skips.
+func Only(t testing.TB, _ ...Mark) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("make soak runs it")
 	}
 }
+
+// Again marks a test that `make test` runs in short, and `make soak` at full length.
+func Again(testing.TB, ...Mark) {}
 
 // Race reports whether the programs that a test starts get the race detector. They do if the test has it and runs at full
 // length.

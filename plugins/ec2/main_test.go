@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/plugins/ec2"
 	"github.com/instarhq/instar/plugins/ec2/ec2test"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -162,12 +163,7 @@ func (a *account) inspect(id string) sdk.Instance {
 
 func (a *account) await(what string, condition func() bool) {
 	a.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for tick := time.Tick(20 * time.Millisecond); !condition(); <-tick {
-		if time.Now().After(deadline) {
-			a.Fatalf("timeout while waiting for %s", what)
-		}
-	}
+	waittest.Until(a, what, condition)
 }
 
 func (a *account) awaitLine(id, text string) {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -104,15 +105,12 @@ func wantError(t *testing.T, err error, code sdk.Code, text string) {
 // await waits until the result of get contains a text.
 func await(t sdktest.T, text string, get func() string) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; <-time.After(300 * time.Millisecond) {
-		got := get()
-		if strings.Contains(got, text) {
-			return
+	waittest.For(t, fmt.Sprintf("%q", text), func() error {
+		if got := get(); !strings.Contains(got, text) {
+			return fmt.Errorf("got %q", got)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("got %q, want %q", got, text)
-		}
-	}
+		return nil
+	})
 }
 
 func newName() string { return "t" + strings.ToLower(rand.Text()[:10]) }

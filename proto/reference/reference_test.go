@@ -10,11 +10,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // buf is buf itself, as `make proto` and `make lint` have it.
 func buf(t *testing.T, args ...string) (stdout []byte, err error) {
 	t.Helper()
+	need.Program(t, "npm")
 	tool, err := exec.Command("../../.ci/tool", "buf").Output()
 	if err != nil {
 		t.Fatalf(".ci/tool buf: %v", err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // readings has everything that can be read from a machine, at every record.
@@ -295,7 +296,7 @@ func TestSlowDisk(t *testing.T) {
 		}
 		applied <- nil
 	}()
-	waitFor(t, "Apply waits", func() bool { return pendingBytes(m) >= bound })
+	waittest.Until(t, "Apply waits", func() bool { return pendingBytes(m) >= bound })
 	if size := pendingBytes(m); size > bound+10<<10 {
 		t.Errorf("%d bytes are in memory, %d may be", size, bound)
 	}
@@ -337,16 +338,6 @@ func pendingBytes(m *Machine) int {
 		}
 	}
 	return size
-}
-
-func waitFor(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("after 2 m: %s is not so", what)
-		}
-		<-time.After(time.Millisecond)
-	}
 }
 
 // TestHangingDisk blocks the file permanently: the machine reports that and stops, and reads continue.

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/verify"
 )
 
@@ -86,14 +87,7 @@ func dials(dir string) bool {
 }
 
 func poll(what string, ok func() bool) error {
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(30 * time.Second); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			return fmt.Errorf("not within 30s: %s", what)
-		}
-	}
-	return nil
+	return waittest.Poll(context.Background(), waittest.Limit, what, waittest.Check(ok))
 }
 
 // thing is an instance in the warehouse.

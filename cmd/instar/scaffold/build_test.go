@@ -10,12 +10,14 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/scaffold"
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // The generated module of each kind builds, is formatted, passes vet and its conformance test, and has no unnecessary
 // requirement. This works outside of this repository and without network access. Then the test runs the commands in
 // the README of the module.
 func TestGeneratedModules(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	sdk, err := filepath.Abs("../../../sdk")
 	if err != nil {
@@ -37,9 +39,6 @@ func TestGeneratedModules(t *testing.T) {
 	modules := map[string]scaffold.Options{"nginx": {Kind: core.DriverTraffic, Template: "nginx"}}
 	for _, kind := range scaffold.Kinds {
 		modules[string(kind)] = scaffold.Options{Kind: kind}
-	}
-	if testing.Short() { // make soak builds all
-		modules = map[string]scaffold.Options{string(core.DriverCompute): {Kind: core.DriverCompute}}
 	}
 	for name, o := range modules {
 		t.Run(name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/agent/health"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) string {
@@ -116,15 +117,6 @@ func refuseHTTP1(conn net.Conn, to string) {
 	_, _ = io.Copy(conn, server)
 }
 
-func refused(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
 func TestProbes(t *testing.T) {
 	status := func(code int) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -148,7 +140,7 @@ func TestProbes(t *testing.T) {
 		{"accepted 503", core.CheckHTTP, serve(t, status(503)), []int{503}, ""},
 		{"200 not accepted", core.CheckHTTP, serve(t, status(200)), []int{204}, ": 200 OK"},
 		{"timeout", core.CheckHTTP, serve(t, slow), nil, "no answer within 200ms"},
-		{"refused", core.CheckHTTP, refused(t), nil, ": connection refused: the program does not listen on port.http"},
+		{"refused", core.CheckHTTP, need.ClosedPort(t), nil, ": connection refused: the program does not listen on port.http"},
 		{"closed", core.CheckHTTP, raw(t, "", false), nil, "closed before an answer came"},
 		{"interim answers", core.CheckHTTP, raw(t, "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n", true), nil, ""},
 		{"chunked twice", core.CheckHTTP, raw(t, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", false), nil, ""},
@@ -161,7 +153,7 @@ func TestProbes(t *testing.T) {
 		{"tcp, the server waits", core.CheckTCP, raw(t, "", true), nil, ""},
 		{"tcp, the server speaks first", core.CheckTCP, speaker(t, "220 ready\r\n"), nil, ""},
 		{"tcp, closed at once", core.CheckTCP, speaker(t, ""), nil, "closed at once"},
-		{"tcp refused", core.CheckTCP, refused(t), nil, "connection refused"},
+		{"tcp refused", core.CheckTCP, need.ClosedPort(t), nil, "connection refused"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

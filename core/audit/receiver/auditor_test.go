@@ -14,11 +14,13 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/coretest"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
 // The example in Python accepts records and checkpoints with a valid signature, and lists the checkpoints.
 func TestExampleAuditor(t *testing.T) {
+	need.Program(t, "python3")
 	address := sdktest.FreeAddress(t)
 	_, port, _ := net.SplitHostPort(address)
 	folder := filepath.Join(t.TempDir(), "kept")
@@ -26,7 +28,7 @@ func TestExampleAuditor(t *testing.T) {
 	cmd.Env = []string{"SECRET=between us"}
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
-		t.Fatal("install the package python3 (.ci/setup does): ", err)
+		t.Fatal(err)
 	}
 	defer func() { _ = cmd.Wait() }()
 	defer func() { _ = cmd.Process.Kill() }()

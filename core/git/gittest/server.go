@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // Token gives access to the repository and the APIs.
@@ -23,6 +25,7 @@ const Token = "t0ken-Zq8_of-the-test"
 type T interface {
 	Helper()
 	Fatalf(format string, args ...any)
+	Skipf(format string, args ...any)
 	TempDir() string
 	Cleanup(func())
 }
@@ -114,7 +117,7 @@ func (s *Server) must(err error) {
 func (s *Server) Run(program string, args ...string) string {
 	s.t.Helper()
 	var stderr bytes.Buffer
-	command := exec.Command(program, args...)
+	command := exec.Command(need.Program(s.t, program), args...)
 	command.Dir, command.Env, command.Stderr = s.Work, s.Env, &stderr
 	out, err := command.Output()
 	if err != nil {

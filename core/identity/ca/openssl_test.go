@@ -18,12 +18,13 @@ import (
 
 	"github.com/instarhq/instar/core/identity"
 	"github.com/instarhq/instar/core/identity/ca"
+	"github.com/instarhq/instar/e2e/need"
 )
 
 // openssl runs the tool and returns its output.
 func openssl(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "openssl", args...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), need.Program(t, "openssl"), args...).CombinedOutput()
 	return string(out), err
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/instarhq/instar/core/scanner"
 	"github.com/instarhq/instar/core/scanner/scannertest"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/scan"
 )
 
@@ -120,17 +121,7 @@ func (c *cluster) imports(name, text string) {
 // await waits for a state.
 func (c *cluster) await(what string, is func(*state.View) bool) {
 	c.Helper()
-	watch := c.state.Watch()
-	defer watch.Stop()
-	limit := time.After(5 * time.Minute)
-	for !is(c.state.View()) {
-		select {
-		case <-watch.Changed():
-			watch.Take()
-		case <-limit:
-			c.Fatalf("it does not come to that: %s", what)
-		}
-	}
+	waittest.Until(c, what, func() bool { return is(c.state.View()) })
 }
 
 // compared waits until all bills are compared with the newest advisories.

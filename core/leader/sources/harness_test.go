@@ -22,6 +22,7 @@ import (
 	"github.com/instarhq/instar/core/operations"
 	"github.com/instarhq/instar/core/secrets"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 var admin = core.Meta{Principal: "local:root", Verb: "test"}
@@ -151,15 +152,14 @@ func (c *cluster) view(name string) core.SourceView {
 // await sends webhooks for the source prod until a condition holds.
 func (c *cluster) await(what string, condition func() bool) {
 	c.t.Helper()
-	for deadline := time.After(2 * time.Minute); !condition(); {
-		_ = c.loop.Notify(c.t.Context(), "prod", forge.Webhook{Token: "hook"})
-		select {
-		case <-deadline:
-			v := c.view("prod")
-			c.t.Fatalf("timeout: %s; the source is %s: %s %v %v", what, v.State, v.Message, v.Status.Reporting, v.Status.Planning)
-		case <-time.After(20 * time.Millisecond):
+	waittest.For(c.t, what, func() error {
+		if condition() {
+			return nil
 		}
-	}
+		_ = c.loop.Notify(c.t.Context(), "prod", forge.Webhook{Token: "hook"})
+		v := c.view("prod")
+		return fmt.Errorf("the source is %s: %s %v %v", v.State, v.Message, v.Status.Reporting, v.Status.Planning)
+	})
 }
 
 func (c *cluster) awaitApplied(commit string) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // gate is a proxy between a driver and an engine. After it is armed, the engine creates one more container. The gate
@@ -121,7 +122,7 @@ func (g *gate) cutOff(r *rig, spec sdk.InstanceSpec) {
 	if g.gaveUp.Load() > 0 {
 		r.Errorf("the cancelled Create has waited for the engine")
 	}
-	eventually(r.T, "it tidies up", func() bool { return g.waiting.Load() > 0 || g.gaveUp.Load() > 0 })
+	waittest.Until(r.T, "it tidies up", func() bool { return g.waiting.Load() > 0 || g.gaveUp.Load() > 0 })
 }
 
 // TestCancelledCreateReturnsAtOnce checks that a cancelled Create does not wait for the cleanup at a slow engine. Later

@@ -23,7 +23,7 @@ func TestConformance(t *testing.T) {
 }
 
 func TestConformanceOverGRPC(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	needEngine(t)
 	conforms(t, 1, ofTheEngine, func(t sdktest.T, d *docker.Driver) sdk.Compute { return sdktest.ServeCompute(t, d) })

@@ -9,12 +9,13 @@ import (
 
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // TestCrashInCreate kills the driver's process after each step of Create. After Configure of the next process, no
 // container may be left that was not started. The repeated Create must create exactly one instance.
 func TestCrashInCreate(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	needEngine(t)
 	for _, step := range []string{"mounted", "created", "prepared", "started"} {
@@ -28,7 +29,7 @@ func TestCrashInCreate(t *testing.T) {
 			r.open()
 			if step != "started" {
 				// The next process removes incomplete containers, even if Create is not repeated.
-				eventually(t, "nothing is left of it", func() bool {
+				waittest.Until(t, "nothing is left of it", func() bool {
 					entries, err := os.ReadDir(filepath.Join(r.req.StateDir, "instances"))
 					return err == nil && len(entries) == 0 && len(r.containers()) == 0
 				})
@@ -65,7 +66,7 @@ func TestCrashAndCreateAtOnce(t *testing.T) {
 }
 
 func TestCrashInDestroy(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	needEngine(t)
 	for _, step := range []string{"marked", "stopped", "removed"} {

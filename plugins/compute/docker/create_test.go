@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // everything returns a workload that uses every attribute.
@@ -64,7 +65,7 @@ func TestEverythingOfTheSpec(t *testing.T) {
 	if err != nil || host != engine.Address || port < "31000" || port > "31999" {
 		t.Errorf("http is at %q, %v; want %s and a port of the range", i.Addresses["http"], err, engine.Address)
 	}
-	eventually(t, "it answers", func() bool {
+	waittest.Until(t, "it answers", func() bool {
 		body, err := get(t.Context(), i.Addresses["http"])
 		return err == nil && body == "/tmp"
 	})
@@ -86,7 +87,7 @@ func (r *rig) network(name string) string {
 func (r *rig) printed(id string, want ...string) {
 	r.Helper()
 	var lines []string
-	eventually(r.T, "the instance prints "+want[len(want)-1], func() bool {
+	waittest.Until(r.T, "the instance prints "+want[len(want)-1], func() bool {
 		lines = nil
 		if err := r.driver.Logs(r.Context(), id, sdk.LogOptions{}, func(l sdk.LogLine) error {
 			lines = append(lines, l.Text)
@@ -197,7 +198,7 @@ func TestLimitsHold(t *testing.T) {
 	spec.Resources.Memory = 32 << 20
 	r.create(spec)
 	var i sdk.Instance
-	eventually(t, "the kernel ends it", func() bool {
+	waittest.Until(t, "the kernel ends it", func() bool {
 		i = r.inspect(spec.ID)
 		return i.State == sdk.StateExited
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func (r *rig) healthOf(id string, timeout time.Duration, command ...string) sdk.HealthResult {
@@ -45,7 +46,7 @@ func TestHealthCommands(t *testing.T) {
 			t.Errorf("a command that hangs: %+v", got)
 		}
 	}
-	eventually(t, "the command that hangs has started once", func() bool { return r.exec(spec.ID, "cat", "/tmp/runs") == "run" })
+	waittest.Until(t, "the command that hangs has started once", func() bool { return r.exec(spec.ID, "cat", "/tmp/runs") == "run" })
 	if now := r.inspect(spec.ID); now.Fingerprint != first.Fingerprint {
 		t.Errorf("the commands have changed the instance: %+v", now.Drift)
 	}

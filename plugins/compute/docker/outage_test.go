@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // startEngine starts an engine for one test, which may stop it.
@@ -35,7 +36,7 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 	e := startEngine(t, "--live-restore", "--userland-proxy=false")
 	r := newRig(t, e, "")
 	health := r.probe()
-	eventually(t, "the target is healthy", func() bool { return health().Healthy })
+	waittest.Until(t, "the target is healthy", func() bool { return health().Healthy })
 	spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; n=0; httpd -p $INSTAR_PORT_HTTP -h /tmp; trap 'exit 0' TERM; while true; do n=$((n+1)); echo line $n; sleep 0.1; done"]}`)
 	spec.Ports = []sdk.Port{{Name: "http"}}
 	first := r.create(spec)
@@ -46,7 +47,7 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 	if err := e.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the target is unhealthy", func() bool { h := health(); return !h.Healthy && h.Reason != "" })
+	waittest.Until(t, "the target is unhealthy", func() bool { h := health(); return !h.Healthy && h.Reason != "" })
 	if _, err := get(t.Context(), first.Addresses["http"]); err != nil {
 		t.Errorf("traffic to an instance while dockerd is stopped: %v", err)
 	}
@@ -63,7 +64,7 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 	if err := e.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the target is healthy again", func() bool { return health().Healthy })
+	waittest.Until(t, "the target is healthy again", func() bool { return health().Healthy })
 	if i := r.inspect(spec.ID); i.State != sdk.StateRunning || i.Fingerprint != first.Fingerprint || i.Addresses["http"] != first.Addresses["http"] {
 		t.Errorf("after the restart the instance is %+v, it was %+v", i, first)
 	}
@@ -71,7 +72,7 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 	after := r.create(r.spec(waits))
 	w.saw(t, "an instance that was made afterwards", func(i sdk.Instance) bool { return i.ID == after.ID })
 	had := len(lines())
-	eventually(t, "the output continues", func() bool { return len(lines()) > had+5 })
+	waittest.Until(t, "the output continues", func() bool { return len(lines()) > had+5 })
 	if err := r.driver.Destroy(t.Context(), spec.ID, 5*time.Second); err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +123,7 @@ func TestEngineRestartEndsInstances(t *testing.T) {
 	if seen.Exit == nil || seen.Fingerprint != first.Fingerprint || seen.Addresses["http"] != first.Addresses["http"] {
 		t.Errorf("the end is %+v, the instance was %+v", seen, first)
 	}
-	eventually(t, "Create returns what there is", func() bool {
+	waittest.Until(t, "Create returns what there is", func() bool {
 		again, err := r.driver.Create(t.Context(), spec)
 		return err == nil && again.State == sdk.StateExited
 	})
@@ -131,12 +132,12 @@ func TestEngineRestartEndsInstances(t *testing.T) {
 // TestEngineHangs pauses dockerd with SIGSTOP. Calls must still return when their context ends, and the requests that
 // dockerd finishes later must not create a second instance.
 func TestEngineHangs(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	e := startEngine(t)
 	r := newRig(t, e, "")
 	health := r.probe()
-	eventually(t, "the target is healthy", func() bool { return health().Healthy })
+	waittest.Until(t, "the target is healthy", func() bool { return health().Healthy })
 	w := r.watch()
 	spec := r.spec(waits)
 	if err := e.Freeze(); err != nil {
@@ -148,11 +149,11 @@ func TestEngineHangs(t *testing.T) {
 	if err == nil {
 		t.Error("Create succeeded although the engine hangs")
 	}
-	eventually(t, "the target is unhealthy", func() bool { return !health().Healthy })
+	waittest.Until(t, "the target is unhealthy", func() bool { return !health().Healthy })
 	if err := e.Thaw(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the target is healthy again", func() bool { return health().Healthy })
+	waittest.Until(t, "the target is healthy again", func() bool { return health().Healthy })
 	first := r.create(spec)
 	if again := r.create(spec); again.Fingerprint != first.Fingerprint || len(r.containers()) != 1 {
 		t.Errorf("containers are %v, want one", r.containers())
@@ -169,12 +170,12 @@ func TestEngineComesLater(t *testing.T) {
 	}
 	r := newRig(t, e, "")
 	health := r.probe()
-	eventually(t, "the target is unhealthy", func() bool { h := health(); return !h.Healthy && h.Reason != "" })
+	waittest.Until(t, "the target is unhealthy", func() bool { h := health(); return !h.Healthy && h.Reason != "" })
 	err := r.driver.Watch(t.Context(), func(sdk.Instance) error { return nil })
 	wantCode(t, err, sdk.CodeUnavailable)
 	if err := e.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the target is healthy", func() bool { return health().Healthy })
+	waittest.Until(t, "the target is healthy", func() bool { return health().Healthy })
 	r.create(r.spec(waits))
 }

@@ -13,7 +13,7 @@ import (
 // TestPlatforms checks that a tag with images for several platforms is pinned to the digest of their index, and that a
 // tag without an image for this node is refused.
 func TestPlatforms(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	needEngine(t)
 	registry := startRegistry(t, engine, false)

@@ -32,7 +32,7 @@ func startPodman(t *testing.T, registries ...*dockertest.Registry) *dockertest.E
 
 // TestPodman runs the life cycle of an instance with Podman's compatible socket.
 func TestPodman(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	needEngine(t)
 	podman := startPodman(t)

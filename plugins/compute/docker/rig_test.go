@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/plugins/compute/docker"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // patience is the time limit for operations that must succeed, even on a busy machine.
@@ -218,7 +219,7 @@ func get(ctx context.Context, address string) (string, error) {
 // answers checks that an instance answers with its name.
 func (r *rig) answers(i sdk.Instance) {
 	r.Helper()
-	eventually(r.T, "instance "+i.ID+" answers", func() bool {
+	waittest.Until(r.T, "instance "+i.ID+" answers", func() bool {
 		body, err := get(r.Context(), i.Addresses["http"])
 		return err == nil && body == i.ID
 	})
@@ -228,17 +229,6 @@ func wantCode(t *testing.T, err error, code sdk.Code) {
 	t.Helper()
 	if got := sdk.CodeOf(err); got != code {
 		t.Errorf("got %v (code %q), want code %q", err, got, code)
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", patience, what)
-		}
-		pause := time.NewTimer(20 * time.Millisecond)
-		<-pause.C
 	}
 }
 
@@ -276,7 +266,7 @@ func (r *rig) watch() *watched {
 func (w *watched) saw(t *testing.T, what string, match func(sdk.Instance) bool) sdk.Instance {
 	t.Helper()
 	var found sdk.Instance
-	eventually(t, "Watch reports "+what, func() bool {
+	waittest.Until(t, "Watch reports "+what, func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, i := range w.events {

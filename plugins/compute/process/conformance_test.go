@@ -27,7 +27,7 @@ func TestConformance(t *testing.T) {
 // TestConformance interrupts calls at several times. gRPC does not change these, so one interruption is enough here to
 // test a cancellation over gRPC.
 func TestConformanceOverGRPC(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
 	sdktest.Compute(t, func(t sdktest.T) sdktest.ComputeFixture {
 		f := fixture(t, func(t sdktest.T, d *process.Driver) sdk.Compute { return sdktest.ServeCompute(t, d) })

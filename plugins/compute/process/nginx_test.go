@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -16,7 +17,7 @@ func TestNginx(t *testing.T) {
 	n := newNode(t)
 	spec := n.spec()
 	spec.Config = config(t, map[string]any{
-		"command":     []string{"/usr/sbin/nginx", "-p", ".", "-e", "stderr", "-c", "etc/site.conf", "-g", "daemon off;"},
+		"command":     []string{need.Program(t, "nginx"), "-p", ".", "-e", "stderr", "-c", "etc/site.conf", "-g", "daemon off;"},
 		"stop_signal": "SIGQUIT",
 	})
 	spec.Ports = []sdk.Port{{Name: "http"}}

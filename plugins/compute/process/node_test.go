@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/process"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // patience is the time limit for operations that normally finish at once.
@@ -180,18 +181,7 @@ func (n *node) output(spec sdk.InstanceSpec) []string {
 
 func (n *node) eventually(what string, ok func() bool) {
 	n.Helper()
-	eventually(n.TB, patience, what, ok)
-}
-
-func eventually(t testing.TB, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(limit); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", limit, what)
-		}
-	}
+	waittest.Until(n, what, ok)
 }
 
 // pids reads a file of process numbers, one a line, in the shared directory.

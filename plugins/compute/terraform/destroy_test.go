@@ -18,6 +18,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/terraform"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // gate controls an instance of the module "gate".
@@ -39,7 +40,7 @@ func newGate(t *testing.T, d *terraform.Driver, passed ...string) gate {
 func (g gate) pass(step string) { must(g.t, os.WriteFile(g.dir+"/"+step, nil, 0o600)) }
 
 func (g gate) await(steps string) {
-	await(g.t, steps, func() bool { return content(g.dir+"/steps") == steps })
+	waittest.Until(g.t, steps, func() bool { return content(g.dir+"/steps") == steps })
 }
 
 // destroy destroys the instance, and checks that its resource was created and destroyed once.

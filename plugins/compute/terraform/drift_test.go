@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // TestDrift changes and removes resources of a real provider. A node that has adopted the instance reports them, but
@@ -35,7 +36,7 @@ func TestDrift(t *testing.T) {
 	target["drift_every"] = "200ms"
 	second := open(t, t.TempDir(), target)
 	var drift *sdk.Drift
-	await(t, "drift", func() bool {
+	waittest.Until(t, "drift", func() bool {
 		i, err := second.Inspect(t.Context(), "w-1")
 		must(t, err)
 		drift = i.Drift

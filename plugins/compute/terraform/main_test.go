@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/plugins/compute/terraform"
 	"github.com/instarhq/instar/sdk"
 )
@@ -34,6 +34,7 @@ func tofu(t *testing.T) string {
 	t.Helper()
 	path, err := exec.CommandContext(t.Context(), "../../../.ci/tool", "tofu").Output()
 	if err != nil {
+		need.Program(t, "micromamba")
 		t.Fatalf(".ci/tool tofu: %v", err)
 	}
 	return strings.TrimSpace(string(path))
@@ -103,18 +104,6 @@ func run(t *testing.T, d *terraform.Driver, s sdk.InstanceSpec) sdk.Instance {
 		t.Fatalf("%s, %+v, %v", i.State, i.Exit, err)
 	}
 	return i
-}
-
-// await waits until a condition is true, at most for some minutes.
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(3 * time.Minute); !condition(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("timeout while waiting for %s", what)
-		}
-	}
 }
 
 func must(t *testing.T, err error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/terraform"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/verify"
 )
 
@@ -145,7 +146,7 @@ func TestBackendIsAdded(t *testing.T) {
 	if err := d.Destroy(t.Context(), "w-1", 0); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the end of the program", func() bool { return syscall.Kill(pid, 0) != nil })
+	waittest.Until(t, "the end of the program", func() bool { return syscall.Kill(pid, 0) != nil })
 }
 
 func list(t *testing.T, d *terraform.Driver) []sdk.Instance {
@@ -226,7 +227,7 @@ func TestKilledWithALock(t *testing.T) {
 		created <- i
 	}()
 	folder := filepath.Join(dir, "instances/w-1")
-	await(t, "terraform to create something", func() bool {
+	waittest.Until(t, "terraform to create something", func() bool {
 		_, err := os.Stat(filepath.Join(folder, "work/created"))
 		return err == nil
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // rig is a driver with the specification of one instance.
@@ -116,7 +117,7 @@ func TestGuestOnNetwork(t *testing.T) {
 	address := r.create().Addresses["http"]
 	wantMatch(t, address, `^192.0.2.7:8080$`)
 	client := http.Client{Timeout: patience, Transport: &http.Transport{}}
-	await(t, "the guest answers", func() bool {
+	waittest.Until(t, "the guest answers", func() bool {
 		resp, err := client.Get("http://" + address)
 		if err != nil {
 			return false
@@ -134,7 +135,7 @@ func TestGuestOnNetwork(t *testing.T) {
 	}
 
 	failOn(t, r.driver.Destroy(t.Context(), r.spec.ID, patience))
-	await(t, "the only address of the network is free", func() bool { return !strings.Contains(virsh(t, "net-dhcp-leases", "guests"), "192.0.2.7") })
+	waittest.Until(t, "the only address of the network is free", func() bool { return !strings.Contains(virsh(t, "net-dhcp-leases", "guests"), "192.0.2.7") })
 	last, err := os.ReadFile(filepath.Join(volume, "last"))
 	failOn(t, err)
 	wantMatch(t, string(last), "stopped")
@@ -219,7 +220,7 @@ func TestUnbootableDiskExits(t *testing.T) {
 	failOn(t, exec.Command("qemu-img", "create", "-f", "qcow2", empty, "1M").Run())
 	r := newRig(t, empty, "")
 	r.create()
-	await(t, "the guest exits", func() bool { return r.inspect().State == sdk.StateExited })
+	waittest.Until(t, "the guest exits", func() bool { return r.inspect().State == sdk.StateExited })
 	wantMatch(t, r.inspect().Exit.Message, "failed to boot")
 }
 

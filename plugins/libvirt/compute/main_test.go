@@ -160,14 +160,3 @@ func domainsOf(t sdktest.T, cluster string) (names []string) {
 func script(text string) json.RawMessage {
 	return fmt.Appendf(nil, `{"kernel_args": "loglevel=0 edd=off mitigations=off cryptomgr.notests", "command": ["sh", "-c", %q]}`, text)
 }
-
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !condition(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("timeout while waiting until %s", what)
-		}
-	}
-}

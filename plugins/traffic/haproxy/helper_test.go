@@ -15,10 +15,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	haproxybalancer "github.com/instarhq/instar/e2e/balancer"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -72,6 +74,7 @@ func (b *balancer) foresee(version string) {
 // makeBalancer is like startBalancer, but does not start HAProxy.
 func makeBalancer(t sdktest.T) *balancer {
 	t.Helper()
+	need.Program(t, "haproxy")
 	made, err := haproxybalancer.Make()
 	if err != nil {
 		t.Fatalf("%v", err)
@@ -102,13 +105,7 @@ func (b *balancer) start() {
 // await polls until the condition holds.
 func (b *balancer) await(what string, condition func() bool) {
 	b.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	for pause := 2 * time.Millisecond; !condition(); pause = min(2*pause, 50*time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.Fatalf("not within 30 s: %s", what)
-		}
-		<-time.After(pause)
-	}
+	waittest.Until(b, what, condition)
 }
 
 // configure returns the configuration for this HAProxy. more has further attributes as NAME, VALUE.

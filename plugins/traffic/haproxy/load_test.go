@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/sdk"
@@ -90,7 +91,7 @@ func openMarket(t *testing.T, scale float64) *market {
 	m.timeline = load.NewTimeline(1, time.Now())
 	var err error
 	m.run, err = load.Start(t.Context(), load.Config{
-		Target: m.route.Listen, RevisionHeader: load.ShopRevisionHeader,
+		Timeout: time.Minute, Target: m.route.Listen, RevisionHeader: load.ShopRevisionHeader,
 		Streams: append(load.ShopStreams(scale), load.ShopIdlePosts(scale)),
 	})
 	if err != nil {
@@ -142,8 +143,9 @@ func (m *market) satisfied() {
 }
 
 func TestI8SwitchesUnderLoad(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
+	need.Processor(t)
 	m := openMarket(t, 0.7)
 	m.switchTo(1, true)
 	for n := range 100 {
@@ -154,8 +156,9 @@ func TestI8SwitchesUnderLoad(t *testing.T) {
 }
 
 func TestI8ReloadsUnderLoad(t *testing.T) {
-	soak.Only(t)
+	soak.Only(t, soak.Raced)
 	t.Parallel()
+	need.Processor(t)
 	m := openMarket(t, 0.7)
 	m.switchTo(1, true)
 	for n := range 30 {

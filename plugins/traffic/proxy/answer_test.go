@@ -9,8 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/sdktest"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // carelessAnswers are invalid answers of real servers that HAProxy accepts, too. All have the body "hello".
@@ -69,13 +70,13 @@ func TestReasonOfBadAnswers(t *testing.T) {
 		answer.Store("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 		resp, err := c.Get(r.url("/"))
 		_ = text(t, resp, err)
-		eventually(t, "the reason is gone", func() bool { return r.endpoint().Reason == "" })
+		waittest.Until(t, "the reason is gone", func() bool { return r.endpoint().Reason == "" })
 	})
 }
 
 func TestReasonOfUnreachable(t *testing.T) {
 	r := newRig(t)
-	r.apply(pool(1, sdktest.FreeAddress(t), backend(t, ok)))
+	r.apply(pool(1, need.ClosedPort(t), backend(t, ok)))
 	c := client(t)
 	for range 3 {
 		resp, err := c.Get(r.url("/"))

@@ -12,7 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -109,7 +111,7 @@ func TestPatienceEnds(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
 		r.setPatience(300 * time.Millisecond)
-		r.apply(pool(1, sdktest.FreeAddress(t), sdktest.FreeAddress(t)))
+		r.apply(pool(1, need.ClosedPort(t), need.ClosedPort(t)))
 		began := time.Now()
 		if got := r.sendRequests(c, 30); got[http.StatusServiceUnavailable] != 30 {
 			t.Errorf("answers by status: %v", got)
@@ -152,12 +154,12 @@ func TestWaitingRequestsFollowSwitch(t *testing.T) {
 	t.Parallel()
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
 		r.setPatience(time.Minute)
-		r.apply(pool(1, sdktest.FreeAddress(t)))
+		r.apply(pool(1, need.ClosedPort(t)))
 		answers := make(chan map[int]int, 1)
 		go func() { answers <- r.sendRequests(c, 9) }()
-		eventually(t, "all have tried", func() bool { return r.endpoint().Errors >= 9 })
+		waittest.Until(t, "all have tried", func() bool { return r.endpoint().Errors >= 9 })
 		// A waiting request is in flight only while it dials.
-		eventually(t, "none is in flight", func() bool { return r.endpoint().InFlight == 0 })
+		waittest.Until(t, "none is in flight", func() bool { return r.endpoint().InFlight == 0 })
 		r.apply(pool(2, backend(t, ok)))
 		if got := <-answers; got[http.StatusOK] != 9 {
 			t.Errorf("answers by status: %v", got)
@@ -172,7 +174,7 @@ func TestClientsDisconnectWhileWaiting(t *testing.T) {
 		r.sendRequests(c, 1) // starts the goroutines that live as long as the listener
 		c.CloseIdleConnections()
 		before := runtime.NumGoroutine()
-		r.apply(pool(1, sdktest.FreeAddress(t)))
+		r.apply(pool(1, need.ClosedPort(t)))
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		for range 50 {
@@ -185,10 +187,10 @@ func TestClientsDisconnectWhileWaiting(t *testing.T) {
 				}
 			})
 		}
-		eventually(t, "all wait", func() bool { return r.endpoint().Errors >= 50 })
+		waittest.Until(t, "all wait", func() bool { return r.endpoint().Errors >= 50 })
 		cancel()
 		wg.Wait()
-		eventually(t, "no goroutine is left", func() bool {
+		waittest.Until(t, "no goroutine is left", func() bool {
 			c.CloseIdleConnections()
 			return runtime.NumGoroutine() <= before
 		})

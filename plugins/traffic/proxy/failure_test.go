@@ -13,7 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -21,7 +23,7 @@ func ok(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok")
 
 func TestRefusedDialsGoToOthers(t *testing.T) {
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
-		r.apply(pool(1, sdktest.FreeAddress(t), backend(t, ok)))
+		r.apply(pool(1, need.ClosedPort(t), backend(t, ok)))
 		for range 20 {
 			resp, err := c.Post(r.url("/"), "", io.MultiReader(strings.NewReader("cannot be replayed")))
 			if got := text(t, resp, err); got != "ok" {
@@ -29,7 +31,7 @@ func TestRefusedDialsGoToOthers(t *testing.T) {
 			}
 		}
 		// A client may have its answer a moment before the request counts as ended.
-		eventually(t, "nothing is in flight", func() bool { return r.observe().Pools[0].Endpoints[1].InFlight == 0 })
+		waittest.Until(t, "nothing is in flight", func() bool { return r.observe().Pools[0].Endpoints[1].InFlight == 0 })
 		e := r.observe().Pools[0].Endpoints
 		if e[0].State != sdk.EndpointDown || e[0].Errors == 0 || e[0].Errors > 10 || e[1].State != sdk.EndpointUp || e[1].Errors != 0 || e[1].Requests != 20 {
 			t.Errorf("observed %+v", e)
@@ -96,7 +98,7 @@ func TestEndpointDiesInTheAnswer(t *testing.T) {
 			if n := requests.Load(); n != 1 {
 				t.Errorf("%s: the request was sent %d times", name, n)
 			}
-			eventually(t, name+": one error and nothing in flight", func() bool {
+			waittest.Until(t, name+": one error and nothing in flight", func() bool {
 				e := r.endpoint()
 				return e.Errors == 1 && e.InFlight == 0
 			})
@@ -222,7 +224,7 @@ func TestClientDisconnectIsNoEndpointError(t *testing.T) {
 				t.Fatalf("%s: the endpoint does not see that the client has disconnected", path)
 			}
 		}
-		eventually(t, "nothing is in flight, and no error", func() bool {
+		waittest.Until(t, "nothing is in flight, and no error", func() bool {
 			e := r.endpoint()
 			return e.InFlight == 0 && e.Errors == 0
 		})
@@ -349,7 +351,7 @@ func TestHungUploadEnds(t *testing.T) {
 	})
 	c, _ := r.dial()
 	_, _ = io.WriteString(c, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf")
-	eventually(t, "the request is in flight", func() bool { return r.endpoint().InFlight == 1 })
+	waittest.Until(t, "the request is in flight", func() bool { return r.endpoint().InFlight == 1 })
 	_ = c.Close()
 	select {
 	case err := <-broken:
@@ -359,7 +361,7 @@ func TestHungUploadEnds(t *testing.T) {
 	case <-time.After(parsePatience):
 		t.Fatal("the endpoint does not see that the client has disconnected")
 	}
-	eventually(t, "nothing is in flight, and no error", func() bool {
+	waittest.Until(t, "nothing is in flight, and no error", func() bool {
 		e := r.endpoint()
 		return e.InFlight == 0 && e.Errors == 0
 	})

@@ -206,14 +206,3 @@ func sendToControl(t testing.TB, dir, send string) {
 	_, _ = io.WriteString(c, send)
 	_ = c.Close()
 }
-
-// eventually polls until ok.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(parsePatience); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", parsePatience, what)
-		}
-		<-time.After(time.Millisecond)
-	}
-}

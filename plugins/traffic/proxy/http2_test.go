@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // grpcBackend is a gRPC server with the health service. It supports only HTTP/2.
@@ -132,6 +133,6 @@ func TestDeclaredHTTP2(t *testing.T) {
 		if _ = text(t, resp, err); resp.StatusCode != http.StatusServiceUnavailable {
 			t.Errorf("after its end: %s", resp.Status)
 		}
-		eventually(t, "the endpoint is down", func() bool { return r.endpoint().State == sdk.EndpointDown })
+		waittest.Until(t, "the endpoint is down", func() bool { return r.endpoint().State == sdk.EndpointDown })
 	})
 }

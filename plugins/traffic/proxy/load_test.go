@@ -18,6 +18,8 @@ import (
 
 	"github.com/coder/websocket"
 
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -189,7 +191,7 @@ func (l *load) sockets(r *rig, n int) {
 func (l *load) more(n int64) {
 	l.t.Helper()
 	target := l.sent.Load() + n
-	eventually(l.t, "more requests are answered", func() bool { return l.sent.Load() >= target || l.t.Failed() })
+	waittest.Until(l.t, "more requests are answered", func() bool { return l.sent.Load() >= target || l.t.Failed() })
 }
 
 func (l *load) end() {
@@ -208,6 +210,7 @@ func times(n int) int {
 
 // Many switches under load: no request fails, and each is answered by an active revision.
 func TestSwitchesUnderLoad(t *testing.T) {
+	need.Processor(t)
 	r := newRig(t)
 	addresses := []string{revision(t, 1)}
 	r.apply(pool(1, addresses[0]))
@@ -236,11 +239,12 @@ func TestSwitchesUnderLoad(t *testing.T) {
 	if o := r.observe(); o.Pools[0].Endpoints[0].Errors != 0 {
 		t.Errorf("errors: %+v", o.Pools)
 	}
-	eventually(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
+	waittest.Until(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
 }
 
 // Many cycles of hold and release must lose no request.
 func TestHoldCyclesUnderLoad(t *testing.T) {
+	need.Processor(t)
 	r := newRig(t)
 	r.apply(pool(1, revision(t, 1)))
 	l := startLoad(t, r)
@@ -262,6 +266,7 @@ func TestHoldCyclesUnderLoad(t *testing.T) {
 
 // Adding and removing instances of a pool must lose no request.
 func TestScalingUnderLoad(t *testing.T) {
+	need.Processor(t)
 	r := newRig(t)
 	instances := []string{revision(t, 1), revision(t, 1), revision(t, 1), revision(t, 1)}
 	r.apply(pool(1, instances...))
@@ -274,6 +279,7 @@ func TestScalingUnderLoad(t *testing.T) {
 }
 
 func TestListenerMoves(t *testing.T) {
+	need.Processor(t)
 	r := newRig(t)
 	r.apply(pool(1, revision(t, 1)))
 	old := r.route.Listen

@@ -18,6 +18,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/traffic/proxy"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/launch"
 	"github.com/instarhq/instar/sdk/sdktest"
 	"github.com/instarhq/instar/sdk/wire"
@@ -154,12 +155,12 @@ func TestProcesses(t *testing.T) {
 	second.awaitEnd(t, "after SIGTERM")
 
 	third := start(t, binary, dir)
-	eventually(t, "the third process serves what it found", func() bool { return answers(r) })
+	waittest.Until(t, "the third process serves what it found", func() bool { return answers(r) })
 	third.signal(t, syscall.SIGKILL)
 	third.awaitEnd(t, "after SIGKILL")
 	fourth := start(t, binary, dir)
 	began := time.Now()
-	eventually(t, "the fourth process serves what it found", func() bool { return answers(r) })
+	waittest.Until(t, "the fourth process serves what it found", func() bool { return answers(r) })
 	t.Logf("after SIGKILL: %s from the handshake to the first answer", time.Since(began))
 	if err := fourth.Configure(t.Context(), configure(dir)); err != nil {
 		t.Fatal(err)

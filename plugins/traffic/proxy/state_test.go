@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/proxy"
 	"github.com/instarhq/instar/plugins/traffic/proxy/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 	"github.com/instarhq/instar/sdk/wire"
 )
@@ -43,7 +44,7 @@ func TestServesAgainBeforeConfigure(t *testing.T) {
 	t.Setenv(wire.Handshake.MagicCookieKey, wire.Handshake.MagicCookieValue)
 	d := proxy.New(proxy.WithExit(func() {}), proxy.WithLogger(hclog.NewNullLogger()))
 	t.Cleanup(func() { shut(t, d) })
-	eventually(t, "it answers again", func() bool {
+	waittest.Until(t, "it answers again", func() bool {
 		resp, err := http.Get(r.url("/"))
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 	})
@@ -91,7 +92,7 @@ func TestHoldsAgainAfterRestart(t *testing.T) {
 		_ = resp.Body.Close() // the status is all that counts
 		status <- resp.Status
 	}()
-	eventually(t, "the request waits", func() bool { return r.observe().Held == 1 })
+	waittest.Until(t, "the request waits", func() bool { return r.observe().Held == 1 })
 	r.apply(pool(1, backend(t, ok)))
 	if err := r.driver.Release(t.Context(), "web"); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -96,7 +97,7 @@ func TestWebSocket(t *testing.T) {
 	if err := c.Close(websocket.StatusNormalClosure, ""); err != nil {
 		t.Errorf("closing: %v", err)
 	}
-	eventually(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
+	waittest.Until(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
 }
 
 func TestDrainDeadlineEndsWhatRemains(t *testing.T) {
@@ -135,7 +136,7 @@ func TestDrainDeadlineEndsWhatRemains(t *testing.T) {
 		if _, _, err := ws.Read(ctx); err == nil || ctx.Err() != nil {
 			t.Errorf("after the deadline the WebSocket reads %v", err)
 		}
-		eventually(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
+		waittest.Until(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
 	})
 }
 
@@ -174,7 +175,7 @@ func TestUpgradeKeepsEarlyBytes(t *testing.T) {
 	if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {
 		t.Errorf("then %q, %v", rest, err)
 	}
-	eventually(t, "nothing is in flight", func() bool { return r.endpoint().InFlight == 0 })
+	waittest.Until(t, "nothing is in flight", func() bool { return r.endpoint().InFlight == 0 })
 }
 
 func TestTCP(t *testing.T) {
@@ -210,9 +211,9 @@ func TestTCP(t *testing.T) {
 	inFlight := func(n int) func() bool {
 		return func() bool { return r.observe().Pools[0].Endpoints[1].InFlight == n }
 	}
-	eventually(t, "the finished connections are no longer counted", inFlight(0))
+	waittest.Until(t, "the finished connections are no longer counted", inFlight(0))
 	old, oldIn := r.dial()
-	eventually(t, "the connection is in flight", inFlight(1))
+	waittest.Until(t, "the connection is in flight", inFlight(1))
 	r.apply(pool(2, green))
 	c, in := r.dial()
 	send(c, in, fmt.Sprintf("green took %d", len(data)))
@@ -220,7 +221,7 @@ func TestTCP(t *testing.T) {
 		t.Errorf("draining %+v", o.Draining)
 	}
 	send(old, oldIn, fmt.Sprintf("blue took %d", len(data)))
-	eventually(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
+	waittest.Until(t, "draining has ended", func() bool { return len(r.observe().Draining) == 0 })
 }
 
 func TestTCPHold(t *testing.T) {
@@ -231,7 +232,7 @@ func TestTCPHold(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, in := r.dial()
-	eventually(t, "the connection is held", func() bool { return r.observe().Held == 1 })
+	waittest.Until(t, "the connection is held", func() bool { return r.observe().Held == 1 })
 	r.apply(pool(2, rawBackend(t, func(conn net.Conn, _ *bufio.Reader) { _, _ = io.WriteString(conn, "green") })))
 	if err := r.driver.Release(t.Context(), "web"); err != nil {
 		t.Fatal(err)

@@ -25,6 +25,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // certify writes a fresh self-signed key pair for the names and returns its files.
@@ -107,7 +108,7 @@ func TestTLS(t *testing.T) {
 	}
 	// A certificate that was replaced is shown without a restart.
 	certify(t, dir, "shop", 2, "shop.example")
-	eventually(t, "the new certificate is shown", func() bool { return r.shown("shop.example").SerialNumber.Int64() == 2 })
+	waittest.Until(t, "the new certificate is shown", func() bool { return r.shown("shop.example").SerialNumber.Int64() == 2 })
 	// An unreadable certificate does not replace the loaded one.
 	if err := os.WriteFile(files.KeyFile, []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)
@@ -135,7 +136,7 @@ func TestTLSWebSocket(t *testing.T) {
 	if err := ws.Close(websocket.StatusNormalClosure, ""); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "nothing is in flight", func() bool { return r.endpoint().InFlight == 0 })
+	waittest.Until(t, "nothing is in flight", func() bool { return r.endpoint().InFlight == 0 })
 }
 
 func TestCertificatesByName(t *testing.T) {

@@ -16,7 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // deaf is an address that neither takes nor refuses connections, like that of a machine that is off: the queue of its
@@ -84,9 +86,7 @@ func TestMachineVanishes(t *testing.T) {
 		return
 	}
 	t.Parallel()
-	if os.Geteuid() != 0 && os.Getenv("CI") == "" {
-		t.Skip("network namespaces need root")
-	}
+	need.Root(t)
 	hosts, err := lab.New(t.Context(), 3)
 	if err != nil {
 		t.Fatal(err)
@@ -175,6 +175,6 @@ func beforeAndAfter(t *testing.T, addresses []string) {
 			t.Errorf("observed %+v", e)
 		}
 		ask("plug")
-		eventually(t, "the machine is back", func() bool { return r.endpoint().State == sdk.EndpointUp })
+		waittest.Until(t, "the machine is back", func() bool { return r.endpoint().State == sdk.EndpointUp })
 	})
 }

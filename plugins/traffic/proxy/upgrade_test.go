@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/traffic/proxy"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -108,7 +109,7 @@ func TestPredecessorEndsWhenDrained(t *testing.T) {
 	case <-time.After(parsePatience):
 		t.Fatal("the old process does not end")
 	}
-	eventually(t, "counters outlive the process", func() bool {
+	waittest.Until(t, "counters outlive the process", func() bool {
 		e := r.endpoint()
 		return e.InFlight == 0 && e.Requests == 7
 	})
@@ -162,7 +163,7 @@ func TestPredecessorAloneServesNothingNew(t *testing.T) {
 	<-arrived
 	before, exited := r.upgrade()
 	shut(t, r.driver) // its link to the old process breaks, as if it were killed
-	eventually(t, "the old process notices", func() bool {
+	waittest.Until(t, "the old process notices", func() bool {
 		o, err := before.Observe(t.Context(), "web")
 		return err == nil && len(o.Pools) == 0 && len(o.Draining) == 1
 	})
@@ -228,7 +229,7 @@ func TestCloseDrains(t *testing.T) {
 		defer cancel()
 		closed <- r.driver.Close(ctx)
 	}()
-	eventually(t, "no process listens", func() bool {
+	waittest.Until(t, "no process listens", func() bool {
 		_, err := client(t).Get(r.url("/"))
 		return err != nil && strings.Contains(err.Error(), "refused")
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/plugins/traffic/relay/plane"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // maxWait is how long a test waits for an event before it fails.
@@ -82,7 +83,7 @@ func (n *node) apply() {
 // endpoint waits until the relay reports an endpoint, and returns it.
 func (n *node) endpoint(id string) (found sdk.EndpointObservation) {
 	n.t.Helper()
-	await(n.t, n.name+" knows "+id, func() bool {
+	waittest.Until(n.t, n.name+" knows "+id, func() bool {
 		seen, err := n.driver.Observe(n.t.Context(), plan.Route)
 		if err != nil {
 			n.t.Fatal(err)
@@ -181,18 +182,6 @@ func say(t *testing.T, from, to net.Conn, text string) {
 	}
 }
 
-// await polls until the condition holds.
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(maxWait)
-	for !condition() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", maxWait, what)
-		}
-		<-time.After(10 * time.Millisecond)
-	}
-}
-
 func TestForwardsHalfCloseAndReset(t *testing.T) {
 	p := newPair(t, newAuthority(t))
 
@@ -235,7 +224,7 @@ func TestUnreachableInstanceRefusesConnections(t *testing.T) {
 	p := newPair(t, newAuthority(t))
 	address := p.program.Addr().String()
 	_ = p.program.Close()
-	await(t, "connections are refused", func() bool {
+	waittest.Until(t, "connections are refused", func() bool {
 		conn, err := dial(p.address)
 		if err == nil {
 			_, _ = io.ReadAll(conn)
@@ -261,7 +250,7 @@ func TestUnreachableInstanceRefusesConnections(t *testing.T) {
 			_ = conn.Close()
 		}
 	}()
-	await(t, "the program is reachable again", func() bool {
+	waittest.Until(t, "the program is reachable again", func() bool {
 		conn, err := dial(p.address)
 		if err != nil {
 			return false
@@ -303,11 +292,11 @@ func TestRefusesStrangersAndOtherPorts(t *testing.T) {
 	if _, err := io.ReadAll(server); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the connection of a removed member was not reset: %v", err)
 	}
-	await(t, "a removed member is refused", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointDown })
+	waittest.Until(t, "a removed member is refused", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointDown })
 
 	// It joins again, with a new certificate.
 	p.n1.serial = a.identify(p.n1.identity, "n1")
-	await(t, "the new certificate is used", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointUp })
+	waittest.Until(t, "the new certificate is used", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointUp })
 	client, server = p.connect(t)
 	say(t, client, server, "hello again")
 }
@@ -332,15 +321,15 @@ func TestCrashKeepsAddresses(t *testing.T) {
 	p := newPair(t, newAuthority(t))
 	for _, n := range []*node{p.n1, p.n2} {
 		pid := 0
-		await(t, "a process serves", func() bool { pid = n.pid(); return pid != 0 })
+		waittest.Until(t, "a process serves", func() bool { pid = n.pid(); return pid != 0 })
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "another process serves", func() bool { now := n.pid(); return now != 0 && now != pid })
+		waittest.Until(t, "another process serves", func() bool { now := n.pid(); return now != 0 && now != pid })
 		p.n1.plan.Members["n2"] = plan.Member{Relay: p.n2.endpoint(plan.Inlet).Address} // in tests a new process has another port
 		p.n1.apply()
 	}
-	await(t, "the program is reachable again", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointUp })
+	waittest.Until(t, "the program is reachable again", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointUp })
 	if e := p.n1.endpoint(p.id); e.Address != p.address {
 		t.Errorf("the program is at %s, and was at %s", e.Address, p.address)
 	}

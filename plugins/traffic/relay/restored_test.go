@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // uses reports whether a node's relay has a certificate of this CA.
@@ -32,7 +33,7 @@ func TestChangeOfCA(t *testing.T) {
 	restored := newAuthority(t)
 	for _, n := range []*node{p.n1, p.n2} {
 		restored.identify(n.identity, n.name)
-		await(t, n.name+" uses its new certificate", func() bool { return restored.uses(n) })
+		waittest.Until(t, n.name+" uses its new certificate", func() bool { return restored.uses(n) })
 		for range 10 { // more than there are spare connections
 			c, s := p.connect(t)
 			say(t, c, s, "new")

@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/plugins/traffic/relay/plane"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // process is a relay process that the test has started.
@@ -76,7 +77,7 @@ func (n *node) startOther() *process {
 	}
 	p := startSuccessor(n.t, other, n.dir)
 	// Wait until it has taken over. Otherwise the next driver would find its own binary and replace nothing.
-	await(n.t, "the process of the other binary serves "+n.name, func() bool { return n.pid() == p.pid })
+	waittest.Until(n.t, "the process of the other binary serves "+n.name, func() bool { return n.pid() == p.pid })
 	return p
 }
 

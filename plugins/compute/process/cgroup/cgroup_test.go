@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 func TestLocate(t *testing.T) {
@@ -194,7 +196,7 @@ func TestGroup(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "both processes are in the group and have used some time", func() bool {
+	waittest.Until(t, "both processes are in the group and have used some time", func() bool {
 		pids, err := g.Processes()
 		cpu, cpuErr := g.CPU()
 		return err == nil && cpuErr == nil && len(pids) == 2 && cpu > 10*time.Millisecond && slices.Contains(pids, cmd.Process.Pid)
@@ -222,16 +224,5 @@ func TestGroup(t *testing.T) {
 	}
 	if err := r.Sweep(func(id string) bool { return id != "stale" }); err != nil || r.Group("stale").Exists() {
 		t.Errorf("Sweep: %v", err)
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 2m: %s", what)
-		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/plugins/compute/process/procfs"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // prepare creates an instance's directory. Its workload appends a line to a file at each start.
@@ -72,17 +73,6 @@ func ran(t *testing.T, dir string) int {
 	return strings.Count(string(data), "\n")
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 20s: %s", what)
-		}
-	}
-}
-
 func TestStart(t *testing.T) {
 	dir := prepare(t, nil)
 	id, err := Start(dir, nil, nil)
@@ -95,7 +85,7 @@ func TestStart(t *testing.T) {
 	if found, ok, err := Started(dir); err != nil || !ok || found != id {
 		t.Errorf("the marker is %+v, %v, %v; want %+v", found, ok, err, id)
 	}
-	eventually(t, "it ran", func() bool { return ran(t, dir) == 1 })
+	waittest.Until(t, "it ran", func() bool { return ran(t, dir) == 1 })
 	if _, err := Start(dir, nil, nil); !errors.Is(err, ErrStarted) {
 		t.Errorf("a second Start: %v", err)
 	}
@@ -124,7 +114,7 @@ func TestI4StageIsKilledAtEveryStep(t *testing.T) {
 		if _, err := Start(dir, nil, nil); err != nil {
 			t.Errorf("killed at %q and started again: %v", step, err)
 		}
-		eventually(t, "it ran", func() bool { return ran(t, dir) == 1 })
+		waittest.Until(t, "it ran", func() bool { return ran(t, dir) == 1 })
 	}
 	for _, step := range []string{"marked", "grouped", "confined"} {
 		dir := prepare(t, nil)
@@ -162,7 +152,7 @@ func TestI4ConcurrentStages(t *testing.T) {
 		})
 	}
 	group.Wait()
-	eventually(t, "it ran", func() bool { return ran(t, dir) > 0 })
+	waittest.Until(t, "it ran", func() bool { return ran(t, dir) > 0 })
 	if started.Load() != 1 || ran(t, dir) != 1 {
 		t.Errorf("%d stages say that they started it; it ran %d times", started.Load(), ran(t, dir))
 	}
@@ -179,7 +169,7 @@ func TestDestroyedUnderTheStage(t *testing.T) {
 		_, err := Start(dir, nil, nil)
 		failed <- err
 	}()
-	eventually(t, "the stage waits", func() bool {
+	waittest.Until(t, "the stage waits", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "waiting"))
 		return err == nil
 	})
@@ -213,7 +203,7 @@ func TestAwaitStage(t *testing.T) {
 		_, err := Start(dir, nil, nil)
 		done <- err
 	}()
-	eventually(t, "the stage waits", func() bool {
+	waittest.Until(t, "the stage waits", func() bool {
 		_, err := os.Stat(filepath.Join(dir, "waiting"))
 		return err == nil
 	})

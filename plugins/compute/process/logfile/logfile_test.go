@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/process/logfile"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // log is the log of one instance, with its files open for writing as in the instance.
@@ -69,13 +70,7 @@ const maxSettle = 2 * time.Minute
 
 func (l *log) eventually(what string, ok func() bool) {
 	l.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(maxSettle); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			l.Fatalf("not within %s: %s", maxSettle, what)
-		}
-	}
+	waittest.Until(l, what, ok)
 }
 
 func texts(lines []sdk.LogLine) []string {
