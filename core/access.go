@@ -41,13 +41,15 @@ type Token struct {
 	ID        string     `json:"id"`
 	Principal string     `json:"principal"` // the client's name in the log: "token:ci"
 	Role      AccessRole `json:"role"`
-	Services  []string   `json:"services,omitempty"` // deployer: service names, or prefixes that end with *
+	Services  []string   `json:"services,omitempty"` // names, or prefixes that end with *; of a deployer, or with LimitReads
 	Secret    Digest     `json:"secret"`             // SHA-256 of the secret, which has 256 random bits
 	Created   time.Time  `json:"created"`
 	CreatedBy string     `json:"created_by"`
 	Expires   time.Time  `json:"expires,omitzero"` // zero: never
 	// Permissions are allowed in addition to the role, sorted.
 	Permissions []Permission `json:"permissions,omitempty"`
+	// LimitReads: a deployer or a viewer reads only what belongs to Services. Since LevelGuards.
+	LimitReads bool `json:"limit_reads,omitempty"`
 }
 
 // JoinToken lets machines become members.

@@ -24,6 +24,9 @@ type Secret struct {
 	Changed  time.Time `json:"changed"`
 	By       string    `json:"by"`
 	Removed  time.Time `json:"removed,omitzero"`
+	// ServicesBy is the principal that has chosen Services, and ServicesRole its role then; empty: not known.
+	ServicesBy   string     `json:"services_by,omitempty"`
+	ServicesRole AccessRole `json:"services_role,omitempty"`
 }
 
 // Allows reports whether a service may have the secret.
@@ -145,6 +148,21 @@ type SecretView struct {
 	Secret Secret            `json:"secret"`
 	UsedBy []string          `json:"used_by,omitempty"` // services whose revisions in use name it
 	Values []SecretValueView `json:"values,omitempty"`  // newest first
+	// Outdated are the services that serve an older value than the newest.
+	Outdated []OutdatedSecret `json:"outdated,omitempty"`
+	// Sources are the Git sources that use the secret.
+	Sources []string `json:"sources,omitempty"`
+	// Unconfirmed: another deployer has chosen the services, so the caller must name them to set a value.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+}
+
+// OutdatedSecret is a service that serves an older value of a secret than the newest.
+type OutdatedSecret struct {
+	Service string `json:"service"`
+	Secret  string `json:"secret"`
+	Value   int    `json:"value"`             // the number of the value that serves
+	Newest  int    `json:"newest"`            // the number of the newest value
+	Rollout string `json:"rollout,omitempty"` // the rollout in progress that has the newest value; empty: there is none
 }
 
 // SecretValueView is a value of a secret without the value.
@@ -173,8 +191,11 @@ type SecretsAdopted struct {
 // NewSecretValue is a value to be set.
 type NewSecretValue struct {
 	Value []byte `json:"value"`
-	// Services are the services that may use the secret from now on; nil: unchanged.
+	// Services are the services that may use the secret from now on; nil: unchanged. They are required if another
+	// deployer has chosen the current ones.
 	Services []string `json:"services,omitempty"`
 	// Later: services get it with their next apply, and not now.
 	Later bool `json:"later,omitempty"`
+	// LaterFor is Later for these services only.
+	LaterFor []string `json:"later_for,omitempty"`
 }

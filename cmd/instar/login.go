@@ -189,6 +189,9 @@ func (u *ui) whoamiCommand() *cli.Command {
 				if len(who.Services) > 0 {
 					say(u.out, "services   %s\n", strings.Join(who.Services, ", "))
 				}
+				if who.LimitReads {
+					say(u.out, "reads      only these services\n")
+				}
 				say(u.out, "node       %s\ncluster    %s\naddress    %s\n", who.Node, who.Origin, api.Address())
 				if len(who.CA) > 0 {
 					digest, err := client.DigestOf(who.CA[0])

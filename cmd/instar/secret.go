@@ -25,13 +25,15 @@ func (u *ui) secretCommand() *cli.Command {
 			Name: "set", Usage: "set the value of a secret, and roll it out to the services that use it", ArgsUsage: "NAME < FILE",
 			Description: "Reads the value from standard input or from a prompt, never from the command line, which other users can see. If the value is a\n" +
 				"single line of text, the newline at its end is removed; -exact keeps it.\n" +
-				"Every service that uses the secret gets a new revision. The command follows the rollouts.\n\n" +
+				"Every service that uses the secret gets a new revision. The command follows the rollouts. The same value again\n" +
+				"is rolled out to the services that still have an older one.\n" +
+				"If another deployer has chosen the services of the secret, the command asks, unless -service names them.\n\n" +
 				"Examples:\n  instar secret set db -service web < db.password\n  openssl rand -hex 32 | instar secret set session-key",
 			Flags: append([]cli.Flag{
 				&cli.StringSliceFlag{Name: "service", Usage: "a `SERVICE` that may use the secret; the list replaces the current one (may be repeated)"},
 				&cli.BoolFlag{Name: "later", Usage: "only store the value; services get it at their next apply"},
 				&cli.BoolFlag{Name: "exact", Usage: "keep the newline at the end"},
-				reason,
+				yes, reason,
 			}, waitFlags()...),
 			Action: oneArgument("secret", u.secretSet),
 		},
@@ -53,30 +55,62 @@ func (u *ui) secretCommand() *cli.Command {
 }
 
 func (u *ui) secretSet(c *cli.Context, api *client.Client, name string) error {
+	known, _ := api.Secret(c.Context, name) // a new secret has no services; the daemon checks again, and reports other errors
+	services, err := u.secretServices(c, &known)
+	if err != nil {
+		return err
+	}
 	value, err := u.secretValue(c, name)
 	if err != nil {
 		return err
 	}
-	set := core.NewSecretValue{Value: value, Later: c.Bool("later")}
-	if c.IsSet("service") {
-		set.Services = listed(c, "service")
-	}
+	set := core.NewSecretValue{Value: value, Services: services, Later: c.Bool("later")}
 	applied, err := api.SetSecret(c.Context, writeOptions(c), name, set)
 	if err != nil {
 		return err
 	}
 	if !machine(c) && applied.Note == "" {
-		u.printSecretSet(name, &applied, set.Later)
+		u.printRecipients(&applied, known.Sources)
+		u.printSecretSet(name, &applied, set.Later, len(known.UsedBy) > 0)
 	}
 	return u.applied(c, api, applied, "secret "+name+" is set", nil)
 }
 
-// printSecretSet shows which services get the new value.
-func (u *ui) printSecretSet(name string, a *core.Applied, later bool) {
+// secretServices returns the services that the user has named or confirmed; nil: they need no confirmation, and stay.
+func (u *ui) secretServices(c *cli.Context, known *core.SecretView) ([]string, error) {
+	if c.IsSet("service") {
+		return listed(c, "service"), nil
+	}
+	if !known.Unconfirmed {
+		return nil, nil
+	}
+	s, who := &known.Secret, "a deployer"
+	if s.ServicesBy != "" {
+		who = "the deployer " + table.Clean(s.ServicesBy)
+	}
+	question := fmt.Sprintf("The value of %s will be open to the services %s, which %s has chosen. Set it?", s.Name, strings.Join(s.Services, ", "), who)
+	return s.Services, u.agreed(c, question)
+}
+
+// printRecipients shows who may read the value of a secret.
+func (u *ui) printRecipients(a *core.Applied, sources []string) {
+	if len(sources) > 0 {
+		say(u.out, "sources that get the value: %s\n", strings.Join(sources, ", "))
+	}
+	if a.Plan != nil && len(a.Plan.Secrets) > 0 && len(a.Plan.Secrets[0].Services) > 0 {
+		say(u.out, "services that may read the value: %s\n", strings.Join(a.Plan.Secrets[0].Services, ", "))
+	}
+}
+
+// printSecretSet shows which services get a new revision.
+func (u *ui) printSecretSet(name string, a *core.Applied, later, isUsed bool) {
 	switch {
 	case later:
 		say(u.out, "services get the new value of %s at their next apply\n", name)
-	case a.Plan == nil || len(a.Plan.Services) == 0:
+	case a.Plan == nil, len(a.Plan.Services) == 0 && len(a.Rollouts) > 0: // the request is repeated, or the rollouts have begun before
+	case len(a.Plan.Services) == 0 && isUsed:
+		say(u.out, "no service needs a new revision\n")
+	case len(a.Plan.Services) == 0:
 		say(u.out, "no service uses %s yet\n", name)
 	default:
 		for i := range a.Plan.Services {
@@ -152,7 +186,15 @@ func (u *ui) secretList(c *cli.Context, api *client.Client) error {
 			}
 			t.Row(s.Secret.Name, value, set, by, strings.Join(s.Secret.Services, ", "), strings.Join(s.UsedBy, ", "))
 		}
-		return t.Write(u.out, u.style)
+		if err := t.Write(u.out, u.style); err != nil {
+			return err
+		}
+		for i := range items {
+			for _, use := range items[i].Outdated {
+				say(u.out, "%s service %s serves value %d of %s, but the newest is value %d\n", u.style.Warn("!"), use.Service, use.Value, use.Secret, use.Newest)
+			}
+		}
+		return nil
 	})
 }
 

@@ -27,10 +27,12 @@ func (u *ui) tokenCommand() *cli.Command {
 			Name: "create", Usage: "create a token or a client certificate for a user or a pipeline", ArgsUsage: "NAME",
 			Description: "Example:\n  instar token create ci -role deployer -service shop -service 'web-*' -expires 2160h\n\n" +
 				"The token is shown once. The audit log names its user as token:NAME or cert:NAME.\n" +
-				"docs/security.md describes the roles. A deployer may change only the services of -service.",
+				"docs/security.md describes the roles. A deployer may change only the services of -service.\n" +
+				"With -limit-reads, a deployer or a viewer also reads only what belongs to them.",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "role", Usage: "admin, operator, deployer, auditor or viewer"},
 				&cli.StringSliceFlag{Name: "service", Usage: "a `SERVICE` that a deployer may change, or a prefix with * (may be repeated)"},
+				&cli.BoolFlag{Name: "limit-reads", Usage: "read only the output, revisions, events and measurements of the token's services"},
 				&cli.StringSliceFlag{Name: "allow", Usage: "an additional `PERMISSION`: policy-exceptions, vulnerability-triage, sessions"},
 				&cli.DurationFlag{Name: "expires", Usage: "how long it is valid (default: a token without limit, a certificate 720h)"},
 				&cli.BoolFlag{Name: "certificate", Usage: "create a client certificate instead of a token: NAME.crt and NAME.key"},
@@ -54,6 +56,7 @@ func (u *ui) apiTokenCreate(c *cli.Context, api *client.Client, name string) err
 	}
 	want := client.NewToken{
 		Name: name, Role: core.AccessRole(c.String("role")), Services: listed(c, "service"), Expires: core.Duration(c.Duration("expires")),
+		LimitReads: c.Bool("limit-reads"),
 	}
 	for _, permission := range listed(c, "allow") {
 		want.Permissions = append(want.Permissions, core.Permission(permission))
@@ -160,7 +163,11 @@ func (u *ui) apiTokenList(c *cli.Context, api *client.Client) error {
 			for _, permission := range k.Permissions {
 				role += " + " + string(permission)
 			}
-			t.Row(k.Principal, role, strings.Join(k.Services, ","), ago(k.Created), k.CreatedBy, expires, u.style.Faint(k.ID))
+			services := strings.Join(k.Services, ",")
+			if k.LimitReads {
+				services += " (limited reads)"
+			}
+			t.Row(k.Principal, role, services, ago(k.Created), k.CreatedBy, expires, u.style.Faint(k.ID))
 		}
 		return t.Write(u.out, u.style)
 	})

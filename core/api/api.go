@@ -201,7 +201,7 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	mux := http.NewServeMux()
 	c := huma.DefaultConfig("instar", Version)
 	c.CreateHooks = nil // answers are the types of core, without $schema members
-	c.Transformers = append(c.Transformers, hideOutput)
+	c.Transformers = append(c.Transformers, hideRestricted)
 	c.DocsPath, c.SchemasPath = "", ""
 	c.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
 	c.RejectUnknownQueryParameters = true
@@ -209,6 +209,7 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	useProblems()
 	mux.HandleFunc("/", s.unknownPath)
 	api := humago.New(mux, c)
+	api.UseMiddleware(s.enforceScope) // first: it applies only to later operations, and needs the context of the adapter
 	configureEventStreams(api)
 	s.registerApply(api)
 	s.registerServices(api)

@@ -24,10 +24,11 @@ const (
 	refusalsPerSecond = 1
 )
 
-// request describes a request for refusals.
+// request describes a request for the checks of access, and for refusals.
 type request struct {
 	source    string // of the limit of refusals
 	operation string // its id, or the pattern of a handler outside the OpenAPI document
+	state     *state.State
 }
 
 type requestKey struct{}
@@ -53,7 +54,7 @@ func (s *server) access(mux *http.ServeMux, next http.Handler, operations map[st
 			operation = pattern
 		}
 		caller, err := s.authenticate(r)
-		info := request{source: ratelimit.SourceOf(r.RemoteAddr), operation: operation}
+		info := request{source: ratelimit.SourceOf(r.RemoteAddr), operation: operation, state: s.State}
 		if strings.HasPrefix(caller.Principal, "local:") || caller.Via != "" {
 			info.source = caller.Principal // a unix socket has no address, and a member's address is not the caller's
 		}
@@ -183,7 +184,7 @@ func (s *server) callerOf(t core.Token, what string) (identity.Caller, error) {
 		return identity.Caller{Principal: identity.Anonymous}, core.Errorf(core.CodeDenied, "the %s of %s expired on %s",
 			what, t.Principal, t.Expires.Format(time.RFC3339)).WithHint("%s", hint)
 	}
-	return identity.Caller{Principal: t.Principal, Role: t.Role, Services: t.Services, Permissions: t.Permissions}, nil
+	return identity.Caller{Principal: t.Principal, Role: t.Role, Services: t.Services, Permissions: t.Permissions, LimitReads: t.LimitReads}, nil
 }
 
 // countRefusal counts and logs a refusal. A source that is refused too often gets CodeLimited instead.

@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// guard limits a deployer to the services in its token. For other roles the table of roles is enough.
+// guard limits a caller to the services in its token, in the operations with the scope inRequest.
 type guard struct {
 	Operations
 	state   *state.State
@@ -38,6 +38,9 @@ func (g guard) checkSet(ctx context.Context, set core.Set) error {
 		if err := mayChange(ctx, set.Services[i].Name); err != nil {
 			return err
 		}
+		if err := checkOwnQueries(ctx, g.state.View(), &set.Services[i]); err != nil {
+			return err
+		}
 		for _, m := range set.Services[i].Spec.Mounts {
 			mounted[m.Config] = true
 		}
@@ -49,107 +52,6 @@ func (g guard) checkSet(ctx context.Context, set core.Set) error {
 		}
 	}
 	return g.checkCertificates(ctx, set)
-}
-
-// Rollback implements Operations.
-func (g guard) Rollback(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Rollback(ctx, meta, service, to)
-}
-
-// RollbackWithData implements Volumes.
-func (g guard) RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.RollbackWithData(ctx, meta, service, to)
-}
-
-// SaveVolumes implements Volumes.
-func (g guard) SaveVolumes(ctx context.Context, meta core.Meta, service string, names []string) (core.VolumeSnapshot, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.VolumeSnapshot{}, err
-	}
-	return g.Operations.SaveVolumes(ctx, meta, service, names)
-}
-
-// RestoreVolumes implements Volumes.
-func (g guard) RestoreVolumes(ctx context.Context, meta core.Meta, service, snapshot string, names []string) (core.VolumeRestore, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.VolumeRestore{}, err
-	}
-	return g.Operations.RestoreVolumes(ctx, meta, service, snapshot, names)
-}
-
-// Scale implements Operations.
-func (g guard) Scale(ctx context.Context, meta core.Meta, service string, count int) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Scale(ctx, meta, service, count)
-}
-
-// Restart implements Operations.
-func (g guard) Restart(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Restart(ctx, meta, service)
-}
-
-// Delete implements Operations.
-func (g guard) Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Delete(ctx, meta, service)
-}
-
-// Abort implements Operations.
-func (g guard) Abort(ctx context.Context, meta core.Meta, rollout string) (core.Applied, error) {
-	if err := mayChangeRollout(ctx, rollout); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Abort(ctx, meta, rollout)
-}
-
-// PauseRollout implements Operations.
-func (g guard) PauseRollout(ctx context.Context, meta core.Meta, rollout string) (core.Applied, error) {
-	if err := mayChangeRollout(ctx, rollout); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.PauseRollout(ctx, meta, rollout)
-}
-
-// ResumeRollout implements Operations.
-func (g guard) ResumeRollout(ctx context.Context, meta core.Meta, rollout string) (core.Applied, error) {
-	if err := mayChangeRollout(ctx, rollout); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.ResumeRollout(ctx, meta, rollout)
-}
-
-// PromoteRollout implements Operations.
-func (g guard) PromoteRollout(ctx context.Context, meta core.Meta, rollout string, full bool) (core.Applied, error) {
-	if err := mayChangeRollout(ctx, rollout); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.PromoteRollout(ctx, meta, rollout, full)
-}
-
-// ApproveRollout implements Operations.
-func (g guard) ApproveRollout(ctx context.Context, meta core.Meta, rollout string, reject bool) (core.Applied, error) {
-	if err := mayChangeRollout(ctx, rollout); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.ApproveRollout(ctx, meta, rollout, reject)
-}
-
-func mayChangeRollout(ctx context.Context, rollout string) error {
-	service, _, _ := strings.Cut(rollout, "/")
-	return mayChange(ctx, service)
 }
 
 // ReplaceInstance implements Operations.
@@ -166,34 +68,10 @@ func (g guard) ReplaceInstance(ctx context.Context, meta core.Meta, instance str
 	return g.Operations.ReplaceInstance(ctx, meta, instance)
 }
 
-// RunTask implements Tasks.
-func (g guard) RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.TaskRun{}, err
-	}
-	return g.Operations.RunTask(ctx, meta, service, task)
-}
-
-// CancelTask implements Tasks.
-func (g guard) CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.TaskRun{}, err
-	}
-	return g.Operations.CancelTask(ctx, meta, service, task, run)
-}
-
-// OpenSession implements Tasks.
-func (g guard) OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.TaskRun{}, err
-	}
-	return g.Operations.OpenSession(ctx, meta, service, command)
-}
-
-// mayChange refuses a deployer a service that is not in its token.
+// mayChange refuses a limited caller a service that is not in its token.
 func mayChange(ctx context.Context, service string) error {
 	c := identity.CallerOf(ctx)
-	if c.Role != core.AccessDeployer || c.MayChange(service) {
+	if !c.IsLimited() || c.HasService(service) {
 		return nil
 	}
 	return core.Errorf(core.CodeDenied, "%s may change only %s, not the service %q", c.Principal, strings.Join(c.Services, ", "), service).
@@ -201,9 +79,9 @@ func mayChange(ctx context.Context, service string) error {
 		WithHint("an administrator can give you a token that names it: instar token create NAME -role deployer -service %s", service)
 }
 
-// Plan implements Operations. It refuses the same certificate files as Apply.
+// Plan implements Operations. It refuses what Apply would refuse.
 func (g guard) Plan(ctx context.Context, meta core.Meta, set core.Set) (core.Plan, error) {
-	if err := g.checkCertificates(ctx, set); err != nil {
+	if err := g.checkSet(ctx, set); err != nil {
 		return core.Plan{}, err
 	}
 	return g.Operations.Plan(ctx, meta, set)

@@ -21,7 +21,7 @@ var (
 	everyone          = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer}}
 	allButViewers     = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor}}
 	audits            = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessAuditor}}
-	deploys           = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer}} // a deployer for its own services only: auth_deployer.go
+	deploys           = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer}} // a deployer for its own services only: auth_scope.go
 	operates          = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessOperator}}
 	adminsAndAuditors = rule{roles: []core.AccessRole{core.AccessAdmin, core.AccessAuditor}}
 	admins            = rule{roles: []core.AccessRole{core.AccessAdmin}}
@@ -32,7 +32,7 @@ var (
 var sessionUsers = rule{roles: []core.AccessRole{core.AccessAdmin}, permission: core.PermissionSessions}
 
 // rules has the rule of each operation, by its id; of a handler outside the OpenAPI document, by its pattern. Operations without a rule are
-// always refused.
+// always refused. One that a deployer or a viewer may call also needs a scope: auth_scope.go.
 var rules = map[string]rule{
 	"health": public, "livez": public, "readyz": public, // without details for anonymous callers
 	"whoami": everyone, "show-sso": public, "sign-in": public,
@@ -107,7 +107,7 @@ type grant struct {
 // for administrators at a node's socket only.
 var grants = []grant{
 	{"the output of instances, in all answers: last lines before a crash, quotes in messages", rules["instance-logs"]},
-	{"who changed something, when and why; earlier versions of objects, by at= and in streams", rules["list-records"]},
+	{"who else has changed something and why, and the command lines of their `instar run`; earlier versions of objects, by at= and in streams", rules["list-records"]},
 	{"exceptions from policies, with a token that has the permission `policy-exceptions`; a deployer's: for its services", everyone},
 	{"decisions about vulnerabilities, with a token that has the permission `vulnerability-triage`; a deployer's: for its services", everyone},
 	{"commands in fresh instances (`instar run`), with a token that has the permission `sessions`; a deployer's: in those of its services", everyone},

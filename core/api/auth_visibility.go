@@ -35,7 +35,7 @@ var shownBy = map[core.Kind]string{
 	core.KindVolumeSnapshot: "list-volume-snapshots", core.KindVolumeRestore: "list-volume-snapshots", core.KindVolumeStatus: "list-volume-snapshots",
 	core.KindScaling: "show-service", core.KindDecision: "show-service", core.KindPatching: "show-service",
 	core.KindPatch:  "show-patch",
-	core.KindPolicy: "list-policies", core.KindPolicySet: "list-policies", core.KindRefusal: "show-policy",
+	core.KindPolicy: "list-policies", core.KindPolicySet: "list-policies", core.KindRefusal: "list-records", // its id has the author
 	core.KindException: "list-exceptions", core.KindViolation: "list-violations",
 	core.KindBill: "list-bills", core.KindAdvisories: "list-advisories", core.KindMatching: "list-advisories", core.KindSignatures: "show-revision",
 	core.KindAssessment: "list-vulnerabilities",
@@ -63,12 +63,13 @@ type history struct{ from, to uint64 }
 // visibleEvent returns one write of a record as the caller may see it; false: not at all. A caller that may not read the audit log gets
 // only those objects of the history that have not changed since.
 func (s *server) visibleEvent(ctx context.Context, rec *core.Record, o *core.Op, past history) (core.Event, bool) {
-	role := identity.CallerOf(ctx).Role
+	caller := readerOf(ctx)
+	role := caller.Role
 	event := core.Event{Seq: rec.Seq, Kind: o.Kind, ID: o.ID, Delete: o.Delete, Meta: rec.Txn.Meta, Object: o.Value}
 	if o.Delete && o.IfSeq == 0 { // a precondition, not a deletion
 		return event, false
 	}
-	if !rules[cmp.Or(shownBy[o.Kind], "list-records")].allows(role) {
+	if !rules[cmp.Or(shownBy[o.Kind], "list-records")].allows(role) || !s.readsOp(ctx, rec.Seq, o) {
 		return event, false
 	}
 	if !seesPast(role) {
@@ -79,10 +80,29 @@ func (s *server) visibleEvent(ctx context.Context, rec *core.Record, o *core.Op,
 			return event, false
 		}
 	}
-	if !seesOutput(role) {
-		event.Object = core.WithoutOutput(o.Value)
-	}
+	event.Object = visibleJSON(&caller.Caller, o.Value)
 	return event, true
+}
+
+// readsOp reports whether the object that a record writes or deletes is within the limit of the caller's token.
+func (s *server) readsOp(ctx context.Context, seq uint64, o *core.Op) bool {
+	caller := readerOf(ctx)
+	if !caller.LimitReads || !o.Delete {
+		return caller.readsStored(o.Kind, o.ID, o.Value)
+	}
+	before, err := s.Store.Get(ctx, o.Kind, o.ID, seq-1)
+	return err == nil && caller.readsStored(o.Kind, o.ID, before.Value)
+}
+
+// visibleJSON removes what the caller's role may not see from an answer or an object.
+func visibleJSON(c *identity.Caller, data []byte) []byte {
+	if !seesOutput(c.Role) {
+		data = core.WithoutOutput(data)
+	}
+	if !seesPast(c.Role) && c.Role != "" { // a caller without a role gets only its own sign-in
+		data = withoutAuthors(data, c.Principal)
+	}
+	return data
 }
 
 // isCurrent reports whether an object has not changed since a record. A deletion counts only for a client that resumes, as it may have the
@@ -95,17 +115,18 @@ func (s *server) isCurrent(ctx context.Context, seq uint64, o *core.Op, past his
 	return err == nil && now.Seq == seq
 }
 
-// hideOutput is a huma.Transformer, which huma calls for every answer except streams.
-func hideOutput(ctx huma.Context, _ string, answer any) (any, error) {
-	if seesOutput(identity.CallerOf(ctx.Context()).Role) {
+// hideRestricted is a huma.Transformer, which huma calls for every answer except streams.
+func hideRestricted(ctx huma.Context, _ string, answer any) (any, error) {
+	caller := identity.CallerOf(ctx.Context())
+	if seesOutput(caller.Role) && seesPast(caller.Role) {
 		return answer, nil
 	}
 	data, err := json.Marshal(answer)
 	if err != nil {
 		return nil, err
 	}
-	if hidden := core.WithoutOutput(data); !bytes.Equal(hidden, data) {
-		return json.RawMessage(hidden), nil
+	if visible := visibleJSON(&caller, data); !bytes.Equal(visible, data) {
+		return json.RawMessage(visible), nil
 	}
 	return answer, nil
 }

@@ -16,12 +16,13 @@ import (
 
 func (s *server) registerDrift(api huma.API) {
 	huma.Register(api, op(http.MethodGet, "/v1/drift", "show-drift", "Drift by cause, oldest first: instances whose sources have changed since they were created, and routes that were changed in a data plane"),
-		func(_ context.Context, in *struct {
+		func(ctx context.Context, in *struct {
 			Service string `query:"service" maxLength:"63" doc:"Only of this service"`
 		},
 		) (*pageOutput[core.DriftView], error) {
 			v := s.State.View()
-			out := &pageOutput[core.DriftView]{Body: core.Page[core.DriftView]{Items: s.drifts(v, in.Service), Seq: v.Seq()}}
+			drifts := readable(readerOf(ctx), s.drifts(v, in.Service))
+			out := &pageOutput[core.DriftView]{Body: core.Page[core.DriftView]{Items: drifts, Seq: v.Seq()}}
 			for i := range out.Body.Items {
 				d := &out.Body.Items[i]
 				d.Next = s.afterDrift(v, d)

@@ -85,21 +85,28 @@ func (s *server) events(ctx context.Context, in *eventsInput, send sse.Sender) {
 
 // sendNotices sends the events of a record. Only the last one has the id: see sendRecord.
 func (s *server) sendNotices(ctx context.Context, in *eventsInput, rec *core.Record, send sse.Sender) error {
+	caller := identity.CallerOf(ctx)
+	role := caller.Role
+	if !seesPast(role) {
+		rec = recordWithoutAuthors(rec, caller.Principal)
+	}
 	all := notice.Of(rec, func(kind core.Kind, id string) ([]byte, bool) {
 		if rec.Seq == 1 {
 			return nil, false
 		}
 		object, err := s.Store.Get(ctx, kind, id, rec.Seq-1)
+		if !seesPast(role) {
+			return withoutAuthors(object.Value, caller.Principal), err == nil
+		}
 		return object.Value, err == nil
 	})
 	wanted := all[:0]
-	role := identity.CallerOf(ctx).Role
 	for _, n := range all {
-		if in.Service != "" && n.Service != in.Service {
+		if in.Service != "" && n.Service != in.Service || !caller.MayRead(n.Service) {
 			continue
 		}
 		if !seesPast(role) {
-			n.By = ""
+			n.By, n.Message = "", hideAuthorsInText(n.Message, caller.Principal)
 		}
 		if !seesOutput(role) {
 			n.Message = core.WithoutExcerpts(n.Message)

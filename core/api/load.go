@@ -25,6 +25,8 @@ func (s *server) registerLoad(api huma.API) {
 			if err != nil {
 				return nil, s.problem(ctx, err)
 			}
+			caller := readerOf(ctx)
+			load.Services, load.Instances = readable(caller, load.Services), readable(caller, load.Instances)
 			return &output[core.Load]{Body: load}, nil
 		})
 }

@@ -43,7 +43,7 @@ func (s *server) listObjects(ctx context.Context, in *listObjectsInput) (*pageOu
 	}
 	return page(in.ListInput, seq, func(yield func(string, StoredObject) bool) {
 		for _, o := range objects {
-			if !yield(o.ID, StoredObject{ID: o.ID, Object: o.Value}) {
+			if in.reader.readsStored(kind, o.ID, o.Value) && !yield(o.ID, StoredObject{ID: o.ID, Object: o.Value}) {
 				return
 			}
 		}

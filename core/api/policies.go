@@ -163,7 +163,7 @@ func (s *server) showPolicy(ctx context.Context, in *struct {
 	}
 	v := s.State.View()
 	if p, is := compliance.PatchedAway(v); is && p.Name == in.Policy {
-		return &output[core.PolicyView]{Body: s.policyView(v, p)}, nil
+		return s.policyAnswer(ctx, v, p), nil
 	}
 	p, err := state.Policies.Find(v, in.Policy)
 	if err == nil && !p.Deleted.IsZero() {
@@ -173,7 +173,14 @@ func (s *server) showPolicy(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, s.problem(ctx, err)
 	}
-	return &output[core.PolicyView]{Body: s.policyView(v, p)}, nil
+	return s.policyAnswer(ctx, v, p), nil
+}
+
+// policyAnswer returns a policy as the caller may read it.
+func (s *server) policyAnswer(ctx context.Context, v *state.View, p core.Policy) *output[core.PolicyView] {
+	out := &output[core.PolicyView]{Body: s.policyView(v, p)}
+	readerOf(ctx).narrow(&out.Body)
+	return out
 }
 
 // policyView joins a policy with its violations, exceptions and refusals.

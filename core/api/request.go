@@ -39,6 +39,8 @@ type AtInput struct {
 type ListInput struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"1000" default:"200"`
 	Cursor string `query:"cursor" maxLength:"512" doc:"The field next of the previous page"`
+
+	reader reader
 }
 
 type output[T any] struct{ Body T }
@@ -65,12 +67,12 @@ func get[T any](ctx context.Context, s *server, kind core.Kind, table state.Tabl
 	return &out, nil
 }
 
-// page returns one page of values that are ordered by id.
+// page returns one page of values that are ordered by id. It leaves out those that the caller may not read.
 func page[T any](in ListInput, seq uint64, all iter.Seq2[string, T]) *pageOutput[T] {
 	out := &pageOutput[T]{Body: core.Page[T]{Items: []T{}, Seq: seq}}
 	last := ""
 	for id, v := range all {
-		if in.Cursor != "" && id <= in.Cursor {
+		if in.Cursor != "" && id <= in.Cursor || !in.reader.narrow(&v) {
 			continue
 		}
 		if len(out.Body.Items) == in.Limit {

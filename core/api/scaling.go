@@ -107,6 +107,9 @@ func (s *server) simulateScaling(ctx context.Context, in *simulateInput) (*outpu
 	if err != nil {
 		return nil, s.problem(ctx, err)
 	}
+	if err := checkOwnQueries(ctx, v, &core.Declared{Name: svc.Name, Scale: &declared}); err != nil {
+		return nil, s.problem(ctx, err)
+	}
 	out := &output[scale.Simulation]{}
 	if out.Body, err = s.Simulate(ctx, svc.Name, &declared, in.Body.Since.Std()); err != nil {
 		return nil, s.problem(ctx, err)
@@ -128,20 +131,4 @@ func (s *server) scalingView(svc *core.Service, scaling *core.Scaling) core.Scal
 		out.Override = o
 	}
 	return out
-}
-
-// Override implements Overrides.
-func (g guard) Override(ctx context.Context, meta core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Override(ctx, meta, service, count, lasts)
-}
-
-// Resume implements Overrides.
-func (g guard) Resume(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.Applied{}, err
-	}
-	return g.Operations.Resume(ctx, meta, service)
 }

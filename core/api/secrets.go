@@ -51,9 +51,10 @@ func (s *server) registerSecrets(api huma.API) {
 	huma.Register(api, op(http.MethodGet, "/v1/secrets", "list-secrets", "Secrets, without their values"),
 		func(ctx context.Context, in *ListInput) (*pageOutput[core.SecretView], error) {
 			v := s.State.View()
+			outdated := operations.OutdatedSecrets(v)
 			exists := func(secret core.Secret) bool { return secret.Removed.IsZero() }
 			view := func(_ string, secret core.Secret) core.SecretView {
-				out := s.secretView(ctx, v, secret)
+				out := s.secretView(ctx, v, secret, outdated)
 				out.Values = slices.DeleteFunc(out.Values, func(value core.SecretValueView) bool { return value.Number != secret.Value })
 				return out
 			}
@@ -66,7 +67,7 @@ func (s *server) registerSecrets(api huma.API) {
 			if err != nil {
 				return nil, s.problem(ctx, err)
 			}
-			return &output[core.SecretView]{Body: s.secretView(ctx, v, secret)}, nil
+			return &output[core.SecretView]{Body: s.secretView(ctx, v, secret, operations.OutdatedSecrets(v))}, nil
 		})
 	huma.Register(api, op(http.MethodPost, "/v1/secrets/{secret}", "set-secret", "Set a new value of a secret; services that use it get a new revision"),
 		func(ctx context.Context, in *setSecretInput) (*applied, error) {
@@ -125,10 +126,15 @@ type adoptKeysInput struct {
 	}
 }
 
-// secretView returns a secret as the caller may see it.
-func (s *server) secretView(ctx context.Context, v *state.View, secret core.Secret) core.SecretView {
-	past := seesPast(identity.CallerOf(ctx).Role)
-	out := core.SecretView{Secret: secret, UsedBy: operations.SecretUsers(v, secret.Name, 0)}
+// secretView returns a secret as the caller may see it. outdated has the uses of all secrets.
+func (s *server) secretView(ctx context.Context, v *state.View, secret core.Secret, outdated []core.OutdatedSecret) core.SecretView {
+	caller := identity.CallerOf(ctx)
+	past := seesPast(caller.Role)
+	out := core.SecretView{
+		Secret: secret, UsedBy: operations.SecretUsers(v, secret.Name, 0), Sources: operations.SecretSources(v, secret.Name),
+		Unconfirmed: operations.IsUnconfirmed(v, &secret, caller.Principal),
+		Outdated:    only(outdated, func(use *core.OutdatedSecret) bool { return use.Secret == secret.Name && caller.MayRead(use.Service) }),
+	}
 	for _, value := range state.SecretValues.Prefix(v, secret.Name+"/") {
 		view := core.SecretValueView{
 			Number: value.Number, Created: value.Created, By: value.By, Destroyed: value.Destroyed,

@@ -73,7 +73,7 @@ func (s *server) signIn(ctx context.Context, code sso.Code) (SignedIn, error) {
 	now := s.Now().UTC().Truncate(time.Second)
 	t := core.Token{
 		Format: core.Format, ID: made.ID, Principal: user.Principal, Role: user.Role, Services: user.Services, Permissions: user.Permissions,
-		Secret: made.Secret.Digest(), Created: now, CreatedBy: user.Principal, Expires: now.Add(s.SSO.Lifetime()),
+		Secret: made.Secret.Digest(), Created: now, CreatedBy: user.Principal, Expires: now.Add(s.SSO.Lifetime()), LimitReads: user.LimitReads,
 	}
 	_, err = s.State.Update(ctx, core.Meta{Principal: user.Principal, Verb: "token.create", Reason: "single sign-on"}, func(tx *state.Tx) error {
 		for id, old := range state.Tokens.All(tx) {
@@ -81,8 +81,7 @@ func (s *server) signIn(ctx context.Context, code sso.Code) (SignedIn, error) {
 				state.Tokens.Delete(tx, id)
 			}
 		}
-		state.Tokens.Put(tx, t.ID, t)
-		return nil
+		return putToken(tx, &t)
 	})
 	if err != nil {
 		return SignedIn{}, err

@@ -33,12 +33,25 @@ func (s *server) registerStatus(api huma.API) {
 		})
 	huma.Register(api, op(http.MethodGet, "/v1/status", "status", "Summary of the cluster"),
 		func(ctx context.Context, _ *struct{}) (*output[core.Status], error) {
-			status := s.status()
-			if s.Unread != nil && s.blockedBy(s.State.View()) == "" {
-				status.Risks = append(status.Risks, s.Unread(ctx)...)
-			}
-			return &output[core.Status]{Body: status}, nil
+			return &output[core.Status]{Body: s.statusFor(ctx)}, nil
 		})
+}
+
+// statusFor returns the status as the caller may read it.
+func (s *server) statusFor(ctx context.Context) core.Status {
+	v, caller := s.State.View(), readerOf(ctx)
+	isBlocked := s.blockedBy(v) != "" // then the risks say only that, which concerns all services
+	status := s.status(v)
+	status.Services = readable(caller, status.Services)
+	if isBlocked {
+		return status
+	}
+	status.Risks = append(status.Risks, outdatedSecretRisks(v)...)
+	if s.Unread != nil {
+		status.Risks = append(status.Risks, s.Unread(ctx)...)
+	}
+	status.Risks = readable(caller, status.Risks)
+	return status
 }
 
 func (s *server) health() Health {
@@ -53,8 +66,7 @@ func (s *server) health() Health {
 	return h
 }
 
-func (s *server) status() core.Status {
-	v := s.State.View()
+func (s *server) status(v *state.View) core.Status {
 	out := core.Status{
 		Node: s.Node, Version: s.Version, Origin: s.Origin(), Leader: s.Leader(), Seq: v.Seq(),
 		Nodes: []core.Node{}, Services: []core.ServiceView{}, AsOf: s.asOf(), Risks: s.risks(v),

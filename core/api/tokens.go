@@ -33,12 +33,14 @@ type TokenView struct {
 	Certificate bool            `json:"certificate,omitempty"` // it is a client certificate
 	// Permissions are the permissions in addition to the role.
 	Permissions []core.Permission `json:"permissions,omitempty"`
+	LimitReads  bool              `json:"limit_reads,omitempty"` // it reads only what belongs to its services
 }
 
 func tokenView(t core.Token) TokenView {
 	return TokenView{
 		ID: t.ID, Principal: t.Principal, Role: t.Role, Services: t.Services,
 		Created: t.Created, CreatedBy: t.CreatedBy, Expires: t.Expires, Certificate: t.Secret == "", Permissions: t.Permissions,
+		LimitReads: t.LimitReads,
 	}
 }
 
@@ -61,6 +63,7 @@ type Whoami struct {
 	CA        []string        `json:"ca,omitempty"` // the cluster's CA certificates, PEM
 	// Permissions are the permissions in addition to the role.
 	Permissions []core.Permission `json:"permissions,omitempty"`
+	LimitReads  bool              `json:"limit_reads,omitempty"` // the caller reads only what belongs to its services
 }
 
 type createTokenInput struct {
@@ -68,10 +71,12 @@ type createTokenInput struct {
 	Body struct {
 		Name     string            `json:"name" maxLength:"63" doc:"The principal will be token:NAME, or cert:NAME"`
 		Role     core.AccessRole   `json:"role" enum:"admin,operator,deployer,auditor,viewer"`
-		Services []string          `json:"services,omitempty" doc:"For a deployer: names of services, or prefixes that end with *"`
+		Services []string          `json:"services,omitempty" doc:"For a deployer, or with limit_reads: names of services, or prefixes that end with *"`
 		Expires  core.Duration     `json:"expires,omitempty" doc:"From now; empty: never, or 720h for a certificate"`
 		Allow    []core.Permission `json:"permissions,omitempty" enum:"policy-exceptions,vulnerability-triage,sessions" maxItems:"10" doc:"Permissions besides the role"`
 		CSR      string            `json:"csr,omitempty" maxLength:"16384" doc:"A certificate request, PEM: create a client certificate instead of a token"`
+
+		LimitReads bool `json:"limit_reads,omitempty" doc:"For a deployer or a viewer: read only what belongs to its services"`
 	}
 }
 
@@ -82,6 +87,7 @@ func (s *server) registerTokens(api huma.API) {
 			cluster, _ := state.Clusters.Get(s.State.View(), core.ClusterObject)
 			return &output[Whoami]{Body: Whoami{
 				Principal: c.Principal, Role: c.Role, Services: c.Services, Node: s.Node, Origin: s.Origin(), CA: cluster.CA, Permissions: c.Permissions,
+				LimitReads: c.LimitReads,
 			}}, nil
 		})
 	huma.Register(api, op(http.MethodGet, "/v1/tokens", "list-tokens", "Tokens and client certificates, without their secrets"),
@@ -133,8 +139,7 @@ func (s *server) createToken(ctx context.Context, in *createTokenInput) (*output
 				state.Tokens.Delete(tx, id)
 			}
 		}
-		state.Tokens.Put(tx, t.ID, t)
-		return nil
+		return putToken(tx, &t)
 	})
 	if err == nil && out.Receipt.Replayed {
 		err = core.Errorf(core.CodeConflict, "this request has created its token already, and only the first answer had the secret").
@@ -147,13 +152,24 @@ func (s *server) createToken(ctx context.Context, in *createTokenInput) (*output
 	return &output[TokenCreated]{Body: out}, nil
 }
 
+// putToken stores a new token. An older member would let one with limited reads read everything.
+func putToken(tx *state.Tx, t *core.Token) error {
+	if t.LimitReads {
+		if err := state.CheckLevel(tx, "a token with limited reads", core.LevelGuards); err != nil {
+			return err
+		}
+	}
+	state.Tokens.Put(tx, t.ID, *t)
+	return nil
+}
+
 // newToken checks a request and makes the Token object. It also returns the token's text, unless the request is for a certificate.
 func (s *server) newToken(ctx context.Context, in *createTokenInput) (core.Token, string, error) {
 	b := &in.Body
 	if err := core.CheckName("token", b.Name); err != nil {
 		return core.Token{}, "", err
 	}
-	if err := identity.CheckServices(b.Role, b.Services); err != nil {
+	if err := identity.CheckLimits(b.Role, b.Services, b.LimitReads); err != nil {
 		return core.Token{}, "", err
 	}
 	if b.Expires < 0 {
@@ -167,7 +183,7 @@ func (s *server) newToken(ctx context.Context, in *createTokenInput) (core.Token
 	now := s.Now().UTC().Truncate(time.Second)
 	t := core.Token{
 		Format: core.Format, ID: made.ID, Principal: "token:" + b.Name, Role: b.Role, Services: b.Services,
-		Secret: made.Secret.Digest(), Created: now, CreatedBy: identity.Principal(ctx), Permissions: allow,
+		Secret: made.Secret.Digest(), Created: now, CreatedBy: identity.Principal(ctx), Permissions: allow, LimitReads: b.LimitReads,
 	}
 	if b.Expires > 0 {
 		t.Expires = now.Add(b.Expires.Std())

@@ -45,7 +45,11 @@ func (s *server) registerVulnerabilities(api huma.API) {
 					return nil, s.problem(ctx, err)
 				}
 			}
-			return &output[core.Vulnerabilities]{Body: vulnerabilities.View(v, vulnerabilities.Filter{Service: in.Service, ID: in.Vulnerability}, s.Now())}, nil
+			filter := vulnerabilities.Filter{Service: in.Service, ID: in.Vulnerability}
+			if caller := identity.CallerOf(ctx); caller.LimitReads {
+				filter.Only = caller.MayRead
+			}
+			return &output[core.Vulnerabilities]{Body: vulnerabilities.View(v, filter, s.Now())}, nil
 		})
 	huma.Register(api, op(http.MethodGet, "/v1/blocked-artifacts", "list-blocked", "Vulnerable artifacts that patches have replaced"),
 		func(_ context.Context, in *ListInput) (*pageOutput[core.BlockedArtifact], error) {
@@ -108,7 +112,7 @@ func (s *server) registerTriage(api huma.API) {
 
 // mayDecide refuses a deployer decisions about other services than those in its token.
 func mayDecide(ctx context.Context, service string) error {
-	if service == "" && identity.CallerOf(ctx).Role == core.AccessDeployer {
+	if service == "" && identity.CallerOf(ctx).IsLimited() {
 		return core.Errorf(core.CodeDenied, "%s may decide only for the services of its token", identity.CallerOf(ctx).Principal).WithHint("name one: -service NAME")
 	}
 	return mayChange(ctx, service)

@@ -17,8 +17,9 @@ const Anonymous = "anonymous"
 type Caller struct {
 	Principal   string            `json:"principal"`
 	Role        core.AccessRole   `json:"role"`                  // empty: the caller may do nothing
-	Services    []string          `json:"services,omitempty"`    // of a deployer, as in core.Token
+	Services    []string          `json:"services,omitempty"`    // as in core.Token
 	Permissions []core.Permission `json:"permissions,omitempty"` // as in core.Token
+	LimitReads  bool              `json:"limit_reads,omitempty"` // as in core.Token
 	// Via is the member that forwarded the request and identified the caller; empty: the caller is connected to this node.
 	Via string `json:"via,omitempty"`
 }
@@ -82,7 +83,10 @@ func Vouched(ctx context.Context, header http.Header, node string, role core.Rol
 		c.Principal += "@" + node // root there is another user than root here
 	}
 	if role != core.RoleVoter && c.Role != "" {
-		c.Role, c.Services, c.Permissions = core.AccessViewer, nil, nil
+		c.Role, c.Permissions = core.AccessViewer, nil
+		if !c.LimitReads {
+			c.Services = nil
+		}
 	}
 	return WithCaller(ctx, c), nil
 }
@@ -99,9 +103,22 @@ func (c Caller) MayChange(service string) bool {
 	case core.AccessAdmin, core.AccessOperator:
 		return true
 	case core.AccessDeployer:
-		return slices.ContainsFunc(c.Services, func(pattern string) bool { return matchesService(pattern, service) })
+		return c.HasService(service)
 	}
 	return false
+}
+
+// MayRead reports whether the limit of the caller's token lets it read what belongs to a service. Its role may allow less.
+func (c Caller) MayRead(service string) bool {
+	return !c.LimitReads || service != "" && c.HasService(service)
+}
+
+// IsLimited reports whether the caller is limited to the services of its token: in its changes, or also in its reads.
+func (c Caller) IsLimited() bool { return c.Role == core.AccessDeployer || c.LimitReads }
+
+// HasService reports whether the caller's token names a service.
+func (c Caller) HasService(service string) bool {
+	return slices.ContainsFunc(c.Services, func(pattern string) bool { return matchesService(pattern, service) })
 }
 
 // matchesService reports whether an entry of core.Token.Services matches a service: it is the name, or a prefix followed by *.
@@ -115,11 +132,27 @@ func matchesService(pattern, service string) bool {
 // maxServices is the maximum number of services in one token.
 const maxServices = 100
 
-// CheckServices checks the services of a token. Only a deployer's token has some.
+// CheckLimits checks the services of a token, which may limit its reads, too.
+func CheckLimits(role core.AccessRole, services []string, limitReads bool) error {
+	switch {
+	case !limitReads:
+		return CheckServices(role, services)
+	case role != core.AccessDeployer && role != core.AccessViewer:
+		return core.Errorf(core.CodeInvalid, "the reads of the role %s cannot be limited: it reads the audit log, which has everything", role).
+			WithHint("use the role deployer or viewer")
+	case len(services) == 0:
+		return core.Errorf(core.CodeInvalid, "a token with limited reads needs services").
+			WithHint("-service NAME, or -service 'web-*' for all services with this prefix")
+	}
+	return CheckServices(core.AccessDeployer, services)
+}
+
+// CheckServices checks the services of a token that may read everything. Only a deployer's token has some.
 func CheckServices(role core.AccessRole, services []string) error {
 	if role != core.AccessDeployer {
 		if len(services) > 0 {
-			return core.Errorf(core.CodeInvalid, "the role %s is not limited to services", role).WithHint("only a deployer's token has services")
+			return core.Errorf(core.CodeInvalid, "the role %s is not limited to services", role).
+				WithHint("only a deployer's token has services, and a viewer's with -limit-reads")
 		}
 		return nil
 	}

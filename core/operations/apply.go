@@ -64,7 +64,7 @@ func (o *Operations) applyIn(
 	if plan.Secrets, err = planSecrets(tx, &set); err != nil {
 		return nil, nil, err
 	}
-	putSecrets(tx, &set, &plan, meta.Principal, o.now())
+	putSecrets(ctx, tx, &set, &plan, meta.Principal, o.now())
 	unchanged := map[string]bool{} // services that are as declared, so that an old plan does not matter
 	for i := range set.Services {
 		if by == verbApply {

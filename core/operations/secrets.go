@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/identity"
@@ -29,7 +28,7 @@ func (o *Operations) secretsUnsupported() error {
 }
 
 // SetSecret sets a new value of a secret, and creates the secret if it does not exist. In the same transaction, every service that uses it
-// gets a new revision and a rollout.
+// gets a new revision and a rollout. If the secret has the value already, those services get one that have an older value.
 func (o *Operations) SetSecret(ctx context.Context, meta core.Meta, name string, set core.NewSecretValue) (core.Applied, error) {
 	if err := o.checkSecret(name, &set); err != nil {
 		return core.Applied{}, err
@@ -50,39 +49,26 @@ func (o *Operations) SetSecret(ctx context.Context, meta core.Meta, name string,
 		if err := maySet(ctx, tx, name, set.Services); err != nil {
 			return err
 		}
-		s, _ := state.Secrets.Get(tx, name)
-		if !s.Removed.IsZero() {
-			s.Services = nil // of a removed secret with this name
-		}
-		before := s.Services
-		if set.Services != nil {
-			s.Services = slices.Compact(slices.Sorted(slices.Values(set.Services)))
-		}
-		if same && slices.Equal(before, s.Services) {
-			applied.Note = fmt.Sprintf("secret %s has this value already", name)
-			return nil
-		}
-		if err := checkNarrowing(tx, &s, nil); err != nil {
+		if err := checkConfirmed(tx, name, &set, meta.Principal); err != nil {
 			return err
 		}
-		s.Format, s.Name, s.Changed, s.By, s.Removed = core.Format, name, value.Created, meta.Principal, time.Time{}
-		if same {
-			state.Secrets.Put(tx, name, s)
-			return nil
+		if current, _ := state.Secrets.Get(tx, name); same != 0 && current.Value != same {
+			return core.Errorf(core.CodeConflict, "another request has just changed the secret %q", name).WithObject(core.KindSecret, name).
+				WithHint("set it again")
 		}
-		s.Values++
-		s.Value, value.Number = s.Values, s.Values
-		state.Secrets.Put(tx, name, s)
-		state.SecretValues.Put(tx, core.SecretValueID(name, value.Number), value)
-		if set.Later {
-			return nil
-		}
-		using := core.Set{Services: servicesUsing(tx, name)}
-		if err := checkVariables(&using, name, set.Value); err != nil {
+		secret, action, err := putSecret(ctx, tx, meta, &value, set.Services, same == 0)
+		if err != nil {
 			return err
 		}
-		applied.Rollouts, applied.Plan, err = o.applyIn(ctx, tx, meta, verbApply, using, nil, fmt.Sprintf("secret %s has a new value", name), nil)
-		return err
+		applied.Rollouts, applied.Plan, err = o.rollOutSecret(ctx, tx, meta, &secret, &set)
+		if err != nil {
+			return err
+		}
+		applied.Plan.Secrets = []core.SecretPlan{{Secret: name, Action: action, Services: append([]string{}, secret.Services...)}}
+		if !applied.Plan.Changes() && len(applied.Rollouts) == 0 {
+			applied.Note = describeUnchanged(tx, name)
+		}
+		return nil
 	})
 	if err != nil {
 		o.storeRefusal(ctx, meta, err)
@@ -91,13 +77,51 @@ func (o *Operations) SetSecret(ctx context.Context, meta core.Meta, name string,
 	return o.answerReplayed(ctx, applied)
 }
 
-// sealed encrypts a value, unless the secret has the same value already.
-func (o *Operations) sealed(ctx context.Context, meta core.Meta, name string, plain []byte) (value core.SecretValue, same bool, err error) {
-	value = core.SecretValue{Format: core.Format, Secret: name, ID: rand.Text(), Created: o.now().UTC().Round(0), By: meta.Principal}
-	if same, err = o.hasValue(ctx, name, plain); err == nil && !same {
-		err = o.sealer.Seal(ctx, &value, plain)
+// putSecret writes a secret, and its value if that is new. services nil: they stay.
+func putSecret(
+	ctx context.Context, tx *state.Tx, meta core.Meta, value *core.SecretValue, services []string, isNew bool,
+) (core.Secret, core.Action, error) {
+	s, exists := state.Secrets.Get(tx, value.Secret)
+	action := core.ActionUpdate
+	if !exists || !s.Removed.IsZero() {
+		s, action = core.Secret{Name: value.Secret, Values: s.Values}, core.ActionCreate // it continues the numbers of a removed one
 	}
-	return value, same, err
+	before := s
+	if services != nil {
+		if err := checkNotOfSource(tx, s.Name, services); err != nil {
+			return s, action, err
+		}
+		chooseServices(ctx, tx, &s, slices.Compact(slices.Sorted(slices.Values(services))), meta.Principal, true)
+	}
+	confirms := services != nil && IsUnconfirmed(tx, &before, meta.Principal)
+	if !isNew && !confirms && slices.Equal(before.Services, s.Services) {
+		return s, core.ActionNone, nil
+	}
+	if err := checkNarrowing(tx, &s, nil); err != nil {
+		return s, action, err
+	}
+	s.Format, s.Changed, s.By = core.Format, value.Created, meta.Principal
+	if isNew {
+		s.Values++
+		s.Value, value.Number = s.Values, s.Values
+	}
+	state.Secrets.Put(tx, s.Name, s)
+	if isNew {
+		state.SecretValues.Put(tx, core.SecretValueID(s.Name, value.Number), *value)
+	}
+	return s, action, nil
+}
+
+// sealed encrypts a value, unless the secret has it already. Then same is its number.
+func (o *Operations) sealed(ctx context.Context, meta core.Meta, name string, plain []byte) (value core.SecretValue, same int, err error) {
+	value = core.SecretValue{Format: core.Format, Secret: name, ID: rand.Text(), Created: o.now().UTC().Round(0), By: meta.Principal}
+	s, _ := state.Secrets.Get(o.state.View(), name)
+	has, err := o.hasValue(ctx, name, plain)
+	if err != nil || has {
+		return value, s.Value, err
+	}
+	err = o.sealer.Seal(ctx, &value, plain)
+	return value, 0, err
 }
 
 func (o *Operations) checkSecret(name string, set *core.NewSecretValue) error {
@@ -110,7 +134,7 @@ func (o *Operations) checkSecret(name string, set *core.NewSecretValue) error {
 	if err := core.CheckName("secret", name); err != nil {
 		return err
 	}
-	for _, service := range set.Services {
+	for _, service := range slices.Concat(set.Services, set.LaterFor) {
 		if err := core.CheckName("service", service); err != nil {
 			return err
 		}

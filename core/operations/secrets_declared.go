@@ -108,6 +108,9 @@ func planSecrets(r state.Reader, set *core.Set) ([]core.SecretPlan, error) {
 			p.Action = core.ActionUpdate
 		}
 		if p.Action != core.ActionNone {
+			if err := checkNotOfSource(r, d.Name, d.Services); err != nil {
+				return nil, err
+			}
 			p.Diff = []core.Diff{{Path: "services", Old: strings.Join(s.Services, ", "), New: strings.Join(d.Services, ", ")}}
 			s.Name, s.Services, s.Removed = d.Name, d.Services, time.Time{}
 			if err := checkNarrowing(r, &s, set.Services); err != nil {
@@ -133,14 +136,15 @@ func checkNarrowing(r state.Reader, s *core.Secret, declared []core.Declared) er
 }
 
 // putSecrets writes the declared secrets of a set, without values.
-func putSecrets(tx *state.Tx, set *core.Set, plan *core.Plan, by string, now time.Time) {
+func putSecrets(ctx context.Context, tx *state.Tx, set *core.Set, plan *core.Plan, by string, now time.Time) {
 	for i := range plan.Secrets {
 		if plan.Secrets[i].Action == core.ActionNone {
 			continue
 		}
 		d := &set.Secrets[i]
 		s, _ := state.Secrets.Get(tx, d.Name)
-		s.Format, s.Name, s.Services, s.Changed, s.By, s.Removed = core.Format, d.Name, plan.Secrets[i].Services, now.UTC().Round(0), by, time.Time{}
+		chooseServices(ctx, tx, &s, plan.Secrets[i].Services, by, len(d.Value) > 0)
+		s.Format, s.Name, s.Changed, s.By, s.Removed = core.Format, d.Name, now.UTC().Round(0), by, time.Time{}
 		state.Secrets.Put(tx, d.Name, s)
 	}
 }

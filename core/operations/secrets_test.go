@@ -75,8 +75,8 @@ func TestValuesOfSecretsAreRevisions(t *testing.T) {
 	if _, err := o.Apply(t.Context(), meta, withSecret("shop"), nil); err != nil {
 		t.Fatal(err)
 	}
-	if same := o.set(t, "hunter2", false); same.Note == "" || len(same.Rollouts) > 0 {
-		t.Errorf("the same value again: %+v", same)
+	if same := o.set(t, "hunter2", false); same.Receipt.Seq != 0 || !slices.Equal(same.Rollouts, []string{"shop/1"}) {
+		t.Errorf("the same value again, before it serves: %+v", same)
 	}
 	if plan, err := o.Plan(t.Context(), meta, withSecret("shop")); err != nil || plan.Changes() {
 		t.Errorf("applied again it would change %+v, %v", plan, err)

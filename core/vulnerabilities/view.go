@@ -14,6 +14,8 @@ import (
 type Filter struct {
 	Service string
 	ID      string // of a vulnerability, or one of its aliases
+	// Only selects services, and leaves out the machines of nodes; nil: all.
+	Only func(service string) bool
 }
 
 // View returns the vulnerabilities of everything that services run.
@@ -26,11 +28,11 @@ func View(r state.Reader, f Filter, now time.Time) core.Vulnerabilities {
 		out.Sources = append(out.Sources, s)
 	}
 	for name, svc := range state.Services.All(r) {
-		if f.Service == "" || f.Service == name {
+		if (f.Service == "" || f.Service == name) && (f.Only == nil || f.Only(name)) {
 			out.Artifacts = append(out.Artifacts, b.running(&svc)...)
 		}
 	}
-	if f.Service == "" {
+	if f.Service == "" && f.Only == nil {
 		out.Artifacts = append(out.Artifacts, b.machines()...)
 	}
 	for i := range out.Artifacts {

@@ -19,6 +19,8 @@ type Whoami struct {
 	CA        []string        `json:"ca,omitempty"`
 	// Permissions are what the caller may do in addition to the role.
 	Permissions []core.Permission `json:"permissions,omitempty"`
+	// LimitReads: the caller reads only what belongs to its services.
+	LimitReads bool `json:"limit_reads,omitempty"`
 }
 
 // Whoami returns the principal and the role of the caller.
@@ -38,6 +40,8 @@ type Token struct {
 	Certificate bool            `json:"certificate,omitempty"`
 	// Permissions are what it allows in addition to its role.
 	Permissions []core.Permission `json:"permissions,omitempty"`
+	// LimitReads: it reads only what belongs to its services.
+	LimitReads bool `json:"limit_reads,omitempty"`
 }
 
 // TokenCreated is a new token. Its text or certificate cannot be read again later.
@@ -57,6 +61,8 @@ type NewToken struct {
 	CSR      string          `json:"csr,omitempty"`     // PEM: issue a client certificate
 	// Permissions are what it allows in addition to its role.
 	Permissions []core.Permission `json:"permissions,omitempty"`
+	// LimitReads lets a deployer or a viewer read only what belongs to its services.
+	LimitReads bool `json:"limit_reads,omitempty"`
 }
 
 // CreateToken makes a token.

@@ -29,12 +29,13 @@ type ssoBlock struct {
 }
 
 type roleBlock struct {
-	Role     string            `hcl:"role,label"`
-	Groups   []string          `hcl:"groups,optional"`
-	Users    []string          `hcl:"users,optional"`
-	Services []string          `hcl:"services,optional"`
-	Allow    []core.Permission `hcl:"allow,optional"`
-	Range    hcl.Range         `hcl:",def_range"`
+	Role       string            `hcl:"role,label"`
+	Groups     []string          `hcl:"groups,optional"`
+	Users      []string          `hcl:"users,optional"`
+	Services   []string          `hcl:"services,optional"`
+	LimitReads bool              `hcl:"limit_reads,optional"`
+	Allow      []core.Permission `hcl:"allow,optional"`
+	Range      hcl.Range         `hcl:",def_range"`
 }
 
 func (c *Config) decodeSSO(b *ssoBlock) (diags hcl.Diagnostics) {
@@ -65,7 +66,9 @@ func (c *Config) decodeSSO(b *ssoBlock) (diags hcl.Diagnostics) {
 		UserClaim: cmp.Or(b.UserClaim, "email"), GroupsClaim: cmp.Or(b.GroupsClaim, "groups"), Lifetime: lifetime,
 	}
 	for _, r := range b.Roles {
-		grant := sso.Grant{Role: core.AccessRole(r.Role), Groups: r.Groups, Users: r.Users, Services: r.Services, Permissions: r.Allow}
+		grant := sso.Grant{
+			Role: core.AccessRole(r.Role), Groups: r.Groups, Users: r.Users, Services: r.Services, LimitReads: r.LimitReads, Permissions: r.Allow,
+		}
 		if err := checkGrant(grant); err != nil {
 			diags = append(diags, problem(r.Range, "Invalid role", err.Error()+"."))
 		}
@@ -88,7 +91,7 @@ func checkGrant(g sso.Grant) error {
 	if len(g.Groups)+len(g.Users) == 0 {
 		return fmt.Errorf("role %q needs groups or users", g.Role)
 	}
-	return identity.CheckServices(g.Role, g.Services)
+	return identity.CheckLimits(g.Role, g.Services, g.LimitReads)
 }
 
 // isSecureURL reports whether requests to a URL are encrypted, or stay on this machine.

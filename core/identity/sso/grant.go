@@ -22,7 +22,8 @@ type Grant struct {
 	Role        core.AccessRole
 	Groups      []string
 	Users       []string
-	Services    []string // of a deployer, as in core.Token
+	Services    []string // as in core.Token
+	LimitReads  bool     // as in core.Token
 	Permissions []core.Permission
 }
 
@@ -31,7 +32,7 @@ func (c *Config) hasGroups() bool {
 }
 
 // authorize gives a user the role of the first grant that matches. Later grants of the same role add their services if
-// they have the same permissions, so a member of two teams can deploy the services of both.
+// they have the same permissions and the same limit of reads, so a member of two teams can deploy the services of both.
 func (c *Config) authorize(user claims) (identity.Caller, error) {
 	name, err := c.nameOf(user)
 	if err != nil {
@@ -46,9 +47,9 @@ func (c *Config) authorize(user claims) (identity.Caller, error) {
 		}
 		permissions := slices.Sorted(slices.Values(grant.Permissions))
 		if caller.Role == "" {
-			caller.Role, caller.Permissions = grant.Role, permissions
+			caller.Role, caller.Permissions, caller.LimitReads = grant.Role, permissions, grant.LimitReads
 		}
-		if caller.Role == grant.Role && slices.Equal(caller.Permissions, permissions) {
+		if caller.Role == grant.Role && slices.Equal(caller.Permissions, permissions) && caller.LimitReads == grant.LimitReads {
 			caller.Services = append(caller.Services, grant.Services...)
 		}
 	}

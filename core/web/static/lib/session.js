@@ -88,4 +88,5 @@ export async function restoreSession() {
 export const canOperate = () => ['admin', 'operator'].includes(session.user.role);
 export const canAudit = () => canOperate() || session.user.role === 'auditor';
 export const canDeploy = () => canOperate() || session.user.role === 'deployer';
+export const canReadAll = () => !session.user.limit_reads;
 export const canReadLogs = () => session.user.role !== 'viewer';

@@ -4,7 +4,7 @@ import { credentials, isTemporary } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { switchZone, zone } from '../lib/format.js';
 import { connection } from '../lib/live.js';
-import { canAudit, session, signOut } from '../lib/session.js';
+import { canAudit, canReadAll, session, signOut } from '../lib/session.js';
 import { dialog, toast } from './dialog.js';
 import { icon } from './icons.js';
 import { badge, callout, heading, muted, problem } from './parts.js';
@@ -17,7 +17,7 @@ const MENU = {
     { path: 'rollouts', label: 'Rollouts' },
     { path: 'scaling', label: 'Scaling' },
     { path: 'instances', label: 'Instances and logs' },
-    { path: 'sources', label: 'Git sources' },
+    { path: 'sources', label: 'Git sources', isAllowed: canReadAll },
   ],
   History: [
     { path: 'events', label: 'Events' },
@@ -31,7 +31,7 @@ const MENU = {
   ],
   Cluster: [
     { path: 'nodes', label: 'Nodes' },
-    { path: 'snapshots', label: 'Snapshots' },
+    { path: 'snapshots', label: 'Snapshots', isAllowed: canReadAll },
     { path: 'drivers', label: 'Drivers' },
   ],
 };
