@@ -16,29 +16,42 @@ import (
 
 // ModifyPlan asks the daemon whether the declaration changes anything. The files may have changed, or the service.
 func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
-	if req.Plan.Raw.IsNull() || r.api == nil || !req.Config.Raw.IsFullyKnown() {
+	if req.Plan.Raw.IsNull() || r.api == nil {
 		return // it is deleted, or terraform plans it with an unknown revision
 	}
 	var planned serviceModel
 	if resp.Diagnostics.Append(req.Plan.Get(ctx, &planned)...); resp.Diagnostics.HasError() {
 		return
 	}
-	if _, err := planned.waitLimit(); err != nil {
-		resp.Diagnostics.AddAttributeError(path.Root("timeout"), "The timeout is not valid", err.Error())
+	secrets := r.handover.begin(planned.Name.ValueString())
+	changes := !req.Config.Raw.IsFullyKnown() || r.hasChanges(ctx, req, resp, &planned)
+	if resp.Diagnostics.HasError() || !changes && len(secrets) < 2 { // a single secret rolls its value out itself
 		return
 	}
-	changes, err := r.plan(ctx, &planned, &resp.Diagnostics)
+	if err := r.handover.take(planned.Name.ValueString(), secrets); err != nil {
+		addError(&resp.Diagnostics, fmt.Sprintf("The plan of service %s has failed", planned.Name), err)
+		return
+	}
+	if req.Config.Raw.IsFullyKnown() { // otherwise terraform has planned an unknown revision
+		resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("revision"), types.Int64Unknown())...)
+	}
+}
+
+// hasChanges reports whether the service must be applied for its own sake. It adds the errors and warnings of its plan to resp.
+func (r *serviceResource) hasChanges(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, planned *serviceModel) bool {
+	if _, err := planned.waitLimit(); err != nil {
+		resp.Diagnostics.AddAttributeError(path.Root("timeout"), "The timeout is not valid", err.Error())
+		return false
+	}
+	changes, err := r.plan(ctx, planned, &resp.Diagnostics)
 	switch {
 	case err != nil && (req.State.Raw.IsNull() || core.IsNotFound(err)):
 		// The same apply may write the files, build the artifact or start the cluster. A destroy also begins with this plan, and needs no files.
 		resp.Diagnostics.AddWarning(fmt.Sprintf("Service %s cannot be applied yet", planned.Name), describe(err))
 	case err != nil:
 		addError(&resp.Diagnostics, fmt.Sprintf("The plan of service %s has failed", planned.Name), err)
-		return
-	case !changes:
-		return
 	}
-	resp.Diagnostics.Append(resp.Plan.SetAttribute(ctx, path.Root("revision"), types.Int64Unknown())...)
+	return changes || err != nil
 }
 
 // plan reports whether an apply has something to change or to wait for. It adds what `instar plan` would show as warnings, because

@@ -58,7 +58,7 @@ func (instarProvider) Configure(ctx context.Context, req provider.ConfigureReque
 		addError(&resp.Diagnostics, "The configuration of instar is not valid", err)
 		return
 	}
-	resp.ResourceData, resp.DataSourceData = connection{api: api, names: &names{}}, api
+	resp.ResourceData, resp.DataSourceData = connection{api: api, names: &names{}, handover: newHandover(api.Address())}, api
 }
 
 // connect makes the client. What the block does not set comes from the same environment variables as for the command instar.
@@ -105,8 +105,9 @@ func (instarProvider) DataSources(context.Context) []func() datasource.DataSourc
 
 // connection has the client that Configure has made. It is nil during a plan that does not know the address yet.
 type connection struct {
-	api   *client.Client
-	names *names
+	api      *client.Client
+	names    *names
+	handover *handover
 }
 
 func (c *connection) Configure(_ context.Context, req resource.ConfigureRequest, _ *resource.ConfigureResponse) {

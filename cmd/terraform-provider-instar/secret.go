@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -23,6 +24,7 @@ type secretResource struct{ connection }
 var (
 	_ resource.ResourceWithConfigure   = (*secretResource)(nil)
 	_ resource.ResourceWithImportState = (*secretResource)(nil)
+	_ resource.ResourceWithModifyPlan  = (*secretResource)(nil)
 )
 
 type secretModel struct {
@@ -47,6 +49,29 @@ func (*secretResource) Schema(_ context.Context, _ resource.SchemaRequest, resp 
 			"number":   schema.Int64Attribute{Computed: true, Description: "The number that instar has given to the value."},
 			"services": schema.SetAttribute{Required: true, ElementType: types.StringType, Description: "The services that may have the secret."},
 		},
+	}
+}
+
+// ModifyPlan announces a change to the services that use the secret.
+func (r *secretResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+	if r.api == nil || req.State.Raw.IsNull() || req.Plan.Raw.IsNull() || req.Plan.Raw.Equal(req.State.Raw) {
+		return
+	}
+	var m secretModel
+	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+		return
+	}
+	view, err := r.api.Secret(ctx, m.Name.ValueString())
+	if err == nil {
+		var users []string
+		for _, revision := range view.UsedBy {
+			service, _, _ := strings.Cut(revision, "/")
+			users = append(users, service)
+		}
+		err = r.handover.announce(m.Name.ValueString(), users)
+	}
+	if err != nil && !core.IsNotFound(err) {
+		addError(&resp.Diagnostics, fmt.Sprintf("The plan of secret %s has failed", m.Name), err)
 	}
 }
 
@@ -84,7 +109,12 @@ func (r *secretResource) set(ctx context.Context, m *secretModel) error {
 	if len(value.Services) == 0 { // the daemon would keep the previous services
 		return errors.New("services is empty; name at least one service, or remove the secret")
 	}
-	applied, err := r.api.SetSecret(ctx, client.Write{}, m.Name.ValueString(), value)
+	var applied core.Applied
+	err := r.handover.set(m.Name.ValueString(), func(later []string) (err error) {
+		value.LaterFor = later
+		applied, err = r.api.SetSecret(ctx, client.Write{}, m.Name.ValueString(), value)
+		return err
+	})
 	if err != nil {
 		return err
 	}
