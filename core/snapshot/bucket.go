@@ -1,9 +1,7 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -13,31 +11,34 @@ import (
 	"strings"
 	"time"
 
-	"gocloud.dev/blob"
-	_ "gocloud.dev/blob/fileblob" // file://
-	"gocloud.dev/gcerrors"
-
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-const (
-	maxParts = 10_000  // for an upload to S3; Azure allows more
-	minPart  = 8 << 20 // bytes
-	buffers  = 5       // number of parts in memory during an upload
-)
+// patience is the time for which the server of a bucket may neither receive nor send data. After that, the request is
+// repeated as often as the provider's SDK does it. So an operation can take several times as long.
+const patience = time.Minute
 
-// partsOf returns the size of the parts of an upload, and how many are sent at the same time.
-func partsOf(size int64) (part, concurrent int) {
-	part = int(max(minPart, size/maxParts+1))
-	return part, max(1, buffers*minPart/part)
+// storage is a directory, or a bucket of a cloud. Its errors name the file and the place.
+type storage interface {
+	// List returns the sizes of the files whose names start with prefix.
+	List(ctx context.Context, prefix string) (map[string]int64, error)
+	// Put writes a file of the given size. It appears atomically.
+	Put(ctx context.Context, name string, size int64, content io.Reader) error
+	// PutRetained writes a file that fits into memory. With until, S3 refuses to change or delete it before that time. This
+	// requires a bucket with object lock. A bucket with a default retention needs no until.
+	PutRetained(ctx context.Context, name, contentType string, content []byte, until time.Time) error
+	// Get opens a file; CodeNotFound if it does not exist. Close it.
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// Delete deletes a file. It succeeds if the file does not exist.
+	Delete(ctx context.Context, name string) error
+	// Close frees the resources of the storage.
+	Close() error
 }
 
 // Bucket stores snapshot files.
 type Bucket struct {
-	url    string // without secrets, for messages
-	dir    string // the directory, for a local bucket
-	bucket *blob.Bucket
+	storage
+	url string // without secrets, for messages
 }
 
 // OpenBucket opens a directory ("/backup", "file:///backup") or a bucket ("s3://name?region=…&prefix=a/",
@@ -55,22 +56,16 @@ func openBucket(ctx context.Context, address string, patience time.Duration) (*B
 	if err := checkPlace(target); err != nil {
 		return nil, err
 	}
-	var bucket *blob.Bucket
-	switch target.Scheme {
-	case "s3":
-		bucket, err = openS3(ctx, target, patience)
-	case "azblob":
-		bucket, err = openAzure(ctx, target, patience)
-	default:
-		bucket, err = blob.OpenBucket(ctx, target.String())
+	b := &Bucket{url: target.Redacted()}
+	if target.Scheme == "file" {
+		b.url = target.Path
+		b.storage, err = openDirectory(target.Path)
+	} else {
+		b.storage, err = openCloud(ctx, target, patience)
 	}
 	if err != nil {
-		return nil, core.Errorf(core.CodeInvalid, "%s cannot be opened: %w", target.Redacted(), err).
+		return nil, core.Errorf(core.CodeInvalid, "%s cannot be opened: %w", b.url, err).
 			WithHint("a directory, s3://bucket?region=…, or azblob://container; see docs/recovery.md")
-	}
-	b := &Bucket{url: target.Redacted(), bucket: bucket}
-	if target.Scheme == "file" {
-		b.url, b.dir = target.Path, target.Path
 	}
 	return b, nil
 }
@@ -96,7 +91,7 @@ func checkPlace(target *url.URL) error {
 		return core.Errorf(core.CodeInvalid, "%q is a file of a bucket, not a place for snapshots", target.Redacted()).
 			WithHint("a part of a bucket is given as %s://%s?prefix=%s/", target.Scheme, target.Host, dir)
 	}
-	return nil
+	return checkCloudSupport(target)
 }
 
 func bucketURL(address string) (*url.URL, error) {
@@ -119,41 +114,22 @@ func bucketURL(address string) (*url.URL, error) {
 		if u.Host != "" || !filepath.IsAbs(u.Path) {
 			return nil, core.Errorf(core.CodeInvalid, "%q: a directory is written file:///absolute/path", address)
 		}
-		return localURL(u.Path), nil
+		return &url.URL{Scheme: "file", Path: u.Path}, nil
 	}
 	return nil, core.Errorf(core.CodeInvalid, "%q: %s is not supported", address, u.Scheme).
 		WithHint("file, s3 (any store that speaks S3, Google's too) and azblob are")
 }
 
-// localURL sets the options of a directory: files appear atomically, without additional files, and only their owner can
-// read them.
-func localURL(dir string) *url.URL {
-	query := url.Values{"create_dir": {"true"}, "metadata": {"skip"}, "no_tmp_dir": {"true"}, "dir_file_mode": {"0700"}}
-	return &url.URL{Scheme: "file", Path: dir, RawQuery: query.Encode()}
-}
-
-// Close frees the resources of the bucket.
-func (b *Bucket) Close() error { return b.bucket.Close() }
-
 // List returns the snapshots of a cluster, the newest first. Empty: of all clusters.
 func (b *Bucket) List(ctx context.Context, cluster string) ([]core.SnapshotFile, error) {
+	sizes, err := b.storage.List(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
 	var out []core.SnapshotFile
-	it := b.bucket.List(&blob.ListOptions{Prefix: cluster})
-	for first := ""; ; {
-		object, err := it.Next(ctx)
-		if err == io.EOF { //nolint:errorlint // a broken connection can also be an EOF, wrapped in another error
-			break
-		}
-		if err != nil {
-			return nil, b.failed("list", "", err)
-		}
-		if object.Key == first { // a server without support for pages would repeat the first one forever
-			return nil, core.Errorf(core.CodeUnavailable, "list in %s: the server returns the first page again instead of the next one", b.url).
-				WithHint("keep snapshots in a bucket, or below a prefix, with fewer files")
-		}
-		first = cmp.Or(first, object.Key)
-		if f, ok := parseName(object.Key, cluster); ok {
-			f.Bytes = object.Size
+	for name, size := range sizes {
+		if f, ok := parseName(name, cluster); ok {
+			f.Bytes = size
 			out = append(out, f)
 		}
 	}
@@ -164,76 +140,6 @@ func (b *Bucket) List(ctx context.Context, cluster string) ([]core.SnapshotFile,
 		return strings.Compare(c.Name, a.Name)
 	})
 	return out, nil
-}
-
-// Put writes a file of the given size. It appears atomically.
-func (b *Bucket) Put(ctx context.Context, name string, size int64, content io.Reader) error {
-	if b.dir != "" {
-		return b.putFile(name, content)
-	}
-	part, concurrent := partsOf(size)
-	// Upload instead of a blob.Writer, because azureblob's Writer panics when the server refuses the content.
-	err := b.bucket.Upload(ctx, name, content, &blob.WriterOptions{
-		ContentType: "application/octet-stream", BufferSize: part, MaxConcurrency: concurrent,
-	})
-	if err != nil {
-		return b.failed("write", name, err)
-	}
-	return nil
-}
-
-// putFile is Put for a directory. A snapshot has all secrets of the cluster's configuration, so only the daemon's user
-// can read the file, also while it is written.
-func (b *Bucket) putFile(name string, content io.Reader) error {
-	if _, err := durable.WriteFrom(filepath.Join(b.dir, name), content, 0o600); err != nil {
-		return b.failed("write", name, reason(err))
-	}
-	return nil
-}
-
-// reason returns an error without the name of the temporary file, which would make every occurrence different.
-func reason(err error) error {
-	var path *os.PathError
-	if errors.As(err, &path) {
-		return path.Err
-	}
-	var link *os.LinkError
-	if errors.As(err, &link) {
-		return link.Err
-	}
-	return err
-}
-
-// Get opens a file; CodeNotFound if it does not exist. Close it.
-func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	r, err := b.bucket.NewReader(ctx, name, nil)
-	if err != nil {
-		return nil, b.failed("read", name, err)
-	}
-	return &download{r, b, name}, nil
-}
-
-// download adds the names of file and bucket to read errors.
-type download struct {
-	io.ReadCloser
-	bucket *Bucket
-	name   string
-}
-
-func (d *download) Read(p []byte) (int, error) {
-	n, err := d.ReadCloser.Read(p)
-	if err != nil && err != io.EOF { //nolint:errorlint // only an unwrapped io.EOF is the end of the file
-		err = d.bucket.failed("read", d.name, err)
-	}
-	return n, err
-}
-
-// Delete deletes a file. It succeeds if the file does not exist.
-func (b *Bucket) Delete(ctx context.Context, name string) error {
-	if err := b.bucket.Delete(ctx, name); err != nil && gcerrors.Code(err) != gcerrors.NotFound {
-		return b.failed("delete", name, err)
-	}
-	return nil
 }
 
 // Locate splits the address of a file into the address of its bucket and the name. An existing local path is also an

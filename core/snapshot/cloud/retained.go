@@ -1,4 +1,4 @@
-package snapshot
+package cloud
 
 import (
 	"bytes"
@@ -18,12 +18,6 @@ import (
 // PutRetained writes a file that fits into memory. With until, S3 refuses to change or delete it before that time. This
 // requires a bucket with object lock. A bucket with a default retention needs no until.
 func (b *Bucket) PutRetained(ctx context.Context, name, contentType string, content []byte, until time.Time) error {
-	if b.dir != "" {
-		if !until.IsZero() {
-			return core.Errorf(core.CodeInvalid, "%s is a directory, which cannot retain files", b.url).WithHint("only S3 does")
-		}
-		return b.putFile(name, bytes.NewReader(content))
-	}
 	sum := sha256.Sum256(content)
 	options := &blob.WriterOptions{ContentType: contentType, BufferSize: max(minPart, len(content)+1), MaxConcurrency: 1}
 	options.BeforeWrite = func(as func(any) bool) error {

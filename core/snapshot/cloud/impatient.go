@@ -1,4 +1,4 @@
-package snapshot
+package cloud
 
 import (
 	"context"
@@ -7,13 +7,8 @@ import (
 	"time"
 )
 
-const (
-	// patience is the time for which the server of a bucket may neither receive nor send data. After that, the request is
-	// repeated as often as the provider's SDK does it. So an operation can take several times as long.
-	patience = time.Minute
-	// stride is the maximum size of a write to a connection. Each write has the complete patience.
-	stride = 64 << 10
-)
+// stride is the maximum size of a write to a connection. Each write has the complete patience.
+const stride = 64 << 10
 
 // impatient adds the timeout for silent connections to a transport. The SDKs would wait forever.
 func impatient(transport *http.Transport, patience time.Duration) {
