@@ -23,7 +23,7 @@ import (
 func main() {
 	rounds := flag.Int("rounds", 3, "how often each case is run")
 	scanner := flag.String("scanner", "build/bin/instar-scanner", "the program that is measured")
-	flag.Parse()
+	report.ParseFlags("-rounds 1")
 	if err := run(*scanner, *rounds); err != nil {
 		fmt.Fprintln(os.Stderr, "bench advisories:", err)
 		os.Exit(1)
@@ -45,9 +45,17 @@ func run(scanner string, rounds int) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	var rows []report.Row
-	for _, size := range []struct{ advisories, bills int }{
-		{mostAdvisories / 10, mostBills}, {mostAdvisories / 3, mostBills}, {mostAdvisories, mostBills / 10}, {mostAdvisories, mostBills / 3}, {mostAdvisories, mostBills},
-	} {
+	sizes := []struct{ advisories, bills int }{
+		{mostAdvisories / 10, mostBills},
+		{mostAdvisories / 3, mostBills},
+		{mostAdvisories, mostBills / 10},
+		{mostAdvisories, mostBills / 3},
+		{mostAdvisories, mostBills},
+	}
+	if report.IsShort() {
+		sizes = []struct{ advisories, bills int }{{mostAdvisories / 10, mostBills / 100}}
+	}
+	for _, size := range sizes {
 		var imports, matches, memory []float64
 		for range rounds {
 			imported, matched, err := measure(scanner, dir, size.advisories, size.bills)

@@ -28,7 +28,7 @@ import (
 func main() {
 	rounds := flag.Int("rounds", 7, "how often each case is run, in turn with the others")
 	megabytes := flag.Int("mb", 64, "size of the log")
-	flag.Parse()
+	report.ParseFlags("-rounds 1 -mb 1")
 	if err := run(*rounds, *megabytes<<20); err != nil {
 		fmt.Fprintln(os.Stderr, "bench audit:", err)
 		os.Exit(1)

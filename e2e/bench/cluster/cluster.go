@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
+
+	testnode "github.com/instarhq/instar/e2e/node"
 )
 
 // Nodes are the names of a cluster's nodes.
@@ -85,24 +87,27 @@ func (p *processes) killAll() error {
 	return errors.Join(errs...)
 }
 
-// freeAddresses returns a free address for each node.
-func freeAddresses() (map[string]string, error) {
-	addresses := map[string]string{}
-	var listeners []net.Listener // all are open at the same time, so that the addresses differ
-	defer func() {
-		for _, listener := range listeners {
-			_ = listener.Close()
-		}
-	}()
-	for _, node := range Nodes {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
+// freeAddresses returns a free address for each node. The kernel does not choose their ports, because it could give them to
+// an outgoing connection, or return them again, before the node listens.
+func freeAddresses() (addresses map[string]string, err error) {
+	addresses = map[string]string{}
+	for _, name := range Nodes {
+		if addresses[name], err = testnode.FreeAddress(); err != nil {
 			return nil, err
 		}
-		listeners = append(listeners, listener)
-		addresses[node] = listener.Addr().String()
 	}
 	return addresses, nil
+}
+
+// Logs returns the logs of the nodes with files in dir, for the end of an error message.
+func Logs(dir string) string {
+	var all strings.Builder
+	for _, name := range Nodes {
+		if text, err := os.ReadFile(filepath.Join(dir, name+".log")); err == nil && len(text) > 0 {
+			fmt.Fprintf(&all, "\nlog of %s:\n%s", name, text)
+		}
+	}
+	return all.String()
 }
 
 // prepare creates the certificates of a cluster and of the load.

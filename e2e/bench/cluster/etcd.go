@@ -52,7 +52,7 @@ func StartEtcd(ctx context.Context, dir string) (Cluster, error) {
 		}
 	}
 	if err := awaitReady(ctx, c); err != nil {
-		return nil, errors.Join(err, c.Close())
+		return nil, errors.Join(fmt.Errorf("%w%s", err, Logs(dir)), c.Close())
 	}
 	return c, nil
 }

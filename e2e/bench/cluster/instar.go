@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"sync"
@@ -48,7 +49,7 @@ func StartInstar(ctx context.Context, dir string) (Cluster, error) {
 		}
 	}
 	if err := awaitReady(ctx, c); err != nil {
-		return nil, errors.Join(err, c.Close())
+		return nil, errors.Join(fmt.Errorf("%w%s", err, Logs(dir)), c.Close())
 	}
 	return c, nil
 }

@@ -45,7 +45,7 @@ func main() {
 	instances := flag.Int("instances", 50, "containers of the service")
 	rounds := flag.Int("rounds", 5, "replacements by each; the median counts")
 	strategies := flag.String("strategies", "blue_green,rolling", "how they are replaced")
-	flag.Parse()
+	report.ParseFlags("-instances 1 -rounds 1")
 	variants, err := variantsOf(*strategies, *instances)
 	if err == nil {
 		err = run(context.Background(), *instances, *rounds, variants)

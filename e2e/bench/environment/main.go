@@ -22,7 +22,7 @@ import (
 func main() {
 	rounds := flag.Int("rounds", 20, "rounds of 500 requests on each way")
 	switches := flag.Int("switches", 5, "switches of each environment; the medians count")
-	flag.Parse()
+	report.ParseFlags("-rounds 1 -switches 1")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, *rounds, *switches); err != nil {

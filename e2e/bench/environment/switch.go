@@ -37,7 +37,11 @@ func measureSwitches(ctx context.Context, dir string, rounds int) (rows []report
 	if err != nil {
 		return nil, err
 	}
-	for _, services := range []int{1, 10, 50} {
+	sizes := []int{1, 10, 50}
+	if report.IsShort() {
+		sizes = []int{2}
+	}
+	for _, services := range sizes {
 		more, err := s.measure(ctx, services, rounds)
 		if err != nil {
 			return nil, fmt.Errorf("%d services: %w", services, err)

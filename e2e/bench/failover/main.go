@@ -32,7 +32,7 @@ const (
 func main() {
 	dir := flag.String("dir", "build", "keep the nodes' files in this directory")
 	kills := flag.Int("kills", 20, "leaders to kill")
-	flag.Parse()
+	report.ParseFlags("-kills 1")
 	cluster.Main()
 	if err := run(context.Background(), *dir, *kills); err != nil {
 		fmt.Fprintln(os.Stderr, "bench failover:", err)

@@ -32,7 +32,7 @@ func main() {
 	flag.DurationVar(&o.idle, "idle", 30*time.Second, "how long the idle cluster is measured")
 	flag.DurationVar(&o.limit, "limit", 30*time.Minute, "time limit of the run")
 	flag.StringVar(&o.bin, "bin", "build/bin", "the folder with the binaries")
-	flag.Parse()
+	report.ParseFlags("-voters 2 -workers 1 -traffic 1 -services 2 -count 2 -idle 1s")
 	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, "bench-fleet:", err)
 		os.Exit(1)

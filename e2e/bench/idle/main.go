@@ -22,7 +22,7 @@ func main() {
 	rest := flag.Duration("rest", 30*time.Second, "how long the daemon is watched at rest")
 	services := flag.Int("services", 10, "how many services it has then")
 	starts := flag.Int("starts", 7, "how often it is started; the median counts")
-	flag.Parse()
+	report.ParseFlags("-rest 1s -services 1 -starts 1")
 	if err := run(context.Background(), *rest, *services, *starts); err != nil {
 		fmt.Fprintln(os.Stderr, "bench-idle:", err)
 		os.Exit(1)
@@ -63,7 +63,7 @@ func run(ctx context.Context, rest time.Duration, services, starts int) (err err
 			return fmt.Errorf("service %d: %w", i, err)
 		}
 	}
-	more, err := atRest(ctx, n, bin, rest, fmt.Sprintf("%d services at rest", services))
+	more, err := atRest(ctx, bin, rest, fmt.Sprintf("%d services at rest", services))
 	if err != nil {
 		return err
 	}
@@ -153,23 +153,16 @@ func deploy(ctx context.Context, n *node.Node, repository string, i int) error {
 }
 
 // atRest measures memory and CPU time of the idle daemon and its drivers.
-func atRest(ctx context.Context, n *node.Node, bin string, rest time.Duration, name string) ([]report.Row, error) {
+func atRest(ctx context.Context, bin string, rest time.Duration, name string) ([]report.Row, error) {
 	const settle = 3 * time.Second
 	if err := sleep(ctx, settle); err != nil {
 		return nil, err
 	}
 	var rows []report.Row
-	pids := map[string]int{"instard": n.Pid()}
-	for _, driver := range []string{"instar-compute-process", "instar-traffic-proxy"} {
-		found, err := process.Of(filepath.Join(bin, driver))
-		if err != nil || len(found) != 1 {
-			return nil, fmt.Errorf("processes of %s: %v, %w", driver, found, err)
-		}
-		pids[driver] = found[0]
-	}
+	programs := []string{"instard", "instar-compute-process", "instar-traffic-proxy"}
 	before := map[string]process.Usage{}
-	for program, pid := range pids {
-		usage, err := process.Read(pid)
+	for _, program := range programs {
+		usage, err := process.ReadProgram(filepath.Join(bin, program))
 		if err != nil {
 			return nil, err
 		}
@@ -180,8 +173,8 @@ func atRest(ctx context.Context, n *node.Node, bin string, rest time.Duration, n
 		return nil, err
 	}
 	took := time.Since(began)
-	for _, program := range []string{"instard", "instar-compute-process", "instar-traffic-proxy"} {
-		usage, err := process.Read(pids[program])
+	for _, program := range programs {
+		usage, err := process.ReadProgram(filepath.Join(bin, program))
 		if err != nil {
 			return nil, err
 		}

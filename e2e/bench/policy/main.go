@@ -28,7 +28,7 @@ func main() {
 	rounds := flag.Int("rounds", 15, "how often each side is measured")
 	services := flag.Int("services", 1000, "number of services to evaluate")
 	peer := flag.String("opa", "build/bench-opa", "the program that uses Open Policy Agent")
-	flag.Parse()
+	report.ParseFlags("-rounds 1 -services 20")
 	if err := run(*rounds, *services, *peer); err != nil {
 		fmt.Fprintln(os.Stderr, "bench policy:", err)
 		os.Exit(1)

@@ -43,6 +43,27 @@ func Read(pid int) (Usage, error) {
 	return Usage{CPU: time.Duration(numbers[0]+numbers[1]) * clockTick, RSS: numbers[2] * int64(os.Getpagesize())}, nil
 }
 
+// ReadProgram returns the total usage of the processes that run the binary at path. A driver can have several: that for
+// processes collects their output in a second one.
+func ReadProgram(path string) (total Usage, err error) {
+	pids, err := Of(path)
+	if err != nil {
+		return Usage{}, err
+	}
+	if len(pids) == 0 {
+		return Usage{}, fmt.Errorf("no process runs %s", path)
+	}
+	for _, pid := range pids {
+		usage, err := Read(pid)
+		if err != nil {
+			return Usage{}, err
+		}
+		total.CPU += usage.CPU
+		total.RSS += usage.RSS
+	}
+	return total, nil
+}
+
 // Of returns the processes that run the binary at path. Each run of the benchmark has its own path.
 func Of(path string) ([]int, error) {
 	links, err := filepath.Glob("/proc/[0-9]*/exe")

@@ -4,24 +4,23 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
+	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/launch"
 )
 
 // startInstar builds the driver and starts it with one route, like instard does.
 func startInstar(ctx context.Context, dir, backend string) (*server, error) {
-	address, err := freeAddress()
+	address, err := node.FreeAddress()
 	if err != nil {
 		return nil, err
 	}
 	binary := filepath.Join(dir, "instar-traffic-proxy")
-	build := exec.CommandContext(ctx, "go", "build", "-o", binary, "github.com/instarhq/instar/cmd/instar-traffic-proxy")
-	if out, err := build.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("go build: %w\n%s", err, out)
+	if err := node.BuildPackage(ctx, ".", "github.com/instarhq/instar/cmd/instar-traffic-proxy", binary); err != nil {
+		return nil, err
 	}
 	stateDir := filepath.Join(dir, "state")
 	if err := os.Mkdir(stateDir, 0o700); err != nil {

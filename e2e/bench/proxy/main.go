@@ -25,7 +25,7 @@ func main() {
 	flag.DurationVar(&options.duration, "duration", 4*time.Second, "of one measurement")
 	flag.IntVar(&options.rounds, "rounds", 3, "measurements of which the median counts")
 	flag.IntVar(&options.connections, "connections", 64, "kept-alive connections")
-	flag.Parse()
+	report.ParseFlags("-rounds 1 -duration 500ms -connections 4")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, options); err != nil {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/instarhq/instar/e2e/node"
 )
 
 // The sizes of the two responses in bytes.
@@ -33,7 +35,7 @@ http {
 // startBackend starts an nginx that serves two files from memory. It needs little CPU time in comparison with the
 // proxies.
 func startBackend(ctx context.Context, dir string) (*server, error) {
-	address, err := freeAddress()
+	address, err := node.FreeAddress()
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +54,7 @@ func startBackend(ctx context.Context, dir string) (*server, error) {
 
 // startNginx starts nginx as a proxy with keep-alive connections to the backend.
 func startNginx(ctx context.Context, dir, backend string) (*server, error) {
-	address, err := freeAddress()
+	address, err := node.FreeAddress()
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +84,7 @@ func startNginxWith(ctx context.Context, dir, name, address, workers, rest strin
 
 // startHAProxy starts HAProxy with its default of one thread per core.
 func startHAProxy(ctx context.Context, dir, backend string) (*server, error) {
-	address, err := freeAddress()
+	address, err := node.FreeAddress()
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ backend out
 
 // startCaddy starts Caddy without its admin API and without TLS.
 func startCaddy(ctx context.Context, dir, backend string) (*server, error) {
-	address, err := freeAddress()
+	address, err := node.FreeAddress()
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,15 +17,6 @@ type server struct {
 	name    string
 	address string
 	stop    func() error
-}
-
-// freeAddress returns a free loopback address.
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return l.Addr().String(), l.Close()
 }
 
 // startAll starts the backend and the proxies, instar first. If there is an error, it still returns the started

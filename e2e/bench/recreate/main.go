@@ -44,7 +44,7 @@ const database = "dbname=notes"
 
 func main() {
 	rounds := flag.Int("rounds", 9, "replacements of each kind; the medians count")
-	flag.Parse()
+	report.ParseFlags("-rounds 1")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, *rounds); err != nil {

@@ -26,10 +26,14 @@ type Row struct {
 }
 
 // Write prints the rows as a table with a line for each case and subject and a column for each metric. It also writes
-// them to build/bench-NAME.json in the working directory, which should be the root of the repository.
+// them to build/bench-NAME.json in the working directory, which should be the root of the repository. A short run
+// writes no file.
 func Write(w io.Writer, name string, rows []Row) error {
 	if err := table(w, rows); err != nil {
 		return fmt.Errorf("report %s: print: %w", name, err)
+	}
+	if isShort {
+		return nil
 	}
 	data, err := json.MarshalIndent(rows, "", "  ")
 	if err != nil {

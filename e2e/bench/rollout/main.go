@@ -27,7 +27,7 @@ import (
 func main() {
 	sizes := flag.String("sizes", "100,1000,10000", "numbers of instances")
 	rounds := flag.Int("rounds", 3, "replacements per size; the median counts")
-	flag.Parse()
+	report.ParseFlags("-sizes 10 -rounds 1")
 	if err := run(context.Background(), *sizes, *rounds); err != nil {
 		fmt.Fprintln(os.Stderr, "bench-rollout:", err)
 		os.Exit(1)

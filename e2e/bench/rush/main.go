@@ -22,7 +22,7 @@ import (
 
 func main() {
 	peak := flag.Duration("peak", 2*time.Minute, "how long three times as many customers come")
-	flag.Parse()
+	report.ParseFlags("-peak 5s")
 	if err := run(context.Background(), *peak); err != nil {
 		fmt.Fprintln(os.Stderr, "bench-rush:", err)
 		os.Exit(1)
@@ -64,14 +64,18 @@ func run(ctx context.Context, peak time.Duration) (err error) {
 	if err != nil {
 		return err
 	}
+	calm, quiet := 30*time.Second, "15s"
+	if report.IsShort() {
+		calm, quiet = time.Second, "1s"
+	}
 	out, err := n.CLI(ctx, "apply", "-yes", filepath.Join(repository, "examples/scaling/shop.hcl"), "-var", "listen="+listen,
-		"-var", fmt.Sprint("requests=", forEach), "-var", "quiet=15s", "-var", "work="+work)
+		"-var", fmt.Sprint("requests=", forEach), "-var", "quiet="+quiet, "-var", "work="+work)
 	if err != nil {
 		return fmt.Errorf("deploy: %w\n%s", err, out)
 	}
 	began := time.Now()
 	r, err := rush.Run(ctx, rush.Config{
-		API: n.API, Service: "shop", Target: listen, Usual: usual, Calm: 30 * time.Second, Peak: peak,
+		API: n.API, Service: "shop", Target: listen, Usual: usual, Calm: calm, Peak: peak,
 		Say: func(format string, args ...any) {
 			fmt.Printf("%4.0f s  %s\n", time.Since(began).Seconds(), fmt.Sprintf(format, args...))
 		},
@@ -98,6 +102,9 @@ func judge(r *rush.Result) error {
 	var errs []error
 	if r.Failed > 0 {
 		errs = append(errs, fmt.Errorf("requests have failed:\n%s", strings.Join(r.Failures, "\n")))
+	}
+	if report.IsShort() {
+		return errors.Join(errs...)
 	}
 	if r.Back < 0 {
 		errs = append(errs, fmt.Errorf("latencies were not usual again: %s before and %s at the end of the peak", r.Before, r.After))

@@ -28,7 +28,7 @@ func main() {
 	services := flag.Int("services", 5000, "services that scale by themselves")
 	instances := flag.Int("instances", 4, "instances of each")
 	steps := flag.Int("steps", 10, "how many load steps are measured")
-	flag.Parse()
+	report.ParseFlags("-rounds 1 -services 50 -steps 1")
 	if err := run(*rounds, *services, *instances, *steps); err != nil {
 		fmt.Fprintln(os.Stderr, "bench scale:", err)
 		os.Exit(1)

@@ -33,7 +33,7 @@ func main() {
 	dir := flag.String("dir", "build", "measure on the disk of this directory")
 	rounds := flag.Int("rounds", 3, "how often each case is run, in turn with the others")
 	seconds := flag.Float64("seconds", 3, "length of a run")
-	flag.Parse()
+	report.ParseFlags("-rounds 1 -seconds 0.1")
 	cluster.Main()
 	length := time.Duration(*seconds * float64(time.Second))
 	if err := run(*dir, *rounds, length); err != nil {
@@ -53,12 +53,16 @@ func run(dir string, rounds int, length time.Duration) error {
 		return err
 	}
 	benchmarks := []benchmark{{"1 node, 1 writer", "append+fsync", appendAndSync}}
-	for _, writers := range []int{1, 16, 256} {
+	counts := []int{1, 16, 256}
+	if report.IsShort() {
+		counts = []int{16}
+	}
+	for _, writers := range counts {
 		benchmarks = append(benchmarks, benchmark{"1 node, " + plural(writers, "writer"), "instar", func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
 			return commit(dir, writers, length)
 		}})
 	}
-	for _, clients := range []int{1, 16, 256} {
+	for _, clients := range counts {
 		name := "3 nodes, " + plural(clients, "client")
 		benchmarks = append(benchmarks,
 			benchmark{name, "instar", overNetwork(cluster.StartInstar, clients)},
@@ -167,7 +171,7 @@ func commit(dir string, writers int, length time.Duration) (latencies []time.Dur
 func write(ctx context.Context, s core.Proposer, id string, value []byte, until time.Time) ([]time.Duration, error) {
 	var latencies []time.Duration
 	seq := uint64(0)
-	for last := time.Now(); last.Before(until); {
+	for last := time.Now(); last.Before(until) || latencies == nil; {
 		receipt, err := s.Propose(ctx, core.Txn{
 			Meta: core.Meta{Principal: "bench", Verb: "bench.write"},
 			Ops:  []core.Op{{Kind: core.KindInstanceStatus, ID: id, Value: value, IfSeq: seq}},

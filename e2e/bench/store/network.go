@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/instarhq/instar/e2e/bench/cluster"
+	"github.com/instarhq/instar/e2e/bench/report"
 )
 
 const (
@@ -67,13 +67,13 @@ func overNetwork(begin start, clients int) func(dir string, length time.Duration
 		}
 		group.Wait()
 		if err != nil {
-			logs(dir)
+			err = fmt.Errorf("%w%s", err, cluster.Logs(dir))
 		}
 		return latencies, length, err
 	}
 }
 
-// writeOver writes until the end. Later results do not count.
+// writeOver writes until the end. Later results do not count, but a short run needs one on any machine.
 func writeOver(ctx context.Context, w cluster.Writer, key string, counts, until time.Time) ([]time.Duration, error) {
 	var latencies []time.Duration
 	for {
@@ -85,19 +85,10 @@ func writeOver(ctx context.Context, w cluster.Writer, key string, counts, until 
 		switch {
 		case err != nil:
 			return latencies, err
-		case now.After(until):
+		case now.After(until) && (latencies != nil || !report.IsShort()):
 			return latencies, nil
 		case began.After(counts):
 			latencies = append(latencies, now.Sub(began))
-		}
-	}
-}
-
-// logs prints the logs of the nodes.
-func logs(dir string) {
-	for _, node := range cluster.Nodes {
-		if text, err := os.ReadFile(filepath.Join(dir, node+".log")); err == nil && len(text) > 0 {
-			fmt.Fprintf(os.Stderr, "%s: %s\n", node, text)
 		}
 	}
 }

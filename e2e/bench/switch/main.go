@@ -32,7 +32,7 @@ func main() {
 	flag.IntVar(&o.blocks, "blocks", 5, "of each data plane")
 	flag.Float64Var(&o.rate, "rate", 2500, "requests per second")
 	flag.Float64Var(&o.beside, "beside", 1.0/3, "share of requests and switches that the embedded proxy gets")
-	flag.Parse()
+	report.ParseFlags("-requests 1000 -switches 2 -blocks 1 -rate 200")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, o); err != nil {

@@ -29,7 +29,7 @@ const (
 func main() {
 	instances := flag.Int("instances", 10, "virtual machines of the service")
 	rounds := flag.Int("rounds", 3, "replacements by each; the median counts")
-	flag.Parse()
+	report.ParseFlags("-instances 1 -rounds 1")
 	if *instances < 1 || *rounds < 1 {
 		fmt.Fprintln(os.Stderr, "bench-vm: -instances and -rounds must be at least 1")
 		os.Exit(2)
