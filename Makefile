@@ -6,9 +6,14 @@ GO      ?= go
 STATIC   = CGO_ENABLED=0 $(GO) build -trimpath
 # What starts daemons has a folder of its own, and everything that belongs to it ends with the command.
 SCRATCH  = .ci/scratch
+# With other flags than those of STATIC, Go would compile all packages again.
+RUN      = CGO_ENABLED=0 $(SCRATCH) $(GO) run -trimpath
+GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
+# What the tour and the demo use.
+TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop demo demo-patching test soak lint proto proto-released screenshots generate chaos release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy
+.PHONY: help build scanner programs shop tour demo demo-patching test soak lint proto proto-released screenshots generate chaos release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -30,11 +35,18 @@ shop:
 	@for version in 1 2 3; do mkdir -p build/shop/$$version && \
 	  $(STATIC) -ldflags "-s -w -X main.version=$$version" -o build/shop/$$version/shop ./examples/shop || exit 1; done
 
-demo: programs ## replaces the shop under load, tells the story, writes build/demo.json; KEEP=1 keeps the cluster running
-	$(SCRATCH) $(GO) run ./e2e/demo $(if $(KEEP),-keep)
+# Not into build/bin, where they would replace an instard that can write to S3 and Azure.
+tour: ## only the programs of the tour into build/tour, without S3 and Azure, and the example shop
+	@GO=$(GO) e2e/demo/compile build/tour $(VERSION) $(TOUR)
+	@$(MAKE) --no-print-directory shop
+
+demo: ## replaces the shop under load, tells the story, writes build/demo.json; KEEP=1 keeps the cluster running
+	@GO=$(GO) e2e/demo/compile build/tour $(VERSION) $(TOUR) ./e2e/demo
+	@$(MAKE) --no-print-directory shop
+	@$(SCRATCH) build/tour/demo -bin build/tour $(if $(KEEP),-keep)
 
 demo-patching: programs scanner ## an advisory comes, and a shop that has the vulnerability is patched under load
-	$(SCRATCH) $(GO) run ./e2e/demo -patching $(if $(KEEP),-keep)
+	$(RUN) ./e2e/demo -patching $(if $(KEEP),-keep)
 
 test: ## the short tests; installs what they need
 	$(SCRATCH) .ci/test
@@ -63,25 +75,35 @@ screenshots: ## the pictures of the console in docs/images
 generate: proto ## all generated files
 	$(GO) generate ./...
 
+# SHORT=1 only shows that a benchmark works: it takes seconds, judges no speed, and writes no results.
+BENCH_FLAGS = $(if $(SHORT),-short) $(FLAGS)
+# A benchmark is a program in e2e/bench, or a target bench-NAME of its own.
+BENCHMARKS  = $(sort $(patsubst e2e/bench/%/main.go,%,$(wildcard e2e/bench/*/main.go)) $(shell sed -n 's/^bench-\([a-z-]*\):.*/\1/p' Makefile))
+
+benchmarks-short: ## every benchmark with SHORT=1; needs root
+	@failed=; for name in $(BENCHMARKS); do \
+	  echo "== bench-$$name"; $(MAKE) --no-print-directory --silent bench-$$name SHORT=1 || failed="$$failed bench-$$name"; done; \
+	  test -z "$$failed" || { echo "these benchmarks failed:$$failed" >&2; exit 1; }
+
 bench-haproxy: ## the haproxy driver with 10, 100 and 1000 routes: new ones at once, changes, reading back
 	.ci/setup
-	CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$' -bench '^Benchmark(NewRoutes|Change)$$' -benchtime 10x -timeout 30m ./plugins/traffic/haproxy
+	$(if $(SHORT),INSTAR_BENCH_ROUTES=10) $(GOBENCH) -bench '^Benchmark(NewRoutes|Change)$$' -benchtime $(if $(SHORT),1x,10x) -timeout 30m ./plugins/traffic/haproxy
 
 bench-metrics: ## what measuring 1,000 instances costs a node, memory for 10,000, and queries over an hour
-	CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$' -bench '^Benchmark(Measuring|History|Read)$$' ./core/measure/...
+	$(GOBENCH) -bench '^Benchmark(Measuring|History|Read)$$' $(if $(SHORT),-benchtime 1x) ./core/measure/...
 
 bench-policy: ## 1,000 services against 100 policies, beside Open Policy Agent
 	cd e2e/bench/policy/opa && GOWORK=off $(STATIC) -o $(CURDIR)/build/bench-opa .
-	$(SCRATCH) $(GO) run ./e2e/bench/policy
+	$(RUN) ./e2e/bench/policy $(BENCH_FLAGS)
 
 bench-fleet: programs ## a cluster in network namespaces; needs root. FLAGS="-voters 7 -workers 20 -services 100" sets its size
 	@.ci/setup
-	$(SCRATCH) $(GO) run ./e2e/bench/fleet $(FLAGS)
+	$(RUN) ./e2e/bench/fleet $(BENCH_FLAGS)
 
 bench-%: ## store, failover, proxy, switch, rollout, recreate, docker, vm, idle, audit, scale, rush, environment or advisories: measures, writes build/bench-NAME.json
 	@test -d e2e/bench/$* || { echo "there is no benchmark $*" >&2; exit 2; }
 	@case $* in proxy|store|failover|switch|recreate) .ci/setup .ci/packages-bench ;; docker|vm) .ci/setup ;; esac
-	$(SCRATCH) $(GO) run ./e2e/bench/$*
+	$(RUN) ./e2e/bench/$* $(BENCH_FLAGS)
 
 bench-rollout bench-recreate bench-idle bench-docker bench-rush bench-scale bench-environment: programs
 bench-advisories: scanner
@@ -93,7 +115,7 @@ SEED     ?= 0
 chaos: programs ## three hosts under faults at random: DURATION=10m, SEED=N repeats a schedule; needs root
 	@.ci/setup
 	@mkdir -p build/chaos && $(STATIC) -o build/chaos/ ./examples/shop ./e2e/announce
-	$(SCRATCH) $(GO) run ./e2e/chaos/run -bin build/bin -shop build/chaos -duration $(DURATION) -seed $(SEED)
+	$(RUN) ./e2e/chaos/run -bin build/bin -shop build/chaos -duration $(DURATION) -seed $(SEED)
 
 # Releases are signed if INSTAR_SIGNING_KEY names the file of an SSH key.
 UNSIGNED = $(if $(INSTAR_SIGNING_KEY),,--skip sign)
