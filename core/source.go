@@ -102,6 +102,26 @@ type AppliedCommit struct {
 	Digest     Digest    `json:"digest"`     // of the evaluated declarations
 	Rollouts   []string  `json:"rollouts,omitempty"`
 	Pruned     []string  `json:"pruned,omitempty"` // the services that it has deleted
+	// Declarations has what the commit declares, sorted by kind and name. The next commit applies only those that differ. A
+	// version that does not know the field drops it, and the leader then reads the commit again.
+	Declarations []SourceDeclaration `json:"declarations,omitempty"`
+}
+
+// SourceDeclaration is a service, an environment or a secret as a source has last applied it.
+type SourceDeclaration struct {
+	Kind   Kind   `json:"kind"`
+	Name   string `json:"name"`
+	Digest Digest `json:"digest"` // of the evaluated declaration
+	// Result is the digest of the desired state that it has led to, without the parts that change by themselves; empty for a secret.
+	Result Digest `json:"result,omitempty"`
+	Count  *int   `json:"count,omitempty"` // of a service; nil: it declares none
+}
+
+// SourceDifference is a service or an environment whose desired state is not what its source declares.
+type SourceDifference struct {
+	Kind    Kind   `json:"kind"`
+	Name    string `json:"name"`
+	Message string `json:"message"` // "it was rolled back to revision 3"
 }
 
 // RefusedCommit is a commit that has changed nothing because of an error.
@@ -155,6 +175,8 @@ type SourceView struct {
 	Status  SourceStatus `json:"status"`
 	State   SourceState  `json:"state"`
 	Message string       `json:"message"` // explains State
+	// Differences stay until a commit changes their declaration, or an operator syncs the source.
+	Differences []SourceDifference `json:"differences,omitempty"`
 }
 
 // SourcePlan is what declaring a source would do.

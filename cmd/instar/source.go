@@ -164,6 +164,9 @@ func (u *ui) printSource(v *core.SourceView) error {
 	}
 	row("services", list(v.Status.Services))
 	row("undeclared", list(v.Status.Undeclared))
+	for _, d := range v.Differences {
+		row("differs", string(d.Kind)+" "+d.Name+": "+d.Message)
+	}
 	for _, f := range []*core.Failing{v.Status.Reporting, v.Status.Planning} {
 		if f != nil {
 			row("forge", f.Error+" (first "+ago(f.Since)+")")

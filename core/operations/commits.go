@@ -33,55 +33,100 @@ func (o *Operations) PlanCommit(ctx context.Context, source *core.Source, commit
 			prunes = append(prunes, service)
 		}
 	}
-	plan, err = o.Plan(ctx, commitMeta(source, "service.apply", commit), set)
+	changes, err := o.compareCommit(view, source, set)
+	if err != nil {
+		return plan, nil, err
+	}
+	plan, err = o.Plan(ctx, commitMeta(source, "service.apply", commit), changes.changed)
 	return plan, prunes, err
 }
 
 // ApplyCommit applies the declarations of a commit, prunes services, and stores the commit in the source's status. It is one transaction, so
 // a commit takes effect completely and once, also if the leader changes. The caller in ctx is the source.
 //
-// A commit with the same declarations as the applied one changes no service: it neither undoes a rollback nor repeats a failed rollout.
+// It applies only the declarations that differ from the applied ones: for the others it neither undoes a rollback nor repeats a failed rollout.
 func (o *Operations) ApplyCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) error {
 	digest, err := core.DigestJSON(set)
 	if err != nil {
 		return err
 	}
-	if was, _ := state.SourceStates.Get(o.state.View(), source.Name); was.Applied != nil && was.Applied.Digest == digest && was.Applied.Generation == source.Generation {
-		return o.UpdateSourceStatus(ctx, commitMeta(source, "source.advance", commit), source, func(_ *state.Tx, status *core.SourceStatus) error {
-			o.setApplied(status, core.AppliedCommit{Commit: commit, Generation: source.Generation, Digest: digest, Rollouts: was.Applied.Rollouts})
-			return nil
-		})
+	view := o.state.View()
+	next := core.AppliedCommit{Commit: commit, Generation: source.Generation, Digest: digest}
+	was, _ := state.SourceStates.Get(view, source.Name)
+	if a := was.Applied; a != nil && a.Generation == source.Generation && (a.Digest == digest || a.Commit.ID == commit.ID) {
+		return o.advanceCommit(ctx, source, a, next, set)
 	}
-	if set, err = o.complete(ctx, set); err != nil {
+	changes, err := o.compareCommit(view, source, set)
+	if err != nil {
 		return err
 	}
-	meta, found := commitMeta(source, "service.apply", commit), o.searchSignatures(ctx, &set)
+	changed, err := o.complete(ctx, changes.changed)
+	if err != nil {
+		return err
+	}
+	meta, found := commitMeta(source, "service.apply", commit), o.searchSignatures(ctx, &changed)
 	err = o.UpdateSourceStatus(ctx, meta, source, func(tx *state.Tx, status *core.SourceStatus) error {
 		if err := claimServices(tx, source, status, &set); err != nil {
 			return err
 		}
-		if err := mayDeclare(ctx, tx, &set); err != nil {
+		if err := mayDeclare(ctx, tx, &changed); err != nil {
 			return err
 		}
-		_, plan, err := o.applyIn(ctx, tx, meta, verbApply, set, nil, fmt.Sprintf("commit %s: %s", commit.Short(), commit.Subject), found)
+		_, plan, err := o.applyIn(ctx, tx, meta, verbApply, changed, nil, fmt.Sprintf("commit %s: %s", commit.Short(), commit.Subject), found)
 		if err != nil {
 			return err
 		}
-		applied := core.AppliedCommit{Commit: commit, Generation: source.Generation, Digest: digest, Pruned: o.prune(ctx, tx, source, status)}
 		for i := range plan.Services {
-			service := plan.Services[i].Service
 			if plan.Services[i].Action != core.ActionNone {
-				storeReader(ctx, tx, service)
-			}
-			if id := currentRollout(tx, service); id != "" {
-				applied.Rollouts = append(applied.Rollouts, id)
+				storeReader(ctx, tx, plan.Services[i].Service)
 			}
 		}
+		applied := next
+		applied.Pruned, applied.Rollouts = o.prune(ctx, tx, source, status), commitRollouts(tx, plan, status.Applied)
+		applied.Declarations = changes.declarations(func(d *core.Declared) core.Digest { return appliedResult(tx, d) })
 		o.setApplied(status, applied)
 		return nil
 	})
 	o.storeRefusal(ctx, meta, err)
 	return err
+}
+
+// advanceCommit stores a commit with the same declarations as the applied one. It adds them to a status that lacks them.
+func (o *Operations) advanceCommit(ctx context.Context, source *core.Source, was *core.AppliedCommit, next core.AppliedCommit, set core.Set) error {
+	next.Rollouts, next.Declarations = was.Rollouts, was.Declarations
+	if len(was.Declarations) == 0 {
+		view := o.state.View()
+		changes, err := o.compareCommit(view, source, set)
+		if err != nil {
+			return err
+		}
+		next.Declarations = changes.declarations(func(d *core.Declared) core.Digest { return o.earlierResult(view, d) })
+	}
+	return o.UpdateSourceStatus(ctx, commitMeta(source, "source.advance", next.Commit), source, func(_ *state.Tx, status *core.SourceStatus) error {
+		o.setApplied(status, next)
+		if was.Commit.ID == next.Commit.ID {
+			status.Applied.At, status.Applied.Pruned = was.At, was.Pruned
+		}
+		return nil
+	})
+}
+
+// commitRollouts returns the rollouts that complete a commit: those of its plan, and those of the commit before that are still in progress.
+func commitRollouts(r state.Reader, plan *core.Plan, before *core.AppliedCommit) (ids []string) {
+	for i := range plan.Services {
+		if id := currentRollout(r, plan.Services[i].Service); id != "" {
+			ids = append(ids, id)
+		}
+	}
+	if before != nil {
+		for _, id := range before.Rollouts {
+			if earlier, exists := state.Rollouts.Get(r, id); exists && !earlier.Phase.Done() && earlier.AbortAsked == "" {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 func (o *Operations) setApplied(status *core.SourceStatus, applied core.AppliedCommit) {
@@ -178,6 +223,6 @@ func warnOfSource(r state.Reader, principal string, sp *core.ServicePlan) {
 		return
 	}
 	if owner := (core.Source{Name: state.SourceOf(r, sp.Service)}); owner.Name != "" && owner.Principal() != principal {
-		sp.Warnings = append(sp.Warnings, fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until the next change there", owner.Name))
+		sp.Warnings = append(sp.Warnings, fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until its declaration changes there", owner.Name))
 	}
 }

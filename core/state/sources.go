@@ -33,6 +33,9 @@ func SourceView(r Reader, source core.Source) core.SourceView {
 	case status.Applied != nil:
 		v.State, v.Message = CommitOutcome(r, status.Applied)
 	}
+	if status.Applied != nil {
+		v.Differences = differences(r, status.Applied)
+	}
 	return v
 }
 

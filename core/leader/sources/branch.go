@@ -47,7 +47,7 @@ func (b *branch) poll(ctx context.Context) error {
 	applied, isCurrent := b.status().Applied, false
 	err := b.withRemote(ctx, func(ctx context.Context, remote *git.Remote, head string) (err error) {
 		isCurrent = applied != nil && applied.Commit.ID == head && applied.Generation == b.source.Generation
-		if !isCurrent && b.refused.isDue(head) {
+		if (!isCurrent || b.lacksDeclarations()) && b.refused.isDue(head) {
 			next, err = b.read(ctx, remote, head)
 		}
 		return err
@@ -60,11 +60,20 @@ func (b *branch) poll(ctx context.Context) error {
 	case !isCurrent:
 		return nil
 	}
-	b.refused = backoff{} // a force push may have removed a refused commit
+	if b.refused.key != applied.Commit.ID {
+		b.refused = backoff{} // a force push may have removed a refused commit
+	}
 	return errors.Join(
 		b.updateStatus(ctx, "source.observe", func(status *core.SourceStatus) { status.Refused = nil }),
 		b.Verbs.PruneUndeclared(ctx, b.source, applied.Commit),
 	)
+}
+
+// lacksDeclarations reports whether an earlier version has applied the commit. Without its declarations, the next commit would apply all
+// services, so the commit is read again.
+func (b *branch) lacksDeclarations() bool {
+	status := b.status()
+	return status.Applied != nil && len(status.Applied.Declarations) == 0 && len(status.Services) > 0
 }
 
 // apply applies a commit, or stores why it is refused.
