@@ -47,6 +47,15 @@ func awaited(r state.Reader, v *rollout.View) (waits []string) {
 	return waits
 }
 
+// awaitedAfter returns what a service waits for in the transaction of a change; v has the change. The same transaction may still change the
+// services on which it depends. So a first rollout starts nothing there, neither instances nor tasks, and leaves that to the leader.
+func awaitedAfter(v *rollout.View, change *rollout.Change) []string {
+	if r := change.Begun; r != nil && r.From == 0 && v.Specs[r.To] != nil {
+		return v.Specs[r.To].DependsOn
+	}
+	return v.Awaits
+}
+
 // notServing says why a service does not serve; empty if it does. If it switches together with the waiting service, it cannot get traffic
 // before that one runs. Then a healthy instance of its new revision is enough.
 func notServing(r state.Reader, name string, together *core.EnvironmentRollout) string {

@@ -114,6 +114,7 @@ func changesInstances(view *rollout.View, d *rollout.Decision) bool {
 func (w *Writer) Advance(tx *state.Tx, view rollout.View, change rollout.Change) []string {
 	w.writeChange(tx, &view, &change)
 	view = view.With(change)
+	view.Awaits = awaitedAfter(&view, &change)
 	d := rollout.Plan(view, w.Now)
 	w.Write(tx, &view, &d)
 	switch {
