@@ -51,7 +51,7 @@ const (
 	OverlapReplace TaskOverlap = "replace" // the old one is cancelled
 )
 
-// Task has the schedule and the counts of a task over all its runs. Only the leader writes it.
+// Task has the schedule and the counts of a task over all its runs.
 type Task struct {
 	Format  int    `json:"format"`
 	Service string `json:"service"`
@@ -71,6 +71,15 @@ type Task struct {
 	LastFailure time.Time `json:"last_failure,omitzero"`
 	LastMissed  time.Time `json:"last_missed,omitzero"` // when the newest missed run was due
 	WhyMissed   string    `json:"why_missed,omitempty"`
+	// Paused is set while the schedule starts no runs; since LevelGuards.
+	Paused *TaskPause `json:"paused,omitempty"`
+}
+
+// TaskPause says who has paused the schedule of a task.
+type TaskPause struct {
+	By     string    `json:"by"`
+	Since  time.Time `json:"since"`
+	Reason string    `json:"reason,omitempty"`
 }
 
 // TaskID is the id of a task object: "web/migrate".
@@ -190,7 +199,7 @@ type TaskView struct {
 	Revision int       `json:"revision"` // that declares it
 	Spec     TaskSpec  `json:"spec"`
 	Task     *Task     `json:"task,omitempty"` // nil: nothing has happened yet
-	Next     time.Time `json:"next,omitzero"`  // when it is due; zero: it has no schedule
+	Next     time.Time `json:"next,omitzero"`  // when it is due; zero: it has no schedule, or is paused
 	Last     *TaskRun  `json:"last,omitempty"` // the newest run that is kept
 }
 

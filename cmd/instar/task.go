@@ -15,7 +15,7 @@ import (
 
 func (u *ui) taskCommand() *cli.Command {
 	reason := reasonFlag()
-	return &cli.Command{Name: "task", Usage: "tasks of services, such as migrations and nightly jobs: list, run, history, logs, cancel", Subcommands: []*cli.Command{
+	return &cli.Command{Name: "task", Usage: "tasks of services, such as migrations and nightly jobs: list, run, history, logs, cancel, pause, resume", Subcommands: []*cli.Command{
 		{
 			Name: "list", Aliases: []string{"ls"}, Usage: "list tasks, with their next and last run", ArgsUsage: "[SERVICE]",
 			Description: "Example:\n  instar task list shop", Action: connected(u.taskList),
@@ -38,6 +38,16 @@ func (u *ui) taskCommand() *cli.Command {
 			Name: "cancel", Usage: "cancel a run, by default the current one", ArgsUsage: "SERVICE TASK [RUN]",
 			Description: "The run gets a signal to stop, and is killed after the grace period of the service.\n\nExample:\n  instar task cancel shop migrate -reason \"wrong database\"",
 			Flags:       []cli.Flag{reason}, Action: oneTask(3, u.taskCancel),
+		},
+		{
+			Name: "pause", Usage: "pause the schedule of a task, by default of all tasks of the service", ArgsUsage: "SERVICE [TASK]",
+			Description: "A run that has begun continues, and `instar task run` still works.\n\nExample:\n  instar task pause shop -reason maintenance",
+			Flags:       []cli.Flag{reason}, Action: u.changeSchedules((*client.Client).PauseTask),
+		},
+		{
+			Name: "resume", Usage: "resume the schedule of a task, by default of all tasks of the service", ArgsUsage: "SERVICE [TASK]",
+			Description: "The task runs at its next time. The runs of the pause are not made up.\n\nExample:\n  instar task resume shop",
+			Flags:       []cli.Flag{reason}, Action: u.changeSchedules((*client.Client).ResumeTask),
 		},
 	}}
 }
@@ -64,6 +74,9 @@ func (u *ui) taskList(c *cli.Context, api *client.Client) error {
 			if v.Task != nil {
 				failed, missed = v.Task.Failed, v.Task.Missed
 			}
+			if isPaused(v) {
+				next = u.style.Warn("paused")
+			}
 			t.Row(v.Service, v.Spec.Name, v.Spec.Text(), next, last, number(failed), number(missed))
 		}
 		if t.Len() == 0 {
@@ -76,6 +89,9 @@ func (u *ui) taskList(c *cli.Context, api *client.Client) error {
 		for i := range items {
 			if k := items[i].Task; k != nil && k.Missed > 0 {
 				say(u.out, "%s %s/%s missed its run of %s: %s\n", u.style.Warn("!"), k.Service, k.Name, clock(k.LastMissed), table.Clean(k.WhyMissed))
+			}
+			if k := items[i].Task; isPaused(&items[i]) {
+				say(u.out, "%s %s/%s was paused %s\n", u.style.Warn("!"), k.Service, k.Name, table.Clean(pauseText(k.Paused)))
 			}
 		}
 		return nil

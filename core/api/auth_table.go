@@ -57,7 +57,7 @@ var rules = map[string]rule{
 	"abort-rollout": deploys, "pause-rollout": deploys, "resume-rollout": deploys, "promote-rollout": deploys, "approve-rollout": deploys, "reject-rollout": deploys,
 	"replace-instance": deploys, "plan-rebalance": everyone, "rebalance": deploys,
 	"open-session": sessionUsers, "session-output": sessionUsers, "session-input": sessionUsers,
-	"run-task": deploys, "cancel-task-run": deploys,
+	"run-task": deploys, "cancel-task-run": deploys, "pause-task": deploys, "resume-task": deploys,
 	"override-scaling": deploys, "resume-scaling": deploys,
 	"list-volumes": everyone, "show-volume": everyone, "remove-volume": operates,
 	"list-environments": everyone, "show-environment": everyone, "rollback-environment": deploys, "copy-environment": deploys, "remove-environment": deploys,

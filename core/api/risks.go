@@ -108,6 +108,7 @@ func (s *server) serviceRisks(v *state.View) []core.Risk {
 	}
 	out = append(out, s.certificateRisks(v)...)
 	out = append(out, sourceRisks(v)...)
+	out = append(out, taskRisks(v)...)
 	out = append(out, snapshotRisks(v)...)
 	return append(append(append(out, s.vulnerabilityRisks(v)...), s.policyRisks(v)...), s.imbalanceRisk(v)...)
 }

@@ -18,6 +18,8 @@ type Tasks interface {
 	RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error)
 	// CancelTask cancels a run; run empty: the current one.
 	CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error)
+	PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error)
+	ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error)
 	// OpenSession creates an instance for an interactive session with a command.
 	OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error)
 }
@@ -53,7 +55,15 @@ type taskLogsInput struct {
 	Follow bool `query:"follow" doc:"Continue until the run has ended"`
 }
 
-const taskRunsPath = "/v1/services/{service}/tasks/{task}/runs"
+type changeTaskInput struct {
+	WriteInput
+	TaskInput
+}
+
+const (
+	taskPath     = "/v1/services/{service}/tasks/{task}"
+	taskRunsPath = taskPath + "/runs"
+)
 
 func (s *server) registerTasks(api huma.API) {
 	huma.Register(api, op(http.MethodGet, "/v1/tasks", "list-tasks", "Tasks of services, with their last run"), s.listTasks)
@@ -86,6 +96,27 @@ func (s *server) registerTasks(api huma.API) {
 			return s.taskAnswer(ctx, run, err)
 		})
 	huma.Register(api, op(http.MethodGet, taskRunsPath+"/{run}/logs", "task-logs", "Output of a run, one JSON object (LogLine) a line"), s.taskLogs)
+	huma.Register(api, op(http.MethodPost, taskPath+"/pause", "pause-task", "Pause the schedule of a task"),
+		func(ctx context.Context, in *changeTaskInput) (*output[core.Task], error) {
+			t, err := s.Operations.PauseTask(ctx, s.meta(ctx, in.WriteInput, "task.pause"), in.Service, in.Task)
+			return &output[core.Task]{Body: t}, s.problem(ctx, err)
+		})
+	huma.Register(api, op(http.MethodPost, taskPath+"/resume", "resume-task", "Resume the schedule of a task"),
+		func(ctx context.Context, in *changeTaskInput) (*output[core.Task], error) {
+			t, err := s.Operations.ResumeTask(ctx, s.meta(ctx, in.WriteInput, "task.resume"), in.Service, in.Task)
+			return &output[core.Task]{Body: t}, s.problem(ctx, err)
+		})
+}
+
+// taskRisks returns a risk for each paused task, because nothing else ends a pause.
+func taskRisks(v *state.View) (out []core.Risk) {
+	for _, t := range state.Tasks.All(v) {
+		if t.Paused != nil {
+			out = append(out, risk(core.SeverityWarning, "instar task resume "+t.Service+" "+t.Name,
+				"service %s: task %s is paused since %s", t.Service, t.Name, t.Paused.Since.Format("2006-01-02 15:04 MST")))
+		}
+	}
+	return out
 }
 
 func (s *server) taskAnswer(ctx context.Context, run core.TaskRun, err error) (*output[core.TaskRun], error) {
@@ -125,7 +156,7 @@ func (s *server) taskView(v *state.View, rev *core.Revision, declared core.TaskS
 	if run, ok := newestRun(v, rev.Service, declared.Name); ok {
 		out.Last = &run
 	}
-	if declared.Schedule != "" {
+	if declared.Schedule != "" && (out.Task == nil || out.Task.Paused == nil) {
 		if schedule, err := task.ParseSchedule(declared.Schedule, declared.Zone); err == nil {
 			out.Next = schedule.Next(s.Now())
 		}

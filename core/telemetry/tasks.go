@@ -12,6 +12,7 @@ var (
 	taskSuccess   = gauge("instar_task_last_success_timestamp_seconds", "When a run of a task succeeded last. From the leader only.", "service", "task")
 	taskFailure   = gauge("instar_task_last_failure_timestamp_seconds", "When a run of a task failed or was interrupted last. From the leader only.", "service", "task")
 	taskNext      = gauge("instar_task_next_timestamp_seconds", "When a task with a schedule is due next. From the leader only.", "service", "task")
+	taskPaused    = gauge("instar_task_paused_timestamp_seconds", "Since when the schedule of a task is paused. From the leader only.", "service", "task")
 	taskBegun     = gauge("instar_task_start_timestamp_seconds", "When the oldest running run of a task started. From the leader only.", "service", "task")
 	taskTimeout   = gauge("instar_task_timeout_seconds", "How long that run may take before it is ended. From the leader only.", "service", "task")
 	taskSucceeded = counter("instar_task_successes_total", "Runs of a task that have succeeded. From the leader only.", "service", "task")
@@ -26,7 +27,11 @@ func (o output) addTasks(view *state.View) {
 	for _, t := range state.Tasks.All(view) {
 		o.addTime(taskSuccess, t.LastSuccess, t.Service, t.Name)
 		o.addTime(taskFailure, t.LastFailure, t.Service, t.Name)
-		o.addTime(taskNext, nextRun(view, &t), t.Service, t.Name)
+		if t.Paused != nil {
+			o.addTime(taskPaused, t.Paused.Since, t.Service, t.Name)
+		} else {
+			o.addTime(taskNext, nextRun(view, &t), t.Service, t.Name)
+		}
 		o.add(taskSucceeded, float64(t.Succeeded), t.Service, t.Name)
 		o.add(taskFailed, float64(t.Failed), t.Service, t.Name)
 		o.add(taskMissed, float64(t.Missed), t.Service, t.Name)

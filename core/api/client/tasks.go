@@ -46,12 +46,28 @@ func (c *Client) CancelTask(ctx context.Context, w Write, service, task, run str
 	return out, err
 }
 
+// PauseTask stops the schedule of a task until ResumeTask. A run that has begun continues.
+func (c *Client) PauseTask(ctx context.Context, w Write, service, task string) (core.Task, error) {
+	var out core.Task
+	err := c.do(ctx, call{method: http.MethodPost, path: taskPath(service, task) + "/pause", write: &w}, &out)
+	return out, err
+}
+
+// ResumeTask continues the schedule of a paused task with its next time.
+func (c *Client) ResumeTask(ctx context.Context, w Write, service, task string) (core.Task, error) {
+	var out core.Task
+	err := c.do(ctx, call{method: http.MethodPost, path: taskPath(service, task) + "/resume", write: &w}, &out)
+	return out, err
+}
+
 // TaskLogs yields the output of a run. With follow it continues until the run has ended.
 func (c *Client) TaskLogs(ctx context.Context, service, task, run string, follow bool) iter.Seq2[core.LogLine, error] {
 	path, query := runsPath(service, task)+"/"+url.PathEscape(run)+"/logs", url.Values{"follow": {strconv.FormatBool(follow)}}
 	return c.lines(ctx, "task "+task+" of "+service, call{method: http.MethodGet, path: path, query: query})
 }
 
-func runsPath(service, task string) string {
-	return "/v1/services/" + url.PathEscape(service) + "/tasks/" + url.PathEscape(task) + "/runs"
+func taskPath(service, task string) string {
+	return "/v1/services/" + url.PathEscape(service) + "/tasks/" + url.PathEscape(task)
 }
+
+func runsPath(service, task string) string { return taskPath(service, task) + "/runs" }

@@ -132,7 +132,7 @@ func (c *Controller) changedServices(changes []state.Change) map[string]bool {
 		switch change.Kind {
 		case core.KindNodeStatus, core.KindMember, core.KindRecovery, core.KindCluster:
 			return c.all()
-		case core.KindService, core.KindTaskRun:
+		case core.KindService, core.KindTask, core.KindTaskRun:
 			due[change.Service] = true
 		case core.KindInstance, core.KindInstanceStatus:
 			if inst, ok := state.Instances.Get(view, change.ID); ok && inst.Run != "" {

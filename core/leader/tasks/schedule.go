@@ -33,6 +33,9 @@ func (s *step) schedule(svc *core.Service, declared *core.TaskSpec) {
 		return // cannot happen: schedules are checked when they are declared
 	}
 	t := s.taskObject(declared.Name)
+	if t.Paused != nil {
+		return
+	}
 	origin := originOf(s.tx)
 	defer func() { s.wakeAt(schedule.Next(t.Handled)) }()
 	switch {

@@ -77,18 +77,22 @@ func taskEnd(s core.TaskRunState) string {
 	}
 }
 
-// describeTask describes runs that were due and did not start.
+// describeTask describes pauses, and runs that were due and did not start.
 func (w *writer) describeTask() {
 	now, ok := newObject(w, state.Tasks)
 	if !ok {
 		return
 	}
-	missed := now.Missed
+	missed, wasPaused := now.Missed, false
 	if before := oldObject[core.Task](w); before != nil {
-		missed -= before.Missed
+		missed, wasPaused = missed-before.Missed, before.Paused != nil
 	}
 	about, due := core.Notice{Service: now.Service}, now.LastMissed.UTC().Format(time.DateTime+" MST")
 	switch {
+	case now.Paused != nil && !wasPaused:
+		w.add(core.TopicTask, notable, about, "task %s of %s is paused", now.Name, now.Service)
+	case now.Paused == nil && wasPaused:
+		w.add(core.TopicTask, notable, about, "task %s of %s is resumed", now.Name, now.Service)
 	case missed == 1:
 		w.add(core.TopicTask, warning, about, "task %s of %s has missed its run of %s%s", now.Name, now.Service, due, withReason(now.WhyMissed))
 	case missed > 1:
