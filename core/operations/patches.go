@@ -17,7 +17,6 @@ import (
 	"github.com/instarhq/instar/core/patch"
 	"github.com/instarhq/instar/core/planning"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/vulnerabilities"
 )
 
 const (
@@ -150,12 +149,35 @@ func (o *Operations) stepOf(ctx context.Context, r state.Reader, rev *core.Revis
 		s.Note = err.Error()
 	case next.Digest == rev.Spec.Artifact.Digest:
 		s.Note = "no newer version at " + rev.Spec.Artifact.Source
-	case auto && hasFailed(r, rev.Service, next.Digest):
-		s.Note = "the newest replacement has failed before"
+	case auto && wasTakenBack(r, rev.Service, next.Digest):
+		s.Note = noteTakenBack
 	default:
 		s.To, s.State = next, core.StepScanning
 	}
 	return s
+}
+
+const noteTakenBack = "the newest replacement has failed before, or was taken back"
+
+// wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has gone back.
+func wasTakenBack(r state.Reader, service string, digest core.Digest) bool {
+	return hasFailed(r, service, digest) || hasReturnedFrom(r, service, digest)
+}
+
+// hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the current one, in whichever
+// way: a rollback, an abort, a checkpoint, or an apply of the earlier declaration.
+func hasReturnedFrom(r state.Reader, service string, digest core.Digest) bool {
+	svc, _ := state.Services.Get(r, service)
+	current, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
+	hadCurrent := false
+	for number := 1; number <= svc.Revisions; number++ {
+		rev, _ := state.Revisions.Get(r, core.RevisionID(service, number))
+		if rev.Spec.Artifact.Digest == digest {
+			return hadCurrent
+		}
+		hadCurrent = hadCurrent || rev.Spec.Artifact.Digest == current.Spec.Artifact.Digest
+	}
+	return false
 }
 
 // hasFailed reports whether a service was rolled back from an artifact, automatically or by an operator.
@@ -167,9 +189,7 @@ func hasFailed(r state.Reader, service string, digest core.Digest) bool {
 			return true
 		}
 	}
-	svc, _ := state.Services.Get(r, service)
-	for number := svc.Rollouts; number > 0 && number > svc.Rollouts-10; number-- {
-		rollout, _ := state.Rollouts.Get(r, core.RolloutID(service, number))
+	for _, rollout := range state.Rollouts.By(r, state.ByService, service) {
 		left := 0
 		switch {
 		case rollout.Kind == core.RolloutRollback:
@@ -284,6 +304,10 @@ func (o *Operations) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch,
 	if now, err := servingRevision(tx, s.Service); err == nil && now.Spec.Artifact.Digest == s.From.Digest {
 		rev, s.Revision = now, now.Number // another change of the service has kept the artifact
 	}
+	if p.Auto && wasTakenBack(tx, s.Service, s.To.Digest) { // while the step has waited
+		s.Wave, s.State, s.Note = 0, core.StepRefused, noteTakenBack
+		return nil
+	}
 	reason := "patch " + p.ID
 	if len(s.Fixes) > 0 {
 		reason += " for " + listSome(s.Fixes)
@@ -337,10 +361,10 @@ func (o *Operations) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 		compliance.BlockArtifact(tx, &core.BlockedArtifact{Driver: s.Driver, Digest: s.From.Digest, Source: s.From.Source, Vulnerabilities: s.Fixes, Since: now, By: p.By})
 	case core.StepFailed:
 		for _, id := range s.Fixes {
-			key := core.TriageID(id, s.Service, "")
-			if was, is := state.Triages.Get(tx, key); is && vulnerabilities.Lasts(&was, now) {
-				continue // there is a decision already
+			if hasDecision(tx, id, s.Service, now) {
+				continue
 			}
+			key := core.TriageID(id, s.Service, "")
 			state.Triages.Put(tx, key, core.Triage{
 				Format: core.Format, Vulnerability: id, Service: s.Service, Status: core.TriageAccepted, Reason: "patch " + p.ID + " has failed: " + s.Note,
 				Until: now.Add(acceptedFor), By: p.By, Since: now, Patch: p.ID,

@@ -14,7 +14,10 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-const patcher = patch.Principal
+const (
+	patcher    = patch.Principal
+	verbRepave = "instance.repave"
+)
 
 // patchSpec returns the patching settings of a service; nil: none.
 func patchSpec(r state.Reader, service string) *core.PatchSpec {
@@ -65,7 +68,7 @@ func asReader(ctx context.Context, r core.SourceReader) context.Context {
 // Repave replaces the instances of a service that are older than its max_age, a few at a time. Each serves until its replacement does. Policies that
 // refuse changes at this time refuse this, too. It returns the number of instances.
 func (o *Operations) Repave(ctx context.Context, service string) (replaced int, err error) {
-	meta := core.Meta{Principal: patcher, Verb: "instance.repave"}
+	meta := core.Meta{Principal: patcher, Verb: verbRepave}
 	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
 		replaced = 0
 		if err := checkNoRecovery(tx); err != nil {
@@ -138,7 +141,7 @@ func (o *Operations) Renew(ctx context.Context, service, reason string) (bool, e
 	}
 	p, _ := state.Patchings.Get(view, service)
 	next, err := o.newer(asReader(ctx, p.Reader), &rev, p.Spec.Follow)
-	if err != nil || next.Digest == rev.Spec.Artifact.Digest || hasFailed(view, service, next.Digest) {
+	if err != nil || next.Digest == rev.Spec.Artifact.Digest || wasTakenBack(view, service, next.Digest) {
 		return false, err
 	}
 	if is := planning.Contents(view, &rev, next, o.now()); is.Assessed { // without a scan, nothing speaks against it

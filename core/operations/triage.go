@@ -87,6 +87,17 @@ func findVulnerability(r state.Reader, t *core.Triage, now time.Time) knownVulne
 	return out
 }
 
+// hasDecision reports whether there is a decision about a vulnerability of a service, under any of its ids.
+func hasDecision(r state.Reader, id, service string, now time.Time) bool {
+	v := findVulnerability(r, &core.Triage{Vulnerability: id, Service: service}, now)
+	for _, t := range state.Triages.All(r) {
+		if t.Service == service && t.Package == "" && v.IsCalled(t.Vulnerability) && vulnerabilities.Lasts(&t, now) {
+			return true
+		}
+	}
+	return false
+}
+
 // Reopen deletes decisions about a vulnerability: all of them, or those about one service or package.
 func (o *Operations) Reopen(ctx context.Context, meta core.Meta, id, service, pkg string) (core.Reopened, error) {
 	var out core.Reopened

@@ -3,6 +3,7 @@ package patch
 import (
 	"hash/fnv"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -24,6 +25,7 @@ type Aging struct {
 	Count   int
 	// Busy is the reason why no instance is replaced now, such as a rollout; empty: none.
 	Busy      string
+	Renewing  bool   // a rollout of a newer artifact replaces its instances because of their age
 	Instances []Aged // of the serving revision, with the desired state run
 }
 
@@ -105,10 +107,17 @@ func InWindow(windows []core.PolicyWindow, at time.Time) (is bool, begins time.T
 
 // AgeReason is the reason for replacements because of age.
 func AgeReason(spec *core.PatchSpec) string {
-	return "instances become no older than " + spec.AgeText()
+	return ageReason + spec.AgeText()
 }
 
-// IsReplacing reports whether instances are being replaced, for any reason.
+const ageReason = "instances become no older than "
+
+// IsRenewal reports whether a rollout was begun because of the age of instances.
+func IsRenewal(r *core.Rollout) bool {
+	return r.Author == Principal && strings.HasPrefix(r.Reason, ageReason)
+}
+
+// IsReplacing reports whether instances are being replaced: one by one for any reason, or by a rollout because of their age.
 func (a *Aging) IsReplacing() bool {
-	return slices.ContainsFunc(a.Instances, func(inst Aged) bool { return inst.Replaced })
+	return a.Renewing || slices.ContainsFunc(a.Instances, func(inst Aged) bool { return inst.Replaced })
 }

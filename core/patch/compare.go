@@ -67,7 +67,7 @@ func listed(all []core.Vulnerability) string {
 // without returns the vulnerabilities of all that others does not have, the worst first.
 func without(all, others []core.Vulnerability) []core.Vulnerability {
 	out := slices.DeleteFunc(slices.Clone(all), func(v core.Vulnerability) bool {
-		return slices.ContainsFunc(others, func(o core.Vulnerability) bool { return o.IsCalled(v.ID) })
+		return slices.ContainsFunc(others, func(o core.Vulnerability) bool { return o.IsCalled(v.ID) || v.IsCalled(o.ID) })
 	})
 	slices.SortStableFunc(out, func(a, b core.Vulnerability) int {
 		if x, y := badness(&a), badness(&b); x != y {
@@ -83,10 +83,10 @@ func badness(v *core.Vulnerability) int {
 	if v.Exploited {
 		return -1
 	}
-	return v.Severity.Rank()
+	return v.Severity.Effective().Rank()
 }
 
 // IsDue reports whether a vulnerability causes an automatic patch of a service.
 func IsDue(spec *core.PatchSpec, v *core.Vulnerability) bool {
-	return spec.Auto != "" && (v.Exploited || v.Severity.Rank() <= spec.Auto.Rank())
+	return spec.Auto != "" && (v.Exploited || v.Severity.IsAtLeast(spec.Auto))
 }

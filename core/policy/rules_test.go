@@ -158,7 +158,8 @@ var ruleCases = []ruleCase{
 	{name: "a critical one", rule: core.PolicyRule{Name: "vulnerabilities"}, change: has(flaw(core.AdvisoryCritical)), refuses: "it has CVE-2021-44228 in log4j-core 2.14.1 (critical)"},
 	{name: "a high one", rule: core.PolicyRule{Name: "vulnerabilities"}, change: has(flaw(core.AdvisoryHigh))},
 	{name: "a high one, which counts", rule: core.PolicyRule{Name: "vulnerabilities", Severity: core.AdvisoryHigh}, change: has(flaw(core.AdvisoryHigh)), refuses: "(high)"},
-	{name: "one of unknown severity", rule: core.PolicyRule{Name: "vulnerabilities", Severity: core.AdvisoryLow}, change: has(flaw(core.AdvisoryUnknown))},
+	{name: "one of unknown severity", rule: core.PolicyRule{Name: "vulnerabilities", Severity: core.AdvisoryLow}, change: has(flaw(core.AdvisoryUnknown)), refuses: "counts as medium"},
+	{name: "unknown is not high", rule: core.PolicyRule{Name: "vulnerabilities", Severity: core.AdvisoryHigh}, change: has(flaw(core.AdvisoryUnknown))},
 	{name: "one of these days", rule: core.PolicyRule{Name: "vulnerabilities", Grace: core.Duration(10*day + time.Second)}, change: has(flaw(core.AdvisoryCritical))},
 	{name: "one for too long", rule: core.PolicyRule{Name: "vulnerabilities", Grace: core.Duration(10 * day)}, verb: "-", change: has(flaw(core.AdvisoryCritical)), refuses: "CVE-2021-44228"},
 	{name: "one that became critical", rule: core.PolicyRule{Name: "vulnerabilities", Grace: core.Duration(5 * day)}, change: has(func() core.Vulnerability {

@@ -39,7 +39,7 @@ func prepareVulnerabilities(r *core.PolicyRule) (check, error) {
 	severity := r.Severity
 	switch {
 	case severity == "" && r.Exploited:
-		severity = core.AdvisoryUnknown // all of them
+		severity = core.AdvisoryNegligible // all of them
 	case severity == "":
 		severity = core.AdvisoryCritical
 	case !slices.Contains(severities, severity):
@@ -49,7 +49,7 @@ func prepareVulnerabilities(r *core.PolicyRule) (check, error) {
 		return nil, badOption(`it is a time, as in "14d"`, "grace")
 	}
 	counts := func(of core.AdvisorySeverity, exploited bool) bool {
-		return of.Rank() <= severity.Rank() && (exploited || !r.Exploited)
+		return of.IsAtLeast(severity) && (exploited || !r.Exploited)
 	}
 	return func(i *input) string {
 		c := i.service.Declared.contents()
@@ -83,6 +83,9 @@ func countsSince(v *core.Vulnerability, counts func(core.AdvisorySeverity, bool)
 // describe returns a text such as "CVE-2021-44228 in log4j-core 2.14.1 (critical, exploited, fixed in 2.17.1)".
 func describe(v *core.Vulnerability) string {
 	is := []string{string(v.Severity)}
+	if effective := v.Severity.Effective(); effective != v.Severity {
+		is = []string{"no severity, counts as " + string(effective)}
+	}
 	if v.Exploited {
 		is = append(is, "exploited")
 	}

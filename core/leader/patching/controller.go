@@ -7,6 +7,7 @@ package patching
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -105,6 +106,7 @@ func concerns(changes []state.Change) bool {
 
 // round starts all jobs that are due, and returns when the next one is.
 func (c *Controller) round(ctx context.Context) (next time.Time) {
+	running := c.jobs.names() // before the view, which then has the writes of all other jobs
 	view, now := c.State.View(), c.Now()
 	next = now.Add(checkEvery)
 	if recovery.IsObserving(view) {
@@ -119,8 +121,14 @@ func (c *Controller) round(ctx context.Context) (next time.Time) {
 		}
 	}
 	c.patchVulnerable(ctx, view, now)
+	return c.replaceOld(ctx, view, running, now, next)
+}
+
+// replaceOld starts to replace old instances, in at most maxReplacing services at a time. running has the names of the running jobs. It
+// returns when to call it again, at the latest at next.
+func (c *Controller) replaceOld(ctx context.Context, view *state.View, running map[string]bool, now, next time.Time) time.Time {
 	var due []string
-	replacing := 0
+	replacing, asking := 0, 0 // asking: jobs that may end without a change of the state
 	for name := range state.Patchings.All(view) {
 		aging, ok := planning.Aging(view, name)
 		if !ok {
@@ -130,19 +138,40 @@ func (c *Controller) round(ctx context.Context) (next time.Time) {
 		if !later.IsZero() && later.Before(next) {
 			next = later
 		}
-		if aging.IsReplacing() {
+		switch {
+		case aging.IsReplacing():
 			replacing++
-		}
-		if len(ids) > 0 {
+			if len(ids) > 0 && replacing <= maxReplacing {
+				c.startReplacing(ctx, name, now)
+			}
+		case running[ageJob(name)]:
+			asking++
+		case len(ids) > 0:
 			due = append(due, name)
 		}
 	}
+	// Those that have waited longest go first, so that services which a policy refuses do not keep the others waiting.
+	slices.SortStableFunc(due, func(a, b string) int { return c.jobs.timeOf("age", a).Compare(c.jobs.timeOf("age", b)) })
 	for _, name := range due {
-		if replacing < maxReplacing {
-			c.jobs.start(name, func() { c.replace(ctx, name) })
+		if replacing+asking >= maxReplacing {
+			if asking > 0 && now.Sub(c.jobs.timeOf("age", name)) >= checkEvery {
+				next = now
+			}
+			break
 		}
+		asking++
+		c.startReplacing(ctx, name, now)
 	}
 	return next
+}
+
+func ageJob(service string) string { return "age " + service }
+
+func (c *Controller) startReplacing(ctx context.Context, service string, now time.Time) {
+	c.jobs.start(ageJob(service), func() {
+		c.jobs.setTime("age", service, now)
+		c.replace(ctx, service)
+	})
 }
 
 // replace replaces the old instances of a service, with a newer version of the artifact if there is one.

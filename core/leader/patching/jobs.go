@@ -1,6 +1,7 @@
 package patching
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
@@ -44,6 +45,13 @@ func (j *jobs) start(name string, do func()) {
 		}()
 		do()
 	})
+}
+
+// names returns the names of the running jobs.
+func (j *jobs) names() map[string]bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return maps.Clone(j.running)
 }
 
 // wait returns when all jobs have ended.
