@@ -104,20 +104,35 @@ func RunningService(r state.Reader, name string, now time.Time) (policy.Service,
 	if !ok || svc.Deleting || svc.Active == 0 {
 		return policy.Service{}, false
 	}
-	revision, ok := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
+	return serviceWith(r, &svc, svc.Active, now)
+}
+
+// StartingService returns a service with the revision that a rollout starts beside the active one, and false if there is none.
+func StartingService(r state.Reader, name string, now time.Time) (policy.Service, bool) {
+	svc, ok := state.Services.Get(r, name)
+	if !ok || svc.Deleting || svc.Revision == svc.Active {
+		return policy.Service{}, false
+	}
+	return serviceWith(r, &svc, svc.Revision, now)
+}
+
+// serviceWith returns a service with one of its revisions, and the instances of that.
+func serviceWith(r state.Reader, svc *core.Service, number int, now time.Time) (policy.Service, bool) {
+	name := svc.Name
+	revision, ok := state.Revisions.Get(r, core.RevisionID(name, number))
 	if !ok {
 		return policy.Service{}, false
 	}
 	out := policy.Service{Name: name, Declared: policy.State{
-		Revision: svc.Active, Count: svc.Count, Spec: &revision.Spec, Sensitive: spec.Sensitive(Drivers{r}, &revision.Spec),
-		Contents:   Contents(r, name, svc.Active, &revision.Spec, now),
+		Revision: number, Count: svc.Count, Spec: &revision.Spec, Sensitive: spec.Sensitive(Drivers{r}, &revision.Spec),
+		Contents:   Contents(r, name, number, &revision.Spec, now),
 		Signatures: SignaturesOf(r, &revision.Spec),
 	}}
 	if s, scales := state.Scalings.Get(r, name); scales {
 		out.Declared.Scale = &s.Spec
 	}
 	for id, inst := range state.Instances.By(r, state.ByService, name) {
-		if inst.Revision != svc.Active || inst.Desired != core.DesiredRun {
+		if inst.Revision != number || inst.Desired != core.DesiredRun {
 			continue
 		}
 		if s, reported := state.InstanceStatuses.Get(r, id); reported && !s.Phase.Over() {

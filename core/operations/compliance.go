@@ -40,6 +40,17 @@ func (o *Operations) checkPolicies(r state.Reader, p *proposal) error {
 		return nil
 	}
 	now := o.now()
+	change := p.change(r, now)
+	p.unknown = unknownContents(policies, change.Services)
+	p.verdicts = onePerPolicy(o.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), change))
+	if p.plans {
+		return nil
+	}
+	return refusal(p.verdicts)
+}
+
+// change returns a proposal in the form for policies; r is the state before it. Admission and replays both use it.
+func (p *proposal) change(r state.Reader, now time.Time) *compliance.Change {
 	change := &compliance.Change{Now: now, Change: policy.Change{
 		Verb: string(p.by), Principal: p.requester.principal, Role: p.requester.role, Reason: p.requester.reason,
 	}}
@@ -47,18 +58,40 @@ func (o *Operations) checkPolicies(r state.Reader, p *proposal) error {
 		change.Verb = string(verbApply)
 	}
 	for s := range p.changes {
-		change.Services = append(change.Services, o.changed(r, p, s))
+		change.Services = append(change.Services, p.changed(r, s, now))
 	}
-	verdicts := o.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), change)
+	return change
+}
+
+// onePerPolicy sorts verdicts, and keeps one for each service and policy. If several revisions violate a policy, one that refuses counts.
+func onePerPolicy(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
+	rank := func(v *core.PolicyVerdict) int {
+		if v.Refuses() {
+			return 0
+		}
+		return 1
+	}
 	slices.SortStableFunc(verdicts, func(a, b core.PolicyVerdict) int {
-		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Policy, b.Policy))
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Policy, b.Policy), cmp.Compare(rank(&a), rank(&b)))
 	})
-	p.unknown = unknownContents(policies, change.Services)
-	p.verdicts = slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool { return a.Service == b.Service && a.Policy == b.Policy })
-	if p.plans {
-		return nil
+	return slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool { return a.Service == b.Service && a.Policy == b.Policy })
+}
+
+// isLenient reports whether violations that a service has already do not refuse a change. A rollback to a revision whose rollout never
+// got the traffic is a deploy under another name.
+func (p *proposal) isLenient(r state.Reader, s *proposed) bool {
+	if p.by != verbRollback {
+		return p.by == verbPatch || s.action == core.ActionScale
 	}
-	return refusal(p.verdicts)
+	return s.served || !slices.ContainsFunc(rolloutsOf(r, s.name), func(past core.Rollout) bool { return past.To == s.revision })
+}
+
+// rolloutsOf returns the stored rollouts of a service.
+func rolloutsOf(r state.Reader, service string) (history []core.Rollout) {
+	for _, past := range state.Rollouts.By(r, state.ByService, service) {
+		history = append(history, past)
+	}
+	return history
 }
 
 // unknownContents returns, by service, why a policy about vulnerabilities cannot be evaluated.
@@ -78,15 +111,15 @@ func unknownContents(policies []core.Policy, services []compliance.ServiceChange
 }
 
 // changed returns a proposed service in the form for policies.
-func (o *Operations) changed(r state.Reader, p *proposal, s *proposed) compliance.ServiceChange {
+func (p *proposal) changed(r state.Reader, s *proposed, at time.Time) compliance.ServiceChange {
 	schemas := compliance.Drivers{Reader: r}
-	out := compliance.ServiceChange{Lenient: p.by == verbRollback || p.by == verbPatch || s.action == core.ActionScale, Served: p.by == verbRollback && s.served}
+	out := compliance.ServiceChange{Lenient: p.isLenient(r, s), Served: p.by == verbRollback && s.served}
 	out.Service = policy.Service{Name: s.name, Declared: policy.State{
 		Revision: s.revision, Count: s.count, Spec: s.spec, Scale: s.scale, Sensitive: spec.Sensitive(schemas, s.spec),
-		Contents:   compliance.Contents(r, s.name, s.revision, s.spec, o.now()),
+		Contents:   compliance.Contents(r, s.name, s.revision, s.spec, at),
 		Signatures: p.foundSignatures.of(r, s.spec),
 	}}
-	now, runs := compliance.RunningService(r, s.name, o.now())
+	now, runs := compliance.RunningService(r, s.name, at)
 	if !runs {
 		out.Differences = spec.Diff(nil, s.spec, out.Declared.Sensitive)
 		return out

@@ -1,27 +1,20 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/compliance"
 	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/vulnerabilities"
 )
 
 // maxCases is the maximum number of cases in the result of a replay.
 const maxCases = 1000
-
-// replayedVerbs has the verbs of records that change services, with their names for policies.
-var replayedVerbs = map[string]verb{
-	"service.apply": verbApply, "service.scale": verbScale, "service.scale.override": verbScale, "service.rollback": verbRollback, "checkpoint.restore": verbReturn,
-}
 
 // ReplayPolicies reads the log and returns the past changes of services that policies would have refused. It ignores exceptions, because they were made
 // for the policies of that time. It writes nothing.
@@ -35,13 +28,12 @@ func (o *Operations) ReplayPolicies(ctx context.Context, request core.ReplayRequ
 	if err != nil && !core.IsNotFound(err) { // not found: the log is younger
 		return core.PolicyReplay{}, err
 	}
-	view := o.state.View()
-	p := &replay{policies: policies, today: view, schemas: compliance.Drivers{Reader: view}, roles: map[string]core.AccessRole{}}
+	p := &replay{policies: policies, today: o.state.View()}
 	p.out.Found = []core.ReplayedCase{}
 	if from == head {
 		return p.out, nil
 	}
-	if p.past, err = pastAt(ctx, o.history, from); err != nil {
+	if p.past, err = o.state.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus); err != nil {
 		return p.out, fmt.Errorf("replay policies: %w", err)
 	}
 	for record, err := range o.history.Changes(ctx, from) {
@@ -93,98 +85,38 @@ func (o *Operations) policiesToReplay(request *core.ReplayRequest) ([]core.Polic
 // replay evaluates policies for past changes.
 type replay struct {
 	out       core.PolicyReplay
-	past      *past // the state before the current record
+	past      *state.Past // the state before the current record
 	today     state.Reader
 	policies  []core.Policy
-	schemas   spec.Schemas
 	evaluator compliance.Evaluator
-	roles     map[string]core.AccessRole // by principal
-	now       time.Time                  // of the current record
 }
 
-// record evaluates the changes of services in a record.
+// record evaluates the changes of services in a record, as admission has seen them.
 func (p *replay) record(record *core.Record) error {
-	meta := &record.Txn.Meta
-	by, changes := replayedVerbs[meta.Verb]
-	if !changes || by == verbRollback && !beginsRollout(record) {
-		p.past.apply(record)
-		return nil
-	}
-	if meta.Principal == autoscaler {
-		by = verbAuto
-	}
-	p.now = meta.Time
-	befores := []before{}
-	for i := range record.Txn.Ops {
-		now, ok := state.Services.Decode(&record.Txn.Ops[i])
-		if !ok || now.Deleting || now.Revision == 0 || record.Seq == 1 {
-			continue
-		}
-		was, err := p.before(&now)
-		if err != nil {
-			return err
-		}
-		if now.Revision != was.service.Revision || now.Count != was.service.Count {
-			befores = append(befores, was)
-		}
-	}
-	p.past.apply(record)
-	if len(befores) == 0 {
-		return nil
-	}
-	change := &compliance.Change{Now: meta.Time}
-	for i := range befores {
-		changed, err := p.changed(by, &befores[i])
-		if err != nil {
-			return err
-		}
-		change.Services = append(change.Services, changed)
-	}
-	role, err := p.role(meta.Principal)
-	if err != nil {
+	before := p.past.View()
+	if err := p.past.Apply(*record); err != nil {
 		return err
 	}
-	nodes, err := p.past.allNodes()
-	if err != nil {
-		return err
+	after, meta := p.past.View(), &record.Txn.Meta
+	asked := recordedProposal(before, after, record)
+	if len(asked.services) == 0 {
+		return nil
 	}
-	change.Change = policy.Change{Verb: string(by), Principal: meta.Principal, Role: role, Reason: meta.Reason}
-	p.ask(record, change, nodes)
+	change := asked.change(before, meta.Time)
+	for i := range change.Services {
+		// The current signatures count, because the artifact has not changed. For a deleted one those in the log count.
+		declared := &change.Services[i].Declared
+		declared.Signatures = cmp.Or(compliance.SignaturesOf(p.today, declared.Spec), compliance.SignaturesOf(after, declared.Spec))
+	}
+	p.add(record, onePerPolicy(p.evaluator.EvaluateChange(p.policies, nil, compliance.Nodes(before), change)))
 	return nil
 }
 
-// before is a service before the change of a record.
-type before struct {
-	now     *core.Service
-	service core.Service // zero: it is new
-	state   *policy.State
-}
-
-func (p *replay) before(now *core.Service) (before, error) {
-	out := before{now: now}
-	var err error
-	if out.service, _, err = pastValue[core.Service](p.past, core.KindService, now.Name); err != nil || out.service.Active == 0 {
-		return out, err
-	}
-	was, err := p.stateOf(&out.service, out.service.Active)
-	out.state = &was
-	return out, err
-}
-
-// beginsRollout reports whether a record begins a rollout. Policies cannot refuse a rollback that only aborts one.
-func beginsRollout(record *core.Record) bool {
-	for i := range record.Txn.Ops {
-		if op := &record.Txn.Ops[i]; op.Kind == core.KindRollout && !op.Delete && op.IfSeq == 0 {
-			return true
-		}
-	}
-	return false
-}
-
-func (p *replay) ask(record *core.Record, change *compliance.Change, nodes []core.Node) {
+// add counts a change with its verdicts.
+func (p *replay) add(record *core.Record, verdicts []core.PolicyVerdict) {
 	p.out.Changes++
 	refused, meta := false, &record.Txn.Meta
-	for _, v := range p.evaluator.EvaluateChange(p.policies, nil, nodes, change) {
+	for _, v := range verdicts {
 		refused = refused || v.Refuses()
 		if len(p.out.Found) == maxCases {
 			p.out.More++
@@ -195,84 +127,6 @@ func (p *replay) ask(record *core.Record, change *compliance.Change, nodes []cor
 	if refused {
 		p.out.Refused++
 	}
-}
-
-// changed returns a service before and after a record.
-func (p *replay) changed(by verb, was *before) (compliance.ServiceChange, error) {
-	out := compliance.ServiceChange{Lenient: by == verbRollback || was.now.Revision == was.service.Revision, Served: by == verbRollback}
-	out.Name, out.Previous = was.now.Name, was.state
-	var err error
-	if out.Declared, err = p.stateOf(was.now, was.now.Revision); err != nil {
-		return out, err
-	}
-	if was.state == nil {
-		out.Differences = spec.Diff(nil, out.Declared.Spec, out.Declared.Sensitive)
-		return out, nil
-	}
-	out.Differences = differences(p.schemas, was.state, &out.Declared)
-	return out, nil
-}
-
-// contentsOf returns the vulnerabilities of an artifact that were known at that time.
-func (p *replay) contentsOf(service string, declared *core.Spec) policy.Contents {
-	assessment, known, err := pastValue[core.Assessment](p.past, core.KindAssessment, core.BillID(declared.Compute.Driver, declared.Artifact.Digest))
-	if err != nil || !known {
-		return policy.Contents{Unknown: []string{"it had not been matched with advisories"}}
-	}
-	decisions, err := everyPast[core.Triage](p.past, core.KindTriage)
-	if err != nil {
-		return policy.Contents{Unknown: []string{err.Error()}}
-	}
-	return policy.Contents{Open: vulnerabilities.DecisionsOf(decisions, p.now).Open(service, assessment.Vulnerabilities), Unknown: assessment.Unknown}
-}
-
-// stateOf returns a service with one of its revisions.
-func (p *replay) stateOf(svc *core.Service, revision int) (policy.State, error) {
-	id := core.RevisionID(svc.Name, revision)
-	rev, ok, err := pastValue[core.Revision](p.past, core.KindRevision, id)
-	if err != nil {
-		return policy.State{}, err
-	}
-	if !ok {
-		return policy.State{}, core.Errorf(core.CodeCorrupt, "no revision %s", id)
-	}
-	out := policy.State{
-		Revision: revision, Count: svc.Count, Spec: &rev.Spec, Sensitive: spec.Sensitive(p.schemas, &rev.Spec),
-		Contents: func() policy.Contents { return p.contentsOf(svc.Name, &rev.Spec) },
-	}
-	scaling, scales, err := pastValue[core.Scaling](p.past, core.KindScaling, svc.Name)
-	if err != nil {
-		return out, err
-	}
-	if scales {
-		out.Scale = &scaling.Spec
-	}
-	// The current signatures count, because the artifact has not changed. For a deleted one those in the log count.
-	if out.Signatures = compliance.SignaturesOf(p.today, &rev.Spec); out.Signatures != nil {
-		return out, nil
-	}
-	found, known, err := pastValue[core.Signatures](p.past, core.KindSignatures, core.BillID(rev.Spec.Compute.Driver, rev.Spec.Artifact.Digest))
-	if known {
-		out.Signatures = &found
-	}
-	return out, err
-}
-
-// role returns the role of a principal at that time; empty: not known.
-func (p *replay) role(principal string) (core.AccessRole, error) {
-	if strings.HasPrefix(principal, "local:") {
-		return core.AccessAdmin, nil
-	}
-	if role, known := p.roles[principal]; known || principal == autoscaler {
-		return role, nil
-	}
-	tokens, err := everyPast[core.Token](p.past, core.KindToken)
-	for i := range tokens {
-		if tokens[i].Principal == principal {
-			p.roles[principal] = tokens[i].Role
-		}
-	}
-	return p.roles[principal], err
 }
 
 // differences returns the differences between two states of a service, including the count.
@@ -314,88 +168,4 @@ func (o *Operations) PolicyHistory(ctx context.Context, name string) ([]core.Pol
 			WithObject(core.KindPolicy, name).WithHint("`instar policy list` lists the policies in force")
 	}
 	return out, nil
-}
-
-// past has the objects that policies need, as of a record. It applies the log record by record, which is much faster than reading each object as of
-// each record.
-type past struct {
-	values map[core.Kind]map[string]json.RawMessage
-	nodes  []core.Node // nil: read them again
-}
-
-var pastKinds = []core.Kind{
-	core.KindService, core.KindRevision, core.KindScaling, core.KindNode, core.KindToken, core.KindSignatures, core.KindAssessment, core.KindTriage,
-}
-
-// pastAt returns the past after record seq; 0: before the first one.
-func pastAt(ctx context.Context, h History, seq uint64) (*past, error) {
-	p := &past{values: map[core.Kind]map[string]json.RawMessage{}}
-	for _, kind := range pastKinds {
-		values := map[string]json.RawMessage{}
-		p.values[kind] = values
-		if seq == 0 {
-			continue
-		}
-		objects, err := h.List(ctx, kind, "", seq)
-		if err != nil {
-			return nil, fmt.Errorf("every %s as of record %d: %w", kind, seq, err)
-		}
-		for i := range objects {
-			values[objects[i].ID] = objects[i].Value
-		}
-	}
-	return p, nil
-}
-
-// apply applies a record.
-func (p *past) apply(record *core.Record) {
-	for i := range record.Txn.Ops {
-		op := &record.Txn.Ops[i]
-		values, kept := p.values[op.Kind]
-		switch {
-		case !kept:
-			continue
-		case op.Delete:
-			delete(values, op.ID)
-		default:
-			values[op.ID] = op.Value
-		}
-		if op.Kind == core.KindNode {
-			p.nodes = nil
-		}
-	}
-}
-
-// allNodes returns the nodes at that time.
-func (p *past) allNodes() ([]core.Node, error) {
-	if p.nodes != nil {
-		return p.nodes, nil
-	}
-	var err error
-	p.nodes, err = everyPast[core.Node](p, core.KindNode)
-	return p.nodes, err
-}
-
-func everyPast[T any](p *past, kind core.Kind) ([]T, error) {
-	out := make([]T, 0, len(p.values[kind]))
-	for id := range p.values[kind] {
-		value, _, err := pastValue[T](p, kind, id)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, value)
-	}
-	return out, nil
-}
-
-// pastValue returns one object; false: it did not exist.
-func pastValue[T any](p *past, kind core.Kind, id string) (value T, ok bool, err error) {
-	raw, ok := p.values[kind][id]
-	if !ok {
-		return value, false, nil
-	}
-	if err := json.Unmarshal(raw, &value); err != nil {
-		return value, true, core.Errorf(core.CodeCorrupt, "%s %q: %w", kind, id, err)
-	}
-	return value, true, nil
 }

@@ -184,42 +184,53 @@ type transition struct {
 // transitions compares the results of the policies with the stored violations.
 func (c *Controller) transitions(r state.Reader, names map[string]bool) []transition {
 	now := c.Now().UTC().Round(0)
-	found := map[string]core.PolicyVerdict{}
-	policies := compliance.ActivePolicies(r)
-	if len(policies) > 0 {
-		var services []policy.Service
-		for name := range names {
-			if s, runs := compliance.RunningService(r, name, now); runs {
-				services = append(services, s)
-			}
-		}
-		for _, v := range c.evaluator.EvaluateRunning(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), services, now) {
-			found[core.ViolationID(v.Policy, v.Service)] = v
-		}
-	}
+	found := c.violations(r, names, now)
 	var out []transition
 	for id, was := range state.Violations.All(r) {
 		if v, still := found[id]; names[was.Service] && !still {
 			out = append(out, transition{id: id, service: was.Service})
 		} else if still {
-			if is := violation(r, &v, was.Since); is.Version != was.Version || is.Revision != was.Revision || is.Level != was.Level || is.Exception != was.Exception {
-				out = append(out, transition{id: id, service: was.Service, now: &is})
+			v.Since = was.Since
+			if v.Version != was.Version || v.Revision != was.Revision || v.Level != was.Level || v.Exception != was.Exception {
+				out = append(out, transition{id: id, service: was.Service, now: &v})
 			}
 			delete(found, id)
 		}
 	}
 	for id, v := range found {
-		is := violation(r, &v, now)
-		out = append(out, transition{id: id, service: v.Service, now: &is})
+		out = append(out, transition{id: id, service: v.Service, now: &v})
 	}
 	slices.SortFunc(out, func(a, b transition) int { return strings.Compare(a.id, b.id) })
 	return out
 }
 
-func violation(r state.Reader, v *core.PolicyVerdict, since time.Time) core.PolicyViolation {
-	svc, _ := state.Services.Get(r, v.Service)
+// violations evaluates the policies for the revisions of which instances start: that of a rollout, and the active one. If both violate a
+// policy, the violation names the active one.
+func (c *Controller) violations(r state.Reader, names map[string]bool, now time.Time) map[string]core.PolicyViolation {
+	found := map[string]core.PolicyViolation{}
+	policies := compliance.ActivePolicies(r)
+	if len(policies) == 0 {
+		return found
+	}
+	exceptions, nodes := compliance.ActiveExceptions(r, now), compliance.Nodes(r)
+	for _, read := range []func(state.Reader, string, time.Time) (policy.Service, bool){compliance.StartingService, compliance.RunningService} {
+		var services []policy.Service
+		revisions := map[string]int{}
+		for name := range names {
+			if s, has := read(r, name, now); has {
+				services, revisions[name] = append(services, s), s.Declared.Revision
+			}
+		}
+		for _, v := range c.evaluator.EvaluateRunning(policies, exceptions, nodes, services, now) {
+			found[core.ViolationID(v.Policy, v.Service)] = violation(&v, revisions[v.Service], now)
+		}
+	}
+	return found
+}
+
+func violation(v *core.PolicyVerdict, revision int, since time.Time) core.PolicyViolation {
 	out := core.PolicyViolation{
-		Format: core.Format, Policy: v.Policy, Version: v.Version, Service: v.Service, Revision: svc.Active, Level: v.Level,
+		Format: core.Format, Policy: v.Policy, Version: v.Version, Service: v.Service, Revision: revision, Level: v.Level,
 		Message: v.Message, Since: since, Exception: v.Exception,
 	}
 	if v.Failure != "" {
