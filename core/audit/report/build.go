@@ -96,7 +96,28 @@ func findZone(name string) (*time.Location, error) {
 	return location, nil
 }
 
-// Build returns a report of the current log. It reads the log once, and keeps only the data of the report in memory.
+// collectLog reads the log up to head.
+func collectLog(ctx context.Context, source audit.Source, head core.TreeHead, r *Report) (*collector, error) {
+	c := newCollector(r, head.Root, r.Key)
+	if head.Size == 0 {
+		return c, nil
+	}
+	for rec, err := range source.Changes(ctx, 0) {
+		if err == nil {
+			err = c.add(&rec)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if rec.Seq == head.Size {
+			break
+		}
+	}
+	return c, nil
+}
+
+// Build returns a report of the current log. It reads the log once, or twice for a vulnerability with several ids, and keeps only the
+// data of the report in memory.
 func Build(ctx context.Context, source audit.Source, request Request, signers ...note.Signer) (*Report, error) {
 	head, err := source.Head(ctx)
 	if err != nil {
@@ -121,19 +142,13 @@ func Build(ctx context.Context, source audit.Source, request Request, signers ..
 		Created: request.Now.UTC().Truncate(time.Second), By: request.By, Node: request.Node, Version: request.Version,
 		Checkpoint: checkpoint, Key: request.Key, Controls: framework.Controls, Silent: framework.Silent,
 	}
-	c := newCollector(r, head.Root, request.Key)
-	if head.Size > 0 {
-		for rec, err := range source.Changes(ctx, 0) {
-			if err == nil {
-				err = c.add(&rec)
-			}
-			if err != nil {
-				return nil, err
-			}
-			if rec.Seq == head.Size {
-				break
-			}
-		}
+	c, err := collectLog(ctx, source, head, r)
+	if err == nil && len(c.foundAliases) > 0 { // earlier records may have the subject under one of these ids only
+		r.Aliases = c.foundAliases
+		c, err = collectLog(ctx, source, head, r)
+	}
+	if err != nil {
+		return nil, err
 	}
 	r.KeyRecord, r.Lineage, r.Period, r.Topics = c.keyRecord, c.lineage, c.period, c.result()
 	r.Records, err = prove(ctx, source, head, c.cited(r.Topics), func(seq uint64) bool {

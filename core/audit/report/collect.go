@@ -13,15 +13,17 @@ import (
 // collector reads all records in their order and creates the rows of all tables. For each existing object it keeps one row at
 // most.
 type collector struct {
-	from, to time.Time
-	key      string // public key of the signer
-	subject  string // the vulnerability of a report about one; else empty
-	topics   []topic
-	samples  map[string]*sample
-	lasting  map[string]*periodRow // by topic and id
-	over     map[string]bool       // rollouts that have ended
-	exposed  exposure
-	err      error
+	from, to     time.Time
+	key          string   // public key of the signer
+	subject      string   // the vulnerability of a report about one; else empty
+	aliases      []string // the other ids of subject
+	foundAliases []string // those that the records so far have, sorted
+	topics       []topic
+	samples      map[string]*sample
+	lasting      map[string]*periodRow // by topic and id
+	over         map[string]bool       // rollouts that have ended
+	exposed      exposure
+	err          error
 
 	period    Period
 	before    uint64 // the last record before the period
@@ -41,8 +43,8 @@ type periodRow struct {
 
 func newCollector(r *Report, root core.Hash, key string) *collector {
 	c := &collector{
-		from: r.From, to: r.To, key: key, subject: r.Subject, topics: topicsOf(r.Framework), samples: map[string]*sample{}, lasting: map[string]*periodRow{},
-		over: map[string]bool{}, exposed: newExposure(),
+		from: r.From, to: r.To, key: key, subject: r.Subject, aliases: r.Aliases, topics: topicsOf(r.Framework),
+		samples: map[string]*sample{}, lasting: map[string]*periodRow{}, over: map[string]bool{}, exposed: newExposure(),
 	}
 	for i := range c.topics {
 		c.samples[c.topics[i].id] = &sample{topic: &c.topics[i], root: root, figures: make([]int, len(c.topics[i].figures))}

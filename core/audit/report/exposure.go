@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -41,7 +42,8 @@ type artifactFindings struct {
 
 type finding struct {
 	values map[string]string
-	seq    uint64 // the first record that has it
+	seq    uint64   // the first record that has it
+	ids    []string // all its ids in the newest record
 }
 
 // runningInstance is an existing instance, and the record that has created it.
@@ -55,6 +57,7 @@ type runningInstance struct {
 type openRow struct {
 	row Row
 	at  time.Time
+	seq uint64 // of the record that has started it
 }
 
 func newExposure() exposure {
@@ -64,10 +67,31 @@ func newExposure() exposure {
 // isListed reports whether the report lists a vulnerability: the one that it is about, or else all severe ones.
 func (c *collector) isListed(v *core.Vulnerability) bool {
 	if c.subject != "" {
-		return v.IsCalled(c.subject) || strings.EqualFold(v.Name(), c.subject)
+		// An advisory for several CVEs is an alias of each, so a finding with a CVE must name the subject itself.
+		return v.IsCalled(c.subject) || !core.IsCVE(v.Name()) && c.isSubject(v.ID)
 	}
-	return v.Exploited || v.Severity.Rank() <= core.AdvisoryHigh.Rank()
+	return v.Exploited || v.Severity.IsAtLeast(core.AdvisoryHigh)
 }
+
+// isSubject reports whether an id is one of the vulnerability that the report is about.
+func (c *collector) isSubject(id string) bool {
+	subject := core.Vulnerability{ID: c.subject, Aliases: c.aliases}
+	return subject.IsCalled(id)
+}
+
+// addAliases notes the other ids of a finding that names the subject.
+func (c *collector) addAliases(v *core.Vulnerability) {
+	if c.subject == "" || !v.IsCalled(c.subject) {
+		return
+	}
+	for _, id := range idsOf(v) {
+		if at, known := slices.BinarySearch(c.foundAliases, id); !known && !strings.EqualFold(id, c.subject) {
+			c.foundAliases = slices.Insert(c.foundAliases, at, id)
+		}
+	}
+}
+
+func idsOf(v *core.Vulnerability) []string { return append([]string{v.ID}, v.Aliases...) }
 
 func (e entry) readService() {
 	s, written := read[core.Service](e)
@@ -113,12 +137,16 @@ func (e entry) readAssessment() {
 		if !e.c.isListed(v) {
 			continue
 		}
+		e.c.addAliases(v)
 		name := v.Name()
+		f, twice := known.found[name]
 		if was, had := before[name]; had {
-			known.found[name] = was
-		} else if _, twice := known.found[name]; !twice {
-			known.found[name] = finding{findingValues(v), e.rec.Seq}
+			f.values, f.seq = was.values, was.seq
+		} else if !twice {
+			f.values, f.seq = findingValues(v), e.rec.Seq
 		}
+		f.ids = append(f.ids, idsOf(v)...)
+		known.found[name] = f
 	}
 	for name := range e.c.exposed.services {
 		if e.activeBill(name) == e.op.ID {
@@ -165,6 +193,7 @@ func (e entry) compareService(service string) {
 		open = map[string]*openRow{}
 		e.c.exposed.open[service] = open
 	}
+	renameRows(open, known, s.seq, revision.seq, known.seq)
 	for name, f := range known.found {
 		if open[name] != nil {
 			continue
@@ -182,10 +211,31 @@ func (e entry) compareService(service string) {
 	}
 }
 
+// renameRows continues the rows of vulnerabilities that have got another name, such as a GHSA advisory its CVE. If the new name has a row
+// already, the row that has started first stays. records show the new name.
+func renameRows(open map[string]*openRow, known *artifactFindings, records ...uint64) {
+	names := slices.Sorted(maps.Keys(known.found))
+	for _, old := range slices.Sorted(maps.Keys(open)) {
+		if _, still := known.found[old]; still {
+			continue
+		}
+		at := slices.IndexFunc(names, func(name string) bool { return slices.Contains(known.found[name].ids, old) })
+		if at < 0 {
+			continue
+		}
+		had, name := open[old], names[at]
+		delete(open, old)
+		if other := open[name]; other == nil || had.seq <= other.seq {
+			had.row.Values["vulnerability"], had.row.Records = name, append(had.row.Records, records...)
+			open[name] = had
+		}
+	}
+}
+
 func (e entry) startRow(id string, values map[string]string, records ...uint64) *openRow {
 	at := e.rec.Txn.Meta.Time
 	values["since"] = stamp(at)
-	return &openRow{Row{ID: fmt.Sprintf("%s@%d", id, e.rec.Seq), Records: records, Values: values}, at}
+	return &openRow{Row{ID: fmt.Sprintf("%s@%d", id, e.rec.Seq), Records: records, Values: values}, at, e.rec.Seq}
 }
 
 // endVulnerability adds the row of a vulnerability that a service no longer has.
@@ -314,7 +364,7 @@ func (e entry) addTriage() {
 		e.endRow("triage", e.op.ID, map[string]string{"ended": stamp(e.rec.Txn.Meta.Time)})
 		return
 	}
-	if e.c.subject != "" && !strings.EqualFold(t.Vulnerability, e.c.subject) {
+	if e.c.subject != "" && !e.c.isSubject(t.Vulnerability) {
 		return
 	}
 	service := t.Service

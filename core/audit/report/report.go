@@ -12,7 +12,7 @@ const Format = 1
 
 // Edition must be increased whenever the same records would result in another report: other rows, controls or texts. For
 // a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
-const Edition = 2
+const Edition = 3
 
 // Report has the tables of a report, and the records from which they were made.
 type Report struct {
@@ -27,6 +27,8 @@ type Report struct {
 	By        string    `json:"by"`
 	Node      string    `json:"node"`
 	Version   string    `json:"version"` // of instard
+	// Aliases are the other ids that the log has for Subject, sorted. An advisory may get its CVE long after it was found.
+	Aliases []string `json:"aliases,omitempty"`
 	// Checkpoint is a signed tree head of the log. All records are proven against it.
 	Checkpoint string `json:"checkpoint"`
 	// Key is the public key that has signed the report. KeyRecord is the record that assigns this key to a node; 0: none.

@@ -420,6 +420,9 @@ func (v *verification) recompute(trust audit.Trust, open func() (io.ReadCloser, 
 			return err
 		}
 	}
+	if !slices.Equal(c.foundAliases, v.Aliases) {
+		return core.Errorf(core.CodeCorrupt, "the log has other ids for %s than the report", v.Subject)
+	}
 	made := c.result()
 	for i := range made {
 		if !reflect.DeepEqual(made[i], v.Topics[i]) {
