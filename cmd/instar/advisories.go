@@ -46,7 +46,7 @@ var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
 func setName(from string) string {
 	from, _, _ = strings.Cut(from, "?")
 	base := strings.ToLower(filepath.Base(from))
-	for _, ending := range []string{".gz", ".zst", ".xz", ".bz2", ".tar", ".tgz", ".zip", ".json", ".jsonl", ".db"} {
+	for _, ending := range []string{".gz", ".zst", ".xz", ".bz2", ".tar", ".tgz", ".zip", ".json", ".jsonl", ".yaml", ".yml", ".db"} {
 		base = strings.TrimSuffix(base, ending)
 	}
 	return strings.Trim(notInNames.ReplaceAllString(base, "-"), "-")

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/encoding"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/instarhq/instar/plugins/scanner/attestation"
+	"github.com/instarhq/instar/plugins/scanner/osvyaml"
 )
 
 // document reads one uncompressed file.
@@ -32,6 +34,9 @@ func (i *importing) document(name string, r io.Reader) error {
 	}
 	// Programs on Windows may write a byte order mark and UTF-16.
 	text := bufio.NewReaderSize(transform.NewReader(raw, unicode.BOMOverride(encoding.Nop.NewDecoder())), 64*1024)
+	if start, _ := text.Peek(text.Size()); osvyaml.HasRecords(start) { // the next read repeats an error
+		return i.yaml(name, text)
+	}
 	first, err := firstByte(text)
 	switch {
 	case errors.Is(err, io.EOF):
@@ -40,8 +45,19 @@ func (i *importing) document(name string, r io.Reader) error {
 		return fmt.Errorf("%s cannot be read: %w", name, err)
 	case first == '<':
 		return i.cycloneDXML(name, text)
+	case first != '{' && first != '[' && slices.Contains(yamlExtensions, strings.ToLower(path.Ext(name))):
+		return nil // other YAML, such as a workflow of the repository
 	}
 	return i.json(name, text)
+}
+
+// yaml reads OSV records in YAML.
+func (i *importing) yaml(name string, r io.Reader) error {
+	records, damage := osvyaml.Convert(r)
+	if err := i.values(name, records); err != nil || damage == nil {
+		return err
+	}
+	return i.damaged(name, damage)
 }
 
 // firstByte returns the first byte that is not white space.

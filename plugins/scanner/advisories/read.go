@@ -112,7 +112,8 @@ func (i *importing) file(f *os.File, name string) error {
 
 // The extensions of the files in an archive that may have advisories. Other files are read-me files, keys and similar.
 var (
-	plainExtensions  = []string{".json", ".jsonl", ".ndjson", ".xml", ".db"}
+	yamlExtensions   = []string{".yaml", ".yml"}
+	plainExtensions  = append([]string{".json", ".jsonl", ".ndjson", ".xml", ".db"}, yamlExtensions...)
 	packedExtensions = []string{".zip", ".tar", ".tgz", ".gz", ".zst", ".xz", ".bz2"}
 )
 
