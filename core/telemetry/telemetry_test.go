@@ -91,6 +91,7 @@ func (c *cluster) fill(nodes, services, instances int) {
 		state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Location: "https://advisories.example.com/all.zip", Built: now, Checked: now})
 		state.Patchings.Put(tx, "s1", core.Patching{Format: 1, Service: "s1", Spec: core.PatchSpec{MaxAge: core.Duration(14 * 24 * time.Hour)}})
 		state.Tasks.Put(tx, "s1/nightly", core.Task{Format: 1, Service: "s1", Name: "nightly", Succeeded: 3, Failed: 1, Missed: 2, LastSuccess: now, LastFailure: now, Handled: now})
+		state.Tasks.Put(tx, "s1/report", core.Task{Format: 1, Service: "s1", Name: "report", Paused: &core.TaskPause{Since: now}})
 		state.TaskRuns.Put(tx, "s1/nightly/r1", core.TaskRun{
 			Format: 1, Service: "s1", Task: "nightly", Run: "r1", State: core.TaskRunning, Timeout: core.Duration(time.Hour),
 			Attempts: []core.TaskAttempt{{Begun: now}},
