@@ -99,7 +99,7 @@ func (p *replay) record(record *core.Record) error {
 	}
 	after, meta := p.past.View(), &record.Txn.Meta
 	asked := recordedProposal(before, after, record)
-	if len(asked.services) == 0 {
+	if len(asked.services) == 0 || record.Seq == 1 { // the first record is the initial state, not a change
 		return nil
 	}
 	change := asked.change(before, meta.Time)
