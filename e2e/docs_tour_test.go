@@ -14,11 +14,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // step is a command on a page with its expected output. A line … matches any lines, and … in a line any text.
@@ -83,7 +83,7 @@ func (s step) pattern() *regexp.Regexp {
 
 // TestREADMETour runs both parts of the tour in one shell, and compares the output with the pages. Only the data directory and the port differ.
 func TestREADMETour(t *testing.T) {
-	soak.Only(t, soak.Raced)
+	soak.Only(t) // it runs the programs of `make tour`
 	t.Parallel()
 	dir, err := node.TempDir()
 	if err != nil {
@@ -115,7 +115,7 @@ func TestREADMETour(t *testing.T) {
 		if strings.HasPrefix(s.command, "instard teardown") {
 			shell.stopDaemon()
 		}
-		if strings.HasPrefix(s.command, "build/bin/instard") {
+		if strings.HasPrefix(s.command, "build/tour/instard") {
 			shell.startDaemon(s)
 			continue
 		}
@@ -193,16 +193,10 @@ func awaitSockets(t *testing.T, dir, command string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tick := time.NewTicker(20 * time.Millisecond)
-		for end := time.Now().Add(patience); ; <-tick.C {
-			if _, err = api.Health(t.Context()); err == nil {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatalf("%s does not answer: %v", name, err)
-			}
-		}
-		tick.Stop()
+		waittest.For(t, "an answer of "+name, func() error {
+			_, err := api.Health(t.Context())
+			return err
+		})
 		api.Close()
 	}
 }
@@ -285,13 +279,16 @@ func (s *shell) await(step step, daemon *exec.Cmd) {
 	if err := s.daemon.Start(); err != nil {
 		s.Fatal(err)
 	}
-	deadline := time.Now().Add(patience)
-	for !step.pattern().MatchString(out.String()) {
-		if time.Now().After(deadline) {
-			s.Fatalf("$ %s\nprinted\n%s\nthe page promises\n%s", step.command, out.String(), strings.Join(step.output, "\n"))
+	waittest.For(s, step.command, func() error {
+		if printed := out.String(); !step.pattern().MatchString(printed) {
+			return fmt.Errorf("it printed
+%s
+the page promises
+%s", printed, strings.Join(step.output, "
+"))
 		}
-		<-time.After(20 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // stopDaemon presses Ctrl-C in the terminal of the daemon.
