@@ -355,14 +355,11 @@ func hasEndpoints(route *core.Route) bool {
 	return slices.ContainsFunc(route.Pools, func(pool core.Pool) bool { return pool.Weight > 0 && len(pool.Endpoints) > 0 })
 }
 
-// canStartSoon reports whether an instance for held requests may start soon: an operator does not keep the service at zero,
+// canStartSoon reports whether an instance for held requests may start soon: nothing keeps the service at zero,
 // there is room, and the last instances did not fail again and again.
 func (p *planner) canStartSoon() bool {
-	if p.v.Scaling != nil && p.service.Count == 0 {
-		if o := p.v.Scaling.Override; o != nil && p.now.Before(o.Until) {
-			p.wakeAt(o.Until)
-			return false
-		}
+	if p.isKeptAtZero() {
+		return false
 	}
 	if p.service.Count > 0 && p.service.Unplaced != nil && p.service.Unplaced.Instances >= p.service.Count {
 		return false
