@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cleartext"
 )
 
 const (
@@ -173,15 +174,19 @@ type requester struct {
 	http2 bool // detected by the first probe, as traffic drivers detect it by the first request
 }
 
-func (r *requester) send(ctx context.Context, req *http.Request, timeout time.Duration) (status int, err error) {
-	if !r.http2 {
-		status, err = roundTrip(ctx, req, timeout)
-		r.http2 = errors.Is(err, errHTTP2)
-	}
+func (r *requester) send(ctx context.Context, req *http.Request, timeout time.Duration) (int, error) {
 	if r.http2 {
 		return roundTripHTTP2(ctx, req, timeout)
 	}
-	return status, err
+	status, err := roundTrip(ctx, req, timeout)
+	if err == nil || !cleartext.MayNeedHTTP2(err) {
+		return status, err
+	}
+	status, second := roundTripHTTP2(ctx, req, timeout)
+	if r.http2 = second == nil || errors.Is(err, errHTTP2); r.http2 {
+		return status, second
+	}
+	return 0, err
 }
 
 func roundTrip(ctx context.Context, req *http.Request, timeout time.Duration) (int, error) {

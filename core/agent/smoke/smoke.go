@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cleartext"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -67,7 +68,7 @@ func once(ctx context.Context, c *Check) error {
 	if err != nil {
 		return err
 	}
-	transport := transportTo(address, req.Host)
+	transport := cleartext.NewTransport(transportTo(address, req.Host))
 	defer transport.CloseIdleConnections()
 	resp, err := transport.RoundTrip(req) // no redirects: the check is for this response
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cleartext"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -31,7 +32,9 @@ const (
 var pages = &http.Client{
 	Timeout:       pageTime,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	Transport:     &http.Transport{MaxIdleConns: 1000, MaxIdleConnsPerHost: 1, IdleConnTimeout: 3 * every, ResponseHeaderTimeout: pageTime},
+	Transport: cleartext.NewTransport(&http.Transport{
+		MaxIdleConns: 1000, MaxIdleConnsPerHost: 1, IdleConnTimeout: 3 * every, ResponseHeaderTimeout: pageTime,
+	}),
 }
 
 // page is the metrics page of an instance.
