@@ -34,8 +34,9 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: trusted.Attribute, Type: cty.List(cty.String),
-		Doc: "Networks (CIDR) of trusted proxies in front of HAProxy, such as one that terminates TLS. Their X-Forwarded-* headers are passed " +
-			"on, and those of other clients are dropped. The address that connects to HAProxy counts, also where bind lines have accept-proxy. " +
+		Doc: "Networks (CIDR) of trusted proxies in front of HAProxy, such as one that terminates TLS. Their X-Forwarded-*, Forwarded, " +
+			"X-Real-Ip and similar headers are passed on, and those of other clients are replaced or dropped. " +
+			"The address that connects to HAProxy counts, also where bind lines have accept-proxy. " +
 			"Without this attribute, X-Forwarded-Proto is the protocol of the listener.",
 	},
 	{

@@ -38,6 +38,8 @@ type Driver struct {
 	exit   func() // ends the process, after another one has taken over and this one has drained
 	probes watch.Health
 
+	launchDir string // empty if the daemon has not launched this process
+
 	starting sync.Mutex // held during start
 
 	requesting sync.Mutex // held for a moment; taken after mu
@@ -72,7 +74,7 @@ func WithLogger(logger hclog.Logger) Option { return func(d *Driver) { d.logger 
 // New makes the driver. If EnvStateDir is set, the driver begins to serve from that directory.
 func New(options ...Option) *Driver {
 	d := &Driver{
-		logger: serve.Logger("proxy"), exit: exitProcess, state: state.New(),
+		logger: serve.Logger("proxy"), exit: exitProcess, state: state.New(), launchDir: handover.LaunchDir(),
 		routes: make(map[string]*route.Route), removed: make(map[string][]*route.Route),
 		listeners: make(map[string]*listenState), certs: make(map[sdk.TLS]*front.Certificate),
 	}

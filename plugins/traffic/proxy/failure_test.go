@@ -77,7 +77,7 @@ func TestEndpointDiesInTheAnswer(t *testing.T) {
 		} {
 			var requests atomic.Int64
 			r.apply(pool(1, rawBackend(t, func(conn net.Conn, in *bufio.Reader) {
-				if readHead(t, in) != "" {
+				if strings.HasPrefix(readHead(t, in), "GET ") { // without an answer, the proxy also tests for HTTP/2
 					requests.Add(1)
 					_, _ = io.WriteString(conn, answer)
 				}

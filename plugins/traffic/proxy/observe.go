@@ -16,7 +16,10 @@ import (
 func (d *Driver) Observe(_ context.Context, id string) (sdk.Observation, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	o, ok := d.observeAll(id)
+	o, ok, err := d.observeAll(id)
+	if err != nil {
+		return sdk.Observation{}, err
+	}
 	if !ok {
 		return o, sdk.NotFound("no route named %q", id)
 	}
@@ -24,11 +27,16 @@ func (d *Driver) Observe(_ context.Context, id string) (sdk.Observation, error) 
 	return o, nil
 }
 
-// observeAll reads one route from this process and the previous ones.
-func (d *Driver) observeAll(id string) (sdk.Observation, bool) {
+// observeAll reads one route from this process and the previous ones. It fails if one of them does not answer, because
+// that one may have requests in flight (I5).
+func (d *Driver) observeAll(id string) (sdk.Observation, bool, error) {
 	o, ok := d.observe(id)
 	if d.predecessor != nil {
-		if earlier, found := d.predecessor.observe(id); found {
+		earlier, found, err := d.predecessor.observe(id)
+		if err != nil {
+			return o, false, err
+		}
+		if found {
 			o = merge(o, earlier)
 			ok = ok || len(o.Draining) > 0
 		}
@@ -36,7 +44,7 @@ func (d *Driver) observeAll(id string) (sdk.Observation, bool) {
 	if have, exists := d.state.Routes[id]; exists {
 		o.Generation = have.Generation // draining endpoints may have a higher generation, of another cluster
 	}
-	return o, ok
+	return o, ok, nil
 }
 
 // observe reads one route of this process; ok is false if it is unknown here.

@@ -13,6 +13,10 @@ import (
 // commandTimeout bounds how long a change waits for the previous process to apply it.
 const commandTimeout = 5 * time.Second
 
+// silenceLimit is how long the previous process may not answer. Then the link is closed, so that a process that hangs
+// does not block all changes. If it continues later, it drains alone.
+const silenceLimit = time.Minute
+
 // predecessor is the previous process, while it drains. Its open connections may still bring requests, so it must apply
 // every change, and its requests in flight are part of observations.
 type predecessor struct {
@@ -20,6 +24,7 @@ type predecessor struct {
 	logger  hclog.Logger
 	asking  sync.Mutex // one command at a time
 	number  uint64     // of the latest command
+	silent  time.Time  // since when commands have timed out; zero: the latest one was answered
 	reports chan report
 	gone    chan struct{} // closed when it has ended
 
@@ -84,42 +89,46 @@ func (p *predecessor) ask(o command) (r report, ok bool, err error) {
 		select {
 		case r = <-p.reports:
 			if r.Number == o.Number { // otherwise it answers a command that has timed out
+				p.silent = time.Time{}
 				return r, true, nil
 			}
 		case <-p.gone:
 			return r, false, nil
 		case <-timer.C:
+			p.noteSilence()
 			return r, false, sdk.Unavailable(time.Second, "the previous process of the proxy does not answer; its open connections may still use the old routes")
 		}
 	}
 }
 
-// observe reads one route of the previous process. After its end, the counters stay, and nothing is in flight.
-func (p *predecessor) observe(id string) (sdk.Observation, bool) {
-	if r, ok, err := p.ask(command{Observe: id}); ok && err == nil {
-		if r.Observation == nil {
-			return sdk.Observation{}, false
-		}
-		return *r.Observation, true
-	} else if err != nil {
-		p.logger.Warn("cannot observe the previous process", "error", err)
+// noteSilence records a command that has timed out, and closes the link after silenceLimit.
+func (p *predecessor) noteSilence() {
+	if p.silent.IsZero() {
+		p.silent = time.Now()
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	o, ok := p.last[id]
-	if p.ended() {
-		o = finalCounters(o)
+	if time.Since(p.silent) > silenceLimit {
+		p.logger.Error("the previous process does not answer; its connections are not observed any more", "for", silenceLimit)
+		_ = p.link.Close() // listen notices it
 	}
-	return o, ok
 }
 
-func (p *predecessor) ended() bool {
-	select {
-	case <-p.gone:
-		return true
-	default:
-		return false
+// observe reads one route of the previous process. After its end, the counters stay, and nothing is in flight.
+func (p *predecessor) observe(id string) (o sdk.Observation, found bool, err error) {
+	r, running, err := p.ask(command{Observe: id})
+	switch {
+	case err != nil:
+		return o, false, err
+	case !running:
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		o, found = p.last[id]
+		return finalCounters(o), found, nil
+	case r.Error != "":
+		return o, false, sdk.Unavailable(time.Second, "%s", r.Error)
+	case r.Observation == nil:
+		return o, false, nil
 	}
+	return *r.Observation, true, nil
 }
 
 // finalCounters reduces an observation to its counters, after its process has ended.

@@ -22,7 +22,8 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: trusted.Attribute, Type: cty.List(cty.String),
-		Doc: "Networks (CIDR) of trusted proxies in front of this one. Only their X-Forwarded-* fields are forwarded.",
+		Doc: "Networks (CIDR) of trusted proxies in front of this one. Only their X-Forwarded-*, Forwarded, X-Real-Ip and similar " +
+			"fields are forwarded.",
 	},
 	{
 		Name: "read_header_timeout", Type: cty.String, Default: cty.StringVal("10s"),
@@ -50,6 +51,16 @@ var targetSchema = sdk.Schema{
 	{
 		Name: "leaving", Type: cty.Bool, Default: cty.False,
 		Doc: "The node is leaving the cluster, and its listeners close after check_grace. instard sets it.",
+	},
+	{
+		Name: "bridge_only", Type: cty.Bool, Default: cty.False,
+		Doc: "A listener at the address of a bridge for containers or virtual machines serves only clients on such bridges of this machine. " +
+			"instard sets it for calls between services.",
+	},
+	{
+		Name: "open_routes", Type: cty.List(cty.String),
+		Doc: "If it is set, only the listeners of these routes serve, and the others reset each connection. The routes must have no host " +
+			"and no path. instard sets it for calls between services.",
 	},
 }
 
@@ -96,6 +107,8 @@ type targetConfig struct {
 	CheckPath         string   `json:"check_path"`
 	CheckGrace        string   `json:"check_grace"`
 	Leaving           bool     `json:"leaving"`
+	BridgeOnly        bool     `json:"bridge_only"`
+	OpenRoutes        []string `json:"open_routes"`
 }
 
 func decodeTarget(config json.RawMessage) (front.Settings, error) {
@@ -108,6 +121,7 @@ func decodeTarget(config json.RawMessage) (front.Settings, error) {
 		return s, sdk.InvalidConfig("max_connections", "%d: it must be at least 1", c.MaxConnections)
 	}
 	s.MaxConnections = c.MaxConnections
+	s.Access = front.Access{BridgeOnly: c.BridgeOnly, Routes: c.OpenRoutes}
 	var err error
 	if s.ReadHeaderTimeout, err = parseDuration("read_header_timeout", c.ReadHeaderTimeout); err != nil {
 		return s, err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -75,6 +76,9 @@ func (d *Driver) handOver(link *handover.Link) error {
 		return err
 	}
 	d.logger.Info("another process has taken over; draining")
+	if err := handover.MarkDraining(d.launchDir); err != nil {
+		d.logger.Warn("the daemon may end this process before its connections have ended", "error", err)
+	}
 	d.superseded = true
 	d.server.Retire()
 	_ = d.control.Close()
@@ -177,17 +181,18 @@ func (d *Driver) followSuccessor(link *handover.Link) {
 	case <-drained:
 		_ = send(report{Last: d.finalObservations()}) // fails if the other process has ended
 	case <-left:
-		d.refuseNewRequests()
+		deadline := time.AfterFunc(d.drainAlone(), d.server.CloseAll)
 		<-drained
+		deadline.Stop()
 	}
 	_ = link.Close()
 	<-left
 	d.exit()
 }
 
-// refuseNewRequests refuses further requests, because the new process has ended and its routes may have changed.
-// Requests in flight continue.
-func (d *Driver) refuseNewRequests() {
+// drainAlone refuses further requests, because the new process has ended and its routes may have changed. Requests in
+// flight continue, at most for the returned time.
+func (d *Driver) drainAlone() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, r := range d.routes {
@@ -195,20 +200,20 @@ func (d *Driver) refuseNewRequests() {
 		spec.Pools = nil
 		r.Apply(spec, r.Options())
 	}
+	if d.predecessor != nil {
+		_ = d.predecessor.link.Close() // it gets no changes any more, so it must drain alone, too
+	}
 	d.server.CloseIdle()
+	return d.longestDrain()
 }
 
-// awaitDrained waits until no client is connected and the previous process has ended, at most until the longest drain
-// deadline of a route. Then it closes the remaining connections.
+// awaitDrained waits until no client is connected and the previous process has ended. There is no time limit: a
+// connection ends when its client or its instance ends it, or at the drain deadline of its endpoint.
 func (d *Driver) awaitDrained() {
 	d.mu.Lock()
-	longest, before := d.longestDrain(), d.predecessor
+	before := d.predecessor
 	d.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), longest)
-	defer cancel()
-	if d.server.Drained(ctx) != nil {
-		d.server.CloseAll()
-	}
+	_ = d.server.Drained(context.Background()) // fails only when its context ends
 	d.awaitCounted()
 	if before != nil {
 		<-before.gone
@@ -252,7 +257,7 @@ func (d *Driver) finalObservations() map[string]sdk.Observation {
 	defer d.mu.Unlock()
 	last := make(map[string]sdk.Observation)
 	for id := range d.routes {
-		if o, ok := d.observeAll(id); ok {
+		if o, ok, _ := d.observeAll(id); ok { // the previous process has ended, so there is no error
 			last[id] = o
 		}
 	}
@@ -279,7 +284,10 @@ func (d *Driver) execute(o command) (r report) {
 			route.Release()
 		}
 	case o.Observe != "":
-		if seen, ok := d.observeAll(o.Observe); ok {
+		switch seen, ok, err := d.observeAll(o.Observe); {
+		case err != nil:
+			r.Error = err.Error()
+		case ok:
 			r.Observation = &seen
 		}
 		return r
@@ -293,7 +301,7 @@ func (d *Driver) execute(o command) (r report) {
 // applyForwarded applies a route that the new process has checked and saved.
 func (d *Driver) applyForwarded(spec sdk.Route) {
 	old, existed := d.state.Routes[spec.ID]
-	if existed && old.Generation >= spec.Generation {
+	if existed && reflect.DeepEqual(old, spec) { // not by generation: another cluster may have a lower one
 		return
 	}
 	d.state.Routes[spec.ID] = spec

@@ -119,6 +119,7 @@ func TestPredecessorEndsWhenDrained(t *testing.T) {
 	}
 }
 
+// The connection of an old process ends at the drain deadline of its endpoint.
 func TestPredecessorEndsAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -127,6 +128,7 @@ func TestPredecessorEndsAtItsDeadline(t *testing.T) {
 	r.apply(pool(1, echoSocket(t, "blue")))
 	ws := r.socket()
 	_, exited := r.upgrade()
+	r.apply(pool(2, echoSocket(t, "green")))
 	select {
 	case <-exited:
 	case <-time.After(parsePatience):

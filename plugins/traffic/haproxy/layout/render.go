@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/trusted"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -25,7 +26,7 @@ type Settings struct {
 	Directory      string
 	Binds          map[string]string // parameters of bind lines, by address
 	DualStack      bool              // listeners without a host accept IPv6, too
-	TrustedProxies []netip.Prefix    // their X-Forwarded headers are passed on; empty: see writeForwardedRules
+	TrustedProxies []netip.Prefix    // their X-Forwarded headers are passed on
 	Token          string            // makes the names of internal sockets unique on this machine
 	ConnectTimeout time.Duration
 	HeadTimeout    time.Duration
@@ -259,18 +260,14 @@ func (w *writer) writeBind(f frontend) {
 		}
 	}
 	w.line("    bind %s", strings.TrimSpace(at+" "+w.settings.Binds[address]))
-	name := ""
-	if len(w.settings.TrustedProxies) > 0 {
-		name = " name " + innerName
-	}
-	w.line("    bind %s accept-proxy%s", w.findInnerAddress(address), name)
+	w.line("    bind %s accept-proxy name %s", w.findInnerAddress(address), innerName)
 }
 
 // innerName is the name of the inner bind line. It identifies connections from a replaced worker.
 const innerName = "instar-next"
 
-// writeForwardedRules writes the rules that drop X-Forwarded and Forwarded headers, except those from trusted proxies. It also drops names
-// with underscores, because CGI and WSGI do not distinguish them. Requests from a replaced worker have passed these rules already.
+// writeForwardedRules writes the rules that drop the headers that only trusted proxies may send, and replace X-Real-Ip of other clients.
+// Requests from a replaced worker have passed these rules already.
 func (w *writer) writeForwardedRules() {
 	const perLine = 16 // HAProxy accepts 64 words in a line
 	for networks := range slices.Chunk(w.settings.TrustedProxies, perLine) {
@@ -280,9 +277,13 @@ func (w *writer) writeForwardedRules() {
 		}
 		w.line("    tcp-request %s set-var(sess.instar_front) bool(true) if { src%s }", w.peerRule, list.String())
 	}
+	untrusted := "!{ so_name " + innerName + " }"
 	if len(w.settings.TrustedProxies) > 0 {
-		w.line("    http-request del-header '^(x[-_]forwarded[-_](for|proto|host)|forwarded)$' -m reg unless { var(sess.instar_front) -m bool } || { so_name %s }", innerName)
+		untrusted += " !{ var(sess.instar_front) -m bool }"
 	}
+	w.line("    http-request set-var(txn.instar_real) bool(true) if { req.fhdr(%s) -m found } %s", trusted.RealIP, untrusted)
+	w.line("    http-request del-header '%s' -m reg if %s", trusted.Pattern(), untrusted)
+	w.line("    http-request set-header %s %%[src] if { var(txn.instar_real) -m found }", trusted.RealIP)
 }
 
 // findInnerAddress gives the inner address of a listener: a loopback address of its own, with the listener's port. An abstract socket does

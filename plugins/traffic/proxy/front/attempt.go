@@ -186,7 +186,7 @@ func (p *attempt) finishExchange(sent bool) {
 	res := &p.x.up.Response
 	p.end = p.unwatch() || p.end
 	reuse := sent && !res.Close && !res.Suspect && p.x.up.Body.Done()
-	p.x.finish(route.Outcome{Failed: res.Status >= 500, Now: time.Now()}, reuse)
+	p.x.finish(route.Outcome{Failed: p.x.hasFailed(), Now: time.Now()}, reuse)
 	p.exchanged = true
 }
 

@@ -28,6 +28,7 @@ type exchange struct {
 	up     *upstream.Conn
 	http2  bool          // the request needs an endpoint that speaks HTTP/2
 	safe   bool          // a safe method without a body: the request may be sent twice
+	failed bool          // the head of the answer reports an error of the endpoint
 	cookie string        // that the answer sets; empty: none
 	began  time.Time     // first byte of the request
 	first  time.Time     // first byte of the answer
@@ -142,6 +143,7 @@ func (x *exchange) connect(ctx context.Context, r *route.Route, ask route.ClaimO
 			return err
 		}
 		http2 := x.http2 || x.flight.HTTP2
+		x.flight.HTTP2 = http2
 		up := x.flight.Endpoint.Idle(http2).Get(ask.Now, once)
 		if up == nil {
 			var err error
@@ -271,7 +273,7 @@ func (x *exchange) readHead(headRequest bool) error {
 			if seen > 0 && errors.Is(err, io.EOF) {
 				return io.ErrUnexpectedEOF
 			}
-			return err
+			return x.detectHTTP2(err)
 		}
 		if x.first.IsZero() {
 			x.first = time.Now()
@@ -283,8 +285,22 @@ func (x *exchange) readHead(headRequest bool) error {
 func (x *exchange) body() *http1.Body {
 	x.headBy = time.Time{}
 	res := &x.up.Response
+	x.failed = isFailure(res) // now, because the body overwrites the head
 	x.up.Body.ResetResponse(&x.up.Reader, res)
 	return &x.up.Body
+}
+
+// detectHTTP2 returns errHTTP2 if the endpoint has closed the connection because it supports only HTTP/2, and otherwise
+// err. Servers of Go do that without a SETTINGS frame.
+func (x *exchange) detectHTTP2(err error) error {
+	if !x.first.IsZero() || x.up.HTTP2 || x.up.Reused || !upstream.IsClosedByPeer(err) || x.wasAborted() {
+		return err
+	}
+	if x.flight.HasAnswered() || !upstream.SupportsOnlyHTTP2(x.flight.Endpoint.Address) {
+		return err
+	}
+	x.flight.LearnHTTP2()
+	return errHTTP2
 }
 
 // repeatable reports, after the endpoint's side has failed, whether the request can be sent again.

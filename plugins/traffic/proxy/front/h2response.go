@@ -38,7 +38,7 @@ func (s *stream) receive(options *route.Options) error {
 func (s *stream) header(res *http1.Response) {
 	h := s.w.Header()
 	for i := range res.Fields {
-		if f := &res.Fields[i]; f.Kind == http1.KindOther && !http1.EqualFold(f.Name, "trailer") {
+		if f := &res.Fields[i]; f.Kind.IsPassedToClient() && !http1.EqualFold(f.Name, "trailer") {
 			h.Add(string(f.Name), string(f.Value))
 		}
 	}
@@ -142,7 +142,7 @@ func (s *stream) end(err error) {
 	}
 	if err == nil {
 		reuse := sent && !res.Close && !res.Suspect
-		s.x.finish(route.Outcome{Failed: res.Status >= 500, Now: time.Now()}, reuse)
+		s.x.finish(route.Outcome{Failed: s.x.hasFailed(), Now: time.Now()}, reuse)
 		if early {
 			s.linger()
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
+	"github.com/instarhq/instar/plugins/traffic/trusted"
 )
 
 // RevisionHeader names the revision that answered; only answers to preview requests carry it.
@@ -40,7 +41,7 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 	dst = append(dst, " HTTP/1.1\r\n"...)
 	dst = http1.AppendField(dst, []byte("Host"), r.Host)
 	var before []byte // X-Forwarded-For of a trusted proxy
-	var proto, host bool
+	var proto, host, realIP bool
 	for i := range r.Fields {
 		f := &r.Fields[i]
 		switch f.Kind {
@@ -59,6 +60,8 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 				dst = http1.AppendField(dst, f.Name, f.Value)
 				proto = proto || http1.EqualFold(f.Name, "x-forwarded-proto")
 				host = host || http1.EqualFold(f.Name, "x-forwarded-host")
+			} else if !realIP && trusted.IsSpelling(f.Name, trusted.RealIP) {
+				dst, realIP = append(append(append(dst, "X-Real-Ip: "...), p.ip...), "\r\n"...), true
 			}
 		case http1.KindTE:
 			if http1.EqualFold(f.Value, "trailers") {
@@ -114,8 +117,7 @@ func (a *answerFraming) appendResponse(dst []byte, r *http1.Response, now time.T
 	date := false
 	for i := range r.Fields {
 		f := &r.Fields[i]
-		switch f.Kind {
-		case http1.KindOther, http1.KindForwarded, http1.KindForwardedFor, http1.KindHost, http1.KindPreview, http1.KindExpect:
+		if f.Kind.IsPassedToClient() {
 			dst = http1.AppendField(dst, f.Name, f.Value)
 			date = date || len(f.Name) == 4 && http1.EqualFold(f.Name, "date")
 		}

@@ -34,6 +34,8 @@ type Listener struct {
 	closed bool // guarded by Server.mu
 	done   chan struct{}
 
+	refusalLogged atomic.Pointer[time.Time] // when admit last logged
+
 	h2once  sync.Once
 	h2queue *handoff
 	h2      *http.Server
@@ -136,6 +138,9 @@ func (l *Listener) accept() {
 func (l *Listener) serve(c *client) {
 	var conn net.Conn = c
 	rules := l.rules.Load()
+	if !l.admit(c, rules) {
+		return
+	}
 	if rules.TLS {
 		secure, ok := l.handshake(c, rules)
 		if !ok {

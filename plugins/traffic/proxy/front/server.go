@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/plugins/traffic/proxy/bridge"
 )
 
 // Server has the state that all listeners share.
@@ -15,6 +17,7 @@ type Server struct {
 	logger   hclog.Logger
 	settings atomic.Pointer[Settings]
 	retiring atomic.Bool // every answer closes its connection
+	bridges  bridge.Guard
 
 	mu        sync.Mutex
 	cond      sync.Cond

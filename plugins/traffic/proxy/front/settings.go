@@ -12,6 +12,7 @@ type Settings struct {
 	ReadHeaderTimeout time.Duration // for a request's head, and for a TLS handshake
 	IdleTimeout       time.Duration // of a keep-alive connection
 	ConnectPatience   time.Duration // how long a request waits after all endpoints have refused a connection; 0: not at all
+	Access            Access
 	Departure         Departure
 	CheckGrace        time.Duration // how long checks fail before the listeners close
 }

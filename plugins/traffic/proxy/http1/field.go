@@ -1,6 +1,10 @@
 package http1
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/instarhq/instar/plugins/traffic/trusted"
+)
 
 // Kind determines how the proxy handles a field.
 type Kind uint8
@@ -14,7 +18,7 @@ const (
 	KindExpect                    // passed on if it is 100-continue
 	KindTE                        // passed on as "trailers" if it says so
 	KindForwardedFor              // X-Forwarded-For: replaced
-	KindForwarded                 // X-Forwarded-Proto, -Host, Forwarded: replaced or removed
+	KindForwarded                 // other fields that only trusted proxies may send: replaced or removed
 	KindPreview                   // the preview header: read and dropped
 	kindConnection
 	kindTransferEncoding
@@ -68,8 +72,8 @@ func parseFields(head []byte, fields []Field) ([]Field, error) {
 	}
 }
 
-// KindOf returns the kind of a field name. In the names of forwarding and preview fields an underscore counts as a
-// hyphen, because gateway interfaces (CGI, WSGI) map both to the same variable.
+// KindOf returns the kind of a field name. It knows all spellings of forwarding and preview fields; see
+// trusted.IsSpelling.
 func KindOf(name []byte) Kind {
 	switch lower(name[0]) {
 	case 'c':
@@ -83,10 +87,6 @@ func KindOf(name []byte) Kind {
 		if EqualFold(name, "expect") {
 			return KindExpect
 		}
-	case 'f':
-		if EqualFold(name, "forwarded") {
-			return KindForwarded
-		}
 	case 'h':
 		switch {
 		case EqualFold(name, "host"):
@@ -95,7 +95,7 @@ func KindOf(name []byte) Kind {
 			return KindHop
 		}
 	case 'i':
-		if equalHyphen(name, "instar-preview") {
+		if trusted.IsSpelling(name, "instar-preview") {
 			return KindPreview
 		}
 	case 'k':
@@ -119,34 +119,23 @@ func KindOf(name []byte) Kind {
 			return kindUpgrade
 		}
 	case 'x':
-		return forwardedKind(name)
+		if trusted.IsSpelling(name, "x-forwarded-for") {
+			return KindForwardedFor
+		}
 	}
-	return KindOther
-}
-
-func forwardedKind(name []byte) Kind {
-	switch {
-	case equalHyphen(name, "x-forwarded-for"):
-		return KindForwardedFor
-	case equalHyphen(name, "x-forwarded-proto"), equalHyphen(name, "x-forwarded-host"):
+	if trusted.IsForwardingField(name) {
 		return KindForwarded
 	}
 	return KindOther
 }
 
-func equalHyphen(s []byte, t string) bool {
-	if len(s) != len(t) {
-		return false
+// IsPassedToClient reports whether the client gets a field of this kind in an answer.
+func (k Kind) IsPassedToClient() bool {
+	switch k {
+	case KindOther, KindForwarded, KindForwardedFor, KindHost, KindPreview, KindExpect:
+		return true
 	}
-	for i, b := range s {
-		if b == '_' {
-			b = '-'
-		}
-		if lower(b) != t[i] {
-			return false
-		}
-	}
-	return true
+	return false
 }
 
 // dropNamed turns fields that a Connection header names into hop-by-hop fields. Fields that the proxy

@@ -14,6 +14,7 @@ type Endpoint struct {
 	idle    [2]upstream.Pool // connections; the second pool has those that speak HTTP/2
 	http2   bool             // found to support nothing else
 
+	answered bool // it has answered a request of HTTP/1.1
 	inFlight int
 	requests uint64
 	errors   uint64

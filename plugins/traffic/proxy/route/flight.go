@@ -12,7 +12,7 @@ type Flight struct {
 	Endpoint *Endpoint
 	Revision int
 	Preview  bool // claimed by the preview header
-	HTTP2    bool // the endpoint speaks HTTP/2 only
+	HTTP2    bool // the endpoint gets the request in HTTP/2
 
 	longLived  bool // see MarkLongLived
 	route      *Route
@@ -46,6 +46,7 @@ func (f *Flight) Done(o Outcome) {
 	}
 	if o.Latency > 0 {
 		r.markUp(e)
+		e.answered = e.answered || !f.HTTP2
 		e.latency.record(o.Now, o.Latency)
 	}
 	if e.left && e.inFlight == 0 {
@@ -71,6 +72,13 @@ func (f *Flight) LearnHTTP2() {
 	f.route.mu.Lock()
 	f.Endpoint.http2 = true
 	f.route.mu.Unlock()
+}
+
+// HasAnswered reports whether the endpoint is known to support HTTP/1.1.
+func (f *Flight) HasAnswered() bool {
+	f.route.mu.Lock()
+	defer f.route.mu.Unlock()
+	return f.Endpoint.answered
 }
 
 // Reached records that the endpoint has accepted a connection.

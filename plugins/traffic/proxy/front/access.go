@@ -1,0 +1,55 @@
+package front
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"time"
+)
+
+// Access limits which connections the listeners serve. The zero value has no limits.
+type Access struct {
+	BridgeOnly bool     // see bridge.Guard
+	Routes     []string // a listener serves only if its route without host and path is one of them; nil: all serve
+}
+
+var (
+	errClosedRoute = errors.New("no instance that uses this address calls the service")
+	errOutside     = errors.New("the client is not on a bridge of this machine")
+)
+
+// refusalLogEvery limits how often refused connections are logged.
+const refusalLogEvery = time.Minute
+
+// admit reports whether the listener may serve a new connection. Otherwise it resets the connection.
+func (l *Listener) admit(c *client, rules *Rules) bool {
+	err := l.checkAccess(c, rules)
+	if err == nil {
+		return true
+	}
+	now, last := time.Now(), l.refusalLogged.Load()
+	if (last == nil || now.Sub(*last) > refusalLogEvery) && l.refusalLogged.CompareAndSwap(last, &now) {
+		l.server.logger.Warn("refusing a connection", "listener", c.LocalAddr().String(), "client", c.RemoteAddr().String(), "reason", err)
+	}
+	_ = c.SetLinger(0) // if it fails, the connection is closed without a reset
+	_ = c.Close()
+	return false
+}
+
+func (l *Listener) checkAccess(c *client, rules *Rules) error {
+	access := &l.server.settings.Load().Access
+	if access.Routes != nil {
+		if r := rules.Table.Find(nil, nil); r == nil || !slices.Contains(access.Routes, r.ID) {
+			return errClosedRoute
+		}
+	}
+	if !access.BridgeOnly {
+		return nil
+	}
+	local, client := c.LocalAddr().(*net.TCPAddr).AddrPort(), c.RemoteAddr().(*net.TCPAddr).AddrPort()
+	admitted, err := l.server.bridges.Admits(local.Addr(), client.Addr())
+	if err == nil && !admitted {
+		return errOutside
+	}
+	return err
+}
