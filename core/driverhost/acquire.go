@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/launch"
 )
@@ -57,16 +58,20 @@ func (t *target) writeRecord(current, next *launched) error {
 	return durable.WriteJSON(t.recordPath(), record{Format: core.Format, Current: current, Next: next})
 }
 
-// forget deletes the files of an ended process.
+// forget deletes the record of an ended process.
 func (t *target) forget() error {
 	if err := os.Remove(t.recordPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return t.sweep("")
+	return nil
 }
 
-// acquire reconnects to the target's process, or launches one. When it returns, the target has no other process.
+// acquire reconnects to the target's process, or launches one. When it returns, the target has no other process,
+// unless it has a data plane.
 func (t *target) acquire(ctx context.Context) (*session, error) {
+	if t.key.takesOver() {
+		return t.acquireDataPlane(ctx)
+	}
 	s := t.reattach(ctx, t.readRecord())
 	keep := ""
 	if s != nil {
@@ -109,7 +114,7 @@ func (t *target) reattach(ctx context.Context, r record) *session {
 }
 
 func (t *target) attach(daemon context.Context, l *launched) *session {
-	if l == nil {
+	if !l.mayServe() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(daemon, t.host.timing.attach)
@@ -132,9 +137,14 @@ func (t *target) attach(daemon context.Context, l *launched) *session {
 	return nil
 }
 
-// sweep ends every process of the target except the one with the given launch directory, and deletes their files. It also
-// finds processes of a daemon that crashed before it wrote process.json.
+// sweep ends every process of the target except the one with the given launch directory and those that drain, and
+// deletes their files. It also finds processes of a daemon that crashed before it wrote process.json.
 func (t *target) sweep(keep string) error {
+	return t.sweepExcept(func(dir string, running bool) bool { return dir == keep || running && handover.IsDraining(dir) })
+}
+
+// sweepExcept ends the processes of the launch directories that keep does not select, and deletes these directories.
+func (t *target) sweepExcept(keep func(dir string, running bool) bool) error {
 	entries, err := os.ReadDir(t.launchRoot())
 	if err != nil {
 		return err
@@ -142,11 +152,14 @@ func (t *target) sweep(keep string) error {
 	var errs []error
 	for _, e := range entries {
 		dir := filepath.Join(t.launchRoot(), e.Name())
-		if dir == keep {
-			continue
+		if keep(dir, false) {
+			continue // without the search for its process
 		}
 		lost, err := launch.FindByDir(dir)
 		errs = append(errs, err)
+		if keep(dir, err != nil || len(lost) > 0) {
+			continue
+		}
 		for _, state := range lost {
 			t.log.Warn("ending an unsupervised driver process", "pid", state.PID)
 			ctx, cancel := context.WithTimeout(context.Background(), t.host.timing.stop/3)
@@ -230,5 +243,5 @@ func (t *target) tearDown(ctx context.Context) error {
 		}
 		_ = os.Remove(l.Socket) // remains only after a killed process
 	}
-	return errors.Join(append(errs, t.forget())...)
+	return errors.Join(append(errs, t.forget(), t.sweepExcept(func(string, bool) bool { return false }))...)
 }

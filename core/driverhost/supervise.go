@@ -79,13 +79,17 @@ func (t *target) live(ctx context.Context) (stable bool, err error) {
 		s.leave()
 		return stable, ctx.Err()
 	}
+	if t.key.takesOver() {
+		s.leave() // if it still runs, it may serve until its successor does
+		return stable, errors.Join(err, t.forgetEnded(s))
+	}
 	if !s.up.IsZero() && !stable {
 		t.isBad(s, true)
 	}
 	if stopErr := s.stop(); stopErr != nil {
 		return stable, errors.Join(err, stopErr)
 	}
-	return stable, errors.Join(err, t.forget())
+	return stable, errors.Join(err, t.forget(), t.sweep(""))
 }
 
 // stay configures the process and supervises it. It returns the last session, which is another one after an upgrade, and
@@ -134,6 +138,9 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 			}
 			s, err = t.upgraded(ctx, s)
 		}
+		if err == nil && s.isDraining() {
+			err = errHandedOver
+		}
 		if err != nil {
 			return s, err
 		}
@@ -146,6 +153,9 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 func (t *target) configure(ctx context.Context, s *session) error {
 	config, version := t.wanted()
 	err := s.configure(ctx, t.request(config))
+	if err == nil && s.up.IsZero() && t.key.takesOver() {
+		defer t.endPredecessors(s)
+	}
 	if err != nil {
 		s.setTrouble("configure", sentence(err))
 		t.setStatus(func(st *core.Target) { st.Version, st.Scope = s.desc.Version, core.Scope(s.desc.Scope) })

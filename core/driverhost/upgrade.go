@@ -98,11 +98,16 @@ func (t *target) discard(old, next *session, err error) error {
 	return errors.Join(err, next.stop(), t.writeRecord(old.launched(), nil), os.RemoveAll(next.proc.State().Dir))
 }
 
-// takeOver configures the new process while the old one serves, and then ends the old one.
+// takeOver configures the new process while the old one serves, and then retires the old one.
 func (t *target) takeOver(ctx context.Context, old, next *session) (*session, error) {
 	config, version := t.wanted()
 	if err := next.configure(ctx, t.request(config)); err != nil {
-		return old, t.discard(old, next, fmt.Errorf("the new process: %w", err))
+		err = fmt.Errorf("the new process: %w", err)
+		if ctx.Err() != nil || old.isDraining() {
+			next.leave() // it may serve already; acquire continues with the record
+			return old, err
+		}
+		return old, t.discard(old, next, err)
 	}
 	next.inherit(old)
 	t.begin(next)
@@ -160,7 +165,7 @@ func (t *target) finishUpgrade(old, next *session) {
 }
 
 // retire ends a process that gets no new calls. It ends the streams immediately, because the new process has them, too.
-// It ends the process after the running calls.
+// It ends the process after the running calls, unless the process drains its connections and then ends by itself.
 func (t *target) retire(old *session) {
 	old.cancel()
 	idle := make(chan struct{})
@@ -172,6 +177,11 @@ func (t *target) retire(old *session) {
 	case <-idle:
 	case <-time.After(old.timing.drain):
 		t.log.Warn("calls to the old process did not end in time", "timeout", old.timing.drain)
+	}
+	if old.isDraining() {
+		t.log.Info("the old process continues until its connections have ended", "pid", old.proc.State().PID)
+		old.leave()
+		return
 	}
 	if err := old.stop(); err != nil {
 		t.log.Error("ending the old process", "error", err)
