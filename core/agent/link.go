@@ -19,6 +19,8 @@ type Links interface {
 	Listen(target, route string) (address string, err error)
 	// Move chooses another address, because another program uses the first one.
 	Move(target, route string) error
+	// IsOpen reports whether a link admits the instances that call it at a target.
+	IsOpen(target, route string) bool
 }
 
 const (
@@ -65,7 +67,7 @@ func (a *Agent) nodeAddress(key targetKey) string {
 	return ""
 }
 
-// awaitLink returns the address of a link when it listens.
+// awaitLink returns the address of a link when it listens and admits its callers.
 func (a *Agent) awaitLink(ctx context.Context, target string, call *core.Call) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, linkPatience)
 	defer cancel()
@@ -76,7 +78,7 @@ func (a *Agent) awaitLink(ctx context.Context, target string, call *core.Call) (
 		a.mu.Lock()
 		c := a.carriers[key]
 		a.mu.Unlock()
-		if c != nil && c.listens.Load() {
+		if c != nil && c.listens.Load() && a.cfg.Links.IsOpen(target, key.route) {
 			return a.cfg.Links.Listen(target, key.route)
 		}
 		select {

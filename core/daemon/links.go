@@ -10,8 +10,12 @@ import (
 	"github.com/instarhq/instar/core/links"
 )
 
-// linkSettings is the configuration of the data planes for links. Callers on this node are trusted, and may keep connections open for long.
-var linkSettings = map[string]any{"idle_timeout": "24h", "trusted_proxies": []string{"0.0.0.0/0", "::/0"}}
+// linkSettings is the configuration of a data plane for links.
+type linkSettings struct {
+	IdleTimeout    string   `json:"idle_timeout"`
+	TrustedProxies []string `json:"trusted_proxies"`
+	links.Access
+}
 
 // openLinks reads where the links of this node listen, and returns the targets that had them before this start.
 func (d *Daemon) openLinks() ([]datadir.Target, error) {
@@ -19,7 +23,7 @@ func (d *Daemon) openLinks() ([]datadir.Target, error) {
 	d.links, err = links.New(links.Config{
 		Node: d.cfg.Node, File: d.dir.File(datadir.Links), State: d.state, Targets: d.host.Targets, Logger: d.log.Named("links"),
 		Open: func(ctx context.Context, target string) error {
-			config, err := linkTarget(target)
+			config, err := d.linkTarget(target)
 			if err != nil {
 				return err
 			}
@@ -31,7 +35,7 @@ func (d *Daemon) openLinks() ([]datadir.Target, error) {
 	}
 	var targets []datadir.Target
 	for _, name := range d.links.Former() {
-		target, err := linkTarget(name)
+		target, err := d.linkTarget(name)
 		if err != nil {
 			return nil, err
 		}
@@ -45,8 +49,9 @@ func (d *Daemon) startLinks(context.Context) error {
 	return nil
 }
 
-func linkTarget(name string) (datadir.Target, error) {
-	config, err := json.Marshal(linkSettings)
+// linkTarget returns a target for links. The callers that it admits are trusted, and may keep connections open for long.
+func (d *Daemon) linkTarget(name string) (datadir.Target, error) {
+	config, err := json.Marshal(linkSettings{IdleTimeout: "24h", TrustedProxies: []string{"0.0.0.0/0", "::/0"}, Access: d.links.Access(name)})
 	if err != nil {
 		return datadir.Target{}, fmt.Errorf("configuration of the links: %w", err)
 	}

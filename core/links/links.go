@@ -3,12 +3,14 @@
 package links
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
 	"net"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +33,8 @@ const (
 	firstPort, ports = 20000, 12000
 	// lookEvery is how often the addresses of the node's compute targets are looked at.
 	lookEvery = 2 * time.Second
+	// retryEvery is how often a target that is not healthy is asked to confirm its access.
+	retryEvery = 30 * time.Second
 )
 
 // Config is what Links needs.
@@ -39,7 +43,7 @@ type Config struct {
 	File    string // where the listeners are saved
 	State   *state.State
 	Targets func() []core.Target // of this node
-	// Open opens a target of core.LinkDriver. It is called once for each target.
+	// Open opens a target of core.LinkDriver with its Access. It is called again when that changes.
 	Open   func(ctx context.Context, target string) error
 	Logger hclog.Logger
 }
@@ -50,17 +54,31 @@ type Links struct {
 
 	mu    sync.Mutex
 	saved map[string]*listeners // by target
+	// attempts has the latest call of Open for each target.
+	attempts map[string]attempt
+}
+
+// attempt is a call of Open.
+type attempt struct {
+	access Access
+	at     time.Time
+	err    error // nil: the data plane has confirmed access
 }
 
 // listeners are the links of one target.
 type listeners struct {
 	Host  string         `json:"host"`
 	Ports map[string]int `json:"ports"` // by route
+	// Users are the compute targets whose instances have reached the node at Host, as DRIVER/NAME. They are saved because a
+	// driver does not report the address while its engine is down.
+	Users []string `json:"users,omitempty"`
+	// Called is Access.Routes.
+	Called []string `json:"called,omitzero"`
 }
 
 // New reads the listeners that were chosen before.
 func New(cfg Config) (*Links, error) {
-	l := &Links{cfg: cfg, saved: map[string]*listeners{}}
+	l := &Links{cfg: cfg, saved: map[string]*listeners{}, attempts: map[string]attempt{}}
 	if err := durable.ReadJSON(cfg.File, &l.saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("listeners of the links: %w", err)
 	}
@@ -82,54 +100,101 @@ func (l *Links) Run(ctx context.Context) error {
 	if err := l.cfg.State.Ready(ctx); err != nil {
 		return err
 	}
-	needed, open := false, map[string]bool{}
+	needed, warned := false, map[string]bool{}
 	for _, route := range state.Routes.All(l.cfg.State.View()) {
 		needed = needed || route.Spec.Link != nil
 	}
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
-	for {
-		if needed {
-			l.openTargets(ctx, open)
+	for due := true; ; {
+		if needed && due {
+			l.openTargets(ctx, warned)
 		}
 		select {
 		case <-watch.Changed():
-			for _, change := range watch.Take() {
-				needed = needed || change.Kind == core.KindRoute && change.ID == core.LinkName(change.Service)
-			}
+			changes := watch.Take()
+			linked := slices.ContainsFunc(changes, isLinkChange)
+			needed, due = needed || linked, linked || slices.ContainsFunc(changes, l.isCallerChange)
 		case <-tick.C:
+			due = true
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (l *Links) openTargets(ctx context.Context, open map[string]bool) {
-	hosts := []string{""}
-	for _, t := range l.cfg.Targets() {
-		if t.Kind == core.DriverCompute && t.NodeAddress != "" && t.NodeAddress != sdk.NoNodeAddress && !slices.Contains(hosts, t.NodeAddress) {
+func isLinkChange(c state.Change) bool {
+	return c.Kind == core.KindRoute && c.ID == core.LinkName(c.Service)
+}
+
+// isCallerChange reports whether a change is that of an instance that calls other services.
+func (l *Links) isCallerChange(c state.Change) bool {
+	if c.Kind != core.KindInstance {
+		return false
+	}
+	view := l.cfg.State.View()
+	inst, ok := state.Instances.Get(view, c.ID)
+	return ok && len(callsOf(view, &inst)) > 0
+}
+
+// openTargets opens a target for each address at which instances reach this node. warned has the targets whose failure was logged.
+func (l *Links) openTargets(ctx context.Context, warned map[string]bool) {
+	targets, hosts := l.cfg.Targets(), []string{""}
+	for _, t := range targets {
+		switch {
+		case t.Kind == core.DriverCompute && t.NodeAddress != "" && t.NodeAddress != sdk.NoNodeAddress:
 			hosts = append(hosts, t.NodeAddress)
+		case t.Kind == core.DriverTraffic && t.Driver == core.LinkDriver:
+			hosts = append(hosts, l.hostOf(t.Name))
 		}
 	}
-	for _, host := range hosts {
+	slices.Sort(hosts)
+	for _, host := range slices.Compact(hosts) {
 		name := Target(host)
-		if open[name] {
-			continue
+		err := l.openTarget(ctx, host, targets)
+		if err != nil && !warned[name] && ctx.Err() == nil {
+			l.cfg.Logger.Warn("instances may not reach other services", "target", name, "address", cmp.Or(host, loopback), "error", err)
 		}
-		if host == "" {
-			host = loopback
-		}
-		err := checkLocal(host)
-		if err == nil {
-			open[name] = true
-			l.addTarget(name, host)
-			err = l.cfg.Open(ctx, name) // the target is supervised also if this fails
-		}
-		if known, seen := open[name]; err != nil && (known || !seen) {
-			l.cfg.Logger.Warn("instances may not reach other services", "target", name, "address", host, "error", err)
-			open[name] = known
-		}
+		warned[name] = err != nil
 	}
+}
+
+// hostOf returns the address of a link target; empty for the loopback interface, and for other targets.
+func (l *Links) hostOf(target string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if at := l.saved[target]; at != nil && target != core.LinkTarget {
+		return at.Host
+	}
+	return ""
+}
+
+// openTarget opens the target for an address, or configures it again if its access has changed.
+func (l *Links) openTarget(ctx context.Context, nodeAddress string, targets []core.Target) error {
+	name, host := Target(nodeAddress), cmp.Or(nodeAddress, loopback)
+	l.mu.Lock()
+	last, open := l.attempts[name]
+	l.mu.Unlock()
+	if !open {
+		if err := checkLocal(host); err != nil {
+			return err
+		}
+		l.addTarget(name, host)
+	}
+	if err := l.updateAccess(name, targets); err != nil {
+		return err
+	}
+	access := l.Access(name)
+	healthy := slices.ContainsFunc(targets, func(t core.Target) bool { return t.Driver == core.LinkDriver && t.Name == name && t.Healthy })
+	retry := last.err != nil && (healthy || time.Since(last.at) > retryEvery)
+	if open && !retry && reflect.DeepEqual(access, last.access) {
+		return last.err
+	}
+	err := l.cfg.Open(ctx, name) // the target is supervised also if this fails
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempts[name] = attempt{access: access, at: time.Now(), err: err}
+	return err
 }
 
 // checkLocal returns an error if this machine does not have an address.
