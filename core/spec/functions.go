@@ -25,7 +25,7 @@ func functionsIn(dir directory, m *meter) map[string]function.Function {
 	all["file"] = fileFunction(dir, m)
 	all["filebase64"] = fileBase64Function(dir, m)
 	all["templatefile"] = templateFunction(dir, m)
-	return all
+	return guardHolders(all)
 }
 
 func pureFunctions(m *meter) map[string]function.Function {
@@ -46,8 +46,8 @@ func pureFunctions(m *meter) map[string]function.Function {
 		"reverse": stdlib.ReverseListFunc, "slice": stdlib.SliceFunc, "sort": stdlib.SortFunc,
 		"values": stdlib.ValuesFunc, "zipmap": stdlib.ZipmapFunc,
 
-		"base64decode": base64DecodeFunction(), "base64encode": plainText(base64EncodeFunction()),
-		"jsondecode": jsonDecodeFunction(), "jsonencode": stdlib.JSONEncodeFunc, "sha256": plainText(sha256Function()),
+		"base64decode": base64DecodeFunction(), "base64encode": base64EncodeFunction(),
+		"jsondecode": jsonDecodeFunction(), "jsonencode": stdlib.JSONEncodeFunc, "sha256": sha256Function(),
 
 		"tobool":   stdlib.MakeToFunc(cty.Bool),
 		"tolist":   stdlib.MakeToFunc(cty.List(cty.DynamicPseudoType)),

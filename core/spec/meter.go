@@ -185,7 +185,7 @@ func chargeProblem(err error, rng hcl.Range) *hcl.Diagnostic {
 }
 
 // instrument adds the meter to all parts of an expression whose result can be much larger than their source: loops, templates, arguments of
-// functions and conversions. It changes the syntax tree, so collect references before.
+// functions and conversions. It also guards comparisons. It changes the syntax tree, so collect references before.
 func (m *meter) instrument(expr hcl.Expression) {
 	node, ok := expr.(hclsyntax.Node)
 	if !ok {
@@ -213,6 +213,7 @@ func (m *meter) instrument(expr hcl.Expression) {
 			m.wrap(&n.TrueResult, 0)
 			m.wrap(&n.FalseResult, 0)
 		case *hclsyntax.BinaryOpExpr:
+			guardComparison(n)
 			m.wrap(&n.LHS, 0)
 			m.wrap(&n.RHS, 0)
 		case *hclsyntax.IndexExpr:

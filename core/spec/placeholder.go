@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
-	"github.com/zclconf/go-cty/cty/function"
 
 	"github.com/instarhq/instar/core"
 )
@@ -53,7 +52,7 @@ func (p *placeholders) values(refs []hcl.Traversal) map[string]cty.Value {
 }
 
 func marked(placeholder string) string {
-	return "$" + holderMark + strings.TrimPrefix(placeholder, "${")
+	return holderPrefix + strings.TrimPrefix(placeholder, "${")
 }
 
 var (
@@ -91,7 +90,7 @@ func (p *placeholders) store(v any, expanded bool) (any, error) {
 
 func (p *placeholders) storeText(text string, expanded bool) (string, error) {
 	var out strings.Builder
-	for i, part := range strings.Split(text, "$"+holderMark) {
+	for i, part := range strings.Split(text, holderPrefix) {
 		if i > 0 {
 			name, rest, closed := strings.Cut(part, "}")
 			if !closed || !p.has(name) {
@@ -131,18 +130,6 @@ func readEscapes(expr hcl.Expression) {
 	hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics { //nolint:errcheck // it makes none
 		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.String && literal.Val.IsKnown() && !literal.Val.IsNull() {
 			literal.Val = cty.StringVal(strings.ReplaceAll(literal.Val.AsString(), "$${", "${"))
-		}
-		return nil
-	})
-}
-
-// plainText makes a function reject placeholders, because it would process their names instead of their values.
-func plainText(f function.Function) function.Function {
-	return guard(f, func(args []cty.Value) error {
-		for i, arg := range args {
-			if strings.Contains(toText(arg), "$"+holderMark) {
-				return function.NewArgError(i, errHolderChanged)
-			}
 		}
 		return nil
 	})

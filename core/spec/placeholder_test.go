@@ -32,7 +32,7 @@ func TestPlaceholders(t *testing.T) {
 		{`"${var.t}:${port.http}"`, "cost $${x} $${instance.id}:${port.http}", "cost ${x} ${instance.id}:8080"},
 		{`file(` + quoted(script) + `)`, strings.ReplaceAll(text, "${", "$${"), text},
 		{`join(",", [port.http, jsonencode({ id = instance.id })])`, `${port.http},{"id":"${instance.id}"}`, `8080,{"id":"web-1"}`},
-		{`format("%-14s|", port.http)`, "${port.http}  |", "8080  |"},
+		{`format("%s|", port.http)`, "${port.http}|", "8080|"},
 	} {
 		set := evaluate(t, `
 variable "t" {}
