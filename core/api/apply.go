@@ -14,8 +14,8 @@ import (
 )
 
 type planInput struct {
-	Reason string `header:"Instar-Reason" maxLength:"1024" doc:"Reason of the later apply; policies may require one"`
-	Body   struct {
+	PlanInput
+	Body struct {
 		Set core.Set `json:"set"`
 	}
 }
@@ -32,7 +32,7 @@ type applyInput struct {
 func (s *server) registerApply(api huma.API) {
 	huma.Register(api, op(http.MethodPost, "/v1/plan", "plan", "Changes that applying a set would make"),
 		func(ctx context.Context, in *planInput) (*output[core.Plan], error) {
-			plan, err := s.Operations.Plan(ctx, s.meta(ctx, WriteInput{Reason: in.Reason}, "service.apply"), in.Body.Set)
+			plan, err := s.Operations.Plan(ctx, s.meta(ctx, in.write(), "service.apply"), in.Body.Set)
 			if err != nil {
 				return nil, s.problem(ctx, err)
 			}

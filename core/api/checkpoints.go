@@ -33,8 +33,8 @@ type deleteCheckpointInput struct {
 }
 
 type planReturnInput struct {
-	Reason string `header:"Instar-Reason" maxLength:"1024" doc:"Reason of the later return; policies may require one"`
-	Body   struct {
+	PlanInput
+	Body struct {
 		To core.Point `json:"to"`
 	}
 }
@@ -67,7 +67,7 @@ func (s *server) registerCheckpoints(api huma.API) {
 		})
 	huma.Register(api, op(http.MethodPost, "/v1/return/plan", "plan-return", "Changes that a return to a point of the log would make"),
 		func(ctx context.Context, in *planReturnInput) (*output[core.Return], error) {
-			out, err := s.Operations.PlanReturn(ctx, s.meta(ctx, WriteInput{Reason: in.Reason}, "checkpoint.restore"), in.Body.To)
+			out, err := s.Operations.PlanReturn(ctx, s.meta(ctx, in.write(), "checkpoint.restore"), in.Body.To)
 			if err != nil {
 				return nil, s.problem(ctx, err)
 			}

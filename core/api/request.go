@@ -14,10 +14,12 @@ import (
 type WriteInput struct {
 	RequestID string `header:"Request-Id" maxLength:"128" doc:"Makes a repeated write happen once"`
 	Reason    string `header:"Instar-Reason" maxLength:"1024" doc:"Reason; stored in the audit log"`
+
+	FullReason string `header:"Instar-Full-Reason" maxLength:"8000" pattern:"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?$" doc:"A long reason or one with line breaks, in base64; replaces Instar-Reason"`
 }
 
 func (s *server) meta(ctx context.Context, in WriteInput, verb string) core.Meta {
-	return core.Meta{Principal: s.Principal(ctx), Verb: verb, Reason: in.Reason, RequestID: in.RequestID}
+	return core.Meta{Principal: s.Principal(ctx), Verb: verb, Reason: in.reason(), RequestID: in.RequestID}
 }
 
 // applied is the answer to most writes.

@@ -146,14 +146,10 @@ func (c *Client) once(ctx context.Context, req call, payload []byte) (*http.Resp
 	if payload != nil {
 		r.Header.Set("Content-Type", "application/json")
 	}
-	if req.reason != "" {
-		r.Header.Set("Instar-Reason", req.reason)
-	}
+	setReason(r.Header, req.reason)
 	if req.write != nil {
 		r.Header.Set("Request-Id", req.write.RequestID)
-		if req.write.Reason != "" {
-			r.Header.Set("Instar-Reason", req.write.Reason)
-		}
+		setReason(r.Header, req.write.Reason)
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
