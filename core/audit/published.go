@@ -142,11 +142,20 @@ type sentRecord struct {
 	LeafHash core.Hash `json:"leaf_hash"`
 }
 
+// maxSentBytes limits a record, or an array of records, because it is decoded in memory.
+const maxSentBytes = 256 << 20
+
 // addRecords adds records from JSON objects and arrays of objects.
 func (p *Published) addRecords(source string, in io.Reader) error {
-	for decoder := json.NewDecoder(in); ; {
+	limited := &io.LimitedReader{R: in}
+	for decoder := json.NewDecoder(limited); ; {
 		var data json.RawMessage
+		limited.N = maxSentBytes
 		if err := decoder.Decode(&data); err != nil {
+			if limited.N == 0 {
+				return core.Errorf(core.CodeTooLarge, "a JSON value is larger than the limit of %d MiB", maxSentBytes>>20).
+					WithHint("write one record on each line, instead of one array")
+			}
 			if errors.Is(err, io.EOF) {
 				return nil
 			}

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -95,7 +96,7 @@ func Lines(text []byte) []byte {
 
 // Read reads a file and decodes it. An error about its content names the file.
 func Read(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	data, err := ReadBytes(path, MaxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -104,6 +105,27 @@ func Read(path string) ([]byte, error) {
 		return nil, Problem(path, err)
 	}
 	return text, nil
+}
+
+// MaxBytes is the size of the largest file that Read accepts.
+const MaxBytes = 64 << 20
+
+// ReadBytes reads a file or a pipe without decoding it. It refuses more than limit bytes, so that a wrong file cannot fill the memory.
+func ReadBytes(path string, limit int64) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }() // only read
+	tooLarge := fmt.Errorf("%s is larger than the limit of %g MiB: check that it is the right file", path, float64(limit)/(1<<20))
+	if info, err := file.Stat(); err == nil && info.Size() > limit {
+		return nil, tooLarge
+	}
+	data, err := io.ReadAll(io.LimitReader(file, limit+1))
+	if int64(len(data)) > limit {
+		return nil, tooLarge
+	}
+	return data, err
 }
 
 // KeyPair reads a certificate and its key, both PEM.
