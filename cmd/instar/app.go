@@ -2,20 +2,57 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/table"
+	"github.com/instarhq/instar/cmd/internal/cmdline"
 )
 
 // run executes a command line and returns the exit code.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	u := newUI(in, out, errOut)
 	app := newApp(u)
-	err := app.RunContext(ctx, flagsFirst(app, args))
-	return report(errOut, err, table.Style{Color: isTerminal(errOut) && wantsColor()})
+	names := func(l *cmdline.Line, what string) []string { return completeNames(ctx, l, what) }
+	if candidates, asked := cmdline.Complete(app, args, names); asked {
+		say(out, "%s", candidates)
+		return exitDone
+	}
+	line := cmdline.Parse(app, args[1:])
+	u.begin(&line)
+	err := checkLine(&line)
+	if err == nil {
+		err = app.RunContext(ctx, flagsFirst(app, args))
+	}
+	err = u.finish(err)
+	code := report(u.err, err, table.Style{Color: isTerminal(errOut) && wantsColor(), Guarded: true})
+	if code == exitUsage && !errors.Is(err, errChanges) && isPlan(&line) {
+		return exitFailed
+	}
+	return code
+}
+
+// checkLine refuses mistakes that a command would notice only after its change, or not at all.
+func checkLine(l *cmdline.Line) error {
+	if l.Pending != nil { // flagsFirst would make an argument its value
+		return usage("the flag -%s needs a value", l.Pending.Names()[0]).withHint("-h shows the flags, and an example")
+	}
+	formats := formatsOf(l)
+	if format, isSet := l.Values["o"]; isSet && formats != nil && !slices.Contains(formats, format) {
+		return usage("unknown output format %q", format).withHint("-o table, -o json or -o yaml")
+	}
+	return nil
+}
+
+// isPlan reports whether the exit code 2 means "has changes" to the caller. A mistake before the name of the command, such as the value
+// of an unknown flag, leaves that name among the arguments.
+func isPlan(l *cmdline.Line) bool {
+	name := l.Name()
+	return name == "plan" || name == "source plan" || (name == "" || name == "source") && slices.Contains(l.Args, "plan")
 }
 
 func newApp(u *ui) *cli.App {
@@ -25,8 +62,8 @@ func newApp(u *ui) *cli.App {
 		Description: "instar is the client of instard: it declares services, follows rollouts, rolls back, and reads the audit log.\n" +
 			"Start with: instar status",
 		Version: version, HideVersion: true,
-		Reader: u.in, Writer: u.out, ErrWriter: u.err,
-		EnableBashCompletion: true, Suggest: true,
+		Reader: u.in, Writer: &u.result, ErrWriter: u.err,
+		Suggest:                   true,
 		DisableSliceFlagSeparator: true, // values keep their commas and spaces: see verbatim
 		Flags:                     globalFlags(),
 		Commands: []*cli.Command{
@@ -45,6 +82,7 @@ func newApp(u *ui) *cli.App {
 		ExitErrHandler: func(*cli.Context, error) {}, // run prints errors
 	}
 	inherit(app.Commands)
+	cmdline.AcceptYes(app.Commands)
 	return app
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"io"
 	"os"
 	"strings"
 
@@ -116,18 +115,32 @@ func variablesOf(c *cli.Context) (map[string]string, error) {
 
 // diagnose prints diagnostics with file, line and caret, or as JSON.
 func (u *ui) diagnose(c *cli.Context, sources *spec.Sources, diags hcl.Diagnostics) error {
-	if isMarkdown(c) {
-		var text strings.Builder
-		err := spec.Format(io.MultiWriter(&text, u.err), diags, sources.Files(), false, 0)
-		if diags.HasErrors() {
-			say(u.out, "%s", spec.ErrorMarkdown(text.String()))
-		}
+	var text strings.Builder
+	color, width := u.style.Color, terminalWidth()
+	if machine(c) {
+		color, width = false, 0
+	}
+	if err := spec.Format(&text, diags, sources.Files(), color, width); err != nil {
 		return err
 	}
-	if machine(c) {
-		return u.show(c, map[string]any{"diagnostics": spec.Diagnostics(diags)}, nil)
+	switch {
+	case !machine(c):
+	case !diags.HasErrors():
+		u.result.warnings = append(u.result.warnings, spec.Diagnostics(diags)...)
+	case isMarkdown(c):
+		u.printMarkdown(spec.ErrorMarkdown(text.String()))
+	default:
+		u.result.warnings = nil
+		return u.emit(map[string]any{"diagnostics": spec.Diagnostics(diags)})
 	}
-	return spec.Format(u.err, diags, sources.Files(), u.style.Color, terminalWidth())
+	say(u.err, "%s", u.style.Own(text.String())) // Format has replaced the control characters of the files
+	return nil
+}
+
+// printMarkdown prints the only text of instar plan -o markdown.
+func (u *ui) printMarkdown(text string) {
+	u.result.isTaken = true
+	say(u.out, "%s", text)
 }
 
 func (u *ui) validate(c *cli.Context) error {
@@ -157,14 +170,11 @@ func isMarkdown(c *cli.Context) bool { return flag(c, "o") == "markdown" && c.Co
 
 func (u *ui) plan(c *cli.Context, api *client.Client) error {
 	_, plan, err := u.planned(c, api)
-	if e, is := core.AsError(err); is && isMarkdown(c) {
-		say(u.out, "%s", spec.ErrorMarkdown(e.Error()+"\n"+e.Hint))
-	}
 	if err != nil {
 		return err
 	}
 	if isMarkdown(c) {
-		say(u.out, "%s", spec.PlanMarkdown(&plan, nil))
+		u.printMarkdown(spec.PlanMarkdown(&plan, nil))
 	} else if err := u.show(c, plan, func() error { return u.printPlan(&plan) }); err != nil {
 		return err
 	}
@@ -172,7 +182,7 @@ func (u *ui) plan(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	if plan.Changes() {
-		return &exitError{code: exitUsage}
+		return errChanges
 	}
 	return nil
 }

@@ -266,13 +266,16 @@ func (u *ui) printReport(name string, r *audit.Report, took time.Duration) error
 }
 
 func (u *ui) auditExport(c *cli.Context, api *client.Client, path string) error {
+	if path == "-" && machine(c) {
+		return usage("an export has its own format, so - does not work with -o %s", flag(c, "o")).withHint("name a file, or omit -o")
+	}
 	body, err := api.Export(c.Context)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = body.Close() }() // copy reports a body that broke off
 	if path == "-" {
-		_, err := io.Copy(u.out, body)
+		_, err := io.Copy(&u.result, body)
 		return err
 	}
 	n, err := durable.WriteFrom(path, body, 0o600)
@@ -280,5 +283,5 @@ func (u *ui) auditExport(c *cli.Context, api *client.Client, path string) error 
 		return fmt.Errorf("export broke off after %d bytes: %w", n, err)
 	}
 	say(u.err, "wrote %s, %s; verify it with: instar audit verify %s\n", path, size(n), path)
-	return nil
+	return u.show(c, map[string]any{"file": path, "bytes": n}, func() error { return nil })
 }

@@ -26,9 +26,7 @@ func (u *ui) auditProve(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	enc := json.NewEncoder(u.out) // a proof is always JSON, regardless of -o
-	enc.SetIndent("", "  ")
-	return enc.Encode(proof)
+	return u.showJSON(c, proof)
 }
 
 func (u *ui) makeProof(c *cli.Context, seq uint64) (audit.Proof, error) {

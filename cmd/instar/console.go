@@ -39,7 +39,10 @@ func (u *ui) console(c *cli.Context, api *client.Client) error {
 	}
 	password := rand.Text()
 	// The command starts no browser, because other users of the machine could read the password in its command line.
-	say(u.out, "http://%s/console/#token=%s\n", listener.Addr(), password)
+	address := fmt.Sprintf("http://%s/console/#token=%s", listener.Addr(), password)
+	if err := u.show(c, map[string]string{"url": address}, func() error { say(u.out, "%s\n", address); return nil }); err != nil {
+		return errors.Join(err, listener.Close())
+	}
 	say(u.err, "Open this address in a browser. You are %s (%s) there. Ctrl-C closes the console.\n", who.Principal, who.Role)
 	return serveUntilDone(c.Context, listener, requirePassword(password, api.Proxy()))
 }

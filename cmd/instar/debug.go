@@ -36,7 +36,7 @@ func (u *ui) debug(c *cli.Context) (err error) {
 		return err
 	}
 	if name == "-" {
-		return api.Debug(c.Context, u.out)
+		return api.Debug(c.Context, &u.result)
 	}
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -53,7 +52,7 @@ func (u *ui) events(c *cli.Context, api *client.Client) error {
 		case format == "table":
 			err = u.notice(&n)
 		case want.Follow:
-			err = json.NewEncoder(u.out).Encode(n)
+			err = u.emit(n)
 		default:
 			all = append(all, n)
 		}

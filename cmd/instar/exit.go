@@ -15,11 +15,14 @@ import (
 const (
 	exitDone        = 0
 	exitFailed      = 1
-	exitUsage       = 2 // also: plan has changes
+	exitUsage       = 2 // of a plan: it has changes, and a wrong command line is exitFailed
 	exitTimeout     = 3 // the command stopped waiting; the work continues
 	exitDenied      = 4
 	exitUnreachable = 5
 )
+
+// errChanges ends a plan that has changes.
+var errChanges = &exitError{code: exitUsage}
 
 // exitError ends the program with a code; an empty message prints nothing.
 type exitError struct {
@@ -44,15 +47,7 @@ func report(w io.Writer, err error, style table.Style) int {
 	if err == nil {
 		return exitDone
 	}
-	code, message, hint := exitFailed, err.Error(), ""
-	var exit *exitError
-	if errors.As(err, &exit) {
-		code, message, hint = exit.code, exit.message, exit.hint
-	} else if e, ok := core.AsError(err); ok {
-		code, hint = exitCode(err, e.Code), e.Hint
-	} else if errors.Is(err, context.Canceled) {
-		message = "interrupted"
-	}
+	code, message, hint := describe(err)
 	if message != "" {
 		say(w, "%s %s\n", style.Bad("error:"), message)
 	}
@@ -60,6 +55,21 @@ func report(w io.Writer, err error, style table.Style) int {
 		say(w, "%s %s\n", style.Faint(" hint:"), hint)
 	}
 	return code
+}
+
+// describe returns the exit code and the texts of an error.
+func describe(err error) (code int, message, hint string) {
+	var exit *exitError
+	if errors.As(err, &exit) {
+		return exit.code, exit.message, exit.hint
+	}
+	if e, ok := core.AsError(err); ok {
+		return exitCode(err, e.Code), err.Error(), e.Hint
+	}
+	if errors.Is(err, context.Canceled) {
+		return exitFailed, "interrupted", ""
+	}
+	return exitFailed, err.Error(), ""
 }
 
 func exitCode(err error, code core.Code) int {

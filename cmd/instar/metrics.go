@@ -140,7 +140,7 @@ func (u *ui) lineMark(n, all int) string {
 	case n >= drawn || all == 1 && !u.style.Color:
 		return ""
 	case u.style.Color:
-		return paints[n].String() + "━" + asciigraph.Default.String()
+		return u.style.Own(paints[n].String() + "━" + asciigraph.Default.String())
 	}
 	return marks[n]
 }
@@ -148,7 +148,7 @@ func (u *ui) lineMark(n, all int) string {
 // chart draws lines over the whole time of the answer.
 func (u *ui) chart(a *core.MetricsAnswer, lines []line) string {
 	width := 72
-	if f, ok := u.out.(*os.File); ok {
+	if f, ok := u.result.stdout.(*os.File); ok {
 		if columns, _, err := term.GetSize(int(f.Fd())); err == nil {
 			width = min(max(columns-14, 20), 120)
 		}
@@ -175,7 +175,7 @@ func (u *ui) chart(a *core.MetricsAnswer, lines []line) string {
 		}
 		options = append(options, asciigraph.SeriesChars(sets...))
 	}
-	return asciigraph.PlotMany(data, options...)
+	return u.style.Own(asciigraph.PlotMany(data, options...))
 }
 
 // spread distributes samples over columns of equal time. A column has the last sample before its end, or NaN if that sample is older

@@ -16,25 +16,15 @@ import (
 
 // show prints v in the format that the flag -o names: the JSON of the API, the same as YAML, or a table, which human prints.
 func (u *ui) show(c *cli.Context, v any, human func() error) error {
-	format := flag(c, "o")
-	switch format {
-	case "table":
-		return human()
-	case "json", "yaml":
-	default:
-		return usage("unknown output format %q", format).withHint("-o table, -o json or -o yaml")
+	if machine(c) {
+		return u.emit(v)
 	}
-	data, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode the answer: %w", err)
-	}
-	if format == "yaml" {
-		if data, err = toYAML(data); err != nil {
-			return err
-		}
-	}
-	_, err = u.out.Write(append(bytes.TrimRight(data, "\n"), '\n'))
-	return err
+	return human()
+}
+
+// showJSON prints a document that has no table.
+func (u *ui) showJSON(c *cli.Context, v any) error {
+	return u.show(c, v, func() error { return u.printDocument(v) })
 }
 
 // done prints the result of a change: v for programs, one line for people.
@@ -51,7 +41,7 @@ func machine(c *cli.Context) bool { return flag(c, "o") != "table" }
 // toYAML keeps the order of the members, since JSON is YAML.
 func toYAML(data []byte) ([]byte, error) {
 	var node yaml.Node
-	if err := yaml.Unmarshal(data, &node); err != nil {
+	if err := yaml.Unmarshal(escapeControls(data), &node); err != nil {
 		return nil, fmt.Errorf("turn the answer into YAML: %w", err)
 	}
 	plain(&node)

@@ -49,8 +49,8 @@ func (u *ui) policyDocsCommand() *cli.Command {
 			if err := none(c); err != nil {
 				return err
 			}
-			say(u.out, "%s", policy.Reference())
-			return nil
+			text := policy.Reference()
+			return u.show(c, map[string]string{"text": text}, func() error { say(u.out, "%s", text); return nil })
 		},
 	}
 }

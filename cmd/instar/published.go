@@ -150,8 +150,7 @@ func (u *ui) kept(c *cli.Context, trust audit.Trust) (*audit.Published, error) {
 // reportAt returns the report in a file; nil: it is something else. It does not read pipes, which can be read only once, or files that are
 // larger than any report, such as the export of years.
 func reportAt(path string) *compliance.File {
-	const largest = 256 << 20
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > largest {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxReport {
 		return nil
 	}
 	data, err := os.ReadFile(path)

@@ -16,7 +16,11 @@ import (
 	"github.com/instarhq/instar/core/audit"
 	compliance "github.com/instarhq/instar/core/audit/report"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/textfile"
 )
+
+// maxReport is the largest file that is read as a report, in bytes. Reports limit their rows and records, and are much smaller.
+const maxReport = 256 << 20
 
 func (u *ui) reportCommand() *cli.Command {
 	key := &cli.StringSliceFlag{Name: "key", Usage: "the public `KEY` of a node that must have signed, or a file with it (may be repeated)"}
@@ -124,11 +128,14 @@ func (u *ui) makeReport(c *cli.Context, request client.ReportRequest, name strin
 		paths = []string{name}
 	}
 	for _, path := range paths {
+		if path == "-" && machine(c) {
+			continue
+		}
 		if err := u.writeReport(file, path); err != nil {
 			return nil, err
 		}
 	}
-	if len(paths) == 0 {
+	if machine(c) && (len(paths) == 0 || slices.Contains(paths, "-")) {
 		return file, u.show(c, file, nil)
 	}
 	if machine(c) {
@@ -178,7 +185,7 @@ func (u *ui) reportVerify(c *cli.Context) error {
 	if known.Published, err = u.kept(c, known); err != nil {
 		return err
 	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadBytes(path, maxReport)
 	if err != nil {
 		return err
 	}

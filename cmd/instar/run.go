@@ -30,6 +30,8 @@ func (u *ui) session(c *cli.Context, api *client.Client) error {
 	args := c.Args().Slice()
 	if len(args) > 1 && args[1] == "--" {
 		args = append(args[:1:1], args[2:]...)
+	} else if c.IsSet("yes") { // it may be meant for the command
+		return usage("with -yes or -y, the command must follow --").withHint("instar run SERVICE -- apt-get install -y curl")
 	}
 	if len(args) < 2 {
 		return usage("expected a service and a command").withHint("instar run SERVICE -- sh")
@@ -67,7 +69,7 @@ func (u *ui) attach(ctx context.Context, api *client.Client, run *core.TaskRun) 
 		return err
 	}
 	defer func() { _ = shown.Close() }() // reading the stream reports its errors
-	out := u.out
+	var out io.Writer = &u.result        // the program of a session may control the terminal
 	if terminal != nil {
 		before, err := term.MakeRaw(int(terminal.Fd()))
 		if err != nil {
@@ -75,7 +77,7 @@ func (u *ui) attach(ctx context.Context, api *client.Client, run *core.TaskRun) 
 		}
 		defer func() { _ = term.Restore(int(terminal.Fd()), before) }()
 	} else if !u.terminal {
-		out = plainLines{u.out}
+		out = plainLines{out}
 	}
 	typing, cancel := context.WithCancel(ctx)
 	defer cancel()

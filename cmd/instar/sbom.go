@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"os"
 	"strconv"
@@ -75,9 +74,7 @@ func (u *ui) sbomShow(c *cli.Context, api *client.Client, name string) error {
 		if bill.Document == "" {
 			return core.Errorf(core.CodeNotFound, "the contents of %s are unknown", bill.Source).WithHint("for the reason: instar sbom show %s", name)
 		}
-		encoder := json.NewEncoder(u.out)
-		encoder.SetIndent("", "  ")
-		return encoder.Encode(cycloneDX(&bill))
+		return u.showJSON(c, cycloneDX(&bill))
 	}
 	return u.show(c, bill, func() error {
 		switch {

@@ -94,7 +94,7 @@ func (u *ui) sourcePlan(c *cli.Context, api *client.Client) error {
 	case slices.ContainsFunc(plans, func(p core.SourcePlan) bool {
 		return p.Action != core.ActionNone || p.Plan.Changes() || len(p.Prunes) > 0
 	}):
-		return &exitError{code: exitUsage}
+		return errChanges
 	}
 	return nil
 }

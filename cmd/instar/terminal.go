@@ -18,15 +18,18 @@ import (
 // ui is the input and output of a command, and what the terminal can do.
 type ui struct {
 	in       io.Reader
-	out, err io.Writer
+	out, err io.Writer   // for people: a terminal gets no control characters except those of style
+	result   result      // for programs
 	style    table.Style // of out
 	terminal bool        // out is a terminal: live progress, prompts
 	prompts  bool        // in is a terminal as well
 }
 
 func newUI(in io.Reader, out, errOut io.Writer) *ui {
-	u := &ui{in: in, out: out, err: errOut, terminal: isTerminal(out)}
-	u.style.Color = u.terminal && wantsColor()
+	u := &ui{in: in, out: out, err: table.Guard(errOut), result: result{stdout: out}, terminal: isTerminal(out)}
+	if u.terminal {
+		u.out, u.style = table.Guard(out), table.Style{Color: wantsColor(), Guarded: true}
+	}
 	if f, ok := in.(*os.File); ok {
 		u.prompts = u.terminal && term.IsTerminal(int(f.Fd()))
 	}
@@ -73,7 +76,7 @@ func (u *ui) ask(question string) (yes bool, err error) {
 
 // waiting shows on a terminal what the command waits for, and how long already, until the returned function is called.
 func (u *ui) waiting(what string) (done func()) {
-	if !u.terminal {
+	if !u.terminal || u.result.isForPrograms() {
 		return func() {}
 	}
 	began, stop := time.Now(), make(chan struct{})
@@ -84,10 +87,10 @@ func (u *ui) waiting(what string) (done func()) {
 		for {
 			select {
 			case <-stop:
-				say(u.out, "\r\x1b[K")
+				say(u.out, "%s", u.style.Own("\x1b[G\x1b[K"))
 				return
 			case now := <-tick.C:
-				say(u.out, "\r%s %s … %s\x1b[K", u.style.Faint("●"), what, now.Sub(began).Round(100*time.Millisecond))
+				say(u.out, u.style.Own("\x1b[G%s %s … %s\x1b[K"), u.style.Faint("●"), what, now.Sub(began).Round(100*time.Millisecond))
 			}
 		}
 	})

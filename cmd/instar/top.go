@@ -72,8 +72,8 @@ func (u *ui) topLive(ctx context.Context, api *client.Client, service string, or
 	if err != nil {
 		return err
 	}
-	say(u.out, "\x1b[?1049h\x1b[?25l")
-	defer say(u.out, "\x1b[?25h\x1b[?1049l")
+	say(u.out, "%s", u.style.Own("\x1b[?1049h\x1b[?25l"))
+	defer say(u.out, "%s", u.style.Own("\x1b[?25h\x1b[?1049l"))
 	tick := time.NewTicker(measuredEvery)
 	defer tick.Stop()
 	for {
@@ -85,7 +85,7 @@ func (u *ui) topLive(ctx context.Context, api *client.Client, service string, or
 		if err := u.topTables(&page, &load); err != nil {
 			return err
 		}
-		say(u.out, "%s", onScreen(page.String()))
+		say(u.out, "%s", u.onScreen(page.String()))
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -101,13 +101,13 @@ func (u *ui) topLive(ctx context.Context, api *client.Client, service string, or
 }
 
 // onScreen draws a page over the previous one, cut to the height of the terminal.
-func onScreen(page string) string {
+func (u *ui) onScreen(page string) string {
 	lines := strings.Split(strings.TrimSuffix(page, "\n"), "\n")
 	if _, height, err := term.GetSize(int(os.Stdout.Fd())); err == nil && height > 2 && len(lines) > height-1 {
 		more := len(lines) - height + 2
 		lines = append(lines[:height-2], fmt.Sprintf("… and %d more lines: -service shows one service, -once everything", more))
 	}
-	return "\x1b[H" + strings.Join(lines, "\x1b[K\r\n") + "\x1b[K\x1b[J"
+	return u.style.Own("\x1b[H") + strings.Join(lines, u.style.Own("\x1b[K\n")) + u.style.Own("\x1b[K\x1b[J")
 }
 
 // sortLoad sorts by a figure, the highest first, and missing ones last.

@@ -43,8 +43,10 @@ func (u *ui) until(c *cli.Context, limit time.Duration, poll func(context.Contex
 		switch {
 		case err == nil && left == "":
 			return nil
-		case err == nil && left != last && !machine(c):
-			say(u.out, "%s\n", left)
+		case err == nil && left != last:
+			if !machine(c) {
+				say(u.out, "%s\n", left)
+			}
 			last = left
 		case err != nil && !core.Retryable(err) && ctx.Err() == nil:
 			return err

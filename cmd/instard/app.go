@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,12 +10,23 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/instarhq/instar/cmd/internal/cmdline"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 )
 
+// run executes a command line, unless a shell asks for its completion.
+func run(ctx context.Context, args []string) error {
+	app := newApp()
+	if candidates, asked := cmdline.Complete(app, args, nil); asked {
+		_, err := fmt.Print(candidates)
+		return err
+	}
+	return app.RunContext(ctx, args)
+}
+
 func newApp() *cli.App {
-	return &cli.App{
+	app := &cli.App{
 		Name:  "instard",
 		Usage: "the daemon of instar: it runs services on this machine",
 		UsageText: "instard -dev -data-dir DIR\n" +
@@ -50,7 +62,7 @@ func newApp() *cli.App {
 				Flags:     []cli.Flag{configFlag(), dataDirFlag()},
 				Action:    lock,
 			},
-			restoreCommand(), clusterCommand(),
+			restoreCommand(), clusterCommand(), completionCommand(),
 			{Name: superviseCommand, Hidden: true, Action: supervise},
 			{
 				Name: "version", Usage: "print the version",
@@ -66,6 +78,23 @@ func newApp() *cli.App {
 				err = fmt.Errorf("unknown flag %s", name)
 			}
 			return usageError{err}
+		},
+	}
+	cmdline.AcceptYes(app.Commands)
+	return app
+}
+
+func completionCommand() *cli.Command {
+	return &cli.Command{
+		Name: "completion", Usage: "print a completion script", ArgsUsage: "bash|zsh|fish",
+		UsageText: "instard completion bash > /etc/bash_completion.d/instard",
+		Action: func(c *cli.Context) error {
+			script, ok := cmdline.Script("instard", c.Args().First())
+			if !ok || c.NArg() > 1 {
+				return usagef("expected one shell: bash, zsh or fish")
+			}
+			_, err := fmt.Fprint(c.App.Writer, script)
+			return err
 		},
 	}
 }

@@ -21,7 +21,7 @@ var version = "dev"
 func main() {
 	version = build.Version(version)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := newApp().RunContext(ctx, os.Args)
+	err := run(ctx, os.Args)
 	stop()
 	os.Exit(exitCode(err))
 }

@@ -24,8 +24,8 @@ jobs:
     runs-on: self-hosted
     steps:
       - uses: actions/checkout@v4
-      # Exit code 2 means that the plan has changes.
-      - run: instar plan services -var-file clusters/prod.hcl -o markdown > plan.md || test $? = 2
+      # Exit code 2 with a plan means that it has changes. Without a plan, the command was mistyped or has crashed.
+      - run: instar plan services -var-file clusters/prod.hcl -o markdown > plan.md || { test $? = 2 && test -s plan.md; }
       - if: ${{ !cancelled() }}
         run: gh pr comment "$NUMBER" --body-file plan.md --edit-last --create-if-none
         env:

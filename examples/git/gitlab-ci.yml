@@ -7,8 +7,8 @@ plan:
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_MERGE_REQUEST_PROJECT_ID
   script:
-    # Exit code 2 means that the plan has changes.
-    - instar plan services -var-file clusters/prod.hcl -o markdown > plan.md || test $? = 2
+    # Exit code 2 with a plan means that it has changes. Without a plan, the command was mistyped or has crashed.
+    - instar plan services -var-file clusters/prod.hcl -o markdown > plan.md || { test $? = 2 && test -s plan.md; }
   after_script:
     - >-
       curl --fail --silent --show-error --header "PRIVATE-TOKEN: $COMMENT_TOKEN" --data-urlencode body@plan.md

@@ -34,17 +34,17 @@ type block struct {
 func (b *block) Show(views []core.RolloutView, now time.Time) error {
 	var out strings.Builder
 	if b.drawn > 0 {
-		fmt.Fprintf(&out, "\x1b[%dA", b.drawn)
+		fmt.Fprintf(&out, b.style.Own("\x1b[%dA"), b.drawn)
 	}
 	width := b.width()
 	b.drawn = 0
 	for i := range views {
 		for _, line := range Lines(&views[i], now, b.style) {
-			out.WriteString("\x1b[2K" + cut(line, width) + "\n")
+			out.WriteString(b.style.Own("\x1b[2K") + cut(line, width) + "\n")
 			b.drawn++
 		}
 	}
-	out.WriteString("\x1b[J") // fewer lines than before leave nothing behind
+	out.WriteString(b.style.Own("\x1b[J")) // fewer lines than before leave nothing behind
 	_, err := io.WriteString(b.w, out.String())
 	return err
 }

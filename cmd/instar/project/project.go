@@ -197,7 +197,7 @@ func isBinary(path string) bool {
 var exposed = regexp.MustCompile(`(?mi)^\s*EXPOSE\s+([0-9]+)`)
 
 func dockerfile(dir string) (*Program, error) {
-	data, err := os.ReadFile(filepath.Join(dir, "Dockerfile"))
+	data, err := textfile.ReadBytes(filepath.Join(dir, "Dockerfile"), textfile.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // there is none
 	}

@@ -18,7 +18,7 @@ import (
 
 // ageFile decrypts an age file, armored or not. It finds the identities where sops does.
 func ageFile(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadBytes(path, textfile.MaxBytes)
 	if err != nil {
 		return nil, err
 	}

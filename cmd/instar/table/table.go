@@ -10,7 +10,10 @@ import (
 )
 
 // Style colours text; the zero Style does not.
-type Style struct{ Color bool }
+type Style struct {
+	Color   bool
+	Guarded bool // the text is written to a Guard
+}
 
 // The colours that have a meaning in every table.
 const (
@@ -40,7 +43,7 @@ func (s Style) paint(code, text string) string {
 	if !s.Color || text == "" {
 		return text
 	}
-	return "\x1b[" + code + "m" + text + "\x1b[0m"
+	return s.Own("\x1b["+code+"m") + text + s.Own("\x1b[0m")
 }
 
 var escape = regexp.MustCompile("\x1b\\[[0-9;]*m")
@@ -62,7 +65,7 @@ func Clean(text string) string {
 		if r == '\t' {
 			return ' '
 		}
-		if r < 0x20 || r == 0x7f || (r >= 0x80 && r < 0xa0) {
+		if IsControl(r) {
 			return '·'
 		}
 		return r
@@ -78,8 +81,14 @@ type Table struct {
 // New makes a table with the given column titles.
 func New(header ...string) *Table { return &Table{header: header} }
 
-// Row adds a row; missing cells are empty.
-func (t *Table) Row(cells ...string) { t.rows = append(t.rows, cells) }
+// Row adds a row; missing cells are empty. Line breaks become spaces, so that a cell cannot imitate a row.
+func (t *Table) Row(cells ...string) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = strings.ReplaceAll(cell, "\n", " ")
+	}
+	t.rows = append(t.rows, row)
+}
 
 // Len is the number of rows.
 func (t *Table) Len() int { return len(t.rows) }
