@@ -6,6 +6,6 @@ import "context"
 // refuse values that the schema allows but Create would refuse, such as an unknown machine type.
 type WorkloadChecker interface {
 	// CheckWorkload creates nothing. spec has only Service, Artifact, Config, Ports and Resources. InvalidConfig refuses
-	// the declaration, and other errors are ignored. One node answers for all, so it must not check what differs between nodes.
+	// the declaration, and other errors are ignored. It is refused if every target that could run it refuses it.
 	CheckWorkload(ctx context.Context, spec InstanceSpec) error
 }

@@ -31,6 +31,9 @@ type Config struct {
 	Host    *driverhost.Host
 	Mesh    *mesh.Mesh // nil: no other nodes
 	Logger  hclog.Logger
+
+	// CheckVolumes refuses sources of volumes that this node does not allow for a service; nil: it allows all.
+	CheckVolumes func(service string, volumes []core.VolumeSpec) error
 }
 
 // Exchange transfers the artifacts of one node.

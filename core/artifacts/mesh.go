@@ -32,6 +32,7 @@ func (x *Exchange) serveOthers() {
 	})
 	x.Mesh.HandleFunc("POST "+resolvePath, x.forVoters(x.resolveFor))
 	x.Mesh.HandleFunc("POST "+signaturesPath, x.forVoters(x.signaturesFor))
+	x.Mesh.HandleFunc("POST "+checkPath, x.forVoters(x.checkFor))
 }
 
 // forVoters allows only voters. A voter could commit any digest itself, but a worker must not make this node read a path.

@@ -56,23 +56,6 @@ func (x *Exchange) Versions(ctx context.Context, compute core.Compute, source st
 	return versions, driverhost.Error(err)
 }
 
-// CheckWorkload implements operations.WorkloadChecker with a driver of this node.
-func (x *Exchange) CheckWorkload(ctx context.Context, service string, spec *core.Spec) error {
-	driver, err := x.Host.Compute(spec.Compute.Driver, spec.Compute.Target)
-	checker, ok := driver.(sdk.WorkloadChecker)
-	if err != nil || !ok {
-		return core.Errorf(core.CodeUnavailable, "node %s has no target of the driver %s that checks workloads", x.Node, spec.Compute.Driver)
-	}
-	checked := core.Spec{Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources}
-	// Drivers never see placeholders for other services, and their addresses are not known yet.
-	checked.Compute.Config = json.RawMessage(core.ReplaceAddresses(string(spec.Compute.Config), func(string) string { return "127.0.0.1:1" }))
-	workload, err := driverhost.InstanceSpec("", 0, core.Instance{Service: service}, core.Revision{Spec: checked}, nil)
-	if err != nil {
-		return err
-	}
-	return driverhost.Error(checker.CheckWorkload(ctx, workload))
-}
-
 // asker describes the client that has named the source of an artifact. It is a part of the request to the node that reads
 // the source.
 type asker struct {
@@ -157,7 +140,7 @@ func (x *Exchange) resolveAt(ctx context.Context, node string, compute core.Comp
 }
 
 // ask sends a request to another member and decodes the response.
-func (x *Exchange) ask(ctx context.Context, node, path string, request resolveRequest, answer any) error {
+func (x *Exchange) ask(ctx context.Context, node, path string, request, answer any) error {
 	if x.Mesh == nil {
 		return core.Errorf(core.CodeUnavailable, "this cluster has no other node")
 	}

@@ -76,6 +76,7 @@ func (p *proposal) changes(yield func(*proposed) bool) {
 type rule func(r state.Reader, p *proposal) error
 
 var rules = []rule{
+	checkPlanAfterRestore,
 	checkTotal,
 	checkLevel,
 	checkSize,

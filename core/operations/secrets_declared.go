@@ -80,6 +80,9 @@ func (o *Operations) planValues(ctx context.Context, r state.Reader, set *core.S
 		if same {
 			continue
 		}
+		if err := checkVariables(set, d.Name, d.Value); err != nil {
+			return nil, err
+		}
 		s, _ := state.Secrets.Get(r, d.Name)
 		planned[d.Name] = s.Values + 1
 		diff := core.Diff{Path: "value", New: fmt.Sprintf("value %d", s.Values+1)}

@@ -1,0 +1,32 @@
+package process
+
+import (
+	"context"
+	"os"
+
+	"github.com/instarhq/instar/sdk"
+)
+
+var _ sdk.WorkloadChecker = (*Driver)(nil)
+
+// CheckWorkload implements sdk.WorkloadChecker. It checks the configuration, the user and the ports as Create does, but not the files.
+func (d *Driver) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
+	t, err := d.configured()
+	if err != nil {
+		return err
+	}
+	var cfg workloadConfig
+	if err := cfg.read(spec.Config, spec.Command); err != nil {
+		return err
+	}
+	settings := t.settings()
+	if os.Geteuid() == 0 && cfg.User == "" && settings.User == "" { // chooseUser would reserve an id of this range
+		first := settings.UIDRange.first
+		return checkPorts(spec.Ports, &first)
+	}
+	uid, _, _, err := t.chooseUser("", cfg.User, -1)
+	if err != nil {
+		return err
+	}
+	return checkPorts(spec.Ports, uid)
+}
