@@ -281,11 +281,7 @@ func (s *shell) await(step step, daemon *exec.Cmd) {
 	}
 	waittest.For(s, step.command, func() error {
 		if printed := out.String(); !step.pattern().MatchString(printed) {
-			return fmt.Errorf("it printed
-%s
-the page promises
-%s", printed, strings.Join(step.output, "
-"))
+			return fmt.Errorf("it printed\n%s\nthe page promises\n%s", printed, strings.Join(step.output, "\n"))
 		}
 		return nil
 	})
