@@ -1,11 +1,14 @@
 #!/bin/sh
 # Deb calls with "purge" when the configuration goes, too. The data goes only if the administrator says so, or has said so
 # beforehand: echo "instar instar/purge boolean true" | debconf-set-selections
+# The volumes of services have a question of their own, instar/purge-volumes.
 set -e
 [ "$1" = purge ] || exit 0
 state=$DPKG_ROOT/var/lib/instar
 kept=$state/removed
 answer=false
+volumes_answer=false
+has_volumes() { [ -n "$(ls -A "$state/volumes/" 2>/dev/null)" ]; }
 if [ -e /usr/share/debconf/confmodule ]; then
   . /usr/share/debconf/confmodule
   if [ -d "$state" ]; then
@@ -13,6 +16,12 @@ if [ -e /usr/share/debconf/confmodule ]; then
     db_input high instar/purge || true
     db_go || true
     if db_get instar/purge; then answer=$RET; fi
+  fi
+  if [ "$answer" = true ] && has_volumes; then
+    db_fset instar/purge-volumes seen false || true
+    db_input high instar/purge-volumes || true
+    db_go || true
+    if db_get instar/purge-volumes; then volumes_answer=$RET; fi
   fi
   db_purge
   db_stop
@@ -25,5 +34,19 @@ if [ "$answer" != true ]; then
 elif [ -x "$kept/instard" ] && ! "$kept/instard" teardown -yes -config "$kept/instard.hcl" >&2; then
   echo "instar: not everything could be ended, so the data stays in $state." >&2
 else
-  rm -rf --one-file-system "$state"
+  # A mount point cannot be deleted, and that is no failure. find enters no other file system, and follows no link.
+  cd "$state"
+  if [ "$volumes_answer" = true ]; then
+    find volumes -xdev -mindepth 1 -delete 2>/dev/null || true
+  fi
+  if has_volumes; then
+    find . -xdev -mindepth 1 ! -path ./volumes ! -path './volumes/*' ! -path './volumes.created*' -delete 2>/dev/null || true
+    echo "instar: the volumes of services stay in $state/volumes." >&2
+  else
+    find . -xdev -mindepth 1 -delete 2>/dev/null || true
+  fi
+  left=$(find . -mindepth 1 -maxdepth 1 ! -name volumes ! -name volumes.created)
+  [ -z "$left" ] || printf 'instar: not deleted in %s:\n%s\n' "$state" "$left" >&2
+  cd /
+  rmdir "$state" 2>/dev/null || true
 fi
