@@ -116,7 +116,11 @@ func (s *Store) RestoreAnd(
 	if err != nil {
 		return core.Receipt{}, err
 	}
-	if err := s.install(incoming); err != nil {
+	err = s.install(incoming)
+	if err != nil && s.Origin() == identity.Origin() {
+		err = s.confirmRestore(ctx, identity.Origin(), err)
+	}
+	if err != nil {
 		return core.Receipt{}, err
 	}
 	return s.lineageReceipt(ctx, identity)
@@ -221,6 +225,39 @@ func (s *Store) install(incoming *fsm.Incoming) error {
 			WithHint("look at the store's origin: a restored store has a higher generation")
 	}
 	return nil
+}
+
+const (
+	// confirmLimit is the time for which a restore waits for its outcome after its node has lost the leadership.
+	confirmLimit = 2 * time.Minute
+	confirmPause = 100 * time.Millisecond
+)
+
+// confirmRestore finds the outcome of a restore that this node has installed, but has not committed as the leader. It has
+// taken effect when this node applies a later entry to the restored state, because a leader has committed that entry after it.
+// The result is unknown if that cannot be decided in time.
+func (s *Store) confirmRestore(ctx context.Context, origin string, unknown error) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+	defer cancel()
+	installed := s.raft.AppliedIndex()
+	for {
+		_, _ = s.ReadIndex(ctx) // only so that a leader commits an entry
+		applied := s.raft.AppliedIndex()
+		switch {
+		case s.Origin() != origin:
+			return core.Errorf(core.CodeConflict, "the restore has not taken effect: another node became the leader before it got the snapshot").
+				WithHint("repeat it on the new leader")
+		case applied > installed:
+			return nil
+		}
+		select {
+		case <-time.After(confirmPause):
+		case <-ctx.Done():
+			return unknown
+		case <-s.stopping.Done():
+			return unknown
+		}
+	}
 }
 
 // lineageReceipt returns the receipt for the record of the restore.
