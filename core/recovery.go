@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -38,6 +39,16 @@ type Return struct {
 	Seq uint64 `json:"seq"` // the state after this record
 	// Newer are services that did not exist then. They stay, unless the request deletes them.
 	Newer []string `json:"newer,omitempty"`
+	// Replaced are values of secrets that have been destroyed since. Their services get the current values.
+	Replaced []ReplacedValue `json:"replaced,omitempty"`
+}
+
+// ReplacedValue is a destroyed value of a secret that a service used at an earlier point, and the value that it gets instead.
+type ReplacedValue struct {
+	Service   string `json:"service"`
+	Secret    string `json:"secret"`
+	Destroyed int    `json:"destroyed"` // number of the value
+	Current   int    `json:"current"`
 }
 
 // Schedule is a schedule for automatic snapshots.
@@ -52,6 +63,13 @@ type Schedule struct {
 	Volumes   bool     `json:"volumes,omitempty"`   // with the data of services. Since level 6
 	Last      *Taken   `json:"last,omitempty"`      // the newest that was taken
 	Failing   *Failing `json:"failing,omitempty"`   // since when it fails, and why
+	// Accepted is what its snapshots may lack; nil: nothing. Since LevelGuards.
+	Accepted *AcceptedMissing `json:"accepted,omitempty"`
+}
+
+// AcceptedMissing is the data that an operator saves in another way, or does not need. A snapshot without it counts as complete.
+type AcceptedMissing struct {
+	Volumes []string `json:"volumes"` // by VolumeID
 }
 
 // SnapshotParts are the parts of a snapshot in addition to the state.
@@ -101,6 +119,9 @@ type Drill struct {
 // RecoveryObject is the id of the only Recovery object.
 const RecoveryObject = "recovery"
 
+// PausedByRestore is Source.Paused of a source that was followed when a restored snapshot was taken.
+const PausedByRestore = "the restore of a snapshot"
+
 // Recovery exists from a restore until the running instances match the restored state. Until it is approved, agents
 // only observe, the leader plans nothing, and commands of operators are refused.
 type Recovery struct {
@@ -134,6 +155,10 @@ type Finding struct {
 	Unhealthy   string            `json:"unhealthy,omitempty"`
 	Addresses   map[string]string `json:"addresses,omitempty"`
 	Found       time.Time         `json:"found"`
+	Ended       bool              `json:"ended,omitempty"` // the driver has the instance, but it does not run
+	// Destroy makes the agent destroy an unknown instance now. Before the approval, a RecoveryView sets it for the instances
+	// that the approval stops, because their services must run once.
+	Destroy bool `json:"destroy,omitempty"`
 }
 
 // FindingID is the id of a finding: "n1/process/local/web-7f3k2m".
@@ -163,6 +188,9 @@ type RecoveryView struct {
 	Classes  map[Class]int `json:"classes"`            // how many findings there are of each class
 	Silent   []string      `json:"silent,omitempty"`   // targets that have not reported their instances yet
 	Findings []Finding     `json:"findings"`
+	// PausedSources are the Git sources that the restore has paused. They wait until an operator resumes them.
+	PausedSources []string `json:"paused_sources,omitempty"`
+	LostSecrets   []string `json:"lost_secrets,omitempty"` // whose keys are missing
 }
 
 // Manifest describes the content of a snapshot file. The file is a tar archive, compressed with zstd: the manifest, its
@@ -186,6 +214,18 @@ type Manifest struct {
 	Secrets *SnapshotSecrets `json:"secrets,omitempty"`
 }
 
+// HasVolumes reports whether the snapshot contains data of volumes. That data is not encrypted.
+func (m *Manifest) HasVolumes() bool {
+	return slices.ContainsFunc(m.Artifacts, func(a SnapshotArtifact) bool { return a.Driver == VolumesDriver })
+}
+
+// MissingVolumes returns the data of volumes that was requested and is not in the snapshot, except that of the accepted volumes.
+func (m *Manifest) MissingVolumes(accepted ...string) []MissingArtifact {
+	return slices.DeleteFunc(slices.Clone(m.Missing), func(a MissingArtifact) bool {
+		return a.Driver != VolumesDriver || a.Volume != "" && slices.Contains(accepted, a.Volume)
+	})
+}
+
 // Part is a part of a snapshot file.
 type Part struct {
 	Bytes  int64  `json:"bytes"`
@@ -204,6 +244,7 @@ type MissingArtifact struct {
 	Driver string `json:"driver"`
 	Digest Digest `json:"artifact"`
 	Reason string `json:"reason"`
+	Volume string `json:"volume,omitempty"` // the VolumeID of a volume that is in no snapshot of its service
 }
 
 // SnapshotFile is a snapshot in a bucket.
@@ -242,6 +283,7 @@ type SnapshotList struct {
 // ApproveRequest has the options for approving a recovery.
 type ApproveRequest struct {
 	// DestroyUnknown also destroys instances that the restored state does not have, when all its routes are in effect.
+	// It can also be requested after the approval.
 	DestroyUnknown bool `json:"destroy_unknown,omitempty"`
 	// Missing approves although some targets have not reported their instances, which then count as lost. Without it
 	// the answer is CodeUnavailable.

@@ -18,6 +18,8 @@ type Page[T any] struct {
 type InstanceView struct {
 	Instance Instance        `json:"instance"`
 	Status   *InstanceStatus `json:"status,omitempty"` // nil until the agent has reported anything
+	// Unknown: the instance runs, but the state lacks it since a restore. It has no revision, and Created is when it was found.
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 // RouteView is a route with its status at each traffic target.

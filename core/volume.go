@@ -61,6 +61,8 @@ type Volume struct {
 	Number  int       `json:"number"`
 	Removed int       `json:"removed,omitempty"`
 	Created time.Time `json:"created"`
+	// Restored: its first data on this node comes from a snapshot. So it never starts empty, also if that restore fails.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // VolumeID is the id of a volume object: "redis/data".

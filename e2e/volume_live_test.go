@@ -62,9 +62,7 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
   }
 `, port))
 	r.more(c)
-	if m := c.saved(filepath.Join(c.dir, "early.instar"), "-volumes"); len(m.Missing) != 1 || !strings.Contains(m.Missing[0].Reason, "shop/data has no snapshot") {
-		t.Errorf("a snapshot without the data reports %+v as missing", m.Missing)
-	}
+	c.mustContain(c.mustFail("snapshot", "save", filepath.Join(c.dir, "early.instar"), "-volumes"), "shop/data has no snapshot")
 	before := r.acked.Load()
 	backup := filepath.Join(c.dir, "backup")
 	if err := os.Mkdir(backup, 0o700); err != nil {

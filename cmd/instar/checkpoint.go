@@ -86,10 +86,14 @@ func (u *ui) checkpointRestore(c *cli.Context, api *client.Client, text string) 
 	if c.Bool("plan") {
 		return u.show(c, plan, func() error { return nil })
 	}
-	if err := u.agreed(c, "Roll back?"); err != nil {
+	question, run := "Roll back?", api.Return
+	if len(plan.Replaced) > 0 {
+		question, run = "Roll back, with the current values of these secrets?", api.ReturnWithCurrentSecrets
+	}
+	if err := u.agreed(c, question); err != nil {
 		return err
 	}
-	back, err := api.Return(c.Context, writeOptions(c), to, c.Bool("delete-newer"))
+	back, err := run(c.Context, writeOptions(c), to, c.Bool("delete-newer"))
 	if err != nil {
 		return err
 	}
@@ -130,6 +134,10 @@ func (u *ui) printReturn(r *core.Return, deleteNewer bool) {
 		for _, line := range r.Plan.Services[i].Warnings {
 			say(u.out, "  %s %s: %s\n", u.style.Warn("!"), r.Plan.Services[i].Service, table.Clean(line))
 		}
+	}
+	for _, v := range r.Replaced {
+		say(u.out, "  %s %s: value %d of secret %s is destroyed, so it gets the current value %d\n",
+			u.style.Warn("!"), v.Service, v.Destroyed, v.Secret, v.Current)
 	}
 	for _, name := range r.Newer {
 		if deleteNewer {

@@ -39,7 +39,7 @@ func (u *ui) instanceList(c *cli.Context, api *client.Client) error {
 	if c.NArg() > 1 {
 		return usage("expected at most one service")
 	}
-	items, err := fetchAll(c.Context, api.Instances, client.List{Service: c.Args().First(), Node: c.String("node"), Revision: c.Int("revision")})
+	items, err := fetchAll(c.Context, api.InstancesWithUnknown, client.List{Service: c.Args().First(), Node: c.String("node"), Revision: c.Int("revision")})
 	if err != nil {
 		return err
 	}
@@ -50,6 +50,10 @@ func (u *ui) instanceTable(items []core.InstanceView) error {
 	t := table.New("INSTANCE", "REVISION", "NODE", "STATE", "DESIRED", "ADDRESSES", "AGE", "NOTE")
 	for _, v := range items {
 		i := &v.Instance
+		if v.Unknown {
+			t.Row(i.ID, "", i.Node, u.style.Warn("unknown"), "", addresses(v.Status), "", note(v))
+			continue
+		}
 		t.Row(i.ID, strconv.Itoa(i.Revision), i.Node, phase(u.style, v), string(i.Desired), addresses(v.Status), span(time.Since(i.Created)), note(v))
 	}
 	if t.Len() == 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,7 @@ func (u *ui) recoveryCommand() *cli.Command {
 			Name: "approve", Usage: "let the restored cluster start and stop instances", Description: "Example:\n  instar recovery approve",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "missing", Usage: "approve although some targets have not reported; their instances are replaced on others"},
-				&cli.BoolFlag{Name: "destroy-unknown", Usage: "also stop instances that are not in the snapshot, after traffic has moved"},
+				&cli.BoolFlag{Name: "destroy-unknown", Usage: "also stop instances that are not in the snapshot, after traffic has moved; also works after the approval"},
 				yesFlag(),
 				reasonFlag(),
 			},
@@ -48,21 +49,15 @@ func (u *ui) snapshotRestore(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	inBucket, withSecrets := strings.Contains(path, "://"), !c.Bool("without-secrets")
-	var keys []core.SecretKey
-	if !inBucket && withSecrets {
-		if keys, err = u.readSecretKeys(c, api, path); err != nil {
-			return err
-		}
-	}
-	receipt, err := u.restore(c, api, path)
+	receipt, keys, err := u.restoreState(c, api, path)
 	if err != nil {
 		return err
 	}
 	if _, err := u.caughtUp(c, api, initTimeout); err != nil { // a node without a cluster starts its API only now
 		return err
 	}
-	if inBucket && withSecrets { // only now, because a node without a cluster reads no buckets for the client
+	// Only now, because a node without a cluster reads no buckets for the client.
+	if strings.Contains(path, "://") && !c.Bool("without-secrets") && len(keys) == 0 {
 		if keys, err = u.readSecretKeysAfterRestore(c, api, path); err != nil {
 			return err
 		}
@@ -76,6 +71,9 @@ func (u *ui) snapshotRestore(c *cli.Context) error {
 		return u.show(c, receipt, nil)
 	}
 	say(u.out, "%s restored (record %d of %s)\n", u.style.Good("✔"), receipt.Seq, receipt.Origin)
+	if view, err := api.Recovery(c.Context); err == nil && !c.Bool("approve") { // after an error, recovery show has the same
+		u.printLeftToDo(&view)
+	}
 	if c.Bool("rebuild") {
 		say(u.out, "  the recovery is approved when every node has reported its instances: instar recovery show\n")
 		return nil
@@ -91,7 +89,33 @@ func (u *ui) snapshotRestore(c *cli.Context) error {
 	return u.approve(c, api, &view, core.ApproveRequest{})
 }
 
-func (u *ui) restore(c *cli.Context, api *client.Client, path string) (core.Receipt, error) {
+// restoreState restores a snapshot, and returns the keys of its secrets if it has read them. A running cluster refuses a
+// snapshot whose keys it lacks, unless the client has them or the operator accepts the loss.
+func (u *ui) restoreState(c *cli.Context, api *client.Client, path string) (receipt core.Receipt, keys []core.SecretKey, err error) {
+	inBucket, withSecrets, hasAllKeys := strings.Contains(path, "://"), !c.Bool("without-secrets"), false
+	if !inBucket && withSecrets {
+		keys, hasAllKeys, err = u.readSecretKeys(c, api, path)
+		if err != nil {
+			return receipt, nil, err
+		}
+	}
+	receipt, err = u.restore(c, api, path, hasAllKeys || c.Bool("accept-lost-secrets"))
+	refusal, _ := core.AsError(err)
+	if !inBucket || !withSecrets || refusal == nil || !strings.HasPrefix(refusal.Object, string(core.KindSecret)+"/") {
+		return receipt, keys, err
+	}
+	keys, hasAllKeys, err = u.readSecretKeys(c, api, path) // the node is in a cluster, so it reads the bucket for the client
+	if err != nil {
+		return receipt, nil, err
+	}
+	if !hasAllKeys {
+		return receipt, nil, refusal
+	}
+	receipt, err = u.restore(c, api, path, true)
+	return receipt, keys, err
+}
+
+func (u *ui) restore(c *cli.Context, api *client.Client, path string, mayLackKeys bool) (core.Receipt, error) {
 	write := writeOptions(c)
 	var file io.Reader
 	from := path
@@ -105,7 +129,7 @@ func (u *ui) restore(c *cli.Context, api *client.Client, path string) (core.Rece
 	}
 	done := u.waiting("restoring " + path)
 	defer done()
-	return api.Restore(c.Context, write, file, from, c.Bool("rebuild"))
+	return api.RestoreWith(c.Context, write, file, from, client.RestoreOptions{Rebuild: c.Bool("rebuild"), AcceptLostSecrets: mayLackKeys})
 }
 
 // reports waits until every target has reported its instances, or until timeout.
@@ -147,6 +171,17 @@ var outcomes = map[core.Class]string{
 	core.ClassForeign: "not changed",
 }
 
+// printLeftToDo shows what an approval does not bring back.
+func (u *ui) printLeftToDo(v *core.RecoveryView) {
+	for _, name := range v.LostSecrets {
+		say(u.out, "%s secret %s is lost: its key is missing. Use instar secret recover, or set it again\n", u.style.Bad("!"), name)
+	}
+	for _, name := range v.PausedSources {
+		say(u.out, "%s source %s is paused, also after the approval. To apply its branch again: instar source resume %s\n",
+			u.style.Warn("!"), name, name)
+	}
+}
+
 func (u *ui) recovery(v *core.RecoveryView) error {
 	if v.Restored != nil {
 		say(u.out, "restored from %s\n  from %s with %d records, root %s\n", v.Restored.Snapshot, v.Restored.Previous.Origin, v.Restored.Previous.Size, v.Restored.Previous.Root)
@@ -156,6 +191,7 @@ func (u *ui) recovery(v *core.RecoveryView) error {
 		say(u.out, "%s\n", u.style.Warn(fmt.Sprintf("%d API tokens were restored, including those that were revoked after the snapshot", v.Tokens)))
 		say(u.out, "  check instar token list, and revoke them again: instar token revoke NAME\n")
 	}
+	u.printLeftToDo(v)
 	switch {
 	case !v.Moved.IsZero():
 		say(u.out, "approved by %s; all traffic moved at %s\n", v.By, v.Moved.Local().Format(time.DateTime))
@@ -166,8 +202,19 @@ func (u *ui) recovery(v *core.RecoveryView) error {
 	default:
 		say(u.out, "%s\n", u.style.Warn("waits for approval; until then instances are not changed (instar recovery approve)"))
 	}
+	var stopped []string
+	for i := range v.Findings {
+		if v.Findings[i].Destroy {
+			stopped = append(stopped, v.Findings[i].Instance)
+		}
+	}
 	for _, class := range []core.Class{core.ClassAdopt, core.ClassExcess, core.ClassMissing, core.ClassDrifted, core.ClassUnknown, core.ClassForeign} {
-		if n := v.Classes[class]; n > 0 {
+		n := v.Classes[class]
+		if class == core.ClassUnknown && len(stopped) > 0 {
+			say(u.out, "  %4d %-8s stopped first, because the service must run once: %s\n", len(stopped), class, strings.Join(stopped, ", "))
+			n -= len(stopped)
+		}
+		if n > 0 {
 			say(u.out, "  %4d %-8s %s\n", n, class, outcomes[class])
 		}
 	}
@@ -184,10 +231,38 @@ func (u *ui) recovery(v *core.RecoveryView) error {
 
 func (u *ui) recoveryApprove(c *cli.Context, api *client.Client) error {
 	view, err := api.Recovery(c.Context)
+	if c.Bool("destroy-unknown") && (core.IsNotFound(err) || !view.Approved.IsZero()) {
+		return u.destroyUnknown(c, api)
+	}
 	if err != nil {
 		return err
 	}
 	return u.approve(c, api, &view, core.ApproveRequest{Missing: c.Bool("missing"), DestroyUnknown: c.Bool("destroy-unknown")})
+}
+
+// destroyUnknown stops the unknown instances that an earlier approval has left running.
+func (u *ui) destroyUnknown(c *cli.Context, api *client.Client) error {
+	items, err := fetchAll(c.Context, api.InstancesWithUnknown, client.List{})
+	if err != nil {
+		return err
+	}
+	items = slices.DeleteFunc(items, func(v core.InstanceView) bool { return !v.Unknown })
+	if len(items) == 0 {
+		return &exitError{code: exitFailed, message: "no recovery to approve, and no unknown instances"}
+	}
+	if !machine(c) {
+		if err := u.instanceTable(items); err != nil {
+			return err
+		}
+	}
+	if err := u.agreed(c, "Stop "+count(len(items), "unknown instance")+"?"); err != nil {
+		return err
+	}
+	receipt, err := api.ApproveRecovery(c.Context, writeOptions(c), core.ApproveRequest{DestroyUnknown: true})
+	if err != nil {
+		return err
+	}
+	return u.done(c, receipt, "the nodes will stop the unknown instances; instar instance list shows them until then")
 }
 
 func (u *ui) approve(c *cli.Context, api *client.Client, view *core.RecoveryView, how core.ApproveRequest) error {

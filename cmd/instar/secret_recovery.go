@@ -108,13 +108,14 @@ func sealedSecrets(ctx context.Context, api *client.Client, path string) (*core.
 	return manifest.Secrets, err
 }
 
-// readSecretKeys returns the decrypted keys of a local snapshot; none if it has none.
-func (u *ui) readSecretKeys(c *cli.Context, api *client.Client, path string) ([]core.SecretKey, error) {
+// readSecretKeys returns the decrypted keys of a snapshot; none if it has none. complete: they are those of all its secrets.
+func (u *ui) readSecretKeys(c *cli.Context, api *client.Client, path string) (keys []core.SecretKey, complete bool, err error) {
 	sealed, err := sealedSecrets(c.Context, api, path)
 	if err != nil || sealed == nil || len(sealed.Sealed) == 0 {
-		return nil, err
+		return nil, false, err
 	}
-	return u.openSecrets(c, sealed)
+	keys, err = u.openSecrets(c, sealed)
+	return keys, err == nil && sealed.Problem == "", err
 }
 
 // readSecretKeysAfterRestore is readSecretKeys for a snapshot in a bucket. Without a recovery key it only warns.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +23,7 @@ import (
 
 func (u *ui) snapshotCommand() *cli.Command {
 	artifacts := &cli.BoolFlag{Name: "artifacts", Usage: "include the artifacts of all revisions in use"}
-	volumes := &cli.BoolFlag{Name: "volumes", Usage: "include the latest snapshot of the volumes of each service"}
+	volumes := &cli.BoolFlag{Name: "volumes", Usage: "include the latest snapshot of the volumes of each service, not encrypted"}
 	keys := &cli.StringSliceFlag{Name: "key", Usage: "the trusted public `KEY` of a node (may be repeated)"}
 	place := &cli.StringFlag{Name: "in", Usage: "a directory of the node, or a bucket (s3://NAME?region=…, azblob://NAME)", Required: true}
 	keep := &cli.IntFlag{Name: "keep", Usage: "keep the latest `N` snapshots of each generation of the log (a restore starts a new generation)"}
@@ -31,7 +32,11 @@ func (u *ui) snapshotCommand() *cli.Command {
 		{
 			Name: "save", Usage: "save a snapshot of the current state", ArgsUsage: "[FILE]",
 			Description: "Examples:\n  instar snapshot save before-the-move.instar\n  instar snapshot save -to s3://backups?region=eu-central-1 -artifacts",
-			Flags:       []cli.Flag{&cli.StringFlag{Name: "to", Usage: "save it to a directory of the node, or to a bucket, instead of a local file"}, artifacts, volumes}, Action: connected(u.snapshotSave),
+			Flags: []cli.Flag{
+				&cli.StringFlag{Name: "to", Usage: "save it to a directory of the node, or to a bucket, instead of a local file"},
+				artifacts, volumes, acceptMissingFlag(),
+			},
+			Action: connected(u.snapshotSave),
 		},
 		{
 			Name: "inspect", Usage: "show the contents of a snapshot file", ArgsUsage: "FILE", Description: "Example:\n  instar snapshot inspect before-the-move.instar\n\nReads only the beginning of the file; instar snapshot verify reads all of it.",
@@ -53,7 +58,8 @@ func (u *ui) snapshotCommand() *cli.Command {
 				&cli.BoolFlag{Name: "approve", Usage: "wait for the reports of all nodes, show them, and ask for approval"},
 				yesFlag(),
 				recoveryKeyFlag(),
-				&cli.BoolFlag{Name: "without-secrets", Usage: "do not restore secrets: the cluster still has their keys, or you will set them again"},
+				&cli.BoolFlag{Name: "without-secrets", Usage: "do not read the keys of secrets from the snapshot: the cluster still has them"},
+				&cli.BoolFlag{Name: "accept-lost-secrets", Usage: "restore although secrets cannot be decrypted afterwards; you must set them again"},
 				&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "with -approve: how long to wait for the reports"},
 				reasonFlag(),
 			},
@@ -75,6 +81,13 @@ func (u *ui) snapshotCommand() *cli.Command {
 	}}
 }
 
+// notEncrypted is shown wherever a snapshot gets or has the data of volumes.
+const notEncrypted = "the data of volumes is not encrypted, also not with a recovery key: anyone who can read the snapshot can read it"
+
+func acceptMissingFlag() cli.Flag {
+	return &cli.StringSliceFlag{Name: "accept-missing", Usage: "with -volumes: a `SERVICE/VOLUME` that the snapshot may lack (may be repeated)"}
+}
+
 func snapshotParts(c *cli.Context) core.SnapshotParts {
 	return core.SnapshotParts{Artifacts: c.Bool("artifacts"), Volumes: c.Bool("volumes")}
 }
@@ -93,7 +106,7 @@ func (u *ui) snapshotSave(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return u.show(c, saved, func() error { return u.saved(&saved) })
+	return u.saved(c, &saved)
 }
 
 // download saves a snapshot to a local file, and verifies it.
@@ -130,17 +143,43 @@ func (u *ui) download(c *cli.Context, api *client.Client, path string) error {
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	saved.File.Name, saved.File.Seq, saved.File.Time = path, saved.Manifest.Head.Size, saved.Manifest.Created
-	return u.show(c, saved, func() error { return u.saved(&saved) })
+	return u.saved(c, &saved)
 }
 
-func (u *ui) saved(s *core.SnapshotSaved) error {
-	say(u.out, "%s %s   %s   %d records of %s\n", u.style.Good("✔"), s.File.Name, size(s.File.Bytes), s.Manifest.Head.Size, s.Manifest.Head.Origin)
-	u.printMissing(&s.Manifest)
-	return nil
+// saved shows a new snapshot. It returns an error if the snapshot lacks data that was requested.
+func (u *ui) saved(c *cli.Context, s *core.SnapshotSaved) error {
+	m, accepted := &s.Manifest, listed(c, "accept-missing")
+	err := u.show(c, s, func() error {
+		say(u.out, "%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, size(s.File.Bytes), m.Head.Size, m.Head.Origin)
+		u.printMissing(m)
+		return nil
+	})
+	var lacks []string
+	for _, missing := range m.MissingVolumes(accepted...) {
+		lacks = append(lacks, cmp.Or(missing.Volume, missing.Reason))
+	}
+	if err != nil || len(lacks) == 0 {
+		return err
+	}
+	return &exitError{
+		code: exitFailed, message: "the snapshot is saved, but lacks data: " + table.Clean(strings.Join(lacks, ", ")),
+		hint: "take the missing snapshots of volumes; for a volume that you save in another way, add -accept-missing SERVICE/VOLUME",
+	}
 }
 
-// printMissing shows what cannot be restored from a snapshot.
+// completeMark is green only for a snapshot that lacks no data of volumes, except the accepted ones.
+func (u *ui) completeMark(m *core.Manifest, accepted ...string) string {
+	if len(m.MissingVolumes(accepted...)) > 0 {
+		return u.style.Warn("!")
+	}
+	return u.style.Good("✔")
+}
+
+// printMissing shows what cannot be restored from a snapshot, and what it does not protect.
 func (u *ui) printMissing(manifest *core.Manifest) {
+	if manifest.HasVolumes() {
+		say(u.out, "  %s %s\n", u.style.Warn("!"), notEncrypted)
+	}
 	if x := manifest.Secrets; x != nil && x.Problem != "" {
 		say(u.out, "  %s secrets cannot be restored from it: %s\n", u.style.Warn("!"), table.Clean(x.Problem))
 		if x.Recipient == "" {
@@ -305,7 +344,7 @@ func (u *ui) snapshotDrill(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.show(c, report, func() error {
-		say(u.out, "%s %s\n", u.style.Good("✔"), report.File)
+		say(u.out, "%s %s\n", u.completeMark(&report.Manifest), report.File)
 		if report.Unrecorded != "" {
 			say(u.err, "%s\n", u.style.Warn("this drill is not recorded in the audit log: "+report.Unrecorded))
 		}

@@ -21,7 +21,8 @@ func (u *ui) scheduleCommand(artifacts, keep, keepFor cli.Flag) *cli.Command {
 				&cli.DurationFlag{Name: "every", Usage: "the interval between snapshots", Required: true},
 				&cli.StringFlag{Name: "to", Usage: "a directory that exists on every voter, or a bucket", Required: true},
 				artifacts, keep, keepFor,
-				&cli.BoolFlag{Name: "volumes", Usage: "include the data of services; each time, a snapshot of their volumes is taken first"},
+				&cli.BoolFlag{Name: "volumes", Usage: "include the data of services, not encrypted; each time, a snapshot of their volumes is taken first"},
+				acceptMissingFlag(),
 			},
 			Action: oneArgument("schedule", u.scheduleSet),
 		},
@@ -31,12 +32,19 @@ func (u *ui) scheduleCommand(artifacts, keep, keepFor cli.Flag) *cli.Command {
 }
 
 func (u *ui) scheduleSet(c *cli.Context, api *client.Client, name string) error {
-	receipt, err := api.PutSchedule(c.Context, client.Write{}, core.Schedule{
+	schedule := core.Schedule{
 		Format: core.Format, Name: name, Every: core.Duration(c.Duration("every")), URL: c.String("to"),
 		Keep: c.Int("keep"), KeepFor: core.Duration(c.Duration("keep-for")), Artifacts: c.Bool("artifacts"), Volumes: c.Bool("volumes"),
-	})
+	}
+	if accepted := listed(c, "accept-missing"); len(accepted) > 0 {
+		schedule.Accepted = &core.AcceptedMissing{Volumes: accepted}
+	}
+	receipt, err := api.PutSchedule(c.Context, client.Write{}, schedule)
 	if err != nil {
 		return err
+	}
+	if schedule.Volumes {
+		say(u.err, "%s %s\n", u.style.Warn("!"), notEncrypted)
 	}
 	return u.done(c, receipt, "one snapshot every %s, to %s", c.Duration("every"), c.String("to"))
 }
@@ -53,6 +61,9 @@ func (u *ui) scheduleList(c *cli.Context, api *client.Client) error {
 			last, state := "none yet", u.style.Good("ok")
 			if s.Last != nil {
 				last = ago(s.Last.Time) + ", " + size(s.Last.Bytes)
+			}
+			if s.Accepted != nil {
+				state += ", without " + table.Clean(strings.Join(s.Accepted.Volumes, ", "))
 			}
 			if s.Failing != nil {
 				state = u.style.Bad("failing since " + s.Failing.Since.Local().Format(time.DateTime) + ": " + table.Clean(s.Failing.Error))

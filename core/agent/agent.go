@@ -78,6 +78,8 @@ type Agent struct {
 
 	smokeSync sync.Mutex // serialises syncSmoke
 
+	starting startingWriters
+
 	certificates certificates
 	challenges   challenges
 
@@ -247,7 +249,7 @@ func (a *Agent) syncChanges(ctx context.Context, changes []state.Change) {
 			a.group.Go(a.removeVolumes)
 		case core.KindVolumeSnapshot, core.KindVolumeRestore:
 			a.syncVolumeJobs(ctx)
-		case core.KindRecovery:
+		case core.KindRecovery, core.KindFinding:
 			a.destroyUnknownInstances(ctx)
 		case core.KindCluster:
 			a.publishDrivers() // the cluster's level decides which attributes are published

@@ -93,6 +93,8 @@ func (c *computeTarget) handleEvent(seen sdk.Instance) error {
 		if w.mayHaveDrifted(&seen) {
 			c.compareSoon() // a comparison reports all drift with the same cause together
 		}
+	} else if !isAlive(&seen) && c.isUnknown(seen.ID) {
+		c.compareSoon()
 	}
 	return nil
 }
@@ -147,7 +149,7 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 	}
 	began := c.agent.isComparing()
 	lives := slices.DeleteFunc(c.agent.workersOf(c), func(w *worker) bool { return !w.isServing() })
-	version := c.version()
+	version, before := c.version(), c.agent.cfg.State.View()
 	listed, err := driver.List(ctx, c.agent.cfg.Cluster)
 	if err != nil {
 		return nil, err
@@ -173,6 +175,8 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 	if err := c.agent.cfg.Current(ctx); err != nil {
 		return nil, err
 	}
+	c.reportUnknown(before, there)
+	c.forgetWriters(listed)
 	return c.orphans(c.agent.cfg.State.View(), listed), nil
 }
 

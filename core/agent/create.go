@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -28,6 +29,12 @@ func (w *worker) create(ctx context.Context) {
 			slow()
 		}
 	}()
+	report := func(err error) {
+		if message := "is not created yet: " + shortened(err.Error()); message != reported {
+			reported = message
+			w.advance(core.InstanceCreating, func(s *core.InstanceStatus) { s.Unhealthy = message })
+		}
+	}
 	retry := backoff{first: 200 * time.Millisecond, last: 10 * time.Second}
 	for {
 		var made sdk.Instance
@@ -44,29 +51,25 @@ func (w *worker) create(ctx context.Context) {
 		case err == nil:
 			w.reportCreated(ctx, made, version)
 			return
-		case errors.Is(err, errNotWanted):
-			if !retry.wait(ctx, err) { // the worker will get the new desired state, which ends ctx
-				return
-			}
+		case errors.Is(err, errNotWanted): // the worker will get the new desired state, which ends ctx
 		case errors.As(err, new(*notCurrentError)):
 			began = time.Now() // the driver has not been called
-			if !retry.wait(ctx, err) {
-				return
-			}
+		case errors.As(err, new(*inUseError)):
+			began = time.Now()
+			report(err)
 		case sdk.CodeOf(err) == sdk.CodeUnavailable && (min(time.Since(began), time.Since(w.began)) < unavailableFor || w.isBeingCreated(ctx)):
 			if slow == nil {
 				w.log.Warn("cannot create the instance yet, retrying", "error", err)
 				slow = w.reportIfSlow(core.InstanceCreating)
 			}
-			if message := "is not created yet: " + shortened(err.Error()); time.Since(began) > troubleAfter && message != reported {
-				reported = message
-				w.advance(core.InstanceCreating, func(s *core.InstanceStatus) { s.Unhealthy = message })
-			}
-			if !retry.wait(ctx, err) {
-				return
+			if time.Since(began) > troubleAfter {
+				report(err)
 			}
 		default:
 			w.fail(ctx, core.InstanceFailed, failureOf(err))
+			return
+		}
+		if !retry.wait(ctx, err) {
 			return
 		}
 	}
@@ -115,12 +118,37 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	if err := w.addSecrets(ctx, &spec); err != nil {
 		return sdk.Instance{}, err
 	}
+	release, err := w.confirmVolumes(ctx, &spec)
+	if err != nil {
+		return sdk.Instance{}, err
+	}
+	defer release()
 	defer w.reportIfSlow(core.InstanceCreating)() // after the wait for other calls
 	made, err := driver.Create(ctx, spec)
 	if err != nil {
 		w.target.fetches.forget(spec.Artifact.Digest) // it may have been removed in the meantime
 	}
 	return made, err
+}
+
+// confirmVolumes is the last check before Create: the data is there, and no other instance writes to it. It prepares the
+// volumes again, because a restore for which the instance has waited may have failed. Call release after Create.
+func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (release func(), err error) {
+	inst, view := w.instance(), w.agent.cfg.State.View()
+	revision, err := state.Revisions.Find(view, core.RevisionID(inst.Service, inst.Revision))
+	if err != nil {
+		return nil, sdk.NotFound("%w", err)
+	}
+	spec.Volumes, err = w.agent.prepareVolumes(ctx, view, &inst, revision.Spec.Volumes)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range spec.Volumes {
+		if _, err := os.Stat(v.Source); v.Own && err != nil {
+			return nil, sdk.Unavailable(0, "the restore of its data has not ended: %w", err)
+		}
+	}
+	return w.claimVolumes(ctx, view, &revision.Spec)
 }
 
 // awaitTurn waits until the instance may start. It reports that the instance is prepared.

@@ -150,15 +150,16 @@ func (a *Agent) reportFindings(view *state.View, at recovery.Target, findings []
 }
 
 // destroyUnknownInstances destroys the instances that the restored state does not have, if the operator has requested that
-// and no route can send to them.
+// and no route can send to them, or if they must end before their service can start.
 func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 	view := a.cfg.State.View()
-	r, ok := state.Recoveries.Get(view, core.RecoveryObject)
-	if !ok || !r.DestroyUnknown || r.Moved.IsZero() {
+	if recovery.IsObserving(view) {
 		return
 	}
+	r := recovery.Current(view)
+	all := r.DestroyUnknown && !r.Moved.IsZero()
 	for id, f := range state.Findings.By(view, state.ByNode, a.cfg.Node) {
-		if f.Class != core.ClassUnknown || !a.claimFinding(id) {
+		if f.Class != core.ClassUnknown || !all && !f.Destroy || !a.claimFinding(id) {
 			continue
 		}
 		a.group.Go(func() {
@@ -174,7 +175,7 @@ func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) 
 		driver, err := a.cfg.Host.Compute(f.Driver, f.Target)
 		if err == nil {
 			a.log.Warn("destroying an instance that the restored state does not know", "instance", f.Instance, "service", f.Service)
-			err = driver.Destroy(ctx, f.Instance, orphanGrace)
+			err = driver.Destroy(ctx, f.Instance, unknownGrace(a.cfg.State.View(), f.Service))
 		}
 		if err == nil {
 			a.retract(core.KindFinding, id, func(tx *state.Tx) { state.Findings.Delete(tx, id) })

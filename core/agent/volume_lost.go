@@ -21,7 +21,7 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !dir.WasCreated(vol) {
+	if !dir.WasCreated(vol) && !vol.Restored {
 		if older, err := a.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}

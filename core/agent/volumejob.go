@@ -50,6 +50,9 @@ func (a *Agent) snapshotStep(dir volumes.Dir, s *core.VolumeSnapshot) volumeStep
 			}
 			var dirs []string
 			for _, v := range s.Volumes {
+				if err := a.checkUnknownWriters(ctx, s.Service, v.Name); err != nil {
+					return core.VolumeFailed, nil, err
+				}
 				dirs = append(dirs, dir.Volume(s.Service, v.Name, v.Number))
 			}
 			return core.VolumeReady, nil, dir.CheckSpace(dirs...)
@@ -75,6 +78,9 @@ func (a *Agent) restoreStep(dir volumes.Dir, r *core.VolumeRestore) volumeStep {
 				if err := unpacker.AwaitVolumes(ctx, r.Service, r.Snapshot); err != nil {
 					return core.VolumeFailed, nil, err
 				}
+			}
+			if err := a.checkUnknownWriters(ctx, r.Service, r.Volumes...); err != nil {
+				return core.VolumeFailed, nil, err
 			}
 			return core.VolumeReady, nil, dir.CheckRestore(r, a.volumeNumbers(r))
 		}

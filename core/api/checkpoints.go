@@ -17,6 +17,8 @@ type Checkpoints interface {
 	// PlanReturn gets the principal and the reason of the later Return, because policies may use them.
 	PlanReturn(ctx context.Context, meta core.Meta, to core.Point) (core.Return, error)
 	Return(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error)
+	// ReturnWithCurrentSecrets is Return, and gives services the current value of a secret if their value has been destroyed.
+	ReturnWithCurrentSecrets(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error)
 }
 
 type createCheckpointInput struct {
@@ -44,6 +46,8 @@ type returnInput struct {
 	Body struct {
 		To          core.Point `json:"to"`
 		DeleteNewer bool       `json:"delete_newer,omitempty" doc:"Delete services that did not exist then"`
+
+		CurrentSecrets bool `json:"current_secrets,omitempty" doc:"Use the current value of a secret if the value of that time is destroyed"`
 	}
 }
 
@@ -75,7 +79,11 @@ func (s *server) registerCheckpoints(api huma.API) {
 		})
 	huma.Register(api, op(http.MethodPost, "/v1/return", "return", "Return all services to a point of the log"),
 		func(ctx context.Context, in *returnInput) (*output[core.Return], error) {
-			out, err := s.Operations.Return(ctx, s.meta(ctx, in.WriteInput, "checkpoint.restore"), in.Body.To, in.Body.DeleteNewer)
+			run := s.Operations.Return
+			if in.Body.CurrentSecrets {
+				run = s.Operations.ReturnWithCurrentSecrets
+			}
+			out, err := run(ctx, s.meta(ctx, in.WriteInput, "checkpoint.restore"), in.Body.To, in.Body.DeleteNewer)
 			if err != nil {
 				return nil, s.problem(ctx, err)
 			}

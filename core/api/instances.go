@@ -23,6 +23,7 @@ type listInstancesInput struct {
 	Service  string `query:"service" maxLength:"63"`
 	Node     string `query:"node" maxLength:"63"`
 	Revision int    `query:"revision" minimum:"0" doc:"Only of this revision; 0: any"`
+	Unknown  bool   `query:"unknown" doc:"Also running instances that the state lacks since a restore"`
 }
 
 type logsInput struct {
@@ -81,7 +82,11 @@ func (s *server) listInstances(_ context.Context, in *listInstancesInput) (*page
 	keep := func(i core.Instance) bool {
 		return i.Run == "" && (in.Node == "" || i.Node == in.Node) && (in.Revision == 0 || i.Revision == in.Revision)
 	}
-	return page(in.ListInput, v.Seq(), mapTable(all, keep, instanceView(v))), nil
+	views := mapTable(all, keep, instanceView(v))
+	if in.Unknown {
+		views = withUnknown(v, views, func(i core.Instance) bool { return keep(i) && (in.Service == "" || i.Service == in.Service) })
+	}
+	return page(in.ListInput, v.Seq(), views), nil
 }
 
 func (s *server) showInstance(ctx context.Context, in *struct {

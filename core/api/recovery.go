@@ -22,6 +22,7 @@ func (s *server) registerRecovery(api huma.API) {
 			if err != nil {
 				return nil, s.problem(ctx, err)
 			}
+			v.LostSecrets = s.lostSecrets(s.State.View())
 			return &output[core.RecoveryView]{Body: v}, nil
 		})
 	huma.Register(api, op(http.MethodPost, "/v1/recovery/approve", "approve-recovery", "Approve a recovery, after which the restored cluster makes changes"),

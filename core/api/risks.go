@@ -110,6 +110,7 @@ func (s *server) serviceRisks(v *state.View) []core.Risk {
 	out = append(out, sourceRisks(v)...)
 	out = append(out, taskRisks(v)...)
 	out = append(out, snapshotRisks(v)...)
+	out = append(out, s.recoveryRisks(v)...)
 	return append(append(append(out, s.vulnerabilityRisks(v)...), s.policyRisks(v)...), s.imbalanceRisk(v)...)
 }
 

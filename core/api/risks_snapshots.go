@@ -15,7 +15,11 @@ func snapshotRisks(v *state.View) (out []core.Risk) {
 		}
 		places[schedule.Place()] = schedule
 		if f := schedule.Failing; f != nil {
-			out = append(out, risk(core.SeverityWarning, "instar snapshot schedule list shows the latest snapshot",
+			hint := "instar snapshot schedule list shows the latest snapshot"
+			if schedule.Volumes {
+				hint += "; for a volume that you save in another way, set the schedule again with -accept-missing SERVICE/VOLUME"
+			}
+			out = append(out, risk(core.SeverityWarning, hint,
 				"the snapshot schedule %s fails since %s: %s", name, f.Since.Format("2006-01-02 15:04:05 MST"), f.Error))
 		}
 	}

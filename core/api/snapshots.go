@@ -26,9 +26,15 @@ type Snapshots interface {
 	Schedule(ctx context.Context, meta core.Meta, schedule core.Schedule) (core.Receipt, error)
 	Unschedule(ctx context.Context, meta core.Meta, name string) (core.Receipt, error)
 	// Restore replaces the state of the cluster by a snapshot, on the leader.
-	Restore(ctx context.Context, meta core.Meta, file io.Reader, rebuild bool) (core.Receipt, error)
+	Restore(ctx context.Context, meta core.Meta, file io.Reader, options RestoreOptions) (core.Receipt, error)
 	// RestoreFrom is Restore of the file at an address.
-	RestoreFrom(ctx context.Context, meta core.Meta, address string, rebuild bool) (core.Receipt, error)
+	RestoreFrom(ctx context.Context, meta core.Meta, address string, options RestoreOptions) (core.Receipt, error)
+}
+
+// RestoreOptions are the options of a restore in a running cluster.
+type RestoreOptions struct {
+	Rebuild           bool // approve the recovery when every node has reported its instances
+	AcceptLostSecrets bool // restore although the cluster lacks keys of the snapshot's secrets
 }
 
 type placeInput struct {
@@ -64,6 +70,8 @@ type restoreInput struct {
 	WriteInput
 	From    string `query:"from" maxLength:"2048" doc:"Address of the file; default: the request's body is the file"`
 	Rebuild bool   `query:"rebuild" doc:"Approve the recovery as soon as every node has reported its instances"`
+
+	AcceptLostSecrets bool `query:"accept_lost_secrets" doc:"Restore although the cluster lacks keys of the snapshot's secrets"`
 
 	body io.Reader
 }
@@ -194,9 +202,10 @@ func (s *server) downloadSnapshot(ctx context.Context, in *struct {
 func (s *server) restore(ctx context.Context, in *restoreInput) (*output[core.Receipt], error) {
 	return withSnapshots(ctx, s, func(p Snapshots) (core.Receipt, error) {
 		meta := s.meta(ctx, in.WriteInput, "snapshot.restore")
+		options := RestoreOptions{Rebuild: in.Rebuild, AcceptLostSecrets: in.AcceptLostSecrets}
 		if in.From != "" {
-			return p.RestoreFrom(ctx, meta, in.From, in.Rebuild)
+			return p.RestoreFrom(ctx, meta, in.From, options)
 		}
-		return p.Restore(ctx, meta, in.body, in.Rebuild)
+		return p.Restore(ctx, meta, in.body, options)
 	})
 }

@@ -135,6 +135,10 @@ func (x *Exchange) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
 // Export implements snapshot.Artifacts. The artifact comes from this node's driver, which fetches it first if necessary,
 // or from another node.
 func (x *Exchange) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
+	return x.nameVolumes(artifactKey{driver, digest}, x.exportFromAnyNode(ctx, driver, digest, w))
+}
+
+func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
 	key := artifactKey{driver, digest}
 	out := &counted{w: w}
 	err := x.export(ctx, key, out)

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -42,21 +44,61 @@ func neededVolumes(r state.Reader) (out []core.SnapshotArtifact) {
 	return out
 }
 
-// UnsavedVolumes implements snapshot.Artifacts. It omits directories of the node and volumes of an engine, which instar
-// never copies.
+// UnsavedVolumes implements snapshot.Artifacts. The result is sorted by volume.
 func (x *Exchange) UnsavedVolumes() (out []core.MissingArtifact) {
 	view := x.State.View()
+	reasons := map[string]string{}
 	for id, vol := range state.Volumes.All(view) {
-		s, _ := state.NewestVolumeSnapshot(view, vol.Service)
-		if vol.Exists() && vol.Source == "" && !s.Has(vol.Name) {
-			reason := "volume " + id + " has no snapshot; take one with `instar volume snapshot " + vol.Service + "`"
-			if state.IsSharedVolume(view, &vol) {
-				reason = "volume " + id + " is shared, and instar does not copy shared volumes"
+		if vol.Exists() {
+			reasons[id] = whyUnsaved(view, &vol)
+		}
+	}
+	for name, svc := range state.Services.All(view) { // a shared source is on no particular node, so it has no object
+		revision, _ := state.Revisions.Get(view, core.RevisionID(name, svc.Active))
+		for _, v := range revision.Spec.Volumes {
+			if v.Source != "" && !v.ReadOnly {
+				reasons[core.VolumeID(name, v.Name)] = notCopied(v.Source)
 			}
-			out = append(out, core.MissingArtifact{Driver: core.VolumesDriver, Reason: reason})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(reasons)) {
+		if reasons[id] != "" {
+			out = append(out, core.MissingArtifact{Driver: core.VolumesDriver, Volume: id, Reason: "volume " + id + " " + reasons[id]})
 		}
 	}
 	return out
+}
+
+// whyUnsaved returns why the newest snapshot of a service does not have the data of a volume; empty: it has it.
+func whyUnsaved(r state.Reader, vol *core.Volume) string {
+	s, _ := state.NewestVolumeSnapshot(r, vol.Service)
+	isCopy := func(c core.VolumeCopy) bool { return c.Name == vol.Name && (c.Number == vol.Number || vol.Restored) }
+	switch {
+	case vol.Source != "":
+		return notCopied(vol.Source)
+	case state.IsSharedVolume(r, vol):
+		return "is shared, and instar does not copy shared volumes"
+	case !slices.ContainsFunc(s.Volumes, isCopy):
+		return "has no snapshot; take one with `instar volume snapshot " + vol.Service + "`"
+	}
+	return ""
+}
+
+func notCopied(source string) string {
+	return "has the source " + source + ", which instar does not copy"
+}
+
+// nameVolumes adds the volumes of an artifact to an error of its export.
+func (x *Exchange) nameVolumes(key artifactKey, err error) error {
+	if err == nil || key.driver != core.VolumesDriver {
+		return err
+	}
+	s, _ := volumeSnapshot(x.State.View(), key)
+	ids := make([]string, len(s.Volumes))
+	for i, v := range s.Volumes {
+		ids[i] = core.VolumeID(s.Service, v.Name)
+	}
+	return fmt.Errorf("volume %s cannot be read from snapshot %s on node %s: %w", strings.Join(ids, ", "), s.Name, s.Node, err)
 }
 
 // volumeSnapshot returns the snapshot of volumes that belongs to an artifact.

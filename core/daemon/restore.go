@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/restore"
 	"github.com/instarhq/instar/core/snapshot"
+	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/raftstore"
 )
 
@@ -48,23 +51,47 @@ func (d *Daemon) restoreStaged(ctx context.Context) error {
 }
 
 // Restore implements api.Snapshots: it restores a running cluster from a snapshot.
-func (s *snapshots) Restore(ctx context.Context, meta core.Meta, file io.Reader, rebuild bool) (core.Receipt, error) {
+func (s *snapshots) Restore(ctx context.Context, meta core.Meta, file io.Reader, options api.RestoreOptions) (core.Receipt, error) {
 	d := s.daemon
-	receipt, err := d.restored().RestoreRunning(ctx, meta, file, rebuild, d.dir.File(scratchDir))
-	if err != nil {
-		return receipt, err
+	node, before := d.restored(), d.store.Origin()
+	if !options.AcceptLostSecrets {
+		node.Keys = d.secrets
 	}
-	return receipt, d.artifacts.Load()
+	receipt, err := node.RestoreRunning(ctx, meta, file, options.Rebuild, d.dir.File(scratchDir))
+	if origin := d.store.Origin(); origin != before { // also after an error, such as a client that has disconnected
+		d.awaitOrigin(origin)
+		err = errors.Join(err, d.artifacts.Load())
+	}
+	return receipt, err
+}
+
+// reloadLimit is the time for which a restore waits until the view has the restored state.
+const reloadLimit = time.Minute
+
+// awaitOrigin waits until the view has the state after a restore. With the earlier view, the data of the snapshot's volumes
+// would seem unneeded, and be deleted.
+func (d *Daemon) awaitOrigin(origin string) {
+	watch := d.state.Watch()
+	defer watch.Stop()
+	ctx, cancel := context.WithTimeout(d.ctx, reloadLimit)
+	defer cancel()
+	for state.Lineages.Seq(d.state.View(), origin) == 0 && ctx.Err() == nil {
+		select {
+		case <-watch.Changed():
+			watch.Take()
+		case <-ctx.Done():
+		}
+	}
 }
 
 // RestoreFrom implements api.Snapshots.
-func (s *snapshots) RestoreFrom(ctx context.Context, meta core.Meta, address string, rebuild bool) (core.Receipt, error) {
+func (s *snapshots) RestoreFrom(ctx context.Context, meta core.Meta, address string, options api.RestoreOptions) (core.Receipt, error) {
 	file, err := snapshot.OpenFile(ctx, address)
 	if err != nil {
 		return core.Receipt{}, err
 	}
 	defer func() { _ = file.Close() }() // only read
-	return s.Restore(ctx, meta, file, rebuild)
+	return s.Restore(ctx, meta, file, options)
 }
 
 // restore starts a new cluster from a snapshot, on a node that is not a member of one.

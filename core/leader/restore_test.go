@@ -101,8 +101,9 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 		if floor := recovery.Floor(w.state.View()); floor == 0 || route.Generation <= floor {
 			t.Errorf("the route has generation %d, the floor is %d", route.Generation, floor)
 		}
-		if n := len(maps.Collect(state.Findings.All(w.state.View()))); n != 0 {
-			t.Errorf("%d findings are left", n)
+		left := slices.Collect(maps.Keys(maps.Collect(state.Findings.All(w.state.View()))))
+		if !slices.Equal(left, []string{core.FindingID("n1", "process", "local", "shop-v2")}) {
+			t.Errorf("the findings %v are left, want only that of the unknown instance", left)
 		}
 	})
 }

@@ -61,6 +61,10 @@ func (o *Operations) PlanReturn(ctx context.Context, meta core.Meta, to core.Poi
 		return core.Return{}, err
 	}
 	view := o.state.View()
+	replaced, err := replaceDestroyedValues(view, &set)
+	if err != nil {
+		return core.Return{}, err
+	}
 	plan := core.Plan{}
 	for i := range set.Services {
 		sp, err := o.planService(view, &set.Services[i])
@@ -78,22 +82,40 @@ func (o *Operations) PlanReturn(ctx context.Context, meta core.Meta, to core.Poi
 		return core.Return{}, err
 	}
 	asked.addVerdicts(&plan)
-	return core.Return{Applied: core.Applied{Plan: &plan}, Seq: seq, Newer: newerThan(view, set)}, nil
+	return core.Return{Applied: core.Applied{Plan: &plan}, Seq: seq, Newer: newerThan(view, set), Replaced: replaced}, nil
 }
 
 // Return returns all services to their revision and count at a point of the log, also those that were deleted since. It is one transaction that begins
 // ordinary rollouts. The artifacts are pinned already. Newer services stay, or are deleted afterwards, each in its own transaction.
 func (o *Operations) Return(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
+	return o.returnTo(ctx, meta, to, returnOptions{deleteNewer: deleteNewer})
+}
+
+// ReturnWithCurrentSecrets is Return. If a service used a value of a secret that has been destroyed since, it gets the current value.
+func (o *Operations) ReturnWithCurrentSecrets(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
+	return o.returnTo(ctx, meta, to, returnOptions{deleteNewer: deleteNewer, currentSecrets: true})
+}
+
+type returnOptions struct{ deleteNewer, currentSecrets bool }
+
+func (o *Operations) returnTo(ctx context.Context, meta core.Meta, to core.Point, options returnOptions) (core.Return, error) {
 	seq, set, err := o.setAt(ctx, to)
 	if err != nil {
 		return core.Return{}, err
+	}
+	replaced, err := replaceDestroyedValues(o.state.View(), &set)
+	if err != nil {
+		return core.Return{}, err
+	}
+	if len(replaced) > 0 && !options.currentSecrets {
+		return core.Return{}, errDestroyedValues(replaced)
 	}
 	applied, err := o.applySet(ctx, meta, verbReturn, set, nil, "return to "+pointText(to), nil)
 	if err != nil {
 		return core.Return{}, err
 	}
-	out := core.Return{Applied: applied, Seq: seq, Newer: newerThan(o.state.View(), set)}
-	if !deleteNewer {
+	out := core.Return{Applied: applied, Seq: seq, Newer: newerThan(o.state.View(), set), Replaced: replaced}
+	if !options.deleteNewer {
 		return out, nil
 	}
 	for _, name := range out.Newer {

@@ -221,9 +221,10 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 		switch {
 		case !vol.Exists(): // it was removed, and is created again
 			vol = core.Volume{Format: core.Format, Service: from.Service, Name: c.Name, Node: from.Node, Number: vol.Removed + 1, Removed: vol.Removed, Created: now}
+			vol.Restored = true
 			state.Volumes.Put(tx, vol.ID(), vol)
 		case vol.Node != from.Node && state.Nodes.Seq(tx, vol.Node) == 0: // its machine is lost: the data is restored on the snapshot's node
-			vol.Node, vol.Removed, vol.Created = from.Node, vol.Number, now
+			vol.Node, vol.Restored = from.Node, true // the old directory is not deleted: if the restore fails, it may be the only copy
 			vol.Number++
 			state.Volumes.Put(tx, vol.ID(), vol)
 		case vol.Node != from.Node:

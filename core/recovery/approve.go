@@ -15,8 +15,12 @@ const batchBytes = core.MaxTxnBytes / 2
 
 // Approve changes the restored state so that it matches the findings of the agents. Then it approves the recovery, so that
 // the leader and the agents act on the state. It can be repeated. CodeConflict means that no recovery needs an approval. The
-// request id of meta is used for the last transaction, which approves.
+// request id of meta is used for the last transaction, which approves. While unknown instances run, DestroyUnknown is also
+// accepted after the approval.
 func Approve(ctx context.Context, s *state.State, meta core.Meta, opts core.ApproveRequest, now func() time.Time) (core.Receipt, error) {
+	if view := s.View(); opts.DestroyUnknown && !IsObserving(view) && len(Unknown(view)) > 0 {
+		return destroyUnknownLater(ctx, s, meta)
+	}
 	prepare := meta
 	prepare.RequestID, prepare.Verb = "", "recovery.prepare"
 	for more := true; more; {
@@ -43,6 +47,7 @@ func Approve(ctx context.Context, s *state.State, meta core.Meta, opts core.Appr
 				WithHint("approve again")
 		}
 		abortTaskRollouts(tx)
+		stopUnknown(tx, mustStopFirst)
 		failVolumeJobs(tx, now().UTC().Round(0))
 		r, _ := state.Recoveries.Get(tx, core.RecoveryObject)
 		r.Approved, r.By, r.DestroyUnknown = now().UTC().Round(0), meta.Principal, opts.DestroyUnknown

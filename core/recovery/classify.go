@@ -37,7 +37,7 @@ func Classify(r state.Reader, cluster string, at Target, listed []Listed) []core
 		class, detail := c.classOf(l)
 		f := c.newFinding(l.ID, class, detail)
 		f.Service, f.Revision, f.Generation, f.Addresses = l.Service, l.Revision, l.Generation, l.Addresses
-		f.Fingerprint, f.Unhealthy = l.Fingerprint, l.Unhealthy
+		f.Fingerprint, f.Unhealthy, f.Ended = l.Fingerprint, l.Unhealthy, !l.Running
 		out = append(out, f)
 	}
 	for id, inst := range state.Instances.By(r, state.ByNode, at.Node) {

@@ -12,11 +12,15 @@ import (
 // Show returns the current recovery with its findings; CodeNotFound if there is none.
 func Show(r state.Reader) (core.RecoveryView, error) {
 	recovery, err := state.Recoveries.Find(r, core.RecoveryObject)
+	if err != nil && len(Unknown(r)) > 0 {
+		return core.RecoveryView{}, core.Errorf(core.CodeNotFound, "no recovery is in progress").
+			WithHint("`instar instance list` shows the unknown instances that the last one has left; to stop them: %s", StopUnknownCommand)
+	}
 	if err != nil {
 		return core.RecoveryView{}, core.Errorf(core.CodeNotFound, "no recovery is in progress").
 			WithHint("one begins with a restore: instar snapshot restore")
 	}
-	v := core.RecoveryView{Recovery: recovery, Silent: Unreported(r), Classes: map[core.Class]int{}}
+	v := core.RecoveryView{Recovery: recovery, Silent: Unreported(r), Classes: map[core.Class]int{}, PausedSources: PausedSources(r)}
 	var newest uint64
 	for id, l := range state.Lineages.All(r) {
 		if seq := state.Lineages.Seq(r, id); seq > newest {
@@ -27,6 +31,7 @@ func Show(r state.Reader) (core.RecoveryView, error) {
 		if f.Class == core.ClassListed {
 			continue
 		}
+		f.Destroy = f.Destroy || recovery.Approved.IsZero() && mustStopFirst(r, &f)
 		v.Classes[f.Class]++
 		v.Findings = append(v.Findings, f)
 	}

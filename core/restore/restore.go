@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -44,6 +46,7 @@ type Node struct {
 	Address string // at which other members reach it; empty: it is standalone
 	Dir     *datadir.Dir
 	Store   Store
+	Keys    Keys // nil: a restore may lose secrets
 	Logger  hclog.Logger
 }
 
@@ -109,6 +112,7 @@ func (n *Node) saveRecord(ctx context.Context) (*cluster.Record, error) {
 }
 
 // RestoreRunning restores a snapshot in a running cluster, on its leader. scratch is a directory for the file.
+// After CodeTimeout the snapshot may be in place.
 func (n *Node) RestoreRunning(ctx context.Context, meta core.Meta, snapshot io.Reader, rebuild bool, scratch string) (core.Receipt, error) {
 	if !n.Store.IsLeader() {
 		return core.Receipt{}, core.Errorf(core.CodeUnsupported, "node %q is not the leader; a running cluster is restored on its leader, %q", n.Name, n.Store.Leader()).
@@ -150,11 +154,8 @@ func (n *Node) newMembership(ctx context.Context, snapshot Lister) ([]core.Op, e
 	return cluster.NewMembership(ctx, snapshot, n.Name, n.Address, time.Now())
 }
 
-// replace restores a checked snapshot file, its artifacts first.
-func (n *Node) replace(ctx context.Context, meta core.Meta, file io.ReadSeeker, rebuild bool, correct corrections) (core.Receipt, error) {
-	if err := artifacts.Keep(n.Dir.Path(), file); err != nil {
-		return core.Receipt{}, err
-	}
+// replace restores a checked snapshot file. It stores the artifacts after the last check, and before the state changes.
+func (n *Node) replace(ctx context.Context, meta core.Meta, file *os.File, rebuild bool, correct corrections) (core.Receipt, error) {
 	r, err := container.Open(file, audit.Trust{})
 	if err != nil {
 		return core.Receipt{}, err
@@ -165,6 +166,11 @@ func (n *Node) replace(ctx context.Context, meta core.Meta, file io.ReadSeeker, 
 		return core.Receipt{}, err
 	}
 	return n.Store.RestoreAnd(ctx, content, meta, func(snapshot Lister) ([]core.Op, error) {
+		if n.Keys != nil {
+			if err := n.checkSecrets(ctx, snapshot); err != nil {
+				return nil, err
+			}
+		}
 		ops, err := correct(ctx, snapshot)
 		if err != nil {
 			return nil, err
@@ -173,7 +179,11 @@ func (n *Node) replace(ctx context.Context, meta core.Meta, file io.ReadSeeker, 
 		if err != nil {
 			return nil, err
 		}
-		ops = append(ops, moved...)
+		paused, err := pauseSources(ctx, snapshot)
+		if err != nil {
+			return nil, err
+		}
+		ops = slices.Concat(ops, moved, paused)
 		recovery := core.Recovery{Format: core.Format, Since: time.Now().UTC().Round(0), Rebuild: rebuild}
 		if recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops); err != nil {
 			return nil, err
@@ -181,6 +191,9 @@ func (n *Node) replace(ctx context.Context, meta core.Meta, file io.ReadSeeker, 
 		value, err := json.Marshal(recovery)
 		if err != nil {
 			return nil, fmt.Errorf("restore: %w", err)
+		}
+		if err := artifacts.Keep(n.Dir.Path(), io.NewSectionReader(file, 0, math.MaxInt64)); err != nil {
+			return nil, err
 		}
 		return append(ops, core.Op{Kind: core.KindRecovery, ID: core.RecoveryObject, Value: value, IfSeq: core.AnySeq}), nil
 	})

@@ -76,8 +76,18 @@ func (k *Repository) List(ctx context.Context, address, cluster string) ([]core.
 	return bucket.List(ctx, cluster)
 }
 
-// Prune deletes the snapshots that exceed the retention, and returns them.
+// Prune deletes the snapshots that exceed the retention, and returns them. If the newest one lacks the data of a volume, the
+// newest one with all data stays.
 func (k *Repository) Prune(ctx context.Context, address, cluster string, keep int, keepFor time.Duration) ([]core.SnapshotFile, error) {
+	return k.prune(ctx, address, cluster, keep, keepFor, true)
+}
+
+// PruneAfterComplete is Prune for a caller that has just saved a snapshot with all the data that the operator needs.
+func (k *Repository) PruneAfterComplete(ctx context.Context, address, cluster string, keep int, keepFor time.Duration) ([]core.SnapshotFile, error) {
+	return k.prune(ctx, address, cluster, keep, keepFor, false)
+}
+
+func (k *Repository) prune(ctx context.Context, address, cluster string, keep int, keepFor time.Duration, spare bool) ([]core.SnapshotFile, error) {
 	if cluster == "" || (keep <= 0 && keepFor <= 0) {
 		return nil, core.Errorf(core.CodeInvalid, "the retention is empty").
 			WithHint("give -keep N, -keep-for DURATION, or both")
@@ -92,6 +102,12 @@ func (k *Repository) Prune(ctx context.Context, address, cluster string, keep in
 		return nil, err
 	}
 	expired := Expired(files, keep, keepFor, k.Maker.Now())
+	if spare {
+		expired, err = spareLastComplete(ctx, bucket, files, expired)
+	}
+	if err != nil {
+		return nil, err
+	}
 	for i, f := range expired {
 		if err := bucket.Delete(ctx, f.Name); err != nil {
 			return expired[:i], err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -161,16 +162,35 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Schedu
 		return core.Receipt{}, err
 	}
 	return s.State.Update(ctx, meta, func(tx *state.Tx) error {
+		if err := checkAccepted(tx, &want); err != nil {
+			return err
+		}
 		if want.Volumes {
 			if err := state.CheckLevel(tx, "a schedule with volumes", core.LevelDelivery); err != nil {
 				return err
 			}
 		}
 		old, _ := state.Schedules.Get(tx, want.Name)
-		want.Format, want.Last, want.Failing = core.Format, old.Last, nil
+		want.Format, want.Last, want.Failing = core.Format, old.Last, old.Failing // only a snapshot ends a failure
 		state.Schedules.Put(tx, want.Name, want)
 		return nil
 	})
+}
+
+// checkAccepted checks the volumes that the snapshots of a schedule may lack.
+func checkAccepted(r state.Reader, schedule *core.Schedule) error {
+	if schedule.Accepted == nil {
+		return nil
+	}
+	if !schedule.Volumes {
+		return core.Errorf(core.CodeInvalid, "schedule %q accepts missing volumes, but includes no volumes", schedule.Name).WithHint("add -volumes")
+	}
+	for _, id := range schedule.Accepted.Volumes {
+		if service, name, _ := strings.Cut(id, "/"); service == "" || name == "" {
+			return core.Errorf(core.CodeInvalid, "schedule %q: %q is not a valid volume (example: db/data)", schedule.Name, id)
+		}
+	}
+	return state.CheckLevel(r, "a schedule that accepts missing volumes", core.LevelGuards)
 }
 
 // Unschedule implements api.Snapshots.

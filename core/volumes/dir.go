@@ -167,15 +167,11 @@ func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[str
 			return fmt.Errorf("volume %s: %w", name, err)
 		}
 	}
-	for _, name := range r.Volumes {
-		if err := replaceDirectory(d.stagingPath(r, name), d.Volume(r.Service, name, numbers[name])); err != nil {
-			return fmt.Errorf("volume %s: %w", name, err)
-		}
+	if err := d.exchangeStaged(r, numbers); err != nil {
+		return err
 	}
 	for _, name := range r.Volumes {
-		if err := durable.RemoveTree(d.stagingPath(r, name)); err != nil {
-			return err
-		}
+		_ = durable.RemoveTree(d.stagingPath(r, name)) // the restore has succeeded; DeletePartial retries
 	}
 	return nil
 }

@@ -29,3 +29,8 @@ func (o *Operations) Return(_ context.Context, m core.Meta, to core.Point, _ boo
 	applied, err := o.call("return "+to.Checkpoint, m)
 	return core.Return{Applied: applied, Seq: to.Seq}, err
 }
+
+// ReturnWithCurrentSecrets implements api.Checkpoints.
+func (o *Operations) ReturnWithCurrentSecrets(ctx context.Context, m core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
+	return o.Return(ctx, m, to, deleteNewer)
+}

@@ -46,6 +46,12 @@ func (c *Client) Return(ctx context.Context, w Write, to core.Point, deleteNewer
 	return post[core.Return](ctx, c, http.MethodPost, "/v1/return", w, map[string]any{"to": to, "delete_newer": deleteNewer})
 }
 
+// ReturnWithCurrentSecrets is Return, and accepts the current values of the secrets that the plan lists as replaced.
+func (c *Client) ReturnWithCurrentSecrets(ctx context.Context, w Write, to core.Point, deleteNewer bool) (core.Return, error) {
+	body := map[string]any{"to": to, "delete_newer": deleteNewer, "current_secrets": true}
+	return post[core.Return](ctx, c, http.MethodPost, "/v1/return", w, body)
+}
+
 // Recovery compares what runs after a restore with the restored state.
 func (c *Client) Recovery(ctx context.Context) (core.RecoveryView, error) {
 	return get[core.RecoveryView](ctx, c, "/v1/recovery", nil)
@@ -132,7 +138,23 @@ func (c *Client) DeleteSchedule(ctx context.Context, w Write, name string) (core
 // Restore replaces the state of the cluster by that of a snapshot. The snapshot is uploaded from file; if file is nil, the node
 // reads it from the address from. The request is never repeated: if the connection breaks, check the state of the cluster.
 func (c *Client) Restore(ctx context.Context, w Write, file io.Reader, from string, rebuild bool) (core.Receipt, error) {
-	query := url.Values{"rebuild": {strconv.FormatBool(rebuild)}}
+	return c.RestoreWith(ctx, w, file, from, RestoreOptions{Rebuild: rebuild})
+}
+
+// RestoreOptions are the options of RestoreWith.
+type RestoreOptions struct {
+	Rebuild bool // approve the recovery when every node has reported its instances
+	// AcceptLostSecrets restores a running cluster although it lacks keys of the snapshot's secrets. The caller sends them
+	// afterwards with AdoptSecretKeys, or sets the secrets again. Without it the answer is CodeConflict.
+	AcceptLostSecrets bool
+}
+
+// RestoreWith is Restore with more options.
+func (c *Client) RestoreWith(ctx context.Context, w Write, file io.Reader, from string, options RestoreOptions) (core.Receipt, error) {
+	query := url.Values{"rebuild": {strconv.FormatBool(options.Rebuild)}}
+	if options.AcceptLostSecrets {
+		query.Set("accept_lost_secrets", "true")
+	}
 	if from != "" {
 		query.Set("from", from)
 	}

@@ -119,7 +119,7 @@ func (c *Controller) finishMove(ctx context.Context) error {
 }
 
 // sweep deletes the findings, and then the recovery. A finding of an unknown instance that must end stays until its
-// agent has destroyed the instance.
+// agent has destroyed the instance. That of another running unknown instance outlasts the recovery, so that it stays visible.
 func (c *Controller) sweep(ctx context.Context) error {
 	meta := core.Meta{Principal: principal, Verb: "recovery.end", Reason: "the running instances match the restored state"}
 	_, err := c.state.Update(ctx, meta, func(tx *state.Tx) error {
@@ -133,6 +133,7 @@ func (c *Controller) sweep(ctx context.Context) error {
 			switch {
 			case r.DestroyUnknown && f.Class == core.ClassUnknown:
 				left = true
+			case recovery.IsUnknownRunning(tx, &f):
 			case len(done) == maxSweep:
 				left = true
 			default:

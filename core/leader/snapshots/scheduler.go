@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -23,6 +25,8 @@ const (
 	// firstRetry and lastRetry are the shortest and longest pause after a failure.
 	firstRetry = 30 * time.Second
 	lastRetry  = 30 * time.Minute
+	// maxReason limits the characters of a failure in the reason of a record. The schedule has the whole text.
+	maxReason = 250
 )
 
 // Scheduler takes the scheduled snapshots while its node is the leader. The time of the last snapshot is stored, so a
@@ -34,6 +38,7 @@ type Scheduler struct {
 	log        hclog.Logger
 	retry      map[string]retry
 	volumes    VolumeSaver
+	seen       map[string]uint64 // by schedule: its sequence number after the last run, or when this scheduler first saw it
 }
 
 // VolumeSaver takes snapshots of volumes.
@@ -57,7 +62,10 @@ func New(repository *snapshot.Repository, s *state.State, cluster string, logger
 	if logger == nil {
 		logger = hclog.NewNullLogger()
 	}
-	return &Scheduler{repository: repository, state: s, cluster: cluster, log: logger.Named("snapshot"), retry: map[string]retry{}}
+	return &Scheduler{
+		repository: repository, state: s, cluster: cluster, log: logger.Named("snapshot"),
+		retry: map[string]retry{}, seen: map[string]uint64{},
+	}
 }
 
 // Run runs until ctx ends, and returns its error.
@@ -71,7 +79,10 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		view := s.state.View()
 		for name, schedule := range state.Schedules.All(view) {
 			// A restored cluster may lack keys and data, or be a test. Its snapshots must not replace good ones before the approval.
-			if s.due(name, &schedule) && !recovery.IsObserving(view) {
+			seen, seq := s.seen[name], state.Schedules.Seq(view, name)
+			s.seen[name] = seq
+			isCorrected := schedule.Failing != nil && seen != 0 && seq > seen // an operator has set it again
+			if (isCorrected || s.due(name, &schedule)) && !recovery.IsObserving(view) {
 				s.run(ctx, name, schedule)
 			}
 		}
@@ -103,10 +114,10 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	file, manifest, err := s.repository.Save(save, schedule.URL, schedule.Parts(), nil)
 	saved := err == nil
 	if saved {
-		err = checkComplete(&manifest)
+		err = checkComplete(&manifest, schedule.Accepted)
 	}
-	if keep, keepFor := retention(s.schedulesAt(schedule.Place())); err == nil && unsaved == nil && (keep > 0 || keepFor > 0) {
-		_, err = s.repository.Prune(save, schedule.URL, s.cluster, keep, keepFor)
+	if err == nil && unsaved == nil {
+		err = s.prune(save, &schedule)
 	}
 	if ctx.Err() != nil {
 		return
@@ -129,13 +140,31 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	s.note(ctx, name, file, err)
 }
 
-// checkComplete returns an error if data of services or keys of secrets could not be copied into a snapshot. Then older
-// snapshots may be the only ones that have them, and must stay.
-func checkComplete(m *core.Manifest) (failures error) {
-	for _, missing := range m.Missing {
-		if missing.Driver == core.VolumesDriver && missing.Digest != "" {
-			failures = errors.Join(failures, fmt.Errorf("the data of a service is not included: %s", missing.Reason))
-		}
+// prune deletes the old snapshots at the place of a schedule, unless another schedule that writes there fails: the old ones
+// may be its last complete snapshots.
+func (s *Scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
+	all := s.schedulesAt(schedule.Place())
+	keep, keepFor := retention(all)
+	isFailing := func(other core.Schedule) bool { return other.Name != schedule.Name && other.Failing != nil }
+	if keep == 0 && keepFor == 0 || slices.ContainsFunc(all, isFailing) {
+		return nil
+	}
+	_, err := s.repository.PruneAfterComplete(ctx, schedule.URL, s.cluster, keep, keepFor)
+	return err
+}
+
+// checkComplete returns an error if a snapshot lacks data of services or keys of secrets. Then older snapshots may be the
+// only ones that have them, and must stay.
+func checkComplete(m *core.Manifest, accepted *core.AcceptedMissing) (failures error) {
+	if accepted == nil {
+		accepted = &core.AcceptedMissing{}
+	}
+	var reasons []string
+	for _, missing := range m.MissingVolumes(accepted.Volumes...) {
+		reasons = append(reasons, missing.Reason)
+	}
+	if len(reasons) > 0 {
+		failures = fmt.Errorf("the snapshot lacks data: %s", strings.Join(reasons, "; "))
 	}
 	if m.Secrets != nil && m.Secrets.Recipient != "" && m.Secrets.Problem != "" {
 		failures = errors.Join(failures, fmt.Errorf("not all secrets are included: %s", m.Secrets.Problem))
@@ -147,9 +176,9 @@ func checkComplete(m *core.Manifest) (failures error) {
 func (s *Scheduler) note(ctx context.Context, name string, file core.SnapshotFile, failure error) {
 	meta := core.Meta{Principal: "controller", Verb: "schedule.ran", Reason: "snapshot " + file.Name}
 	if failure != nil {
-		meta.Verb, meta.Reason = "schedule.failed", failure.Error()
+		meta.Verb, meta.Reason = "schedule.failed", fmt.Sprintf("%.*s", maxReason, failure.Error())
 	}
-	_, err := s.state.Update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := s.state.Update(ctx, meta, func(tx *state.Tx) error {
 		schedule, ok := state.Schedules.Get(tx, name)
 		if !ok {
 			return nil
@@ -170,6 +199,7 @@ func (s *Scheduler) note(ctx context.Context, name string, file core.SnapshotFil
 		state.Schedules.Put(tx, name, schedule)
 		return nil
 	})
+	s.seen[name] = max(s.seen[name], receipt.Seq)
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot store the result of a schedule", "schedule", name, "error", err)
 	}

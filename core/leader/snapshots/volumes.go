@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -15,7 +17,10 @@ import (
 func (s *Scheduler) saveVolumes(ctx context.Context, schedule string) (failures error) {
 	services := map[string]bool{}
 	for _, vol := range state.Volumes.All(s.state.View()) {
-		svc, _ := state.Services.Get(s.state.View(), vol.Service)
+		svc, exists := state.Services.Get(s.state.View(), vol.Service)
+		if !exists && vol.Exists() && vol.Source == "" { // the data outlives a deleted service
+			services[vol.Service] = true
+		}
 		rev, _ := state.Revisions.Get(s.state.View(), core.RevisionID(vol.Service, svc.Active))
 		for i := range rev.Spec.Volumes {
 			if v := &rev.Spec.Volumes[i]; v.Name == vol.Name && vol.Exists() && v.Source == "" && v.IsExclusive() {
@@ -24,7 +29,7 @@ func (s *Scheduler) saveVolumes(ctx context.Context, schedule string) (failures 
 		}
 	}
 	meta := core.Meta{Principal: "controller", Verb: "volume.snapshot", Reason: "for the schedule " + schedule}
-	for service := range services {
+	for _, service := range slices.Sorted(maps.Keys(services)) {
 		if err := s.saveVolumesOf(ctx, meta, service); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("data of service %s: %w", service, err))
 		}

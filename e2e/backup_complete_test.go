@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/node"
+)
+
+// A backup names each volume that it lacks, fails, and deletes no older snapshot. It says that the data is not encrypted.
+func TestI11BackupThatOmitsDataIsNotGreen(t *testing.T) {
+	t.Parallel()
+	disk, err := node.TempDir()
+	failOn(t, err)
+	t.Cleanup(func() { failOn(t, os.RemoveAll(disk)) })
+	failOn(t, os.Chmod(disk, 0o777))
+	config := filepath.Join(t.TempDir(), "instard.hcl")
+	text := fmt.Sprintf("volumes { allow = [%q] }\ncompute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n", disk)
+	failOn(t, os.WriteFile(config, []byte(text), 0o600))
+	c := startCluster(t, node.Options{Config: config}, func(string) {})
+	c.applyDeclarations(c.lockingWriter("gone", "1", "") + c.lockingWriter("pictures", "1", "shared = true") +
+		c.lockingWriter("files", "1", fmt.Sprintf("source = %q", disk)))
+	c.must("service", "delete", "gone", "-yes")
+	c.await("the service is deleted", func() bool {
+		_, err := c.node.API.Service(t.Context(), "gone", 0)
+		return core.IsNotFound(err)
+	})
+
+	backup := filepath.Join(c.dir, "backup")
+	failOn(t, os.Mkdir(backup, 0o755))
+	c.must("snapshot", "save", "-to", backup)
+	older, err := filepath.Glob(filepath.Join(backup, "*.instar"))
+	failOn(t, err)
+	nightly := func() core.Schedule {
+		page, err := c.node.API.Schedules(t.Context(), client.List{})
+		failOn(t, err)
+		return page.Items[0]
+	}
+	set := []string{"snapshot", "schedule", "set", "nightly", "-every", "24h", "-to", backup, "-keep", "1", "-volumes"}
+	c.mustContain(c.must(set...), "not encrypted")
+	c.await("the schedule has run", func() bool { return nightly().Last != nil })
+	if _, err := os.Stat(older[0]); err != nil {
+		t.Errorf("an incomplete snapshot has replaced an older one: %v", err)
+	}
+	failing := nightly().Failing
+	if failing == nil || strings.Contains(failing.Error, "gone") {
+		t.Fatalf("the schedule fails with %+v; it must save the volume of the deleted service, and name the others", failing)
+	}
+	c.mustContain(failing.Error, "files/data", "pictures/data")
+
+	file := filepath.Join(c.dir, "now.instar")
+	c.mustContain(c.mustFail("snapshot", "save", file, "-volumes"), "lacks data: files/data, pictures/data", "not encrypted")
+	c.mustContain(c.must("snapshot", "inspect", file), "not encrypted")
+	for _, path := range []string{file, filepath.Join(backup, nightly().Last.Name)} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("%s is not private: %v, %v", path, info, err)
+		}
+	}
+	accept := []string{"-accept-missing", "files/data", "-accept-missing", "pictures/data"}
+	c.must(append([]string{"snapshot", "save", file, "-volumes"}, accept...)...)
+	c.must(append(set, accept...)...)
+	c.await("the corrected schedule succeeds", func() bool { return nightly().Failing == nil })
+	if _, err := os.Stat(older[0]); err == nil {
+		t.Error("the schedule has not pruned")
+	}
+}

@@ -1,0 +1,57 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+// A checkpoint is restored after a password was changed and its old value removed.
+func TestCheckpointAfterAValueWasRemoved(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	deploy := func(version string) {
+		const service = `service %q {
+  artifact { source = %q }
+  compute "process" { command = ["/bin/sleep", "3600"] }
+  env = { VERSION = %q, PASSWORD = %q }
+  rollout {
+    bake          = "0s"
+    keep_previous = "0s"
+  }
+}
+`
+		c.applyDeclarations(fmt.Sprintf(service, "web", built.hello, version, "${secret.db}") + fmt.Sprintf(service, "other", built.hello, version, ""))
+	}
+	active := func(service string) core.Spec {
+		view, err := c.node.API.Service(t.Context(), service, 0)
+		failOn(t, err)
+		revision, err := c.node.API.Revision(t.Context(), service, view.Service.Active)
+		failOn(t, err)
+		return revision.Spec
+	}
+	c.setSecretValue("db", "old", "web")
+	deploy("1")
+	c.must("checkpoint", "create", "good")
+	c.setSecretValue("db", "new")
+	c.await("web has the new value", func() bool { return active("web").Secrets[0].Number == 2 })
+	deploy("2")
+	c.await("the old value is removed", func() bool {
+		code, _ := c.instar("secret", "remove", "db", "-value", "1", "-yes")
+		return code == 0
+	})
+
+	_, err := c.node.API.Return(t.Context(), client.Write{}, core.Point{Checkpoint: "good"}, false)
+	c.mustContain(fmt.Sprint(err), `service "web"`)
+	code, out := c.instar("checkpoint", "restore", "good")
+	c.mustContain(out, "web: value 1 of secret db is destroyed", "with the current values of these secrets?")
+	if code == 0 || active("other").Env["VERSION"] != "2" {
+		t.Fatalf("without an answer: exit code %d\n%s", code, out)
+	}
+	c.must("checkpoint", "restore", "good", "-yes")
+	if web, other := active("web"), active("other"); web.Env["VERSION"] != "1" || web.Secrets[0].Number != 2 || other.Env["VERSION"] != "1" {
+		t.Errorf("web has %v and %v, other has %v", web.Env, web.Secrets, other.Env)
+	}
+}
