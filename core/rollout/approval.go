@@ -27,8 +27,11 @@ func (p *planner) approve(r *core.Rollout) (entered bool) {
 		p.wait("%d of %d instances of revision %d are healthy%s", healthy, needed, r.To, p.failureDetail(r.To))
 		return false
 	}
+	if !p.enterNext(r, "approved by "+strings.Join(approvers(r), ", ")) {
+		return false // it waits for its environment; a new deadline would be a write in every Plan (I14)
+	}
 	r.Deadline = p.now.Add(progressTimeout(p.v.spec(r.To)))
-	return p.enterNext(r, "approved by "+strings.Join(approvers(r), ", "))
+	return true
 }
 
 // refusal returns why people do not accept the new revision; nil: they do, or may still. Approvals are due since a time.

@@ -95,6 +95,9 @@ func (s *shop) settle(limit time.Duration) bool {
 		if did {
 			continue
 		}
+		for _, m := range s.services {
+			m.mustRest()
+		}
 		if wake.IsZero() || wake.After(end) {
 			return true
 		}
@@ -278,6 +281,9 @@ func TestEnvironmentInvariants(t *testing.T) {
 					m.specs[n].Rollout.Smoke = []core.SmokeCheck{{Route: "web"}}
 				}
 				m.specs[n].Rollout.Canary = rapid.SampledFrom([][]core.CanaryStep{nil, nil, {{Weight: 10, Pause: core.Duration(time.Minute)}}}).Draw(rt, "canary")
+				if rapid.IntRange(0, 3).Draw(rt, "approval") == 0 {
+					m.specs[n].Rollout.Approval = &core.ApprovalSpec{By: 1, Within: core.Duration(time.Hour)}
+				}
 				m.bad[n] = rapid.IntRange(0, 6).Draw(rt, "bad") == 0
 			}
 			m.service = &core.Service{Format: core.Format, Name: name}
@@ -311,6 +317,11 @@ func TestEnvironmentInvariants(t *testing.T) {
 				s.setTime(s.services[0].now)
 			},
 			"apply": s.apply,
+			"approve": one(func(m *machine, _ *rapid.T) {
+				if c, err := rollout.Approve(m.view(), core.Approval{By: "bob"}, m.now); err == nil {
+					m.change(c)
+				}
+			}),
 			"abort": one(func(m *machine, _ *rapid.T) {
 				if c, err := rollout.Abort(m.view(), "abort"); err == nil {
 					m.change(c)

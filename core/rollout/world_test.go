@@ -397,12 +397,25 @@ func (w *world) settle(limit time.Duration) bool {
 		if w.runAgents() || !d.Empty() {
 			continue
 		}
+		w.mustRest()
 		if w.service == nil || d.Wake.IsZero() || d.Wake.After(end) {
 			return true
 		}
 		w.now = d.Wake
 	}
 	return false
+}
+
+// mustRest checks I14 when the planner has nothing to write: a moment later, before the time that it has asked for, it has nothing either.
+// Otherwise each write would cause the next one.
+func (w *world) mustRest() {
+	later := w.now.Add(time.Microsecond)
+	if w.service == nil || !w.last.Wake.IsZero() && !later.Before(w.last.Wake) {
+		return
+	}
+	if d := rollout.Plan(w.view(), later); !d.Empty() {
+		panic(fmt.Sprintf("I14: only time has passed, and the planner writes %s while it waits for %q: %+v", d.Verb, d.Waiting, d.Rollout))
+	}
 }
 
 // rollout returns the newest rollout.
