@@ -107,6 +107,11 @@ func (p plane) findOccupied(ctx context.Context, before, after layout.State) map
 	for _, r := range before.Gone { // the listener may still be there
 		known[r.Spec.Listen] = true
 	}
+	for id, r := range after.Routes { // HAProxy itself has the port, and opens the new listener beside the old one
+		if old := before.Routes[id]; old != nil && isWiderOrNarrower(old.Spec.Listen, r.Spec.Listen) {
+			known[r.Spec.Listen] = true
+		}
+	}
 	found := make(map[layout.Subject]error)
 	for _, r := range after.Routes {
 		if address := r.Spec.Listen; !known[address] {
@@ -117,6 +122,14 @@ func (p plane) findOccupied(ctx context.Context, before, after layout.State) map
 		}
 	}
 	return found
+}
+
+// isWiderOrNarrower reports whether two addresses have the same port, and one of them is for all interfaces.
+func isWiderOrNarrower(a, b string) bool {
+	hostA, portA, _ := net.SplitHostPort(a) // both were validated
+	hostB, portB, _ := net.SplitHostPort(b)
+	isWildcard := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+	return portA == portB && (isWildcard(hostA) || isWildcard(hostB))
 }
 
 func (p plane) checkFree(ctx context.Context, address string) error {

@@ -90,6 +90,7 @@ type change struct {
 	routes   map[string]*route.Route
 	rules    map[string]front.Rules      // of the listeners that get routes, by address
 	sockets  map[string]*net.TCPListener // of those that are new
+	moves    map[string]string           // by address: another one with the same port, to which a route moves
 }
 
 // prepare checks a batch and opens its sockets, without changing anything else.
@@ -99,7 +100,7 @@ func (d *Driver) prepare(batch []*request) (*change, error) {
 	}
 	c := &change{
 		next: d.state, routes: maps.Clone(d.routes),
-		rules: make(map[string]front.Rules), sockets: make(map[string]*net.TCPListener),
+		rules: make(map[string]front.Rules), sockets: make(map[string]*net.TCPListener), moves: make(map[string]string),
 	}
 	c.next.State = d.state.Clone()
 	for _, r := range batch {
@@ -141,6 +142,9 @@ func (d *Driver) prepareListeners(c *change) (err error) {
 	var byAddress map[string][]sdk.Route
 	for _, r := range c.requests {
 		address := r.apply.Listen
+		if d.predecessorListener(r.id, address) != nil {
+			c.moves[d.state.Routes[r.id].Listen] = address
+		}
 		if _, done := c.rules[address]; done || r.remove != nil {
 			continue
 		}
@@ -150,7 +154,7 @@ func (d *Driver) prepareListeners(c *change) (err error) {
 		if c.rules[address], err = d.listenerRules(byAddress[address], c.routes); err != nil {
 			return err
 		}
-		socket, err := d.openSocket(address)
+		socket, err := d.openSocket(r.id, address)
 		if err != nil {
 			return err
 		}
@@ -195,6 +199,9 @@ func (d *Driver) commit(c *change) error {
 		} else {
 			d.listeners[address].listener.Set(rules)
 		}
+	}
+	for from, to := range c.moves {
+		d.closeMoved(from, c.rules[to])
 	}
 	for address := range left {
 		d.updateListener(address)

@@ -26,17 +26,23 @@ func listen(address string) (*net.TCPListener, error) {
 	var config net.ListenConfig
 	config.SetMultipathTCP(false) // its sockets take no filters, which Listener.Finish needs
 	ln, err := config.Listen(context.Background(), "tcp", address)
-	switch {
-	case err == nil:
-		return ln.(*net.TCPListener), nil
-	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, sdk.Unavailable(0, "cannot listen at %s: the address is in use by another program or listener", address)
-	case errors.Is(err, syscall.EACCES):
-		return nil, sdk.InvalidConfig("listen", "cannot listen at %s: permission denied; ports under 1024 need CAP_NET_BIND_SERVICE", address)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil, sdk.Unavailable(0, "cannot listen at %s: this machine does not have the address", address)
+	if err != nil {
+		return nil, listenError(address, err)
 	}
-	return nil, sdk.Unavailable(0, "cannot listen at %s: %w", address, err)
+	return ln.(*net.TCPListener), nil
+}
+
+// listenError explains why a socket could not be opened.
+func listenError(address string, err error) error {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return sdk.Unavailable(0, "cannot listen at %s: the address is in use by another program or listener", address)
+	case errors.Is(err, syscall.EACCES):
+		return sdk.InvalidConfig("listen", "cannot listen at %s: permission denied; ports under 1024 need CAP_NET_BIND_SERVICE", address)
+	case errors.Is(err, syscall.EADDRNOTAVAIL):
+		return sdk.Unavailable(0, "cannot listen at %s: this machine does not have the address", address)
+	}
+	return sdk.Unavailable(0, "cannot listen at %s: %w", address, err)
 }
 
 // listenerRules makes the rules of one listener from its routes, which are sorted by id, and checks that they can share
@@ -170,10 +176,13 @@ func (d *Driver) reopenListener(address string) {
 	d.probes.Changed()
 }
 
-// openSocket opens a socket for an address, or returns nil if this process has a listener there.
-func (d *Driver) openSocket(address string) (*net.TCPListener, error) {
+// openSocket opens a socket for the address of a route, or returns nil if this process has a listener there.
+func (d *Driver) openSocket(id, address string) (*net.TCPListener, error) {
 	if p := d.listeners[address]; p != nil && p.listener != nil {
 		return nil, nil
+	}
+	if old := d.predecessorListener(id, address); old != nil {
+		return listenBeside(old.Socket(), address)
 	}
 	return listen(address)
 }
