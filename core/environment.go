@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -21,7 +22,14 @@ type Environment struct {
 	// CopyOf is the environment of which this one is a copy; empty: of none. Until is when it is removed with its services; zero: never.
 	CopyOf string    `json:"copy_of,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
+	// Own are the services of a copy that do not switch with it, such as its database, sorted. They are removed with it. Since level 8.
+	Own []string `json:"own,omitempty"`
+	// Shared are the services outside a copy that its tasks may use, sorted.
+	Shared []string `json:"shared,omitempty"`
 }
+
+// AllServices returns the services of the environment, and those that a copy has besides them.
+func (e *Environment) AllServices() []string { return slices.Concat(e.Services, e.Own) }
 
 // PreviewRouteName is the name of the route that shows new revisions at the preview host. The dot makes it different from all declared names.
 func PreviewRouteName(route string) string { return "preview." + route }
@@ -93,6 +101,8 @@ type EnvironmentPlan struct {
 	// Stays are the services that do not change: they serve the old revisions and the new ones.
 	Stays []string `json:"stays,omitempty"`
 	Diff  []Diff   `json:"diff,omitempty"`
+	// Warnings are about effects on other services, such as requests that the preview host takes from them.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // EnvironmentView is an environment with the state of its newest rollout.
@@ -107,10 +117,24 @@ type EnvironmentView struct {
 // EnvironmentCopy describes a copy of an environment.
 type EnvironmentCopy struct {
 	As string `json:"as"` // its name, with which the names of its services and routes begin
-	// TTL is how long it lives; 0: until it is removed.
+	// TTL is how long it lives from now on. 0: a new copy lives until it is removed, and one that exists keeps its end.
 	TTL Duration `json:"ttl,omitempty"`
+	// Forever removes the end of a copy that exists.
+	Forever bool `json:"forever,omitempty"`
 	// Host is the host name of its HTTP routes. Empty: that of each route with the name of the copy before it.
 	Host string `json:"host,omitempty"`
 	// Count is the number of instances of each service; 0: 1.
 	Count int `json:"count,omitempty"`
+	// Outside says what the copy does with services outside the environment; nil: it calls them, and its tasks must not.
+	Outside *CopyOutside `json:"outside,omitempty"`
+	// Update gives a copy that exists the revisions that serve in the original. Without it, its services stay as they are.
+	Update bool `json:"update,omitempty"`
+	// Plan returns the plan, and changes nothing.
+	Plan bool `json:"plan,omitempty"`
+}
+
+// CopyOutside names services outside an environment. A copy that exists keeps those that were named before.
+type CopyOutside struct {
+	With  []string `json:"with,omitempty"`  // are copied, too, with new volumes
+	Share []string `json:"share,omitempty"` // may be used by tasks of the copy
 }

@@ -48,7 +48,7 @@ service "shop" {
 		t.Errorf("the copy must have the task without its schedule:\n%s", out)
 	}
 	c.must("apply", "-yes", "-detach", file, "-var", "password=second")
-	if out := c.must("environment", "copy", "market", "-as", "review"); !strings.Contains(out, "revision 2 serves") {
+	if out := c.must("environment", "copy", "market", "-as", "review", "-update"); !strings.Contains(out, "revision 2 serves") {
 		t.Errorf("the copy does not get the new password:\n%s", out)
 	}
 	c.must("rollout", "abort", "shop") // the original still waits in its canary

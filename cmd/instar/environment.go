@@ -26,15 +26,20 @@ func (u *ui) environmentCommand() *cli.Command {
 			Name: "copy", Usage: "make a parallel environment, for example for a branch", ArgsUsage: "ENVIRONMENT",
 			Description: "The copy has services, configs and routes of its own, whose names begin with its name, and one instance of each service.\n" +
 				"It answers at the hosts of the original with its name before them: review-42.shop.example. If there is a secret review-42-db,\n" +
-				"the copy uses it instead of db. It calls the same services outside the environment as the original. Repeat the command to\n" +
-				"bring the copy up to date, or to extend its time.\n\n" +
-				"Example:\n  instar environment copy shop -as review-42 -ttl 3d",
+				"the copy uses it instead of db. It calls the same services outside the environment as the original, except those named\n" +
+				"with -with. Its tasks run against such a service only with -share. The command shows a plan, and asks on a terminal.\n" +
+				"Repeat it to extend the time; with -update, the copy also gets the versions that serve in the original.\n\n" +
+				"Example:\n  instar environment copy shop -as review-42 -with db -ttl 3d",
 			Flags: append(waitFlags(),
 				&cli.StringFlag{Name: "as", Usage: "the `NAME` of the copy", Required: true},
-				&cli.DurationFlag{Name: "ttl", Usage: "remove the copy after this `TIME`, for example 8h or 3d (default: never)"},
+				&cli.DurationFlag{Name: "ttl", Usage: "remove the copy after this `TIME`, for example 8h or 3d (0 or default: never)"},
 				&cli.StringFlag{Name: "host", Usage: "the `HOST` name of its routes"},
 				&cli.IntFlag{Name: "count", Usage: "the `NUMBER` of instances of each service", Value: 1},
-				reasonFlag()),
+				&cli.StringSliceFlag{Name: "with", Usage: "also copy this `SERVICE` outside the environment, with new volumes (may be repeated)"},
+				&cli.StringSliceFlag{Name: "share", Usage: "let tasks of the copy run against this `SERVICE` outside it (may be repeated)"},
+				&cli.BoolFlag{Name: "update", Usage: "replace the services of a copy that exists by those that serve in the original"},
+				&cli.BoolFlag{Name: "plan", Usage: "only show the plan"},
+				yesFlag(), reasonFlag()),
 			Action: oneArgument("environment", u.environmentCopy),
 		},
 		{
@@ -63,7 +68,7 @@ func (u *ui) environmentList(c *cli.Context, api *client.Client) error {
 			if !is.Until.IsZero() {
 				ends = is.Until.Local().Format("2006-01-02 15:04")
 			}
-			t.Row(is.Name, strings.Join(is.Services, ", "), environmentState(&items[i]), ends)
+			t.Row(is.Name, strings.Join(is.AllServices(), ", "), environmentState(&items[i]), ends)
 		}
 		return t.Write(u.out, u.style)
 	})
@@ -95,6 +100,12 @@ func (u *ui) environmentShow(c *cli.Context, api *client.Client, name string) er
 		if is.CopyOf != "" {
 			say(u.out, "  copy of  %s\n", is.CopyOf)
 		}
+		if len(is.Own) > 0 {
+			say(u.out, "  with     %s\n", strings.Join(is.Own, ", "))
+		}
+		if len(is.Shared) > 0 {
+			say(u.out, "  shares   %s\n", strings.Join(is.Shared, ", "))
+		}
 		if !is.Until.IsZero() {
 			say(u.out, "  ends     %s\n", is.Until.Local().Format("2006-01-02 15:04"))
 		}
@@ -113,12 +124,43 @@ func (u *ui) environmentShow(c *cli.Context, api *client.Client, name string) er
 }
 
 func (u *ui) environmentCopy(c *cli.Context, api *client.Client, name string) error {
-	asked := core.EnvironmentCopy{As: c.String("as"), Host: c.String("host"), Count: c.Int("count"), TTL: core.Duration(c.Duration("ttl"))}
+	asked := core.EnvironmentCopy{
+		As: c.String("as"), Host: c.String("host"), Count: c.Int("count"), Update: c.Bool("update"), Plan: true,
+		TTL: core.Duration(c.Duration("ttl")), Forever: c.IsSet("ttl") && c.Duration("ttl") == 0,
+		Outside: &core.CopyOutside{With: c.StringSlice("with"), Share: c.StringSlice("share")},
+	}
+	planned, err := api.CopyEnvironment(c.Context, writeOptions(c), name, asked)
+	switch {
+	case core.CodeOf(err) == core.CodeRefused && !c.Bool("plan"): // by a policy: the daemon refuses the copy, too, and records that
+	case err != nil:
+		return err
+	case c.Bool("plan"):
+		return u.show(c, planned.Plan, func() error { return u.printPlan(planned.Plan) })
+	default:
+		if err := u.confirmCopy(c, planned.Plan); err != nil {
+			return err
+		}
+	}
+	asked.Plan = false
 	a, err := api.CopyEnvironment(c.Context, writeOptions(c), name, asked)
 	if err != nil {
 		return err
 	}
-	return u.applied(c, api, a, "copied", nil)
+	return u.applied(c, api, a, "environment "+asked.As+" is changed", nil)
+}
+
+// confirmCopy shows the plan of a copy. It asks only on a terminal: scripts need no -yes, because each risk has a flag of its own.
+func (u *ui) confirmCopy(c *cli.Context, plan *core.Plan) error {
+	if machine(c) {
+		return nil
+	}
+	if err := u.printPlan(plan); err != nil {
+		return err
+	}
+	if !u.prompts || len(plan.Services) == 0 || !plan.Changes() {
+		return nil
+	}
+	return u.agreed(c, "Copy?")
 }
 
 func (u *ui) environmentRemove(c *cli.Context, api *client.Client, name string) error {
@@ -128,7 +170,7 @@ func (u *ui) environmentRemove(c *cli.Context, api *client.Client, name string) 
 		if err != nil {
 			return err
 		}
-		if err := u.agreed(c, fmt.Sprintf("Delete the services %s?", strings.Join(v.Environment.Services, ", "))); err != nil {
+		if err := u.agreed(c, fmt.Sprintf("Delete the services %s?", strings.Join(v.Environment.AllServices(), ", "))); err != nil {
 			return err
 		}
 	}

@@ -71,6 +71,9 @@ func (u *ui) printEnvironmentPlans(plan *core.Plan) {
 			say(u.out, "%s   no service changes\n", name)
 		}
 		u.printDiff(e.Diff)
+		for _, line := range e.Warnings {
+			say(u.out, "  %s %s\n", u.style.Warn("!"), table.Clean(line))
+		}
 		if len(e.Switches) > 0 && len(e.Stays) > 0 {
 			say(u.out, "    unchanged, for the old and the new revisions: %s\n", strings.Join(e.Stays, ", "))
 		}

@@ -74,7 +74,7 @@ func withGeneration(route *core.Route, generation uint64) *core.Route {
 func (c *carrier) applyRoute(route *core.Route) (*sdk.Observation, error) {
 	err := c.withDriver(c.ctx, func(ctx context.Context, driver sdk.Traffic) error {
 		if route.Removed {
-			return driver.Remove(ctx, route.Name, route.Generation, route.Spec.Drain.Std())
+			return driver.Remove(ctx, c.planeID, route.Generation, route.Spec.Drain.Std())
 		}
 		return driver.Apply(ctx, driverhost.Route(*route))
 	})
@@ -92,7 +92,7 @@ func (c *carrier) applyRoute(route *core.Route) (*sdk.Observation, error) {
 func (c *carrier) observe() (*sdk.Observation, error) {
 	var seen sdk.Observation
 	err := c.withDriver(c.ctx, func(ctx context.Context, driver sdk.Traffic) (err error) {
-		seen, err = driver.Observe(ctx, c.key.route)
+		seen, err = driver.Observe(ctx, c.planeID)
 		return err
 	})
 	if sdk.CodeOf(err) == sdk.CodeNotFound {

@@ -33,6 +33,7 @@ type carrier struct {
 	agent   *Agent
 	key     carrierKey
 	service string
+	planeID string // of the route at the driver
 	id      string // of its status
 	log     hclog.Logger
 
@@ -59,9 +60,9 @@ type carrier struct {
 	outdated bool // the renewed certificate is not available yet
 }
 
-func newCarrier(ctx context.Context, a *Agent, key carrierKey, service string) *carrier {
+func newCarrier(ctx context.Context, a *Agent, key carrierKey, service, planeID string) *carrier {
 	c := &carrier{
-		agent: a, key: key, service: service, parent: ctx,
+		agent: a, key: key, service: service, planeID: planeID, parent: ctx,
 		id:    core.RouteStatusID(key.route, a.cfg.Node, key.target.name),
 		log:   a.log.With("route", key.route, "driver", key.target.driver, "target", key.target.name),
 		wake:  make(chan struct{}, 1),
@@ -145,7 +146,7 @@ func (c *carrier) abandon() {
 			return // the next carrier continues, on this node or another one
 		}
 		err := c.withDriver(c.parent, func(ctx context.Context, driver sdk.Traffic) error {
-			return driver.Remove(ctx, c.key.route, max(c.applied, c.status.Generation), defaultDrain)
+			return driver.Remove(ctx, c.planeID, max(c.applied, c.status.Generation), defaultDrain)
 		})
 		if err == nil {
 			return
@@ -155,16 +156,21 @@ func (c *carrier) abandon() {
 	}
 }
 
+// wantedHere reports whether the target must keep the route, also for a successor with another name.
 func (c *carrier) wantedHere() bool {
-	route, ok := state.Routes.Get(c.agent.cfg.State.View(), c.key.route)
-	return ok && route.Spec.IsCarriedBy(c.key.target.driver, c.key.target.name) && c.agent.hasTraffic(c.key.target)
+	for _, route := range state.Routes.All(c.agent.cfg.State.View()) {
+		if route.DataPlaneID() == c.planeID {
+			return route.Spec.IsCarriedBy(c.key.target.driver, c.key.target.name) && c.agent.hasTraffic(c.key.target)
+		}
+	}
+	return false
 }
 
 // step does the work that is possible now, and returns the time until the next step; 0: after the next change.
 func (c *carrier) step() time.Duration {
 	view := c.agent.cfg.State.View()
 	route, ok := state.Routes.Get(view, c.key.route)
-	if !ok {
+	if !ok || route.DataPlaneID() != c.planeID {
 		return 0 // ctx will end soon
 	}
 	if recovery.IsObserving(view) || isOlderThanRestore(view, route.Generation) {

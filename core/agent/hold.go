@@ -36,7 +36,9 @@ func (c *carrier) holdNew(route *core.Route) error {
 		return nil
 	}
 	limits := sdk.HoldLimits{Requests: route.Hold.Requests, Timeout: route.Hold.Timeout.Std()}
-	err := c.withHolder(func(ctx context.Context, driver sdk.Traffic) error { return driver.Hold(ctx, route.Name, limits) })
+	err := c.withHolder(func(ctx context.Context, driver sdk.Traffic) error {
+		return driver.Hold(ctx, route.DataPlaneID(), limits)
+	})
 	switch sdk.CodeOf(err) {
 	case sdk.CodeNotFound: // the data plane does not have the route yet
 		c.holding = holding{}
@@ -65,7 +67,7 @@ func (c *carrier) settleHold(route *core.Route) error {
 		}
 		return nil
 	}
-	err := c.withHolder(func(ctx context.Context, driver sdk.Traffic) error { return driver.Release(ctx, route.Name) })
+	err := c.withHolder(func(ctx context.Context, driver sdk.Traffic) error { return driver.Release(ctx, route.DataPlaneID()) })
 	if code := sdk.CodeOf(err); err != nil && code != sdk.CodeNotFound && code != sdk.CodeUnsupported {
 		return err
 	}

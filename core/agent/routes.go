@@ -43,7 +43,7 @@ func (a *Agent) syncRoute(ctx context.Context, view *state.View, name string) {
 	if route, ok := state.Routes.Get(view, name); ok {
 		for _, target := range a.trafficTargets(&route.Spec) {
 			wanted[target] = true
-			a.carry(ctx, carrierKey{target, name}, route.Service)
+			a.carry(ctx, carrierKey{target, name}, route.Service, route.DataPlaneID())
 		}
 	}
 	a.mu.Lock()
@@ -56,17 +56,17 @@ func (a *Agent) syncRoute(ctx context.Context, view *state.View, name string) {
 }
 
 // carry starts the carrier of a route at a target, or wakes it.
-func (a *Agent) carry(ctx context.Context, key carrierKey, service string) {
+func (a *Agent) carry(ctx context.Context, key carrierKey, service, planeID string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if c, ok := a.carriers[key]; ok {
-		if c.service != service { // the route belongs to another service now; when this carrier ends, the next one starts
+		if c.service != service || c.planeID != planeID { // the address was handed over; when this carrier ends, the next one starts
 			c.letGo()
 		}
 		c.wakeUp()
 		return
 	}
-	c := newCarrier(ctx, a, key, service)
+	c := newCarrier(ctx, a, key, service, planeID)
 	a.carriers[key] = c
 	if a.byService[service] == nil {
 		a.byService[service] = map[*carrier]struct{}{}
@@ -164,6 +164,15 @@ func (a *Agent) removeStrays(ctx context.Context, key targetKey) {
 	}
 }
 
+// dataPlaneIDs returns the ids that the stored routes have in the data planes.
+func dataPlaneIDs(view *state.View) map[string]bool {
+	ids := map[string]bool{}
+	for _, route := range state.Routes.All(view) {
+		ids[route.DataPlaneID()] = true
+	}
+	return ids
+}
+
 func (a *Agent) removeStraysOnce(ctx context.Context, key targetKey) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -182,8 +191,9 @@ func (a *Agent) removeStraysOnce(ctx context.Context, key targetKey) error {
 	if recovery.IsObserving(view) {
 		return nil
 	}
+	known := dataPlaneIDs(view)
 	for _, id := range ids {
-		if _, ok := state.Routes.Get(view, id); ok {
+		if known[id] {
 			continue
 		}
 		seen, err := driver.Observe(ctx, id)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/operations"
 	"github.com/instarhq/instar/core/recovery"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/steady"
@@ -106,6 +107,7 @@ func (s *server) serviceRisks(v *state.View) []core.Risk {
 			out = append(out, risk(core.SeverityWarning, "", "service %s: %s", name, line))
 		}
 	}
+	out = append(out, slices.Concat(operations.CopyRisks(v, s.Now()), operations.RouteRisks(v, s.Now()))...)
 	out = append(out, s.certificateRisks(v)...)
 	out = append(out, sourceRisks(v)...)
 	out = append(out, taskRisks(v)...)

@@ -24,7 +24,7 @@ func (d *Daemon) observeRoute(ctx context.Context, route core.Route) []core.Rout
 		driver, err := d.host.Traffic(t.Driver, t.Name)
 		var o sdk.Observation
 		if err == nil {
-			o, err = driver.Observe(ctx, route.Name)
+			o, err = driver.Observe(ctx, route.DataPlaneID())
 		}
 		if err != nil {
 			seen.Failure = err.Error()

@@ -107,7 +107,7 @@ func InstanceSpec(cluster string, generation uint64, i core.Instance, r core.Rev
 // Route converts the desired state of a route.
 func Route(r core.Route) sdk.Route {
 	out := sdk.Route{
-		ID: r.Name, Generation: r.Generation, Listen: r.Spec.Listen, Protocol: sdk.Protocol(r.Spec.Protocol),
+		ID: r.DataPlaneID(), Generation: r.Generation, Listen: r.Spec.Listen, Protocol: sdk.Protocol(r.Spec.Protocol),
 		Host: r.Spec.Host, Path: r.Spec.Path, Drain: r.Spec.Drain.Std(), Config: r.Spec.Config,
 	}
 	if r.Spec.TLS != nil {

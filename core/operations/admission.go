@@ -36,6 +36,11 @@ type proposal struct {
 	verdicts []core.PolicyVerdict
 	// unknown has, by service, why it is not known whether it has vulnerabilities.
 	unknown map[string]string
+
+	declaredEnvironments []core.DeclaredEnvironment
+	// warnings has, by service, what checkRoutes has found. givers are the services that give an address to another one.
+	warnings map[string][]string
+	givers   []string
 }
 
 // proposed is a service after the change, with one of its revisions.
@@ -53,6 +58,7 @@ type proposed struct {
 // proposalOf makes the proposal of a declared set and its plan.
 func proposalOf(by verb, requester requester, set core.Set, plan *core.Plan) *proposal {
 	p := &proposal{by: by, requester: requester, configs: set.Configs, secrets: set.Secrets, services: make([]proposed, len(set.Services))}
+	p.declaredEnvironments = set.Environments
 	for i := range set.Services {
 		d, sp := &set.Services[i], &plan.Services[i]
 		p.services[i] = proposed{name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch}
@@ -81,6 +87,7 @@ var rules = []rule{
 	checkLevel,
 	checkSize,
 	checkRoutes,
+	checkCopies,
 	checkEmpty,
 	checkTasks,
 	checkHealthCommands,

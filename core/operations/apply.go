@@ -100,7 +100,7 @@ func (o *Operations) applyIn(
 	found.put(tx, &set)
 	w := planning.NewWriter(o.now())
 	together := joined.begin(tx, w)
-	for i := range set.Services {
+	for _, i := range asked.order() {
 		start := rollout.Start{Kind: core.RolloutDeploy, Reason: reason, Author: meta.Principal, Environment: together[set.Services[i].Name]}
 		begun, err := applyService(w, tx, &set.Services[i], &plan.Services[i], set.Configs, start)
 		if err != nil {

@@ -22,10 +22,12 @@ type requester struct {
 	principal string
 	role      core.AccessRole
 	reason    string
+	caller    identity.Caller
 }
 
 func requesterOf(ctx context.Context, meta core.Meta) requester {
-	return requester{principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: identity.CallerOf(ctx).Role, reason: meta.Reason}
+	caller := identity.CallerOf(ctx)
+	return requester{principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller}
 }
 
 // checkPolicies evaluates the policies in force. A plan gets the verdicts; other changes are refused if a policy denies them. Replacing and moving
@@ -137,6 +139,7 @@ func (p *proposal) changed(r state.Reader, s *proposed, at time.Time) compliance
 
 // addVerdicts adds the verdicts of policies to a plan.
 func (p *proposal) addVerdicts(plan *core.Plan) {
+	p.addWarnings(plan)
 	for i := range plan.Services {
 		sp := &plan.Services[i]
 		if reason := p.unknown[sp.Service]; reason != "" {

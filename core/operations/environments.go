@@ -154,10 +154,15 @@ func mayChangeEnvironment(ctx context.Context, r state.Reader, is *core.Environm
 	}
 	was, exists := state.Environments.Get(r, is.Name)
 	changed := !exists || !slices.Equal(was.Services, is.Services) || was.PreviewHost != is.PreviewHost
-	for _, service := range slices.Concat(was.Services, is.Services) {
-		if (changed || rolls[service]) && !caller.MayChange(service) {
+	for _, service := range slices.Concat(was.Services, is.AllServices()) {
+		if changed && !caller.MayChange(service) || rolls[service] && !mayChangeOrOwns(r, caller, service) {
 			return core.Errorf(core.CodeDenied, "%s may not change the service %q, which would change together with environment %q", caller.Principal, service, is.Name).
 				WithObject(core.KindEnvironment, is.Name).WithHint("an administrator can give you a token that names all services of the environment")
+		}
+		if !slices.Contains(is.AllServices(), service) {
+			if err := mayDetach(r, caller, service); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -295,12 +300,14 @@ func rejoin(tx *state.Tx, w *planning.Writer, service string, number int) {
 
 // leaveEnvironment removes a deleted service from its environment. An environment without services is removed.
 func leaveEnvironment(tx *state.Tx, service string) {
+	revokeInherited(tx, service)
+	isDeleted := func(s string) bool { return s == service }
 	for name, is := range state.Environments.All(tx) {
-		if !slices.Contains(is.Services, service) {
+		if !slices.Contains(is.AllServices(), service) {
 			continue
 		}
-		is.Services = slices.DeleteFunc(slices.Clone(is.Services), func(s string) bool { return s == service })
-		if len(is.Services) == 0 {
+		is.Services, is.Own = slices.DeleteFunc(slices.Clone(is.Services), isDeleted), slices.DeleteFunc(slices.Clone(is.Own), isDeleted)
+		if len(is.AllServices()) == 0 {
 			state.Environments.Delete(tx, name)
 		} else {
 			state.Environments.Put(tx, name, is)
@@ -326,8 +333,11 @@ func (o *Operations) RemoveEnvironment(ctx context.Context, meta core.Meta, name
 			return errNoEnvironment(name)
 		}
 		all := map[string]bool{}
-		for _, service := range is.Services {
+		for _, service := range is.AllServices() {
 			all[service] = true
+			if err := mayDetach(tx, identity.CallerOf(ctx), service); err != nil && !services {
+				return err
+			}
 		}
 		if err := mayChangeEnvironment(ctx, tx, &is, all); err != nil {
 			return err
@@ -338,9 +348,9 @@ func (o *Operations) RemoveEnvironment(ctx context.Context, meta core.Meta, name
 					WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
 			}
 		}
-		for _, service := range is.Services {
+		for _, service := range is.AllServices() {
 			for _, caller := range planning.Callers(tx, service) {
-				if services && !slices.Contains(is.Services, caller) {
+				if services && !all[caller] {
 					return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q", caller, service, name).
 						WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
 				}

@@ -347,7 +347,7 @@ func maySet(ctx context.Context, r state.Reader, name string, services []string)
 		return err.WithHint("name them: -service SERVICE")
 	}
 	for _, service := range all {
-		if !caller.MayChange(service) {
+		if !mayChangeOrOwns(r, caller, service) {
 			return core.Errorf(core.CodeDenied, "%s may not set the secret %q, which is for the service %q", caller.Principal, name, service).
 				WithObject(core.KindSecret, name).WithHint("an operator sets it")
 		}

@@ -75,6 +75,9 @@ func (o *Operations) RunTask(ctx context.Context, meta core.Meta, service, task 
 			return core.Errorf(core.CodeNotFound, "the serving revision %d of service %q has no task %q", rev.Number, service, task).
 				WithObject(core.KindTask, core.TaskID(service, task)).WithHint("`instar task list %s` lists them", service)
 		}
+		if err := checkTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
+			return err
+		}
 		for _, other := range state.TaskRuns.By(tx, state.ByService, service) {
 			if other.Task == task && !other.State.Over() {
 				return core.Errorf(core.CodeConflict, "task %q of service %q runs already: %s", task, service, other.Run).WithObject(core.KindTaskRun, other.ID()).

@@ -74,7 +74,7 @@ func (w *Writer) RemoveEnvironment(tx *state.Tx, is *core.Environment, services 
 	if !services {
 		return
 	}
-	for _, name := range is.Services {
+	for _, name := range is.AllServices() {
 		if view, exists := View(tx, name, tx.Seq()); exists && !view.Service.Deleting {
 			w.Advance(tx, view, rollout.Delete(view, w.Now))
 		}
@@ -87,7 +87,7 @@ func (w *Writer) RemoveEnvironment(tx *state.Tx, is *core.Environment, services 
 // removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names get neither. Volumes that
 // are older than the copy, or belong to a service that was added under another name, stay.
 func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
-	isMember := func(service string) bool { return slices.Contains(is.Services, service) }
+	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
 	for id, volume := range state.Volumes.All(tx) {
 		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() && !volume.Created.Before(is.Created) {
 			volume.Removed = volume.Number

@@ -53,6 +53,7 @@ func ViewWith(r state.Reader, name string, seq uint64, instances func(expected i
 		v.Routes = append(v.Routes, with)
 	}
 	v.PreviewHost = previewHostOf(r, name)
+	v.Handover = readHandover(r, &v)
 	v.Link, v.Awaits, v.Pins = linkOf(r, name), awaited(r, &v), pinsOf(r, &v)
 	if scaling, ok := state.Scalings.Get(r, name); ok {
 		v.Scaling = &scaling

@@ -115,6 +115,7 @@ func (w *Writer) Advance(tx *state.Tx, view rollout.View, change rollout.Change)
 	w.writeChange(tx, &view, &change)
 	view = view.With(change)
 	view.Awaits = awaitedAfter(&view, &change)
+	view.Handover = readHandover(tx, &view) // for the revision that the change adds
 	d := rollout.Plan(view, w.Now)
 	w.Write(tx, &view, &d)
 	switch {

@@ -85,10 +85,10 @@ func (p *planner) latestGeneration() uint64 {
 
 // isUnrouted reports whether no data plane can have an instance: it was never in a route.
 func (p *planner) isUnrouted(i int) bool {
-	if len(p.v.Routes) == 0 {
-		return true
-	}
 	inst := &p.v.Instances[i]
+	if len(p.v.Routes) == 0 {
+		return p.servedHeldRoute(inst) == nil
+	}
 	_, listed := p.listed[inst.ID]
 	return !listed && inst.Left == 0 && !inst.Status.Healthy && !inst.Status.Verified
 }
@@ -122,6 +122,9 @@ func (p *planner) drainLag(inst *Instance) string {
 	deadline := inst.Drain.Add(p.drainTimeout(inst))
 	late := !p.now.Before(deadline)
 	why := ""
+	if held := p.servedHeldRoute(inst); held != nil && !late {
+		why = "requests may be in flight at route " + held.Name + ", which service " + held.Service + " has taken over"
+	}
 	for i := range p.v.Routes {
 		route := &p.v.Routes[i]
 		targets := p.v.targetsOf(&route.Spec)

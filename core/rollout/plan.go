@@ -48,6 +48,8 @@ type planner struct {
 	reached        core.CommonPoint // the common point of the environment at which the rollout waits; 0: none
 	budget         *budget          // how many instances a rolling step may still create; nil: no limit
 
+	predecessors map[string]*core.Route // by the name of a desired route: the stored route that it replaces
+
 	out     Decision
 	entered []core.PhaseEntry // the phases that this Plan entered
 	waits   []string

@@ -26,6 +26,13 @@ func (p *planner) planRoutes(roles map[int]role) {
 			route.Generation = max(route.Generation, old.Generation)
 			p.markUnlisted(&old.Route, &route)
 		}
+		if predecessor := p.predecessors[name]; predecessor != nil {
+			route.Generation = max(route.Generation, predecessor.Generation)
+			p.markUnlisted(predecessor, &route)
+			if predecessor.Name != name {
+				p.out.RemoveRoutes = append(p.out.RemoveRoutes, predecessor.Name)
+			}
+		}
 		route.Generation++
 		p.out.Routes = append(p.out.Routes, route)
 	}
@@ -107,6 +114,10 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 		}
 	}
 	for name, route := range desired {
+		if p.isWithheld(&route.Spec) {
+			delete(desired, name)
+			continue
+		}
 		route.Pools = p.setWeights(route.Pools, roles)
 		route.Hold = p.holdOf(&route)
 		route.Sticky = p.stickyOf(&route)
@@ -115,17 +126,31 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 	for _, route := range slices.Concat(p.pinnedLinks(), p.previewRoutes(roles, desired)) {
 		desired[route.Name] = route
 	}
+	p.assignPlaneIDs(desired)
+	p.clearListeners(desired)
+	p.addUndeclared(desired)
+	return desired
+}
+
+// addUndeclared adds the stored routes that no revision with pools declares: as removed, unless callers or another service need them.
+func (p *planner) addUndeclared(desired map[string]core.Route) {
 	for i := range p.v.Routes {
 		route := p.v.Routes[i].Route
-		if _, found := desired[route.Name]; !found {
-			route.Pools, route.Removed = nil, true
-			if p.keepsLink(&route) {
-				route.Removed, route.Spec.Link, route.Hold = false, p.v.Link, p.holdOf(&route)
-			}
-			desired[route.Name] = route
+		if _, found := desired[route.Name]; found || p.isReplaced(route.Name) {
+			continue
 		}
+		switch heir := p.awaitedHeir(&route); {
+		case heir != "":
+			p.wait("service %s takes over the address of route %s", heir, route.Name)
+			p.wakeAt(p.now.Add(awaitEvery))
+		case p.keepsLink(&route):
+			route.Pools = nil
+			route.Removed, route.Spec.Link, route.Hold = false, p.v.Link, p.holdOf(&route)
+		default:
+			route.Pools, route.Removed = nil, true
+		}
+		desired[route.Name] = route
 	}
-	return desired
 }
 
 // stickyOf keeps clients at the new revision until the switch, if it declares that.
@@ -262,6 +287,9 @@ func (p *planner) routesLag() string {
 		}
 		if lag := p.routeLag(old); lag != "" {
 			return lag
+		}
+		if heir := p.awaitedHeir(&route); heir != "" && p.v.routeSpec(p.service.Active, name) == nil {
+			return "service " + heir + " has not taken over route " + name + " yet"
 		}
 	}
 	return ""

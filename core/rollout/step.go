@@ -41,6 +41,13 @@ func (p *planner) runStep() (entered bool) {
 // enterNext enters the phase of the next step. After the last step the rollout has succeeded.
 func (p *planner) enterNext(r *core.Rollout, note string) bool {
 	i := p.nextStep(r)
+	if why := p.keptAddress(r); why != "" && i < len(r.Steps) && r.Steps[i].Phase == core.RolloutSwitching {
+		if p.now.After(r.Started) {
+			return p.fail(r, &core.Failure{Message: why})
+		}
+		p.wakeAt(p.now.Add(awaitEvery)) // the transaction that begins the rollout may still change the other service
+		return false
+	}
 	if !p.mayLeave(r, i) {
 		return false
 	}
@@ -86,6 +93,11 @@ func enterPhase(r *core.Rollout, phase core.RolloutPhase, note string, now time.
 // provision runs the tasks before_start, and waits until the first instances of the new revision run.
 func (p *planner) provision(r *core.Rollout) (entered bool) {
 	if p.awaitServices(r) {
+		return false
+	}
+	if waits, failure := p.awaitHeirs(r); failure != nil {
+		return p.fail(r, failure)
+	} else if waits {
 		return false
 	}
 	if ok, failed := p.checkBeforeSwitch(r); !ok {
@@ -145,7 +157,9 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 	if !p.isPreviewInEffect(r) {
 		return false
 	}
-	if p.needsPreview(r) {
+	if p.needsPreview(r) && p.hasWithheldSmoke(r) {
+		note += ", no smoke checks: a route gets its address only at the switch"
+	} else if p.needsPreview(r) {
 		passed, complete, failure := p.smokeResults(r)
 		if failure != nil {
 			return p.fail(r, failure)

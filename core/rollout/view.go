@@ -29,6 +29,8 @@ type View struct {
 	Link *core.Link
 	// PreviewHost is the host name at which the environment shows new revisions; empty: none.
 	PreviewHost string
+	// Handover is nil while the cluster cannot pass an address from one route to another.
+	Handover *Handover
 	// Pins are the revisions that other services of the environment call, with these.
 	Pins map[int]*core.Link
 	// Awaits says which services must serve before the first instances of this one start.

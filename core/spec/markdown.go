@@ -59,6 +59,9 @@ func PlanMarkdown(plan *core.Plan, prunes []string) string {
 		if e.Action != core.ActionNone || len(e.Switches) > 0 {
 			lines = appendDiff(lines, fmt.Sprintf("environment %q switches %s", e.Environment, cmp.Or(strings.Join(e.Switches, ", "), "no service")), e.Diff)
 		}
+		for _, warning := range e.Warnings {
+			lines = append(lines, fmt.Sprintf("! environment %q: %s", e.Environment, warning))
+		}
 	}
 	for i := range plan.Services {
 		lines = appendServicePlan(lines, &plan.Services[i])

@@ -221,33 +221,16 @@ func splitListen(listen string) (host, port string, ok bool) {
 }
 
 // RouteConflict returns why two routes cannot exist on the same traffic target, or "" if they can.
-func RouteConflict(a, b *core.RouteSpec) string {
-	if a.Driver != b.Driver || a.Target != b.Target && a.Target != "" && b.Target != "" {
-		return ""
-	}
-	hostA, portA, _ := splitListen(a.Listen)
-	hostB, portB, _ := splitListen(b.Listen)
-	if portA != portB {
-		return ""
-	}
-	if hostA != hostB {
-		if wildcard(hostA) || wildcard(hostB) {
-			return fmt.Sprintf("the listeners %s and %s overlap; use the same address in both routes", a.Listen, b.Listen)
-		}
-		return ""
-	}
-	switch {
-	case a.Protocol != core.ProtocolHTTP || b.Protocol != core.ProtocolHTTP:
-		return fmt.Sprintf("both listen on %s, which only http routes can share", a.Listen)
-	case (a.TLS == nil) != (b.TLS == nil):
-		return fmt.Sprintf("either all routes on %s must have tls, or none", a.Listen)
-	case a.Host == b.Host && a.Path == b.Path:
-		return fmt.Sprintf("both match the same requests on %s: change the port, host or path of one", a.Listen)
-	}
-	return ""
-}
+func RouteConflict(a, b *core.RouteSpec) string { return a.Conflict(b) }
 
-func wildcard(host string) bool { return host == "" || host == "0.0.0.0" || host == "::" }
+// CheckHost returns a host name as routes store it, or an error if it is not valid.
+func CheckHost(host string) (string, error) {
+	normal := normalHost(host)
+	if !validHost(normal) {
+		return "", core.Errorf(core.CodeInvalid, "%q is not a valid host", host).WithHint("write one name without port and wildcard: shop.example")
+	}
+	return normal, nil
+}
 
 func (f *flattener) route(at string, r *core.RouteSpec) {
 	f.word(at+".driver", r.Driver)

@@ -26,7 +26,7 @@ func (c *Collector) passLatencies(ctx context.Context, at time.Time) {
 	next, compared := map[counterKey]latencies{}, map[string]bool{}
 	sent := map[string]map[int]*measure.Histogram{}
 	targets := c.cfg.Drivers.Targets()
-	for name, route := range state.Routes.All(view) {
+	for _, route := range state.Routes.All(view) {
 		is, known := compared[route.Service]
 		if !known {
 			is = isCompared(view, route.Service)
@@ -37,7 +37,7 @@ func (c *Collector) passLatencies(ctx context.Context, at time.Time) {
 		}
 		for _, t := range targets {
 			if t.Kind == core.DriverTraffic && route.Spec.IsCarriedBy(t.Driver, t.Name) && c.isOurs(view, &t) {
-				c.countLatencies(ctx, view, routeKey{t.Driver, t.Name, name}, next, sent)
+				c.countLatencies(ctx, view, routeKey{t.Driver, t.Name, route.DataPlaneID()}, next, sent)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ const (
 	observers = 2
 )
 
-// routeKey identifies a route at a target of this node.
+// routeKey identifies a route at a target of this node, by its id in the data plane.
 type routeKey struct{ driver, target, route string }
 
 // counterKey identifies an endpoint of such a route. If the address of an instance changes, data planes treat it as
@@ -63,9 +63,9 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 				}
 			})
 		}
-		for name, route := range state.Routes.All(view) {
+		for _, route := range state.Routes.All(view) {
 			if !route.IsChallenge() && route.Spec.IsCarriedBy(t.Driver, t.Name) {
-				key := routeKey{t.Driver, t.Name, name}
+				key := routeKey{t.Driver, t.Name, route.DataPlaneID()}
 				carried[key] = true
 				routes <- key
 			}
