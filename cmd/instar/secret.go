@@ -88,7 +88,8 @@ func (u *ui) secretServices(c *cli.Context, known *core.SecretView) ([]string, e
 	if s.ServicesBy != "" {
 		who = "the deployer " + table.Clean(s.ServicesBy)
 	}
-	question := fmt.Sprintf("The value of %s will be open to the services %s, which %s has chosen. Set it?", s.Name, strings.Join(s.Services, ", "), who)
+	question := fmt.Sprintf("The value of %s will be open to the services %s, which %s has chosen. Set it?",
+		s.Name, strings.Join(s.Services, ", "), who)
 	return s.Services, u.agreed(c, question)
 }
 
@@ -191,7 +192,8 @@ func (u *ui) secretList(c *cli.Context, api *client.Client) error {
 		}
 		for i := range items {
 			for _, use := range items[i].Outdated {
-				say(u.out, "%s service %s serves value %d of %s, but the newest is value %d\n", u.style.Warn("!"), use.Service, use.Value, use.Secret, use.Newest)
+				say(u.out, "%s service %s serves value %d of %s, but the newest is value %d\n",
+					u.style.Warn("!"), use.Service, use.Value, use.Secret, use.Newest)
 			}
 		}
 		return nil

@@ -38,7 +38,9 @@ func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPla
 }
 
 // hasChanges reports whether the service must be applied for its own sake. It adds the errors and warnings of its plan to resp.
-func (r *serviceResource) hasChanges(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, planned *serviceModel) bool {
+func (r *serviceResource) hasChanges(
+	ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, planned *serviceModel,
+) bool {
 	if _, err := planned.waitLimit(); err != nil {
 		resp.Diagnostics.AddAttributeError(path.Root("timeout"), "The timeout is not valid", err.Error())
 		return false

@@ -34,8 +34,8 @@ func (s *server) registerRebalance(api huma.API) {
 		},
 		) (*output[core.Rebalance], error) {
 			if caller := readerOf(ctx); caller.LimitReads && !caller.readsAll(in.Service) {
-				return nil, s.problem(ctx, core.Errorf(core.CodeDenied, "%s may plan a rebalance only of %s", caller.Principal, servicesOf(caller.Caller)).
-					WithHint("name services of your token: instar service rebalance NAME…"))
+				err := core.Errorf(core.CodeDenied, "%s may plan a rebalance only of %s", caller.Principal, servicesOf(caller.Caller))
+				return nil, s.problem(ctx, err.WithHint("name services of your token: instar service rebalance NAME…"))
 			}
 			plan, err := s.Operations.PlanRebalance(in.Service)
 			if err != nil {
