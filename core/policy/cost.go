@@ -114,6 +114,7 @@ func (i *input) countElements() int {
 	for _, s := range []*State{&i.service.Declared, i.service.Previous} {
 		if s != nil {
 			n += len(s.Spec.Env) + len(s.Spec.Ports) + len(s.Spec.Mounts) + len(s.Spec.Health) + len(s.Spec.Routes) + len(s.Spec.Constraints)
+			n += len(s.Spec.Volumes) + len(s.Spec.Secrets) + len(s.Spec.Tasks) + len(s.Spec.Calls)
 		}
 	}
 	return n

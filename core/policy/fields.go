@@ -109,6 +109,22 @@ var (
 		text("digest", "of its content", func(m *core.Mount) string { return string(m.Digest) }),
 		text("path", "where it is", func(m *core.Mount) string { return m.Path }),
 	)
+	volumeKind = known.define("volume", "A directory that outlives instances.",
+		text("name", "", func(v *core.VolumeSpec) string { return v.Name }),
+		text("path", "where instances find it", func(v *core.VolumeSpec) string { return v.Path }),
+		text("source", "a directory of the node, or `engine:NAME`; empty: instar manages it", func(v *core.VolumeSpec) string { return v.Source }),
+		flag("read_only", "", func(v *core.VolumeSpec) bool { return v.ReadOnly }),
+		flag("shared", "", func(v *core.VolumeSpec) bool { return v.Shared }),
+		flag("snapshot", "whether each rollout takes a snapshot", func(v *core.VolumeSpec) bool { return v.Snapshot }),
+	)
+	taskKind = known.define("task", "A task of the service.",
+		text("name", "", func(t *core.TaskSpec) string { return t.Name }),
+		text("when", "`before_start`, `before_switch`, …; empty: rollouts do not run it", func(t *core.TaskSpec) string { return string(t.When) }),
+		text("schedule", "`0 3 * * *`; empty: none", func(t *core.TaskSpec) string { return t.Schedule }),
+		texts("command", "empty: the command of the instances", func(t *core.TaskSpec) []string { return t.Command }),
+		length("timeout", "of one attempt", func(t *core.TaskSpec) core.Duration { return t.Timeout }),
+		number("retries", "", func(t *core.TaskSpec) int { return t.Retries }),
+	)
 	healthKind = known.define("health", "A health check.",
 		text("type", "`http`, `tcp` or `command`", func(h *core.HealthCheck) string { return string(h.Type) }),
 		text("port", "name of the port", func(h *core.HealthCheck) string { return h.Port }),
@@ -169,6 +185,10 @@ var (
 		list("env", "sorted by name", envKind, (*stateSource).env),
 		list("ports", "sorted by name", portKind, func(s *stateSource) []core.Port { return s.Spec.Ports }),
 		list("mounts", "sorted by path", mountKind, func(s *stateSource) []core.Mount { return s.Spec.Mounts }),
+		list("volumes", "sorted by name", volumeKind, func(s *stateSource) []core.VolumeSpec { return s.Spec.Volumes }),
+		texts("secrets", "names of the secrets that it uses, sorted", (*stateSource).secrets),
+		list("tasks", "in the order declared", taskKind, func(s *stateSource) []core.TaskSpec { return s.Spec.Tasks }),
+		texts("calls", "names of the services whose addresses it uses, sorted", (*stateSource).calls),
 		list("health", "in the order declared", healthKind, func(s *stateSource) []core.HealthCheck { return s.Spec.Health }),
 		list("routes", "sorted by name", routeKind, func(s *stateSource) []core.RouteSpec { return s.Spec.Routes }),
 		part("rollout", "", rolloutKind, func(s *stateSource) *core.RolloutSpec { return &s.Spec.Rollout }),
@@ -209,6 +229,20 @@ var variables = []variable{
 type stateSource struct {
 	*State
 	name string
+}
+
+func (s *stateSource) secrets() (names []string) {
+	for _, pin := range s.Spec.Secrets {
+		names = append(names, pin.Name)
+	}
+	return names
+}
+
+func (s *stateSource) calls() (names []string) {
+	for _, call := range s.Spec.Calls {
+		names = append(names, call.Service)
+	}
+	return names
 }
 
 type envSource struct{ name, value string }
