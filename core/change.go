@@ -29,6 +29,8 @@ type Declared struct {
 	// Scale.
 	Patch   *PatchSpec `json:"patch,omitempty"`
 	NoPatch bool       `json:"no_patch,omitempty"`
+	// StartWithout names the data without which the service may start: see WithoutVolume. It is not stored.
+	StartWithout []string `json:"start_without,omitempty"`
 }
 
 // Action is what a plan does with a service.
@@ -127,6 +129,8 @@ type Applied struct {
 	Revision int `json:"revision,omitempty"`
 	// Note explains in a sentence why nothing had to change; empty if something had to.
 	Note string `json:"note,omitempty"`
+	// Restore is the restore of volumes that belongs to a rollback; nil: the data does not change.
+	Restore *VolumeRestore `json:"restore,omitempty"`
 	// Policies are those that the change violates, but that do not refuse it.
 	Policies []PolicyVerdict `json:"policies,omitempty"`
 }

@@ -124,6 +124,8 @@ type Drain struct {
 	Since  time.Time `json:"since"`
 	By     string    `json:"by"`
 	Reason string    `json:"reason,omitempty"`
+	// Interrupt: instances that cannot move are stopped after the others have left. Since level 8.
+	Interrupt bool `json:"interrupt,omitempty"`
 }
 
 // NodeStatus is a node's state as the leader sees it. Only changes are written.

@@ -31,6 +31,8 @@ type Node struct {
 	Unreached map[string]string `json:"unreached,omitempty"`
 	// Scans: a scanner is installed, which makes bills of materials.
 	Scans bool `json:"scans,omitempty"`
+	// VolumeProblems are about the sources of volumes of running instances, sorted by volume.
+	VolumeProblems []VolumeProblem `json:"volume_problems,omitempty"`
 }
 
 // Target is one configured driver on a node.

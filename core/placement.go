@@ -41,4 +41,5 @@ type DrainLeft struct {
 	Instances int    `json:"instances"`
 	Ending    int    `json:"ending"`            // how many of them drain or end already
 	Waiting   string `json:"waiting,omitempty"` // what the service waits for, as a sentence
+	Pinned    string `json:"pinned,omitempty"`  // why its instances cannot leave the node; empty: they can
 }

@@ -46,6 +46,16 @@ func (v *VolumeSpec) EngineName() string {
 // IsExclusive reports whether two instances must not use the volume at the same time.
 func (v *VolumeSpec) IsExclusive() bool { return !v.ReadOnly && !v.Shared }
 
+// ContainsSource reports whether a source is the same as parent, or a directory below it. It does not resolve symbolic links.
+func ContainsSource(parent, source string) bool {
+	return source == parent || strings.HasPrefix(parent, "/") && strings.HasPrefix(source, strings.TrimSuffix(parent, "/")+"/")
+}
+
+// SourcesOverlap reports whether two sources have files in common. It does not resolve symbolic links.
+func SourcesOverlap(a, b string) bool {
+	return a != "" && b != "" && (ContainsSource(a, b) || ContainsSource(b, a))
+}
+
 // StaysOnNode reports whether the data of the volume exists on one node only.
 func (v *VolumeSpec) StaysOnNode() bool { return v.Source == "" || v.IsExclusive() }
 
@@ -63,6 +73,46 @@ type Volume struct {
 	Created time.Time `json:"created"`
 	// Restored: its first data on this node comes from a snapshot. So it never starts empty, also if that restore fails.
 	Restored bool `json:"restored,omitempty"`
+	// Path is where the latest instance has found the volume. It helps to recognise a renamed service. Empty: unknown.
+	Path string `json:"path,omitempty"`
+	// RenamedTo is the id of the volume that has the data now. No instance creates this one again. Since level 8.
+	RenamedTo string `json:"renamed_to,omitempty"`
+	// Former is set if the volume was renamed. Its node moves the directory. Since level 8.
+	Former *VolumeHistory `json:"former,omitempty"`
+}
+
+// VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has moved it.
+type VolumeHistory struct {
+	Names []VolumeName `json:"names"`
+}
+
+// VolumeName identifies the directory of a volume on its node.
+type VolumeName struct {
+	Service string `json:"service"`
+	Name    string `json:"name"`
+	Number  int    `json:"number"`
+}
+
+// FormerNames returns the earlier names of the volume, the oldest first.
+func (v *Volume) FormerNames() []VolumeName {
+	if v.Former == nil {
+		return nil
+	}
+	return v.Former.Names
+}
+
+// The prefixes of the entries of Declared.StartWithout, and the entry that matches everything.
+const (
+	WithoutVolume = "volume:" // the id of a volume that instar manages
+	WithoutSource = "source:" // the source of a volume
+	WithoutPath   = "path:"   // the path at which the service has found a volume
+	WithoutAny    = "*"
+)
+
+// VolumeProblem is a node's report about the source of a volume that an instance uses.
+type VolumeProblem struct {
+	Volume  string `json:"volume"` // its id
+	Message string `json:"message"`
 }
 
 // VolumeID is the id of a volume object: "redis/data".

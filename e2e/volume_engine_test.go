@@ -27,6 +27,7 @@ service "shop" {
   compute "docker" { command = [":8080", "/data/ledger"] }
   port "http" { number = 8080 }
   env = { VERSION = var.version }
+  start_without = ["source:engine:sales"]
   volume "data" {
     path   = "/data"
     source = "engine:${var.volume}"

@@ -18,10 +18,12 @@ func (u *ui) nodeDrainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "drain", Usage: "move the instances of a node to other nodes", ArgsUsage: "NODE",
 		Description: "The node gets no new instances. Each of its instances serves until a replacement on another node does.\n" +
+			"An instance that cannot move, for example because of its volume, goes on running unless you give -interrupt.\n" +
 			"The node stays a member of the cluster, and its proxies keep working.\n\nExample:\n  instar node drain n2 -reason \"new disks\" -wait",
 		Flags: []cli.Flag{
 			reasonFlag(),
 			&cli.BoolFlag{Name: "undo", Usage: "let the node take instances again"},
+			&cli.BoolFlag{Name: "interrupt", Usage: "stop the instances that cannot move, after the others have left; -undo starts them again"},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until the node has no instances"},
 			&cli.DurationFlag{Name: "timeout", Usage: "with -wait: how long to wait (exit code 3)", Value: 30 * time.Minute},
 		},
@@ -33,6 +35,9 @@ func (u *ui) nodeDrain(c *cli.Context, api *client.Client, node string) error {
 	if c.Bool("undo") && c.Bool("wait") {
 		return usage("-undo takes effect at once, so -wait does not go with it")
 	}
+	if c.Bool("undo") && c.Bool("interrupt") {
+		return usage("-undo ends the drain, so -interrupt does not go with it")
+	}
 	write := writeOptions(c)
 	if c.Bool("undo") {
 		a, err := api.UndrainNode(c.Context, write, node)
@@ -41,7 +46,11 @@ func (u *ui) nodeDrain(c *cli.Context, api *client.Client, node string) error {
 		}
 		return u.show(c, a, func() error { say(u.out, "node %s takes instances again\n", node); return nil })
 	}
-	a, err := api.DrainNode(c.Context, write, node)
+	drain := api.DrainNode
+	if c.Bool("interrupt") {
+		drain = api.InterruptNode
+	}
+	a, err := drain(c.Context, write, node)
 	if err != nil {
 		return err
 	}
@@ -109,6 +118,12 @@ func drainText(v *core.DrainView) string {
 		var notes []string
 		if l.Ending > 0 {
 			notes = append(notes, fmt.Sprintf("%d stopping", l.Ending))
+		}
+		switch {
+		case l.Pinned != "" && v.Drain != nil && v.Drain.Interrupt:
+			notes = append(notes, "cannot move, and stops after the others")
+		case l.Pinned != "":
+			notes = append(notes, "cannot move, as "+table.Clean(l.Pinned)+"; -interrupt stops it")
 		}
 		if l.Waiting != "" {
 			notes = append(notes, table.Clean(l.Waiting))

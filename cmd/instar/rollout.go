@@ -152,14 +152,18 @@ func (u *ui) rollback(c *cli.Context, api *client.Client, name string) error {
 	if to := c.Int("to"); to < 0 || to == 0 && c.IsSet("to") {
 		return usage("-to %d is not a revision number", to).withHint("instar service history %s lists them", name)
 	}
-	rollback := api.Rollback
 	if c.Bool("restore-data") {
-		rollback = api.RollbackWithData
+		return u.rollbackWithData(c, api, name)
 	}
-	a, err := rollback(c.Context, writeOptions(c), name, c.Int("to"))
+	a, err := api.Rollback(c.Context, writeOptions(c), name, c.Int("to"))
 	if err != nil {
 		return err
 	}
+	return u.rolledBack(c, api, a)
+}
+
+// rolledBack prints the result of a rollback, and follows its rollout.
+func (u *ui) rolledBack(c *cli.Context, api *client.Client, a core.Applied) error {
 	return u.applied(c, api, a, "rolled back", func(r *core.Rollout) int {
 		switch {
 		case a.Revision != 0:

@@ -12,7 +12,7 @@ import (
 )
 
 func (u *ui) volumeCommand() *cli.Command {
-	return &cli.Command{Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, remove", Subcommands: []*cli.Command{
+	return &cli.Command{Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, rename, remove", Subcommands: []*cli.Command{
 		{
 			Name: "list", Aliases: []string{"ls"}, Usage: "list volumes with their node and instances",
 			Description: "A volume stays when its service is deleted.\n\nExample:\n  instar volume list", Action: noArgument(u.volumeList),
@@ -26,6 +26,13 @@ func (u *ui) volumeCommand() *cli.Command {
 				"Example:\n  instar volume remove redis/data",
 			Flags:  []cli.Flag{yesFlag(), reasonFlag()},
 			Action: oneVolume(u.volumeRemove),
+		},
+		{
+			Name: "rename", Usage: "give the data of a volume to another name or another service", ArgsUsage: "SERVICE/VOLUME SERVICE/VOLUME",
+			Description: "Refuses while an instance uses the volume. Apply the declaration with the new name afterwards.\n\n" +
+				"Example:\n  instar service scale db 0 -wait\n  instar volume rename db/data postgres/data\n  instar apply postgres.hcl",
+			Flags:  []cli.Flag{yesFlag(), reasonFlag()},
+			Action: connected(u.volumeRename),
 		},
 		u.volumeSnapshotCommand(), u.volumeRestoreCommand(),
 	}}
@@ -73,12 +80,36 @@ func (u *ui) volumeTable(items []core.VolumeView) error {
 // oneVolume makes the action of a command that takes the id of a volume, SERVICE/VOLUME.
 func oneVolume(do func(c *cli.Context, api *client.Client, service, name string) error) cli.ActionFunc {
 	return oneArgument("volume", func(c *cli.Context, api *client.Client, id string) error {
-		service, name, ok := strings.Cut(id, "/")
-		if !ok || service == "" || name == "" {
-			return usage("%q is not the id of a volume", id).withHint("an id is SERVICE/VOLUME, for example redis/data; instar volume list shows them")
+		service, name, err := parseVolumeID(id)
+		if err != nil {
+			return err
 		}
 		return do(c, api, service, name)
 	})
+}
+
+func parseVolumeID(id string) (service, name string, err error) {
+	service, name, ok := strings.Cut(id, "/")
+	if !ok || service == "" || name == "" {
+		return "", "", usage("%q is not the id of a volume", id).withHint("an id is SERVICE/VOLUME, for example redis/data; instar volume list shows them")
+	}
+	return service, name, nil
+}
+
+func (u *ui) volumeRename(c *cli.Context, api *client.Client) error {
+	if c.NArg() != 2 {
+		return usage("expected two arguments (the old and the new id of the volume), got %d", c.NArg()).withHint("instar volume rename db/data postgres/data")
+	}
+	from, to := c.Args().First(), c.Args().Get(1)
+	service, name, err := parseVolumeID(from)
+	if err != nil {
+		return err
+	}
+	a, err := api.RenameVolume(c.Context, writeOptions(c), service, name, to)
+	if err != nil {
+		return err
+	}
+	return u.applied(c, api, a, fmt.Sprintf("volume %s is %s now; apply the declaration with that name", from, to), nil)
 }
 
 func (u *ui) volumeShow(c *cli.Context, api *client.Client, service, name string) error {

@@ -210,8 +210,26 @@ func (u *ui) volumeRestore(c *cli.Context) error {
 	return u.untilRestored(c, api, &r)
 }
 
-// untilRestored waits until data is back, and says so.
-func (u *ui) untilRestored(c *cli.Context, api *client.Client, r *core.VolumeRestore) error {
+// rollbackWithData rolls a service back with its data. It names the snapshot, and fails if the data does not come back.
+func (u *ui) rollbackWithData(c *cli.Context, api *client.Client, service string) error {
+	a, err := api.RollbackWithData(c.Context, writeOptions(c), service, c.Int("to"))
+	if err != nil {
+		return err
+	}
+	if r := a.Restore; r != nil && !machine(c) {
+		say(u.out, "restoring %s of %s from snapshot %s, which has the data of the switch\n", list(r.Volumes), service, r.Snapshot)
+		if r.Saved != "" {
+			say(u.out, "  the current data is saved first, as snapshot %s\n", r.Saved)
+		}
+	}
+	if err := u.rolledBack(c, api, a); err != nil || a.Restore == nil || c.Bool("detach") {
+		return err
+	}
+	return u.awaitRestore(c, api, a.Restore)
+}
+
+// awaitRestore waits until a restore is over, and updates r. It returns an error if the restore has failed.
+func (u *ui) awaitRestore(c *cli.Context, api *client.Client, r *core.VolumeRestore) error {
 	name := r.Name
 	if err := u.until(c, c.Duration("timeout"), func(ctx context.Context) (string, error) {
 		now, err := api.VolumeRestore(ctx, r.Service)
@@ -227,6 +245,14 @@ func (u *ui) untilRestored(c *cli.Context, api *client.Client, r *core.VolumeRes
 	}
 	if r.State == core.VolumeFailed {
 		return fmt.Errorf("the data of %s stays as it was: %s", r.Service, r.Failure)
+	}
+	return nil
+}
+
+// untilRestored waits until data is back, and says so.
+func (u *ui) untilRestored(c *cli.Context, api *client.Client, r *core.VolumeRestore) error {
+	if err := u.awaitRestore(c, api, r); err != nil {
+		return err
 	}
 	return u.show(c, r, func() error {
 		say(u.out, "%s the data of %s is that of snapshot %s\n", u.style.Good("✔"), r.Service, r.Snapshot)

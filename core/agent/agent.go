@@ -83,7 +83,9 @@ type Agent struct {
 	certificates certificates
 	challenges   challenges
 
-	volumeSync sync.Mutex // serialises removeVolumes
+	volumeSync     sync.Mutex                           // serialises removeVolumes and moveVolume
+	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
+	sourceProblems atomic.Pointer[[]core.VolumeProblem] // nil: not checked yet
 
 	currentSync sync.Mutex
 	currentAt   time.Time // the view was current at this time; guarded by currentSync
@@ -162,6 +164,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err := a.awaitApproval(ctx, watch); err != nil {
 		return err
 	}
+	sourcesChanged := make(chan struct{})
+	if a.cfg.Volumes.hasSources() {
+		a.adoptSources()
+		a.group.Go(func() { a.watchSources(ctx, sourcesChanged) })
+	}
 	a.syncTargets(ctx)
 	a.deletePartialSnapshots()
 	a.syncAll(ctx)
@@ -178,6 +185,8 @@ func (a *Agent) Run(ctx context.Context) error {
 		case <-a.cfg.Host.Changed():
 			a.syncTargets(ctx)
 			a.verifyRoutes()
+		case <-sourcesChanged:
+			a.publishNode(a.cfg.Host.Targets())
 		case <-moved:
 			a.publishNode(a.cfg.Host.Targets())
 			a.verifyRoutesOf(a.cfg.Relays.TakeMoved())

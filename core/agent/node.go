@@ -16,7 +16,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
 		Labels: maps.Clone(a.cfg.Labels), Targets: targets, Started: a.started, Key: a.cfg.Key,
-		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans != nil && a.cfg.Scans(),
+		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans != nil && a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	if a.cfg.Relays != nil {
 		node.Loopback, node.Relay, node.Unreached = a.cfg.Relays.Loopback(), a.cfg.Relays.Address(), a.cfg.Relays.Unreached()

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -23,6 +22,10 @@ type Volumes struct {
 	Dir      string   // has a directory for each volume: SERVICE/NAME/NUMBER; empty: this node can have none
 	Allow    []string // directories of the node that services may use, and "engine:NAME" or "engine:*"
 	Unpacker Unpacker // may be nil
+	// Reserved has sources that only the listed services may use. A name can end with *.
+	Reserved map[string][]string
+	DataDir  string // of instard, which services must not use; empty: only Dir
+	Fstab    string // the file with the mount points of the machine; empty: none
 }
 
 // Unpacker writes the snapshots of volumes that are in a restored snapshot of the cluster into the node's directory of volumes.
@@ -51,10 +54,13 @@ func (a *Agent) prepareVolumes(ctx context.Context, view *state.View, inst *core
 
 func (a *Agent) findSource(ctx context.Context, view *state.View, service string, v *core.VolumeSpec) (string, error) {
 	if v.Source != "" {
-		return a.cfg.Volumes.checkSource(v.Source)
+		return a.useSource(ctx, view, service, v)
 	}
 	vol, there := state.Volumes.Get(view, core.VolumeID(service, v.Name))
 	switch {
+	case vol.RenamedTo != "":
+		return "", sdk.NotFound("it was renamed, and its data is in %s. Declare that one, or rename it back: instar volume rename %s %s",
+			vol.RenamedTo, vol.RenamedTo, vol.ID())
 	case !there || !vol.Exists():
 		return "", sdk.Unavailable(0, "it is not in the store yet")
 	case vol.Node != a.cfg.Node:
@@ -64,7 +70,7 @@ func (a *Agent) findSource(ctx context.Context, view *state.View, service string
 	}
 	root := volumes.Dir(a.cfg.Volumes.Dir)
 	dir := root.Volume(service, v.Name, vol.Number)
-	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
+	if err := root.Prepare(service, v.Name); err != nil {
 		return "", err
 	}
 	if restore, there := state.VolumeRestores.Get(view, service); there && !restore.State.Over() && slices.Contains(restore.Volumes, v.Name) {
@@ -98,36 +104,9 @@ func createVolume(dir string, shared bool) error {
 	return errors.Join(os.Chmod(dir, mode), durable.SyncDir(filepath.Dir(dir))) // the mode is independent of the umask
 }
 
-// checkSource returns the source of a volume if services may use it: a directory of the node, with symbolic links resolved,
-// or a volume of the container engine.
-func (v *Volumes) checkSource(source string) (string, error) {
-	if strings.HasPrefix(source, core.EngineVolume) {
-		if slices.Contains(v.Allow, source) || slices.Contains(v.Allow, core.EngineVolume+"*") {
-			return source, nil
-		}
-		return "", v.errNotAllowed(source)
-	}
-	resolved, err := filepath.EvalSymlinks(source)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", sdk.NotFound("this node has no directory %s", source)
-	}
-	if err != nil {
-		return "", err
-	}
-	for _, dir := range v.Allow {
-		if root, err := filepath.EvalSymlinks(dir); err == nil && (resolved == root || strings.HasPrefix(resolved, strings.TrimSuffix(root, "/")+"/")) {
-			return resolved, nil
-		}
-	}
-	return "", v.errNotAllowed(source)
-}
-
-func (v *Volumes) errNotAllowed(source string) error {
-	return sdk.InvalidConfig("", "this node does not let services use %s; an administrator can allow it with volumes { allow = [%q] } in instard's configuration", source, source)
-}
-
 // removeVolumes deletes the directories of removed volumes. It compares numbers, which only increase. So it never deletes a
-// volume that was created later, even if the store was restored from a snapshot. It also updates the markers of the volumes.
+// volume that was created later, even if the store was restored from a snapshot. It also updates the markers of the volumes, and
+// moves the directories of renamed ones.
 func (a *Agent) removeVolumes() {
 	a.volumeSync.Lock()
 	defer a.volumeSync.Unlock()
@@ -135,7 +114,10 @@ func (a *Agent) removeVolumes() {
 		return
 	}
 	root := volumes.Dir(a.cfg.Volumes.Dir)
-	for id, vol := range state.Volumes.All(a.cfg.State.View()) {
+	view := a.cfg.State.View()
+	unmoved := a.moveVolumes(view)
+	a.forgetSources(view)
+	for id, vol := range state.Volumes.All(view) {
 		if err := root.UpdateMarkers(&vol); err != nil {
 			a.log.Warn("cannot record which volumes exist", "volume", id, "error", err)
 		}
@@ -146,7 +128,7 @@ func (a *Agent) removeVolumes() {
 		}
 		gone := slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 			n, err := strconv.Atoi(e.Name())
-			return err != nil || n > vol.Removed
+			return err != nil || n > vol.Removed || unmoved[core.VolumeName{Service: vol.Service, Name: vol.Name, Number: n}]
 		})
 		for _, e := range gone {
 			if removed := durable.RemoveTree(filepath.Join(folder, e.Name())); removed != nil {
@@ -159,4 +141,31 @@ func (a *Agent) removeVolumes() {
 			a.log.Warn("cannot delete the data of a removed volume", "volume", id, "error", err)
 		}
 	}
+}
+
+// moveVolumes moves the directories of renamed volumes. It returns their former names, under which data may still be.
+func (a *Agent) moveVolumes(view *state.View) map[core.VolumeName]bool {
+	former := map[core.VolumeName]bool{}
+	for id, vol := range state.Volumes.All(view) {
+		if !vol.Exists() || vol.Node != a.cfg.Node {
+			continue
+		}
+		for _, name := range vol.FormerNames() {
+			former[name] = true
+		}
+		if err := volumes.Dir(a.cfg.Volumes.Dir).Move(&vol); err != nil {
+			a.log.Warn("cannot move the data of a renamed volume", "volume", id, "error", err)
+		}
+	}
+	return former
+}
+
+// moveVolume moves the directory of a volume, if it was renamed.
+func (a *Agent) moveVolume(vol *core.Volume) error {
+	if vol.Former == nil {
+		return nil
+	}
+	a.volumeSync.Lock()
+	defer a.volumeSync.Unlock()
+	return volumes.Dir(a.cfg.Volumes.Dir).Move(vol)
 }

@@ -18,10 +18,13 @@ import (
 func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core.Volume) error {
 	dir := volumes.Dir(a.cfg.Volumes.Dir)
 	path := dir.Volume(vol.Service, vol.Name, vol.Number)
+	if err := a.moveVolume(vol); err != nil {
+		return sdk.NotFound("%w", err)
+	}
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !dir.WasCreated(vol) && !vol.Restored {
+	if !dir.WasCreated(vol) && !vol.Restored && vol.Former == nil {
 		if older, err := a.isOlderThanNode(ctx, view, vol); err != nil || !older {
 			return err
 		}
@@ -58,13 +61,14 @@ func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core
 // checkSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good snapshots.
 // The snapshot before a restore may be empty.
 func (a *Agent) checkSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
-	if s.PrecedesRestore() {
-		return nil
-	}
 	view := a.cfg.State.View()
 	for _, v := range s.Volumes {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))
-		if err := a.checkVolumeData(ctx, view, &vol); err != nil {
+		err := a.moveVolume(&vol)
+		if err == nil && !s.PrecedesRestore() {
+			err = a.checkVolumeData(ctx, view, &vol)
+		}
+		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
 	}

@@ -71,6 +71,7 @@ type Operations interface {
 	ReplaceInstance(ctx context.Context, meta core.Meta, instance string) (core.Applied, error)
 	Restart(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
 	DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error)
+	InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error)
 	RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error)
 	Checkpoints
 	Rebalancer

@@ -59,7 +59,7 @@ var rules = map[string]rule{
 	"open-session": sessionUsers, "session-output": sessionUsers, "session-input": sessionUsers,
 	"run-task": deploys, "cancel-task-run": deploys, "pause-task": deploys, "resume-task": deploys,
 	"override-scaling": deploys, "resume-scaling": deploys,
-	"list-volumes": everyone, "show-volume": everyone, "remove-volume": operates,
+	"list-volumes": everyone, "show-volume": everyone, "remove-volume": operates, "rename-volume": operates,
 	"list-environments": everyone, "show-environment": everyone, "rollback-environment": deploys, "copy-environment": deploys, "remove-environment": deploys,
 	"list-certificates": everyone, "show-certificate": everyone, "renew-host-certificate": operates,
 	"list-volume-snapshots": everyone, "show-volume-snapshot": everyone, "show-volume-restore": everyone,

@@ -14,14 +14,25 @@ type NodeInput struct {
 	Node string `path:"node" maxLength:"63"`
 }
 
+type drainInput struct {
+	WriteInput
+	NodeInput
+	Interrupt bool `query:"interrupt" doc:"Stop the instances that cannot move, after the others have left"`
+}
+
 func (s *server) registerDrain(api huma.API) {
 	type write struct {
 		WriteInput
 		NodeInput
 	}
 	huma.Register(api, op(http.MethodPost, "/v1/nodes/{node}/drain", "drain-node", "Drain a node: replace its instances on other nodes, and place no new ones on it"),
-		func(ctx context.Context, in *write) (*applied, error) {
-			a, err := s.Operations.DrainNode(ctx, s.meta(ctx, in.WriteInput, "node.drain"), in.Node, false)
+		func(ctx context.Context, in *drainInput) (*applied, error) {
+			meta := s.meta(ctx, in.WriteInput, "node.drain")
+			if in.Interrupt {
+				a, err := s.Operations.InterruptNode(ctx, meta, in.Node)
+				return s.applied(ctx, a, err)
+			}
+			a, err := s.Operations.DrainNode(ctx, meta, in.Node, false)
 			return s.applied(ctx, a, err)
 		})
 	huma.Register(api, op(http.MethodDelete, "/v1/nodes/{node}/drain", "undrain-node", "End the drain of a node"),

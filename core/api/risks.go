@@ -109,6 +109,7 @@ func (s *server) serviceRisks(v *state.View) []core.Risk {
 	}
 	out = append(out, slices.Concat(operations.CopyRisks(v, s.Now()), operations.RouteRisks(v, s.Now()))...)
 	out = append(out, s.certificateRisks(v)...)
+	out = append(out, volumeRisks(v)...)
 	out = append(out, sourceRisks(v)...)
 	out = append(out, taskRisks(v)...)
 	out = append(out, snapshotRisks(v)...)

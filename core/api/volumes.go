@@ -13,6 +13,7 @@ import (
 // Volumes has the commands on volumes.
 type Volumes interface {
 	RemoveVolume(ctx context.Context, meta core.Meta, id string) (core.Applied, error)
+	RenameVolume(ctx context.Context, meta core.Meta, id, to string) (core.Applied, error)
 	SaveVolumes(ctx context.Context, meta core.Meta, service string, names []string) (core.VolumeSnapshot, error)
 	RemoveVolumeSnapshot(ctx context.Context, meta core.Meta, service, name string) (core.Applied, error)
 	RestoreVolumes(ctx context.Context, meta core.Meta, service, snapshot string, names []string) (core.VolumeRestore, error)
@@ -25,7 +26,20 @@ type VolumeInput struct {
 	Volume string `path:"volume" maxLength:"63"`
 }
 
+type renameVolumeInput struct {
+	WriteInput
+	VolumeInput
+	Body struct {
+		To string `json:"to" maxLength:"127" doc:"The new id: SERVICE/VOLUME"`
+	}
+}
+
 func (s *server) registerVolumes(api huma.API) {
+	huma.Register(api, op(http.MethodPost, "/v1/volumes/{service}/{volume}/rename", "rename-volume", "Give the data of a volume to another name or service"),
+		func(ctx context.Context, in *renameVolumeInput) (*applied, error) {
+			a, err := s.Operations.RenameVolume(ctx, s.meta(ctx, in.WriteInput, "volume.rename"), core.VolumeID(in.Service, in.Volume), in.Body.To)
+			return s.applied(ctx, a, err)
+		})
 	huma.Register(api, op(http.MethodGet, "/v1/volumes", "list-volumes", "Volumes of services, with their nodes"),
 		func(_ context.Context, in *ListInput) (*pageOutput[core.VolumeView], error) {
 			v := s.State.View()

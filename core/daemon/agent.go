@@ -49,7 +49,7 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Certificates: agent.Certificates{Get: d.secrets.Certificate, Dir: d.dir.File(datadir.Certificates)},
 			Archive:      d.archive(),
 			Links:        d.links,
-			Volumes:      agent.Volumes{Dir: d.dir.File("volumes"), Allow: d.cfg.Volumes, Unpacker: d.artifacts},
+			Volumes:      d.volumesConfig(),
 		}
 		if d.relay != nil {
 			config.Relays = d.relay
@@ -61,5 +61,13 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			return err
 		}
 		d.log.Info("the store has been restored; the new agent only observes until the recovery is approved")
+	}
+}
+
+// volumesConfig configures the agent's volumes.
+func (d *Daemon) volumesConfig() agent.Volumes {
+	return agent.Volumes{
+		Dir: d.dir.File("volumes"), Allow: d.cfg.Volumes, Reserved: d.cfg.ReservedVolumes, DataDir: d.dir.Path(), Fstab: "/etc/fstab",
+		Unpacker: d.artifacts,
 	}
 }

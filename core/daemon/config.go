@@ -23,23 +23,25 @@ import (
 
 // Config is the configuration of a node. Only DataDir is required.
 type Config struct {
-	DataDir    string            // created with mode 0700 if it does not exist
-	Node       string            // default: the host name
-	Cluster    string            // name of a new cluster; default "dev"
-	Labels     map[string]string // used for placement
-	Version    string            // of instard
-	Volumes    []string          // directories that services may use as sources of volumes, including their subdirectories
-	PluginDirs []string          // searched before DataDir/plugins and the directory of this binary
-	AutoLock   bool              // accept new driver binaries without a lock entry
-	Socket     string            // of the API; default DataDir/instar.sock
-	Listen     string            // address of the API over TCP, loopback only; empty: none
-	Metrics    string            // address for Prometheus without credentials; empty: none
-	Targets    []Target
-	Console    Console
-	Maintain   Maintenance // of the machine
-	Membership *Membership // of a cluster with several nodes; nil: a single node
-	Logger     hclog.Logger
-	LogTail    *telemetry.LogTail // the latest output of Logger, for diagnostics; nil: none
+	DataDir string            // created with mode 0700 if it does not exist
+	Node    string            // default: the host name
+	Cluster string            // name of a new cluster; default "dev"
+	Labels  map[string]string // used for placement
+	Version string            // of instard
+	Volumes []string          // directories that services may use as sources of volumes, including their subdirectories
+	// ReservedVolumes has sources of volumes that only the listed services may use.
+	ReservedVolumes map[string][]string
+	PluginDirs      []string // searched before DataDir/plugins and the directory of this binary
+	AutoLock        bool     // accept new driver binaries without a lock entry
+	Socket          string   // of the API; default DataDir/instar.sock
+	Listen          string   // address of the API over TCP, loopback only; empty: none
+	Metrics         string   // address for Prometheus without credentials; empty: none
+	Targets         []Target
+	Console         Console
+	Maintain        Maintenance // of the machine
+	Membership      *Membership // of a cluster with several nodes; nil: a single node
+	Logger          hclog.Logger
+	LogTail         *telemetry.LogTail // the latest output of Logger, for diagnostics; nil: none
 
 	// ACME is the certificate authority for routes. Without a Directory, there is none.
 	ACME certificates.Authority

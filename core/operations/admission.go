@@ -53,6 +53,8 @@ type proposed struct {
 	scale    *core.ScaleSpec
 	patch    *core.PatchSpec
 	served   bool // the revision has had the traffic before
+
+	startWithout []string // as in core.Declared
 }
 
 // proposalOf makes the proposal of a declared set and its plan.
@@ -62,6 +64,7 @@ func proposalOf(by verb, requester requester, set core.Set, plan *core.Plan) *pr
 	for i := range set.Services {
 		d, sp := &set.Services[i], &plan.Services[i]
 		p.services[i] = proposed{name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch}
+		p.services[i].startWithout = d.StartWithout
 		if sp.Action == core.ActionReturn || sp.Action == core.ActionScale {
 			p.services[i].revision = sp.To
 		}
@@ -94,6 +97,8 @@ var rules = []rule{
 	checkConfigPorts,
 	checkSecrets,
 	checkVolumes,
+	checkDataKept,
+	checkSharedSources,
 	checkCertificates,
 	checkNeighbours,
 	checkSticky,

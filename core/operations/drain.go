@@ -31,9 +31,10 @@ func (o *Operations) DrainNode(ctx context.Context, meta core.Meta, node string,
 			return core.Errorf(core.CodeConflict, "node %q is leaving the cluster", node).WithObject(core.KindMember, node).
 				WithHint("its removal cannot be cancelled; it can join again")
 		}
+		interrupts := m.Drain != nil && m.Drain.Interrupt
 		m.Drain = nil
 		if !undo {
-			m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason}
+			m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts}
 		}
 		state.Members.Put(tx, node, m)
 		return nil
@@ -42,6 +43,27 @@ func (o *Operations) DrainNode(ctx context.Context, meta core.Meta, node string,
 		return core.Applied{}, err
 	}
 	return core.Applied{Receipt: receipt}, nil
+}
+
+// InterruptNode is DrainNode, and it stops the instances that cannot move, after the others have left. They start again when the
+// drain ends.
+func (o *Operations) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
+	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		m, ok := state.Members.Get(tx, node)
+		if !ok || m.State == core.MemberRemoved {
+			return errNoMember(tx, node)
+		}
+		if err := state.CheckLevel(tx, "a drain that interrupts services", core.LevelGuards); err != nil {
+			return err
+		}
+		if patch, _ := patchStepOf(tx, node); m.Drain != nil && m.Drain.Interrupt && m.Drain.Reason != drainReason(patch) {
+			return nil
+		}
+		m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: true}
+		state.Members.Put(tx, node, m)
+		return nil
+	})
+	return core.Applied{Receipt: receipt}, err
 }
 
 // errNoMember explains why a node cannot be drained: it is standalone, or not part of the cluster.
@@ -77,7 +99,9 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 			left[inst.Service].Ending++
 		}
 	}
+	pinned := planning.Pinned(view, node)
 	for _, service := range slices.Sorted(maps.Keys(left)) {
+		left[service].Pinned = pinned[service]
 		if out.Drain != nil {
 			left[service].Waiting = cmp.Or(tasks[service], planning.Waiting(view, service, now))
 		}

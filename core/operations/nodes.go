@@ -146,6 +146,7 @@ func (o *Operations) advanceNodes(ctx context.Context, id string) (wake time.Tim
 		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return o.machine(tx, &was, node) }, o.now())
 		wake = again
 		o.executeOrders(tx, &next, orders)
+		interruptDrained(tx, &next)
 		if !samePatch(&was, &next) {
 			state.Patches.Put(tx, id, next)
 		}
@@ -172,6 +173,20 @@ func (o *Operations) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.O
 	}
 }
 
+// interruptDrained makes the drain for a patch stop the instances that cannot move, if the patch may do that. The drain may be
+// an operator's.
+func interruptDrained(tx *state.Tx, p *core.Patch) {
+	for i := range p.Nodes {
+		m, _ := state.Members.Get(tx, p.Nodes[i].Node)
+		if p.Interrupt && p.Nodes[i].State == core.StepDraining && m.Drain != nil && !m.Drain.Interrupt {
+			drain := *m.Drain
+			drain.Interrupt = true
+			m.Drain = &drain
+			state.Members.Put(tx, m.Name, m)
+		}
+	}
+}
+
 // drainReason is the reason of the drains of a patch.
 func drainReason(id string) string { return "patch " + id }
 
@@ -195,7 +210,7 @@ func (o *Operations) machine(r state.Reader, p *core.Patch, node string) patch.M
 	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
 	m.Window, m.Opens = closedWindow(r, node, o.now())
 	if m.Drained {
-		m.Runs = remainingInstances(o.state.View(), node, p.Interrupt, o.now())
+		m.Runs = remainingInstances(o.state.View(), node, o.now())
 	}
 	for _, v := range o.openVulnerabilities(r, &m.Machine) {
 		m.Open = append(m.Open, v.ID)
@@ -252,23 +267,18 @@ func closedWindow(r state.Reader, node string, now time.Time) (why string, opens
 	return why, opens
 }
 
-// remainingInstances describes the remaining instances on a draining node. With interrupt, instances that cannot be moved do not count.
-func remainingInstances(r *state.View, node string, interrupt bool, now time.Time) string {
+// remainingInstances describes the remaining instances on a draining node; empty: it has none.
+func remainingInstances(r *state.View, node string, now time.Time) string {
 	drained, err := Drained(r, node, now)
-	if err != nil {
+	if err != nil || len(drained.Left) == 0 {
 		return ""
 	}
-	pinned := planning.Pinned(r, node)
-	for i := range drained.Left {
-		left := &drained.Left[i]
-		if _, stays := pinned[left.Service]; stays && interrupt {
-			continue
-		}
-		text := "instances of service " + left.Service + " are being replaced on other nodes"
-		if left.Waiting != "" {
-			text += ": " + left.Waiting
-		}
-		return text
+	left := &drained.Left[max(0, slices.IndexFunc(drained.Left, func(l core.DrainLeft) bool { return l.Pinned == "" }))]
+	switch {
+	case left.Ending == left.Instances, left.Pinned != "" && drained.Drain != nil && drained.Drain.Interrupt:
+		return "instances of service " + left.Service + " are being stopped"
+	case left.Waiting != "":
+		return "instances of service " + left.Service + " are being replaced on other nodes: " + left.Waiting
 	}
-	return ""
+	return "instances of service " + left.Service + " are being replaced on other nodes"
 }

@@ -219,6 +219,8 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 		restore.Volumes = append(restore.Volumes, c.Name)
 		vol, _ := state.Volumes.Get(tx, core.VolumeID(from.Service, c.Name))
 		switch {
+		case vol.RenamedTo != "":
+			return refused("volume %s is %s now; to restore this snapshot, rename it back first", vol.ID(), vol.RenamedTo)
 		case !vol.Exists(): // it was removed, and is created again
 			vol = core.Volume{Format: core.Format, Service: from.Service, Name: c.Name, Node: from.Node, Number: vol.Removed + 1, Removed: vol.Removed, Created: now}
 			vol.Restored = true
@@ -255,7 +257,9 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 // RollbackWithData is Rollback, and it also restores the data as the revision left it. A snapshot of the current data is
 // taken first.
 func (o *Operations) RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
-	return o.rollback(ctx, meta, service, to, func(tx *state.Tx, view *rollout.View, c *rollout.Change) error {
+	var restore core.VolumeRestore
+	applied, err := o.rollback(ctx, meta, service, to, func(tx *state.Tx, view *rollout.View, c *rollout.Change) error {
+		restore = core.VolumeRestore{}
 		if state.VolumesBusy(tx, service) != "" && c.Begun != nil {
 			return checkVolumesIdle(tx, service)
 		}
@@ -263,32 +267,54 @@ func (o *Operations) RollbackWithData(ctx context.Context, meta core.Meta, servi
 			return core.Errorf(core.CodeConflict, "nothing is rolled back, so the data of %s does not change: %s", service, c.Note).WithObject(core.KindService, service).
 				WithHint("`instar volume restore %s SNAPSHOT` brings back data alone", service)
 		}
-		from := view.Data.Snapshot
-		if c.Begun != nil {
-			from = newestSnapshot(tx, service, c.Goal)
+		if c.Begun == nil && !hasStartedOnData(view) {
+			return nil
 		}
-		if c.Begun == nil && (from == nil || from.State != core.VolumeSaved) {
-			return nil // the new revision has not changed the data
+		from, err := snapshotOfSwitch(tx, service, c.Goal)
+		if err != nil {
+			return err
 		}
-		if from == nil {
-			return core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left", c.Goal, service).WithObject(core.KindService, service).
-				WithHint("roll back without -restore-data, which keeps the data of today; with snapshot = true in its volume, each rollout takes a snapshot first")
-		}
-		_, saved, err := o.restoreTo(tx, meta, from, nil, c.Begun)
+		var saved *core.VolumeSnapshot
+		restore, saved, err = o.restoreTo(tx, meta, &from, nil, c.Begun)
 		if c.Begun != nil && saved != nil {
 			view.Data.Snapshot = saved
 		}
 		view.Data.Busy = state.VolumesBusy(tx, service)
 		return err
 	})
+	if err == nil && applied.Receipt.Replayed {
+		restore, err = readFirstResult(ctx, o, applied.Receipt, state.VolumeRestores)
+	}
+	if err == nil && restore.Name != "" {
+		applied.Restore = &restore
+	}
+	return applied, err
 }
 
-// newestSnapshot returns the newest snapshot of data that was last written by a revision; nil: there is none.
-func newestSnapshot(r state.Reader, service string, revision int) (newest *core.VolumeSnapshot) {
-	for _, s := range state.VolumeSnapshots.By(r, state.ByService, service) {
-		if s.State == core.VolumeSaved && s.Revision == revision && (newest == nil || s.Created.After(newest.Created)) {
-			newest = &s
+// hasStartedOnData reports whether the new revision of the current rollout may have changed the data.
+func hasStartedOnData(view *rollout.View) bool {
+	if s := view.Data.Snapshot; s != nil && s.State != core.VolumeRemoving {
+		return s.State == core.VolumeSaved
+	}
+	return !view.Rollout.Recreate || view.Rollout.Phase > core.RolloutProvisioning
+}
+
+// snapshotOfSwitch returns the snapshot of the latest rollout that has replaced a revision. Other snapshots of that revision
+// lack its last writes, so none of them is a substitute.
+func snapshotOfSwitch(r state.Reader, service string, revision int) (core.VolumeSnapshot, error) {
+	var last core.Rollout
+	for _, past := range state.Rollouts.By(r, state.ByService, service) {
+		if past.From == revision && past.Number > last.Number {
+			last = past
 		}
 	}
-	return newest
+	for _, s := range state.VolumeSnapshots.By(r, state.ByService, service) {
+		if last.Number != 0 && s.Rollout == last.ID() && s.State == core.VolumeSaved {
+			return s, nil
+		}
+	}
+	return core.VolumeSnapshot{}, core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left", revision, service).
+		WithObject(core.KindService, service).
+		WithHint("roll back without -restore-data, which keeps the current data; then you can restore one of `instar volume snapshot list %s`. "+
+			"With snapshot = true in a volume, each rollout takes a snapshot, and keep_snapshots says how many stay", service)
 }

@@ -18,21 +18,34 @@ func (o *Operations) RemoveVolume(ctx context.Context, meta core.Meta, id string
 			return err
 		}
 		vol, ok := state.Volumes.Get(tx, id)
+		if vol.RenamedTo != "" { // the name can be used for a new volume from now on
+			vol.RenamedTo = ""
+			state.Volumes.Put(tx, id, vol)
+			return nil
+		}
 		if !ok || !vol.Exists() {
 			return errNoVolume(id)
 		}
-		if users := state.VolumeUsers(tx, &vol); len(users) > 0 {
-			return core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], id).WithObject(core.KindVolume, id).
-				WithHint("end it first, with `instar service scale %s 0` or `instar service delete %s`", vol.Service, vol.Service)
-		}
-		if state.VolumesBusy(tx, vol.Service) != "" {
-			return checkVolumesIdle(tx, vol.Service)
+		if err := checkVolumeUnused(tx, &vol); err != nil {
+			return err
 		}
 		vol.Removed = vol.Number
 		state.Volumes.Put(tx, id, vol)
 		return nil
 	})
 	return core.Applied{Receipt: receipt}, err
+}
+
+// checkVolumeUnused returns an error while an instance, a snapshot or a restore uses a volume.
+func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
+	if users := state.VolumeUsers(r, vol); len(users) > 0 {
+		return core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], vol.ID()).WithObject(core.KindVolume, vol.ID()).
+			WithHint("end it first, with `instar service scale %s 0` or `instar service delete %s`", vol.Service, vol.Service)
+	}
+	if state.VolumesBusy(r, vol.Service) != "" {
+		return checkVolumesIdle(r, vol.Service)
+	}
+	return nil
 }
 
 // checkVolumes refuses volumes if the compute driver does not support them.

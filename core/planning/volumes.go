@@ -39,13 +39,16 @@ func PutVolumes(tx *state.Tx, service, node string, spec *core.Spec, now time.Ti
 			continue
 		}
 		vol, there := state.Volumes.Get(tx, core.VolumeID(service, declared.Name))
+		if vol.RenamedTo != "" && declared.Source == "" {
+			continue // the node refuses the instance: it would start without the data
+		}
 		if !there || !vol.Exists() {
 			vol = core.Volume{
 				Format: core.Format, Service: service, Name: declared.Name, Node: node,
 				Number: vol.Removed + 1, Removed: vol.Removed, Created: now.UTC().Round(0),
 			}
 		}
-		vol.Source = declared.Source
+		vol.Source, vol.Path = declared.Source, declared.Path
 		state.Volumes.Put(tx, vol.ID(), vol)
 	}
 }

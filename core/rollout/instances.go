@@ -49,6 +49,7 @@ func (p *planner) keepFailure(i int) {
 // reconcileInstances gives every revision the instances that its role asks for.
 func (p *planner) reconcileInstances(roles map[int]role) {
 	p.reportDrift(roles)
+	p.drainInterrupted()
 	for _, revision := range sortedKeys(p.groups) {
 		if _, ok := roles[revision]; ok {
 			continue
@@ -72,6 +73,15 @@ func (p *planner) reconcileInstances(roles map[int]role) {
 			p.drainRevision(revision, fmt.Sprintf("ends before revision %d starts", p.currentRollout().To))
 		case !r.frozen:
 			p.scale(revision, r.count)
+		}
+	}
+}
+
+// drainInterrupted drains the instances that must stop without a replacement.
+func (p *planner) drainInterrupted() {
+	for i := range p.v.Instances {
+		if inst := &p.v.Instances[i]; inst.Interrupted && p.instance(i).Desired == core.DesiredRun {
+			p.drain([]int{i}, "")
 		}
 	}
 }

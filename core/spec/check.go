@@ -45,6 +45,7 @@ func checkSet(set core.Set) []fault {
 		s.check(d.Count)
 		s.scale(d)
 		s.patch(d)
+		s.startWithout(d)
 		s.single(d)
 	}
 	c.routes()

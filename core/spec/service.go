@@ -12,7 +12,9 @@ import (
 var stringType = cty.String
 
 var serviceSchema = &hcl.BodySchema{
-	Attributes: []hcl.AttributeSchema{{Name: "count"}, {Name: "instances"}, {Name: "env"}, {Name: "grace"}, {Name: "allow_from"}, {Name: "depends_on"}},
+	Attributes: []hcl.AttributeSchema{
+		{Name: "count"}, {Name: "instances"}, {Name: "env"}, {Name: "grace"}, {Name: "allow_from"}, {Name: "depends_on"}, {Name: "start_without"},
+	},
 	Blocks: []hcl.BlockHeaderSchema{
 		{Type: "artifact"},
 		{Type: "compute", LabelNames: []string{"driver"}},
@@ -59,6 +61,7 @@ func (e *evaluation) service(block *hcl.Block) {
 	d.Spec.Grace = s.duration("grace", defaultGrace, false)
 	s.instances()
 	s.volumes()
+	d.StartWithout = s.texts("start_without")
 	s.readPorts() // first: others refer to them
 	s.artifact()
 	s.compute()

@@ -90,6 +90,18 @@ func (s *serviceChecker) volumes() {
 	}
 }
 
+// startWithout rejects entries that cannot match any data.
+func (s *serviceChecker) startWithout(d *core.Declared) {
+	for _, entry := range d.StartWithout {
+		kind, what, _ := strings.Cut(entry, ":")
+		isKnown := slices.Contains([]string{core.WithoutVolume, core.WithoutSource, core.WithoutPath}, kind+":")
+		if entry != core.WithoutAny && (!isKnown || what == "") {
+			s.fault("Invalid entry", fmt.Sprintf(`An entry of start_without is "volume:SERVICE/NAME", "source:SOURCE", "path:PATH" or "*", not %q. `+
+				"`instar plan` shows the entries that a change needs.", entry), "start_without")
+		}
+	}
+}
+
 // volumeSnapshots rejects snapshots that are not possible.
 func (s *serviceChecker) volumeSnapshots() {
 	for i := range s.spec.Volumes {

@@ -99,3 +99,33 @@ func IsSharedVolume(r Reader, vol *core.Volume) bool {
 	rev, _ := Revisions.Get(r, core.RevisionID(vol.Service, svc.Active))
 	return slices.ContainsFunc(rev.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Name == vol.Name && v.Shared })
 }
+
+// DeclaredSources returns the volumes with a source that a service declares in the revisions that run or may start: the active
+// one, the desired one, and the one to which its rollout may roll back.
+func DeclaredSources(r Reader, service string) (sources []core.VolumeSpec) {
+	svc, _ := Services.Get(r, service)
+	revisions := []int{svc.Active, svc.Revision}
+	if newest, there := Rollouts.Get(r, core.RolloutID(service, svc.Rollouts)); there && !newest.Phase.Done() {
+		revisions = append(revisions, newest.From, newest.To)
+	}
+	for _, number := range slices.Compact(revisions) {
+		rev, _ := Revisions.Get(r, core.RevisionID(service, number))
+		for _, v := range rev.Spec.Volumes {
+			if v.Source != "" && !slices.Contains(sources, v) {
+				sources = append(sources, v)
+			}
+		}
+	}
+	return sources
+}
+
+// InterruptedAt returns the node with the data of a service if its drain stops the service; empty: there is none.
+func InterruptedAt(r Reader, service string) string {
+	for _, vol := range Volumes.By(r, ByService, service) {
+		member, _ := Members.Get(r, vol.Node)
+		if vol.Exists() && member.Drain != nil && member.Drain.Interrupt && VolumeView(r, vol).Declared {
+			return vol.Node
+		}
+	}
+	return ""
+}

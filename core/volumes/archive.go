@@ -117,7 +117,7 @@ func (d Dir) Unpack(ctx context.Context, service, name string, r io.Reader) erro
 	}
 	err := durable.RemoveTree(partial)
 	if err == nil {
-		err = os.MkdirAll(partial, 0o700)
+		err = d.prepareSnapshots(service, filepath.Base(partial))
 	}
 	if err == nil {
 		err = unpack(ctx, partial, r)

@@ -29,6 +29,51 @@ func (d Dir) Volume(service, name string, number int) string {
 	return filepath.Join(string(d), service, name, strconv.Itoa(number))
 }
 
+// traversable is the mode of the directories above a volume: the user of an instance may pass them, but not list them.
+const traversable = 0o711
+
+// Prepare creates the parent directories of a volume.
+func (d Dir) Prepare(service, name string) error {
+	return d.makeDirectories(traversable, service, name)
+}
+
+// prepareSnapshots creates a private directory for snapshots, and its parents.
+func (d Dir) prepareSnapshots(below ...string) error {
+	return d.makeDirectories(0o700, append([]string{snapshotsDir}, below...)...)
+}
+
+// makeDirectories creates Dir itself, and a path below it with a mode that is independent of the umask. No other function creates
+// the directories above volumes and snapshots.
+func (d Dir) makeDirectories(mode fs.FileMode, below ...string) error {
+	path := string(d)
+	if err := makeDirectory(path, traversable); err != nil {
+		return err
+	}
+	for _, name := range below {
+		path = filepath.Join(path, name)
+		if err := makeDirectory(path, mode); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeDirectory creates a directory. An existing one gets the permissions of mode that it lacks.
+func makeDirectory(path string, mode fs.FileMode) error {
+	err := os.Mkdir(path, mode)
+	if err == nil {
+		return errors.Join(os.Chmod(path, mode), durable.SyncDir(filepath.Dir(path)))
+	}
+	if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err == nil && info.Mode()&mode != mode {
+		_ = os.Chmod(path, info.Mode()|mode) // a mounted disk may belong to another user, and works as it is for containers
+	}
+	return err
+}
+
 func (d Dir) snapshotRoot() string { return filepath.Join(string(d), snapshotsDir) }
 
 // snapshotPaths returns the directory of a snapshot, and the one that it has until it is complete.
@@ -59,7 +104,7 @@ func (d Dir) copyVolumes(ctx context.Context, s *core.VolumeSnapshot, to string,
 	if err := durable.RemoveTree(to); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(to, 0o700); err != nil {
+	if err := d.prepareSnapshots(s.Service, filepath.Base(to)); err != nil {
 		return nil, err
 	}
 	var copies []core.VolumeCopy
@@ -152,7 +197,7 @@ func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[str
 		staging := d.stagingPath(r, name)
 		err := durable.RemoveTree(staging)
 		if err == nil {
-			err = os.MkdirAll(filepath.Dir(staging), 0o711)
+			err = d.Prepare(r.Service, name)
 		}
 		if err == nil {
 			_, err = copyTree(ctx, filepath.Join(whole, name), staging, false)

@@ -6,6 +6,9 @@
 //	.snapshots/SERVICE/SNAPSHOT/VOLUME the copy of a volume in a snapshot
 //	.snapshots/SERVICE/.SNAPSHOT       a partial snapshot
 //
+// Beside it, in a directory whose name ends with .created, the node records which volumes it has created, and on which file
+// systems it has found the sources of the others.
+//
 // A snapshot gets its final name when it is complete and synced to disk. On file systems with reflinks (btrfs, XFS), copies
 // share blocks with the volume: they need almost no space and little time.
 package volumes

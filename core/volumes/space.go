@@ -18,7 +18,7 @@ const reservedSpace = 64 << 20
 
 // CheckSpace returns an error if the file system has too little free space for a copy of the directories.
 func (d Dir) CheckSpace(dirs ...string) error {
-	if err := os.MkdirAll(d.snapshotRoot(), 0o700); err != nil {
+	if err := d.prepareSnapshots(); err != nil {
 		return err
 	}
 	needs := int64(0)

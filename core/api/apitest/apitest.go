@@ -262,6 +262,11 @@ func (o *Operations) DrainNode(_ context.Context, m core.Meta, node string, undo
 	return o.call("drain "+node, m)
 }
 
+// InterruptNode implements api.Operations.
+func (o *Operations) InterruptNode(_ context.Context, m core.Meta, node string) (core.Applied, error) {
+	return o.call("interrupt "+node, m)
+}
+
 // RemoveUnknownNode implements api.Operations.
 func (o *Operations) RemoveUnknownNode(_ context.Context, m core.Meta, node string) (core.Applied, error) {
 	return o.call("remove unknown "+node, m)

@@ -13,6 +13,13 @@ func (c *Client) DrainNode(ctx context.Context, w Write, node string) (core.Appl
 	return c.write(ctx, http.MethodPost, drainPath(node), w, nil)
 }
 
+// InterruptNode is DrainNode, and it stops the instances that cannot move.
+func (c *Client) InterruptNode(ctx context.Context, w Write, node string) (core.Applied, error) {
+	var out core.Applied
+	err := c.do(ctx, call{method: http.MethodPost, path: drainPath(node), query: url.Values{"interrupt": {"true"}}, write: &w}, &out)
+	return out, err
+}
+
 // UndrainNode lets a node take instances again.
 func (c *Client) UndrainNode(ctx context.Context, w Write, node string) (core.Applied, error) {
 	return c.write(ctx, http.MethodDelete, drainPath(node), w, nil)

@@ -23,6 +23,11 @@ func (c *Client) RemoveVolume(ctx context.Context, w Write, service, name string
 	return c.write(ctx, http.MethodDelete, volumePath(service, name), w, nil)
 }
 
+// RenameVolume gives the data of a volume to the one with the id to, such as "postgres/data".
+func (c *Client) RenameVolume(ctx context.Context, w Write, service, name, to string) (core.Applied, error) {
+	return c.write(ctx, http.MethodPost, volumePath(service, name)+"/rename", w, map[string]string{"to": to})
+}
+
 func volumePath(service, name string) string {
 	return "/v1/volumes/" + url.PathEscape(service) + "/" + url.PathEscape(name)
 }

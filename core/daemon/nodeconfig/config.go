@@ -29,8 +29,10 @@ type Config struct {
 	LogJSON    bool
 	Maintain   *Maintenance // nil: nothing brings the machine up to date
 	Volumes    []string     // directories that services may name as sources of volumes
-	ACME       ACME         // where certificates of routes come from
-	Targets    []Target     // in the order of the file
+	// ReservedVolumes has sources of volumes that only the listed services may name.
+	ReservedVolumes map[string][]string
+	ACME            ACME     // where certificates of routes come from
+	Targets         []Target // in the order of the file
 
 	SSO              *sso.Config // nil: no single sign-on
 	Certificate, Key string      // files for browsers at the API address

@@ -17,6 +17,7 @@
 //	}
 //	volumes {
 //	  allow = ["/srv"] # directories of this node that services may name as sources of volumes
+//	  source "/srv/shop" { services = ["shop", "shop-*"] } # only these services may
 //	}
 //	log {
 //	  level = "info"

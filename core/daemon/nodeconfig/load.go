@@ -129,7 +129,8 @@ type root struct {
 		Root    string   `hcl:"root,optional"`
 	} `hcl:"maintenance,block"`
 	Volumes *struct {
-		Allow []string `hcl:"allow,optional"`
+		Allow   []string         `hcl:"allow,optional"`
+		Sources []reservedSource `hcl:"source,block"`
 	} `hcl:"volumes,block"`
 	ACME *struct {
 		Directory string `hcl:"directory,optional"`
@@ -177,7 +178,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 		c.LogLevel, c.LogJSON = r.Log.Level, r.Log.JSON
 	}
 	c.ACME = acmeOf(&r)
-	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO))
+	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r))
 	if r.Member != nil {
 		m := r.Member
 		if m.Name != "" {

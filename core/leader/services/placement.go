@@ -84,6 +84,9 @@ func (p *placement) storeUnplaced(tx *state.Tx, view *rollout.View, d *rollout.D
 	if !exists {
 		return
 	}
+	if p.unplaced > 0 && state.InterruptedAt(tx, service.Name) != "" {
+		p.unplaced = 0 // it waits for its node, not for room; so its routes hold requests
+	}
 	before := 0
 	if service.Unplaced != nil {
 		before = service.Unplaced.Instances

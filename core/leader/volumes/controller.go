@@ -1,6 +1,8 @@
 // Package volumes is the leader's loop over snapshots and restores of volumes. The data is copied while no instance uses it,
 // or after tasks of the service have prepared it for a copy. The loop decides when that is the case. Then the node of the
 // volumes copies the data and reports the result in a VolumeStatus, which the loop reads and deletes.
+//
+// The loop also stops the instances that cannot leave a drained node, usually because of their volumes, if the drain asks for that.
 package volumes
 
 import (
@@ -122,5 +124,5 @@ func (c *Controller) round(ctx context.Context, services map[string]bool) error 
 			return err
 		}
 	}
-	return nil
+	return c.interrupt(ctx)
 }

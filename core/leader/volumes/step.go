@@ -165,15 +165,34 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	s.tx.Describe("volume."+string(r.State), reason)
 }
 
-// prune deletes the oldest snapshots of rollouts and schedules, and the failed snapshots that are older than a successful
-// one of these. Successful snapshots of users stay until a user deletes them.
+// snapshotKind says what has asked for a snapshot. Each kind has its own retention.
+type snapshotKind int
+
+const (
+	byUser snapshotKind = iota
+	byRollout
+	bySchedule
+)
+
+func kindOf(v *core.VolumeSnapshot) snapshotKind {
+	switch {
+	case v.Rollout != "":
+		return byRollout
+	case v.By == principal:
+		return bySchedule
+	}
+	return byUser
+}
+
+// prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older than a
+// successful one of these. Successful snapshots of users stay until a user deletes them.
 func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
-	limit, newer := s.snapshotLimit(), 0
+	limit, newer := s.snapshotLimit(), map[snapshotKind]int{}
 	for _, v := range slices.Backward(all) {
-		isAutomatic := v.Rollout != "" || v.By == principal // for a rollout or a schedule
-		old := newer >= limit && isAutomatic || newer > 0 && v.State == core.VolumeFailed
-		if v.State == core.VolumeSaved && isAutomatic {
-			newer++
+		kind := kindOf(&v)
+		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
+		if v.State == core.VolumeSaved && kind != byUser {
+			newer[kind]++
 		}
 		needed := !restore.State.Over() && restore.State != "" && (restore.Snapshot == v.Name || restore.Saved == v.Name)
 		if old && !needed && (v.State == core.VolumeSaved || v.State == core.VolumeFailed) {
@@ -183,7 +202,7 @@ func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
 	}
 }
 
-// snapshotLimit returns how many automatic snapshots of the service are kept.
+// snapshotLimit returns how many snapshots of rollouts are kept, and how many of schedules.
 func (s *step) snapshotLimit() int {
 	svc, _ := state.Services.Get(s.tx, s.service)
 	rev, _ := state.Revisions.Get(s.tx, core.RevisionID(s.service, svc.Revision))

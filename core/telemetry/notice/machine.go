@@ -35,7 +35,7 @@ func (w *writer) describePatchNode(n *core.PatchNode) {
 	about := core.Notice{Node: n.Node}
 	switch n.State {
 	case core.StepDraining:
-		w.add(core.TopicPatching, notable, about, "node %s is drained, to bring its machine up to date", n.Node)
+		w.add(core.TopicPatching, notable, about, "node %s is being drained, to bring its machine up to date", n.Node)
 	case core.StepUpdating:
 		w.add(core.TopicPatching, notable, about, "node %s is empty, and runs the command that brings its machine up to date", n.Node)
 	case core.StepPatched:

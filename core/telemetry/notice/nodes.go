@@ -96,6 +96,9 @@ func (w *writer) describeMember() {
 	case before.Drain != nil && now.Drain == nil:
 		w.add(core.TopicMember, notable, about, "node %s takes instances again", now.Name)
 	}
+	if now.Drain != nil && now.Drain.Interrupt && (before.Drain == nil || !before.Drain.Interrupt) {
+		w.add(core.TopicMember, notable, about, "the drain of node %s may stop services that cannot move", now.Name)
+	}
 }
 
 func (w *writer) describeLease() {

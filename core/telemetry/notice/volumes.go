@@ -17,6 +17,8 @@ func (w *writer) describeVolume() {
 	}
 	about := core.Notice{Service: now.Service, Node: now.Node}
 	switch {
+	case now.RenamedTo != "" && before.RenamedTo == "":
+		w.add(core.TopicService, notable, about, "volume %s is renamed to %s", now.ID(), now.RenamedTo)
 	case now.Number > before.Number:
 		w.add(core.TopicService, notable, about, "volume %s is on %s", now.ID(), now.Node)
 	case now.Removed > before.Removed:

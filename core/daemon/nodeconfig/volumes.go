@@ -1,0 +1,48 @@
+package nodeconfig
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+
+	"github.com/hashicorp/hcl/v2"
+)
+
+// reservedSource is a source block in the volumes block.
+type reservedSource struct {
+	Source   string    `hcl:"source,label"`
+	Services []string  `hcl:"services"`
+	Range    hcl.Range `hcl:",def_range"`
+}
+
+var (
+	engineVolume   = regexp.MustCompile(`^engine:[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
+	servicePattern = regexp.MustCompile(`^([a-z0-9-]+\*?|\*)$`)
+)
+
+// decodeReserved reads the sources of volumes that only some services may use.
+func (c *Config) decodeReserved(r *root) (diags hcl.Diagnostics) {
+	if r.Volumes == nil || len(r.Volumes.Sources) == 0 {
+		return nil
+	}
+	c.ReservedVolumes = map[string][]string{}
+	for _, block := range r.Volumes.Sources {
+		wrong := func(format string, args ...any) {
+			diags = append(diags, problem(block.Range, "Invalid source of volumes", fmt.Sprintf(format, args...)))
+		}
+		source := filepath.Clean(block.Source)
+		if !filepath.IsAbs(source) && !engineVolume.MatchString(source) {
+			wrong("%q is neither a full path, such as /srv/shop, nor one volume of the engine, such as engine:pgdata.", block.Source)
+		}
+		if _, twice := c.ReservedVolumes[source]; twice {
+			wrong("%q has two blocks: list all its services in one.", block.Source)
+		}
+		for _, name := range block.Services {
+			if !servicePattern.MatchString(name) {
+				wrong("%q is not the name of a service, or the beginning of one with * at its end.", name)
+			}
+		}
+		c.ReservedVolumes[source] = block.Services
+	}
+	return diags
+}

@@ -1,0 +1,31 @@
+package nodeconfig_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core/daemon/nodeconfig"
+)
+
+func TestReservedSources(t *testing.T) {
+	const text = "volumes {\n  source \"/srv/shop/\" { services = [\"shop\", \"shop-*\"] }\n  source \"engine:pg\" { services = [\"db\"] }\n}\n"
+	c, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": text}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(c.ReservedVolumes) != 2 || !slices.Equal(c.ReservedVolumes["/srv/shop"], []string{"shop", "shop-*"}) {
+		t.Errorf("got %v", c.ReservedVolumes)
+	}
+	for _, mistake := range []struct{ from, to, want string }{
+		{"/srv/shop/", "srv", "neither a full path"},
+		{"engine:pg", "engine:*", "neither a full path"},
+		{"engine:pg", "/srv/shop", "has two blocks"},
+		{"shop-*", "*-shop", "not the name of a service"},
+	} {
+		_, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": strings.Replace(text, mistake.from, mistake.to, 1)}))
+		if err == nil || !strings.Contains(strings.Join(strings.Fields(err.Error()), " "), mistake.want) {
+			t.Errorf("with %s: %v, want %q", mistake.to, err, mistake.want)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package planning
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/rollout"
+	"github.com/instarhq/instar/core/state"
+)
+
+// NextToInterrupt returns the instances that a drain with core.Drain.Interrupt must stop now. They cannot leave the node. They stop
+// after everything else has left, because replacements on other nodes may need them to start. Callers stop before the services
+// that they call.
+func NextToInterrupt(r state.Reader, node string) []core.Instance {
+	pinned, shared := Pinned(r, node), Shared(r)
+	needed := map[string]bool{}
+	var left []core.Instance
+	for _, inst := range state.Instances.By(r, state.ByNode, node) {
+		if shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
+			continue
+		}
+		if _, stays := pinned[inst.Service]; !stays || inst.Run != "" || inst.Desired != core.DesiredRun || inst.Interrupted {
+			return nil
+		}
+		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
+		for _, call := range revision.Spec.Calls {
+			needed[call.Service] = needed[call.Service] || call.Service != inst.Service
+		}
+		for _, service := range revision.Spec.DependsOn {
+			needed[service] = true
+		}
+		left = append(left, inst)
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(pinned)), func(service string) bool { return !needed[service] }) {
+		return left // they call each other
+	}
+	return slices.DeleteFunc(left, func(inst core.Instance) bool { return needed[inst.Service] })
+}

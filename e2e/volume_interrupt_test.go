@@ -1,0 +1,67 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// A service with a volume stops before the machine of its node is updated, and its clients wait until it is back. A drain by hand
+// does the same with -interrupt.
+func TestInterruptStopsWhatCannotMove(t *testing.T) {
+	soak.Only(t)
+	m := newMaintained(t)
+	listen, err := node.FreeAddress()
+	failOn(t, err)
+	more := fmt.Sprintf("constraint {\n attribute = \"node.name\"\n value = \"n2\"\n}\nroute \"db\" {\n listen = %q\n target = \"edge1\"\n}", listen)
+	m.must(t, "apply", "-yes", diary{name: "db", volume: "data", word: "one", more: more}.write(t, m.dir))
+
+	m.file(t, "n2.wait", true)
+	m.must(t, "patch", "run", "-yes", "-nodes", "n2", "-interrupt", "-detach")
+	m.await(t, "the command runs on n2", func() bool { return m.exists("n2.runs") })
+	if left, err := m.Nodes[1].API.Drain(m.ctx, "n2"); err != nil || len(left.Left) > 0 {
+		m.file(t, "n2.wait", false)
+		t.Fatalf("n2 has instances while its machine is updated: %+v, %v", left.Left, err)
+	}
+	if out := m.must(t, "status"); !strings.Contains(out, "service db is stopped: its data is on node n2") {
+		t.Errorf("the status does not name the stopped service:\n%s", out)
+	}
+	answer := make(chan string, 1)
+	go func() { answer <- bodyOrError("http://" + listen) }()
+	m.await(t, "the request waits", func() bool {
+		route, _ := m.Nodes[0].API.Route(m.ctx, "db") // an error is no match
+		return len(answer) > 0 || slices.ContainsFunc(route.Statuses, func(s core.RouteStatus) bool { return !s.Waiting.IsZero() })
+	})
+	m.file(t, "n2.wait", false)
+	if got := <-answer; !strings.Contains(got, "from db-") {
+		t.Errorf("the client has not waited for the service: %s", got)
+	}
+	m.await(t, "n2 takes instances again", func() bool {
+		left, err := m.Nodes[0].API.Drain(m.ctx, "n2")
+		return err == nil && left.Drain == nil
+	})
+
+	if out := m.must(t, "node", "drain", "n2"); !strings.Contains(out, "its volume db/data is there; -interrupt stops it") {
+		t.Errorf("the drain does not say what stays:\n%s", out)
+	}
+	if out := m.must(t, "node", "drain", "n2", "-interrupt", "-wait"); !strings.Contains(out, "node n2 is empty") {
+		t.Errorf("the drain has not ended:\n%s", out)
+	}
+}
+
+func bodyOrError(url string) string {
+	resp, err := (&http.Client{Timeout: 2 * patience}).Get(url)
+	if err != nil {
+		return err.Error()
+	}
+	defer func() { _ = resp.Body.Close() }() // only read
+	body, err := io.ReadAll(resp.Body)
+	return fmt.Sprint(resp.Status, " ", string(body), err)
+}

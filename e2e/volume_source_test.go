@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/node"
+)
+
+// openDirectory creates a directory to which the users of instances can write.
+func openDirectory(t *testing.T, parent, pattern string) string {
+	t.Helper()
+	dir, err := os.MkdirTemp(parent, pattern)
+	failOn(t, err)
+	t.Cleanup(func() { failOn(t, os.RemoveAll(dir)) })
+	failOn(t, os.Chmod(dir, 0o777))
+	return dir
+}
+
+// allowingCluster runs a node that lets services use all directories.
+func allowingCluster(t *testing.T) *cluster {
+	t.Helper()
+	config := filepath.Join(t.TempDir(), "instard.hcl")
+	text := "node { name = \"n1\" }\ncompute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\nvolumes { allow = [\"/\"] }\n"
+	failOn(t, os.WriteFile(config, []byte(text), 0o600))
+	return startCluster(t, node.Options{Config: config}, func(string) {})
+}
+
+// A service waits for the disk of its source. The disk is a directory in /dev/shm, and a symbolic link mounts it.
+func TestSourceWaitsForItsDisk(t *testing.T) {
+	t.Parallel()
+	disk, source := openDirectory(t, "/dev/shm", "instar-"), filepath.Join(openDirectory(t, "/var/tmp", "instar-"), "disk")
+	failOn(t, os.Symlink(disk, source))
+	c := allowingCluster(t)
+	c.applyDiary(diary{name: "db", volume: "data", word: "one", inVolume: fmt.Sprintf("source = %q", source)})
+	c.must("service", "scale", "db", "0", "-wait")
+
+	failOn(t, os.Remove(source))
+	failOn(t, os.Mkdir(source, 0o700))
+	failOn(t, os.Chmod(source, 0o777))
+	c.must("service", "scale", "db", "1")
+	c.await("status says that the disk is missing", func() bool {
+		if _, err := os.Stat(filepath.Join(source, "log")); err == nil {
+			t.Fatal("the service has started without its disk")
+		}
+		_, out := c.instar("status")
+		return strings.Contains(out, "it was on the file system at /dev/shm")
+	})
+
+	failOn(t, os.Remove(source))
+	failOn(t, os.Symlink(disk, source))
+	c.await("the service starts with its data", func() bool {
+		data, _ := os.ReadFile(filepath.Join(disk, "log")) // an error is no match
+		return string(data) == "one\none\n"
+	})
+}
+
+// A service gets neither the source of another one nor the files of instard, however it writes the path.
+func TestSourcesOfOthersAreRefused(t *testing.T) {
+	t.Parallel()
+	srv := openDirectory(t, "", "instar-")
+	money, link := openDirectory(t, srv, "money"), filepath.Join(srv, "link")
+	failOn(t, os.Symlink(money, link))
+	c := allowingCluster(t)
+	c.applyDiary(diary{name: "money", volume: "data", word: "money", inVolume: fmt.Sprintf("source = %q", money)})
+	for i, test := range []struct{ command, source, want string }{
+		{"plan", money, "the source of volume money/data"},
+		{"plan", srv, "the source of volume money/data"},
+		{"apply", link, "the source of volume money/data"},
+		{"apply", c.node.DataDir(), "belongs to instard"},
+	} {
+		d := diary{name: fmt.Sprint("blog", i), volume: "data", word: "blog", inVolume: fmt.Sprintf("source = %q", test.source)}
+		args := []string{test.command, d.write(t, c.dir)}
+		if test.command == "apply" {
+			args = append(args, "-yes")
+		}
+		c.failsSaying(args, test.want)
+	}
+	if data, err := os.ReadFile(filepath.Join(money, "log")); string(data) != "money\n" {
+		t.Errorf("the directory of money has %q, %v", data, err)
+	}
+}
