@@ -34,6 +34,8 @@ func TestSourceWaitsForItsDisk(t *testing.T) {
 	t.Parallel()
 	disk, source := openDirectory(t, "/dev/shm", "instar-"), filepath.Join(openDirectory(t, "/var/tmp", "instar-"), "disk")
 	failOn(t, os.Symlink(disk, source))
+	failOn(t, os.WriteFile(filepath.Join(disk, "log"), nil, 0o600))
+	failOn(t, os.Chmod(filepath.Join(disk, "log"), 0o666)) // each instance has another user
 	c := allowingCluster(t)
 	c.applyDiary(diary{name: "db", volume: "data", word: "one", inVolume: fmt.Sprintf("source = %q", source)})
 	c.must("service", "scale", "db", "0", "-wait")
