@@ -353,7 +353,10 @@ func (c *copier) service(name string) error {
 	if slices.Contains(c.with, name) {
 		count = 1
 	}
-	c.set.Services = append(c.set.Services, core.Declared{Name: copied, Count: count, Spec: s, NoScale: true, NoPatch: true})
+	c.set.Services = append(c.set.Services, core.Declared{
+		Name: copied, Count: count, Spec: s, NoScale: true, NoPatch: true,
+		StartWithout: []string{core.WithoutAny}, // a copy has data of its own, which it need not keep
+	})
 	return nil
 }
 
