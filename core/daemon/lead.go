@@ -17,8 +17,10 @@ import (
 
 // startArtifacts starts the exchange of artifacts between drivers, snapshots and other nodes.
 func (d *Daemon) startArtifacts(context.Context) (err error) {
+	allowed := d.volumesConfig()
 	d.artifacts, err = artifacts.New(artifacts.Config{
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, State: d.state, Host: d.host, Mesh: d.mesh, Logger: d.log,
+		CheckVolumes: allowed.CheckDeclared,
 	})
 	if err != nil {
 		return err
