@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // The leader of two voters loses its leadership after it has installed a snapshot. It has the longer log, so it wins the next
@@ -26,7 +27,7 @@ func TestRestoreReportsItsEffectAfterAnElection(t *testing.T) {
 				return nil, nil
 			})
 		}()
-		eventually(t, "the leadership is lost", func() bool {
+		waittest.Until(t, "the leadership is lost", func() bool {
 			select {
 			case <-ended:
 				return true

@@ -6,6 +6,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/recovery"
 	"github.com/instarhq/instar/core/rollout"
+	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -56,7 +57,7 @@ func ViewWith(r state.Reader, name string, seq uint64, instances func(expected i
 	v.Handover = readHandover(r, &v)
 	v.Link, v.Awaits, v.Pins = linkOf(r, name), awaited(r, &v), pinsOf(r, &v)
 	if scaling, ok := state.Scalings.Get(r, name); ok {
-		v.Scaling = &scaling
+		v.Scaling, v.Schedules = &scaling, scale.Schedules{Spec: &scaling.Spec}
 	}
 	for _, run := range state.TaskRuns.By(r, state.ByService, name) {
 		v.Runs = append(v.Runs, run)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/rollout"
+	"github.com/instarhq/instar/core/scale"
 )
 
 // Requests wait only while one of them can start an instance.
@@ -25,10 +26,11 @@ func TestScheduleWithoutInstancesHoldsNoRequests(t *testing.T) {
 		if !tt.holds {
 			route.Hold = new(core.DefaultHold)
 		}
+		scaling := core.Scaling{Service: "web", Spec: core.ScaleSpec{Max: 3, Mode: core.ScaleActs, Schedules: []core.ScaleSchedule{night}}}
 		d := rollout.Plan(rollout.View{
 			Seq: 9, Service: core.Service{Name: "web", Active: 1, Revision: 1, Revisions: 1}, Specs: map[int]*core.Spec{1: spec},
-			Scaling: &core.Scaling{Service: "web", Spec: core.ScaleSpec{Max: 3, Mode: core.ScaleActs, Schedules: []core.ScaleSchedule{night}}},
-			Routes:  []rollout.Route{{Route: route}},
+			Scaling: &scaling, Schedules: scale.Schedules{Spec: &scaling.Spec},
+			Routes: []rollout.Route{{Route: route}},
 		}, tt.now)
 		if len(d.Routes) != 1 || (d.Routes[0].Hold != nil) != tt.holds || !d.Wake.Equal(tt.wake) {
 			t.Errorf("at %s: the routes are %+v, and the planner wakes at %s; want a hold: %t, and %s", tt.now, d.Routes, d.Wake, tt.holds, tt.wake)

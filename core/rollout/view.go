@@ -23,6 +23,7 @@ type View struct {
 	Nodes     map[string]Node    // by name; a node that is missing here is ready
 	Shared    map[Compute]bool   // the compute targets of cluster scope
 	Scaling   *core.Scaling      // nil if the service does not scale automatically
+	Schedules Schedules          // of Scaling; nil: none
 	Runs      []core.TaskRun     // runs of the service's tasks, sorted by id
 	Data      Data
 	// Link is the link to the service, with its callers; nil: no other service calls it.

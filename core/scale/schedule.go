@@ -201,3 +201,12 @@ func BoundsAt(spec *core.ScaleSpec, at time.Time) Bounds {
 	}
 	return b
 }
+
+// Schedules evaluates the schedules of a service for the planner of rollouts.
+type Schedules struct{ Spec *core.ScaleSpec }
+
+// MaxAt returns how many instances the service may have at a time, and until when; zero: for ever.
+func (s Schedules) MaxAt(at time.Time) (most int, until time.Time) {
+	bounds := BoundsAt(s.Spec, at)
+	return bounds.Max, bounds.Until
+}
