@@ -13,7 +13,7 @@ import (
 // openDirectory creates a directory to which the users of instances can write.
 func openDirectory(t *testing.T, parent, pattern string) string {
 	t.Helper()
-	dir, err := os.MkdirTemp(parent, pattern)
+	dir, err := os.MkdirTemp(parent, pattern) //nolint:usetesting // other users cannot enter t.TempDir
 	failOn(t, err)
 	t.Cleanup(func() { failOn(t, os.RemoveAll(dir)) })
 	failOn(t, os.Chmod(dir, 0o777))

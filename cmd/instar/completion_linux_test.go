@@ -21,7 +21,7 @@ func inTerminal(t *testing.T, keys string, command ...string) string {
 		t.Fatal(err)
 	}
 	_ = slave.Close() // the program has its own
-	if _, err := io.WriteString(master, keys); err != nil {
+	if _, err := master.WriteString(keys); err != nil {
 		t.Fatal(err)
 	}
 	shown, _ := io.ReadAll(master) // it ends with EIO

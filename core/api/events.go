@@ -59,7 +59,7 @@ func (s *server) events(ctx context.Context, in *eventsInput, send sse.Sender) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	seq := after
-	if send(sse.Message{ID: int(seq), Data: Heartbeat{Seq: seq}}) != nil || seq >= end {
+	if send(sse.Message{IDString: eventID(seq), Data: Heartbeat{Seq: seq}}) != nil || seq >= end {
 		return
 	}
 	records := s.records(ctx, after)
@@ -73,14 +73,14 @@ func (s *server) events(ctx context.Context, in *eventsInput, send sse.Sender) {
 			}
 			seq = rec.Seq
 		case <-beat.C:
-			if send(sse.Message{ID: int(seq), Data: Heartbeat{Seq: seq}}) != nil {
+			if send(sse.Message{IDString: eventID(seq), Data: Heartbeat{Seq: seq}}) != nil {
 				return
 			}
 		case <-ctx.Done():
 			return
 		}
 	}
-	_ = send(sse.Message{ID: int(seq), Data: Heartbeat{Seq: seq}}) // fails only if the client has disconnected
+	_ = send(sse.Message{IDString: eventID(seq), Data: Heartbeat{Seq: seq}}) // fails only if the client has disconnected
 }
 
 // sendNotices sends the events of a record. Only the last one has the id: see sendRecord.
@@ -116,7 +116,7 @@ func (s *server) sendNotices(ctx context.Context, in *eventsInput, rec *core.Rec
 	for i := range wanted {
 		m := sse.Message{Data: wanted[i]}
 		if i == len(wanted)-1 {
-			m.ID = int(rec.Seq)
+			m.IDString = eventID(rec.Seq)
 		}
 		if err := send(m); err != nil {
 			return err

@@ -3,6 +3,7 @@ package api
 import (
 	"io"
 	"net/http"
+	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
 )
@@ -77,3 +78,11 @@ func (w *streamWriter) Flush() {
 
 // Unwrap lets package sse set write deadlines.
 func (w *streamWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// eventID returns the id of an event at a sequence number. Before the first record, an event has none.
+func eventID(seq uint64) string {
+	if seq == 0 {
+		return ""
+	}
+	return strconv.FormatUint(seq, 10)
+}

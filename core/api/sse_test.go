@@ -22,7 +22,7 @@ func TestHeadersOfAStreamComeWithItsFirstEvent(t *testing.T) {
 		if response.Flushed {
 			t.Error("the client has the headers before the handler has chosen its position")
 		}
-		if err := send(sse.Message{ID: 7, Data: Heartbeat{Seq: 7}}); err != nil || !response.Flushed {
+		if err := send(sse.Message{IDString: eventID(7), Data: Heartbeat{Seq: 7}}); err != nil || !response.Flushed {
 			t.Errorf("the first event was not sent at once: %v", err)
 		}
 	})

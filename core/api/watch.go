@@ -69,7 +69,7 @@ func (s *server) records(ctx context.Context, after uint64) <-chan core.Record {
 func (s *server) pump(ctx context.Context, in *watchInput, seq uint64, records <-chan core.Record, send sse.Sender) {
 	beat, past := time.NewTicker(heartbeat), history{from: seq, to: s.Store.Seq()}
 	defer beat.Stop()
-	if send(sse.Message{ID: int(seq), Data: Heartbeat{Seq: seq}}) != nil {
+	if send(sse.Message{IDString: eventID(seq), Data: Heartbeat{Seq: seq}}) != nil {
 		return
 	}
 	for {
@@ -80,7 +80,7 @@ func (s *server) pump(ctx context.Context, in *watchInput, seq uint64, records <
 			}
 			seq = rec.Seq
 		case <-beat.C:
-			if send(sse.Message{ID: int(seq), Data: Heartbeat{Seq: seq}}) != nil {
+			if send(sse.Message{IDString: eventID(seq), Data: Heartbeat{Seq: seq}}) != nil {
 				return
 			}
 		case <-ctx.Done():
@@ -104,7 +104,7 @@ func (s *server) sendRecord(ctx context.Context, in *watchInput, rec *core.Recor
 	for i := range events {
 		m := sse.Message{Data: events[i]}
 		if i == len(events)-1 {
-			m.ID = int(rec.Seq)
+			m.IDString = eventID(rec.Seq)
 		}
 		if err := send(m); err != nil {
 			return err

@@ -163,7 +163,8 @@ func TestAccessTable(t *testing.T) {
 			continue
 		}
 		// An unknown parameter makes the request fail for authorized callers, before it has an effect.
-		path := parameter.ReplaceAllString(r.path, "1") + "?not-a-parameter=1"
+		path := strings.ReplaceAll(r.path, "{service}", "leak") // that of the deployer, whose scope is checked first
+		path = parameter.ReplaceAllString(path, "1") + "?not-a-parameter=1"
 		for column, c := range callers {
 			status, body, err := c.ask(t.Context(), r, path)
 			if err != nil {

@@ -23,8 +23,8 @@ func (o *Operations) serveSpec(t *testing.T, name, node string, spec core.Spec) 
 
 func withVolumes(volumes ...core.VolumeSpec) core.Spec { return core.Spec{Volumes: volumes} }
 
-func proposeSpec(name string, spec core.Spec, startWithout ...string) proposed {
-	return proposed{name: name, action: core.ActionUpdate, count: 1, spec: &spec, startWithout: startWithout}
+func proposeSpec(name string, spec core.Spec) proposed {
+	return proposed{name: name, action: core.ActionUpdate, count: 1, spec: &spec}
 }
 
 // wantLeft checks that a change needs an entry in start_without, or none if entry is empty.

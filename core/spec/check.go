@@ -101,7 +101,7 @@ func (c *checker) routes() {
 				continue
 			}
 			names[r.Name] = d.Name
-			if _, _, ok := splitListen(r.Listen); !ok {
+			if _, ok := listenPort(r.Listen); !ok {
 				continue
 			}
 			if other, reason := table.Conflict(r, ""); reason != "" {

@@ -134,7 +134,7 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 	if r.Target != "" {
 		s.checkName("target", r.Target, in("target")...)
 	}
-	if _, _, ok := splitListen(r.Listen); !ok {
+	if _, ok := listenPort(r.Listen); !ok {
 		s.fault("Invalid listen address", fmt.Sprintf(`%q is not a valid listen address. Write "host:port" or ":port" with a port from 1 to 65535. Examples: ":8080", "127.0.0.1:8080", "[::1]:8080".`, r.Listen), at("listen")...)
 	}
 	if !s.hasPort(r.Port) {
@@ -201,23 +201,23 @@ func validPrefix(p string) bool {
 		!strings.ContainsFunc(p, func(r rune) bool { return r <= ' ' || r == '?' || r == '#' || r > '~' })
 }
 
-// splitListen splits a listen address into host (without brackets, may be empty) and port.
-func splitListen(listen string) (host, port string, ok bool) {
+// listenPort returns the port of a listen address, and whether the address is valid.
+func listenPort(listen string) (port string, ok bool) {
 	colon := strings.LastIndexByte(listen, ':')
 	if colon < 0 {
-		return "", "", false
+		return "", false
 	}
-	host, port = listen[:colon], listen[colon+1:]
+	host, port := listen[:colon], listen[colon+1:]
 	n, err := strconv.Atoi(port)
 	if err != nil || n < 1 || n > 65535 || strconv.Itoa(n) != port {
-		return "", "", false
+		return "", false
 	}
 	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
 		host = host[1 : len(host)-1]
 		addr, err := netip.ParseAddr(host)
-		return host, port, err == nil && addr.Is6()
+		return port, err == nil && addr.Is6()
 	}
-	return host, port, host == "" || validHost(host)
+	return port, host == "" || validHost(host)
 }
 
 // RouteConflict returns why two routes cannot exist on the same traffic target, or "" if they can.

@@ -68,7 +68,7 @@ func (t *RouteTable) Conflict(route *core.RouteSpec, except string) (OwnedRoute,
 
 // portKey is the same for all routes that can conflict.
 func portKey(r *core.RouteSpec) string {
-	_, port, _ := splitListen(r.Listen)
+	port, _ := listenPort(r.Listen)
 	return r.Driver + "\x00" + port
 }
 

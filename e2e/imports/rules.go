@@ -101,7 +101,7 @@ var Rules = []Rule{
 			root + "/core", root + "/core/api/client", root + "/core/spec", root + "/core/audit", root + "/core/audit/...",
 			root + "/core/scale", root + "/core/measure", root + "/core/policy", root + "/core/signature", root + "/core/patch", root + "/core/task", root + "/core/wallclock", // a declaration is validated by the packages that use it
 			root + "/core/snapshot/container", // snapshots are inspected and verified offline, like exports of the log
-			root + "/cmd/instar/...", root + "/cmd/internal/build",
+			root + "/cmd/instar/...", root + "/cmd/internal/...",
 			// driver install and remove work on the local machine, with or without a daemon.
 			root + "/core/driverhost/lockfile", root + "/core/driverhost/description", root + "/core/daemon/nodeconfig",
 			root + "/core/identity", root + "/core/identity/sso", // parts of a node's configuration
