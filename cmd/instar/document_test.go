@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -95,9 +94,9 @@ func TestEveryCommandPrintsOneDocument(t *testing.T) {
 		if err := os.WriteFile("set.hcl", []byte(`config "c" { data = "x" }`), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		var group sync.WaitGroup
+		// One after the other: all apps of a process share the help flag of urfave/cli.
 		for name, c := range allCommands() {
-			group.Go(func() {
+			t.Run(name, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // a command that is interrupted prints a document, too
 				defer cancel()
 				words := len(strings.Fields(name))
@@ -113,7 +112,6 @@ func TestEveryCommandPrintsOneDocument(t *testing.T) {
 				}
 			})
 		}
-		group.Wait()
 	}
 }
 
