@@ -2,6 +2,9 @@
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 GO      ?= go
+# All programs are linked without data for debuggers. The compiler needs a seventh less time if it writes none.
+NO_DWARF = -gcflags=all=-dwarf=false
+export GOFLAGS := $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell $(GO) env GOFLAGS))
 # The product needs no C; the race detector does.
 STATIC   = CGO_ENABLED=0 $(GO) build -trimpath
 # What starts daemons has a folder of its own, and everything that belongs to it ends with the command.

@@ -58,7 +58,7 @@ func TestNewcomer(t *testing.T) {
 			failOn(t, os.Mkdir(dir, 0o755)) //nolint:gosec // like mkdir
 			bash := exec.Command("bash")
 			bash.Dir, bash.Env = dir, append(c.node.Environment(), "PATH="+built.bin+":"+os.Getenv("PATH"),
-				"CGO_ENABLED=0", "GOFLAGS=-trimpath") // the flags of the tested binaries, whose packages are in the build cache
+				"CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath") // as for the tested binaries, to use the build cache
 			n := newcomer{startShell(t, bash), strings.NewReplacer("127.0.0.1:8080", c.listen, "instar init", "instar init -listen "+c.listen)}
 			var build []step
 			if language == "Go" {

@@ -15,7 +15,7 @@ import (
 // vendorEnv returns the environment for release builds. All tests use the same flags, so that packages are compiled
 // only once.
 func vendorEnv() []string {
-	return append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0", "GOFLAGS=-trimpath '-ldflags=-s -w'")
+	return append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath '-ldflags=-s -w'")
 }
 
 // vendorDriver builds examples/driver-compute-program outside the repository, as a separate module that requires only the

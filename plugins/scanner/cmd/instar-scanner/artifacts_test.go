@@ -58,7 +58,7 @@ func (w workshop) run(dir, program string, args ...string) string {
 	w.t.Helper()
 	cmd := exec.Command(program, args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-mod=mod -trimpath -buildvcs=false")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod -trimpath -buildvcs=false")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		w.t.Fatalf("%s %v: %v\n%s", program, args, err, out)
