@@ -12,10 +12,12 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // An artifact is a path on one of three machines, and is then deleted there. The other nodes get it from a node that has it.
 func TestArtifactOfOneNode(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	need.Processor(t)
 	dir, err := node.TempDir()

@@ -6,10 +6,12 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // A checkpoint is restored after a password was changed and its old value removed.
 func TestCheckpointAfterAValueWasRemoved(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	deploy := func(version string) {

@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestCopyBesideItsOriginal applies an environment with a secret again while it has a copy. The copy has neither the schedule nor the canary.
 func TestCopyBesideItsOriginal(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	file := filepath.Join(c.dir, "shop.hcl")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // limitedClient returns a function that runs the client with a deployer's token, and with a value on its standard input.
@@ -131,6 +132,7 @@ volumes { allow = [%q] }
 
 // I13: the command that extends a copy leaves the version of its branch.
 func TestExtendingACopyChangesOnlyItsTime(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.must("apply", "-yes", declarationFile(t, greeter("app", ""), `environment "shop" { services = ["app"] }`))

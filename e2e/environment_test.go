@@ -139,6 +139,7 @@ func marketAt(listen string, version int, more ...string) []string {
 // TestEnvironmentSwitchesAsOne switches three services that call each other, back and forth, while requests arrive and instard and its drivers are
 // killed. No request fails, and no answer has more than one version.
 func TestEnvironmentSwitchesAsOne(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	rounds := 50
 	if testing.Short() {

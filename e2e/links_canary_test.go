@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestCanaryOfCalledService compares the revisions of a service without a route by the calls of another service.
 func TestCanaryOfCalledService(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	common := fmt.Sprintf(`artifact { source = %q }

@@ -174,6 +174,7 @@ func TestI8CallsBetweenNodes(t *testing.T) {
 
 // Two services that call each other start on an empty machine after a restore. Neither waits for the other one.
 func TestCallersOfEachOtherAreRestored(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	program, err := buildCalls()
@@ -212,6 +213,7 @@ func TestCallersOfEachOtherAreRestored(t *testing.T) {
 
 // TestCallWakesService calls a service that has scaled to zero. The call waits for its first instance.
 func TestCallWakesService(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	callSleeper(t, "")
 }

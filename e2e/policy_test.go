@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // banned rejects versions 8 and 9 of the shop.
@@ -25,6 +26,7 @@ const banned = `policy "banned" {
 // leader, so the log has the version before the policy or not at all. An exception allows it. When the exception ends, the version keeps running,
 // and its failed instances are replaced.
 func TestPoliciesHoldWhenTheLeaderDies(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	m := newMachines(t)
 	m.deploy(0, "1")

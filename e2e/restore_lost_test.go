@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // artifact copies the shop, so that the test can delete the copy.
@@ -39,6 +40,7 @@ func gone(pid int) bool { return syscall.Kill(pid, 0) != nil }
 
 // A snapshot is enough to restore a service after the loss of the data directory and of the artifact's source.
 func TestRestoreOfEverything(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	artifact := c.artifact()
@@ -84,6 +86,7 @@ func TestRestoreOfEverything(t *testing.T) {
 // Drivers, instances and traffic continue after the loss of the data directory. The new proxy takes over from the old one, and instances of which
 // only the process is known are replaced.
 func TestRestoreUnderWhatRuns(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	artifact := c.artifact()

@@ -120,6 +120,7 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 
 // A snapshot replaces the state of a running cluster. Instances that are not in the snapshot stop only with -destroy-unknown.
 func TestRestoreInPlace(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.deploy("version=1")
@@ -159,6 +160,7 @@ func TestRestoreInPlace(t *testing.T) {
 
 // An incomplete snapshot, or one of another cluster, changes nothing.
 func TestRestoreRefuses(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.deploy("version=1")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // chat is a chat system that gets notices.
@@ -52,6 +53,7 @@ func (c *chat) twice() string {
 
 // TestApproval approves and rejects revisions of which a chat system was told. Visitors who have seen the new revision stay there.
 func TestApproval(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c, to := newCluster(t), &chat{}
 	server := httptest.NewServer(to)

@@ -11,6 +11,7 @@ import (
 // TestI8Canary gives a new revision 5 % of the requests, kills instard during that time, and promotes it. Another one
 // becomes unhealthy as a canary, and loses its requests. No request fails.
 func TestI8Canary(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	tryCanaries(t, newCluster(t), "proxy")
 }

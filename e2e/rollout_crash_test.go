@@ -97,6 +97,7 @@ func desired(d core.Desired) func(core.Event) bool {
 // TestI4EachInstanceIsMadeOnce kills the daemon at every phase of a rollout and of an instance, under load. Each time the rollout finishes after
 // the restart, every instance was created once, no unknown process is left, and no request fails.
 func TestI4EachInstanceIsMadeOnce(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	quick := []string{"keep_previous=1s", "bake=1s"}

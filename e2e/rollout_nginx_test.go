@@ -10,10 +10,12 @@ import (
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/load"
 	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestNginxConfigurationIsReplaced replaces the configuration of nginx twice. Every request gets the old or the new page.
 func TestNginxConfigurationIsReplaced(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	need.Program(t, "nginx")
 	c := newCluster(t)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // greeter declares a service that answers with its name. more has further attributes and blocks.
@@ -36,6 +38,7 @@ func declarationFile(t *testing.T, declarations ...string) string {
 
 // TestRouteReplacesItsPredecessor changes the listener, the name and the service of a route while clients send requests (I8).
 func TestRouteReplacesItsPredecessor(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	_, port, _ := net.SplitHostPort(c.listen)

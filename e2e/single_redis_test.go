@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // redisClient writes keys one after the other, and remembers the acknowledged ones.
@@ -82,6 +83,7 @@ func (r *redisClient) more(c *cluster) {
 // TestRedisLosesNothing upgrades and rolls back a Redis during writes, while instard and the compute driver are killed. No acknowledged write is lost,
 // and two servers never run at the same time.
 func TestRedisLosesNothing(t *testing.T) {
+	soak.Only(t)
 	need.Program(t, "redis-server")
 	t.Parallel()
 	c := newCluster(t)

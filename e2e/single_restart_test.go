@@ -11,11 +11,13 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestSingleRunsOnce replaces the only instance of a service in every possible way, under load and while the daemon is killed. No request fails, and two
 // processes never run at the same time.
 func TestSingleRunsOnce(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	file := filepath.Join(c.dir, "single.hcl")

@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // In the first apply, a task before the start waits for depends_on as the instances do.
 func TestTaskWaitsForDependsOn(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	j := newJobs(t)
 	j.must("apply", "-yes", "-detach", "testdata/task_depends_on.hcl", "-var", "marks="+j.marks)

@@ -7,11 +7,13 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // instar run opens a terminal in a new instance: the command gets the input and the size of the terminal, and the client its exit code. The audit log
 // has no input, and the instance stops with the session.
 func TestSessionWithAFreshInstance(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	j := newJobs(t)
 	j.must(j.apply("1")...)

@@ -74,6 +74,7 @@ func runIs(is func(*core.TaskRun) bool) func(core.Event) bool {
 
 // TestI4TaskRunsOnce kills the daemon at every phase of a migration. The migration always runs once and to its end, and the rollout continues.
 func TestI4TaskRunsOnce(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	j := newJobs(t)
 	for i, moment := range soak.Few([]moment{

@@ -25,6 +25,7 @@ func dataIs(kind core.Kind, state core.VolumeState) moment {
 // TestSnapshotsOfVolumesSurviveCrashes kills instard and the compute driver in every phase of a snapshot and of a restore, while clients write. Each
 // snapshot is complete or does not exist, each restore has replaced all data or none, the service serves, and no partial copy is left.
 func TestSnapshotsOfVolumesSurviveCrashes(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	r := c.applyRedis("")

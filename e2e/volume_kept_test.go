@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // diary declares a service that appends a word to the file log in its volume at each start.
@@ -128,6 +129,7 @@ func TestRollbackRestoresOnlyTheDataOfTheSwitch(t *testing.T) {
 
 // A restore is the first to create the directory of volumes. The user of the instance must be able to pass it.
 func TestRestoredVolumeIsUsableInAnOpenDataDirectory(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	open := func(dir string) {
 		failOn(t, os.MkdirAll(dir, 0o700))

@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // applyRedis deploys a Redis with a volume as the service shop. more is added to the declaration.
@@ -48,6 +49,7 @@ func (c *cluster) applyRedis(more string) *redisClient {
 // TestDataIsInClusterSnapshots: a schedule saves the cluster with the data of a Redis that holds back its writes for the copy and is not replaced.
 // The file is enough to restore the service on an empty machine, with every write that was acknowledged before.
 func TestDataIsInClusterSnapshots(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	_, port, _ := strings.Cut(c.listen, ":")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // has reports whether a key is in the database.
@@ -31,6 +32,7 @@ func (r *redisClient) has(t *testing.T, key int64) bool {
 // TestDataComesBackWithARollback upgrades a Redis under writes to a version that destroys its data. Every write that was acknowledged before
 // comes back with the rollback, and what came after it is kept as a snapshot, which can be restored while instard is killed.
 func TestDataComesBackWithARollback(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	file := filepath.Join(c.dir, "redis.hcl")
@@ -120,6 +122,7 @@ service "shop" {
 // TestSnapshotsOfADeletedService applies a service again whose snapshots are still there. Its rollouts have the same numbers as before, but
 // take and restore their own snapshots.
 func TestSnapshotsOfADeletedService(t *testing.T) {
+	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	file := filepath.Join(c.dir, "shop.hcl")

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/scanner"
 	"github.com/instarhq/instar/core/scanner/scannertest"
 	"github.com/instarhq/instar/core/teardown"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // runsProcesses configures the nodes of a cluster that run instances and have a scanner.
@@ -115,6 +116,7 @@ func assessments(m *member, what string, wanted func(*core.Assessment) bool) cor
 // One node creates the bill of an artifact, every voter has it, and the leader, also a new one, compares it with new
 // advisories.
 func TestAdvisoriesAfterChangeOfLeader(t *testing.T) {
+	soak.Slow(t)
 	all := runsProcesses(t, "n1", "n2", "n3")
 	shop(&dir{T: t, path: all[0].path}, "package openssl 3.0.1 deb\n")
 	var bill core.BillView

@@ -170,6 +170,7 @@ func TestWorker(t *testing.T) {
 // The leader leaves: another node leads, the certificate is not valid any more, and the machine can join again as a new
 // node.
 func TestLeaderLeaves(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	old, rest := leader(all)
@@ -261,6 +262,7 @@ func TestQuorumIsKept(t *testing.T) {
 
 // The address of one node changes, and then the addresses of all. They find each other again.
 func TestAddressChanges(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	first, rest := leader(all)

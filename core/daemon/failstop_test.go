@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // If the store cannot write, the daemon ends with the reason, and the instances continue. When the disk has space again,
 // the next daemon works.
 func TestStoreThatCannotWriteEndsTheDaemon(t *testing.T) {
+	soak.Slow(t)
 	d := newDir(t)
 	process := d.spawn()
 	address := d.deploy()

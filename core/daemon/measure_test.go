@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/teardown"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // loads returns the latest measurements of an API by instance.
@@ -30,6 +31,7 @@ func loads(t *testing.T, api *client.Client) (byInstance map[string]core.Instanc
 
 // Instances of the process driver behind the proxy are measured, and the measurements survive a restart of the daemon.
 func TestMeasuresItsInstances(t *testing.T) {
+	soak.Slow(t)
 	d := newDir(t)
 	first := d.start(nil)
 	address := d.deploy()
@@ -59,6 +61,7 @@ func TestMeasuresItsInstances(t *testing.T) {
 
 // Every member returns the measurements of all. If one is missing, the answer names it.
 func TestMeasurementsOfACluster(t *testing.T) {
+	soak.Slow(t)
 	var all []*member
 	for i, name := range []string{"n1", "n2", "n3"} {
 		m := newMember(t, name)

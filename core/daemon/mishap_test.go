@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/identity"
 	"github.com/instarhq/instar/core/identity/ca"
 	"github.com/instarhq/instar/core/identity/credentials"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // A machine with a wrong address does not become a member, and can join with the same token after the correction.
@@ -37,6 +38,7 @@ func TestJoinWithAnUnreachableAddress(t *testing.T) {
 
 // The token is older than the removal, so it has the address of the lost machine.
 func TestReplacementAtTheSameAddress(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	first, rest := leader(all)
@@ -119,6 +121,7 @@ func (m *member) expireCertificate() {
 
 // All certificates expire while the cluster is off.
 func TestVotersReplaceExpiredCertificates(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	for _, m := range all {

@@ -15,10 +15,12 @@ import (
 
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // A viewer cannot read the output of instances anywhere. An auditor can read it wherever it appears.
 func TestOutputIsForThoseWhoMayReadIt(t *testing.T) {
+	soak.Slow(t)
 	d := newDir(t)
 	n := newSecureNodeIn(d, daemon.DevTargets())
 	callers := n.callers(filepath.Join(d.path, "instar.sock"))

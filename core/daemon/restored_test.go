@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // save writes a snapshot of the cluster, and returns its path.
@@ -41,6 +42,7 @@ func (m *member) access(name string) string {
 // A machine that starts a new cluster from a snapshot is its only voter, even if the snapshot has a machine with the same
 // name.
 func TestRestoreOnAMachineNamedLikeAFormerOne(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	if _, err := all[0].api().DrainNode(t.Context(), client.Write{}, "n2"); err != nil {

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 const (
@@ -18,6 +20,7 @@ const (
 // When three nodes stop at the same time, none can hand over the leadership. This is not a failure, and none waits for
 // the others longer than its own timeouts.
 func TestAllStopAtOnce(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	all := found(t, 3, 0)
 	for round := range stopRounds {

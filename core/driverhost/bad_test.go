@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/driverhost"
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -24,6 +25,7 @@ var bad = map[string]string{
 }
 
 func TestDiscoverIsolatesBadDrivers(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	names := []string{"instar-compute-good", "instar-traffic-good", "instar-metrics-good"}
 	for name := range bad {
@@ -171,6 +173,7 @@ func TestRefusedConfigurationCanBeCorrected(t *testing.T) {
 }
 
 func TestHangingCallsMarkTheTarget(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	h := start(t, config(t, install(t, "instar-compute-stuck", "instar-compute-deaf")).Impatient())
 	err := h.Open(t.Context(), driverhost.TargetConfig{Kind: core.DriverCompute, Driver: "stuck", Name: "local"})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // market is an environment: web calls api, api calls search, and each has a route.
@@ -134,6 +135,7 @@ func environmentStory(w *world) string {
 }
 
 func TestControllerKilledAtEveryTransactionOfEnvironments(t *testing.T) {
+	soak.Slow(t)
 	killedAtEveryTransaction(t, environmentStory)
 }
 
@@ -176,6 +178,7 @@ func TestWarmEnvironmentIsBackInOneTransaction(t *testing.T) {
 
 // TestCopyOfAnEnvironment makes a copy that ends by itself.
 func TestCopyOfAnEnvironment(t *testing.T) {
+	soak.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, err := w.ops.Apply(w.ctx, ann(), core.Set{

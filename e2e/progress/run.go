@@ -84,6 +84,9 @@ func (r *run) end(n name, e event) {
 		r.fail(n, e.Elapsed)
 	case e.Action == "skip" && n.test != "":
 		reason := reasonOf(r.output[n])
+		if strings.HasPrefix(reason, "not run: ") { // from a conformance suite, which has some forty such reasons
+			reason = "the check does not apply to the driver"
+		}
 		r.leftOut[reason] = append(r.leftOut[reason], n.test)
 	case e.Action == "pass" && n.test != "":
 		r.passed++

@@ -32,6 +32,16 @@ func TestRun(t *testing.T) {
 			events: []event{passes, output("TestB", "    b_test.go:7: it needs root\n"), {Action: "skip", Package: pkg, Test: "TestB"}},
 			want:   "left out (it needs root): TestB\n1 passed, 0 failed\n",
 		},
+		"checks that do not apply share a line": {
+			events: []event{
+				passes,
+				output("TestB/x", "    suite.go:7: not run: it has no logs\n"),
+				{Action: "skip", Package: pkg, Test: "TestB/x"},
+				output("TestB/y", "    suite.go:7: not run: it has no ports\n"),
+				{Action: "skip", Package: pkg, Test: "TestB/y"},
+			},
+			want: "left out (the check does not apply to the driver): TestB/x, TestB/y\n1 passed, 0 failed\n",
+		},
 		"nothing ran": {want: "0 passed, 0 failed\n", status: 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {

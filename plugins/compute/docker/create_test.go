@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -105,6 +106,7 @@ func (r *rig) printed(id string, want ...string) {
 }
 
 func TestAProgramThatIsNotThere(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")

@@ -10,11 +10,13 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 )
 
 // TestDrift changes each instance by hand in a different way. Watch must report another fingerprint.
 func TestDrift(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")

@@ -11,6 +11,7 @@ import (
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
@@ -49,6 +50,7 @@ func login(t *testing.T, registry *dockertest.Registry) string {
 }
 
 func TestEvidence(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	key, err := dockertest.NewKey()

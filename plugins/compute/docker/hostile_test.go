@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -64,6 +65,7 @@ func TestHostileMounts(t *testing.T) {
 // TestOthersAreLeftAlone creates containers that look like those of the driver but are not. The driver must not change
 // them.
 func TestOthersAreLeftAlone(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")

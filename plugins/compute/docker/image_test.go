@@ -13,6 +13,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 	"github.com/instarhq/instar/sdk"
 )
@@ -46,6 +47,7 @@ func variant(t *testing.T, e *dockertest.Engine, name, version string) string {
 // TestTagsArePinned moves a tag to another image after a revision was pinned. The revision must still use the pinned
 // image.
 func TestTagsArePinned(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	registry := startRegistry(t, engine, false)
@@ -118,6 +120,7 @@ func TestTagsArePinned(t *testing.T) {
 // TestPruneBesideOtherUsers loads a larger image into the engine while Prune removes one. That must not change the number
 // of freed bytes. An image that keeps another name frees nothing.
 func TestPruneBesideOtherUsers(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	registry := startRegistry(t, engine, false)
@@ -159,6 +162,7 @@ func TestPruneBesideOtherUsers(t *testing.T) {
 
 // TestImagesOfTheEngine uses images that exist only in the engine.
 func TestImagesOfTheEngine(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")
@@ -202,6 +206,7 @@ func TestImagesOfTheEngine(t *testing.T) {
 // TestCredentials resolves and pulls images with credentials from a file and from a helper, with wrong ones, and without
 // any.
 func TestCredentials(t *testing.T) {
+	soak.Slow(t)
 	needEngine(t)
 	registry := startRegistry(t, engine, true)
 	variant(t, engine, "instar/private:1", "private")

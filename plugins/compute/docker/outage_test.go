@@ -32,6 +32,7 @@ func startEngine(t *testing.T, options ...string) *dockertest.Engine {
 // TestEngineDiesAndComesBack kills dockerd. Instances must keep running and answering. Until dockerd runs again, the
 // target is unhealthy and calls return Unavailable. Afterwards, all streams must continue.
 func TestEngineDiesAndComesBack(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	e := startEngine(t, "--live-restore", "--userland-proxy=false")
 	r := newRig(t, e, "")
@@ -105,6 +106,7 @@ func (r *rig) followed(id string) func() []string {
 // TestEngineRestartEndsInstances restarts an engine without live-restore, which stops its containers. The driver must
 // report their end and must not start them again.
 func TestEngineRestartEndsInstances(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	e := startEngine(t)
 	r := newRig(t, e, "")
@@ -163,6 +165,7 @@ func TestEngineHangs(t *testing.T) {
 
 // TestEngineComesLater configures a target before the engine runs.
 func TestEngineComesLater(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	e := startEngine(t)
 	if err := e.Terminate(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker"
 	"github.com/instarhq/instar/sdk"
 )
@@ -77,6 +78,7 @@ func tlsTarget(e string, ca, cert, key string) json.RawMessage {
 
 // TestTLSEndpoint uses an engine over TCP, as on another machine. Mounts are copied into the containers.
 func TestTLSEndpoint(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	e := startEngine(t)
 	if err := e.Terminate(); err != nil {

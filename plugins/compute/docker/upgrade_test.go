@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker"
 	"github.com/instarhq/instar/sdk"
 )
@@ -38,6 +39,7 @@ func TestReleasedFingerprint(t *testing.T) {
 // TestEngineUpgrade checks that an upgrade to dockerd 26.1 is not drift. This version renames the network mode "default"
 // of existing containers to "bridge". The test uses instances of this version of the driver and of the first release.
 func TestEngineUpgrade(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	e := startEngine(t, "--live-restore", "--iptables=false")
 	r := newRig(t, e, "")

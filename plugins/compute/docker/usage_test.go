@@ -8,11 +8,13 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 )
 
 // A container that is paused, restarted by hand or being removed does not affect the measurements of others.
 func TestUsageBesideOneInTrouble(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")

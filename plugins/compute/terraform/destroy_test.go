@@ -16,6 +16,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/terraform"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -53,6 +54,7 @@ func (g gate) destroy(d *terraform.Driver) {
 }
 
 func TestI4AnotherNodeDestroysTheResources(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	target := sharedBackend(t)
 	first := open(t, t.TempDir(), target)
@@ -99,6 +101,7 @@ func flakyBackend(t *testing.T) (*atomic.Bool, map[string]any) {
 
 // TestI4BackendFailsDuringApply leaves the only complete state in errored.tfstate. Destroy must use that.
 func TestI4BackendFailsDuringApply(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	down, backend := flakyBackend(t)
 	d := open(t, t.TempDir(), backend)

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -24,6 +25,7 @@ import (
 // TestDrift changes and removes resources of a real provider. A node that has adopted the instance reports them, but
 // neither a value that the provider computes, nor one that differs in every plan.
 func TestDrift(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	dir, target := t.TempDir(), sharedBackend(t)
 	target["env"] = map[string]string{"TF_CLI_CONFIG_FILE": installProvider(t)}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/terraform"
 	"github.com/instarhq/instar/sdk"
 )
@@ -131,6 +132,7 @@ func TestOldTerraform(t *testing.T) {
 
 // TestClustersShareABackend checks that a cluster does not destroy the instances of another one.
 func TestClustersShareABackend(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	top, target := writeFiles(t, map[string]string{"main.tf": `resource "terraform_data" "x" {}`}), sharedBackend(t)
 	target["modules"], target["binary"] = []string{top}, tofu(t)

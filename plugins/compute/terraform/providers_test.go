@@ -4,10 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestUnusedProvidersAreRemoved prunes the caches while a module uses a real provider, and afterwards.
 func TestUnusedProvidersAreRemoved(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	state := t.TempDir()
 	d := open(t, state, map[string]any{"env": map[string]string{"TF_CLI_CONFIG_FILE": installProvider(t)}})

@@ -34,6 +34,7 @@ func TestConformance(t *testing.T) {
 
 // TestConformanceInShort runs the checks that have found faults in this driver.
 func TestConformanceInShort(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	conforms(t, regexp.MustCompile(`^(create/(same-id-once|failed-leaves-nothing)|artifact/import-wrong)$`))
 }
@@ -99,6 +100,7 @@ func TestStatesAreEncrypted(t *testing.T) {
 
 // TestBackend checks that another node finds, reads and destroys an instance if the states are in a backend.
 func TestBackend(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	shared := t.TempDir()
 	backend := map[string]any{"backend": map[string]string{"type": "local", "path": filepath.Join(shared, "default"), "workspace_dir": shared}}
@@ -127,6 +129,7 @@ func TestBackend(t *testing.T) {
 // TestBackendIsAdded creates an instance, and then gives the target a backend. The instance stays, and its resources are destroyed with the
 // state that is on the node.
 func TestBackendIsAdded(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	dir, shared := t.TempDir(), t.TempDir()
 	d := open(t, dir, nil)
@@ -209,6 +212,7 @@ func TestDocumentedAttributes(t *testing.T) {
 // TestKilledWithALock kills terraform while it applies a module whose state is in S3. The lock stays there, and must not keep the
 // instance from being destroyed.
 func TestKilledWithALock(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	store := s3mem.New()
 	if err := store.CreateBucket("states"); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 	"github.com/instarhq/instar/sdk"
@@ -40,6 +41,7 @@ func (b *balancer) hold(ctx context.Context, d *haproxy.Driver, routes ...sdk.Ro
 // TestNewRoutesShareAReload: routes that wait together need one reload. Invalid ones are refused without the others, and
 // Remove and Observe work in between.
 func TestNewRoutesShareAReload(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")
@@ -107,6 +109,7 @@ func TestNewRoutesShareAReload(t *testing.T) {
 
 // TestFailedReloadOfMany: if a reload fails because of the admin's configuration, it is not repeated for each route.
 func TestFailedReloadOfMany(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")
@@ -169,6 +172,7 @@ func TestCancelledAmongOthers(t *testing.T) {
 
 // TestMapFollows: after any change, the map in HAProxy's memory and the one on disk have the same lines, each once.
 func TestMapFollows(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")
@@ -219,6 +223,7 @@ func TestMapFollows(t *testing.T) {
 // TestMoreServersThanFiles: HAProxy needs a file descriptor for each checked server. If the limit is too low, some
 // routes are applied, and the error of the others says what to do.
 func TestMoreServersThanFiles(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
@@ -51,6 +52,7 @@ func TestConformance(t *testing.T) {
 		conform(t, regexp.MustCompile(""), func(_ sdktest.T, d sdk.Traffic) sdk.Traffic { return d })
 	})
 	t.Run("over gRPC", func(t *testing.T) {
+		soak.Slow(t)
 		conform(t, wireMatters, sdktest.ServeTraffic)
 	})
 }

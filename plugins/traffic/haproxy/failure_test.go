@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 	"github.com/instarhq/instar/sdk"
@@ -127,6 +128,7 @@ func TestRestarts(t *testing.T) {
 // TestHang: while HAProxy is stopped (SIGSTOP), calls time out and the target is unhealthy. Afterwards everything works
 // again.
 func TestHang(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")
@@ -205,6 +207,7 @@ func TestReadThroughReloads(t *testing.T) {
 
 // TestEditedByHand: Observe reports a manual change at HAProxy's socket, and the driver reverts it.
 func TestEditedByHand(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 	"github.com/instarhq/instar/sdk"
 )
@@ -419,6 +420,7 @@ func TestEveryAddress(t *testing.T) {
 
 // TestHostileNames: HAProxy's configuration stays valid for any id, host or path.
 func TestHostileNames(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel()
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")

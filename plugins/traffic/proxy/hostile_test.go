@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
@@ -132,6 +133,7 @@ func h2status(t *testing.T, r *rig, path string) (status string) {
 }
 
 func TestLimits(t *testing.T) {
+	soak.Slow(t)
 	r := newRig(t)
 	r.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	head := "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nA: "
