@@ -66,6 +66,7 @@ func (o *Operations) planService(r state.Reader, declared *core.Declared) (core.
 	}
 	if sp.Action != core.ActionNone {
 		sp.Warnings = append(sp.Warnings, warnNotHeld(r, &d.Spec)...)
+		sp.Warnings = append(sp.Warnings, warnOfUnseenErrors(&d.Spec)...)
 		sp.Warnings = append(sp.Warnings, warnOfLeftData(r, &d)...)
 		sp.Volumes = volumesAt(r, &d)
 		sp.Certificates = describeMissingCertificates(r, &d.Spec)

@@ -87,18 +87,21 @@ func (p plane) hasAnyShape(ctx context.Context) bool {
 // table has the rows of show stat, by backend and server.
 type table map[[2]string]socket.Server
 
-// servers reads the servers of the given backends.
+// servers reads the servers of the given backends. Their errors include failed gRPC calls.
 func servers(ctx context.Context, m socket.Master, pid int, backends ...string) (table, error) {
-	commands := make([]string, len(backends))
-	for i, b := range backends {
-		commands[i] = "show stat " + b + " 4 -1"
+	if len(backends) == 0 {
+		return table{}, nil
+	}
+	commands := []string{"show table " + layout.GRPCTable} // first, so that there are never more errors than requests
+	for _, b := range backends {
+		commands = append(commands, "show stat "+b+" 4 -1")
 	}
 	answers, err := m.Ask(ctx, pid, commands...)
 	if err != nil {
 		return nil, err
 	}
-	rows := make(table)
-	for i, answer := range answers {
+	rows, failedCalls := make(table), socket.NamedCounts(answers[0])
+	for i, answer := range answers[1:] {
 		if !strings.HasPrefix(answer, "# ") {
 			continue // a worker that never loaded this backend
 		}
@@ -107,6 +110,7 @@ func servers(ctx context.Context, m socket.Master, pid int, backends ...string) 
 			return nil, fmt.Errorf("HAProxy's backend %s: %w", backends[i], err)
 		}
 		for _, s := range list {
+			s.Errors += failedCalls[layout.GRPCKey(s.Backend, s.Name)]
 			rows[[2]string{s.Backend, s.Name}] = s
 		}
 	}

@@ -175,6 +175,7 @@ func (w *writer) writeHead() {
 		w.line("\ndefaults %s from instar-http", poolDefaults)
 		w.writeTiming()
 	}
+	w.writeGRPCTable()
 }
 
 // poolDefaults is the name of the defaults section with the rules that all HTTP backends share.
@@ -392,6 +393,9 @@ func (w *writer) writeBackend(r *Route, index int) {
 		w.line("    http-request set-header X-Forwarded-Proto %s%s", w.findScheme(&r.Spec), condition)
 		w.line("    http-request del-header %s", sdk.PreviewHeader)
 		w.writeLatency(len(b.Slots))
+		if options.HTTP2 {
+			w.writeGRPCErrors()
+		}
 	}
 	w.writeFailOpen(r.BackendName(index), r.Spec.Protocol)
 	if options.CheckPath != "" {

@@ -2,6 +2,8 @@ package socket
 
 import (
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -155,29 +157,40 @@ func Rates(text string) map[int]uint64 { return readTable(text, "gpc0_rate") }
 // Counts reads the answer to show table of a table with integer keys and gpc0: the count by key.
 func Counts(text string) map[int]uint64 { return readTable(text, "gpc0") }
 
-// readTable returns one column of a table, by key.
+// NamedCounts reads the answer to show table of a table with string keys and gpc0: the count by key.
+func NamedCounts(text string) map[string]uint64 { return maps.Collect(readColumn(text, "gpc0")) }
+
+// readTable returns one column of a table with integer keys, by key.
 func readTable(text, column string) map[int]uint64 {
 	values := make(map[int]uint64)
-	for line := range strings.Lines(text) {
-		key, count := -1, uint64(0)
-		for _, field := range strings.Fields(line) {
-			name, value, ok := strings.Cut(field, "=")
-			name, _, _ = strings.Cut(name, "(") // the period of a rate
-			switch {
-			case !ok:
-			case name == "key":
-				if n, err := strconv.Atoi(value); err == nil {
-					key = n
-				}
-			case name == column:
-				count, _ = strconv.ParseUint(value, 10, 64) // HAProxy writes numbers only
-			}
-		}
-		if key >= 0 {
-			values[key] = count
+	for key, count := range readColumn(text, column) {
+		if n, err := strconv.Atoi(key); err == nil && n >= 0 {
+			values[n] = count
 		}
 	}
 	return values
+}
+
+// readColumn yields the keys of a table with their values in one column.
+func readColumn(text, column string) iter.Seq2[string, uint64] {
+	return func(yield func(string, uint64) bool) {
+		for line := range strings.Lines(text) {
+			key, count := "", uint64(0)
+			for _, field := range strings.Fields(line) {
+				name, value, _ := strings.Cut(field, "=")
+				name, _, _ = strings.Cut(name, "(") // the period of a rate
+				switch name {
+				case "key":
+					key = value
+				case column:
+					count, _ = strconv.ParseUint(value, 10, 64) // HAProxy writes numbers only
+				}
+			}
+			if key != "" && !yield(key, count) {
+				return
+			}
+		}
+	}
 }
 
 // Sessions reads the answer to show sess: backend and server by the session's id.
