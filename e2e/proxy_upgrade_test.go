@@ -1,18 +1,13 @@
 package e2e
 
 import (
-	"bufio"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
-	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/launch"
 )
 
@@ -52,19 +47,7 @@ func TestConnectionsOutliveTheProxy(t *testing.T) {
 		c.must("apply", "-yes", file)
 	}
 	apply(1)
-	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", c.listen)
-	failOn(t, err)
-	defer func() { _ = conn.Close() }()
-	in := bufio.NewReader(conn)
-	ask := func() error {
-		_, _ = io.WriteString(conn, "HEAD / HTTP/1.1\r\nHost: db\r\n\r\n") // the read fails, too
-		res, err := http.ReadResponse(in, &http.Request{Method: http.MethodHead})
-		if err != nil {
-			return err
-		}
-		return res.Body.Close()
-	}
-	failOn(t, ask())
+	ask := c.holdConnection(c.listen)
 	var old []launch.State
 	for i := range 2 {
 		old = append(old, c.upgradeProxy(bin))
@@ -81,11 +64,7 @@ func TestConnectionsOutliveTheProxy(t *testing.T) {
 // finished the upgrade.
 func (c *cluster) upgradeProxy(bin string) launch.State {
 	c.Helper()
-	read := func() (record struct{ Current, Next launch.State }) {
-		failOn(c.T, durable.ReadJSON(filepath.Join(c.node.DataDir(), "drivers", "targets", "traffic_proxy_local", "process.json"), &record))
-		return record
-	}
-	old, path := read().Current, filepath.Join(bin, "instar-traffic-proxy")
+	old, path := c.proxyRecord("local").Current, filepath.Join(bin, "instar-traffic-proxy")
 	data, err := os.ReadFile(path)
 	failOn(c.T, err)
 	fresh := filepath.Join(bin, ".new")
@@ -93,7 +72,7 @@ func (c *cluster) upgradeProxy(bin string) launch.State {
 	failOn(c.T, os.Rename(fresh, path))
 	failOn(c.T, c.node.Restart(c.Context()))
 	c.await("the upgrade of the proxy", func() bool {
-		now := read()
+		now := c.proxyRecord("local")
 		return now.Current.PID != old.PID && now.Next.PID == 0
 	})
 	return old

@@ -103,7 +103,7 @@ func (t *target) acquire(ctx context.Context) (*session, error) {
 func (t *target) reattach(ctx context.Context, r record) *session {
 	if s := t.attach(ctx, r.Next); s != nil {
 		config, _ := t.wanted()
-		err := s.configure(ctx, t.request(config))
+		err := t.send(ctx, s, config)
 		if err == nil {
 			return s
 		}

@@ -3,8 +3,10 @@ package driverhost
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -142,7 +144,8 @@ func (c *trafficClient) Observe(ctx context.Context, route string) (sdk.Observat
 }
 
 func (c *trafficClient) List(ctx context.Context) ([]string, error) {
-	return call(ctx, c.t, "List", quickCall, func(ctx context.Context, d sdk.Traffic) ([]string, error) { return d.List(ctx) })
+	routes, err := call(ctx, c.t, "List", quickCall, func(ctx context.Context, d sdk.Traffic) ([]string, error) { return d.List(ctx) })
+	return slices.DeleteFunc(routes, func(id string) bool { return id == handover.KeepRoute }), err // callers remove unknown routes
 }
 
 func (c *trafficClient) Remove(ctx context.Context, route string, generation uint64, drain time.Duration) error {

@@ -52,7 +52,7 @@ func (t *target) acquireDataPlane(ctx context.Context) (*session, error) {
 // hangs reports whether a process does not answer Configure.
 func (t *target) hangs(ctx context.Context, s *session) bool {
 	config, _ := t.wanted()
-	return errors.Is(s.configure(ctx, t.request(config)), context.DeadlineExceeded)
+	return errors.Is(t.send(ctx, s, config), context.DeadlineExceeded)
 }
 
 // launchSuccessor launches a process, and lets it take over from the one in the record if that still runs.
@@ -77,7 +77,7 @@ func (t *target) succeed(ctx context.Context, old *launched, next *session) (*se
 	pause := backoff{first: t.host.timing.pause}
 	for began := time.Now(); ; {
 		config, version := t.wanted()
-		err := next.configure(ctx, t.request(config))
+		err := t.send(ctx, next, config)
 		if ctx.Err() != nil {
 			next.leave() // the next daemon continues with the record
 			return nil, ctx.Err()

@@ -98,9 +98,12 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 	var pause backoff
 	var retry <-chan time.Time
 	hangs := 0
-	configure := func() error {
+	configure := func() (err error) {
 		retry = nil
-		err := t.configure(ctx, s)
+		if s, err = t.replaceUnfit(ctx, s); err != nil {
+			return err
+		}
+		err = t.configure(ctx, s)
 		if errors.Is(err, context.DeadlineExceeded) {
 			hangs++
 		} else {
@@ -152,7 +155,7 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 // instances.
 func (t *target) configure(ctx context.Context, s *session) error {
 	config, version := t.wanted()
-	err := s.configure(ctx, t.request(config))
+	err := t.send(ctx, s, config)
 	if err == nil && s.up.IsZero() && t.key.takesOver() {
 		defer t.endPredecessors(s)
 	}
@@ -162,14 +165,19 @@ func (t *target) configure(ctx context.Context, s *session) error {
 	} else {
 		s.setTrouble("configure", "")
 		if s.up.IsZero() {
-			t.begin(s)
-			t.host.group.Go(func() { t.endLost(ctx) })
-			s.awaitHealth(ctx)
+			t.beginFirst(ctx, s)
 		}
 	}
 	t.refreshAny(s)
 	t.attempted(version, Error(err))
 	return err
+}
+
+// beginFirst is begin for a session that follows no configured one. It returns when the target's health is known.
+func (t *target) beginFirst(ctx context.Context, s *session) {
+	t.begin(s)
+	t.host.group.Go(func() { t.endLost(ctx) })
+	s.awaitHealth(ctx)
 }
 
 // begin makes a configured session the current one.
@@ -195,6 +203,7 @@ func (t *target) publish(s *session) {
 	t.current = s
 	if s != nil {
 		t.driver, t.driverUp = s.public, s.up
+		t.rememberAttributes(s)
 	}
 }
 

@@ -47,6 +47,8 @@ type target struct {
 	// driver is the description of the last process, and driverUp the time when it became current; zero: there was none.
 	driver   core.Driver
 	driverUp time.Time
+	// attributes are those that the processes of the target have had in their target schemas.
+	attributes []core.Attribute
 }
 
 // waiter waits for the first attempt with a configuration.

@@ -1,6 +1,7 @@
 package driverhost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 	}
 	next, err := t.replace(ctx, s, img)
 	if ctx.Err() != nil {
-		return next, nil //nolint:nilerr // the next daemon continues with the record
+		return cmp.Or(next, s), nil //nolint:nilerr // the next daemon continues with the record
 	}
 	if err == nil {
 		t.upgrade = upgradePlan{digest: img.digest}
@@ -100,8 +101,9 @@ func (t *target) discard(old, next *session, err error) error {
 
 // takeOver configures the new process while the old one serves, and then retires the old one.
 func (t *target) takeOver(ctx context.Context, old, next *session) (*session, error) {
+	t.keepConnections(ctx, old, next)
 	config, version := t.wanted()
-	if err := next.configure(ctx, t.request(config)); err != nil {
+	if err := t.send(ctx, next, config); err != nil {
 		err = fmt.Errorf("the new process: %w", err)
 		if ctx.Err() != nil || old.isDraining() {
 			next.leave() // it may serve already; acquire continues with the record
@@ -109,8 +111,7 @@ func (t *target) takeOver(ctx context.Context, old, next *session) (*session, er
 		}
 		return old, t.discard(old, next, err)
 	}
-	next.inherit(old)
-	t.begin(next)
+	t.switchTo(ctx, old, next)
 	t.attempted(version, nil)
 	t.retire(old)
 	t.finishUpgrade(old, next)
@@ -126,13 +127,12 @@ func (t *target) exchange(ctx context.Context, old, next *session) (*session, er
 	defer t.holdCalls()()
 	t.retire(old)
 	config, version := t.wanted()
-	err := next.configure(ctx, t.request(config))
+	err := t.send(ctx, next, config)
 	if ctx.Err() != nil {
 		return next, ctx.Err()
 	}
 	if err == nil {
-		next.inherit(old)
-		t.begin(next)
+		t.switchTo(ctx, old, next)
 		t.attempted(version, nil)
 		t.finishUpgrade(old, next)
 		return next, nil
@@ -151,6 +151,16 @@ func (t *target) exchange(ctx context.Context, old, next *session) (*session, er
 		t.log.Error("the old binary is back, and refuses its configuration", "error", configureErr)
 	}
 	return back, err
+}
+
+// switchTo makes a configured process the current one.
+func (t *target) switchTo(ctx context.Context, old, next *session) {
+	if old.up.IsZero() { // it has no health that next could inherit
+		t.beginFirst(ctx, next)
+		return
+	}
+	next.inherit(old)
+	t.begin(next)
 }
 
 func (t *target) finishUpgrade(old, next *session) {

@@ -28,6 +28,8 @@ type predecessor struct {
 	reports chan report
 	gone    chan struct{} // closed when it has ended
 
+	generations generations // guarded by Driver.mu; nil unless the process is limited
+
 	mu   sync.Mutex
 	last map[string]sdk.Observation // its latest observation of each route, for the counters after its end
 }
@@ -145,6 +147,9 @@ func finalCounters(o sdk.Observation) sdk.Observation {
 func (d *Driver) forward(o command) error {
 	if d.predecessor == nil {
 		return nil
+	}
+	if o.Apply != nil && d.predecessor.generations != nil {
+		o.Apply = d.predecessor.generations.raise(*o.Apply)
 	}
 	r, _, err := d.predecessor.ask(o)
 	if err == nil && r.Error != "" {

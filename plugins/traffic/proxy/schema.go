@@ -53,7 +53,6 @@ var targetSchema = sdk.Schema{
 		Doc: "The node is leaving the cluster, and its listeners close after check_grace. instard sets it.",
 	},
 	{
-		// No default: instard would send it to the process of the last release, too, which refuses an unknown attribute.
 		Name: "bridge_only", Type: cty.Bool,
 		Doc: "A listener at the address of a bridge for containers or virtual machines serves only clients on such bridges of this machine. " +
 			"instard sets it for calls between services.",

@@ -104,6 +104,8 @@ func (d *Driver) restore(dir string, lock *handover.Lock) error {
 
 // loadState makes s the state, and its routes. Listeners are not opened.
 func (d *Driver) loadState(s state.State) {
+	delete(s.Routes, handover.KeepRoute) // only for the process that has got it
+	delete(s.Foreign, handover.KeepRoute)
 	d.state = s
 	if s.Configure != nil {
 		if settings, err := decodeTarget(s.Configure.Config); err == nil {
@@ -177,6 +179,7 @@ func (d *Driver) takeOver(dir string, link *handover.Link) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	_, isLimited := s.Routes[handover.KeepRoute]
 	d.loadState(s)
 	d.openListeners(sockets)
 	for id, h := range got.Holds {
@@ -187,6 +190,9 @@ func (d *Driver) takeOver(dir string, link *handover.Link) error {
 	if err := d.replacePredecessor(dir, link); err != nil {
 		d.abortTakeOver()
 		return err
+	}
+	if isLimited {
+		d.adoptLimited()
 	}
 	return nil
 }
