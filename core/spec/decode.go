@@ -124,7 +124,11 @@ func (f *fields) duration(name string, fallback time.Duration, zero bool) core.D
 	switch {
 	case err != nil:
 		f.addError("Invalid duration", sentence(err.Error()), rng)
-	case d < 0 || d == 0 && !zero:
+	case d < 0 && zero:
+		f.addError("Invalid duration", fmt.Sprintf("%q must not be negative.", name), rng)
+	case d <= 0 && !zero && fallback == 0: // the default is decided later, or there is none
+		f.addError("Invalid duration", fmt.Sprintf("%q must be greater than 0. You can also leave it out.", name), rng)
+	case d <= 0 && !zero:
 		f.addError("Invalid duration", fmt.Sprintf("%q must be greater than 0. The default is %s.", name, fallback), rng)
 	default:
 		return d
