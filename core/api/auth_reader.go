@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -160,6 +161,8 @@ func (r reader) narrow(item any) bool {
 		return r.readsRoute(v.Routes...)
 	case *core.SecretView:
 		return r.readsAny(v.Secret.Services)
+	case *core.Risk:
+		return r.readsRisk(v)
 	case *core.Triage:
 		return v.Service == "" || r.MayRead(v.Service)
 	case *core.BillView:
@@ -185,8 +188,6 @@ func serviceOfItem(item any) string {
 		return v.Route.Service
 	case *core.VolumeView:
 		return v.Volume.Service
-	case *core.Risk:
-		return serviceOfRisk(v)
 	}
 	data, err := json.Marshal(item)
 	if err != nil {
@@ -206,14 +207,19 @@ func serviceField(data []byte) string {
 	return object.Service
 }
 
-// serviceOfRisk returns the service of a risk that is about one. Its message begins with "service NAME".
-func serviceOfRisk(risk *core.Risk) string {
-	rest, isAboutOne := strings.CutPrefix(risk.Message, "service ")
-	if !isAboutOne {
-		return ""
+// The beginnings of the messages of risks that are about one service, and about the certificate of one host.
+var (
+	riskOfService     = regexp.MustCompile(`^(?:service|volume|(?:route|task) \S+ of service|policy \S+ prevents service) "?([^ :/"]+)`)
+	riskOfCertificate = regexp.MustCompile(`^(?:no|the) certificate for (\S+)`)
+)
+
+// readsRisk reports whether a risk is about one of the caller's services, or about a certificate of theirs.
+func (r reader) readsRisk(risk *core.Risk) bool {
+	if found := riskOfCertificate.FindStringSubmatch(risk.Message); found != nil {
+		return r.readsRoute(state.CertificateRoutes(r.state.View(), found[1])...)
 	}
-	name, _, _ := strings.Cut(rest, " ")
-	return strings.TrimSuffix(name, ":")
+	found := riskOfService.FindStringSubmatch(risk.Message)
+	return found != nil && r.MayRead(found[1])
 }
 
 // readable returns the items that a caller may read.

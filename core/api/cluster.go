@@ -68,7 +68,7 @@ func (s *server) registerCluster(api huma.API) {
 			return answer(ctx, s, func(m Membership) (core.ClusterStatus, error) {
 				status, err := m.Status(ctx)
 				if v := s.State.View(); err == nil && s.blockedBy(v) == "" {
-					status.Risks = append(status.Risks, s.serviceRisks(v)...)
+					status.Risks = append(status.Risks, readable(readerOf(ctx), s.serviceRisks(v))...)
 				}
 				return status, err
 			})
