@@ -90,6 +90,8 @@ var rules = []rule{
 	checkLevel,
 	checkSize,
 	checkRoutes,
+	checkListenerAliases,
+	checkSideEffects,
 	checkCopies,
 	checkEmpty,
 	checkTasks,

@@ -511,6 +511,9 @@ func (c *copier) secrets(service string, s *core.Spec) error {
 					c.caller.Principal, own.Name).WithObject(core.KindSecret, own.Name).
 					WithHint("choose another name for the copy, or let an operator add the service %s to the secret", service)
 			}
+			if err := c.checkOwnSecret(&own, service); err != nil {
+				return err
+			}
 			name = own.Name
 			for key, value := range s.Env {
 				s.Env[key] = strings.ReplaceAll(value, core.SecretPlaceholder(pin.Name), core.SecretPlaceholder(name))

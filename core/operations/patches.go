@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/compliance"
+	"github.com/instarhq/instar/core/identity"
 	"github.com/instarhq/instar/core/patch"
 	"github.com/instarhq/instar/core/planning"
 	"github.com/instarhq/instar/core/state"
@@ -43,7 +44,7 @@ func (o *Operations) StartPatch(ctx context.Context, meta core.Meta, request cor
 	if err := checkNoRecovery(view); err != nil {
 		return core.Patch{}, err
 	}
-	revisions, err := o.findAffected(view, &request)
+	revisions, err := o.findAffected(ctx, view, &request)
 	if err != nil {
 		return core.Patch{}, err
 	}
@@ -91,7 +92,7 @@ func (o *Operations) StartPatch(ctx context.Context, meta core.Meta, request cor
 }
 
 // findAffected returns the revisions of a request that have open vulnerabilities.
-func (o *Operations) findAffected(r state.Reader, request *core.PatchRequest) ([]core.Revision, error) {
+func (o *Operations) findAffected(ctx context.Context, r state.Reader, request *core.PatchRequest) ([]core.Revision, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(request.Services)))
 	if len(names) == 0 {
 		for name := range state.Services.All(r) {
@@ -101,6 +102,9 @@ func (o *Operations) findAffected(r state.Reader, request *core.PatchRequest) ([
 	}
 	var out []core.Revision
 	for _, name := range names {
+		if err := mayPatch(r, identity.CallerOf(ctx), name); err != nil {
+			return nil, err
+		}
 		rev, err := replaceable(r, name)
 		if err != nil {
 			if len(request.Services) > 0 {
@@ -375,9 +379,14 @@ func (o *Operations) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 
 // RunPatch rolls out a planned patch, or changes the options of a running one.
 func (o *Operations) RunPatch(ctx context.Context, meta core.Meta, id string, options core.PatchOptions) (core.Patch, error) {
-	return o.changePatch(ctx, meta, id, func(_ *state.Tx, p *core.Patch) error {
+	return o.changePatch(ctx, meta, id, func(tx *state.Tx, p *core.Patch) error {
 		if p.State.Over() {
 			return core.Errorf(core.CodeConflict, "patch %s has ended: %s", id, p.State).WithObject(core.KindPatch, id).WithHint("plan a new one: `instar patch plan`")
+		}
+		for i := range p.Steps {
+			if err := mayPatch(tx, identity.CallerOf(ctx), p.Steps[i].Service); err != nil {
+				return err
+			}
 		}
 		p.State, p.AnyTime = core.PatchRunning, p.AnyTime || options.AnyTime
 		if len(p.Nodes) > 0 {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/identity"
 	"github.com/instarhq/instar/core/planning"
 	"github.com/instarhq/instar/core/rollout"
 	"github.com/instarhq/instar/core/state"
@@ -23,6 +24,9 @@ func (o *Operations) rollback(ctx context.Context, meta core.Meta, service strin
 	reason := "rollback requested by " + meta.Principal
 	asked := &proposal{by: verbRollback, requester: requesterOf(ctx, meta)}
 	applied, err := o.verb(ctx, meta, service, func(tx *state.Tx, view *rollout.View) (rollout.Change, error) {
+		if err := mayEndRollout(tx, identity.CallerOf(ctx), service); err != nil {
+			return rollout.Change{}, err
+		}
 		var history []core.Rollout
 		for _, r := range state.Rollouts.By(tx, state.ByService, service) {
 			history = append(history, r)
@@ -88,6 +92,9 @@ func (o *Operations) Delete(ctx context.Context, meta core.Meta, service string)
 		if err := checkNotCalled(tx, service); err != nil {
 			return rollout.Change{}, err
 		}
+		if err := mayEndRollout(tx, identity.CallerOf(ctx), service); err != nil {
+			return rollout.Change{}, err
+		}
 		leaveEnvironment(tx, service)
 		return rollout.Delete(*view, o.now()), nil
 	})
@@ -111,6 +118,9 @@ func (o *Operations) Abort(ctx context.Context, meta core.Meta, id string) (core
 		case r.Phase.Over():
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).
 				WithObject(core.KindRollout, id).WithHint("to return to an earlier revision: `instar rollback %s`", service)
+		}
+		if err := mayEndRollout(tx, identity.CallerOf(ctx), service); err != nil {
+			return rollout.Change{}, err
 		}
 		return rollout.Abort(*view, "abort requested by "+meta.Principal)
 	})

@@ -9,52 +9,93 @@ import (
 )
 
 // checkSharedSources refuses a volume whose source overlaps with that of another service, unless both are shared or read-only, and
-// the caller may change both services. A source that the service has already stays allowed. Nodes check symbolic links.
+// the caller may change both services. An overlap that exists already stays allowed. Nodes check symbolic links.
 func checkSharedSources(r state.Reader, p *proposal) error {
-	added := addedSources(r, p)
-	if len(added) == 0 {
+	added, kept := proposedSources(r, p)
+	if len(added)+len(kept) == 0 {
 		return nil
 	}
 	others := slices.Concat(planning.SourceUsers(r), added)
 	for i := range added {
-		user := &added[i]
-		for j := range others {
-			other := &others[j]
-			if !planning.ShareFiles(r, user, other) {
-				continue
-			}
-			if !p.mayChange(other.Service) {
-				return errForeignSource(p, user, other.ID())
-			}
-			if user.Volume.IsExclusive() || other.Volume.IsExclusive() {
-				return core.Errorf(core.CodeConflict, "the source %s of volume %s overlaps with %s, the source of volume %s",
-					user.Volume.Source, user.ID(), other.Volume.Source, other.ID()).WithObject(core.KindService, user.Service).
-					WithHint("choose another source, or set shared or read_only in both volumes. To hand the data over, first delete service %s, or remove its volume block",
-						other.Service)
-			}
+		if err := checkOverlaps(r, p, &added[i], others); err != nil {
+			return err
 		}
-		for id, left := range state.Volumes.All(r) { // also those of deleted services
-			if left.Exists() && !p.mayChange(left.Service) && state.Services.Seq(r, left.Service) == 0 && core.SourcesOverlap(left.Source, user.Volume.Source) {
-				return errForeignSource(p, user, id)
-			}
+		if err := checkLeftSources(r, p, &added[i]); err != nil {
+			return err
+		}
+	}
+	for i := range kept { // other constraints can bring a service to a node where the directory is another one's
+		apart := slices.DeleteFunc(slices.Clone(others), func(other planning.SourceUser) bool { return sharesAlready(r, kept[i], &other) })
+		if err := checkOverlaps(r, p, &kept[i], apart); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// addedSources returns the volumes of a proposal with a source that their service does not use in the same way yet.
-func addedSources(r state.Reader, p *proposal) (added []planning.SourceUser) {
+// sharesAlready reports whether the active or the desired revision of a service has a source, and files of it in common with other.
+func sharesAlready(r state.Reader, user planning.SourceUser, other *planning.SourceUser) bool {
+	svc, _ := state.Services.Get(r, user.Service)
+	return slices.ContainsFunc([]int{svc.Active, svc.Revision}, func(number int) bool {
+		rev, _ := state.Revisions.Get(r, core.RevisionID(user.Service, number))
+		user.Spec = &rev.Spec
+		hasSource := slices.ContainsFunc(rev.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Source == user.Volume.Source })
+		return hasSource && planning.ShareFiles(r, &user, other)
+	})
+}
+
+// checkOverlaps refuses a volume that has files in common with one of others, unless the caller may share them.
+func checkOverlaps(r state.Reader, p *proposal, user *planning.SourceUser, others []planning.SourceUser) error {
+	for i := range others {
+		other := &others[i]
+		switch {
+		case !planning.ShareFiles(r, user, other):
+		case !p.mayChange(other.Service):
+			return errForeignSource(p, user, other.ID())
+		case user.Volume.IsExclusive() || other.Volume.IsExclusive():
+			return core.Errorf(core.CodeConflict, "the source %s of volume %s overlaps with %s, the source of volume %s",
+				user.Volume.Source, user.ID(), other.Volume.Source, other.ID()).WithObject(core.KindService, user.Service).
+				WithHint("choose another source, or set shared or read_only in both volumes. To hand the data over, first delete service %s, or remove its volume block",
+					other.Service)
+		}
+	}
+	return nil
+}
+
+// checkLeftSources refuses a source with data that a service has left which the caller may not change. That service was deleted, or
+// declares the source no longer.
+func checkLeftSources(r state.Reader, p *proposal, user *planning.SourceUser) error {
+	for id, left := range state.Volumes.All(r) {
+		if !left.Exists() || p.mayChange(left.Service) || !core.SourcesOverlap(left.Source, user.Volume.Source) {
+			continue
+		}
+		isDeclared := slices.ContainsFunc(state.DeclaredSources(r, left.Service), func(v core.VolumeSpec) bool { return v.Source == left.Source })
+		if !isDeclared {
+			return errForeignSource(p, user, id)
+		}
+	}
+	return nil
+}
+
+// proposedSources returns the volumes of a proposal with a source. kept are those of new revisions that their service uses in the same
+// way already.
+func proposedSources(r state.Reader, p *proposal) (added, kept []planning.SourceUser) {
 	for s := range p.changes {
 		for _, v := range s.spec.Volumes {
 			isSame := func(has core.VolumeSpec) bool {
 				return has.Source == v.Source && (has.ReadOnly == v.ReadOnly && has.Shared == v.Shared || has.IsExclusive())
 			}
-			if v.Source != "" && !slices.ContainsFunc(state.DeclaredSources(r, s.name), isSame) {
-				added = append(added, planning.SourceUser{Service: s.name, Volume: v, Spec: s.spec})
+			user := planning.SourceUser{Service: s.name, Volume: v, Spec: s.spec}
+			switch {
+			case v.Source == "":
+			case !slices.ContainsFunc(state.DeclaredSources(r, s.name), isSame):
+				added = append(added, user)
+			case isReplacing(*s):
+				kept = append(kept, user)
 			}
 		}
 	}
-	return added
+	return added, kept
 }
 
 // mayChange reports whether the caller has the right to a service.

@@ -160,8 +160,8 @@ func commonFailure(views []View) string {
 		default:
 			why = r.Phase.String()
 		}
-		if why != "" {
-			return fmt.Sprintf("service %s of environment %s: %s", r.Service, r.Environment.Name, why)
+		if why != "" { // the output of a service stays in its own rollout: a token may read only the others
+			return fmt.Sprintf("service %s of environment %s: %s", r.Service, r.Environment.Name, core.WithoutExcerpts(why))
 		}
 	}
 	return ""
