@@ -63,4 +63,10 @@ func TestTerraformRollsOutSecretsWithTheirService(t *testing.T) {
 	p.run("plan", "2 to change")
 	p.run("apply -target=instar_secret.all", "Apply complete")
 	serves("only the secret", 4)
+
+	// Without depends_on, Terraform chooses the order. The plan warns in each.
+	p.edit("main.tf", "first = 4", "first = 5", "depends_on = [instar_secret.all]", "")
+	p.run("plan", `Service "shop" may get its changes one after the other`)
+	p.edit("main.tf", `services = ["shop"]`, `services = ["shop"]`+"\n  depends_on = [instar_service.it]")
+	p.run("plan", `Both the service and the secret "first" change.`)
 }

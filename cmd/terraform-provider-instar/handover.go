@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/hashicorp/terraform-plugin-framework/diag"
 )
 
 // handover lets a service roll out new values of its secrets together with its own changes, so that no revision has a new password with
@@ -27,12 +29,33 @@ type handover struct {
 	users   map[string][]string // by secret that will change: the services that use it
 	noted   map[string][]string // by secret: the services that an earlier plan has noted
 	planned map[string]bool     // services whose plan has begun: they may be applied already
+	changes map[string][]string // by service: the changes that each can give it a revision
 }
 
 func newHandover(address string) *handover {
 	cluster := sha256.Sum256([]byte(address))
 	dir := filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "instar", fmt.Sprintf("%x", cluster[:8]))
-	return &handover{dir: dir, users: map[string][]string{}, noted: map[string][]string{}, planned: map[string]bool{}}
+	return &handover{
+		dir: dir, users: map[string][]string{}, noted: map[string][]string{}, planned: map[string]bool{}, changes: map[string][]string{},
+	}
+}
+
+// warnOfSeveral counts a change of a service, and warns at the second one. A provider sees neither depends_on nor where the plan will be
+// applied, so it cannot tell whether both will be in one revision.
+func (h *handover) warnOfSeveral(diags *diag.Diagnostics, service, change string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if slices.Contains(h.changes[service], change) {
+		return
+	}
+	h.changes[service] = append(h.changes[service], change)
+	if len(h.changes[service]) != 2 {
+		return
+	}
+	diags.AddWarning(fmt.Sprintf("Service %q may get its changes one after the other", service), fmt.Sprintf(
+		"Both %s change. They are rolled out together only if the instar_service has depends_on with its secrets, and apply has the "+
+			"directory .terraform as this plan leaves it. Otherwise a revision with only one of them serves in between, such as the old "+
+			"user name with the new password.", strings.Join(h.changes[service], " and ")))
 }
 
 // announce is called by the plan of a secret that will change.

@@ -25,6 +25,9 @@ func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPla
 	}
 	secrets := r.handover.begin(planned.Name.ValueString())
 	changes := !req.Config.Raw.IsFullyKnown() || r.hasChanges(ctx, req, resp, &planned)
+	if changes {
+		r.handover.warnOfSeveral(&resp.Diagnostics, planned.Name.ValueString(), "the service")
+	}
 	if resp.Diagnostics.HasError() || !changes && len(secrets) < 2 { // a single secret rolls its value out itself
 		return
 	}

@@ -58,6 +58,8 @@ func (r *secretResource) ModifyPlan(ctx context.Context, req resource.ModifyPlan
 		return
 	}
 	var m secretModel
+	var version types.Int64
+	resp.Diagnostics.Append(req.Plan.GetAttribute(ctx, path.Root("version"), &version)...)
 	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
 		return
 	}
@@ -67,6 +69,9 @@ func (r *secretResource) ModifyPlan(ctx context.Context, req resource.ModifyPlan
 		for _, revision := range view.UsedBy {
 			service, _, _ := strings.Cut(revision, "/")
 			users = append(users, service)
+			if !version.Equal(m.Version) {
+				r.handover.warnOfSeveral(&resp.Diagnostics, service, "the secret "+m.Name.String())
+			}
 		}
 		err = r.handover.announce(m.Name.ValueString(), users)
 	}
