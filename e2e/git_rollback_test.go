@@ -1,0 +1,54 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/git/gittest"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// I13: a commit that changes only another service does not undo a rollback.
+func TestRollbackOutlastsACommit(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c, server := newCluster(t), gittest.New(t)
+	push := func(shop, api string) {
+		version := func(name, v string) string { return greeter(name, fmt.Sprintf("env = { VERSION = %q }", v)) }
+		server.Push("Change the versions", gittest.Files{"all.hcl": version("shop", shop) + version("api", api)})
+	}
+	awaitRevision := func(service string, revision int) {
+		c.await(fmt.Sprintf("revision %d of %s serves", revision, service), func() bool {
+			view, err := c.node.API.Service(t.Context(), service, 0)
+			return err == nil && view.Service.Active == revision && view.Rollout.Rollout.Phase.Done()
+		})
+	}
+	push("good", "1")
+	_, err := c.node.API.SetSecret(t.Context(), client.Write{}, "git-token", core.NewSecretValue{Value: []byte(gittest.Token)})
+	failOn(t, err)
+	c.must("source", "apply", "-yes", declarationFile(t, fmt.Sprintf(`source "git" "infra" {
+  url         = %q
+  ca          = %q
+  credentials = "git-token"
+  interval    = "1s"
+}`, server.URL, server.CA)))
+	awaitRevision("shop", 1)
+	push("bad", "1")
+	c.must("source", "sync", "infra")
+	awaitRevision("shop", 2)
+	c.must("rollback", "shop")
+
+	push("bad", "2") // the source finds it by itself: sync would apply all services
+	awaitRevision("api", 2)
+	if svc := c.service().Service; svc.Revision != 1 || svc.Active != 1 {
+		t.Errorf("after the commit, revision %d of shop is desired and %d serves; want 1", svc.Revision, svc.Active)
+	}
+	c.await("the source has noted the difference", func() bool {
+		view, err := c.node.API.Source(t.Context(), "infra")
+		return err == nil && len(view.Differences) > 0 || t.Failed()
+	})
+	_, status := c.instar("status")
+	c.mustContain(status, "service shop differs from source infra")
+}
