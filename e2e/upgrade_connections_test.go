@@ -71,8 +71,8 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 	log, err := os.ReadFile(c.node.LogPath())
 	failOn(t, err)
 	for line := range strings.Lines(string(log)) {
-		if strings.Contains(line, "bridge_only") {
-			t.Errorf("an old process has refused its configuration: %s", line)
+		if strings.Contains(line, "bridge_only") || strings.Contains(line, "has taken over") && strings.Contains(line, "healthy=false") {
+			t.Errorf("an old process has made its target unhealthy: %s", line)
 		}
 	}
 

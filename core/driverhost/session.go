@@ -1,6 +1,7 @@
 package driverhost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,8 @@ type session struct {
 	probed  func()          // called after the first report or failure of Probe
 
 	mu      sync.Mutex
-	health  sdk.Health // last report of Probe
+	health  sdk.Health  // last report of Probe
+	held    *sdk.Health // see holdHealth; nil: health counts
 	trouble map[string]string
 }
 
@@ -116,7 +118,7 @@ func (s *session) setTrouble(source, text string) {
 func (s *session) state() (health sdk.Health) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	health = s.health
+	health = *cmp.Or(s.held, &s.health)
 	for _, source := range troubles {
 		if text, ok := s.trouble[source]; ok {
 			health.Healthy, health.Reason = false, text
@@ -129,11 +131,25 @@ func (s *session) state() (health sdk.Health) {
 	return health
 }
 
+// holdHealth ignores further reports of Probe until the returned function is called. A process that has handed over reports
+// that it is unhealthy, although its successor serves.
+func (s *session) holdHealth() (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.health
+	s.held = &last
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.held = nil
+	}
+}
+
 // inherit copies the last health from the old process until this one reports its own. So a target does not become
 // unhealthy during a replacement.
 func (s *session) inherit(old *session) {
 	old.mu.Lock()
-	health, unknown := old.health, old.trouble["probe"] != ""
+	health, unknown := *cmp.Or(old.held, &old.health), old.trouble["probe"] != ""
 	old.mu.Unlock()
 	if unknown {
 		return

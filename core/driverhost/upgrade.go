@@ -102,8 +102,11 @@ func (t *target) discard(old, next *session, err error) error {
 // takeOver configures the new process while the old one serves, and then retires the old one.
 func (t *target) takeOver(ctx context.Context, old, next *session) (*session, error) {
 	t.keepConnections(ctx, old, next)
+	release := old.holdHealth()
 	config, version := t.wanted()
 	if err := t.send(ctx, next, config); err != nil {
+		release()
+		t.refresh(old)
 		err = fmt.Errorf("the new process: %w", err)
 		if ctx.Err() != nil || old.isDraining() {
 			next.leave() // it may serve already; acquire continues with the record
