@@ -24,7 +24,7 @@ type Environment struct {
 	Until  time.Time `json:"until,omitzero"`
 	// Own are the services of a copy that do not switch with it, such as its database, sorted. They are removed with it. Since level 8.
 	Own []string `json:"own,omitempty"`
-	// Shared are the services outside a copy that its tasks may use, sorted.
+	// Shared are the services outside a copy that its tasks may use, and such secrets as "secret.NAME", sorted.
 	Shared []string `json:"shared,omitempty"`
 }
 
@@ -136,5 +136,5 @@ type EnvironmentCopy struct {
 // CopyOutside names services outside an environment. A copy that exists keeps those that were named before.
 type CopyOutside struct {
 	With  []string `json:"with,omitempty"`  // are copied, too, with new volumes
-	Share []string `json:"share,omitempty"` // may be used by tasks of the copy
+	Share []string `json:"share,omitempty"` // may be used by tasks of the copy; "secret.NAME" is a secret
 }

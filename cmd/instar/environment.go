@@ -27,7 +27,8 @@ func (u *ui) environmentCommand() *cli.Command {
 			Description: "The copy has services, configs and routes of its own, whose names begin with its name, and one instance of each service.\n" +
 				"It answers at the hosts of the original with its name before them: review-42.shop.example. If there is a secret review-42-db,\n" +
 				"the copy uses it instead of db. It calls the same services outside the environment as the original, except those named\n" +
-				"with -with. Its tasks run against such a service only with -share. The command shows a plan, and asks on a terminal.\n" +
+				"with -with. Its tasks use such a service, or a secret of the original, only with -share.\n" +
+				"The command shows a plan, and asks on a terminal.\n" +
 				"Repeat it to extend the time; with -update, the copy also gets the versions that serve in the original.\n\n" +
 				"Example:\n  instar environment copy shop -as review-42 -with db -ttl 3d",
 			Flags: append(waitFlags(),
@@ -36,7 +37,7 @@ func (u *ui) environmentCommand() *cli.Command {
 				&cli.StringFlag{Name: "host", Usage: "the `HOST` name of its routes"},
 				&cli.IntFlag{Name: "count", Usage: "the `NUMBER` of instances of each service", Value: 1},
 				&cli.StringSliceFlag{Name: "with", Usage: "also copy this `SERVICE` outside the environment, with new volumes (may be repeated)"},
-				&cli.StringSliceFlag{Name: "share", Usage: "let tasks of the copy run against this `SERVICE` outside it (may be repeated)"},
+				&cli.StringSliceFlag{Name: "share", Usage: "let tasks of the copy use this `SERVICE` outside it, or secret.NAME (may be repeated)"},
 				&cli.BoolFlag{Name: "update", Usage: "replace the services of a copy that exists by those that serve in the original"},
 				&cli.BoolFlag{Name: "plan", Usage: "only show the plan"},
 				yesFlag(), reasonFlag()),

@@ -136,10 +136,8 @@ func (c *copier) environment(now time.Time) (core.Environment, error) {
 	if c.asked.TTL != 0 || c.asked.Forever {
 		next.Until = until(now, c.asked.TTL.Std())
 	}
-	for _, service := range slices.Concat(outside.With, outside.Share) {
-		if err := c.checkOutside(service); err != nil {
-			return next, err
-		}
+	if err := c.checkOutside(outside); err != nil {
+		return next, err
 	}
 	c.with = slices.Clone(outside.With)
 	for _, own := range next.Own {
@@ -150,11 +148,8 @@ func (c *copier) environment(now time.Time) (core.Environment, error) {
 	for _, service := range c.with {
 		next.Own = append(next.Own, c.named(service))
 	}
-	next.Shared = slices.DeleteFunc(sortedSet(slices.Concat(next.Shared, outside.Share)), c.isCopied)
-	if i := slices.IndexFunc(outside.Share, c.isCopied); i >= 0 {
-		return next, core.Errorf(core.CodeInvalid, "the copy cannot share the service %q and have its own", outside.Share[i]).
-			WithHint("leave out -share %s", outside.Share[i])
-	}
+	isReplaced := func(service string) bool { return slices.Contains(outside.With, service) }
+	next.Shared = slices.DeleteFunc(sortedSet(slices.Concat(next.Shared, outside.Share)), isReplaced)
 	if len(next.Own) > 0 {
 		return next, state.CheckLevel(c.r, "a copy with services from outside its environment", core.LevelGuards)
 	}
@@ -163,16 +158,43 @@ func (c *copier) environment(now time.Time) (core.Environment, error) {
 
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
-// checkOutside refuses a name that is not that of a service outside the environment.
-func (c *copier) checkOutside(service string) error {
-	if svc, exists := state.Services.Get(c.r, service); !exists || svc.Deleting {
-		return errNoService(service)
+// checkOutside refuses names that -with and -share cannot take.
+func (c *copier) checkOutside(outside *core.CopyOutside) error {
+	for _, service := range outside.With {
+		switch svc, exists := state.Services.Get(c.r, service); {
+		case !exists || svc.Deleting:
+			return errNoService(service)
+		case slices.Contains(c.from.Services, service):
+			return core.Errorf(core.CodeInvalid, "service %q belongs to environment %q, so the copy has its own anyway", service, c.from.Name).
+				WithObject(core.KindService, service).WithHint("-with is for services outside the environment, such as a database")
+		case slices.Contains(outside.Share, service):
+			return core.Errorf(core.CodeInvalid, "the copy cannot share the service %q and have its own", service).
+				WithHint("leave out -share %s", service)
+		}
 	}
-	if slices.Contains(c.from.Services, service) {
-		return core.Errorf(core.CodeInvalid, "service %q belongs to environment %q, so the copy has its own anyway", service, c.from.Name).
-			WithObject(core.KindService, service).WithHint("-with and -share are for services outside the environment, such as a database")
+	for _, shared := range outside.Share {
+		if err := c.checkShared(shared); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// checkShared refuses a value of -share that names neither a service nor a secret.
+func (c *copier) checkShared(shared string) error {
+	name, isSecret := strings.CutPrefix(shared, sharedSecret)
+	secret, stored := state.Secrets.Get(c.r, name)
+	hasSecret := stored && secret.Removed.IsZero()
+	switch svc, exists := state.Services.Get(c.r, shared); {
+	case isSecret && hasSecret, exists && !svc.Deleting:
+		return nil
+	case isSecret:
+		return errNoSecret(name)
+	case hasSecret:
+		return core.Errorf(core.CodeNotFound, "no service named %q", name).WithObject(core.KindService, name).
+			WithHint("for the secret, write -share %s%s", sharedSecret, name)
+	}
+	return errNoService(name)
 }
 
 // diffCopies compares what a copy has besides the services of its environment.
@@ -306,19 +328,14 @@ func (c *copier) describe(plan *core.Plan, next *core.Environment, diff []core.D
 		}
 	}
 	stored, _ := state.Environments.Get(c.r, next.Name)
+	scope := copyScope{r: c.r, is: &stored}
 	for i := range plan.Services {
 		sp := &plan.Services[i]
 		at := slices.IndexFunc(c.set.Services, func(d core.Declared) bool { return d.Name == sp.Service })
 		if at < 0 || sp.Action == core.ActionNone {
 			continue
 		}
-		s, original := &c.set.Services[at].Spec, strings.TrimPrefix(sp.Service, c.named(""))
-		for _, outside := range outsideCalls(&stored, s) {
-			sp.Warnings = append(sp.Warnings, fmt.Sprintf("it calls the same service %s as the original; -with %s gives the copy its own", outside, outside))
-		}
-		for _, secret := range inheritedSecrets(c.r, s, original) {
-			sp.Warnings = append(sp.Warnings, fmt.Sprintf("it gets the secret %s of the original; a secret %s would replace that", secret, c.named(secret)))
-		}
+		sp.Warnings = append(sp.Warnings, scope.warnings(sp.Service, &c.set.Services[at].Spec)...)
 	}
 }
 

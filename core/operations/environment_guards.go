@@ -62,7 +62,7 @@ func inheritedSecrets(r state.Reader, s *core.Spec, original string) (names []st
 }
 
 // checkCopies refuses new revisions of a copy's service that would get secrets of an original which the caller may not change (I12), or
-// would run tasks against services outside the copy (I11).
+// would run tasks against state outside the copy (I11).
 func checkCopies(r state.Reader, p *proposal) error {
 	caller := p.requester.caller
 	for s := range p.changes {
@@ -81,52 +81,8 @@ func checkCopies(r state.Reader, p *proposal) error {
 					WithHint("use a secret of the copy instead: instar secret set %s-%s -service %s", is.Name, secrets[0], s.name)
 			}
 		}
-		if task := automaticTask(s.spec); task != "" {
-			if err := checkInside(&is, s.name, s.spec, task); err != nil {
-				return err
-			}
-		}
 	}
-	return nil
-}
-
-// automaticTask returns the name of a task that runs without a request; empty: none.
-func automaticTask(s *core.Spec) string {
-	if i := slices.IndexFunc(s.Tasks, func(t core.TaskSpec) bool { return t.When != "" || t.Schedule != "" }); i >= 0 {
-		return s.Tasks[i].Name
-	}
-	return ""
-}
-
-// checkTaskOfCopy refuses to run a task of a copy's service that could use a service outside the copy.
-func checkTaskOfCopy(r state.Reader, service string, s *core.Spec, task string) error {
-	if is, _, ok := copyOf(r, service); ok {
-		return checkInside(&is, service, s, task)
-	}
-	return nil
-}
-
-// checkInside refuses a task that has the address of a service which the copy neither has nor shares.
-func checkInside(is *core.Environment, service string, s *core.Spec, task string) error {
-	for _, outside := range outsideCalls(is, s) {
-		if !slices.Contains(is.Shared, outside) {
-			command := fmt.Sprintf("instar environment copy %s -as %s", is.CopyOf, is.Name)
-			return core.Errorf(core.CodeConflict, "task %q of service %q would run against the service %q, which is outside the copy %q",
-				task, service, outside, is.Name).WithObject(core.KindService, service).
-				WithHint("give the copy its own: %s -with %s -update; or accept it: %s -share %s", command, outside, command, outside)
-		}
-	}
-	return nil
-}
-
-// outsideCalls returns the services outside a copy whose addresses a spec has.
-func outsideCalls(is *core.Environment, s *core.Spec) (services []string) {
-	for _, call := range s.Calls {
-		if !slices.Contains(is.Services, call.Service) && !slices.Contains(is.Own, call.Service) {
-			services = append(services, call.Service)
-		}
-	}
-	return services
+	return checkTasksOfCopies(r, p)
 }
 
 // mayDetach refuses a deployer to take a service out of its copy while it has secrets of an original that the deployer may not change.
@@ -184,7 +140,7 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 				}
 			}
 			if task := automaticTask(&rev.Spec); task != "" {
-				if e, refused := core.AsError(checkInside(&is, service, &rev.Spec, task)); refused {
+				if e, refused := core.AsError(checkTaskOfCopy(r, service, &rev.Spec, task)); refused {
 					risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: e.Message, Hint: e.Hint})
 				}
 			}

@@ -159,6 +159,9 @@ func (o *Operations) OpenSession(ctx context.Context, meta core.Meta, service st
 			return core.Errorf(core.CodeUnsupported, "the compute driver %s of service %q does not support terminals", rev.Spec.Compute.Driver, service).
 				WithObject(core.KindService, service)
 		}
+		if err := checkTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
+			return err
+		}
 		run := core.TaskRun{
 			Format: core.Format, Service: service, Task: core.SessionTask, Run: name, Revision: rev.Number, By: meta.Principal, Terminal: true,
 			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: o.now().UTC().Round(0),
