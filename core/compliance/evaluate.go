@@ -116,8 +116,8 @@ func StartingService(r state.Reader, name string, now time.Time) (policy.Service
 	return serviceWith(r, &svc, svc.Revision, now)
 }
 
-// serviceWith returns a service with one of its revisions, and the instances of that.
-func serviceWith(r state.Reader, svc *core.Service, number int, now time.Time) (policy.Service, bool) {
+// declaredService returns a service with one of its revisions, without instances.
+func declaredService(r state.Reader, svc *core.Service, number int, now time.Time) (policy.Service, bool) {
 	name := svc.Name
 	revision, ok := state.Revisions.Get(r, core.RevisionID(name, number))
 	if !ok {
@@ -131,7 +131,16 @@ func serviceWith(r state.Reader, svc *core.Service, number int, now time.Time) (
 	if s, scales := state.Scalings.Get(r, name); scales {
 		out.Declared.Scale = &s.Spec
 	}
-	for id, inst := range state.Instances.By(r, state.ByService, name) {
+	return out, true
+}
+
+// serviceWith returns a service with one of its revisions, and the instances of that.
+func serviceWith(r state.Reader, svc *core.Service, number int, now time.Time) (policy.Service, bool) {
+	out, exists := declaredService(r, svc, number, now)
+	if !exists {
+		return out, false
+	}
+	for id, inst := range state.Instances.By(r, state.ByService, svc.Name) {
 		if inst.Revision != number || inst.Desired != core.DesiredRun {
 			continue
 		}

@@ -54,7 +54,7 @@ func ViewWith(r state.Reader, name string, seq uint64, instances func(expected i
 		v.Routes = append(v.Routes, with)
 	}
 	v.PreviewHost = previewHostOf(r, name)
-	v.Handover = readHandover(r, &v)
+	v.Handover, v.Forbids = readHandover(r, &v), forbidsOf(r, &v)
 	v.Link, v.Awaits, v.Pins = linkOf(r, name), awaited(r, &v), pinsOf(r, &v)
 	if scaling, ok := state.Scalings.Get(r, name); ok {
 		v.Scaling, v.Schedules = &scaling, scale.Schedules{Spec: &scaling.Spec}

@@ -17,6 +17,9 @@ func (p *planner) approve(r *core.Rollout) (entered bool) {
 	if f := p.permanentFailure(p.group(r.To)); f != nil {
 		return p.fail(r, f)
 	}
+	if f := p.forbiddenFailure(r); f != nil {
+		return p.fail(r, f)
+	}
 	if f := p.refusal(r, r.PhaseAt); f != nil {
 		return p.fail(r, f)
 	}

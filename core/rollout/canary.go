@@ -61,6 +61,9 @@ func (p *planner) canaryFailure(r *core.Rollout) *core.Failure {
 	if f := askedFailure(r); f != nil {
 		return f
 	}
+	if f := p.forbiddenFailure(r); f != nil {
+		return f
+	}
 	if f := p.servingFailure(r.To); f != nil {
 		return f
 	}

@@ -15,6 +15,9 @@ func (p *planner) failBeforeSwitch(r *core.Rollout) (failed bool) {
 	if r.AbortAsked != "" {
 		return p.fail(r, &core.Failure{Message: r.AbortAsked})
 	}
+	if f := p.forbiddenFailure(r); f != nil {
+		return p.fail(r, f)
+	}
 	if f := p.permanentFailure(g); f != nil {
 		return p.fail(r, f)
 	}
@@ -179,6 +182,9 @@ func (p *planner) rollingFailure(r *core.Rollout) *core.Failure {
 		return f
 	}
 	if f := p.repeatedFailure(r); f != nil {
+		return f
+	}
+	if f := p.forbiddenFailure(r); f != nil {
 		return f
 	}
 	if g.healthy() >= p.service.Count {

@@ -38,6 +38,8 @@ type View struct {
 	Awaits []string
 	// OthersStarting: another service is still starting. This one may depend on it.
 	OthersStarting bool
+	// Forbids says why policies forbid the revision that Rollout leads to; empty: they do not. nil: they do not apply.
+	Forbids func(now time.Time) string
 	// DeferDrift: enough other services replace drifted instances now. This one must wait for its turn.
 	DeferDrift bool
 	// Floor is set after a restore. A route with a generation up to Floor was written before the restore, and a data
@@ -98,7 +100,7 @@ func (v *View) With(c Change) View {
 	w := *v
 	w.Service = c.Service
 	if c.Begun != nil {
-		w.Rollout, w.Checks, w.Verdict = c.Begun, nil, nil
+		w.Rollout, w.Checks, w.Verdict, w.Forbids = c.Begun, nil, nil, nil
 		if s := w.Data.Snapshot; s != nil && s.Rollout != c.Begun.ID() {
 			w.Data.Snapshot = nil
 		}
