@@ -65,7 +65,11 @@ func (u *ui) certificateTable(items []core.HostCertificateView) error {
 	}
 	for i := range items {
 		if v := &items[i].Certificate; v.Failure != "" {
-			say(u.out, "%s %s: %s; next attempt %s\n", u.style.Warn("!"), v.Host, table.Clean(v.Failure), v.Again.Local().Format("2006-01-02 15:04:05"))
+			next := "within 10 minutes" // the leader does not store an attempt that fails as the one before
+			if v.Again.After(time.Now()) {
+				next = v.Again.Local().Format("2006-01-02 15:04:05")
+			}
+			say(u.out, "%s %s: %s; next attempt %s\n", u.style.Warn("!"), v.Host, table.Clean(v.Failure), next)
 		}
 	}
 	return nil

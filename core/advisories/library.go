@@ -18,6 +18,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/bills"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/scanner"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -238,7 +239,7 @@ func (l *Library) Refresh(ctx context.Context, name string) (bool, error) {
 	}
 	_, updateErr := l.State.Update(ctx, meta, func(tx *state.Tx) error {
 		now, there := state.Advisories.Get(tx, name)
-		if !there || now.Location != source.Location || now.Digest != source.Digest || err != nil && now.Failure == next.Failure {
+		if !there || now.Location != source.Location || now.Digest != source.Digest || err != nil && cause.IsSame(now.Failure, next.Failure) {
 			return nil // it was imported again or removed, or the failure is the same
 		}
 		state.Advisories.Put(tx, name, next)

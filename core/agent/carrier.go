@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/agent/report"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/recovery"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -215,7 +216,7 @@ func (c *carrier) fail(err error) time.Duration {
 		c.log.Warn("the route is not in effect", "error", err)
 	}
 	if sdk.CodeOf(err) != sdk.CodeUnavailable || now.Sub(c.trouble) > slowAfter {
-		c.status.Failure = err.Error()
+		c.status.Failure = cause.Keep(c.status.Failure, err.Error())
 		c.report()
 	}
 	return c.retry.delay()

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/agent/health"
 	"github.com/instarhq/instar/core/agent/report"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -194,11 +195,26 @@ func (w *worker) observation(status core.InstanceStatus) report.Observation {
 			if w.target.shared && w.activeCtx.Err() != nil {
 				return // another node may manage it now
 			}
-			if inst, ok := state.Instances.Get(tx, w.id); ok && inst.Node == status.Node {
+			stored, _ := state.InstanceStatuses.Get(tx, w.id)
+			if inst, ok := state.Instances.Get(tx, w.id); ok && inst.Node == status.Node && !repeatsStatus(&stored, status) {
 				state.InstanceStatuses.Put(tx, w.id, status)
 			}
 		},
 	}
+}
+
+// repeatsStatus reports whether a status says the same as the stored one, at a later time: another attempt has failed in the same way.
+func repeatsStatus(stored *core.InstanceStatus, status core.InstanceStatus) bool {
+	if stored.Phase != status.Phase {
+		return false
+	}
+	status.Updated, status.Unhealthy = stored.Updated, cause.Keep(stored.Unhealthy, status.Unhealthy)
+	if stored.Failure != nil && status.Failure != nil {
+		failure := *status.Failure
+		failure.Message = cause.Keep(stored.Failure.Message, failure.Message)
+		status.Failure = &failure
+	}
+	return string(jsonOf(stored)) == string(jsonOf(status))
 }
 
 // reportIfSlow reports a phase after slowAfter, unless the returned function is called before.

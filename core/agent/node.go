@@ -8,23 +8,37 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/agent/report"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/state"
 )
 
 // publishNode writes this node with its targets to the store, if it has changed.
 func (a *Agent) publishNode(targets []core.Target) {
+	before, _ := state.Nodes.Get(a.cfg.State.View(), a.cfg.Node)
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
-		Labels: maps.Clone(a.cfg.Labels), Targets: targets, Started: a.started, Key: a.cfg.Key,
+		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, targets), Started: a.started, Key: a.cfg.Key,
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans != nil && a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	if a.cfg.Relays != nil {
 		node.Loopback, node.Relay, node.Unreached = a.cfg.Relays.Loopback(), a.cfg.Relays.Address(), a.cfg.Relays.Unreached()
 		// After a restart of this process, the address of the running relay is not known yet.
-		before, _ := state.Nodes.Get(a.cfg.State.View(), node.Name)
 		node.Relay = cmp.Or(node.Relay, before.Relay)
 	}
 	publish(a, state.Nodes, core.KindNode, node.Name, node)
+}
+
+// keepReasons returns the targets with their stored reasons, where these describe the same failure.
+func keepReasons(stored, targets []core.Target) []core.Target {
+	targets = slices.Clone(targets)
+	for i := range targets {
+		t := &targets[i]
+		at := slices.IndexFunc(stored, func(old core.Target) bool { return old.Kind == t.Kind && old.Driver == t.Driver && old.Name == t.Name })
+		if at >= 0 {
+			t.Reason = cause.Keep(stored[at].Reason, t.Reason)
+		}
+	}
+	return targets
 }
 
 // publishDrivers writes the descriptions of this node's drivers to the store, and deletes those of removed drivers.

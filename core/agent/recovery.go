@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/agent/health"
 	"github.com/instarhq/instar/core/agent/report"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/recovery"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -128,7 +129,7 @@ func (a *Agent) reportFindings(view *state.View, at recovery.Target, findings []
 		id := core.FindingID(f.Node, f.Driver, f.Target, f.Instance)
 		have[id] = true
 		old, known := state.Findings.Get(view, id)
-		f.Found = old.Found
+		f.Found, f.Detail = old.Found, cause.Keep(old.Detail, f.Detail)
 		if known && string(jsonOf(old)) == string(jsonOf(f)) {
 			continue
 		}

@@ -63,6 +63,7 @@ type entry struct {
 	seq   uint64
 	value any // T of the kind's table; nil: it is in the store, see valueCache
 	keys  keys
+	sum   uint64 // sumOf the stored value
 }
 
 type keys struct{ service, node, parent string }
@@ -139,7 +140,7 @@ func decode(kind core.Kind, id string, seq uint64, value []byte) (*entry, error)
 	if err := core.CheckFormat(kind, id, format); err != nil {
 		return nil, err
 	}
-	return &entry{id: id, seq: seq, value: v, keys: stored.keys(v)}, nil
+	return &entry{id: id, seq: seq, value: v, keys: stored.keys(v), sum: sumOf(value)}, nil
 }
 
 func unknownKind(kind core.Kind) error {

@@ -51,8 +51,8 @@ func (tx *Tx) Describe(verb, reason string) { tx.meta.Verb, tx.meta.Reason = ver
 
 // Update runs fn on a snapshot, and commits its writes as one transaction. The sequence numbers of the written objects
 // are preconditions. If one of them has changed, fn runs again on a newer snapshot, so it must have no side effects.
-// When Update returns, View has the transaction. If fn writes nothing, nothing is proposed and the receipt is zero. An
-// error of fn is returned unchanged.
+// When Update returns, View has the transaction. If fn writes nothing, nothing is proposed and the receipt is zero. The
+// same holds if a loop writes only what is stored already. An error of fn is returned unchanged.
 //
 // With a request id in meta, the transaction is committed only once. If the request is repeated, the result is the
 // first receipt, with Replayed set, even if fn now returns an error or writes nothing. If the store cannot say whether
@@ -187,7 +187,7 @@ func (tx *Tx) finish() ([]core.Op, error) {
 		}
 		ops = append(ops, op)
 	}
-	if len(ops) == 0 {
+	if len(ops) == 0 || tx.isRepetition(ops) {
 		return nil, nil
 	}
 	for _, key := range tx.absent {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 )
 
 const (
@@ -97,7 +98,7 @@ func (m *Machine) fail(at time.Time, reason string) bool {
 		return false
 	}
 	if m.verdict.Healthy || m.verdict.Reason == "" ||
-		(m.verdict.Reason != reason && at.Sub(m.reasonAt) >= reasonEvery) {
+		(at.Sub(m.reasonAt) >= reasonEvery && !cause.IsSame(m.verdict.Reason, reason)) {
 		m.verdict, m.reasonAt = Verdict{Reason: reason}, at
 		return true
 	}

@@ -109,7 +109,7 @@ func newTCPProber(address string, timeout time.Duration) Prober {
 func probeTCP(ctx context.Context, address string, timeout, wait time.Duration) error {
 	conn, err := (&net.Dialer{Timeout: timeout, KeepAlive: -1}).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return cause(err, timeout)
+		return causeOf(err, timeout)
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
@@ -157,7 +157,7 @@ func newHTTPProber(check core.HealthCheck, address string, hosts []string) (Prob
 		for _, host := range hosts {
 			status, err = client.send(ctx, &http.Request{Method: http.MethodGet, URL: target, Host: host, Header: header, Close: true}, timeout)
 			if err != nil {
-				return fmt.Errorf("GET %s on %s: %w", path, address, cause(err, timeout))
+				return fmt.Errorf("GET %s on %s: %w", path, address, causeOf(err, timeout))
 			}
 			if accepted(check.Status, status) {
 				hosts = []string{host}
@@ -261,8 +261,8 @@ func accepted(want []int, status int) bool {
 	return slices.Contains(want, status)
 }
 
-// cause removes the local port, which changes with every probe, from a network error.
-func cause(err error, timeout time.Duration) error {
+// causeOf removes the local port, which changes with every probe, from a network error.
+func causeOf(err error, timeout time.Duration) error {
 	var netErr net.Error
 	if errors.Is(err, os.ErrDeadlineExceeded) || (errors.As(err, &netErr) && netErr.Timeout()) {
 		return fmt.Errorf("no answer within %s", timeout)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/recovery"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -189,7 +190,7 @@ func (c *Controller) conclude(ctx context.Context, sources map[string]core.Diges
 		next := now
 		if failure != nil {
 			next = before
-			next.Format, next.Failure = core.Format, failure.Error()
+			next.Format, next.Failure = core.Format, cause.Keep(before.Failure, failure.Error())
 			tx.Describe("advisories.fail", failure.Error())
 		} else if maps.Equal(before.Advisories, now.Advisories) {
 			next.At = before.At

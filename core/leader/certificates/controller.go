@@ -61,12 +61,14 @@ type Controller struct {
 	mu            sync.Mutex
 	busy          map[string]bool      // hosts with work in progress
 	renewalInfoAt map[string]time.Time // by host: when to request the renewal information next
+	postponed     map[string]postponed // by host
 	workEnded     chan struct{}        // receives when the work for a host has ended
 }
 
 // New makes a Controller.
 func New(config Config) *Controller {
 	c := &Controller{Config: config, log: config.Logger, busy: map[string]bool{}, renewalInfoAt: map[string]time.Time{}, workEnded: make(chan struct{}, 1)}
+	c.postponed = map[string]postponed{}
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -183,8 +185,8 @@ func (c *Controller) findOrderTime(r state.Reader, known *core.HostCertificate) 
 	case c.Authority.Directory != "" && known.Authority != c.Authority.Directory: // for example after a change from a staging environment
 		at = time.Time{}
 	}
-	if known.Again.After(at) {
-		return known.Again
+	if again := c.nextAttempt(r, known); again.After(at) {
+		return again
 	}
 	return at
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/planning"
 	"github.com/instarhq/instar/core/state"
 )
@@ -206,6 +207,9 @@ func (c *Controller) storeCertificate(ctx context.Context, host string, got *iss
 // recordFailure stores why an order has failed, and when to retry: after the back-off, and never before notBefore.
 func (c *Controller) recordFailure(ctx context.Context, host string, failure error, notBefore time.Time) error {
 	text, now := c.Authority.describeError(failure), c.Now().UTC().Round(0)
+	if !isRefusal(failure) && notBefore.IsZero() && c.postpone(host, text, now) {
+		return nil
+	}
 	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "certificate.fail", Reason: text}, func(tx *state.Tx) error {
 		known, _ := state.Certificates.Get(tx, host)
 		first, most := unreachableFirst, unreachableMost
@@ -222,6 +226,35 @@ func (c *Controller) recordFailure(ctx context.Context, host string, failure err
 		return nil
 	})
 	return err
+}
+
+// postponed is the time of a next attempt that is not stored. It holds while the certificate has the sequence number seq.
+type postponed struct {
+	seq   uint64
+	again time.Time
+}
+
+// postpone plans the next attempt without a record if the same failure is stored, and its back-off has reached the maximum (I14).
+func (c *Controller) postpone(host, failure string, now time.Time) bool {
+	view := c.State.View()
+	known, _ := state.Certificates.Get(view, host)
+	if !cause.IsSame(known.Failure, failure) || len(known.Challenges) > 0 || known.Again.Before(known.FailedAt.Add(unreachableMost)) {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.postponed[host] = postponed{seq: state.Certificates.Seq(view, host), again: now.Add(unreachableMost)}
+	return true
+}
+
+// nextAttempt returns the earliest time of the next order after a failure.
+func (c *Controller) nextAttempt(r state.Reader, known *core.HostCertificate) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p, is := c.postponed[known.Host]; is && p.seq == state.Certificates.Seq(r, known.Host) {
+		return p.again
+	}
+	return known.Again
 }
 
 // updateRenewalTime requests the ACME renewal information of a certificate (RFC 9773), and changes the planned renewal if it is outside the

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/recovery"
 	"github.com/instarhq/instar/core/snapshot"
 	"github.com/instarhq/instar/core/state"
@@ -55,6 +56,8 @@ func (s *Scheduler) SaveVolumesWith(saver VolumeSaver) *Scheduler {
 type retry struct {
 	at    time.Time
 	delay time.Duration
+	// unwritten: the last attempt has stored no file.
+	unwritten bool
 }
 
 // New returns a scheduler for the snapshots of a cluster.
@@ -107,11 +110,18 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	save, cancel := context.WithTimeout(ctx, saveLimit)
 	defer cancel()
 	began := s.repository.Maker.Now()
-	var unsaved error
-	if schedule.Volumes && s.volumes != nil {
-		unsaved = s.saveVolumes(save, name)
+	var (
+		file     core.SnapshotFile
+		manifest core.Manifest
+		unsaved  error
+	)
+	err := s.checkPlace(save, name, &schedule)
+	if err == nil {
+		if schedule.Volumes && s.volumes != nil {
+			unsaved = s.saveVolumes(save, name)
+		}
+		file, manifest, err = s.repository.Save(save, schedule.URL, schedule.Parts(), nil)
 	}
-	file, manifest, err := s.repository.Save(save, schedule.URL, schedule.Parts(), nil)
 	saved := err == nil
 	if saved {
 		err = checkComplete(&manifest, schedule.Accepted)
@@ -126,7 +136,7 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	if err != nil {
 		r := s.retry[name]
 		r.delay = min(max(2*r.delay, firstRetry), lastRetry)
-		r.at = s.repository.Maker.Now().Add(r.delay)
+		r.at, r.unwritten = s.repository.Maker.Now().Add(r.delay), !saved
 		s.retry[name] = r
 		s.log.Warn("scheduled snapshot failed, retrying", "schedule", name, "in", r.delay, "error", err)
 	} else {
@@ -138,6 +148,16 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 		file = core.SnapshotFile{}
 	}
 	s.note(ctx, name, file, err)
+}
+
+// checkPlace repeats a snapshot that could not be stored, with the copies of volumes that exist. A new copy stops its service for a
+// moment, so none is taken while the place fails.
+func (s *Scheduler) checkPlace(ctx context.Context, name string, schedule *core.Schedule) error {
+	if !schedule.Volumes || s.volumes == nil || !s.retry[name].unwritten {
+		return nil
+	}
+	_, _, err := s.repository.Save(ctx, schedule.URL, schedule.Parts(), nil)
+	return err
 }
 
 // prune deletes the old snapshots at the place of a schedule, unless another schedule that writes there fails: the old ones
@@ -191,7 +211,7 @@ func (s *Scheduler) note(ctx context.Context, name string, file core.SnapshotFil
 			schedule.Failing = nil
 		case schedule.Failing == nil:
 			schedule.Failing = &core.Failing{Since: s.repository.Maker.Now().UTC(), Error: failure.Error()}
-		case schedule.Failing.Error != failure.Error():
+		case !cause.IsSame(schedule.Failing.Error, failure.Error()):
 			schedule.Failing = &core.Failing{Since: schedule.Failing.Since, Error: failure.Error()}
 		case file.Name == "":
 			return nil // the same failure again

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/git"
 )
 
@@ -107,7 +108,7 @@ func (b *branch) storeRefusal(ctx context.Context, refused *core.RefusedCommit) 
 		if a := status.Applied; a != nil && a.Commit.ID == refused.Commit.ID && a.Generation == b.source.Generation {
 			return // the transaction was committed after its timeout
 		}
-		if was := status.Refused; was == nil || was.Commit.ID != refused.Commit.ID || !isSameError(was.Error, refused.Error) {
+		if was := status.Refused; was == nil || was.Commit.ID != refused.Commit.ID || !cause.IsSame(was.Error, refused.Error) {
 			status.Refused = refused
 		}
 		status.Generation, status.Failing = b.source.Generation, nil

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/git"
 	"github.com/instarhq/instar/core/git/forge"
 	"github.com/instarhq/instar/core/identity"
@@ -90,11 +90,20 @@ func (f *follower) notice(change state.Change) {
 	switch {
 	case change.Kind == core.KindRollout:
 		f.wakeReport.send()
+		if r, _ := state.Rollouts.Get(f.State.View(), change.ID); f.source.Spec.Prune && r.Phase.Good() && f.mayPruneAfter(r.Service) {
+			f.wakeBranch.send()
+		}
 	case change.Kind == core.KindSecret && slices.Contains(f.source.Spec.Secrets(), change.ID):
 		f.wakeBranch.send()
 		f.wakeReport.send()
 		f.wakePlans.send()
 	}
+}
+
+// mayPruneAfter reports whether an undeclared service may have waited for the rollout of a service.
+func (f *follower) mayPruneAfter(service string) bool {
+	status := f.status()
+	return len(status.Undeclared) > 0 && slices.Contains(status.Services, service)
 }
 
 // repeat runs a worker at the interval of the source, when it is woken, and with back-off after a failure.
@@ -141,8 +150,8 @@ func (f *follower) runRound(ctx context.Context, round func(context.Context) err
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	defer func() {
-		if cause := recover(); cause != nil {
-			f.log.Error("panic", "cause", cause, "stack", string(debug.Stack()))
+		if value := recover(); value != nil {
+			f.log.Error("panic", "cause", value, "stack", string(debug.Stack()))
 			err = errors.New("internal error; the log of the leader has the cause")
 		}
 	}()
@@ -169,18 +178,10 @@ func (f *follower) failing(was *core.Failing, err error) *core.Failing {
 	switch text := spec.Line(err.Error(), maxError); {
 	case was == nil:
 		return &core.Failing{Since: f.Now().UTC().Round(0), Error: text}
-	case !isSameError(was.Error, text):
+	case !cause.IsSame(was.Error, text):
 		return &core.Failing{Since: was.Since, Error: text}
 	}
 	return was
-}
-
-// volatile matches the parts of an error that differ between attempts: addresses, ports and times of day.
-var volatile = regexp.MustCompile(`[0-9.]*:[0-9]+`)
-
-// isSameError reports whether two errors have the same cause. A repeated error adds no record to the log.
-func isSameError(a, b string) bool {
-	return volatile.ReplaceAllString(a, "") == volatile.ReplaceAllString(b, "")
 }
 
 // label names the cluster and the source on a forge.

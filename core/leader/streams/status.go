@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cause"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -45,7 +46,7 @@ func (w *worker) judge(ctx context.Context, more bool) {
 func (w *worker) fail(ctx context.Context, since time.Time, why string) {
 	status, _ := state.StreamStates.Get(w.State.View(), w.stream.Name)
 	if status.Failing != nil {
-		if status.Failing.Error == why {
+		if cause.IsSame(status.Failing.Error, why) {
 			return
 		}
 		since = status.Failing.Since
