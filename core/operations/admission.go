@@ -41,6 +41,7 @@ type proposal struct {
 	// warnings has, by service, what checkRoutes has found. givers are the services that give an address to another one.
 	warnings map[string][]string
 	givers   []string
+	prunes   []string // of the plan of a commit: the services that it deletes
 }
 
 // proposed is a service after the change, with one of its revisions.

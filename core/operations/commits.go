@@ -37,7 +37,7 @@ func (o *Operations) PlanCommit(ctx context.Context, source *core.Source, commit
 	if err != nil {
 		return plan, nil, err
 	}
-	plan, err = o.Plan(ctx, commitMeta(source, "service.apply", commit), changes.changed)
+	plan, err = o.planWith(ctx, commitMeta(source, "service.apply", commit), changes.changed, prunes)
 	return plan, prunes, err
 }
 
@@ -69,6 +69,7 @@ func (o *Operations) ApplyCommit(ctx context.Context, source *core.Source, commi
 		if err := claimServices(tx, source, status, &set); err != nil {
 			return err
 		}
+		state.SourceStates.Put(tx, source.Name, *status) // first, so that services can take the addresses of those that are pruned
 		if err := mayDeclare(ctx, tx, &changed); err != nil {
 			return err
 		}
@@ -87,7 +88,9 @@ func (o *Operations) ApplyCommit(ctx context.Context, source *core.Source, commi
 		o.setApplied(status, applied)
 		return nil
 	})
-	o.storeRefusal(ctx, meta, err)
+	if was.Refused == nil || was.Refused.Commit.ID != commit.ID { // a refused commit is tried again and again
+		o.storeRefusal(ctx, meta, err)
+	}
 	return err
 }
 
@@ -134,7 +137,7 @@ func (o *Operations) setApplied(status *core.SourceStatus, applied core.AppliedC
 	status.Generation, status.Applied, status.Refused, status.Failing = applied.Generation, &applied, nil, nil
 }
 
-// PruneUndeclared deletes the services that the applied commit could not prune, because other services still called them.
+// PruneUndeclared deletes the services that the applied commit could not prune, because other services still needed them.
 func (o *Operations) PruneUndeclared(ctx context.Context, source *core.Source, commit core.Commit) error {
 	return o.UpdateSourceStatus(ctx, commitMeta(source, "source.prune", commit), source, func(tx *state.Tx, status *core.SourceStatus) error {
 		status.Undeclared = unclaimed(tx, source, status.Undeclared)
@@ -200,11 +203,13 @@ func unclaimed(r state.Reader, source *core.Source, services []string) []string 
 	})
 }
 
-// prune deletes the undeclared services of a source that no other service calls, and returns their names.
+// prune deletes the undeclared services of a source that no other service calls, and returns their names. A service whose address goes
+// to a declared one stays until that has baked: it takes the address back after a failure.
 func (o *Operations) prune(ctx context.Context, tx *state.Tx, source *core.Source, status *core.SourceStatus) (pruned []string) {
 	var kept []string
 	for _, service := range status.Undeclared {
-		if !source.Spec.Prune || !identity.CallerOf(ctx).MayChange(service) || checkNotCalled(tx, service) != nil {
+		mayPrune := source.Spec.Prune && identity.CallerOf(ctx).MayChange(service)
+		if !mayPrune || checkNotCalled(tx, service) != nil || planning.AwaitsHeir(tx, service, status.Services) {
 			kept = append(kept, service)
 			continue
 		}

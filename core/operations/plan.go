@@ -12,6 +12,11 @@ import (
 
 // Plan returns the changes that applying a set would make. It writes nothing. meta is that of the later apply, because policies may use it.
 func (o *Operations) Plan(ctx context.Context, meta core.Meta, set core.Set) (core.Plan, error) {
+	return o.planWith(ctx, meta, set, nil)
+}
+
+// planWith is Plan for a change that also prunes services.
+func (o *Operations) planWith(ctx context.Context, meta core.Meta, set core.Set, prunes []string) (core.Plan, error) {
 	set, err := o.complete(ctx, set)
 	if err != nil {
 		return core.Plan{}, err
@@ -46,6 +51,7 @@ func (o *Operations) Plan(ctx context.Context, meta core.Meta, set core.Set) (co
 	}
 	asked := proposalOf(verbPlan, requesterOf(ctx, meta), set, &plan)
 	asked.plans, asked.foundSignatures, asked.environments = true, o.searchSignatures(ctx, &set), joined.member
+	asked.prunes = prunes
 	if err := o.admit(view, asked); err != nil {
 		return core.Plan{}, err
 	}

@@ -72,8 +72,13 @@ func wasHandedOver(r state.Reader, old spec.OwnedRoute) bool {
 }
 
 // isGiven reports whether a service gives the address of a route to a service that claims it: in this change, or in an earlier one
-// whose rollouts are still in progress.
+// whose rollouts are still in progress. A service that its source prunes gives all its addresses, unless it has data: its clients
+// would reach a service without that (I11).
 func isGiven(r state.Reader, p *proposal, old spec.OwnedRoute, taker string) bool {
+	isPruned := slices.Contains(p.prunes, old.Service) || state.AwaitsPrune(r, old.Service)
+	if isPruned && !p.replaces(old.Service) && !hasVolumeData(r, old.Service) {
+		return true
+	}
 	next := p.desiredSpec(r, old.Service)
 	if next == nil || rollout.DeclaresAddress(next, old.Route) {
 		return false
@@ -81,6 +86,16 @@ func isGiven(r state.Reader, p *proposal, old spec.OwnedRoute, taker string) boo
 	svc, _ := state.Services.Get(r, taker)
 	desired, _ := state.Revisions.Get(r, core.RevisionID(taker, svc.Revision))
 	return p.replaces(old.Service) || rollout.DeclaresAddress(&desired.Spec, old.Route)
+}
+
+// hasVolumeData reports whether a volume of a service exists on a node.
+func hasVolumeData(r state.Reader, service string) bool {
+	for _, volume := range state.Volumes.By(r, state.ByService, service) {
+		if volume.Exists() {
+			return true
+		}
+	}
+	return false
 }
 
 // warnOfSmoke says that smoke checks cannot run if they need a route that replaces another one.

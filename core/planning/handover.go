@@ -96,7 +96,22 @@ func isReleased(r state.Reader, route *core.Route) bool {
 	if strings.Contains(route.Name, ".") { // a preview route, which no revision declares
 		return route.Removed
 	}
-	return svc.Deleting || rollout.HasFailedServing(&newest) || !declaresAddress(r, &svc, svc.Revision, &route.Spec)
+	isLeaving := svc.Deleting || state.AwaitsPrune(r, svc.Name)
+	return isLeaving || rollout.HasFailedServing(&newest) || !declaresAddress(r, &svc, svc.Revision, &route.Spec)
+}
+
+// AwaitsHeir reports whether one of the candidates takes over an address of a service, and has not baked yet or has failed.
+func AwaitsHeir(r state.Reader, service string, candidates []string) bool {
+	svc, _ := state.Services.Get(r, service)
+	active, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
+	for _, name := range candidates {
+		candidate, _ := state.Services.Get(r, name)
+		isPending := func(heir rollout.Heir) bool { return heir.Rollout != nil && !heir.Rollout.Phase.Good() }
+		if !candidate.Deleting && slices.ContainsFunc(heirsOf(r, &candidate, active.Spec.Routes), isPending) {
+			return true
+		}
+	}
+	return false
 }
 
 // heirsOf returns the given addresses that a service declares.

@@ -58,6 +58,14 @@ func (p *planner) holderOf(address *core.RouteSpec) *HeldRoute {
 	return nil
 }
 
+// watchHeldAddresses asks for another Plan while another service has an address of the active revision, because it may give it back.
+func (p *planner) watchHeldAddresses() {
+	routes := p.v.spec(p.service.Active).Routes
+	if !p.service.Deleting && slices.ContainsFunc(routes, func(r core.RouteSpec) bool { return p.holderOf(&r) != nil }) {
+		p.wakeAt(p.now.Add(awaitEvery))
+	}
+}
+
 // isWithheld reports whether a declared route must not be written yet, because another route still has its address or its listener.
 func (p *planner) isWithheld(spec *core.RouteSpec) bool {
 	if p.v.Handover == nil {

@@ -25,6 +25,7 @@ func Plan(v View, now time.Time) Decision {
 	p.startPrepared(roles)
 	p.destroyDrained()
 	p.planRoutes(roles)
+	p.watchHeldAddresses()
 	p.reportHeldRequests()
 	p.finishDelete()
 	return p.decide()

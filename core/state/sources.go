@@ -18,6 +18,16 @@ func SourceOf(r Reader, service string) string {
 	return ""
 }
 
+// AwaitsPrune reports whether a source no longer declares a service, and deletes it as soon as it can.
+func AwaitsPrune(r Reader, service string) bool {
+	for name, status := range SourceStates.All(r) {
+		if source, _ := Sources.Get(r, name); source.Spec.Prune && slices.Contains(status.Undeclared, service) {
+			return SourceOf(r, service) == ""
+		}
+	}
+	return false
+}
+
 // SourceView returns a source with its status.
 func SourceView(r Reader, source core.Source) core.SourceView {
 	status, _ := SourceStates.Get(r, source.Name)
