@@ -51,8 +51,9 @@ secret %q {
 			`the secret "url" of service "app"`, "instar secret set review-url -service review-app", "-share secret.url")
 	}
 	c.refusesTask(strings.Fields("environment copy shop -as review -share url"), "write -share secret.url")
-	if out := c.must("environment", "copy", "shop", "-as", "review", "-share", "secret.url", "-plan"); !strings.Contains(out, "instances and tasks run against") {
-		t.Errorf("the plan does not warn:\n%s", out)
+	plan := c.must("environment", "copy", "shop", "-as", "review", "-share", "secret.url", "-plan")
+	if !strings.Contains(plan, "instances and tasks run against") {
+		t.Errorf("the plan does not warn:\n%s", plan)
 	}
 	setSecret("review-url", "postgres://scratch", "review-app")
 	c.must("environment", "copy", "shop", "-as", "review")

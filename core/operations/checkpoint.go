@@ -222,6 +222,11 @@ func (o *Operations) setAt(ctx context.Context, p core.Point) (seq uint64, set c
 	if err != nil {
 		return 0, set, fmt.Errorf("services as of record %d: %w", seq, err)
 	}
+	removed, err := o.removedOfCopies(ctx, seq)
+	if err != nil {
+		return 0, set, err
+	}
+	services = slices.DeleteFunc(services, func(stored core.Object) bool { return removed[stored.ID] })
 	configs := map[string]bool{}
 	for i := range services {
 		var service core.Service
