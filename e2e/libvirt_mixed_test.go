@@ -45,7 +45,7 @@ func TestLibvirtBesideProcessesAndContainers(t *testing.T) {
 		}`, built.shop), "strategy = \"rolling\"\nmax_surge = 1"), "-detach")...)
 	c.awaitAnswersOf("docker", "process")
 
-	c.must(append(c.declare("count = 2"+c.inMachine, "strategy = \"canary\"\nstep {\nweight = 33\npause = \"manual\"\n}"), "-detach")...)
+	c.must(append(c.declare("count = 2\nstart_without = [\"volume:shop/flags\"]"+c.inMachine, "strategy = \"canary\"\nstep {\nweight = 33\npause = \"manual\"\n}"), "-detach")...)
 	c.awaitAnswersOf("libvirt")
 	c.awaitAnswersOf("docker", "process", "libvirt")
 	for _, line := range customers.Stop().Failures(10) {
