@@ -219,7 +219,7 @@ func (r reader) readsRisk(risk *core.Risk) bool {
 		return r.readsRoute(state.CertificateRoutes(r.state.View(), found[1])...)
 	}
 	found := riskOfService.FindStringSubmatch(risk.Message)
-	return found != nil && r.MayRead(found[1])
+	return len(found) > 1 && r.MayRead(found[1])
 }
 
 // readable returns the items that a caller may read.
