@@ -209,7 +209,10 @@ func TestCloseDrains(t *testing.T) {
 	arrived := make(chan struct{}, 1)
 	slow := make(chan struct{})
 	r.serve(func(w http.ResponseWriter, req *http.Request) {
-		if req.URL.Path == "/slow" {
+		switch req.URL.Path {
+		case "/probe": // any number of them comes before Close has begun
+			return
+		case "/slow":
 			arrived <- struct{}{}
 			<-slow
 		}
@@ -232,7 +235,7 @@ func TestCloseDrains(t *testing.T) {
 		closed <- r.driver.Close(ctx)
 	}()
 	waittest.Until(t, "no process listens", func() bool {
-		_, err := client(t).Get(r.url("/"))
+		_, err := client(t).Get(r.url("/probe"))
 		return err != nil && strings.Contains(err.Error(), "refused")
 	})
 	select {
