@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,9 +29,14 @@ import (
 // releasedPrograms are the programs of the release that the tests run.
 var releasedPrograms = []string{"instard", "instar", "instar-compute-process", "instar-traffic-proxy"}
 
+// buildingRelease lets one test build, and the others wait: Go does not share the work of builds that run at once.
+var buildingRelease sync.Mutex
+
 // releasedBinaries builds the previous release from the history of the repository, once for each machine.
 func releasedBinaries(t *testing.T) string {
 	t.Helper()
+	buildingRelease.Lock()
+	defer buildingRelease.Unlock()
 	last, err := os.ReadFile(filepath.Join(releasedDir, "last"))
 	failOn(t, err)
 	lastRelease := strings.TrimSpace(string(last))
