@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 func TestCompletionCandidates(t *testing.T) {
@@ -40,6 +42,7 @@ func TestCompletionCandidates(t *testing.T) {
 
 // The scripts of earlier versions run the typed words with one more flag.
 func TestCompletionOnlyReads(t *testing.T) {
+	soak.Slow(t)
 	isolate(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {

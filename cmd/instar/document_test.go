@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/core/api/apitest"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // answer is what a command has printed and returned.
@@ -86,6 +87,7 @@ func sampleLine(name string, c *cli.Command, address string) []string {
 
 // Every command accepts -yes, and prints one document with -o json, whether it succeeds or fails.
 func TestEveryCommandPrintsOneDocument(t *testing.T) {
+	soak.Slow(t)
 	for _, hasServices := range []bool{false, true} {
 		f := isolate(t)
 		if hasServices {

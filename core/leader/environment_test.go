@@ -135,7 +135,7 @@ func environmentStory(w *world) string {
 }
 
 func TestControllerKilledAtEveryTransactionOfEnvironments(t *testing.T) {
-	soak.Slow(t)
+	soak.Only(t)
 	killedAtEveryTransaction(t, environmentStory)
 }
 
@@ -178,7 +178,7 @@ func TestWarmEnvironmentIsBackInOneTransaction(t *testing.T) {
 
 // TestCopyOfAnEnvironment makes a copy that ends by itself.
 func TestCopyOfAnEnvironment(t *testing.T) {
-	soak.Slow(t)
+	soak.Only(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		_, err := w.ops.Apply(w.ctx, ann(), core.Set{

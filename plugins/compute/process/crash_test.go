@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -67,6 +68,7 @@ func TestI4DestroyAfterACrashInCreate(t *testing.T) {
 
 // The driver is killed at every step of Destroy. The repeated Destroy must leave nothing.
 func TestDestroyIsKilledAtEveryStep(t *testing.T) {
+	soak.Slow(t)
 	t.Parallel() // most of it is waiting for processes
 	for _, step := range []string{"marked", "ended", "renamed"} {
 		n := newNode(t)
