@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/instarhq/instar/e2e/node"
@@ -58,6 +60,27 @@ func TestConnectionsOutliveTheProxy(t *testing.T) {
 	apply(2)
 	c.await("the connection ends with its instance", func() bool { return ask() != nil })
 	c.await("the old processes end", func() bool { return !old[0].Alive() && !old[1].Alive() })
+}
+
+// TestI9StarvedProxyOutlivesARestart gives the proxy no processor time while instard starts, so it misses the deadline
+// of the new daemon. The connection of a client stays open.
+func TestI9StarvedProxyOutlivesARestart(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := newCluster(t)
+	c.applyTCPService("db", c.listen, "1s", `"1"`)
+	ask, proxy := c.holdConnection(c.listen), c.proxyRecord("local").Current
+	failOn(t, c.node.Stop(t.Context()))
+	failOn(t, syscall.Kill(proxy.PID, syscall.SIGSTOP))
+	started := make(chan error, 1)
+	go func() { started <- c.node.Start(t.Context()) }()
+	c.await("instard has stopped waiting for the proxy", func() bool { return !proxy.Alive() || c.proxyRecord("local").Next.PID != 0 })
+	if err := errors.Join(syscall.Kill(proxy.PID, syscall.SIGCONT), <-started); err != nil {
+		t.Fatalf("the proxy or instard has ended: %v", err)
+	}
+	c.await("one proxy is in charge", func() bool { return c.proxyRecord("local").Next.PID == 0 })
+	failOn(t, ask())
+	failOn(t, c.holdConnection(c.listen)())
 }
 
 // upgradeProxy installs another binary of the proxy, like a package, and returns the old process when instard has
