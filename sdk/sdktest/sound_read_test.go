@@ -91,11 +91,17 @@ func (d *soundCompute) Watch(ctx context.Context, event func(sdk.Instance) error
 		ctx = context.WithoutCancel(ctx)
 	}
 	defer func() { d.watchEnded.Store(true) }()
+	if d.is("a Watch that ends takes the others along") {
+		deliver := event
+		event = func(i sdk.Instance) error {
+			if d.watchEnded.Load() {
+				return errPlain
+			}
+			return deliver(i)
+		}
+	}
 	for {
 		next := d.world.next()
-		if d.is("a Watch that ends takes the others along") && d.watchEnded.Load() {
-			return errPlain
-		}
 		if err := d.call(ctx); err != nil {
 			if !d.is("takes a lost backend for an empty one") {
 				return err
