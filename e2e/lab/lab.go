@@ -104,6 +104,9 @@ func (l *Lab) Wrap(i int, command []string) []string {
 	return append([]string{"ip", "netns", "exec", l.namespace(i)}, command...)
 }
 
+// WrapClient returns the command line that runs a command in the network of the clients.
+func (l *Lab) WrapClient(command []string) []string { return l.Wrap(clients, command) }
+
 // Cut drops packets from one host to another, but not in the other direction.
 func (l *Lab) Cut(ctx context.Context, from, to int) error {
 	l.mu.Lock()
