@@ -62,7 +62,7 @@ func newApp() *cli.App {
 				Flags:     []cli.Flag{configFlag(), dataDirFlag()},
 				Action:    lock,
 			},
-			restoreCommand(), clusterCommand(), completionCommand(),
+			checkCommand(), restoreCommand(), clusterCommand(), completionCommand(),
 			{Name: superviseCommand, Hidden: true, Action: supervise},
 			{
 				Name: "version", Usage: "print the version",

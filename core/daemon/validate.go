@@ -14,13 +14,19 @@ import (
 
 // Validate checks a configuration without a data directory: the values, and the targets' blocks with the schemas of the
 // installed drivers. It launches each driver once to read its description.
-func Validate(ctx context.Context, cfg Config) (err error) {
+func Validate(ctx context.Context, cfg Config) error {
 	if err := cfg.complete(); err != nil {
 		return err
 	}
+	_, err := validateTargets(ctx, cfg)
+	return err
+}
+
+// validateTargets checks the targets of a complete configuration. It returns the installed drivers, also with an error.
+func validateTargets(ctx context.Context, cfg Config) (_ []core.Driver, err error) {
 	temp, err := os.MkdirTemp("", "instard-validate-")
 	if err != nil {
-		return fmt.Errorf("validate: %w", err)
+		return nil, fmt.Errorf("validate: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
 	host, err := driverhost.New(driverhost.Config{
@@ -28,14 +34,14 @@ func Validate(ctx context.Context, cfg Config) (err error) {
 		AutoLock: true, Cluster: "validate", Node: cfg.Node, Generation: 1, Logger: cfg.Logger,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, host.Close()) }()
 	found, problems := host.Discover(ctx)
 	if _, err := configure(cfg.Targets, found); err != nil {
-		return err
+		return found, err
 	}
-	return missingDrivers(cfg, found, problems)
+	return found, missingDrivers(cfg, found, problems)
 }
 
 // missingDrivers returns the targets without an installed driver.

@@ -1,0 +1,251 @@
+// Package firewall reads the packet filter of this machine, and tells whether it lets a new TCP connection in. It sends no
+// packet and changes no rule. It reads the rules in the kernel, so the answer does not depend on the program that wrote them.
+package firewall
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Connection is a new TCP connection to this machine.
+type Connection struct {
+	Interface string     // on which it arrives; empty: unknown
+	From      netip.Addr // zero: unknown
+	To        netip.AddrPort
+}
+
+// Verdict is what a firewall does with a connection. Greater values are worse.
+type Verdict int
+
+// The verdicts.
+const (
+	Open    Verdict = iota
+	Unknown         // only a rule that cannot be evaluated would let it in
+	Blocked
+)
+
+// match says whether a rule applies to a connection. The minimum of several is their conjunction.
+type match int
+
+const (
+	no match = iota
+	maybe
+	yes
+)
+
+func matchIf(is bool) match {
+	if is {
+		return yes
+	}
+	return no
+}
+
+func (m match) not() match { return yes - m }
+
+// action is what a rule does.
+type action int
+
+const (
+	next action = iota
+	accept
+	drop
+	leave // returns from the chain
+	jump
+	goTo
+)
+
+type rule struct {
+	conditions []func(Connection) match
+	action     action
+	chain      string // of jump and goTo
+}
+
+// table has chains that can call each other.
+type table struct {
+	program      string // that changes it: nft, iptables, ip6tables-legacy, …
+	family, name string // as in nftables
+	chains       map[string][]rule
+	inputs       []input
+}
+
+// input is a chain that gets the packets for this machine.
+type input struct {
+	chain  string
+	policy action
+}
+
+// maxDepth is the kernel's limit of nested chains.
+const maxDepth = 16
+
+// walk returns accept, drop or next. It sets mayAccept if it has passed a rule that may let the connection in.
+func (t *table) walk(chain string, c Connection, depth int, mayAccept *bool) action {
+	if depth > maxDepth {
+		return next
+	}
+	for _, r := range t.chains[chain] {
+		applies, result := yes, r.action
+		for _, condition := range r.conditions {
+			applies = min(applies, condition(c))
+		}
+		if applies == no {
+			continue
+		}
+		if result == jump || result == goTo {
+			result = t.walk(r.chain, c, depth+1, mayAccept)
+		}
+		switch {
+		case applies == maybe:
+			*mayAccept = *mayAccept || result == accept || result == leave
+		case result == accept, result == drop:
+			return result
+		case result == leave, r.action == goTo:
+			return next
+		}
+	}
+	return next
+}
+
+// Rules are the rules of a machine.
+type Rules struct{ tables []*table }
+
+// Read reads the rules with nft and iptables-save, as far as they are installed. It needs root.
+func Read(ctx context.Context) (*Rules, error) {
+	rules := &Rules{}
+	for _, program := range []string{"iptables", "ip6tables"} {
+		text, err := output(ctx, program+"-save")
+		if err != nil {
+			return nil, err
+		}
+		rules.tables = append(rules.tables, parseIPTables(program, string(text)))
+	}
+	text, err := output(ctx, "nft", "-j", "list", "ruleset")
+	if err != nil && bytes.Contains(text, []byte("not supported")) { // the kernel has no nftables
+		return rules, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	tables, err := parseNFTables(text)
+	// nft cannot show the extensions in the tables of iptables.
+	tables = slices.DeleteFunc(tables, func(t *table) bool {
+		return slices.ContainsFunc(rules.tables, func(read *table) bool {
+			return t.family == read.family && t.name == read.name && t.chains["INPUT"] != nil && len(read.inputs) > 0
+		})
+	})
+	rules.tables = append(rules.tables, tables...)
+	return rules, err
+}
+
+// output runs a program. It returns nothing if that is not installed, and its complaint with an error.
+func output(ctx context.Context, program string, args ...string) ([]byte, error) {
+	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
+		path, err := exec.LookPath(dir + program)
+		if err != nil {
+			continue
+		}
+		out, err := exec.CommandContext(ctx, path, args...).Output()
+		if exit, is := errors.AsType[*exec.ExitError](err); is {
+			return exit.Stderr, fmt.Errorf("%s: %w: %s", program, err, bytes.TrimSpace(exit.Stderr))
+		}
+		return out, err
+	}
+	return nil, nil
+}
+
+// Opening describes the connections that a new rule lets in.
+type Opening struct {
+	Interface   string       // empty: all
+	From        netip.Prefix // zero: all
+	First, Last uint16       // ports
+}
+
+// Result is the verdict on a connection.
+type Result struct {
+	Verdict  Verdict
+	Firewall string // the name of the first one that is in the way
+	Command  string // adds the rules that are missing
+}
+
+// Judge returns what happens to a connection. Its command opens what the caller asks for.
+func (r *Rules) Judge(c Connection, wanted Opening) Result {
+	var result Result
+	var commands []string
+	for _, t := range r.tables {
+		if t.family == "ip" && !c.To.Addr().Is4() || t.family == "ip6" && c.To.Addr().Is4() {
+			continue
+		}
+		for _, in := range t.inputs {
+			mayAccept := false
+			end := t.walk(in.chain, c, 0, &mayAccept)
+			if end == accept || end == next && in.policy == accept {
+				continue
+			}
+			verdict := Blocked
+			if mayAccept {
+				verdict = Unknown
+			}
+			name, command := t.open(in.chain, c, wanted)
+			commands = append(commands, command)
+			if verdict > result.Verdict {
+				result.Verdict, result.Firewall = verdict, name
+			}
+		}
+	}
+	result.Command = strings.Join(slices.Compact(commands), " && ")
+	return result
+}
+
+// InterfaceOf returns the interface that has an address, and its network; zero values if there is none.
+func InterfaceOf(address netip.Addr) (name string, network netip.Prefix) {
+	all, _ := net.Interfaces() // without them, the interface is unknown
+	for _, i := range all {
+		addresses, _ := i.Addrs()
+		for _, a := range addresses {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr() == address {
+				return i.Name, prefix.Masked()
+			}
+		}
+	}
+	return "", netip.Prefix{}
+}
+
+// JudgeNeighbour is Judge for a client in the network of an address of this machine, such as a container on a bridge. The
+// command opens the ports first to last for that network.
+func (r *Rules) JudgeNeighbour(to netip.AddrPort, first, last uint16) Result {
+	name, network := InterfaceOf(to.Addr())
+	c := Connection{Interface: name, To: to}
+	if network.Contains(to.Addr().Next()) {
+		c.From = to.Addr().Next()
+	}
+	return r.Judge(c, Opening{Interface: name, From: network, First: first, Last: last})
+}
+
+func matchInterface(pattern, wildcard, name string) match {
+	if name == "" {
+		return min(matchIf(pattern != "lo"), maybe)
+	}
+	prefix, isPrefix := strings.CutSuffix(pattern, wildcard)
+	return matchIf(name == pattern || isPrefix && strings.HasPrefix(name, prefix))
+}
+
+// matchAddress compares an address with another one, or with a network.
+func matchAddress(pattern string, address netip.Addr) match {
+	if !strings.Contains(pattern, "/") {
+		pattern += "/" + strconv.Itoa(address.BitLen())
+	}
+	network, err := netip.ParsePrefix(pattern)
+	if err != nil || !address.IsValid() || address.IsUnspecified() {
+		return maybe
+	}
+	return matchIf(network.Contains(address))
+}
+
+func always(m match) func(Connection) match { return func(Connection) match { return m } }

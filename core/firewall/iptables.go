@@ -1,0 +1,97 @@
+package firewall
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// word is a word of iptables-save. Comments are in quotes.
+var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
+
+// parseIPTables reads the table filter from the output of iptables-save.
+func parseIPTables(program, text string) *table {
+	t := &table{program: program, family: "ip", name: "filter", chains: map[string][]rule{}}
+	if program == "ip6tables" {
+		t.family = "ip6"
+	}
+	_, text, _ = strings.Cut(text, "*filter\n")
+	text, _, _ = strings.Cut(text, "\nCOMMIT")
+	for line := range strings.Lines(text) {
+		words := word.FindAllString(line, -1)
+		switch {
+		case len(words) < 2:
+		case words[0] == "-A":
+			t.chains[words[1]] = append(t.chains[words[1]], parseIPTablesRule(words[2:]))
+		case words[0] == ":INPUT":
+			t.inputs = []input{{"INPUT", targets[words[1]]}}
+		case strings.HasPrefix(words[0], ":"):
+			t.chains[words[0][1:]] = []rule{}
+		}
+	}
+	return t
+}
+
+var targets = map[string]action{"ACCEPT": accept, "DROP": drop, "REJECT": drop, "RETURN": leave}
+
+func parseIPTablesRule(words []string) (r rule) {
+	for i, option := range words {
+		value := ""
+		if i+1 < len(words) {
+			value = words[i+1]
+		}
+		switch {
+		case option == "-j": // a target such as LOG is like an empty chain
+			r.action, r.chain = cmp.Or(targets[value], jump), value
+			return r
+		case option == "-g":
+			r.action, r.chain = goTo, value
+			return r
+		case !strings.HasPrefix(option, "-"):
+		case i > 0 && words[i-1] == "!":
+			r.conditions = append(r.conditions, func(c Connection) match { return matchOption(option, words[i+1:], c).not() })
+		default:
+			r.conditions = append(r.conditions, func(c Connection) match { return matchOption(option, words[i+1:], c) })
+		}
+	}
+	return r
+}
+
+// matchOption evaluates an option of a rule. rest has the words after it.
+func matchOption(option string, rest []string, c Connection) match {
+	if len(rest) == 0 {
+		return maybe
+	}
+	value, list := rest[0], strings.Split(rest[0], ",")
+	switch option {
+	case "-m", "--comment":
+		return yes
+	case "-p":
+		return matchIf(value == "tcp" || value == "6" || value == "all")
+	case "-i":
+		return matchInterface(value, "+", c.Interface)
+	case "-s":
+		return matchAddress(value, c.From)
+	case "-d":
+		return matchAddress(value, c.To.Addr())
+	case "--dport", "--dports":
+		return matchIf(slices.ContainsFunc(list, func(ports string) bool { return hasPort(ports, c.To.Port()) }))
+	case "--ctstate", "--state":
+		return matchIf(slices.Contains(list, "NEW"))
+	case "--dst-type":
+		return matchIf(slices.Contains(list, "LOCAL"))
+	case "--tcp-flags": // the flags that count, and those of them that are set
+		return matchIf(len(rest) > 1 && (rest[1] == "SYN" || rest[1] == "NONE" && !slices.Contains(list, "SYN")))
+	}
+	return maybe
+}
+
+// hasPort reports whether a port is the one in a text, or in its range FIRST:LAST.
+func hasPort(ports string, port uint16) bool {
+	from, to, _ := strings.Cut(ports, ":")
+	first, _ := strconv.Atoi(from) // iptables-save writes numbers
+	last, _ := strconv.Atoi(cmp.Or(to, from))
+	return first <= int(port) && int(port) <= last
+}
