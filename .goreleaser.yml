@@ -95,6 +95,9 @@ archives:
       - examples/kubernetes/setup.yaml
       - src: packaging/instard.hcl
       - src: packaging/instard.service
+      - src: packaging/instar-shutdown.service
+      - src: packaging/instar-release.service
+      - src: packaging/instar-mount.conf
       - src: packaging/hello.hcl
 
 nfpms:
@@ -130,6 +133,12 @@ nfpms:
     contents:
       - src: packaging/instard.service
         dst: /usr/lib/systemd/system/instard.service
+      - src: packaging/instar-shutdown.service
+        dst: /usr/lib/systemd/system/instar-shutdown.service
+      - src: packaging/instar-release.service
+        dst: /usr/lib/systemd/system/instar-release.service
+      - src: packaging/instar-mount.conf
+        dst: /usr/lib/systemd/system/mount.d/instar.conf
       - src: packaging/instard.hcl
         dst: /etc/instar/instard.hcl
         type: config|noreplace

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/mod/modfile"
 	"gopkg.in/yaml.v3"
+
+	"github.com/instarhq/instar/plugins/compute/process/cgroup"
 )
 
 // release is what the tests look at in .goreleaser.yml.
@@ -123,19 +125,46 @@ func TestScriptsAreValidShell(t *testing.T) {
 	}
 }
 
-// A restart of the daemon must leave drivers and instances alone, and they must find the same files as
-// before: nothing in the unit may end them or give the next daemon another view of the file system.
-func TestUnitLeavesDriversAndInstancesRunning(t *testing.T) {
-	unit, err := os.ReadFile("instard.service")
+// settingsOf reads a unit. It joins the values of a setting that is repeated.
+func settingsOf(t *testing.T, file string) map[string]string {
+	t.Helper()
+	unit, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	settings := map[string]string{}
 	for line := range strings.Lines(string(unit)) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(line, "#") {
-			settings[key] = value
+			settings[key] = strings.TrimSpace(settings[key] + " " + value)
 		}
 	}
+	return settings
+}
+
+// A stop of the shutdown unit stops all instances. Only the end of the machine may cause it (I9).
+func TestOnlyMachineStopsShutdownUnit(t *testing.T) {
+	settings := settingsOf(t, "instar-shutdown.service")
+	for _, key := range []string{"Requires", "Requisite", "BindsTo", "PartOf", "RequiresMountsFor", "StopWhenUnneeded", "DefaultDependencies"} {
+		if value, ok := settings[key]; ok {
+			t.Errorf("%s=%s changes when the unit stops", key, value)
+		}
+	}
+	for _, key := range []string{"RefuseManualStop", "IgnoreOnIsolate", "RemainAfterExit"} {
+		if settings[key] != "yes" {
+			t.Errorf("%s=%s, want yes", key, settings[key])
+		}
+	}
+	for _, unit := range []string{"instard.service", cgroup.Scope, "docker.service", "libvirtd.service", "network.target", "local-fs.target"} {
+		if !slices.Contains(strings.Fields(settings["After"]), unit) {
+			t.Errorf("%s may stop before the instances", unit)
+		}
+	}
+}
+
+// A restart of the daemon must leave drivers and instances alone, and they must find the same files as
+// before: nothing in the unit may end them or give the next daemon another view of the file system.
+func TestUnitLeavesDriversAndInstancesRunning(t *testing.T) {
+	settings := settingsOf(t, "instard.service")
 	for key, want := range map[string]string{
 		"KillMode": "process", "Delegate": "yes", "RuntimeDirectoryPreserve": "yes",
 		"ExecStart": "/usr/bin/instard -config /etc/instar/instard.hcl",

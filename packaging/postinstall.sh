@@ -3,8 +3,25 @@
 # drivers nor instances.
 set -e
 rm -rf "$DPKG_ROOT/var/lib/instar/removed" # see preremove.sh
-if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
+[ -z "$DPKG_ROOT" ] || exit 0
+
+# The members of the group are administrators. So a group of that name that is in use for something else gets no rights.
+if [ ! -e /etc/instar/instard.env ]; then
+  getent group instar >/dev/null || groupadd --system instar
+  gid=$(getent group instar | cut -d: -f3)
+  if [ -z "$(getent group instar | cut -d: -f4)" ] && ! getent passwd | cut -d: -f4 | grep -qx "$gid"; then
+    echo INSTAR_SOCKET_GROUP=instar >/etc/instar/instard.env
+  else
+    echo INSTAR_SOCKET_GROUP= >/etc/instar/instard.env
+    echo "instar: the group instar already has members. To make them administrators, set socket_group in /etc/instar/instard.hcl." >&2
+  fi
+fi
+
+if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   # Debian's wrapper asks the machine's policy for services first.
-  $(command -v deb-systemd-invoke || echo systemctl) try-restart instard.service
+  invoke=$(command -v deb-systemd-invoke || echo systemctl)
+  $invoke try-restart instard.service || echo "instar: instard does not start; see: journalctl -u instard" >&2
+  # If instard has run since the boot, instances may run, even if it is stopped now.
+  [ ! -d /run/instar ] || systemctl start --no-block instar-shutdown.service || true
 fi

@@ -3,7 +3,14 @@
 # beforehand: echo "instar instar/purge boolean true" | debconf-set-selections
 # The volumes of services have a question of their own, instar/purge-volumes.
 set -e
+# This stops nothing: instar-shutdown.service stays active, without a command.
+if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
+  case $1 in remove | 0) systemctl daemon-reload || true ;; esac
+fi
 [ "$1" = purge ] || exit 0
+# The group stays, because files may belong to it.
+rm -f "$DPKG_ROOT/etc/instar/instard.env"
+rmdir "$DPKG_ROOT/etc/instar" 2>/dev/null || true
 state=$DPKG_ROOT/var/lib/instar
 kept=$state/removed
 answer=false

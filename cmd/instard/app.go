@@ -55,6 +55,7 @@ func newApp() *cli.App {
 				},
 				Action: tearDown,
 			},
+			releaseCommand(),
 			{
 				Name: "lock", Usage: "accept driver binaries that did not come with instard, by their current SHA-256",
 				UsageText: "instard lock -data-dir DIR /usr/local/lib/instar/instar-compute-example",

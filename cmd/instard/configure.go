@@ -11,8 +11,12 @@ import (
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/leader/certificates"
+	"github.com/instarhq/instar/core/systemd"
 	"github.com/instarhq/instar/core/telemetry"
 )
+
+// envSocketGroup is the default of socket_group. The packages set it, so that an older configuration file gets it, too.
+const envSocketGroup = "INSTAR_SOCKET_GROUP"
 
 // configure reads the configuration file and the flags. Flags take precedence.
 func configure(c *cli.Context) (daemon.Config, error) {
@@ -35,7 +39,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		}
 	}
 	tail := telemetry.NewLogTail(logLines, logBytes)
-	logger, err := newLogger(or(flagIfSet(c, "log-level"), file.LogLevel), c.Bool("log-json") || file.LogJSON, io.MultiWriter(os.Stderr, tail))
+	logger, err := newLogger(or(flagIfSet(c, "log-level"), file.LogLevel), c.Bool("log-json") || file.LogJSON, systemd.Stderr(tail))
 	if err != nil {
 		return daemon.Config{}, err
 	}
@@ -48,6 +52,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		Metrics: or(c.String("metrics"), file.Metrics),
 		Targets: targets(file), Logger: logger, LogTail: tail,
 	}
+	config.SocketGroup = or(file.SocketGroup, os.Getenv(envSocketGroup))
 	config.Membership = membership(file)
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Maintain = maintenance(file)
@@ -117,6 +122,9 @@ func newLogger(level string, json bool, output io.Writer) (hclog.Logger, error) 
 	parsed := hclog.LevelFromString(level)
 	if parsed == hclog.NoLevel {
 		return nil, usagef("%q is not a log level: use trace, debug, info, warn or error", level)
+	}
+	if output == io.Writer(os.Stderr) {
+		output = stderr()
 	}
 	logger := hclog.New(&hclog.LoggerOptions{
 		Name: "instard", Level: parsed, Output: output, JSONFormat: json, TimeFormat: "2006-01-02T15:04:05.000Z07:00",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/internal/build"
 	"github.com/instarhq/instar/core/daemon"
+	"github.com/instarhq/instar/core/systemd"
 )
 
 // version is set by the build of a release. Otherwise main takes it from the Go build information.
@@ -20,18 +21,23 @@ var version = "dev"
 
 func main() {
 	version = build.Version(version)
+	setHome()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, os.Args)
 	stop()
-	os.Exit(exitCode(err))
+	os.Exit(unit.exitStatus(exitCode(err)))
 }
 
 // runDaemon runs the daemon until it stops. After a restore it starts again with the new state.
 func runDaemon(c *cli.Context) error {
+	defer unit.limitStart(startPatience).Stop()
 	config, err := configure(c)
 	if err != nil {
+		unit.checkConfiguration(err)
 		return err
 	}
+	config.AwaitsMembership = func() { unit.report("waiting for `instar cluster init` or `instar cluster join`") }
+	systemd.Prepare(config.Logger)
 	for {
 		err := runOnce(c, config)
 		switch {
@@ -47,11 +53,13 @@ func runDaemon(c *cli.Context) error {
 }
 
 // runOnce runs a daemon until it is stopped or fails.
-func runOnce(c *cli.Context, config daemon.Config) error {
+func runOnce(c *cli.Context, config daemon.Config) (err error) {
 	d, err := daemon.New(config)
 	if err != nil {
+		unit.checkConfiguration(err)
 		return err
 	}
+	defer func() { unit.checkEnd(err, config.DataDir) }()
 	if err := d.Start(c.Context); err != nil {
 		if c.Err() != nil {
 			config.Logger.Info("stopped before it was ready")
@@ -60,6 +68,7 @@ func runOnce(c *cli.Context, config daemon.Config) error {
 		return err
 	}
 	printAddress(d, c.Bool("dev"))
+	unit.report("the API answers on " + d.Socket())
 	signalled := context.AfterFunc(c.Context, func() {
 		config.Logger.Info("stopping; drivers and instances keep running. To stop them: instard teardown -data-dir " + config.DataDir)
 		_ = d.Close() // its error comes back below
@@ -75,15 +84,15 @@ func runOnce(c *cli.Context, config daemon.Config) error {
 
 // printAddress prints the address of the API, and with -dev the next commands.
 func printAddress(d *daemon.Daemon, dev bool) {
-	fmt.Fprintf(os.Stderr, "instard %s is ready on unix://%s\n", version, d.Socket())
+	fmt.Fprintf(stderr(), "instard %s is ready on unix://%s\n", version, d.Socket())
 	if address := d.Address(); address != nil {
 		if d.Member() {
-			fmt.Fprintf(os.Stderr, "          and on https://%s\n", address)
+			fmt.Fprintf(stderr(), "          and on https://%s\n", address)
 		} else {
-			fmt.Fprintf(os.Stderr, "          and on http://%s, for every user of this machine\n", address)
+			fmt.Fprintf(stderr(), "          and on http://%s, for every user of this machine\n", address)
 		}
 	}
 	if dev {
-		fmt.Fprintf(os.Stderr, "try:      export INSTAR_ADDR=unix://%s\n          instar status\n          instar apply FILE.hcl\n", d.Socket())
+		fmt.Fprintf(stderr(), "try:      export INSTAR_ADDR=unix://%s\n          instar status\n          instar apply FILE.hcl\n", d.Socket())
 	}
 }

@@ -47,6 +47,8 @@ type Server struct {
 	Context context.Context // ends the streams when it ends
 	Failed  func(error)     // is called when a listener fails
 	Logger  hclog.Logger
+	// SocketGroup is the name or number of the group that may use the Unix socket; empty: that of the process.
+	SocketGroup string
 
 	servers []*http.Server
 }
@@ -57,6 +59,7 @@ func (s *Server) Unix(ctx context.Context, path string, handler http.Handler) er
 	if err != nil {
 		return err
 	}
+	s.shareSocket(path)
 	s.serve(listener, &http.Server{
 		Handler: handler, ConnContext: identity.ConnContext, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: s.Logger.Named("http").StandardLogger(nil),

@@ -34,6 +34,7 @@ type Config struct {
 	PluginDirs      []string // searched before DataDir/plugins and the directory of this binary
 	AutoLock        bool     // accept new driver binaries without a lock entry
 	Socket          string   // of the API; default DataDir/instar.sock
+	SocketGroup     string   // name or number of the group whose members may use Socket; empty: that of the process
 	Listen          string   // address of the API over TCP, loopback only; empty: none
 	Metrics         string   // address for Prometheus without credentials; empty: none
 	Targets         []Target
@@ -42,6 +43,9 @@ type Config struct {
 	Membership      *Membership // of a cluster with several nodes; nil: a single node
 	Logger          hclog.Logger
 	LogTail         *telemetry.LogTail // the latest output of Logger, for diagnostics; nil: none
+
+	// AwaitsMembership is called when the socket answers, but Start waits until the node starts or joins a cluster. It may be nil.
+	AwaitsMembership func()
 
 	// ACME is the certificate authority for routes. Without a Directory, there is none.
 	ACME certificates.Authority

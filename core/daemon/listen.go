@@ -21,7 +21,7 @@ func (d *Daemon) startAPI(ctx context.Context) error {
 		return err
 	}
 	d.api.set(handler)
-	if err := d.server.Unix(ctx, d.cfg.Socket, handler); err != nil {
+	if err := d.serveSocket(ctx, handler); err != nil {
 		return err
 	}
 	if err := d.startTCP(ctx, handler, nil); err != nil {
@@ -57,6 +57,11 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 	d.api.set(handler)
 	d.background("catching up", d.catchUp)
 	return nil
+}
+
+func (d *Daemon) serveSocket(ctx context.Context, handler http.Handler) error {
+	d.server.SocketGroup = d.cfg.SocketGroup
+	return d.server.Unix(ctx, d.cfg.Socket, handler)
 }
 
 // startTCP serves the API at the configured TCP address, if there is one.

@@ -25,7 +25,7 @@ func (d *Daemon) startSetup(ctx context.Context) (err error) {
 	d.api.set(api.NewSetup(api.SetupConfig{
 		Node: d.cfg.Node, Version: d.cfg.Version, Waiting: d.member.waits, Init: choice.init, Join: choice.join, Restore: choice.restore, Logger: d.log,
 	}))
-	return d.server.Unix(ctx, d.cfg.Socket, &d.api)
+	return d.serveSocket(ctx, &d.api)
 }
 
 // setup is the choice between starting a cluster and joining one. It is made once.
@@ -137,6 +137,9 @@ func (d *Daemon) awaitMembership(ctx context.Context) error {
 	}
 	m.wait("instar cluster init, or instar cluster join TOKEN")
 	d.log.Info("this node is not a member of a cluster yet: it waits for `instar cluster init` or `instar cluster join TOKEN`", "socket", d.cfg.Socket)
+	if d.cfg.AwaitsMembership != nil {
+		d.cfg.AwaitsMembership()
+	}
 	if d.cfg.Membership.JoinTokenFile != "" {
 		m.wait("a join with the token in " + d.cfg.Membership.JoinTokenFile)
 		ctx, cancel := context.WithCancel(ctx)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/systemd"
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/launch"
@@ -202,6 +203,7 @@ func (t *target) launchImage(ctx context.Context, img image) (*session, error) {
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
+	systemd.Release(proc.State().PID, t.log) // before Configure, which may start other processes
 	err = img.runs(proc.State().PID)
 	var s *session
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/systemd"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -163,6 +164,7 @@ func (r *Reporter) startCommand(dir string) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("begin the command: %w", err)
 	}
+	systemd.Release(cmd.Process.Pid, r.log)
 	go func() { _ = cmd.Wait() }() // its result is in a file
 	return nil
 }

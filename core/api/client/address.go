@@ -19,6 +19,9 @@ const EnvAddress = "INSTAR_ADDR"
 // devAddress is the TCP address at which `instard -dev` listens in addition to its socket.
 const devAddress = "http://127.0.0.1:4747"
 
+// packageSocket is the socket in the configuration of the packages.
+const packageSocket = "/run/instar/instar.sock"
+
 // apiPort is the default port of the API.
 const apiPort = "4747"
 
@@ -31,7 +34,7 @@ func Discover(address string) string {
 	if env := os.Getenv(EnvAddress); env != "" {
 		return env
 	}
-	candidates := []string{"/run/instar/instar.sock", "/var/lib/instar/instar.sock"}
+	candidates := []string{packageSocket, "/var/lib/instar/instar.sock"}
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
 		candidates = append([]string{filepath.Join(dir, "instar", "instar.sock")}, candidates...)
 	}

@@ -27,7 +27,11 @@ func (c *Client) dialError(cause error) error {
 	if c.unix && errors.Is(cause, fs.ErrPermission) {
 		return socketDenied(strings.TrimPrefix(c.address, "unix://"), cause)
 	}
-	err := core.Errorf(core.CodeUnavailable, "no instard answers at %s: %w", c.address, unreachable{cause})
+	where := c.address
+	if _, err := os.Stat(packageSocket); where == devAddress && errors.Is(err, fs.ErrNotExist) {
+		where = "unix://" + packageSocket + " or " + where // Discover has looked there first
+	}
+	err := core.Errorf(core.CodeUnavailable, "no instard answers at %s: %w", where, unreachable{cause})
 	if c.unix || isPrivate(c.endpoint) {
 		return err.WithHint("start it (systemctl start instard; to try it out: instard -dev -data-dir DIR), or say where it is with -address or %s", EnvAddress)
 	}

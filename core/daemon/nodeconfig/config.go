@@ -31,6 +31,7 @@ type Config struct {
 	Volumes    []string     // directories that services may name as sources of volumes
 	// ReservedVolumes has sources of volumes that only the listed services may name.
 	ReservedVolumes map[string][]string
+	SocketGroup     string   // its members may use Socket
 	ACME            ACME     // where certificates of routes come from
 	Targets         []Target // in the order of the file
 

@@ -115,6 +115,7 @@ type root struct {
 	} `hcl:"node,block"`
 	API *struct {
 		Socket      string `hcl:"socket,optional"`
+		SocketGroup string `hcl:"socket_group,optional"`
 		Listen      string `hcl:"listen,optional"`
 		Certificate string `hcl:"certificate,optional"`
 		Key         string `hcl:"key,optional"`
@@ -167,6 +168,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	}
 	if r.API != nil {
 		c.Socket, c.Listen, c.Certificate, c.Key = r.API.Socket, r.API.Listen, r.API.Certificate, r.API.Key
+		c.SocketGroup = r.API.SocketGroup
 	}
 	if r.Telemetry != nil {
 		c.Metrics = r.Telemetry.Listen

@@ -76,14 +76,16 @@ func (t *target) sample() ([]sdk.Usage, error) {
 	return nil, cmp.Or(failure, err)
 }
 
-// measure reads the usage from the control group. If that does not count memory, it sums up the memory of the processes.
+// measure reads the usage from the control group. If that does not count all memory, it sums up the memory of the processes.
 func (i *instance) measure() (sdk.Usage, error) {
 	cpu, err := i.group.CPU()
 	if err != nil {
 		return sdk.Usage{}, err
 	}
 	sample := sdk.Usage{ID: i.rec.ID, At: time.Now().UTC(), CPUNanos: uint64(cpu)}
-	if sample.Memory, err = i.group.Memory(); err == nil {
+	counted, err := i.group.Memory()
+	if err == nil && !i.group.IsMoved() {
+		sample.Memory = counted
 		return sample, nil
 	}
 	members, err := i.group.Processes()
@@ -100,6 +102,7 @@ func (i *instance) measure() (sdk.Usage, error) {
 		}
 		sample.Memory += stat.RSS
 	}
+	sample.Memory = max(sample.Memory, counted)
 	return sample, nil
 }
 

@@ -17,7 +17,7 @@ func (g Group) CPU() (time.Duration, error) {
 
 // Memory returns the used bytes without inactive file cache, which the kernel can free. It needs the memory controller.
 func (g Group) Memory() (int64, error) {
-	data, err := os.ReadFile(filepath.Join(g.dir, "memory.current"))
+	data, err := os.ReadFile(filepath.Join(g.path(), "memory.current"))
 	if err != nil {
 		return 0, err
 	}
@@ -41,7 +41,7 @@ func (g Group) OOMKills() (int64, error) {
 }
 
 func (g Group) counter(file, name string) (int64, error) {
-	return counter(filepath.Join(g.dir, file), name)
+	return counter(filepath.Join(g.path(), file), name)
 }
 
 // counter reads a value from a file with "name value" lines.

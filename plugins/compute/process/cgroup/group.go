@@ -33,7 +33,7 @@ func (g Group) Exists() bool {
 	if g.dir == "" {
 		return false
 	}
-	_, err := os.Stat(g.dir)
+	_, err := os.Stat(g.path())
 	return err == nil
 }
 
@@ -45,14 +45,14 @@ func (g Group) At(procsFile string) Group {
 }
 
 // ProcsFile is the file to which a process writes 0 to enter the group.
-func (g Group) ProcsFile() string { return filepath.Join(g.dir, "cgroup.procs") }
+func (g Group) ProcsFile() string { return filepath.Join(g.path(), "cgroup.procs") }
 
 // Open opens the group's directory, so that a process can be started in the group.
 func (g Group) Open() (*os.File, error) {
 	if g.dir == "" {
 		return nil, os.ErrNotExist
 	}
-	return os.Open(g.dir)
+	return os.Open(g.path())
 }
 
 // Create creates the group if necessary, and sets its limits. It ignores limits without a controller; Root.String
@@ -111,7 +111,7 @@ func (l Limits) files() map[string]string {
 func (g Group) Settings() string {
 	var b strings.Builder
 	for _, file := range []string{"cpu.max", "memory.max", "memory.swap.max"} {
-		data, err := os.ReadFile(filepath.Join(g.dir, file))
+		data, err := os.ReadFile(filepath.Join(g.path(), file))
 		if err == nil {
 			fmt.Fprintf(&b, "%s=%s\n", file, strings.TrimSpace(string(data)))
 		}
@@ -147,7 +147,7 @@ func (g Group) Contains(pid int) bool {
 	}
 	for line := range strings.Lines(string(data)) {
 		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			return path != "/" && strings.HasSuffix(g.dir, path)
+			return path != "/" && strings.HasSuffix(g.path(), path)
 		}
 	}
 	return false
@@ -156,7 +156,7 @@ func (g Group) Contains(pid int) bool {
 // Kill sends SIGKILL to every process of the group, including new ones. It returns os.ErrNotExist on kernels before
 // 5.14.
 func (g Group) Kill() error {
-	return set(filepath.Join(g.dir, "cgroup.kill"), "1")
+	return set(filepath.Join(g.path(), "cgroup.kill"), "1")
 }
 
 // Remove waits until all processes of the group have ended, and removes it.
@@ -169,7 +169,7 @@ func (g Group) Remove(ctx context.Context) error {
 	if g.dir == "" {
 		return nil
 	}
-	return removeGroup(ctx, g.dir)
+	return removeGroup(ctx, g.path())
 }
 
 func removeGroup(ctx context.Context, dir string) error {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // parent is the group that contains the groups of all targets.
@@ -24,6 +25,8 @@ type Root struct {
 	legacy  map[string]string // the target's groups in cgroup v1, by controller
 	missing []string          // controllers that are not available
 	reason  string            // why dir is empty or controllers are missing
+
+	moved atomic.Pointer[Root] // see current
 }
 
 // controllers are the controllers for limits.
@@ -62,12 +65,12 @@ func openFirst(bases []string, name string) *Root {
 	return &Root{missing: slices.Clone(controllers), reason: errors.Join(failed...).Error()}
 }
 
-// bases returns the groups that may contain those of instances, in order of preference: the daemon's systemd service,
-// whose limits then also apply to its instances; the top of the hierarchy; and the group of this process, which may be
+// bases returns the groups that may contain those of instances, in order of preference: instard's scope, or else its
+// systemd service, whose limits then also apply to the instances; the top of the hierarchy; and the group of this process, which may be
 // the only one that an unprivileged daemon can use.
 func bases(mount, own string) []string {
 	list := []string{mount, filepath.Join(mount, own)}
-	if service := filepath.Dir(own); isDelegated(service, filepath.Base(own)) {
+	if service := filepath.Dir(own); service == scopePath || isDelegated(service, filepath.Base(own)) {
 		list = slices.Insert(list, 0, filepath.Join(mount, service))
 	}
 	return slices.Compact(list)
@@ -147,6 +150,7 @@ func (r *Root) Lacks(controller string) string {
 
 // String describes the available groups and limits for people.
 func (r *Root) String() string {
+	r = r.current()
 	switch {
 	case r.dir == "" && len(r.legacy) > 0:
 		return "only for " + strings.Join(slices.Sorted(maps.Keys(r.legacy)), " and ") + " limits, by cgroup v1: " + r.reason
@@ -164,6 +168,7 @@ func (r *Root) String() string {
 // Group returns the group of an instance, which may not exist yet. If Available is false, it has only limits in cgroup
 // v1.
 func (r *Root) Group(id string) Group {
+	r = r.current()
 	g := Group{legacy: map[string]string{}}
 	if r.dir != "" {
 		g.root, g.dir = r, filepath.Join(r.dir, id)
@@ -191,6 +196,7 @@ func (r *Root) Sweep(known func(id string) bool) error {
 
 // dirs returns the directories of the target's groups in all hierarchies.
 func (r *Root) dirs() []string {
+	r = r.current()
 	dirs := slices.Collect(maps.Values(r.legacy))
 	if r.dir != "" {
 		dirs = append(dirs, r.dir)
@@ -200,6 +206,7 @@ func (r *Root) dirs() []string {
 
 // Populated returns the pids in the groups of instances, with the id of the instance.
 func (r *Root) Populated() (map[int]string, error) {
+	r = r.current()
 	if r.dir == "" {
 		return nil, nil
 	}
