@@ -69,7 +69,7 @@ func (d *Driver) convergeOnce(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := d.renewCertificates(ctx, p, state); err != nil {
+	if err := errors.Join(d.renewCertificates(ctx, p, state), t.removeOtherLists(rendering)); err != nil {
 		return sdk.Unavailable(time.Second, "certificates of HAProxy: %w", err)
 	}
 	var edited map[string][]string

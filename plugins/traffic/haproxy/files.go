@@ -36,7 +36,24 @@ func (t *target) writeFiles(state layout.State) error {
 }
 
 func (t *target) writeConfig(r layout.Rendering) error {
+	for name, list := range r.Lists {
+		if err := t.writeIfChanged(name, []string{list}); err != nil {
+			return err
+		}
+	}
 	return t.writeIfChanged(layout.ConfigFile, r.Text)
+}
+
+// removeOtherLists removes the lists of certificates that the configuration on disk does not name.
+func (t *target) removeOtherLists(r layout.Rendering) error {
+	have, err := filepath.Glob(filepath.Join(t.settings.Directory, layout.ListFiles))
+	for _, path := range have {
+		if name := filepath.Base(path); r.Lists[name] == "" {
+			delete(t.known.files, name)
+			err = errors.Join(err, os.Remove(path))
+		}
+	}
+	return err
 }
 
 // writeIfChanged replaces a generated file if its content differs. The files contain no secrets.

@@ -2,12 +2,15 @@ package haproxy_test
 
 import (
 	"bufio"
+	"cmp"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"math/big"
@@ -16,10 +19,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 	"github.com/instarhq/instar/sdk"
 )
@@ -349,6 +354,72 @@ func TestCertificatesOfRoutes(t *testing.T) {
 	missing := b.route("missing", blue)
 	missing.TLS = &sdk.TLS{CertificateFile: "/nonexistent.pem", KeyFile: "/nonexistent.pem"}
 	wantCode(t, d.Apply(t.Context(), missing), sdk.CodeInvalidConfig, "/nonexistent.pem")
+}
+
+// TestManyCertificates: a listener has more certificates than a line has words, also after the bind line of an older version.
+func TestManyCertificates(t *testing.T) {
+	soak.Slow(t)
+	t.Parallel()
+	b := startBalancer(t)
+	blue, _ := b.serveText("blue")
+	d, listen := b.driver(), b.free()
+	route := func(i int) sdk.Route {
+		r := b.route(fmt.Sprintf("h%d.example", i), blue)
+		file := filepath.Join(b.Dir(), r.ID+".pem")
+		writeCertificate(t, file, r.ID, int64(i+1))
+		r.Listen, r.Host, r.TLS = listen, r.ID, &sdk.TLS{CertificateFile: file, KeyFile: file}
+		return r
+	}
+	get := func(host string) error {
+		config := &tls.Config{ServerName: host, InsecureSkipVerify: true} //nolint:gosec // the name is compared below
+		request, _ := http.NewRequest(http.MethodGet, "https://"+listen, http.NoBody)
+		request.Host = host
+		response, err := (&http.Transport{TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(request)
+		if err != nil {
+			return err
+		}
+		if shown := response.TLS.PeerCertificates[0].DNSNames[0]; shown != host || response.StatusCode != http.StatusOK {
+			err = fmt.Errorf("%s: %s with the certificate of %s", host, response.Status, shown)
+		}
+		return errors.Join(err, response.Body.Close())
+	}
+	lists := func() []string {
+		found, _ := filepath.Glob(filepath.Join(b.Directory(), layout.ListFiles))
+		return found
+	}
+	first := route(0)
+	apply(t, d, first)
+	b.shut(d)
+	config := filepath.Join(b.Directory(), layout.ConfigFile)
+	text, err := os.ReadFile(config)
+	older := strings.NewReplacer("crt-list "+lists()[0], "crt "+filepath.Join(b.Directory(), layout.CertificateFile(first.TLS)), "instar-shape-", "instar-shape-0")
+	if err := errors.Join(err, os.WriteFile(config, []byte(older.Replace(string(text))), 0o644), os.Remove(lists()[0]), b.Reload(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+
+	load, stop := context.WithCancel(t.Context())
+	var client, calls sync.WaitGroup
+	defer client.Wait()
+	defer stop()
+	client.Go(func() {
+		for load.Err() == nil {
+			if err := get(first.Host); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	d = b.driver()
+	for i := range 70 {
+		r := route(i + 1)
+		calls.Go(func() {
+			if err := cmp.Or(d.Apply(t.Context(), r), get(r.Host)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	calls.Wait()
+	b.await("the removal of old lists", func() bool { return len(lists()) == 1 })
 }
 
 func certificate(t *testing.T, dir string) (file string, roots *x509.CertPool) {

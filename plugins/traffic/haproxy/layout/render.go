@@ -50,6 +50,8 @@ type Rendering struct {
 	// Marker is the name of a backend that identifies the shape of the configuration: everything that HAProxy must reload to change. The
 	// content of the slots is not part of the shape.
 	Marker string
+	// Lists has the content of the files that name the certificates of a listener, by the name of the file.
+	Lists map[string]string
 
 	subjects []Subject // of all parts except the last one
 }
@@ -91,8 +93,11 @@ func (c *Renderer) Render(state State) Rendering {
 	text, subjects := []string{head.String()}, []Subject{{}}
 	shape := sha256.New()
 	shape.Write([]byte(c.settings.Directory + "\n" + head.String()))
-	frontends := make(map[frontend]string)
+	frontends, lists := make(map[frontend]string), make(map[string]string)
 	for _, f := range listFrontends(routes) {
+		if f.certificates != "" {
+			lists[listFile(f.certificates)] = f.listCertificates(c.settings.Directory)
+		}
 		written, known := c.frontends[f]
 		if !known {
 			w := c.newWriter()
@@ -111,7 +116,7 @@ func (c *Renderer) Render(state State) Rendering {
 	}
 	marker := shapePrefix + hex.EncodeToString(shape.Sum(nil)[:8])
 	text = append(text, fmt.Sprintf("\n# Tells the driver what has been loaded.\nbackend %s from instar-http\n", marker))
-	return Rendering{Text: text, Marker: marker, subjects: subjects}
+	return Rendering{Text: text, Marker: marker, Lists: lists, subjects: subjects}
 }
 
 // SameShape reports whether a route can change from a to b without a reload of its backends.
@@ -193,7 +198,7 @@ type frontend struct {
 
 // listFrontends gives the frontends for the listeners of routes, sorted by address.
 func listFrontends(routes []*Route) []frontend {
-	at := make(map[string]frontend)
+	at, certificates := make(map[string]frontend), make(map[string][]string)
 	for _, r := range routes {
 		before := at[r.Spec.Listen]
 		f := frontend{
@@ -202,15 +207,27 @@ func listFrontends(routes []*Route) []frontend {
 		if f.protocol == sdk.ProtocolTCP {
 			f.route = r.Name
 		}
-		f.certificates = at[f.address].certificates
 		if r.Spec.TLS != nil {
-			files := append(strings.Fields(f.certificates), CertificateFile(r.Spec.TLS))
-			slices.Sort(files)
-			f.certificates = strings.Join(slices.Compact(files), " ")
+			certificates[f.address] = append(certificates[f.address], CertificateFile(r.Spec.TLS))
 		}
 		at[f.address] = f
 	}
+	for address, files := range certificates {
+		slices.Sort(files)
+		f := at[address]
+		f.certificates = strings.Join(slices.Compact(files), " ")
+		at[address] = f
+	}
 	return slices.SortedFunc(maps.Values(at), func(a, b frontend) int { return strings.Compare(a.address, b.address) })
+}
+
+// listCertificates gives the content of a frontend's crt-list. A bind line has room for fewer than 30 certificates.
+func (f frontend) listCertificates(directory string) string {
+	var list strings.Builder
+	for file := range strings.FieldsSeq(f.certificates) {
+		list.WriteString(filepath.Join(directory, file) + "\n")
+	}
+	return list.String()
 }
 
 func milliseconds(d time.Duration) int64 { return max(1, d.Milliseconds()) }
@@ -252,10 +269,7 @@ func (w *writer) writeBind(f frontend) {
 		}
 	}
 	if f.certificates != "" { // the parameters of binds come later and take precedence
-		at += " ssl"
-		for _, file := range strings.Fields(f.certificates) {
-			at += " crt " + filepath.Join(w.settings.Directory, file)
-		}
+		at += " ssl crt-list " + filepath.Join(w.settings.Directory, listFile(f.certificates))
 		if f.protocol == sdk.ProtocolHTTP {
 			at += " alpn h2,http/1.1"
 		}
