@@ -82,6 +82,7 @@ type Agent struct {
 
 	certificates certificates
 	challenges   challenges
+	blocked      blockedCalls
 
 	volumeSync     sync.Mutex                           // serialises removeVolumes and moveVolume
 	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
@@ -132,6 +133,7 @@ func New(cfg Config) *Agent {
 		pruneRequests:  make(chan struct{}, 1),
 
 		volumeJobs: map[string]*volumeJob{},
+		blocked:    blockedCalls{changed: make(chan struct{}, 1)},
 	}
 }
 
@@ -173,6 +175,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.deletePartialSnapshots()
 	a.syncAll(ctx)
 	a.startComparing()
+	a.group.Go(func() { a.watchFirewall(ctx) })
 	for {
 		select {
 		case <-ctx.Done():
@@ -186,6 +189,8 @@ func (a *Agent) Run(ctx context.Context) error {
 			a.syncTargets(ctx)
 			a.verifyRoutes()
 		case <-sourcesChanged:
+			a.publishNode(a.cfg.Host.Targets())
+		case <-a.blocked.changed:
 			a.publishNode(a.cfg.Host.Targets())
 		case <-moved:
 			a.publishNode(a.cfg.Host.Targets())

@@ -17,7 +17,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 	before, _ := state.Nodes.Get(a.cfg.State.View(), a.cfg.Node)
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
-		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, targets), Started: a.started, Key: a.cfg.Key,
+		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)), Started: a.started, Key: a.cfg.Key,
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans != nil && a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	if a.cfg.Relays != nil {

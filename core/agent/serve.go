@@ -64,6 +64,7 @@ func (w *worker) handleNews(ctx context.Context) bool {
 		w.fail(ctx, core.InstanceLost, core.Failure{Message: "the driver no longer knows the instance; something outside instar has removed it"})
 		return true
 	case verdict != nil:
+		verdict.Reason = w.withBlockedCalls(ctx, verdict.Reason)
 		w.reportVerdict(*verdict)
 	}
 	return false
@@ -100,7 +101,7 @@ func (w *worker) fail(ctx context.Context, phase core.InstancePhase, f core.Fail
 	if ctx.Err() != nil {
 		return // the daemon stops, or the instance is being destroyed
 	}
-	f.Logs = w.lastLines(ctx)
+	f.Message, f.Logs = w.withBlockedCalls(ctx, f.Message), w.lastLines(ctx)
 	w.log.Info("instance ended", "phase", phase, "cause", f.Message)
 	w.advance(phase, func(s *core.InstanceStatus) {
 		s.Failure, s.Healthy, s.HealthySince = &f, false, time.Time{}

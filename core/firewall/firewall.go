@@ -225,7 +225,11 @@ func (r *Rules) JudgeNeighbour(to netip.AddrPort, first, last uint16) Result {
 	if network.Contains(to.Addr().Next()) {
 		c.From = to.Addr().Next()
 	}
-	return r.Judge(c, Opening{Interface: name, From: network, First: first, Last: last})
+	result := r.Judge(c, Opening{Interface: name, From: network, First: first, Last: last})
+	if name == "" && result.Verdict != Open { // Podman makes its bridge later, and a rule without it would be for all clients
+		return Result{Verdict: Unknown, Firewall: result.Firewall}
+	}
+	return result
 }
 
 func matchInterface(pattern, wildcard, name string) match {

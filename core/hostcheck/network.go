@@ -164,7 +164,11 @@ func (c *checker) addVerdict(result firewall.Result, blocked Status, what string
 	switch result.Verdict {
 	case firewall.Open:
 	case firewall.Unknown:
-		c.add(Unchecked, result.Command, "%s allows %s only under a condition that this check cannot evaluate", result.Firewall, what)
+		why := "its rules have conditions that this check cannot evaluate"
+		if result.Command == "" {
+			why = "no interface has the address now; check again while an instance runs"
+		}
+		c.add(Unchecked, result.Command, "%s may block %s: %s", result.Firewall, what, why)
 	case firewall.Blocked:
 		c.add(blocked, result.Command, "%s blocks %s", result.Firewall, what)
 	}
