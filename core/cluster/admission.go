@@ -197,7 +197,7 @@ func (c *Cluster) addMember(tx *state.Tx, request *joinRequest, certificate core
 // checkReachable refuses a machine that the leader cannot reach. As a member it would never get the state, and could not report another
 // address.
 func (c *Cluster) checkReachable(ctx context.Context, request *joinRequest) error {
-	const hint = "set listen or advertise in its cluster block to an address that all members can reach, open that port for them, and join again"
+	const hint = "set listen or advertise in its cluster block to an address that all members can reach, open that port for them (instard check there prints the rule), and join again"
 	if state.IsLoopback(request.Address) && !state.IsLoopback(c.cfg.Address) {
 		return core.Errorf(core.CodeInvalid, "other machines cannot reach node %q at the loopback address %s", request.Node, request.Address).WithHint(hint)
 	}

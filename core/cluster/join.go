@@ -109,7 +109,7 @@ func sendJoin(ctx context.Context, t *token.Join, request *joinRequest) (admissi
 		}
 	}
 	e := core.Errorf(core.CodeUnavailable, "no member of the cluster could answer the request: %w", last)
-	return admission{}, e.WithHint("is the cluster address reachable from here, and does the cluster have a leader?")
+	return admission{}, e.WithHint("is the cluster address reachable from here, and does the cluster have a leader? On a member, instard check prints the rule that its firewall lacks")
 }
 
 func sendJoinTo(ctx context.Context, address string, digest core.Digest, request *joinRequest) (admission, error) {

@@ -53,6 +53,7 @@ func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk)
 	if hasLeader {
 		remedy = "start it again; if it is lost: instar cluster remove " + name
 	}
+	remedy += "; if it runs, instard check there prints the rule that its firewall lacks"
 	switch {
 	case m.Member.State == core.MemberLeaving:
 		add(core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
@@ -171,7 +172,7 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 	missing := unreachableVoters(s)
 	if len(missing) == 0 || s.Voters-len(missing) >= s.Quorum {
 		return "no leader: the voters are electing one, or do not reach each other",
-			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others at their cluster addresses"
+			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others at their cluster addresses (instard check finds missing firewall rules)"
 	}
 	verb := "do"
 	if len(missing) == 1 {

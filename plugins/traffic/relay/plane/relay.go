@@ -352,7 +352,7 @@ func unreachable(node, address string, why error) string {
 		why = operation.Err // the message has the address already
 	}
 	_, port, _ := net.SplitHostPort(address)
-	return fmt.Sprintf("its relay at %s: %v; allow all members to connect to TCP port %s of %s", address, why, port, node)
+	return fmt.Sprintf("its relay at %s: %v; allow all members to connect to TCP port %s of %s (instard check there prints the rule)", address, why, port, node)
 }
 
 // report collects the state of all members, and of all outlets unless it is brief.
