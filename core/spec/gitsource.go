@@ -141,8 +141,11 @@ func normalForge(f core.ForgeSpec, s *core.SourceSpec) *core.ForgeSpec {
 		prefix, repository = splitForgePath(f, site, repository)
 	}
 	api := site + prefix + forgePaths[f.Kind]
-	if host := strings.ToLower(u.Hostname()); host == "github.com" || host == "ssh.github.com" {
+	switch host := strings.ToLower(u.Hostname()); {
+	case host == "github.com", host == "ssh.github.com":
 		api = "https://api.github.com"
+	case strings.HasSuffix(host, ".ghe.com"): // GitHub Enterprise Cloud with data residency
+		api = "https://api." + host
 	}
 	f.API = cmp.Or(strings.TrimRight(f.API, "/"), api)
 	f.Repository = strings.Trim(cmp.Or(f.Repository, repository), "/")

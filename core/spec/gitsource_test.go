@@ -40,6 +40,7 @@ func TestForgeDefaults(t *testing.T) {
 	for url, want := range map[string]core.ForgeSpec{
 		"https://github.com/a/b.git/":              {Kind: "github", API: "https://api.github.com", Repository: "a/b"},
 		"git@github.com:a/b.git":                   {Kind: "github", API: "https://api.github.com", Repository: "a/b"},
+		"acme@acme.ghe.com:a/b.git":                {Kind: "github", API: "https://api.acme.ghe.com", Repository: "a/b"},
 		"https://git.example.com:3000/a/b":         {Kind: "gitea", API: "https://git.example.com:3000/api/v1", Repository: "a/b"},
 		"https://example.com/git/a/b.git":          {Kind: "gitea", API: "https://example.com/git/api/v1", Repository: "a/b"},
 		"https://example.com/gitlab/a/b/c.git":     {Kind: "gitlab", API: "https://example.com/gitlab/api/v4", Repository: "a/b/c"},
