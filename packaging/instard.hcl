@@ -23,7 +23,6 @@ cluster = "main"
 
 api {
   socket = "/run/instar/instar.sock" # for the local administrator; where the client looks first
-  # socket_group = "instar"          # its members are administrators; "root" for none
   # listen = "10.0.0.1:4747"         # HTTPS with the cluster's CA; without a cluster block loopback only, and no TLS
 }
 

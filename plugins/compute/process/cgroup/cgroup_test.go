@@ -45,6 +45,7 @@ func TestBases(t *testing.T) {
 		"/":                                    "/g",
 		"/system.slice/instard.service":        "/g /g/system.slice/instard.service",
 		"/system.slice/instard.service/daemon": "/g/system.slice/instard.service /g /g/system.slice/instard.service/daemon",
+		scopePath + "/drivers":                 "/g" + scopePath + " /g /g" + scopePath + "/drivers",
 		"/user.slice/user-0.slice/session-1.scope":                  "/g /g/user.slice/user-0.slice/session-1.scope",
 		"/user.slice/user-1.slice/user@1.service/init.scope":        "/g /g/user.slice/user-1.slice/user@1.service/init.scope",
 		"/user.slice/user-1.slice/user@1.service/shell.service":     "/g /g/user.slice/user-1.slice/user@1.service/shell.service",
