@@ -112,7 +112,9 @@ type InstanceStatus struct {
 	// for the same artifact at a target, one has it.
 	Fetch *Fetch `json:"fetch,omitempty"`
 	// Prepared: the node of a waiting instance has everything that is needed to start it immediately.
-	Prepared bool      `json:"prepared,omitempty"`
+	Prepared bool `json:"prepared,omitempty"`
+	// Shutdown: the instance stops, or has stopped, because its machine shuts down. That is not a failure. Since level 9.
+	Shutdown bool      `json:"shutdown,omitempty"`
 	Updated  time.Time `json:"updated"`
 	// Run is that of the instance. Exit is the result of its command, if that is known. Failure has the text, also after
 	// a success.

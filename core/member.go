@@ -21,7 +21,8 @@ const (
 //	6  certificates that renew themselves, snapshots of volumes, maintenance of machines, canaries: LevelDelivery
 //	7  health checks with commands and headers, modes of configs and values in them, steps with the weight 0: LevelPrograms
 //	8  limits of tokens on reading, paused tasks, and what guards data and rights: LevelGuards
-const Level = LevelGuards
+//	9  machines that shut down: LevelShutdown
+const Level = LevelShutdown
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -44,6 +45,9 @@ const LevelPrograms = 7
 
 // LevelGuards is the level that came with stored guards, which an older member would ignore.
 const LevelGuards = 8
+
+// LevelShutdown is the level at which every leader knows that a machine shuts down. An older one ignores those fields.
+const LevelShutdown = 9
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"
@@ -135,6 +139,8 @@ type NodeStatus struct {
 	State  NodeState `json:"state"`
 	Since  time.Time `json:"since"` // when State was entered
 	Reason string    `json:"reason,omitempty"`
+	// Planned: the node is down because its machine has shut down in order. Since level 9.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // Text returns the state with its time: "unreachable since 14:03:07 UTC".
@@ -142,7 +148,11 @@ func (s *NodeStatus) Text() string {
 	if s.State == "" {
 		return "not in the cluster"
 	}
-	return string(s.State) + " since " + s.Since.UTC().Format(time.TimeOnly+" MST")
+	state := string(s.State)
+	if s.Planned {
+		state = "shut down"
+	}
+	return state + " since " + s.Since.UTC().Format(time.TimeOnly+" MST")
 }
 
 // NodeState describes whether a node answers.

@@ -33,6 +33,14 @@ type Node struct {
 	Scans bool `json:"scans,omitempty"`
 	// VolumeProblems are about the sources of volumes of running instances, sorted by volume.
 	VolumeProblems []VolumeProblem `json:"volume_problems,omitempty"`
+	// Shutdown is set from the time when the machine begins to shut down until instard starts again. Since level 9.
+	Shutdown *Shutdown `json:"shutdown,omitempty"`
+}
+
+// Shutdown is the planned stop of a node's machine.
+type Shutdown struct {
+	Began time.Time `json:"began"`
+	Ended time.Time `json:"ended,omitzero"` // when the last instance had stopped; zero: not yet
 }
 
 // Target is one configured driver on a node.

@@ -35,6 +35,8 @@ type Rollout struct {
 	Repeats *Repeats `json:"repeats,omitempty"`
 	// AbortAsked makes the planner roll back at the next step.
 	AbortAsked string `json:"abort_asked,omitempty"`
+	// Suspended says which shutdown of a machine keeps the rollout in its step; empty: none. Since level 9.
+	Suspended string `json:"suspended,omitempty"`
 	// Steps are the steps of the rollout, in order. Rollouts of older versions may have none: see CompileSteps.
 	Steps []Step `json:"steps,omitempty"`
 	// Rolling has the limits for steps that replace instances a few at a time; nil: there are no such steps.

@@ -125,7 +125,7 @@ func (r *Rollout) CurrentIndex() int {
 // no analysis.
 func (r *Rollout) Measured() time.Time {
 	switch {
-	case r.Current().Analysis == nil:
+	case r.Current().Analysis == nil, r.Suspended != "":
 		return time.Time{}
 	case r.Phase == RolloutCanary && r.Canary != nil:
 		return r.Canary.Since

@@ -236,6 +236,8 @@ func (u *ui) memberState(m *core.MemberView) string {
 	switch {
 	case m.Member.State == core.MemberLeaving:
 		return u.style.Warn("leaving")
+	case m.Status != nil && m.Status.Planned:
+		return u.style.Warn("shut down")
 	case !m.Reachable && state == string(core.NodeReady):
 		return u.style.Bad("unreachable")
 	case state != string(core.NodeReady):

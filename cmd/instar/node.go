@@ -110,8 +110,12 @@ func (u *ui) nodeState(v *core.NodeView) string {
 	switch {
 	case v.Member != nil && v.Member.State != core.MemberActive:
 		return u.style.Warn(string(v.Member.State))
+	case v.Status != nil && v.Status.Planned:
+		return u.style.Warn("shut down")
 	case v.Status != nil && v.Status.State != core.NodeReady:
 		return u.style.Bad(string(v.Status.State))
+	case v.Node != nil && v.Node.Shutdown != nil:
+		return u.style.Warn("shutting down")
 	case v.Member != nil && v.Member.Drain != nil:
 		return u.style.Warn("drained")
 	case v.Node == nil:

@@ -87,6 +87,8 @@ func phase(s table.Style, v core.InstanceView) string {
 	switch {
 	case v.Status == nil:
 		return s.Warn("placed")
+	case v.Status.Shutdown && v.Status.Phase != core.InstanceGone:
+		return s.Warn("stopping")
 	case v.Status.Phase.Over() && v.Status.Phase != core.InstanceGone:
 		return s.Bad(v.Status.Phase.String())
 	case v.Status.Phase == core.InstanceRunning && v.Status.Healthy:

@@ -63,7 +63,7 @@ func newApp() *cli.App {
 				Flags:     []cli.Flag{configFlag(), dataDirFlag()},
 				Action:    lock,
 			},
-			checkCommand(), restoreCommand(), clusterCommand(), completionCommand(),
+			checkCommand(), shutdownCommand(), restoreCommand(), clusterCommand(), completionCommand(),
 			{Name: superviseCommand, Hidden: true, Action: supervise},
 			{
 				Name: "version", Usage: "print the version",

@@ -41,7 +41,7 @@ func runDaemon(c *cli.Context) error {
 	for {
 		err := runOnce(c, config)
 		switch {
-		case errors.Is(err, daemon.ErrRestored):
+		case errors.Is(err, daemon.ErrRestored), errors.Is(err, daemon.ErrNotShutDown):
 			config.Logger.Info("starting again: " + err.Error())
 		case errors.Is(err, daemon.ErrLeft):
 			config.Logger.Info(err.Error())

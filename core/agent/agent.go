@@ -63,7 +63,11 @@ type Config struct {
 	Scans   func() bool
 	Volumes Volumes
 	Archive Archive // nil: the output of an instance ends with it
-	Logger  hclog.Logger
+	// Stopped has the ids of the instances that the last shutdown of the machine has stopped.
+	Stopped map[string]bool
+	// Booted: the machine has just started, so instances wait for the services that they need.
+	Booted bool
+	Logger hclog.Logger
 }
 
 // Agent manages the instances and routes of one node.
@@ -73,6 +77,10 @@ type Agent struct {
 	reporter   *report.Reporter
 	started    time.Time
 	heldRoutes atomic.Int64 // number of routes for which this node's data planes hold requests
+
+	shutdown  atomic.Pointer[core.Shutdown] // of the machine; nil: none
+	announced chan struct{}                 // receives a value when shutdown has changed
+	halted    atomic.Bool                   // the listeners close, and no instance is created
 
 	group sync.WaitGroup // all goroutines that Run has started
 
@@ -131,6 +139,7 @@ func New(cfg Config) *Agent {
 		byService:      map[string]map[*carrier]struct{}{},
 		smokes:         map[string]smokeRun{},
 		pruneRequests:  make(chan struct{}, 1),
+		announced:      make(chan struct{}, 1),
 
 		volumeJobs: map[string]*volumeJob{},
 		blocked:    blockedCalls{changed: make(chan struct{}, 1)},
@@ -188,6 +197,9 @@ func (a *Agent) Run(ctx context.Context) error {
 		case <-a.cfg.Host.Changed():
 			a.syncTargets(ctx)
 			a.verifyRoutes()
+		case <-a.announced:
+			a.publishNode(a.cfg.Host.Targets())
+			a.urgeOlderLeader()
 		case <-sourcesChanged:
 			a.publishNode(a.cfg.Host.Targets())
 		case <-a.blocked.changed:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/driverhost"
+	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -103,6 +104,10 @@ func (c *carrier) observe() (*sdk.Observation, error) {
 	}
 	if seen.Listening {
 		c.listens.Store(true)
+	}
+	if c.agent.halted.Load() { // its listener is closed on purpose
+		route, _ := state.Routes.Get(c.agent.cfg.State.View(), c.key.route)
+		seen.Listening = seen.Listening || !route.Removed
 	}
 	return &seen, nil
 }

@@ -57,8 +57,9 @@ type carrier struct {
 	retry    backoff
 	drain    backoff
 	holding  holding
-	held     bool // counted in Agent.heldRoutes
-	outdated bool // the renewed certificate is not available yet
+	ignored  map[string]sdk.EndpointObservation // by instance: the counts at the end of a rollout's suspension
+	held     bool                               // counted in Agent.heldRoutes
+	outdated bool                               // the renewed certificate is not available yet
 }
 
 func newCarrier(ctx context.Context, a *Agent, key carrierKey, service, planeID string) *carrier {
@@ -239,7 +240,8 @@ func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observa
 	}
 	poll := c.noteWaiting(route, seen)
 	watched := watchedRates(view, route)
-	c.status.ErrorRate = rates(c.status.ErrorRate, watched, route, seen)
+	counted := c.withoutSuspended(view, seen)
+	c.status.ErrorRate = rates(c.status.ErrorRate, watched, route, counted)
 	c.report()
 	if c.confirmed.Swap(route.Generation) != route.Generation {
 		c.agent.syncSmoke(c.parent, c.service)

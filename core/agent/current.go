@@ -22,6 +22,9 @@ func (w *worker) checkDesired(ctx context.Context) error {
 	if err := w.agent.awaitCurrentView(ctx); err != nil {
 		return err
 	}
+	if w.agent.halted.Load() && !w.target.shared {
+		return errNotWanted
+	}
 	inst, ok := state.Instances.Get(w.agent.cfg.State.View(), w.id)
 	if !ok || inst.Node != w.agent.cfg.Node || inst.Desired != core.DesiredRun || inst.Waits {
 		return errNotWanted

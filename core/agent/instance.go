@@ -39,6 +39,9 @@ type worker struct {
 	turned sync.Once
 	began  time.Time // end of that wait; used only by run's goroutine
 
+	stops atomic.Bool   // the instance must stop with its machine, whatever its desired state is
+	done  chan struct{} // closed when run has returned
+
 	hidden atomic.Pointer[strings.Replacer] // see hider
 
 	mu      sync.Mutex
@@ -52,7 +55,7 @@ type worker struct {
 func newWorker(ctx context.Context, a *Agent, c *computeTarget, inst core.Instance, status core.InstanceStatus) *worker {
 	w := &worker{
 		id: inst.ID, agent: a, target: c, log: c.log.With("instance", inst.ID),
-		wake: make(chan struct{}, 1), turn: make(chan struct{}), inst: inst, status: status, activeCtx: ctx,
+		wake: make(chan struct{}, 1), turn: make(chan struct{}), done: make(chan struct{}), inst: inst, status: status, activeCtx: ctx,
 	}
 	w.droppedCtx, w.drop = context.WithCancel(ctx)
 	w.wantedCtx, w.unwant = context.WithCancel(w.droppedCtx)
@@ -67,14 +70,19 @@ func newWorker(ctx context.Context, a *Agent, c *computeTarget, inst core.Instan
 
 // run creates the instance, watches it, and destroys it when that is desired. It returns at the end, or when a context ends.
 func (w *worker) run() {
-	if w.phase() < core.InstanceRunning {
+	defer close(w.done)
+	if w.agent.cfg.Stopped[w.id] || w.isShutDown() {
+		w.stop()
+	}
+	if w.phase() < core.InstanceRunning && !w.stops.Load() {
+		w.awaitNeeds(w.wantedCtx)
 		w.create(w.wantedCtx)
 	}
-	if w.isServing() {
+	if w.isServing() && !w.stops.Load() {
 		w.serve(w.wantedCtx)
 	}
 	<-w.wantedCtx.Done()
-	if w.instance().Desired == core.DesiredDestroy {
+	if w.instance().Desired == core.DesiredDestroy || w.stops.Load() {
 		w.destroy(w.droppedCtx)
 	}
 }

@@ -20,6 +20,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)), Started: a.started, Key: a.cfg.Key,
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans != nil && a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
+	a.addShutdown(&node)
 	if a.cfg.Relays != nil {
 		node.Loopback, node.Relay, node.Unreached = a.cfg.Relays.Loopback(), a.cfg.Relays.Address(), a.cfg.Relays.Unreached()
 		// After a restart of this process, the address of the running relay is not known yet.

@@ -46,6 +46,7 @@ func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 			watch.Take()
 			again = false // also our own findings; only the approval is important here
 		case <-a.cfg.Host.Changed():
+		case <-a.announced:
 		case <-ticker.C:
 		}
 	}

@@ -101,6 +101,10 @@ func (w *worker) fail(ctx context.Context, phase core.InstancePhase, f core.Fail
 	if ctx.Err() != nil {
 		return // the daemon stops, or the instance is being destroyed
 	}
+	if (w.isShutDown() || w.agent.halted.Load()) && !w.isTask() && !w.target.shared {
+		w.stop() // it may have ended because a service that it needs has stopped
+		return
+	}
 	f.Message, f.Logs = w.withBlockedCalls(ctx, f.Message), w.lastLines(ctx)
 	w.log.Info("instance ended", "phase", phase, "cause", f.Message)
 	w.advance(phase, func(s *core.InstanceStatus) {

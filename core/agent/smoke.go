@@ -55,6 +55,9 @@ func (a *Agent) smokeJobs(view *state.View, rollout *core.Rollout) []smokeJob {
 	if rollout.Phase != core.RolloutVerifying || rollout.Kind == core.RolloutRollback {
 		return nil
 	}
+	if rollout.Suspended != "" || a.halted.Load() {
+		return nil // the checks would fail because a machine shuts down
+	}
 	if e := rollout.Environment; e != nil && e.Passed < core.PointHealthy {
 		return nil // the checks may call other services, which are not healthy yet
 	}
@@ -151,7 +154,7 @@ func (a *Agent) runSmoke(ctx context.Context, id string, job smokeJob) {
 		}
 		check.Passed++
 	}
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || a.halted.Load() {
 		return
 	}
 	if a.usesSecrets(job.rollout.Service, job.rollout.To) {

@@ -61,6 +61,9 @@ func (w *worker) keepTaskOutput(ctx context.Context) func(*core.InstanceStatus) 
 	return func(s *core.InstanceStatus) {
 		if s.Failure == nil {
 			s.Failure = &core.Failure{Message: "ended on request", Logs: lines}
+			if s.Shutdown {
+				s.Failure.Message = "its machine has shut down"
+			}
 		}
 	}
 }

@@ -57,6 +57,8 @@ func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk)
 	switch {
 	case m.Member.State == core.MemberLeaving:
 		add(core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
+	case !m.Reachable && m.Status != nil && m.Status.Planned:
+		add(core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
 	case !m.Reachable && m.Voter:
 		add(core.SeverityWarning, name, remedy, "voter %s cannot be reached%s", name, since(m))
 	case !m.Reachable:

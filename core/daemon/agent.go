@@ -50,6 +50,8 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Archive:      d.archive(),
 			Links:        d.links,
 			Volumes:      d.volumesConfig(),
+			Stopped:      d.shutdown.Stopped(),
+			Booted:       d.shutdown.HasBooted(),
 		}
 		if d.relay != nil {
 			config.Relays = d.relay

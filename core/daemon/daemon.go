@@ -28,6 +28,7 @@ import (
 	"github.com/instarhq/instar/core/relay"
 	"github.com/instarhq/instar/core/scanner"
 	"github.com/instarhq/instar/core/secrets"
+	"github.com/instarhq/instar/core/shutdown"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/steady"
 	"github.com/instarhq/instar/core/telemetry"
@@ -52,6 +53,7 @@ type Daemon struct {
 	beats      *beats
 	relay      *relay.Relay // nil: no other nodes
 	links      *links.Links
+	shutdown   *shutdown.Node
 	recording  sync.Mutex // held while targets are added to the node's record
 	snapshots  *snapshots
 	artifacts  *artifacts.Exchange
@@ -107,6 +109,7 @@ func (d *Daemon) parts() []part {
 		{"operations", d.startOperations, nil},
 		{"snapshots", d.startSnapshots, nil},
 		{"heartbeat", d.startHeartbeat, nil},
+		{"shutdown", d.startShutdown, nil},
 		{"leader", d.startLeader, nil},
 		{"links", d.startLinks, nil},
 		{"agent", d.startAgent, nil},
@@ -140,6 +143,7 @@ func (d *Daemon) memberParts() []part {
 		{"operations", d.startOperations, nil},
 		{"snapshots", d.startSnapshots, nil},
 		{"heartbeat", d.startHeartbeat, nil},
+		{"shutdown", d.startShutdown, nil},
 		{"leader", d.startLeader, nil},
 		{"links", d.startLinks, nil},
 		{"agent", d.startAgent, nil},

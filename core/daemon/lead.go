@@ -42,7 +42,7 @@ func (d *Daemon) startOperations(context.Context) error {
 // startLeader runs the loops of the leader whenever this node leads.
 func (d *Daemon) startLeader(context.Context) error {
 	config := leader.Config{
-		Elector: d.store, State: d.state, Current: d.caughtUp, Liveness: d.beats.tracker, Scaling: d.scaling(), Analyses: d.analyses(), Streams: d.streams(), Patches: d.operations, Advisories: d.advisories,
+		Elector: d.store, State: d.state, Current: d.prepareLead, Liveness: d.beats.tracker, Scaling: d.scaling(), Analyses: d.analyses(), Streams: d.streams(), Patches: d.operations, Advisories: d.advisories,
 		Certificates: &certificates.Config{State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log},
 		Repository:   d.snapshots.Repository, Volumes: d.operations, Sources: d.gitSources, Cluster: d.store.ClusterName(), Now: d.clock.Now, Logger: d.log,
 	}

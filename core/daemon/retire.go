@@ -22,7 +22,10 @@ func (d *Daemon) retire() {
 }
 
 // handOver transfers the leadership to another voter, if this node leads.
-func (d *Daemon) handOver() {
+func (d *Daemon) handOver() { d.handOverTo("") }
+
+// handOverTo is handOver to a certain voter; empty: any.
+func (d *Daemon) handOverTo(node string) {
 	if !d.store.IsLeader() {
 		return
 	}
@@ -38,7 +41,7 @@ func (d *Daemon) handOver() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), handOverLimit)
 	defer cancel()
-	if err := d.store.TransferLeadership(ctx, ""); err != nil {
+	if err := d.store.TransferLeadership(ctx, node); err != nil {
 		d.log.Warn("leadership was not handed over; the others elect a leader", "error", err)
 	}
 }

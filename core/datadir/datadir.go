@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +27,7 @@ import (
 //	instard.lock   held by the daemon that uses the directory, with its pid
 //	instar.sock    the API
 //	node.json      what a teardown needs to know if nothing else can be read
+//	shutdown/      the request and the progress of the machine's shutdown, and the order in which services stop
 //	signer.key     the key that signs checkpoints of the audit log, and its public half, signer.pub
 //	drivers.json   the driver binaries that may be launched: those beside instard, and those that
 //	               instard lock and instar driver install have accepted (-dev accepts new ones by itself);
@@ -203,4 +205,35 @@ func (d *Dir) Host(n *Node) driverhost.Config {
 		PluginDirs: n.PluginDirs, StateDir: d.File("drivers"), LockFile: d.File(lockfile.Name),
 		Cluster: n.Cluster, Node: n.Node, Generation: n.Generation,
 	}
+}
+
+// HasNode reports whether a daemon has ever started drivers in a data directory.
+func HasNode(path string) bool {
+	_, err := os.Stat(filepath.Join(path, nodeFile))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// Holder returns the id of the process that has a data directory open. It checks that, because an id from another pid
+// namespace names another process here.
+func Holder(path string) (int, error) {
+	name := filepath.Join(path, "instard.lock")
+	lock, err := os.Stat(name)
+	if err != nil {
+		return 0, err
+	}
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return 0, err
+	}
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", name, err)
+	}
+	open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid
+	for _, fd := range open {
+		if info, err := os.Stat(fd); err == nil && os.SameFile(info, lock) {
+			return pid, nil
+		}
+	}
+	return 0, fmt.Errorf("process %d does not have %s open", pid, name)
 }

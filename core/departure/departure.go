@@ -35,12 +35,14 @@ const (
 // of load balancers: its health checks fail for a while, and then the listeners close.
 const leavingAttribute = "leaving"
 
-// Node is the node that leaves. All fields are required.
+// Node is the node that leaves. All fields except KeepsLinks are required.
 type Node struct {
 	Dir    *datadir.Dir
 	Host   *driverhost.Host
 	State  *state.State
 	Logger hclog.Logger
+	// KeepsLinks: Close leaves the links open, because instances of this node still call other services.
+	KeepsLinks bool
 }
 
 // Close ends the incoming traffic of a node before it leaves its cluster, because afterwards the relays of the other
@@ -59,7 +61,7 @@ func (n *Node) Close(ctx context.Context) (reopen func()) {
 	var closed []datadir.Target
 	var group sync.WaitGroup
 	for _, t := range record.Targets {
-		if t.Kind == core.DriverTraffic && able[t.Driver] {
+		if t.Kind == core.DriverTraffic && able[t.Driver] && (!n.KeepsLinks || !core.IsLinkTarget(t.Name)) {
 			closed = append(closed, t)
 			group.Go(func() {
 				if err := n.closeTarget(ctx, t); err != nil {

@@ -113,6 +113,9 @@ func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	if boot := bootID(r.Root); boot != j.Boot {
 		return r.newResult(j.Began, patch, true, ""), nil
 	}
+	if r.IsStopping != nil && r.IsStopping() {
+		return nil, nil //nolint:nilnil // the restart completes the command
+	}
 	var how outcome
 	err := durable.ReadJSON(filepath.Join(dir, resultFile), &how)
 	switch {

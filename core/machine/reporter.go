@@ -40,9 +40,11 @@ type Config struct {
 	Runner []string
 	Dir    string // has the files with which Runner and this process communicate
 	// Leave transfers the leadership of the cluster, if this node has it.
-	Leave  func()
-	Now    func() time.Time
-	Logger hclog.Logger
+	Leave func()
+	// IsStopping reports whether the machine shuts down. nil: it never does.
+	IsStopping func() bool
+	Now        func() time.Time
+	Logger     hclog.Logger
 }
 
 // Reporter reports this node's machine to the cluster, and runs the update command when a patch requests it.

@@ -226,6 +226,9 @@ func reasonToWait(r state.Reader, p *core.Patch, node string) string {
 	if why, _ := planning.Quorum(r, node); why != "" {
 		return why
 	}
+	if name := planning.ShuttingDown(r); name != "" {
+		return "node " + name + " shuts down"
+	}
 	for name, status := range state.NodeStatuses.All(r) {
 		if m, is := state.Members.Get(r, name); is && m.State == core.MemberActive && name != node && status.State != core.NodeReady {
 			return fmt.Sprintf("node %s is %s", name, status.Text())

@@ -1,7 +1,6 @@
 package planning
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/instarhq/instar/core"
@@ -14,7 +13,7 @@ import (
 // that they call.
 func NextToInterrupt(r state.Reader, node string) []core.Instance {
 	pinned, shared := Pinned(r, node), Shared(r)
-	needed := map[string]bool{}
+	calls := state.Calls{}
 	var left []core.Instance
 	for _, inst := range state.Instances.By(r, state.ByNode, node) {
 		if shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
@@ -24,16 +23,12 @@ func NextToInterrupt(r state.Reader, node string) []core.Instance {
 			return nil
 		}
 		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
-		for _, call := range revision.Spec.Calls {
-			needed[call.Service] = needed[call.Service] || call.Service != inst.Service
-		}
-		for _, service := range revision.Spec.DependsOn {
-			needed[service] = true
-		}
+		calls.Add(inst.Service, &revision.Spec)
 		left = append(left, inst)
 	}
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(pinned)), func(service string) bool { return !needed[service] }) {
-		return left // they call each other
+	if len(left) == 0 {
+		return nil
 	}
-	return slices.DeleteFunc(left, func(inst core.Instance) bool { return needed[inst.Service] })
+	first := calls.CallersFirst()[0]
+	return slices.DeleteFunc(left, func(inst core.Instance) bool { return !slices.Contains(first, inst.Service) })
 }

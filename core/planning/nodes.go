@@ -12,12 +12,12 @@ import (
 
 // What every step of every service needs to know about all nodes. The values are shared, and must not be changed.
 var (
-	derivedNodes   = state.Derive(readNodes, core.KindNodeStatus, core.KindMember)
+	derivedNodes   = state.Derive(readNodes, core.KindNode, core.KindNodeStatus, core.KindMember)
 	derivedTraffic = state.Derive(readTrafficTargets, core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease)
 	derivedCompute = state.Derive(readComputeTargets, core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease)
 )
 
-// nodesOf returns the nodes that are not ready, or are drained.
+// nodesOf returns the nodes that are not ready, are drained, or shut down.
 func nodesOf(r state.Reader) map[string]rollout.Node { return derivedNodes.Of(r) }
 
 func readNodes(r state.Reader) map[string]rollout.Node {
@@ -33,11 +33,16 @@ func readNodes(r state.Reader) map[string]rollout.Node {
 	for name, s := range state.NodeStatuses.All(r) {
 		if s.State == core.NodeUnreachable || s.State == core.NodeDown {
 			change(name, func(n *rollout.Node) {
-				n.State, n.StateText = rollout.NodeUnreachable, s.Text()
+				n.State, n.StateText, n.Off = rollout.NodeUnreachable, s.Text(), s.Planned
 				if s.State == core.NodeDown {
 					n.State = rollout.NodeDown
 				}
 			})
+		}
+	}
+	for name, node := range state.Nodes.All(r) {
+		if node.Shutdown != nil {
+			change(name, func(n *rollout.Node) { n.DrainReason = "node " + name + " shuts down" })
 		}
 	}
 	for name, m := range state.Members.All(r) {
@@ -73,6 +78,9 @@ func Closed(r state.Reader, node string) string {
 		return string(m.State)
 	case ok && m.Drain != nil:
 		return "draining"
+	}
+	if n, _ := state.Nodes.Get(r, node); n.Shutdown != nil {
+		return "shutting down"
 	}
 	return ""
 }

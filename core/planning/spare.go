@@ -20,7 +20,9 @@ func Quorum(r state.Reader, node string) (why string, never bool) {
 			continue
 		}
 		voters++
-		if status, _ := state.NodeStatuses.Get(r, name); name != node && (status.State == "" || status.State == core.NodeReady) {
+		status, _ := state.NodeStatuses.Get(r, name)
+		described, _ := state.Nodes.Get(r, name)
+		if name != node && described.Shutdown == nil && (status.State == "" || status.State == core.NodeReady) {
 			others++
 		}
 	}

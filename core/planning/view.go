@@ -63,6 +63,7 @@ func ViewWith(r state.Reader, name string, seq uint64, instances func(expected i
 		v.Runs = append(v.Runs, run)
 	}
 	v.Data = readData(r, &v)
+	v.Shutdown, v.Lacks = readShutdown(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), Shared(r)
 	v.Floor, v.KeepRoutesUntil = readRestoreLimits(r, &v)
 	return v, true

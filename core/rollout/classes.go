@@ -8,7 +8,7 @@ import (
 type class int
 
 const (
-	classStopping    class = iota // its desired state is drain or destroy
+	classStopping    class = iota // its desired state is drain or destroy, or it stops with its machine
 	classEnded                    // failed, lost or gone: it never serves again
 	classNodeRemoved              // its node was removed from the cluster
 	classHealthy                  // serves, or can serve
@@ -73,7 +73,7 @@ func (p *planner) classOf(inst *Instance) class {
 	served := inst.Status.Verified || inst.Left != 0 || listed ||
 		p.v.spec(inst.Revision).Single && node.State != NodeReady // it may serve, and nothing may replace it
 	switch {
-	case inst.Desired != core.DesiredRun:
+	case inst.Desired != core.DesiredRun, inst.Status.Shutdown:
 		return classStopping
 	case inst.Status.Phase.Over():
 		return classEnded

@@ -85,6 +85,11 @@ func (p *planner) setVerb() {
 		d.Verb, d.Reason = "volume.snapshot", d.Snapshot.Reason
 	case len(d.Instances) > 0:
 		d.Verb, d.Reason = instanceVerb(d.Instances)
+	case d.Rollout != nil && d.Rollout.Suspended != p.v.Rollout.Suspended:
+		d.Verb, d.Reason = "rollout.suspend", d.Rollout.Suspended
+		if d.Reason == "" {
+			d.Verb = "rollout.continue"
+		}
 	case len(d.Routes) > 0:
 		d.Verb = "route.update"
 	case len(d.RemoveRoutes) > 0:

@@ -135,7 +135,7 @@ func (p *planner) drainLag(inst *Instance) string {
 			s := route.status(t)
 			applied := s != nil && (s.Generation > inst.Left || s.Generation >= route.Generation)
 			switch quiet := applied && containsSorted(s.Quiet, inst.ID); {
-			case quiet:
+			case quiet, p.v.Nodes[t.Node].Off:
 			case late && (applied || !t.Healthy && p.v.Nodes[t.Node].State != NodeUnreachable):
 				// The data plane of an unreachable node may serve with its old routes: wait until the node answers, or
 				// is down.

@@ -13,7 +13,7 @@ func (p *planner) cleanUpEnded(roles map[int]role) {
 	for i := range p.v.Instances {
 		inst := &p.v.Instances[i]
 		ended := inst.Status.Phase.Over()
-		if ended && inst.Desired == core.DesiredRun {
+		if ended && inst.Desired == core.DesiredRun && !inst.Status.Shutdown {
 			if r, ok := roles[inst.Revision]; ok && !r.frozen {
 				p.keepFailure(i)
 				p.countFailure(i)
@@ -50,6 +50,7 @@ func (p *planner) keepFailure(i int) {
 func (p *planner) reconcileInstances(roles map[int]role) {
 	p.reportDrift(roles)
 	p.drainInterrupted()
+	p.drainShutDown()
 	for _, revision := range sortedKeys(p.groups) {
 		if _, ok := roles[revision]; ok {
 			continue

@@ -17,6 +17,9 @@ func (p *planner) runStep() (entered bool) {
 		return false
 	}
 	p.waits, p.reached = nil, 0
+	if p.suspend(r) {
+		return false
+	}
 	switch r.Phase {
 	case core.RolloutProvisioning:
 		return p.provision(r)

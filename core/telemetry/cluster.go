@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	nodeState    = gauge("instar_node_state", "1 for the state of a node (ready, unreachable, down), 0 for the others. From the leader only.", "node", "state")
+	nodeState    = gauge("instar_node_state", "1 for the state of a node (ready, unreachable, down, shut_down), 0 for the others. From the leader only.", "node", "state")
 	nodeDraining = gauge("instar_node_draining", "Whether a node is drained. From the leader only.", "node")
 	nodeBeat     = gauge("instar_node_heartbeat_age_seconds", "Time since the leader received the last heartbeat of a node, or since it began to lead. From the leader only.", "node")
 	members      = gauge("instar_cluster_members", "Members that are not removed, by role and state. From the leader only.", "role", "state")
@@ -25,7 +25,10 @@ var (
 	recoveryWaits  = gauge("instar_recovery_waits_for_approval", "1 from a restore until its recovery is approved: nothing is changed or replaced meanwhile. From the leader only.")
 )
 
-var nodeStates = []core.NodeState{core.NodeReady, core.NodeUnreachable, core.NodeDown}
+// nodeShutDown replaces core.NodeDown for a machine that has shut down in order.
+const nodeShutDown core.NodeState = "shut_down"
+
+var nodeStates = []core.NodeState{core.NodeReady, core.NodeUnreachable, core.NodeDown, nodeShutDown}
 
 // addClusterMetrics adds the metrics of the cluster's state. Only the leader exports them.
 func (o output) addClusterMetrics(s *Sources) {
@@ -89,6 +92,9 @@ func (o output) addNodes(s *Sources, view *state.View) {
 		status, noted := state.NodeStatuses.Get(view, name)
 		if !noted {
 			status.State = core.NodeReady
+		}
+		if status.Planned {
+			status.State = nodeShutDown
 		}
 		for _, st := range nodeStates {
 			o.addBool(nodeState, status.State == st, name, string(st))

@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} is down; its instances are replaced elsewhere"
           action: "repair it, or remove it: instar cluster remove {{ $labels.node }}"
+      - alert: InstarNodeStaysShutDown
+        expr: max by (job, node) (instar_node_state{state="shut_down"}) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} was shut down, and has not returned"
+          action: "start its machine, or remove it: instar cluster remove {{ $labels.node }}"
       - alert: InstarHeartbeatsNotTaken
         expr: instar_heartbeat_acknowledged_age_seconds > 10
         for: 30s

@@ -65,9 +65,14 @@ func (w *Watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 		sight := sights[name]
 		old, _ := state.NodeStatuses.Get(r, name)
 		next, reason := limits.nextState(old, state.NodeStatuses.Seq(r, name), &sight, now)
-		if next != "" {
-			out = append(out, core.NodeStatus{Format: core.Format, Node: name, State: next, Since: now, Reason: reason})
+		if next == "" {
+			continue
 		}
+		status := core.NodeStatus{Format: core.Format, Node: name, State: next, Since: now, Reason: reason}
+		if node, _ := state.Nodes.Get(r, name); next != core.NodeReady && node.Shutdown != nil && !node.Shutdown.Ended.IsZero() {
+			status.State, status.Planned, status.Reason = core.NodeDown, true, "its machine has shut down"
+		}
+		out = append(out, status)
 	}
 	return out
 }

@@ -48,7 +48,9 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 	ids, keys, why := p.places.take(planning.Request(tx, service, want.Revision, count, spec, want.After...), planning.ComputeTargets(tx),
 		func() string { return p.newID(service) })
 	p.created = append(p.created, ids...)
-	if why != "" {
+	if why != "" && planning.AwaitsShutdown(tx, service, spec) != "" {
+		p.writer.More = false // it waits for a node, not for room; each change of a node plans it again
+	} else if why != "" {
 		p.noRoom, p.lacks, p.writer.More = why, want.Revision, false
 		p.unplaced += count - len(ids)
 	}

@@ -24,10 +24,12 @@ func (w *writer) describeNodeStatus() {
 		return
 	}
 	about := core.Notice{Node: now.Node}
-	switch now.State {
-	case core.NodeUnreachable:
+	switch {
+	case now.Planned:
+		w.add(core.TopicNode, notable, about, "node %s is shut down", now.Node)
+	case now.State == core.NodeUnreachable:
 		w.add(core.TopicNode, warning, about, "node %s is unreachable: its instances leave the routes%s", now.Node, withReason(now.Reason))
-	case core.NodeDown:
+	case now.State == core.NodeDown:
 		w.add(core.TopicNode, critical, about, "node %s is down: its instances are replaced elsewhere%s", now.Node, withReason(now.Reason))
 	default:
 		w.add(core.TopicNode, notable, about, "node %s is back%s", now.Node, withReason(now.Reason))
@@ -47,6 +49,12 @@ func (w *writer) describeNode() {
 		if before.Version != now.Version {
 			w.add(core.TopicNode, notable, about, "node %s runs instard %s; it was %s", now.Name, now.Version, before.Version)
 		}
+		switch {
+		case before.Shutdown == nil && now.Shutdown != nil:
+			w.add(core.TopicNode, notable, about, "node %s shuts down: its instances move to other nodes, or stop", now.Name)
+		case before.Shutdown != nil && now.Shutdown == nil:
+			w.add(core.TopicNode, notable, about, "node %s has started again after its shutdown", now.Name)
+		}
 		for _, t := range before.Targets {
 			targets[target(&t)] = t
 		}
@@ -55,6 +63,7 @@ func (w *writer) describeNode() {
 		was, known := targets[target(&t)]
 		switch {
 		case !known && t.Reason == starting: // like every new target
+		case now.Shutdown != nil, before != nil && before.Shutdown != nil && t.Reason == starting:
 		case !t.Healthy && (was.Healthy || !known || was.Reason == starting && t.Reason != starting):
 			w.add(core.TopicDriver, warning, about, "%s on %s is not healthy%s", target(&t), now.Name, withReason(t.Reason))
 		case t.Healthy && known && !was.Healthy:

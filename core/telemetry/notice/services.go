@@ -61,6 +61,12 @@ func (w *writer) describeRollout() {
 	if before == nil {
 		w.add(core.TopicRollout, notable, about, "rollout %s has begun: revision %s%s", now.ID(), formatRevisions(&now), withReason(now.Reason))
 	}
+	if before != nil && before.Suspended == "" && now.Suspended != "" {
+		w.add(core.TopicRollout, notable, about, "rollout %s is suspended: %s", now.ID(), now.Suspended)
+	}
+	if before != nil && before.Suspended != "" && now.Suspended == "" && now.AbortAsked == "" && !now.Phase.Over() {
+		w.add(core.TopicRollout, notable, about, "rollout %s continues, and its step begins again", now.ID())
+	}
 	if before != nil && before.AbortAsked == "" && now.AbortAsked != "" {
 		w.add(core.TopicRollout, warning, about, "rollout %s will be aborted: %s", now.ID(), now.AbortAsked)
 	}
@@ -170,6 +176,9 @@ func (w *writer) describeInstance() {
 		if before := oldObject[core.InstanceStatus](w); before != nil && before.Failure == nil {
 			w.add(core.TopicInstance, warning, about, "instance %s on %s %s", now.ID, now.Node, now.Failure.Message)
 		}
+		return
+	}
+	if now.Shutdown { // the notice of its node describes that
 		return
 	}
 	over := now.Phase == core.InstanceFailed || now.Phase == core.InstanceLost

@@ -1,0 +1,266 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/sdk/kit/waittest"
+)
+
+// tiers are the services front and db. front calls db, which has a volume. Both write their starts and stops to a file. db is slow
+// to start and front is slow to stop, so only instar can put the lines in order.
+type tiers struct{ journal string }
+
+func deployTiers(t *testing.T, n *node.Node, dir, bake string) *tiers {
+	t.Helper()
+	s := &tiers{journal: newFileRegister(t, filepath.Join(dir, "journal")).url}
+	service := func(name, starts, stops, more string) string {
+		script := fmt.Sprintf(`%[3]s; echo %[1]s starts >>%[2]s; setsid ./hello 127.0.0.1:${port.http} & `+
+			`trap '%[4]s; echo %[1]s stops >>%[2]s; kill $!; exit' INT; while :; do sleep 0.1; done`, name, s.journal, starts, stops)
+		return fmt.Sprintf(`service %q {
+  artifact { source = %q }
+  compute "process" {
+    command     = ["/bin/sh", "-c", %q]
+    stop_signal = "SIGINT"
+  }
+  port "http" {}
+  health "http" {
+    path        = "/"
+    interval    = "200ms"
+    timeout     = "5s"
+    healthy_for = "200ms"
+  }
+  %s
+}
+`, name, built.hello, script, more)
+	}
+	db := service("db", "test -e data/row && echo db has its data >>"+s.journal+"; touch data/row; sleep 1", ":",
+		"volume \"data\" { path = \"data\" }\n  rollout { bake = \"0s\" }")
+	front := service("front", ":", "sleep 1", fmt.Sprintf("env = { DB = service.db.url }\n  rollout { bake = %q }", bake))
+	for i, text := range []string{db, db + front} {
+		file := filepath.Join(dir, "tiers.hcl")
+		failOn(t, os.WriteFile(file, []byte(text), 0o600))
+		args := []string{"apply", "-yes", file}
+		if i > 0 {
+			args = append(args, "-detach")
+		}
+		if out, err := n.CLI(t.Context(), args...); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	awaitHealthy(t, n, 2, "db", "front")
+	s.want(t, "db starts", "front starts")
+	return s
+}
+
+// take returns the lines since the last call.
+func (s *tiers) take(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(s.journal)
+	failOn(t, err)
+	failOn(t, os.Truncate(s.journal, 0))
+	return strings.TrimSpace(string(text))
+}
+
+func (s *tiers) want(t *testing.T, lines ...string) {
+	t.Helper()
+	if got, want := s.take(t), strings.Join(lines, "\n"); got != want {
+		t.Errorf("the programs wrote:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+// awaitHealthy waits until some services have count instances together, all healthy.
+func awaitHealthy(t *testing.T, n *node.Node, count int, services ...string) {
+	t.Helper()
+	failOn(t, waittest.Poll(t.Context(), patience, fmt.Sprintf("%d healthy instances", count), waittest.Check(func() bool {
+		page, err := n.API.Instances(t.Context(), client.List{})
+		found := slices.DeleteFunc(page.Items, func(v core.InstanceView) bool { return !slices.Contains(services, v.Instance.Service) })
+		return err == nil && len(found) == count && !slices.ContainsFunc(found, func(v core.InstanceView) bool {
+			return v.Status == nil || !v.Status.Healthy || v.Status.Shutdown
+		})
+	})))
+}
+
+func shutdownOf(ctx context.Context, n *node.Node, args ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, n.Binary("instard"), append([]string{"shutdown", "-data-dir", n.DataDir()}, args...)...)
+}
+
+// shutDown runs `instard shutdown`, and returns its output.
+func shutDown(t *testing.T, n *node.Node, args ...string) string {
+	out, err := shutdownOf(t.Context(), n, args...).CombinedOutput()
+	if err != nil {
+		t.Errorf("instard shutdown: %v", err)
+	}
+	t.Logf("instard shutdown of %s:\n%s", filepath.Base(n.DataDir()), out)
+	return string(out)
+}
+
+// wantNoFailure fails if the log has an instance that failed, a back-off, a lack of room, or a node that failed.
+func wantNoFailure(t *testing.T, n *node.Node) {
+	t.Helper()
+	out, err := n.CLI(t.Context(), "events")
+	failOn(t, err)
+	if !strings.Contains(out, "has started again after its shutdown") && !strings.Contains(out, "service db is new") {
+		t.Errorf("the events do not cover the test:\n%s", out)
+	}
+	for line := range strings.Lines(out) {
+		for _, bad := range []string{"has failed", "is lost", "no room", "is down", "is unreachable", "rolled back", "was killed"} {
+			if strings.Contains(line, bad) {
+				t.Errorf("event: %s", line)
+			}
+		}
+	}
+	page, err := n.API.Services(t.Context(), client.List{})
+	failOn(t, err)
+	for i := range page.Items {
+		if svc := &page.Items[i].Service; svc.Backoff != nil {
+			t.Errorf("%s has a back-off: %+v", svc.Name, svc.Backoff)
+		}
+	}
+}
+
+// A single node stops callers first, whatever its daemon does, and starts them last. The bake of front goes on afterwards.
+func TestShutdownOfSingleNode(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	for name, stop := range map[string]func(*testing.T, *node.Node){
+		"with the daemon": func(t *testing.T, n *node.Node) { shutDown(t, n) },
+		"without the daemon": func(t *testing.T, n *node.Node) {
+			failOn(t, n.Stop(t.Context()))
+			shutDown(t, n)
+		},
+		"the daemon hangs": func(t *testing.T, n *node.Node) {
+			failOn(t, n.Pause())
+			shutDown(t, n, "-timeout", "20s")
+		},
+		"the command is killed": func(t *testing.T, n *node.Node) {
+			command := shutdownOf(t.Context(), n)
+			logs := func(text string) {
+				failOn(t, waittest.Poll(t.Context(), patience, text, waittest.Check(func() bool { return strings.Contains(n.Log(50), text) })))
+			}
+			failOn(t, command.Start())
+			logs("stopping front")
+			failOn(t, command.Process.Kill())
+			_ = command.Wait() // killed
+			logs("stopped 2 instances")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t)
+			s := deployTiers(t, c.node, c.dir, "1h")
+			front := func() core.Rollout {
+				r, err := c.node.API.Rollout(t.Context(), core.RolloutID("front", 1))
+				failOn(t, err)
+				return r.Rollout
+			}
+			c.await("the bake", func() bool { return front().Phase == core.RolloutBaking })
+			before := front()
+			stop(t, c.node)
+			s.want(t, "front stops", "db stops")
+			if c.node.Running() {
+				failOn(t, c.node.Stop(t.Context()))
+			}
+			failOn(t, c.node.Start(t.Context()))
+			awaitHealthy(t, c.node, 2, "db", "front")
+			s.want(t, "db has its data", "db starts", "front starts")
+			c.await("the bake to begin again", func() bool {
+				r := front()
+				return r.Phase == core.RolloutBaking && r.Suspended == "" && r.ConfirmedAt.After(before.ConfirmedAt)
+			})
+			wantNoFailure(t, c.node)
+
+			failOn(t, c.node.Restart(t.Context())) // I9
+			awaitHealthy(t, c.node, 2, "db", "front")
+			s.want(t)
+		})
+	}
+}
+
+// The leader shuts down under load, and no request at the other nodes fails (I8). It takes instances again after its start.
+func TestShutdownOfLeaderUnderLoad(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	tr := newTrio(t)
+	tr.settled(t, 0, 3)
+	leader, err := tr.Leader(tr.ctx)
+	failOn(t, err)
+	n, name, stays := tr.Nodes[leader], tr.Names[leader], (leader+1)%3
+	shoppers := startCustomers(tr.dial, slices.Delete(slices.Clone(tr.addresses), leader, leader+1))
+	if out := shutDown(t, n); !strings.Contains(out, "stopped 0 instances") {
+		t.Error("not all instances have moved")
+	}
+	if now := tr.settled(t, stays, 3); on(now, name) {
+		t.Errorf("an instance is on %s: %v", name, now)
+	}
+	if now, err := tr.Leader(tr.ctx); err != nil || now == leader {
+		t.Errorf("%s still leads: %v", name, err)
+	}
+	if conn, err := tr.dial(tr.ctx, "tcp", tr.addresses[leader]); err == nil {
+		t.Errorf("%s still listens: %v", name, conn.Close())
+	}
+	failOn(t, n.Stop(tr.ctx))
+	tr.await(t, "the node to be shut down", func() bool { return strings.Contains(tr.must(t, stays, "node", "list"), "shut down") })
+	again(tr.ctx, t, n)
+	failOn(t, tr.AwaitReady(tr.ctx))
+	tr.await(t, "the node to be ready", func() bool { return !strings.Contains(tr.must(t, stays, "node", "list"), "shut") })
+	tr.must(t, stays, "service", "scale", "hello", "4")
+	if now := tr.settled(t, stays, 4); !on(now, name) {
+		t.Errorf("nothing is on %s, which has returned: %v", name, now)
+	}
+	shoppers.leave(t)
+	wantNoFailure(t, tr.Nodes[stays])
+	tr.onceEach(t)
+}
+
+// All machines power off, at the same time or each after the other, so that the last one has no quorum. A drained node stays drained.
+func TestShutdownOfAllNodes(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	for name, together := range map[string]bool{"together": true, "one after the other": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			tr := emptyTrio(t, built.bin)
+			tr.must(t, 0, "node", "drain", "n1")
+			tr.apply(t, 0, "hello", 2)
+			s := deployTiers(t, tr.Nodes[0], tr.dir, "0s")
+			var group sync.WaitGroup
+			for _, n := range tr.Nodes {
+				group.Go(func() {
+					shutDown(t, n)
+					stopped(t, n)
+				})
+				if !together {
+					group.Wait()
+				}
+			}
+			group.Wait()
+			if alive := tr.births.alive(); len(alive) > 0 {
+				t.Errorf("instances still run: %v", alive)
+			}
+			// An instance may still move to a node that has not seen its own request yet.
+			if lines := s.take(t); together && !strings.HasSuffix(lines, "front stops\ndb stops") {
+				t.Errorf("the programs wrote:\n%s", lines)
+			}
+			again(tr.ctx, t, tr.Nodes...)
+			if now := tr.settled(t, 0, 2); on(now, "n1") {
+				t.Errorf("an instance is on n1, which is drained: %v", now)
+			}
+			awaitHealthy(t, tr.Nodes[0], 2, "db", "front")
+			s.want(t, "db has its data", "db starts", "front starts")
+			wantNoFailure(t, tr.Nodes[0])
+			tr.onceEach(t)
+		})
+	}
+}
