@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/plugins/compute/process/cgroup"
 )
 
 // machine returns a checker for a machine with some files. Its programs answer by their last argument.
@@ -64,13 +66,14 @@ func TestPortOfAnotherProgram(t *testing.T) {
 }
 
 func TestUnits(t *testing.T) {
-	c := machine(t, map[string]string{"run/systemd/system": ""}, map[string]string{
-		daemonUnit:    "UnitFileState=disabled\nActiveState=active\nMemoryMax=1024\nMemoryHigh=512\nCPUQuotaPerSecUSec=1.500000s\nTasksMax=infinity",
+	c := machine(t, map[string]string{"run/systemd/system": "", controllersFile: ""}, map[string]string{
+		daemonUnit:    "UnitFileState=disabled\nActiveState=active\nMemoryMax=1024\nMemoryHigh=512\nMemorySwapMax=0\nCPUQuotaPerSecUSec=1.500000s\nTasksMax=infinity",
 		shutdownUnit:  "ActiveState=inactive",
+		cgroup.Scope:  "MemorySwapMax=0",
 		instancesUnit: "MemoryMax=infinity\nMemoryHigh=512",
 	})
 	c.checkUnits(t.Context())
-	c.want(t, "warning systemctl enable instard", "warning systemctl enable --now instar-shutdown",
+	c.want(t, "warning systemctl enable instard", "warning systemctl start instar-shutdown",
 		"warning systemctl set-property instar.slice MemoryMax=1024", "warning systemctl set-property instar.slice CPUQuota=150%")
 }
 

@@ -8,16 +8,20 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/plugins/compute/process/cgroup"
 )
 
+// controllersFile exists with cgroup v2.
+const controllersFile = "/sys/fs/cgroup/cgroup.controllers"
+
 func (c *checker) checkCgroups(context.Context) {
-	const file = "/sys/fs/cgroup/cgroup.controllers"
-	if !c.exists(file) {
+	if !c.exists(controllersFile) {
 		c.add(Warning, c.kernelArgument("systemd.unified_cgroup_hierarchy=1"), "this machine does not use cgroup v2, so limits of instar.slice do not reach processes")
 		return
 	}
 	for _, controller := range []string{"cpu", "memory"} {
-		if !slices.Contains(strings.Fields(c.read(file)), controller) {
+		if !slices.Contains(strings.Fields(c.read(controllersFile)), controller) {
 			c.add(Warning, c.kernelArgument("cgroup_enable="+controller), "the controller %s is missing, so such limits are not enforced", controller)
 		}
 	}
@@ -55,8 +59,18 @@ const (
 	instancesUnit = "instar.slice"
 )
 
-// limits are the properties of a unit that limit its processes, with the name under which they are set.
-var limits = [][2]string{{"MemoryMax", "MemoryMax"}, {"MemoryHigh", "MemoryHigh"}, {"CPUQuotaPerSecUSec", "CPUQuota"}, {"TasksMax", "TasksMax"}}
+// limits are the properties of a unit that limit its processes.
+var limits = []struct {
+	property, setting string
+	isCopied          bool // each start of instard gives it to the scope of the instances
+}{
+	{"MemoryMax", "MemoryMax", true},
+	{"MemoryHigh", "MemoryHigh", true},
+	{"MemorySwapMax", "MemorySwapMax", true},
+	{"CPUQuotaPerSecUSec", "CPUQuota", true},
+	{"TasksMax", "TasksMax", false},
+	{"AllowedCPUs", "AllowedCPUs", false},
+}
 
 func (c *checker) checkUnits(ctx context.Context) {
 	if !c.exists("/run/systemd/system") {
@@ -64,7 +78,7 @@ func (c *checker) checkUnits(ctx context.Context) {
 		return
 	}
 	units := map[string]map[string]string{}
-	for _, name := range []string{daemonUnit, shutdownUnit, instancesUnit} {
+	for _, name := range []string{daemonUnit, shutdownUnit, instancesUnit, cgroup.Scope} {
 		text, err := c.command(ctx, "systemctl", "show", name)
 		if err != nil {
 			c.unchecked("the unit "+name, err)
@@ -91,27 +105,31 @@ func (c *checker) checkUnits(ctx context.Context) {
 	case shutdown["LoadState"] == "not-found":
 		c.add(Warning, "", "%s is not installed, so a reboot kills the instances; install the package of instar", shutdownUnit)
 	case daemon["ActiveState"] == "active" && shutdown["ActiveState"] != "active":
-		c.add(Warning, "systemctl enable --now "+shutdownUnit, "%s is not active, so a reboot kills the instances", shutdownUnit)
+		c.add(Warning, "systemctl start "+shutdownUnit, "%s is not active, so a reboot kills the instances", shutdownUnit)
 	}
-	c.checkLimits(daemon, units[instancesUnit])
+	if c.exists(controllersFile) { // with cgroup v1 they stay in the daemon's unit
+		c.checkLimits(daemon, units[instancesUnit], units[cgroup.Scope])
+	}
 	if _, err := c.command(ctx, "getent", "group", "instar"); err != nil {
 		c.add(Warning, "groupadd --system instar", "the group instar is missing, so only root can use the socket")
 	}
 	c.otherwiseOK("the units are enabled")
 }
 
-func (c *checker) checkLimits(daemon, instances map[string]string) {
+// checkLimits reports the limits of the daemon's unit that do not reach drivers and instances.
+func (c *checker) checkLimits(daemon, slice, scope map[string]string) {
 	isSet := func(value string) bool { return value != "" && value != "infinity" }
 	for _, limit := range limits {
-		value := daemon[limit[0]]
-		if !isSet(value) || isSet(instances[limit[0]]) {
+		value := daemon[limit.property]
+		awaitsStart := limit.isCopied && daemon["ActiveState"] != "active"
+		if !isSet(value) || isSet(slice[limit.property]) || limit.isCopied && isSet(scope[limit.property]) || awaitsStart {
 			continue
 		}
-		if limit[1] == "CPUQuota" {
+		if limit.setting == "CPUQuota" {
 			value = percentOfSecond(value)
 		}
-		c.add(Warning, "systemctl set-property "+instancesUnit+" "+limit[1]+"="+value,
-			"%s of %s limits only the daemon: drivers and instances run in %s", limit[1], daemonUnit, instancesUnit)
+		c.add(Warning, "systemctl set-property "+instancesUnit+" "+quote(limit.setting+"="+value),
+			"%s of %s limits only the daemon: drivers and instances run in %s", limit.setting, daemonUnit, instancesUnit)
 	}
 }
 
