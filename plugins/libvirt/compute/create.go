@@ -171,6 +171,9 @@ func (t *target) startPaused(ctx context.Context, spec sdk.InstanceSpec) (m *mac
 		err = writeOverlay(ctx, p, h)
 	}
 	if err == nil {
+		err = t.labelFiles(p)
+	}
+	if err == nil {
 		err = t.call(ctx, changeTimeout, func(api *libvirt.Libvirt) (err error) {
 			m, err = t.startDomain(api, p, h)
 			return err
