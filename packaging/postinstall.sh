@@ -23,5 +23,5 @@ if [ -d /run/systemd/system ]; then
   invoke=$(command -v deb-systemd-invoke || echo systemctl)
   $invoke try-restart instard.service || echo "instar: instard does not start; see: journalctl -u instard" >&2
   # If instard has run since the boot, instances may run, even if it is stopped now.
-  [ ! -d /run/instar ] || systemctl start --no-block instar-shutdown.service || true
+  [ ! -d /run/instar ] || systemctl start --job-mode=ignore-dependencies instar-shutdown.service || true
 fi
