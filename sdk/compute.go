@@ -107,6 +107,9 @@ type Volume struct {
 	// Own makes the instance's user the owner of the directory and its content, if the driver chooses that user. No
 	// other instance uses the directory at the same time.
 	Own bool
+	// Managed means that instar has created the directory, so the driver may change its security label. It must not
+	// change that of an operator's directory.
+	Managed bool
 }
 
 // InstanceState is the state of an instance at the backend.

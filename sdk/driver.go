@@ -150,6 +150,10 @@ const (
 	NoNodeAddress = "none"
 )
 
+// NodeAddressOnDemand is an attribute of Health that a compute driver sets to "true" if the node has its NodeAddress only
+// while instances run, because the backend creates its bridge for the first instance.
+const NodeAddressOnDemand = "node.address.on_demand"
+
 // Repaired is an attribute of Health that a traffic driver sets after it has reverted changes that others made in the
 // data plane. The value is the time. The daemon then reads the Drift of each route.
 const Repaired = "repaired"

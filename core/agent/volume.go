@@ -47,7 +47,8 @@ func (a *Agent) prepareVolumes(ctx context.Context, view *state.View, inst *core
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}
-		out = append(out, sdk.Volume{Path: v.Path, Source: source, ReadOnly: v.ReadOnly, Own: v.Source == "" && !v.Shared})
+		managed := v.Source == ""
+		out = append(out, sdk.Volume{Path: v.Path, Source: source, ReadOnly: v.ReadOnly, Own: managed && !v.Shared, Managed: managed})
 	}
 	return out, nil
 }

@@ -115,7 +115,8 @@ type resolveRequest struct {
 // resolveAnswer also confirms that the node has checked the client, which older versions do not.
 type resolveAnswer struct {
 	core.Artifact
-	Ruled bool `json:"ruled,omitempty"`
+	Ruled    bool     `json:"ruled,omitempty"`
+	Warnings []string `json:"warnings,omitempty"` // see sdk.Warn
 }
 
 // resolveAt pins an artifact on another member, which has received the client's request.
@@ -134,6 +135,9 @@ func (x *Exchange) resolveAt(ctx context.Context, node string, compute core.Comp
 	}
 	if err := (artifactKey{compute.Driver, pinned.Digest}).check(); err != nil {
 		return core.Artifact{}, err
+	}
+	for _, warning := range pinned.Warnings {
+		sdk.Warn(ctx, "%s", warning)
 	}
 	artifact.Digest = pinned.Digest // all other fields are as declared
 	return artifact, nil
@@ -177,11 +181,12 @@ func (x *Exchange) resolveFor(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), statusMissing)
 		return
 	}
-	pinned, err := asked.Asker.pin(r.Context(), x.DataDir, driver, asked.Artifact)
+	ctx, warnings := sdk.WithWarnings(r.Context())
+	pinned, err := asked.Asker.pin(ctx, x.DataDir, driver, asked.Artifact)
 	if err != nil {
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(resolveAnswer{pinned, true}) // fails only if the other node has disconnected
+	_ = json.NewEncoder(w).Encode(resolveAnswer{pinned, true, warnings()}) // fails only if the other node has disconnected
 }

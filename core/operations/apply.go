@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/rollout"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
 )
 
 // Apply makes a set the desired state, in one transaction for all of its services: it stores new revisions and configs, and begins the rollouts.
@@ -142,46 +143,62 @@ func currentRollout(r state.Reader, service string) string {
 
 // complete checks and normalises a set, and pins its artifacts.
 func (o *Operations) complete(ctx context.Context, set core.Set) (core.Set, error) {
+	set, _, err := o.completeWithWarnings(ctx, set)
+	return set, err
+}
+
+// completeWithWarnings also returns the warnings of the drivers about the pinned artifacts, by service.
+func (o *Operations) completeWithWarnings(ctx context.Context, set core.Set) (core.Set, map[string][]string, error) {
 	set, err := spec.Admit(set, o.schemas)
 	if err != nil {
-		return core.Set{}, err
+		return core.Set{}, nil, err
 	}
 	view := o.state.View()
 	if err := checkTotal(view, proposalOf(verbPlan, requester{}, set, plannedCreates(view, set))); err != nil {
-		return core.Set{}, err // before artifacts are pinned, which may take long
+		return core.Set{}, nil, err // before artifacts are pinned, which may take long
 	}
 	type wanted struct {
 		driver, target string
 		artifact       core.Artifact
 	}
-	known := map[wanted]core.Artifact{} // several services may run the same artifact
+	first := map[wanted]*core.Declared{} // several services may run the same artifact
+	warnings := map[string][]string{}
 	for i := range set.Services {
 		d := &set.Services[i]
 		keepPatched(view, d)
-		source := d.Spec.Artifact.Source
-		if source == "" {
+		if d.Spec.Artifact.Source == "" {
 			continue // the driver needs no artifact
 		}
 		key := wanted{d.Spec.Compute.Driver, d.Spec.Compute.Target, d.Spec.Artifact}
-		if pinned, ok := known[key]; ok {
-			d.Spec.Artifact = pinned
+		if other, ok := first[key]; ok {
+			d.Spec.Artifact, warnings[d.Name] = other.Spec.Artifact, warnings[other.Name]
 			continue
 		}
-		pinned, err := o.resolver.Resolve(ctx, d.Spec.Compute, d.Spec.Artifact)
-		if err != nil {
-			if e, ok := core.AsError(err); ok {
-				wrapped := *e
-				wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, e.Error()), nil
-				return core.Set{}, &wrapped
-			}
-			return core.Set{}, core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w", d.Name, source, err)
+		pinning, warned := sdk.WithWarnings(ctx)
+		if d.Spec.Artifact, err = o.pinArtifact(pinning, d); err != nil {
+			return core.Set{}, nil, err
 		}
-		if pinned.Digest == "" {
-			return core.Set{}, core.Errorf(core.CodeInternal, "service %q: driver %s pinned artifact %q without a digest", d.Name, d.Spec.Compute.Driver, source)
-		}
-		d.Spec.Artifact, known[key] = pinned, pinned
+		first[key], warnings[d.Name] = d, warned()
 	}
-	return set, o.checkWorkloads(ctx, view, set)
+	return set, warnings, o.checkWorkloads(ctx, view, set)
+}
+
+// pinArtifact returns the artifact of a service with its digest.
+func (o *Operations) pinArtifact(ctx context.Context, d *core.Declared) (core.Artifact, error) {
+	source := d.Spec.Artifact.Source
+	pinned, err := o.resolver.Resolve(ctx, d.Spec.Compute, d.Spec.Artifact)
+	if e, ok := core.AsError(err); ok {
+		wrapped := *e
+		wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, e.Error()), nil
+		return core.Artifact{}, &wrapped
+	}
+	if err != nil {
+		return core.Artifact{}, core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w", d.Name, source, err)
+	}
+	if pinned.Digest == "" {
+		return core.Artifact{}, core.Errorf(core.CodeInternal, "service %q: driver %s pinned artifact %q without a digest", d.Name, d.Spec.Compute.Driver, source)
+	}
+	return pinned, nil
 }
 
 // plannedCreates makes the part of the plan that is known before artifacts are pinned: services that do not exist yet.

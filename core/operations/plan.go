@@ -17,7 +17,7 @@ func (o *Operations) Plan(ctx context.Context, meta core.Meta, set core.Set) (co
 
 // planWith is Plan for a change that also prunes services.
 func (o *Operations) planWith(ctx context.Context, meta core.Meta, set core.Set, prunes []string) (core.Plan, error) {
-	set, err := o.complete(ctx, set)
+	set, ofArtifacts, err := o.completeWithWarnings(ctx, set)
 	if err != nil {
 		return core.Plan{}, err
 	}
@@ -41,6 +41,7 @@ func (o *Operations) planWith(ctx context.Context, meta core.Meta, set core.Set,
 		if err != nil {
 			return core.Plan{}, err
 		}
+		sp.Warnings = append(sp.Warnings, ofArtifacts[sp.Service]...)
 		sp.Warnings = append(sp.Warnings, core.LimitsNotKept(&set.Services[i].Spec, state.Nodes.All(view))...)
 		warnOfSource(view, meta.Principal, &sp)
 		plan.Services = append(plan.Services, sp)

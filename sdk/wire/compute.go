@@ -29,6 +29,9 @@ func (c *computeClient) Resolve(ctx context.Context, artifact sdk.Artifact) (sdk
 	if resp.GetRuled() {
 		sdk.SourceRuleOf(ctx)
 	}
+	for _, warning := range resp.GetWarnings() {
+		sdk.Warn(ctx, "%s", warning)
+	}
 	return artifactFromWire(resp.GetArtifact()), nil
 }
 
@@ -116,8 +119,9 @@ type computeServer struct {
 // Resolve answers driverv1.ComputeService.
 func (s *computeServer) Resolve(ctx context.Context, req *driverv1.ResolveRequest) (*driverv1.ResolveResponse, error) {
 	ctx, ruled := ruleFromWire(ctx, req.GetRule())
+	ctx, warnings := sdk.WithWarnings(ctx)
 	a, err := s.impl.Resolve(ctx, artifactFromWire(req.GetArtifact()))
-	return &driverv1.ResolveResponse{Artifact: artifactToWire(a), Ruled: ruled()}, toStatus(ctx, err)
+	return &driverv1.ResolveResponse{Artifact: artifactToWire(a), Ruled: ruled(), Warnings: warnings()}, toStatus(ctx, err)
 }
 
 // Fetch answers driverv1.ComputeService.
@@ -211,7 +215,7 @@ func specToWire(s sdk.InstanceSpec) *driverv1.CreateRequest {
 		}),
 		Grace: durationToWire(s.Grace), Command: s.Command, Terminal: s.Terminal, Secrets: s.Secrets,
 		Volumes: each(s.Volumes, func(v sdk.Volume) *driverv1.Volume {
-			return &driverv1.Volume{Path: v.Path, Source: v.Source, ReadOnly: v.ReadOnly, Own: v.Own}
+			return &driverv1.Volume{Path: v.Path, Source: v.Source, ReadOnly: v.ReadOnly, Own: v.Own, Managed: v.Managed}
 		}),
 	}
 }
@@ -230,7 +234,7 @@ func specFromWire(s *driverv1.CreateRequest) sdk.InstanceSpec {
 		}),
 		Grace: s.GetGrace().AsDuration(), Command: s.GetCommand(), Terminal: s.GetTerminal(), Secrets: s.GetSecrets(),
 		Volumes: each(s.GetVolumes(), func(v *driverv1.Volume) sdk.Volume {
-			return sdk.Volume{Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn()}
+			return sdk.Volume{Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn(), Managed: v.GetManaged()}
 		}),
 	}
 }

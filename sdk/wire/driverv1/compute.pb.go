@@ -357,7 +357,10 @@ type Volume struct {
 	ReadOnly bool `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// The driver must make the instance's user the owner of the directory and its content, if it chooses that user. No
 	// other instance uses the directory at the same time.
-	Own           bool `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`
+	Own bool `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`
+	// instar has created the directory, so the driver may change its security label. It must not change that of an
+	// operator's directory.
+	Managed       bool `protobuf:"varint,5,opt,name=managed,proto3" json:"managed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,6 +419,13 @@ func (x *Volume) GetReadOnly() bool {
 func (x *Volume) GetOwn() bool {
 	if x != nil {
 		return x.Own
+	}
+	return false
+}
+
+func (x *Volume) GetManaged() bool {
+	if x != nil {
+		return x.Managed
 	}
 	return false
 }
@@ -848,7 +858,9 @@ type ResolveResponse struct {
 	Artifact *Artifact `protobuf:"bytes,1,opt,name=artifact,proto3" json:"artifact,omitempty"`
 	// The driver has applied the request's rule. If it is false, the daemon accepts paths of the node only from
 	// administrators.
-	Ruled         bool `protobuf:"varint,2,opt,name=ruled,proto3" json:"ruled,omitempty"`
+	Ruled bool `protobuf:"varint,2,opt,name=ruled,proto3" json:"ruled,omitempty"`
+	// Sentences for the plan, if the operator may expect another artifact than the pinned one.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -895,6 +907,13 @@ func (x *ResolveResponse) GetRuled() bool {
 		return x.Ruled
 	}
 	return false
+}
+
+func (x *ResolveResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // FetchRequest has the artifact to prepare.
@@ -2752,12 +2771,13 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x12\n" +
 	"\x04mode\x18\x03 \x01(\rR\x04mode\x12\x16\n" +
 	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x16\n" +
-	"\x06expand\x18\x05 \x01(\bR\x06expand\"c\n" +
+	"\x06expand\x18\x05 \x01(\bR\x06expand\"}\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x10\n" +
-	"\x03own\x18\x04 \x01(\bR\x03own\"\x8a\x01\n" +
+	"\x03own\x18\x04 \x01(\bR\x03own\x12\x18\n" +
+	"\amanaged\x18\x05 \x01(\bR\amanaged\"\x8a\x01\n" +
 	"\x04Exit\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x10\n" +
@@ -2794,10 +2814,11 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"SourceRule\x12\x18\n" +
 	"\aprivate\x18\x01 \x03(\tR\aprivate\x12\x16\n" +
 	"\x06public\x18\x02 \x01(\bR\x06public\x12\x12\n" +
-	"\x04held\x18\x03 \x01(\bR\x04held\"_\n" +
+	"\x04held\x18\x03 \x01(\bR\x04held\"{\n" +
 	"\x0fResolveResponse\x126\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\x12\x14\n" +
-	"\x05ruled\x18\x02 \x01(\bR\x05ruled\"F\n" +
+	"\x05ruled\x18\x02 \x01(\bR\x05ruled\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"F\n" +
 	"\fFetchRequest\x126\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"9\n" +
 	"\rFetchResponse\x12\x12\n" +

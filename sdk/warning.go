@@ -1,0 +1,37 @@
+package sdk
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+)
+
+type warningsKey struct{}
+
+type warnings struct {
+	mu   sync.Mutex
+	list []string
+}
+
+// WithWarnings returns a context for Resolve, and a function that returns the warnings of the driver.
+func WithWarnings(ctx context.Context) (_ context.Context, collected func() []string) {
+	w := &warnings{}
+	return context.WithValue(ctx, warningsKey{}, w), func() []string {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return slices.Clone(w.list)
+	}
+}
+
+// Warn adds a sentence to the plan of the service whose artifact is being pinned. A driver calls it in Resolve, with
+// that call's context, if the operator may expect another artifact than the pinned one. Elsewhere it has no effect.
+func Warn(ctx context.Context, format string, args ...any) {
+	w, ok := ctx.Value(warningsKey{}).(*warnings)
+	if !ok {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.list = append(w.list, fmt.Sprintf(format, args...))
+}
