@@ -40,7 +40,10 @@ func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error
 	if w.agent.cfg.Links == nil {
 		return sdk.Unsupported("this node has no links to other services")
 	}
-	at := w.agent.nodeAddress(targetKey{inst.Driver, inst.Target})
+	at, err := w.agent.nodeAddress(targetKey{inst.Driver, inst.Target})
+	if err != nil {
+		return err
+	}
 	if at == sdk.NoNodeAddress {
 		return sdk.Unsupported("instances of %s/%s cannot call other services, because it is not known at which address they reach node %s; with the driver docker, set node_address in its target",
 			inst.Driver, inst.Target, w.agent.cfg.Node)
@@ -58,13 +61,17 @@ func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error
 }
 
 // nodeAddress is the address at which the instances of a compute target reach this node; empty: through the loopback interface.
-func (a *Agent) nodeAddress(key targetKey) string {
+func (a *Agent) nodeAddress(key targetKey) (string, error) {
 	for _, t := range a.cfg.Host.Targets() {
-		if t.Kind == core.DriverCompute && t.Driver == key.driver && t.Name == key.name {
-			return t.NodeAddress
+		if t.Kind != core.DriverCompute || t.Driver != key.driver || t.Name != key.name {
+			continue
 		}
+		if t.NodeAddress == "" && !t.Healthy { // an engine that is still starting has not told its address
+			return "", sdk.Unavailable(0, "target %s/%s is not ready: %s", t.Driver, t.Name, t.Reason)
+		}
+		return t.NodeAddress, nil
 	}
-	return ""
+	return "", nil
 }
 
 // awaitLink returns the address of a link when it listens and admits its callers.

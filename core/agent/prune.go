@@ -25,9 +25,10 @@ func (a *Agent) requestPrune() {
 	}
 }
 
-// runPrune removes unused artifacts and old output every hour, and after instances have ended.
+// runPrune removes unused artifacts and old output every hour, and after instances have ended. The first run is soon
+// after the start, because Prune also tells the drivers which artifacts they must keep.
 func (a *Agent) runPrune(ctx context.Context) {
-	timer := time.NewTimer(pruneEvery)
+	timer := time.NewTimer(settleFor)
 	defer timer.Stop()
 	for {
 		select {

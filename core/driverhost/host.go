@@ -206,6 +206,23 @@ func (h *Host) Targets() []core.Target {
 	return out
 }
 
+// IsAddressOnDemand reports whether a compute target says that this machine has an address only while instances run.
+func (h *Host) IsAddressOnDemand(nodeAddress string) bool {
+	h.mu.Lock()
+	list := h.sorted()
+	h.mu.Unlock()
+	return slices.ContainsFunc(list, func(t *target) bool {
+		t.mu.Lock()
+		s := t.current
+		t.mu.Unlock()
+		if s == nil {
+			return false
+		}
+		attributes := s.state().Attributes
+		return attributes[sdk.NodeAddress] == nodeAddress && attributes[sdk.NodeAddressOnDemand] == "true"
+	})
+}
+
 // Close ends the supervision. The processes continue. It returns after the last write to disk.
 func (h *Host) Close() error {
 	if !h.shut() {

@@ -43,6 +43,8 @@ type Config struct {
 	File    string // where the listeners are saved
 	State   *state.State
 	Targets func() []core.Target // of this node
+	// IsOnDemand reports whether this machine has an address only while instances run. It may be nil.
+	IsOnDemand func(nodeAddress string) bool
 	// Open opens a target of core.LinkDriver with its Access. It is called again when that changes.
 	Open   func(ctx context.Context, target string) error
 	Logger hclog.Logger
@@ -72,6 +74,9 @@ type listeners struct {
 	// Users are the compute targets whose instances have reached the node at Host, as DRIVER/NAME. They are saved because a
 	// driver does not report the address while its engine is down.
 	Users []string `json:"users,omitempty"`
+	// OnDemand means that this machine has Host only while instances run, as with Podman. The links listen there anyway,
+	// because the first instance waits for them.
+	OnDemand bool `json:"on_demand,omitempty"`
 	// Called is Access.Routes.
 	Called []string `json:"called,omitzero"`
 }
@@ -176,10 +181,9 @@ func (l *Links) openTarget(ctx context.Context, nodeAddress string, targets []co
 	last, open := l.attempts[name]
 	l.mu.Unlock()
 	if !open {
-		if err := checkLocal(host); err != nil {
+		if err := l.admitTarget(name, host); err != nil {
 			return err
 		}
-		l.addTarget(name, host)
 	}
 	if err := l.updateAccess(name, targets); err != nil {
 		return err
@@ -195,6 +199,21 @@ func (l *Links) openTarget(ctx context.Context, nodeAddress string, targets []co
 	defer l.mu.Unlock()
 	l.attempts[name] = attempt{access: access, at: time.Now(), err: err}
 	return err
+}
+
+// admitTarget adds the target for an address, unless the address is not one of this machine.
+func (l *Links) admitTarget(name, host string) error {
+	onDemand := l.cfg.IsOnDemand != nil && l.cfg.IsOnDemand(host)
+	if !onDemand {
+		if err := checkLocal(host); err != nil {
+			return err
+		}
+	}
+	l.addTarget(name, host)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.saved[name].OnDemand = l.saved[name].OnDemand || onDemand
+	return nil
 }
 
 // checkLocal returns an error if this machine does not have an address.
@@ -222,12 +241,12 @@ func (l *Links) addTarget(name, host string) {
 	}
 }
 
-// Former returns the targets that had links before this start, if this machine still has their addresses.
+// Former returns the targets that had links before this start, if this machine still has their addresses or gets them on demand.
 func (l *Links) Former() (targets []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name, at := range l.saved {
-		if checkLocal(at.Host) == nil {
+		if at.OnDemand || checkLocal(at.Host) == nil {
 			targets = append(targets, name)
 		}
 	}
@@ -276,10 +295,14 @@ func (l *Links) freePort(at *listeners, name string, after int) int {
 	for _, port := range at.Ports {
 		taken[port] = true
 	}
+	host := at.Host
+	if checkLocal(host) != nil {
+		host = "" // the bridge does not exist yet, so take a port that is free at all addresses
+	}
 	first := int(crc32.ChecksumIEEE([]byte(l.cfg.Node+"/"+name)) % ports)
 	for i := range ports {
 		port := firstPort + (first+i)%ports
-		if !taken[port] && tryListen(at.Host, port) == nil {
+		if !taken[port] && tryListen(host, port) == nil {
 			return port
 		}
 	}

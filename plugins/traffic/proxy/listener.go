@@ -22,14 +22,25 @@ type listenState struct {
 }
 
 // listen opens a listening socket. The error has a code and names the address.
-func listen(address string) (*net.TCPListener, error) {
+func (d *Driver) listen(address string) (*net.TCPListener, error) {
 	var config net.ListenConfig
+	if d.server.IsBridgeOnly() {
+		config.Control = allowMissingAddress
+	}
 	config.SetMultipathTCP(false) // its sockets take no filters, which Listener.Finish needs
 	ln, err := config.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, listenError(address, err)
 	}
 	return ln.(*net.TCPListener), nil
+}
+
+// allowMissingAddress lets a socket listen at the address of a bridge that does not exist yet. Podman creates its bridge for
+// the first container, and removes it with the last one.
+func allowMissingAddress(_, _ string, socket syscall.RawConn) error {
+	var failed error
+	err := socket.Control(func(fd uintptr) { failed = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1) })
+	return errors.Join(err, failed)
 }
 
 // listenError explains why a socket could not be opened.
@@ -162,7 +173,7 @@ func (d *Driver) reopenListener(address string) {
 	rules, err := d.listenerRules(byListener(d.state.Routes)[address], d.routes)
 	var ln *net.TCPListener
 	if err == nil {
-		ln, err = listen(address)
+		ln, err = d.listen(address)
 	}
 	if err == nil {
 		d.openListener(address, ln, rules)
@@ -184,5 +195,5 @@ func (d *Driver) openSocket(id, address string) (*net.TCPListener, error) {
 	if old := d.predecessorListener(id, address); old != nil {
 		return listenBeside(old.Socket(), address)
 	}
-	return listen(address)
+	return d.listen(address)
 }

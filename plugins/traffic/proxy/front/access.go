@@ -53,3 +53,6 @@ func (l *Listener) checkAccess(c *client, rules *Rules) error {
 	}
 	return err
 }
+
+// IsBridgeOnly reports whether the listeners serve only clients on the bridges of this machine.
+func (s *Server) IsBridgeOnly() bool { return s.settings.Load().Access.BridgeOnly }
