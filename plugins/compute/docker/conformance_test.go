@@ -19,14 +19,19 @@ import (
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	needEngine(t)
-	conforms(t, 1, nil, func(_ sdktest.T, d *docker.Driver) sdk.Compute { return d })
+	conforms(t, quiet, nil, func(_ sdktest.T, d *docker.Driver) sdk.Compute { return d })
 }
 
 func TestConformanceOverGRPC(t *testing.T) {
 	soak.Only(t, soak.Raced)
 	t.Parallel()
 	needEngine(t)
-	conforms(t, 1, ofTheEngine, func(t sdktest.T, d *docker.Driver) sdk.Compute { return sdktest.ServeCompute(t, d) })
+	conforms(t, quiet, ofTheEngine, func(t sdktest.T, d *docker.Driver) sdk.Compute { return sdktest.ServeCompute(t, d) })
+}
+
+func TestConformanceOfTheNewestEngine(t *testing.T) {
+	soak.Only(t)
+	conforms(t, startNewest(t, "--iptables=false"), nil, func(_ sdktest.T, d *docker.Driver) sdk.Compute { return d })
 }
 
 // ofTheEngine are checks that create containers and do not depend on gRPC. They run only in process. The other checks,
@@ -43,11 +48,11 @@ const inTime = "watch/exit"
 
 // conforms runs the suite without the given checks. Several checks run concurrently, each with its own driver and
 // cluster, because most of the time is spent in the engine.
-func conforms(t *testing.T, rounds int, without []string, wrap func(sdktest.T, *docker.Driver) sdk.Compute) {
+func conforms(t *testing.T, e *dockertest.Engine, without []string, wrap func(sdktest.T, *docker.Driver) sdk.Compute) {
 	t.Helper()
 	checks := sdktest.ComputeChecks(func(t sdktest.T) sdktest.ComputeFixture {
-		f := fixture(t, quiet, wrap)
-		f.Rounds = rounds
+		f := fixture(t, e, wrap)
+		f.Rounds = 1
 		return f
 	})
 	for _, name := range append(without, inTime) {

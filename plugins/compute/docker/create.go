@@ -120,6 +120,9 @@ func (t *target) makeInstance(ctx context.Context, p plan) (found, error) {
 		crash("created")
 		err = t.prepare(ctx, id, p)
 	}
+	if err == nil {
+		err = t.relabel(ctx, p) // after prepare, which may write the secrets again
+	}
 	if err == nil && p.spec.Terminal {
 		err = t.connect(ctx, id, p.spec.ID)
 	}

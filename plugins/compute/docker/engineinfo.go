@@ -1,11 +1,15 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -19,6 +23,7 @@ type engineInfo struct {
 	known      bool // false after a reconnection, until it was read again; the old values stay
 	podman     bool
 	selinux    bool
+	containerd bool // the engine uses the containerd image store
 	attributes map[string]string
 	capacity   sdk.Resources
 	registries registryAccess
@@ -49,6 +54,7 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 	for _, option := range info.SecurityOptions {
 		a.selinux = a.selinux || strings.HasPrefix(option, "name=selinux")
 	}
+	a.containerd = slices.ContainsFunc(info.DriverStatus, func(s [2]string) bool { return s[1] == "io.containerd.snapshotter.v1" })
 	a.attributes = map[string]string{
 		"engine": name + " " + version.Version, "api": negotiated, "kernel": info.KernelVersion, "storage": info.Driver,
 		"cgroup": info.CgroupVersion, "os": info.OperatingSystem, "logging": info.LoggingDriver,
@@ -57,36 +63,68 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 		maps.Copy(a.attributes, unlimited(&info))
 		a.attributes["live_restore"] = strconv.FormatBool(info.LiveRestoreEnabled)
 	}
-	a.attributes[sdk.NodeAddress] = t.bridgeGateway(ctx, a.podman)
+	if a.attributes[sdk.NodeAddress], err = t.bridgeGateway(ctx, a.podman); err != nil {
+		return err
+	}
+	if a.podman && a.attributes[sdk.NodeAddress] != sdk.NoNodeAddress {
+		a.attributes[sdk.NodeAddressOnDemand] = "true"
+	}
 	t.mu.Lock()
 	t.info = a
 	t.mu.Unlock()
 	return nil
 }
 
+// currentEngineInfo returns the description of the engine, and reads it first if it is unknown.
+func (t *target) currentEngineInfo(ctx context.Context) (engineInfo, error) {
+	if a := t.engineInfo(); a.known {
+		return a, nil
+	}
+	err := t.readEngineInfo(ctx)
+	return t.engineInfo(), err
+}
+
 // bridgeGateway returns the address of this machine in the engine's default network.
-func (t *target) bridgeGateway(ctx context.Context, podman bool) string {
+func (t *target) bridgeGateway(ctx context.Context, podman bool) (string, error) {
 	if !strings.HasPrefix(t.engine.currentEndpoint().url, "unix:") {
-		return sdk.NoNodeAddress
+		return sdk.NoNodeAddress, nil
 	}
 	name := "bridge"
 	if podman {
 		name = "podman"
 	}
-	gateway := sdk.NoNodeAddress
+	var subnets []network.IPAMConfig
 	err := t.engine.call(ctx, readTimeout, "inspect network "+name, func(ctx context.Context, api *client.Client) error {
 		found, err := api.NetworkInspect(ctx, name, client.NetworkInspectOptions{})
-		for _, c := range found.Network.IPAM.Config {
-			if c.Gateway.IsValid() && gateway == sdk.NoNodeAddress {
-				gateway = c.Gateway.String()
-			}
-		}
+		subnets = found.Network.IPAM.Config
 		return err
 	})
+	if sdk.CodeOf(err) == sdk.CodeUnavailable || ctx.Err() != nil {
+		return "", cmp.Or(err, ctx.Err())
+	}
 	if err != nil {
 		t.logger.Debug("the engine has no default network, so containers do not reach this machine", "error", err)
 	}
-	return gateway
+	return gatewayOf(subnets), nil
+}
+
+// gatewayOf returns the gateway of a network, that of IPv4 if it has both. After its very first start dockerd 20.10 does
+// not report the gateway. It has then taken the first address that it may assign.
+func gatewayOf(subnets []network.IPAMConfig) string {
+	var best netip.Addr
+	for _, s := range subnets {
+		gateway := cmp.Or(s.Gateway, cmp.Or(s.IPRange, s.Subnet).Masked().Addr())
+		if !s.Gateway.IsValid() && gateway == s.Subnet.Masked().Addr() {
+			gateway = gateway.Next() // the first one is the address of the network
+		}
+		if !best.IsValid() || gateway.Is4() && !best.Is4() {
+			best = gateway
+		}
+	}
+	if !best.IsValid() {
+		return sdk.NoNodeAddress
+	}
+	return best.String()
 }
 
 // readEngineInfoSoon reads the description of the engine in the background, so that Probe does not wait for it, and then

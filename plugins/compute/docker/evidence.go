@@ -8,6 +8,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	"oras.land/oras-go/v2/registry/remote/errcode"
+	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/plugins/compute/docker/attached"
 	"github.com/instarhq/instar/sdk"
@@ -38,16 +39,10 @@ func (t *target) findEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.E
 	if s.ref == nil || reference.Domain(s.ref) == podmanLocal {
 		return nil
 	}
-	for _, name := range []string{a.Digest, localName(s.ref)} {
-		local, err := t.image(ctx, name)
-		if err == nil && len(local.RepoDigests) == 0 {
-			return nil
-		}
-		if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound {
-			return err
-		}
+	if only, err := t.isPinnedLocally(ctx, s, a.Digest); err != nil || only {
+		return err
 	}
-	repository, platform, err := t.repository(ctx, s.ref)
+	repository, platform, err := t.repository(ctx, s.ref, retry.DefaultPolicy)
 	if err != nil {
 		return err
 	}
@@ -68,4 +63,21 @@ func (t *target) findEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.E
 			reference.Domain(s.ref), reference.FamiliarString(s.ref), err)
 	}
 	return sdk.Unavailable(retryAfter, "read the signatures and bills of materials of %s: %w", reference.FamiliarString(s.ref), err)
+}
+
+// isPinnedLocally reports whether a pinned image exists only at the engine. Such an image is pinned by its id.
+func (t *target) isPinnedLocally(ctx context.Context, s source, d string) (bool, error) {
+	img, err := t.image(ctx, d)
+	if sdk.CodeOf(err) == sdk.CodeNotFound {
+		// It may be on another node, while this one has another build with that name.
+		img, err = t.image(ctx, localName(s.ref))
+	}
+	if sdk.CodeOf(err) == sdk.CodeNotFound {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	only, _, err := t.isOnlyHere(ctx, s.ref, img)
+	return only, err
 }

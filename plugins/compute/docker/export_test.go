@@ -44,3 +44,6 @@ var ExplainCreate = explainCreate
 func CheckLogOptions(allowed []string, options map[string]string) error {
 	return targetConfig{AllowedLogOptions: allowed}.checkLogOptions(options)
 }
+
+// GatewayOf is gatewayOf.
+var GatewayOf = gatewayOf

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"os"
 	"regexp"
 	"strings"
 
@@ -71,6 +72,9 @@ func (t *target) resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, err
 	if a.Checksum != "" && a.Checksum != a.Digest {
 		return sdk.Artifact{}, sdk.InvalidConfig("artifact.checksum", "%s is %s, not %s", a.Source, a.Digest, a.Checksum)
 	}
+	if err := t.holdIfPresent(ctx, a.Digest); err != nil {
+		return sdk.Artifact{}, err
+	}
 	return a, nil
 }
 
@@ -84,12 +88,18 @@ func (t *target) digestOf(ctx context.Context, s source) (string, error) {
 	if d, ok := s.ref.(reference.Digested); ok && local.ID != "" {
 		return d.Digest().String(), nil // the name has the digest
 	}
-	if local.ID != "" && len(local.RepoDigests) == 0 {
-		return local.ID, nil
-	}
-	if local.ID != "" && reference.Domain(s.ref) == podmanLocal {
-		if podman, err := t.isPodman(ctx); err != nil || podman {
-			return local.ID, err
+	if local.ID != "" {
+		only, doubt, err := t.isOnlyHere(ctx, s.ref, local)
+		switch {
+		case err != nil:
+			return "", err
+		case doubt != nil:
+			sdk.Warn(ctx, "%s is the local image %s of node %s; the registry may have another one, but it does not answer: %v",
+				reference.FamiliarString(s.ref), local.ID, t.nodeName(), doubt)
+			return local.ID, nil
+		case only:
+			t.warnOfOtherImage(ctx, s.ref, local.ID)
+			return local.ID, nil
 		}
 	}
 	auth, err := t.authFor(ctx, s.ref)
@@ -129,11 +139,20 @@ func localName(ref reference.Named) string {
 
 // askRegistry returns the current digest of a name in its registry.
 func (t *target) askRegistry(ctx context.Context, ref reference.Named, auth string) (string, error) {
-	podman, err := t.isPodman(ctx)
+	info, err := t.currentEngineInfo(ctx)
 	if err != nil {
 		return "", err
 	}
-	if podman {
+	if d, ok := t.askByHead(ctx, ref, info); ok {
+		if !info.podman {
+			return d, nil
+		}
+		// Podman may have mirrors and aliases of which the driver does not know. So it must have pulled this digest.
+		if _, err := t.image(ctx, source{ref: ref}.pinned(d)); err == nil {
+			return d, nil
+		}
+	}
+	if info.podman {
 		return t.askByPull(ctx, ref) // Podman can get the digest only by pulling
 	}
 	var d digest.Digest
@@ -165,8 +184,19 @@ func (t *target) image(ctx context.Context, name string) (image.InspectResponse,
 	return img, err
 }
 
-// fetch pulls an image if necessary, and returns its name or id for creating containers.
+// fetch pulls an image if necessary and holds it. It returns its name or id for creating containers.
 func (t *target) fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) (string, error) {
+	name, err := t.pullIfMissing(ctx, a, progress)
+	if err != nil {
+		return "", err
+	}
+	return name, t.hold(ctx, a.Digest, name)
+}
+
+// otherStore is advice for a local image that is missing.
+const otherStore = "; an image has another id in Docker's other image store, so after a change of the store load it and apply again"
+
+func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) (string, error) {
 	s, err := parse(a.Source)
 	if err != nil {
 		return "", err
@@ -183,15 +213,18 @@ func (t *target) fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fe
 		return name, err
 	}
 	if s.ref == nil {
-		return "", sdk.NotFound("the engine has no image %s: load an image without a registry on every node that may run it", a.Digest)
+		return "", sdk.NotFound("the engine has no image %s: load an image without a registry on every node that may run it%s", a.Digest, otherStore)
 	}
 	name := s.pinned(a.Digest)
 	if err := t.noteImage(a.Digest, name); err != nil {
 		return "", err
 	}
 	if err := t.pull(ctx, s.ref, name, progress); err != nil {
+		if ctx.Err() == nil {
+			_ = os.Remove(t.digestFile(imagesDir, a.Digest)) // a user may load the image now; if this fails, Prune removes the note
+		}
 		if sdk.CodeOf(err) == sdk.CodeNotFound {
-			return "", sdk.NotFound("%w; if the image was built on another node, load it on this one, too", err)
+			return "", sdk.NotFound("%w; if the image was built on another node, load it on this one, too%s", err, otherStore)
 		}
 		return "", err
 	}
@@ -210,6 +243,19 @@ func (t *target) present(ctx context.Context, s source, d string) (string, error
 			return name, err
 		}
 	}
-	_, err := t.image(ctx, d)
-	return d, err
+	img, err := t.imageByDigest(ctx, d)
+	return img.ID, err
+}
+
+// imageByDigest reads an image by its id, or by its hold. The classic store forgets the digest of a pulled image when a
+// user removes its tag.
+func (t *target) imageByDigest(ctx context.Context, d string) (image.InspectResponse, error) {
+	img, err := t.image(ctx, d)
+	if sdk.CodeOf(err) != sdk.CodeNotFound {
+		return img, err
+	}
+	if held, heldErr := t.image(ctx, t.holdName(d)); sdk.CodeOf(heldErr) != sdk.CodeNotFound {
+		return held, heldErr
+	}
+	return img, err
 }

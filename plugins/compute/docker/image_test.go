@@ -147,7 +147,17 @@ func TestPruneBesideOtherUsers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := img.Size
+		// In the containerd store only the list counts the unpacked layers.
+		list, err := engine.API.ImageList(t.Context(), client.ImageListOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var want int64
+		for _, listed := range list.Items {
+			if listed.ID == img.ID {
+				want = listed.Size
+			}
+		}
 		if name == "named"+run {
 			want = 0
 			if _, err := engine.API.ImageTag(t.Context(), client.ImageTagOptions{Source: img.ID, Target: "instar/" + name}); err != nil {
@@ -197,7 +207,7 @@ func TestImagesOfTheEngine(t *testing.T) {
 	if err := r.driver.Fetch(t.Context(), sdk.Artifact{Source: gone.Digest, Digest: gone.Digest}, nil); sdk.CodeOf(err) != sdk.CodeNotFound {
 		t.Errorf("Fetch of an id that the engine does not have: %v, want not found", err)
 	}
-	for _, source := range []string{"", "UPPER/case", "a b", "x@md5:0123", "sha256:123", "-", strings.Repeat("x", 5000), "x:\x00"} {
+	for _, source := range []string{"", "team/UPPER", "a b", "x@md5:0123", "sha256:123", "-", strings.Repeat("x", 5000), "x:\x00"} {
 		_, err := r.driver.Resolve(t.Context(), sdk.Artifact{Source: source})
 		wantCode(t, err, sdk.CodeInvalidConfig)
 	}

@@ -26,6 +26,8 @@ const parallelFlag = "test.parallel"
 // suite sends no requests to the published addresses. Both are nil if the user cannot run an engine.
 var engine, quiet *dockertest.Engine
 
+var onNewest = flag.Bool("newest", false, "run all tests with the newest engine and the containerd store")
+
 func TestMain(m *testing.M) {
 	if job := os.Getenv(roleEnv); job != "" {
 		if err := runJob(job); err != nil {
@@ -74,7 +76,14 @@ func startEngines(ctx context.Context) error {
 
 // newEngine starts an engine and loads the image.
 func newEngine(ctx context.Context, options ...string) (*dockertest.Engine, error) {
-	e, err := dockertest.StartSparing(ctx, options...)
+	if *onNewest {
+		return loadImage(ctx, dockertest.StartNewest, options...)
+	}
+	return loadImage(ctx, dockertest.StartSparing, options...)
+}
+
+func loadImage(ctx context.Context, start func(context.Context, ...string) (*dockertest.Engine, error), options ...string) (*dockertest.Engine, error) {
+	e, err := start(ctx, options...)
 	if err != nil {
 		return nil, err
 	}

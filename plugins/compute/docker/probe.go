@@ -31,6 +31,10 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 func (t *target) health(ctx context.Context) sdk.Health {
 	err := t.ping(ctx, pingTimeout)
 	a := t.engineInfo()
+	if err == nil && a.attributes == nil {
+		// Without the node's address, the daemon would give containers the addresses of its loopback interface.
+		a, err = t.currentEngineInfo(ctx)
+	}
 	h := sdk.Health{Healthy: err == nil, Capacity: a.capacity, Attributes: maps.Clone(a.attributes)}
 	if h.Attributes == nil {
 		h.Attributes = map[string]string{}
@@ -38,7 +42,8 @@ func (t *target) health(ctx context.Context) sdk.Health {
 	at := t.engine.currentEndpoint()
 	h.Attributes["endpoint"], h.Attributes["address"] = at.url, at.address.String()
 	t.mu.RLock()
-	if own := t.config.NodeAddress; own.IsValid() {
+	if own := t.config.NodeAddress; own.IsValid() && own.String() != h.Attributes[sdk.NodeAddress] {
+		delete(h.Attributes, sdk.NodeAddressOnDemand)
 		h.Attributes[sdk.NodeAddress] = own.String()
 	}
 	t.mu.RUnlock()

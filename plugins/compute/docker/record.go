@@ -19,6 +19,8 @@ const recordFormat = 1
 const (
 	instancesDir = "instances"
 	imagesDir    = "images"
+	holdsDir     = "holds"
+	publishedDir = "published"
 	recordFile   = "record.json"
 	mountsDir    = "mounts"
 )

@@ -75,14 +75,13 @@ func (r *registryAccess) isInsecure(ctx context.Context, host string) bool {
 }
 
 // repository returns a client of an image's repository, with the same credentials as the engine, and the platform of the
-// engine.
-func (t *target) repository(ctx context.Context, ref reference.Named) (*remote.Repository, ocispec.Platform, error) {
-	if !t.engineInfo().known {
-		if err := t.readEngineInfo(ctx); err != nil {
-			return nil, ocispec.Platform{}, err
-		}
+// engine. retries says which failed requests it repeats.
+func (t *target) repository(ctx context.Context, ref reference.Named, retries retry.Policy) (*remote.Repository, ocispec.Platform, error) {
+	info, err := t.currentEngineInfo(ctx)
+	if err != nil {
+		return nil, ocispec.Platform{}, err
 	}
-	reach, host := t.engineInfo().registries, reference.Domain(ref)
+	reach, host := info.registries, reference.Domain(ref)
 	if address, err := netip.ParseAddrPort(host); err == nil && address.Addr().IsLoopback() && t.engine.currentEndpoint().files != (tlsFiles{}) {
 		return nil, reach.platform, sdk.Unavailable(retryAfter, "%s is a loopback address of the engine's machine, which this node cannot reach", host)
 	}
@@ -108,8 +107,9 @@ func (t *target) repository(ctx context.Context, ref reference.Named) (*remote.R
 		DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		Proxy:       func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
 	}
+	retrying := &retry.Transport{Base: transport, Policy: func() retry.Policy { return retries }}
 	repository.Client = &auth.Client{
-		Client: &http.Client{Transport: retry.NewTransport(transport)}, Cache: auth.NewCache(),
+		Client: &http.Client{Transport: retrying}, Cache: auth.NewCache(),
 		Credential: auth.StaticCredential(host, auth.Credential{Username: credential.Username, Password: credential.Password, RefreshToken: credential.Token}),
 	}
 	return repository, reach.platform, nil

@@ -1,9 +1,12 @@
 package docker
 
 import (
+	"archive/tar"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -33,13 +36,59 @@ func (t *target) save(ctx context.Context, digest string, w io.Writer) error {
 		return t.engine.explain(ctx, what, err)
 	}
 	defer func() { _ = image.Close() }() // read to its end, or given up
-	if _, err := io.Copy(w, &watchdogReader{image, watchdog}); err != nil {
+	passed := io.TeeReader(&watchdogReader{image, watchdog}, w)
+	missing, err := missingParts(passed)
+	if err == nil {
+		_, err = io.Copy(io.Discard, passed) // the padding
+	}
+	if err != nil {
 		if saving.Err() != nil && ctx.Err() == nil {
 			err = context.Cause(saving)
 		}
 		return sdk.Unavailable(retryAfter, "%s: %w", what, err)
 	}
+	if len(missing) > 0 {
+		return sdk.Unavailable(time.Hour, "%s: the engine has left out %s. Its containerd store does not download layers that it has already "+
+			"unpacked for another image: attach a bill of materials to the image in its registry", what, strings.Join(missing, ", "))
+	}
 	return nil
+}
+
+// archiveManifest lists the files of each image in the output of `docker save`.
+const archiveManifest = "manifest.json"
+
+// missingParts reads the output of `docker save`, and returns the files of the image that it does not have. The engine
+// reports no error for them, and a scan would miss their packages.
+func missingParts(r io.Reader) ([]string, error) {
+	var images []struct {
+		Config string
+		Layers []string
+	}
+	has := map[string]bool{}
+	for archive := tar.NewReader(r); ; {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		name := path.Clean(h.Name)
+		has[name] = true
+		if name == archiveManifest {
+			if err := json.NewDecoder(archive).Decode(&images); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if len(images) == 0 {
+		return []string{"the layers"}, nil
+	}
+	var parts []string
+	for _, img := range images {
+		parts = slices.Concat(parts, []string{img.Config}, img.Layers)
+	}
+	return slices.DeleteFunc(parts, func(name string) bool { return has[path.Clean(name)] }), nil
 }
 
 // watchdogReader resets a timer with every read.
@@ -60,7 +109,7 @@ func (t *target) idOf(ctx context.Context, digest string) (string, error) {
 	if !digestRE.MatchString(digest) {
 		return "", sdk.InvalidConfig("artifact.digest", "%q is not pinned: Resolve does that", digest)
 	}
-	img, err := t.image(ctx, digest)
+	img, err := t.imageByDigest(ctx, digest)
 	if err == nil || sdk.CodeOf(err) != sdk.CodeNotFound {
 		return img.ID, err
 	}
@@ -68,7 +117,7 @@ func (t *target) idOf(ctx context.Context, digest string) (string, error) {
 	err = t.engine.call(ctx, readTimeout, "look for image "+digest, func(ctx context.Context, api *client.Client) error {
 		list, err := api.ImageList(ctx, client.ImageListOptions{})
 		for i := range list.Items {
-			if slices.ContainsFunc(list.Items[i].RepoDigests, func(name string) bool { return strings.HasSuffix(name, "@"+digest) }) {
+			if hasDigest(list.Items[i], digest) {
 				id = list.Items[i].ID
 			}
 		}

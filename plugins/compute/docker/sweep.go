@@ -11,7 +11,8 @@ import (
 )
 
 // sweep removes the remains of interrupted calls of Create and Destroy: containers of this node that were never started,
-// and directories of instances without a container. It also ends the terminal sessions of the previous driver process.
+// and directories of instances without a container. It also ends the terminal sessions of the previous driver process,
+// and holds the images of the containers.
 func (t *target) sweep(ctx context.Context) error {
 	there := map[string]bool{}
 	for _, cluster := range t.clusters() {
@@ -29,6 +30,7 @@ func (t *target) sweep(ctx context.Context) error {
 			}
 			labels := c.Config.Labels
 			there[labels[labelInstance]] = true
+			t.holdImageOf(ctx, c)
 			if c.Config.Tty && c.State.Running && labels[labelNode] == t.nodeName() && !t.sessions.knows(labels[labelInstance]) {
 				t.calls.Go(func() { t.hangUp(labels[labelInstance]) }) // its terminal was connected to an earlier process
 			}

@@ -42,6 +42,7 @@ type target struct {
 	checks     healthCommands
 	work       keyed.Mutex  // Create and Destroy of one id, one at a time
 	pulls      keyed.Mutex  // one pull of an image at a time
+	holding    keyed.Mutex  // held while the hold of an image is set or removed
 	images     sync.RWMutex // read-locked while an image is used, locked while unused images are removed
 	learning   sync.Mutex   // held while the engine's description is read
 	records    sync.Mutex   // held while a record is changed
@@ -92,7 +93,7 @@ func (t *target) makeFolders() error {
 	if err := statedir.CheckFormat(t.dir, layoutFormat); err != nil {
 		return err
 	}
-	for _, folder := range []string{instancesDir, imagesDir} {
+	for _, folder := range []string{instancesDir, imagesDir, holdsDir, publishedDir} {
 		if err := os.MkdirAll(filepath.Join(t.dir, folder), 0o700); err != nil {
 			return err
 		}

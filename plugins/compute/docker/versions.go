@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"oras.land/oras-go/v2/registry/remote/errcode"
+	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/instarhq/instar/sdk"
 )
@@ -29,7 +30,7 @@ func (d *Driver) ListVersions(ctx context.Context, source string) ([]string, err
 	if s.ref == nil {
 		return nil, sdk.InvalidConfig("artifact.source", "%s is an image id, which has no versions", source)
 	}
-	repository, _, err := t.repository(ctx, s.ref)
+	repository, _, err := t.repository(ctx, s.ref, retry.DefaultPolicy)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,6 +35,8 @@ type Engine struct {
 	options []string
 	env     []string
 	podman  bool
+	offline bool         // see goOffline
+	proxy   *http.Server // of an offline engine
 	net     *network
 	mu      sync.Mutex
 	process *process
@@ -92,6 +95,11 @@ func start(ctx context.Context, e *Engine) (_ *Engine, err error) {
 		return nil, err
 	}
 	e.Address, e.Gateway = e.net.inside, e.net.outside
+	if e.offline {
+		if err := e.goOffline(); err != nil {
+			return nil, err
+		}
+	}
 	if e.API, err = client.New(client.WithHost(e.Endpoint)); err != nil {
 		return nil, err
 	}
@@ -229,6 +237,19 @@ func (e *Engine) awaitAnswer(ctx context.Context, p *process) error {
 	}
 }
 
+// Namespace returns the file of the engine's network namespace.
+func (e *Engine) Namespace() string { return e.net.file() }
+
+// RemoveContainers kills and removes all containers.
+func (e *Engine) RemoveContainers(ctx context.Context) error {
+	list, err := e.API.ContainerList(ctx, client.ContainerListOptions{All: true})
+	for _, c := range list.Items {
+		_, failed := e.API.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true})
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
 // Log returns the end of dockerd's log.
 func (e *Engine) Log() string {
 	data, err := os.ReadFile(filepath.Join(e.Dir, "dockerd.log"))
@@ -289,6 +310,9 @@ func (e *Engine) Stop() error {
 	if e.API != nil {
 		_ = e.signal(syscall.SIGCONT) // fails if it does not run
 		errs = append(errs, e.end(syscall.SIGTERM), e.API.Close())
+	}
+	if e.proxy != nil {
+		errs = append(errs, e.proxy.Close())
 	}
 	errs = append(errs, killBelow(e.Dir), unmountBelow(e.Dir))
 	if e.net != nil {
