@@ -85,7 +85,8 @@ func TestTagsArePinned(t *testing.T) {
 	}); err != nil {
 		t.Fatalf("Fetch: %v", err)
 	}
-	if reports == 0 || last.Done == 0 || last.Done != last.Total {
+	// The containerd store reports no bytes of a short pull.
+	if reports == 0 || last.Done == 0 && !*onNewest || last.Done != last.Total {
 		t.Errorf("%d reports of progress, the last is %+v; want all bytes done", reports, last)
 	}
 	spec := r.spec(`{"command": ["sh", "-c", "head -c 24 /etc/version; echo; trap 'exit 0' TERM; sleep 3600 & wait"]}`)

@@ -42,7 +42,7 @@ func answering(t *testing.T, e *dockertest.Engine) string {
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, a := range registryAnswers {
 			name, _, _ := strings.Cut(a.image, ":")
-			if strings.HasPrefix(r.URL.Path, "/v2/"+name+"/manifests/") {
+			if strings.HasPrefix(r.URL.Path, "/v2/"+name+"/") { // containerd also looks for a manifest among the blobs
 				w.Header().Set("Content-Type", "application/json")
 				w.WriteHeader(a.status)
 				_, _ = w.Write([]byte(a.body))

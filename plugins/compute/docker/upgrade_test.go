@@ -41,6 +41,9 @@ func TestReleasedFingerprint(t *testing.T) {
 func TestEngineUpgrade(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
+	if *onNewest {
+		t.Skip("the test begins with an engine before 26.1")
+	}
 	e := startEngine(t, "--live-restore", "--iptables=false")
 	r := newRig(t, e, "")
 	specs := []sdk.InstanceSpec{r.spec(waits), r.spec(waits)}

@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/api/pkg/authconfig"
 	registryapi "github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/client"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // User and Password are the login of a registry with credentials. hash is the bcrypt hash of the password.
@@ -166,11 +167,11 @@ func (r *Registry) PushIndex(ctx context.Context, name string, entries map[strin
 	const one, list = "application/vnd.docker.distribution.manifest.v2+json", "application/vnd.docker.distribution.manifest.list.v2+json"
 	var manifests []manifest
 	for architecture, entry := range entries {
-		found, err := r.manifest(ctx, http.MethodHead, entry, one, nil)
+		found, err := r.manifest(ctx, http.MethodHead, entry, one+", "+ocispec.MediaTypeImageManifest, nil)
 		if err != nil {
 			return "", "", err
 		}
-		manifests = append(manifests, manifest{one, found.size, found.digest, platform{architecture, "linux"}})
+		manifests = append(manifests, manifest{found.mediaType, found.size, found.digest, platform{architecture, "linux"}})
 	}
 	body, err := json.Marshal(map[string]any{"schemaVersion": 2, "mediaType": list, "manifests": manifests})
 	if err != nil {
@@ -185,10 +186,11 @@ func (r *Registry) PushIndex(ctx context.Context, name string, entries map[strin
 
 const digestHeader = "Docker-Content-Digest"
 
-// stored has the size and digest of a manifest in a registry.
+// stored has the size, digest and type of a manifest in a registry.
 type stored struct {
-	size   int64
-	digest string
+	size      int64
+	digest    string
+	mediaType string
 }
 
 // manifest makes a request for the manifest of a name such as "web:1".
@@ -212,5 +214,5 @@ func (r *Registry) manifest(ctx context.Context, method, name, mediaType string,
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return found, fmt.Errorf("%s %s: %s: %s", method, name, resp.Status, said)
 	}
-	return stored{resp.ContentLength, resp.Header.Get(digestHeader)}, nil
+	return stored{resp.ContentLength, resp.Header.Get(digestHeader), resp.Header.Get("Content-Type")}, nil
 }
