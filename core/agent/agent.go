@@ -166,12 +166,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.group.Go(func() { a.reporter.Run(ctx) })
 	a.group.Go(func() { a.runPrune(ctx) })
 
-	var moved <-chan struct{}
-	if a.cfg.Relays != nil {
-		moved = a.cfg.Relays.Changed()
-	}
-	resync := time.NewTicker(resyncEvery)
-	defer resync.Stop()
 	if err := a.awaitApproval(ctx, watch); err != nil {
 		return err
 	}
@@ -185,6 +179,17 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.syncAll(ctx)
 	a.startComparing()
 	a.group.Go(func() { a.watchFirewall(ctx) })
+	return a.followChanges(ctx, watch, sourcesChanged)
+}
+
+// followChanges handles the changes of the store and of this node until ctx ends.
+func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesChanged <-chan struct{}) error {
+	var moved <-chan struct{}
+	if a.cfg.Relays != nil {
+		moved = a.cfg.Relays.Changed()
+	}
+	resync := time.NewTicker(resyncEvery)
+	defer resync.Stop()
 	for {
 		select {
 		case <-ctx.Done():
