@@ -157,11 +157,7 @@ func (o *Operations) completeWithWarnings(ctx context.Context, set core.Set) (co
 	if err := checkTotal(view, proposalOf(verbPlan, requester{}, set, plannedCreates(view, set))); err != nil {
 		return core.Set{}, nil, err // before artifacts are pinned, which may take long
 	}
-	type wanted struct {
-		driver, target string
-		artifact       core.Artifact
-	}
-	first := map[wanted]*core.Declared{} // several services may run the same artifact
+	known := planning.ArtifactsOf(ctx) // several services may run the same artifact
 	warnings := map[string][]string{}
 	for i := range set.Services {
 		d := &set.Services[i]
@@ -169,16 +165,16 @@ func (o *Operations) completeWithWarnings(ctx context.Context, set core.Set) (co
 		if d.Spec.Artifact.Source == "" {
 			continue // the driver needs no artifact
 		}
-		key := wanted{d.Spec.Compute.Driver, d.Spec.Compute.Target, d.Spec.Artifact}
-		if other, ok := first[key]; ok {
-			d.Spec.Artifact, warnings[d.Name] = other.Spec.Artifact, warnings[other.Name]
-			continue
+		key := planning.ArtifactKey{Driver: d.Spec.Compute.Driver, Target: d.Spec.Compute.Target, Artifact: d.Spec.Artifact}
+		if _, is := known[key]; !is {
+			pinning, warned := sdk.WithWarnings(ctx)
+			pinned, err := o.pinArtifact(pinning, d)
+			if err != nil {
+				return core.Set{}, nil, err
+			}
+			known[key] = planning.PinnedArtifact{Artifact: pinned, Warnings: warned()}
 		}
-		pinning, warned := sdk.WithWarnings(ctx)
-		if d.Spec.Artifact, err = o.pinArtifact(pinning, d); err != nil {
-			return core.Set{}, nil, err
-		}
-		first[key], warnings[d.Name] = d, warned()
+		d.Spec.Artifact, warnings[d.Name] = known[key].Artifact, known[key].Warnings
 	}
 	return set, warnings, o.checkWorkloads(ctx, view, set)
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/instarhq/instar/core"
@@ -32,6 +33,8 @@ type Status struct {
 	Description string
 	// Branch is where GitLab shows the status. Without it, GitLab takes any branch with the commit, and fails if there is none.
 	Branch string
+	// Pipeline is the pipeline of GitLab that gets the status; 0: the newest one of the commit in Branch.
+	Pipeline int64
 }
 
 // SetStatus sets a status of a commit.
@@ -47,6 +50,9 @@ func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
 		fields["state"] = map[State]string{Pending: "running", Success: "success", Failure: "failed"}[s.State]
 		if s.Branch != "" {
 			fields["ref"] = s.Branch
+		}
+		if s.Pipeline != 0 {
+			fields["pipeline_id"] = strconv.FormatInt(s.Pipeline, 10)
 		}
 	}
 	_, _, err := c.call(ctx, http.MethodPost, "/statuses/"+url.PathEscape(commit), fields)

@@ -2,6 +2,7 @@ package forge
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,6 +18,7 @@ type MergeRequest struct {
 	Head     string // its newest commit
 	MergeRef string // the reference at which the forge may keep the result of the merge
 	Base     string // the common ancestor with the branch; only Gitea names it
+	Branch   string // that it merges; only for GitLab
 }
 
 // pullRequest is a merge request of GitHub or Gitea.
@@ -34,8 +36,9 @@ type gitLabRequest struct {
 	IID    int
 	Title  string
 	SHA    string
-	Source int64 `json:"source_project_id"`
-	Target int64 `json:"target_project_id"`
+	Branch string `json:"source_branch"`
+	Source int64  `json:"source_project_id"`
+	Target int64  `json:"target_project_id"`
 }
 
 // MergeRequests returns the open merge requests into a branch whose authors have write access: not those from forks, and not those that
@@ -47,7 +50,7 @@ func (c *Client) MergeRequests(ctx context.Context, branch string) (open []Merge
 		all, err := list[gitLabRequest](ctx, c, "/merge_requests", query)
 		for _, r := range all {
 			if r.Source != 0 && r.Source == r.Target && r.SHA != "" {
-				open = append(open, MergeRequest{r.IID, r.Title, r.SHA, fmt.Sprintf("refs/merge-requests/%d/merge", r.IID), ""})
+				open = append(open, MergeRequest{r.IID, r.Title, r.SHA, fmt.Sprintf("refs/merge-requests/%d/merge", r.IID), "", r.Branch})
 			}
 		}
 		return open, err
@@ -56,10 +59,44 @@ func (c *Client) MergeRequests(ctx context.Context, branch string) (open []Merge
 	for _, r := range all {
 		hasBranch := r.Head.Ref != "" && !strings.HasPrefix(r.Head.Ref, "refs/")
 		if r.Base.Ref == branch && r.Head.Repo.ID != 0 && r.Head.Repo.ID == r.Base.Repo.ID && hasBranch {
-			open = append(open, MergeRequest{r.Number, r.Title, r.Head.SHA, fmt.Sprintf("refs/pull/%d/merge", r.Number), r.MergeBase})
+			open = append(open, MergeRequest{r.Number, r.Title, r.Head.SHA, fmt.Sprintf("refs/pull/%d/merge", r.Number), r.MergeBase, ""})
 		}
 	}
 	return open, err
+}
+
+// Place is where a status must be to count for a merge request.
+type Place struct {
+	Commit, Ref string
+	Pipeline    int64 // of GitLab; 0: none
+}
+
+// PlaceOf returns where the status of a merge request goes. merge is the commit of its trial merge, if there is one.
+//
+// GitLab lets only the head pipeline decide about a merge. A status without its id may go to another pipeline of the commit, or
+// start one that replaces the head pipeline.
+func (c *Client) PlaceOf(ctx context.Context, request MergeRequest, merge string) (Place, error) {
+	place := Place{Commit: request.Head, Ref: request.Branch}
+	if !c.isGitLab() {
+		return place, nil
+	}
+	answer, _, err := c.call(ctx, http.MethodGet, fmt.Sprintf("/merge_requests/%d", request.Number), nil)
+	if err != nil {
+		return place, err
+	}
+	var details struct {
+		Pipeline struct {
+			ID       int64
+			SHA, Ref string
+		} `json:"head_pipeline"`
+	}
+	if err := json.Unmarshal(answer, &details); err != nil {
+		return place, err
+	}
+	if p := details.Pipeline; p.ID != 0 && (p.SHA == request.Head || p.SHA == merge) {
+		place = Place{p.SHA, p.Ref, p.ID}
+	}
+	return place, nil
 }
 
 // Comment is a comment in Markdown. Each Name has one comment on a merge request or a commit.

@@ -29,6 +29,7 @@ type MergeRequest struct {
 	Head, Target string
 	Base         string // the common ancestor, which only Gitea names
 	Fork         bool
+	Pipeline     int // the head pipeline on GitLab; 0: none
 }
 
 // Forge answers like GitHub Enterprise, GitLab and Gitea, each at its usual path.
@@ -51,7 +52,11 @@ type comment struct {
 }
 
 // fields are those of all requests.
-type fields struct{ State, Context, Description, Ref, Body, Note string }
+type fields struct {
+	State, Context, Description, Ref, Body, Note string
+
+	Pipeline string `json:"pipeline_id"`
+}
 
 // SetRequests replaces the open merge requests.
 func (f *Forge) SetRequests(requests ...MergeRequest) {
@@ -60,7 +65,7 @@ func (f *Forge) SetRequests(requests ...MergeRequest) {
 	f.requests = requests
 }
 
-// Status returns a status of a commit as "state: description".
+// Status returns a status of a commit, or of GitLab's pipeline with a number or of a branch, as "state: description".
 func (f *Forge) Status(commit, name string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -108,6 +113,7 @@ func (f *Forge) register(mux *http.ServeMux) {
 		gitHub + "/commits/{on}/comments", gitLab + "/repository/commits/{on}/comments",
 	}
 	handle(http.MethodGet, f.listRequests, gitHub+"/pulls", gitea+"/pulls", gitLab+"/merge_requests")
+	handle(http.MethodGet, f.showRequest, gitLab+"/merge_requests/{on}")
 	handle(http.MethodPost, f.setStatus, gitHub+"/statuses/{on}", gitea+"/statuses/{on}", gitLab+"/statuses/{on}")
 	handle(http.MethodGet, f.listComments, comments...)
 	handle(http.MethodPost, f.addComment, comments...)
@@ -136,7 +142,7 @@ func (f *Forge) listRequests(w http.ResponseWriter, r *http.Request, _ fields) {
 		}
 		format, target := `{"number":%d,"head":{"ref":"topic","sha":%q,"repo":{"id":%d}},"base":{"ref":%q,"repo":{"id":7}}}`, r.FormValue("base")
 		if isGitLab(r) {
-			format, target = `{"id":900,"iid":%d,"sha":%q,"source_project_id":%d,"target_branch":%q,"target_project_id":7}`, r.FormValue("target_branch")
+			format, target = `{"id":900,"source_branch":"topic","iid":%d,"sha":%q,"source_project_id":%d,"target_branch":%q,"target_project_id":7}`, r.FormValue("target_branch")
 		}
 		if strings.HasPrefix(r.URL.Path, gitea) {
 			format = `{"merge_base":"` + m.Base + `",` + format[1:]
@@ -146,6 +152,16 @@ func (f *Forge) listRequests(w http.ResponseWriter, r *http.Request, _ fields) {
 		}
 	}
 	writePage(w, r, all)
+}
+
+func (f *Forge) showRequest(w http.ResponseWriter, r *http.Request, _ fields) {
+	pipeline := "null"
+	for _, m := range f.requests {
+		if strconv.Itoa(m.Number) == r.PathValue("on") && m.Pipeline != 0 {
+			pipeline = fmt.Sprintf(`{"id":%d,"sha":%q,"ref":"refs/merge-requests/%d/head"}`, m.Pipeline, m.Head, m.Number)
+		}
+	}
+	fmt.Fprintf(w, `{"head_pipeline":%s}`, pipeline)
 }
 
 func (f *Forge) setStatus(w http.ResponseWriter, r *http.Request, in fields) {
@@ -162,6 +178,7 @@ func (f *Forge) setStatus(w http.ResponseWriter, r *http.Request, in fields) {
 		http.Error(w, `{"message":"Cannot transition status via :run from :running"}`, http.StatusBadRequest)
 	default:
 		f.statuses[key] = in.State + ": " + in.Description
+		f.statuses[cmp.Or(in.Pipeline, in.Ref)+in.Context] = f.statuses[key]
 		w.WriteHeader(http.StatusCreated)
 	}
 }

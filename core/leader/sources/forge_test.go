@@ -1,11 +1,14 @@
 package sources_test
 
 import (
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/git/gittest"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 const label = "instar/eu/prod"
@@ -123,6 +126,41 @@ func TestPlanWithoutTrialMerge(t *testing.T) {
 	c.awaitApplied(c.git.Push("conflict", web("3")))
 	c.awaitStatus(head, label+"/plan", "success: 0 to create, 1 to change, 1 to delete")
 	c.wantComment("1", "rebase it")
+}
+
+// On GitLab only the head pipeline of a merge request can block its merge, and it may start after the plan.
+func TestPlanReachesTheHeadPipeline(t *testing.T) {
+	c := newCluster(t)
+	c.follow("prod", core.SourceSpec{Forge: &core.ForgeSpec{Kind: core.ForgeGitLab}})
+	c.awaitApplied(c.git.Push("first", web("1")))
+	c.git.Git("switch", "-c", "topic")
+	request := gittest.MergeRequest{Number: 1, Head: c.git.Push("bad", web("2", "count = var.x")), Target: "main"}
+	c.git.SetRequests(request)
+	c.awaitStatus("topic", label+"/plan", "failure")
+	request.Pipeline = 77
+	c.git.SetRequests(request)
+	c.awaitStatus("77", label+"/plan", "failure")
+}
+
+func TestRefusedRequestKeepsItsPins(t *testing.T) {
+	soak.Slow(t)
+	c := newCluster(t)
+	c.follow("prod", core.SourceSpec{Forge: &core.ForgeSpec{Kind: core.ForgeGitHub}})
+	c.awaitApplied(c.git.Push("first", web("1")))
+	var calls atomic.Int64
+	c.resolve.Store(new(func() error {
+		if calls.Add(1) == 2 {
+			return errors.New("not uploaded yet")
+		}
+		return nil
+	}))
+	c.git.Git("switch", "-c", "topic")
+	head := c.git.Push("change", gittest.Files{"a.hcl": service("a", "2"), "b.hcl": service("b", "3")})
+	c.git.SetRequests(gittest.MergeRequest{Number: 1, Head: head, Target: "main"})
+	c.awaitStatus(head, label+"/plan", "success: 2 to create")
+	if n := calls.Load(); n != 3 {
+		t.Errorf("%d artifacts were pinned, want a once and b twice", n)
+	}
 }
 
 func TestFailingForgeDelaysNoCommit(t *testing.T) {

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/git"
 	"github.com/instarhq/instar/core/git/forge"
+	"github.com/instarhq/instar/core/planning"
 	"github.com/instarhq/instar/core/spec"
 )
 
@@ -22,8 +24,14 @@ type planner struct {
 // plannedRequest is the newest attempt to plan a merge request.
 type plannedRequest struct {
 	backoff
-	sent review
+	sent   review
+	pins   planning.Artifacts
+	pinned time.Time
 }
+
+// keepPins is how long the attempts with a refused merge request use the same pinned artifacts. Registries count requests,
+// and other sources are downloaded.
+const keepPins = time.Hour
 
 // review is what the forge shows on a merge request.
 type review struct {
@@ -76,7 +84,11 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 	if a := p.status().Applied; a != nil {
 		applied = a.Digest
 	}
-	was, key := p.planned[request.Number], request.Head+request.Base+merge+string(applied)
+	place, err := client.PlaceOf(ctx, request, merge)
+	if err != nil {
+		return err
+	}
+	was, key := p.planned[request.Number], fmt.Sprint(request.Head, request.Base, merge, applied, place)
 	if !was.isDue(key) {
 		return nil
 	}
@@ -84,7 +96,11 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 	if err != nil {
 		return err
 	}
-	current, invalid := p.review(ctx, d, applied)
+	if was.key != key || time.Since(was.pinned) > keepPins {
+		was.pins, was.pinned = planning.Artifacts{}, time.Now()
+	}
+	current, invalid := p.review(planning.WithArtifacts(ctx, was.pins), d, applied)
+	current.status.Branch, current.status.Pipeline = place.Ref, place.Pipeline
 	basis := "as it is: if it is behind the branch, rebase it for an exact plan"
 	if merged {
 		basis = "merged into the branch"
@@ -94,14 +110,14 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 		if err := client.CommentOnRequest(ctx, request.Number, current.comment); err != nil {
 			return err
 		}
-		if err := client.SetStatus(ctx, request.Head, current.status); err != nil {
+		if err := client.SetStatus(ctx, place.Commit, current.status); err != nil {
 			return err
 		}
 	}
 	if d.invalid != nil {
 		invalid = nil // an error in the files needs a new commit, so it is not retried
 	}
-	p.planned[request.Number] = plannedRequest{was.after(key, invalid), current}
+	p.planned[request.Number] = plannedRequest{was.after(key, invalid), current, was.pins, was.pinned}
 	return nil
 }
 
