@@ -95,7 +95,7 @@ func (m *Machine) kernel(withData bool) []string {
 		m.image.file("linux.uml"), "mem=2048M", "umid=uml", "uml_dir=" + m.dir,
 		"ubda=" + m.file("root.cow") + "," + m.image.file("root.img"), "root=/dev/ubda", "rw",
 		fmt.Sprintf("vec0:transport=tap,ifname=tap0,mac=02:00:00:00:00:%02x", m.number),
-		"con=null", "con0=null,fd:1", "ssl=null", "quiet", "systemd.show_status=yes", "systemd.log_color=no",
+		"con=null", "con0=null,fd:1", "ssl=null", "loglevel=3", "systemd.show_status=yes", "systemd.log_color=no",
 		"systemd.hostname=" + m.Name(), "ip=" + m.Address() + ":::255.255.255.0::vec0:none",
 	}
 	if withData {

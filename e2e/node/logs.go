@@ -27,9 +27,15 @@ func KeepLogs(t testing.TB, nodes ...*Node) {
 			fmt.Fprintf(&all, "--- %s\n%s\n", path, data)
 		}
 	}
-	path, err := writeLogs(t.Name(), all.Bytes())
+	SaveLogs(t, all.Bytes())
+}
+
+// SaveLogs writes logs to a file in build/test-logs, and names the file.
+func SaveLogs(t testing.TB, logs []byte) {
+	t.Helper()
+	path, err := writeLogs(t.Name(), logs)
 	if err != nil {
-		t.Logf("the logs cannot be written to a file: %v\n%s", err, &all)
+		t.Logf("the logs cannot be written to a file: %v\n%s", err, logs)
 		return
 	}
 	t.Logf("the logs of the daemons are in %s", path)

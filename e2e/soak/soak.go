@@ -18,6 +18,8 @@ const (
 	Upgrade
 	// Full tests run only in `make soak FULL=1`.
 	Full
+	// Host tests boot real machines. `make test-host` runs them, as a part of `make soak`.
+	Host
 )
 
 // Only marks a test that `make test` skips.
