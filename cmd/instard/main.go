@@ -40,6 +40,7 @@ func runDaemon(c *cli.Context) error {
 	systemd.Prepare(config.Logger)
 	for {
 		err := runOnce(c, config)
+		unit.checkEnd(err, config.DataDir)
 		switch {
 		case errors.Is(err, daemon.ErrRestored), errors.Is(err, daemon.ErrNotShutDown):
 			config.Logger.Info("starting again: " + err.Error())
@@ -53,13 +54,12 @@ func runDaemon(c *cli.Context) error {
 }
 
 // runOnce runs a daemon until it is stopped or fails.
-func runOnce(c *cli.Context, config daemon.Config) (err error) {
+func runOnce(c *cli.Context, config daemon.Config) error {
 	d, err := daemon.New(config)
 	if err != nil {
 		unit.checkConfiguration(err)
 		return err
 	}
-	defer func() { unit.checkEnd(err, config.DataDir) }()
 	if err := d.Start(c.Context); err != nil {
 		if c.Err() != nil {
 			config.Logger.Info("stopped before it was ready")
