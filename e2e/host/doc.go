@@ -2,6 +2,6 @@
 // machine is a host of package lab, so it reaches only the lab's other hosts and its clients. It needs root, an amd64
 // processor, and Debian's mmdebstrap, iproute2, nftables and openssh-client.
 //
-// The script image builds and caches the disks. Package builds the Debian package. The tests of this package are
+// The script image builds and caches the disks. BuildPackage builds the Debian package. The tests of this package are
 // `make test-host`, and the program in the folder guest boots machines for trials by hand.
 package host
