@@ -33,7 +33,7 @@ func TestPlatforms(t *testing.T) {
 			}
 			a, err := r.driver.Resolve(t.Context(), sdk.Artifact{Source: source})
 			if err != nil || a.Digest != digest {
-				t.Errorf("Resolve gives %q, %v; want the digest for all platforms, %s", a.Digest, err, digest)
+				t.Fatalf("Resolve gives %q, %v; want the digest for all platforms, %s", a.Digest, err, digest)
 			}
 			r.pinned = a
 			r.create(r.spec(waits))
