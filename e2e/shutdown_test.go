@@ -59,7 +59,7 @@ func deployTiers(t *testing.T, n *node.Node, dir, bake string) *tiers {
 			t.Fatalf("%v\n%s", err, out)
 		}
 	}
-	awaitHealthy(t, n, 2, "db", "front")
+	awaitTiers(t, n)
 	s.want(t, "db starts", "front starts")
 	return s
 }
@@ -80,13 +80,14 @@ func (s *tiers) want(t *testing.T, lines ...string) {
 	}
 }
 
-// awaitHealthy waits until some services have count instances together, all healthy.
-func awaitHealthy(t *testing.T, n *node.Node, count int, services ...string) {
+// awaitTiers waits until front and db each have one instance, which is healthy.
+func awaitTiers(t *testing.T, n *node.Node) {
 	t.Helper()
-	failOn(t, waittest.Poll(t.Context(), patience, fmt.Sprintf("%d healthy instances", count), waittest.Check(func() bool {
+	services := []string{"db", "front"}
+	failOn(t, waittest.Poll(t.Context(), patience, "front and db to be healthy", waittest.Check(func() bool {
 		page, err := n.API.Instances(t.Context(), client.List{})
 		found := slices.DeleteFunc(page.Items, func(v core.InstanceView) bool { return !slices.Contains(services, v.Instance.Service) })
-		return err == nil && len(found) == count && !slices.ContainsFunc(found, func(v core.InstanceView) bool {
+		return err == nil && len(found) == len(services) && !slices.ContainsFunc(found, func(v core.InstanceView) bool {
 			return v.Status == nil || !v.Status.Healthy || v.Status.Shutdown
 		})
 	})))
@@ -173,7 +174,7 @@ func TestShutdownOfSingleNode(t *testing.T) {
 				failOn(t, c.node.Stop(t.Context()))
 			}
 			failOn(t, c.node.Start(t.Context()))
-			awaitHealthy(t, c.node, 2, "db", "front")
+			awaitTiers(t, c.node)
 			s.want(t, "db has its data", "db starts", "front starts")
 			c.await("the bake to begin again", func() bool {
 				r := front()
@@ -182,7 +183,7 @@ func TestShutdownOfSingleNode(t *testing.T) {
 			wantNoFailure(t, c.node)
 
 			failOn(t, c.node.Restart(t.Context())) // I9
-			awaitHealthy(t, c.node, 2, "db", "front")
+			awaitTiers(t, c.node)
 			s.want(t)
 		})
 	}
@@ -257,10 +258,96 @@ func TestShutdownOfAllNodes(t *testing.T) {
 			if now := tr.settled(t, 0, 2); on(now, "n1") {
 				t.Errorf("an instance is on n1, which is drained: %v", now)
 			}
-			awaitHealthy(t, tr.Nodes[0], 2, "db", "front")
+			awaitTiers(t, tr.Nodes[0])
 			s.want(t, "db has its data", "db starts", "front starts")
 			wantNoFailure(t, tr.Nodes[0])
 			tr.onceEach(t)
 		})
 	}
+}
+
+// A member of this version shuts down under a leader of the last release. Its instances move first, and no request fails.
+func TestShutdownUnderAnOlderLeader(t *testing.T) {
+	soak.Only(t, soak.Upgrade) // building the previous release takes minutes
+	t.Parallel()
+	tr := newTrioOf(t, releasedBinaries(t))
+	leader, err := tr.Leader(tr.ctx)
+	failOn(t, err)
+	at := (leader + 1) % 3
+	n := tr.Nodes[at]
+	n.Use(built.bin)
+	failOn(t, n.Restart(tr.ctx))
+	if now := tr.settled(t, leader, 3); !on(now, tr.Names[at]) {
+		t.Fatalf("nothing is on %s: %v", tr.Names[at], now)
+	}
+	shoppers := startCustomers(tr.dial, slices.Delete(slices.Clone(tr.addresses), at, at+1))
+	if out := shutDown(t, n); !strings.Contains(out, "stopped 0 instances") {
+		t.Error("not all instances have moved")
+	}
+	failOn(t, n.Restart(tr.ctx))
+	tr.must(t, leader, "service", "scale", "hello", "4")
+	if now := tr.settled(t, leader, 4); !on(now, tr.Names[at]) {
+		t.Errorf("nothing is on %s, which has returned: %v", tr.Names[at], now)
+	}
+	shoppers.leave(t)
+}
+
+// The cluster is restored and decides nothing. Its instances still stop in order, and return after the approval.
+func TestShutdownBeforeARecoveryIsApproved(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	c := newCluster(t)
+	s := deployTiers(t, c.node, c.dir, "0s")
+	file := filepath.Join(c.dir, "snapshot")
+	c.must("snapshot", "save", file)
+	c.must("snapshot", "restore", file, "-yes")
+	c.await("the recovery", func() bool {
+		_, err := c.node.API.Recovery(t.Context())
+		return err == nil
+	})
+	shutDown(t, c.node)
+	s.want(t, "front stops", "db stops")
+	failOn(t, c.node.Restart(t.Context()))
+	c.await("the approval", func() bool {
+		code, _ := c.instar("recovery", "approve", "-yes")
+		return code == 0
+	})
+	awaitTiers(t, c.node)
+	s.want(t, "db has its data", "db starts", "front starts")
+	wantNoFailure(t, c.node)
+}
+
+// A migration ends before the database stops, and its rollout succeeds after the return.
+func TestShutdownWaitsForAMigration(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	c := newCluster(t)
+	s := deployTiers(t, c.node, c.dir, "0s")
+	file := filepath.Join(c.dir, "app.hcl")
+	failOn(t, os.WriteFile(file, fmt.Appendf(nil, `service "app" {
+  artifact { source = %q }
+  compute "process" { command = ["./hello", "127.0.0.1:${port.http}"] }
+  port "http" {}
+  health "tcp" { healthy_for = "200ms" }
+  task "migrate" {
+    when    = "before_start"
+    command = ["/bin/sh", "-c", "echo migrating >>%[2]s; sleep 3; echo migrated >>%[2]s"]
+  }
+  rollout { bake = "0s" }
+}`, built.hello, s.journal), 0o600))
+	c.must("apply", "-yes", "-detach", file)
+	c.await("the migration", func() bool {
+		info, err := os.Stat(s.journal)
+		return err == nil && info.Size() > 0
+	})
+	shutDown(t, c.node)
+	s.want(t, "migrating", "migrated", "front stops", "db stops")
+	failOn(t, c.node.Restart(t.Context()))
+	c.await("the end of the rollout", func() bool {
+		r, err := c.node.API.Rollout(t.Context(), core.RolloutID("app", 1))
+		return err == nil && r.Rollout.Phase.Good()
+	})
+	awaitTiers(t, c.node)
+	s.want(t, "db has its data", "db starts", "front starts")
+	wantNoFailure(t, c.node)
 }

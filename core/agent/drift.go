@@ -52,6 +52,9 @@ func (w *worker) updateDrift(seen *sdk.Instance, version string, now time.Time) 
 	if !running || w.inst.Desired != core.DesiredRun || w.inst.Run != "" { // a task always ends with the revision that it started with
 		return report.Observation{}, false
 	}
+	if w.agent.hasOlderLeader() && !w.target.shared {
+		return report.Observation{}, false // the drift that urgeOlderLeader has reported must stay
+	}
 	drift := driftOf(s, seen, version, now)
 	foreign := seen.Drift == nil && s.Fingerprint != "" && s.FingerprintBy != version
 	if sameDrift(s.Drift, drift) && !foreign {

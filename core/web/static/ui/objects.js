@@ -33,10 +33,12 @@ export function instanceState({ instance, status }) {
   return status?.verified ? 'unhealthy' : 'starting';
 }
 
-/** Returns the state of a NodeView in one word. */
-export function nodeState({ member, status }) {
+/** Returns the state of a NodeView in a word or two. */
+export function nodeState({ member, node, status }) {
   if (member && member.state !== 'active') return member.state;
+  if (status?.planned) return 'shut down';
   const state = status?.state ?? 'ready';
+  if (state === 'ready' && node?.shutdown) return 'shutting down';
   return state === 'ready' && member?.drain ? 'draining' : state;
 }
 

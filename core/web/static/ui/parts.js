@@ -11,7 +11,7 @@ import { icon } from './icons.js';
 const STATES = {
   good: ['healthy', 'ready', 'succeeded', 'applied', 'pass', 'added', 'created', 'create'],
   info: ['provisioning', 'verifying', 'canary', 'switching', 'baking', 'rolling_out', 'starting', 'decision', 'changed', 'return', 'scale', 'update'],
-  warn: ['warning', 'warn', 'approving', 'paused', 'draining', 'degraded', 'unreachable', 'inconclusive', 'rolling_back', 'medium'],
+  warn: ['warning', 'warn', 'approving', 'paused', 'draining', 'shutting down', 'shut down', 'degraded', 'unreachable', 'inconclusive', 'rolling_back', 'medium'],
   bad: ['critical', 'high', 'deny', 'refused', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'not serving', 'down', 'lost', 'removed', 'deleted'],
 };
 
