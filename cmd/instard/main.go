@@ -63,7 +63,7 @@ func runOnce(c *cli.Context, config daemon.Config) error {
 	if err := d.Start(c.Context); err != nil {
 		if c.Err() != nil {
 			config.Logger.Info("stopped before it was ready")
-			return nil //nolint:nilerr // it was stopped
+			return nil
 		}
 		return err
 	}

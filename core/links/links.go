@@ -29,8 +29,11 @@ const (
 	// loopback is the host of links for instances that share the node's loopback interface. Outgoing connections never use it, so they do not
 	// take the port of a link while its data plane starts again. Relays use another one.
 	loopback = "127.76.0.1"
-	// firstPort and ports are the range of links. It is below the one from which systems choose the ports of outgoing connections.
-	firstPort, ports = 20000, 12000
+	// FirstPort begins the range in which links listen. It is below the one from which systems choose the ports of outgoing connections.
+	FirstPort = 20000
+	// LastPort ends that range.
+	LastPort = 31999
+	ports    = LastPort - FirstPort + 1
 	// lookEvery is how often the addresses of the node's compute targets are looked at.
 	lookEvery = 2 * time.Second
 	// retryEvery is how often a target that is not healthy is asked to confirm its access.
@@ -301,10 +304,10 @@ func (l *Links) freePort(at *listeners, name string, after int) int {
 	}
 	first := int(crc32.ChecksumIEEE([]byte(l.cfg.Node+"/"+name)) % ports)
 	for i := range ports {
-		port := firstPort + (first+i)%ports
+		port := FirstPort + (first+i)%ports
 		if !taken[port] && tryListen(host, port) == nil {
 			return port
 		}
 	}
-	return firstPort + first // all are taken, and the data plane says so
+	return FirstPort + first // all are taken, and the data plane says so
 }
