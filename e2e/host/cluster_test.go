@@ -1,11 +1,13 @@
 package host_test
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"testing"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -23,32 +25,48 @@ func TestLeaderPowersOff(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
 	servers := newServers(t, host.Debian13, 3)
-	leader, other := servers[0], servers[1]
 	formCluster(servers)
+	i := slices.IndexFunc(servers, func(s *server) bool { return s.status().Leader == s.Name() })
+	if i < 0 {
+		t.Fatal("the cluster has no leader")
+	}
+	leader, other := servers[i], servers[(i+1)%len(servers)]
 	failOn(t, other.Copy(other.patiently(), other.clerk, "/opt/clerk/clerk"))
 	failOn(t, other.Copy(other.patiently(), "testdata/spread.hcl", "/root/spread.hcl"))
 	other.run("instar apply -yes spread.hcl")
 	counts := map[string]int{"web": 3}
 	other.awaitServing(counts)
-	other.expect("the leader runs an instance", `instar instance list | grep -w `+leader.Name())
+	leader.expect("the leader runs an instance", `pgrep -x clerk`)
 
 	load, first := other.startWritersAt("/health"), len(other.records())
 	leader.powerOff()
-	status, err := other.api.Status(other.patiently())
-	failOn(t, err)
-	if !slices.Contains([]string{"n2", "n3"}, status.Leader) || status.Services[0].Healthy < 3 {
+	status := other.status()
+	if status.Leader == "" || status.Leader == leader.Name() || status.Services[0].Healthy < 3 {
 		t.Errorf("after the poweroff, the leader is %q and %d of 3 instances are healthy", status.Leader, status.Services[0].Healthy)
 	}
 	leader.boot(false)
-	leader.awaitScript("the node to return", `instar status`)
-	other.run("instar scale web 5")
+	other.await("the node to return", func() error {
+		view, err := other.api.NodeView(other.patiently(), leader.Name())
+		if err == nil && view.Status != nil && view.Status.State != core.NodeReady {
+			return errors.New(view.Status.Text())
+		}
+		return err
+	})
+	other.run("instar service scale web 5")
 	other.awaitServing(map[string]int{"web": 5})
-	other.expect("the node gets instances again", `instar instance list | grep -w `+leader.Name()+` | grep -w running`)
+	leader.expect("the node gets instances again", `pgrep -x clerk`)
 	load.expectNoFailure()
 	other.expectNoFailures(first)
 }
 
-// formCluster installs the package on all machines. The first one becomes the leader.
+func (s *server) status() core.Status {
+	s.t.Helper()
+	status, err := s.api.Status(s.patiently())
+	failOn(s.t, err)
+	return status
+}
+
+// formCluster installs the package on all machines, and waits until all of them vote.
 func formCluster(servers []*server) {
 	for i, s := range servers {
 		s.boot(false)

@@ -20,7 +20,8 @@ const (
 	memoryMax = "1610612736"
 	// listProcesses prints the ids of the processes of all instances, and listDrivers those of the drivers.
 	listProcesses = `pgrep -x 'clerk|sleep'; head -n 1 ` + database + `/pg/postmaster.pid`
-	listDrivers   = `pgrep '^instar-(comp|traf)'`
+	listDrivers   = `cat /var/lib/instar/drivers/targets/*/process.json | tr -d ' \n' | grep -o '"current":{[^}]*' |
+		grep -o '"pid":[0-9]*' | cut -d : -f 2 | grep .`
 )
 
 // office has the number of instances of each service in testdata/office.hcl.
@@ -87,10 +88,8 @@ func (s *server) upgrade() {
 	wasLimited := s.isLimited("^sleep") // not with systemd before 254
 	s.install(s.current)
 	s.awaitScript("the new daemon", `instar status -o json | grep -q '"version": *"`+version+`"'`)
-	s.awaitScript("new drivers", `for record in /var/lib/instar/drivers/targets/*/process.json; do
-		pid=$(tr -d ' \n' <"$record" | grep -o '"current":{[^}]*' | grep -o '"pid":[0-9]*' | cut -d : -f 2)
-		case $(readlink /proc/$pid/exe) in '' | *deleted*) echo "$record"; exit 1 ;; esac
-	done`)
+	s.awaitScript("new drivers", `pids=$(`+listDrivers+`)
+		for pid in $pids; do case $(readlink /proc/$pid/exe) in '' | *deleted*) echo "$pid is old"; exit 1 ;; esac; done`)
 	s.restart()
 	if wasLimited && !s.isLimited("^sleep") {
 		s.t.Error("MemoryMax= of instard.service has lost its effect on an instance")
