@@ -39,11 +39,10 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	// The kernel takes over the address of the lab's host.
 	const bridge = `ip address flush eth0 && ip tuntap add tap0 mode tap && ip link add br0 type bridge &&
 		ip link set eth0 master br0 && ip link set tap0 master br0 up && ip link set br0 up`
-	if _, err := run(ctx, l.Wrap(number, []string{"sh", "-c", bridge})...); err != nil {
+	if err := run(ctx, l.Wrap(number, []string{"sh", "-c", bridge})...); err != nil {
 		return nil, err
 	}
-	_, err := run(ctx, "mkfs.ext4", "-q", m.file("data.img"), "1G")
-	return m, err
+	return m, run(ctx, "mkfs.ext4", "-q", m.file("data.img"), "1G")
 }
 
 // Name is the host name.
@@ -162,11 +161,11 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 	}
 }
 
-// run runs a command on this machine, and returns its output and its errors.
-func run(ctx context.Context, args ...string) (string, error) {
+// run runs a command on this machine. An error has its output.
+func run(ctx context.Context, args ...string) error {
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
 	if err != nil {
-		return string(out), fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, out)
+		return fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, out)
 	}
-	return string(out), nil
+	return nil
 }

@@ -37,8 +37,7 @@ func BuildPackage(ctx context.Context, source, version, deb string) error {
 	if err := description.write(source, tree, version); err != nil {
 		return err
 	}
-	_, err = run(ctx, "dpkg-deb", "--build", "--root-owner-group", "-Znone", tree, deb)
-	return err
+	return run(ctx, "dpkg-deb", "--build", "--root-owner-group", "-Znone", tree, deb)
 }
 
 // ReleasedPackage returns the file with the package of an earlier commit. It is built once for each machine.
@@ -61,10 +60,10 @@ func ReleasedPackage(ctx context.Context, repository, commit string) (string, er
 	}
 	defer func() { _ = os.RemoveAll(source) }() // a temporary folder
 	archive, fresh := filepath.Join(source, "source.tar"), filepath.Join(source, "instar.deb")
-	if _, err := run(ctx, "git", "-C", repository, "archive", "-o", archive, commit); err != nil {
+	if err := run(ctx, "git", "-C", repository, "archive", "-o", archive, commit); err != nil {
 		return "", fmt.Errorf("a release is built from the history of a whole clone (git fetch --unshallow): %w", err)
 	}
-	if _, err := run(ctx, "tar", "-xf", archive, "-C", source); err != nil {
+	if err := run(ctx, "tar", "-xf", archive, "-C", source); err != nil {
 		return "", err
 	}
 	if err := BuildPackage(ctx, source, "0.0.0+"+commit, fresh); err != nil {

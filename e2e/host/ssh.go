@@ -41,7 +41,7 @@ func (m *Machine) connect(ctx context.Context) error {
 }
 
 func (m *Machine) disconnect(ctx context.Context) {
-	_, _ = run(ctx, m.SSH("-O", "exit")...) // fails if the machine has closed the connection
+	_ = run(ctx, m.SSH("-O", "exit")...) // fails if the machine has closed the connection
 }
 
 // Run runs a shell script as root until its first failure. It returns the output and the errors without outer spaces.
@@ -85,6 +85,5 @@ func (m *Machine) pipe(ctx context.Context, script string, input io.Reader) (str
 func (m *Machine) Forward(ctx context.Context, socket string) (string, error) {
 	local := m.file(path.Base(socket))
 	_ = os.Remove(local) // of an earlier boot
-	_, err := run(ctx, m.SSH("-O", "forward", "-L", local+":"+socket)...)
-	return local, err
+	return local, run(ctx, m.SSH("-O", "forward", "-L", local+":"+socket)...)
 }
