@@ -21,6 +21,7 @@ traffic "proxy" "local" {}
 
 // TestLeaderPowersOff powers off the leader of three machines while clients call another one. The others take over its
 // leadership and its instances first, and no request fails. After its boot it is a member that gets instances again.
+// Then it leaves the cluster.
 func TestLeaderPowersOff(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
@@ -55,8 +56,18 @@ func TestLeaderPowersOff(t *testing.T) {
 	other.run("instar service scale web 5")
 	other.awaitServing(map[string]int{"web": 5})
 	leader.expect("the node gets instances again", `pgrep -x clerk`)
+	leader.leave()
+	other.awaitServing(map[string]int{"web": 5})
 	load.expectNoFailure()
 	other.expectNoFailures(first)
+}
+
+// leave removes the node from its cluster. Its exit status tells systemd not to start it again.
+func (s *server) leave() {
+	s.run(`instar cluster leave -drain`)
+	s.awaitScript("instard to stay stopped", `systemctl show -p ActiveState instard | grep =inactive`)
+	s.expect("instard has ended once, as a node that has left", `systemctl show -p ExecMainStatus instard | grep =79
+		systemctl show -p NRestarts instard | grep =0`)
 }
 
 func (s *server) status() core.Status {

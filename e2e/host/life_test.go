@@ -175,7 +175,9 @@ func (s *server) expectLastRows(rows []string, isOrdered bool) {
 func (s *server) administer() {
 	s.expect("a member of the group instar is an administrator", `useradd -G instar ada; runuser -u ada -- instar instance list | grep web-`)
 	s.expect("other users are refused", `useradd bob; if runuser -u bob -- instar instance list; then exit 1; fi`)
-	s.expect("instard check finds nothing in the way", `instard check`)
+	s.expect("instard check finds nothing in the way", `instard check >found || { cat found; exit 1; }; cat found
+		for check in cgroups systemd docker; do grep -q "^ok  *$check " found; done
+		if grep -E '^(warning|unchecked) +(cgroups|systemd|docker) ' found; then exit 1; fi`)
 	s.expect("the warning about the drop-in has its priority", `journalctl -u instard -p warning..warning | grep MemoryMax`)
 	s.expectNone(`journalctl -u instard -p warning`, "[INFO]", "is ready")
 }
