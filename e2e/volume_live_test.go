@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -101,7 +102,12 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
 	c.loseMachine()
 	c.restore(files[0], "-rebuild")
 	c.await("the recovery is approved", func() bool { view, ok := c.recovery(); return !ok || !view.Approved.IsZero() })
+	c.await("the restored schedule, which is due, fails without the data", func() bool {
+		page, err := c.node.API.Schedules(t.Context(), client.List{})
+		return err == nil && len(page.Items) == 1 && page.Items[0].Failing != nil
+	})
 	page, err := c.node.API.VolumeSnapshots(t.Context(), client.List{})
+	page.Items = slices.DeleteFunc(page.Items, func(s core.VolumeSnapshot) bool { return s.State != core.VolumeSaved })
 	if err != nil || len(page.Items) != 1 {
 		t.Fatalf("the restored cluster has the snapshots %+v, %v", page.Items, err)
 	}
