@@ -141,6 +141,11 @@ func TestShutdownOfSingleNode(t *testing.T) {
 			failOn(t, n.Stop(t.Context()))
 			shutDown(t, n)
 		},
+		"the configuration is half edited": func(t *testing.T, n *node.Node) {
+			file := filepath.Join(t.TempDir(), "instard.hcl")
+			failOn(t, os.WriteFile(file, fmt.Appendf(nil, "data_dir = %q\nlog {\n  level = \"debug\n", n.DataDir()), 0o600))
+			execute(t, n.Binary("instard"), "shutdown", "-config", file)
+		},
 		"the daemon hangs": func(t *testing.T, n *node.Node) {
 			failOn(t, n.Pause())
 			shutDown(t, n, "-timeout", "20s")

@@ -61,7 +61,7 @@ func runOnce(c *cli.Context, config daemon.Config) error {
 		return err
 	}
 	if err := d.Start(c.Context); err != nil {
-		if c.Err() != nil {
+		if errors.Is(c.Err(), context.Canceled) {
 			config.Logger.Info("stopped before it was ready")
 			return nil
 		}

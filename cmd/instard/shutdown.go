@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/shutdown"
 )
 
@@ -27,13 +28,18 @@ func shutDown(c *cli.Context) error {
 	if c.Args().Present() || c.Duration("timeout") <= 0 {
 		return usagef("expected no arguments, and a -timeout above 0s")
 	}
-	dir, err := dataDirOf(c)
-	if err != nil {
-		return err
-	}
 	logger, err := newLogger("warn", false, os.Stderr)
 	if err != nil {
 		return err
+	}
+	dir, err := dataDirOf(c)
+	if err != nil {
+		// The daemon may run with the file as it was before an edit, and its databases still need their stop.
+		dir = nodeconfig.FindDataDir(c.String("config"))
+		if dir == "" {
+			return err
+		}
+		logger.Warn("the configuration has errors, so instard will not start again; `instard validate` shows them")
 	}
 	command := shutdown.Command{
 		DataDir: dir, Timeout: c.Duration("timeout"), Logger: logger,

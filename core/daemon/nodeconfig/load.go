@@ -50,6 +50,23 @@ func Load(path string) (*Config, error) {
 	return c, nil
 }
 
+// FindDataDir returns data_dir of a configuration that may have errors elsewhere; empty: it cannot be read.
+func FindDataDir(path string) string {
+	names, _ := filesOf(path) // Load reports the errors
+	for _, name := range names {
+		src, _ := readFile(name)
+		file, _ := spec.Parse(src, name) // what stands before a syntax error is kept
+		var found struct {
+			DataDir string   `hcl:"data_dir,optional"`
+			Others  hcl.Body `hcl:",remain"`
+		}
+		if diags := gohcl.DecodeBody(file.Body, &hcl.EvalContext{}, &found); !diags.HasErrors() && found.DataDir != "" {
+			return found.DataDir
+		}
+	}
+	return ""
+}
+
 func filesOf(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -181,34 +198,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	}
 	c.ACME = acmeOf(&r)
 	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r))
-	if r.Member != nil {
-		m := r.Member
-		if m.Name != "" {
-			c.Cluster = m.Name
-		}
-		c.Member = &Member{Listen: m.Listen, Advertise: m.Advertise, Relay: m.Relay, Peers: m.Peers, JoinTokenFile: m.JoinTokenFile}
-		if c.Member.Listen == "" {
-			c.Member.Listen = defaultClusterListen
-		}
-		for _, d := range []struct {
-			name, text string
-			standard   time.Duration
-			into       *time.Duration
-		}{
-			{"dead_after", m.DeadAfter, defaultDeadAfter, &c.Member.DeadAfter},
-			{"node_grace", m.NodeGrace, defaultNodeGrace, &c.Member.NodeGrace},
-		} {
-			var err error
-			if *d.into = d.standard; d.text != "" {
-				*d.into, err = spec.ParseDuration(d.text)
-			}
-			if err != nil || *d.into < 0 {
-				diags = append(diags, problem(body.MissingItemRange(), "Invalid duration",
-					fmt.Sprintf("cluster: %s = %q is not a valid duration: write a number with a unit, as in 30s or 24h.", d.name, d.text)))
-			}
-		}
-	}
-	diags = append(diags, c.decodeMaintenance(body, &r)...)
+	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r))
 	seen := map[string]hcl.Range{}
 	for _, group := range []struct {
 		kind    core.DriverKind
@@ -216,6 +206,40 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	}{{core.DriverCompute, r.Compute}, {core.DriverTraffic, r.Traffic}, {core.DriverMetrics, r.Metrics}} {
 		for i := range group.targets {
 			diags = append(diags, c.add(group.kind, &group.targets[i], seen)...)
+		}
+	}
+	return diags
+}
+
+// decodeMember reads the cluster block.
+func (c *Config) decodeMember(body hcl.Body, r *root) (diags hcl.Diagnostics) {
+	if r.Member == nil {
+		return nil
+	}
+	m := r.Member
+	if m.Name != "" {
+		c.Cluster = m.Name
+	}
+	c.Member = &Member{Listen: m.Listen, Advertise: m.Advertise, Relay: m.Relay, Peers: m.Peers, JoinTokenFile: m.JoinTokenFile}
+	if c.Member.Listen == "" {
+		c.Member.Listen = defaultClusterListen
+	}
+	for _, d := range []struct {
+		name, text string
+		standard   time.Duration
+		into       *time.Duration
+	}{
+		{"dead_after", m.DeadAfter, defaultDeadAfter, &c.Member.DeadAfter},
+		{"node_grace", m.NodeGrace, defaultNodeGrace, &c.Member.NodeGrace},
+	} {
+		var err error
+		*d.into = d.standard
+		if d.text != "" {
+			*d.into, err = spec.ParseDuration(d.text)
+		}
+		if err != nil || *d.into < 0 {
+			diags = append(diags, problem(body.MissingItemRange(), "Invalid duration",
+				fmt.Sprintf("cluster: %s = %q is not a valid duration: write a number with a unit, as in 30s or 24h.", d.name, d.text)))
 		}
 	}
 	return diags
