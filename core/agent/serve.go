@@ -106,7 +106,7 @@ func (w *worker) fail(ctx context.Context, phase core.InstancePhase, f core.Fail
 		return
 	}
 	f.Message, f.Logs = w.withBlockedCalls(ctx, f.Message), w.lastLines(ctx)
-	w.log.Info("instance ended", "phase", phase, "cause", f.Message)
+	w.log.Warn("instance ended", "phase", phase, "cause", f.Message)
 	w.advance(phase, func(s *core.InstanceStatus) {
 		s.Failure, s.Healthy, s.HealthySince = &f, false, time.Time{}
 	})
