@@ -146,6 +146,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer tick.Stop()
 	var overdue <-chan time.Time
 	n.saveOrder()
+	defer n.saveOrder() // with the changes since the last tick
 	for {
 		select {
 		case <-ctx.Done():
