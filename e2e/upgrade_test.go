@@ -27,7 +27,7 @@ import (
 )
 
 // releasedPrograms are the programs of the release that the tests run.
-var releasedPrograms = []string{"instard", "instar", "instar-compute-process", "instar-traffic-proxy"}
+var releasedPrograms = []string{"instard", "instar", "instar-compute-process", "instar-traffic-proxy", "instar-traffic-relay"}
 
 // buildingRelease lets one test build, and the others wait: Go does not share the work of builds that run at once.
 var buildingRelease sync.Mutex
@@ -42,7 +42,7 @@ func releasedBinaries(t *testing.T) string {
 	lastRelease := strings.TrimSpace(string(last))
 	cache, err := os.UserCacheDir()
 	failOn(t, err)
-	bin := filepath.Join(cache, "instar", "released", lastRelease+"-"+runtime.Version())
+	bin := filepath.Join(cache, "instar", "released", lastRelease+"-"+runtime.Version(), strings.Join(releasedPrograms, "+"))
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
