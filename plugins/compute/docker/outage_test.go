@@ -44,6 +44,7 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 	r.answers(first)
 	w, lines := r.watch(), r.followed(spec.ID)
 	w.saw(t, "the instance", func(i sdk.Instance) bool { return i.ID == spec.ID })
+	waittest.Until(t, "the output is followed", func() bool { return len(lines()) > 0 })
 
 	if err := e.Kill(); err != nil {
 		t.Fatal(err)
