@@ -150,9 +150,8 @@ func (c *cluster) loseMachine() {
 		}
 	}
 	c.await("nothing runs", func() bool { return len(c.births.alive()) == 0 })
-	if err := os.RemoveAll(filepath.Join(c.dir, "d")); err != nil {
-		c.Fatal(err)
-	}
+	// The collector of output may still write the last lines of the instances.
+	c.await("the data directory is removed", func() bool { return os.RemoveAll(filepath.Join(c.dir, "d")) == nil })
 }
 
 // volumeSnapshots returns the snapshots of the shop by name. They must not be in progress.
