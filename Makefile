@@ -93,7 +93,7 @@ bench-haproxy: ## the haproxy driver with 10, 100 and 1000 routes: new ones at o
 	$(if $(SHORT),INSTAR_BENCH_ROUTES=10) $(GOBENCH) -bench '^Benchmark(NewRoutes|Change)$$' -benchtime $(if $(SHORT),1x,10x) -timeout 30m ./plugins/traffic/haproxy
 
 bench-metrics: ## what measuring 1,000 instances costs a node, memory for 10,000, and queries over an hour
-	$(GOBENCH) -bench '^Benchmark(Measuring|History|Read)$$' $(if $(SHORT),-benchtime 1x) ./core/measure/...
+	$(GOBENCH) -bench '^Benchmark(Measuring|History|Read)$$' $(if $(SHORT),-benchtime 1x) ./core/decide/measure ./core/observe/measurements/...
 
 bench-policy: ## 1,000 services against 100 policies, beside Open Policy Agent
 	cd e2e/bench/policy/opa && GOWORK=off $(STATIC) -o $(CURDIR)/build/bench-opa .

@@ -16,7 +16,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/driverhost/description"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/plugins/compute/docker"
 	"github.com/instarhq/instar/plugins/compute/process"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/identity/ca"
+	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/e2e/clock"
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/node"

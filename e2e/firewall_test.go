@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/core/hostcheck"
+	"github.com/instarhq/instar/core/node/hostcheck"
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"

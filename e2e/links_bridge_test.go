@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/core/datadir"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/identity/sso/ssotest"
+	"github.com/instarhq/instar/core/platform/identity/sso/ssotest"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
 )

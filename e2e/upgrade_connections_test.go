@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/links"
+	"github.com/instarhq/instar/core/node/links"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/durable"

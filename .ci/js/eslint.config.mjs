@@ -1,4 +1,4 @@
-// The rules for all JavaScript of the repository. `make lint` runs them, and checks the console's types with core/web/tsconfig.json.
+// The rules for all JavaScript of the repository. `make lint` runs them, and checks the console's types with core/server/console/tsconfig.json.
 import js from '@eslint/js';
 import globals from 'globals';
 
@@ -9,6 +9,6 @@ export default [
     linterOptions: { reportUnusedDisableDirectives: 'error' },
     rules: { eqeqeq: ['error', 'smart'], 'no-var': 'error', 'prefer-const': 'error', 'no-eval': 'error', 'no-implied-eval': 'error' },
   },
-  { files: ['core/web/**'], languageOptions: { globals: globals.browser } },
-  { ignores: ['core/web/**'], languageOptions: { globals: globals.node } },
+  { files: ['core/server/console/**'], languageOptions: { globals: globals.browser } },
+  { ignores: ['core/server/console/**'], languageOptions: { globals: globals.node } },
 ];

@@ -13,7 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/instarhq/instar/core/api/apitest"
+	"github.com/instarhq/instar/core/server/servertest"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -30,9 +30,9 @@ func runLine(ctx context.Context, args ...string) answer {
 }
 
 // isolate gives a test an empty folder and home, and an API of its own.
-func isolate(t *testing.T) *apitest.Fixture {
+func isolate(t *testing.T) *servertest.Fixture {
 	t.Helper()
-	f, dir := apitest.New(t), t.TempDir()
+	f, dir := servertest.New(t), t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("HOME", dir)
 	t.Setenv("XDG_CONFIG_HOME", dir)

@@ -10,9 +10,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/api/apitest"
-	"github.com/instarhq/instar/core/scanner"
-	"github.com/instarhq/instar/core/scanner/scannertest"
+	"github.com/instarhq/instar/core/platform/scanner"
+	"github.com/instarhq/instar/core/platform/scanner/scannertest"
+	"github.com/instarhq/instar/core/server/servertest"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			f := apitest.New(t, program)
+			f := servertest.New(t, program)
 			env.Defer(func() { endBackend(env.WorkDir) })
 			env.Values[fixtureKey{}] = f
 			env.Values[testKey{}] = t
@@ -56,8 +56,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-func fixture(ts *testscript.TestScript) *apitest.Fixture {
-	return ts.Value(fixtureKey{}).(*apitest.Fixture)
+func fixture(ts *testscript.TestScript) *servertest.Fixture {
+	return ts.Value(fixtureKey{}).(*servertest.Fixture)
 }
 
 // code CODE instar ARGS… runs a command and checks its exit code.

@@ -17,7 +17,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/core/snapshot/container"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -197,7 +197,7 @@ func (u *ui) printMissing(manifest *core.Manifest) {
 
 // readSnapshot reads the manifest of a snapshot, and with whole verifies all of it.
 func readSnapshot(r io.Reader, trust audit.Trust, whole bool) (core.Manifest, []string, error) {
-	s, err := container.Open(r, trust)
+	s, err := snapshotfile.Open(r, trust)
 	if err != nil {
 		return core.Manifest{}, nil, err
 	}

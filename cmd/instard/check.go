@@ -10,7 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/hostcheck"
+	"github.com/instarhq/instar/core/node/hostcheck"
 )
 
 func checkCommand() *cli.Command {

@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/machine"
-	"github.com/instarhq/instar/core/teardown"
+	"github.com/instarhq/instar/core/feature/patching/machine"
+	"github.com/instarhq/instar/core/node/teardown"
 )
 
 func validate(c *cli.Context) error {

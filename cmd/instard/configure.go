@@ -10,9 +10,9 @@ import (
 
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/leader/certificates"
-	"github.com/instarhq/instar/core/systemd"
-	"github.com/instarhq/instar/core/telemetry"
+	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/observe/telemetry"
+	"github.com/instarhq/instar/core/platform/systemd"
 )
 
 // envSocketGroup is the default of socket_group. The packages set it, so that an older configuration file gets it, too.
@@ -56,7 +56,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	config.Membership = membership(file)
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Maintain = maintenance(file)
-	config.ACME = certificates.Authority(file.ACME) // with -dev there is none
+	config.ACME = acme.Authority(file.ACME) // with -dev there is none
 	if c.Bool("dev") {
 		config.Targets = daemon.DevTargets()
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/internal/build"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/systemd"
+	"github.com/instarhq/instar/core/platform/systemd"
 )
 
 // version is set by the build of a release. Otherwise main takes it from the Go build information.

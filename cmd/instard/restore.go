@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/restore"
+	"github.com/instarhq/instar/core/feature/backup/restore"
 )
 
 func restoreCommand() *cli.Command {

@@ -16,7 +16,7 @@ import (
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/systemd"
+	"github.com/instarhq/instar/core/platform/systemd"
 )
 
 // Exit statuses after which instard.service does not restart the daemon. Only a service with Type=notify gets them: older

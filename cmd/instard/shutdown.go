@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/shutdown"
+	"github.com/instarhq/instar/core/node/shutdown"
 )
 
 func shutdownCommand() *cli.Command {

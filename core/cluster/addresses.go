@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/token"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/identity/token"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 )
 

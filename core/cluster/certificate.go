@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/ca"
-	"github.com/instarhq/instar/core/identity/credentials"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/identity/ca"
+	"github.com/instarhq/instar/core/platform/identity/credentials"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/identity"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/credentials"
-	"github.com/instarhq/instar/core/identity/token"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/identity/credentials"
+	"github.com/instarhq/instar/core/platform/identity/token"
+	"github.com/instarhq/instar/core/platform/mesh"
 )
 
 // joinRequest is the request of a machine that wants to become a member.

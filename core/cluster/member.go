@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/credentials"
+	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/core/state"
 )
 

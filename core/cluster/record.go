@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/keyfile"
+	"github.com/instarhq/instar/core/platform/identity/keyfile"
 )
 
 // The files of membership in a node's data directory:

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 

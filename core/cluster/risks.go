@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/steady"
+	"github.com/instarhq/instar/core/platform/clock"
 )
 
 const (
@@ -150,7 +150,7 @@ func clockRisks(s *core.ClusterStatus, add addRisk) {
 		median := replicas[(len(replicas)-1)/2]
 		if offset := r.Clock.Sub(median.Clock); offset.Abs() > riskyOffset {
 			add(core.SeverityWarning, r.Node, "synchronize the clocks, for example with systemd-timesyncd or chrony",
-				"the clock of %s is %s that of %s", r.Node, steady.DescribeOffset(offset), median.Node)
+				"the clock of %s is %s that of %s", r.Node, clock.DescribeOffset(offset), median.Node)
 		}
 	}
 }

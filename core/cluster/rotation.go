@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/ca"
+	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/state"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/identity/credentials"
+	"github.com/instarhq/instar/core/platform/identity/credentials"
 )
 
 // route is an operation of the OpenAPI document.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/instarhq/instar/core/agent"
-	"github.com/instarhq/instar/core/datadir"
+	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/state"
 )
 

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/instarhq/instar/core/advisories"
-	"github.com/instarhq/instar/core/artifacts"
-	"github.com/instarhq/instar/core/bills"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/scanner"
+	"github.com/instarhq/instar/core/feature/patching/advisories"
+	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/scanner"
 )
 
 // unpackDir is the directory for unpacking artifacts during scans.
@@ -25,7 +25,7 @@ func (d *Daemon) startBills(context.Context) error {
 	d.advisories = advisories.New(advisories.Config{
 		State: d.state, Documents: d.artifacts, Scanner: d.scanner, Dir: d.dir.File(datadir.Advisories), Now: d.clock.Now, Logger: d.log,
 	})
-	d.bills = bills.NewMaker(bills.Config{
+	d.bills = sbom.NewMaker(sbom.Config{
 		Node: d.cfg.Node, State: d.state, Artifacts: d.artifacts, Scanner: d.scanner, Scratch: scratch, Now: d.clock.Now, Logger: d.log,
 	})
 	d.background("documents", d.artifacts.KeepDocuments)
@@ -35,13 +35,13 @@ func (d *Daemon) startBills(context.Context) error {
 
 // inventory imports bills and advisories for the API.
 type inventory struct {
-	*bills.Importer
+	*sbom.Importer
 	*advisories.Library
 	*artifacts.Exchange
 }
 
 func (d *Daemon) inventory() inventory {
 	return inventory{
-		&bills.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now}, d.advisories, d.artifacts,
+		&sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now}, d.advisories, d.artifacts,
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/scanner"
-	"github.com/instarhq/instar/core/scanner/scannertest"
-	"github.com/instarhq/instar/core/teardown"
+	"github.com/instarhq/instar/core/node/teardown"
+	"github.com/instarhq/instar/core/platform/scanner"
+	"github.com/instarhq/instar/core/platform/scanner/scannertest"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

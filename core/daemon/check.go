@@ -8,7 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/hostcheck"
+	"github.com/instarhq/instar/core/node/hostcheck"
 )
 
 // Check finds what is missing or in the way on this machine for a configuration. It does not write to the data directory.

@@ -12,7 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/identity/token"
+	"github.com/instarhq/instar/core/platform/identity/token"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
-	"github.com/instarhq/instar/core/leader/certificates"
-	"github.com/instarhq/instar/core/scanner"
-	"github.com/instarhq/instar/core/telemetry"
+	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/observe/telemetry"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/scanner"
 )
 
 // Config is the configuration of a node. Only DataDir is required.
@@ -48,7 +48,7 @@ type Config struct {
 	AwaitsMembership func()
 
 	// ACME is the certificate authority for routes. Without a Directory, there is none.
-	ACME certificates.Authority
+	ACME acme.Authority
 
 	// Scanner is the program that reads the content of artifacts; default: instar-scanner in the directory of this
 	// binary.
@@ -67,7 +67,7 @@ type Membership struct {
 	DeadAfter     time.Duration // for a new cluster; 0: never
 	NodeGrace     time.Duration // for a new cluster; default 30s
 
-	Every, Stable time.Duration // of core/leader/members; 0: the defaults
+	Every, Stable time.Duration // of core/cluster/members; 0: the defaults
 	Heartbeat     time.Duration // of raftstore; 0: the default
 	Level         int           // of core/cluster; 0: core.Level
 }

@@ -5,10 +5,10 @@ import (
 	"net/http"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/api"
-	"github.com/instarhq/instar/core/apiserver"
-	"github.com/instarhq/instar/core/identity/sso"
-	"github.com/instarhq/instar/core/web"
+	"github.com/instarhq/instar/core/platform/identity/sso"
+	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/console"
+	"github.com/instarhq/instar/core/server/listener"
 )
 
 // Console configures the access of people with browsers.
@@ -16,7 +16,7 @@ type Console struct {
 	SSO              *sso.Config // nil: users sign in with tokens only
 	Certificate, Key string      // files for the API address; empty: it has only the certificate of the node
 
-	provider  api.IdentityProvider
+	provider  server.IdentityProvider
 	configFor func(*tls.ClientHelloInfo) (*tls.Config, error)
 }
 
@@ -36,7 +36,7 @@ func (c *Config) completeConsole() (err error) {
 		return core.Errorf(core.CodeInvalid, "api: a node without a cluster does not use TLS").
 			WithHint("add a cluster block, which one node may have as well, and run instar cluster init")
 	}
-	certificate, err := apiserver.LoadBrowserCertificate(c.Console.Certificate, c.Console.Key, c.Logger.Named("http"))
+	certificate, err := listener.LoadBrowserCertificate(c.Console.Certificate, c.Console.Key, c.Logger.Named("http"))
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func withConsole(handler http.Handler) http.Handler {
 		w.Header().Set("X-Accel-Buffering", "no") // nginx would hold back the lines of streams
 		handler.ServeHTTP(w, r)
 	})
-	mux.Handle("GET /console/", web.Handler())
+	mux.Handle("GET /console/", console.Handler())
 	mux.HandleFunc("GET /console", redirectToConsole)
 	mux.HandleFunc("GET /{$}", redirectToConsole)
 	return mux

@@ -11,27 +11,27 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/instarhq/instar/core/advisories"
-	"github.com/instarhq/instar/core/apiserver"
-	"github.com/instarhq/instar/core/artifacts"
-	"github.com/instarhq/instar/core/bills"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/driverhost"
-	"github.com/instarhq/instar/core/leader/sources"
-	"github.com/instarhq/instar/core/leader/streams"
-	"github.com/instarhq/instar/core/links"
-	"github.com/instarhq/instar/core/measure/collect"
-	"github.com/instarhq/instar/core/measure/export"
-	"github.com/instarhq/instar/core/measure/query"
-	"github.com/instarhq/instar/core/mesh"
-	"github.com/instarhq/instar/core/operations"
-	"github.com/instarhq/instar/core/relay"
-	"github.com/instarhq/instar/core/scanner"
-	"github.com/instarhq/instar/core/secrets"
-	"github.com/instarhq/instar/core/shutdown"
+	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/gitsource"
+	"github.com/instarhq/instar/core/feature/patching/advisories"
+	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/node/links"
+	"github.com/instarhq/instar/core/node/relay"
+	"github.com/instarhq/instar/core/node/shutdown"
+	"github.com/instarhq/instar/core/observe/measurements/collect"
+	"github.com/instarhq/instar/core/observe/measurements/export"
+	"github.com/instarhq/instar/core/observe/measurements/query"
+	"github.com/instarhq/instar/core/observe/telemetry"
+	"github.com/instarhq/instar/core/platform/clock"
+	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/mesh"
+	"github.com/instarhq/instar/core/platform/scanner"
+	"github.com/instarhq/instar/core/server/listener"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/steady"
-	"github.com/instarhq/instar/core/telemetry"
 	"github.com/instarhq/instar/raftstore"
 )
 
@@ -40,15 +40,15 @@ type Daemon struct {
 	cfg Config
 	log hclog.Logger
 
-	clock      *steady.Clock // for stored times with a duration
-	wall       *steady.Wall  // for records, certificates and tokens
+	clock      *clock.Clock // for stored times with a duration
+	wall       *clock.Wall  // for records, certificates and tokens
 	dir        *datadir.Dir
 	member     *member // nil: a single node
 	store      *raftstore.Store
 	state      *state.State
 	host       *driverhost.Host
-	operations *operations.Operations
-	gitSources *sources.Controller
+	operations *deploy.Operations
+	gitSources *gitsource.Controller
 	mesh       *mesh.Mesh // nil: no other nodes
 	beats      *beats
 	relay      *relay.Relay // nil: no other nodes
@@ -58,15 +58,15 @@ type Daemon struct {
 	snapshots  *snapshots
 	artifacts  *artifacts.Exchange
 	scanner    *scanner.Scanner
-	bills      *bills.Maker
+	bills      *sbom.Maker
 	advisories *advisories.Library
-	sent       streams.Progress // of the streams of the audit log
+	sent       auditlog.Progress // of the streams of the audit log
 	secrets    *secrets.Service
 	measures   *collect.Collector
 	exporter   *export.Exporter
 	queries    *query.Asker
 	api        swap // the current handler of the API
-	server     *apiserver.Server
+	server     *listener.Server
 	address    net.Addr // of the API over TCP; nil: none
 	telemetry  *telemetry.Telemetry
 	metrics    net.Listener // for Prometheus without credentials; nil: none
@@ -162,10 +162,10 @@ func New(cfg Config) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
-	wall := steady.NewWall()
-	d := &Daemon{cfg: cfg, log: cfg.Logger, clock: steady.New(wall.Now), wall: wall, telemetry: figures}
+	wall := clock.NewWall()
+	d := &Daemon{cfg: cfg, log: cfg.Logger, clock: clock.New(wall.Now), wall: wall, telemetry: figures}
 	d.ctx, d.cancel = context.WithCancelCause(context.Background())
-	d.server = &apiserver.Server{Context: d.ctx, Failed: d.cancel, Logger: d.log}
+	d.server = &listener.Server{Context: d.ctx, Failed: d.cancel, Logger: d.log}
 	return d, nil
 }
 

@@ -1,7 +1,7 @@
 package daemon
 
 import (
-	"github.com/instarhq/instar/core/departure"
+	"github.com/instarhq/instar/core/node/departure"
 	"github.com/instarhq/instar/core/state"
 )
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/driverhost"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // firstAttempt is the time for which the start waits for the descriptions of drivers, and then for the targets. Slower

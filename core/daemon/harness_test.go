@@ -20,7 +20,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/teardown"
+	"github.com/instarhq/instar/core/node/teardown"
 	e2enode "github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )

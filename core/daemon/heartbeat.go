@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/instarhq/instar/core/agent"
-	"github.com/instarhq/instar/core/heartbeat"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/platform/heartbeat"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
 )
 

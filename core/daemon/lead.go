@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/api"
-	"github.com/instarhq/instar/core/artifacts"
-	"github.com/instarhq/instar/core/leader"
-	"github.com/instarhq/instar/core/leader/certificates"
-	"github.com/instarhq/instar/core/leader/members"
-	"github.com/instarhq/instar/core/leader/sources"
-	"github.com/instarhq/instar/core/operations"
-	"github.com/instarhq/instar/core/planning"
+	"github.com/instarhq/instar/core/cluster/members"
+	"github.com/instarhq/instar/core/daemon/leader"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/gitsource"
+	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -31,9 +31,9 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 
 // startOperations creates the commands of operators, and the controller of Git sources, which the API and the leader share.
 func (d *Daemon) startOperations(context.Context) error {
-	d.operations = operations.New(operations.Config{State: d.state, Node: d.cfg.Node, Resolver: d.artifacts, Signatures: d.artifacts, History: d.store, Secrets: d.secrets, Now: d.clock.Now})
-	d.gitSources = sources.New(sources.Config{
-		State: d.state, Verbs: d.operations, Secrets: d.secrets, Authorize: api.Authorizer(d.state, d.cfg.DataDir),
+	d.operations = deploy.New(deploy.Config{State: d.state, Node: d.cfg.Node, Resolver: d.artifacts, Signatures: d.artifacts, History: d.store, Secrets: d.secrets, Now: d.clock.Now})
+	d.gitSources = gitsource.New(gitsource.Config{
+		State: d.state, Verbs: d.operations, Secrets: d.secrets, Authorize: server.Authorizer(d.state, d.cfg.DataDir),
 		Cluster: d.store.ClusterName, Now: d.clock.Now, Logger: d.log,
 	})
 	return nil
@@ -43,7 +43,7 @@ func (d *Daemon) startOperations(context.Context) error {
 func (d *Daemon) startLeader(context.Context) error {
 	config := leader.Config{
 		Elector: d.store, State: d.state, Current: d.prepareLead, Liveness: d.beats.tracker, Scaling: d.scaling(), Analyses: d.analyses(), Streams: d.streams(), Patches: d.operations, Advisories: d.advisories,
-		Certificates: &certificates.Config{State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log},
+		Certificates: &acme.Config{State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log},
 		Repository:   d.snapshots.Repository, Volumes: d.operations, Sources: d.gitSources, Cluster: d.store.ClusterName(), Now: d.clock.Now, Logger: d.log,
 	}
 	if m := d.cfg.Membership; m != nil {
@@ -63,5 +63,5 @@ func (d *Daemon) waiting(view *state.View, service string) string {
 
 // drained describes the progress of draining a node.
 func (d *Daemon) drained(view *state.View, node string) (core.DrainView, error) {
-	return operations.Drained(view, node, d.clock.Now())
+	return deploy.Drained(view, node, d.clock.Now())
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/links"
+	"github.com/instarhq/instar/core/node/links"
+	"github.com/instarhq/instar/core/platform/datadir"
 )
 
 // linkSettings is the configuration of a data plane for links.

@@ -8,11 +8,11 @@ import (
 
 	"golang.org/x/mod/sumdb/note"
 
-	"github.com/instarhq/instar/core/api"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/leader/analyses"
-	"github.com/instarhq/instar/core/leader/scaling"
-	"github.com/instarhq/instar/core/output"
+	"github.com/instarhq/instar/core/deploy/analyses"
+	"github.com/instarhq/instar/core/feature/scaling"
+	"github.com/instarhq/instar/core/node/output"
+	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/server"
 )
 
 func (d *Daemon) startAPI(ctx context.Context) error {
@@ -46,9 +46,9 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 	config.SignClient = d.member.cluster.SignClient
 	config.Forward = forwarding.LeaderOnly
 	config.Observer = nil // each request is counted at the node that received it from the client
-	d.peers().Serve(api.New(config))
+	d.peers().Serve(server.New(config))
 	config.Forward, config.Observer = forwarding.Handler, d.telemetry
-	handler := withConsole(api.New(config))
+	handler := withConsole(server.New(config))
 	secure := d.member.credentials.API("h2", "http/1.1")
 	secure.GetConfigForClient = d.cfg.Console.configFor
 	if err := d.startTCP(ctx, handler, secure); err != nil {
@@ -77,19 +77,19 @@ func (d *Daemon) handler() (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withConsole(api.New(config)), nil
+	return withConsole(server.New(config)), nil
 }
 
 func (d *Daemon) archive() output.Archive { return output.Archive{Dir: d.dir.File(datadir.Output)} }
 
-func (d *Daemon) apiConfig() (api.Config, error) {
+func (d *Daemon) apiConfig() (server.Config, error) {
 	signer, public, err := d.signer()
 	if err != nil {
-		return api.Config{}, err
+		return server.Config{}, err
 	}
 	explainer := scaling.New(*d.scaling())
 	own := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
-	return api.Config{
+	return server.Config{
 		State: d.state, Store: d.store, Operations: d.operations, Snapshots: d.snapshots, Logs: own, Ended: own, Terminals: own,
 		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // LockDriver accepts the current content of a driver binary for a data directory, and returns its digest. A running

@@ -3,7 +3,7 @@ package daemon
 import (
 	"context"
 
-	"github.com/instarhq/instar/core/machine"
+	"github.com/instarhq/instar/core/feature/patching/machine"
 )
 
 // startMachine reports the packages of the machine, and updates them when a patch requests it.

@@ -9,7 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/scanner"
+	"github.com/instarhq/instar/core/platform/scanner"
 )
 
 // The packages of a machine are compared with advisories like those of services. A new version of a package with the same

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/core/scanner"
+	"github.com/instarhq/instar/core/platform/scanner"
 )
 
 // bin is the directory in which TestMain stores instard, instar, the drivers of -dev and the hello example.
@@ -42,7 +42,7 @@ func build(m *testing.M) int {
 	// With the flags of a release, like other tests, so that packages are compiled only once. The daemon itself runs in
 	// the tests, with the race detector.
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir+string(filepath.Separator),
-		"../../cmd/instard", "../../cmd/instar", "../../cmd/instar-compute-process", "../../cmd/instar-traffic-proxy", "../../examples/hello", "../scanner/scannertest/instar-scanner")
+		"../../cmd/instard", "../../cmd/instar", "../../cmd/instar-compute-process", "../../cmd/instar-traffic-proxy", "../../examples/hello", "../platform/scanner/scannertest/instar-scanner")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)

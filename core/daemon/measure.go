@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/instarhq/instar/core/measure/collect"
-	"github.com/instarhq/instar/core/measure/export"
+	"github.com/instarhq/instar/core/observe/measurements/collect"
+	"github.com/instarhq/instar/core/observe/measurements/export"
 )
 
 // measurementsFile stores the measurements of this node during a restart, so that an upgrade leaves no gap.

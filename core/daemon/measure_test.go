@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/teardown"
+	"github.com/instarhq/instar/core/node/teardown"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

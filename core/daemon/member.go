@@ -13,8 +13,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/identity/credentials"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/identity/credentials"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/raftstore"
 	"github.com/instarhq/instar/raftstore/forward"
 )

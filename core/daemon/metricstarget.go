@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/measure/query"
+	"github.com/instarhq/instar/core/observe/measurements/query"
 )
 
 // metricsDriver stores samples itself, so it needs no configuration.

@@ -12,9 +12,9 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/identity"
-	"github.com/instarhq/instar/core/identity/ca"
-	"github.com/instarhq/instar/core/identity/credentials"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/platform/identity/ca"
+	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/e2e/soak"
 )
 

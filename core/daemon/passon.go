@@ -3,13 +3,13 @@ package daemon
 import (
 	"net/http"
 
-	"github.com/instarhq/instar/core/api"
-	"github.com/instarhq/instar/core/apiserver"
+	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/listener"
 )
 
 // forwarding makes every member answer for the whole cluster.
-func (d *Daemon) forwarding() *api.Forwarding {
-	return &api.Forwarding{
+func (d *Daemon) forwarding() *server.Forwarding {
+	return &server.Forwarding{
 		Node: d.cfg.Node, Leader: d.leader, Send: d.passOn, Current: d.current,
 		Seq: func() uint64 { return d.state.View().Seq() }, Applied: d.state.Wait,
 		Heard: d.beats.client.Acknowledged, Explain: d.member.cluster.ExplainNoLeader,
@@ -26,8 +26,8 @@ func (d *Daemon) leader() string {
 }
 
 // peers returns the other members in the form of the API.
-func (d *Daemon) peers() *apiserver.Peers {
-	return &apiserver.Peers{Mesh: d.member.mesh, State: d.state}
+func (d *Daemon) peers() *listener.Peers {
+	return &listener.Peers{Mesh: d.member.mesh, State: d.state}
 }
 
 // passOn forwards a request to another member, and counts it.

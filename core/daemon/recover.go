@@ -8,7 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/datadir"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/raftstore"
 )
 

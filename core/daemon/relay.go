@@ -9,9 +9,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/driverhost"
-	"github.com/instarhq/instar/core/relay"
+	"github.com/instarhq/instar/core/node/relay"
+	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 )

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/api"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/restore"
-	"github.com/instarhq/instar/core/snapshot"
+	"github.com/instarhq/instar/core/feature/backup/restore"
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/raftstore"
 )
@@ -51,7 +51,7 @@ func (d *Daemon) restoreStaged(ctx context.Context) error {
 }
 
 // Restore implements api.Snapshots: it restores a running cluster from a snapshot.
-func (s *snapshots) Restore(ctx context.Context, meta core.Meta, file io.Reader, options api.RestoreOptions) (core.Receipt, error) {
+func (s *snapshots) Restore(ctx context.Context, meta core.Meta, file io.Reader, options server.RestoreOptions) (core.Receipt, error) {
 	d := s.daemon
 	node, before := d.restored(), d.store.Origin()
 	if !options.AcceptLostSecrets {
@@ -85,7 +85,7 @@ func (d *Daemon) awaitOrigin(origin string) {
 }
 
 // RestoreFrom implements api.Snapshots.
-func (s *snapshots) RestoreFrom(ctx context.Context, meta core.Meta, address string, options api.RestoreOptions) (core.Receipt, error) {
+func (s *snapshots) RestoreFrom(ctx context.Context, meta core.Meta, address string, options server.RestoreOptions) (core.Receipt, error) {
 	file, err := snapshot.OpenFile(ctx, address)
 	if err != nil {
 		return core.Receipt{}, err

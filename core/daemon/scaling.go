@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"github.com/instarhq/instar/core/leader/analyses"
-	"github.com/instarhq/instar/core/leader/scaling"
+	"github.com/instarhq/instar/core/deploy/analyses"
+	"github.com/instarhq/instar/core/feature/scaling"
 )
 
 // scaling provides this node's data for automatic scaling.

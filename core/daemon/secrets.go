@@ -3,7 +3,7 @@ package daemon
 import (
 	"context"
 
-	"github.com/instarhq/instar/core/secrets"
+	"github.com/instarhq/instar/core/cluster/secrets"
 )
 
 // startSecrets starts to keep the keys of secrets, and to give members the values for their instances.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/api"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/identity"
-	"github.com/instarhq/instar/core/restore"
+	"github.com/instarhq/instar/core/feature/backup/restore"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -22,7 +22,7 @@ func (d *Daemon) startSetup(ctx context.Context) (err error) {
 	}
 	choice := &setup{daemon: d, chosen: make(chan *cluster.Record, 1)}
 	d.member.setup = choice
-	d.api.set(api.NewSetup(api.SetupConfig{
+	d.api.set(server.NewSetup(server.SetupConfig{
 		Node: d.cfg.Node, Version: d.cfg.Version, Waiting: d.member.waits, Init: choice.init, Join: choice.join, Restore: choice.restore, Logger: d.log,
 	}))
 	return d.serveSocket(ctx, &d.api)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/instarhq/instar/core/shutdown"
+	"github.com/instarhq/instar/core/node/shutdown"
 )
 
 // ErrNotShutDown ends a daemon whose machine still runs long after a shutdown. The next start takes instances again.

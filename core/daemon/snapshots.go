@@ -12,7 +12,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/snapshot"
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/raftstore"
 )

@@ -1,14 +1,14 @@
 package daemon
 
 import (
-	"github.com/instarhq/instar/core/datadir"
-	"github.com/instarhq/instar/core/leader/streams"
-	"github.com/instarhq/instar/core/telemetry"
+	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/observe/telemetry"
+	"github.com/instarhq/instar/core/platform/datadir"
 )
 
 // streams provides this node's data for the streams of the audit log.
-func (d *Daemon) streams() *streams.Config {
-	return &streams.Config{
+func (d *Daemon) streams() *auditlog.Config {
+	return &auditlog.Config{
 		State: d.state, Log: d.store, Past: d.store, Signers: d.snapshots.Repository.Maker.Signers, Node: d.cfg.Node, Dir: d.dir.File(datadir.Streams),
 		Progress: &d.sent, Now: d.clock.Now, Logger: d.log,
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/diagnostics"
-	"github.com/instarhq/instar/core/identity/ca"
-	"github.com/instarhq/instar/core/telemetry"
+	"github.com/instarhq/instar/core/observe/diagnostics"
+	"github.com/instarhq/instar/core/observe/telemetry"
+	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/raftstore"
 	"github.com/instarhq/instar/raftstore/forward"
 )

@@ -21,7 +21,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon"
-	"github.com/instarhq/instar/core/telemetry"
+	"github.com/instarhq/instar/core/observe/telemetry"
 )
 
 // Prometheus can read a real node, with a token at the API, and without credentials at the metrics address.

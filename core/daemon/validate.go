@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // Validate checks a configuration without a data directory: the values, and the targets' blocks with the schemas of the

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/signature"
+	"github.com/instarhq/instar/core/decide/signature"
 )
 
 // prepareSignatures returns the check that keys of the policy have signed the artifact.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/instarhq/instar/core/wallclock"
+	"github.com/instarhq/instar/core/decide/calendar"
 )
 
 // Window is a period that repeats every week, or occurs once.
@@ -86,7 +86,7 @@ func parseDate(field, text string, zone *time.Location) (time.Time, error) {
 		return t, timeError(field, `%q is not a date with a time (example: "2026-12-19 18:00")`, text)
 	}
 	year, month, day := t.Date()
-	return wallclock.First(time.Date(year, month, day, t.Hour(), t.Minute(), 0, 0, time.UTC), zone), nil
+	return calendar.First(time.Date(year, month, day, t.Hour(), t.Minute(), 0, 0, time.UTC), zone), nil
 }
 
 // Active reports whether the window is open, and when that changes, in local time. The time is zero if the window never

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/measure"
+	"github.com/instarhq/instar/core/decide/measure"
 )
 
 // Each revision of a canary has two instances. The count must be enough for each of them alone.

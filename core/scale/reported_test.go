@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/measure"
+	"github.com/instarhq/instar/core/decide/measure"
 )
 
 // The situations are those that users of other autoscalers have reported.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/measure"
+	"github.com/instarhq/instar/core/decide/measure"
 )
 
 // Population has the measurements of a service's instances. Samples are computed from it.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/measure"
+	"github.com/instarhq/instar/core/decide/measure"
 )
 
 // life is an instance with constant measurements since its creation.

@@ -10,7 +10,7 @@ import (
 	_ "time/tzdata" // zones are known on nodes without a time zone database, too
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/wallclock"
+	"github.com/instarhq/instar/core/decide/calendar"
 )
 
 // Moment is a local time on some days of the week: "Mon-Fri 07:45".
@@ -90,7 +90,7 @@ func (m *Moment) find(at time.Time, zone *time.Location, direction int, is func(
 			continue
 		}
 		year, month, day := noon.Date()
-		if t := wallclock.First(time.Date(year, month, day, m.hour, m.minute, 0, 0, time.UTC), zone); is(t) {
+		if t := calendar.First(time.Date(year, month, day, m.hour, m.minute, 0, 0, time.UTC), zone); is(t) {
 			return t
 		}
 	}

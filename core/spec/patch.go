@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/patch"
+	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/scale"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/signature"
 	"github.com/instarhq/instar/core/policy"
-	"github.com/instarhq/instar/core/signature"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/sso/ssotest"
+	"github.com/instarhq/instar/core/platform/identity/sso/ssotest"
 	"github.com/instarhq/instar/e2e/node"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/core/git/gittest"
+	"github.com/instarhq/instar/core/platform/git/gittest"
 )
 
 const sourceBlock = `source "git" "prod" {

@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/instarhq/instar/core/identity/sso/ssotest"
+	"github.com/instarhq/instar/core/platform/identity/sso/ssotest"
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 )

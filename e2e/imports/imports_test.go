@@ -70,7 +70,7 @@ func TestRulesHoldSomething(t *testing.T) {
 
 // Deterministic packages may use the types of package time, never the clock.
 func TestNoClock(t *testing.T) {
-	for _, folder := range []string{"core", "core/rollout", "core/place", "core/scale", "core/policy", "core/task", "core/wallclock", "core/patch", "raftstore/fsm"} {
+	for _, folder := range []string{"core", "core/decide/rollout", "core/decide/place", "core/scale", "core/policy", "core/decide/calendar", "core/decide/patch", "raftstore/fsm"} {
 		uses, err := ClockUses(filepath.Join("../..", folder))
 		if err != nil {
 			t.Error(err)
@@ -87,10 +87,10 @@ func TestCheckFindsViolations(t *testing.T) {
 		{ImportPath: root + "/core", Imports: []string{"fmt", "example.org/x"}, Deps: []string{"fmt", "example.org/x"}},
 		{ImportPath: root + "/core/state", Deps: []string{root + "/raftstore"}},
 		{ImportPath: root + "/core/daemon", Deps: []string{root + "/raftstore"}},
-		{ImportPath: root + "/core/rollout", Imports: []string{"os"}, Deps: []string{"os", root + "/core"}},
+		{ImportPath: root + "/core/decide/rollout", Imports: []string{"os"}, Deps: []string{"os", root + "/core"}},
 		{ImportPath: root + "/plugins/compute/x", Deps: []string{root + "/core/state"}},
 		{ImportPath: root + "/raftstore/fsm", Imports: []string{"net/http"}},
-		{ImportPath: root + "/cmd/instar", Deps: []string{root + "/core", root + "/core/agent"}},
+		{ImportPath: root + "/cmd/instar", Deps: []string{root + "/core", root + "/core/node/agent"}},
 		{ImportPath: root + "/core/util"},
 		{ImportPath: root + "/corejunk", Deps: []string{"example.org/x"}},
 		{ImportPath: "example.org/x/util", Deps: []string{root + "/core"}},
@@ -99,8 +99,8 @@ func TestCheckFindsViolations(t *testing.T) {
 		{ImportPath: "net/http", Standard: true},
 	}
 	want := []string{
-		"core reaches example.org/x", "core/state reaches raftstore", "core/rollout reaches os",
-		"plugins/compute/x reaches core/state", "raftstore/fsm reaches net/http", "cmd/instar reaches core/agent",
+		"core reaches example.org/x", "core/state reaches raftstore", "core/decide/rollout reaches os",
+		"plugins/compute/x reaches core/state", "raftstore/fsm reaches net/http", "cmd/instar reaches core/node/agent",
 		"core/util: a package",
 	}
 	var got []string

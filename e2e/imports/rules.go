@@ -54,23 +54,23 @@ var Rules = []Rule{
 		Reason: "the daemon puts the parts together; a part that knows it is not one",
 	},
 	{
-		Of:     []string{root + "/core/leader/...", "!" + root + "/core/leader"},
-		Ban:    []string{root + "/core/leader/...", root + "/core/operations/..."},
+		Of:     []string{root + "/core/daemon/leader/...", "!" + root + "/core/daemon/leader"},
+		Ban:    []string{root + "/core/daemon/leader/...", root + "/core/deploy/..."},
 		Reason: "the loops of the leader communicate only through the store; otherwise the next leader would lack their data",
 	},
 	{
-		Of:     []string{root + "/core/leader/...", root + "/core/operations/...", root + "/core/planning/..."},
-		Ban:    []string{root + "/core/agent/...", root + "/core/driverhost/..."},
+		Of:     []string{root + "/core/daemon/leader/...", root + "/core/deploy/...", root + "/core/deploy/planning/..."},
+		Ban:    []string{root + "/core/node/agent/...", root + "/core/platform/driverhost/..."},
 		Reason: "the leader calls no driver: it writes the desired state, and the agent of each node acts",
 	},
 	{
-		Of:     []string{root + "/core/rollout/...", root + "/core/place/..."},
+		Of:     []string{root + "/core/decide/rollout/...", root + "/core/decide/place/..."},
 		Direct: true,
 		Ban:    []string{"net", "net/...", "os", "os/...", "time/tzdata", "math/rand", "math/rand/v2"},
 		Reason: "the planners are pure, so that tables and properties can test every situation",
 	},
 	{
-		Of:     []string{root + "/core/scale/...", root + "/core/policy/...", root + "/core/signature/...", root + "/core/patch/..."},
+		Of:     []string{root + "/core/scale/...", root + "/core/policy/...", root + "/core/decide/signature/...", root + "/core/decide/patch/..."},
 		Direct: true,
 		Ban:    []string{"net", "net/...", "os", "os/...", "math/rand", "math/rand/v2"},
 		Allow:  []string{"net/url"}, // for parsing only
@@ -79,11 +79,11 @@ var Rules = []Rule{
 	{
 		Of:     []string{root + "/core/scale/..."},
 		Ban:    []string{"third-party", "net", "net/http", "os/exec"},
-		Allow:  []string{root + "/core", root + "/core/measure", root + "/core/wallclock"},
+		Allow:  []string{root + "/core", root + "/core/decide/measure", root + "/core/decide/calendar"},
 		Reason: "a pure planner needs the nouns and nothing else",
 	},
 	{
-		Of:     []string{root + "/core/rollout/...", root + "/core/place/..."},
+		Of:     []string{root + "/core/decide/rollout/...", root + "/core/decide/place/..."},
 		Ban:    []string{"third-party", "net", "net/http", "os/exec"},
 		Allow:  []string{root + "/core"},
 		Reason: "a pure planner needs the nouns and nothing else",
@@ -99,12 +99,12 @@ var Rules = []Rule{
 		Ban: []string{root + "/..."},
 		Allow: []string{
 			root + "/core", root + "/core/api/client", root + "/core/spec", root + "/core/audit", root + "/core/audit/...",
-			root + "/core/scale", root + "/core/measure", root + "/core/policy", root + "/core/signature", root + "/core/patch", root + "/core/task", root + "/core/wallclock", // a declaration is validated by the packages that use it
-			root + "/core/snapshot/container", // snapshots are inspected and verified offline, like exports of the log
+			root + "/core/scale", root + "/core/decide/measure", root + "/core/policy", root + "/core/decide/signature", root + "/core/decide/patch", root + "/core/decide/calendar", root + "/core/decide/calendar", // a declaration is validated by the packages that use it
+			root + "/core/platform/snapshotfile", // snapshots are inspected and verified offline, like exports of the log
 			root + "/cmd/instar/...", root + "/cmd/internal/...",
 			// driver install and remove work on the local machine, with or without a daemon.
-			root + "/core/driverhost/lockfile", root + "/core/driverhost/description", root + "/core/daemon/nodeconfig",
-			root + "/core/identity", root + "/core/identity/sso", // parts of a node's configuration
+			root + "/core/platform/driverhost/lockfile", root + "/core/platform/driverhost/description", root + "/core/daemon/nodeconfig",
+			root + "/core/platform/identity", root + "/core/platform/identity/sso", // parts of a node's configuration
 			root + "/proto", // driver new writes the .proto files
 			// driver verify runs the conformance suites with a binary, without a daemon.
 			root + "/sdk/...", root + "/sdk",
@@ -113,8 +113,8 @@ var Rules = []Rule{
 	},
 	{
 		Of: []string{
-			root + "/...", "!" + root + "/core/coretest/...", "!" + root + "/core/api/apitest", "!" + root + "/core/scanner/scannertest", "!" + root + "/cmd/clitest", "!" + root + "/sdk/sdktest/...", "!" + root + "/e2e/...",
-			"!" + root + "/plugins/compute/docker/dockertest", "!" + root + "/core/identity/sso/ssotest",
+			root + "/...", "!" + root + "/core/coretest/...", "!" + root + "/core/server/servertest", "!" + root + "/core/platform/scanner/scannertest", "!" + root + "/cmd/clitest", "!" + root + "/sdk/sdktest/...", "!" + root + "/e2e/...",
+			"!" + root + "/plugins/compute/docker/dockertest", "!" + root + "/core/platform/identity/sso/ssotest",
 		},
 		Direct: true,
 		Ban:    []string{"testing"},

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/description"
+	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/launch"
 )

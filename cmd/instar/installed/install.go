@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // Request says what to install.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // State compares a binary with its entry in the lock file.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // Machine says where the node of this machine keeps its drivers.

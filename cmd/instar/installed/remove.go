@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/driverhost/lockfile"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
 // Remove removes an installed driver, by its name or file name. It refuses if the driver is in use, unless force is set.

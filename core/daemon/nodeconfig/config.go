@@ -10,7 +10,7 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity/sso"
+	"github.com/instarhq/instar/core/platform/identity/sso"
 	"github.com/instarhq/instar/core/spec"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/identity"
-	"github.com/instarhq/instar/core/identity/sso"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/platform/identity/sso"
 	"github.com/instarhq/instar/core/spec"
 )
 

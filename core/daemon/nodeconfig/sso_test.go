@@ -8,7 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
-	"github.com/instarhq/instar/core/identity/sso"
+	"github.com/instarhq/instar/core/platform/identity/sso"
 )
 
 const singleSignOn = `

@@ -13,7 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/raftstore/forward"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/instarhq/instar/core/mesh"
+	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/raftstore"
 	"github.com/instarhq/instar/raftstore/forward"
 )

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/instarhq/instar/core/identity"
+	"github.com/instarhq/instar/core/platform/identity"
 )
 
 // clientName is the name of the load in the mesh and in etcd.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/leader/scaling"
-	"github.com/instarhq/instar/core/measure"
+	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/e2e/bench/report"

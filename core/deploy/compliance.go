@@ -1,0 +1,241 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/compliance"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/policy"
+	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
+)
+
+// requester is the caller of a change with the reason, for policies.
+type requester struct {
+	principal string
+	role      core.AccessRole
+	reason    string
+	caller    identity.Caller
+}
+
+func requesterOf(ctx context.Context, meta core.Meta) requester {
+	caller := identity.CallerOf(ctx)
+	return requester{principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller}
+}
+
+// checkPolicies evaluates the policies in force. A plan gets the verdicts; other changes are refused if a policy denies them. Replacing and moving
+// instances is never checked: a policy does not end running services.
+func (o *Operations) checkPolicies(r state.Reader, p *proposal) error {
+	if tx, writes := r.(*state.Tx); writes {
+		compliance.RequireUnchanged(tx)
+	}
+	p.verdicts = nil
+	policies := compliance.ActivePolicies(r)
+	if len(policies) == 0 {
+		return nil
+	}
+	now := o.now()
+	change := p.change(r, now)
+	p.unknown = unknownContents(policies, change.Services)
+	p.verdicts = onePerPolicy(o.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), change))
+	if p.plans {
+		return nil
+	}
+	return refusal(p.verdicts)
+}
+
+// change returns a proposal in the form for policies; r is the state before it. Admission and replays both use it.
+func (p *proposal) change(r state.Reader, now time.Time) *compliance.Change {
+	change := &compliance.Change{Now: now, Change: policy.Change{
+		Verb: string(p.by), Principal: p.requester.principal, Role: p.requester.role, Reason: p.requester.reason,
+	}}
+	if p.by == verbPlan || p.by == verbPatch {
+		change.Verb = string(verbApply)
+	}
+	for s := range p.changes {
+		change.Services = append(change.Services, p.changed(r, s, now))
+	}
+	return change
+}
+
+// onePerPolicy sorts verdicts, and keeps one for each service and policy. If several revisions violate a policy, one that refuses counts.
+func onePerPolicy(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
+	rank := func(v *core.PolicyVerdict) int {
+		if v.Refuses() {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(verdicts, func(a, b core.PolicyVerdict) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Policy, b.Policy), cmp.Compare(rank(&a), rank(&b)))
+	})
+	return slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool { return a.Service == b.Service && a.Policy == b.Policy })
+}
+
+// isLenient reports whether violations that a service has already do not refuse a change. A rollback to a revision whose rollout never
+// got the traffic is a deploy under another name.
+func (p *proposal) isLenient(r state.Reader, s *proposed) bool {
+	if p.by != verbRollback {
+		return p.by == verbPatch || s.action == core.ActionScale
+	}
+	return s.served || !slices.ContainsFunc(rolloutsOf(r, s.name), func(past core.Rollout) bool { return past.To == s.revision })
+}
+
+// rolloutsOf returns the stored rollouts of a service.
+func rolloutsOf(r state.Reader, service string) (history []core.Rollout) {
+	for _, past := range state.Rollouts.By(r, state.ByService, service) {
+		history = append(history, past)
+	}
+	return history
+}
+
+// unknownContents returns, by service, why a policy about vulnerabilities cannot be evaluated.
+func unknownContents(policies []core.Policy, services []compliance.ServiceChange) map[string]string {
+	if !slices.ContainsFunc(policies, func(p core.Policy) bool {
+		return p.Spec.Rule != nil && p.Spec.Rule.Name == "vulnerabilities" && !p.Spec.Rule.Known
+	}) {
+		return nil
+	}
+	out := map[string]string{}
+	for i := range services {
+		if reasons := services[i].Declared.Contents().Unknown; len(reasons) > 0 {
+			out[services[i].Name] = strings.Join(reasons, "; ")
+		}
+	}
+	return out
+}
+
+// changed returns a proposed service in the form for policies.
+func (p *proposal) changed(r state.Reader, s *proposed, at time.Time) compliance.ServiceChange {
+	schemas := compliance.Drivers{Reader: r}
+	out := compliance.ServiceChange{Lenient: p.isLenient(r, s), Served: p.by == verbRollback && s.served}
+	out.Service = policy.Service{Name: s.name, Declared: policy.State{
+		Revision: s.revision, Count: s.count, Spec: s.spec, Scale: s.scale, Sensitive: spec.Sensitive(schemas, s.spec),
+		Contents:   compliance.Contents(r, s.name, s.revision, s.spec, at),
+		Signatures: p.foundSignatures.of(r, s.spec),
+	}}
+	now, runs := compliance.RunningService(r, s.name, at)
+	if !runs {
+		out.Differences = spec.Diff(nil, s.spec, out.Declared.Sensitive)
+		return out
+	}
+	out.Previous = &now.Declared
+	if s.revision == now.Declared.Revision {
+		out.Instances = now.Instances
+	}
+	if s.scale == nil && s.action == core.ActionScale {
+		out.Declared.Scale = now.Declared.Scale
+	}
+	out.Differences = differences(schemas, &now.Declared, &out.Declared)
+	return out
+}
+
+// addVerdicts adds the verdicts of policies to a plan.
+func (p *proposal) addVerdicts(plan *core.Plan) {
+	p.addWarnings(plan)
+	for i := range plan.Services {
+		sp := &plan.Services[i]
+		if reason := p.unknown[sp.Service]; reason != "" {
+			sp.Warnings = append(sp.Warnings, "it is not known whether it has vulnerabilities: "+reason)
+		}
+		for j := range p.verdicts {
+			v := &p.verdicts[j]
+			if v.Service != sp.Service {
+				continue
+			}
+			sp.Policies = append(sp.Policies, *v)
+			if v.Level != core.PolicyObserves {
+				sp.Warnings = append(sp.Warnings, v.Sentence())
+			}
+		}
+	}
+}
+
+// refused is the error of a change that a policy refuses.
+type refused struct {
+	err    *core.Error
+	denied []core.PolicyVerdict
+}
+
+func (e *refused) Error() string { return e.err.Error() }
+
+// Unwrap returns the core.Error.
+func (e *refused) Unwrap() error { return e.err }
+
+// refusal returns the error of verdicts that refuse a change; nil: none does.
+func refusal(verdicts []core.PolicyVerdict) error {
+	var denied []core.PolicyVerdict
+	for i := range verdicts {
+		if verdicts[i].Refuses() {
+			denied = append(denied, verdicts[i])
+		}
+	}
+	if len(denied) == 0 {
+		return nil
+	}
+	first := &denied[0]
+	text := fmt.Sprintf("service %q: %s", first.Service, first.Sentence())
+	switch more := len(denied) - 1; more {
+	case 0:
+	case 1:
+		text += fmt.Sprintf("; and service %q: %s", denied[1].Service, denied[1].Sentence())
+	default:
+		text += fmt.Sprintf("; and %d more, see `instar plan`", more)
+	}
+	return &refused{denied: denied, err: core.Errorf(core.CodeRefused, "%s", text).WithObject(core.KindPolicy, first.Policy).
+		WithHint("`instar policy show %s` shows the policy; to create an exception: %s", first.Policy, exceptionCommands(denied))}
+}
+
+// exceptionCommands returns the commands that create all necessary exceptions, so that in an emergency one attempt is enough.
+func exceptionCommands(denied []core.PolicyVerdict) string {
+	const most = 5
+	commands := make([]string, 0, most)
+	for i := range denied[:min(most, len(denied))] {
+		commands = append(commands, fmt.Sprintf("`instar policy except %s %s -for 24h -reason TEXT`", denied[i].Policy, denied[i].Service))
+	}
+	if len(denied) == 1 {
+		return commands[0]
+	}
+	return strings.Join(commands, ", ") + ", then repeat the change"
+}
+
+// sameRefusal is the time for which a repeated refusal is not written again, because pipelines and automatic scaling
+// retry often.
+const sameRefusal = time.Hour
+
+// storeRefusal writes a refusal by policies into the log. The refusal is valid even if that fails.
+func (o *Operations) storeRefusal(ctx context.Context, meta core.Meta, err error) {
+	var r *refused
+	if !errors.As(err, &r) {
+		return
+	}
+	note := core.Meta{Principal: meta.Principal, Verb: "policy.refuse", Reason: meta.Reason}
+	_, _ = o.state.Update(ctx, note, func(tx *state.Tx) error {
+		now := o.now().UTC().Round(0)
+		for i := range r.denied {
+			v := &r.denied[i]
+			is := core.PolicyRefusal{
+				Format: core.Format, Policy: v.Policy, Version: v.Version, Service: v.Service, Verb: meta.Verb, By: meta.Principal, Message: v.Message, At: now,
+			}
+			if v.Failure != "" {
+				is.Message = v.Failure
+			}
+			id := core.RefusalID(v.Policy, v.Service, meta.Principal)
+			was, known := state.Refusals.Get(tx, id)
+			if since := now.Sub(was.At); known && since < sameRefusal {
+				if was.At, was.Message = now, is.Message; was == is {
+					continue
+				}
+			}
+			state.Refusals.Put(tx, id, is)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,150 @@
+package deploy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+// A copy inherits the secrets of its original, and calls the same services outside. These rules hold for as long as it exists.
+
+// copyOf returns the copy of an environment that has a service, and the service of which that is a copy. original is empty for a service
+// that was added to the copy later; ok is false if the service belongs to no copy.
+func copyOf(r state.Reader, service string) (is core.Environment, original string, ok bool) {
+	for name, is := range state.Environments.All(r) {
+		if is.CopyOf == "" || !slices.Contains(is.Services, service) && !slices.Contains(is.Own, service) {
+			continue
+		}
+		if original, isCopied := strings.CutPrefix(service, name+"-"); isCopied {
+			return is, original, true
+		}
+		return is, "", true
+	}
+	return is, "", false
+}
+
+// originalsOf returns the service of which a service is a copy, the one of which that is a copy, and so on.
+func originalsOf(r state.Reader, service string) (originals []string) {
+	for {
+		_, service, _ = copyOf(r, service)
+		if service == "" {
+			return originals
+		}
+		originals = append(originals, service)
+	}
+}
+
+// mayChangeOrOwns reports whether a caller may change a service, or the one of which it is a copy. So a copy never keeps the owner of a
+// secret from changing that secret, or from removing the copy.
+func mayChangeOrOwns(r state.Reader, caller identity.Caller, service string) bool {
+	if caller.MayChange(service) {
+		return true
+	}
+	is, original, _ := copyOf(r, service)
+	source, _ := state.Environments.Get(r, is.CopyOf)
+	isCopied := slices.Contains(source.Services, original) || slices.Contains(is.Own, service)
+	return original != "" && isCopied && mayChangeOrOwns(r, caller, original)
+}
+
+// inheritedSecrets returns the secrets of a spec that are also for the service original.
+func inheritedSecrets(r state.Reader, s *core.Spec, original string) (names []string) {
+	for _, pin := range s.Secrets {
+		if secret, _ := state.Secrets.Get(r, pin.Name); slices.Contains(secret.Services, original) {
+			names = append(names, pin.Name)
+		}
+	}
+	return names
+}
+
+// checkCopies refuses new revisions of a copy's service that would get secrets of an original which the caller may not change (I12), or
+// would run tasks against state outside the copy (I11).
+func checkCopies(r state.Reader, p *proposal) error {
+	caller := p.requester.caller
+	for s := range p.changes {
+		if s.action == core.ActionScale || p.by == verbRollback {
+			continue
+		}
+		is, _, ok := copyOf(r, s.name)
+		if !ok {
+			continue
+		}
+		for _, original := range originalsOf(r, s.name) {
+			secrets := inheritedSecrets(r, s.spec, original)
+			if len(secrets) > 0 && s.action != core.ActionReturn && caller.Role == core.AccessDeployer && !mayChangeOrOwns(r, caller, original) {
+				return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose secret %q its copy %q would get",
+					caller.Principal, original, secrets[0], s.name).WithObject(core.KindService, s.name).
+					WithHint("use a secret of the copy instead: instar secret set %s-%s -service %s", is.Name, secrets[0], s.name)
+			}
+		}
+	}
+	return checkTasksOfCopies(r, p)
+}
+
+// mayDetach refuses a deployer to take a service out of its copy while it has secrets of an original that the deployer may not change.
+// checkCopies would not see it afterwards.
+func mayDetach(r state.Reader, caller identity.Caller, service string) error {
+	for _, original := range originalsOf(r, service) {
+		if secrets := secretsOfBoth(r, service, original); len(secrets) > 0 && caller.Role == core.AccessDeployer && !caller.MayChange(original) {
+			return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose secret %q the service %q would keep",
+				caller.Principal, original, secrets[0].Name, service).WithObject(core.KindService, service).
+				WithHint("delete the service, or remove the copy with -services")
+		}
+	}
+	return nil
+}
+
+// secretsOfBoth returns the secrets that are for two services.
+func secretsOfBoth(r state.Reader, a, b string) (secrets []core.Secret) {
+	for _, secret := range state.Secrets.All(r) {
+		if secret.Removed.IsZero() && slices.Contains(secret.Services, a) && slices.Contains(secret.Services, b) {
+			secrets = append(secrets, secret)
+		}
+	}
+	return secrets
+}
+
+// revokeInherited takes the secrets of its originals from a deleted service of a copy, so that a new service with its name gets none.
+func revokeInherited(tx *state.Tx, service string) {
+	for _, original := range originalsOf(tx, service) {
+		for _, secret := range secretsOfBoth(tx, service, original) {
+			secret.Services = slices.DeleteFunc(slices.Clone(secret.Services), func(s string) bool { return s == service })
+			state.Secrets.Put(tx, secret.Name, secret)
+		}
+	}
+}
+
+// CopyRisks names the services of copies that run although checkCopies would refuse them.
+func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
+	for name, is := range state.Environments.All(r) {
+		if is.CopyOf == "" {
+			continue
+		}
+		callers := limitedCallers(r, now)
+		for _, service := range is.AllServices() {
+			svc, _ := state.Services.Get(r, service)
+			rev, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
+			for _, original := range originalsOf(r, service) {
+				secrets, outsider := inheritedSecrets(r, &rev.Spec, original), outsiderOf(callers, service, original)
+				if len(secrets) > 0 && outsider != "" {
+					risks = append(risks, core.Risk{
+						Severity: core.SeverityWarning,
+						Message: fmt.Sprintf("service %s of the copy %s has the secret %s of service %s, and %s may change only the copy",
+							service, name, strings.Join(secrets, ", "), original, outsider),
+						Hint: fmt.Sprintf("if that is not intended: instar environment remove %s -services, then give the secret a new value", name),
+					})
+				}
+			}
+			if task := automaticTask(&rev.Spec); task != "" {
+				if e, refused := core.AsError(checkTaskOfCopy(r, service, &rev.Spec, task)); refused {
+					risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: e.Message, Hint: e.Hint})
+				}
+			}
+		}
+	}
+	return risks
+}

@@ -1,0 +1,140 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// newestDeploy returns the newest deploys of an environment's services that switched, or would have switched, together.
+func newestDeploy(r state.Reader, is *core.Environment) (deploys []core.Rollout) {
+	for _, service := range is.Services {
+		for _, roll := range state.Rollouts.By(r, state.ByService, service) {
+			if e := roll.Environment; e == nil || e.Name != is.Name || roll.Kind != core.RolloutDeploy {
+				continue
+			}
+			switch {
+			case len(deploys) == 0 || roll.Environment.Number > deploys[0].Environment.Number:
+				deploys = []core.Rollout{roll}
+			case roll.Environment.Number == deploys[0].Environment.Number:
+				deploys = append(deploys, roll)
+			}
+		}
+	}
+	return deploys
+}
+
+// RollbackEnvironment undoes the newest deploy of an environment: the revisions that it has replaced serve again. If they are warm, the traffic
+// has moved when it returns. If the deploy is undone already, nothing changes.
+func (o *Operations) RollbackEnvironment(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
+	reason := "rollback requested by " + meta.Principal
+	asked := &proposal{by: verbRollback, requester: requesterOf(ctx, meta)}
+	var applied core.Applied
+	var err error
+	applied.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		applied.Rollouts, applied.Note, asked.services, asked.verdicts = nil, "", nil, nil
+		if err := checkNoRecovery(tx); err != nil {
+			return err
+		}
+		is, exists := state.Environments.Get(tx, name)
+		if !exists {
+			return errNoEnvironment(name)
+		}
+		w := planning.NewWriter(o.now())
+		back, err := o.changeBack(tx, w, &is, reason, asked)
+		if err != nil {
+			return err
+		}
+		if len(back) == 0 {
+			applied.Note = fmt.Sprintf("the newest deploy of environment %s is undone already, or there was none", name)
+			for _, service := range is.Services {
+				if id := currentRollout(tx, service); id != "" {
+					applied.Rollouts = append(applied.Rollouts, id)
+				}
+			}
+			return nil
+		}
+		if err := mayChangeEnvironment(ctx, tx, &is, back); err != nil {
+			return err
+		}
+		if err := o.admit(tx, asked); err != nil {
+			return err
+		}
+		services := slices.Sorted(maps.Keys(back))
+		w.AdvanceTogether(tx, services)
+		for _, service := range services {
+			svc, _ := state.Services.Get(tx, service)
+			applied.Rollouts = append(applied.Rollouts, core.RolloutID(service, svc.Rollouts))
+		}
+		return nil
+	})
+	if err != nil {
+		o.storeRefusal(ctx, meta, err)
+		return core.Applied{}, err
+	}
+	applied, err = o.answerReplayed(ctx, applied)
+	applied.Policies, applied.Revision = asked.verdicts, 0
+	return applied, err
+}
+
+// changeBack aborts the newest deploy of an environment, or begins rollouts to the revisions that it has replaced. It returns the services that
+// change, and adds them to the proposal.
+func (o *Operations) changeBack(tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *proposal) (map[string]bool, error) {
+	back, begun := map[string]bool{}, false
+	for _, deploy := range newestDeploy(tx, is) {
+		view, exists := planning.View(tx, deploy.Service, tx.Seq())
+		if !exists || view.Service.Deleting || view.Rollout == nil {
+			continue
+		}
+		planning.AddSpec(tx, &view, deploy.From)
+		var change rollout.Change
+		var err error
+		action := core.ActionNone // an abort
+		switch current := view.Rollout; {
+		case current.ID() == deploy.ID() && !current.Phase.Done():
+			change, err = rollout.Abort(view, reason)
+		case deploy.From == 0 || view.Service.Active != deploy.To || !current.Phase.Done():
+			continue // it has nothing to go back to, or is there already
+		default:
+			action, begun = core.ActionReturn, true
+			change, err = rollout.Begin(view, rollout.Start{
+				To: deploy.From, Count: view.Service.Count, Kind: core.RolloutRollback, Reason: reason,
+				Environment: &core.EnvironmentRollout{Name: is.Name, Number: is.Rollouts + 1},
+			}, w.Now)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if change.Note != "" {
+			continue
+		}
+		asked.services = append(asked.services, proposed{
+			name: deploy.Service, action: action, revision: deploy.From, count: view.Service.Count, spec: view.Specs[deploy.From], served: true,
+		})
+		w.Advance(tx, view, change)
+		back[deploy.Service] = true
+	}
+	if begun {
+		next := *is
+		next.Rollouts++
+		state.Environments.Put(tx, is.Name, next)
+	}
+	return back, nil
+}
+
+// checkRollsBackAlone refuses to roll back one service of an environment, because the others call its present revision.
+func checkRollsBackAlone(r state.Reader, service string) error {
+	for name, is := range state.Environments.All(r) {
+		if len(is.Services) > 1 && slices.Contains(is.Services, service) {
+			return core.Errorf(core.CodeConflict, "service %q switches together with the other services of environment %q", service, name).
+				WithObject(core.KindEnvironment, name).WithHint("roll all of them back: `instar rollback -environment %s`", name)
+		}
+	}
+	return nil
+}

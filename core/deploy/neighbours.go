@@ -1,0 +1,177 @@
+package deploy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// checkNeighbours refuses calls that the called service does not allow or cannot answer, and services that wait for each other. A rollback only
+// goes back to what was allowed before.
+func checkNeighbours(r state.Reader, p *proposal) error {
+	if p.by == verbRollback {
+		return nil
+	}
+	for s := range p.changes {
+		if s.action == core.ActionScale {
+			continue
+		}
+		for _, call := range s.spec.Calls {
+			if err := checkCall(r, p, s.name, call.Service); err != nil {
+				return err
+			}
+		}
+		for _, caller := range planning.Callers(r, s.name) {
+			if spec := p.desiredSpec(r, caller); spec != nil && slices.ContainsFunc(spec.Calls, func(c core.Call) bool { return c.Service == s.name }) {
+				if err := checkCall(r, p, caller, s.name); err != nil {
+					return err
+				}
+			}
+		}
+		if err := checkDependencies(r, p, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func usesNeighbours(s *core.Spec) bool {
+	return len(s.Calls) > 0 || s.AllowFrom != nil || len(s.DependsOn) > 0
+}
+
+func checkCall(r state.Reader, p *proposal, caller, service string) error {
+	refused := func(hint, format string, args ...any) error {
+		return core.Errorf(core.CodeInvalid, "service %q uses the address of service %q, %s", caller, service, fmt.Sprintf(format, args...)).
+			WithObject(core.KindService, caller).WithHint("%s", hint)
+	}
+	spec := p.desiredSpec(r, service)
+	switch {
+	case spec == nil:
+		return refused("apply that service before, or together with this one", "which does not exist")
+	case spec.AllowFrom != nil && caller != service && !slices.Contains(spec.AllowFrom, caller):
+		return refused(fmt.Sprintf("add %q to allow_from of service %q", caller, service), "which allows calls only from %s", orNone(spec.AllowFrom))
+	case spec.LinkPort() == "":
+		return refused(fmt.Sprintf("declare one port in service %q, or call one of its ports http", service), "and it is not clear which of its %d ports that means", len(spec.Ports))
+	}
+	return nil
+}
+
+func orNone(services []string) string {
+	if len(services) == 0 {
+		return "no service"
+	}
+	return strings.Join(services, ", ")
+}
+
+// checkDependencies refuses a service that depends on one that does not exist, or on itself through others.
+func checkDependencies(r state.Reader, p *proposal, s *proposed) error {
+	for _, name := range s.spec.DependsOn {
+		if p.desiredSpec(r, name) == nil {
+			return core.Errorf(core.CodeInvalid, "service %q depends on service %q, which does not exist", s.name, name).
+				WithObject(core.KindService, s.name).WithHint("apply that service before, or together with this one")
+		}
+	}
+	if circle := findCircle(r, p, []string{s.name}); circle != nil {
+		return core.Errorf(core.CodeInvalid, "services wait for each other: %s", strings.Join(circle, " depends on ")).
+			WithObject(core.KindService, s.name).WithHint("remove one of them from depends_on; services that only call each other need no order")
+	}
+	return checkDetour(r, p, s)
+}
+
+// checkDetour refuses the first start of a service in an environment if it waits for an outside service that waits for the same environment.
+// The environment serves only when all its services run.
+func checkDetour(r state.Reader, p *proposal, s *proposed) error {
+	environment := p.environments[s.name]
+	if environment == "" || hasServed(r, s.name) {
+		return nil
+	}
+	seen := map[string]bool{}
+	for queue := slices.Clone(s.spec.DependsOn); len(queue) > 0; queue = queue[1:] {
+		outside := queue[0]
+		spec := p.desiredSpec(r, outside)
+		if seen[outside] || spec == nil || p.environments[outside] == environment || hasServed(r, outside) {
+			continue
+		}
+		seen[outside] = true
+		for _, next := range spec.DependsOn {
+			if p.environments[next] == environment && !hasServed(r, next) {
+				return core.Errorf(core.CodeInvalid, "service %q of environment %q waits for service %q, which waits for service %q of the same environment",
+					s.name, environment, outside, next).WithObject(core.KindService, s.name).
+					WithHint("add %q to the environment, or remove one of them from depends_on", outside)
+			}
+		}
+		queue = append(queue, spec.DependsOn...)
+	}
+	return nil
+}
+
+func hasServed(r state.Reader, service string) bool {
+	svc, _ := state.Services.Get(r, service)
+	return svc.Active != 0
+}
+
+// findCircle returns a chain of dependencies that begins with path and leads back to its first service; nil: there is none.
+func findCircle(r state.Reader, p *proposal, path []string) []string {
+	seen := map[string]bool{}
+	var find func(path []string) []string
+	find = func(path []string) []string {
+		spec := p.desiredSpec(r, path[len(path)-1])
+		if spec == nil {
+			return nil
+		}
+		for _, next := range spec.DependsOn {
+			if next == path[0] {
+				return append(path, next)
+			}
+			if seen[next] {
+				continue
+			}
+			seen[next] = true
+			if circle := find(append(slices.Clip(path), next)); circle != nil {
+				return circle
+			}
+		}
+		return nil
+	}
+	return find(path)
+}
+
+// desiredSpec returns the spec that a service will have after the change; nil: there is no such service.
+func (p *proposal) desiredSpec(r state.Reader, service string) *core.Spec {
+	if i := slices.IndexFunc(p.services, func(s proposed) bool { return s.name == service }); i >= 0 && p.services[i].spec != nil {
+		return p.services[i].spec
+	}
+	svc, ok := state.Services.Get(r, service)
+	if !ok || svc.Deleting {
+		return nil
+	}
+	rev, ok := state.Revisions.Get(r, core.RevisionID(service, svc.Revision))
+	if !ok {
+		return nil
+	}
+	return &rev.Spec
+}
+
+// checkNotCalled refuses to delete a service that others call. Two services that call each other can be deleted one after the other.
+func checkNotCalled(r state.Reader, service string) error {
+	for _, caller := range planning.Callers(r, service) {
+		svc, _ := state.Services.Get(r, caller)
+		if caller == service || svc.Deleting || planning.Calls(r, service, caller) {
+			continue
+		}
+		return core.Errorf(core.CodeConflict, "service %q uses the address of service %q", caller, service).
+			WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
+	}
+	return nil
+}
+
+// isCalled reports whether other services call a service, also after the change.
+func isCalled(r state.Reader, p *proposal, service string) bool {
+	return len(planning.Callers(r, service)) > 0 || slices.ContainsFunc(p.services, func(s proposed) bool {
+		return s.spec != nil && slices.ContainsFunc(s.spec.Calls, func(c core.Call) bool { return c.Service == service })
+	})
+}

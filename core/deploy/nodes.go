@@ -1,0 +1,287 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/vulnerabilities"
+)
+
+// maxFixes is the maximum number of a machine's vulnerabilities in a patch: an operating system without updates for years
+// has thousands.
+const maxFixes = 500
+
+// startNodes begins a patch that updates the machines of nodes.
+func (o *Operations) startNodes(ctx context.Context, meta core.Meta, request *core.PatchRequest) (p core.Patch, err error) {
+	if len(request.Services) > 0 {
+		return p, core.Errorf(core.CodeInvalid, "a patch can have services or nodes, not both").WithHint("begin two patches")
+	}
+	p = core.Patch{
+		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned, By: meta.Principal, Reason: meta.Reason,
+		Started: o.now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt, Steps: []core.PatchStep{},
+	}
+	if request.Run {
+		p.State = core.PatchRunning
+	}
+	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		if err := state.CheckLevel(tx, "a patch of nodes", core.LevelDelivery); err != nil {
+			return err
+		}
+		if err := checkNoRecovery(tx); err != nil {
+			return err
+		}
+		if state.Patches.Seq(tx, p.ID) != 0 {
+			return core.Errorf(core.CodeUnavailable, "the id %s is taken: try again", p.ID)
+		}
+		nodes, err := o.nodesOf(tx, request)
+		if err != nil {
+			return err
+		}
+		p.Nodes = nodes
+		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, o.now())
+		for i := range p.Nodes {
+			if n := &p.Nodes[i]; n.State == core.StepReady {
+				n.Note = o.expectedWait(tx, &p, n.Node)
+			}
+		}
+		state.Patches.Put(tx, p.ID, p)
+		forgetPatches(tx)
+		return nil
+	})
+	return p, err
+}
+
+// expectedWait says why a node of a plan would wait if the patch ran now; empty: it would not.
+func (o *Operations) expectedWait(r state.Reader, p *core.Patch, node string) string {
+	why := reasonToWait(r, p, node)
+	if why == "" && !p.AnyTime {
+		why, _ = closedWindow(r, node, o.now())
+	}
+	if why == "" || p.State != core.PatchPlanned {
+		return ""
+	}
+	return "it would wait: " + why
+}
+
+// nodesOf returns the nodes of a patch: the requested ones, or all that need an update.
+func (o *Operations) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.PatchNode, error) {
+	names := slices.Compact(slices.Sorted(slices.Values(request.Nodes)))
+	if len(names) == 0 {
+		for name := range state.Nodes.All(r) {
+			names = append(names, name)
+		}
+		slices.Sort(names)
+	}
+	var out []core.PatchNode
+	for _, name := range names {
+		m, is := state.Members.Get(r, name)
+		if !is || m.State == core.MemberRemoved {
+			if len(request.Nodes) == 0 && is {
+				continue
+			}
+			return nil, errNoMember(r, name)
+		}
+		n := o.nodeOf(r, name, request.Vulnerability)
+		if len(request.Nodes) == 0 && len(n.Fixes) == 0 && (len(n.Restart) == 0 || request.Vulnerability != "") {
+			continue
+		}
+		out = append(out, n)
+	}
+	if len(out) > 0 {
+		return out, nil
+	}
+	what := "needs a restart, or has a vulnerability that a newer package fixes"
+	if request.Vulnerability != "" {
+		what = "has " + request.Vulnerability + ", which a newer package fixes"
+	}
+	return nil, core.Errorf(core.CodeNotFound, "no known machine of a node %s", what).
+		WithHint("`instar node list` shows what is known; nodes that you name are updated in any case")
+}
+
+func (o *Operations) nodeOf(r state.Reader, name, vulnerability string) core.PatchNode {
+	machine, _ := state.Machines.Get(r, name)
+	n := core.PatchNode{Node: name, State: core.StepReady, Since: o.now().UTC().Round(0), Restart: machine.Restart}
+	for _, v := range o.openVulnerabilities(r, &machine) {
+		if len(v.Fixed) > 0 && (vulnerability == "" || v.IsCalled(vulnerability)) && len(n.Fixes) < maxFixes && !slices.Contains(n.Fixes, v.ID) {
+			n.Fixes = append(n.Fixes, v.ID)
+		}
+	}
+	why, never := planning.Quorum(r, name)
+	switch {
+	case machine.Timeout == 0:
+		n.State, n.Note = core.StepRefused, "the configuration of the node has no command to update its machine: maintenance { command = [...] }"
+	case never:
+		n.State, n.Note = core.StepRefused, why+". Use three voters; or drain the node with `instar node drain`, and update it by hand"
+	}
+	return n
+}
+
+// openVulnerabilities returns the open vulnerabilities of a machine, worst first.
+func (o *Operations) openVulnerabilities(r state.Reader, m *core.Machine) []core.Vulnerability {
+	assessment, _ := state.Assessments.Get(r, m.Bill())
+	open := vulnerabilities.DecisionsAt(r, o.now()).Open("", assessment.Vulnerabilities)
+	slices.SortStableFunc(open, func(a, b core.Vulnerability) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
+	return open
+}
+
+// advanceNodes takes the next steps of a patch of nodes.
+func (o *Operations) advanceNodes(ctx context.Context, id string) (wake time.Time, err error) {
+	_, err = o.state.Update(ctx, core.Meta{Principal: patcher, Verb: "patch.advance"}, func(tx *state.Tx) error {
+		was, err := state.Patches.Find(tx, id)
+		if err != nil {
+			return err
+		}
+		if err := checkNoRecovery(tx); err != nil {
+			return err
+		}
+		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return o.machine(tx, &was, node) }, o.now())
+		wake = again
+		o.executeOrders(tx, &next, orders)
+		interruptDrained(tx, &next)
+		if !samePatch(&was, &next) {
+			state.Patches.Put(tx, id, next)
+		}
+		return nil
+	})
+	return wake, err
+}
+
+// executeOrders begins and ends the drains of nodes for a patch.
+func (o *Operations) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Order) {
+	for _, order := range orders {
+		m, is := state.Members.Get(tx, order.Node)
+		if !is || m.State != core.MemberActive || (m.Drain == nil) == order.Undo {
+			continue
+		}
+		if order.Undo && m.Drain.Reason != drainReason(p.ID) {
+			continue // an operator has drained the node meanwhile
+		}
+		m.Drain = nil
+		if !order.Undo {
+			m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: p.By, Reason: drainReason(p.ID)}
+		}
+		state.Members.Put(tx, order.Node, m)
+	}
+}
+
+// interruptDrained makes the drain for a patch stop the instances that cannot move, if the patch may do that. The drain may be
+// an operator's.
+func interruptDrained(tx *state.Tx, p *core.Patch) {
+	for i := range p.Nodes {
+		m, _ := state.Members.Get(tx, p.Nodes[i].Node)
+		if p.Interrupt && p.Nodes[i].State == core.StepDraining && m.Drain != nil && !m.Drain.Interrupt {
+			drain := *m.Drain
+			drain.Interrupt = true
+			m.Drain = &drain
+			state.Members.Put(tx, m.Name, m)
+		}
+	}
+}
+
+// drainReason is the reason of the drains of a patch.
+func drainReason(id string) string { return "patch " + id }
+
+// patchStepOf returns the patch that has a node out of service, and the state of the node in it; empty: there is none.
+func patchStepOf(r state.Reader, node string) (id string, step core.PatchStepState) {
+	for id, p := range state.Patches.All(r) {
+		for i := range p.Nodes {
+			if n := &p.Nodes[i]; n.Node == node && n.State.OutOfService() {
+				return id, n.State
+			}
+		}
+	}
+	return "", ""
+}
+
+// machine returns the state of a node that its step depends on.
+func (o *Operations) machine(r state.Reader, p *core.Patch, node string) patch.Machine {
+	m := patch.Machine{Hold: reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == o.node}
+	m.Machine, _ = state.Machines.Get(r, node)
+	member, _ := state.Members.Get(r, node)
+	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
+	m.Window, m.Opens = closedWindow(r, node, o.now())
+	if m.Drained {
+		m.Runs = remainingInstances(o.state.View(), node, o.now())
+	}
+	for _, v := range o.openVulnerabilities(r, &m.Machine) {
+		m.Open = append(m.Open, v.ID)
+	}
+	bill, made := state.Bills.Get(r, m.Bill())
+	assessment, assessed := state.Assessments.Get(r, m.Bill())
+	m.Known = m.Packages == "" || assessed && assessment.Bill == bill.Document || made && bill.Failure != ""
+	return m
+}
+
+// reasonToWait returns why a node cannot be taken out of service now; empty: it can.
+func reasonToWait(r state.Reader, p *core.Patch, node string) string {
+	if why, _ := planning.Quorum(r, node); why != "" {
+		return why
+	}
+	if name := planning.ShuttingDown(r); name != "" {
+		return "node " + name + " shuts down"
+	}
+	for name, status := range state.NodeStatuses.All(r) {
+		if m, is := state.Members.Get(r, name); is && m.State == core.MemberActive && name != node && status.State != core.NodeReady {
+			return fmt.Sprintf("node %s is %s", name, status.Text())
+		}
+	}
+	for id, other := range state.Patches.All(r) {
+		if at := slices.IndexFunc(other.Nodes, func(n core.PatchNode) bool { return n.State.OutOfService() }); at >= 0 && id != p.ID {
+			return fmt.Sprintf("patch %s has node %s out of service", id, other.Nodes[at].Node)
+		}
+	}
+	if reason := planning.Alone(r, node); reason != "" && !p.Interrupt {
+		return reason + ". To continue anyway: instar patch run " + p.ID + " -interrupt"
+	}
+	return ""
+}
+
+// unhealthyReason returns why a node is not healthy; empty: it is.
+func unhealthyReason(r state.Reader, name string) string {
+	if status, _ := state.NodeStatuses.Get(r, name); status.State != "" && status.State != core.NodeReady {
+		return "the node is " + status.Text()
+	}
+	node, _ := state.Nodes.Get(r, name)
+	for i := range node.Targets {
+		if t := &node.Targets[i]; !t.Healthy {
+			return fmt.Sprintf("the %s target %s/%s of the node is not healthy: %s", t.Kind, t.Driver, t.Name, t.Reason)
+		}
+	}
+	return ""
+}
+
+// closedWindow returns a text about a service whose instances on a node cannot be moved now, and when they can; empty: all can.
+func closedWindow(r state.Reader, node string, now time.Time) (why string, opens time.Time) {
+	for _, inst := range state.Instances.By(r, state.ByNode, node) {
+		p, _ := state.Patchings.Get(r, inst.Service)
+		if is, begins := patch.InWindow(p.Spec.Windows, now); !is && why == "" {
+			why, opens = "instances of service "+inst.Service+" can be moved only in its maintenance windows", begins
+		}
+	}
+	return why, opens
+}
+
+// remainingInstances describes the remaining instances on a draining node; empty: it has none.
+func remainingInstances(r *state.View, node string, now time.Time) string {
+	drained, err := Drained(r, node, now)
+	if err != nil || len(drained.Left) == 0 {
+		return ""
+	}
+	left := &drained.Left[max(0, slices.IndexFunc(drained.Left, func(l core.DrainLeft) bool { return l.Pinned == "" }))]
+	switch {
+	case left.Ending == left.Instances, left.Pinned != "" && drained.Drain != nil && drained.Drain.Interrupt:
+		return "instances of service " + left.Service + " are being stopped"
+	case left.Waiting != "":
+		return "instances of service " + left.Service + " are being replaced on other nodes: " + left.Waiting
+	}
+	return "instances of service " + left.Service + " are being replaced on other nodes"
+}

@@ -1,0 +1,267 @@
+package nodes
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/heartbeat"
+	"github.com/instarhq/instar/core/state"
+)
+
+const (
+	// unhealthyFor is how long a holder's target may be unhealthy before the lease moves to a node with a healthy one.
+	unhealthyFor = 15 * time.Second
+	// maxMoves limits the instances that one transaction gives to another node.
+	maxMoves = 2000
+)
+
+// leaseAssigner gives the leases of shared targets to nodes that can use them. To move a lease while its holder is
+// alive, it first takes the lease back. After FenceTime the holder cannot act any more, and another node gets the
+// lease. A new leader does not know when a lease was taken back, so it counts from the start of its leadership.
+type leaseAssigner struct {
+	*Watcher
+	began  time.Time            // the start of this leadership
+	taken  map[string]time.Time // when this leader took a lease back
+	unfit  map[string]time.Time // since when the holder's target is unhealthy
+	behind bool                 // instances may still have an earlier holder as their node
+}
+
+func newLeaseAssigner(w *Watcher) *leaseAssigner {
+	return &leaseAssigner{Watcher: w, began: time.Now(), taken: map[string]time.Time{}, unfit: map[string]time.Time{}, behind: true}
+}
+
+// reconcile writes the leases that must change, and gives their instances to the new holders.
+func (a *leaseAssigner) reconcile(ctx context.Context) error {
+	if len(a.decide(a.state.View())) > 0 {
+		meta := core.Meta{Principal: principal, Verb: "lease.give"}
+		var given []core.Lease
+		_, err := a.state.Update(ctx, meta, func(tx *state.Tx) error {
+			given = a.decide(tx)
+			for i := range given {
+				verb, reason := "lease.give", given[i].Driver+"/"+given[i].Target+" to "+given[i].Node
+				if given[i].Node == "" {
+					verb, reason = "lease.take", given[i].Driver+"/"+given[i].Target
+				}
+				tx.Describe(verb, reason)
+				state.Leases.Put(tx, core.LeaseID(core.DriverKind(given[i].Kind), given[i].Driver, given[i].Target), given[i])
+			}
+			assignHolders(tx, maxMoves)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		for i := range given {
+			a.noteTime(&given[i])
+		}
+	}
+	return a.moveInstances(ctx)
+}
+
+// noteTime stores when a lease was taken back.
+func (a *leaseAssigner) noteTime(l *core.Lease) {
+	id := core.LeaseID(core.DriverKind(l.Kind), l.Driver, l.Target)
+	delete(a.unfit, id)
+	delete(a.taken, id)
+	if l.Node == "" {
+		a.taken[id] = time.Now()
+	}
+	a.behind = true
+}
+
+// moveInstances gives the instances of shared targets to the holders of the leases, as many as fit into one transaction.
+func (a *leaseAssigner) moveInstances(ctx context.Context) error {
+	if !a.behind {
+		return nil
+	}
+	more := false
+	meta := core.Meta{Principal: principal, Verb: "lease.follow", Reason: "another node acts for them"}
+	_, err := a.state.Update(ctx, meta, func(tx *state.Tx) error {
+		more = assignHolders(tx, maxMoves)
+		return nil
+	})
+	if err == nil {
+		a.behind = more
+	}
+	return err
+}
+
+// assignHolders sets the node of at most limit instances to the holder of their target's lease, and reports whether
+// there are more.
+func assignHolders(tx *state.Tx, limit int) (more bool) {
+	holders := map[place.Key]string{}
+	for _, l := range state.Leases.All(tx) {
+		if l.Kind == string(core.DriverCompute) && l.Node != "" {
+			holders[place.Key{Driver: l.Driver, Name: l.Target}] = l.Node
+		}
+	}
+	if len(holders) == 0 {
+		return false
+	}
+	var moved []core.Instance
+	for _, inst := range state.Instances.All(tx) {
+		holder, shared := holders[place.Key{Driver: inst.Driver, Name: inst.Target}]
+		if !shared || inst.Node == holder {
+			continue
+		}
+		if len(moved) == limit {
+			more = true
+			break
+		}
+		inst.Node = holder
+		moved = append(moved, inst)
+	}
+	for _, inst := range moved {
+		state.Instances.Put(tx, inst.ID, inst)
+	}
+	return more
+}
+
+// candidates are the nodes on which a shared target is configured.
+type candidates struct {
+	kind         core.DriverKind
+	driver, name string
+	nodes        []candidate // ordered by name
+}
+
+type candidate struct {
+	node    string
+	open    bool // it is ready, and neither drains nor leaves
+	away    bool // it is unreachable or down
+	healthy bool // its target is healthy
+}
+
+// decide returns the leases that must be written.
+func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
+	targets := map[string]*candidates{}
+	for name, node := range state.Nodes.All(r) {
+		if planning.Removed(r, name) {
+			continue
+		}
+		for _, t := range node.Targets {
+			if t.Scope != core.ScopeCluster || t.Kind == core.DriverMetrics {
+				continue
+			}
+			id := core.LeaseID(t.Kind, t.Driver, t.Name)
+			if targets[id] == nil {
+				targets[id] = &candidates{kind: t.Kind, driver: t.Driver, name: t.Name}
+			}
+			why := planning.Closed(r, name)
+			targets[id].nodes = append(targets[id].nodes, candidate{
+				node: name, open: why == "", away: why == string(core.NodeUnreachable) || why == string(core.NodeDown), healthy: t.Healthy,
+			})
+		}
+	}
+	for id, l := range state.Leases.All(r) {
+		if targets[id] == nil && l.Node != "" { // no node has it configured any more
+			targets[id] = &candidates{kind: core.DriverKind(l.Kind), driver: l.Driver, name: l.Target}
+		}
+	}
+	var out []core.Lease
+	for _, id := range slices.Sorted(maps.Keys(targets)) {
+		if next, changed := a.next(r, id, targets[id]); changed {
+			out = append(out, next)
+		}
+	}
+	return out
+}
+
+// next returns the new value of a lease, and whether it changes.
+func (a *leaseAssigner) next(r state.Reader, id string, t *candidates) (core.Lease, bool) {
+	lease, exists := state.Leases.Get(r, id)
+	if !exists {
+		lease = core.Lease{Format: core.Format, Kind: string(t.kind), Driver: t.driver, Target: t.name}
+	}
+	if lease.Node != "" && a.canKeep(&lease, id, t) {
+		return lease, false
+	}
+	free := lease.Epoch == 0 || a.isFenced(&lease, id)
+	best := t.findBest(lease.Node)
+	switch {
+	case free && best != "":
+		lease.Node = best
+	case lease.Node != "":
+		lease.Node = "" // another node gets it when the holder cannot act any more
+	case !exists:
+	default:
+		return lease, false
+	}
+	lease.Epoch++
+	if !exists && lease.Node == "" {
+		lease.Epoch = 0 // it never had a holder
+	}
+	lease.Since = a.now().UTC().Round(0)
+	return lease, true
+}
+
+// canKeep reports whether the holder keeps its lease.
+func (a *leaseAssigner) canKeep(lease *core.Lease, id string, t *candidates) bool {
+	for _, c := range t.nodes {
+		switch {
+		case c.node != lease.Node:
+			continue
+		case c.open && c.healthy:
+			delete(a.unfit, id)
+			return true
+		case t.findBest(lease.Node) == "":
+			return true // no other node could use it
+		case c.away:
+			return !a.isFenced(lease, id)
+		case c.open:
+			if a.unfit[id].IsZero() {
+				a.unfit[id] = time.Now()
+			}
+			return time.Since(a.unfit[id]) < unhealthyFor
+		}
+		return false // the node drains or leaves
+	}
+	return false
+}
+
+// isFenced reports whether the last holder of a lease cannot act any more.
+func (a *leaseAssigner) isFenced(lease *core.Lease, id string) bool {
+	if lease.Node != "" {
+		sight, ok := a.liveness.Look(lease.Node)
+		return ok && sight.Silent >= heartbeat.FenceTime
+	}
+	since := a.began
+	if taken, ok := a.taken[id]; ok {
+		since = taken
+	}
+	return time.Since(since) >= heartbeat.FenceTime
+}
+
+// findBest returns a node other than the holder that can use the lease; empty if there is none.
+func (t *candidates) findBest(holder string) string {
+	for _, c := range t.nodes {
+		if c.open && c.healthy && c.node != holder {
+			return c.node
+		}
+	}
+	return ""
+}
+
+// checkPlaced finds instances that were created while the lease of their target moved.
+func (a *leaseAssigner) checkPlaced(changes []state.Change) {
+	view := a.state.View()
+	for _, change := range changes {
+		if change.Kind == core.KindInstance && hasOtherHolder(view, change.ID) {
+			a.behind = true
+		}
+	}
+}
+
+// hasOtherHolder reports whether the node of an instance is not the holder of its target's lease.
+func hasOtherHolder(view *state.View, id string) bool {
+	inst, ok := state.Instances.Get(view, id)
+	if !ok {
+		return false
+	}
+	lease, shared := state.Leases.Get(view, core.LeaseID(core.DriverCompute, inst.Driver, inst.Target))
+	return shared && lease.Node != "" && lease.Node != inst.Node
+}

@@ -1,0 +1,81 @@
+package deploy
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// answeringNodes has the answer of each node to every declaration.
+type answeringNodes struct {
+	pinned
+	answers map[string]core.Code
+}
+
+func (n answeringNodes) CheckWorkload(_ context.Context, node, _ string, _ *core.Spec) error {
+	if code := n.answers[node]; code != "" {
+		return core.Errorf(code, "not on %s", node)
+	}
+	return nil
+}
+
+func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
+	o := served(t)
+	_, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
+		for _, name := range []string{"n1", "n2"} {
+			target := core.Target{Kind: core.DriverCompute, Driver: "process", Name: "local", Scope: core.ScopeNode, Healthy: true}
+			state.Nodes.Put(tx, name, core.Node{Format: core.Format, Name: name, Targets: []core.Target{target}})
+			state.Drivers.Put(tx, core.DriverID(name, core.DriverCompute, "process"), core.Driver{
+				Format: core.Format, Node: name, Kind: core.DriverCompute, Name: "process", Capabilities: []string{string(sdk.CapCheck)},
+			})
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	onSecond := shop("three")
+	onSecond.Spec.Constraints = []core.Constraint{{Attribute: "node.name", Operator: core.ConstraintEqual, Values: []string{"n2"}}}
+	for name, c := range map[string]struct {
+		declared      core.Declared
+		first, second core.Code
+		refusal       string
+	}{
+		"all refuse":                {shop("three"), core.CodeInvalid, core.CodeInvalid, "not on n1"},
+		"one allows it":             {shop("three"), core.CodeInvalid, "", ""},
+		"one does not answer":       {shop("three"), core.CodeInvalid, core.CodeUnavailable, ""},
+		"the only possible refuses": {onSecond, "", core.CodeInvalid, "not on n2"},
+		"it serves already":         {shop("two"), core.CodeInvalid, core.CodeInvalid, ""},
+	} {
+		o.resolver = answeringNodes{answers: map[string]core.Code{"n1": c.first, "n2": c.second}}
+		c.declared.Spec = spec.Complete(&c.declared.Spec, o.schemas)
+		err := o.checkWorkloads(t.Context(), o.state.View(), core.Set{Services: []core.Declared{c.declared}})
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%s: got %v, want %q", name, err, c.refusal)
+		}
+	}
+}
+
+func TestPlanIsRefusedUntilARecoveryIsApproved(t *testing.T) {
+	o, meta := served(t), core.Meta{Principal: "test", Verb: "test"}
+	_, err := o.state.Update(t.Context(), meta, func(tx *state.Tx) error {
+		state.Recoveries.Put(tx, core.RecoveryObject, core.Recovery{Format: core.Format})
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	next := shop("three")
+	next.Spec.Artifact.Digest = ""
+	if _, err := o.Plan(t.Context(), meta, core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
+		t.Errorf("plan: %v", err)
+	}
+	if _, err := o.PlanReturn(t.Context(), meta, core.Point{Seq: 1}); !core.IsConflict(err) {
+		t.Errorf("plan of a return: %v", err)
+	}
+}

@@ -1,0 +1,178 @@
+package planning
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/state"
+)
+
+// What every step of every service needs to know about all nodes. The values are shared, and must not be changed.
+var (
+	derivedNodes   = state.Derive(readNodes, core.KindNode, core.KindNodeStatus, core.KindMember)
+	derivedTraffic = state.Derive(readTrafficTargets, core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease)
+	derivedCompute = state.Derive(readComputeTargets, core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease)
+)
+
+// nodesOf returns the nodes that are not ready, are drained, or shut down.
+func nodesOf(r state.Reader) map[string]rollout.Node { return derivedNodes.Of(r) }
+
+func readNodes(r state.Reader) map[string]rollout.Node {
+	var out map[string]rollout.Node
+	change := func(name string, edit func(*rollout.Node)) {
+		if out == nil {
+			out = map[string]rollout.Node{}
+		}
+		n := out[name]
+		edit(&n)
+		out[name] = n
+	}
+	for name, s := range state.NodeStatuses.All(r) {
+		if s.State == core.NodeUnreachable || s.State == core.NodeDown {
+			change(name, func(n *rollout.Node) {
+				n.State, n.StateText, n.Off = rollout.NodeUnreachable, s.Text(), s.Planned
+				if s.State == core.NodeDown {
+					n.State = rollout.NodeDown
+				}
+			})
+		}
+	}
+	for name, node := range state.Nodes.All(r) {
+		if node.Shutdown != nil {
+			change(name, func(n *rollout.Node) { n.DrainReason = "node " + name + " shuts down" })
+		}
+	}
+	for name, m := range state.Members.All(r) {
+		switch {
+		case m.State == core.MemberRemoved:
+			change(name, func(n *rollout.Node) {
+				*n = rollout.Node{State: rollout.NodeRemoved, StateText: "removed from the cluster"}
+			})
+		case m.Drain != nil:
+			change(name, func(n *rollout.Node) { n.DrainReason = drainText(&m) })
+		}
+	}
+	return out
+}
+
+func drainText(m *core.Member) string {
+	text := "node " + m.Name + " is drained"
+	if m.Drain.Reason != "" {
+		text += ": " + m.Drain.Reason
+	}
+	return text
+}
+
+// Closed returns the reason why a node gets no new instances: "draining"; empty if it does.
+func Closed(r state.Reader, node string) string {
+	if s, ok := state.NodeStatuses.Get(r, node); ok && s.State != core.NodeReady {
+		return string(s.State)
+	}
+	switch m, ok := state.Members.Get(r, node); {
+	case ok && m.State == core.MemberLeaving:
+		return "leaving"
+	case ok && m.State != core.MemberActive:
+		return string(m.State)
+	case ok && m.Drain != nil:
+		return "draining"
+	}
+	if n, _ := state.Nodes.Get(r, node); n.Shutdown != nil {
+		return "shutting down"
+	}
+	return ""
+}
+
+// Removed reports whether a node was removed from the cluster. Its objects may still exist.
+func Removed(r state.Reader, node string) bool {
+	m, ok := state.Members.Get(r, node)
+	return ok && m.State == core.MemberRemoved
+}
+
+// Shared returns the compute targets of cluster scope. Each has a lease object, also while no node holds the lease.
+func Shared(r state.Reader) map[rollout.Compute]bool {
+	var out map[rollout.Compute]bool
+	for _, l := range state.Leases.All(r) {
+		if l.Kind != string(core.DriverCompute) {
+			continue
+		}
+		if out == nil {
+			out = map[rollout.Compute]bool{}
+		}
+		out[rollout.Compute{Driver: l.Driver, Target: l.Target}] = true
+	}
+	return out
+}
+
+// trafficTargets returns the targets that carry routes: those of every node, and for each shared target the one of the
+// lease's holder.
+func trafficTargets(r state.Reader) []rollout.Target { return derivedTraffic.Of(r) }
+
+func readTrafficTargets(r state.Reader) []rollout.Target {
+	var out []rollout.Target
+	orphaned := map[string]rollout.Target{} // shared targets whose lease no node holds now
+	for name, node := range state.Nodes.All(r) {
+		if Removed(r, name) {
+			continue
+		}
+		status, _ := state.NodeStatuses.Get(r, name)
+		for _, t := range node.Targets {
+			if t.Kind != core.DriverTraffic {
+				continue
+			}
+			target := rollout.Target{Node: name, Driver: t.Driver, Name: t.Name, Healthy: t.Healthy, Reason: t.Reason}
+			if status.State == core.NodeUnreachable || status.State == core.NodeDown {
+				target.Healthy, target.Reason = false, "the node is "+status.Text()
+			}
+			if t.Scope == core.ScopeCluster {
+				id := core.LeaseID(core.DriverTraffic, t.Driver, t.Name)
+				if lease, _ := state.Leases.Get(r, id); lease.Node != name {
+					if lease.Node == "" {
+						orphaned[id] = rollout.Target{Driver: t.Driver, Name: t.Name, Reason: "no node has its lease yet"}
+					}
+					continue
+				}
+			}
+			out = append(out, target)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(orphaned)) {
+		out = append(out, orphaned[id])
+	}
+	return out
+}
+
+// ComputeTargets returns the targets that may get instances: those of every node, and for each shared target the one of
+// the lease's holder. The result must not be changed.
+func ComputeTargets(r state.Reader) []place.Target { return derivedCompute.Of(r) }
+
+func readComputeTargets(r state.Reader) []place.Target {
+	var out []place.Target
+	for name, node := range state.Nodes.All(r) {
+		if Removed(r, name) {
+			continue
+		}
+		why := Closed(r, name)
+		for _, t := range node.Targets {
+			if t.Kind != core.DriverCompute {
+				continue
+			}
+			if t.Scope == core.ScopeCluster && !holds(r, name, &t) {
+				continue
+			}
+			out = append(out, place.Target{
+				Key:     place.Key{Node: name, Driver: t.Driver, Name: t.Name},
+				Healthy: t.Healthy, Reason: t.Reason, Closed: why, Labels: node.Labels, Version: t.Version, Capacity: t.Capacity,
+			})
+		}
+	}
+	return out
+}
+
+// holds reports whether a node has the lease of a target of cluster scope.
+func holds(r state.Reader, node string, t *core.Target) bool {
+	lease, ok := state.Leases.Get(r, core.LeaseID(t.Kind, t.Driver, t.Name))
+	return ok && lease.Node == node
+}

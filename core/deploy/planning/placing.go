@@ -1,0 +1,35 @@
+package planning
+
+import (
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Request returns a request for places for new instances of a revision. The instances in after end before these start.
+func Request(r state.Reader, service string, revision, count int, spec *core.Spec, after ...string) place.Request {
+	req := place.Request{
+		Service: service, Revision: revision, Count: count, Resources: spec.Resources, After: after,
+		Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints, Spread: spec.Spread,
+	}
+	requireVolumeNodes(r, &req, spec)
+	return req
+}
+
+// Claim returns the resources that an instance reserves at its target.
+func Claim(r state.Reader, inst *core.Instance) place.Claim {
+	c := place.Claim{
+		Key:     place.Key{Node: inst.Node, Driver: inst.Driver, Name: inst.Target},
+		Service: inst.Service, Revision: inst.Revision,
+	}
+	if rev, ok := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision)); ok {
+		c.Resources = rev.Spec.Resources
+	}
+	if inst.Run != "" { // instances of tasks are not spread
+		c.Service = ""
+		if inst.Desired != core.DesiredRun {
+			c.Resources = core.Resources{} // it has ended
+		}
+	}
+	return c
+}

@@ -1,0 +1,96 @@
+package planning
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Quorum returns the reason why the cluster cannot spare a voter; empty: it can, or the node does not vote. never: this
+// changes only with more voters.
+func Quorum(r state.Reader, node string) (why string, never bool) {
+	voters, others := 0, 0
+	for name, m := range state.Members.All(r) {
+		if m.Role != core.RoleVoter || m.State != core.MemberActive {
+			continue
+		}
+		voters++
+		status, _ := state.NodeStatuses.Get(r, name)
+		described, _ := state.Nodes.Get(r, name)
+		if name != node && described.Shutdown == nil && (status.State == "" || status.State == core.NodeReady) {
+			others++
+		}
+	}
+	need := voters/2 + 1
+	if m, _ := state.Members.Get(r, node); m.Role != core.RoleVoter || others >= need {
+		return "", false
+	}
+	return fmt.Sprintf("without node %s only %d of %d voters would answer, and the cluster needs %d", node, others, voters, need), voters-1 < need
+}
+
+// Pinned returns the services whose instances cannot leave a node, each with the reason.
+func Pinned(r state.Reader, node string) map[string]string {
+	out := map[string]string{}
+	targets, shared := ComputeTargets(r), Shared(r)
+	for _, inst := range state.Instances.By(r, state.ByNode, node) {
+		if inst.Run != "" || inst.Desired != core.DesiredRun {
+			continue
+		}
+		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
+		svc, _ := state.Services.Get(r, inst.Service)
+		if inst.Revision == svc.Active && !shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] && !fitsElsewhere(&revision.Spec, targets, node) {
+			out[inst.Service] = "no other node matches its compute target and constraints"
+		}
+		for i := range revision.Spec.Volumes {
+			declared := &revision.Spec.Volumes[i]
+			if vol, there := state.Volumes.Get(r, core.VolumeID(inst.Service, declared.Name)); there && vol.Exists() && vol.Node == node && declared.StaysOnNode() {
+				out[inst.Service] = "its volume " + vol.ID() + " is there"
+			}
+		}
+	}
+	return out
+}
+
+// fitsElsewhere reports whether a target of another node can take instances of a spec, when it has free resources.
+func fitsElsewhere(spec *core.Spec, targets []place.Target, node string) bool {
+	others := slices.DeleteFunc(slices.Clone(targets), func(t place.Target) bool { return t.Node == node })
+	request := place.Request{Count: 1, Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints}
+	places, _ := place.NewLedger().Place(request, others)
+	return len(places) > 0
+}
+
+// Alone returns what would stop without a node: a service that cannot leave it, or a route that no other node carries;
+// empty: nothing.
+func Alone(r state.Reader, node string) string {
+	pinned := Pinned(r, node)
+	for _, service := range slices.Sorted(maps.Keys(pinned)) {
+		return fmt.Sprintf("service %s cannot leave node %s, as %s", service, node, pinned[service])
+	}
+	targets := trafficTargets(r)
+	var routes []string
+	for name, route := range state.Routes.All(r) {
+		if route.Spec.Link != nil {
+			continue // it is for the instances of this node
+		}
+		here, elsewhere := false, false
+		for i := range targets {
+			t := &targets[i]
+			if !t.Healthy || !route.Spec.IsCarriedBy(t.Driver, t.Name) || route.Removed {
+				continue
+			}
+			here, elsewhere = here || t.Node == node, elsewhere || t.Node != node
+		}
+		if here && !elsewhere {
+			routes = append(routes, name)
+		}
+	}
+	if len(routes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("no other node carries route %s", slices.Min(routes))
+}

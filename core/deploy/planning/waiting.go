@@ -1,0 +1,39 @@
+package planning
+
+import (
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Waiting returns what a service waits for; empty if it waits for nothing. It plans the next step without writing it, so
+// it works on any node.
+func Waiting(view *state.View, service string, now time.Time) string {
+	v, ok := View(view, service, view.Seq())
+	if !ok {
+		return ""
+	}
+	d := rollout.Plan(v, now)
+	for _, c := range d.Create {
+		spec := v.Specs[c.Revision]
+		if spec == nil {
+			continue
+		}
+		if _, why := derivedLedger.Of(view).Place(Request(view, service, c.Revision, c.Count, spec, c.After...), ComputeTargets(view)); why != "" {
+			return why
+		}
+	}
+	return d.Waiting
+}
+
+// derivedLedger has the claims of all instances. A status asks for every service that waits for room.
+var derivedLedger = state.Derive(func(r state.Reader) *place.Ledger {
+	ledger := place.NewLedger()
+	for id, inst := range state.Instances.All(r) {
+		ledger.Set(id, Claim(r, &inst))
+	}
+	return ledger
+}, core.KindInstance, core.KindRevision)

@@ -1,0 +1,131 @@
+package deploy
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// PlanRebalance returns the moves of instances that would balance the nodes, for the named services or for all.
+func (o *Operations) PlanRebalance(services []string) (core.Rebalance, error) {
+	return rebalance(o.state.View(), services, math.MaxInt)
+}
+
+// CanRebalance reports whether a rebalance of all services would move an instance.
+func (o *Operations) CanRebalance() bool {
+	plan, err := rebalance(o.state.View(), nil, 1)
+	return err == nil && len(plan.Moves) > 0
+}
+
+// Rebalance makes these moves, a few at a time. Each instance is replaced on the node with most free capacity, and serves until its replacement
+// does.
+func (o *Operations) Rebalance(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
+	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		if err := checkNoRecovery(tx); err != nil {
+			return err
+		}
+		plan, err := rebalance(tx, services, math.MaxInt)
+		if err != nil {
+			return err
+		}
+		for _, move := range plan.Moves {
+			inst, _ := state.Instances.Get(tx, move.Instance)
+			inst.Reason = "moved to a node with more free capacity, requested by " + meta.Principal
+			state.Instances.Put(tx, inst.ID, inst)
+		}
+		return nil
+	})
+	return core.Applied{Receipt: receipt}, err
+}
+
+// rebalance finds at most limit moves. It skips services whose instances are moving already.
+func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, error) {
+	out := core.Rebalance{Moves: []core.Move{}, Nodes: map[string]int{}}
+	chosen := map[string]core.Service{}
+	for _, name := range services {
+		svc, ok := state.Services.Get(r, name)
+		if !ok {
+			return out, errNoService(name)
+		}
+		chosen[name] = svc
+	}
+	if len(services) == 0 {
+		for name, svc := range state.Services.All(r) {
+			chosen[name] = svc
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(chosen)) {
+		svc := chosen[name]
+		if reason := reasonNotToMove(r, &svc); reason != "" {
+			out.Skipped = append(out.Skipped, core.NotMoved{Service: name, Reason: reason})
+			delete(chosen, name)
+		}
+	}
+	ledger := place.NewLedger()
+	for id, inst := range state.Instances.All(r) {
+		ledger.Set(id, planning.Claim(r, &inst))
+		if inst.Run == "" {
+			out.Nodes[inst.Node]++
+		}
+	}
+	for name := range state.Nodes.All(r) {
+		out.Nodes[name] += 0
+	}
+	for move := range ledger.Moves(movable(r, chosen), planning.ComputeTargets(r)) {
+		inst, _ := state.Instances.Get(r, move.ID)
+		out.Moves = append(out.Moves, core.Move{Service: inst.Service, Instance: move.ID, From: move.From.Node, To: move.To.Node})
+		out.Nodes[move.From.Node]--
+		out.Nodes[move.To.Node]++
+		if len(out.Moves) == limit {
+			break
+		}
+	}
+	return out, nil
+}
+
+// reasonNotToMove returns why a service cannot be rebalanced now; empty: it can.
+func reasonNotToMove(r state.Reader, svc *core.Service) string {
+	if svc.Deleting {
+		return "it is being deleted"
+	}
+	if last, ok := state.Rollouts.Get(r, core.RolloutID(svc.Name, svc.Rollouts)); ok && !last.Phase.Done() {
+		return "rollout " + last.ID() + " is in progress"
+	}
+	for _, inst := range state.Instances.By(r, state.ByService, svc.Name) {
+		if inst.Desired == core.DesiredRun && inst.Reason != "" {
+			return "some of its instances are being replaced already"
+		}
+	}
+	return ""
+}
+
+// movable returns the instances that a rebalance may move, newest first, because older ones have warmer caches. Instances of targets with cluster
+// scope do not belong to a node.
+func movable(r state.Reader, services map[string]core.Service) []place.Movable {
+	shared, standings := planning.Shared(r), state.StandingsOf(r)
+	var found []core.Instance
+	for _, inst := range state.Instances.All(r) {
+		svc, chosen := services[inst.Service]
+		if !chosen || inst.Revision != svc.Active || inst.Desired != core.DesiredRun || inst.Reason != "" || inst.Run != "" || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
+			continue
+		}
+		if now, _ := standings.Of(&inst); now.Healthy {
+			found = append(found, inst)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b core.Instance) int { return b.Created.Compare(a.Created) })
+	out := make([]place.Movable, 0, len(found))
+	for i := range found {
+		if rev, ok := state.Revisions.Get(r, core.RevisionID(found[i].Service, found[i].Revision)); ok {
+			out = append(out, place.Movable{ID: found[i].ID, Request: planning.Request(r, found[i].Service, found[i].Revision, 1, &rev.Spec)})
+		}
+	}
+	return out
+}

@@ -1,0 +1,279 @@
+package deploy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
+)
+
+// A route with a host or a longer path takes requests from the other routes of its listener. That needs the right to their services (I12).
+
+// requestTable has HTTP routes by driver and listen address.
+type requestTable map[[2]string]*sharedListener
+
+// sharedListener has the routes of one listener.
+type sharedListener struct {
+	targets []string // that its routes name; empty for a route of all targets
+	byHost  map[string][]spec.OwnedRoute
+}
+
+func newRequestTable(routes []spec.OwnedRoute) requestTable {
+	t := requestTable{}
+	for _, owned := range routes {
+		route, key := owned.Route, [2]string{owned.Route.Driver, owned.Route.Listen}
+		if t[key] == nil {
+			t[key] = &sharedListener{byHost: map[string][]spec.OwnedRoute{}}
+		}
+		l := t[key]
+		l.byHost[route.Host] = append(l.byHost[route.Host], owned)
+		if !slices.Contains(l.targets, route.Target) {
+			l.targets = append(l.targets, route.Target)
+		}
+	}
+	return t
+}
+
+// losers returns the routes of other services that lose requests to a route, one for each service. With without, the table counts
+// without the routes of that route's service.
+func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec.OwnedRoute) {
+	route := taker.Route
+	l := t[[2]string{route.Driver, route.Listen}]
+	if l == nil {
+		return nil
+	}
+	paths := []string{route.Path}
+	for _, other := range l.byHost[""] { // a host takes precedence over any path
+		if route.Host != "" && isBelow(other.Route.Path, route.Path) {
+			paths = append(paths, other.Route.Path)
+		}
+	}
+	targets := l.targets
+	if route.Target != "" {
+		targets = []string{route.Target}
+	}
+	for _, target := range targets {
+		for _, path := range paths {
+			found := l.find(target, hostPath{route.Host, path}, taker.Service, without)
+			stays := found.Route == nil || found.Service == taker.Service || found.Route.Host == route.Host && len(found.Route.Path) > len(route.Path)
+			if !stays && !slices.ContainsFunc(losers, func(o spec.OwnedRoute) bool { return o.Service == found.Service }) {
+				losers = append(losers, found)
+			}
+		}
+	}
+	return losers
+}
+
+// find returns the route that gets a request at a target, as traffic drivers choose it. Of two equal routes it prefers that of service.
+func (l *sharedListener) find(target string, request hostPath, service string, without bool) (found spec.OwnedRoute) {
+	for _, host := range []string{request.host, ""} {
+		for _, other := range l.byHost[host] {
+			route, own := other.Route, other.Service == service
+			if own && without || route.Target != "" && route.Target != target || !isBelow(request.path, route.Path) {
+				continue
+			}
+			if found.Route == nil || len(route.Path) > len(found.Route.Path) || own && route.Path == found.Route.Path {
+				found = other
+			}
+		}
+		if found.Route != nil {
+			break
+		}
+	}
+	return found
+}
+
+// keepers returns the routes of other services that get a part of a route's requests, because they have its host and a longer path.
+func (t requestTable) keepers(claim spec.OwnedRoute) (keepers []spec.OwnedRoute) {
+	route := claim.Route
+	l := t[[2]string{route.Driver, route.Listen}]
+	if l == nil {
+		return nil
+	}
+	for _, other := range l.byHost[route.Host] {
+		meets := other.Route.Target == route.Target || other.Route.Target == "" || route.Target == ""
+		if other.Service != claim.Service && meets && other.Route.Path != route.Path && isBelow(other.Route.Path, route.Path) {
+			keepers = append(keepers, other)
+		}
+	}
+	return keepers
+}
+
+// isBelow reports whether a route with the path prefix matches a path.
+func isBelow(path, prefix string) bool {
+	rest, found := strings.CutPrefix(path, prefix)
+	return found && (rest == "" || rest[0] == '/')
+}
+
+// requestsText describes the requests of a route: "shop.example/login on :443".
+func requestsText(route *core.RouteSpec) string {
+	return cmp.Or(route.Host+route.Path, "all hosts") + " on " + route.Listen
+}
+
+// checkTakenRequests refuses routes that take requests from a service which the caller may not change, and tells the plan whose requests
+// move. A route that its service has already takes none.
+func checkTakenRequests(r state.Reader, p *proposal, claims []spec.OwnedRoute) error {
+	var serving []spec.OwnedRoute
+	for _, owned := range currentRoutes(r, &proposal{}) {
+		if stored, _ := state.Routes.Get(r, owned.Route.Name); !stored.Removed || !isDeleting(r, owned.Service) {
+			serving = append(serving, owned)
+		}
+	}
+	table, caller := newRequestTable(serving), p.requester.caller
+	for _, claim := range claims {
+		if holdsAddress(r, claim) && hasListener(r, claim.Route) {
+			continue
+		}
+		for _, loser := range table.losers(claim, false) {
+			if caller.Role == core.AccessDeployer && !caller.MayChange(loser.Service) {
+				return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose requests for %s would go to route %q of service %q",
+					caller.Principal, loser.Service, requestsText(claim.Route), claim.Route.Name, claim.Service).
+					WithObject(core.KindRoute, claim.Route.Name).
+					WithHint("choose another port, or let an operator apply this route once: your token can then change the service as before")
+			}
+			p.warn(claim.Service, "route %s takes the requests for %s from service %s", claim.Route.Name, requestsText(claim.Route), loser.Service)
+		}
+		for _, keeper := range table.keepers(claim) {
+			p.warn(claim.Service, "route %s does not get the requests for %s: service %s has them", claim.Route.Name, requestsText(keeper.Route), keeper.Service)
+		}
+	}
+	return nil
+}
+
+// hasListener reports whether the stored route with the name of a route has its listen address.
+func hasListener(r state.Reader, route *core.RouteSpec) bool {
+	stored, _ := state.Routes.Get(r, route.Name)
+	return stored.Spec.Listen == route.Listen
+}
+
+func isDeleting(r state.Reader, service string) bool {
+	svc, _ := state.Services.Get(r, service)
+	return svc.Deleting
+}
+
+// warn adds a warning about a service to the plan, once.
+func (p *proposal) warn(service, format string, args ...any) {
+	if p.warnings == nil {
+		p.warnings = map[string][]string{}
+	}
+	if text := fmt.Sprintf(format, args...); !slices.Contains(p.warnings[service], text) {
+		p.warnings[service] = append(p.warnings[service], text)
+	}
+}
+
+// addWarnings adds the warnings of admission to a plan. Those about a service that only its environment changes go to the environment.
+func (p *proposal) addWarnings(plan *core.Plan) {
+	left := maps.Clone(p.warnings)
+	for i := range plan.Services {
+		sp := &plan.Services[i]
+		sp.Warnings = append(sp.Warnings, left[sp.Service]...)
+		delete(left, sp.Service)
+	}
+	for i := range plan.Environments {
+		e := &plan.Environments[i]
+		for _, service := range e.Stays {
+			e.Warnings = append(e.Warnings, left[service]...)
+		}
+	}
+}
+
+// limitedCallers returns the tokens and Git sources that may change only some services.
+func limitedCallers(r state.Reader, now time.Time) (callers []identity.Caller) {
+	for _, t := range state.Tokens.All(r) {
+		if t.Role == core.AccessDeployer && (t.Expires.IsZero() || now.Before(t.Expires)) {
+			callers = append(callers, identity.Caller{Principal: t.Principal, Role: t.Role, Services: t.Services})
+		}
+	}
+	for _, source := range state.Sources.All(r) {
+		callers = append(callers, identity.Caller{Principal: source.Principal(), Role: core.AccessDeployer, Services: source.Spec.Services})
+	}
+	return callers
+}
+
+// outsiderOf returns a caller that may change one service, but not the other; empty: none.
+func outsiderOf(callers []identity.Caller, service, other string) string {
+	i := slices.IndexFunc(callers, func(c identity.Caller) bool { return c.MayChange(service) && !c.MayChange(other) })
+	if i < 0 {
+		return ""
+	}
+	return callers[i].Principal
+}
+
+// RouteRisks names the routes that get requests of other services. It is a warning if a token may change only the service that gets them.
+func RouteRisks(r state.Reader, now time.Time) (risks []core.Risk) {
+	var stored []spec.OwnedRoute
+	for _, route := range state.Routes.All(r) {
+		if !route.Removed && !route.IsChallenge() && route.Spec.Link == nil {
+			stored = append(stored, spec.OwnedRoute{Service: route.Service, Route: &route.Spec})
+		}
+	}
+	table, callers, family := newRequestTable(stored), limitedCallers(r, now), environmentFamilies(r)
+	var foreign, others []string
+	for _, taker := range stored {
+		for _, loser := range table.losers(taker, true) {
+			text := fmt.Sprintf("service %s gets the requests for %s instead of service %s", taker.Service, requestsText(taker.Route), loser.Service)
+			if outsider := outsiderOf(callers, taker.Service, loser.Service); outsider != "" {
+				foreign = append(foreign, fmt.Sprintf("%s, and %s may change only the first", text, outsider))
+			} else if family[taker.Service] == "" || family[taker.Service] != family[loser.Service] {
+				others = append(others, text)
+			}
+		}
+	}
+	const hint = "`instar route list` shows all; if that is not intended, give one of the routes another host or port"
+	if len(foreign) > 0 {
+		risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: "routes overlap: " + joinSome(foreign), Hint: hint})
+	}
+	if len(others) > 0 {
+		risks = append(risks, core.Risk{Severity: core.SeverityNotice, Message: "routes overlap: " + joinSome(others), Hint: hint})
+	}
+	return append(risks, lostAddressRisks(r, stored)...)
+}
+
+// environmentFamilies returns the environment of each service that has one. For a service of a copy it is the original.
+func environmentFamilies(r state.Reader) map[string]string {
+	family := map[string]string{}
+	for name, is := range state.Environments.All(r) {
+		for _, service := range is.AllServices() {
+			family[service] = cmp.Or(is.CopyOf, name)
+		}
+	}
+	return family
+}
+
+// lostAddressRisks names services that declare an address which another service has, for example after an aborted handover.
+func lostAddressRisks(r state.Reader, stored []spec.OwnedRoute) (risks []core.Risk) {
+	for name, svc := range state.Services.All(r) {
+		if svc.Deleting || svc.Active != svc.Revision {
+			continue
+		}
+		rev, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
+		for _, claim := range ownedRoutes(name, &rev.Spec) {
+			if holdsAddress(r, claim) {
+				continue
+			}
+			if i := slices.IndexFunc(stored, func(o spec.OwnedRoute) bool { return o.Service != name && o.Route.HasAddressOf(claim.Route) }); i >= 0 {
+				risks = append(risks, core.Risk{
+					Severity: core.SeverityWarning, Hint: "apply the service that must not have the address without its route",
+					Message: fmt.Sprintf("route %s of service %s gets no requests: service %s has its address", claim.Route.Name, name, stored[i].Service),
+				})
+			}
+		}
+	}
+	return risks
+}
+
+// joinSome joins the first few sentences.
+func joinSome(sentences []string) string {
+	const most = 3
+	if len(sentences) <= most {
+		return strings.Join(sentences, "; ")
+	}
+	return fmt.Sprintf("%s; and %d more", strings.Join(sentences[:most], "; "), len(sentences)-most)
+}

@@ -1,0 +1,356 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Sealer encrypts and decrypts values of secrets. The log has only the encrypted values, and never the keys.
+type Sealer interface {
+	Seal(ctx context.Context, value *core.SecretValue, data []byte) error
+	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
+}
+
+func (o *Operations) secretsUnsupported() error {
+	if o.sealer != nil {
+		return nil
+	}
+	return core.Errorf(core.CodeUnsupported, "this node has no secrets")
+}
+
+// SetSecret sets a new value of a secret, and creates the secret if it does not exist. In the same transaction, every service that uses it
+// gets a new revision and a rollout. If the secret has the value already, those services get one that have an older value.
+func (o *Operations) SetSecret(ctx context.Context, meta core.Meta, name string, set core.NewSecretValue) (core.Applied, error) {
+	if err := o.checkSecret(name, &set); err != nil {
+		return core.Applied{}, err
+	}
+	if err := maySet(ctx, o.state.View(), name, set.Services); err != nil {
+		return core.Applied{}, err
+	}
+	value, same, err := o.sealed(ctx, meta, name, set.Value)
+	if err != nil {
+		return core.Applied{}, err
+	}
+	var applied core.Applied
+	applied.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		applied.Rollouts, applied.Plan, applied.Note = nil, nil, ""
+		if err := checkNoRecovery(tx); err != nil {
+			return err
+		}
+		if err := maySet(ctx, tx, name, set.Services); err != nil {
+			return err
+		}
+		if err := checkConfirmed(tx, name, &set, meta.Principal); err != nil {
+			return err
+		}
+		if current, _ := state.Secrets.Get(tx, name); same != 0 && current.Value != same {
+			return core.Errorf(core.CodeConflict, "another request has just changed the secret %q", name).WithObject(core.KindSecret, name).
+				WithHint("set it again")
+		}
+		secret, action, err := putSecret(ctx, tx, meta, &value, set.Services, same == 0)
+		if err != nil {
+			return err
+		}
+		applied.Rollouts, applied.Plan, err = o.rollOutSecret(ctx, tx, meta, &secret, &set)
+		if err != nil {
+			return err
+		}
+		applied.Plan.Secrets = []core.SecretPlan{{Secret: name, Action: action, Services: append([]string{}, secret.Services...)}}
+		if !applied.Plan.Changes() && len(applied.Rollouts) == 0 {
+			applied.Note = describeUnchanged(tx, name)
+		}
+		return nil
+	})
+	if err != nil {
+		o.storeRefusal(ctx, meta, err)
+		return core.Applied{}, err
+	}
+	return o.answerReplayed(ctx, applied)
+}
+
+// putSecret writes a secret, and its value if that is new. services nil: they stay.
+func putSecret(
+	ctx context.Context, tx *state.Tx, meta core.Meta, value *core.SecretValue, services []string, isNew bool,
+) (core.Secret, core.Action, error) {
+	s, exists := state.Secrets.Get(tx, value.Secret)
+	action := core.ActionUpdate
+	if !exists || !s.Removed.IsZero() {
+		s, action = core.Secret{Name: value.Secret, Values: s.Values}, core.ActionCreate // it continues the numbers of a removed one
+	}
+	before := s
+	if services != nil {
+		if err := checkNotOfSource(tx, s.Name, services); err != nil {
+			return s, action, err
+		}
+		chooseServices(ctx, tx, &s, slices.Compact(slices.Sorted(slices.Values(services))), meta.Principal, true)
+	}
+	confirms := services != nil && IsUnconfirmed(tx, &before, meta.Principal)
+	if !isNew && !confirms && slices.Equal(before.Services, s.Services) {
+		return s, core.ActionNone, nil
+	}
+	if err := checkNarrowing(tx, &s, nil); err != nil {
+		return s, action, err
+	}
+	s.Format, s.Changed, s.By = core.Format, value.Created, meta.Principal
+	if isNew {
+		s.Values++
+		s.Value, value.Number = s.Values, s.Values
+	}
+	state.Secrets.Put(tx, s.Name, s)
+	if isNew {
+		state.SecretValues.Put(tx, core.SecretValueID(s.Name, value.Number), *value)
+	}
+	return s, action, nil
+}
+
+// sealed encrypts a value, unless the secret has it already. Then same is its number.
+func (o *Operations) sealed(ctx context.Context, meta core.Meta, name string, plain []byte) (value core.SecretValue, same int, err error) {
+	value = core.SecretValue{Format: core.Format, Secret: name, ID: rand.Text(), Created: o.now().UTC().Round(0), By: meta.Principal}
+	s, _ := state.Secrets.Get(o.state.View(), name)
+	has, err := o.hasValue(ctx, name, plain)
+	if err != nil || has {
+		return value, s.Value, err
+	}
+	err = o.sealer.Seal(ctx, &value, plain)
+	return value, 0, err
+}
+
+func (o *Operations) checkSecret(name string, set *core.NewSecretValue) error {
+	if err := o.secretsUnsupported(); err != nil {
+		return err
+	}
+	if err := state.CheckLevel(o.state.View(), "a secret", core.LevelApplications); err != nil {
+		return err // older voters do not know keys of secrets
+	}
+	if err := core.CheckName("secret", name); err != nil {
+		return err
+	}
+	for _, service := range slices.Concat(set.Services, set.LaterFor) {
+		if err := core.CheckName("service", service); err != nil {
+			return err
+		}
+	}
+	switch size := len(set.Value); {
+	case size == 0:
+		return core.Errorf(core.CodeInvalid, "the value of secret %q is empty", name).WithHint("the value comes from standard input: instar secret set %s < FILE", name)
+	case size > core.MaxSecretBytes:
+		return core.Errorf(core.CodeTooLarge, "the value of secret %q has %d bytes, a secret has at most %d", name, size, core.MaxSecretBytes).
+			WithHint("put large files into the artifact, encrypted, and the key to them into a secret")
+	}
+	return nil
+}
+
+// hasValue reports whether a secret has this value. The caller learns nothing new: a caller that may set the secret may also deploy a
+// service that reads it.
+func (o *Operations) hasValue(ctx context.Context, name string, data []byte) (bool, error) {
+	view := o.state.View()
+	s, ok := state.Secrets.Get(view, name)
+	newest, set := state.SecretValues.Get(view, core.SecretValueID(name, s.Value))
+	if !ok || !set || !s.Removed.IsZero() {
+		return false, nil
+	}
+	has, err := o.sealer.Open(ctx, &newest)
+	if core.IsNotFound(err) {
+		return false, nil // the key is lost: store the value again
+	}
+	return err == nil && subtle.ConstantTimeCompare(has, data) == 1, err
+}
+
+// servicesUsing declares the services that use a secret unchanged, so that they get its new value.
+func servicesUsing(r state.Reader, name string) []core.Declared {
+	var out []core.Declared
+	for service, s := range state.Services.All(r) {
+		revision, ok := state.Revisions.Get(r, core.RevisionID(service, s.Revision))
+		if !ok || s.Deleting || !usesSecret(&revision.Spec, name) {
+			continue
+		}
+		d := core.Declared{Name: service, Count: s.Count, KeepCount: true, Spec: revision.Spec}
+		d.Spec.Secrets = slices.Clone(d.Spec.Secrets)
+		out = append(out, d)
+	}
+	return out
+}
+
+func usesSecret(s *core.Spec, secret string) bool {
+	return slices.ContainsFunc(s.Secrets, func(p core.SecretPin) bool { return p.Name == secret })
+}
+
+// maxVariable is the kernel's limit for one environment variable.
+const maxVariable = 128 << 10
+
+// checkVariables refuses a value that a service uses in an environment variable which cannot contain it. Its instances could not start.
+func checkVariables(set *core.Set, name string, value []byte) error {
+	for i := range set.Services {
+		d := &set.Services[i]
+		for variable, text := range d.Spec.Env {
+			if !strings.Contains(text, core.SecretPlaceholder(name)) {
+				continue
+			}
+			reason := ""
+			if bytes.IndexByte(value, 0) >= 0 {
+				reason = "it has a zero byte"
+			} else if len(value)+len(variable)+len(text) >= maxVariable {
+				reason = fmt.Sprintf("it has %d bytes", len(value))
+			}
+			if reason != "" {
+				return core.Errorf(core.CodeInvalid, "service %q uses the secret %q in the variable %s, which cannot contain it: %s", d.Name, name, variable, reason).
+					WithObject(core.KindSecret, name).WithHint("give it as a file: mount \"secret\" { secret = %q, path = \"…\" }", name)
+			}
+		}
+	}
+	return nil
+}
+
+// RemoveSecret destroys one value of a secret; 0: the secret with all values. Every voter destroys the keys, so that the encrypted values in
+// the log and in snapshots cannot be decrypted any more.
+func (o *Operations) RemoveSecret(ctx context.Context, meta core.Meta, name string, number int) (core.Receipt, error) {
+	now := o.now().UTC().Round(0)
+	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		if err := checkNoRecovery(tx); err != nil {
+			return err
+		}
+		s, ok := state.Secrets.Get(tx, name)
+		if !ok || !s.Removed.IsZero() {
+			return errNoSecret(name)
+		}
+		if number != 0 {
+			if v, ok := state.SecretValues.Get(tx, core.SecretValueID(name, number)); !ok || !v.Destroyed.IsZero() {
+				return core.Errorf(core.CodeNotFound, "secret %q has no value %d", name, number).WithObject(core.KindSecret, name).
+					WithHint("`instar secret history %s` lists them", name)
+			}
+		}
+		if users := usersOf(tx, name, number); len(users) > 0 {
+			return core.Errorf(core.CodeConflict, "the secret %q is in use by %s", name, strings.Join(users, ", ")).WithObject(core.KindSecret, name).
+				WithHint("first deploy the services without it, or with another value; revisions that are kept for a rollback count, too")
+		}
+		if err := checkUnusedBySources(tx, &s, number); err != nil {
+			return err
+		}
+		s.Value = 0
+		for id, v := range state.SecretValues.Prefix(tx, name+"/") {
+			switch {
+			case !v.Destroyed.IsZero():
+			case number == 0 || v.Number == number:
+				v.Destroyed, v.Sealed = now, nil
+				state.SecretValues.Put(tx, id, v)
+			default:
+				s.Value = max(s.Value, v.Number)
+			}
+		}
+		if number == 0 {
+			s.Removed = now
+		}
+		s.Changed, s.By = now, meta.Principal
+		state.Secrets.Put(tx, name, s)
+		return nil
+	})
+}
+
+func errNoSecret(name string) error {
+	return core.Errorf(core.CodeNotFound, "no secret named %q", name).WithObject(core.KindSecret, name).WithHint("`instar secret list` lists them")
+}
+
+// usersOf returns the revisions that use a secret, or one value of it, such as "web/3". Only revisions count that are desired, serve, are kept
+// for a rollback, or have instances.
+func usersOf(r state.Reader, name string, number int) []string {
+	revisions := map[string]bool{}
+	for service, s := range state.Services.All(r) {
+		for _, n := range []int{s.Revision, s.Active, s.Previous} {
+			revisions[core.RevisionID(service, n)] = true
+		}
+	}
+	for _, inst := range state.Instances.All(r) {
+		revisions[core.RevisionID(inst.Service, inst.Revision)] = true
+	}
+	var users []string
+	for id := range revisions {
+		revision, _ := state.Revisions.Get(r, id)
+		if slices.ContainsFunc(revision.Spec.Secrets, func(p core.SecretPin) bool { return p.Name == name && (number == 0 || p.Number == number) }) {
+			users = append(users, id)
+		}
+	}
+	slices.Sort(users)
+	return users
+}
+
+// SecretUsers returns the revisions in use that use a value of a secret; 0: any value.
+func SecretUsers(r state.Reader, name string, number int) []string { return usersOf(r, name, number) }
+
+// RotateSecretKeys encrypts every value with a new key, and destroys the old keys. Values and services do not change.
+func (o *Operations) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.SecretsRotated, error) {
+	var out core.SecretsRotated
+	if err := o.secretsUnsupported(); err != nil {
+		return out, err
+	}
+	for id, v := range state.SecretValues.All(o.state.View()) {
+		if !v.Destroyed.IsZero() {
+			continue
+		}
+		data, err := o.sealer.Open(ctx, &v)
+		if core.IsNotFound(err) {
+			out.Lost = append(out.Lost, id)
+			continue
+		}
+		if err != nil {
+			return out, err
+		}
+		old := v.Key
+		v.Turn++
+		if err := o.sealer.Seal(ctx, &v, data); err != nil {
+			return out, err
+		}
+		each := meta
+		if each.RequestID != "" {
+			each.RequestID += "/" + id
+		}
+		receipt, err := o.state.Update(ctx, each, func(tx *state.Tx) error {
+			if now, ok := state.SecretValues.Get(tx, id); ok && now.Key == old && now.Destroyed.IsZero() {
+				state.SecretValues.Put(tx, id, v)
+			}
+			return nil
+		})
+		if err != nil {
+			return out, err
+		}
+		out.Values++
+		out.Receipt = receipt
+	}
+	return out, nil
+}
+
+// maySet refuses a deployer a secret that other services than its own use, before or after the change. It is called before the value is compared
+// with the current one, which would confirm a guess, and again in the transaction, because the first view may have been old.
+func maySet(ctx context.Context, r state.Reader, name string, services []string) error {
+	caller := identity.CallerOf(ctx)
+	if caller.Role != core.AccessDeployer {
+		return nil
+	}
+	s, exists := state.Secrets.Get(r, name)
+	if !s.Removed.IsZero() {
+		s, exists = core.Secret{}, false
+	}
+	all := slices.Concat(s.Services, services)
+	if len(all) == 0 || exists && len(s.Services) == 0 {
+		err := core.Errorf(core.CodeDenied, "%s may set only secrets of its services, and %q has no services", caller.Principal, name).WithObject(core.KindSecret, name)
+		if exists {
+			return err.WithHint("an operator can set its services")
+		}
+		return err.WithHint("name them: -service SERVICE")
+	}
+	for _, service := range all {
+		if !mayChangeOrOwns(r, caller, service) {
+			return core.Errorf(core.CodeDenied, "%s may not set the secret %q, which is for the service %q", caller.Principal, name, service).
+				WithObject(core.KindSecret, name).WithHint("an operator sets it")
+		}
+	}
+	return nil
+}

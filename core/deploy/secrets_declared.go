@@ -1,0 +1,219 @@
+package deploy
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// sealDeclared encrypts the declared values of a set, except those that the secrets have already.
+func (o *Operations) sealDeclared(ctx context.Context, meta core.Meta, set *core.Set) ([]core.SecretValue, error) {
+	var values []core.SecretValue
+	if err := mayDeclare(ctx, o.state.View(), set); err != nil {
+		return nil, err
+	}
+	for i := range set.Secrets {
+		d := &set.Secrets[i]
+		if len(d.Value) == 0 {
+			continue
+		}
+		if err := o.checkSecret(d.Name, &core.NewSecretValue{Value: d.Value}); err != nil {
+			return nil, err
+		}
+		if same, err := o.hasValue(ctx, d.Name, d.Value); err != nil || same {
+			if err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if err := checkVariables(set, d.Name, d.Value); err != nil {
+			return nil, err
+		}
+		v := core.SecretValue{Format: core.Format, Secret: d.Name, ID: rand.Text(), Created: o.now().UTC().Round(0), By: meta.Principal}
+		if err := o.sealer.Seal(ctx, &v, d.Value); err != nil {
+			return nil, err
+		}
+		values = append(values, v)
+	}
+	return values, nil
+}
+
+// putValues writes new values and makes them current.
+func putValues(tx *state.Tx, values []core.SecretValue) {
+	for _, v := range values {
+		s, _ := state.Secrets.Get(tx, v.Secret)
+		if !s.Removed.IsZero() {
+			s.Services = nil // of a removed secret with this name: the declaration has the services of the new one
+		}
+		s.Format, s.Name, s.Changed, s.By, s.Removed = core.Format, v.Secret, v.Created, v.By, time.Time{}
+		s.Values++
+		s.Value, v.Number = s.Values, s.Values
+		state.Secrets.Put(tx, s.Name, s)
+		state.SecretValues.Put(tx, core.SecretValueID(v.Secret, v.Number), v)
+	}
+}
+
+// planValues adds new values to the plan, and returns their numbers by secret.
+func (o *Operations) planValues(ctx context.Context, r state.Reader, set *core.Set, plans []core.SecretPlan) (map[string]int, error) {
+	planned := map[string]int{}
+	for i := range set.Secrets {
+		d := &set.Secrets[i]
+		if len(d.Value) == 0 {
+			continue
+		}
+		if err := o.checkSecret(d.Name, &core.NewSecretValue{Value: d.Value}); err != nil {
+			return nil, err
+		}
+		same, err := o.hasValue(ctx, d.Name, d.Value)
+		if err != nil {
+			return nil, err
+		}
+		if same {
+			continue
+		}
+		if err := checkVariables(set, d.Name, d.Value); err != nil {
+			return nil, err
+		}
+		s, _ := state.Secrets.Get(r, d.Name)
+		planned[d.Name] = s.Values + 1
+		diff := core.Diff{Path: "value", New: fmt.Sprintf("value %d", s.Values+1)}
+		if s.Value != 0 {
+			diff.Old = fmt.Sprintf("value %d", s.Value)
+		}
+		if plans[i].Diff = append(plans[i].Diff, diff); plans[i].Action == core.ActionNone {
+			plans[i].Action = core.ActionUpdate
+		}
+	}
+	return planned, nil
+}
+
+// planSecrets compares the declared secrets with the stored ones.
+func planSecrets(r state.Reader, set *core.Set) ([]core.SecretPlan, error) {
+	var plans []core.SecretPlan
+	for i := range set.Secrets {
+		d := set.Secrets[i]
+		d.Services = withCopies(r, &d)
+		p := core.SecretPlan{Secret: d.Name, Action: core.ActionNone, Services: d.Services}
+		s, ok := state.Secrets.Get(r, d.Name)
+		switch {
+		case !ok || !s.Removed.IsZero():
+			p.Action = core.ActionCreate
+		case !slices.Equal(s.Services, d.Services):
+			p.Action = core.ActionUpdate
+		}
+		if p.Action != core.ActionNone {
+			if err := checkNotOfSource(r, d.Name, d.Services); err != nil {
+				return nil, err
+			}
+			p.Diff = []core.Diff{{Path: "services", Old: strings.Join(s.Services, ", "), New: strings.Join(d.Services, ", ")}}
+			s.Name, s.Services, s.Removed = d.Name, d.Services, time.Time{}
+			if err := checkNarrowing(r, &s, set.Services); err != nil {
+				return nil, err
+			}
+		}
+		plans = append(plans, p)
+	}
+	return plans, nil
+}
+
+// checkNarrowing refuses to remove a service from a secret that it uses. Services in the same set are checked with their new declaration.
+func checkNarrowing(r state.Reader, s *core.Secret, declared []core.Declared) error {
+	for service, svc := range state.Services.All(r) {
+		revision, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Revision))
+		again := slices.ContainsFunc(declared, func(d core.Declared) bool { return d.Name == service })
+		if !svc.Deleting && !again && usesSecret(&revision.Spec, s.Name) && !slices.Contains(s.Services, service) {
+			return core.Errorf(core.CodeConflict, "service %q uses the secret %q, and cannot be removed from its services", service, s.Name).
+				WithObject(core.KindSecret, s.Name).WithHint("leave it there, or first deploy the service without the secret")
+		}
+	}
+	return nil
+}
+
+// putSecrets writes the declared secrets of a set, without values.
+func putSecrets(ctx context.Context, tx *state.Tx, set *core.Set, plan *core.Plan, by string, now time.Time) {
+	for i := range plan.Secrets {
+		if plan.Secrets[i].Action == core.ActionNone {
+			continue
+		}
+		d := &set.Secrets[i]
+		s, _ := state.Secrets.Get(tx, d.Name)
+		chooseServices(ctx, tx, &s, plan.Secrets[i].Services, by, len(d.Value) > 0)
+		s.Format, s.Name, s.Changed, s.By, s.Removed = core.Format, d.Name, now.UTC().Round(0), by, time.Time{}
+		state.Secrets.Put(tx, d.Name, s)
+	}
+}
+
+// pinSecrets pins the current values of a declared service's secrets. planned has the numbers of values that exist only in a plan.
+func pinSecrets(r state.Reader, d *core.Declared, planned map[string]int) error {
+	for i := range d.Spec.Secrets {
+		pin := &d.Spec.Secrets[i]
+		if number := planned[pin.Name]; number != 0 {
+			pin.Number, pin.ID = number, ""
+			continue
+		}
+		s, ok := state.Secrets.Get(r, pin.Name)
+		v, set := state.SecretValues.Get(r, core.SecretValueID(pin.Name, s.Value))
+		if !ok || !set || !s.Removed.IsZero() {
+			return core.Errorf(core.CodeNotFound, "service %q uses the secret %q, which has no value", d.Name, pin.Name).WithObject(core.KindSecret, pin.Name).
+				WithHint("set it first: instar secret set %s < FILE", pin.Name)
+		}
+		pin.Number, pin.ID = v.Number, v.ID
+	}
+	return nil
+}
+
+// checkSecrets refuses revisions whose instances could not get their secrets.
+func checkSecrets(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		if len(s.spec.Secrets) == 0 || s.action == core.ActionScale {
+			continue
+		}
+		if driver := s.spec.Compute.Driver; !driverCan(r, driver, sdk.CapSecrets) {
+			return core.Errorf(core.CodeUnsupported, "service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
+				WithObject(core.KindService, s.name).WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
+		}
+		for _, pin := range s.spec.Secrets {
+			if p.plans && pin.ID == "" {
+				continue // the apply creates the value
+			}
+			_, err := secrets.Pinned(r, s.name, pin)
+			declared := slices.ContainsFunc(p.secrets, func(d core.DeclaredSecret) bool { return d.Name == pin.Name && slices.Contains(d.Services, s.name) })
+			if err != nil && (!p.plans || !declared || core.CodeOf(err) != core.CodeDenied) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// mayDeclare refuses a deployer declarations of secrets that maySet would refuse.
+func mayDeclare(ctx context.Context, r state.Reader, set *core.Set) error {
+	if identity.CallerOf(ctx).Role != core.AccessDeployer {
+		return nil
+	}
+	for i := range set.Secrets {
+		d := &set.Secrets[i]
+		s, exists := state.Secrets.Get(r, d.Name)
+		exists = exists && s.Removed.IsZero()
+		if exists && len(d.Value) == 0 && slices.Equal(s.Services, withCopies(r, d)) {
+			continue
+		}
+		if !exists && len(d.Value) == 0 { // another caller would set the value later, for services that this one has chosen
+			return core.Errorf(core.CodeNotFound, "the secret %q has no value yet", d.Name).WithObject(core.KindSecret, d.Name).
+				WithHint("set it first: instar secret set %s -service SERVICE < FILE", d.Name)
+		}
+		if err := maySet(ctx, r, d.Name, d.Services); err != nil {
+			return err
+		}
+	}
+	return nil
+}

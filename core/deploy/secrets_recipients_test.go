@@ -1,0 +1,104 @@
+package deploy
+
+import (
+	"context"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+var (
+	blogDeployer  = identity.Caller{Principal: "token:blog", Role: core.AccessDeployer, Services: []string{"blog*"}}
+	otherDeployer = identity.Caller{Principal: "token:other", Role: core.AccessDeployer, Services: []string{"blog*"}}
+	administrator = identity.Caller{Principal: "token:root", Role: core.AccessAdmin}
+)
+
+func (o *Operations) setAs(ctx context.Context, c identity.Caller, value string, services ...string) error {
+	meta := core.Meta{Principal: c.Principal, Verb: "secret.set"}
+	_, err := o.SetSecret(identity.WithCaller(ctx, c), meta, "key", core.NewSecretValue{Value: []byte(value), Services: services})
+	return err
+}
+
+// I12: a value does not go to services that another deployer has chosen, unless the caller names them.
+func TestValuesGoOnlyToExpectedServices(t *testing.T) {
+	o := secretive(t)
+	for i, step := range []struct {
+		caller   identity.Caller
+		value    string
+		services []string
+		refused  bool
+	}{
+		{blogDeployer, "a", []string{"blog"}, false},
+		{blogDeployer, "b", nil, false},
+		{administrator, "c", nil, true},
+		{otherDeployer, "c", nil, true},
+		{administrator, "b", []string{"blog"}, false}, // confirms them, also without a new value
+		{administrator, "d", nil, false},
+		{blogDeployer, "e", []string{"blog"}, false}, // adds no service
+		{administrator, "f", nil, false},
+		{blogDeployer, "f", []string{"blog", "blog-x"}, false},
+		{administrator, "g", nil, true},
+	} {
+		err := o.setAs(t.Context(), step.caller, step.value, step.services...)
+		if core.IsConflict(err) != step.refused || err != nil && !step.refused {
+			t.Fatalf("step %d: %v", i, err)
+		}
+	}
+}
+
+func TestDeclaredServicesOfADeployerNeedAConfirmation(t *testing.T) {
+	o := secretive(t)
+	set := core.Set{Secrets: []core.DeclaredSecret{{Name: "key", Services: []string{"blog"}, Value: []byte("a")}}}
+	meta := core.Meta{Principal: blogDeployer.Principal, Verb: "service.apply"}
+	if _, err := o.Apply(identity.WithCaller(t.Context(), blogDeployer), meta, set, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := o.setAs(t.Context(), administrator, "b"); !core.IsConflict(err) {
+		t.Errorf("set without a confirmation: %v", err)
+	}
+}
+
+// Older versions have not stored who has chosen the services.
+func TestServicesOfOlderSecretsAreJudgedByTheirAuthors(t *testing.T) {
+	for author, refused := range map[string]bool{"local:root": false, "token:ops": false, "token:blog": true, "token:revoked": true} {
+		o := secretive(t)
+		_, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
+			state.Tokens.Put(tx, "a", core.Token{Format: 1, Principal: "token:ops", Role: core.AccessOperator})
+			state.Tokens.Put(tx, "b", core.Token{Format: 1, Principal: "token:blog", Role: core.AccessDeployer})
+			state.Secrets.Put(tx, "key", core.Secret{Format: 1, Name: "key", Services: []string{"blog"}, By: author})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := o.setAs(t.Context(), administrator, "a"); core.IsConflict(err) != refused || err != nil && !refused {
+			t.Errorf("a secret of %s: %v", author, err)
+		}
+	}
+}
+
+func TestServicesCannotGetTheSecretOfASource(t *testing.T) {
+	o, meta := secretive(t), core.Meta{Principal: "token:root", Verb: "test"}
+	if err := o.setAs(t.Context(), administrator, "a"); err != nil {
+		t.Fatal(err)
+	}
+	_, err := o.state.Update(t.Context(), meta, func(tx *state.Tx) error {
+		state.Sources.Put(tx, "main", core.Source{Format: 1, Name: "main", Spec: core.SourceSpec{Credentials: "key"}})
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := o.setAs(t.Context(), administrator, "a", "blog"); !core.IsConflict(err) {
+		t.Errorf("set: %v", err)
+	}
+	declared := core.Set{Secrets: []core.DeclaredSecret{{Name: "key", Services: []string{"blog"}}}}
+	if _, err := o.Apply(t.Context(), meta, declared, nil); !core.IsConflict(err) {
+		t.Errorf("apply: %v", err)
+	}
+	if err := o.setAs(t.Context(), administrator, "b"); err != nil {
+		t.Errorf("a new value for the source: %v", err)
+	}
+}

@@ -1,0 +1,96 @@
+package services
+
+import (
+	"context"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// keepRollouts is how many rollouts of a service stay as objects. The log keeps all of them.
+const keepRollouts = 50
+
+// collect deletes old rollouts of a service, and the checks and verdicts of ended ones. It reports whether there were any.
+func collect(tx *state.Tx, view *rollout.View) bool {
+	name, found := view.Service.Name, false
+	for id, r := range state.Rollouts.By(tx, state.ByService, name) {
+		if r.Number <= view.Service.Rollouts-keepRollouts {
+			state.Rollouts.Delete(tx, id)
+			found = true
+		}
+	}
+	for id, c := range state.Checks.By(tx, state.ByService, name) {
+		if r, ok := state.Rollouts.Get(tx, c.Rollout); !ok || r.Phase.Over() {
+			state.Checks.Delete(tx, id)
+			found = true
+		}
+	}
+	for id := range state.Verdicts.By(tx, state.ByService, name) {
+		if r, ok := state.Rollouts.Get(tx, id); !ok || r.Phase.Over() {
+			state.Verdicts.Delete(tx, id)
+			found = true
+		}
+	}
+	return found
+}
+
+// maxSweep limits how many statuses one sweep deletes.
+const maxSweep = 1000
+
+// sweep deletes statuses without an instance or route: an agent may report once more while these are deleted. It also
+// deletes the objects that removed nodes have written.
+func (c *Controller) sweep(ctx context.Context) {
+	meta := core.Meta{Principal: principal, Verb: "status.collect", Reason: "their instances or routes are gone"}
+	_, err := c.state.Update(ctx, meta, func(tx *state.Tx) error {
+		n := 0
+		for id := range orphans(tx, state.InstanceStatuses, func(s core.InstanceStatus) bool {
+			return state.Instances.Seq(tx, s.ID) == 0
+		}) {
+			if n++; n > maxSweep {
+				return nil
+			}
+			state.InstanceStatuses.Delete(tx, id)
+		}
+		for id := range orphans(tx, state.RouteStatuses, func(s core.RouteStatus) bool {
+			lease, shared := state.Leases.Get(tx, core.LeaseID(core.DriverTraffic, s.Driver, s.Target))
+			return state.Routes.Seq(tx, s.Route) == 0 || planning.Removed(tx, s.Node) || (shared && lease.Node != "" && lease.Node != s.Node)
+		}) {
+			if n++; n > maxSweep {
+				return nil
+			}
+			state.RouteStatuses.Delete(tx, id)
+		}
+		deleteRemovedNodes(tx)
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
+		c.log.Warn("cannot delete orphaned statuses, retrying", "in", resyncEvery, "error", err)
+	}
+}
+
+func orphans[T any](r state.Reader, table state.Table[T], is func(T) bool) map[string]struct{} {
+	out := map[string]struct{}{}
+	for id, v := range table.All(r) {
+		if is(v) {
+			out[id] = struct{}{}
+		}
+	}
+	return out
+}
+
+// deleteRemovedNodes deletes the objects that removed nodes have written.
+func deleteRemovedNodes(tx *state.Tx) {
+	for name, m := range state.Members.All(tx) {
+		if m.State != core.MemberRemoved {
+			continue
+		}
+		state.Nodes.Delete(tx, name)
+		state.NodeStatuses.Delete(tx, name)
+		state.Machines.Delete(tx, name)
+		for id := range state.Drivers.By(tx, state.ByNode, name) {
+			state.Drivers.Delete(tx, id)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/compliance"
+	"github.com/instarhq/instar/core/policy"
+	"github.com/instarhq/instar/core/state"
+)
+
+// SignatureFinder finds signatures of pinned artifacts at their source. CodeUnsupported: the driver cannot.
+type SignatureFinder interface {
+	Signatures(ctx context.Context, compute core.Compute, artifact core.Artifact) ([]core.Signature, error)
+}
+
+const (
+	// requiredSearch is the timeout of the search for the signatures of a set, if a policy needs them.
+	requiredSearch = 30 * time.Second
+	// optionalSearch is the timeout without such a policy, so that an unreachable registry does not delay changes.
+	optionalSearch = 2 * time.Second
+	// searches is the number of parallel searches.
+	searches = 8
+)
+
+// foundSignatures has the signatures that were found for the artifacts of a set, by core.BillID.
+type foundSignatures map[string]*core.Signatures
+
+// searchSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so that a later policy can be evaluated
+// for running services; then signatures in the store are enough.
+func (o *Operations) searchSignatures(ctx context.Context, set *core.Set) foundSignatures {
+	view := o.state.View()
+	if o.signatures == nil || state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
+		return nil
+	}
+	required := slices.ContainsFunc(compliance.ActivePolicies(view), func(p core.Policy) bool { return asksForSignatures(&p.Spec) })
+	limit := optionalSearch
+	if required {
+		limit = requiredSearch
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	out := foundSignatures{}
+	var group sync.WaitGroup
+	places := make(chan struct{}, searches)
+	for i := range set.Services {
+		spec := &set.Services[i].Spec
+		id := core.BillID(spec.Compute.Driver, spec.Artifact.Digest)
+		known, is := state.Signatures.Get(view, id)
+		if out[id] != nil || spec.Artifact.Source == "" || !required && is && len(known.Found) > 0 {
+			continue
+		}
+		now := &core.Signatures{Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest, Source: spec.Artifact.Source, At: o.now().UTC().Round(0)}
+		out[id] = now
+		group.Go(func() {
+			places <- struct{}{}
+			defer func() { <-places }()
+			var err error
+			if now.Found, err = o.signatures.Signatures(ctx, spec.Compute, spec.Artifact); err != nil {
+				now.Found, now.Failure = known.Found, err.Error()
+			}
+			if errors.Is(err, context.DeadlineExceeded) {
+				now.Failure = fmt.Sprintf("no answer within %s", limit)
+			}
+		})
+	}
+	group.Wait()
+	if !required { // do not store that there are none: the artifact may be signed later
+		for id, found := range out {
+			if len(found.Found) == 0 {
+				delete(out, id)
+			}
+		}
+	}
+	return out
+}
+
+func asksForSignatures(s *core.PolicySpec) bool {
+	return s.Rule != nil && s.Rule.Name == policy.RuleSignatures
+}
+
+// of returns the signatures of a service's artifact, from the search or from the store.
+func (s foundSignatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
+	if found := s[core.BillID(spec.Compute.Driver, spec.Artifact.Digest)]; found != nil {
+		return found
+	}
+	return compliance.SignaturesOf(r, spec)
+}
+
+// put stores new signatures.
+func (s foundSignatures) put(tx *state.Tx, set *core.Set) {
+	for i := range set.Services {
+		spec := &set.Services[i].Spec
+		id := core.BillID(spec.Compute.Driver, spec.Artifact.Digest)
+		found := s[id]
+		if found == nil {
+			continue
+		}
+		known, is := state.Signatures.Get(tx, id)
+		if is && known.Failure == found.Failure && reflect.DeepEqual(known.Found, found.Found) {
+			continue
+		}
+		state.Signatures.Put(tx, id, *found)
+	}
+}
+
+// checkSignatureLevel refuses a policy about signatures while a member cannot read them.
+func checkSignatureLevel(r state.Reader, declared []core.DeclaredPolicy) error {
+	for i := range declared {
+		if !asksForSignatures(&declared[i].Spec) {
+			continue
+		}
+		if err := state.CheckLevel(r, fmt.Sprintf("the rule %q", policy.RuleSignatures), core.LevelApplications); err != nil {
+			return err
+		}
+	}
+	return nil
+}

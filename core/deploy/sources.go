@@ -1,0 +1,130 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/git"
+	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
+)
+
+// AdmitSource normalises and checks the declaration of a source, with its keys and secrets.
+func (o *Operations) AdmitSource(d core.DeclaredSource) (core.DeclaredSource, error) {
+	return admitSource(o.state.View(), d)
+}
+
+func admitSource(r state.Reader, d core.DeclaredSource) (core.DeclaredSource, error) {
+	d, err := spec.AdmitSource(d)
+	if err != nil {
+		return d, err
+	}
+	if _, err := git.ParseKeys(d.Spec.SignedBy); err != nil {
+		return d, core.Errorf(core.CodeInvalid, "source %q, signed_by: %w", d.Name, err)
+	}
+	if _, err := git.ParseKeys(d.Spec.HostKeys); err != nil {
+		return d, core.Errorf(core.CodeInvalid, "source %q, host_keys: %w", d.Name, err)
+	}
+	for _, name := range d.Spec.Secrets() {
+		switch s, _ := state.Secrets.Get(r, name); {
+		case s.Value == 0:
+			return d, core.Errorf(core.CodeNotFound, "source %q uses the secret %q, which has no value", d.Name, name).
+				WithObject(core.KindSecret, name).WithHint("set it first: instar secret set %s < FILE", name)
+		case len(s.Services) > 0:
+			return d, core.Errorf(core.CodeConflict, "source %q cannot use the secret %q: services may read it, and their deployers may change it", d.Name, name).
+				WithObject(core.KindSecret, name).WithHint("set a separate secret, without -service")
+		}
+	}
+	return d, state.CheckLevel(r, "a source", core.LevelDelivery)
+}
+
+// PutSource creates or changes a source.
+func (o *Operations) PutSource(ctx context.Context, meta core.Meta, declared core.DeclaredSource) (core.Receipt, error) {
+	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		d, err := admitSource(tx, declared)
+		if err != nil {
+			return err
+		}
+		source, exists := state.Sources.Get(tx, d.Name)
+		if !exists || len(spec.DiffSource(&source.Spec, &d.Spec)) > 0 {
+			source.Format, source.Name, source.Spec = core.Format, d.Name, d.Spec
+			putGeneration(tx, source)
+		}
+		return nil
+	})
+}
+
+// putGeneration stores the next generation of a source. It also writes the status, so that a concurrent ApplyCommit gets a conflict.
+func putGeneration(tx *state.Tx, source core.Source) {
+	source.Generation++
+	status, _ := state.SourceStates.Get(tx, source.Name)
+	status.Format, status.Name, status.Reporting, status.Planning = core.Format, source.Name, nil, nil
+	state.Sources.Put(tx, source.Name, source)
+	state.SourceStates.Put(tx, source.Name, status)
+}
+
+// SyncSource makes the leader apply the branch of a source now, also if it has applied the same commit before.
+func (o *Operations) SyncSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return o.updateSource(ctx, meta, name, func(tx *state.Tx, source core.Source) error {
+		if source.Paused != "" {
+			return core.Errorf(core.CodeConflict, "source %q is paused by %s", name, source.Paused).
+				WithObject(core.KindSource, name).WithHint("instar source resume %s", name)
+		}
+		putGeneration(tx, source)
+		return checkNoRecovery(tx)
+	})
+}
+
+// PauseSource stops applying the branch of a source.
+func (o *Operations) PauseSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return o.setPaused(ctx, meta, name, true)
+}
+
+// ResumeSource applies the branch of a paused source again.
+func (o *Operations) ResumeSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return o.setPaused(ctx, meta, name, false)
+}
+
+func (o *Operations) setPaused(ctx context.Context, meta core.Meta, name string, pause bool) (core.Receipt, error) {
+	return o.updateSource(ctx, meta, name, func(tx *state.Tx, source core.Source) error {
+		if pause == (source.Paused != "") {
+			return nil
+		}
+		if source.Paused = ""; pause {
+			source.Paused = meta.Principal
+		}
+		putGeneration(tx, source)
+		return nil
+	})
+}
+
+// DeleteSource deletes a source. Its services keep running.
+func (o *Operations) DeleteSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return o.updateSource(ctx, meta, name, func(tx *state.Tx, _ core.Source) error {
+		state.Sources.Delete(tx, name)
+		state.SourceStates.Delete(tx, name)
+		return nil
+	})
+}
+
+func (o *Operations) updateSource(ctx context.Context, meta core.Meta, name string, change func(*state.Tx, core.Source) error) (core.Receipt, error) {
+	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+		source, exists := state.Sources.Get(tx, name)
+		if !exists {
+			return core.Errorf(core.CodeNotFound, "no source named %q", name).WithObject(core.KindSource, name).WithHint("`instar source list` lists the sources")
+		}
+		return change(tx, source)
+	})
+}
+
+// checkUnusedBySources refuses to destroy a secret that a source uses, or its current value. number is that of the value; 0: all.
+func checkUnusedBySources(r state.Reader, secret *core.Secret, number int) error {
+	for name, source := range state.Sources.All(r) {
+		if (number == 0 || number == secret.Value) && slices.Contains(source.Spec.Secrets(), secret.Name) {
+			return core.Errorf(core.CodeConflict, "the secret %q is in use by the source %q", secret.Name, name).
+				WithObject(core.KindSecret, secret.Name).WithHint("first set another value, or declare the source without it")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,226 @@
+package tasks
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+const (
+	// firstPause is the pause before the second attempt. It doubles with each further attempt, up to lastPause.
+	firstPause = time.Second
+	lastPause  = time.Minute
+	// roomEvery is how often a run without room searches again.
+	roomEvery = 2 * time.Second
+	// sessionPatience is how long a session waits for room.
+	sessionPatience = 30 * time.Second
+	// unreachableLimit is how long a run that must end waits for an unreachable node. Then it counts as interrupted.
+	unreachableLimit = time.Minute
+	// room is the prefix of the reason if a run waits for room.
+	room = "room: "
+)
+
+func equal(a, b *core.TaskRun) bool { return reflect.DeepEqual(a, b) }
+
+// advance takes the next step of a run. blocked says which other run must end first; empty: none.
+func (s *step) advance(run *core.TaskRun, blocked string) {
+	if run.State.Over() {
+		return
+	}
+	run.Attempts = slices.Clone(run.Attempts) // the view keeps its own
+	last := run.Attempt()
+	if last != nil && last.Result == nil {
+		if s.follow(run, last); last.Result == nil {
+			return
+		}
+	}
+	switch {
+	case last == nil && run.Cancel != "":
+		run.Waiting = "cancelled before it began: " + run.Cancel
+		s.end(run, core.TaskCancelled)
+	case last != nil && !s.mayRepeat(run, last):
+		s.end(run, last.Result.State)
+	case last != nil && !s.dispose(last.Instance):
+		run.State, run.Waiting = core.TaskWaiting, "the end of the previous attempt's instance"
+	case last != nil && s.now.Before(last.Ended.Add(pauseAfter(len(run.Attempts)))):
+		run.State, run.Waiting = core.TaskWaiting, "its next attempt"
+		s.wakeAt(last.Ended.Add(pauseAfter(len(run.Attempts))))
+	case blocked != "":
+		run.Waiting = blocked
+	default:
+		s.begin(run)
+	}
+}
+
+func pauseAfter(attempts int) time.Duration {
+	if attempts > 7 {
+		return lastPause
+	}
+	return min(firstPause<<(attempts-1), lastPause)
+}
+
+// mayRepeat reports whether another attempt may follow. It must not if the last one may still run on an unreachable node.
+func (s *step) mayRepeat(run *core.TaskRun, last *core.TaskAttempt) bool {
+	if last.Result.State != core.TaskFailed && last.Result.State != core.TaskInterrupted || run.Cancel != "" || len(run.Attempts) > run.Retries {
+		return false
+	}
+	inst, there := state.Instances.Get(s.tx, last.Instance)
+	status, _ := state.InstanceStatuses.Get(s.tx, last.Instance)
+	return !there || status.Phase.Over() || planning.Removed(s.tx, inst.Node)
+}
+
+// begin creates the instance of the next attempt, if there is room for it.
+func (s *step) begin(run *core.TaskRun) {
+	rev, ok := state.Revisions.Get(s.tx, core.RevisionID(run.Service, run.Revision))
+	if !ok {
+		run.Waiting = fmt.Sprintf("revision %d is gone", run.Revision)
+		s.end(run, core.TaskFailed)
+		return
+	}
+	ledger := place.NewLedger()
+	for id, inst := range state.Instances.All(s.tx) {
+		ledger.Set(id, planning.Claim(s.tx, &inst))
+	}
+	keys, why := ledger.Place(planning.Request(s.tx, run.Service, run.Revision, 1, &rev.Spec), planning.ComputeTargets(s.tx))
+	if len(keys) == 0 {
+		if !strings.HasPrefix(run.Waiting, room) { // its details change with every other service
+			run.Waiting = room + why
+		}
+		patience := run.Timeout
+		if run.Terminal { // a user waits
+			patience = min(patience, core.Duration(sessionPatience))
+		}
+		late := run.Created.Add(patience.Std())
+		if !s.now.Before(late) && (run.Terminal || planning.AwaitsShutdown(s.tx, run.Service, &rev.Spec) == "") {
+			run.Waiting = fmt.Sprintf("it could not begin within %s; missing: %s", patience, run.Waiting)
+			s.end(run, core.TaskFailed)
+			return
+		}
+		s.wakeAt(s.now.Add(roomEvery))
+		return
+	}
+	id := core.TaskInstanceID(run.Service, planning.RandomText())
+	for state.Instances.Seq(s.tx, id) != 0 {
+		id = core.TaskInstanceID(run.Service, planning.RandomText())
+	}
+	state.Instances.Put(s.tx, id, core.Instance{
+		Format: core.Format, ID: id, Service: run.Service, Revision: run.Revision,
+		Node: keys[0].Node, Driver: keys[0].Driver, Target: keys[0].Name, Desired: core.DesiredRun, Created: s.now, Run: run.ID(),
+	})
+	planning.PutVolumes(s.tx, run.Service, keys[0].Node, &rev.Spec, s.now)
+	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: keys[0].Node, Begun: s.now})
+	run.State, run.Waiting = core.TaskRunning, ""
+	s.wakeAt(s.now.Add(run.Timeout.Std()))
+}
+
+// follow checks the running attempt, and ends it after its timeout or if the run was cancelled.
+func (s *step) follow(run *core.TaskRun, a *core.TaskAttempt) {
+	inst, there := state.Instances.Get(s.tx, a.Instance)
+	status, _ := state.InstanceStatuses.Get(s.tx, a.Instance)
+	switch {
+	case !there:
+		s.interrupt(a, "its instance is gone")
+		return
+	case status.Phase.Over():
+		s.judge(run, a, &status)
+		return
+	case planning.Removed(s.tx, inst.Node):
+		s.interrupt(a, "node "+inst.Node+" was removed from the cluster")
+		return
+	}
+	if a.Running.IsZero() && status.Phase >= core.InstanceRunning {
+		a.Running = status.Updated
+	}
+	since := a.Begun
+	if !a.Running.IsZero() {
+		since = a.Running
+	}
+	switch end := since.Add(run.Timeout.Std()); {
+	case inst.Desired == core.DesiredDestroy:
+		s.checkUnreachable(a, &inst)
+	case run.Cancel != "":
+		s.setDesired(&inst, core.DesiredDestroy, run.Cancel)
+		s.wakeAt(s.now.Add(unreachableLimit))
+	case !s.now.Before(end):
+		a.TimedOut = true
+		s.setDesired(&inst, core.DesiredDestroy, "took longer than "+run.Timeout.String())
+		s.wakeAt(s.now.Add(unreachableLimit))
+	default:
+		s.wakeAt(end)
+	}
+}
+
+// checkUnreachable ends an attempt that must end, if its node has been unreachable for too long. The instance ends when
+// the node answers again.
+func (s *step) checkUnreachable(a *core.TaskAttempt, inst *core.Instance) {
+	node, _ := state.NodeStatuses.Get(s.tx, inst.Node)
+	if end := inst.Drain.Add(unreachableLimit); s.now.Before(end) {
+		s.wakeAt(end)
+	} else if node.State == core.NodeUnreachable || node.State == core.NodeDown {
+		s.interrupt(a, "node "+inst.Node+" is "+node.Text())
+	}
+}
+
+func (s *step) interrupt(a *core.TaskAttempt, why string) {
+	a.Ended = s.now
+	a.Result = &core.TaskResult{State: core.TaskInterrupted, Message: "interrupted: " + why + "; it is unknown whether the command was complete"}
+}
+
+// judge sets the result of an attempt whose instance has ended.
+func (s *step) judge(run *core.TaskRun, a *core.TaskAttempt, status *core.InstanceStatus) {
+	if a.Running.IsZero() && status.Exit != nil {
+		a.Running = a.Begun
+	}
+	said := core.Failure{Message: "ended"}
+	if status.Failure != nil {
+		said = *status.Failure
+	}
+	result := core.TaskResult{State: core.TaskFailed, Message: said.Message, Logs: said.Logs}
+	switch exit := status.Exit; {
+	case exit != nil:
+		if exit.Signal == "" {
+			result.Code = &exit.Code
+		}
+		if exit.Signal == "" && exit.Code == 0 {
+			result.State = core.TaskSucceeded
+		}
+	case status.Phase == core.InstanceGone && a.TimedOut:
+		result.Message = "did not end within " + run.Timeout.String()
+	case status.Phase == core.InstanceGone && run.Cancel != "":
+		result.State, result.Message = core.TaskCancelled, "cancelled: "+run.Cancel
+	case said.Permanent: // the instance was never created
+	default:
+		s.interrupt(a, said.Message)
+		a.Result.Logs = said.Logs
+		return
+	}
+	a.Ended, a.Result = s.now, &result
+}
+
+// end stores the result of a run, and counts it.
+func (s *step) end(run *core.TaskRun, how core.TaskRunState) {
+	run.State, run.Ended = how, s.now
+	if run.Attempt() != nil {
+		run.Waiting = ""
+	}
+	if run.Terminal {
+		return
+	}
+	t := s.taskObject(run.Task)
+	switch how {
+	case core.TaskSucceeded:
+		t.Succeeded, t.LastSuccess = t.Succeeded+1, s.now
+	case core.TaskFailed, core.TaskInterrupted:
+		t.Failed, t.LastFailure = t.Failed+1, s.now
+	default: // cancelled
+		return
+	}
+	s.putTask(&t)
+}

@@ -1,0 +1,142 @@
+package deploy
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// serveSpec stores a service whose first revision serves, with its volumes on a node.
+func (o *Operations) serveSpec(t *testing.T, name, node string, spec core.Spec) {
+	t.Helper()
+	o.write(t, func(tx *state.Tx) {
+		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: core.Format, Service: name, Number: 1, Spec: spec})
+		state.Services.Put(tx, name, core.Service{Format: core.Format, Name: name, Count: 1, Revision: 1, Active: 1, Revisions: 1})
+		planning.PutVolumes(tx, name, node, &spec, time.Now())
+	})
+}
+
+func withVolumes(volumes ...core.VolumeSpec) core.Spec { return core.Spec{Volumes: volumes} }
+
+func proposeSpec(name string, spec core.Spec) proposed {
+	return proposed{name: name, action: core.ActionUpdate, count: 1, spec: &spec}
+}
+
+// wantLeft checks that a change needs an entry in start_without, or none if entry is empty.
+func wantLeft(t *testing.T, o *Operations, entry string, services ...proposed) {
+	t.Helper()
+	p := &proposal{by: verbApply, services: services}
+	err := checkDataKept(o.state.View(), p)
+	if e, refused := core.AsError(err); refused != (entry != "") || refused && !strings.HasSuffix(e.Hint, `start_without = ["`+entry+`"]`) {
+		t.Fatalf("%s with %+v: %+v, want the entry %q", services[0].name, services[0].spec.Volumes, e, entry)
+	}
+	services[0].startWithout = []string{entry}
+	if err := checkDataKept(o.state.View(), p); err != nil {
+		t.Errorf("with the entry %q: %v", entry, err)
+	}
+}
+
+func TestAServiceDoesNotStartWithoutItsData(t *testing.T) {
+	o := served(t)
+	data, host := core.VolumeSpec{Name: "data", Path: "data"}, core.VolumeSpec{Name: "host", Path: "host", Source: "/srv/a"}
+	o.serveSpec(t, "db", "n1", withVolumes(data, host, core.VolumeSpec{Name: "fonts", Path: "fonts", Source: "/fonts", ReadOnly: true}))
+	for _, test := range []struct {
+		entry string
+		next  core.Spec
+	}{
+		{"", withVolumes(data, host, core.VolumeSpec{Name: "more", Path: "more"})},
+		{"", withVolumes(data, core.VolumeSpec{Name: "other", Path: "host", Source: "/srv/a"})},
+		{"volume:db/data", withVolumes(host)},
+		{"volume:db/data", withVolumes(core.VolumeSpec{Name: "files", Path: "data"}, host)},
+		{"volume:db/data", withVolumes(core.VolumeSpec{Name: "data", Path: "data", Source: "/srv/b"}, host)},
+		{"path:data", withVolumes(core.VolumeSpec{Name: "data", Path: "var"}, host)},
+		{"source:/srv/a", withVolumes(data, core.VolumeSpec{Name: "host", Path: "host", Source: "/srv/b"})},
+		{"source:/srv/a", withVolumes(data, core.VolumeSpec{Name: "host", Path: "host"})},
+	} {
+		wantLeft(t, o, test.entry, proposeSpec("db", test.next))
+	}
+
+	o.write(t, func(tx *state.Tx) { // a rollout without the volume was accepted; a new value of a secret follows it
+		state.Revisions.Put(tx, "db/2", core.Revision{Format: core.Format, Service: "db", Number: 2, Spec: withVolumes(host)})
+		state.Services.Put(tx, "db", core.Service{Format: core.Format, Name: "db", Revision: 2, Active: 1, Revisions: 2})
+	})
+	wantLeft(t, o, "", proposeSpec("db", withVolumes(host)))
+
+	o.write(t, func(tx *state.Tx) {
+		state.Services.Delete(tx, "db")
+		state.Revisions.Delete(tx, "db/1")
+	})
+	wantLeft(t, o, "", proposeSpec("db", withVolumes(data)))
+	wantLeft(t, o, "volume:db/data", proposeSpec("db", withVolumes(core.VolumeSpec{Name: "files", Path: "data"}, host)))
+}
+
+func TestARenamedServiceDoesNotStartEmpty(t *testing.T) {
+	o := served(t)
+	plain := withVolumes(core.VolumeSpec{Name: "data", Path: "data"})
+	routed := plain
+	routed.Routes = []core.RouteSpec{{Name: "db", Listen: ":5432"}}
+	o.serveSpec(t, "db", "n1", routed)
+	o.serveSpec(t, "web", "n1", core.Spec{Calls: []core.Call{{Service: "db"}}})
+	wantLeft(t, o, "", proposeSpec("pg", plain))
+	if warnings := warnOfLeftData(o.state.View(), &core.Declared{Name: "pg", Spec: plain}); len(warnings) != 1 {
+		t.Errorf("the plan of a similar service has the warnings %q", warnings)
+	}
+	wantLeft(t, o, "volume:db/data", proposeSpec("pg", routed))
+	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain), proposeSpec("web", core.Spec{Calls: []core.Call{{Service: "pg"}}}))
+	o.write(t, func(tx *state.Tx) { state.Services.Delete(tx, "db") })
+	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain))
+	wantLeft(t, o, "", proposeSpec("pg", withVolumes(core.VolumeSpec{Name: "data", Path: "other"})))
+}
+
+// No instance creates a renamed volume again, until an operator removes the old name.
+func TestARenamedVolumeIsNotCreatedAgain(t *testing.T) {
+	o, meta := served(t), core.Meta{Principal: "local:ann", Verb: "volume.rename"}
+	spec := withVolumes(core.VolumeSpec{Name: "data", Path: "data"}, core.VolumeSpec{Name: "logs", Path: "logs"})
+	o.serveSpec(t, "db", "n1", spec)
+	for to, code := range map[string]core.Code{"db/logs": core.CodeConflict, "pg": core.CodeInvalid, "../x": core.CodeInvalid} {
+		if _, err := o.RenameVolume(t.Context(), meta, "db/data", to); core.CodeOf(err) != code {
+			t.Errorf("renamed to %s: %v", to, err)
+		}
+	}
+	if _, err := o.RenameVolume(t.Context(), meta, "db/data", "pg/data"); err != nil {
+		t.Fatal(err)
+	}
+	isCreated := func() bool {
+		o.write(t, func(tx *state.Tx) { planning.PutVolumes(tx, "db", "n1", &spec, time.Now()) })
+		vol, _ := state.Volumes.Get(o.state.View(), "db/data")
+		return vol.Exists()
+	}
+	if isCreated() {
+		t.Error("an instance has created the volume again")
+	}
+	if _, err := o.RemoveVolume(t.Context(), meta, "db/data"); err != nil || !isCreated() {
+		t.Errorf("the old name is not free after its removal: %v", err)
+	}
+	if vol, _ := state.Volumes.Get(o.state.View(), "pg/data"); !vol.Exists() || vol.Node != "n1" {
+		t.Errorf("the renamed volume is %+v", vol)
+	}
+}
+
+// An abort with -restore-data needs a snapshot as soon as the new revision has started.
+func TestAbortNeedsASnapshotAfterTheStart(t *testing.T) {
+	for _, test := range []struct {
+		phase    core.RolloutPhase
+		snapshot *core.VolumeSnapshot
+		want     bool
+	}{
+		{core.RolloutProvisioning, nil, false},
+		{core.RolloutVerifying, &core.VolumeSnapshot{State: core.VolumeSaving}, false},
+		{core.RolloutBaking, nil, true},
+		{core.RolloutBaking, &core.VolumeSnapshot{State: core.VolumeRemoving}, true},
+	} {
+		view := &rollout.View{Rollout: &core.Rollout{Recreate: true, Phase: test.phase}, Data: rollout.Data{Snapshot: test.snapshot}}
+		if hasStartedOnData(view) != test.want {
+			t.Errorf("in phase %s with the snapshot %+v: want %t", test.phase, test.snapshot, test.want)
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package deploy
+
+import (
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+func TestSourcesOfOtherServices(t *testing.T) {
+	o := served(t)
+	at := func(source string, shared bool) core.Spec {
+		return withVolumes(core.VolumeSpec{Name: "data", Path: "data", Source: source, Shared: shared})
+	}
+	o.serveSpec(t, "money", "n1", at("/srv/money", false))
+	o.serveSpec(t, "pictures", "n1", at("/srv/pictures", true))
+	o.serveSpec(t, "pg", "n1", at("engine:pg", false))
+	o.serveSpec(t, "blog-old", "n1", at("/srv/money/old", false))
+	o.serveSpec(t, "blog-far", "n2", at("/far", false))
+	o.serveSpec(t, "deleted", "n1", at("/srv/deleted", false))
+	o.write(t, func(tx *state.Tx) { state.Services.Delete(tx, "deleted") })
+	admin := identity.Caller{Role: core.AccessAdmin}
+	deployer := identity.Caller{Role: core.AccessDeployer, Services: []string{"blog*"}}
+	for _, test := range []struct {
+		caller   identity.Caller
+		services []proposed
+		want     core.Code
+	}{
+		{admin, []proposed{proposeSpec("blog", at("/srv/money", false))}, core.CodeConflict},
+		{admin, []proposed{proposeSpec("blog", at("/srv", true))}, core.CodeConflict},
+		{admin, []proposed{proposeSpec("blog", at("/srv/money/x", true))}, core.CodeConflict},
+		{admin, []proposed{proposeSpec("blog", at("/srv/pictures", false))}, core.CodeConflict},
+		{admin, []proposed{proposeSpec("blog", at("engine:pg", false))}, core.CodeConflict},
+		{admin, []proposed{proposeSpec("a", at("/new", false)), proposeSpec("b", at("/new", false))}, core.CodeConflict},
+		{admin, []proposed{proposeSpec("blog", at("/srv/pictures", true))}, ""},
+		{admin, []proposed{proposeSpec("blog", at("/srv/deleted", false))}, ""},
+		{deployer, []proposed{proposeSpec("blog", at("/srv/pictures", true))}, core.CodeDenied},
+		{deployer, []proposed{proposeSpec("blog", at("/srv/deleted", false))}, core.CodeDenied},
+		{deployer, []proposed{proposeSpec("blog", at("/srv/money2", false))}, ""},
+		{deployer, []proposed{proposeSpec("blog-old", at("/srv/money/old", false))}, ""},
+		{deployer, []proposed{proposeSpec("blog-old", at("/srv/money", false))}, core.CodeDenied},
+		{deployer, []proposed{proposeSpec("blog-far", at("/srv/money", false))}, ""},
+	} {
+		p := &proposal{by: verbApply, requester: requesterOf(identity.WithCaller(t.Context(), test.caller), core.Meta{}), services: test.services}
+		if err := checkSharedSources(o.state.View(), p); (err == nil) != (test.want == "") || err != nil && core.CodeOf(err) != test.want {
+			t.Errorf("%s applies %s with %+v: %v, want %q", test.caller.Role, test.services[0].name, test.services[0].spec.Volumes, err, test.want)
+		}
+	}
+}

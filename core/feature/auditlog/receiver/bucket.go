@@ -1,0 +1,37 @@
+package receiver
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
+)
+
+// bucket writes a file for each delivery: records as JSON lines, a checkpoint as it is.
+type bucket struct {
+	address string
+	retain  time.Duration
+}
+
+// Send implements Receiver.
+func (b *bucket) Send(ctx context.Context, d *Delivery) error {
+	place, err := snapshot.OpenBucket(ctx, b.address)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = place.Close() }() // nothing is buffered in it
+	var until time.Time
+	if b.retain > 0 {
+		until = time.Now().Add(b.retain)
+	}
+	if d.Checkpoint != "" {
+		return place.PutRetained(ctx, d.Name+".checkpoint", "text/plain; charset=utf-8", []byte(d.Checkpoint), until)
+	}
+	var lines bytes.Buffer
+	for i := range d.Records {
+		lines.Write(encode(&d.Records[i]))
+		lines.WriteByte('\n')
+	}
+	return place.PutRetained(ctx, d.Name+".jsonl", "application/x-ndjson", lines.Bytes(), until)
+}

@@ -1,0 +1,215 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
+)
+
+// Scratch restores a state into an empty directory, like a new cluster, and returns the result.
+type Scratch func(ctx context.Context, dir string, state io.Reader) (services int, head core.TreeHead, err error)
+
+// Repository saves, lists, checks and prunes snapshots in directories and buckets.
+type Repository struct {
+	Maker   Maker
+	Scratch Scratch
+	Logger  hclog.Logger
+	// Patience is the time for which a bucket's server may be silent before a request is repeated; 0: a minute.
+	Patience time.Duration
+}
+
+func (k *Repository) open(ctx context.Context, address string) (*Bucket, error) {
+	return openBucket(ctx, address, cmp.Or(k.Patience, patience))
+}
+
+// Save creates a snapshot and stores it at address. progress may be nil.
+func (k *Repository) Save(ctx context.Context, address string, parts core.SnapshotParts, progress func(string)) (core.SnapshotFile, core.Manifest, error) {
+	bucket, err := k.open(ctx, address)
+	if err != nil {
+		return core.SnapshotFile{}, core.Manifest{}, err
+	}
+	defer func() { _ = bucket.Close() }() // it has no buffered data
+	spool, err := os.CreateTemp(k.Maker.TempDir, "snapshot-*.instar")
+	if errors.Is(err, os.ErrNotExist) {
+		if err = os.MkdirAll(k.Maker.TempDir, 0o700); err == nil {
+			spool, err = os.CreateTemp(k.Maker.TempDir, "snapshot-*.instar")
+		}
+	}
+	if err != nil {
+		return core.SnapshotFile{}, core.Manifest{}, fmt.Errorf("snapshot: %w", err)
+	}
+	defer func() { _ = os.Remove(spool.Name()) }()
+	defer func() { _ = spool.Close() }() // the file was read completely
+	// The name describes the content, so the file must be complete first.
+	manifest, err := k.Maker.Write(ctx, spool, parts, progress)
+	if err != nil {
+		return core.SnapshotFile{}, manifest, err
+	}
+	size, err := spool.Seek(0, io.SeekCurrent)
+	if err == nil {
+		_, err = spool.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return core.SnapshotFile{}, manifest, fmt.Errorf("snapshot: %w", err)
+	}
+	file := core.SnapshotFile{Name: Name(&manifest), Bytes: size, Time: manifest.Created.Truncate(time.Second), Seq: manifest.Head.Size}
+	return file, manifest, bucket.Put(ctx, file.Name, size, spool)
+}
+
+// List returns the snapshots of a cluster at address, the newest first. Empty: of all clusters.
+func (k *Repository) List(ctx context.Context, address, cluster string) ([]core.SnapshotFile, error) {
+	bucket, err := k.open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = bucket.Close() }()
+	return bucket.List(ctx, cluster)
+}
+
+// Prune deletes the snapshots that exceed the retention, and returns them. If the newest one lacks the data of a volume, the
+// newest one with all data stays.
+func (k *Repository) Prune(ctx context.Context, address, cluster string, keep int, keepFor time.Duration) ([]core.SnapshotFile, error) {
+	return k.prune(ctx, address, cluster, keep, keepFor, true)
+}
+
+// PruneAfterComplete is Prune for a caller that has just saved a snapshot with all the data that the operator needs.
+func (k *Repository) PruneAfterComplete(ctx context.Context, address, cluster string, keep int, keepFor time.Duration) ([]core.SnapshotFile, error) {
+	return k.prune(ctx, address, cluster, keep, keepFor, false)
+}
+
+func (k *Repository) prune(ctx context.Context, address, cluster string, keep int, keepFor time.Duration, spare bool) ([]core.SnapshotFile, error) {
+	if cluster == "" || (keep <= 0 && keepFor <= 0) {
+		return nil, core.Errorf(core.CodeInvalid, "the retention is empty").
+			WithHint("give -keep N, -keep-for DURATION, or both")
+	}
+	bucket, err := k.open(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = bucket.Close() }()
+	files, err := bucket.List(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	expired := Expired(files, keep, keepFor, k.Maker.Now())
+	if spare {
+		expired, err = spareLastComplete(ctx, bucket, files, expired)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, f := range expired {
+		if err := bucket.Delete(ctx, f.Name); err != nil {
+			return expired[:i], err
+		}
+	}
+	return expired, nil
+}
+
+// OpenFile opens a snapshot at the address of a file.
+func OpenFile(ctx context.Context, address string) (io.ReadCloser, error) {
+	place, name, err := Locate(address)
+	if err != nil {
+		return nil, err
+	}
+	bucket, err := OpenBucket(ctx, place)
+	if err != nil {
+		return nil, err
+	}
+	file, err := bucket.Get(ctx, name)
+	if err != nil {
+		return nil, errors.Join(err, bucket.Close())
+	}
+	return &bucketFile{file, bucket}, nil
+}
+
+type bucketFile struct {
+	io.ReadCloser
+	bucket *Bucket
+}
+
+func (f *bucketFile) Close() error { return errors.Join(f.ReadCloser.Close(), f.bucket.Close()) }
+
+// Verify reads a complete snapshot. With deep it also restores the snapshot into a scratch directory, which checks every
+// record, the Merkle tree, and every object.
+func (k *Repository) Verify(ctx context.Context, r io.Reader, trust audit.Trust, deep bool) (core.SnapshotReport, error) {
+	began := k.Maker.Now()
+	snapshot, err := snapshotfile.Open(r, trust)
+	if err != nil {
+		return core.SnapshotReport{}, err
+	}
+	defer snapshot.Close()
+	report := core.SnapshotReport{Manifest: snapshot.Manifest, SignedBy: snapshot.SignedBy, Records: snapshot.Manifest.Head.Size}
+	if deep {
+		if err := k.restore(ctx, snapshot, &report); err != nil {
+			return report, err
+		}
+		report.Took = core.Duration(k.Maker.Now().Sub(began).Round(time.Millisecond))
+	}
+	if err := snapshot.Verify(); err != nil {
+		return report, err
+	}
+	if !deep {
+		report.Took = core.Duration(k.Maker.Now().Sub(began).Round(time.Millisecond))
+	}
+	return report, nil
+}
+
+func (k *Repository) restore(ctx context.Context, snapshot *snapshotfile.Reader, report *core.SnapshotReport) error {
+	if err := os.MkdirAll(k.Maker.TempDir, 0o700); err != nil {
+		return fmt.Errorf("drill: %w", err)
+	}
+	dir, err := os.MkdirTemp(k.Maker.TempDir, "drill-")
+	if err != nil {
+		return fmt.Errorf("drill: %w", err)
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	state, err := snapshot.State()
+	if err != nil {
+		return err
+	}
+	services, head, err := k.Scratch(ctx, dir, state)
+	if err != nil {
+		return err
+	}
+	if head != snapshot.Manifest.Head {
+		return core.Errorf(core.CodeCorrupt, "the restored state has the tree head %s at %d, but the manifest has %s at %d",
+			head.Root, head.Size, snapshot.Manifest.Head.Root, snapshot.Manifest.Head.Size)
+	}
+	report.Services, report.Restored = services, true
+	return nil
+}
+
+// Drill restores the newest snapshot at address into a scratch directory, and returns a report.
+func (k *Repository) Drill(ctx context.Context, address, cluster string, trust audit.Trust) (core.SnapshotFile, core.SnapshotReport, error) {
+	bucket, err := k.open(ctx, address)
+	if err != nil {
+		return core.SnapshotFile{}, core.SnapshotReport{}, err
+	}
+	defer func() { _ = bucket.Close() }()
+	files, err := bucket.List(ctx, cluster)
+	if err != nil {
+		return core.SnapshotFile{}, core.SnapshotReport{}, err
+	}
+	if len(files) == 0 {
+		return core.SnapshotFile{}, core.SnapshotReport{}, core.Errorf(core.CodeNotFound, "no snapshot of cluster %q in %s", cluster, bucket.url).
+			WithHint("make one: instar snapshot save -to %s", bucket.url)
+	}
+	file, err := bucket.Get(ctx, files[0].Name)
+	if err != nil {
+		return files[0], core.SnapshotReport{}, err
+	}
+	defer func() { _ = file.Close() }()
+	report, err := k.Verify(ctx, file, trust, true)
+	return files[0], report, err
+}

@@ -1,0 +1,133 @@
+package snapshot
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/mod/sumdb/note"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
+)
+
+// State writes the complete current state, and returns its position.
+type State interface {
+	Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, error)
+}
+
+// Artifacts exports the artifacts of drivers.
+type Artifacts interface {
+	// Needed returns the artifacts of the given parts, in any order.
+	Needed(parts core.SnapshotParts) []core.SnapshotArtifact
+	// UnsavedVolumes returns the volumes that are in none of the needed artifacts, with the reasons and without digests.
+	UnsavedVolumes() []core.MissingArtifact
+	// Export writes an artifact in the form that the driver's import reads; CodeUnsupported if the driver cannot export.
+	Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error
+}
+
+// Maker creates snapshot files.
+type Maker struct {
+	State     State
+	Artifacts Artifacts // nil: snapshots never have artifacts
+	Signers   []note.Signer
+	Keys      []string // the public keys of the signers
+	TempDir   string   // for temporary files; it needs space for all parts
+	Manifest  func() core.Manifest
+	Secrets   func(context.Context) *core.SnapshotSecrets // the encrypted keys of secrets; nil: there are none
+	Now       func() time.Time
+}
+
+// Write creates a snapshot of the current state. progress, if not nil, is called for each step.
+func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts, progress func(string)) (core.Manifest, error) {
+	if progress == nil {
+		progress = func(string) {}
+	}
+	if err := os.MkdirAll(m.TempDir, 0o700); err != nil {
+		return core.Manifest{}, fmt.Errorf("snapshot: %w", err)
+	}
+	dir, err := os.MkdirTemp(m.TempDir, "snapshot-")
+	if err != nil {
+		return core.Manifest{}, fmt.Errorf("snapshot: %w", err)
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+
+	manifest := m.Manifest()
+	manifest.Format, manifest.Created, manifest.Keys = core.Format, m.Now().UTC().Round(0), m.Keys
+	progress("collecting the state")
+	manifest.State, err = spool(filepath.Join(dir, "state"), func(w io.Writer) error {
+		manifest.Head, err = m.State.Snapshot(ctx, w)
+		return err
+	})
+	if err != nil {
+		return manifest, fmt.Errorf("snapshot: %w", err)
+	}
+	if m.Secrets != nil {
+		manifest.Secrets = m.Secrets(ctx) // after the state, so that it has the keys of new secrets
+	}
+	var files []string
+	if parts != (core.SnapshotParts{}) && m.Artifacts != nil {
+		if files, err = m.collect(ctx, dir, parts, &manifest, progress); err != nil {
+			return manifest, err
+		}
+	}
+	progress("writing")
+	err = snapshotfile.Write(ctx, w, &manifest, m.Signers, filepath.Join(dir, "state"), files)
+	return manifest, err
+}
+
+// collect exports the artifacts. It records failures, because a snapshot without an artifact is better than none.
+func (m *Maker) collect(ctx context.Context, dir string, parts core.SnapshotParts, manifest *core.Manifest, progress func(string)) ([]string, error) {
+	var files []string
+	if parts.Volumes {
+		manifest.Missing = m.Artifacts.UnsavedVolumes()
+	}
+	for _, a := range m.Artifacts.Needed(parts) {
+		progress("collecting artifact " + string(a.Digest))
+		file := filepath.Join(dir, fmt.Sprintf("artifact-%d", len(files)))
+		part, err := spool(file, func(w io.Writer) error { return m.Artifacts.Export(ctx, a.Driver, a.Digest, w) })
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("snapshot: %w", ctx.Err())
+		}
+		if err != nil {
+			manifest.Missing = append(manifest.Missing, core.MissingArtifact{Driver: a.Driver, Digest: a.Digest, Reason: err.Error()})
+			_ = os.Remove(file)
+			continue
+		}
+		a.Part = part
+		manifest.Artifacts = append(manifest.Artifacts, a)
+		files = append(files, file)
+	}
+	return files, nil
+}
+
+// spool writes a part to a file, and returns its size and digest.
+func spool(path string, write func(io.Writer) error) (core.Part, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return core.Part{}, err
+	}
+	sum := sha256.New()
+	counted := &counter{w: io.MultiWriter(f, sum)}
+	err = write(counted)
+	if closing := f.Close(); err == nil {
+		err = closing
+	}
+	return core.Part{Bytes: counted.n, Digest: core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))}, err
+}
+
+type counter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *counter) Write(data []byte) (int, error) {
+	n, err := c.w.Write(data)
+	c.n += int64(n)
+	return n, err
+}

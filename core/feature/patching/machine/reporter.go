@@ -1,0 +1,209 @@
+package machine
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+const (
+	// checkEvery is how often the machine is checked without a change.
+	checkEvery = time.Minute
+	// quiet is the time for which the package databases must be unchanged before they are read.
+	quiet = 5 * time.Second
+	// poll is how often a running command is checked.
+	poll = 500 * time.Millisecond
+)
+
+// Bills makes the bill of materials of a machine; core/feature/patching/sbom implements it.
+type Bills interface {
+	MakeMachine(ctx context.Context, machine *core.Machine, gather func(dir string) (core.Digest, error)) error
+}
+
+// Config configures a Reporter.
+type Config struct {
+	Node  string
+	State *state.State
+	Bills Bills
+	Root  string // the root of the machine's file system; default /
+	// Command is the update command, which must end within Timeout; nil: there is none.
+	Command []string
+	Timeout time.Duration
+	// Runner is a command line that calls Supervise. The directory is appended to it. Its process continues when this one ends.
+	Runner []string
+	Dir    string // has the files with which Runner and this process communicate
+	// Leave transfers the leadership of the cluster, if this node has it.
+	Leave func()
+	// IsStopping reports whether the machine shuts down. nil: it never does.
+	IsStopping func() bool
+	Now        func() time.Time
+	Logger     hclog.Logger
+}
+
+// Reporter reports this node's machine to the cluster, and runs the update command when a patch requests it.
+type Reporter struct {
+	Config
+	log hclog.Logger
+
+	known     facts
+	signature string    // of the package databases when known was read
+	changed   string    // a newer signature, which must stay the same for quiet
+	since     time.Time // when changed was first seen
+
+	settle, restart time.Duration // restartDelay and neededRestartDelay, or shorter in tests
+}
+
+// New returns a Reporter.
+func New(config Config) *Reporter {
+	if config.Root == "" {
+		config.Root = "/"
+	}
+	return &Reporter{Config: config, log: config.Logger.Named("machine"), settle: restartDelay, restart: neededRestartDelay}
+}
+
+// Run runs until ctx ends, and returns its error.
+func (r *Reporter) Run(ctx context.Context) error {
+	watch := r.State.Watch()
+	defer watch.Stop()
+	if err := r.State.Ready(ctx); err != nil {
+		return err
+	}
+	again := retry.Backoff{First: time.Second, Most: checkEvery}
+	for {
+		wait, err := r.round(ctx)
+		if err != nil && ctx.Err() == nil {
+			wait = again.Next()
+			r.log.Debug("cannot report the machine now, retrying", "in", wait, "error", err)
+		} else {
+			again.Reset()
+		}
+		timer := time.NewTimer(wait)
+		for waits := true; waits && ctx.Err() == nil; {
+			select {
+			case <-watch.Changed():
+				waits = !concerns(watch.Take())
+			case <-timer.C:
+				waits = false
+			case <-ctx.Done():
+			}
+		}
+		timer.Stop()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// concerns reports whether the Reporter must react to changes.
+func concerns(changes []state.Change) bool {
+	for i := range changes {
+		if kind := changes[i].Kind; kind == core.KindPatch || kind == core.KindCluster || kind == core.KindRecovery {
+			return true
+		}
+	}
+	return false
+}
+
+// round checks the machine once, and returns the pause until the next round.
+func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
+	view := r.State.View()
+	if recovery.IsObserving(view) || !state.HasLevel(view, core.LevelDelivery) {
+		return checkEvery, nil
+	}
+	run, runs, err := r.advanceCommand(ctx, view)
+	if err != nil {
+		return 0, err
+	}
+	if runs {
+		return poll, r.publish(ctx, run)
+	}
+	before, _ := state.Machines.Get(view, r.Node)
+	ended := run != nil && (before.Run == nil || before.Run.Patch != run.Patch || before.Run.Ended.IsZero())
+	programs := ownPrograms()
+	wait := r.readMachine(ended, programs)
+	if err := r.publish(ctx, nil); err != nil {
+		return 0, err
+	}
+	now := r.describe(&before, run)
+	err = r.Bills.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) { return copyPackages(r.Root, dir, programs...) })
+	if core.CodeOf(err) == core.CodeConflict {
+		r.signature = "" // the packages have changed again
+		return quiet, nil
+	}
+	if err == nil && ended { // the end is reported after the new packages, so that the leader never judges by the old ones
+		err = r.publish(ctx, run)
+	}
+	return wait, err
+}
+
+// readMachine updates the known facts of the machine, and returns the pause until the next call. It waits until package
+// managers have made no changes for quiet, unless now is true.
+func (r *Reporter) readMachine(now bool, programs []program) time.Duration {
+	is := databaseSignature(r.Root, programs...)
+	if is != r.signature && r.signature != "" && !now {
+		if is != r.changed {
+			r.changed, r.since = is, time.Now()
+		}
+		if left := quiet - time.Since(r.since); left > 0 {
+			return left
+		}
+	}
+	known, err := readFacts(r.Root, is != r.signature, r.known, programs...)
+	if err != nil {
+		r.log.Warn("cannot read the packages of this machine", "error", err)
+		return checkEvery
+	}
+	r.known, r.signature = known, is
+	return checkEvery
+}
+
+// describe returns the machine's object with the known facts and a run of the command; nil: the run in before.
+func (r *Reporter) describe(before *core.Machine, run *core.MachineRun) core.Machine {
+	m := core.Machine{
+		Format: core.Format, Node: r.Node, System: r.known.system, Kernel: r.known.kernel, Restart: r.known.restart, Broken: r.known.broken,
+		Packages: r.known.packages, Before: before.Before, Run: run,
+	}
+	if len(r.Command) > 0 {
+		m.Timeout = core.Duration(r.Timeout)
+	}
+	if run == nil {
+		m.Run = before.Run
+	}
+	return m
+}
+
+// publish writes the machine's object if it has changed.
+func (r *Reporter) publish(ctx context.Context, run *core.MachineRun) error {
+	write := func(r2 state.Reader) (core.Machine, bool) {
+		before, there := state.Machines.Get(r2, r.Node)
+		now := r.describe(&before, run)
+		if _, assessed := state.Assessments.Get(r2, before.Bill()); before.Packages != now.Packages && (assessed || before.Before == "") {
+			now.Before = before.Packages
+		}
+		return now, !there || !isEqual(&before, &now)
+	}
+	if _, differs := write(r.State.View()); !differs {
+		return nil
+	}
+	_, err := r.State.Update(ctx, core.Meta{Principal: "agent:" + r.Node, Verb: "machine.report"}, func(tx *state.Tx) error {
+		if now, differs := write(tx); differs {
+			state.Machines.Put(tx, r.Node, now)
+		}
+		return nil
+	})
+	return err
+}
+
+// isEqual reports whether two machines have the same JSON.
+func isEqual(a, b *core.Machine) bool {
+	one, errOne := json.Marshal(a)
+	two, errTwo := json.Marshal(b)
+	return errOne == nil && errTwo == nil && string(one) == string(two)
+}

@@ -1,0 +1,164 @@
+// Package sbom creates a bill of materials for each artifact that services run. One node that has the artifact creates
+// the bill, once. The bill is stored by the digest of the artifact, and compared with every new advisory.
+package sbom
+
+import (
+	"cmp"
+	"hash/fnv"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// wanted is an artifact that needs a bill.
+type wanted struct {
+	driver   string
+	artifact core.Artifact
+	nodes    []string // nodes with instances of it
+}
+
+func (w *wanted) id() string { return core.BillID(w.driver, w.artifact.Digest) }
+
+// wantedKinds are the kinds of objects that decide which bills are due, and on which node.
+var wantedKinds = []core.Kind{
+	core.KindService, core.KindRollout, core.KindInstance, core.KindInstanceStatus, core.KindPatch, core.KindBill,
+	core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster, core.KindRecovery,
+}
+
+// derivedArtifacts does not depend on statuses, which are most changes.
+var derivedArtifacts = state.Derive(state.Artifacts, core.KindService, core.KindRevision, core.KindRollout, core.KindInstance, core.KindPatch)
+
+// wantedOf returns the artifacts that services need, by the ids of their bills.
+func wantedOf(r state.Reader) map[string]*wanted {
+	return selectWanted(r, func(string) bool { return true })
+}
+
+// openOf is wantedOf without the artifacts whose bill a node certainly does not create. Usually none is left.
+func openOf(r state.Reader, node string) map[string]*wanted {
+	own, _ := state.Nodes.Get(r, node)
+	return selectWanted(r, func(id string) bool {
+		bill, there := state.Bills.Get(r, id)
+		needsScanner := there && bill.Again.IsZero()
+		return bill.Document == "" && (own.Scans || !needsScanner)
+	})
+}
+
+func selectWanted(r state.Reader, keep func(id string) bool) map[string]*wanted {
+	selected := map[string]*wanted{}
+	for driver, list := range derivedArtifacts.Of(r) {
+		for digest, artifact := range list {
+			if id := core.BillID(driver, digest); keep(id) {
+				selected[id] = &wanted{driver: driver, artifact: artifact}
+			}
+		}
+	}
+	if len(selected) > 0 {
+		addNodes(r, selected)
+	}
+	return selected
+}
+
+// addNodes finds the nodes that run the artifacts.
+func addNodes(r state.Reader, artifacts map[string]*wanted) {
+	type revisionKey struct {
+		service string
+		number  int
+	}
+	byRevision := map[revisionKey]*wanted{}
+	for id, inst := range state.Instances.All(r) {
+		key := revisionKey{inst.Service, inst.Revision}
+		w, known := byRevision[key]
+		if !known {
+			revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
+			w = artifacts[core.BillID(revision.Spec.Compute.Driver, revision.Spec.Artifact.Digest)]
+			byRevision[key] = w
+		}
+		if w == nil || slices.Contains(w.nodes, inst.Node) {
+			continue
+		}
+		if status, _ := state.InstanceStatuses.Get(r, id); status.Phase == core.InstanceRunning {
+			w.nodes = append(w.nodes, inst.Node)
+		}
+	}
+}
+
+// maker returns the node that creates the bill: one that runs the artifact, otherwise one that could run it. All nodes
+// compute the same result. After a failure it is the next node. scans reports whether this node has a scanner. If no node
+// has one, a node is still chosen, to report that. Empty: no node can create it now.
+func (w *wanted) maker(r state.Reader, failures int) (node string, scans bool) {
+	var runs, could []core.Node
+	for name, n := range state.Nodes.All(r) {
+		if !isReady(r, name) {
+			continue
+		}
+		if slices.Contains(w.nodes, name) {
+			runs = append(runs, n)
+		}
+		if slices.ContainsFunc(n.Targets, func(t core.Target) bool {
+			return t.Kind == core.DriverCompute && t.Driver == w.driver && t.Healthy
+		}) {
+			could = append(could, n)
+		}
+	}
+	if len(runs) > 0 {
+		could = runs
+	}
+	if slices.ContainsFunc(could, func(n core.Node) bool { return n.Scans }) {
+		could = slices.DeleteFunc(could, func(n core.Node) bool { return !n.Scans })
+	}
+	if len(could) == 0 {
+		return "", false
+	}
+	slices.SortFunc(could, func(a, b core.Node) int { return cmp.Compare(w.rank(a.Name), w.rank(b.Name)) })
+	chosen := &could[failures%len(could)]
+	return chosen.Name, chosen.Scans
+}
+
+// rank distributes artifacts over nodes.
+func (w *wanted) rank(node string) uint64 {
+	sum := fnv.New64a()
+	_, _ = sum.Write([]byte(w.id() + " " + node)) // cannot fail
+	return sum.Sum64()
+}
+
+func isReady(r state.Reader, node string) bool {
+	if m, joined := state.Members.Get(r, node); joined && m.State == core.MemberRemoved {
+		return false
+	}
+	status, known := state.NodeStatuses.Get(r, node)
+	return !known || status.State == core.NodeReady
+}
+
+// isDue reports whether this node must create a bill now. Otherwise it returns the earliest time; zero: only after a
+// change.
+func (w *wanted) isDue(r state.Reader, node string, now time.Time) (due bool, at time.Time) {
+	bill, there := state.Bills.Get(r, w.id())
+	if bill.Document != "" {
+		return false, time.Time{}
+	}
+	maker, scans := w.maker(r, bill.Failures)
+	switch {
+	case maker != node:
+		return false, time.Time{}
+	case !there:
+		return true, time.Time{}
+	case bill.Again.IsZero():
+		return scans, time.Time{} // no node had a scanner
+	}
+	return !now.Before(bill.Again), bill.Again
+}
+
+// Missing returns the number of artifacts that services need and whose content is unknown.
+func Missing(r state.Reader) (missing, all int) {
+	for driver, list := range derivedArtifacts.Of(r) {
+		for digest := range list {
+			all++
+			if bill, _ := state.Bills.Get(r, core.BillID(driver, digest)); bill.Document == "" {
+				missing++
+			}
+		}
+	}
+	return missing, all
+}

@@ -1,0 +1,274 @@
+package scaling
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/scale"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/recovery"
+)
+
+const (
+	// settle is the time that nodes have to finish the measurements of a tick after its end.
+	settle = time.Second / 2
+	// patience limits how long a tick waits for measurements and answers. It ends before the next tick.
+	patience = 10 * time.Second
+	// workers is how many services are handled at the same time. A worker mostly waits for an answer or a commit.
+	workers = 16
+	// manyServices: with more services than this, nodes are asked for all measurements and not for those of each service.
+	manyServices = 50
+)
+
+// Measures returns the measurements of services on all nodes, within a period.
+type Measures interface {
+	// Load returns the measurements of some services; nil: of all.
+	Load(ctx context.Context, services []string, from, to time.Time) (measure.Load, error)
+}
+
+// Queries sends queries to metrics drivers.
+type Queries interface {
+	// Number returns the value of a query at a time.
+	Number(ctx context.Context, measured core.Measured, at time.Time) (float64, error)
+	// Query returns all series within a period.
+	Query(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error)
+}
+
+// Verbs applies a decision, if the scaling object still has the sequence number on which it is based.
+type Verbs interface {
+	Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error
+}
+
+// Config configures a Controller. State and Measures are required, for Run also Verbs.
+type Config struct {
+	State    *state.State
+	Measures Measures
+	Queries  Queries // nil: no metrics drivers
+	Verbs    Verbs
+	Now      func() time.Time // nil: time.Now
+	Logger   hclog.Logger     // nil: none
+}
+
+// Controller decides how many instances services have, while its node is the leader. Create one for each term.
+type Controller struct {
+	Config
+	log      hclog.Logger
+	services map[string]*service // with automatic scaling
+}
+
+// New returns a controller.
+func New(config Config) *Controller {
+	c := &Controller{Config: config, log: config.Logger, services: map[string]*service{}}
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.log == nil {
+		c.log = hclog.NewNullLogger()
+	}
+	c.log = c.log.Named("scaling")
+	return c
+}
+
+// Run runs until ctx ends, and returns its error. It decides at every tick, between two ticks if the load rises, and at
+// once when requests wait for the first instance.
+func (c *Controller) Run(ctx context.Context) error {
+	watch := c.State.Watch()
+	defer watch.Stop()
+	if err := c.State.Ready(ctx); err != nil {
+		return err
+	}
+	var waking sync.WaitGroup
+	defer waking.Wait()
+	waking.Go(func() { c.wakeServices(ctx, watch) })
+	ticked, looked := time.Time{}, time.Time{}
+	for {
+		at := c.Now().Add(-settle).Truncate(measure.Step)
+		if tick := at.Truncate(scale.Tick); tick.After(ticked) {
+			c.Tick(ctx, tick)
+			ticked, looked = tick, tick
+		}
+		if at.After(looked) {
+			c.Look(ctx, at)
+			looked = at
+		}
+		next := time.NewTimer(max(at.Add(measure.Step+settle).Sub(c.Now()), 0))
+		select {
+		case <-next.C:
+		case <-ctx.Done():
+			next.Stop()
+			return ctx.Err()
+		}
+	}
+}
+
+// Tick makes one decision for every service, as of a time. Run calls it.
+func (c *Controller) Tick(ctx context.Context, at time.Time) { c.decideAll(ctx, at, false) }
+
+// Look decides between two ticks, and only adds instances. It uses the mean of as long a period as a tick, so it reacts
+// to a rise that the next tick would also show.
+func (c *Controller) Look(ctx context.Context, at time.Time) { c.decideAll(ctx, at, true) }
+
+func (c *Controller) decideAll(ctx context.Context, at time.Time, between bool) {
+	view := c.State.View()
+	if recovery.IsObserving(view) {
+		return
+	}
+	c.follow(view)
+	if len(c.services) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	t := &turn{Controller: c, view: view, at: at, between: between, rooms: rooms{view: view}, sources: sources{queries: c.Queries}}
+	c.load(ctx, c.services, at, between)
+	// Services with queries have their own workers, because a metrics driver may not answer.
+	own, asking := make(chan *service), make(chan *service)
+	var group sync.WaitGroup
+	for range workers / 2 {
+		group.Go(func() { t.work(ctx, own) })
+		group.Go(func() { t.work(ctx, asking) })
+	}
+	group.Go(func() { c.distribute(own, false) })
+	group.Go(func() { c.distribute(asking, true) })
+	group.Wait()
+}
+
+func (c *Controller) distribute(to chan<- *service, asks bool) {
+	defer close(to)
+	for _, s := range c.services {
+		if s.asks == asks {
+			to <- s
+		}
+	}
+}
+
+// follow updates the list of services with automatic scaling.
+func (c *Controller) follow(r state.Reader) {
+	for name := range c.services {
+		if state.Scalings.Seq(r, name) == 0 {
+			delete(c.services, name)
+		}
+	}
+	for name, scaling := range state.Scalings.All(r) {
+		svc, exists := state.Services.Get(r, name)
+		if !exists || svc.Deleting {
+			delete(c.services, name)
+			continue
+		}
+		if s := c.services[name]; s == nil || s.since != scaling.Since {
+			c.services[name] = newService(&scaling)
+		}
+	}
+}
+
+// load reads the measurements since the last sample of each service: usually one tick, and the whole window after the
+// start of a leadership. Between two ticks it reads the time of one tick and one step.
+func (c *Controller) load(ctx context.Context, services map[string]*service, at time.Time, between bool) {
+	names := map[time.Time][]string{}
+	since := func(s *service) time.Time {
+		if between {
+			return at.Add(-scale.Tick - measure.Step)
+		}
+		return s.last(at)
+	}
+	for name, s := range services {
+		s.loaded = nil
+		from := since(s)
+		names[from] = append(names[from], name)
+	}
+	for from, names := range names {
+		asked := names
+		if len(names) > manyServices {
+			asked = nil // all services, which is faster
+		}
+		load, err := c.Measures.Load(ctx, asked, from, at)
+		if err != nil {
+			c.log.Warn("cannot read measurements, the count of these services does not decrease", "services", len(names), "error", err)
+		}
+		for _, name := range names {
+			services[name].loaded = &loaded{missing: load.Missing, err: err}
+		}
+		for i := range load.Instances {
+			if s := services[load.Instances[i].Service]; s != nil && since(s).Equal(from) {
+				s.loaded.instances = append(s.loaded.instances, &load.Instances[i])
+			}
+		}
+	}
+}
+
+// turn has the state of one tick.
+type turn struct {
+	*Controller
+	view    *state.View
+	at      time.Time
+	between bool // it is between two ticks, and only adds instances
+	rooms   rooms
+	sources sources
+}
+
+func (t *turn) work(ctx context.Context, services <-chan *service) {
+	for s := range services {
+		if t.between && !s.rises() {
+			continue
+		}
+		d, seq, ok := t.decide(ctx, s)
+		if !ok || !changes(t.view, &d) || t.between && !adds(t.view, &d) {
+			continue
+		}
+		err := t.Verbs.Autoscale(ctx, d, seq)
+		switch {
+		case err == nil:
+			t.log.Info("scaled", "service", d.Service, "from", d.From, "to", d.To, "mode", d.Mode, "why", d.Text)
+		case core.IsConflict(err) || ctx.Err() != nil:
+			t.log.Debug("the service has changed, deciding again at the next tick", "service", d.Service, "error", err)
+		default:
+			t.log.Warn("cannot scale a service, retrying", "service", d.Service, "in", scale.Tick, "error", err)
+		}
+	}
+}
+
+// changes reports whether a decision must be written: it changes the count, or in the mode observe, differs from the
+// last one.
+func changes(r state.Reader, d *core.ScaleDecision) bool {
+	if d.Mode != core.ScaleObserves {
+		return d.To != d.From
+	}
+	last, made := state.Decisions.Get(r, d.Service)
+	if !made || last.Mode != core.ScaleObserves {
+		return d.To != d.From
+	}
+	return d.To != last.To
+}
+
+// adds reports whether a decision increases the count.
+func adds(r state.Reader, d *core.ScaleDecision) bool {
+	if last, made := state.Decisions.Get(r, d.Service); made && d.Mode == core.ScaleObserves && last.Mode == core.ScaleObserves {
+		return d.To > max(d.From, last.To)
+	}
+	return d.To > d.From
+}
+
+// Explain returns the decision for a service now, without writing it. It works on any node.
+func (c *Controller) Explain(ctx context.Context, name string) (core.ScaleDecision, error) {
+	view := c.State.View()
+	scaling, exists := state.Scalings.Get(view, name)
+	if !exists {
+		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q has no automatic scaling", name).
+			WithObject(core.KindScaling, name).WithHint("declare it with a scale block")
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	at, s := c.Now().Add(-settle).Truncate(scale.Tick), newService(&scaling)
+	c.load(ctx, map[string]*service{name: s}, at, false)
+	t := &turn{Controller: c, view: view, at: at, rooms: rooms{view: view}, sources: sources{queries: c.Queries}}
+	d, _, ok := t.decide(ctx, s)
+	if !ok {
+		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q does not exist", name).WithObject(core.KindService, name)
+	}
+	return d, nil
+}

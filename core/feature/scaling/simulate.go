@@ -1,0 +1,67 @@
+package scaling
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/scale"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Simulate says how a service would have scaled with a declaration. It uses the measurements of the nodes, and for
+// longer periods those of metrics drivers. It works on any node.
+func (c *Controller) Simulate(ctx context.Context, name string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+	if since <= 0 || since > maxPast {
+		return scale.Simulation{}, core.Errorf(core.CodeInvalid, "a simulation covers up to %g days, not %g hours", maxPast.Hours()/24, since.Hours()).
+			WithHint("simulate with -since 7d, for example")
+	}
+	view := c.State.View()
+	svc, err := state.Services.Find(view, name)
+	if err != nil {
+		return scale.Simulation{}, err
+	}
+	at := c.Now().Add(-settle).Truncate(scale.Tick)
+	scaling := core.Scaling{Service: name, Spec: *spec}
+	s := newService(&scaling)
+	t := &turn{Controller: c, view: view, at: at, sources: sources{queries: c.Queries}}
+	if since > measure.Keep {
+		return t.simulatePast(ctx, s, &svc, spec, since)
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	s.span = since
+	c.load(ctx, map[string]*service{name: s}, at, false)
+	warmUp := t.population(s, &scaling).WarmUp
+	t.sample(ctx, s, &scaling, svc.Count)
+	return scale.Simulate(spec, warmUp, recorded(s.samples, svc.Count)), nil
+}
+
+// recorded converts samples, beginning with the first one that has data. count is the current count.
+func recorded(samples []scale.Sample, count int) []scale.Recorded {
+	out := make([]scale.Recorded, 0, len(samples))
+	for i := range samples {
+		r, seen := scale.Recorded{At: samples[i].At, Loads: make([]float64, len(samples[i].Readings))}, false
+		for j := range samples[i].Readings {
+			reading := &samples[i].Readings[j]
+			seen = seen || reading.Instances+reading.Starting > 0
+			r.Count = max(r.Count, reading.Instances+reading.Missing+reading.Starting)
+			if r.Loads[j] = reading.Load + reading.StartingLoad; reading.Failure != "" {
+				r.Loads[j] = math.NaN()
+			}
+		}
+		if !seen && len(out) == 0 && len(r.Loads) > 0 {
+			continue // the service did not exist yet
+		}
+		if r.Count == 0 {
+			r.Count = count
+			if len(out) > 0 {
+				r.Count = out[len(out)-1].Count
+			}
+		}
+		out = append(out, r)
+	}
+	return out
+}

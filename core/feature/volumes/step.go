@@ -1,0 +1,219 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// step advances the snapshots and the restore of one service in one transaction. It reads only objects of the store.
+type step struct {
+	tx      *state.Tx
+	service string
+	now     time.Time
+}
+
+func (s *step) run() {
+	var all []core.VolumeSnapshot
+	for _, snapshot := range state.VolumeSnapshots.By(s.tx, state.ByService, s.service) {
+		all = append(all, snapshot)
+	}
+	slices.SortStableFunc(all, func(a, b core.VolumeSnapshot) int { return a.Created.Compare(b.Created) })
+	for i := range all {
+		s.advanceSnapshot(&all[i])
+		if v := &all[i]; v.Live && !v.Released && v.State.Over() {
+			s.runTasksAfter(v)
+		}
+	}
+	restore, there := state.VolumeRestores.Get(s.tx, s.service)
+	if there && !restore.State.Over() {
+		s.advanceRestore(&restore)
+	}
+	s.prune(all, &restore)
+}
+
+// takeStatus returns what a node has reported about a snapshot or restore, and deletes the report. It returns false if the
+// node has not finished the current step.
+func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
+	id := core.VolumeStatusID(node, s.service, job)
+	status, there := state.VolumeStatuses.Get(s.tx, id)
+	if there {
+		state.VolumeStatuses.Delete(s.tx, id)
+		return status, true
+	}
+	if planning.Removed(s.tx, node) || state.Nodes.Seq(s.tx, node) == 0 {
+		return core.VolumeStatus{State: core.VolumeFailed, Failure: "node " + node + " is not in the cluster any more"}, true
+	}
+	return status, false
+}
+
+// advanceSnapshot does the next step of a snapshot, if that can be done now.
+func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
+	switch v.State {
+	case core.VolumeReady:
+		if v.Live {
+			s.prepareLive(v)
+		} else if why := s.obsoleteReason(v); why != "" {
+			s.endSnapshot(v, core.VolumeFailed, why)
+		} else if s.freeData("snapshot " + v.ID() + " of its data") {
+			v.State, v.Taken = core.VolumeSaving, s.now
+			s.putSnapshot(v, "volume.save", "no instance uses the data")
+		}
+	case core.VolumeWaiting, core.VolumeSaving:
+		status, done := s.takeStatus(v.Node, v.Name)
+		switch {
+		case !done:
+		case status.State == core.VolumeReady:
+			v.State = core.VolumeReady
+			s.putSnapshot(v, "volume.prepare", "there is room for the snapshot")
+		case status.State == core.VolumeSaved && v.Live && s.isDisturbed(v):
+			s.endSnapshot(v, core.VolumeFailed, "an instance has started or ended while the data was copied")
+		case status.State == core.VolumeSaved:
+			v.Volumes = status.Volumes
+			s.endSnapshot(v, core.VolumeSaved, "")
+		default:
+			s.endSnapshot(v, core.VolumeFailed, status.Failure)
+		}
+	case core.VolumeRemoving:
+		if _, done := s.takeStatus(v.Node, v.Name); done && (v.Released || !v.Live) {
+			state.VolumeSnapshots.Delete(s.tx, v.ID())
+			s.tx.Describe("volume.forget", "snapshot "+v.ID()+" is deleted")
+		}
+	}
+}
+
+func (s *step) putSnapshot(v *core.VolumeSnapshot, verb, reason string) {
+	state.VolumeSnapshots.Put(s.tx, v.ID(), *v)
+	s.tx.Describe(verb, reason)
+}
+
+func (s *step) endSnapshot(v *core.VolumeSnapshot, how core.VolumeState, why string) {
+	v.State, v.Ended, v.Failure = how, s.now, why
+	s.putSnapshot(v, "volume."+string(how), why)
+}
+
+// obsoleteReason returns why the snapshot of a rollout is not needed any more; empty: it is needed.
+func (s *step) obsoleteReason(v *core.VolumeSnapshot) string {
+	r, there := state.Rollouts.Get(s.tx, v.Rollout)
+	if v.Rollout == "" || there && r.Phase < core.RolloutSwitching {
+		return ""
+	}
+	return "rollout " + v.Rollout + " has ended before the new revision started"
+}
+
+// freeData reports whether no instance uses the data. Otherwise it requests the replacement of the instance; the new one
+// waits for the snapshot or restore. When the data is free, it writes the service unchanged. That causes a conflict with a
+// concurrent transaction that starts an instance.
+func (s *step) freeData(why string) bool {
+	svc, exists := state.Services.Get(s.tx, s.service)
+	if state.VolumesAtRest(s.tx, s.service) {
+		if exists {
+			state.Services.Put(s.tx, s.service, svc)
+		} else {
+			state.Services.RequireAbsent(s.tx, s.service)
+		}
+		return true
+	}
+	r, _ := state.Rollouts.Get(s.tx, core.RolloutID(s.service, svc.Rollouts))
+	if !exists || svc.Deleting || !r.Phase.Done() { // the instances end without a request
+		return false
+	}
+	for id, inst := range state.Instances.By(s.tx, state.ByService, s.service) {
+		if inst.Desired == core.DesiredRun && !inst.Waits && inst.Reason == "" {
+			inst.Reason = why
+			state.Instances.Put(s.tx, id, inst)
+			s.tx.Describe("instance.replace", inst.Reason)
+		}
+	}
+	return false
+}
+
+// advanceRestore does the next step of a restore, if that can be done now.
+func (s *step) advanceRestore(r *core.VolumeRestore) {
+	before := *r
+	reason := ""
+	switch r.State {
+	case core.VolumeReady:
+		saved, there := state.VolumeSnapshots.Get(s.tx, core.VolumeSnapshotID(s.service, r.Saved))
+		switch {
+		case r.Saved != "" && (!there || saved.State == core.VolumeFailed):
+			r.State, r.Failure = core.VolumeFailed, fmt.Sprintf("the data that it would replace is not saved: %s", saved.Failure)
+		case r.Saved != "" && saved.State != core.VolumeSaved:
+		case s.freeData("its data goes back to snapshot " + state.VolumeSnapshotName(r)):
+			r.State, reason = core.VolumeRestoring, "no instance uses the data"
+		}
+	case core.VolumeWaiting, core.VolumeRestoring:
+		if status, done := s.takeStatus(r.Node, r.Name); done {
+			r.State, r.Failure = status.State, status.Failure
+		}
+	}
+	if r.State == before.State {
+		return
+	}
+	if r.State.Over() {
+		r.Ended, reason = s.now, r.Failure
+	}
+	if svc, _ := state.Services.Get(s.tx, s.service); r.State == core.VolumeRestored && svc.Backoff != nil {
+		svc.Backoff = nil // its instances have failed with other data, or without any
+		state.Services.Put(s.tx, s.service, svc)
+	}
+	state.VolumeRestores.Put(s.tx, s.service, *r)
+	s.tx.Describe("volume."+string(r.State), reason)
+}
+
+// snapshotKind says what has asked for a snapshot. Each kind has its own retention.
+type snapshotKind int
+
+const (
+	byUser snapshotKind = iota
+	byRollout
+	bySchedule
+)
+
+func kindOf(v *core.VolumeSnapshot) snapshotKind {
+	switch {
+	case v.Rollout != "":
+		return byRollout
+	case v.By == principal:
+		return bySchedule
+	}
+	return byUser
+}
+
+// prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older than a
+// successful one of these. Successful snapshots of users stay until a user deletes them.
+func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
+	limit, newer := s.snapshotLimit(), map[snapshotKind]int{}
+	for _, v := range slices.Backward(all) {
+		kind := kindOf(&v)
+		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
+		if v.State == core.VolumeSaved && kind != byUser {
+			newer[kind]++
+		}
+		needed := !restore.State.Over() && restore.State != "" && (restore.Snapshot == v.Name || restore.Saved == v.Name)
+		if old && !needed && (v.State == core.VolumeSaved || v.State == core.VolumeFailed) {
+			v.State = core.VolumeRemoving
+			state.VolumeSnapshots.Put(s.tx, v.ID(), v)
+		}
+	}
+}
+
+// snapshotLimit returns how many snapshots of rollouts are kept, and how many of schedules.
+func (s *step) snapshotLimit() int {
+	svc, _ := state.Services.Get(s.tx, s.service)
+	rev, _ := state.Revisions.Get(s.tx, core.RevisionID(s.service, svc.Revision))
+	keep := 0
+	for i := range rev.Spec.Volumes {
+		if v := &rev.Spec.Volumes[i]; v.Snapshot {
+			keep = max(keep, v.KeepSnapshots)
+		}
+	}
+	if keep == 0 {
+		return core.DefaultKeptSnapshots
+	}
+	return keep
+}

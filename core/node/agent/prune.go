@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/recovery"
+)
+
+const (
+	pruneEvery = time.Hour
+	// settleFor is the delay between the end of an instance and pruning. So one run covers instances that end together, and
+	// a quick rollback still finds its artifact.
+	settleFor = time.Minute
+)
+
+// requestPrune is called when an artifact may have lost its last instance.
+func (a *Agent) requestPrune() {
+	select {
+	case a.pruneRequests <- struct{}{}:
+	default:
+	}
+}
+
+// runPrune removes unused artifacts and old output every hour, and after instances have ended. The first run is soon
+// after the start, because Prune also tells the drivers which artifacts they must keep.
+func (a *Agent) runPrune(ctx context.Context) {
+	timer := time.NewTimer(settleFor)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.pruneRequests:
+			timer.Reset(settleFor)
+		case <-timer.C:
+			a.prune(ctx)
+			timer.Reset(pruneEvery)
+		}
+	}
+}
+
+func (a *Agent) prune(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	if a.cfg.Archive != nil {
+		if err := a.cfg.Archive.Prune(); err != nil {
+			a.log.Warn("cannot remove the old output of instances", "error", err)
+		}
+	}
+	if err := a.cfg.Current(ctx); err != nil {
+		a.log.Debug("artifacts are not pruned, because the view may be old", "error", err)
+		return
+	}
+	if recovery.IsObserving(a.cfg.State.View()) {
+		return
+	}
+	keep := neededArtifacts(a.cfg.State.View())
+	a.mu.Lock()
+	computes := slices.Collect(maps.Values(a.computeTargets))
+	a.mu.Unlock()
+	for _, c := range computes {
+		driver, err := c.driver()
+		if err != nil || c.activeContext() == nil {
+			continue
+		}
+		freed, err := driver.Prune(ctx, keep[c.key.driver])
+		c.fetches.forget("")
+		switch {
+		case err != nil:
+			c.log.Warn("cannot prune artifacts", "error", err)
+		case freed > 0:
+			c.log.Info("pruned artifacts", "freed_bytes", freed)
+		}
+	}
+}
+
+// neededArtifacts returns the digests of the artifacts that services need, by driver.
+func neededArtifacts(view *state.View) map[string][]string {
+	out := map[string][]string{}
+	for driver, artifacts := range state.Artifacts(view) {
+		for _, digest := range slices.Sorted(maps.Keys(artifacts)) {
+			out[driver] = append(out[driver], string(digest))
+		}
+	}
+	return out
+}

@@ -1,0 +1,161 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// reachPatience is the time for which a route waits for the addresses of its new endpoints.
+const reachPatience = 5 * time.Second
+
+// Relays provides the addresses at which the data planes of a node reach the instances of other nodes; core/node/relay
+// implements it.
+type Relays interface {
+	// Reach returns the address at which this node reaches an endpoint. With an error, the endpoint is unreachable now,
+	// but may become reachable at the address, if there is one.
+	Reach(ctx context.Context, view *state.View, e core.Endpoint) (address string, err error)
+	// Changed receives a value when the results of the other methods change. It has one reader.
+	Changed() <-chan struct{}
+	// TakeMoved returns the instances for which the result of Reach has changed since the last call.
+	TakeMoved() []string
+	// Loopback, Address and Unreached are published in the node object.
+	Loopback() string
+	Address() string
+	Unreached() map[string]string
+}
+
+// reached is a route with the addresses for this node.
+type reached struct {
+	*core.Route
+	// cut is the reason why the route is not in effect even if the data plane has it: a required pool has no reachable
+	// endpoint. nil: all have one.
+	cut error
+	// dead means that no pool with traffic has a reachable instance.
+	dead bool
+}
+
+// reachable replaces the addresses of a route's endpoints by those for this node, and leaves out endpoints without one.
+// All traffic drivers get the addresses from here.
+func (c *carrier) reachable(route *core.Route) reached {
+	if route.IsChallenge() && !route.Removed {
+		return c.challengeRoute(route)
+	}
+	relays := c.agent.cfg.Relays
+	if relays == nil || len(route.Pools) == 0 {
+		return reached{Route: route}
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, reachPatience)
+	defer cancel()
+	translated := *route
+	translated.Pools = make([]core.Pool, len(route.Pools))
+	var serving, preview error
+	alive := false // a pool with traffic is reachable
+	for i, pool := range route.Pools {
+		var failure error
+		translated.Pools[i], failure = c.reachPool(ctx, pool)
+		switch {
+		case pool.Weight > 0 && failure == nil:
+			alive = alive || len(pool.Endpoints) > 0
+		case pool.Weight > 0:
+			serving = failure
+		case pool.Preview:
+			preview = cmp.Or(preview, failure)
+		}
+	}
+	if serving != nil && !alive {
+		return reached{Route: &translated, cut: serving, dead: true}
+	}
+	return reached{Route: &translated, cut: preview}
+}
+
+// reachPool replaces the addresses of one pool. The error means that it has endpoints, and none is reachable.
+func (c *carrier) reachPool(ctx context.Context, pool core.Pool) (core.Pool, error) {
+	wanted := pool.Endpoints
+	pool.Endpoints = nil
+	failed := 0
+	var first error
+	for _, e := range wanted {
+		address, err := c.agent.cfg.Relays.Reach(ctx, c.agent.cfg.State.View(), e)
+		if err != nil {
+			failed++
+			first = cmp.Or(first, err)
+		}
+		if address != "" {
+			pool.Endpoints = append(pool.Endpoints, core.Endpoint{Instance: e.Instance, Address: address})
+		}
+	}
+	if failed == 0 || failed < len(wanted) {
+		return pool, nil
+	}
+	return pool, sdk.Unavailable(0, "no instance of revision %d can be reached from node %s: %w", pool.Revision, c.agent.cfg.Node, first)
+}
+
+// serves reports whether the data plane sends requests to a current instance, at the right address for this node. Then
+// the data plane can keep its route while the new one is unreachable.
+func (c *carrier) serves(seen *sdk.Observation) bool {
+	if seen == nil {
+		return false
+	}
+	view := c.agent.cfg.State.View()
+	ctx, cancel := context.WithCancel(c.ctx)
+	cancel() // only known addresses count
+	for i := range seen.Pools {
+		if seen.Pools[i].Weight == 0 {
+			continue
+		}
+		for _, e := range seen.Pools[i].Endpoints {
+			inst, _ := state.Instances.Get(view, e.ID)
+			status, _ := state.InstanceStatuses.Get(view, e.ID)
+			if inst.Desired == core.DesiredDestroy || status.Phase.Over() {
+				continue
+			}
+			for _, own := range status.Addresses {
+				address, err := c.agent.cfg.Relays.Reach(ctx, view, core.Endpoint{Instance: e.ID, Address: own})
+				if err == nil && address == e.Address {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// isBehind reports whether the data plane has the route's generation, or a later one, with other content. The reason is a
+// change of the addresses for this node, or a change from outside instar.
+func (c *carrier) isBehind(route *core.Route) bool {
+	if c.agent.cfg.Relays == nil && !route.IsChallenge() && !c.isDrifting() || c.ctx.Err() != nil {
+		return false
+	}
+	seen, err := c.observe()
+	return err == nil && seen != nil && seen.Generation >= route.Generation && differs(route, seen) != nil
+}
+
+// errSuperseded means that the state has a newer generation of the route.
+var errSuperseded = errors.New("the route has changed meanwhile")
+
+// renumber gives the route a higher generation, so that the data plane accepts the change although the state's generation
+// is the same. It needs a current view, because otherwise it could restore an older route.
+func (c *carrier) renumber(route *core.Route) (*core.Route, error) {
+	if err := c.agent.awaitCurrentView(c.ctx); err != nil {
+		return nil, err
+	}
+	seen, err := c.observe()
+	if err != nil {
+		return nil, err
+	}
+	view := c.agent.cfg.State.View()
+	if now, ok := state.Routes.Get(view, route.Name); !ok || now.Generation > route.Generation {
+		return nil, errSuperseded
+	}
+	next := max(route.Generation+1, view.Seq()) // the next generation in the state will be higher
+	if seen != nil {
+		next = max(next, seen.Generation+1)
+	}
+	return withGeneration(route, next), nil
+}

@@ -1,0 +1,161 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// core/node/shutdown calls Announce, Halt, Withdraw and Stop, in this order, when the machine shuts down.
+
+const (
+	// bootPatience is the time after a boot for which instances wait for the services that they need, and needsPoll how
+	// often they look.
+	bootPatience = 2 * time.Minute
+	needsPoll    = 100 * time.Millisecond
+
+	shutsDown = "its machine shuts down"
+)
+
+// Announce publishes that the machine shuts down, or has done so. The leader then replaces the instances on other nodes.
+func (a *Agent) Announce(s core.Shutdown) {
+	a.shutdown.Store(&s)
+	select {
+	case a.announced <- struct{}{}:
+	default:
+	}
+}
+
+// Halt ends the creation of instances, and accepts that listeners close.
+func (a *Agent) Halt() { a.halted.Store(true) }
+
+// Withdraw reports that an instance is about to stop. The leader then drains and destroys it.
+func (a *Agent) Withdraw(id string) {
+	if w := a.workerOf(id); w != nil {
+		w.withdraw()
+	}
+}
+
+// Stop destroys an instance without the leader, and waits for its end. It returns false if that has not happened,
+// such as for an instance that the agent does not manage.
+func (a *Agent) Stop(ctx context.Context, id string) bool {
+	w := a.workerOf(id)
+	if w == nil {
+		return false
+	}
+	w.stop()
+	select {
+	case <-w.done:
+	case <-ctx.Done():
+	}
+	return w.phase() == core.InstanceGone
+}
+
+func (w *worker) withdraw() {
+	w.advance(0, func(s *core.InstanceStatus) { s.Shutdown = true })
+}
+
+func (w *worker) stop() {
+	w.withdraw()
+	w.stops.Store(true)
+	w.unwant()
+}
+
+func (w *worker) isShutDown() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.status.Shutdown
+}
+
+// hasOlderLeader reports whether the machine shuts down, and the leader may ignore that.
+func (a *Agent) hasOlderLeader() bool {
+	return a.shutdown.Load() != nil && !state.HasLevel(a.cfg.State.View(), core.LevelShutdown)
+}
+
+// addShutdown adds the shutdown to the description of this node. An older leader places nothing at unhealthy targets.
+func (a *Agent) addShutdown(node *core.Node) {
+	node.Shutdown = a.shutdown.Load()
+	if !a.hasOlderLeader() {
+		return
+	}
+	for i := range node.Targets {
+		if t := &node.Targets[i]; t.Kind == core.DriverCompute && t.Scope == core.ScopeNode {
+			t.Healthy, t.Reason = false, shutsDown
+		}
+	}
+}
+
+// urgeOlderLeader reports urgent drift of all instances, for which an older leader replaces them at once.
+func (a *Agent) urgeOlderLeader() {
+	if !a.hasOlderLeader() {
+		return
+	}
+	for id := range state.Instances.By(a.cfg.State.View(), state.ByNode, a.cfg.Node) {
+		if w := a.workerOf(id); w != nil && !w.target.shared && !w.isTask() && w.isServing() {
+			w.advance(0, func(s *core.InstanceStatus) {
+				s.Drift = &core.Drift{Message: shutsDown, Since: a.shutdown.Load().Began, Urgent: true}
+			})
+		}
+	}
+}
+
+// awaitNeeds waits after a boot until the services that the instance needs serve. Many programs exit without them, which would
+// cause back-off. Services that need each other do not wait for each other.
+func (w *worker) awaitNeeds(ctx context.Context) {
+	a, inst := w.agent, w.instance()
+	if !a.cfg.Booted || time.Since(a.started) > bootPatience {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, a.started.Add(bootPatience))
+	defer cancel()
+	view := a.cfg.State.View()
+	revision, _ := state.Revisions.Get(view, core.RevisionID(inst.Service, inst.Revision))
+	for _, service := range state.Needs(&revision.Spec) {
+		if service == inst.Service || state.CallsOf(view).Reached(service)[inst.Service] {
+			continue
+		}
+		for state.IsAbsent(a.cfg.State.View(), service, a.isFromBeforeBoot) && w.instance().Desired == core.DesiredRun {
+			if !sleep(ctx, needsPoll) {
+				return
+			}
+		}
+	}
+}
+
+// isFromBeforeBoot reports whether the status of an instance may be from before the start of its machine.
+func (a *Agent) isFromBeforeBoot(inst *core.Instance) bool {
+	w := a.workerOf(inst.ID)
+	return inst.Node == a.cfg.Node && (w == nil || !w.target.shared && w.target.compared.Load() == 0)
+}
+
+// withoutSuspended returns an observation without the answers up to the end of a rollout's suspension. Their errors may be
+// effects of the shutdown.
+func (c *carrier) withoutSuspended(view *state.View, seen *sdk.Observation) *sdk.Observation {
+	service, _ := state.Services.Get(view, c.service)
+	rollout, _ := state.Rollouts.Get(view, core.RolloutID(c.service, service.Rollouts))
+	if rollout.Suspended != "" {
+		c.ignored, c.status.ErrorRate = map[string]sdk.EndpointObservation{}, nil
+	}
+	if c.ignored == nil || seen == nil {
+		return seen
+	}
+	counted := &sdk.Observation{Pools: slices.Clone(seen.Pools)}
+	for i := range counted.Pools {
+		pool := &counted.Pools[i]
+		pool.Endpoints = slices.Clone(pool.Endpoints)
+		for j := range pool.Endpoints {
+			e := &pool.Endpoints[j]
+			if rollout.Suspended != "" {
+				c.ignored[e.ID] = *e
+			}
+			if before := c.ignored[e.ID]; before.Requests <= e.Requests && before.Errors <= e.Errors { // else the counts began again
+				e.Requests, e.Errors = e.Requests-before.Requests, e.Errors-before.Errors
+			}
+		}
+	}
+	return counted
+}

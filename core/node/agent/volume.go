@@ -1,0 +1,172 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/durable"
+)
+
+// Volumes configures the volumes of services on this node.
+type Volumes struct {
+	Dir      string   // has a directory for each volume: SERVICE/NAME/NUMBER; empty: this node can have none
+	Allow    []string // directories of the node that services may use, and "engine:NAME" or "engine:*"
+	Unpacker Unpacker // may be nil
+	// Reserved has sources that only the listed services may use. A name can end with *.
+	Reserved map[string][]string
+	DataDir  string // of instard, which services must not use; empty: only Dir
+	Fstab    string // the file with the mount points of the machine; empty: none
+}
+
+// Unpacker writes the snapshots of volumes that are in a restored snapshot of the cluster into the node's directory of volumes.
+type Unpacker interface {
+	IsUnpacking(service, name string) bool
+	AwaitVolumes(ctx context.Context, service, name string) error
+}
+
+// prepareVolumes returns the volumes for an instance, and creates the directories that instar manages. A task runs at the
+// same time as the service's instances, so it gets only the volumes that several instances may use.
+func (a *Agent) prepareVolumes(ctx context.Context, view *state.View, inst *core.Instance, declared []core.VolumeSpec) ([]sdk.Volume, error) {
+	var out []sdk.Volume
+	for i := range declared {
+		v := &declared[i]
+		if inst.Run != "" && v.IsExclusive() {
+			continue
+		}
+		source, err := a.findSource(ctx, view, inst.Service, v)
+		if err != nil {
+			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		managed := v.Source == ""
+		out = append(out, sdk.Volume{Path: v.Path, Source: source, ReadOnly: v.ReadOnly, Own: managed && !v.Shared, Managed: managed})
+	}
+	return out, nil
+}
+
+func (a *Agent) findSource(ctx context.Context, view *state.View, service string, v *core.VolumeSpec) (string, error) {
+	if v.Source != "" {
+		return a.useSource(ctx, view, service, v)
+	}
+	vol, there := state.Volumes.Get(view, core.VolumeID(service, v.Name))
+	switch {
+	case vol.RenamedTo != "":
+		return "", sdk.NotFound("it was renamed, and its data is in %s. Declare that one, or rename it back: instar volume rename %s %s",
+			vol.RenamedTo, vol.RenamedTo, vol.ID())
+	case !there || !vol.Exists():
+		return "", sdk.Unavailable(0, "it is not in the store yet")
+	case vol.Node != a.cfg.Node:
+		return "", sdk.Unavailable(0, "it is on node %s", vol.Node)
+	case a.cfg.Volumes.Dir == "":
+		return "", sdk.Unsupported("this node keeps none")
+	}
+	root := volumedir.Dir(a.cfg.Volumes.Dir)
+	dir := root.Volume(service, v.Name, vol.Number)
+	if err := root.Prepare(service, v.Name); err != nil {
+		return "", err
+	}
+	if restore, there := state.VolumeRestores.Get(view, service); there && !restore.State.Over() && slices.Contains(restore.Volumes, v.Name) {
+		parent, err := filepath.EvalSymlinks(filepath.Dir(dir)) // the restore creates the directory, and the instance waits for it
+		return filepath.Join(parent, filepath.Base(dir)), err
+	}
+	if err := a.checkVolumeData(ctx, view, &vol); err != nil {
+		return "", err
+	}
+	if err := createVolume(dir, v.Shared); err != nil {
+		return "", err
+	}
+	if err := root.MarkCreated(&vol); err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(dir)
+}
+
+// createVolume creates the directory of a volume, unless it exists.
+func createVolume(dir string, shared bool) error {
+	mode := os.FileMode(0o700)
+	if shared {
+		mode = 0o777 | os.ModeSticky // the instances run as different users
+	}
+	switch err := os.Mkdir(dir, mode); {
+	case errors.Is(err, fs.ErrExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	return errors.Join(os.Chmod(dir, mode), durable.SyncDir(filepath.Dir(dir))) // the mode is independent of the umask
+}
+
+// removeVolumes deletes the directories of removed volumes. It compares numbers, which only increase. So it never deletes a
+// volume that was created later, even if the store was restored from a snapshot. It also updates the markers of the volumes, and
+// moves the directories of renamed ones.
+func (a *Agent) removeVolumes() {
+	a.volumeSync.Lock()
+	defer a.volumeSync.Unlock()
+	if a.cfg.Volumes.Dir == "" {
+		return
+	}
+	root := volumedir.Dir(a.cfg.Volumes.Dir)
+	view := a.cfg.State.View()
+	unmoved := a.moveVolumes(view)
+	a.forgetSources(view)
+	for id, vol := range state.Volumes.All(view) {
+		if err := root.UpdateMarkers(&vol); err != nil {
+			a.log.Warn("cannot record which volumes exist", "volume", id, "error", err)
+		}
+		folder := filepath.Join(a.cfg.Volumes.Dir, vol.Service, vol.Name)
+		entries, err := os.ReadDir(folder)
+		if errors.Is(err, fs.ErrNotExist) || vol.Removed == 0 {
+			continue
+		}
+		gone := slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+			n, err := strconv.Atoi(e.Name())
+			return err != nil || n > vol.Removed || unmoved[core.VolumeName{Service: vol.Service, Name: vol.Name, Number: n}]
+		})
+		for _, e := range gone {
+			if removed := durable.RemoveTree(filepath.Join(folder, e.Name())); removed != nil {
+				err = errors.Join(err, removed)
+				continue
+			}
+			a.log.Info("deleted the data of a removed volume", "volume", id)
+		}
+		if err != nil {
+			a.log.Warn("cannot delete the data of a removed volume", "volume", id, "error", err)
+		}
+	}
+}
+
+// moveVolumes moves the directories of renamed volumes. It returns their former names, under which data may still be.
+func (a *Agent) moveVolumes(view *state.View) map[core.VolumeName]bool {
+	former := map[core.VolumeName]bool{}
+	for id, vol := range state.Volumes.All(view) {
+		if !vol.Exists() || vol.Node != a.cfg.Node {
+			continue
+		}
+		for _, name := range vol.FormerNames() {
+			former[name] = true
+		}
+		if err := volumedir.Dir(a.cfg.Volumes.Dir).Move(&vol); err != nil {
+			a.log.Warn("cannot move the data of a renamed volume", "volume", id, "error", err)
+		}
+	}
+	return former
+}
+
+// moveVolume moves the directory of a volume, if it was renamed.
+func (a *Agent) moveVolume(vol *core.Volume) error {
+	if vol.Former == nil {
+		return nil
+	}
+	a.volumeSync.Lock()
+	defer a.volumeSync.Unlock()
+	return volumedir.Dir(a.cfg.Volumes.Dir).Move(vol)
+}

@@ -1,0 +1,76 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// checkVolumeData returns an error if the data of a volume is lost: its directory is missing, and the volume is not new.
+// A database would start with an empty directory, and accept writes as if nothing had happened.
+func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core.Volume) error {
+	dir := volumedir.Dir(a.cfg.Volumes.Dir)
+	path := dir.Volume(vol.Service, vol.Name, vol.Number)
+	if err := a.moveVolume(vol); err != nil {
+		return sdk.NotFound("%w", err)
+	}
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !dir.WasCreated(vol) && !vol.Restored && vol.Former == nil {
+		if older, err := a.isOlderThanNode(ctx, view, vol); err != nil || !older {
+			return err
+		}
+	}
+	remedy := "Mount its disk, or copy the data there"
+	if s, there := state.NewestVolumeSnapshot(view, vol.Service); there && s.Has(vol.Name) {
+		remedy = fmt.Sprintf("Mount its disk, or restore it with `instar volume restore %s %s`", vol.Service, s.Name)
+	}
+	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the directory", a.cfg.Node, path, remedy)
+}
+
+// isOlderThanNode reports whether a volume was created before this node joined, or before the cluster was restored. Then
+// another machine with the same name may have had it.
+func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core.Volume) (bool, error) {
+	if member, _ := state.Members.Get(view, a.cfg.Node); vol.Created.Before(member.Joined) {
+		return true, nil
+	}
+	var restored uint64
+	for id, lineage := range state.Lineages.All(view) {
+		if lineage.Snapshot != "" {
+			restored = max(restored, state.Lineages.Seq(view, id))
+		}
+	}
+	if restored == 0 {
+		return false, nil
+	}
+	record, err := a.cfg.State.Record(ctx, restored)
+	if err != nil {
+		return false, sdk.Unavailable(0, "read the time of the restore: %w", err)
+	}
+	return vol.Created.Before(record.Txn.Meta.Time), nil
+}
+
+// checkSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good snapshots.
+// The snapshot before a restore may be empty.
+func (a *Agent) checkSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
+	view := a.cfg.State.View()
+	for _, v := range s.Volumes {
+		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))
+		err := a.moveVolume(&vol)
+		if err == nil && !s.PrecedesRestore() {
+			err = a.checkVolumeData(ctx, view, &vol)
+		}
+		if err != nil {
+			return fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+	}
+	return nil
+}

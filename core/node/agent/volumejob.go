@@ -1,0 +1,217 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+// volumeJob is the running step of a snapshot or a restore of volumes on this node.
+type volumeJob struct {
+	state  core.VolumeState // that the step was started for
+	cancel context.CancelCauseFunc
+}
+
+// removeRetry is the pause after a failed attempt to delete a snapshot.
+const removeRetry = 10 * time.Second
+
+// errObsolete cancels a step that is not requested any more.
+var errObsolete = errors.New("the step is not requested any more")
+
+// volumeStep does the work for one state of a snapshot or restore. Each step can be repeated.
+type volumeStep func(ctx context.Context) (done core.VolumeState, copies []core.VolumeCopy, err error)
+
+// syncVolumeJobs starts the requested steps of snapshots and restores of this node's volumes.
+func (a *Agent) syncVolumeJobs(ctx context.Context) {
+	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
+	if dir == "" || recovery.IsObserving(view) {
+		return
+	}
+	for _, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
+		a.syncVolumeJob(ctx, view, s.Service, s.Name, s.State, a.snapshotStep(dir, &s))
+	}
+	for _, r := range state.VolumeRestores.By(view, state.ByNode, a.cfg.Node) {
+		a.syncVolumeJob(ctx, view, r.Service, r.Name, r.State, a.restoreStep(dir, &r))
+	}
+}
+
+func (a *Agent) snapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) volumeStep {
+	switch s.State {
+	case core.VolumeWaiting:
+		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+			if err := a.checkSnapshotData(ctx, s); err != nil {
+				return core.VolumeFailed, nil, err
+			}
+			var dirs []string
+			for _, v := range s.Volumes {
+				if err := a.checkUnknownWriters(ctx, s.Service, v.Name); err != nil {
+					return core.VolumeFailed, nil, err
+				}
+				dirs = append(dirs, dir.Volume(s.Service, v.Name, v.Number))
+			}
+			return core.VolumeReady, nil, dir.CheckSpace(dirs...)
+		}
+	case core.VolumeSaving:
+		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+			copies, err := dir.Save(ctx, s, s.Live)
+			return core.VolumeSaved, copies, err
+		}
+	case core.VolumeRemoving:
+		return func(context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+			return core.VolumeRemoving, nil, dir.Remove(s.Service, s.Name)
+		}
+	}
+	return nil
+}
+
+func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep {
+	switch r.State {
+	case core.VolumeWaiting:
+		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+			if unpacker := a.cfg.Volumes.Unpacker; unpacker != nil {
+				if err := unpacker.AwaitVolumes(ctx, r.Service, r.Snapshot); err != nil {
+					return core.VolumeFailed, nil, err
+				}
+			}
+			if err := a.checkUnknownWriters(ctx, r.Service, r.Volumes...); err != nil {
+				return core.VolumeFailed, nil, err
+			}
+			return core.VolumeReady, nil, dir.CheckRestore(r, a.volumeNumbers(r))
+		}
+	case core.VolumeRestoring:
+		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+			return core.VolumeRestored, nil, dir.Restore(ctx, r, a.volumeNumbers(r))
+		}
+	}
+	return nil
+}
+
+// volumeNumbers returns the current number of each volume of a restore.
+func (a *Agent) volumeNumbers(r *core.VolumeRestore) map[string]int {
+	numbers := map[string]int{}
+	for _, name := range r.Volumes {
+		vol, _ := state.Volumes.Get(a.cfg.State.View(), core.VolumeID(r.Service, name))
+		numbers[name] = vol.Number
+	}
+	return numbers
+}
+
+// isReported reports whether a status is the result of the step for the wanted state.
+func isReported(wanted core.VolumeState, status *core.VolumeStatus) bool {
+	switch status.State {
+	case core.VolumeReady:
+		return wanted == core.VolumeWaiting
+	case core.VolumeRemoving:
+		return true
+	}
+	return wanted != core.VolumeRemoving // saved, restored or failed
+}
+
+// syncVolumeJob starts the current step of a snapshot or restore, unless the step is running or done. It cancels a running
+// step that is not requested any more.
+func (a *Agent) syncVolumeJob(ctx context.Context, view *state.View, service, name string, wanted core.VolumeState, do volumeStep) {
+	id := core.VolumeStatusID(a.cfg.Node, service, name)
+	status, reported := state.VolumeStatuses.Get(view, id)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if job := a.volumeJobs[id]; job != nil {
+		if job.state != wanted {
+			job.cancel(errObsolete)
+		}
+		return // the end of the running step calls syncVolumeJobs again
+	}
+	if do == nil || reported && isReported(wanted, &status) {
+		return
+	}
+	work, cancel := context.WithCancelCause(ctx)
+	a.volumeJobs[id] = &volumeJob{state: wanted, cancel: cancel}
+	a.group.Go(func() {
+		a.runVolumeJob(work, id, service, name, wanted, do)
+		cancel(nil)
+		a.mu.Lock()
+		delete(a.volumeJobs, id)
+		a.mu.Unlock()
+		if ctx.Err() == nil {
+			a.syncVolumeJobs(ctx)
+		}
+	})
+}
+
+// runVolumeJob does one step and reports its result. First it waits until the local copy of the store is current: a step
+// that was done before a restart of instard must not run again, because an instance may use the data now.
+func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, wanted core.VolumeState, do volumeStep) {
+	again := retry.Backoff{First: 200 * time.Millisecond, Most: 10 * time.Second}
+	for {
+		err := a.awaitCurrentView(ctx)
+		if err == nil {
+			break
+		}
+		a.log.Warn("waiting for the current state of the store before a step of a volume's snapshot or restore", "service", service, "job", name, "error", err)
+		if again.Wait(ctx) != nil {
+			return
+		}
+	}
+	if !a.wantsVolumeJob(a.cfg.State.View(), id, service, name, wanted) {
+		return
+	}
+	done, copies, err := do(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	status := core.VolumeStatus{Format: core.Format, Node: a.cfg.Node, Service: service, Job: name, State: done, Volumes: copies}
+	if err != nil {
+		a.log.Warn("a step of a volume's snapshot or restore has failed", "service", service, "job", name, "step", wanted, "error", err)
+		status.State, status.Failure = core.VolumeFailed, err.Error()
+		if wanted == core.VolumeRemoving { // not reported, but retried by the next syncVolumeJobs
+			_ = retry.Pause(ctx, removeRetry) // the only error is that of ctx
+			return
+		}
+	}
+	again.Reset()
+	meta := core.Meta{Principal: "agent:" + a.cfg.Node, Verb: "agent.report", Origin: a.cfg.Node}
+	for {
+		_, err := a.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
+			if a.wantsVolumeJob(tx, id, service, name, wanted) {
+				status.At = time.Now().UTC().Round(0)
+				state.VolumeStatuses.Put(tx, id, status)
+			}
+			return nil
+		})
+		if err == nil || again.Wait(ctx) != nil {
+			return
+		}
+	}
+}
+
+// wantsVolumeJob reports whether a step is still requested and has no reported result.
+func (a *Agent) wantsVolumeJob(r state.Reader, id, service, name string, wanted core.VolumeState) bool {
+	if status, reported := state.VolumeStatuses.Get(r, id); reported && isReported(wanted, &status) {
+		return false
+	}
+	snapshot, _ := state.VolumeSnapshots.Get(r, core.VolumeSnapshotID(service, name))
+	restore, _ := state.VolumeRestores.Get(r, service)
+	return snapshot.State == wanted || restore.Name == name && restore.State == wanted
+}
+
+// deletePartialSnapshots deletes partial snapshots and restores that remain after a crash and are not requested any more.
+func (a *Agent) deletePartialSnapshots() {
+	if a.cfg.Volumes.Dir == "" {
+		return
+	}
+	view := a.cfg.State.View()
+	err := volumedir.Dir(a.cfg.Volumes.Dir).DeletePartial(func(service, job string) bool {
+		snapshot, _ := state.VolumeSnapshots.Get(view, core.VolumeSnapshotID(service, job))
+		restore, _ := state.VolumeRestores.Get(view, service)
+		isUnpacking := a.cfg.Volumes.Unpacker != nil && a.cfg.Volumes.Unpacker.IsUnpacking(service, job)
+		return isUnpacking || snapshot.State == core.VolumeSaving || restore.Name == job && restore.State == core.VolumeRestoring
+	})
+	if err != nil {
+		a.log.Warn("cannot delete partial snapshots of volumes", "error", err)
+	}
+}

@@ -1,0 +1,80 @@
+package artifacts
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/sdk"
+)
+
+const (
+	checkPath  = "/rpc/v1/check-workload"
+	checkLimit = 10 * time.Second // timeout for the check on another node
+)
+
+// checkRequest asks a node whether it would run a declaration.
+type checkRequest struct {
+	Service string    `json:"service"`
+	Spec    core.Spec `json:"spec"`
+}
+
+type checkAnswer struct {
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// CheckWorkload implements operations.WorkloadChecker. An empty node means this one.
+func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error {
+	checked := core.Spec{Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes}
+	if node == "" || node == x.Node {
+		return x.checkHere(ctx, service, checked)
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkLimit)
+	defer cancel()
+	var answer checkAnswer
+	if err := x.ask(ctx, node, checkPath, checkRequest{service, checked}, &answer); err != nil || answer.Refusal == "" {
+		return err
+	}
+	return core.Errorf(core.CodeInvalid, "%s", answer.Refusal)
+}
+
+// checkHere checks a declaration with the configuration and the driver of this node.
+func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec) error {
+	if x.CheckVolumes != nil {
+		if err := x.CheckVolumes(service, spec.Volumes); err != nil {
+			return err
+		}
+	}
+	driver, err := x.Host.Compute(spec.Compute.Driver, spec.Compute.Target)
+	checker, ok := driver.(sdk.WorkloadChecker)
+	if err != nil || !ok {
+		return core.Errorf(core.CodeUnavailable, "node %s has no target of the driver %s that checks workloads", x.Node, spec.Compute.Driver)
+	}
+	// Drivers never see placeholders for other services, and their addresses are not known yet.
+	spec.Compute.Config = json.RawMessage(core.ReplaceAddresses(string(spec.Compute.Config), func(string) string { return "127.0.0.1:1" }))
+	workload, err := driverhost.InstanceSpec("", 0, core.Instance{Service: service}, core.Revision{Spec: spec}, nil)
+	if err != nil {
+		return err
+	}
+	if err := driverhost.Error(checker.CheckWorkload(ctx, workload)); err != nil {
+		return core.Errorf(core.CodeOf(err), "compute %q: %w", spec.Compute.Driver, err)
+	}
+	return nil
+}
+
+// checkFor answers a checkRequest of another member.
+func (x *Exchange) checkFor(w http.ResponseWriter, r *http.Request) {
+	var asked checkRequest
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAnswer)).Decode(&asked); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	var answer checkAnswer
+	if err := x.checkHere(r.Context(), asked.Service, asked.Spec); core.CodeOf(err) == core.CodeInvalid {
+		answer.Refusal = err.Error()
+	}
+	_ = json.NewEncoder(w).Encode(answer) // the other member notices a broken answer
+}

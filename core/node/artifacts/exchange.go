@@ -1,0 +1,201 @@
+// Package artifacts copies artifacts between drivers, snapshots and nodes. So it is sufficient that one node has an
+// artifact, even if its source is lost, and nodes need no common disk.
+package artifacts
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/mesh"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// maxExports is the maximum number of concurrent transfers to other nodes.
+const maxExports = 4
+
+// Config configures an Exchange.
+type Config struct {
+	Node    string
+	DataDir string // of the node; its files cannot become artifacts
+	State   *state.State
+	Host    *driverhost.Host
+	Mesh    *mesh.Mesh // nil: no other nodes
+	Logger  hclog.Logger
+
+	// CheckVolumes refuses sources of volumes that this node does not allow for a service; nil: it allows all.
+	CheckVolumes func(service string, volumes []core.VolumeSpec) error
+}
+
+// Exchange transfers the artifacts of one node.
+type Exchange struct {
+	Config
+	log     hclog.Logger
+	exports chan struct{} // slots
+	wake    chan struct{} // receives a value when there is something to import
+
+	mu   sync.Mutex
+	kept map[artifactKey]string // files of a restored snapshot that the drivers have not imported yet
+
+	unpackFailures map[artifactKey]error // of the last attempt to unpack each archive of volumes
+}
+
+// New finds the remaining files of a restored snapshot. From then on the Exchange also answers other members. Call its
+// Run once.
+func New(config Config) (*Exchange, error) {
+	x := &Exchange{
+		Config: config, log: config.Logger.Named("artifacts"), exports: make(chan struct{}, maxExports), wake: make(chan struct{}, 1),
+	}
+	if err := x.Load(); err != nil {
+		return nil, err
+	}
+	if x.Mesh != nil {
+		x.serveOthers()
+	}
+	return x, nil
+}
+
+// artifactKey identifies an artifact.
+type artifactKey struct {
+	driver string
+	digest core.Digest
+}
+
+var digestRE = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+
+// check returns an error for an invalid name of an artifact. Names come from files and from other nodes.
+func (k artifactKey) check() error {
+	if err := core.CheckName("driver", k.driver); err != nil {
+		return err
+	}
+	if !digestRE.MatchString(string(k.digest)) {
+		return core.Errorf(core.CodeInvalid, "%q is not the digest of an artifact", k.digest)
+	}
+	return nil
+}
+
+// targets returns the names of this node's targets of a compute driver.
+func (x *Exchange) targets(driver string) []string {
+	var names []string
+	for _, t := range x.Host.Targets() {
+		if t.Kind == core.DriverCompute && t.Driver == driver {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+func (x *Exchange) keeper(driver, target string) (sdk.ArtifactKeeper, error) {
+	client, err := x.Host.Compute(driver, target)
+	if err != nil {
+		return nil, err
+	}
+	return keeperOf(client, driver)
+}
+
+func keeperOf(client sdk.Compute, driver string) (sdk.ArtifactKeeper, error) {
+	if keeper, ok := client.(sdk.ArtifactKeeper); ok {
+		return keeper, nil
+	}
+	return nil, sdk.Unsupported("driver %s cannot export and import artifacts", driver)
+}
+
+// Needed implements snapshot.Artifacts.
+func (x *Exchange) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
+	var needed []core.SnapshotArtifact
+	view := x.State.View()
+	if parts.Volumes {
+		needed = neededVolumes(view)
+	}
+	if parts.Artifacts {
+		for driver, list := range state.Artifacts(view) {
+			for digest := range list {
+				needed = append(needed, core.SnapshotArtifact{Driver: driver, Digest: digest})
+			}
+		}
+		for digest := range referred(view) {
+			needed = append(needed, core.SnapshotArtifact{Driver: documents, Digest: digest})
+		}
+	}
+	slices.SortFunc(needed, func(x, y core.SnapshotArtifact) int {
+		return cmp.Or(strings.Compare(x.Driver, y.Driver), strings.Compare(string(x.Digest), string(y.Digest)))
+	})
+	return needed
+}
+
+// Export implements snapshot.Artifacts. The artifact comes from this node's driver, which fetches it first if necessary,
+// or from another node.
+func (x *Exchange) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
+	return x.nameVolumes(artifactKey{driver, digest}, x.exportFromAnyNode(ctx, driver, digest, w))
+}
+
+func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
+	key := artifactKey{driver, digest}
+	out := &counted{w: w}
+	err := x.export(ctx, key, out)
+	if out.n > 0 || !elsewhere(err) {
+		return driverhost.Error(err)
+	}
+	for _, target := range x.targets(driver) {
+		client, openErr := x.Drivers().Compute(driver, target)
+		if openErr != nil {
+			continue
+		}
+		artifact := state.Artifacts(x.State.View())[driver][digest]
+		if err = client.Fetch(ctx, driverhost.Artifact(artifact), nil); err == nil {
+			return driverhost.Error(x.export(ctx, key, out))
+		}
+	}
+	if len(x.targets(driver)) > 0 {
+		return driverhost.Error(err)
+	}
+	return driverhost.Error(x.fromOthers(ctx, key, func(r io.Reader) error {
+		_, err := io.Copy(out, r)
+		return err
+	}))
+}
+
+// export writes an artifact of this node. If the node does not have it, export writes nothing and returns NotFound.
+func (x *Exchange) export(ctx context.Context, key artifactKey, w *counted) error {
+	if file, err := x.openKept(key); err == nil {
+		defer func() { _ = file.Close() }() // only read
+		_, err := io.Copy(w, file)
+		return err
+	}
+	if key.driver == core.VolumesDriver {
+		return x.exportVolumes(ctx, key, w)
+	}
+	err := sdk.NotFound("this node has no driver %s", key.driver)
+	for _, target := range x.targets(key.driver) {
+		var keeper sdk.ArtifactKeeper
+		if keeper, err = x.keeper(key.driver, target); err == nil {
+			err = keeper.ExportArtifact(ctx, string(key.digest), w)
+		}
+		if err == nil || w.n > 0 {
+			return err
+		}
+	}
+	return err
+}
+
+// counted counts the written bytes.
+type counted struct {
+	w io.Writer
+	n int64
+}
+
+// Write implements io.Writer.
+func (c *counted) Write(data []byte) (int, error) {
+	n, err := c.w.Write(data)
+	c.n += int64(n)
+	return n, err
+}

@@ -1,0 +1,108 @@
+package links
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/sdk/kit/durable"
+)
+
+// Access says who may use the links of a target. It is a part of the configuration of core.LinkDriver. Every target has
+// all links, so that one is ready as soon as an instance needs it.
+type Access struct {
+	// BridgeOnly refuses clients that are not on a bridge of this machine.
+	BridgeOnly bool `json:"bridge_only,omitempty"`
+	// Routes are the links that the instances at the target's address call, sorted. The others refuse all clients. nil:
+	// all links serve, on the loopback interface or while those instances are unknown.
+	Routes []string `json:"open_routes,omitzero"`
+}
+
+// Access returns who may use the links of a target.
+func (l *Links) Access(target string) Access {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.saved[target]
+	if at == nil || target == core.LinkTarget {
+		return Access{}
+	}
+	return Access{BridgeOnly: true, Routes: at.Called}
+}
+
+// IsOpen reports whether the data plane of a target serves the clients of a link.
+func (l *Links) IsOpen(target, route string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	last := l.attempts[target]
+	return target == core.LinkTarget || last.err == nil && slices.Contains(last.access.Routes, route)
+}
+
+// updateAccess saves which links the instances at the address of a target call.
+func (l *Links) updateAccess(target string, targets []core.Target) error {
+	if target == core.LinkTarget {
+		return nil
+	}
+	view := l.cfg.State.View()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.saved[target]
+	before := *at
+	for i := range targets {
+		t := &targets[i]
+		if user := t.Driver + "/" + t.Name; t.Kind == core.DriverCompute && t.NodeAddress == at.Host && !slices.Contains(at.Users, user) {
+			at.Users = append(at.Users, user)
+		}
+	}
+	if len(at.Users) == 0 || at.Called == nil && len(at.Ports) > 0 && recovery.IsObserving(view) {
+		return nil // the links are from a version that has not saved their callers
+	}
+	at.Called = l.calledLinks(view, at, targets)
+	if before.Called != nil && slices.Equal(at.Called, before.Called) && len(at.Users) == len(before.Users) {
+		return nil
+	}
+	if err := durable.WriteJSON(l.cfg.File, l.saved); err != nil {
+		*at = before
+		return fmt.Errorf("listeners of the links: %w", err)
+	}
+	return nil
+}
+
+// calledLinks returns the links that instances may call at an address, sorted and not nil.
+func (l *Links) calledLinks(view *state.View, at *listeners, targets []core.Target) []string {
+	called := []string{}
+	if recovery.IsObserving(view) { // the restored state may lack instances that run
+		called = append(called, at.Called...)
+	}
+	// An instance of a shared target keeps the address of this node when another node gets the lease.
+	shared := map[string]bool{}
+	for i := range targets {
+		if t := &targets[i]; t.Scope == core.ScopeCluster && t.Kind == core.DriverCompute && slices.Contains(at.Users, t.Driver+"/"+t.Name) {
+			shared[t.Driver+"/"+t.Name] = true
+		}
+	}
+	instances := state.Instances.By(view, state.ByNode, l.cfg.Node)
+	if len(shared) > 0 {
+		instances = state.Instances.All(view)
+	}
+	for id, inst := range instances {
+		user := inst.Driver + "/" + inst.Target
+		if !shared[user] && (inst.Node != l.cfg.Node || !slices.Contains(at.Users, user)) {
+			continue
+		}
+		if status, _ := state.InstanceStatuses.Get(view, id); inst.Desired == core.DesiredDestroy && status.Phase.Over() {
+			continue
+		}
+		for _, call := range callsOf(view, &inst) {
+			called = append(called, call.Link())
+		}
+	}
+	slices.Sort(called)
+	return slices.Compact(called)
+}
+
+func callsOf(view *state.View, inst *core.Instance) []core.Call {
+	revision, _ := state.Revisions.Get(view, core.RevisionID(inst.Service, inst.Revision))
+	return revision.Spec.Calls
+}

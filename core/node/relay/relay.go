@@ -1,0 +1,402 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/plugins/traffic/relay/plan"
+	"github.com/instarhq/instar/sdk"
+)
+
+const (
+	// syncInterval is the interval at which the agent reads from the driver which endpoints are reachable.
+	syncInterval = time.Second
+	// pendingInterval is the same while the driver has not reported every endpoint of the plan yet.
+	pendingInterval = 20 * time.Millisecond
+	// Every read returns all endpoints. So both intervals double at endpointsPerInterval, triple at twice that, and so on.
+	endpointsPerInterval = 2000
+	// syncTimeout is the timeout of all calls to the driver in one sync.
+	syncTimeout = 20 * time.Second
+	// startTimeout is the time after which a relay that does not start makes the other nodes unreachable.
+	startTimeout = 10 * time.Second
+	// planPause is the pause after a plan was built, as a multiple of the time that this took. It bounds the share of the
+	// processor that is spent on going through all routes.
+	planPause = 10
+)
+
+// Config is what a Relay needs to know.
+type Config struct {
+	Node     string
+	Loopback string // see Loopback
+	Host     string // name or IP address at which other members reach this node
+	State    *state.State
+	// Open creates the driver's target. It is called once there is a member that needs the relay, and again until it
+	// succeeds.
+	Open   func(context.Context) error
+	Driver func() (sdk.Traffic, error)
+	// Targets returns the targets of this node. The relay reaches only the instances of routes that they carry.
+	Targets func() []core.Target
+	Logger  hclog.Logger
+}
+
+// Relay configures the relay driver of a node from the state of the cluster. Create one with New and run it with Run.
+type Relay struct {
+	cfg     Config
+	changed chan struct{} // gets a value when the results of Address or Reach change
+	missed  chan struct{} // gets a value when Reach needs an endpoint that the driver has not reported
+
+	// Used by Run's goroutine only.
+	open       bool
+	stale      bool          // the plan must be built again
+	targets    []core.Target // for which the last plan was built
+	pending    bool          // the driver has not reported every endpoint of the plan yet
+	someDown   bool          // it reports an endpoint as down
+	appliedAt  time.Time     // of the last plan
+	planTime   time.Duration // how long it took to build the last plan
+	applied    *plan.Plan    // nil: not known
+	generation uint64
+
+	mu           sync.Mutex
+	address      string                   // where other members connect; empty: not known yet
+	endpoints    map[string]localEndpoint // by the id of the plan's endpoint
+	moved        map[string]struct{}      // instances whose endpoints have changed since TakeMoved
+	unreached    map[string]string        // by node: why its relay is not reached
+	failure      error                    // why the plan is not in effect
+	failingSince time.Time                // when the first of the current failures happened
+	updated      chan struct{}            // closed and replaced at every change of the fields above
+}
+
+// localEndpoint is the address on this node at which the relay forwards connections to a remote endpoint.
+type localEndpoint struct {
+	address string
+	up      bool
+}
+
+// New returns a Relay for Run.
+func New(cfg Config) *Relay {
+	return &Relay{
+		cfg: cfg, changed: make(chan struct{}, 1), missed: make(chan struct{}, 1), updated: make(chan struct{}), stale: true,
+		endpoints: map[string]localEndpoint{}, moved: map[string]struct{}{},
+	}
+}
+
+// Changed returns a channel that gets a value when the results of Address or Reach change. Only one goroutine may read it.
+func (r *Relay) Changed() <-chan struct{} { return r.changed }
+
+// TakeMoved returns the instances for which the result of Reach has changed since the last call.
+func (r *Relay) TakeMoved() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	moved := slices.Collect(maps.Keys(r.moved))
+	r.moved = map[string]struct{}{}
+	return moved
+}
+
+// Loopback returns the identifier of this node's loopback interface.
+func (r *Relay) Loopback() string { return r.cfg.Loopback }
+
+// Address returns the address at which other members reach this node's relay. It is empty while the relay does not run.
+func (r *Relay) Address() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.address
+}
+
+// Unreached returns the nodes whose loopback interface this node does not reach, each with the reason.
+func (r *Relay) Unreached() map[string]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.unreached)
+}
+
+// Run applies changes of the state to the driver until ctx ends. The driver continues to relay after that.
+func (r *Relay) Run(ctx context.Context) error {
+	watch := r.cfg.State.Watch(planKinds...)
+	defer watch.Stop()
+	if err := r.cfg.State.Ready(ctx); err != nil {
+		return err
+	}
+	for {
+		if err := r.sync(ctx); err != nil && ctx.Err() == nil {
+			r.recordFailure(err)
+		}
+		pause := time.NewTimer(planPause * r.planTime)
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			pause.Stop()
+			return ctx.Err()
+		}
+		if err := r.awaitWork(ctx, watch); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitWork waits until the plan is stale, or it is time to read from the driver.
+func (r *Relay) awaitWork(ctx context.Context, watch *state.Watch) error {
+	due := time.After(r.readInterval())
+	for {
+		select {
+		case <-watch.Changed():
+			if !r.affectsPlan(watch.Take()) {
+				continue
+			}
+			r.stale = true
+		case <-r.missed:
+			if !r.hasNewTarget() {
+				continue
+			}
+			r.stale = true
+		case <-due:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		return nil
+	}
+}
+
+// readInterval returns the time until the next read from the driver. A new endpoint is often down for a moment, because its own node
+// has not applied its plan yet. A rollout waits for it, so the interval begins short and doubles.
+func (r *Relay) readInterval() time.Duration {
+	r.mu.Lock()
+	factor := 1 + len(r.endpoints)/endpointsPerInterval
+	r.mu.Unlock()
+	shortest, longest := time.Duration(factor)*pendingInterval, time.Duration(factor)*syncInterval
+	switch {
+	case r.pending:
+		return shortest
+	case r.someDown:
+		return min(max(time.Since(r.appliedAt), shortest), longest)
+	}
+	return longest
+}
+
+// sync applies a new plan if the state has changed, and reads from the driver which endpoints it reaches.
+func (r *Relay) sync(ctx context.Context) error {
+	view := r.cfg.State.View()
+	if !r.open {
+		if !r.isNeeded(view) {
+			return nil
+		}
+		if err := r.cfg.Open(ctx); err != nil {
+			return err
+		}
+		r.open = true
+	}
+	driver, err := r.cfg.Driver()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	if r.applied == nil {
+		if err := r.readAppliedPlan(ctx, driver); err != nil {
+			return err
+		}
+	}
+	r.planTime = 0
+	if r.stale && !recovery.IsObserving(view) { // traffic stays as it is until the recovery knows what runs
+		began := time.Now()
+		p := r.buildPlan(view, r.applied)
+		r.planTime = time.Since(began)
+		if err := r.applyPlan(ctx, driver, p); err != nil {
+			return err
+		}
+		r.stale = false
+	}
+	return r.readEndpoints(ctx, driver)
+}
+
+// readAppliedPlan reads the plan that the driver has had since before this start of instard.
+func (r *Relay) readAppliedPlan(ctx context.Context, driver sdk.Traffic) error {
+	seen, err := driver.Observe(ctx, plan.Route)
+	if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound {
+		return err
+	}
+	r.generation, r.applied, r.stale = seen.Generation, &plan.Plan{}, true
+	for _, pool := range seen.Pools {
+		for _, e := range pool.Endpoints {
+			if remote, ok := plan.ParseID(e.ID); ok {
+				inst, _ := state.Instances.Get(r.cfg.State.View(), remote.Instance)
+				remote.Node = inst.Node
+				r.applied.Reaches = append(r.applied.Reaches, remote)
+			}
+		}
+	}
+	return nil
+}
+
+// applyPlan sends a plan to the driver if it differs from the one that is in effect.
+func (r *Relay) applyPlan(ctx context.Context, driver sdk.Traffic, p plan.Plan) error {
+	if r.generation > 0 && reflect.DeepEqual(&p, r.applied) {
+		return nil
+	}
+	config, err := json.Marshal(p)
+	if err != nil {
+		return fmt.Errorf("encode the relay's plan: %w", err)
+	}
+	err = driver.Apply(ctx, sdk.Route{ID: plan.Route, Generation: r.generation + 1, Protocol: sdk.ProtocolTCP, Config: config})
+	if sdk.CodeOf(err) == sdk.CodeConflict {
+		r.applied = nil // the next sync reads the driver's generation
+	}
+	if err != nil {
+		return err
+	}
+	r.generation++
+	r.applied, r.appliedAt = &p, time.Now()
+	return nil
+}
+
+// readEndpoints reads from the driver at which local addresses the endpoints of the plan are reached.
+func (r *Relay) readEndpoints(ctx context.Context, driver sdk.Traffic) error {
+	seen, err := driver.Observe(ctx, plan.Route)
+	if sdk.CodeOf(err) == sdk.CodeNotFound {
+		r.applied = nil // the driver has lost its state: the next sync applies the plan again
+	}
+	if err != nil {
+		return err
+	}
+	address, endpoints := "", make(map[string]localEndpoint, len(r.applied.Reaches))
+	var unreached map[string]string
+	for _, pool := range seen.Pools {
+		for _, e := range pool.Endpoints {
+			if node, ok := plan.ParseUnreached(e.ID); ok {
+				if unreached == nil {
+					unreached = map[string]string{}
+				}
+				unreached[node] = e.Reason
+				continue
+			}
+			if e.ID == plan.Inlet {
+				if _, port, err := net.SplitHostPort(e.Address); err == nil {
+					address = net.JoinHostPort(r.cfg.Host, port)
+				}
+				continue
+			}
+			endpoints[e.ID] = localEndpoint{e.Address, e.State == sdk.EndpointUp}
+		}
+	}
+	r.pending, r.someDown = false, false
+	for _, e := range r.applied.Reaches {
+		local, known := endpoints[e.ID()]
+		r.pending, r.someDown = r.pending || !known, r.someDown || !local.up
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failure == nil && r.address == address && maps.Equal(endpoints, r.endpoints) && maps.Equal(unreached, r.unreached) {
+		return nil
+	}
+	r.markMoved(endpoints, r.endpoints)
+	r.markMoved(r.endpoints, endpoints)
+	r.address, r.endpoints, r.unreached, r.failure = address, endpoints, unreached, nil
+	r.notify()
+	return nil
+}
+
+// markMoved marks the instances whose endpoints in a are different or missing in b. r.mu must be held.
+func (r *Relay) markMoved(a, b map[string]localEndpoint) {
+	for id, local := range a {
+		if other, known := b[id]; !known || other != local {
+			e, _ := plan.ParseID(id)
+			r.moved[e.Instance] = struct{}{}
+		}
+	}
+}
+
+// recordFailure keeps the reason for Reach. If the relay never worked, it reports all other machines' nodes as unreached.
+func (r *Relay) recordFailure(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failure == nil {
+		r.failingSince = time.Now()
+		r.cfg.Logger.Warn("instances of other nodes may not be reached", "error", err)
+	}
+	r.failure = err
+	if r.address != "" || len(r.endpoints) > 0 || time.Since(r.failingSince) < startTimeout {
+		return // connections are still relayed while the driver does not answer
+	}
+	unreached := map[string]string{}
+	view := r.cfg.State.View()
+	for name, m := range state.Members.All(view) {
+		if m.State != core.MemberRemoved && !r.sharesLoopback(view, name) {
+			unreached[name] = fmt.Sprintf("the relay of %s does not work: %v", r.cfg.Node, err)
+		}
+	}
+	if !maps.Equal(unreached, r.unreached) {
+		r.unreached = unreached
+		r.notify()
+	}
+}
+
+// notify wakes the callers that wait in Reach, and the reader of Changed. r.mu must be held.
+func (r *Relay) notify() {
+	close(r.updated)
+	r.updated = make(chan struct{})
+	select {
+	case r.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Reach returns the address at which data planes of this node reach an endpoint. If it returns an error, the endpoint
+// cannot be reached now; if it returns an address as well, the endpoint will be reached there later. For an endpoint that
+// the relay has not reported yet, Reach waits until it does or ctx ends.
+func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (address string, err error) {
+	remote, ok := r.remoteEndpoint(view, e)
+	if !ok {
+		if _, known := state.Instances.Get(view, e.Instance); !known && state.IsLoopback(e.Address) {
+			return "", fmt.Errorf("it is not known on which node instance %s runs", e.Instance)
+		}
+		return e.Address, nil
+	}
+	node, _ := state.Nodes.Get(view, remote.Node)
+	if node.Loopback == "" {
+		return "", fmt.Errorf("instance %s listens on %s of node %s only, whose instard %s does not relay connections: upgrade it",
+			remote.Instance, remote.Address, remote.Node, node.Version)
+	}
+	for first := true; ; first = false {
+		r.mu.Lock()
+		local, known := r.endpoints[remote.ID()]
+		updated, failure := r.updated, r.failure
+		r.mu.Unlock()
+		if known && local.up {
+			return local.address, nil
+		}
+		if known {
+			return local.address, fmt.Errorf("instance %s of node %s cannot be reached through its relay at %s; see instar status",
+				remote.Instance, remote.Node, orUnknown(node.Relay))
+		}
+		if first {
+			select {
+			case r.missed <- struct{}{}:
+			default:
+			}
+		}
+		select {
+		case <-updated:
+		case <-ctx.Done():
+			return "", errors.Join(fmt.Errorf("this node's relay does not reach instance %s of node %s yet", remote.Instance, remote.Node), failure)
+		}
+	}
+}
+
+func orUnknown(address string) string {
+	if address == "" {
+		return "an address that is not known yet"
+	}
+	return address
+}

@@ -1,0 +1,2 @@
+// Package snapshotfile reads and writes the format of snapshot files. Package snapshot defines their content.
+package snapshotfile

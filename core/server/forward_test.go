@@ -1,0 +1,108 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/server"
+)
+
+// asked sends a write to a node, and returns the answer and its duration.
+func asked(t *testing.T, f *server.Forwarding, next http.HandlerFunc) (*httptest.ResponseRecorder, time.Duration) {
+	t.Helper()
+	began, w := time.Now(), httptest.NewRecorder()
+	f.Handler(next).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/apply", strings.NewReader("{}")))
+	return w, time.Since(began)
+}
+
+// Without a leader, a write is refused within seconds, with advice. A repeated write is refused at once.
+func TestWritesWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		heard := time.Now()
+		f := &server.Forwarding{
+			Node: "n1", Leader: func() string { return "" }, Heard: func() time.Time { return heard },
+			Explain: func(context.Context) error {
+				return core.Errorf(core.CodeNotLeader, "n2 and n3 do not answer").WithHint("start instard there")
+			},
+		}
+		total := time.Duration(0)
+		for range 5 { // as often as the client sends it
+			w, took := asked(t, f, nil)
+			if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "n2 and n3 do not answer") || !strings.Contains(w.Body.String(), "start instard there") {
+				t.Errorf("%d %s", w.Code, w.Body)
+			}
+			total += took
+		}
+		if total < 4*time.Second || total > 7*time.Second {
+			t.Errorf("a client has its answer after %s and its own pauses", total)
+		}
+		heard = time.Now() // there was a leader again, for a moment
+		if _, took := asked(t, f, nil); took < 4*time.Second {
+			t.Errorf("an election gets %s", took)
+		}
+	})
+}
+
+// A forwarded write does not wait forever for a node that is no longer the leader, or does not answer.
+func TestWritesToADeposedLeader(t *testing.T) {
+	hang := func(r *http.Request) error { <-r.Context().Done(); return r.Context().Err() }
+	for name, self := range map[string]string{"another node": "n1", "the node that gets the request": "n2"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var lost atomic.Bool
+				time.AfterFunc(time.Second, func() { lost.Store(true) })
+				f := &server.Forwarding{
+					Node: self, Heard: time.Now,
+					Leader: func() string {
+						if lost.Load() {
+							return ""
+						}
+						return "n2"
+					},
+					Send: func(_ string, r *http.Request) (*http.Response, error) { return nil, hang(r) },
+				}
+				w, took := asked(t, f, func(w http.ResponseWriter, r *http.Request) {
+					if err := hang(r); !errors.Is(err, context.Canceled) {
+						t.Error(err)
+					}
+					http.Error(w, "given up", http.StatusGatewayTimeout)
+				})
+				if w.Code != http.StatusGatewayTimeout || took > 8*time.Second {
+					t.Errorf("%d after %s: %s", w.Code, took, w.Body)
+				}
+			})
+		})
+	}
+}
+
+// TestWritesToALeaderThatStarts sends a write to a leader that was restarted, and does not have its API yet.
+func TestWritesToALeaderThatStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		f := &server.Forwarding{
+			Node: "n1", Heard: time.Now, Leader: func() string { return "n2" }, Applied: func(context.Context, uint64) error { return nil },
+			Send: func(_ string, r *http.Request) (*http.Response, error) {
+				w := httptest.NewRecorder()
+				if calls++; calls < 3 {
+					http.NotFound(w, r)
+				} else {
+					w.Header().Set("Content-Type", "application/json")
+					_, _ = w.WriteString("{}") // to memory
+				}
+				return w.Result(), nil
+			},
+		}
+		w, _ := asked(t, f, func(http.ResponseWriter, *http.Request) { t.Error("n1 is not the leader") })
+		if w.Code != http.StatusOK || calls != 3 {
+			t.Errorf("%d after %d calls: %s", w.Code, calls, w.Body)
+		}
+	})
+}

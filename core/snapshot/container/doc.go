@@ -1,2 +1,0 @@
-// Package container reads and writes the format of snapshot files. Package snapshot defines their content.
-package container
