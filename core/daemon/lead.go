@@ -5,7 +5,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/members"
-	"github.com/instarhq/instar/core/daemon/leader"
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/feature/acme"
@@ -41,7 +41,7 @@ func (d *Daemon) startOperations(context.Context) error {
 
 // startLeader runs the loops of the leader whenever this node leads.
 func (d *Daemon) startLeader(context.Context) error {
-	config := leader.Config{
+	config := features.Config{
 		Elector: d.store, State: d.state, Current: d.prepareLead, Liveness: d.beats.tracker, Scaling: d.scaling(), Analyses: d.analyses(), Streams: d.streams(), Patches: d.operations, Advisories: d.advisories,
 		Certificates: &acme.Config{State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log},
 		Repository:   d.snapshots.Repository, Volumes: d.operations, Sources: d.gitSources, Cluster: d.store.ClusterName(), Now: d.clock.Now, Logger: d.log,
@@ -52,7 +52,7 @@ func (d *Daemon) startLeader(context.Context) error {
 			Every: m.Every, Stable: m.Stable, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		}
 	}
-	d.background("leader", func(ctx context.Context) error { return leader.Run(ctx, config) })
+	d.background("leader", func(ctx context.Context) error { return features.Run(ctx, config) })
 	return nil
 }
 
