@@ -6,6 +6,7 @@
 //	statedir  the state directory: lock, format, cluster generation, destroyed ids
 //	keyed     one lock for each instance or route
 //	retry     pauses that end with their context, and back-off
+//	english   plurals and lists in messages
 //	watch     Probe and Watch for any number of callers, with polling, events, or both
 //	inmemory  files that must not be written to a disk, such as secrets
 //	nodefile  opens files of the node that a user has named, if that user may read them

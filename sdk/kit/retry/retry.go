@@ -40,3 +40,13 @@ func (b *Backoff) Wait(ctx context.Context) error { return Pause(ctx, b.Next()) 
 
 // Reset starts with First again. Call it after a success.
 func (b *Backoff) Reset() { b.next = 0 }
+
+// Delay returns the pause after that many failures in a row: first after one, twice as much after two, and so on up to
+// most. It is the pure form of Backoff, for callers that store the number of failures.
+func Delay(first, most time.Duration, failures int) time.Duration {
+	pause := first
+	for ; failures > 1 && pause < most; failures-- {
+		pause *= 2
+	}
+	return min(pause, most)
+}

@@ -26,6 +26,13 @@ func ExampleBackoff() {
 	// Output: connected at attempt 3
 }
 
+func ExampleDelay() {
+	for _, failures := range []int{0, 1, 2, 3, 7, 1000} {
+		fmt.Print(retry.Delay(time.Second, time.Minute, failures), " ")
+	}
+	// Output: 1s 1s 2s 4s 1m0s 1m0s
+}
+
 func TestBackoff(t *testing.T) {
 	take := func(b *retry.Backoff, count int) (all []time.Duration) {
 		for range count {
