@@ -42,7 +42,7 @@ const (
 type Meta struct {
 	Principal string    `json:"principal"`            // "local:root", "controller", "agent:n1"
 	Time      time.Time `json:"time"`                 // UTC; never before the preceding record's
-	Verb      string    `json:"verb"`                 // "service.apply", "rollout.switch", "instance.report"
+	Verb      string    `json:"verb"`                 // the text of a Verb
 	Reason    string    `json:"reason,omitempty"`     // free text, for people
 	RequestID string    `json:"request_id,omitempty"` // a retry with the same id gets the first receipt
 	Cause     uint64    `json:"cause,omitempty"`      // the sequence number that this follows from

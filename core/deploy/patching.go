@@ -83,7 +83,7 @@ func (o *Operations) Repave(ctx context.Context, service string) (replaced int, 
 			return nil
 		}
 		reason := patch.AgeReason(aging.Spec)
-		tx.Describe(meta.Verb, reason)
+		tx.Describe(verbRepave, reason)
 		if err := o.admitSame(ctx, tx, service, reason); err != nil {
 			return err
 		}

@@ -47,7 +47,9 @@ func (tx *Tx) Seq() uint64 { return tx.view.seq }
 func (tx *Tx) Size() int { return tx.size }
 
 // Describe sets the verb and reason of the transaction in the log, if they are known only after the decision.
-func (tx *Tx) Describe(verb, reason string) { tx.meta.Verb, tx.meta.Reason = verb, reason }
+func (tx *Tx) Describe(verb core.Verb, reason string) {
+	tx.meta.Verb, tx.meta.Reason = string(verb), reason
+}
 
 // Update runs fn on a snapshot, and commits its writes as one transaction. The sequence numbers of the written objects
 // are preconditions. If one of them has changed, fn runs again on a newer snapshot, so it must have no side effects.

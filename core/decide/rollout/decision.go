@@ -12,7 +12,8 @@ import (
 // Instances as fit. What does not fit may be written later or dropped: the next Plan decides it again.
 type Decision struct {
 	// Verb and Reason describe the transaction in the log: "rollout.switch".
-	Verb, Reason string
+	Verb   core.Verb
+	Reason string
 
 	Service *core.Service // the new value; nil: unchanged
 	Rollout *core.Rollout // the new value; nil: unchanged
@@ -49,7 +50,7 @@ func (d *Decision) Empty() bool {
 }
 
 // phaseVerbs names the transactions that enter a phase.
-var phaseVerbs = map[core.RolloutPhase]string{
+var phaseVerbs = map[core.RolloutPhase]core.Verb{
 	core.RolloutVerifying: "rollout.verify", core.RolloutApproving: "rollout.await_approval", core.RolloutCanary: "rollout.canary", core.RolloutSwitching: "rollout.switch",
 	core.RolloutBaking: "rollout.bake", core.RolloutRetiring: "rollout.retire",
 	core.RolloutSucceeded: "rollout.succeed", core.RolloutRollingBack: "rollout.roll_back",
@@ -102,7 +103,7 @@ func (p *planner) setVerb() {
 }
 
 // instanceVerb names a transaction that changes only instances. Stopping an instance is more important than starting one.
-func instanceVerb(changed []core.Instance) (verb, reason string) {
+func instanceVerb(changed []core.Instance) (verb core.Verb, reason string) {
 	for i := range changed {
 		switch changed[i].Desired {
 		case core.DesiredDrain:

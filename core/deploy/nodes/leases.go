@@ -43,7 +43,7 @@ func (a *leaseAssigner) reconcile(ctx context.Context) error {
 		_, err := a.state.Update(ctx, meta, func(tx *state.Tx) error {
 			given = a.decide(tx)
 			for i := range given {
-				verb, reason := "lease.give", given[i].Driver+"/"+given[i].Target+" to "+given[i].Node
+				verb, reason := core.VerbLeaseGive, given[i].Driver+"/"+given[i].Target+" to "+given[i].Node
 				if given[i].Node == "" {
 					verb, reason = "lease.take", given[i].Driver+"/"+given[i].Target
 				}

@@ -37,7 +37,7 @@ func (w *Watcher) updateStatuses(ctx context.Context) error {
 	_, err := w.state.Update(ctx, meta, func(tx *state.Tx) error {
 		next := w.changedStatuses(tx)
 		for i := range next {
-			tx.Describe("node."+string(next[i].State), next[i].Node+": "+next[i].Reason)
+			tx.Describe(core.Verb("node."+next[i].State), next[i].Node+": "+next[i].Reason)
 			state.NodeStatuses.Put(tx, next[i].Node, next[i])
 		}
 		return nil

@@ -266,7 +266,7 @@ func blockingRun(earlier []core.TaskRun, run *core.TaskRun) string {
 func (s *step) describe(before, run *core.TaskRun) {
 	switch {
 	case run.State.Over():
-		s.tx.Describe("task."+strings.ReplaceAll(string(run.State), "succeeded", "succeed"), run.ID()+": "+run.Result().Message)
+		s.tx.Describe(core.Verb("task."+strings.ReplaceAll(string(run.State), "succeeded", "succeed")), run.ID()+": "+run.Result().Message)
 	case len(run.Attempts) > len(before.Attempts):
 		s.tx.Describe("task.begin", run.ID())
 	}

@@ -86,14 +86,14 @@ func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
 	}
 }
 
-func (s *step) putSnapshot(v *core.VolumeSnapshot, verb, reason string) {
+func (s *step) putSnapshot(v *core.VolumeSnapshot, verb core.Verb, reason string) {
 	state.VolumeSnapshots.Put(s.tx, v.ID(), *v)
 	s.tx.Describe(verb, reason)
 }
 
 func (s *step) endSnapshot(v *core.VolumeSnapshot, how core.VolumeState, why string) {
 	v.State, v.Ended, v.Failure = how, s.now, why
-	s.putSnapshot(v, "volume."+string(how), why)
+	s.putSnapshot(v, core.Verb("volume."+how), why)
 }
 
 // obsoleteReason returns why the snapshot of a rollout is not needed any more; empty: it is needed.
@@ -162,7 +162,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 		state.Services.Put(s.tx, s.service, svc)
 	}
 	state.VolumeRestores.Put(s.tx, s.service, *r)
-	s.tx.Describe("volume."+string(r.State), reason)
+	s.tx.Describe(core.Verb("volume."+r.State), reason)
 }
 
 // snapshotKind says what has asked for a snapshot. Each kind has its own retention.
