@@ -68,7 +68,7 @@ func (o *Operations) InterruptNode(ctx context.Context, meta core.Meta, node str
 
 // errNoMember explains why a node cannot be drained: it is standalone, or not part of the cluster.
 func errNoMember(r state.Reader, node string) error {
-	if _, exists := state.Nodes.Get(r, node); exists && !planning.Removed(r, node) {
+	if _, exists := state.Nodes.Get(r, node); exists && !state.IsRemoved(r, node) {
 		return core.Errorf(core.CodeConflict, "node %q is standalone: no other node can take its instances", node).
 			WithObject(core.KindNode, node).WithHint("end its instances with `instar service scale SERVICE 0`, or let other machines join")
 	}
@@ -83,7 +83,7 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 		return core.DrainView{}, errNoMember(view, node)
 	}
 	out := core.DrainView{Node: node, Drain: m.Drain, Left: []core.DrainLeft{}}
-	shared, left, tasks := planning.Shared(view), map[string]*core.DrainLeft{}, map[string]string{}
+	shared, left, tasks := state.SharedTargets(view), map[string]*core.DrainLeft{}, map[string]string{}
 	for _, inst := range state.Instances.By(view, state.ByNode, node) {
 		if shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
 			continue

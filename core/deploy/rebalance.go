@@ -109,7 +109,7 @@ func reasonNotToMove(r state.Reader, svc *core.Service) string {
 // movable returns the instances that a rebalance may move, newest first, because older ones have warmer caches. Instances of targets with cluster
 // scope do not belong to a node.
 func movable(r state.Reader, services map[string]core.Service) []place.Movable {
-	shared, standings := planning.Shared(r), state.StandingsOf(r)
+	shared, standings := state.SharedTargets(r), state.StandingsOf(r)
 	var found []core.Instance
 	for _, inst := range state.Instances.All(r) {
 		svc, chosen := services[inst.Service]

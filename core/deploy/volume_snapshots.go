@@ -195,7 +195,7 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 	if from.State != core.VolumeSaved {
 		return refused("snapshot %s is %s", from.ID(), from.State)
 	}
-	if planning.Removed(tx, from.Node) {
+	if state.IsRemoved(tx, from.Node) {
 		return refused("snapshot %s was on node %s, which was removed from the cluster", from.ID(), from.Node)
 	}
 	for _, name := range names {

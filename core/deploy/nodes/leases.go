@@ -8,7 +8,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/place"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
 )
@@ -140,7 +139,7 @@ type candidate struct {
 func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
 	targets := map[string]*candidates{}
 	for name, node := range state.Nodes.All(r) {
-		if planning.Removed(r, name) {
+		if state.IsRemoved(r, name) {
 			continue
 		}
 		for _, t := range node.Targets {
@@ -151,7 +150,7 @@ func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
 			if targets[id] == nil {
 				targets[id] = &candidates{kind: t.Kind, driver: t.Driver, name: t.Name}
 			}
-			why := planning.Closed(r, name)
+			why := state.WhyClosed(r, name)
 			targets[id].nodes = append(targets[id].nodes, candidate{
 				node: name, open: why == "", away: why == string(core.NodeUnreachable) || why == string(core.NodeDown), healthy: t.Healthy,
 			})

@@ -12,7 +12,7 @@ import (
 // after everything else has left, because replacements on other nodes may need them to start. Callers stop before the services
 // that they call.
 func NextToInterrupt(r state.Reader, node string) []core.Instance {
-	pinned, shared := Pinned(r, node), Shared(r)
+	pinned, shared := Pinned(r, node), state.SharedTargets(r)
 	calls := state.Calls{}
 	var left []core.Instance
 	for _, inst := range state.Instances.By(r, state.ByNode, node) {

@@ -66,46 +66,6 @@ func drainText(m *core.Member) string {
 	return text
 }
 
-// Closed returns the reason why a node gets no new instances: "draining"; empty if it does.
-func Closed(r state.Reader, node string) string {
-	if s, ok := state.NodeStatuses.Get(r, node); ok && s.State != core.NodeReady {
-		return string(s.State)
-	}
-	switch m, ok := state.Members.Get(r, node); {
-	case ok && m.State == core.MemberLeaving:
-		return "leaving"
-	case ok && m.State != core.MemberActive:
-		return string(m.State)
-	case ok && m.Drain != nil:
-		return "draining"
-	}
-	if n, _ := state.Nodes.Get(r, node); n.Shutdown != nil {
-		return "shutting down"
-	}
-	return ""
-}
-
-// Removed reports whether a node was removed from the cluster. Its objects may still exist.
-func Removed(r state.Reader, node string) bool {
-	m, ok := state.Members.Get(r, node)
-	return ok && m.State == core.MemberRemoved
-}
-
-// Shared returns the compute targets of cluster scope. Each has a lease object, also while no node holds the lease.
-func Shared(r state.Reader) map[rollout.Compute]bool {
-	var out map[rollout.Compute]bool
-	for _, l := range state.Leases.All(r) {
-		if l.Kind != string(core.DriverCompute) {
-			continue
-		}
-		if out == nil {
-			out = map[rollout.Compute]bool{}
-		}
-		out[rollout.Compute{Driver: l.Driver, Target: l.Target}] = true
-	}
-	return out
-}
-
 // trafficTargets returns the targets that carry routes: those of every node, and for each shared target the one of the
 // lease's holder.
 func trafficTargets(r state.Reader) []rollout.Target { return derivedTraffic.Of(r) }
@@ -114,7 +74,7 @@ func readTrafficTargets(r state.Reader) []rollout.Target {
 	var out []rollout.Target
 	orphaned := map[string]rollout.Target{} // shared targets whose lease no node holds now
 	for name, node := range state.Nodes.All(r) {
-		if Removed(r, name) {
+		if state.IsRemoved(r, name) {
 			continue
 		}
 		status, _ := state.NodeStatuses.Get(r, name)
@@ -151,10 +111,10 @@ func ComputeTargets(r state.Reader) []place.Target { return derivedCompute.Of(r)
 func readComputeTargets(r state.Reader) []place.Target {
 	var out []place.Target
 	for name, node := range state.Nodes.All(r) {
-		if Removed(r, name) {
+		if state.IsRemoved(r, name) {
 			continue
 		}
-		why := Closed(r, name)
+		why := state.WhyClosed(r, name)
 		for _, t := range node.Targets {
 			if t.Kind != core.DriverCompute {
 				continue

@@ -12,7 +12,7 @@ import (
 // derivedShutdowns has the nodes whose machines shut down or have shut down, sorted by name.
 var derivedShutdowns = state.Derive(func(r state.Reader) (nodes []core.Node) {
 	for name, node := range state.Nodes.All(r) {
-		if node.Shutdown != nil && !Removed(r, name) {
+		if node.Shutdown != nil && !state.IsRemoved(r, name) {
 			nodes = append(nodes, node)
 		}
 	}

@@ -41,7 +41,7 @@ func ShareFiles(r state.Reader, a, b *SourceUser) bool {
 
 // possibleNodes returns the nodes on which a volume is or may be used; none: they are not known.
 func possibleNodes(r state.Reader, u *SourceUser) (nodes []string) {
-	for target := range Shared(r) {
+	for target := range state.SharedTargets(r) {
 		if target.Driver == u.Spec.Compute.Driver {
 			return nil // its instances are not on a node
 		}

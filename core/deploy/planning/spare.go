@@ -36,7 +36,7 @@ func Quorum(r state.Reader, node string) (why string, never bool) {
 // Pinned returns the services whose instances cannot leave a node, each with the reason.
 func Pinned(r state.Reader, node string) map[string]string {
 	out := map[string]string{}
-	targets, shared := ComputeTargets(r), Shared(r)
+	targets, shared := ComputeTargets(r), state.SharedTargets(r)
 	for _, inst := range state.Instances.By(r, state.ByNode, node) {
 		if inst.Run != "" || inst.Desired != core.DesiredRun {
 			continue

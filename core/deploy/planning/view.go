@@ -64,7 +64,7 @@ func ViewWith(r state.Reader, name string, seq uint64, instances func(expected i
 	}
 	v.Data = readData(r, &v)
 	v.Shutdown, v.Lacks = readShutdown(r, &v)
-	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), Shared(r)
+	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
 	v.Floor, v.KeepRoutesUntil = readRestoreLimits(r, &v)
 	return v, true
 }

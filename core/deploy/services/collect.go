@@ -5,7 +5,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -55,7 +54,7 @@ func (c *Controller) sweep(ctx context.Context) {
 		}
 		for id := range orphans(tx, state.RouteStatuses, func(s core.RouteStatus) bool {
 			lease, shared := state.Leases.Get(tx, core.LeaseID(core.DriverTraffic, s.Driver, s.Target))
-			return state.Routes.Seq(tx, s.Route) == 0 || planning.Removed(tx, s.Node) || (shared && lease.Node != "" && lease.Node != s.Node)
+			return state.Routes.Seq(tx, s.Route) == 0 || state.IsRemoved(tx, s.Node) || (shared && lease.Node != "" && lease.Node != s.Node)
 		}) {
 			if n++; n > maxSweep {
 				return nil

@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
@@ -294,7 +293,7 @@ func (s *step) dispose(id string) (gone bool) {
 		return true
 	}
 	status, _ := state.InstanceStatuses.Get(s.tx, id)
-	if status.Phase == core.InstanceGone || planning.Removed(s.tx, inst.Node) {
+	if status.Phase == core.InstanceGone || state.IsRemoved(s.tx, inst.Node) {
 		state.InstanceStatuses.Delete(s.tx, id)
 		state.Instances.Delete(s.tx, id)
 		return true

@@ -73,7 +73,7 @@ func (s *step) mayRepeat(run *core.TaskRun, last *core.TaskAttempt) bool {
 	}
 	inst, there := state.Instances.Get(s.tx, last.Instance)
 	status, _ := state.InstanceStatuses.Get(s.tx, last.Instance)
-	return !there || status.Phase.Over() || planning.Removed(s.tx, inst.Node)
+	return !there || status.Phase.Over() || state.IsRemoved(s.tx, inst.Node)
 }
 
 // begin creates the instance of the next attempt, if there is room for it.
@@ -131,7 +131,7 @@ func (s *step) follow(run *core.TaskRun, a *core.TaskAttempt) {
 	case status.Phase.Over():
 		s.judge(run, a, &status)
 		return
-	case planning.Removed(s.tx, inst.Node):
+	case state.IsRemoved(s.tx, inst.Node):
 		s.interrupt(a, "node "+inst.Node+" was removed from the cluster")
 		return
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
 )
@@ -161,7 +160,7 @@ func (t *turn) gaps(missing map[string]string) []scale.Gap {
 		if status, ok := state.NodeStatuses.Get(t.view, node); ok && status.State == core.NodeDown {
 			gap.Until = status.Since
 		}
-		if planning.Removed(t.view, node) {
+		if state.IsRemoved(t.view, node) {
 			continue
 		}
 		gaps = append(gaps, gap)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -45,7 +44,7 @@ func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
 		state.VolumeStatuses.Delete(s.tx, id)
 		return status, true
 	}
-	if planning.Removed(s.tx, node) || state.Nodes.Seq(s.tx, node) == 0 {
+	if state.IsRemoved(s.tx, node) || state.Nodes.Seq(s.tx, node) == 0 {
 		return core.VolumeStatus{State: core.VolumeFailed, Failure: "node " + node + " is not in the cluster any more"}, true
 	}
 	return status, false

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/patching/machine"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/systemd"
 )
 
 const (
@@ -46,7 +46,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return core.Errorf(core.CodeConflict, "%w", err).WithHint("wait for its end")
 	}
 	now := time.Now()
-	req := request{Boot: machine.BootID(), Began: now, Deadline: now.Add(c.Timeout)}
+	req := request{Boot: systemd.BootID("/"), Began: now, Deadline: now.Add(c.Timeout)}
 	if err == nil {
 		defer func() { _ = lock.Close() }() // nothing was written
 		err = write(files, requestFile, req)

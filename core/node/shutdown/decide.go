@@ -5,7 +5,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -13,7 +12,7 @@ import (
 
 // ownInstances returns the instances that stop with a node's machine. Those of shared targets do not.
 func ownInstances(r state.Reader, node string) (own []core.Instance) {
-	shared := planning.Shared(r)
+	shared := state.SharedTargets(r)
 	for _, inst := range state.Instances.By(r, state.ByNode, node) {
 		if !shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
 			own = append(own, inst)
@@ -23,7 +22,7 @@ func ownInstances(r state.Reader, node string) (own []core.Instance) {
 }
 
 // isOpen reports whether a node takes instances.
-func isOpen(r state.Reader, node string) bool { return planning.Closed(r, node) == "" }
+func isOpen(r state.Reader, node string) bool { return state.WhyClosed(r, node) == "" }
 
 // successor returns a voter that can lead instead of a node; empty: all others are down or shut down, too.
 func successor(r state.Reader, node string) string {

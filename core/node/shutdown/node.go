@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/patching/machine"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -67,7 +67,7 @@ type Node struct {
 func NewNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, files: filesOf(cfg.Dir.Path()), stopped: map[string]bool{}}
 	n.order, _ = read[order](n.files, orderFile)
-	boot := machine.BootID()
+	boot := systemd.BootID("/")
 	if before, known := read[string](n.files, bootFile); before != boot {
 		n.booted = known
 		n.warn(write(n.files, bootFile, boot))

@@ -96,7 +96,7 @@ func (r *Reporter) prepareCommand(dir string, patch *core.Patch, node *core.Patc
 	if err := errors.Join(os.RemoveAll(r.Dir), os.MkdirAll(dir, 0o700)); err != nil { // deletes the files of earlier patches
 		return nil, err
 	}
-	j := &job{Command: r.Command, Timeout: core.Duration(r.Timeout), Boot: bootID(r.Root), Began: r.Now().UTC().Round(0)}
+	j := &job{Command: r.Command, Timeout: core.Duration(r.Timeout), Boot: systemd.BootID(r.Root), Began: r.Now().UTC().Round(0)}
 	for _, name := range []string{"PATH", "HOME", "LANG", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"} {
 		if value := os.Getenv(name); value != "" {
 			j.Env = append(j.Env, name+"="+value)
@@ -110,7 +110,7 @@ func (r *Reporter) prepareCommand(dir string, patch *core.Patch, node *core.Patc
 // checkCommand returns the result of a command; nil: it has not ended. It starts a prepared command that was never started.
 func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	patch := filepath.Base(dir)
-	if boot := bootID(r.Root); boot != j.Boot {
+	if boot := systemd.BootID(r.Root); boot != j.Boot {
 		return r.newResult(j.Began, patch, true, ""), nil
 	}
 	if r.IsStopping != nil && r.IsStopping() {

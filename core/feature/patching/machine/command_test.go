@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -18,7 +19,7 @@ import (
 func supervised(t *testing.T, command ...string) (*Reporter, *job) {
 	t.Helper()
 	r := New(Config{Dir: t.TempDir(), Now: time.Now, Logger: hclog.NewNullLogger()})
-	j := &job{Command: command, Timeout: core.Duration(time.Minute), Boot: bootID(r.Root)}
+	j := &job{Command: command, Timeout: core.Duration(time.Minute), Boot: systemd.BootID(r.Root)}
 	if err := errors.Join(durable.WriteJSON(filepath.Join(r.Dir, jobFile), j), Supervise(t.Context(), r.Dir)); err != nil {
 		t.Fatal(err)
 	}

@@ -63,12 +63,6 @@ func readProc(root, name string) string {
 
 func runningKernel(root string) string { return readProc(root, "sys/kernel/osrelease") }
 
-// BootID returns an id that changes with each start of this machine; empty: unknown.
-func BootID() string { return bootID("/") }
-
-// bootID returns an id that changes with each start of the machine.
-func bootID(root string) string { return readProc(root, "sys/kernel/random/boot_id") }
-
 // listSome returns the first names, and the number of the others.
 func listSome(names []string) string {
 	const most = 3

@@ -1,0 +1,64 @@
+package daemon
+
+import (
+	"context"
+	"slices"
+)
+
+// part is a component of a daemon.
+type part struct {
+	name  string
+	on    nodes
+	start func(context.Context) error
+	stop  func() error // nil: it stops with the daemon's context
+}
+
+// nodes says which nodes have a part.
+type nodes int
+
+const (
+	everyNode  nodes = iota
+	memberOnly       // nodes with a cluster block in their configuration
+	singleOnly       // nodes without one
+)
+
+// parts returns the components of this daemon, in the order of their start. Each may use those before it.
+func (d *Daemon) parts() []part {
+	all := []part{
+		{"data directory", everyNode, d.openDir, func() error { return d.dir.Close() }},
+		{"metrics address", everyNode, d.startMetrics, d.stopMetrics},
+		{"cluster address", memberOnly, d.openMember, func() error { return d.member.close() }},
+		// A member's socket answers early: `instar cluster init` and `join` need it before the node is a member, and
+		// status requests before the replica is current.
+		{"API socket", memberOnly, d.startSetup, d.server.Stop},
+		{"membership", memberOnly, d.awaitMembership, nil},
+		{"store", everyNode, d.openStore, func() error { return d.store.Close() }},
+		{"identity of the cluster", memberOnly, d.awaitIdentity, nil},
+		{"state", everyNode, d.startState, nil},
+		{"drivers", everyNode, d.startDrivers, func() error { return d.host.Close() }},
+		{"departure", memberOnly, func(context.Context) error { return nil }, d.endTraffic},
+		{"members", memberOnly, d.startCluster, nil},
+		{"relay", memberOnly, d.startRelay, nil},
+		{"secrets", everyNode, d.startSecrets, nil},
+		{"artifacts", everyNode, d.startArtifacts, nil},
+		{"bills of materials", everyNode, d.startBills, nil},
+		{"measurements", everyNode, d.startMeasuring, d.stopMeasuring},
+		{"metrics queries", everyNode, d.startQueries, nil},
+		{"operations", everyNode, d.startOperations, nil},
+		{"snapshots", everyNode, d.startSnapshots, nil},
+		{"heartbeat", everyNode, d.startHeartbeat, nil},
+		{"shutdown", everyNode, d.startShutdown, nil},
+		{"leader", everyNode, d.startLeader, nil},
+		{"links", everyNode, d.startLinks, nil},
+		{"agent", everyNode, d.startAgent, nil},
+		{"machine", everyNode, d.startMachine, nil},
+		{"telemetry", everyNode, d.startTelemetry, d.stopTelemetry},
+		{"API", singleOnly, d.startAPI, d.server.Stop},
+		{"API", memberOnly, d.startMemberAPI, nil},
+	}
+	others := memberOnly
+	if d.cfg.Membership != nil {
+		others = singleOnly
+	}
+	return slices.DeleteFunc(all, func(p part) bool { return p.on == others })
+}
