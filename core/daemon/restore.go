@@ -9,7 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/feature/backup/restore"
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/raftstore"
@@ -86,7 +86,7 @@ func (d *Daemon) awaitOrigin(origin string) {
 
 // RestoreFrom implements api.Snapshots.
 func (s *snapshots) RestoreFrom(ctx context.Context, meta core.Meta, address string, options server.RestoreOptions) (core.Receipt, error) {
-	file, err := snapshot.OpenFile(ctx, address)
+	file, err := bucket.OpenFile(ctx, address)
 	if err != nil {
 		return core.Receipt{}, err
 	}
@@ -97,7 +97,7 @@ func (s *snapshots) RestoreFrom(ctx context.Context, meta core.Meta, address str
 // restore starts a new cluster from a snapshot, on a node that is not a member of one.
 func (s *setup) restore(ctx context.Context, meta core.Meta, file io.Reader, from string, rebuild bool) (core.Receipt, error) {
 	if from != "" {
-		opened, err := snapshot.OpenFile(ctx, from)
+		opened, err := bucket.OpenFile(ctx, from)
 		if err != nil {
 			return core.Receipt{}, err
 		}

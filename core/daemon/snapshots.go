@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/raftstore"
 )
@@ -45,7 +46,7 @@ func (d *Daemon) startSnapshots(context.Context) error {
 			State: s, Artifacts: d.artifacts, Signers: []note.Signer{signer}, Keys: []string{public},
 			TempDir: d.dir.File(scratchDir), Manifest: s.manifest, Secrets: d.secrets.Export, Now: d.wall.Now,
 		},
-		Scratch: tryOut, Logger: d.log,
+		Scratch: tryOut, Patience: bucket.Patience,
 	}}
 	d.snapshots = s
 	return nil

@@ -5,18 +5,18 @@ import (
 	"context"
 	"time"
 
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 )
 
-// bucket writes a file for each delivery: records as JSON lines, a checkpoint as it is.
-type bucket struct {
+// files writes a file for each delivery: records as JSON lines, a checkpoint as it is.
+type files struct {
 	address string
 	retain  time.Duration
 }
 
 // Send implements Receiver.
-func (b *bucket) Send(ctx context.Context, d *Delivery) error {
-	place, err := snapshot.OpenBucket(ctx, b.address)
+func (b *files) Send(ctx context.Context, d *Delivery) error {
+	place, err := bucket.Open(ctx, b.address, bucket.Patience)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 )
 
 // Delivery is one message to a receiver. It has consecutive records, a checkpoint or notices.
@@ -45,7 +45,7 @@ func Open(s core.Stream, c Credentials) (Receiver, error) {
 	case "smtp", "smtps":
 		return newMailer(target, c), nil
 	}
-	return &bucket{address: s.URL, retain: s.Retain.Std()}, nil
+	return &files{address: s.URL, retain: s.Retain.Std()}, nil
 }
 
 const (
@@ -98,7 +98,7 @@ func Check(s *core.Stream) (*url.URL, error) {
 	case s.Retain < 0 || s.Retain > 0 && target.Scheme != "s3":
 		return nil, core.Errorf(core.CodeInvalid, "stream %q: only S3 retains files", s.Name)
 	case !remote:
-		return target, snapshot.CheckAddress(s.URL)
+		return target, bucket.CheckAddress(s.URL)
 	case mail:
 		return target, checkMail(target)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
@@ -43,7 +43,7 @@ func Stage(ctx context.Context, dataDir, address string, meta core.Meta, rebuild
 		return core.Manifest{}, err
 	}
 	defer func() { _ = dir.Close() }()
-	file, err := snapshot.OpenFile(ctx, address)
+	file, err := bucket.OpenFile(ctx, address)
 	if err != nil {
 		return core.Manifest{}, err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 )
 
 func TestS3(t *testing.T) {
@@ -57,7 +57,7 @@ func TestS3(t *testing.T) {
 	}
 	f.state.head.Size = 102
 	// restore and verify get the address of a file.
-	r, err := snapshot.OpenFile(t.Context(), strings.Replace(address, "?", "/"+names[2]+"?", 1))
+	r, err := bucket.OpenFile(t.Context(), strings.Replace(address, "?", "/"+names[2]+"?", 1))
 	if err != nil {
 		t.Fatal(err)
 	}

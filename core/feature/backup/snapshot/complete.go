@@ -6,14 +6,15 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
 // findLastComplete returns the newest snapshot with the data of all volumes, if a newer one lacks some; otherwise an empty
 // string. files are sorted, the newest first.
-func findLastComplete(ctx context.Context, bucket *Bucket, files []core.SnapshotFile) (string, error) {
+func findLastComplete(ctx context.Context, place *bucket.Bucket, files []core.SnapshotFile) (string, error) {
 	for i, f := range files {
-		file, err := bucket.Get(ctx, f.Name)
+		file, err := place.Get(ctx, f.Name)
 		if err != nil {
 			return "", err
 		}
@@ -35,10 +36,10 @@ func findLastComplete(ctx context.Context, bucket *Bucket, files []core.Snapshot
 }
 
 // spareLastComplete removes the result of findLastComplete from the expired files.
-func spareLastComplete(ctx context.Context, bucket *Bucket, files, expired []core.SnapshotFile) ([]core.SnapshotFile, error) {
+func spareLastComplete(ctx context.Context, place *bucket.Bucket, files, expired []core.SnapshotFile) ([]core.SnapshotFile, error) {
 	if len(expired) == 0 {
 		return expired, nil
 	}
-	name, err := findLastComplete(ctx, bucket, files)
+	name, err := findLastComplete(ctx, place, files)
 	return slices.DeleteFunc(expired, func(f core.SnapshotFile) bool { return f.Name == name }), err
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 )
 
 func TestDirectoryBehindALink(t *testing.T) {
@@ -19,27 +19,27 @@ func TestDirectoryBehindALink(t *testing.T) {
 	if err := errors.Join(os.Symlink(dir, link), os.Mkdir(filepath.Join(dir, "old"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	bucket, err := snapshot.OpenBucket(t.Context(), link)
+	place, err := bucket.Open(t.Context(), link, bucket.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{own, other, "main-notes.txt"} {
-		if err := bucket.Put(t.Context(), name, 4, strings.NewReader("data")); err != nil {
+		if err := place.Put(t.Context(), name, 4, strings.NewReader("data")); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for cluster, want := range map[string][]string{"main": {own}, "": {own, other}, "test": nil} {
-		files, err := bucket.List(t.Context(), cluster)
+		files, err := newFixture(t).repository.List(t.Context(), link, cluster)
 		isSame := func(f core.SnapshotFile, name string) bool { return f.Name == name && f.Bytes == 4 }
 		if err != nil || !slices.EqualFunc(files, want, isSame) {
 			t.Errorf("cluster %q has %v, %v; want %v", cluster, files, err, want)
 		}
 	}
-	if err := errors.Join(bucket.Delete(t.Context(), own), bucket.Delete(t.Context(), own)); err != nil {
+	if err := errors.Join(place.Delete(t.Context(), own), place.Delete(t.Context(), own)); err != nil {
 		t.Errorf("deleting twice: %v", err)
 	}
 	for _, name := range []string{own, "old"} {
-		if _, err := bucket.Get(t.Context(), name); core.CodeOf(err) != core.CodeNotFound {
+		if _, err := place.Get(t.Context(), name); core.CodeOf(err) != core.CodeNotFound {
 			t.Errorf("reading %s: %v", name, err)
 		}
 	}

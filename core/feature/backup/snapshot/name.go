@@ -1,13 +1,16 @@
 package snapshot
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/bucket"
 )
 
 const timeLayout = "20060102T150405Z"
@@ -64,4 +67,26 @@ func Expired(files []core.SnapshotFile, keep int, keepFor time.Duration, now tim
 		}
 	}
 	return out
+}
+
+// listFiles returns the snapshots of a cluster, the newest first. Empty: of all clusters.
+func listFiles(ctx context.Context, place *bucket.Bucket, cluster string) ([]core.SnapshotFile, error) {
+	sizes, err := place.List(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	var out []core.SnapshotFile
+	for name, size := range sizes {
+		if f, ok := parseName(name, cluster); ok {
+			f.Bytes = size
+			out = append(out, f)
+		}
+	}
+	slices.SortFunc(out, func(a, c core.SnapshotFile) int {
+		if d := c.Time.Compare(a.Time); d != 0 {
+			return d
+		}
+		return strings.Compare(c.Name, a.Name)
+	})
+	return out, nil
 }

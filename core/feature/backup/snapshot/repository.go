@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
@@ -23,22 +21,17 @@ type Scratch func(ctx context.Context, dir string, state io.Reader) (services in
 type Repository struct {
 	Maker   Maker
 	Scratch Scratch
-	Logger  hclog.Logger
-	// Patience is the time for which a bucket's server may be silent before a request is repeated; 0: a minute.
+	// Patience is the time for which a bucket's server may be silent before a request is repeated: see bucket.Patience.
 	Patience time.Duration
-}
-
-func (k *Repository) open(ctx context.Context, address string) (*Bucket, error) {
-	return openBucket(ctx, address, cmp.Or(k.Patience, patience))
 }
 
 // Save creates a snapshot and stores it at address. progress may be nil.
 func (k *Repository) Save(ctx context.Context, address string, parts core.SnapshotParts, progress func(string)) (core.SnapshotFile, core.Manifest, error) {
-	bucket, err := k.open(ctx, address)
+	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return core.SnapshotFile{}, core.Manifest{}, err
 	}
-	defer func() { _ = bucket.Close() }() // it has no buffered data
+	defer func() { _ = place.Close() }() // it has no buffered data
 	spool, err := os.CreateTemp(k.Maker.TempDir, "snapshot-*.instar")
 	if errors.Is(err, os.ErrNotExist) {
 		if err = os.MkdirAll(k.Maker.TempDir, 0o700); err == nil {
@@ -63,17 +56,17 @@ func (k *Repository) Save(ctx context.Context, address string, parts core.Snapsh
 		return core.SnapshotFile{}, manifest, fmt.Errorf("snapshot: %w", err)
 	}
 	file := core.SnapshotFile{Name: Name(&manifest), Bytes: size, Time: manifest.Created.Truncate(time.Second), Seq: manifest.Head.Size}
-	return file, manifest, bucket.Put(ctx, file.Name, size, spool)
+	return file, manifest, place.Put(ctx, file.Name, size, spool)
 }
 
 // List returns the snapshots of a cluster at address, the newest first. Empty: of all clusters.
 func (k *Repository) List(ctx context.Context, address, cluster string) ([]core.SnapshotFile, error) {
-	bucket, err := k.open(ctx, address)
+	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = bucket.Close() }()
-	return bucket.List(ctx, cluster)
+	defer func() { _ = place.Close() }()
+	return listFiles(ctx, place, cluster)
 }
 
 // Prune deletes the snapshots that exceed the retention, and returns them. If the newest one lacks the data of a volume, the
@@ -92,53 +85,29 @@ func (k *Repository) prune(ctx context.Context, address, cluster string, keep in
 		return nil, core.Errorf(core.CodeInvalid, "the retention is empty").
 			WithHint("give -keep N, -keep-for DURATION, or both")
 	}
-	bucket, err := k.open(ctx, address)
+	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = bucket.Close() }()
-	files, err := bucket.List(ctx, cluster)
+	defer func() { _ = place.Close() }()
+	files, err := listFiles(ctx, place, cluster)
 	if err != nil {
 		return nil, err
 	}
 	expired := Expired(files, keep, keepFor, k.Maker.Now())
 	if spare {
-		expired, err = spareLastComplete(ctx, bucket, files, expired)
+		expired, err = spareLastComplete(ctx, place, files, expired)
 	}
 	if err != nil {
 		return nil, err
 	}
 	for i, f := range expired {
-		if err := bucket.Delete(ctx, f.Name); err != nil {
+		if err := place.Delete(ctx, f.Name); err != nil {
 			return expired[:i], err
 		}
 	}
 	return expired, nil
 }
-
-// OpenFile opens a snapshot at the address of a file.
-func OpenFile(ctx context.Context, address string) (io.ReadCloser, error) {
-	place, name, err := Locate(address)
-	if err != nil {
-		return nil, err
-	}
-	bucket, err := OpenBucket(ctx, place)
-	if err != nil {
-		return nil, err
-	}
-	file, err := bucket.Get(ctx, name)
-	if err != nil {
-		return nil, errors.Join(err, bucket.Close())
-	}
-	return &bucketFile{file, bucket}, nil
-}
-
-type bucketFile struct {
-	io.ReadCloser
-	bucket *Bucket
-}
-
-func (f *bucketFile) Close() error { return errors.Join(f.ReadCloser.Close(), f.bucket.Close()) }
 
 // Verify reads a complete snapshot. With deep it also restores the snapshot into a scratch directory, which checks every
 // record, the Merkle tree, and every object.
@@ -192,20 +161,20 @@ func (k *Repository) restore(ctx context.Context, snapshot *snapshotfile.Reader,
 
 // Drill restores the newest snapshot at address into a scratch directory, and returns a report.
 func (k *Repository) Drill(ctx context.Context, address, cluster string, trust audit.Trust) (core.SnapshotFile, core.SnapshotReport, error) {
-	bucket, err := k.open(ctx, address)
+	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return core.SnapshotFile{}, core.SnapshotReport{}, err
 	}
-	defer func() { _ = bucket.Close() }()
-	files, err := bucket.List(ctx, cluster)
+	defer func() { _ = place.Close() }()
+	files, err := listFiles(ctx, place, cluster)
 	if err != nil {
 		return core.SnapshotFile{}, core.SnapshotReport{}, err
 	}
 	if len(files) == 0 {
-		return core.SnapshotFile{}, core.SnapshotReport{}, core.Errorf(core.CodeNotFound, "no snapshot of cluster %q in %s", cluster, bucket.url).
-			WithHint("make one: instar snapshot save -to %s", bucket.url)
+		return core.SnapshotFile{}, core.SnapshotReport{}, core.Errorf(core.CodeNotFound, "no snapshot of cluster %q in %s", cluster, place).
+			WithHint("make one: instar snapshot save -to %s", place)
 	}
-	file, err := bucket.Get(ctx, files[0].Name)
+	file, err := place.Get(ctx, files[0].Name)
 	if err != nil {
 		return files[0], core.SnapshotReport{}, err
 	}

@@ -2,14 +2,12 @@ package snapshot_test
 
 import (
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 )
 
 // S3 accepts a file for a bucket with object lock only with a checksum, and in one request.
@@ -20,14 +18,14 @@ func TestPutRetained(t *testing.T) {
 		headers = append(headers, r.Header.Clone())
 		return false
 	})
-	bucket, err := snapshot.OpenBucket(t.Context(), server.address(bucketName))
+	place, err := bucket.Open(t.Context(), server.address(bucketName), bucket.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = bucket.Close() }()
+	defer func() { _ = place.Close() }()
 	until := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 	for _, at := range []time.Time{{}, until} {
-		if err := bucket.PutRetained(t.Context(), "a.jsonl", "application/x-ndjson", []byte("{}\n"), at); err != nil {
+		if err := place.PutRetained(t.Context(), "a.jsonl", "application/x-ndjson", []byte("{}\n"), at); err != nil {
 			t.Fatal(err)
 		}
 		h := headers[len(headers)-1]
@@ -41,30 +39,12 @@ func TestPutRetained(t *testing.T) {
 	if len(headers) != 2 {
 		t.Errorf("%d requests for two files", len(headers))
 	}
-	directory, err := snapshot.OpenBucket(t.Context(), t.TempDir())
+	directory, err := bucket.Open(t.Context(), t.TempDir(), bucket.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = directory.Close() }()
 	if err := directory.PutRetained(t.Context(), "a", "", nil, until); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("a directory that retains files: %v", err)
-	}
-}
-
-// The same failure always has the same text, because schedules and streams record a failure only when its text changes.
-func TestDirectoryFailsInTheSameWords(t *testing.T) {
-	dir := t.TempDir()
-	bucket, err := snapshot.OpenBucket(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = bucket.Close() }()
-	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o700); err != nil { // now no file can have this name
-		t.Fatal(err)
-	}
-	first := bucket.PutRetained(t.Context(), "taken", "", []byte("x"), time.Time{})
-	second := bucket.PutRetained(t.Context(), "taken", "", []byte("x"), time.Time{})
-	if first == nil || second == nil || first.Error() != second.Error() {
-		t.Errorf("first %v\nthen %v", first, second)
 	}
 }

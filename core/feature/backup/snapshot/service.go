@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -96,7 +97,7 @@ func (s *Service) isRestoredFrom(m *core.Manifest) bool {
 }
 
 func (s *Service) verifyFile(ctx context.Context, address string, trust audit.Trust, deep bool) (core.SnapshotReport, error) {
-	file, err := OpenFile(ctx, address)
+	file, err := bucket.OpenFile(ctx, address)
 	if err != nil {
 		return core.SnapshotReport{}, err
 	}
@@ -128,7 +129,7 @@ const noteLimit = 10 * time.Second
 // noteDrill records the result of a drill in the log.
 func (s *Service) noteDrill(ctx context.Context, meta core.Meta, address string, report *core.SnapshotReport, failure error) error {
 	place, err := url.Parse(address)
-	if err != nil || CheckAddress(address) != nil {
+	if err != nil || bucket.CheckAddress(address) != nil {
 		return nil // there was no drill, because the address is invalid
 	}
 	ctx, cancel := context.WithTimeout(ctx, noteLimit)
@@ -158,7 +159,7 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Schedu
 	if want.Keep < 0 || want.KeepFor < 0 {
 		return core.Receipt{}, core.Errorf(core.CodeInvalid, "schedule %q: the retention cannot be negative", want.Name)
 	}
-	if err := CheckAddress(want.URL); err != nil {
+	if err := bucket.CheckAddress(want.URL); err != nil {
 		return core.Receipt{}, err
 	}
 	return s.State.Update(ctx, meta, func(tx *state.Tx) error {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -22,6 +21,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
@@ -89,7 +89,7 @@ func newFixture(t *testing.T) *fixture {
 		trust: audit.Trust{Keys: []note.Verifier{verifier}},
 		now:   time.Date(2026, 11, 23, 1, 2, 3, 0, time.UTC),
 	}
-	f.repository = &snapshot.Repository{Maker: snapshot.Maker{
+	f.repository = &snapshot.Repository{Patience: bucket.Patience, Maker: snapshot.Maker{
 		State: f.state, Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public}, TempDir: t.TempDir(),
 		Manifest: func() core.Manifest {
 			return core.Manifest{Cluster: "dev", ClusterID: "1234", Generation: 1, Node: "n1"}
@@ -238,23 +238,6 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
-func TestAddresses(t *testing.T) {
-	for _, bad := range []string{"", "backups", "ftp://x", "s3://key:secret@bucket", "file://host/dir", "gs://bucket", "s3://", "s3://bucket/dir"} {
-		err := snapshot.CheckAddress(bad)
-		if core.CodeOf(err) != core.CodeInvalid {
-			t.Errorf("%q: %v", bad, err)
-		}
-		if err != nil && strings.Contains(err.Error(), "secret") {
-			t.Errorf("%q: the error shows the password: %v", bad, err)
-		}
-	}
-	for _, good := range []string{"/backups", "file:///backups", "s3://bucket?region=eu-1&prefix=a/"} {
-		if err := snapshot.CheckAddress(good); err != nil {
-			t.Errorf("%q: %v", good, err)
-		}
-	}
-}
-
 func TestExpired(t *testing.T) {
 	now := time.Date(2026, 1, 10, 0, 0, 0, 0, time.UTC)
 	var files []core.SnapshotFile
@@ -305,44 +288,5 @@ func TestEachGenerationKeepsItsOwn(t *testing.T) {
 	want := []string{files[3].Name, files[7].Name}
 	if !slices.Equal(got, want) {
 		t.Errorf("expired %v, want %v", got, want)
-	}
-}
-
-// A snapshot has every secret of the cluster. So it is private, whatever the umask of the daemon is. whileReading is an
-// empty file that calls a function when it is read.
-type whileReading func()
-
-func (f whileReading) Read([]byte) (int, error) {
-	f()
-	return 0, io.EOF
-}
-
-func TestSnapshotsAreForTheirOwnerAlone(t *testing.T) {
-	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "backup")
-	bucket, err := snapshot.OpenBucket(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = bucket.Close() }() // it has no buffered data
-	path := filepath.Join(dir, "main-g1-s1-20260110T000000Z.instar")
-	mode := func(path string) fs.FileMode {
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return info.Mode().Perm()
-	}
-	err = bucket.Put(t.Context(), filepath.Base(path), int64(len("secret")), io.MultiReader(strings.NewReader("secret"), whileReading(func() {
-		unfinished, err := filepath.Glob(filepath.Join(dir, ".*"))
-		if err != nil || len(unfinished) != 1 || mode(unfinished[0]) != 0o600 {
-			t.Errorf("while it is written: %v, %v", unfinished, err)
-		}
-	})))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if mode(path) != 0o600 || mode(dir) != 0o700 {
-		t.Errorf("the file has mode %o, its directory %o", mode(path), mode(dir))
 	}
 }

@@ -1,22 +1,24 @@
-package snapshot
+// Package bucket stores files in a directory, in S3 or in Azure's blob storage: snapshots, and the audit log for other
+// systems. Package cloud has the clouds' SDKs; the build tag nocloud leaves it out.
+package bucket
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
 )
 
-// patience is the time for which the server of a bucket may neither receive nor send data. After that, the request is
+// Patience is the time for which the server of a bucket may neither receive nor send data. After that, the request is
 // repeated as often as the provider's SDK does it. So an operation can take several times as long.
-const patience = time.Minute
+const Patience = time.Minute
 
 // storage is a directory, or a bucket of a cloud. Its errors name the file and the place.
 type storage interface {
@@ -35,20 +37,16 @@ type storage interface {
 	Close() error
 }
 
-// Bucket stores snapshot files.
+// Bucket stores files.
 type Bucket struct {
 	storage
 	url string // without secrets, for messages
 }
 
-// OpenBucket opens a directory ("/backup", "file:///backup") or a bucket ("s3://name?region=…&prefix=a/",
+// Open opens a directory ("/backup", "file:///backup") or a bucket ("s3://name?region=…&prefix=a/",
 // "azblob://name"). It creates a missing directory. Credentials come from the same places as for the provider's own tools
-// (environment, files, the machine's role), never from the address. Close the Bucket.
-func OpenBucket(ctx context.Context, address string) (*Bucket, error) {
-	return openBucket(ctx, address, patience)
-}
-
-func openBucket(ctx context.Context, address string, patience time.Duration) (*Bucket, error) {
+// (environment, files, the machine's role), never from the address. For patience, see Patience. Close the Bucket.
+func Open(ctx context.Context, address string, patience time.Duration) (*Bucket, error) {
 	target, err := bucketURL(address)
 	if err != nil {
 		return nil, err
@@ -70,7 +68,10 @@ func openBucket(ctx context.Context, address string, patience time.Duration) (*B
 	return b, nil
 }
 
-// CheckAddress returns an error for an address that OpenBucket could not open. It does not open the bucket.
+// String returns the address of the bucket without secrets.
+func (b *Bucket) String() string { return b.url }
+
+// CheckAddress returns an error for an address that Open could not open. It does not open the bucket.
 func CheckAddress(address string) error {
 	target, err := bucketURL(address)
 	if err != nil {
@@ -120,31 +121,9 @@ func bucketURL(address string) (*url.URL, error) {
 		WithHint("file, s3 (any store that speaks S3, Google's too) and azblob are")
 }
 
-// List returns the snapshots of a cluster, the newest first. Empty: of all clusters.
-func (b *Bucket) List(ctx context.Context, cluster string) ([]core.SnapshotFile, error) {
-	sizes, err := b.storage.List(ctx, cluster)
-	if err != nil {
-		return nil, err
-	}
-	var out []core.SnapshotFile
-	for name, size := range sizes {
-		if f, ok := parseName(name, cluster); ok {
-			f.Bytes = size
-			out = append(out, f)
-		}
-	}
-	slices.SortFunc(out, func(a, c core.SnapshotFile) int {
-		if d := c.Time.Compare(a.Time); d != 0 {
-			return d
-		}
-		return strings.Compare(c.Name, a.Name)
-	})
-	return out, nil
-}
-
-// Locate splits the address of a file into the address of its bucket and the name. An existing local path is also an
+// locate splits the address of a file into the address of its bucket and the name. An existing local path is also an
 // address.
-func Locate(address string) (bucket, name string, err error) {
+func locate(address string) (bucket, name string, err error) {
 	if info, statErr := os.Stat(address); statErr == nil && !info.IsDir() {
 		abs, err := filepath.Abs(address)
 		if err != nil {
@@ -163,3 +142,27 @@ func Locate(address string) (bucket, name string, err error) {
 	u.Path = ""
 	return u.String(), name, nil
 }
+
+// OpenFile opens the file at an address. Close it.
+func OpenFile(ctx context.Context, address string) (io.ReadCloser, error) {
+	place, name, err := locate(address)
+	if err != nil {
+		return nil, err
+	}
+	bucket, err := Open(ctx, place, Patience)
+	if err != nil {
+		return nil, err
+	}
+	file, err := bucket.Get(ctx, name)
+	if err != nil {
+		return nil, errors.Join(err, bucket.Close())
+	}
+	return &bucketFile{file, bucket}, nil
+}
+
+type bucketFile struct {
+	io.ReadCloser
+	bucket *Bucket
+}
+
+func (f *bucketFile) Close() error { return errors.Join(f.ReadCloser.Close(), f.bucket.Close()) }

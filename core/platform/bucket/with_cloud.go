@@ -1,6 +1,6 @@
 //go:build !nocloud
 
-package snapshot
+package bucket
 
 import (
 	"context"
