@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -33,7 +34,10 @@ func (c *Cluster) Run(ctx context.Context) error {
 	group.Go(func() { _ = c.serveJoins(ctx) }) // ends with ctx
 	group.Go(func() { c.discoverMembers(ctx) })
 	group.Go(func() {
-		_ = c.cfg.Credentials.Renew(ctx, credentials.Renewal{Addresses: c.hostNames, Sign: c.requestRenewal, Now: c.renewNow, Logger: c.log}) // ends with ctx
+		renewal := credentials.Renewal{
+			Addresses: c.hostNames, Sign: c.requestRenewal, Now: c.renewNow, Random: rand.Float64, Logger: c.log,
+		}
+		_ = c.cfg.Credentials.Renew(ctx, renewal) // ends with ctx
 	})
 	reported := false
 	for {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
@@ -37,7 +39,7 @@ func runsProcesses(t *testing.T, names ...string) []*member {
 		}
 		t.Cleanup(func() {
 			m.stop()
-			if _, err := teardown.Run(context.Background(), m.path, nil); err != nil && !errors.Is(err, os.ErrNotExist) {
+			if _, err := teardown.Run(context.Background(), m.path, hclog.NewNullLogger()); err != nil && !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("teardown of %s: %v", name, err)
 			}
 		})

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
@@ -122,7 +124,7 @@ func TestTeardownEndsEverything(t *testing.T) {
 	d := newDir(t)
 	running := d.start(nil)
 	address := d.deploy()
-	if _, err := teardown.Run(t.Context(), d.path, nil); core.CodeOf(err) != core.CodeUnavailable {
+	if _, err := teardown.Run(t.Context(), d.path, hclog.NewNullLogger()); core.CodeOf(err) != core.CodeUnavailable {
 		t.Fatalf("teardown under a running daemon: %v", err)
 	}
 	if err := running.Close(); err != nil {
@@ -132,7 +134,7 @@ func TestTeardownEndsEverything(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(d.path, "store", "state.db"), []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	torn, err := teardown.Run(t.Context(), d.path, nil)
+	torn, err := teardown.Run(t.Context(), d.path, hclog.NewNullLogger())
 	if err != nil || torn != (teardown.Torn{Instances: 2, Routes: 1, Targets: 2}) {
 		t.Errorf("torn down %+v, %v", torn, err)
 	}

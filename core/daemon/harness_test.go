@@ -46,7 +46,7 @@ func newDir(t *testing.T) *dir {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
-		if _, err := teardown.Run(ctx, d.path, nil); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if _, err := teardown.Run(ctx, d.path, hclog.NewNullLogger()); err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("teardown: %v", err)
 		}
 		if err := os.RemoveAll(parent); err != nil {

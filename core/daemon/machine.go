@@ -10,7 +10,7 @@ import (
 func (d *Daemon) startMachine(context.Context) error {
 	m := &d.cfg.Maintain
 	reporter := machine.New(machine.Config{
-		Node: d.cfg.Node, State: d.state, Bills: d.bills, Root: m.Root, Command: m.Command, Timeout: m.Timeout, Runner: m.Runner,
+		Node: d.cfg.Node, State: d.state, SBOMs: d.bills, Root: m.Root, Command: m.Command, Timeout: m.Timeout, Runner: m.Runner,
 		Dir: d.dir.File("maintenance"), Leave: d.handOver, IsStopping: d.shutdown.IsStopping, Now: d.clock.Now, Logger: d.log,
 	})
 	d.background("machine", reporter.Run)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/daemon"
@@ -75,7 +77,7 @@ func TestMeasurementsOfACluster(t *testing.T) {
 		}
 		t.Cleanup(func() {
 			m.stop()
-			if _, err := teardown.Run(context.Background(), m.path, nil); err != nil && !errors.Is(err, os.ErrNotExist) {
+			if _, err := teardown.Run(context.Background(), m.path, hclog.NewNullLogger()); err != nil && !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("teardown of %s: %v", name, err)
 			}
 		})

@@ -2,7 +2,7 @@ package state
 
 import "github.com/instarhq/instar/core"
 
-// MachineBills returns the ids of the bills of materials of machines that are still needed. The previous bill stays in
+// MachineBills returns the ids of the SBOMs of machines that are still needed. The previous SBOM stays in
 // use until the current packages have been compared with the advisories: see Formerly.
 func MachineBills(r Reader) map[string]bool {
 	needed := map[string]bool{}
@@ -15,11 +15,11 @@ func MachineBills(r Reader) map[string]bool {
 	return needed
 }
 
-// Formerly returns the previous assessment of a machine, by the id of the new bill; nil: none.
-func Formerly(r Reader, bill string) *core.Assessment {
+// Formerly returns the previous assessment of a machine, by the id of the new SBOM; nil: none.
+func Formerly(r Reader, sbom string) *core.Assessment {
 	var oldest *core.Assessment
 	for _, m := range Machines.All(r) {
-		if m.Bill() != bill || m.Before == "" {
+		if m.Bill() != sbom || m.Before == "" {
 			continue
 		}
 		if a, assessed := Assessments.Get(r, core.BillID(core.MachineBills, m.Before)); assessed && (oldest == nil || a.At.Before(oldest.At)) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/coretest"
@@ -93,7 +95,7 @@ func newWorld(t *testing.T, level int) *world {
 		t.Fatal(err)
 	}
 	registry := cluster.NewRegistry(nil)
-	m := mesh.New(listener, mesh.Config{Node: "n1", Credentials: keys, Resolve: registry.Resolve})
+	m := mesh.New(listener, mesh.Config{Node: "n1", Credentials: keys, Resolve: registry.Resolve, Logger: hclog.NewNullLogger()})
 	t.Cleanup(func() { _ = m.Close() })
 	w.cluster, err = cluster.New(cluster.Config{
 		Node: "n1", Address: "10.0.0.1:4748", Version: "1", DataDir: dir, State: w.state, Raft: w.raft, Mesh: m, Credentials: keys, Registry: registry,

@@ -41,12 +41,12 @@ func (x *Exchange) Content(ctx context.Context, driver string, artifact core.Art
 	return driverhost.Error(result)
 }
 
-// maxEvidence is the maximum size of the attached bills of an artifact, in bytes.
+// maxEvidence is the maximum size of the attached SBOMs of an artifact, in bytes.
 const maxEvidence = 64 << 20
 
-// AttachedBills returns the bills of materials that are attached to an artifact at its source; none if the driver does
+// AttachedSBOMs returns the SBOMs that are attached to an artifact at its source; none if the driver does
 // not support that.
-func (x *Exchange) AttachedBills(ctx context.Context, driver string, artifact core.Artifact) ([]sdk.Evidence, error) {
+func (x *Exchange) AttachedSBOMs(ctx context.Context, driver string, artifact core.Artifact) ([]sdk.Evidence, error) {
 	for _, target := range x.targets(driver) {
 		client, err := x.Host.Compute(driver, target)
 		if err != nil {
@@ -56,19 +56,19 @@ func (x *Exchange) AttachedBills(ctx context.Context, driver string, artifact co
 		if !ok {
 			return nil, nil
 		}
-		var bills []sdk.Evidence
+		var sboms []sdk.Evidence
 		size := 0
 		err = finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceBill}, func(e sdk.Evidence) error {
 			if size += len(e.Data); size > maxEvidence {
 				return fmt.Errorf("over %d MiB of bills of materials are attached to %s", maxEvidence>>20, artifact.Source)
 			}
-			bills = append(bills, e)
+			sboms = append(sboms, e)
 			return nil
 		})
 		if sdk.CodeOf(err) == sdk.CodeUnsupported {
 			return nil, nil
 		}
-		return bills, driverhost.Error(err)
+		return sboms, driverhost.Error(err)
 	}
 	return nil, nil
 }

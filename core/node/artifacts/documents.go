@@ -19,7 +19,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// Documents are files that the cluster needs and that are too large for its log: the contents of bills of materials, and
+// Documents are files that the cluster needs and that are too large for its log: the contents of SBOMs, and
 // advisories. They are identified by their digest. Every voter has all documents to which the state refers, so that the
 // next leader has them. Other nodes have those that were added there. Documents are transferred like artifacts, between
 // nodes and in snapshots with artifacts.

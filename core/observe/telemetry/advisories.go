@@ -10,11 +10,11 @@ var (
 	advisoriesChecked = gauge("instar_advisories_checked_timestamp_seconds", "When the URL of a set of advisories answered last. From the leader only.", "name")
 	advisoriesFailing = gauge("instar_advisories_failing", "Whether the URL of a set of advisories cannot be read. From the leader only.", "name")
 	matchingFailing   = gauge("instar_advisories_not_compared", "Whether artifacts cannot be compared with the newest advisories. From the leader only.")
-	billsWanted       = gauge("instar_bills", "Artifacts that services need. From the leader only.")
-	billsMissing      = gauge("instar_bills_missing", "Artifacts that services need and that have no bill of materials. From the leader only.")
+	sbomsWanted       = gauge("instar_bills", "Artifacts that services need. From the leader only.")
+	sbomsMissing      = gauge("instar_bills_missing", "Artifacts that services need and that have no bill of materials. From the leader only.")
 )
 
-// addAdvisories adds the age of the advisories, and how many artifacts have no bill of materials.
+// addAdvisories adds the age of the advisories, and how many artifacts have no SBOM.
 func (o output) addAdvisories(view *state.View) {
 	for name, source := range state.Advisories.All(view) {
 		o.addTime(advisoriesBuilt, source.Built, name)
@@ -24,8 +24,8 @@ func (o output) addAdvisories(view *state.View) {
 		}
 	}
 	missing, all := sbom.Missing(view)
-	o.add(billsWanted, float64(all))
-	o.add(billsMissing, float64(missing))
+	o.add(sbomsWanted, float64(all))
+	o.add(sbomsMissing, float64(missing))
 	failing := false
 	for _, m := range state.Matchings.All(view) {
 		failing = m.Failure != ""

@@ -100,10 +100,8 @@ func (o output) addNodes(s *Sources, view *state.View) {
 			o.addBool(nodeState, status.State == st, name, string(st))
 		}
 		o.addBool(nodeDraining, member.Drain != nil, name)
-		if s.Look != nil {
-			if sight, ok := s.Look(name); ok {
-				o.add(nodeBeat, sight.Silent.Seconds(), name)
-			}
+		if sight, ok := s.Look(name); ok {
+			o.add(nodeBeat, sight.Silent.Seconds(), name)
 		}
 	}
 }

@@ -69,11 +69,9 @@ func (c *collector) Collect(metrics chan<- prometheus.Metric) {
 		return
 	}
 	o := output(metrics)
-	if s.Store != nil {
-		o.addStoreMetrics(s.Store())
-	}
+	o.addStoreMetrics(s.Store())
 	o.addNodeMetrics(s)
-	if s.Leads != nil && s.View != nil && s.Leads() {
+	if s.Leads() {
 		o.addClusterMetrics(s)
 	}
 }

@@ -15,21 +15,12 @@ var (
 
 // addNodeMetrics adds the metrics of this node. Every node exports its own.
 func (o output) addNodeMetrics(s *Sources) {
-	if s.Ready != nil {
-		o.addBool(nodeIsReady, s.Ready() == "")
+	o.addBool(nodeIsReady, s.Ready() == "")
+	if at := s.Acknowledged(); !at.IsZero() {
+		o.add(heartbeatAge, time.Since(at).Seconds())
 	}
-	if s.Acknowledged != nil {
-		if at := s.Acknowledged(); !at.IsZero() {
-			o.add(heartbeatAge, time.Since(at).Seconds())
-		}
-	}
-	if s.Certificates != nil {
-		for what, end := range s.Certificates() {
-			o.addTime(certificateEnd, end, what)
-		}
-	}
-	if s.Drivers == nil {
-		return
+	for what, end := range s.Certificates() {
+		o.addTime(certificateEnd, end, what)
 	}
 	for _, d := range s.Drivers() {
 		kind := string(d.Kind)

@@ -8,7 +8,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Sources are the functions that are called at each scrape. The metrics of a nil function are left out.
+// Sources are the functions that are called at each scrape. All are required.
 type Sources struct {
 	Store   func() Store
 	View    func() *state.View

@@ -21,9 +21,6 @@ type Stream struct {
 }
 
 func (o output) addStreams(s *Sources, view *state.View, now time.Time) {
-	if s.Streams == nil {
-		return
-	}
 	for name, f := range s.Streams() {
 		status, _ := state.StreamStates.Get(view, name)
 		o.add(streamLag, float64(view.Seq()-min(f.Seq, view.Seq())), name)

@@ -34,7 +34,7 @@ import (
 //	               drivers.json.guard is held while it is changed
 //	plugins/       where instar driver install puts binaries, if the configuration has no plugin_dirs
 //	advisories/    what the scanner has made of sets of advisories, to compare with; it can be made again
-//	artifacts/     of a restored snapshot, until this node's drivers have them; and documents: bills of materials, advisories
+//	artifacts/     of a restored snapshot, until this node's drivers have them; and documents: SBOMs, advisories
 //	drivers/       the driver host's: a directory for every target
 //	store/         raftstore's: state, log
 //	volumes/       data of services: SERVICE/NAME/NUMBER. Only instar volume remove deletes any of it

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core/platform/driverhost"
 )
 
@@ -19,6 +21,7 @@ func runHostProcess() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &cfg); err != nil {
 		panic(err)
 	}
+	cfg.Logger = hclog.NewNullLogger()
 	h, err := driverhost.New(cfg)
 	if err == nil {
 		err = h.Open(context.Background(), good("from the child"))
@@ -31,7 +34,9 @@ func TestReattachAfterSIGKILL(t *testing.T) {
 	t.Parallel()
 	plugins := install(t, "instar-compute-good", "host")
 	cfg := config(t, plugins)
-	data, err := json.Marshal(cfg)
+	sent := cfg
+	sent.Logger = nil // JSON cannot carry it
+	data, err := json.Marshal(sent)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -66,9 +66,6 @@ type Host struct {
 
 // New returns a Host. Open starts the first process.
 func New(cfg Config) (*Host, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
 	if cfg.timing == (timing{}) {
 		cfg.timing = defaultTiming
 	}

@@ -24,7 +24,7 @@ func config(t *testing.T, plugins string) driverhost.Config {
 	dir := t.TempDir()
 	cfg := driverhost.Config{
 		PluginDirs: []string{plugins}, StateDir: filepath.Join(dir, "drivers"), LockFile: filepath.Join(dir, "drivers.lock"),
-		AutoLock: true, Cluster: "c1", Node: "n1", Generation: 1,
+		AutoLock: true, Cluster: "c1", Node: "n1", Generation: 1, Logger: hclog.NewNullLogger(),
 	}
 	return cfg.Patient()
 }

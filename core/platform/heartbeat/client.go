@@ -13,7 +13,7 @@ import (
 // Sender sends a heartbeat to the leader, and returns its answer.
 type Sender func(ctx context.Context, leader string, beat Beat) (Answer, error)
 
-// ClientConfig configures a Client. All fields except Logger are required.
+// ClientConfig configures a Client. All fields are required.
 type ClientConfig struct {
 	Leader func() string // the name of the leader as far as this node knows; empty: unknown
 	Beat   func() Beat   // returns the next heartbeat
@@ -34,9 +34,6 @@ type Client struct {
 
 // NewClient returns the client of a node.
 func NewClient(cfg ClientConfig) *Client {
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
 	return &Client{cfg: cfg, moved: make(chan struct{})}
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/platform/heartbeat"
@@ -70,7 +72,7 @@ func (n *network) client(name string) *heartbeat.Client {
 	c := heartbeat.NewClient(heartbeat.ClientConfig{
 		Leader: func() string { n.mu.Lock(); defer n.mu.Unlock(); return n.leader },
 		Beat:   func() heartbeat.Beat { return heartbeat.Beat{Node: name, Seq: 5, Settled: true} },
-		Send:   n.send, Clock: clock.NewWall(),
+		Send:   n.send, Clock: clock.NewWall(), Logger: hclog.NewNullLogger(),
 	})
 	ctx, cancel := context.WithCancel(n.t.Context())
 	done := make(chan struct{})

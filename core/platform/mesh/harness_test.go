@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/mesh"
 )
@@ -149,7 +151,7 @@ func (n *network) start(node string, c mesh.Credentials, limits mesh.Limits, reg
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	m := mesh.New(l, mesh.Config{Node: node, Credentials: c, Resolve: n.resolve, Limits: limits})
+	m := mesh.New(l, mesh.Config{Node: node, Credentials: c, Resolve: n.resolve, Limits: limits, Logger: hclog.NewNullLogger()})
 	if register != nil {
 		register(m)
 	}

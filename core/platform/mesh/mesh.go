@@ -77,11 +77,9 @@ type Mesh struct {
 // New makes a mesh of a listener, which the mesh closes. It accepts connections from Serve on.
 func New(listener net.Listener, cfg Config) *Mesh {
 	cfg.Limits = cfg.Limits.withDefaults()
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
 	m := &Mesh{
-		cfg: cfg, log: cfg.Logger, perSubject: ratelimit.New(rate.Every(warnEvery), 1, nil), warnings: rate.NewLimiter(100, 1000),
+		cfg: cfg, log: cfg.Logger, perSubject: ratelimit.New(rate.Every(warnEvery), 1, time.Now),
+		warnings: rate.NewLimiter(100, 1000),
 		listener: listener, mux: http.NewServeMux(),
 		layers: map[string]*Layer{}, pending: list.New(), conns: map[*Conn]struct{}{}, perPeer: map[string]int{},
 	}

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
 )
@@ -310,7 +312,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 			}
 			node := fmt.Sprint("n", i+1)
 			at[node] = l.Addr().String()
-			m := mesh.New(l, mesh.Config{Node: node, Credentials: a.issue(node, nil), Resolve: resolve})
+			m := mesh.New(l, mesh.Config{Node: node, Credentials: a.issue(node, nil), Resolve: resolve, Logger: hclog.NewNullLogger()})
 			whoami(m)
 			m.Protocol(mesh.Raft)
 			go func() { _ = m.Serve() }()

@@ -32,12 +32,8 @@ type source struct {
 	suppressed int // events over the limit since the last one within it
 }
 
-// New makes a limiter that allows each source a burst of events, and limit events a second after it. now is the clock; nil:
-// time.Now.
+// New makes a limiter that allows each source a burst of events, and limit events a second after it. now is the clock.
 func New(limit rate.Limit, burst int, now func() time.Time) *Limiter {
-	if now == nil {
-		now = time.Now
-	}
 	return &Limiter{limit: limit, burst: burst, now: now, sources: map[string]*list.Element{}, recent: list.New()}
 }
 

@@ -11,7 +11,7 @@ import (
 
 func TestLimitOfOneSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := ratelimit.New(1, 20, nil)
+		l := ratelimit.New(1, 20, time.Now)
 		allowed := 0
 		for range 100 {
 			if wait, _ := l.Count("a"); wait == 0 {

@@ -32,8 +32,8 @@ const (
 	// longest is the timeout for each command. The complete database of an operating system takes a few minutes on a slow
 	// machine.
 	longest = 20 * time.Minute
-	// maxBill is the maximum size of the result for an artifact: about 100,000 packages.
-	maxBill = 64 << 20
+	// maxSBOM is the maximum size of the result for an artifact: about 100,000 packages.
+	maxSBOM = 64 << 20
 )
 
 // Scanner runs the program.
@@ -69,11 +69,11 @@ func (s *Scanner) Build() string {
 // ErrMissing is in the chain of the errors for a missing program.
 var ErrMissing = errors.New(Name + " is not installed")
 
-// Bill returns the content of an artifact.
-func (s *Scanner) Bill(ctx context.Context, kind scan.Kind, path string) (scan.Bill, error) {
-	var bill scan.Bill
-	err := s.run(ctx, nil, func(out io.Reader) error { return decode(out, maxBill, &bill) }, "bill", string(kind)+":"+path)
-	return bill, unnamed(err, path)
+// SBOM returns the content of an artifact.
+func (s *Scanner) SBOM(ctx context.Context, kind scan.Kind, path string) (scan.Bill, error) {
+	var sbom scan.Bill
+	err := s.run(ctx, nil, func(out io.Reader) error { return decode(out, maxSBOM, &sbom) }, "bill", string(kind)+":"+path)
+	return sbom, unnamed(err, path)
 }
 
 // Advisories converts a file of advisories into the new directory dir.

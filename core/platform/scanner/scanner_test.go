@@ -64,7 +64,7 @@ func TestLimits(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			s := newScanner(t)
 			test.change(s)
-			_, err := s.Bill(t.Context(), scan.KindFile, file(t, test.text))
+			_, err := s.SBOM(t.Context(), scan.KindFile, file(t, test.text))
 			if err != nil && strings.Contains(err.Error(), "ThreadSanitizer failed to allocate") {
 				return // the race detector reached the limit before Go did, and has its own message
 			}
@@ -80,7 +80,7 @@ func TestLimits(t *testing.T) {
 
 func TestScannerIsMissing(t *testing.T) {
 	s := New(Path(t.TempDir()), t.TempDir())
-	if _, err := s.Bill(t.Context(), scan.KindFile, "x"); !errors.Is(err, ErrMissing) || s.Installed() {
+	if _, err := s.SBOM(t.Context(), scan.KindFile, "x"); !errors.Is(err, ErrMissing) || s.Installed() {
 		t.Errorf("without the program: %v", err)
 	}
 }

@@ -32,6 +32,6 @@ func newInventory(t testing.TB, st *state.State, program []string) inventory {
 	found := scanner.New(strings.Join(program, ""), filepath.Join(dir, "scan"))
 	return inventory{
 		&sbom.Importer{State: st, Documents: documents, Scanner: found, Now: time.Now},
-		advisories.New(advisories.Config{State: st, Documents: documents, Scanner: found, Dir: filepath.Join(dir, "advisories")}), documents,
+		advisories.New(advisories.Config{State: st, Documents: documents, Scanner: found, Dir: filepath.Join(dir, "advisories"), Now: time.Now, Logger: hclog.NewNullLogger()}), documents,
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// describeBill describes that the content of an artifact cannot be read, or that a bill of materials was imported. Bills
+// describeSBOM describes that the content of an artifact cannot be read, or that an SBOM was imported. SBOMs
 // by instar itself have no notice.
-func (w *writer) describeBill() {
+func (w *writer) describeSBOM() {
 	now, ok := newObject(w, state.Bills)
 	if !ok {
 		return
@@ -17,11 +17,11 @@ func (w *writer) describeBill() {
 	case now.Failure != "" && now.Failures > 0 && (before == nil || before.Failure != now.Failure):
 		w.add(core.TopicPatching, warning, core.Notice{Node: now.Node}, "the content of %s is not known: %s", now.Source, now.Failure)
 	case now.Origin == core.BillImported && (before == nil || before.Document != now.Document):
-		w.add(core.TopicPatching, notable, core.Notice{}, "%s has imported a bill of materials of %s, with %d packages", now.By, billName(&now), now.Packages)
+		w.add(core.TopicPatching, notable, core.Notice{}, "%s has imported a bill of materials of %s, with %d packages", now.By, sbomName(&now), now.Packages)
 	}
 }
 
-func billName(b *core.Bill) string {
+func sbomName(b *core.Bill) string {
 	if b.Source != "" {
 		return b.Source
 	}

@@ -51,14 +51,14 @@ func (w *writer) describeAssessment() {
 	w.add(core.TopicPatching, severity, core.Notice{}, "%s is vulnerable: %s%s", w.artifactName(now.Driver, now.Digest), names, known)
 }
 
-// artifactName returns the source of an artifact, such as an image, or its digest if no bill of materials has the source.
+// artifactName returns the source of an artifact, such as an image, or its digest if no SBOM has the source.
 func (w *writer) artifactName(driver string, digest core.Digest) string {
 	data, there := w.before(core.KindBill, core.BillID(driver, digest))
-	var bill core.Bill
-	if !there || json.Unmarshal(data, &bill) != nil || bill.Source == "" {
+	var sbom core.Bill
+	if !there || json.Unmarshal(data, &sbom) != nil || sbom.Source == "" {
 		return "the artifact " + driver + "@" + digest.Short()
 	}
-	return bill.Source
+	return sbom.Source
 }
 
 // describeTriage describes that a vulnerability was accepted or excluded, or counts again.

@@ -33,11 +33,11 @@ func unknown(r state.Reader, a *Artifact) []string {
 		return []string{"it declares no artifact, so the content is not known"}
 	}
 	assessment, assessed := state.Assessments.Get(r, a.id())
-	bill, made := state.Bills.Get(r, a.id())
+	sbom, made := state.Bills.Get(r, a.id())
 	var out []string
 	switch {
-	case made && bill.Failure != "":
-		out = append(out, "its bill of materials could not be made: "+bill.Failure)
+	case made && sbom.Failure != "":
+		out = append(out, "its bill of materials could not be made: "+sbom.Failure)
 	case !made && !assessed:
 		out = append(out, "it has no bill of materials yet")
 	case !assessed:

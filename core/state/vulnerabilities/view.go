@@ -140,8 +140,8 @@ func (b *builder) artifact(a *core.ArtifactView) {
 		from.Revision = a.Revisions[0]
 	}
 	assessment, assessed := state.Assessments.Get(b, from.id())
-	bill, _ := state.Bills.Get(b, from.id())
-	a.Packages, a.Unknown = bill.Packages, unknown(b, &from)
+	sbom, _ := state.Bills.Get(b, from.id())
+	a.Packages, a.Unknown = sbom.Packages, unknown(b, &from)
 	if !assessed {
 		return
 	}

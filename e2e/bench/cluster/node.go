@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/instarhq/instar/core/platform/mesh"
@@ -97,10 +98,13 @@ func newMesh(config nodeConfig, address string) (*mesh.Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mesh.New(listener, mesh.Config{Node: config.Node, Credentials: credentials, Resolve: func(node string) (string, bool) {
+	resolve := func(node string) (string, bool) {
 		at, ok := config.At[node]
 		return at, ok
-	}}), nil
+	}
+	return mesh.New(listener, mesh.Config{
+		Node: config.Node, Credentials: credentials, Resolve: resolve, Logger: hclog.NewNullLogger(),
+	}), nil
 }
 
 func newForwarder(m *mesh.Mesh) *forward.Client {

@@ -73,7 +73,7 @@ func (l *Library) download(ctx context.Context, location, validator string) (got
 	} else if validator != "" {
 		request.Header.Set("If-Modified-Since", validator)
 	}
-	answer, err := l.Client.Do(request)
+	answer, err := l.client.Do(request)
 	if err != nil {
 		return got{}, unreachable(ctx, location, err)
 	}

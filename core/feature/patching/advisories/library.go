@@ -1,4 +1,4 @@
-// Package advisories manages advisories about vulnerable software, and compares them with bills of materials. Operators
+// Package advisories manages advisories about vulnerable software, and compares them with SBOMs. Operators
 // import named sets of advisories, from files or from URLs that are read regularly. Only URLs need a network.
 package advisories
 
@@ -34,34 +34,22 @@ type Config struct {
 	State     *state.State
 	Documents sbom.Documents
 	Scanner   *scanner.Scanner
-	Dir       string           // for the scanner's databases; they can be created again
-	Node      string           // for messages
-	Client    *http.Client     // nil: one that uses the proxy of the environment
-	Now       func() time.Time // nil: time.Now
-	Logger    hclog.Logger     // nil: none
+	Dir       string // for the scanner's databases; they can be created again
+	Now       func() time.Time
+	Logger    hclog.Logger
 }
 
 // Library manages the advisories of a cluster on the leader.
 type Library struct {
 	Config
+	client  *http.Client
 	log     hclog.Logger
 	reading keyed.Mutex // by digest
 }
 
 // New returns a Library.
 func New(config Config) *Library {
-	l := &Library{Config: config, log: config.Logger}
-	if l.Now == nil {
-		l.Now = time.Now
-	}
-	if l.Client == nil {
-		l.Client = newClient()
-	}
-	if l.log == nil {
-		l.log = hclog.NewNullLogger()
-	}
-	l.log = l.log.Named("advisories")
-	return l
+	return &Library{Config: config, client: newClient(), log: config.Logger.Named("advisories")}
 }
 
 // ImportAdvisories imports a document or the content of a URL. Its advisories replace the set with the same name. After

@@ -20,8 +20,8 @@ import (
 // have a limit.
 const maxAssessment = core.MaxValueBytes - 64<<10
 
-// Compare compares sets of advisories, given by their names and digests, with bills. It calls found for each readable
-// bill, and lost for each one whose document no node has. An error of either function ends it.
+// Compare compares sets of advisories, given by their names and digests, with SBOMs. It calls found for each readable
+// SBOM, and lost for each one whose document no node has. An error of either function ends it.
 func (l *Library) Compare(ctx context.Context, sources map[string]core.Digest, all []core.Bill, found func(*core.Bill, core.Assessment) error, lost func(*core.Bill) error) error {
 	var folders []string
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
@@ -50,13 +50,13 @@ func (l *Library) Compare(ctx context.Context, sources map[string]core.Digest, a
 			return err
 		}
 		if c.answered == 0 {
-			// Find out whether the cause is the first bill, the advisories, or the scanner itself.
+			// Find out whether the cause is the first SBOM, the advisories, or the scanner itself.
 			if err := l.Scanner.Match(ctx, folders, func(func(scan.Subject) error) error { return nil }, func(scan.Findings) error { return nil }); err != nil {
 				l.distrust(sources)
 				return err
 			}
 		}
-		// One faulty bill must not prevent the comparison of the others.
+		// One faulty SBOM must not prevent the comparison of the others.
 		failures++
 		blamed := c.sent[c.answered]
 		l.log.Warn("a bill cannot be compared with advisories", "artifact", all[blamed].Source, "error", err)
@@ -68,7 +68,7 @@ func (l *Library) Compare(ctx context.Context, sources map[string]core.Digest, a
 	return nil
 }
 
-// mostFailures is the maximum number of bills that may crash the scanner in one comparison. More crashes have another
+// mostFailures is the maximum number of SBOMs that may crash the scanner in one comparison. More crashes have another
 // cause.
 const mostFailures = 20
 
@@ -83,10 +83,10 @@ type comparison struct {
 	err      error // not from the scanner
 
 	mu   sync.Mutex
-	sent []int // indexes of the bills that were sent to the scanner, which answers in the same order
+	sent []int // indexes of the SBOMs that were sent to the scanner, which answers in the same order
 }
 
-// next returns the bill of the next answer.
+// next returns the SBOM of the next answer.
 func (c *comparison) next() *core.Bill {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,10 +99,10 @@ func (c *comparison) next() *core.Bill {
 func (c *comparison) run(ctx context.Context) error {
 	return c.library.Scanner.Match(ctx, c.folders, func(write func(scan.Subject) error) error {
 		for i := range c.all {
-			bill := &c.all[i]
-			content, err := sbom.Content(ctx, c.library.Documents, bill)
-			if c.library.isLost(bill, err) {
-				if err := c.lost(bill); err != nil {
+			listed := &c.all[i]
+			content, err := sbom.Content(ctx, c.library.Documents, listed)
+			if c.library.isLost(listed, err) {
+				if err := c.lost(listed); err != nil {
 					return err
 				}
 				continue
@@ -113,31 +113,31 @@ func (c *comparison) run(ctx context.Context) error {
 			c.mu.Lock()
 			c.sent = append(c.sent, i)
 			c.mu.Unlock()
-			if err := write(scan.Subject{ID: core.BillID(bill.Driver, bill.Digest), Content: content}); err != nil {
+			if err := write(scan.Subject{ID: core.BillID(listed.Driver, listed.Digest), Content: content}); err != nil {
 				return err
 			}
 		}
 		return nil
 	}, func(f scan.Findings) error {
-		bill := c.next()
-		if bill == nil || f.ID != core.BillID(bill.Driver, bill.Digest) {
+		listed := c.next()
+		if listed == nil || f.ID != core.BillID(listed.Driver, listed.Digest) {
 			c.err = core.Errorf(core.CodeInternal, "the scanner has answered for %q, which is not what comes next", f.ID)
 			return c.err
 		}
 		c.answered++
-		c.err = c.found(bill, assessment(&f))
+		c.err = c.found(listed, assessment(&f))
 		return c.err
 	})
 }
 
-// isLost reports whether a bill must be created again: its document is damaged, or none of the reachable nodes has it,
+// isLost reports whether an SBOM must be created again: its document is damaged, or none of the reachable nodes has it,
 // and the node that created it is gone.
-func (l *Library) isLost(bill *core.Bill, err error) bool {
+func (l *Library) isLost(listed *core.Bill, err error) bool {
 	switch core.CodeOf(err) {
 	case core.CodeNotFound, core.CodeCorrupt:
 		return true
 	case core.CodeUnavailable:
-		status, known := state.NodeStatuses.Get(l.State.View(), bill.Node)
+		status, known := state.NodeStatuses.Get(l.State.View(), listed.Node)
 		return known && status.State != core.NodeReady
 	}
 	return false

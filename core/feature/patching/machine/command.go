@@ -113,7 +113,7 @@ func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	if boot := systemd.BootID(r.Root); boot != j.Boot {
 		return r.newResult(j.Began, patch, true, ""), nil
 	}
-	if r.IsStopping != nil && r.IsStopping() {
+	if r.IsStopping() {
 		return nil, nil //nolint:nilnil // the restart completes the command
 	}
 	var how outcome

@@ -18,7 +18,7 @@ import (
 // supervised runs a command to its end.
 func supervised(t *testing.T, command ...string) (*Reporter, *job) {
 	t.Helper()
-	r := New(Config{Dir: t.TempDir(), Now: time.Now, Logger: hclog.NewNullLogger()})
+	r := New(Config{Dir: t.TempDir(), IsStopping: func() bool { return false }, Now: time.Now, Logger: hclog.NewNullLogger()})
 	j := &job{Command: command, Timeout: core.Duration(time.Minute), Boot: systemd.BootID(r.Root)}
 	if err := errors.Join(durable.WriteJSON(filepath.Join(r.Dir, jobFile), j), Supervise(t.Context(), r.Dir)); err != nil {
 		t.Fatal(err)

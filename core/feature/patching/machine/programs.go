@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// programsDir is the directory of instar's own programs in the bill of a machine.
+// programsDir is the directory of instar's own programs in the SBOM of a machine.
 const programsDir = "instar"
 
 // program is one of instar's own programs. Package databases do not list the Go modules in it, so the scanner reads the file.

@@ -22,8 +22,8 @@ const (
 	poll = 500 * time.Millisecond
 )
 
-// Bills makes the bill of materials of a machine; core/feature/patching/sbom implements it.
-type Bills interface {
+// SBOMs makes the SBOM of a machine; core/feature/patching/sbom implements it.
+type SBOMs interface {
 	MakeMachine(ctx context.Context, machine *core.Machine, gather func(dir string) (core.Digest, error)) error
 }
 
@@ -31,7 +31,7 @@ type Bills interface {
 type Config struct {
 	Node  string
 	State *state.State
-	Bills Bills
+	SBOMs SBOMs
 	Root  string // the root of the machine's file system; default /
 	// Command is the update command, which must end within Timeout; nil: there is none.
 	Command []string
@@ -41,7 +41,7 @@ type Config struct {
 	Dir    string // has the files with which Runner and this process communicate
 	// Leave transfers the leadership of the cluster, if this node has it.
 	Leave func()
-	// IsStopping reports whether the machine shuts down. nil: it never does.
+	// IsStopping reports whether the machine shuts down.
 	IsStopping func() bool
 	Now        func() time.Time
 	Logger     hclog.Logger
@@ -132,7 +132,7 @@ func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	now := r.describe(&before, run)
-	err = r.Bills.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) { return copyPackages(r.Root, dir, programs...) })
+	err = r.SBOMs.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) { return copyPackages(r.Root, dir, programs...) })
 	if core.CodeOf(err) == core.CodeConflict {
 		r.signature = "" // the packages have changed again
 		return quiet, nil

@@ -57,10 +57,10 @@ func newNode(t *testing.T, command string) *node {
 	return n
 }
 
-// noBills is a node without a scanner.
-type noBills struct{}
+// noSBOMs is a node without a scanner.
+type noSBOMs struct{}
 
-func (noBills) MakeMachine(context.Context, *core.Machine, func(string) (core.Digest, error)) error {
+func (noSBOMs) MakeMachine(context.Context, *core.Machine, func(string) (core.Digest, error)) error {
 	return nil
 }
 
@@ -70,8 +70,9 @@ func (n *node) start() {
 		n.t.Fatal(err)
 	}
 	r := New(Config{
-		Node: "n1", State: n.state, Bills: noBills{}, Root: n.root, Command: []string{"/bin/sh", "-c", "cd " + n.root + "; " + n.command}, Timeout: time.Minute,
-		Runner: []string{self, "supervise"}, Dir: n.dir, Now: time.Now, Logger: hclog.NewNullLogger(),
+		Node: "n1", State: n.state, SBOMs: noSBOMs{}, Root: n.root, Command: []string{"/bin/sh", "-c", "cd " + n.root + "; " + n.command}, Timeout: time.Minute,
+		Runner: []string{self, "supervise"}, Dir: n.dir, IsStopping: func() bool { return false },
+		Now: time.Now, Logger: hclog.NewNullLogger(),
 	})
 	r.settle, r.restart = time.Millisecond, time.Hour
 	ctx, cancel := context.WithCancel(context.Background())

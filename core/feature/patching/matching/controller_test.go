@@ -61,7 +61,7 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	c.scanner = scanner.New(scannertest.Install(t, t.TempDir()), filepath.Join(c.dir, "scan"))
-	c.library = known.New(known.Config{State: c.state, Documents: c.documents, Scanner: c.scanner, Dir: filepath.Join(c.dir, "advisories"), Now: c.now})
+	c.library = known.New(known.Config{State: c.state, Documents: c.documents, Scanner: c.scanner, Dir: filepath.Join(c.dir, "advisories"), Now: c.now, Logger: hclog.NewNullLogger()})
 	return c
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/instarhq/instar/sdk/scan"
 )
 
-// Convert runs the scanner for an artifact, or for a bill from another program, and stores the result as a document.
+// Convert runs the scanner for an artifact, or for an SBOM from another program, and stores the result as a document.
 func Convert(ctx context.Context, program *scanner.Scanner, documents Documents, kind scan.Kind, path string) (core.Bill, error) {
-	found, err := program.Bill(ctx, kind, path)
+	found, err := program.SBOM(ctx, kind, path)
 	if err != nil {
 		return core.Bill{}, err
 	}
@@ -29,30 +29,30 @@ func Convert(ctx context.Context, program *scanner.Scanner, documents Documents,
 	return core.Bill{Packages: found.Packages, By: found.Scanner, Document: digest, Size: size}, err
 }
 
-// maxContent is the maximum size of a bill's content in bytes. The scanner never writes more.
+// maxContent is the maximum size of an SBOM's content in bytes. The scanner never writes more.
 const maxContent = 64 << 20
 
-// Content reads the document of a bill.
-func Content(ctx context.Context, documents Documents, bill *core.Bill) (json.RawMessage, error) {
-	file, err := documents.OpenDocument(ctx, bill.Document)
+// Content reads the document of an SBOM.
+func Content(ctx context.Context, documents Documents, sbom *core.Bill) (json.RawMessage, error) {
+	file, err := documents.OpenDocument(ctx, sbom.Document)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // only read
 	packed, err := gzip.NewReader(file)
 	if err != nil {
-		return nil, core.Errorf(core.CodeCorrupt, "document %s: %w", bill.Document, err)
+		return nil, core.Errorf(core.CodeCorrupt, "document %s: %w", sbom.Document, err)
 	}
 	data, err := io.ReadAll(io.LimitReader(packed, maxContent+1))
 	if err != nil || len(data) > maxContent {
-		return nil, core.Errorf(core.CodeCorrupt, "document %s cannot be unpacked: %w", bill.Document, errors.Join(err, packed.Close()))
+		return nil, core.Errorf(core.CodeCorrupt, "document %s cannot be unpacked: %w", sbom.Document, errors.Join(err, packed.Close()))
 	}
 	return data, nil
 }
 
-// Packages returns the packages of a bill.
-func Packages(ctx context.Context, documents Documents, bill *core.Bill) ([]scan.Package, error) {
-	data, err := Content(ctx, documents, bill)
+// Packages returns the packages of an SBOM.
+func Packages(ctx context.Context, documents Documents, sbom *core.Bill) ([]scan.Package, error) {
+	data, err := Content(ctx, documents, sbom)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func Packages(ctx context.Context, documents Documents, bill *core.Bill) ([]scan
 		Packages []scan.Package `json:"packages"`
 	}
 	if err := json.Unmarshal(data, &content); err != nil {
-		return nil, core.Errorf(core.CodeCorrupt, "the bill of %s does not decode: %w", bill.Source, err)
+		return nil, core.Errorf(core.CodeCorrupt, "the bill of %s does not decode: %w", sbom.Source, err)
 	}
 	return content.Packages, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/instarhq/instar/sdk/scan"
 )
 
-// Importer stores bills that clients send. It runs on the leader.
+// Importer stores SBOMs that clients send. It runs on the leader.
 type Importer struct {
 	State     *state.State
 	Documents Documents
@@ -18,8 +18,8 @@ type Importer struct {
 	Now       func() time.Time
 }
 
-// ImportBill stores the bill of an artifact from a document in CycloneDX, SPDX or syft's JSON. It replaces the previous
-// bill.
+// ImportBill stores the SBOM of an artifact from a document in CycloneDX, SPDX or syft's JSON. It replaces the previous
+// SBOM.
 func (i *Importer) ImportBill(ctx context.Context, meta core.Meta, driver string, artifact core.Artifact, document core.Digest) (core.Bill, error) {
 	if err := state.CheckLevel(i.State.View(), "a bill of materials", core.LevelApplications); err != nil {
 		return core.Bill{}, err
@@ -29,15 +29,15 @@ func (i *Importer) ImportBill(ctx context.Context, meta core.Meta, driver string
 		return core.Bill{}, err
 	}
 	defer func() { _ = file.Close() }() // only read
-	bill, err := Convert(ctx, i.Scanner, i.Documents, scan.KindBill, file.Name())
+	sbom, err := Convert(ctx, i.Scanner, i.Documents, scan.KindBill, file.Name())
 	if err != nil {
 		return core.Bill{}, err
 	}
-	bill.Format, bill.Driver, bill.Digest, bill.Source = core.Format, driver, artifact.Digest, artifact.Source
-	bill.Origin, bill.By, bill.Made = core.BillImported, meta.Principal, i.Now().UTC().Round(0)
+	sbom.Format, sbom.Driver, sbom.Digest, sbom.Source = core.Format, driver, artifact.Digest, artifact.Source
+	sbom.Origin, sbom.By, sbom.Made = core.BillImported, meta.Principal, i.Now().UTC().Round(0)
 	_, err = i.State.Update(ctx, meta, func(tx *state.Tx) error {
-		state.Bills.Put(tx, core.BillID(driver, artifact.Digest), bill)
+		state.Bills.Put(tx, core.BillID(driver, artifact.Digest), sbom)
 		return nil
 	})
-	return bill, err
+	return sbom, err
 }

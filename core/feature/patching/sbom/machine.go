@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/sdk/scan"
 )
 
-// MakeMachine creates the bill of materials of this node's machine, unless there is one or it is too early to retry.
+// MakeMachine creates the SBOM of this node's machine, unless there is one or it is too early to retry.
 // gather copies the files that the scanner needs into a directory, because the machine can change during the scan, and
 // returns the digest of the directory.
 func (m *Maker) MakeMachine(ctx context.Context, machine *core.Machine, gather func(dir string) (core.Digest, error)) error {
@@ -25,7 +25,7 @@ func (m *Maker) MakeMachine(ctx context.Context, machine *core.Machine, gather f
 	began := m.Now()
 	limited, cancel := context.WithTimeoutCause(ctx, longest, core.Errorf(core.CodeTimeout, "it took over %s", longest))
 	defer cancel()
-	bill, err := m.readMachine(limited, machine.Packages, gather)
+	sbom, err := m.readMachine(limited, machine.Packages, gather)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -33,7 +33,7 @@ func (m *Maker) MakeMachine(ctx context.Context, machine *core.Machine, gather f
 		return err
 	}
 	artifact := core.Artifact{Digest: machine.Packages, Source: cmp.Or(machine.System, "the operating system") + " on node " + m.Node}
-	return m.store(ctx, core.MachineBills, artifact, bill, err, m.Now().Sub(began))
+	return m.store(ctx, core.MachineBills, artifact, sbom, err, m.Now().Sub(began))
 }
 
 func (m *Maker) readMachine(ctx context.Context, digest core.Digest, gather func(dir string) (core.Digest, error)) (core.Bill, error) {
@@ -56,7 +56,7 @@ func (m *Maker) readMachine(ctx context.Context, digest core.Digest, gather func
 	case copied != digest:
 		return core.Bill{}, core.Errorf(core.CodeConflict, "packages were installed meanwhile")
 	}
-	bill, err := Convert(ctx, m.Scanner, m.Artifacts, scan.KindMachine, dir)
-	bill.Origin = core.BillScanned
-	return bill, err
+	sbom, err := Convert(ctx, m.Scanner, m.Artifacts, scan.KindMachine, dir)
+	sbom.Origin = core.BillScanned
+	return sbom, err
 }

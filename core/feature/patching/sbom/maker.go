@@ -39,8 +39,8 @@ const (
 type Artifacts interface {
 	// Content writes the content of an artifact.
 	Content(ctx context.Context, driver string, artifact core.Artifact, w io.Writer) error
-	// AttachedBills returns the bills of materials that are attached to an artifact at its source.
-	AttachedBills(ctx context.Context, driver string, artifact core.Artifact) ([]sdk.Evidence, error)
+	// AttachedSBOMs returns the SBOMs that are attached to an artifact at its source.
+	AttachedSBOMs(ctx context.Context, driver string, artifact core.Artifact) ([]sdk.Evidence, error)
 	Documents
 }
 
@@ -56,12 +56,12 @@ type Config struct {
 	State     *state.State
 	Artifacts Artifacts
 	Scanner   *scanner.Scanner
-	Scratch   string           // directory for unpacked artifacts
-	Now       func() time.Time // nil: time.Now
-	Logger    hclog.Logger     // nil: none
+	Scratch   string // directory for unpacked artifacts
+	Now       func() time.Time
+	Logger    hclog.Logger
 }
 
-// Maker creates the bills that are assigned to this node.
+// Maker creates the SBOMs that are assigned to this node.
 type Maker struct {
 	Config
 	log hclog.Logger
@@ -69,18 +69,10 @@ type Maker struct {
 
 // NewMaker returns a Maker. Call its Run once.
 func NewMaker(config Config) *Maker {
-	m := &Maker{Config: config, log: config.Logger}
-	if m.Now == nil {
-		m.Now = time.Now
-	}
-	if m.log == nil {
-		m.log = hclog.NewNullLogger()
-	}
-	m.log = m.log.Named("bills")
-	return m
+	return &Maker{Config: config, log: config.Logger.Named("bills")}
 }
 
-// Run creates one bill after the other until ctx ends, and returns its error.
+// Run creates one SBOM after the other until ctx ends, and returns its error.
 func (m *Maker) Run(ctx context.Context) error {
 	watch := m.State.Watch(wantedKinds...)
 	defer watch.Stop()
@@ -114,7 +106,7 @@ func (m *Maker) Run(ctx context.Context) error {
 	}
 }
 
-// next returns the artifact whose bill is due; nil: none now.
+// next returns the artifact whose SBOM is due; nil: none now.
 func (m *Maker) next() (due *wanted, wait time.Duration) {
 	view, now := m.State.View(), m.Now()
 	if recovery.IsObserving(view) || !state.HasLevel(view, core.LevelApplications) {
@@ -133,26 +125,26 @@ func (m *Maker) next() (due *wanted, wait time.Duration) {
 	return due, max(wait, rest)
 }
 
-// make creates a bill and stores it, or the reason why there is none.
+// make creates an SBOM and stores it, or the reason why there is none.
 func (m *Maker) make(ctx context.Context, w *wanted) error {
 	began := m.Now()
 	limited, cancel := context.WithTimeoutCause(ctx, longest, core.Errorf(core.CodeTimeout, "it took over %s", longest))
 	defer cancel()
-	bill, err := m.read(limited, w)
+	sbom, err := m.read(limited, w)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return m.store(ctx, w.driver, w.artifact, bill, err, m.Now().Sub(began))
+	return m.store(ctx, w.driver, w.artifact, sbom, err, m.Now().Sub(began))
 }
 
-// store writes a bill, or the reason why there is none.
-func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact, bill core.Bill, err error, took time.Duration) error {
+// store writes an SBOM, or the reason why there is none.
+func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact, sbom core.Bill, err error, took time.Duration) error {
 	meta := core.Meta{Principal: "agent:" + m.Node, Verb: "bill.make"}
 	if err != nil {
 		meta.Verb = "bill.fail"
 		m.log.Warn("the content of an artifact is not known", "driver", driver, "artifact", artifact.Source, "error", err)
 	} else {
-		m.log.Info("made a bill of materials", "driver", driver, "artifact", artifact.Source, "packages", bill.Packages, "took", took.Round(time.Millisecond))
+		m.log.Info("made a bill of materials", "driver", driver, "artifact", artifact.Source, "packages", sbom.Packages, "took", took.Round(time.Millisecond))
 	}
 	id := core.BillID(driver, artifact.Digest)
 	_, updateErr := m.State.Update(ctx, meta, func(tx *state.Tx) error {
@@ -160,7 +152,7 @@ func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact
 		if before.Document != "" {
 			return nil // another node has written it
 		}
-		now := bill
+		now := sbom
 		if err != nil {
 			now = failed(&before, err, m.Now())
 		}
@@ -172,16 +164,16 @@ func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact
 	return updateErr
 }
 
-// failed returns a bill with the reason of a failure. Without a scanner it waits until one is installed; all other
+// failed returns an SBOM with the reason of a failure. Without a scanner it waits until one is installed; all other
 // failures are retried.
 func failed(before *core.Bill, err error, now time.Time) core.Bill {
 	text := err.Error()
 	if len(text) > maxFailure {
 		text = strings.ToValidUTF8(text[:maxFailure], "") + "…"
 	}
-	bill := core.Bill{Format: core.Format, Failure: text, Failures: before.Failures}
+	sbom := core.Bill{Format: core.Format, Failure: text, Failures: before.Failures}
 	if errors.Is(err, scanner.ErrMissing) {
-		return bill
+		return sbom
 	}
 	pause := lastRetry
 	if core.CodeOf(err) == core.CodeUnsupported {
@@ -189,12 +181,12 @@ func failed(before *core.Bill, err error, now time.Time) core.Bill {
 	} else if before.Failures < 6 {
 		pause = min(firstRetry<<(2*before.Failures), lastRetry)
 	}
-	bill.Failures++
-	bill.Again = now.Add(pause).UTC().Round(0)
-	return bill
+	sbom.Failures++
+	sbom.Again = now.Add(pause).UTC().Round(0)
+	return sbom
 }
 
-// read returns the content of an artifact: from a bill that is attached to it, or from a scan.
+// read returns the content of an artifact: from an SBOM that is attached to it, or from a scan.
 func (m *Maker) read(ctx context.Context, w *wanted) (core.Bill, error) {
 	if !m.Scanner.Installed() {
 		return core.Bill{}, core.Errorf(core.CodeUnsupported, "%w on node %s", scanner.ErrMissing, m.Node)
@@ -210,7 +202,7 @@ func (m *Maker) read(ctx context.Context, w *wanted) (core.Bill, error) {
 	ctx, done := scanner.WithRoom(ctx, dir)
 	defer done()
 
-	attached, err := m.Artifacts.AttachedBills(ctx, w.driver, w.artifact)
+	attached, err := m.Artifacts.AttachedSBOMs(ctx, w.driver, w.artifact)
 	if err != nil {
 		m.log.Debug("whether a bill is attached to an artifact is not known", "artifact", w.artifact.Source, "error", err)
 	}
@@ -219,9 +211,9 @@ func (m *Maker) read(ctx context.Context, w *wanted) (core.Bill, error) {
 		if err := os.WriteFile(path, attached[i].Data, 0o600); err != nil {
 			return core.Bill{}, err
 		}
-		if bill, err := Convert(ctx, m.Scanner, m.Artifacts, scan.KindBill, path); err == nil && bill.Packages > 0 {
-			bill.Origin = core.BillAttached
-			return bill, nil
+		if sbom, err := Convert(ctx, m.Scanner, m.Artifacts, scan.KindBill, path); err == nil && sbom.Packages > 0 {
+			sbom.Origin = core.BillAttached
+			return sbom, nil
 		}
 	}
 	path := filepath.Join(dir, "artifact")
@@ -235,9 +227,9 @@ func (m *Maker) read(ctx context.Context, w *wanted) (core.Bill, error) {
 	if err != nil {
 		return core.Bill{}, err
 	}
-	bill, err := Convert(ctx, m.Scanner, m.Artifacts, kind, path)
-	bill.Origin = core.BillScanned
-	return bill, err
+	sbom, err := Convert(ctx, m.Scanner, m.Artifacts, kind, path)
+	sbom.Origin = core.BillScanned
+	return sbom, err
 }
 
 func (m *Maker) fetch(ctx context.Context, w *wanted, path string) error {
@@ -248,7 +240,7 @@ func (m *Maker) fetch(ctx context.Context, w *wanted, path string) error {
 	return errors.Join(m.Artifacts.Content(ctx, w.driver, w.artifact, file), file.Close())
 }
 
-// Nodes returns the sorted names of the nodes that run an artifact now, by the id of its bill.
+// Nodes returns the sorted names of the nodes that run an artifact now, by the id of its SBOM.
 func Nodes(r state.Reader) map[string][]string {
 	all := map[string][]string{}
 	for id, w := range wantedOf(r) {

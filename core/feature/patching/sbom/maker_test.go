@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -76,18 +77,18 @@ func (c *cluster) service(name, digest string, nodes ...string) {
 	})
 }
 
-// await waits until the bill of a service's artifact meets a condition.
+// await waits until the SBOM of a service's artifact meets a condition.
 func (c *cluster) await(digest string, wanted func(core.Bill) bool) core.Bill {
 	c.Helper()
-	var bill core.Bill
+	var sbom core.Bill
 	waittest.Until(c, "the bill of "+digest, func() (there bool) {
-		bill, there = state.Bills.Get(c.state.View(), "docker@"+digest)
-		return there && wanted(bill)
+		sbom, there = state.Bills.Get(c.state.View(), "docker@"+digest)
+		return there && wanted(sbom)
 	})
-	return bill
+	return sbom
 }
 
-// contents has the contents of artifacts by the name of their service, and the attached bills.
+// contents has the contents of artifacts by the name of their service, and the attached SBOMs.
 type contents struct {
 	*artifacts.Exchange
 	texts, attached map[string]string
@@ -98,14 +99,14 @@ func (c *contents) Content(_ context.Context, _ string, artifact core.Artifact, 
 	return err
 }
 
-func (c *contents) AttachedBills(_ context.Context, _ string, artifact core.Artifact) ([]sdk.Evidence, error) {
+func (c *contents) AttachedSBOMs(_ context.Context, _ string, artifact core.Artifact) ([]sdk.Evidence, error) {
 	if text := c.attached[strings.TrimPrefix(artifact.Source, "example/")]; text != "" {
 		return []sdk.Evidence{{Kind: sdk.EvidenceBill, Type: sdk.TypeEnvelope, Data: []byte(text)}}, nil
 	}
 	return nil, nil
 }
 
-func TestBillsAreMade(t *testing.T) {
+func TestSBOMsAreMade(t *testing.T) {
 	c := newCluster(t)
 	c.node("n1", true)
 	attached := `{"components": [{"name": "attached", "version": "2", "purl": "pkg:npm/attached@2"}]}`
@@ -119,6 +120,7 @@ func TestBillsAreMade(t *testing.T) {
 	}, map[string]string{"signed": attached}}
 	maker := NewMaker(Config{
 		Node: "n1", State: c.state, Artifacts: found, Scanner: scanner.New(scannertest.Install(t, t.TempDir()), filepath.Join(dir, "scan")), Scratch: filepath.Join(dir, "scan"),
+		Now: time.Now, Logger: hclog.NewNullLogger(),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -126,21 +128,21 @@ func TestBillsAreMade(t *testing.T) {
 	defer func() { cancel(); running.Wait() }()
 
 	c.service("web", "sha256:1", "n1")
-	bill := c.await("sha256:1", func(core.Bill) bool { return true })
-	if bill.Packages != 2 || bill.Failure != "" || bill.Origin != core.BillScanned || bill.Source != "example/web" || bill.Node != "n1" {
-		t.Errorf("the bill is %+v", bill)
+	sbom := c.await("sha256:1", func(core.Bill) bool { return true })
+	if sbom.Packages != 2 || sbom.Failure != "" || sbom.Origin != core.BillScanned || sbom.Source != "example/web" || sbom.Node != "n1" {
+		t.Errorf("the bill is %+v", sbom)
 	}
 	shown, err := Show(t.Context(), exchange, c.state.View(), "web", 0)
 	if err != nil || len(shown.Contains) != 2 || shown.Contains[1].Name != "zlib" || shown.Contains[1].PURL != "pkg:deb/zlib@1.2" {
 		t.Errorf("it shows %+v, %v", shown, err)
 	}
 	c.service("bad", "sha256:2", "n1")
-	if bill := c.await("sha256:2", func(core.Bill) bool { return true }); bill.Document != "" || !strings.Contains(bill.Failure, "cannot be read") || bill.Failures != 1 || bill.Again.IsZero() {
-		t.Errorf("the bill of what cannot be read is %+v", bill)
+	if sbom := c.await("sha256:2", func(core.Bill) bool { return true }); sbom.Document != "" || !strings.Contains(sbom.Failure, "cannot be read") || sbom.Failures != 1 || sbom.Again.IsZero() {
+		t.Errorf("the bill of what cannot be read is %+v", sbom)
 	}
 	c.service("signed", "sha256:3", "n1")
-	if bill := c.await("sha256:3", func(core.Bill) bool { return true }); bill.Origin != core.BillAttached || bill.Packages != 1 {
-		t.Errorf("the bill that was attached is %+v", bill)
+	if sbom := c.await("sha256:3", func(core.Bill) bool { return true }); sbom.Origin != core.BillAttached || sbom.Packages != 1 {
+		t.Errorf("the bill that was attached is %+v", sbom)
 	}
 }
 

@@ -11,18 +11,18 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Views returns the bills of all artifacts that services need, and imported ones, by id.
+// Views returns the SBOMs of all artifacts that services need, and imported ones, by id.
 func Views(r state.Reader) map[string]core.BillView {
 	all := map[string]core.BillView{}
-	for id, bill := range state.Bills.All(r) {
-		all[id] = core.BillView{ID: id, Bill: bill}
+	for id, sbom := range state.Bills.All(r) {
+		all[id] = core.BillView{ID: id, Bill: sbom}
 	}
 	for id, w := range wantedOf(r) {
 		view, there := all[id]
 		if !there {
 			view = core.BillView{ID: id, Bill: core.Bill{Format: core.Format, Driver: w.driver, Digest: w.artifact.Digest, Source: w.artifact.Source}}
 		}
-		view.Source = cmp.Or(view.Source, w.artifact.Source) // a bill can be older than the first deployment
+		view.Source = cmp.Or(view.Source, w.artifact.Source) // an SBOM can be older than the first deployment
 		view.Nodes = slices.Sorted(slices.Values(w.nodes))
 		all[id] = view
 	}
@@ -62,7 +62,7 @@ func inUse(r state.Reader) map[string]core.Revision {
 	return used
 }
 
-// Find returns the artifact for a name. The name is the id of a bill, a digest or its beginning, a service (its serving
+// Find returns the artifact for a name. The name is the id of an SBOM, a digest or its beginning, a service (its serving
 // revision, unless a revision is given), or a node (its machine).
 func Find(r state.Reader, name string, revision int) (driver string, artifact core.Artifact, err error) {
 	if svc, there := state.Services.Get(r, name); there {
@@ -97,7 +97,7 @@ func Find(r state.Reader, name string, revision int) (driver string, artifact co
 	return "", core.Artifact{}, core.Errorf(core.CodeInvalid, "%q is the beginning of %d digests", name, len(found)).WithHint("write more of it")
 }
 
-// Show reads a bill with all packages.
+// Show reads an SBOM with all packages.
 func Show(ctx context.Context, documents Documents, r state.Reader, name string, revision int) (core.BillContent, error) {
 	driver, artifact, err := Find(r, name, revision)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package sbom creates a bill of materials for each artifact that services run. One node that has the artifact creates
-// the bill, once. The bill is stored by the digest of the artifact, and compared with every new advisory.
+// Package sbom creates an SBOM for each artifact that services run. One node that has the artifact creates
+// the SBOM, once. The SBOM is stored by the digest of the artifact, and compared with every new advisory.
 package sbom
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// wanted is an artifact that needs a bill.
+// wanted is an artifact that needs an SBOM.
 type wanted struct {
 	driver   string
 	artifact core.Artifact
@@ -21,7 +21,7 @@ type wanted struct {
 
 func (w *wanted) id() string { return core.BillID(w.driver, w.artifact.Digest) }
 
-// wantedKinds are the kinds of objects that decide which bills are due, and on which node.
+// wantedKinds are the kinds of objects that decide which SBOMs are due, and on which node.
 var wantedKinds = []core.Kind{
 	core.KindService, core.KindRollout, core.KindInstance, core.KindInstanceStatus, core.KindPatch, core.KindBill,
 	core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster, core.KindRecovery,
@@ -30,18 +30,18 @@ var wantedKinds = []core.Kind{
 // derivedArtifacts does not depend on statuses, which are most changes.
 var derivedArtifacts = state.Derive(state.Artifacts, core.KindService, core.KindRevision, core.KindRollout, core.KindInstance, core.KindPatch)
 
-// wantedOf returns the artifacts that services need, by the ids of their bills.
+// wantedOf returns the artifacts that services need, by the ids of their SBOMs.
 func wantedOf(r state.Reader) map[string]*wanted {
 	return selectWanted(r, func(string) bool { return true })
 }
 
-// openOf is wantedOf without the artifacts whose bill a node certainly does not create. Usually none is left.
+// openOf is wantedOf without the artifacts whose SBOM a node certainly does not create. Usually none is left.
 func openOf(r state.Reader, node string) map[string]*wanted {
 	own, _ := state.Nodes.Get(r, node)
 	return selectWanted(r, func(id string) bool {
-		bill, there := state.Bills.Get(r, id)
-		needsScanner := there && bill.Again.IsZero()
-		return bill.Document == "" && (own.Scans || !needsScanner)
+		sbom, there := state.Bills.Get(r, id)
+		needsScanner := there && sbom.Again.IsZero()
+		return sbom.Document == "" && (own.Scans || !needsScanner)
 	})
 }
 
@@ -84,7 +84,7 @@ func addNodes(r state.Reader, artifacts map[string]*wanted) {
 	}
 }
 
-// maker returns the node that creates the bill: one that runs the artifact, otherwise one that could run it. All nodes
+// maker returns the node that creates the SBOM: one that runs the artifact, otherwise one that could run it. All nodes
 // compute the same result. After a failure it is the next node. scans reports whether this node has a scanner. If no node
 // has one, a node is still chosen, to report that. Empty: no node can create it now.
 func (w *wanted) maker(r state.Reader, failures int) (node string, scans bool) {
@@ -131,23 +131,23 @@ func isReady(r state.Reader, node string) bool {
 	return !known || status.State == core.NodeReady
 }
 
-// isDue reports whether this node must create a bill now. Otherwise it returns the earliest time; zero: only after a
+// isDue reports whether this node must create an SBOM now. Otherwise it returns the earliest time; zero: only after a
 // change.
 func (w *wanted) isDue(r state.Reader, node string, now time.Time) (due bool, at time.Time) {
-	bill, there := state.Bills.Get(r, w.id())
-	if bill.Document != "" {
+	sbom, there := state.Bills.Get(r, w.id())
+	if sbom.Document != "" {
 		return false, time.Time{}
 	}
-	maker, scans := w.maker(r, bill.Failures)
+	maker, scans := w.maker(r, sbom.Failures)
 	switch {
 	case maker != node:
 		return false, time.Time{}
 	case !there:
 		return true, time.Time{}
-	case bill.Again.IsZero():
+	case sbom.Again.IsZero():
 		return scans, time.Time{} // no node had a scanner
 	}
-	return !now.Before(bill.Again), bill.Again
+	return !now.Before(sbom.Again), sbom.Again
 }
 
 // Missing returns the number of artifacts that services need and whose content is unknown.
@@ -155,7 +155,7 @@ func Missing(r state.Reader) (missing, all int) {
 	for driver, list := range derivedArtifacts.Of(r) {
 		for digest := range list {
 			all++
-			if bill, _ := state.Bills.Get(r, core.BillID(driver, digest)); bill.Document == "" {
+			if sbom, _ := state.Bills.Get(r, core.BillID(driver, digest)); sbom.Document == "" {
 				missing++
 			}
 		}

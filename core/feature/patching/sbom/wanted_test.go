@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// One node creates a bill. Another node does it if the first one is gone or has failed.
-func TestOneNodeMakesABill(t *testing.T) {
+// One node creates an SBOM. Another node does it if the first one is gone or has failed.
+func TestOneNodeMakesAnSBOM(t *testing.T) {
 	c := newCluster(t)
 	c.node("n1", true)
 	c.node("n2", true)
@@ -53,7 +53,7 @@ func TestOneNodeMakesABill(t *testing.T) {
 	}
 }
 
-// Without a scanner, one node reports that once. When a node gets a scanner, it creates the bill.
+// Without a scanner, one node reports that once. When a node gets a scanner, it creates the SBOM.
 func TestScannerIsInstalledLater(t *testing.T) {
 	c := newCluster(t)
 	c.node("n1", false)
@@ -83,12 +83,12 @@ func TestScannerIsInstalledLater(t *testing.T) {
 // The pause after a failure grows to at most a day.
 func TestFailuresBackOff(t *testing.T) {
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
-	bill, last := core.Bill{}, time.Duration(0)
+	sbom, last := core.Bill{}, time.Duration(0)
 	for range 20 {
-		bill = failed(&bill, errors.New("it hangs"), now)
-		pause := bill.Again.Sub(now)
+		sbom = failed(&sbom, errors.New("it hangs"), now)
+		pause := sbom.Again.Sub(now)
 		if pause < last || pause > 24*time.Hour {
-			t.Fatalf("after %d failures it is tried again in %s, before that in %s", bill.Failures, pause, last)
+			t.Fatalf("after %d failures it is tried again in %s, before that in %s", sbom.Failures, pause, last)
 		}
 		last = pause
 	}

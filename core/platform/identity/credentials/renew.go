@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -28,19 +27,15 @@ type Signer func(ctx context.Context, csr []byte) (cert string, bundle []string,
 type Renewal struct {
 	Addresses func() []string // of the next certificate, see Request
 	Sign      Signer
-	Now       <-chan struct{} // a value requests an immediate renewal; may be nil
+	Now       <-chan struct{} // a value requests an immediate renewal
 	Logger    hclog.Logger
-	// Random returns a number in [0, 1), so that nodes which began at the same time do not all renew at the same time; nil:
-	// rand.Float64.
+	// Random returns a number in [0, 1), so that nodes which began at the same time do not all renew at the same time.
 	Random func() float64
 }
 
 // Renew renews the certificate until ctx ends: at a random point between 50 and 80 percent of its lifetime, or at once when the
 // node's addresses or the CA have changed. It retries with back-off.
 func (s *Store) Renew(ctx context.Context, r Renewal) error {
-	if r.Random == nil {
-		r.Random = rand.Float64
-	}
 	retry := firstRetry
 	due := s.nextRenewal(&r)
 	for {

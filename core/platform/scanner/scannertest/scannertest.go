@@ -57,7 +57,7 @@ func Main(args []string, in io.Reader, out, problems io.Writer) int {
 	if len(args) > 0 {
 		switch args[0] {
 		case "bill":
-			err = bill(args[1], out)
+			err = sbom(args[1], out)
 		case "advisories":
 			err = advisories(args[1:], out)
 		case "match":
@@ -81,7 +81,7 @@ var (
 	command = regexp.MustCompile(`(?m)^scanner: (\w+)$`)
 )
 
-func bill(what string, out io.Writer) error {
+func sbom(what string, out io.Writer) error {
 	_, path, _ := strings.Cut(what, ":")
 	if strings.HasPrefix(what, string(scan.KindMachine)) {
 		path = filepath.Join(path, "var/lib/dpkg/status")
