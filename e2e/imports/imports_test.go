@@ -49,19 +49,19 @@ func TestImportRules(t *testing.T) {
 		if len(all) < 50 {
 			t.Fatalf("%s: go list found %d packages only", module, len(all))
 		}
-		for _, violation := range Check(all, Rules) {
+		for _, violation := range Check(all, Rules()) {
 			t.Error(violation)
 		}
 	}
 }
 
-// Each rule must match existing packages. Otherwise it would have no effect after a package has moved.
+// Each pattern of a rule must match a package. Otherwise the rule would have no effect after a package has moved.
 func TestRulesHoldSomething(t *testing.T) {
 	all := append(list(t, "../.."), list(t, "../../sdk")...)
-	for _, rule := range Rules {
-		for _, pattern := range rule.Of {
+	for _, rule := range Rules() {
+		for _, pattern := range rule.Patterns() {
 			pattern = strings.TrimPrefix(pattern, "!")
-			if !slices.ContainsFunc(all, func(p Package) bool { return matches(pattern, p.ImportPath) }) {
+			if !slices.ContainsFunc(all, func(p Package) bool { return p.matches(pattern) }) {
 				t.Errorf("no package matches %s (%s)", pattern, rule.Reason)
 			}
 		}
@@ -70,50 +70,74 @@ func TestRulesHoldSomething(t *testing.T) {
 
 // Deterministic packages may use the types of package time, never the clock.
 func TestNoClock(t *testing.T) {
-	for _, folder := range []string{"core", "core/decide/rollout", "core/decide/place", "core/scale", "core/policy", "core/decide/calendar", "core/decide/patch", "raftstore/fsm"} {
-		uses, err := ClockUses(filepath.Join("../..", folder))
-		if err != nil {
-			t.Error(err)
+	for _, pattern := range append([]string{"core", "raftstore/fsm"}, pure...) {
+		folders := []string{filepath.Join("../..", pattern)}
+		if strings.HasSuffix(pattern, "/...") {
+			folders, _ = filepath.Glob(strings.TrimSuffix(folders[0], "...") + "*")
 		}
-		for _, use := range uses {
-			t.Errorf("%s: %s is deterministic and may not read the clock: the time comes in with the call", use, folder)
+		if len(folders) == 0 {
+			t.Errorf("no folder matches %s", pattern)
+		}
+		for _, folder := range folders {
+			uses, err := ClockUses(folder)
+			if err != nil {
+				t.Error(err)
+			}
+			for _, use := range uses {
+				t.Errorf("%s: the package is deterministic and may not read the clock: the time comes in with the call", use)
+			}
 		}
 	}
 }
 
-// The checks must find violations.
+// The checks must find violations, and only those.
 func TestCheckFindsViolations(t *testing.T) {
-	all := []Package{
-		{ImportPath: root + "/core", Imports: []string{"fmt", "example.org/x"}, Deps: []string{"fmt", "example.org/x"}},
-		{ImportPath: root + "/core/state", Deps: []string{root + "/raftstore"}},
-		{ImportPath: root + "/core/daemon", Deps: []string{root + "/raftstore"}},
-		{ImportPath: root + "/core/decide/rollout", Imports: []string{"os"}, Deps: []string{"os", root + "/core"}},
-		{ImportPath: root + "/plugins/compute/x", Deps: []string{root + "/core/state"}},
-		{ImportPath: root + "/raftstore/fsm", Imports: []string{"net/http"}},
-		{ImportPath: root + "/cmd/instar", Deps: []string{root + "/core", root + "/core/node/agent"}},
-		{ImportPath: root + "/core/util"},
-		{ImportPath: root + "/corejunk", Deps: []string{"example.org/x"}},
-		{ImportPath: "example.org/x/util", Deps: []string{root + "/core"}},
-		{ImportPath: "fmt", Standard: true},
-		{ImportPath: "os", Standard: true},
-		{ImportPath: "net/http", Standard: true},
-	}
-	want := []string{
-		"core reaches example.org/x", "core/state reaches raftstore", "core/decide/rollout reaches os",
-		"plugins/compute/x reaches core/state", "raftstore/fsm reaches net/http", "cmd/instar reaches core/node/agent",
-		"core/util: a package",
-	}
-	var got []string
-	for _, v := range Check(all, Rules) {
-		got = append(got, strings.ReplaceAll(v.String(), root+"/", ""))
-	}
-	for _, w := range want {
-		if !slices.ContainsFunc(got, func(g string) bool { return strings.HasPrefix(g, w) }) {
-			t.Errorf("not found: %s", w)
+	for _, c := range []struct {
+		from, to string
+		allowed  bool
+	}{
+		{"core", "fmt", true},
+		{"core", "example.org/x", false},
+		{"core", root + "/sdk", false},
+		{"corejunk", "example.org/x", true},
+		{"core/state", root + "/raftstore", false},
+		{"core/daemon", root + "/raftstore", true},
+		{"core/decide/rollout", "os", false},
+		{"core/decide/rollout", "example.org/x", false},
+		{"core/decide/patch", root + "/core/spec", false},
+		{"core/spec", root + "/core/platform/git", false},
+		{"core/platform/git", root + "/core/state", false},
+		{"core/state", root + "/core/server/route", false},
+		{"core/cluster", root + "/core/node/agent", false},
+		{"core/node/agent", root + "/core/deploy/planning", false},
+		{"core/deploy", root + "/core/node/agent", false},
+		{"core/deploy", root + "/core/platform/driverhost", false},
+		{"core/deploy", root + "/core/feature/backup", false},
+		{"core/feature/backup", root + "/core/feature/backup/restore", true},
+		{"core/feature/backup/restore", root + "/core/feature/volumes", false},
+		{"core/feature/backup", root + "/core/server/route", true},
+		{"core/feature/backup", root + "/core/server", false},
+		{"core/observe/telemetry", root + "/core/feature/backup", true},
+		{"core/server", root + "/core/daemon/features", false},
+		{"plugins/compute/x", root + "/core/state", false},
+		{"raftstore/fsm", "net/http", false},
+		{"cmd/instar", root + "/core/api/client", true},
+		{"cmd/instar", root + "/core/node/agent", false},
+		{"core/state", "testing", false},
+		{"core/state/util", "fmt", false},
+		{"core/newcomer", "fmt", false},
+	} {
+		found := Check([]Package{
+			{ImportPath: root + "/" + c.from, Imports: []string{c.to}, Deps: []string{c.to}},
+			{ImportPath: "example.org/x/util", Deps: []string{root + "/core"}},
+			{ImportPath: "fmt", Standard: true},
+			{ImportPath: "os", Standard: true},
+			{ImportPath: "testing", Standard: true},
+			{ImportPath: "net/http", Standard: true},
+		}, Rules())
+		if (len(found) == 0) != c.allowed {
+			t.Errorf("%s imports %s: found %v, want allowed: %t", c.from, c.to, found, c.allowed)
 		}
-	}
-	if len(got) != len(want) {
-		t.Errorf("found\n%s\nwant %d violations", strings.Join(got, "\n"), len(want))
 	}
 }
 

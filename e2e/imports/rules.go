@@ -1,201 +1,145 @@
 package imports
 
-import (
-	"fmt"
-	"path"
-	"slices"
-	"strings"
+import "slices"
+
+// wing is a layer of the tree. Its packages may import only those of lower wings, and each other.
+type wing struct {
+	packages []string
+	purpose  string
+}
+
+// wings has the layers from the top to the bottom. ARCHITECTURE.md has the same list.
+var wings = []wing{
+	{[]string{"core/daemon/..."}, "daemon assembles a node"},
+	{[]string{"core/server/...", "!core/server/route"}, "server answers HTTP"},
+	{[]string{"core/observe/..."}, "observe reports on everything below it"},
+	{[]string{"core/feature/..."}, "features use the engine, which does not know them"},
+	{[]string{"core/deploy/...", "core/node/..."}, "deploy decides on the leader, and node acts on every node"},
+	{[]string{"core/cluster/..."}, "cluster knows members and keys, not services"},
+	{[]string{"core/server/route"}, "route declares an operation, so every wing that has one imports it"},
+	{[]string{"core/state/..."}, "state is the typed view of the log"},
+	{[]string{"core/platform/..."}, "platform knows no stored state"},
+	{public, "programs of others import the public packages, and must not get the daemon with them"},
+	{pure, "decisions are pure, so that tables and properties can test every situation"},
+	{[]string{"core"}, "core has the nouns that all packages use"},
+}
+
+var (
+	public = []string{"core/spec", "core/audit/...", "core/api/client", "core/coretest"}
+	// scale and policy are not in decide, because the public packages expose some of their types.
+	pure        = []string{"core/decide/...", "core/scale", "core/policy"}
+	engineLoops = []string{
+		"core/deploy/services", "core/deploy/environments", "core/deploy/analyses", "core/deploy/tasks", "core/deploy/nodes",
+	}
+	// harnesses are the packages that only tests use.
+	harnesses = []string{
+		"core/coretest", "core/server/servertest", "core/platform/scanner/scannertest/...",
+		"core/platform/identity/sso/ssotest", "core/platform/git/gittest", "cmd/clitest", "sdk/sdktest/...",
+		"plugins/compute/docker/dockertest",
+	}
 )
 
-const root = "github.com/instarhq/instar"
-
-// Package has the necessary fields of the output of `go list -json`.
-type Package struct {
-	ImportPath string
-	Standard   bool
-	Imports    []string // direct
-	Deps       []string // transitive
+// Rules returns the import rules of instar.
+func Rules() []Rule {
+	return slices.Concat(downwardRules(), wingRules, outerRules)
 }
 
-// Rule forbids imports for all packages that match one of its patterns.
-type Rule struct {
-	// Of has the patterns of the packages to which the rule applies. A pattern that ends with /... includes all
-	// packages below. One that starts with ! excludes packages.
-	Of []string
-	// Direct limits the rule to direct imports.
-	Direct bool
-	// Ban has the forbidden packages. The pattern "third-party" matches all packages outside of the standard library.
-	Ban []string
-	// Allow has exceptions from Ban.
-	Allow  []string
-	Reason string
+// downwardRules forbids each wing to import the wings above it.
+func downwardRules() []Rule {
+	var rules []Rule
+	var above []string
+	for _, w := range wings {
+		if above != nil {
+			rules = append(rules, Rule{Of: w.packages, Ban: above, Reason: "imports run downward: " + w.purpose})
+		}
+		above = slices.Concat(above, w.packages)
+	}
+	return rules
 }
 
-// Rules are the import rules of instar.
-var Rules = []Rule{
+// wingRules say what a wing may touch.
+var wingRules = []Rule{
 	{
-		Of:     []string{root + "/sdk/...", root + "/plugins/..."},
-		Ban:    []string{root + "/core/...", root + "/raftstore/..."},
-		Reason: "a driver uses only the sdk, because other vendors have nothing else",
+		Of:     []string{"core"},
+		Ban:    []string{"...", thirdParty},
+		Reason: "a dependency of core would be one of every package",
 	},
 	{
-		Of:     []string{root + "/core"},
-		Ban:    []string{"third-party"},
-		Reason: "core holds the nouns that everything speaks; a dependency of theirs would be everybody's",
-	},
-	{
-		Of:     []string{root + "/core/...", "!" + root + "/core/daemon/..."},
-		Ban:    []string{root + "/raftstore/..."},
+		Of:     []string{"core/...", "!core/daemon"},
+		Ban:    []string{"raftstore/..."},
 		Reason: "only the daemon knows which store it runs on; everything else takes the port in core",
 	},
 	{
-		Of:     []string{root + "/core/...", "!" + root + "/core/daemon/..."},
-		Ban:    []string{root + "/core/daemon/..."},
-		Reason: "the daemon puts the parts together; a part that knows it is not one",
-	},
-	{
-		Of:     []string{root + "/core/daemon/leader/...", "!" + root + "/core/daemon/leader"},
-		Ban:    []string{root + "/core/daemon/leader/...", root + "/core/deploy/..."},
-		Reason: "the loops of the leader communicate only through the store; otherwise the next leader would lack their data",
-	},
-	{
-		Of:     []string{root + "/core/daemon/leader/...", root + "/core/deploy/...", root + "/core/deploy/planning/..."},
-		Ban:    []string{root + "/core/node/agent/...", root + "/core/platform/driverhost/..."},
+		Of:     []string{"core/deploy/..."},
+		Ban:    []string{"core/node/...", "core/platform/driverhost"},
 		Reason: "the leader calls no driver: it writes the desired state, and the agent of each node acts",
 	},
 	{
-		Of:     []string{root + "/core/decide/rollout/...", root + "/core/decide/place/..."},
-		Direct: true,
-		Ban:    []string{"net", "net/...", "os", "os/...", "time/tzdata", "math/rand", "math/rand/v2"},
-		Reason: "the planners are pure, so that tables and properties can test every situation",
+		Of:     engineLoops,
+		Ban:    engineLoops,
+		Reason: "the loops of the leader communicate only through the store; otherwise the next leader would lack their data",
 	},
 	{
-		Of:     []string{root + "/core/scale/...", root + "/core/policy/...", root + "/core/decide/signature/...", root + "/core/decide/patch/..."},
+		Of:     []string{"core/node/..."},
+		Ban:    []string{"core/deploy/..."},
+		Reason: "a node reads the decisions of the leader from the state, and does not make them again",
+	},
+	{
+		Of:     []string{"core/feature/..."},
+		Apart:  "core/feature",
+		Reason: "features meet in the state and in the engine; one that needs another declares an interface",
+	},
+	{
+		Of:     pure,
 		Direct: true,
-		Ban:    []string{"net", "net/...", "os", "os/...", "math/rand", "math/rand/v2"},
-		Allow:  []string{"net/url"}, // for parsing only
+		Ban:    []string{"lib:net/...", "lib:os/...", "lib:math/rand/...", "lib:crypto/rand"},
+		Allow:  []string{"lib:net/url"}, // for parsing only
 		Reason: "a decision can be computed again from its stored data; it uses only the time zones of the machine",
 	},
 	{
-		Of:     []string{root + "/core/scale/..."},
-		Ban:    []string{"third-party", "net", "net/http", "os/exec"},
-		Allow:  []string{root + "/core", root + "/core/decide/measure", root + "/core/decide/calendar"},
-		Reason: "a pure planner needs the nouns and nothing else",
+		Of:     []string{"core/decide/rollout", "core/decide/place", "core/scale"},
+		Ban:    []string{thirdParty, "lib:net", "lib:net/http", "lib:os/exec", "lib:time/tzdata"},
+		Allow:  []string{"lib:github.com/robfig/cron/v3"}, // the parser of calendar
+		Reason: "a planner needs the nouns and nothing else",
+	},
+}
+
+// outerRules are about the packages outside of core.
+var outerRules = []Rule{
+	{
+		Of:     []string{"sdk/...", "plugins/..."},
+		Ban:    []string{"core/...", "raftstore/..."},
+		Reason: "a driver uses only the sdk, because other vendors have nothing else",
 	},
 	{
-		Of:     []string{root + "/core/decide/rollout/...", root + "/core/decide/place/..."},
-		Ban:    []string{"third-party", "net", "net/http", "os/exec"},
-		Allow:  []string{root + "/core"},
-		Reason: "a pure planner needs the nouns and nothing else",
-	},
-	{
-		Of:     []string{root + "/raftstore/fsm/..."},
+		Of:     []string{"raftstore/fsm/..."},
 		Direct: true,
-		Ban:    []string{"net", "net/...", "math/rand", "math/rand/v2", "crypto/rand"},
+		Ban:    []string{"lib:net/...", "lib:math/rand/...", "lib:crypto/rand"},
 		Reason: "apply must come to the same result on every node: no network, no chance",
 	},
 	{
-		Of:  []string{root + "/cmd/instar/..."},
-		Ban: []string{root + "/..."},
-		Allow: []string{
-			root + "/core", root + "/core/api/client", root + "/core/spec", root + "/core/audit", root + "/core/audit/...",
-			root + "/core/scale", root + "/core/decide/measure", root + "/core/policy", root + "/core/decide/signature", root + "/core/decide/patch", root + "/core/decide/calendar", root + "/core/decide/calendar", // a declaration is validated by the packages that use it
-			root + "/core/platform/snapshotfile", // snapshots are inspected and verified offline, like exports of the log
-			root + "/cmd/instar/...", root + "/cmd/internal/...",
+		Of:  []string{"cmd/instar/..."},
+		Ban: []string{"..."},
+		Allow: slices.Concat(public, []string{
+			"core", "cmd/instar/...", "cmd/internal/...",
+			// A declaration is validated by the packages that use it.
+			"core/scale", "core/policy", "core/decide/measure", "core/decide/signature", "core/decide/patch",
+			"core/decide/calendar",
+			// Snapshots are inspected and verified offline, like exports of the log.
+			"core/platform/snapshotfile",
 			// driver install and remove work on the local machine, with or without a daemon.
-			root + "/core/platform/driverhost/lockfile", root + "/core/platform/driverhost/description", root + "/core/daemon/nodeconfig",
-			root + "/core/platform/identity", root + "/core/platform/identity/sso", // parts of a node's configuration
-			root + "/proto", // driver new writes the .proto files
-			// driver verify runs the conformance suites with a binary, without a daemon.
-			root + "/sdk/...", root + "/sdk",
-		},
+			"core/platform/driverhost/lockfile", "core/platform/driverhost/description", "core/daemon/nodeconfig",
+			"core/platform/identity", "core/platform/identity/sso",
+			// driver new writes the .proto files, and driver verify runs the conformance suites.
+			"proto", "sdk/...",
+		}),
 		Reason: "the client uses only the API, so that others can write their own",
 	},
 	{
-		Of: []string{
-			root + "/...", "!" + root + "/core/coretest/...", "!" + root + "/core/server/servertest", "!" + root + "/core/platform/scanner/scannertest", "!" + root + "/cmd/clitest", "!" + root + "/sdk/sdktest/...", "!" + root + "/e2e/...",
-			"!" + root + "/plugins/compute/docker/dockertest", "!" + root + "/core/platform/identity/sso/ssotest",
-		},
+		Of:     []string{"..."},
+		Except: slices.Concat(harnesses, []string{"e2e/..."}),
 		Direct: true,
-		Ban:    []string{"testing"},
+		Ban:    []string{"lib:testing"},
 		Reason: "test helpers belong into _test.go files or …test packages",
 	},
-}
-
-// helperFolders are package names that do not describe the content.
-var helperFolders = []string{"util", "utils", "common", "pkg", "shared", "helpers", "helper", "misc"}
-
-// Violation is a violation of a rule.
-type Violation struct {
-	Package, Reaches, Reason string
-}
-
-func (v Violation) String() string {
-	if v.Reaches == "" {
-		return fmt.Sprintf("%s: %s", v.Package, v.Reason)
-	}
-	return fmt.Sprintf("%s reaches %s: %s", v.Package, v.Reaches, v.Reason)
-}
-
-// Check returns all violations by packages of this repository. all must also contain their dependencies.
-func Check(all []Package, rules []Rule) []Violation {
-	standard := make(map[string]bool, len(all))
-	for _, p := range all {
-		standard[p.ImportPath] = p.Standard
-	}
-	var found []Violation
-	for _, p := range all {
-		if !matches(root+"/...", p.ImportPath) {
-			continue
-		}
-		if slices.Contains(helperFolders, path.Base(p.ImportPath)) {
-			found = append(found, Violation{Package: p.ImportPath, Reason: "a package is named after its content"})
-		}
-		for _, rule := range rules {
-			if rule.holds(p.ImportPath) {
-				found = append(found, rule.check(p, standard)...)
-			}
-		}
-	}
-	return found
-}
-
-func (r Rule) holds(importPath string) bool {
-	held := false
-	for _, pattern := range r.Of {
-		if without, ok := strings.CutPrefix(pattern, "!"); ok {
-			held = held && !matches(without, importPath)
-			continue
-		}
-		held = held || matches(pattern, importPath)
-	}
-	return held
-}
-
-func (r Rule) check(p Package, standard map[string]bool) []Violation {
-	reached := p.Deps
-	if r.Direct {
-		reached = p.Imports
-	}
-	var found []Violation
-	for _, dep := range reached {
-		banned := slices.ContainsFunc(r.Ban, func(pattern string) bool {
-			if pattern == "third-party" {
-				return !standard[dep]
-			}
-			return matches(pattern, dep)
-		})
-		allowed := slices.ContainsFunc(r.Allow, func(pattern string) bool { return matches(pattern, dep) })
-		if banned && !allowed {
-			found = append(found, Violation{Package: p.ImportPath, Reaches: dep, Reason: r.Reason})
-		}
-	}
-	return found
-}
-
-func matches(pattern, importPath string) bool {
-	if below, ok := strings.CutSuffix(pattern, "/..."); ok {
-		return importPath == below || strings.HasPrefix(importPath, below+"/")
-	}
-	return importPath == pattern
 }
