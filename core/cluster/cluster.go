@@ -59,14 +59,14 @@ type Config struct {
 	Registry    *Registry
 	Record      *Record
 	// CloseTraffic stops this node's data planes from accepting connections. Leave calls it when the node has no instances any more and
-	// still reaches the other nodes. reopen undoes it. nil: the node has no data plane.
+	// still reaches the other nodes. reopen undoes it.
 	CloseTraffic func(ctx context.Context) (reopen func())
 	// DeadAfter and NodeGrace are the settings of a cluster that Init makes.
 	DeadAfter, NodeGrace time.Duration
 	Logger               hclog.Logger
 
-	Now func() time.Time // nil: time.Now
-	// Level is the newest level of stored formats that this node reads; default core.Level.
+	Now func() time.Time
+	// Level is the newest level of stored formats that this node reads.
 	Level int
 }
 
@@ -105,17 +105,8 @@ const (
 
 // New makes the membership of a node.
 func New(cfg Config) (*Cluster, error) {
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
 	if cfg.NodeGrace == 0 {
 		cfg.NodeGrace = DefaultNodeGrace
-	}
-	if cfg.Level == 0 {
-		cfg.Level = core.Level
 	}
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger.Named("cluster"), now: cfg.Now, started: cfg.Now().UTC(), record: cfg.Record,

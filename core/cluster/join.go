@@ -42,7 +42,7 @@ type JoinConfig struct {
 	Address     string   // at which other members reach this node
 	API         []string // names and addresses of this node's API, for its certificate
 	Version     string
-	Level       int // default core.Level
+	Level       int
 	DataDir     string
 	Credentials *credentials.Store
 }
@@ -67,9 +67,6 @@ func Join(ctx context.Context, cfg JoinConfig) (core.Joined, *Record, error) {
 	if t.Addresses = slices.DeleteFunc(t.Addresses, func(address string) bool { return address == cfg.Address }); len(t.Addresses) == 0 {
 		return core.Joined{}, nil, core.Errorf(core.CodeInvalid, "a member of the cluster already has the address %s of this node", cfg.Address).
 			WithHint("each node needs an address of its own: cluster { advertise = … }")
-	}
-	if cfg.Level == 0 {
-		cfg.Level = core.Level
 	}
 	csr, err := cfg.Credentials.Request(cfg.Node, append([]string{cfg.Address}, cfg.API...))
 	if err != nil {

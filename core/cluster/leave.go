@@ -43,7 +43,7 @@ func (c *Cluster) Leave(ctx context.Context, meta core.Meta, drain bool) error {
 		return err
 	}
 	reopen := func() {}
-	if drain && c.cfg.CloseTraffic != nil {
+	if drain {
 		reopen = c.cfg.CloseTraffic(ctx)
 	}
 	if err := c.callOtherLeader(ctx, leavePath, request, nil); err != nil {

@@ -73,7 +73,7 @@ func (s *setup) join(ctx context.Context, token string) (core.Joined, error) {
 	err := m.choose(nil, func() (err error) {
 		joined, record, err = cluster.Join(ctx, cluster.JoinConfig{
 			Token: strings.TrimSpace(token), Node: s.daemon.cfg.Node, Address: m.address, API: apiNames(&s.daemon.cfg),
-			Version: s.daemon.cfg.Version, Level: s.daemon.cfg.Membership.Level, DataDir: s.daemon.cfg.DataDir, Credentials: m.credentials,
+			Version: s.daemon.cfg.Version, Level: s.daemon.cfg.level(), DataDir: s.daemon.cfg.DataDir, Credentials: m.credentials,
 		})
 		if err == nil {
 			m.record = record
@@ -209,7 +209,7 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 	m.cluster, err = cluster.New(cluster.Config{
 		Node: d.cfg.Node, Address: m.address, Peers: d.cfg.Membership.Peers, API: apiNames(&d.cfg), Version: d.cfg.Version, DataDir: d.cfg.DataDir,
 		State: d.state, Raft: raftMembers{d.store}, Mesh: m.mesh, Credentials: m.credentials, Registry: m.registry, Record: m.record,
-		DeadAfter: d.cfg.Membership.DeadAfter, NodeGrace: d.cfg.Membership.NodeGrace, Level: d.cfg.Membership.Level,
+		DeadAfter: d.cfg.Membership.DeadAfter, NodeGrace: d.cfg.Membership.NodeGrace, Level: d.cfg.level(),
 		Now: d.wall.Now, Logger: d.log, CloseTraffic: d.departure().Close,
 	})
 	if err != nil {

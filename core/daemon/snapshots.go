@@ -52,7 +52,7 @@ func (d *Daemon) startSnapshots(context.Context) error {
 	return nil
 }
 
-// signer returns this node's key for checkpoints, exports and snapshots.
+// signer returns this node's key for tree heads, exports and snapshots.
 func (d *Daemon) signer() (note.Signer, string, error) {
 	secret, public, err := d.dir.Signer(d.store.ClusterName(), d.cfg.Node)
 	if err != nil {

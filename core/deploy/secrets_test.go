@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"
@@ -15,7 +18,9 @@ import (
 func secretive(t *testing.T) *Operations {
 	t.Helper()
 	o := served(t)
-	secretService, err := secrets.New(secrets.Config{Node: "n1", DataDir: t.TempDir(), State: o.state})
+	secretService, err := secrets.New(secrets.Config{
+		Node: "n1", DataDir: t.TempDir(), State: o.state, Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

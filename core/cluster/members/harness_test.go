@@ -99,7 +99,7 @@ func newWorld(t *testing.T, level int) *world {
 	t.Cleanup(func() { _ = m.Close() })
 	w.cluster, err = cluster.New(cluster.Config{
 		Node: "n1", Address: "10.0.0.1:4748", Version: "1", DataDir: dir, State: w.state, Raft: w.raft, Mesh: m, Credentials: keys, Registry: registry,
-		DeadAfter: time.Hour, Level: level, Now: w.now,
+		DeadAfter: time.Hour, Level: level, Now: w.now, Logger: hclog.NewNullLogger(),
 	})
 	if err != nil {
 		t.Fatal(err)

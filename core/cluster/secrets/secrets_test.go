@@ -13,6 +13,8 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/state"
@@ -20,7 +22,9 @@ import (
 
 func secretService(t *testing.T, st *state.State) *Service {
 	t.Helper()
-	k, err := New(Config{Node: "n1", DataDir: t.TempDir(), State: st})
+	k, err := New(Config{
+		Node: "n1", DataDir: t.TempDir(), State: st, Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

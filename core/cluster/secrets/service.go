@@ -53,12 +53,6 @@ type Service struct {
 
 // New returns the Service of a node. From then on it also answers other members. Call its Run once.
 func New(cfg Config) (*Service, error) {
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
 	ring, err := OpenRing(cfg.DataDir)
 	if err != nil {
 		return nil, err

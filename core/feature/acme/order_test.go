@@ -20,6 +20,8 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/state"
@@ -48,7 +50,9 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	st := newState(t)
-	sealer, err := secrets.New(secrets.Config{Node: "n1", DataDir: t.TempDir(), State: st})
+	sealer, err := secrets.New(secrets.Config{
+		Node: "n1", DataDir: t.TempDir(), State: st, Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

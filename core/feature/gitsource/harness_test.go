@@ -53,7 +53,9 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 	group.Go(func() { _ = c.state.Run(t.Context()) })
 	c.must(c.state.Ready(t.Context()))
 	dir := t.TempDir()
-	secretService, err := secrets.New(secrets.Config{Node: "n1", DataDir: dir, State: c.state})
+	secretService, err := secrets.New(secrets.Config{
+		Node: "n1", DataDir: dir, State: c.state, Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	c.must(err)
 	log, err := os.Create(filepath.Join(dir, "log"))
 	c.must(err)

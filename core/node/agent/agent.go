@@ -39,30 +39,29 @@ type Config struct {
 	Node       string            // this node's name
 	Labels     map[string]string // published for placement
 	Version    string            // of instard
-	Level      int               // the highest level of stored formats that this instard reads; 0: core.Level
-	Key        string            // the node's public key for checkpoints and snapshots
+	Level      int               // the highest level of stored formats that this instard reads
+	Key        string            // the node's public key for tree heads and snapshots
 	Cluster    string            // the cluster's id, a label of every object that drivers create
 	Generation uint64            // the cluster's generation
 	API        string            // the address of this node's API for other nodes; empty: none
 	State      *state.State
 	Host       Host
-	// Leases limits how long this node may act on targets of cluster scope. nil: as long as the store says that it holds
-	// the lease.
+	// Leases limits how long this node may act on targets of cluster scope.
 	Leases Leases
 	// Current waits until State's view has everything that was committed before the call. The agent calls it before it
-	// destroys objects that the store does not have. nil: the view is always current.
+	// destroys objects that the store does not have.
 	Current func(ctx context.Context) error
-	// Secrets returns the values of an instance's secrets by name. nil: this node has no secrets.
+	// Secrets returns the values of an instance's secrets by name.
 	Secrets      func(ctx context.Context, instance string) (map[string][]byte, error)
 	Certificates Certificates // of routes
-	// Relays returns the addresses at which this node's data planes reach instances of other nodes. nil: the addresses that
-	// the instances listen on.
+	// Relays returns the addresses at which this node's data planes reach instances of other nodes. nil: the node is
+	// standalone.
 	Relays Relays
-	Links  Links // addresses of the links to other services; nil: this node has no links
-	// Scans reports whether a scanner is installed on this node. nil: no.
+	Links  Links // addresses of the links to other services
+	// Scans reports whether a scanner is installed on this node.
 	Scans   func() bool
 	Volumes Volumes
-	Archive Archive // nil: the output of an instance ends with it
+	Archive Archive // keeps the last lines of destroyed instances
 	// Stopped has the ids of the instances that the last shutdown of the machine has stopped.
 	Stopped map[string]bool
 	// Booted: the machine has just started, so instances wait for the services that they need.
@@ -119,15 +118,6 @@ type targetKey struct{ driver, name string }
 
 // New returns the agent of a node. Call its Run once.
 func New(cfg Config) *Agent {
-	if cfg.Current == nil {
-		cfg.Current = func(context.Context) error { return nil }
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
-	if cfg.Level == 0 {
-		cfg.Level = core.Level
-	}
 	return &Agent{
 		cfg: cfg, log: cfg.Logger,
 		reporter:       report.New(cfg.State, cfg.Node, cfg.Logger),

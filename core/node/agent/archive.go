@@ -30,7 +30,7 @@ func (w *worker) archiveOutput(ctx context.Context) (wait func()) {
 	inst, isHealthy := w.inst, w.status.Healthy
 	w.mu.Unlock()
 	archive := w.agent.cfg.Archive
-	if archive == nil || w.isTask() {
+	if w.isTask() {
 		return func() {}
 	}
 	// A rollout destroys all instances at once. The first ones fill the archive, and the others need no call of the driver.

@@ -24,7 +24,7 @@ import (
 
 // Certificates configures how a node gets the certificates of its routes.
 type Certificates struct {
-	// Get gives the value with this number of the certificate for a host: the chain and its private key, in PEM. nil: not supported.
+	// Get gives the value with this number of the certificate for a host: the chain and its private key, in PEM.
 	Get func(ctx context.Context, host string, number int) ([]byte, error)
 	Dir string // names the folder in memory that has the files; the directory itself is not created
 }
@@ -67,9 +67,6 @@ func (a *Agent) updateCertificateFile(ctx context.Context, host string) (path st
 	value, _ := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(host), desired.Value))
 	if desired.Value == 0 {
 		return "", explainNoCertificate(&desired, host)
-	}
-	if a.cfg.Certificates.Get == nil {
-		return "", sdk.Unsupported("this node keeps no certificates")
 	}
 	c := &a.certificates
 	c.mu.Lock()

@@ -108,7 +108,7 @@ func (a *Agent) calledAddresses() map[targetKey][]netip.AddrPort {
 	called := map[targetKey][]netip.AddrPort{}
 	for _, t := range a.cfg.Host.Targets() {
 		key := targetKey{t.Driver, t.Name}
-		if t.Kind != core.DriverCompute || t.NodeAddress == "" || t.NodeAddress == sdk.NoNodeAddress || a.cfg.Links == nil {
+		if t.Kind != core.DriverCompute || t.NodeAddress == "" || t.NodeAddress == sdk.NoNodeAddress {
 			continue
 		}
 		target := links.Target(t.NodeAddress)

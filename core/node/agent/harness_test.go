@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -72,10 +73,14 @@ func (n *node) start() {
 	if n.quiet {
 		level = hclog.Off
 	}
-	a := agent.New(agent.Config{
-		Node: "n1", Version: "1.0.0", Cluster: cluster, Generation: 1, State: n.state, Host: n.host, Certificates: n.certificates,
-		Archive: n.archive, Volumes: n.volumes, Logger: hclog.New(&hclog.LoggerOptions{Level: level, Output: n.t.Output()}),
-	})
+	config := newConfig("n1", n.state, n.host, hclog.New(&hclog.LoggerOptions{Level: level, Output: n.t.Output()}))
+	config.Volumes = n.volumes
+	config.Volumes.Unpacker = cmp.Or(n.volumes.Unpacker, agent.Unpacker(unpacking("")))
+	config.Archive = cmp.Or(n.archive, config.Archive)
+	if n.certificates.Dir != "" {
+		config.Certificates = n.certificates
+	}
+	a := agent.New(config)
 	var group sync.WaitGroup
 	group.Go(func() { _ = n.state.Run(ctx) })
 	group.Go(func() { _ = a.Run(ctx) })
@@ -368,3 +373,31 @@ func (d *traffic) calls() (applies, observes int) {
 	defer d.mu.Unlock()
 	return d.applies, d.observes
 }
+
+// newConfig configures the agent of the only node of a cluster. It has no secrets, certificates, links or scanner.
+func newConfig(name string, st *state.State, host agent.Host, log hclog.Logger) agent.Config {
+	noCertificate := func(context.Context, string, int) ([]byte, error) { return nil, errNotKept }
+	return agent.Config{
+		Node: name, Version: "1.0.0", Level: core.Level, Cluster: cluster, Generation: 1, State: st, Host: host,
+		Leases: alone{}, Links: alone{}, Archive: alone{}, Logger: log,
+		Certificates: agent.Certificates{Get: noCertificate},
+		Volumes:      agent.Volumes{Unpacker: unpacking("")},
+		Current:      func(context.Context) error { return nil },
+		Secrets:      func(context.Context, string) (map[string][]byte, error) { return nil, errNotKept },
+		Scans:        func() bool { return false },
+	}
+}
+
+var errNotKept = sdk.Unsupported("this node has no secrets, certificates or links")
+
+// alone has leases that never end, no links, and an archive that keeps nothing.
+type alone struct{}
+
+func (alone) Until(string, uint64) time.Time        { return time.Now().Add(time.Hour) }
+func (alone) Answered() <-chan struct{}             { return nil }
+func (alone) Listen(string, string) (string, error) { return "", errNotKept }
+func (alone) Move(string, string) error             { return errNotKept }
+func (alone) IsOpen(string, string) bool            { return false }
+func (alone) IsBusy(string) bool                    { return true }
+func (alone) Keep(core.EndedOutput) error           { return nil }
+func (alone) Prune() error                          { return nil }

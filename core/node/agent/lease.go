@@ -39,11 +39,8 @@ func (a *Agent) isShared(kind core.DriverKind, key targetKey) bool {
 func (a *Agent) leaseUntil(kind core.DriverKind, key targetKey) time.Time {
 	id := core.LeaseID(kind, key.driver, key.name)
 	lease, ok := state.Leases.Get(a.cfg.State.View(), id)
-	switch {
-	case !ok || lease.Node != a.cfg.Node:
+	if !ok || lease.Node != a.cfg.Node {
 		return time.Time{}
-	case a.cfg.Leases == nil:
-		return time.Now().Add(time.Hour) // the only node
 	}
 	return a.cfg.Leases.Until(id, lease.Epoch)
 }
@@ -77,10 +74,7 @@ func (a *Agent) runWhileLeased(ctx context.Context, kind core.DriverKind, key ta
 
 // awaitAnswer waits for the next answer of the leader, at most for d.
 func (a *Agent) awaitAnswer(ctx context.Context, d time.Duration) {
-	var answered <-chan struct{}
-	if a.cfg.Leases != nil {
-		answered = a.cfg.Leases.Answered()
-	}
+	answered := a.cfg.Leases.Answered()
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

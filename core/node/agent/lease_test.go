@@ -138,16 +138,15 @@ func newRegion(t *testing.T, scope core.Scope) *region {
 			m.host.targets[i].Scope = scope
 		}
 		st := state.New(m.cut)
-		a := agent.New(agent.Config{
-			Node: name, Version: "1.0.0", Cluster: cluster, Generation: 1, State: st, Host: m.host, Leases: m,
-			Current: func(ctx context.Context) error {
-				if err := m.cut.wait(ctx); err != nil {
-					return err
-				}
-				return st.Wait(ctx, r.store.Seq())
-			},
-			Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: t.Output()}),
-		})
+		config := newConfig(name, st, m.host, hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: t.Output()}))
+		config.Leases = m
+		config.Current = func(ctx context.Context) error {
+			if err := m.cut.wait(ctx); err != nil {
+				return err
+			}
+			return st.Wait(ctx, r.store.Seq())
+		}
+		a := agent.New(config)
 		group.Go(func() { _ = st.Run(ctx) })
 		group.Go(func() { _ = a.Run(ctx) })
 		r.nodes[name] = m

@@ -37,9 +37,6 @@ func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error
 	if len(revision.Spec.Calls) == 0 {
 		return nil
 	}
-	if w.agent.cfg.Links == nil {
-		return sdk.Unsupported("this node has no links to other services")
-	}
 	at, err := w.agent.nodeAddress(targetKey{inst.Driver, inst.Target})
 	if err != nil {
 		return err
@@ -149,7 +146,7 @@ func fillCommands(spec *sdk.InstanceSpec, address func(service string) string) e
 
 // listenHere gives a link the address at which it listens on this node.
 func (c *carrier) listenHere(route *core.Route) (*core.Route, error) {
-	if route.Spec.Link == nil || c.agent.cfg.Links == nil {
+	if route.Spec.Link == nil {
 		return route, nil
 	}
 	address, err := c.agent.cfg.Links.Listen(c.key.target.name, route.Name)
@@ -195,7 +192,7 @@ func (c *carrier) applyEmptyLink(link core.Route) error {
 
 // moveLink chooses another address for a link that has never listened here, because the present one may be taken.
 func (c *carrier) moveLink(route *core.Route) {
-	if route.Spec.Link == nil || c.agent.cfg.Links == nil || c.listens.Load() || c.agent.usesLink(route.Service) {
+	if route.Spec.Link == nil || c.listens.Load() || c.agent.usesLink(route.Service) {
 		return
 	}
 	if err := c.agent.cfg.Links.Move(c.key.target.name, route.Name); err != nil {

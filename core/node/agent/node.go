@@ -18,7 +18,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
 		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)), Started: a.started, Key: a.cfg.Key,
-		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans != nil && a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
+		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	a.addShutdown(&node)
 	if a.cfg.Relays != nil {

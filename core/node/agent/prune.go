@@ -46,10 +46,8 @@ func (a *Agent) runPrune(ctx context.Context) {
 func (a *Agent) prune(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	if a.cfg.Archive != nil {
-		if err := a.cfg.Archive.Prune(); err != nil {
-			a.log.Warn("cannot remove the old output of instances", "error", err)
-		}
+	if err := a.cfg.Archive.Prune(); err != nil {
+		a.log.Warn("cannot remove the old output of instances", "error", err)
 	}
 	if err := a.cfg.Current(ctx); err != nil {
 		a.log.Debug("artifacts are not pruned, because the view may be old", "error", err)

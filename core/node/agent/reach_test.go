@@ -71,10 +71,10 @@ func (r *relays) set(at map[string]string) {
 func (n *node) startWith(r *relays) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	n.state = state.New(n.store)
-	a := agent.New(agent.Config{
-		Node: "n1", Version: "1.0.0", Cluster: cluster, Generation: 1, State: n.state, Host: n.host, Relays: r,
-		Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: n.t.Output()}),
-	})
+	log := hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: n.t.Output()})
+	config := newConfig("n1", n.state, n.host, log)
+	config.Relays = r
+	a := agent.New(config)
 	var group sync.WaitGroup
 	group.Go(func() { _ = n.state.Run(ctx) })
 	group.Go(func() { _ = a.Run(ctx) })

@@ -37,9 +37,6 @@ func (w *worker) addSecrets(ctx context.Context, spec *sdk.InstanceSpec) error {
 }
 
 func (w *worker) secrets(ctx context.Context) (map[string][]byte, error) {
-	if w.agent.cfg.Secrets == nil {
-		return nil, core.Errorf(core.CodeUnsupported, "this node keeps no secrets")
-	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	values, err := w.agent.cfg.Secrets(ctx, w.id)

@@ -21,7 +21,7 @@ import (
 type Volumes struct {
 	Dir      string   // has a directory for each volume: SERVICE/NAME/NUMBER; empty: this node can have none
 	Allow    []string // directories of the node that services may use, and "engine:NAME" or "engine:*"
-	Unpacker Unpacker // may be nil
+	Unpacker Unpacker
 	// Reserved has sources that only the listed services may use. A name can end with *.
 	Reserved map[string][]string
 	DataDir  string // of instard, which services must not use; empty: only Dir

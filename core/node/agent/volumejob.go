@@ -74,10 +74,8 @@ func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep
 	switch r.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
-			if unpacker := a.cfg.Volumes.Unpacker; unpacker != nil {
-				if err := unpacker.AwaitVolumes(ctx, r.Service, r.Snapshot); err != nil {
-					return core.VolumeFailed, nil, err
-				}
+			if err := a.cfg.Volumes.Unpacker.AwaitVolumes(ctx, r.Service, r.Snapshot); err != nil {
+				return core.VolumeFailed, nil, err
 			}
 			if err := a.checkUnknownWriters(ctx, r.Service, r.Volumes...); err != nil {
 				return core.VolumeFailed, nil, err
@@ -208,7 +206,7 @@ func (a *Agent) deletePartialSnapshots() {
 	err := volumedir.Dir(a.cfg.Volumes.Dir).DeletePartial(func(service, job string) bool {
 		snapshot, _ := state.VolumeSnapshots.Get(view, core.VolumeSnapshotID(service, job))
 		restore, _ := state.VolumeRestores.Get(view, service)
-		isUnpacking := a.cfg.Volumes.Unpacker != nil && a.cfg.Volumes.Unpacker.IsUnpacking(service, job)
+		isUnpacking := a.cfg.Volumes.Unpacker.IsUnpacking(service, job)
 		return isUnpacking || snapshot.State == core.VolumeSaving || restore.Name == job && restore.State == core.VolumeRestoring
 	})
 	if err != nil {

@@ -43,10 +43,8 @@ func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec
 
 // checkHere checks a declaration with the configuration and the driver of this node.
 func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec) error {
-	if x.CheckVolumes != nil {
-		if err := x.CheckVolumes(service, spec.Volumes); err != nil {
-			return err
-		}
+	if err := x.CheckVolumes(service, spec.Volumes); err != nil {
+		return err
 	}
 	driver, err := x.Host.Compute(spec.Compute.Driver, spec.Compute.Target)
 	checker, ok := driver.(sdk.WorkloadChecker)

@@ -32,7 +32,7 @@ type Config struct {
 	Mesh    *mesh.Mesh // nil: no other nodes
 	Logger  hclog.Logger
 
-	// CheckVolumes refuses sources of volumes that this node does not allow for a service; nil: it allows all.
+	// CheckVolumes refuses sources of volumes that this node does not allow for a service.
 	CheckVolumes func(service string, volumes []core.VolumeSpec) error
 }
 

@@ -44,7 +44,10 @@ func TestAccess(t *testing.T) {
 	var refusal error
 	restart := func() {
 		var err error
-		l, err = New(Config{Node: "n1", File: file, State: st, Open: func(context.Context, string) error { return refusal }})
+		l, err = New(Config{
+			Node: "n1", File: file, State: st, IsOnDemand: neverOnDemand,
+			Open: func(context.Context, string) error { return refusal },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

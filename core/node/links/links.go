@@ -46,7 +46,7 @@ type Config struct {
 	File    string // where the listeners are saved
 	State   *state.State
 	Targets func() []core.Target // of this node
-	// IsOnDemand reports whether this machine has an address only while instances run. It may be nil.
+	// IsOnDemand reports whether this machine has an address only while instances run.
 	IsOnDemand func(nodeAddress string) bool
 	// Open opens a target of core.LinkDriver with its Access. It is called again when that changes.
 	Open   func(ctx context.Context, target string) error
@@ -206,7 +206,7 @@ func (l *Links) openTarget(ctx context.Context, nodeAddress string, targets []co
 
 // admitTarget adds the target for an address, unless the address is not one of this machine.
 func (l *Links) admitTarget(name, host string) error {
-	onDemand := l.cfg.IsOnDemand != nil && l.cfg.IsOnDemand(host)
+	onDemand := l.cfg.IsOnDemand(host)
 	if !onDemand {
 		if err := checkLocal(host); err != nil {
 			return err

@@ -17,7 +17,7 @@ func TestListen(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "links.json")
 	open := func() *Links {
 		t.Helper()
-		l, err := New(Config{Node: "n1", File: file, State: st})
+		l, err := New(Config{Node: "n1", File: file, State: st, IsOnDemand: neverOnDemand})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,3 +70,5 @@ func TestTarget(t *testing.T) {
 		}
 	}
 }
+
+func neverOnDemand(string) bool { return false }

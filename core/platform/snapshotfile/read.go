@@ -81,11 +81,11 @@ func (s *Reader) authenticate(text []byte, signature, head string, trust audit.T
 	if body, _, _ := strings.Cut(signature, "\n\n"); strings.TrimSuffix(body, "\n")+"\n" != signedText(text) {
 		return core.Errorf(core.CodeCorrupt, "the snapshot's manifest is not the one that was signed")
 	}
-	checkpoint, err := audit.OpenCheckpoint(head, trust)
+	signed, err := audit.OpenCheckpoint(head, trust)
 	if err != nil {
 		return err
 	}
-	if checkpoint.Head != s.Manifest.Head {
+	if signed.Head != s.Manifest.Head {
 		return core.Errorf(core.CodeCorrupt, "the snapshot's tree head is not that of its manifest")
 	}
 	if len(trust.Keys) == 0 {

@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/mod/sumdb/note"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
@@ -75,7 +77,9 @@ func New(t testing.TB, program ...string) *Fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealer, err := secrets.New(secrets.Config{Node: "n1", DataDir: t.TempDir(), State: st})
+	sealer, err := secrets.New(secrets.Config{
+		Node: "n1", DataDir: t.TempDir(), State: st, Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
