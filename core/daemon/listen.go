@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/mod/sumdb/note"
 
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/node/output"
@@ -89,8 +90,13 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 	}
 	explainer := scaling.New(*d.scaling())
 	own := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
+	routes := features.Routes(features.API{
+		State:        d.state,
+		Environments: d.operations,
+	})
 	return server.Config{
-		State: d.state, Store: d.store, Operations: d.operations, Snapshots: d.snapshots, Logs: own, Ended: own, Terminals: own,
+		Routes: routes,
+		State:  d.state, Store: d.store, Operations: d.operations, Snapshots: d.snapshots, Logs: own, Ended: own, Terminals: own,
 		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,

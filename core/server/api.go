@@ -35,6 +35,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/ratelimit"
 	"github.com/instarhq/instar/core/scale"
+	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
@@ -77,7 +78,6 @@ type Operations interface {
 	Rebalancer
 	Volumes
 	HostCertificates
-	Environments
 	Overrides
 	Policies
 	Triage
@@ -102,6 +102,7 @@ type EndedSource interface {
 
 // Config configures an API. State, Store and Operations are required.
 type Config struct {
+	Routes     []route.Route
 	Drained    func(*state.View, string) (core.DrainView, error) // the progress of a node's drain; nil: nodes cannot be drained
 	State      *state.State
 	Store      Store
@@ -158,6 +159,7 @@ type Config struct {
 type server struct {
 	Config
 	log      hclog.Logger
+	table    *route.Table
 	refusals *ratelimit.Limiter
 	creating sync.Mutex // held while a token is created
 	movable  movable
@@ -192,8 +194,8 @@ func ignoreConsistent(next http.Handler) http.Handler {
 }
 
 // OpenAPI returns the generated document as JSON, without a running daemon.
-func OpenAPI() ([]byte, error) {
-	_, _, api := build(Config{Version: Version})
+func OpenAPI(routes []route.Route) ([]byte, error) {
+	_, _, api := build(Config{Version: Version, Routes: routes})
 	return api.OpenAPI().MarshalJSON()
 }
 
@@ -211,6 +213,14 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	mux.HandleFunc("/", s.unknownPath)
 	api := humago.New(mux, c)
 	api.UseMiddleware(s.enforceScope) // first: it applies only to later operations, and needs the context of the adapter
+	table, err := route.NewTable(config.Routes)
+	if err != nil {
+		panic(err)
+	}
+	s.table = table
+	for i := range config.Routes {
+		config.Routes[i].Register(api, s.problem)
+	}
 	configureEventStreams(api)
 	s.registerApply(api)
 	s.registerServices(api)
@@ -223,7 +233,6 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerRebalance(api)
 	s.registerVolumes(api)
 	s.registerHostCertificates(api)
-	s.registerEnvironments(api)
 	s.registerVolumeSnapshots(api)
 	s.registerScaling(api)
 	s.registerPatching(api)

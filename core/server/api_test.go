@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/server/servertest"
 	"github.com/instarhq/instar/core/state"
@@ -434,7 +435,7 @@ var update = flag.Bool("update", false, "write docs/openapi.json")
 
 // The committed docs/openapi.json matches the handlers. Run the test with -update to write it.
 func TestOpenAPIDocument(t *testing.T) {
-	compact, err := server.OpenAPI()
+	compact, err := server.OpenAPI(features.Routes(features.API{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity/sso"
 	"github.com/instarhq/instar/core/platform/identity/token"
 	"github.com/instarhq/instar/core/platform/ratelimit"
+	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -59,6 +60,7 @@ func (s *server) access(mux *http.ServeMux, next http.Handler, operations map[st
 			info.source = caller.Principal // a unix socket has no address, and a member's address is not the caller's
 		}
 		ctx := context.WithValue(identity.WithCaller(r.Context(), caller), requestKey{}, info)
+		ctx = route.WithRequest(ctx, &route.Request{Operation: route.Operation{ID: operation}, Table: s.table, State: s.State, History: s.Store, Logger: s.log})
 		if rule := rules[operation]; err == nil || !rule.public {
 			if err == nil {
 				err = checkRole(caller, operation, rule)

@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/server"
 )
 
 // operations are the ids of all operations of the OpenAPI document.
 func operations(t *testing.T) map[string]string {
 	t.Helper()
-	data, err := server.OpenAPI()
+	data, err := server.OpenAPI(features.Routes(features.API{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,8 @@ const (
 // It is an interface to save compile time: Go compiles all methods of a generic struct again, for each kind, in every
 // package that uses the kind.
 type Table[T any] interface {
+	// Kind returns the kind of the objects.
+	Kind() core.Kind
 	// Get returns the object with the given id.
 	Get(r Reader, id string) (T, bool)
 	// Find is Get with a CodeNotFound error for an object that does not exist.
@@ -67,6 +69,8 @@ type entry struct {
 }
 
 type keys struct{ service, node, parent string }
+
+func (t *typedTable[T]) Kind() core.Kind { return t.kind }
 
 func (t *typedTable[T]) Get(r Reader, id string) (T, bool) {
 	var value T

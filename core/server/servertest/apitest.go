@@ -23,6 +23,7 @@ import (
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/coretest"
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/identity"
@@ -42,6 +43,7 @@ type Fixture struct {
 	URL   string
 	Trust audit.Trust // in the key that signs for the server
 
+	api      features.API
 	lost     atomic.Pointer[time.Time] // since when there has been no leader
 	measured atomic.Pointer[measure.Load]
 }
@@ -84,9 +86,11 @@ func New(t testing.TB, program ...string) *Fixture {
 		t.Fatal(err)
 	}
 	ops := deploy.New(deploy.Config{State: st, History: store, Secrets: sealer})
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, HostCertificates: ops, Environments: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, HostCertificates: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
+	f.api = features.API{State: st, Environments: ops}
 	handler := server.New(server.Config{
-		State: st, Store: store, Operations: f.Ops, Logs: logSource{}, Signers: []note.Signer{signer}, Keys: []string{public},
+		Routes: features.Routes(f.api),
+		State:  st, Store: store, Operations: f.Ops, Logs: logSource{}, Signers: []note.Signer{signer}, Keys: []string{public},
 		Leader: f.leader, Heard: f.heard, Explain: f.explain, Simulate: f.simulate, Load: f.load, Node: "n1", Version: Version, Origin: origin,
 		Query: queryMetrics, Inventory: newInventory(t, st, program),
 	})
@@ -151,7 +155,6 @@ type Operations struct {
 	server.Volumes
 	server.HostCertificates
 	server.Sources
-	server.Environments
 
 	mu      sync.Mutex
 	calls   []string

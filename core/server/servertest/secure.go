@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/core/server"
@@ -42,7 +43,8 @@ func (f *Fixture) Secure(t testing.TB) Secured {
 		state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: 1, CA: []string{authority.PEM()}})
 	})
 	handler := server.New(server.Config{
-		State: f.State, Store: f.Store, Operations: f.Ops, Logs: logSource{}, Leader: func() string { return "n1" },
+		Routes: features.Routes(f.api),
+		State:  f.State, Store: f.Store, Operations: f.Ops, Logs: logSource{}, Leader: func() string { return "n1" },
 		Node: "n1", Version: Version, Origin: origin, VerifyClient: k.VerifyClient,
 		SignClient: func(_ context.Context, csr []byte, token string, lifetime time.Duration) (string, time.Time, error) {
 			issued, err := authority.SignClient(csr, token, time.Now(), lifetime)

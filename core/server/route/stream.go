@@ -1,0 +1,76 @@
+package route
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+)
+
+// Download returns a response with the file that write writes.
+func Download(contentType string, write func(context.Context, io.Writer) error) *huma.StreamResponse {
+	return &huma.StreamResponse{Body: func(response huma.Context) {
+		response.SetHeader("Content-Type", contentType)
+		response.SetStatus(http.StatusOK)
+		ctx := response.Context()
+		err := write(ctx, response.BodyWriter())
+		if err != nil {
+			// The status has already been sent. A broken connection tells the client that the file is incomplete.
+			request := RequestOf(ctx)
+			request.Logger.Error("a download failed", "operation", request.Operation.ID, "error", err)
+			panic(http.ErrAbortHandler)
+		}
+	}}
+}
+
+// documentNumericIDs says that the id of an event is a sequence number. Package sse also allows strings.
+func documentNumericIDs(operation *huma.Operation) {
+	stream := operation.Responses["200"].Content["text/event-stream"]
+	events, _ := stream.Schema.Items.Extensions["oneOf"].([]*huma.Schema)
+	for _, event := range events {
+		id := event.Properties["id"]
+		id.Type, id.OneOf = huma.TypeInteger, nil
+	}
+}
+
+// delayHeaders is the middleware of operations that send events.
+func delayHeaders(ctx huma.Context, next func(huma.Context)) { next(streamContext{ctx}) }
+
+// humaContext is a name under which huma.Context can be embedded, although it has a method Context.
+type humaContext = huma.Context
+
+// streamContext sends the headers of a response with the first event. So a client that has the headers misses no later
+// change. Package sse would send them before the handler has chosen its position in the log.
+type streamContext struct{ humaContext }
+
+// BodyWriter implements huma.Context.
+func (c streamContext) BodyWriter() io.Writer {
+	body := c.humaContext.BodyWriter()
+	if response, ok := body.(http.ResponseWriter); ok {
+		return &streamWriter{ResponseWriter: response}
+	}
+	return body
+}
+
+// streamWriter flushes only after the first write.
+type streamWriter struct {
+	http.ResponseWriter
+	hasWritten bool
+}
+
+// Write implements io.Writer.
+func (w *streamWriter) Write(p []byte) (int, error) {
+	w.hasWritten = true
+	return w.ResponseWriter.Write(p)
+}
+
+// Flush implements http.Flusher.
+func (w *streamWriter) Flush() {
+	if w.hasWritten {
+		_ = http.NewResponseController(w.ResponseWriter).Flush() // the next write reports a broken connection
+	}
+}
+
+// Unwrap lets package sse set write deadlines.
+func (w *streamWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
