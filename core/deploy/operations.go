@@ -15,7 +15,6 @@ import (
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // Resolver pins artifacts: it gets the digest from the service's compute driver.
@@ -104,7 +103,7 @@ func (o *Operations) verb(ctx context.Context, meta core.Meta, service string, d
 
 // checkNoRecovery refuses changes while a restore waits for its approval.
 func checkNoRecovery(r state.Reader) error {
-	if !recovery.IsObserving(r) {
+	if !state.IsFrozen(r) {
 		return nil
 	}
 	return core.Errorf(core.CodeConflict, "the cluster was restored from a snapshot; changes are refused until the recovery is approved").

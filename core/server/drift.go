@@ -11,7 +11,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 func (s *server) registerDrift(api huma.API) {
@@ -111,7 +110,7 @@ func (s *server) afterDrift(v *state.View, d *core.DriftView) string {
 		}
 		return "are repaired"
 	}
-	if recovery.IsObserving(v) {
+	if state.IsFrozen(v) {
 		return "wait for the approval of the recovery"
 	}
 	if !s.asOf().IsZero() {

@@ -10,7 +10,6 @@ import (
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
 )
 
@@ -27,7 +26,7 @@ func (s *server) blockedBy(v *state.View) string {
 	switch {
 	case !s.asOf().IsZero():
 		return "a leader: changes and replacements need one (instar cluster status)"
-	case recovery.IsObserving(v):
+	case state.IsFrozen(v):
 		return "the approval of the recovery: nothing changes before (instar recovery show)"
 	}
 	return ""
@@ -63,7 +62,7 @@ func (s *server) risks(v *state.View) []core.Risk {
 		out = append(out, risk(core.SeverityCritical, "instar cluster status names the missing voters, and what to do",
 			"no leader since %s: no changes and no replacements, and this status is from then", since.Format("2006-01-02 15:04:05 MST")))
 	}
-	if recovery.IsObserving(v) {
+	if state.IsFrozen(v) {
 		out = append(out, risk(core.SeverityCritical, "instar recovery show lists what was found; then: instar recovery approve",
 			"the cluster was restored: no changes and no replacements until the recovery is approved"))
 	}

@@ -32,8 +32,7 @@ type Standing struct {
 // StandingsOf returns the standings of all instances in a view.
 func StandingsOf(r Reader) *Standings {
 	s := &Standings{reader: r, nodeStandings: derivedStandings.Of(r)}
-	recovery, exists := Recoveries.Get(r, core.RecoveryObject)
-	s.restored = exists && recovery.Approved.IsZero()
+	s.restored = IsFrozen(r)
 	s.reachability = &reachability{reader: r, offline: s.offline, partial: s.partial, found: map[string][]core.Node{}}
 	return s
 }

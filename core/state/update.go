@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// maxAttempts limits how often Update repeats its function after conflicts. Each object has one writer, so more than a
-// few conflicts mean a bug.
+// maxAttempts limits how often Update repeats its function after conflicts. Many kinds have several writers (DESIGN.md
+// lists them), but they rarely write one object at the same moment, so more than a few conflicts mean a bug.
 const maxAttempts = 16
 
 // opOverhead is an upper estimate of the bytes that an operation needs in a record besides its value, kind and id.
@@ -54,7 +54,8 @@ func (tx *Tx) Describe(verb core.Verb, reason string) {
 // Update runs fn on a snapshot, and commits its writes as one transaction. The sequence numbers of the written objects
 // are preconditions. If one of them has changed, fn runs again on a newer snapshot, so it must have no side effects.
 // When Update returns, View has the transaction. If fn writes nothing, nothing is proposed and the receipt is zero. The
-// same holds if a loop writes only what is stored already. An error of fn is returned unchanged.
+// same holds if a loop writes only what is stored already. An error of fn is returned unchanged. A Writer in ctx
+// may refuse the transaction.
 //
 // With a request id in meta, the transaction is committed only once. If the request is repeated, the result is the
 // first receipt, with Replayed set, even if fn now returns an error or writes nothing. If the store cannot say whether
@@ -63,7 +64,7 @@ func (s *State) Update(ctx context.Context, meta core.Meta, fn func(*Tx) error) 
 	current := false // the snapshot has everything that the store had after fn returned without a write
 	for attempt := 1; ; attempt++ {
 		tx := s.begin(meta)
-		ops, err := tx.run(fn)
+		ops, err := tx.runAs(ctx, fn)
 		if err != nil || len(ops) == 0 {
 			first, failure := s.answered(ctx, meta)
 			newest := s.source.Seq()
@@ -108,7 +109,7 @@ func (tx *Tx) run(fn func(*Tx) error) ([]core.Op, error) {
 	return tx.finish()
 }
 
-// xanswered returns the receipt of a request id that was committed before. An error that is not retryable means that it
+// answered returns the receipt of a request id that was committed before. An error that is not retryable means that it
 // was not. It proposes a transaction whose precondition always fails: the store checks request ids before
 // preconditions.
 func (s *State) answered(ctx context.Context, meta core.Meta) (core.Receipt, error) {

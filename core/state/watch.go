@@ -41,6 +41,9 @@ const maxReused = 64
 // Watch starts to collect changes of the given kinds, or of all. A change is in the next View, or collected, or both. Call
 // Stop at the end.
 func (s *State) Watch(kinds ...core.Kind) *Watch {
+	if len(kinds) == len(registered) && slices.Equal(kinds, Kinds()) {
+		kinds = nil // the same, without a search for each change
+	}
 	w := &Watch{signal: make(chan struct{}, 1), kinds: kinds, dirty: map[dirtyKey]uint64{}}
 	w.stop = func() {
 		s.mu.Lock()

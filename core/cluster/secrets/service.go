@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 const (
@@ -244,7 +243,7 @@ func isOurs(c state.Change) bool {
 // sync does one round of Run. complete reports that nothing remains to do until the state changes.
 func (k *Service) sync(ctx context.Context) (complete bool, err error) {
 	view := k.cfg.State.View()
-	if !k.keeps() || recovery.IsObserving(view) {
+	if !k.keeps() || state.IsFrozen(view) {
 		return true, nil // the restore may be undone
 	}
 	if err := k.destroy(view); err != nil {

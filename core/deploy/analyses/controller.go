@@ -14,7 +14,6 @@ import (
 	"github.com/instarhq/instar/core/decide/analysis"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 const (
@@ -97,7 +96,7 @@ func (c *Controller) Tick(ctx context.Context, at time.Time) {
 		before = at.Add(-measure.Step)
 	}
 	view := c.State.View()
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return
 	}
 	due := make(chan *subject)

@@ -12,7 +12,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -103,7 +102,7 @@ func (c *Controller) concerns(changes []state.Change) bool {
 // next one ends.
 func (c *Controller) round(ctx context.Context) (next time.Duration, err error) {
 	c.undoing, c.joined = map[string]bool{}, map[string]bool{}
-	if recovery.IsObserving(c.State.View()) {
+	if state.IsFrozen(c.State.View()) {
 		return checkEvery, nil
 	}
 	for id, services := range planning.EnvironmentRollouts(c.State.View()) {

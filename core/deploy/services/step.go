@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // principal is the controller's name in the log.
@@ -50,7 +49,7 @@ func (c *Controller) step(ctx context.Context, name string, cause uint64) (s ste
 		begin := time.Now()
 		defer func() { s.planning += time.Since(begin) }()
 		p.begin()
-		if recovery.IsObserving(tx) {
+		if state.IsFrozen(tx) {
 			exists = true
 			return nil
 		}

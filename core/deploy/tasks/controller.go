@@ -15,7 +15,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -144,7 +143,7 @@ func (c *Controller) changedServices(changes []state.Change) map[string]bool {
 
 // round updates the tasks of services, each service in its own transaction.
 func (c *Controller) round(ctx context.Context, services map[string]bool) error {
-	if recovery.IsObserving(c.State.View()) {
+	if state.IsFrozen(c.State.View()) {
 		return nil
 	}
 	for name := range services {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -144,7 +143,7 @@ func (c *Controller) needsReconcile(view *state.View, changes []state.Change) bo
 // reconcile updates the challenge routes, starts the orders that are due, and returns the time until the next call.
 func (c *Controller) reconcile(ctx context.Context, orders *sync.WaitGroup) (time.Duration, error) {
 	view := c.State.View()
-	if recovery.IsObserving(view) || !state.HasLevel(view, core.LevelDelivery) {
+	if state.IsFrozen(view) || !state.HasLevel(view, core.LevelDelivery) {
 		return resyncInterval, nil
 	}
 	managed := state.ManagedRoutes(view)

@@ -15,7 +15,6 @@ import (
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 const (
@@ -85,7 +84,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			seen, seq := s.seen[name], state.Schedules.Seq(view, name)
 			s.seen[name] = seq
 			isCorrected := schedule.Failing != nil && seen != 0 && seq > seen // an operator has set it again
-			if (isCorrected || s.due(name, &schedule)) && !recovery.IsObserving(view) {
+			if (isCorrected || s.due(name, &schedule)) && !state.IsFrozen(view) {
 				s.run(ctx, name, schedule)
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/instarhq/instar/core/platform/git/forge"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // Verbs are the operations that the loop uses.
@@ -89,7 +88,7 @@ func (c *Controller) match(ctx context.Context, workers *sync.WaitGroup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	view := c.State.View()
-	active := ctx.Err() == nil && !recovery.IsObserving(view)
+	active := ctx.Err() == nil && !state.IsFrozen(view)
 	for name, f := range c.followers {
 		if !active || state.Sources.Seq(view, name) != f.seq {
 			f.stop()

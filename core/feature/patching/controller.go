@@ -16,7 +16,6 @@ import (
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -109,7 +108,7 @@ func (c *Controller) round(ctx context.Context) (next time.Time) {
 	running := c.jobs.names() // before the view, which then has the writes of all other jobs
 	view, now := c.State.View(), c.Now()
 	next = now.Add(checkEvery)
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return next
 	}
 	for id, p := range state.Patches.All(view) {

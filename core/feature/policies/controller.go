@@ -16,7 +16,6 @@ import (
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -133,7 +132,7 @@ func (s *scope) add(changes []state.Change) {
 // round evaluates the policies for services, and updates their violations.
 func (c *Controller) round(ctx context.Context, due scope) error {
 	view := c.State.View()
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return nil
 	}
 	if err := errors.Join(c.end(ctx, view), c.endTriage(ctx, view)); err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 const (
@@ -115,7 +114,7 @@ func (c *Controller) Look(ctx context.Context, at time.Time) { c.decideAll(ctx, 
 
 func (c *Controller) decideAll(ctx context.Context, at time.Time, between bool) {
 	view := c.State.View()
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return
 	}
 	c.follow(view)

@@ -6,7 +6,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // maxWakeTries is how often a decision is repeated after a conflict. After that the next tick decides.
@@ -38,7 +37,7 @@ func (c *Controller) wake(ctx context.Context, name string) {
 		view := c.State.View()
 		scaling, scales := state.Scalings.Get(view, name)
 		svc, exists := state.Services.Get(view, name)
-		if !scales || !exists || svc.Deleting || !scaling.Spec.CanBeEmpty() || !state.RequestsWait(view, name) || !isEmpty(view, &svc) || recovery.IsObserving(view) {
+		if !scales || !exists || svc.Deleting || !scaling.Spec.CanBeEmpty() || !state.RequestsWait(view, name) || !isEmpty(view, &svc) || state.IsFrozen(view) {
 			return
 		}
 		in, start := input(view, &scaling, &svc, c.Now())

@@ -13,7 +13,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -111,7 +110,7 @@ func (c *Controller) affectedServices(changes []state.Change) map[string]bool {
 
 // round advances the snapshots and restores of services, each service in its own transaction.
 func (c *Controller) round(ctx context.Context, services map[string]bool) error {
-	if recovery.IsObserving(c.State.View()) {
+	if state.IsFrozen(c.State.View()) {
 		return nil
 	}
 	for name := range services {

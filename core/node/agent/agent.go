@@ -12,7 +12,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 )
@@ -185,7 +184,7 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-watch.Changed():
-			if recovery.IsObserving(a.cfg.State.View()) {
+			if state.IsFrozen(a.cfg.State.View()) {
 				return ErrRestored
 			}
 			a.syncChanges(ctx, watch.Take())
@@ -203,7 +202,7 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 			a.publishNode(a.cfg.Host.Targets())
 			a.verifyRoutesOf(a.cfg.Relays.TakeMoved())
 		case <-resync.C:
-			if recovery.IsObserving(a.cfg.State.View()) {
+			if state.IsFrozen(a.cfg.State.View()) {
 				return ErrRestored
 			}
 			a.publishNode(a.cfg.Host.Targets())

@@ -12,7 +12,6 @@ import (
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -175,7 +174,7 @@ func (c *carrier) step() time.Duration {
 	if !ok || route.DataPlaneID() != c.planeID {
 		return 0 // ctx will end soon
 	}
-	if recovery.IsObserving(view) || isOlderThanRestore(view, route.Generation) {
+	if state.IsFrozen(view) || isOlderThanRestore(view, route.Generation) {
 		return c.openRestoredLink(view, &route) // traffic does not change until the leader has written the route again
 	}
 	err := c.holdNew(&route)

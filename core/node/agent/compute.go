@@ -11,7 +11,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -184,7 +183,7 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 // never touched. Those of another generation are left to the recovery after a restore.
 func (c *computeTarget) orphans(view *state.View, listed []sdk.Instance) []sdk.Instance {
 	cfg := &c.agent.cfg
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return nil
 	}
 	return slices.DeleteFunc(listed, func(inst sdk.Instance) bool {

@@ -10,7 +10,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -193,7 +192,7 @@ func (w *worker) reportCreated(ctx context.Context, made sdk.Instance, version s
 func (w *worker) spec(ctx context.Context) (sdk.InstanceSpec, error) {
 	inst := w.instance()
 	view := w.agent.cfg.State.View()
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return sdk.InstanceSpec{}, sdk.Unavailable(0, "the cluster has been restored, and its recovery waits for approval")
 	}
 	revision, err := state.Revisions.Find(view, core.RevisionID(inst.Service, inst.Revision))

@@ -9,7 +9,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -165,7 +164,7 @@ func (c *carrier) openRestoredLink(view *state.View, route *core.Route) time.Dur
 	if route.Spec.Link == nil || route.Removed || c.listens.Load() {
 		return 0
 	}
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return approvalPoll
 	}
 	seen, err := c.observe()

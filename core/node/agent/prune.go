@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 const (
@@ -53,7 +52,7 @@ func (a *Agent) prune(ctx context.Context) {
 		a.log.Debug("artifacts are not pruned, because the view may be old", "error", err)
 		return
 	}
-	if recovery.IsObserving(a.cfg.State.View()) {
+	if state.IsFrozen(a.cfg.State.View()) {
 		return
 	}
 	keep := neededArtifacts(a.cfg.State.View())

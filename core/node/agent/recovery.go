@@ -25,7 +25,7 @@ func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 	defer ticker.Stop()
 	for again := true; ; {
 		view := a.cfg.State.View()
-		if !recovery.IsObserving(view) {
+		if !state.IsFrozen(view) {
 			return nil
 		}
 		if again {
@@ -138,7 +138,7 @@ func (a *Agent) reportFindings(view *state.View, at recovery.Target, findings []
 		a.reporter.Report(report.Observation{
 			Kind: core.KindFinding, ID: id, Size: len(jsonOf(f)),
 			Write: func(tx *state.Tx) {
-				if recovery.IsObserving(tx) {
+				if state.IsFrozen(tx) {
 					state.Findings.Put(tx, id, f)
 				}
 			},
@@ -155,7 +155,7 @@ func (a *Agent) reportFindings(view *state.View, at recovery.Target, findings []
 // and no route can send to them, or if they must end before their service can start.
 func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 	view := a.cfg.State.View()
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return
 	}
 	r := recovery.Current(view)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 )
@@ -188,7 +187,7 @@ func (a *Agent) removeStraysOnce(ctx context.Context, key targetKey) error {
 		return err
 	}
 	view := a.cfg.State.View()
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return nil
 	}
 	known := dataPlaneIDs(view)

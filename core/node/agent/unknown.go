@@ -15,7 +15,7 @@ import (
 func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.Instance) {
 	a := c.agent
 	view := a.cfg.State.View()
-	if c.shared || recovery.IsObserving(view) {
+	if c.shared || state.IsFrozen(view) {
 		return
 	}
 	for _, inst := range listed {
@@ -31,7 +31,7 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 			Class: core.ClassUnknown, Detail: "it was found after the approval of the recovery", Found: time.Now().UTC(),
 		}
 		a.reporter.Report(report.Observation{Kind: core.KindFinding, ID: id, Size: len(jsonOf(f)), Write: func(tx *state.Tx) {
-			if old, _ := state.Findings.Get(tx, id); old.Class != core.ClassUnknown && !recovery.IsObserving(tx) {
+			if old, _ := state.Findings.Get(tx, id); old.Class != core.ClassUnknown && !state.IsFrozen(tx) {
 				state.Findings.Put(tx, id, f)
 			}
 		}})

@@ -8,7 +8,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -30,7 +29,7 @@ type volumeStep func(ctx context.Context) (done core.VolumeState, copies []core.
 // syncVolumeJobs starts the requested steps of snapshots and restores of this node's volumes.
 func (a *Agent) syncVolumeJobs(ctx context.Context) {
 	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
-	if dir == "" || recovery.IsObserving(view) {
+	if dir == "" || state.IsFrozen(view) {
 		return
 	}
 	for _, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {

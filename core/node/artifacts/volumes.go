@@ -17,7 +17,6 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -130,7 +129,7 @@ func (x *Exchange) exportVolumes(ctx context.Context, key artifactKey, w io.Writ
 func (x *Exchange) unpackVolumes(ctx context.Context, key artifactKey) error {
 	view := x.State.View()
 	s, there := volumeSnapshot(view, key)
-	if !there && recovery.IsObserving(view) {
+	if !there && state.IsFrozen(view) {
 		return nil // this node may not have the state yet
 	}
 	if there {

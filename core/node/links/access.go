@@ -6,7 +6,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
@@ -55,7 +54,7 @@ func (l *Links) updateAccess(target string, targets []core.Target) error {
 			at.Users = append(at.Users, user)
 		}
 	}
-	if len(at.Users) == 0 || at.Called == nil && len(at.Ports) > 0 && recovery.IsObserving(view) {
+	if len(at.Users) == 0 || at.Called == nil && len(at.Ports) > 0 && state.IsFrozen(view) {
 		return nil // the links are from a version that has not saved their callers
 	}
 	at.Called = l.calledLinks(view, at, targets)
@@ -72,7 +71,7 @@ func (l *Links) updateAccess(target string, targets []core.Target) error {
 // calledLinks returns the links that instances may call at an address, sorted and not nil.
 func (l *Links) calledLinks(view *state.View, at *listeners, targets []core.Target) []string {
 	called := []string{}
-	if recovery.IsObserving(view) { // the restored state may lack instances that run
+	if state.IsFrozen(view) { // the restored state may lack instances that run
 		called = append(called, at.Called...)
 	}
 	// An instance of a shared target keeps the address of this node when another node gets the lease.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 )
@@ -209,7 +208,7 @@ func (r *Relay) sync(ctx context.Context) error {
 		}
 	}
 	r.planTime = 0
-	if r.stale && !recovery.IsObserving(view) { // traffic stays as it is until the recovery knows what runs
+	if r.stale && !state.IsFrozen(view) { // traffic stays as it is until the recovery knows what runs
 		began := time.Now()
 		p := r.buildPlan(view, r.applied)
 		r.planTime = time.Since(began)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 const (
@@ -99,7 +98,7 @@ func (r *run) awaitLeader(ctx context.Context, limit time.Duration, done func(*s
 	await(ctx, func() bool {
 		view := r.cfg.State.View()
 		happened = done(view)
-		return happened || time.Since(r.cfg.Heard()) > leaderLimit || recovery.IsObserving(view)
+		return happened || time.Since(r.cfg.Heard()) > leaderLimit || state.IsFrozen(view)
 	})
 	return happened
 }

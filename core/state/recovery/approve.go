@@ -18,7 +18,7 @@ const batchBytes = core.MaxTxnBytes / 2
 // request id of meta is used for the last transaction, which approves. While unknown instances run, DestroyUnknown is also
 // accepted after the approval.
 func Approve(ctx context.Context, s *state.State, meta core.Meta, opts core.ApproveRequest, now func() time.Time) (core.Receipt, error) {
-	if view := s.View(); opts.DestroyUnknown && !IsObserving(view) && len(Unknown(view)) > 0 {
+	if view := s.View(); opts.DestroyUnknown && !state.IsFrozen(view) && len(Unknown(view)) > 0 {
 		return destroyUnknownLater(ctx, s, meta)
 	}
 	prepare := meta

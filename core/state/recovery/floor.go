@@ -26,12 +26,6 @@ func Floor(r state.Reader) uint64 {
 	return (generation - 1) << floorShift
 }
 
-// IsObserving reports whether a recovery waits for its approval. Until then, nothing may be changed.
-func IsObserving(r state.Reader) bool {
-	recovery, ok := state.Recoveries.Get(r, core.RecoveryObject)
-	return ok && recovery.Approved.IsZero()
-}
-
 // Current returns the current recovery; the zero Recovery if there is none.
 func Current(r state.Reader) core.Recovery {
 	recovery, _ := state.Recoveries.Get(r, core.RecoveryObject)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -114,7 +113,7 @@ func concerns(changes []state.Change) bool {
 // round checks the machine once, and returns the pause until the next round.
 func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
 	view := r.State.View()
-	if recovery.IsObserving(view) || !state.HasLevel(view, core.LevelDelivery) {
+	if state.IsFrozen(view) || !state.HasLevel(view, core.LevelDelivery) {
 		return checkEvery, nil
 	}
 	run, runs, err := r.advanceCommand(ctx, view)

@@ -12,7 +12,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -119,7 +118,7 @@ func concerns(changes []state.Change) bool {
 
 // canCompare reports whether all members can read the results, and no restore waits for approval.
 func canCompare(r state.Reader) bool {
-	return state.CheckLevel(r, "", core.LevelApplications) == nil && !recovery.IsObserving(r)
+	return state.CheckLevel(r, "", core.LevelApplications) == nil && !state.IsFrozen(r)
 }
 
 // round compares all bills that were not compared with the newest advisories yet.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -52,7 +51,7 @@ func (c *Controller) refresh(ctx context.Context) error {
 func (c *Controller) nextSource(failed map[string]*attempt) (name string, wait time.Duration) {
 	view, now := c.State.View(), c.Now()
 	wait = every
-	if recovery.IsObserving(view) {
+	if state.IsFrozen(view) {
 		return "", wait
 	}
 	for id, source := range state.Advisories.All(view) {

@@ -15,7 +15,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
 	"github.com/instarhq/instar/sdk/scan"
@@ -109,7 +108,7 @@ func (m *Maker) Run(ctx context.Context) error {
 // next returns the artifact whose SBOM is due; nil: none now.
 func (m *Maker) next() (due *wanted, wait time.Duration) {
 	view, now := m.State.View(), m.Now()
-	if recovery.IsObserving(view) || !state.HasLevel(view, core.LevelApplications) {
+	if state.IsFrozen(view) || !state.HasLevel(view, core.LevelApplications) {
 		return nil, every
 	}
 	wait = every

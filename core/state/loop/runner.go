@@ -1,0 +1,115 @@
+package loop
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Runner runs loops whenever its node is the leader. All fields are required.
+type Runner struct {
+	State *state.State
+	// Lead calls fn whenever this node is the leader, with a context that ends with the leadership.
+	Lead func(ctx context.Context, fn func(context.Context) error) error
+	// CatchUp returns when the view of State has everything that was committed before the call.
+	CatchUp func(context.Context) error
+	// Strict is for tests: a write that a loop has not declared is refused, and ends Run. Otherwise it is logged as an
+	// error and committed, because a mistake in a declaration must not stop a rollout or a failover.
+	Strict  bool
+	Metrics *Metrics
+	Now     func() time.Time
+	Logger  hclog.Logger
+}
+
+// Run runs loops until ctx ends or the node cannot lead any more. It returns the cause when all rounds and jobs have
+// ended.
+func (r *Runner) Run(ctx context.Context, loops []Loop) error {
+	if err := Check(loops); err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var group sync.WaitGroup
+	for i := range loops {
+		l := &loops[i]
+		counters := r.Metrics.of(l.Name)
+		limited := state.WithWriter(ctx, r.writer(l, counters, stop))
+		group.Go(func() {
+			err := r.Lead(limited, func(ctx context.Context) error { return r.lead(ctx, l, counters) })
+			stop(fmt.Errorf("%s: %w", l.Name, err))
+		})
+	}
+	group.Wait()
+	return context.Cause(ctx)
+}
+
+// writer returns the limits for the transactions of a loop.
+func (r *Runner) writer(l *Loop, counters *counters, stop context.CancelCauseFunc) *state.Writer {
+	var logged sync.Map // by kind
+	undeclared := func(kind core.Kind, verb core.Verb) error {
+		counters.undeclared.Add(1)
+		err := fmt.Errorf("loop %q writes the kind %q in %s, but does not declare it in Writes", l.Name, kind, verb)
+		if _, again := logged.LoadOrStore(kind, true); !again {
+			r.Logger.Named(l.Name).Error("undeclared write; please report this bug", "error", err)
+		}
+		if !r.Strict {
+			return nil
+		}
+		stop(err)
+		return err
+	}
+	return &state.Writer{Kinds: l.Writes, DuringRecovery: l.DuringRecovery, Undeclared: undeclared}
+}
+
+// lead runs a loop until the leadership ends. A restore ends the loop's term, and the approval begins the next one.
+func (r *Runner) lead(ctx context.Context, l *Loop, counters *counters) error {
+	if err := r.CatchUp(ctx); err != nil {
+		return err
+	}
+	if err := r.State.Ready(ctx); err != nil {
+		return err
+	}
+	if l.DuringRecovery {
+		r.runTerm(ctx, l, counters)
+		return ctx.Err()
+	}
+	recoveries := r.State.Watch(core.KindRecovery)
+	defer recoveries.Stop()
+	for r.awaitFreeze(ctx, recoveries, false) {
+		term, end := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { r.runTerm(term, l, counters) })
+		r.awaitFreeze(ctx, recoveries, true)
+		end()
+		running.Wait()
+	}
+	return ctx.Err()
+}
+
+// awaitFreeze waits until the cluster is frozen, or until it is not. It returns false if ctx has ended.
+func (r *Runner) awaitFreeze(ctx context.Context, recoveries *state.Watch, frozen bool) bool {
+	for ctx.Err() == nil && state.IsFrozen(r.State.View()) != frozen {
+		select {
+		case <-ctx.Done():
+		case <-recoveries.Changed():
+			recoveries.Take()
+		}
+	}
+	return ctx.Err() == nil
+}
+
+// runTerm runs rounds until ctx ends, and waits for the jobs that they have started.
+func (r *Runner) runTerm(ctx context.Context, l *Loop, counters *counters) {
+	t := &Term{
+		State: r.State, Now: r.Now, Log: r.Logger.Named(l.Name),
+		loop: l, counters: counters, woken: make(chan struct{}, 1), Jobs: newJobs(ctx),
+	}
+	defer t.Jobs.group.Wait()
+	t.run(ctx)
+}
