@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -41,8 +42,8 @@ func (s *server) serviceView(v *state.View, svc core.Service) core.ServiceView {
 	for _, x := range state.Violations.By(v, state.ByService, svc.Name) {
 		out.Violations = append(out.Violations, x)
 	}
-	if scaling, ok := state.Scalings.Get(v, svc.Name); ok {
-		view := s.scalingView(&svc, &scaling)
+	if settings, ok := state.Scalings.Get(v, svc.Name); ok {
+		view := scaling.View(&svc, &settings, s.Now())
 		out.Scaling = &view
 	}
 	if patching, ok := state.Patchings.Get(v, svc.Name); ok {

@@ -3,12 +3,12 @@ package server
 import (
 	"context"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
+	scaler "github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
@@ -44,7 +44,7 @@ func (s *server) registerScaling(api huma.API) {
 			v := s.State.View()
 			all := func(yield func(string, core.ScalingView) bool) {
 				for name, scaling := range state.Scalings.All(v) {
-					if svc, exists := state.Services.Get(v, name); exists && !svc.Deleting && !yield(name, s.scalingView(&svc, &scaling)) {
+					if svc, exists := state.Services.Get(v, name); exists && !svc.Deleting && !yield(name, scaler.View(&svc, &scaling, s.Now())) {
 						return
 					}
 				}
@@ -83,7 +83,7 @@ func (s *server) explainScaling(ctx context.Context, in *ServiceInput) (*output[
 	if s.Explain == nil {
 		return nil, s.problem(ctx, core.Errorf(core.CodeUnsupported, "this node has no measurements"))
 	}
-	out := &output[core.ScalingExplanation]{Body: core.ScalingExplanation{Scaling: s.scalingView(&svc, &scaling)}}
+	out := &output[core.ScalingExplanation]{Body: core.ScalingExplanation{Scaling: scaler.View(&svc, &scaling, s.Now())}}
 	if out.Body.Decision, err = s.Explain(ctx, in.Service); err != nil {
 		return nil, s.problem(ctx, err)
 	}
@@ -115,20 +115,4 @@ func (s *server) simulateScaling(ctx context.Context, in *simulateInput) (*outpu
 		return nil, s.problem(ctx, err)
 	}
 	return out, nil
-}
-
-// scalingView returns the current scaling settings of a service.
-func (s *server) scalingView(svc *core.Service, scaling *core.Scaling) core.ScalingView {
-	now := s.Now()
-	bounds := scale.BoundsAt(&scaling.Spec, now)
-	out := core.ScalingView{Service: svc.Name, Count: svc.Count, Spec: scaling.Spec, Since: scaling.Since, Min: bounds.Min, Max: bounds.Max}
-	for _, schedule := range []string{bounds.MinBy, bounds.MaxBy} {
-		if schedule != "" && !slices.Contains(out.Schedules, schedule) {
-			out.Schedules = append(out.Schedules, schedule)
-		}
-	}
-	if o := scaling.Override; o != nil && now.Before(o.Until) {
-		out.Override = o
-	}
-	return out
 }
