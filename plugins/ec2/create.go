@@ -27,7 +27,9 @@ type openLaunch struct {
 	At        time.Time `json:"at"`
 }
 
-func (t *target) launchFile(id string) string { return filepath.Join(t.dir, launchesDir, id+".json") }
+func (t *target) launchFile(id string) string {
+	return filepath.Join(t.StateDir, launchesDir, id+".json")
+}
 
 func (t *target) closeLaunch(id string) error { return os.RemoveAll(t.launchFile(id)) }
 
@@ -42,7 +44,7 @@ func (t *target) create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instanc
 	machines, open, err := t.findLaunched(ctx, spec.ID)
 	switch {
 	case err != nil:
-	case statedir.IsDestroyed(t.dir, spec.ID), len(machines) > 0 && t.firstExisting(machines) == nil:
+	case statedir.IsDestroyed(t.StateDir, spec.ID), len(machines) > 0 && t.firstExisting(machines) == nil:
 		err = sdk.Conflict("the instance %s has been destroyed", spec.ID)
 	case len(machines) == 0:
 		err = t.launch(ctx, spec, w, open)
@@ -124,7 +126,7 @@ func (t *target) runMachine(ctx context.Context, r *request, p placement) error 
 	backoff := retry.Backoff{First: t.pause(), Most: t.config.PollEvery.Duration}
 	for attempt := 1; ; attempt++ {
 		if err := durable.WriteJSON(t.launchFile(r.spec.ID), openLaunch{p, time.Now()}); err != nil {
-			return durable.Explain(err, t.dir)
+			return durable.Explain(err, t.StateDir)
 		}
 		out, err := t.ec2.RunInstances(ctx, in, func(o *ec2.Options) { o.Retryer = aws.NopRetryer{} })
 		if err == nil && len(out.Instances) > 0 {

@@ -22,7 +22,7 @@ func (t *target) destroy(ctx context.Context, id string) (*machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := statedir.MarkDestroyed(t.dir, id); err != nil {
+	if err := statedir.MarkDestroyed(t.StateDir, id); err != nil {
 		return nil, err
 	}
 	if len(machines) == 0 {

@@ -73,7 +73,8 @@ func newLines(before, now []string) []string {
 	return now
 }
 
-func (t *target) logs(ctx context.Context, id string, opts sdk.LogOptions, send func(sdk.LogLine) error) error {
+// Logs implements shell.Target. They come from the serial console.
+func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, send func(sdk.LogLine) error) error {
 	m := t.firstExisting(t.inventory.known()[id])
 	if m == nil {
 		var err error

@@ -143,7 +143,7 @@ func digestOfSet(parts []string) string { return digestOf(slices.Sorted(slices.V
 func (t *target) firstExisting(machines []*machine) *machine {
 	for _, m := range machines {
 		byRequest := aws.ToString(m.StateReason.Code) == "Client.UserInitiatedShutdown"
-		if !m.isTerminated() || !byRequest && !statedir.IsDestroyed(t.dir, m.tags[tagInstance]) {
+		if !m.isTerminated() || !byRequest && !statedir.IsDestroyed(t.StateDir, m.tags[tagInstance]) {
 			return m
 		}
 	}

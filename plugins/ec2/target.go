@@ -19,6 +19,7 @@ import (
 
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/keyed"
+	"github.com/instarhq/instar/sdk/kit/shell"
 	"github.com/instarhq/instar/sdk/serve"
 )
 
@@ -29,8 +30,9 @@ const (
 
 // target is one region of an AWS account, with one configuration.
 type target struct {
-	name, cluster, dir string
-	config             targetConfig
+	*shell.Session[*target]
+	name, cluster string
+	config        targetConfig
 
 	credentials *credentials
 	ec2         *ec2.Client
@@ -44,7 +46,9 @@ type target struct {
 	warnings map[string]string // by the feature that does not work
 }
 
-func newTarget(ctx context.Context, req sdk.ConfigureRequest, config targetConfig) (*target, error) {
+func newTarget(
+	ctx context.Context, s *shell.Session[*target], req sdk.ConfigureRequest, config targetConfig,
+) (*target, error) {
 	keys := &credentials{config: config}
 	keys.contents = keys.readFiles()
 	account, err := loadAccount(ctx, config)
@@ -53,7 +57,7 @@ func newTarget(ctx context.Context, req sdk.ConfigureRequest, config targetConfi
 	}
 	keys.provider, account.Credentials = account.Credentials, keys
 	t := &target{
-		name: req.Target, cluster: req.Cluster, dir: req.StateDir, config: config, credentials: keys,
+		Session: s, name: req.Target, cluster: req.Cluster, config: config, credentials: keys,
 		ec2: ec2.NewFromConfig(account), cloudwatch: cloudwatch.NewFromConfig(account),
 		s3:     s3.NewFromConfig(account, func(o *s3.Options) { o.UsePathStyle = config.Endpoint != "" }),
 		images: map[string]*image{}, warnings: map[string]string{},

@@ -27,23 +27,21 @@ type meter struct {
 	samples map[string]sdk.Usage // by instance
 }
 
-// Usage implements sdk.Compute. A machine has no sample while CloudWatch has no value, because 0 would look like an idle one.
-func (d *Driver) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
+// Usage implements shell.Target. A machine has no sample while CloudWatch has no value, because 0 would look like an idle one.
+func (t *target) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
 	if interval <= 0 {
 		return sdk.InvalidConfig("interval", "it must be more than 0")
 	}
-	return d.call(ctx, func(ctx context.Context, _ *target) error {
-		var m meter
-		for {
-			began := time.Now()
-			if err := report(m.sample(ctx, d.current())); err != nil {
-				return err
-			}
-			if err := retry.Pause(ctx, interval-time.Since(began)); err != nil {
-				return err
-			}
+	var m meter
+	for {
+		began := time.Now()
+		if err := report(m.sample(ctx, t.Current())); err != nil {
+			return err
 		}
-	})
+		if err := retry.Pause(ctx, interval-time.Since(began)); err != nil {
+			return err
+		}
+	}
 }
 
 func (u *meter) sample(ctx context.Context, t *target) []sdk.Usage {

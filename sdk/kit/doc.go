@@ -1,6 +1,7 @@
-// Package kit is the parent of small packages with code that most drivers need. They are independent of each other, and
-// depend only on package sdk, the standard library and golang.org/x/sys.
+// Package kit is the parent of small packages with code that most drivers need. A driver can use each one alone. They
+// depend only on package sdk, each other, the standard library and golang.org/x/sys.
 //
+//	shell     for compute drivers: binds the process to a target, and ends the calls at Close
 //	durable   writes files that survive a crash, and explains errors of full disks
 //	calls     running calls, which end when the driver is closed
 //	statedir  the state directory: lock, format, cluster generation, destroyed ids

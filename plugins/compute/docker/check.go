@@ -6,16 +6,11 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-var _ sdk.WorkloadChecker = (*Driver)(nil)
+var _ sdk.WorkloadChecker = (*target)(nil)
 
 // CheckWorkload implements sdk.WorkloadChecker. It makes the plan that Create makes, which needs neither the engine nor the image.
-func (d *Driver) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
-	t, _, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (t *target) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
 	spec.ID = "check" // for placeholders
-	_, err = t.plan(spec)
+	_, err := t.plan(spec)
 	return err
 }

@@ -33,7 +33,7 @@ func (l *connection) set(err error) {
 // setConnected records whether events are being followed, and makes Probe check the engine.
 func (t *target) setConnected(err error) {
 	t.connection.set(err)
-	t.probes.Changed()
+	t.Probes.Changed()
 }
 
 // connectionState is a copy of the state.

@@ -18,13 +18,18 @@ import (
 // crash is called between the steps of Create and Destroy. Tests replace it to end the process there.
 var crash = func(string) {}
 
-// create implements Create: it finds the instance's container, or creates and starts one.
+// Create implements shell.Target.
+func (t *target) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
+	return runDetached(ctx, t, func() (sdk.Instance, error) { return t.create(ctx, spec) })
+}
+
+// create finds the instance's container, or creates and starts one.
 func (t *target) create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	p, err := t.plan(spec)
 	if err != nil {
 		return sdk.Instance{}, err
 	}
-	unlock, err := t.work.Lock(ctx, spec.ID)
+	unlock, err := t.IDs.Lock(ctx, spec.ID)
 	if err != nil {
 		return sdk.Instance{}, err
 	}

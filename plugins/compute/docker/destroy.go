@@ -21,12 +21,18 @@ const shortPause = 20 * time.Millisecond
 // maxBusyTries is how often the removal of a container is retried while its file system is in use.
 const maxBusyTries = 10
 
-// destroy implements Destroy. It also marks an unknown id as destroyed, because its Create may arrive later.
+// Destroy implements shell.Target.
+func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) error {
+	_, err := runDetached(ctx, t, func() (struct{}, error) { return struct{}{}, t.destroy(ctx, id, grace) })
+	return err
+}
+
+// destroy removes an instance. It also marks an unknown id as destroyed, because its Create may arrive later.
 func (t *target) destroy(ctx context.Context, id string, grace time.Duration) error {
 	if statedir.CheckID(id) != nil {
 		return nil // no instance can have such an id
 	}
-	unlock, err := t.work.Lock(ctx, id)
+	unlock, err := t.IDs.Lock(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 
 // runDetached runs the work of a call. If the caller cancels, it returns immediately, although the engine or the disk
 // may be slow. The work then continues in the background until it has cleaned up, for at most cleanUpTimeout. It keeps
-// the instance's lock for that time, and close waits for it. The caller must be a call of t.calls. A panic is passed on
+// the instance's lock for that time, and Close waits for it. The caller must be a call of t.Calls. A panic is passed on
 // to the caller.
 func runDetached[T any](ctx context.Context, t *target, work func() (T, error)) (T, error) {
 	type outcome struct {
@@ -17,7 +17,7 @@ func runDetached[T any](ctx context.Context, t *target, work func() (T, error)) 
 		panicked any
 	}
 	over := make(chan outcome, 1)
-	t.calls.Go(func() {
+	t.Calls.Go(func() {
 		var o outcome
 		defer func() {
 			if p := recover(); p != nil {

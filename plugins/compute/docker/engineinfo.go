@@ -133,10 +133,10 @@ func (t *target) readEngineInfoSoon() {
 	if !t.learning.TryLock() {
 		return
 	}
-	t.calls.Go(func() {
+	t.Calls.Go(func() {
 		defer t.learning.Unlock()
-		if t.readEngineInfo(t.calls.Context()) == nil {
-			t.probes.Changed()
+		if t.readEngineInfo(t.Calls.Context()) == nil {
+			t.Probes.Changed()
 		}
 	})
 }

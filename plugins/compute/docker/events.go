@@ -33,13 +33,13 @@ const (
 func (t *target) followEvents() {
 	pause := retry.Backoff{First: firstAttempt, Most: lastAttempt}
 	since := t.followedUntil()
-	for t.calls.Context().Err() == nil {
+	for t.Calls.Context().Err() == nil {
 		began := time.Now()
 		last, err := t.followOnce(since)
 		if t.connection.state().up {
 			t.noteFollowed(last)
 		}
-		if t.calls.Context().Err() != nil {
+		if t.Calls.Context().Err() != nil {
 			return
 		}
 		t.setConnected(err)
@@ -54,7 +54,7 @@ func (t *target) followEvents() {
 		select {
 		case <-timer.C:
 		case <-t.connection.again:
-		case <-t.calls.Context().Done():
+		case <-t.Calls.Context().Done():
 		}
 		timer.Stop()
 	}
@@ -63,7 +63,7 @@ func (t *target) followEvents() {
 // followOnce follows the events until the connection breaks, and returns the time of the last one.
 func (t *target) followOnce(since time.Time) (last time.Time, err error) {
 	last = since
-	ctx, cancel := context.WithCancelCause(t.calls.Context())
+	ctx, cancel := context.WithCancelCause(t.Calls.Context())
 	defer cancel(nil)
 	api, err := t.engine.client()
 	if err != nil {
@@ -78,10 +78,10 @@ func (t *target) followOnce(since time.Time) (last time.Time, err error) {
 	filters := client.Filters{}.Add("type", string(events.ContainerEventType), string(events.NetworkEventType))
 	// Podman 5.2 answers only at the first event, so the request must not block the rest.
 	answered := make(chan client.EventsResult, 1)
-	t.calls.Go(func() { answered <- api.Events(ctx, client.EventsListOptions{Since: from, Filters: filters}) })
+	t.Calls.Go(func() { answered <- api.Events(ctx, client.EventsListOptions{Since: from, Filters: filters}) })
 	var stream client.EventsResult
 	r := newRefresher(t)
-	t.calls.Go(func() { cancel(r.run(ctx)) })
+	t.Calls.Go(func() { cancel(r.run(ctx)) })
 	r.readAll()
 	ticker := time.NewTicker(noteEvery)
 	defer ticker.Stop()
@@ -100,7 +100,7 @@ func (t *target) followOnce(since time.Time) (last time.Time, err error) {
 			if err == nil {
 				err = errors.New("the engine has ended the stream")
 			}
-			return last, t.engine.explain(t.calls.Context(), "follow the events", err)
+			return last, t.engine.explain(t.Calls.Context(), "follow the events", err)
 		}
 	}
 }

@@ -14,21 +14,11 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-var _ sdk.EvidenceFinder = (*Driver)(nil)
+var _ sdk.EvidenceFinder = (*target)(nil)
 
-// FindEvidence implements sdk.EvidenceFinder.
-func (d *Driver) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return t.findEvidence(ctx, a, kinds, found)
-}
-
-// findEvidence reads the evidence from the image's registry, because the engine does not have it. An image that exists
+// FindEvidence reads the evidence from the image's registry, because the engine does not have it. An image that exists
 // only at the engine has no registry.
-func (t *target) findEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (t *target) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
 	s, err := parse(a.Source)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/instarhq/instar/sdk/kit/calls"
+	"github.com/instarhq/instar/sdk/kit/shell"
 )
 
 // SetCrash sets a function that is called between the steps of Create and Destroy.
@@ -28,7 +29,7 @@ func IsEntry(m events.Message) bool { return isEntry(m) }
 
 // RunDetached calls runDetached with a new target.
 func RunDetached(ctx context.Context, work func() (int, error)) (int, error) {
-	return runDetached(ctx, &target{logger: hclog.NewNullLogger(), calls: calls.New()}, work)
+	return runDetached(ctx, &target{logger: hclog.NewNullLogger(), Session: &shell.Session[*target]{Calls: calls.New()}}, work)
 }
 
 // FingerprintOf returns the initial fingerprint of a container's instance.

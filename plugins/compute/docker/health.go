@@ -14,7 +14,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-var _ sdk.HealthCommander = (*Driver)(nil)
+var _ sdk.HealthCommander = (*target)(nil)
 
 // healthCommands has the health commands that run, by container and command. The engine cannot end a command. So one that hangs
 // is awaited again instead of started again, and the container does not fill up with them.
@@ -66,12 +66,7 @@ func (h *healthCommands) forget(container string) {
 }
 
 // RunHealthCommand implements sdk.HealthCommander.
-func (d *Driver) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return sdk.HealthResult{}, err
-	}
-	defer done()
+func (t *target) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
 	c, err := t.find(ctx, spec.ID)
 	switch {
 	case err != nil:
@@ -90,11 +85,11 @@ func (d *Driver) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, ti
 	}
 	run, isNew := t.checks.join(c.ID, command)
 	if isNew {
-		t.calls.Go(func() {
+		t.Calls.Go(func() {
 			defer close(run.ended)
 			started := sync.OnceFunc(func() { close(run.started) })
 			defer started()
-			run.result, run.err = t.execute(t.calls.Context(), c.ID, command, started)
+			run.result, run.err = t.execute(t.Calls.Context(), c.ID, command, started)
 		})
 	}
 	return t.awaitHealthRun(ctx, run, timeout)

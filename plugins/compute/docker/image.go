@@ -53,9 +53,9 @@ func (s source) pinned(d string) string {
 	return reference.FamiliarName(s.ref) + "@" + d
 }
 
-// resolve implements Resolve. An image of a registry is pinned by its current digest there, and an image that only the
+// Resolve implements shell.Target. An image of a registry is pinned by its current digest there, and an image that only the
 // engine has by its id.
-func (t *target) resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
+func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
 	s, err := parse(a.Source)
 	if err != nil {
 		return sdk.Artifact{}, err
@@ -182,6 +182,12 @@ func (t *target) image(ctx context.Context, name string) (image.InspectResponse,
 		img.ID = "sha256:" + img.ID // Podman's
 	}
 	return img, err
+}
+
+// Fetch implements shell.Target.
+func (t *target) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
+	_, err := t.fetch(ctx, a, progress)
+	return err
 }
 
 // fetch pulls an image if necessary and holds it. It returns its name or id for creating containers.

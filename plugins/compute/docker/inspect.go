@@ -82,8 +82,17 @@ func (t *target) read(ctx context.Context, c found) (sdk.Instance, error) {
 	return seen, err
 }
 
-// list reads all instances of a cluster.
-func (t *target) list(ctx context.Context, cluster string) ([]sdk.Instance, error) {
+// Inspect implements shell.Target.
+func (t *target) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
+	c, err := t.find(ctx, id)
+	if err != nil {
+		return sdk.Instance{}, err
+	}
+	return t.read(ctx, c)
+}
+
+// List reads all instances of a cluster.
+func (t *target) List(ctx context.Context, cluster string) ([]sdk.Instance, error) {
 	ids, err := t.containers(ctx, cluster)
 	if err != nil {
 		return nil, err

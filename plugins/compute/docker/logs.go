@@ -18,13 +18,8 @@ import (
 // resumeAfter is the pause before an interrupted stream is opened again.
 const resumeAfter = 500 * time.Millisecond
 
-// Logs implements sdk.Compute. With Follow it continues after an outage of the engine.
-func (d *Driver) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+// Logs implements shell.Target. With Follow it continues after an outage of the engine.
+func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	c, err := t.find(ctx, id)
 	if err != nil || c.Config.Tty { // a terminal has no logs
 		return err

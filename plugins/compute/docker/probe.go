@@ -17,14 +17,9 @@ const (
 	pingTimeout = 3 * time.Second
 )
 
-// Probe implements sdk.Driver.
-func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return t.probes.Probe(ctx, probeEvery, t.health, report)
+// Probe implements shell.Target.
+func (t *target) Probe(ctx context.Context, report func(sdk.Health) error) error {
+	return t.Probes.Probe(ctx, probeEvery, t.health, report)
 }
 
 // health pings the engine. If it does not answer, its last known attributes are still reported.

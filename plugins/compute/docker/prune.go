@@ -36,8 +36,8 @@ func (t *target) hasPulled(d string) bool {
 	return err == nil
 }
 
-// prune implements Prune. It holds the images in keep, and removes the driver's own names of the others.
-func (t *target) prune(ctx context.Context, keep []string) (int64, error) {
+// Prune implements shell.Target. It holds the images in keep, and removes the driver's own names of the others.
+func (t *target) Prune(ctx context.Context, keep []string) (int64, error) {
 	if err := statedir.PruneDestroyed(t.dir); err != nil {
 		return 0, err
 	}

@@ -243,7 +243,7 @@ func (t *target) publish(container string, i sdk.Instance) {
 	t.known[container] = i
 	t.knownMu.Unlock()
 	if !was || before.State != i.State || before.Fingerprint != i.Fingerprint {
-		t.instances.Changed(i)
+		t.Watchers.Changed(i)
 	}
 }
 
@@ -254,6 +254,6 @@ func (t *target) publishGone(container string) {
 	t.knownMu.Unlock()
 	t.checks.forget(container)
 	if was {
-		t.instances.Changed(destroyedInstance(before))
+		t.Watchers.Changed(destroyedInstance(before))
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// save writes an image in the format of `docker save`.
-func (t *target) save(ctx context.Context, digest string, w io.Writer) error {
+// ReadContent writes an image in the format of `docker save`.
+func (t *target) ReadContent(ctx context.Context, digest string, w io.Writer) error {
 	id, err := t.idOf(ctx, digest)
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ func (t *target) sweep(ctx context.Context) error {
 			there[labels[labelInstance]] = true
 			t.holdImageOf(ctx, c)
 			if c.Config.Tty && c.State.Running && labels[labelNode] == t.nodeName() && !t.sessions.knows(labels[labelInstance]) {
-				t.calls.Go(func() { t.hangUp(labels[labelInstance]) }) // its terminal was connected to an earlier process
+				t.Calls.Go(func() { t.hangUp(labels[labelInstance]) }) // its terminal was connected to an earlier process
 			}
 			if neverStarted(c) && labels[labelNode] == t.nodeName() {
 				if err := t.sweepContainer(ctx, labels[labelInstance], id); err != nil {
@@ -114,7 +114,7 @@ func (t *target) sweepFolder(ctx context.Context, id string) error {
 func (t *target) tryLock(ctx context.Context, id string) (unlock func(), ok bool) {
 	now, cancel := context.WithTimeout(ctx, shortPause)
 	defer cancel()
-	unlock, err := t.work.Lock(now, id)
+	unlock, err := t.IDs.Lock(now, id)
 	return unlock, err == nil
 }
 

@@ -2,7 +2,6 @@ package docker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,12 +11,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/kit/calls"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
 	"github.com/instarhq/instar/sdk/kit/keyed"
+	"github.com/instarhq/instar/sdk/kit/shell"
 	"github.com/instarhq/instar/sdk/kit/statedir"
-	"github.com/instarhq/instar/sdk/kit/watch"
 	"github.com/instarhq/instar/sdk/serve"
 )
 
@@ -26,28 +24,23 @@ const layoutFormat = 1
 
 // target is one configured target: a state directory and an engine.
 type target struct {
-	name          string
-	node          string
-	configuredDir string // the configured state directory
-	dir           string // the same without symbolic links
-	unlock        func() error
-	logger        hclog.Logger
+	*shell.Session[*target]
+	name   string
+	node   string
+	dir    string // StateDir without symbolic links
+	logger hclog.Logger
 
 	engine     engine
 	secrets    *inmemory.Folder // nil if the machine has no file system in memory
-	instances  watch.Instances
-	probes     watch.Health
 	connection *connection
 	sessions   sessions
 	checks     healthCommands
-	work       keyed.Mutex  // Create and Destroy of one id, one at a time
 	pulls      keyed.Mutex  // one pull of an image at a time
 	holding    keyed.Mutex  // held while the hold of an image is set or removed
 	images     sync.RWMutex // read-locked while an image is used, locked while unused images are removed
 	learning   sync.Mutex   // held while the engine's description is read
 	records    sync.Mutex   // held while a record is changed
 	publishing keyed.Mutex  // held while ports of port_range are chosen
-	calls      *calls.Group
 
 	mu     sync.RWMutex
 	config targetConfig
@@ -58,8 +51,8 @@ type target struct {
 	known   known
 }
 
-// openTarget locks the state directory and starts to follow the engine's events.
-func openTarget(ctx context.Context, req sdk.ConfigureRequest, cfg targetConfig, e endpoint) (_ *target, err error) {
+// openTarget starts to follow the engine's events.
+func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, cfg targetConfig, e endpoint) (*target, error) {
 	dir, err := filepath.EvalSymlinks(req.StateDir)
 	if err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
@@ -68,11 +61,8 @@ func openTarget(ctx context.Context, req sdk.ConfigureRequest, cfg targetConfig,
 		return nil, err
 	}
 	t := &target{
-		name: req.Target, configuredDir: req.StateDir, dir: dir, logger: serve.Logger("docker"),
-		connection: newConnection(), known: known{}, calls: calls.New(),
-	}
-	if t.unlock, err = statedir.Lock(ctx, dir); err != nil {
-		return nil, err
+		Session: s, name: req.Target, dir: dir, logger: serve.Logger("docker"),
+		connection: newConnection(), known: known{},
 	}
 	if t.secrets, err = inmemory.Open(dir); err != nil {
 		t.logger.Warn("secret files of instances are stored in the state directory", "error", err)
@@ -82,17 +72,14 @@ func openTarget(ctx context.Context, req sdk.ConfigureRequest, cfg targetConfig,
 		err = t.reconfigure(req, cfg, e)
 	}
 	if err != nil {
-		return nil, errors.Join(durable.Explain(err, dir), t.unlock())
+		return nil, durable.Explain(err, dir)
 	}
-	t.calls.Go(t.followEvents)
+	t.Calls.Go(t.followEvents)
 	return t, nil
 }
 
-// makeFolders creates the directories in the state directory and checks its format.
+// makeFolders creates the directories in the state directory.
 func (t *target) makeFolders() error {
-	if err := statedir.CheckFormat(t.dir, layoutFormat); err != nil {
-		return err
-	}
 	for _, folder := range []string{instancesDir, imagesDir, holdsDir, publishedDir} {
 		if err := os.MkdirAll(filepath.Join(t.dir, folder), 0o700); err != nil {
 			return err
@@ -105,9 +92,6 @@ func (t *target) makeFolders() error {
 func (t *target) reconfigure(req sdk.ConfigureRequest, cfg targetConfig, e endpoint) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err := statedir.RaiseGeneration(t.dir, req.Cluster, req.Generation); err != nil {
-		return err
-	}
 	served, err := statedir.Clusters(t.dir)
 	if err != nil {
 		return err
@@ -131,10 +115,8 @@ func (t *target) clusters() []string {
 	return slices.Clone(t.served)
 }
 
-// close cancels all calls, waits for them, and releases the state directory, so that the next process can use it.
-// Instances continue.
-func (t *target) close(ctx context.Context) error {
-	err := t.calls.Close(ctx)
+// Release implements shell.Releaser.
+func (t *target) Release(context.Context) error {
 	t.engine.reconnect()
-	return errors.Join(err, t.unlock())
+	return nil
 }

@@ -20,7 +20,7 @@ const (
 	detachKeys = "ctrl-^,ctrl-^,ctrl-^"
 )
 
-var _ sdk.Attacher = (*Driver)(nil)
+var _ sdk.Attacher = (*target)(nil)
 
 // sessions has the connections to the terminals of instances, by id. They are opened before the start of the instance.
 // If the driver's process ends, the next one ends the programs (see sweep).
@@ -85,12 +85,12 @@ func (t *target) connect(ctx context.Context, container, id string) error {
 	if err != nil {
 		return err
 	}
-	t.calls.Go(func() {
+	t.Calls.Go(func() {
 		timer := time.NewTimer(attachWithin)
 		defer timer.Stop()
 		select {
 		case <-timer.C:
-		case <-t.calls.Context().Done():
+		case <-t.Calls.Context().Done():
 		}
 		if late := t.sessions.take(id); late != nil {
 			late.Close()
@@ -102,26 +102,21 @@ func (t *target) connect(ctx context.Context, container, id string) error {
 
 // hangUp ends the program of an instance after its session. The container stays, so that its exit can be read.
 func (t *target) hangUp(id string) {
-	c, err := t.find(t.calls.Context(), id)
+	c, err := t.find(t.Calls.Context(), id)
 	if err == nil && c.State.Running {
 		seconds := wholeSeconds(hangUpGrace)
-		err = t.engine.call(t.calls.Context(), hangUpGrace+changeTimeout, "end the session in "+id, func(ctx context.Context, api *client.Client) error {
+		err = t.engine.call(t.Calls.Context(), hangUpGrace+changeTimeout, "end the session in "+id, func(ctx context.Context, api *client.Client) error {
 			_, err := api.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds, Signal: "SIGHUP"})
 			return err
 		})
 	}
-	if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound && t.calls.Context().Err() == nil {
+	if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound && t.Calls.Context().Err() == nil {
 		t.logger.Warn("cannot end a program after its terminal session", "instance", id, "error", err)
 	}
 }
 
 // Attach implements sdk.Attacher.
-func (d *Driver) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (t *target) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
 	c, err := t.find(ctx, id)
 	if err != nil {
 		return err
@@ -130,7 +125,7 @@ func (d *Driver) Attach(ctx context.Context, id string, in <-chan sdk.TerminalIn
 	if link == nil {
 		return sdk.Conflict("instance %s has no terminal, or it is already in use", id)
 	}
-	defer t.calls.Go(func() { t.hangUp(id) })
+	defer t.Calls.Go(func() { t.hangUp(id) })
 	defer link.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

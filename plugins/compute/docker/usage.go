@@ -22,13 +22,8 @@ const (
 	statsTimeout = 4 * time.Second
 )
 
-// Usage implements sdk.Compute. While the engine is unreachable there are no samples.
-func (d *Driver) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+// Usage implements shell.Target. While the engine is unreachable there are no samples.
+func (t *target) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
 	if interval <= 0 {
 		interval = defaultInterval
 	}

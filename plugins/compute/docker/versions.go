@@ -11,18 +11,13 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-var _ sdk.VersionLister = (*Driver)(nil)
+var _ sdk.VersionLister = (*target)(nil)
 
 // maxTags is the largest number of tags that are read. Some repositories have one for each commit.
 const maxTags = 100_000
 
 // ListVersions implements sdk.VersionLister. The versions are the tags of the image's repository.
-func (d *Driver) ListVersions(ctx context.Context, source string) ([]string, error) {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
+func (t *target) ListVersions(ctx context.Context, source string) ([]string, error) {
 	s, err := parse(source)
 	if err != nil {
 		return nil, err

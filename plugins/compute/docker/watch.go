@@ -6,15 +6,10 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Watch implements sdk.Compute. It continues after an outage of the engine, and then reports the changes. It cannot
+// Watch implements shell.Target. It continues after an outage of the engine, and then reports the changes. It cannot
 // start during an outage, because it must begin with the current state.
-func (d *Driver) Watch(ctx context.Context, event func(sdk.Instance) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return t.instances.Watch(ctx, 0, t.listAll, event)
+func (t *target) Watch(ctx context.Context, event func(sdk.Instance) error) error {
+	return t.Watchers.Watch(ctx, 0, t.listAll, event)
 }
 
 // listAll returns the instances of all clusters.
@@ -24,7 +19,7 @@ func (t *target) listAll(ctx context.Context) ([]sdk.Instance, error) {
 	}
 	var all []sdk.Instance
 	for _, cluster := range t.clusters() {
-		list, err := t.list(ctx, cluster)
+		list, err := t.List(ctx, cluster)
 		if err != nil {
 			return nil, err
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// resolve pins an artifact. A service without an artifact runs a program of the node.
-func (t *target) resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
+// Resolve pins an artifact. A service without an artifact runs a program of the node.
+func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
 	if a.Source == "" {
 		if a.Checksum != "" {
 			return sdk.Artifact{}, sdk.InvalidConfig("artifact.source", "an artifact with a checksum needs a source")
@@ -21,7 +21,8 @@ func (t *target) resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, err
 	return a, err
 }
 
-func (t *target) fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
+// Fetch implements shell.Target.
+func (t *target) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
 	if a == (sdk.Artifact{}) {
 		return nil
 	}
@@ -42,26 +43,17 @@ func (t *target) tree(ctx context.Context, a sdk.Artifact) (artifact.Tree, error
 }
 
 // ExportArtifact implements sdk.ArtifactKeeper.
-func (d *Driver) ExportArtifact(ctx context.Context, digest string, w io.Writer) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (t *target) ExportArtifact(ctx context.Context, digest string, w io.Writer) error {
 	return t.store.Export(ctx, digest, w)
 }
 
 // ImportArtifact implements sdk.ArtifactKeeper.
-func (d *Driver) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (t *target) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
 	return t.store.Import(ctx, digest, r)
 }
 
-func (t *target) prune(keep []string) (int64, error) {
+// Prune implements shell.Target.
+func (t *target) Prune(_ context.Context, keep []string) (int64, error) {
 	if err := t.pruneDestroyed(); err != nil {
 		return 0, err
 	}

@@ -7,14 +7,10 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-var _ sdk.WorkloadChecker = (*Driver)(nil)
+var _ sdk.WorkloadChecker = (*target)(nil)
 
 // CheckWorkload implements sdk.WorkloadChecker. It checks the configuration, the user and the ports as Create does, but not the files.
-func (d *Driver) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
-	t, err := d.configured()
-	if err != nil {
-		return err
-	}
+func (t *target) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
 	var cfg workloadConfig
 	if err := cfg.read(spec.Config, spec.Command); err != nil {
 		return err

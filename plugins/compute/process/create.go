@@ -23,20 +23,11 @@ const launchTimeout = 30 * time.Second
 // crash is called between the steps of Create and Destroy. Tests replace it to end the process there.
 var crash = func(string) {}
 
-// Create implements sdk.Compute.
-func (d *Driver) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
-	t, err := d.configured()
-	if err != nil {
-		return sdk.Instance{}, err
-	}
+// Create implements shell.Target.
+func (t *target) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	if err := statedir.CheckID(spec.ID); err != nil {
 		return sdk.Instance{}, err
 	}
-	ctx, done, err := t.calls.Begin(ctx)
-	if err != nil {
-		return sdk.Instance{}, err
-	}
-	defer done()
 	var cfg workloadConfig
 	if err := cfg.read(spec.Config, spec.Command); err != nil {
 		return sdk.Instance{}, err
@@ -47,7 +38,7 @@ func (d *Driver) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instanc
 			return sdk.Instance{}, err
 		}
 	}
-	unlock, err := t.work.Lock(ctx, spec.ID)
+	unlock, err := t.IDs.Lock(ctx, spec.ID)
 	if err != nil {
 		return sdk.Instance{}, err
 	}

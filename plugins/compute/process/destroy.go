@@ -13,21 +13,12 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// Destroy implements sdk.Compute.
-func (d *Driver) Destroy(ctx context.Context, id string, grace time.Duration) error {
-	t, err := d.configured()
-	if err != nil {
-		return err
-	}
+// Destroy implements shell.Target.
+func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) error {
 	if statedir.CheckID(id) != nil {
 		return nil // no instance can have such an id
 	}
-	ctx, done, err := t.calls.Begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	unlock, err := t.work.Lock(ctx, id)
+	unlock, err := t.IDs.Lock(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -60,7 +51,7 @@ func (t *target) destroy(ctx context.Context, id string, grace time.Duration) er
 	if err := t.remove(ctx, i); err != nil {
 		return err
 	}
-	t.changes.Changed(last)
+	t.Watchers.Changed(last)
 	if full != nil {
 		return statedir.MarkDestroyed(t.dir, id) // the disk has space now
 	}

@@ -9,12 +9,7 @@ import (
 )
 
 // FindEvidence implements sdk.EvidenceFinder.
-func (d *Driver) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (t *target) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
 	if a.Source == "" || !slices.Contains(kinds, sdk.EvidenceSignature) {
 		return nil
 	}

@@ -12,14 +12,10 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-var _ sdk.HealthCommander = (*Driver)(nil)
+var _ sdk.HealthCommander = (*target)(nil)
 
 // RunHealthCommand implements sdk.HealthCommander.
-func (d *Driver) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
-	t, err := d.configured()
-	if err != nil {
-		return sdk.HealthResult{}, err
-	}
+func (t *target) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
 	i, err := t.find(spec.ID)
 	if err != nil {
 		return sdk.HealthResult{}, err
@@ -41,7 +37,7 @@ func (d *Driver) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, ti
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
-		return sdk.HealthResult{}, ctx.Err()
+		return sdk.HealthResult{}, context.Cause(ctx)
 	case limited.Err() != nil:
 		result.Failure = fmt.Sprintf("did not end within %s", timeout)
 	case errors.As(err, &stage) && stage.Step == launch.StepExec:

@@ -88,8 +88,8 @@ func (t *target) watchProcess(i *instance, id procfs.Identity) error {
 	i.mu.Lock()
 	i.id, i.process, i.state, i.started = id, handle, sdk.StateRunning, i.startTime()
 	i.mu.Unlock()
-	t.changes.Changed(sdk.Instance{ID: i.rec.ID, Cluster: i.rec.Cluster})
-	t.watchers.Go(func() { t.awaitExit(i, handle) })
+	t.Watchers.Changed(sdk.Instance{ID: i.rec.ID, Cluster: i.rec.Cluster})
+	t.waiters.Go(func() { t.awaitExit(i, handle) })
 	if err := i.label(); err != nil {
 		t.logger.Warn("cannot label the output pipes of an instance; if its record is lost, it may not be found", "instance", i.rec.ID, "error", err)
 	}
@@ -134,7 +134,7 @@ func (t *target) recordExit(i *instance, exit sdk.Exit) error {
 	i.state, i.exit = sdk.StateExited, &exit
 	close(i.ended)
 	i.mu.Unlock()
-	t.changes.Changed(sdk.Instance{ID: i.rec.ID, Cluster: i.rec.Cluster})
+	t.Watchers.Changed(sdk.Instance{ID: i.rec.ID, Cluster: i.rec.Cluster})
 	t.logs.Wake(i.rec.ID)
 	return errors.Join(errs...)
 }

@@ -8,12 +8,17 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Logs implements sdk.Compute.
+// Logs implements sdk.Compute. Close does not wait for it, because a slow reader must not delay the end of the driver.
 func (d *Driver) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
-	t, err := d.configured()
+	s, err := d.Session()
 	if err != nil {
 		return err
 	}
+	return s.Current().Logs(ctx, id, opts, line)
+}
+
+// Logs implements shell.Target.
+func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	i, err := t.find(id)
 	if err != nil {
 		return err

@@ -22,14 +22,9 @@ const (
 	minFree = 64 << 20
 )
 
-// Probe implements sdk.Driver.
-func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return t.probes.Probe(ctx, probeEvery, func(context.Context) sdk.Health { return t.health() }, report)
+// Probe implements shell.Target.
+func (t *target) Probe(ctx context.Context, report func(sdk.Health) error) error {
+	return t.Probes.Probe(ctx, probeEvery, func(context.Context) sdk.Health { return t.health() }, report)
 }
 
 // health checks the machine and the state directory.

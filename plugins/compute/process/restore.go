@@ -88,7 +88,7 @@ func (t *target) restoreInstance(rec record) error {
 	if state == sdk.StateCreating {
 		// A launcher of the previous process may still run. Wait for it in the background, so that Configure is not
 		// delayed.
-		t.watchers.Go(func() { t.awaitLauncherLater(i) })
+		t.waiters.Go(func() { t.awaitLauncherLater(i) })
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func (t *target) restoreInstance(rec record) error {
 func (t *target) awaitLauncherLater(i *instance) {
 	ctx, cancel := context.WithTimeout(context.Background(), launchTimeout)
 	defer cancel()
-	unlock, err := t.work.Lock(ctx, i.rec.ID)
+	unlock, err := t.IDs.Lock(ctx, i.rec.ID)
 	if err != nil {
 		return // another call handles the instance
 	}

@@ -22,22 +22,19 @@ import (
 	"github.com/instarhq/instar/plugins/compute/process/port"
 	"github.com/instarhq/instar/plugins/compute/process/procfs"
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/kit/calls"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
-	"github.com/instarhq/instar/sdk/kit/keyed"
-	"github.com/instarhq/instar/sdk/kit/statedir"
-	"github.com/instarhq/instar/sdk/kit/watch"
+	"github.com/instarhq/instar/sdk/kit/shell"
 	"github.com/instarhq/instar/sdk/serve"
 )
 
-// target is a configured target with its state directory and its instances.
+// target is a configured target with its state directory and its instances. The events of its Watchers have no state,
+// which is read when they are delivered.
 type target struct {
-	name          string
-	configuredDir string // the configured state directory
-	dir           string // the same without symbolic links
-	unlock        func() error
-	logger        hclog.Logger
+	*shell.Session[*target]
+	name   string
+	dir    string // StateDir without symbolic links
+	logger hclog.Logger
 
 	store   *artifact.Store
 	ports   *port.Pool
@@ -45,27 +42,25 @@ type target struct {
 	groups  *cgroup.Root
 	logs    *logfile.Logs
 	output  *collector.Collector
-	changes watch.Instances // events without a state, which is read when they are delivered
-	probes  watch.Health
 	view    viewSupport
 	secrets *inmemory.Folder // nil if the machine has no file system in memory
 
 	terminals terminals
 
-	work     keyed.Mutex  // Create and Destroy of one id, one at a time
 	inUse    sync.RWMutex // read-locked while a tree is used, locked while unused trees are removed
 	programs programs
 
-	calls    *calls.Group
-	watchers sync.WaitGroup // goroutines that wait for processes
+	waiters sync.WaitGroup // goroutines that wait for processes
 
 	mu        sync.RWMutex
 	config    targetConfig
 	instances map[string]*instance
 }
 
-// openTarget locks a state directory and restores the instances of an earlier process.
-func openTarget(ctx context.Context, req sdk.ConfigureRequest, cfg targetConfig) (_ *target, err error) {
+// openTarget restores the instances of an earlier process.
+func openTarget(
+	ctx context.Context, s *shell.Session[*target], req sdk.ConfigureRequest, cfg targetConfig,
+) (_ *target, err error) {
 	if err := procfs.Check(); err != nil {
 		return nil, err
 	}
@@ -77,16 +72,13 @@ func openTarget(ctx context.Context, req sdk.ConfigureRequest, cfg targetConfig)
 		return nil, err
 	}
 	t := &target{
-		name: req.Target, configuredDir: req.StateDir, dir: dir, logger: serve.Logger("process"),
+		Session: s, name: req.Target, dir: dir, logger: serve.Logger("process"),
 		users: &users{owners: map[int]string{}}, programs: programs{seen: map[string]programSeen{}},
-		instances: map[string]*instance{}, calls: calls.New(),
-	}
-	if t.unlock, err = statedir.Lock(ctx, dir); err != nil {
-		return nil, err
+		instances: map[string]*instance{},
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, t.close(ctx))
+			err = errors.Join(err, t.Calls.Close(ctx), t.Release(ctx))
 		}
 	}()
 	if err := t.makeFolders(); err != nil {
@@ -106,9 +98,7 @@ func openTarget(ctx context.Context, req sdk.ConfigureRequest, cfg targetConfig)
 		t.logger.Warn("secret files of instances are stored in the state directory", "error", err)
 		t.secrets = nil
 	}
-	if err := t.reconfigure(req, cfg); err != nil {
-		return nil, err
-	}
+	t.reconfigure(cfg)
 	err = t.restoreInstances(req.Cluster)
 	return t, err
 }
@@ -117,11 +107,8 @@ func (c targetConfig) limits() artifact.Limits {
 	return artifact.Limits{Bytes: c.MaxBytes, Entries: c.MaxEntries, Sources: c.Sources}
 }
 
-// makeFolders creates the directories in the state directory and checks its format.
+// makeFolders creates the directories in the state directory.
 func (t *target) makeFolders() error {
-	if err := statedir.CheckFormat(t.dir, layoutFormat); err != nil {
-		return err
-	}
 	// Instances can enter the directory, but not list it.
 	folder := filepath.Join(t.dir, "instances")
 	return errors.Join(os.MkdirAll(folder, 0o711), os.Chmod(folder, 0o711))
@@ -134,10 +121,7 @@ func (t *target) groupName(target string) string {
 }
 
 // reconfigure applies a configuration to later calls.
-func (t *target) reconfigure(req sdk.ConfigureRequest, cfg targetConfig) error {
-	if err := statedir.RaiseGeneration(t.dir, req.Cluster, req.Generation); err != nil {
-		return err
-	}
+func (t *target) reconfigure(cfg targetConfig) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.config = cfg
@@ -145,13 +129,44 @@ func (t *target) reconfigure(req sdk.ConfigureRequest, cfg targetConfig) error {
 	t.ports.SetRange(cfg.PortRange.Range, rand.Int())
 	t.users.setRange(cfg.UIDRange, rand.Int())
 	t.store.SetLimits(cfg.limits())
-	return nil
 }
 
 func (t *target) settings() targetConfig {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.config
+}
+
+// Inspect implements shell.Target.
+func (t *target) Inspect(_ context.Context, id string) (sdk.Instance, error) {
+	i, err := t.find(id)
+	if err != nil {
+		return sdk.Instance{}, err
+	}
+	return newInspector(t).read(i)
+}
+
+// List implements shell.Target.
+func (t *target) List(_ context.Context, cluster string) ([]sdk.Instance, error) {
+	look := newInspector(t)
+	var found []sdk.Instance
+	var failed []error
+	for _, i := range t.all() {
+		if i.rec.Cluster != cluster {
+			continue
+		}
+		seen, err := look.read(i)
+		if err != nil {
+			failed = append(failed, fmt.Errorf("instance %s: %w", i.rec.ID, err))
+			continue
+		}
+		found = append(found, seen)
+	}
+	// An incomplete list would look as if instances were lost.
+	if err := errors.Join(failed...); err != nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 // find returns an instance, or NotFound.
@@ -190,17 +205,16 @@ func (t *target) dropInstance(id string) {
 
 func (t *target) instanceDir(id string) string { return filepath.Join(t.dir, "instances", id) }
 
-// close cancels all calls, waits for them, and releases the state directory, so that the next process can use it.
-// Instances continue.
-func (t *target) close(ctx context.Context) error {
-	errs := []error{t.calls.Close(ctx)}
+// Release implements shell.Releaser.
+func (t *target) Release(ctx context.Context) error {
+	var errs []error
 	running := false
 	for _, i := range t.all() {
 		_, exit := i.status()
 		running = running || exit == nil
 		errs = append(errs, i.detach())
 	}
-	t.watchers.Wait()
+	t.waiters.Wait()
 	if t.ports != nil {
 		t.ports.Close()
 	}
@@ -213,5 +227,5 @@ func (t *target) close(ctx context.Context) error {
 	if t.output != nil {
 		errs = append(errs, t.output.Close(ctx, running))
 	}
-	return errors.Join(append(errs, t.unlock())...)
+	return errors.Join(errs...)
 }

@@ -20,7 +20,7 @@ const (
 	hangUpGrace  = 10 * time.Second
 )
 
-var _ sdk.Attacher = (*Driver)(nil)
+var _ sdk.Attacher = (*target)(nil)
 
 // terminals has the driver's ends of terminals that wait for Attach, by the instance's id. When the driver's process
 // ends, the kernel sends SIGHUP to their programs.
@@ -90,12 +90,12 @@ func (t *target) terminalFor(i *instance) (*os.File, error) {
 		return nil, err
 	}
 	t.terminals.put(i.rec.ID, master)
-	t.watchers.Go(func() {
+	t.waiters.Go(func() {
 		timer := time.NewTimer(attachWithin)
 		defer timer.Stop()
 		select {
 		case <-timer.C:
-		case <-t.calls.Context().Done():
+		case <-t.Calls.Context().Done():
 		}
 		if late := t.terminals.take(i.rec.ID); late != nil {
 			t.hangUp(i, late)
@@ -114,32 +114,27 @@ func (t *target) hangUp(i *instance, terminal *os.File) {
 
 // endSession kills the program of an instance after its terminal was closed, if it does not end within hangUpGrace.
 func (t *target) endSession(i *instance) {
-	t.watchers.Go(func() {
+	t.waiters.Go(func() {
 		timer := time.NewTimer(hangUpGrace)
 		defer timer.Stop()
 		select {
 		case <-i.ended:
 			return
-		case <-t.calls.Context().Done():
+		case <-t.Calls.Context().Done():
 			return // the next process does it
 		case <-timer.C:
 		}
 		if !i.running() {
 			return
 		}
-		if err := i.killAll(t.calls.Context()); err != nil && t.calls.Context().Err() == nil {
+		if err := i.killAll(t.Calls.Context()); err != nil && t.Calls.Context().Err() == nil {
 			t.logger.Warn("cannot end a program after its terminal session", "instance", i.rec.ID, "error", err)
 		}
 	})
 }
 
 // Attach implements sdk.Attacher.
-func (d *Driver) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
+func (t *target) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
 	i, err := t.find(id)
 	if err != nil {
 		return err

@@ -17,12 +17,8 @@ const (
 	defaultInterval = 10 * time.Second
 )
 
-// Usage implements sdk.Compute.
-func (d *Driver) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
-	t, err := d.configured()
-	if err != nil {
-		return err
-	}
+// Usage implements shell.Target.
+func (t *target) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
 	if interval <= 0 {
 		interval = defaultInterval
 	}
@@ -39,8 +35,6 @@ func (d *Driver) Usage(ctx context.Context, interval time.Duration, report func(
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-t.calls.Context().Done():
-			return context.Cause(t.calls.Context())
 		case <-ticker.C:
 		}
 	}

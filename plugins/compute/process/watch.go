@@ -6,14 +6,9 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Watch implements sdk.Compute.
-func (d *Driver) Watch(ctx context.Context, event func(sdk.Instance) error) error {
-	t, ctx, done, err := d.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	return t.changes.Watch(ctx, 0, t.listAll, func(i sdk.Instance) error {
+// Watch implements shell.Target.
+func (t *target) Watch(ctx context.Context, event func(sdk.Instance) error) error {
+	return t.Watchers.Watch(ctx, 0, t.listAll, func(i sdk.Instance) error {
 		if i.State != "" {
 			return event(i)
 		}

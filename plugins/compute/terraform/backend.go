@@ -173,7 +173,7 @@ func (t *target) adopt(ctx context.Context) error {
 		t.backendDown = err
 	}
 	if wasDown != (t.backendDown != nil) {
-		t.probes.Changed()
+		t.Probes.Changed()
 	}
 	return err
 }
@@ -183,9 +183,9 @@ func (t *target) retryBackend() {
 	if t.retrying.Swap(true) {
 		return
 	}
-	t.calls.Go(func() {
+	t.Calls.Go(func() {
 		defer t.retrying.Store(false)
-		_ = t.adopt(t.calls.Context()) // the target's health has the result
+		_ = t.adopt(t.Calls.Context()) // the target's health has the result
 	})
 }
 
@@ -204,14 +204,14 @@ func (t *target) readBackend(ctx context.Context) error {
 	t.backend.Lock()
 	defer t.backend.Unlock()
 	before := t.all()
-	dir := filepath.Join(t.dir, "backend")
+	dir := filepath.Join(t.StateDir, "backend")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return durable.Explain(err, t.dir)
+		return durable.Explain(err, t.StateDir)
 	}
 	if err := writeOverride(dir, backend); err != nil {
 		return err
 	}
-	tf, err := terraformIn(dir, binary, env, filepath.Join(t.dir, "plugins"))
+	tf, err := terraformIn(dir, binary, env, filepath.Join(t.StateDir, "plugins"))
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (t *target) forgetRemoved(ctx context.Context, i *instance, workspaces []st
 	if slices.Contains(workspaces, workspacePrefix+i.record.Spec.ID) {
 		return nil
 	}
-	now, err := os.ReadFile(filepath.Join(t.dir, "backend", overrideFile))
+	now, err := os.ReadFile(filepath.Join(t.StateDir, "backend", overrideFile))
 	if err != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (t *target) forgetRemoved(ctx context.Context, i *instance, workspaces []st
 	if err != nil || !bytes.Equal(own, now) {
 		return err
 	}
-	unlock, err := t.ids.Lock(ctx, i.record.Spec.ID)
+	unlock, err := t.IDs.Lock(ctx, i.record.Spec.ID)
 	if err != nil {
 		return err
 	}
@@ -297,7 +297,7 @@ func (t *target) adoptOne(ctx context.Context, tf *tfexec.Terraform, workspace, 
 	if err != nil {
 		return err
 	}
-	unlock, err := t.ids.Lock(ctx, id)
+	unlock, err := t.IDs.Lock(ctx, id)
 	if err != nil {
 		return err
 	}

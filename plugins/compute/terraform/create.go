@@ -23,8 +23,31 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// create applies the module of an instance, once. If its job was killed before terraform began, it starts again.
-func (t *target) create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
+// CheckWorkload implements sdk.WorkloadChecker. It checks the names and placeholders of the inputs, and that none is missing.
+func (t *target) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
+	var w workload
+	if err := sdk.Decode(workloadSchema, spec.Config, &w); err != nil {
+		return err
+	}
+	if !isDigest.MatchString(spec.Artifact.Digest) {
+		return sdk.InvalidConfig("artifact.source", "the service needs an artifact with a module")
+	}
+	if err := t.Fetch(ctx, spec.Artifact, nil); err != nil {
+		return sdk.Unavailable(0, "%w", err) // another node may have it
+	}
+	rec := record{Spec: spec, Ports: map[string]int{}}
+	for _, p := range spec.Ports {
+		rec.Ports[p.Name] = p.Number
+	}
+	module := t.modulePath(spec.Artifact.Digest)
+	if _, err := variablesOf(module, w.Inputs, &rec); err != nil {
+		return err
+	}
+	return checkRequired(module, w.Inputs)
+}
+
+// Create applies the module of an instance, once. If its job was killed before terraform began, it starts again.
+func (t *target) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	i, r, err := t.begin(ctx, spec)
 	if err != nil {
 		return sdk.Instance{}, err
@@ -42,12 +65,12 @@ func (t *target) begin(ctx context.Context, spec sdk.InstanceSpec) (*instance, *
 	if err := statedir.CheckID(spec.ID); err != nil {
 		return nil, nil, err
 	}
-	unlock, err := t.ids.Lock(ctx, spec.ID)
+	unlock, err := t.IDs.Lock(ctx, spec.ID)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer unlock()
-	if statedir.IsDestroyed(t.dir, spec.ID) {
+	if statedir.IsDestroyed(t.StateDir, spec.ID) {
 		return nil, nil, sdk.Conflict("instance %s was destroyed", spec.ID)
 	}
 	i := t.find(spec.ID)
@@ -77,13 +100,13 @@ func (t *target) outcome(ctx context.Context, i *instance) (sdk.Instance, error)
 	i.mu.Lock()
 	applied := i.applied
 	i.mu.Unlock()
-	if statedir.IsDestroyed(t.dir, i.record.Spec.ID) {
+	if statedir.IsDestroyed(t.StateDir, i.record.Spec.ID) {
 		return sdk.Instance{}, sdk.Conflict("instance %s was destroyed", i.record.Spec.ID)
 	}
 	if applied == nil || !applied.Nothing {
 		return i.view(), nil
 	}
-	unlock, err := t.ids.Lock(ctx, i.record.Spec.ID)
+	unlock, err := t.IDs.Lock(ctx, i.record.Spec.ID)
 	if err != nil {
 		return sdk.Instance{}, err
 	}
@@ -148,12 +171,12 @@ func (t *target) prepare(ctx context.Context, spec sdk.InstanceSpec) (*instance,
 // write writes the folder of an instance. fill writes the module into work, which is a folder in dir. The caller holds the
 // instance's id.
 func (t *target) write(ctx context.Context, rec *record, fill func(dir, work string) error) error {
-	dir, err := os.MkdirTemp(filepath.Join(t.dir, "instances"), ".new-")
+	dir, err := os.MkdirTemp(filepath.Join(t.StateDir, "instances"), ".new-")
 	if err != nil {
-		return durable.Explain(err, t.dir)
+		return durable.Explain(err, t.StateDir)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // after the rename, it does not exist any more
-	work, final := filepath.Join(dir, workDir), filepath.Join(t.dir, "instances", rec.Spec.ID)
+	work, final := filepath.Join(dir, workDir), filepath.Join(t.StateDir, "instances", rec.Spec.ID)
 	err = os.Mkdir(work, 0o700)
 	if err == nil {
 		err = fill(dir, work)
@@ -168,7 +191,7 @@ func (t *target) write(ctx context.Context, rec *record, fill func(dir, work str
 		err = durable.Rename(dir, final)
 	}
 	if err != nil {
-		return durable.Explain(err, t.dir)
+		return durable.Explain(err, t.StateDir)
 	}
 	i, err := readInstance(final)
 	if err != nil {

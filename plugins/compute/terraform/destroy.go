@@ -16,9 +16,10 @@ import (
 // destroyAgain is the pause after terraform could not destroy everything.
 const destroyAgain = 10 * time.Second
 
-// destroy removes all resources of an instance. If it is still being applied, terraform is interrupted first.
-func (t *target) destroy(ctx context.Context, id string) error {
-	if err := statedir.MarkDestroyed(t.dir, id); err != nil {
+// Destroy removes all resources of an instance. If it is still being applied, terraform is interrupted first. The
+// grace period is up to the provider.
+func (t *target) Destroy(ctx context.Context, id string, _ time.Duration) error {
+	if err := statedir.MarkDestroyed(t.StateDir, id); err != nil {
 		return err
 	}
 	i, err := t.findAnywhere(ctx, id)
@@ -32,7 +33,7 @@ func (t *target) destroy(ctx context.Context, id string) error {
 		}
 		i.mu.Unlock()
 	}
-	unlock, err := t.ids.Lock(ctx, id)
+	unlock, err := t.IDs.Lock(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // lookForDrift compares each instance with what its provider has, one after the other, until the target is closed.
 func (t *target) lookForDrift() {
-	ctx := t.calls.Context()
+	ctx := t.Calls.Context()
 	for {
 		t.mu.Lock()
 		every, _ := t.config.driftEvery() // configure has checked it
@@ -41,7 +41,7 @@ func (t *target) lookForDrift() {
 func (t *target) checkDrift(ctx context.Context, i *instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	unlock, err := t.ids.Lock(ctx, i.record.Spec.ID)
+	unlock, err := t.IDs.Lock(ctx, i.record.Spec.ID)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (t *target) checkDrift(ctx context.Context, i *instance) error {
 	}
 	i.mu.Unlock()
 	if changed {
-		t.changes.Changed(i.view())
+		t.Watchers.Changed(i.view())
 	}
 	return nil
 }

@@ -136,6 +136,6 @@ func (t *target) forget(i *instance) error {
 	t.mu.Unlock()
 	v := i.view()
 	v.State, v.Exit = sdk.StateDestroyed, nil
-	t.changes.Changed(v)
+	t.Watchers.Changed(v)
 	return durable.RemoveTree(removed)
 }

@@ -22,8 +22,8 @@ const followEvery = 200 * time.Millisecond
 // maxLine is the maximum length of a line of a log.
 const maxLine = 64 << 10
 
-// logs reads what terraform has written for an instance.
-func (t *target) logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
+// Logs reads what terraform has written for an instance.
+func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	i := t.find(id)
 	if i == nil {
 		return sdk.NotFound("no instance named %q", id)

@@ -25,17 +25,17 @@ import (
 var isDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
 func (t *target) modulePath(digest string) string {
-	return filepath.Join(t.dir, "modules", strings.TrimPrefix(digest, "sha256:"))
+	return filepath.Join(t.StateDir, "modules", strings.TrimPrefix(digest, "sha256:"))
 }
 
-// resolve pins a module: its files, the modules that it uses, and the versions of its providers.
-func (t *target) resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
+// Resolve pins a module: its files, the modules that it uses, and the versions of its providers.
+func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
 	rule := sdk.SourceRuleOf(ctx)
 	t.fetch.Lock()
 	defer t.fetch.Unlock()
-	dir, err := os.MkdirTemp(filepath.Join(t.dir, "modules"), ".new-")
+	dir, err := os.MkdirTemp(filepath.Join(t.StateDir, "modules"), ".new-")
 	if err != nil {
-		return a, durable.Explain(err, t.dir)
+		return a, durable.Explain(err, t.StateDir)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // load removes it otherwise
 	if err := t.get(ctx, a.Source, dir, rule); err != nil {
@@ -63,7 +63,7 @@ func (t *target) get(ctx context.Context, source, dir string, rule sdk.SourceRul
 		return err
 	}
 	// Terraform writes a cached provider again unless the lock file has its hash. That fails while a job runs the provider.
-	plugins := filepath.Join(t.dir, "pinning")
+	plugins := filepath.Join(t.StateDir, "pinning")
 	open := func(dir string) (*tfexec.Terraform, error) { return terraformIn(dir, binary, config.Env, plugins) }
 	tf, err := open(dir)
 	if err != nil {
@@ -198,19 +198,19 @@ func (t *target) keep(archive io.Reader, digest string) error {
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(final), ".new-")
 	if err != nil {
-		return durable.Explain(err, t.dir)
+		return durable.Explain(err, t.StateDir)
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // after the rename, it does not exist any more
 	if err := unpack(archive, dir); err != nil {
-		return durable.Explain(err, t.dir)
+		return durable.Explain(err, t.StateDir)
 	}
-	return durable.Explain(durable.Rename(dir, final), t.dir)
+	return durable.Explain(durable.Rename(dir, final), t.StateDir)
 }
 
-// fetchModule prepares a pinned module. Usually Resolve has stored it.
-func (t *target) fetchModule(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
+// Fetch prepares a pinned module. Usually Resolve has stored it.
+func (t *target) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) error {
 	if _, err := os.Stat(t.modulePath(a.Digest)); err != nil {
-		got, err := t.resolve(ctx, sdk.Artifact{Source: a.Source})
+		got, err := t.Resolve(ctx, sdk.Artifact{Source: a.Source})
 		if err != nil {
 			return err
 		}
@@ -224,14 +224,16 @@ func (t *target) fetchModule(ctx context.Context, a sdk.Artifact, progress func(
 	return nil
 }
 
-func (t *target) exportModule(ctx context.Context, digest string, w io.Writer) error {
+// ExportArtifact implements sdk.ArtifactKeeper.
+func (t *target) ExportArtifact(ctx context.Context, digest string, w io.Writer) error {
 	if _, err := os.Stat(t.modulePath(digest)); err != nil || !isDigest.MatchString(digest) {
 		return sdk.NotFound("module %s has not been fetched", digest)
 	}
 	return pack(ctx, t.modulePath(digest), w)
 }
 
-func (t *target) importModule(ctx context.Context, digest string, r io.Reader) error {
+// ImportArtifact implements sdk.ArtifactKeeper.
+func (t *target) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
 	if !isDigest.MatchString(digest) {
 		return sdk.InvalidConfig("artifact.digest", "%q is not a digest", digest)
 	}
@@ -251,9 +253,9 @@ func (t *target) importModule(ctx context.Context, digest string, r io.Reader) e
 	return t.keep(bytes.NewReader(archive), digest)
 }
 
-// prune removes modules that no instance uses.
-func (t *target) prune(_ context.Context, keep []string) (freed int64, err error) {
-	if err := statedir.PruneDestroyed(t.dir); err != nil {
+// Prune removes modules that no instance uses.
+func (t *target) Prune(_ context.Context, keep []string) (freed int64, err error) {
+	if err := statedir.PruneDestroyed(t.StateDir); err != nil {
 		return 0, err
 	}
 	t.fetch.Lock()
@@ -261,7 +263,7 @@ func (t *target) prune(_ context.Context, keep []string) (freed int64, err error
 	for _, i := range t.all() {
 		keep = append(keep, i.record.Spec.Artifact.Digest)
 	}
-	entries, err := os.ReadDir(filepath.Join(t.dir, "modules"))
+	entries, err := os.ReadDir(filepath.Join(t.StateDir, "modules"))
 	if err != nil {
 		return 0, err
 	}
@@ -269,7 +271,7 @@ func (t *target) prune(_ context.Context, keep []string) (freed int64, err error
 		if slices.Contains(keep, "sha256:"+e.Name()) {
 			continue
 		}
-		size, err := removeTree(filepath.Join(t.dir, "modules", e.Name()))
+		size, err := removeTree(filepath.Join(t.StateDir, "modules", e.Name()))
 		if err != nil {
 			return freed, err
 		}

@@ -32,7 +32,7 @@ func usePlugins(ctx context.Context, dir string) (done func(), err error) {
 
 // pruneProviders removes the cached versions of providers that no module and no instance uses. The caller holds t.fetch.
 func (t *target) pruneProviders() (freed int64, err error) {
-	lock, err := tryLock(filepath.Join(t.dir, "plugins"))
+	lock, err := tryLock(filepath.Join(t.StateDir, "plugins"))
 	if errors.Is(err, errBusy) {
 		return 0, nil // a download can take long; the next call removes them
 	}
@@ -41,11 +41,11 @@ func (t *target) pruneProviders() (freed int64, err error) {
 	}
 	defer func() { _ = lock.Close() }() // and so unlocks it
 	used := map[string]bool{}
-	if err := errors.Join(readLocks(filepath.Join(t.dir, "modules"), used), readLocks(filepath.Join(t.dir, "instances"), used)); err != nil {
+	if err := errors.Join(readLocks(filepath.Join(t.StateDir, "modules"), used), readLocks(filepath.Join(t.StateDir, "instances"), used)); err != nil {
 		return 0, err
 	}
 	for _, name := range []string{"plugins", "pinning"} {
-		cache := filepath.Join(t.dir, name)
+		cache := filepath.Join(t.StateDir, name)
 		versions, err := fs.Glob(os.DirFS(cache), "*/*/*/*")
 		if err != nil {
 			return freed, err

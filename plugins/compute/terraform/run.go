@@ -64,7 +64,7 @@ func (t *target) start(i *instance, destroy bool, hidden secrets) (*run, error) 
 	i.mu.Lock()
 	i.run = r
 	i.mu.Unlock()
-	go func() { // not in t.calls: the driver may end before the job
+	go func() { // not in t.Calls: the driver may end before the job
 		err := command.Wait()
 		t.ended(i, r, err)
 	}()
@@ -76,7 +76,7 @@ func (t *target) ended(i *instance, r *run, err error) {
 	if err != nil {
 		t.log.Error("a job has failed", "instance", i.record.Spec.ID, "error", err)
 	}
-	if err := i.read(); err != nil && t.calls.Context().Err() == nil {
+	if err := i.read(); err != nil && t.Calls.Context().Err() == nil {
 		t.log.Error("the result of a job cannot be read", "instance", i.record.Spec.ID, "error", err)
 	}
 	i.mu.Lock()
@@ -84,7 +84,7 @@ func (t *target) ended(i *instance, r *run, err error) {
 	i.mu.Unlock()
 	close(r.ended)
 	if !r.destroy && t.find(i.record.Spec.ID) == i {
-		t.changes.Changed(i.view())
+		t.Watchers.Changed(i.view())
 	}
 }
 
@@ -109,7 +109,7 @@ func (t *target) resume(i *instance) error {
 	i.mu.Lock()
 	i.run = r
 	i.mu.Unlock()
-	t.calls.Go(func() {
+	t.Calls.Go(func() {
 		for {
 			if lock, err := tryLock(i.dir); !errors.Is(err, errBusy) {
 				if err == nil {
@@ -118,7 +118,7 @@ func (t *target) resume(i *instance) error {
 				t.ended(i, r, nil)
 				return
 			}
-			if retry.Pause(t.calls.Context(), pollEvery) != nil {
+			if retry.Pause(t.Calls.Context(), pollEvery) != nil {
 				return
 			}
 		}

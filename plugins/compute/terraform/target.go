@@ -2,7 +2,6 @@ package terraform
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"sync"
@@ -12,11 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/kit/calls"
 	"github.com/instarhq/instar/sdk/kit/durable"
-	"github.com/instarhq/instar/sdk/kit/keyed"
+	"github.com/instarhq/instar/sdk/kit/shell"
 	"github.com/instarhq/instar/sdk/kit/statedir"
-	"github.com/instarhq/instar/sdk/kit/watch"
 	"github.com/instarhq/instar/sdk/serve"
 )
 
@@ -31,15 +28,10 @@ const format = 1
 
 // target is a configured target.
 type target struct {
-	dir     string
+	*shell.Session[*target]
 	log     hclog.Logger
-	calls   *calls.Group
-	unlock  func() error
-	changes watch.Instances
-	probes  watch.Health
-	ids     keyed.Mutex // Create and Destroy
-	fetch   sync.Mutex  // terraform's cache of providers has one writer
-	backend sync.Mutex  // held while the backend is read
+	fetch   sync.Mutex // terraform's cache of providers has one writer
+	backend sync.Mutex // held while the backend is read
 
 	retrying atomic.Bool // see retryBackend
 
@@ -52,37 +44,26 @@ type target struct {
 	backendDown error
 }
 
-func openTarget(ctx context.Context, req sdk.ConfigureRequest, config targetConfig) (*target, error) {
-	unlock, err := statedir.Lock(ctx, req.StateDir)
-	if err != nil {
-		return nil, err
-	}
-	t := &target{dir: req.StateDir, log: serve.Logger("terraform"), calls: calls.New(), unlock: unlock, instances: map[string]*instance{}}
-	err = statedir.CheckFormat(t.dir, format)
+func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, config targetConfig) (*target, error) {
+	t := &target{Session: s, log: serve.Logger("terraform"), instances: map[string]*instance{}}
 	for _, name := range []string{"modules", "plugins", "pinning", "instances"} {
-		if err == nil {
-			err = os.MkdirAll(filepath.Join(t.dir, name), 0o700)
+		if err := os.MkdirAll(filepath.Join(t.StateDir, name), 0o700); err != nil {
+			return nil, err
 		}
 	}
-	if err == nil {
-		err = t.configure(req, config)
+	if err := t.configure(req, config); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = t.load()
+	if err := t.load(); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, errors.Join(err, unlock())
-	}
-	t.calls.Go(t.lookForDrift)
+	t.Calls.Go(t.lookForDrift)
 	return t, nil
 }
 
 // configure applies a configuration. Jobs that run keep the previous one.
 func (t *target) configure(req sdk.ConfigureRequest, config targetConfig) error {
-	if err := statedir.RaiseGeneration(t.dir, req.Cluster, req.Generation); err != nil {
-		return err
-	}
-	key, err := readKey(config.KeyFile, t.dir) // also with a backend: instances from before may have their states here
+	key, err := readKey(config.KeyFile, t.StateDir) // also with a backend: instances from before may have their states here
 	if err != nil {
 		return sdk.InvalidConfig("key_file", "%w", err)
 	}
@@ -94,12 +75,12 @@ func (t *target) configure(req sdk.ConfigureRequest, config targetConfig) error 
 
 // load reads the instances, and removes what an interrupted Create has left.
 func (t *target) load() error {
-	entries, err := os.ReadDir(filepath.Join(t.dir, "instances"))
+	entries, err := os.ReadDir(filepath.Join(t.StateDir, "instances"))
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		dir := filepath.Join(t.dir, "instances", e.Name())
+		dir := filepath.Join(t.StateDir, "instances", e.Name())
 		if !statedir.IsID(e.Name()) {
 			if err := durable.RemoveTree(dir); err != nil {
 				return err
@@ -118,10 +99,6 @@ func (t *target) load() error {
 	return nil
 }
 
-func (t *target) close(ctx context.Context) error {
-	return errors.Join(t.calls.Close(ctx), t.unlock())
-}
-
 // job returns a job for an instance with the current configuration. Its state stays where it was when it was created.
 func (t *target) job(i *instance, destroy bool) (job, error) {
 	t.mu.Lock()
@@ -129,12 +106,50 @@ func (t *target) job(i *instance, destroy bool) (job, error) {
 	binary, err := t.config.binary()
 	j := job{
 		Dir: i.dir, Destroy: destroy, Binary: binary, Env: t.config.Env,
-		Plugins: filepath.Join(t.dir, "plugins"), Backend: t.config.Backend,
+		Plugins: filepath.Join(t.StateDir, "plugins"), Backend: t.config.Backend,
 	}
 	if _, missing := os.Stat(filepath.Join(i.dir, workDir, recordResource+".tf.json")); missing != nil {
 		j.Key, j.Backend = t.key, nil
 	}
 	return j, err
+}
+
+// Inspect implements shell.Target.
+func (t *target) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
+	i, err := t.findAnywhere(ctx, id)
+	if err != nil {
+		return sdk.Instance{}, err
+	}
+	if i == nil {
+		return sdk.Instance{}, sdk.NotFound("no instance named %q", id)
+	}
+	return i.view(), nil
+}
+
+// List implements shell.Target.
+func (t *target) List(ctx context.Context, cluster string) ([]sdk.Instance, error) {
+	if err := t.adopt(ctx); err != nil {
+		return nil, err
+	}
+	return t.views(cluster), nil
+}
+
+// Watch implements shell.Target.
+func (t *target) Watch(ctx context.Context, event func(sdk.Instance) error) error {
+	return t.Watchers.Watch(ctx, 0, func(ctx context.Context) ([]sdk.Instance, error) {
+		err := t.adopt(ctx)
+		return t.views(t.clusterID()), err
+	}, event)
+}
+
+// Usage is not supported, because providers do not report it.
+func (t *target) Usage(context.Context, time.Duration, func([]sdk.Usage) error) error {
+	return sdk.Unsupported("terraform does not know how much its resources use")
+}
+
+// Probe implements shell.Target.
+func (t *target) Probe(ctx context.Context, report func(sdk.Health) error) error {
+	return t.Probes.Probe(ctx, healthEvery, t.health, report)
 }
 
 // health reports whether terraform is there, and whether the backend of the states answers.

@@ -41,12 +41,12 @@ type plan struct {
 	dir, seedPath string
 }
 
-// create returns as soon as ctx ends. A start of a domain goes on then, with the lock of the instance, because libvirt
+// Create returns as soon as ctx ends. A start of a domain goes on then, with the lock of the instance, because libvirt
 // cannot cancel it, and a later Destroy must not overtake it.
-func (t *target) create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
+func (t *target) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	var created sdk.Instance
 	ended := make(chan error, 1)
-	t.calls.Go(func() {
+	t.Calls.Go(func() {
 		var err error
 		created, err = t.createOnce(ctx, spec)
 		ended <- err
@@ -65,13 +65,13 @@ func (t *target) createOnce(ctx context.Context, spec sdk.InstanceSpec) (sdk.Ins
 	if err := statedir.CheckID(spec.ID); err != nil {
 		return sdk.Instance{}, err
 	}
-	unlock, err := t.locks.Lock(ctx, spec.ID)
+	unlock, err := t.IDs.Lock(ctx, spec.ID)
 	if err != nil {
 		return sdk.Instance{}, err
 	}
 	defer unlock()
 	defer t.changes.Add(1)
-	if statedir.IsDestroyed(t.stateDir, spec.ID) {
+	if statedir.IsDestroyed(t.StateDir, spec.ID) {
 		return sdk.Instance{}, sdk.Conflict("instance %s was destroyed, and cannot be created again", spec.ID)
 	}
 	m, err := t.find(ctx, spec.ID)
@@ -89,7 +89,7 @@ func (t *target) createOnce(ctx context.Context, spec sdk.InstanceSpec) (sdk.Ins
 	if err := t.resume(ctx, m); err != nil {
 		return sdk.Instance{}, err
 	}
-	return t.inspect(ctx, spec.ID)
+	return t.Inspect(ctx, spec.ID)
 }
 
 func (t *target) resume(ctx context.Context, m *machine) error {
@@ -213,7 +213,7 @@ func (t *target) domainXML(p *plan, h *host) (string, error) {
 	s := p.spec
 	r := record{
 		ID: s.ID, Cluster: s.Cluster, Generation: s.Generation, Service: s.Service, Revision: s.Revision, RevisionDigest: s.RevisionDigest,
-		Created: time.Now().UTC(), Node: t.node, Target: t.name, StateDir: t.stateDir, Dir: p.dir, Image: s.Artifact.Digest,
+		Created: time.Now().UTC(), Node: t.node, Target: t.name, StateDir: t.StateDir, Dir: p.dir, Image: s.Artifact.Digest,
 		Ports: p.ports, Addresses: map[string]string{},
 	}
 	text, err := r.text()

@@ -26,11 +26,12 @@ const (
 const withAllState = libvirt.DomainUndefineNvram | libvirt.DomainUndefineManagedSave |
 	libvirt.DomainUndefineSnapshotsMetadata | libvirt.DomainUndefineCheckpointsMetadata
 
-func (t *target) destroy(ctx context.Context, id string, grace time.Duration) error {
+// Destroy implements shell.Target.
+func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) error {
 	if !statedir.IsID(id) {
 		return nil
 	}
-	unlock, err := t.locks.Lock(ctx, id)
+	unlock, err := t.IDs.Lock(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -40,7 +41,7 @@ func (t *target) destroy(ctx context.Context, id string, grace time.Duration) er
 	if err != nil {
 		return err
 	}
-	if err := statedir.MarkDestroyed(t.stateDir, id); err != nil {
+	if err := statedir.MarkDestroyed(t.StateDir, id); err != nil {
 		return err
 	}
 	if m != nil && m.state == libvirt.DomainRunning && grace > 0 {
@@ -114,7 +115,7 @@ func (t *target) removeOldFiles(r *record) error {
 			return err
 		}
 	}
-	if r.StateDir == t.stateDir {
+	if r.StateDir == t.StateDir {
 		return nil
 	}
 	seeds, err := inmemory.Open(r.StateDir)

@@ -63,7 +63,15 @@ func (r *rig) inspect() sdk.Instance {
 	return i
 }
 
-func (r *rig) health() sdk.Health { return r.driver.target.Load().health(r.Context()) }
+func (r *rig) target() *target {
+	s, err := r.driver.Session()
+	if err != nil {
+		r.Fatal(err)
+	}
+	return s.Current()
+}
+
+func (r *rig) health() sdk.Health { return r.target().health(r.Context()) }
 
 // wantRefusal checks that Create fails and leaves nothing.
 func (r *rig) wantRefusal(spec sdk.InstanceSpec, message string) {
@@ -75,7 +83,7 @@ func (r *rig) wantRefusal(spec sdk.InstanceSpec, message string) {
 
 func (r *rig) wantNothing() {
 	r.Helper()
-	t := r.driver.target.Load()
+	t := r.target()
 	for _, path := range []string{t.instanceDir(r.spec.ID), t.seeds.Path(r.spec.ID, 0)} {
 		if _, err := os.Stat(path); err == nil {
 			r.Errorf("%s is left", path)
@@ -130,7 +138,7 @@ func TestGuestOnNetwork(t *testing.T) {
 	})
 	wantMatch(t, virsh(t, "schedinfo", r.domain), `vcpu_quota *: 90000\n`)
 	wantMatch(t, virsh(t, "dominfo", r.domain), `Max memory: *163840 KiB`)
-	if used, err := new(poller).sample(t.Context(), r.driver.target.Load()); len(used) != 1 || used[0].CPUNanos == 0 || used[0].Memory < 10<<20 {
+	if used, err := new(poller).sample(t.Context(), r.target()); len(used) != 1 || used[0].CPUNanos == 0 || used[0].Memory < 10<<20 {
 		t.Errorf("usage is %+v, %v", used, err)
 	}
 
@@ -139,7 +147,7 @@ func TestGuestOnNetwork(t *testing.T) {
 	last, err := os.ReadFile(filepath.Join(volume, "last"))
 	failOn(t, err)
 	wantMatch(t, string(last), "stopped")
-	stored, err := r.driver.target.Load().images.Open(r.spec.Artifact.Digest)
+	stored, err := r.target().images.Open(r.spec.Artifact.Digest)
 	failOn(t, err)
 	failOn(t, exec.Command("cmp", stored.Disk, dir+"/root.qcow2").Run())
 	r.wantNothing()
@@ -286,7 +294,7 @@ func TestInvalidTargets(t *testing.T) {
 // The probe of KVM is tested with emulation, which every machine has.
 func TestFirmwareProbe(t *testing.T) {
 	parallel(t)
-	target := newRig(t, bed.halting, "").driver.target.Load()
+	target := newRig(t, bed.halting, "").target()
 	failOn(t, target.call(t.Context(), patience, func(api *libvirt.Libvirt) error {
 		problem, err := tryFirmware(t.Context(), api, "qemu", time.Hour)
 		failOn(t, err)

@@ -24,9 +24,9 @@ const maxLine = 64 << 10
 // terminalCodes matches the sequences with which firmware and systemd clear the screen and set colours.
 var terminalCodes = regexp.MustCompile(`\x1b(\[[\d;?=!]*[A-Za-z]|[cM78])|\r`)
 
-// logs reads the serial console and the output of the command. Lines have no time, so existing lines come file by file:
+// Logs reads the serial console and the output of the command. Lines have no time, so existing lines come file by file:
 // the console first, and the stream with the latest output last.
-func (t *target) logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
+func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	m, err := t.require(ctx, id)
 	if err != nil {
 		return err

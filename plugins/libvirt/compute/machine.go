@@ -121,7 +121,7 @@ func (m *machine) saveRecord(api *libvirt.Libvirt) error {
 
 // isOwn reports whether this target has created a machine. The node may have a new name, or a new data directory.
 func (t *target) isOwn(m *machine) bool {
-	return m != nil && m.record.Target == t.name && (m.record.Node == t.node || m.record.StateDir == t.stateDir)
+	return m != nil && m.record.Target == t.name && (m.record.Node == t.node || m.record.StateDir == t.StateDir)
 }
 
 // find returns the machine of an instance, or nil.
@@ -197,7 +197,8 @@ func (t *target) list(ctx context.Context, clusters ...string) ([]sdk.Instance, 
 	return instances, nil
 }
 
-func (t *target) inspect(ctx context.Context, id string) (sdk.Instance, error) {
+// Inspect implements shell.Target.
+func (t *target) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 	m, err := t.require(ctx, id)
 	if err != nil {
 		return sdk.Instance{}, err

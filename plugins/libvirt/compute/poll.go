@@ -43,13 +43,14 @@ func (p *poller) list(ctx context.Context, t *target) ([]sdk.Instance, error) {
 	return p.instances, nil
 }
 
-func reportUsage(ctx context.Context, current func() *target, interval time.Duration, report func([]sdk.Usage) error) error {
+// Usage implements shell.Target.
+func (t *target) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
 	if interval <= 0 {
 		return sdk.InvalidConfig("interval", "it must be longer than 0s")
 	}
 	var p poller
 	for {
-		samples, err := p.sample(ctx, current())
+		samples, err := p.sample(ctx, t.Current())
 		if err != nil {
 			return err
 		}

@@ -14,12 +14,11 @@ import (
 
 	"github.com/instarhq/instar/plugins/libvirt/image"
 	"github.com/instarhq/instar/sdk"
-	"github.com/instarhq/instar/sdk/kit/calls"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
 	"github.com/instarhq/instar/sdk/kit/keyed"
+	"github.com/instarhq/instar/sdk/kit/shell"
 	"github.com/instarhq/instar/sdk/kit/statedir"
-	"github.com/instarhq/instar/sdk/kit/watch"
 )
 
 // stateFormat is the format of the state directory.
@@ -39,50 +38,40 @@ type target struct {
 
 // session has what lasts from the first Configure until Close.
 type session struct {
-	stateDir string
-	unlock   func() error
-	calls    *calls.Group
-	pool     pool
-	seeds    *inmemory.Folder
-	locks    keyed.Mutex  // by the id of an instance
-	probing  keyed.Mutex  // held while the host is probed
-	pruning  sync.RWMutex // Create holds it for reading
-	changes  atomic.Int64 // counts the calls of Create and Destroy that have ended
-	watchers watch.Instances
-	probes   watch.Health
+	*shell.Session[*target]
+	pool    pool
+	seeds   *inmemory.Folder
+	probing keyed.Mutex  // held while the host is probed
+	pruning sync.RWMutex // Create holds it for reading
+	changes atomic.Int64 // counts the calls of Create and Destroy that have ended
 }
 
-func openSession(ctx context.Context, stateDir string) (*session, error) {
-	seeds, err := inmemory.Open(stateDir)
+// openTarget returns the first target of a session.
+func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, config targetConfig) (*target, error) {
+	seeds, err := inmemory.Open(s.StateDir)
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := statedir.Lock(ctx, stateDir)
+	t, err := newTarget(&session{Session: s, seeds: seeds}, req, config)
 	if err != nil {
 		return nil, err
 	}
-	if err := statedir.CheckFormat(stateDir, stateFormat); err != nil {
-		return nil, errors.Join(err, unlock())
-	}
-	return &session{stateDir: stateDir, unlock: unlock, calls: calls.New(), seeds: seeds}, nil
+	return t, t.images.Sweep()
 }
 
-func (s *session) close(ctx context.Context) error {
-	err := s.calls.Close(ctx)
+// Release implements shell.Releaser.
+func (s *session) Release(context.Context) error {
 	s.pool.close()
-	return errors.Join(err, s.unlock())
+	return nil
 }
 
 func newTarget(s *session, req sdk.ConfigureRequest, config targetConfig) (*target, error) {
-	if err := statedir.RaiseGeneration(s.stateDir, req.Cluster, req.Generation); err != nil {
-		return nil, err
-	}
-	clusters, err := statedir.Clusters(s.stateDir)
+	clusters, err := statedir.Clusters(s.StateDir)
 	if err != nil {
 		return nil, err
 	}
 	t := &target{session: s, config: config, name: req.Target, node: req.Node, clusters: clusters}
-	t.home = filepath.Join(config.Storage, shortHash(s.stateDir))
+	t.home = filepath.Join(config.Storage, shortHash(s.StateDir))
 	t.images = image.Store{
 		Dir: filepath.Join(t.home, "images"), MaxSize: int64(config.MaxImageSize),
 		Credentials: config.RegistryConfig, InsecureRegistries: config.InsecureRegistries,
@@ -116,8 +105,8 @@ func shortHash(text string) string {
 	return hex.EncodeToString(sum[:4])
 }
 
-// prune removes unused images, and the files of domains that were removed by hand.
-func (t *target) prune(ctx context.Context, keep []string) (int64, error) {
+// Prune removes unused images, and the files of domains that were removed by hand.
+func (t *target) Prune(ctx context.Context, keep []string) (int64, error) {
 	if !t.pruning.TryLock() {
 		return 0, nil // an instance is being created; the daemon calls Prune regularly
 	}
@@ -129,7 +118,7 @@ func (t *target) prune(ctx context.Context, keep []string) (int64, error) {
 	keep = slices.Clone(keep)
 	exists := map[string]bool{}
 	for _, m := range all {
-		if m.record.StateDir == t.stateDir {
+		if m.record.StateDir == t.StateDir {
 			keep, exists[m.record.ID] = append(keep, m.record.Image), true
 		}
 	}
@@ -139,7 +128,7 @@ func (t *target) prune(ctx context.Context, keep []string) (int64, error) {
 			err = errors.Join(err, durable.RemoveTree(t.instanceDir(entry.Name())))
 		}
 	}
-	err = errors.Join(err, t.seeds.Sweep(func(id string) bool { return exists[id] }), statedir.PruneDestroyed(t.stateDir))
+	err = errors.Join(err, t.seeds.Sweep(func(id string) bool { return exists[id] }), statedir.PruneDestroyed(t.StateDir))
 	if err != nil {
 		return 0, err
 	}
