@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/clock"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const (
@@ -176,13 +177,10 @@ func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 		return "no leader: the voters are electing one, or do not reach each other",
 			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others at their cluster addresses (instard check finds missing firewall rules)"
 	}
-	verb := "do"
-	if len(missing) == 1 {
-		verb = "does"
-	}
-	return fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, join(missing), verb),
+	names, do := english.And(missing), english.Plural(len(missing), "does", "do")
+	return fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, names, do),
 		fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard cluster recover "+
-			`on a remaining node (docs/cluster.md, "When most voters are gone")`, join(missing))
+			`on a remaining node (docs/cluster.md, "When most voters are gone")`, names)
 }
 
 // removalReason reports whether the node that makes the status was removed, and why. The last state that a removed node sees of itself is
@@ -204,12 +202,4 @@ func unreachableVoters(s *core.ClusterStatus) []string {
 		}
 	}
 	return out
-}
-
-// join returns "n1", "n1 and n2" or "n1, n2 and n3".
-func join(names []string) string {
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // RuleSignatures is the name of the rule that requires signatures. They are searched only if a policy has it.
@@ -198,14 +199,6 @@ func formatSize(n int64) string {
 	return fmt.Sprintf("%d%s", n, units[unit])
 }
 
-// formatInstances writes a number of instances.
-func formatInstances(n int) string {
-	if n == 1 {
-		return "1 instance"
-	}
-	return fmt.Sprintf("%d instances", n)
-}
-
 func checkNoRoot(i *input) string {
 	compute := &i.service.Declared.Spec.Compute
 	var config struct {
@@ -249,10 +242,7 @@ func prepareMaxAge(r *core.PolicyRule) (check, error) {
 		if old == 0 {
 			return ""
 		}
-		run := "run"
-		if old == 1 {
-			run = "runs"
-		}
+		run := english.Plural(old, "runs", "run")
 		return fmt.Sprintf("%d of its instances %s for longer than %s, the oldest since %s", old, run, formatDays(r.MaxAge.Std()), since.UTC().Format(time.DateOnly))
 	}, nil
 }
@@ -285,9 +275,9 @@ func prepareInstances(r *core.PolicyRule) (check, error) {
 		s := &i.service.Declared
 		switch {
 		case s.Scale != nil && s.Scale.Mode != core.ScaleObserves && s.Scale.Min < least:
-			return fmt.Sprintf("automatic scaling may leave it %s (min), it must have at least %d", formatInstances(s.Scale.Min), least)
+			return fmt.Sprintf("automatic scaling may leave it %s (min), it must have at least %d", english.Count(s.Scale.Min, "instance"), least)
 		case s.Count > 0 && s.Count < least:
-			return fmt.Sprintf("it has %s, it must have at least %d", formatInstances(s.Count), least)
+			return fmt.Sprintf("it has %s, it must have at least %d", english.Count(s.Count, "instance"), least)
 		}
 		return ""
 	}, nil

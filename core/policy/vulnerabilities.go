@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Contents has the known vulnerabilities of a service's artifact.
@@ -29,7 +30,7 @@ func checkPatched(i *input) string {
 	if len(blocked) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its artifact was replaced because of %s; deploy one without that", joinSome(blocked))
+	return fmt.Sprintf("its artifact was replaced because of %s; deploy one without that", english.Some(blocked, 5))
 }
 
 // severities are those that a rule can name.
@@ -62,7 +63,7 @@ func prepareVulnerabilities(r *core.PolicyRule) (check, error) {
 		}
 		switch {
 		case len(found) > 0:
-			return "it has " + joinSome(found)
+			return "it has " + english.Some(found, 5)
 		case r.Known && len(c.Unknown) > 0:
 			return "it is not known whether it has vulnerabilities: " + strings.Join(c.Unknown, "; ")
 		}
@@ -93,13 +94,4 @@ func describe(v *core.Vulnerability) string {
 		is = append(is, "fixed in "+strings.Join(v.Fixed, " or "))
 	}
 	return fmt.Sprintf("%s in %s %s (%s)", v.Name(), v.Package, v.Version, strings.Join(is, ", "))
-}
-
-// joinSome joins the first names of a long list.
-func joinSome(names []string) string {
-	const most = 5
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }

@@ -1,11 +1,11 @@
 package scale
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Sample is the measured load of a service at one time.
@@ -210,8 +210,6 @@ func missingNote(spec *core.ScaleSpec, i int, r *Reading) string {
 		return name + ": " + r.Failure
 	case r.Partial != "":
 		return name + ": " + r.Partial
-	case r.Missing == 1:
-		return name + ": no data of 1 instance"
 	}
-	return fmt.Sprintf("%s: no data of %d instances", name, r.Missing)
+	return name + ": no data of " + english.Count(r.Missing, "instance")
 }

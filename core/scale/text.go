@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // describe describes a decision in a sentence: "6 instances: 731 requests/s ÷ 120 = 6.1 → 7, held at 6 until 14:03:20
 // by the scale-out window; would scale out above 132/s each".
 func describe(d *core.ScaleDecision) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "%s: ", countInstances(d.From))
+	fmt.Fprintf(&out, "%s: ", english.Count(d.From, "instance"))
 	spec, i := &d.Basis.Spec, findDecisive(d)
 	switch {
 	case d.Basis.Waiting && d.From == 0:
@@ -44,13 +45,6 @@ func describe(d *core.ScaleDecision) string {
 		out.WriteString(describeTurningPoints(d, i))
 	}
 	return out.String()
-}
-
-func countInstances(n int) string {
-	if n == 1 {
-		return "1 instance"
-	}
-	return strconv.Itoa(n) + " instances"
 }
 
 // findDecisive returns the index of the reading with the greatest count; negative if none is known.

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Limits of what Load reads.
@@ -188,11 +191,5 @@ func names(known []string) string {
 	for i, n := range known {
 		known[i] = fmt.Sprintf("%q", n)
 	}
-	switch len(known) {
-	case 0:
-		return "none"
-	case 1:
-		return known[0]
-	}
-	return strings.Join(known[:len(known)-1], ", ") + " and " + known[len(known)-1]
+	return cmp.Or(english.And(known), "none")
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // event is a line of `go test -json`.
@@ -138,10 +140,7 @@ func (r *run) showRunning() {
 // few lists the first three names.
 func few(names []string) string {
 	slices.Sort(names)
-	if len(names) <= 3 {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:3], ", "), len(names)-3)
+	return english.Some(names, 3)
 }
 
 // finish prints the last lines, and returns the exit status. A run without a passed test fails, because a wrong pattern would

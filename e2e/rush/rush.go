@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/judge"
 	"github.com/instarhq/instar/e2e/load"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // Config is the configuration of a rush.
@@ -48,7 +49,7 @@ func Run(ctx context.Context, config Config) (*Result, error) {
 		return nil, err
 	}
 	r.calm = time.Now()
-	if err := pause(ctx, r.Calm); err != nil {
+	if err := retry.Pause(ctx, r.Calm); err != nil {
 		return nil, err
 	}
 	r.rise = time.Now()
@@ -58,7 +59,7 @@ func Run(ctx context.Context, config Config) (*Result, error) {
 	}
 	defer more.Stop()
 	r.Say("three times as many customers")
-	if err := pause(ctx, r.Peak); err != nil {
+	if err := retry.Pause(ctx, r.Peak); err != nil {
 		return nil, err
 	}
 	r.fall = time.Now()
@@ -67,7 +68,7 @@ func Run(ctx context.Context, config Config) (*Result, error) {
 	if err := r.settle(ctx); err != nil {
 		return nil, err
 	}
-	if err := pause(ctx, r.Calm); err != nil {
+	if err := retry.Pause(ctx, r.Calm); err != nil {
 		return nil, err
 	}
 	r.end = time.Now()
@@ -101,17 +102,8 @@ func (r *rush) settle(ctx context.Context) error {
 		if err == nil && view.Service.Count == want && view.Healthy == want {
 			return nil
 		}
-		if pause(ctx, 100*time.Millisecond) != nil {
+		if retry.Pause(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("%d requests a second need %d instances, and there are %d: %w", r.Usual, want, last, ctx.Err())
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

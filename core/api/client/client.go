@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // ErrUnreachable is wrapped by every error that means that no daemon has answered.
@@ -88,7 +89,7 @@ func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	delay, unknown := 100*time.Millisecond, false
+	pause, unknown := retry.Backoff{First: 100 * time.Millisecond, Most: maxDelay}, false
 	for attempt := 1; ; attempt++ {
 		resp, err := c.once(ctx, req, payload)
 		if err == nil {
@@ -106,14 +107,12 @@ func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 			return nil, err
 		}
 		unknown = unknown || req.write != nil && core.CodeOf(err) == core.CodeTimeout
+		delay := pause.Next()
 		if e, ok := core.AsError(err); ok && e.RetryAfter > delay {
-			delay = e.RetryAfter
+			pause = retry.Backoff{First: e.RetryAfter, Most: maxDelay}
+			delay = pause.Next()
 		}
-		delay = min(delay, maxDelay)
-		select {
-		case <-time.After(delay):
-			delay *= 2
-		case <-ctx.Done():
+		if retry.Pause(ctx, delay) != nil {
 			return nil, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // Events selects what Notices yields.
@@ -28,10 +29,11 @@ type Events struct {
 // ctx, or the refusal of the daemon.
 func (c *Client) Notices(ctx context.Context, e Events) iter.Seq2[core.Notice, error] {
 	return func(yield func(core.Notice, error) bool) {
-		delay := 100 * time.Millisecond
+		pause := retry.Backoff{First: 100 * time.Millisecond, Most: 5 * time.Second}
 		for attempt := 1; ; attempt++ {
 			complete, err := c.noticesOnce(ctx, &e, func(n core.Notice) bool {
-				delay, attempt = 100*time.Millisecond, 0
+				pause.Reset()
+				attempt = 0
 				return yield(n, nil)
 			})
 			switch {
@@ -44,11 +46,7 @@ func (c *Client) Notices(ctx context.Context, e Events) iter.Seq2[core.Notice, e
 				yield(core.Notice{}, err)
 				return
 			}
-			select {
-			case <-time.After(delay):
-				delay = min(2*delay, 5*time.Second)
-			case <-ctx.Done():
-			}
+			_ = pause.Wait(ctx) // the next attempt reports the end of ctx
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // maxLine is the longest line of a stream in bytes. It has room for an object of a mebibyte with escaped characters.
@@ -71,9 +72,12 @@ type Watch struct {
 // only the position of the stream. The sequence ends with ctx's error, or with the daemon's refusal.
 func (c *Client) Watch(ctx context.Context, w Watch) iter.Seq2[core.Event, error] {
 	return func(yield func(core.Event, error) bool) {
-		delay := 100 * time.Millisecond
+		pause := retry.Backoff{First: 100 * time.Millisecond, Most: 5 * time.Second}
 		for {
-			more, err := c.watchOnce(ctx, &w, func(e core.Event) bool { delay = 100 * time.Millisecond; return yield(e, nil) })
+			more, err := c.watchOnce(ctx, &w, func(e core.Event) bool {
+				pause.Reset()
+				return yield(e, nil)
+			})
 			if !more {
 				return
 			}
@@ -85,11 +89,7 @@ func (c *Client) Watch(ctx context.Context, w Watch) iter.Seq2[core.Event, error
 				yield(core.Event{}, err)
 				return
 			}
-			select {
-			case <-time.After(delay):
-				delay = min(2*delay, 5*time.Second)
-			case <-ctx.Done():
-			}
+			_ = pause.Wait(ctx) // the next attempt reports the end of ctx
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (e entry) addToken() {
@@ -18,7 +19,7 @@ func (e entry) addToken() {
 		limits = append(limits, "may: "+string(p))
 	}
 	e.updateRow("tokens", e.op.ID, t.Created, t.Expires, map[string]string{
-		"name": t.Principal, "role": string(t.Role), "limits": joinSome(limits), "by": t.CreatedBy, "until": stamp(t.Expires),
+		"name": t.Principal, "role": string(t.Role), "limits": english.Some(limits, mostNames), "by": t.CreatedBy, "until": stamp(t.Expires),
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // isAutomatic reports whether a principal is a part of instar, whose changes follow from those of others.
@@ -61,7 +62,7 @@ func (c *collector) addChange(rec *core.Record) {
 		}
 	}
 	entry{rec, nil, c}.addEvent("changes", strconv.FormatUint(rec.Seq, 10), map[string]string{
-		"who": m.Principal, "did": m.Verb, "what": joinSome(unique(names)), "why": m.Reason, "policies": policies,
+		"who": m.Principal, "did": m.Verb, "what": english.Some(unique(names), mostNames), "why": m.Reason, "policies": policies,
 	})
 }
 

@@ -212,11 +212,5 @@ func trim(values map[string]string) map[string]string {
 	return values
 }
 
-// joinSome joins the first names of a long list.
-func joinSome(names []string) string {
-	const most = 12
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}
+// mostNames is how many names a sentence of a report lists.
+const mostNames = 12

@@ -11,14 +11,15 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
 	// perNode is the timeout of a request to one member.
 	perNode = 5 * time.Second
-	// retry is the first pause before missing keys are requested again; it grows up to retryMost.
-	retry     = time.Second
-	retryMost = time.Minute
+	// firstRetry is the first pause before missing keys are requested again; it grows up to lastRetry.
+	firstRetry = time.Second
+	lastRetry  = time.Minute
 	// strayFor is the time for which a key is kept whose value is not in the state. The value may be from a later time of
 	// a restored cluster, which can be restored again, or from a change that was not committed.
 	strayFor = 30 * 24 * time.Hour
@@ -207,7 +208,7 @@ func (k *Service) Run(ctx context.Context) error {
 	if err := k.cfg.State.Ready(ctx); err != nil {
 		return err
 	}
-	pause := retry
+	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for {
 		complete, err := k.sync(ctx)
 		if err != nil {
@@ -215,9 +216,9 @@ func (k *Service) Run(ctx context.Context) error {
 		}
 		again := time.Duration(1<<63 - 1)
 		if !complete {
-			again, pause = pause, min(2*pause, retryMost)
+			again = pause.Next()
 		} else {
-			pause = retry
+			pause.Reset()
 		}
 		timer := time.NewTimer(again)
 		for waiting := true; waiting; {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // explainRefusal describes why some instances have no place: "wanted 3, room for 1: n1/local: cpu: …".
@@ -21,9 +23,7 @@ func explainRefusal(req *Request, placed int, candidates []*candidate, targets [
 			}
 		}
 	}
-	if len(causes) > most {
-		causes = append(causes[:most], fmt.Sprintf("and %d more", len(causes)-most))
-	}
+	causes = english.Shorten(causes, most)
 	excluded, nodes := countExclusions(req, targets)
 	switch {
 	case nodes == 0:
@@ -33,9 +33,9 @@ func explainRefusal(req *Request, placed int, candidates []*candidate, targets [
 		}
 		causes = []string{"no node has " + what}
 	case len(causes) == 0:
-		causes = []string{fmt.Sprintf("0 of %s: %s", countOf(nodes, "node", "nodes"), excluded)}
+		causes = []string{fmt.Sprintf("0 of %s: %s", english.Count(nodes, "node"), excluded)}
 	case excluded != "":
-		causes = append(causes, fmt.Sprintf("of %s %s", countOf(nodes, "node", "nodes"), excluded))
+		causes = append(causes, fmt.Sprintf("of %s %s", english.Count(nodes, "node"), excluded))
 	}
 	return fmt.Sprintf("wanted %d, room for %d: %s", req.Count, placed, strings.Join(causes, "; "))
 }
@@ -68,14 +68,7 @@ func countExclusions(req *Request, targets []Target) (text string, nodes int) {
 	slices.SortFunc(reasons, func(a, b why) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a.one, b.one)) })
 	parts := make([]string, len(reasons))
 	for i, w := range reasons {
-		parts[i] = countOf(counts[w], w.one, w.several)
+		parts[i] = english.CountOf(counts[w], w.one, w.several)
 	}
 	return strings.Join(parts, ", "), len(byNode)
-}
-
-func countOf(n int, one, several string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, several)
 }

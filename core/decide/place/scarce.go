@@ -2,9 +2,10 @@ package place
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Scarce describes briefly what another instance like those of a request would lack: "cpu on n2, n3; memory on n1".
@@ -30,11 +31,8 @@ func (l *Ledger) Scarce(req Request, targets []Target) string {
 	causes := make([]string, 0, len(nodes)+1)
 	for what, on := range nodes {
 		slices.Sort(on)
-		if len(on) > most {
-			on = append(on[:most], fmt.Sprintf("and %d more", len(on)-most))
-		}
 		if what != "" {
-			causes = append(causes, what+" on "+strings.Join(on, ", "))
+			causes = append(causes, what+" on "+strings.Join(english.Shorten(on, most), ", "))
 		}
 	}
 	slices.SortFunc(causes, cmp.Compare)
@@ -42,7 +40,7 @@ func (l *Ledger) Scarce(req Request, targets []Target) string {
 	case all == 0:
 		causes = append(causes, "no node has driver "+req.Driver)
 	case excluded != "":
-		causes = append(causes, "of "+countOf(all, "node", "nodes")+" "+excluded)
+		causes = append(causes, "of "+english.Count(all, "node")+" "+excluded)
 	}
 	return strings.Join(causes, "; ")
 }

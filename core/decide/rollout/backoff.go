@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // After a failure the replacement is delayed by minDelay. Each further failure doubles the delay, up to maxDelay.
@@ -55,11 +56,7 @@ func (p *planner) countFailure(i int) {
 	if f := p.instanceFailure(i); f != nil {
 		next.Reason = f.Message
 	}
-	delay := maxDelay
-	if shift := next.Failures - 1; shift < 9 {
-		delay = min(maxDelay, minDelay<<shift)
-	}
-	next.Until = p.now.Add(delay)
+	next.Until = p.now.Add(retry.Delay(minDelay, maxDelay, next.Failures))
 	switch r := p.currentRollout(); {
 	case revision == p.service.Active:
 		p.service.Backoff = next

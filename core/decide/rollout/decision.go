@@ -1,11 +1,10 @@
 package rollout
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Decision is the planner's output. Service, Rollout and Routes must be written in one transaction, with as many
@@ -68,7 +67,7 @@ func (p *planner) setVerb() {
 		}
 	}
 	if r := p.currentRollout(); d.Verb == "" && r != nil && r.Phase >= core.RolloutSwitching && r.Current().Replace && len(d.Routes) > 0 && len(d.Instances) > 0 {
-		d.Verb, d.Reason = "rollout.step", plural(p.countRunning(replacedRevisions(r)), "instance must still be replaced", "instances must still be replaced")
+		d.Verb, d.Reason = "rollout.step", english.CountOf(p.countRunning(replacedRevisions(r)), "instance must still be replaced", "instances must still be replaced")
 		return
 	}
 	switch {
@@ -113,23 +112,6 @@ func instanceVerb(changed []core.Instance) (verb core.Verb, reason string) {
 		}
 	}
 	return "instance.start", "the instances that must not run at the same time are gone"
-}
-
-// plural counts: "1 instance is", "3 instances are".
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
-
-// joinNames lists at most three names.
-func joinNames(names []string) string {
-	const most = 3
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
 // formatClock formats a time for messages.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // An instance that serves leaves in two steps: it drains, and is destroyed when no reachable traffic target can send to
@@ -110,7 +111,7 @@ func (p *planner) destroyDrained() {
 		draining, waiting = draining+1, inst.ID+": "+why
 	}
 	if draining > 0 && p.currentRollout() == nil {
-		p.wait("%s (%s)", plural(draining, "instance drains", "instances drain"), waiting)
+		p.wait("%s (%s)", english.CountOf(draining, "instance drains", "instances drain"), waiting)
 	}
 }
 

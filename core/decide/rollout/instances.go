@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // cleanUpEnded destroys what is left of the instances that have ended, and forgets those that are gone.
@@ -173,7 +174,7 @@ func (p *planner) createMissing(revision, count, expected int) {
 	}
 	if end, delayed := p.backoffEnd(revision); delayed {
 		p.wakeAt(end)
-		p.wait("%s replaced at %s%s", plural(count-expected, "instance is", "instances are"), formatClock(end), p.failureDetail(revision))
+		p.wait("%s replaced at %s%s", english.CountOf(count-expected, "instance is", "instances are"), formatClock(end), p.failureDetail(revision))
 		return
 	}
 	if n := min(count-expected, count+p.replacementSurge(revision, count)-p.countPresent(revision, count)); n > 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Plan decides the next step of a service. A rollout may enter several phases in one call.
@@ -114,10 +115,10 @@ func (p *planner) finishDelete() {
 		}
 	}
 	if n := len(p.v.Instances); n > 0 {
-		p.wait("%s still there%s", plural(n, "instance is", "instances are"), p.firstUnreachable())
+		p.wait("%s still there%s", english.CountOf(n, "instance is", "instances are"), p.firstUnreachable())
 	}
 	if n := len(p.v.Runs); n > 0 {
-		p.wait("%s still there", plural(n, "run of a task is", "runs of tasks are"))
+		p.wait("%s still there", english.CountOf(n, "run of a task is", "runs of tasks are"))
 	}
 	p.out.RemoveService = len(p.v.Instances) == 0 && len(p.v.Routes) == 0 && len(p.v.Runs) == 0
 }

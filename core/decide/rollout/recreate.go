@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Some instances exclude each other, which means that they must not run at the same time: any two of a service with
@@ -127,7 +128,7 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 		return false
 	}
 	r.Deadline = time.Time{} // startPrepared sets it
-	return p.enterNext(r, plural(needed, "instance is prepared", "instances are prepared"))
+	return p.enterNext(r, english.CountOf(needed, "instance is prepared", "instances are prepared"))
 }
 
 // replaceSingle drains the only instance of a service, if it must be replaced and the next one is prepared. An instance on

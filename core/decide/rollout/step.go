@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // runStep executes the current step of the rollout, and reports whether the rollout has entered another phase. Each phase
@@ -119,7 +120,7 @@ func (p *planner) provision(r *core.Rollout) (entered bool) {
 		p.wait("%d of %d instances of revision %d run%s", running, needed, r.To, p.failureDetail(r.To))
 		return false
 	}
-	return p.enterNext(r, plural(needed, "instance runs", "instances run"))
+	return p.enterNext(r, english.CountOf(needed, "instance runs", "instances run"))
 }
 
 // checkBeforeSwitch reports whether a step before the switch may go on; if not, whether the rollout has failed. While a task
@@ -156,7 +157,7 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 	} else if !done {
 		return false
 	}
-	note := plural(needed, "instance is healthy", "instances are healthy")
+	note := english.CountOf(needed, "instance is healthy", "instances are healthy")
 	if !p.isPreviewInEffect(r) {
 		return false
 	}
@@ -171,7 +172,7 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 			return false
 		}
 		if len(p.v.spec(r.To).Rollout.Smoke) > 0 {
-			note += ", " + plural(passed, "smoke check passed", "smoke checks passed")
+			note += ", " + english.CountOf(passed, "smoke check passed", "smoke checks passed")
 		}
 	}
 	return p.enterNext(r, note)
@@ -217,7 +218,7 @@ func (p *planner) smokeResults(r *core.Rollout) (passed int, complete bool, fail
 		}
 	}
 	if len(missing) > 0 {
-		p.wait("smoke checks of revision %d at %s", r.To, joinNames(missing))
+		p.wait("smoke checks of revision %d at %s", r.To, english.Some(missing, 3))
 	}
 	return passed, len(missing) == 0, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -53,8 +54,8 @@ type carrier struct {
 	status   core.RouteStatus
 	reported core.RouteStatus
 	trouble  time.Time // start of the current failure
-	retry    backoff
-	drain    backoff
+	retry    retry.Backoff
+	drain    retry.Backoff
 	holding  holding
 	ignored  map[string]sdk.EndpointObservation // by instance: the counts at the end of a rollout's suspension
 	held     bool                               // counted in Agent.heldRoutes
@@ -67,8 +68,8 @@ func newCarrier(ctx context.Context, a *Agent, key carrierKey, service, planeID 
 		id:    core.RouteStatusID(key.route, a.cfg.Node, key.target.name),
 		log:   a.log.With("route", key.route, "driver", key.target.driver, "target", key.target.name),
 		wake:  make(chan struct{}, 1),
-		retry: backoff{first: 100 * time.Millisecond, last: 5 * time.Second},
-		drain: backoff{first: 50 * time.Millisecond, last: time.Second},
+		retry: retry.Backoff{First: 100 * time.Millisecond, Most: 5 * time.Second},
+		drain: retry.Backoff{First: 50 * time.Millisecond, Most: time.Second},
 	}
 	c.ctx, c.letGo = context.WithCancel(ctx)
 	c.status, _ = state.RouteStatuses.Get(a.cfg.State.View(), c.id)
@@ -153,7 +154,7 @@ func (c *carrier) abandon() {
 			return
 		}
 		c.log.Warn("cannot remove the route, retrying", "error", err)
-		c.retry.wait(c.parent, err)
+		waitToRetry(c.parent, &c.retry, err)
 	}
 }
 
@@ -219,17 +220,17 @@ func (c *carrier) fail(err error) time.Duration {
 		c.status.Failure = cause.Keep(c.status.Failure, err.Error())
 		c.report()
 	}
-	return c.retry.delay()
+	return c.retry.Next()
 }
 
 // succeed reports the route in effect, and returns the time until the next step.
 func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observation) time.Duration {
-	c.retry.reset()
+	c.retry.Reset()
 	c.trouble = time.Time{}
 	c.status.Failure = ""
 	if c.status.Generation != route.Generation || c.status.AppliedAt.IsZero() {
 		c.status.Generation, c.status.AppliedAt, c.status.Drift = route.Generation, time.Now().UTC(), nil
-		c.drain.reset()
+		c.drain.Reset()
 	}
 	c.endDrift(seen)
 	c.status.Removed = route.Removed
@@ -246,7 +247,7 @@ func (c *carrier) succeed(view *state.View, route *core.Route, seen *sdk.Observa
 		c.agent.syncSmoke(c.parent, c.service)
 	}
 	if busy {
-		poll = sooner(poll, c.drain.delay())
+		poll = sooner(poll, c.drain.Next())
 	}
 	if len(watched) > 0 {
 		poll = sooner(poll, bakePoll)

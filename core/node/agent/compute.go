@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -62,7 +63,7 @@ func newComputeTarget(a *Agent, key targetKey) *computeTarget {
 
 // watch handles the driver's events until ctx ends. It reconnects after a restart of the driver.
 func (c *computeTarget) watch(ctx context.Context) {
-	wait := backoff{first: 100 * time.Millisecond, last: 5 * time.Second}
+	pause := retry.Backoff{First: 100 * time.Millisecond, Most: 5 * time.Second}
 	for {
 		driver, err := c.driver()
 		if err == nil {
@@ -70,14 +71,14 @@ func (c *computeTarget) watch(ctx context.Context) {
 			c.compareSoon() // events before this call are lost
 			err = driver.Watch(ctx, c.handleEvent)
 			if time.Since(began) > time.Minute {
-				wait.reset()
+				pause.Reset()
 			}
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		c.log.Debug("no events from the driver", "error", err)
-		if !wait.wait(ctx, err) {
+		if !waitToRetry(ctx, &pause, err) {
 			return
 		}
 	}
@@ -132,7 +133,7 @@ func (c *computeTarget) compare(ctx context.Context) {
 			next = recheckAfter
 		}
 		suspects = idsOf(found)
-		if !sleep(ctx, recheckAfter/5) { // at most one comparison a second
+		if retry.Pause(ctx, recheckAfter/5) != nil { // at most one comparison a second
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // unavailableFor is the time for which the agent retries to create an instance while its driver or backend is unreachable.
@@ -34,7 +35,7 @@ func (w *worker) create(ctx context.Context) {
 			w.advance(core.InstanceCreating, func(s *core.InstanceStatus) { s.Unhealthy = message })
 		}
 	}
-	retry := backoff{first: 200 * time.Millisecond, last: 10 * time.Second}
+	pause := retry.Backoff{First: 200 * time.Millisecond, Most: 10 * time.Second}
 	for {
 		var made sdk.Instance
 		var err error
@@ -68,7 +69,7 @@ func (w *worker) create(ctx context.Context) {
 			w.fail(ctx, core.InstanceFailed, failureOf(err))
 			return
 		}
-		if !retry.wait(ctx, err) {
+		if !waitToRetry(ctx, &pause, err) {
 			return
 		}
 	}

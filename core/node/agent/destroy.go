@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -22,7 +23,7 @@ func (w *worker) destroy(ctx context.Context) {
 	last := w.keepTaskOutput(ctx)
 	archived := w.archiveOutput(ctx)
 	defer archived()
-	retry := backoff{first: 500 * time.Millisecond, last: 30 * time.Second}
+	pause := retry.Backoff{First: 500 * time.Millisecond, Most: 30 * time.Second}
 	for {
 		killed, err := w.destroyOnce(ctx, grace)
 		switch {
@@ -47,7 +48,7 @@ func (w *worker) destroy(ctx context.Context) {
 				s.Failure = &core.Failure{Message: fmt.Sprintf("cannot be destroyed, retrying: %v", err)}
 			})
 		}
-		if !retry.wait(ctx, err) {
+		if !waitToRetry(ctx, &pause, err) {
 			return
 		}
 	}

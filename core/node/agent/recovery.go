@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // approvalPoll is the interval at which drivers list their instances while a recovery waits for its approval.
@@ -172,7 +173,7 @@ func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 }
 
 func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) {
-	retry := backoff{first: time.Second, last: 30 * time.Second}
+	pause := retry.Backoff{First: time.Second, Most: 30 * time.Second}
 	for {
 		driver, err := a.cfg.Host.Compute(f.Driver, f.Target)
 		if err == nil {
@@ -186,7 +187,7 @@ func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) 
 		if !errors.Is(err, context.Canceled) {
 			a.log.Warn("cannot destroy it, retrying", "instance", f.Instance, "error", err)
 		}
-		if !retry.wait(ctx, err) {
+		if !waitToRetry(ctx, &pause, err) {
 			return
 		}
 	}

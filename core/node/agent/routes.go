@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // carrierKey identifies a route at a target of this node.
@@ -150,14 +151,14 @@ func (a *Agent) syncTrafficTarget(ctx context.Context, key targetKey) {
 // removeStrays removes the routes that a target has and the store does not. They were deleted while this node was not
 // running. This is needed only once after the start.
 func (a *Agent) removeStrays(ctx context.Context, key targetKey) {
-	retry := backoff{first: time.Second, last: time.Minute}
+	pause := retry.Backoff{First: time.Second, Most: time.Minute}
 	for {
 		err := a.removeStraysOnce(ctx, key)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
 		a.log.Debug("cannot compare the routes with the store", "driver", key.driver, "target", key.name, "error", err)
-		if !retry.wait(ctx, err) {
+		if !waitToRetry(ctx, &pause, err) {
 			return
 		}
 	}

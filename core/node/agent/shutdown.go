@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // core/node/shutdown calls Announce, Halt, Withdraw and Stop, in this order, when the machine shuts down.
@@ -119,7 +120,7 @@ func (w *worker) awaitNeeds(ctx context.Context) {
 			continue
 		}
 		for state.IsAbsent(a.cfg.State.View(), service, a.isFromBeforeBoot) && w.instance().Desired == core.DesiredRun {
-			if !sleep(ctx, needsPoll) {
+			if retry.Pause(ctx, needsPoll) != nil {
 				return
 			}
 		}

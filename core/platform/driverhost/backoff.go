@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // maxPause is the longest pause between two attempts to start a driver.
 const maxPause = time.Minute
 
-// backoff doubles the pause with each failure. The zero value starts with a second.
+// backoff counts the failures of a driver, and adds jitter to the pauses. The zero value starts with a second.
 type backoff struct {
 	first    time.Duration
 	failures int
@@ -19,11 +21,8 @@ type backoff struct {
 // restart at the same time.
 func (b *backoff) next() time.Duration {
 	first := cmp.Or(b.first, time.Second)
-	pause := max(first, maxPause)
-	if b.failures < 6 { // 1 s << 6 is longer than a minute
-		pause = min(first<<b.failures, pause)
-	}
 	b.failures++
+	pause := retry.Delay(first, max(first, maxPause), b.failures)
 	return time.Duration(float64(pause) * (0.8 + 0.4*rand.Float64()))
 }
 

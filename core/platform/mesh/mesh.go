@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/ratelimit"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // Credentials are this node's certificate and the CAs that it trusts; core/platform/identity/credentials implements it. Call Recheck
@@ -110,7 +111,8 @@ func (m *Mesh) Node() string { return m.cfg.Node }
 func (m *Mesh) Serve() error {
 	rpc := m.Protocol(RPC)
 	m.group.Go(func() { _ = m.server.Serve(rpc) }) // ends when Close stops the layer
-	for delay := time.Duration(0); ; {
+	pause := retry.Backoff{First: 5 * time.Millisecond, Most: time.Second}
+	for {
 		conn, err := m.listener.Accept()
 		if err != nil {
 			if m.isClosed() {
@@ -120,15 +122,11 @@ func (m *Mesh) Serve() error {
 				return fmt.Errorf("cluster address %s: %w", m.Addr(), err)
 			}
 			// Too many open files, or a connection that the client closed at once: both pass.
-			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
 			m.warn("accept", "cannot accept a connection", "error", err)
-			select {
-			case <-time.After(delay):
-			case <-m.ctx.Done():
-			}
+			_ = pause.Wait(m.ctx) // after Close, the next Accept ends the loop
 			continue
 		}
-		delay = 0
+		pause.Reset()
 		m.accept(conn)
 	}
 }

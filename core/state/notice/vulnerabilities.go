@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // describeAssessment describes in one sentence the new vulnerabilities of an artifact. It leaves out those below severity
@@ -43,11 +44,7 @@ func (w *writer) describeAssessment() {
 	if exploited > 0 {
 		severity, known = critical, fmt.Sprintf(", %d of them exploited", exploited)
 	}
-	const most = 3
-	names := strings.Join(fresh[:min(most, len(fresh))], ", ")
-	if more := len(fresh) - most; more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
+	names := english.Some(fresh, 3)
 	w.add(core.TopicPatching, severity, core.Notice{}, "%s is vulnerable: %s%s", w.artifactName(now.Driver, now.Digest), names, known)
 }
 

@@ -2,12 +2,12 @@ package recovery
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // batchBytes keeps the transactions of an approval well under the store's limit.
@@ -77,7 +77,7 @@ func checkApprovable(r state.Reader, opts core.ApproveRequest) error {
 		return nil
 	}
 	if silent := Unreported(r); len(silent) > 0 {
-		e := core.Errorf(core.CodeUnavailable, "%s has not reported its instances yet: %s", plural(len(silent), "target"), silent[0]).
+		e := core.Errorf(core.CodeUnavailable, "%s has not reported its instances yet: %s", english.Count(len(silent), "target"), silent[0]).
 			WithHint("wait for it, or approve with -missing: what the state has there is then replaced elsewhere")
 		e.RetryAfter = 2 * time.Second
 		return e
@@ -200,13 +200,6 @@ func markLost(tx *state.Tx, status core.InstanceStatus, now time.Time) {
 	status.Phase, status.Healthy, status.HealthySince, status.Updated = core.InstanceLost, false, time.Time{}, now
 	status.Failure = &core.Failure{Message: "missing or changed after the restore"}
 	state.InstanceStatuses.Put(tx, status.ID, status)
-}
-
-func plural(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // failVolumeJobs ends snapshots and restores of volumes that were in progress when the cluster's snapshot was taken. They

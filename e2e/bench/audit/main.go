@@ -23,6 +23,7 @@ import (
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/e2e/bench/report"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func main() {
@@ -66,7 +67,7 @@ func run(rounds, size int) error {
 			return err
 		}
 		for _, processors := range slices.Compact([]int{1, runtime.GOMAXPROCS(0)}) {
-			measured, err := log.measure(rounds, processors, name+", "+cores(processors))
+			measured, err := log.measure(rounds, processors, name+", "+english.Count(processors, "core"))
 			if err != nil {
 				return err
 			}
@@ -74,13 +75,6 @@ func run(rounds, size int) error {
 		}
 	}
 	return report.Write(os.Stdout, "audit", rows)
-}
-
-func cores(n int) string {
-	if n == 1 {
-		return "1 core"
-	}
-	return fmt.Sprintf("%d cores", n)
 }
 
 // exported is a log, as records and as an export.

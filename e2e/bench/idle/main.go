@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/e2e/bench/process"
 	"github.com/instarhq/instar/e2e/bench/report"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 func main() {
@@ -155,7 +156,7 @@ func deploy(ctx context.Context, n *node.Node, repository string, i int) error {
 // atRest measures memory and CPU time of the idle daemon and its drivers.
 func atRest(ctx context.Context, bin string, rest time.Duration, name string) ([]report.Row, error) {
 	const settle = 3 * time.Second
-	if err := sleep(ctx, settle); err != nil {
+	if err := retry.Pause(ctx, settle); err != nil {
 		return nil, err
 	}
 	var rows []report.Row
@@ -169,7 +170,7 @@ func atRest(ctx context.Context, bin string, rest time.Duration, name string) ([
 		before[program] = usage
 	}
 	began := time.Now()
-	if err := sleep(ctx, rest); err != nil {
+	if err := retry.Pause(ctx, rest); err != nil {
 		return nil, err
 	}
 	took := time.Since(began)
@@ -182,15 +183,4 @@ func atRest(ctx context.Context, bin string, rest time.Duration, name string) ([
 		rows = append(rows, row(name+": "+program, "memory", float64(usage.RSS)/(1<<20), "MiB"), row(name+": "+program, "cpu", cpu, "% of a core"))
 	}
 	return rows, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/instarhq/instar/e2e/bench/cluster"
 	"github.com/instarhq/instar/e2e/bench/report"
 	"github.com/instarhq/instar/raftstore"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const valueBytes = 1024
@@ -58,12 +59,12 @@ func run(dir string, rounds int, length time.Duration) error {
 		counts = []int{16}
 	}
 	for _, writers := range counts {
-		benchmarks = append(benchmarks, benchmark{"1 node, " + plural(writers, "writer"), "instar", func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
+		benchmarks = append(benchmarks, benchmark{"1 node, " + english.Count(writers, "writer"), "instar", func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
 			return commit(dir, writers, length)
 		}})
 	}
 	for _, clients := range counts {
-		name := "3 nodes, " + plural(clients, "client")
+		name := "3 nodes, " + english.Count(clients, "client")
 		benchmarks = append(benchmarks,
 			benchmark{name, "instar", overNetwork(cluster.StartInstar, clients)},
 			benchmark{name, "etcd", overNetwork(cluster.StartEtcd, clients)})
@@ -85,13 +86,6 @@ func run(dir string, rounds int, length time.Duration) error {
 		)
 	}
 	return report.Write(os.Stdout, "store", rows)
-}
-
-func plural(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // measured has one value for each round.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/scanner/advisories"
 	"github.com/instarhq/instar/plugins/scanner/bill"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // alma is the distribution name for AlmaLinux's own advisories.
@@ -149,13 +150,7 @@ func (g *gaps) sentences() []string {
 	}
 	if n := len(g.unversioned); n > 0 {
 		slices.Sort(g.unversioned)
-		names := slices.Compact(g.unversioned)
-		const most = 3
-		text := strings.Join(names[:min(most, len(names))], ", ")
-		if len(names) > most {
-			text += fmt.Sprintf(" and %d more", len(names)-most)
-		}
-		out = append(out, "no version is known of "+text)
+		out = append(out, "no version is known of "+english.Some(slices.Compact(g.unversioned), 3))
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // place is a slot with its names in HAProxy.
@@ -145,7 +146,8 @@ func (p plane) awaitChecks(ctx context.Context, places []place) (faults, error) 
 	found := make(faults)
 	// The more rows there are, the less often they are read.
 	rest := time.Duration(len(places)) * 100 * time.Microsecond
-	for pause := max(checkPoll/8, rest); ; pause = min(2*pause, max(checkPoll, rest)) {
+	pause := retry.Backoff{First: max(checkPoll/8, rest), Most: max(checkPoll, rest)}
+	for {
 		rows, err := servers(ctx, p.master, p.pid, backendsOf(places)...)
 		if err != nil {
 			return nil, err
@@ -167,10 +169,8 @@ func (p plane) awaitChecks(ctx context.Context, places []place) (faults, error) 
 		if len(places) == 0 {
 			return found, nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, cause(ctx, ctx.Err())
+		if err := pause.Wait(ctx); err != nil {
+			return nil, err
 		}
 	}
 }

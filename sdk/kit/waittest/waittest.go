@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // Limit is how long a test waits for an event that takes seconds on an idle machine.
@@ -56,7 +58,8 @@ func Check(condition func() bool) func() error {
 // was suspended does not fail for that reason.
 func Poll(ctx context.Context, limit time.Duration, what string, check func() error) error {
 	began := time.Now()
-	for pause := shortest; ; pause = min(2*pause, longest) {
+	pause := retry.Backoff{First: shortest, Most: longest}
+	for {
 		isLast := time.Since(began) >= limit
 		err := check()
 		if err == nil {
@@ -65,10 +68,8 @@ func Poll(ctx context.Context, limit time.Duration, what string, check func() er
 		if isLast {
 			return fmt.Errorf("waited %s for %s: %w", limit, what, err)
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for %s: %w (last attempt: %w)", what, context.Cause(ctx), err)
-		case <-time.After(pause):
+		if cause := pause.Wait(ctx); cause != nil {
+			return fmt.Errorf("waiting for %s: %w (last attempt: %w)", what, cause, err)
 		}
 	}
 }

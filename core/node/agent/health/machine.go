@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -121,7 +122,7 @@ func (m *Machine) Next(at time.Time) time.Duration {
 	case !m.passed && m.awaited: // requests wait at most a tenth longer than the program needs to start
 		return max(min(delay, firstRetry, at.Sub(m.started)/10), awaitedDelay)
 	case !m.passed && m.failures > 0 && m.failures < 16:
-		delay = min(delay, firstRetry<<(m.failures-1))
+		delay = retry.Delay(firstRetry, delay, m.failures)
 	}
 	return max(delay, minDelay)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -143,7 +144,7 @@ func (r *Reporter) take() []Observation {
 // commit retries until a batch is written. If the store refuses a batch permanently, commit divides it until the refused
 // observation is alone, logs an error and drops it.
 func (r *Reporter) commit(ctx context.Context, batch []Observation) {
-	delay := firstRetry
+	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for len(batch) > 0 {
 		err := r.propose(ctx, batch)
 		switch {
@@ -158,13 +159,11 @@ func (r *Reporter) commit(ctx context.Context, batch []Observation) {
 			r.commit(ctx, batch[half:])
 			return
 		}
+		delay := pause.Next()
 		r.logger.Warn("cannot report, trying again", "observations", len(batch), "retry_in", delay, "error", err)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if retry.Pause(ctx, delay) != nil {
 			return
 		}
-		delay = min(2*delay, lastRetry)
 		batch = r.renew(batch)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // tolerated is the number of consecutive failures of a metrics page before operators are told.
@@ -98,13 +99,11 @@ func (e *Exporter) Risks(ctx context.Context) []core.Risk {
 	var out []core.Risk
 	for _, service := range slices.Sorted(maps.Keys(sums)) {
 		b := sums[service]
-		noun := "instances"
-		if b.Instances == 1 {
-			noun = "instance"
-		}
+		instances := english.Count(b.Instances, "instance")
 		out = append(out, core.Risk{
-			Severity: core.SeverityWarning, Message: fmt.Sprintf("service %s: the metrics of %d %s cannot be read: %s", service, b.Instances, noun, b.Reason),
-			Hint: "the service's metrics block names a port and a path that answer in Prometheus' text format",
+			Severity: core.SeverityWarning,
+			Message:  fmt.Sprintf("service %s: the metrics of %s cannot be read: %s", service, instances, b.Reason),
+			Hint:     "the service's metrics block names a port and a path that answer in Prometheus' text format",
 		})
 	}
 	return out

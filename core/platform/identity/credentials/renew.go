@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -36,7 +37,7 @@ type Renewal struct {
 // Renew renews the certificate until ctx ends: at a random point between 50 and 80 percent of its lifetime, or at once when the
 // node's addresses or the CA have changed. It retries with back-off.
 func (s *Store) Renew(ctx context.Context, r Renewal) error {
-	retry := firstRetry
+	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	due := s.nextRenewal(&r)
 	for {
 		changed := s.Changed()
@@ -54,7 +55,8 @@ func (s *Store) Renew(ctx context.Context, r Renewal) error {
 		case <-time.After(wait):
 		}
 		if s.Changed() != changed { // the node has joined, or the bundle was replaced
-			retry, due = firstRetry, s.nextRenewal(&r)
+			pause.Reset()
+			due = s.nextRenewal(&r)
 		}
 		if requested {
 			due = s.Now()
@@ -64,8 +66,10 @@ func (s *Store) Renew(ctx context.Context, r Renewal) error {
 		}
 		if err := s.renewOnce(ctx, r); err != nil {
 			self, _ := s.Self()
-			r.Logger.Warn("the node's certificate was not renewed; retrying", "expires", self.NotAfter, "in", retry, "error", err)
-			due, retry = s.Now().Add(retry), min(2*retry, lastRetry)
+			delay := pause.Next()
+			r.Logger.Warn("the node's certificate was not renewed; retrying",
+				"expires", self.NotAfter, "in", delay, "error", err)
+			due = s.Now().Add(delay)
 			continue
 		}
 		select {
@@ -73,9 +77,9 @@ func (s *Store) Renew(ctx context.Context, r Renewal) error {
 		default:
 		}
 		if due = s.nextRenewal(&r); due.After(s.Now()) {
-			retry = firstRetry
+			pause.Reset()
 		} else { // the signer still uses the old CA
-			due, retry = s.Now().Add(retry), min(2*retry, lastRetry)
+			due = s.Now().Add(pause.Next())
 		}
 		self, _ := s.Self()
 		r.Logger.Info("the node's certificate was renewed", "serial", self.Serial, "expires", self.NotAfter)

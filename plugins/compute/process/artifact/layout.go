@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path"
 	"strings"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // maxLinks is the largest number of symbolic links in a path, as in the kernel.
@@ -31,14 +33,11 @@ func leadsOut(link *tar.Header) bool {
 
 // refuseLinks names the links of a directory that lead out of it, so that the user can handle all of them at once.
 func refuseLinks(links []*tar.Header) error {
-	const named = 10
 	var list []string
-	for _, link := range links[:min(len(links), named)] {
+	for _, link := range links {
 		list = append(list, fmt.Sprintf("%q links to %q", link.Name, link.Linkname))
 	}
-	if len(links) > named {
-		list = append(list, fmt.Sprintf("and %d more", len(links)-named))
-	}
+	list = english.Shorten(list, 10)
 	return refuse("links must be relative and stay in the tree, but %s; %s", strings.Join(list, ", "), remedyFor(links[0].Name))
 }
 

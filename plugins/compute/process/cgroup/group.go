@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // period is the interval of a CPU limit in microseconds. It is the kernel's default.
@@ -173,7 +175,8 @@ func (g Group) Remove(ctx context.Context) error {
 }
 
 func removeGroup(ctx context.Context, dir string) error {
-	for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
+	pause := retry.Backoff{First: time.Millisecond, Most: 100 * time.Millisecond}
+	for {
 		err := os.Remove(dir)
 		if err == nil || errors.Is(err, os.ErrNotExist) {
 			return nil
@@ -181,10 +184,8 @@ func removeGroup(ctx context.Context, dir string) error {
 		if !errors.Is(err, syscall.EBUSY) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("remove control group %s: %w", dir, context.Cause(ctx))
-		case <-time.After(wait):
+		if err := pause.Wait(ctx); err != nil {
+			return fmt.Errorf("remove control group %s: %w", dir, err)
 		}
 	}
 }

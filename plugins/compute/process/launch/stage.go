@@ -16,6 +16,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/compute/process/procfs"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // stageName is argument 0 of a stage process.
@@ -323,7 +324,8 @@ func AwaitStage(dir string, deadline time.Time) (release func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
+	pause := retry.Backoff{First: time.Millisecond, Most: 50 * time.Millisecond}
+	for {
 		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil {
 			return func() {
@@ -335,6 +337,6 @@ func AwaitStage(dir string, deadline time.Time) (release func(), err error) {
 		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(deadline) {
 			return nil, errors.Join(fmt.Errorf("lock %s/%s: %w", dir, lockFile, err), lock.Close())
 		}
-		<-time.After(wait)
+		<-time.After(pause.Next())
 	}
 }

@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // Folder is the directory of the output files in an instance's directory.
@@ -229,7 +231,8 @@ func (k *Logs) await() bool {
 // catchUp updates the index with everything that was written. Readers call it first, so that all lines have a time and
 // an order.
 func (k *Logs) catchUp() {
-	for wait := settlePause; !k.updateWritten() && wait < collectorTimeout; wait *= 2 {
+	pause := retry.Backoff{First: settlePause}
+	for wait := pause.Next(); !k.updateWritten() && wait < collectorTimeout; wait = pause.Next() {
 		select {
 		case <-time.After(wait):
 		case <-k.done:

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -103,9 +105,10 @@ func (k *Logs) awaitCollected(ctx context.Context, l *instanceLog) {
 		return true
 	}
 	late := time.After(overdue)
-	for wait := settlePause; !hasAll(); wait = min(2*wait, maxSettle) {
+	pause := retry.Backoff{First: settlePause, Most: maxSettle}
+	for !hasAll() {
 		select {
-		case <-time.After(wait):
+		case <-time.After(pause.Next()):
 		case <-late:
 			return
 		case <-ctx.Done():

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // Handle is a pidfd of a process. Its signals never reach another process.
@@ -82,7 +84,8 @@ func (h *Handle) Collect() Status {
 		}
 		break
 	}
-	for wait := time.Millisecond; wait < 200*time.Millisecond; wait *= 2 {
+	pause := retry.Backoff{First: time.Millisecond}
+	for wait := pause.Next(); wait < 200*time.Millisecond; wait = pause.Next() {
 		if code, ok := h.exitInfo(); ok {
 			return statusOf(syscall.WaitStatus(code))
 		}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -124,7 +126,7 @@ func (m *member) problem() (address string, since time.Time, why error) {
 
 // watch receives updates from the member's relay, and reconnects, until close.
 func (m *member) watch() {
-	retry, cuts := firstRetry, 0
+	pause, cuts := retry.Backoff{First: firstRetry, Most: lastRetry}, 0
 	for m.ctx.Err() == nil {
 		received, err := m.readUpdates()
 		if m.ctx.Err() != nil {
@@ -132,20 +134,16 @@ func (m *member) watch() {
 		}
 		switch {
 		case received:
-			retry, cuts = firstRetry, 0 // the relay may have handed over to a new process
+			pause.Reset() // the relay may have handed over to a new process
+			cuts = 0
 		case isCut(err) && cuts < maxCuts:
 			cuts++ // the same, before the first update
 		default:
 			m.markDown(err)
 		}
-		timer := time.NewTimer(retry)
-		select {
-		case <-timer.C:
-		case <-m.ctx.Done():
-			timer.Stop()
+		if pause.Wait(m.ctx) != nil {
 			return
 		}
-		retry = min(2*retry, lastRetry)
 	}
 }
 
