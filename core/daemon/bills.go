@@ -7,7 +7,6 @@ import (
 
 	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
-	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/scanner"
 )
@@ -31,17 +30,4 @@ func (d *Daemon) startBills(context.Context) error {
 	d.background("documents", d.artifacts.KeepDocuments)
 	d.background("bills of materials", d.bills.Run)
 	return nil
-}
-
-// inventory imports bills and advisories for the API.
-type inventory struct {
-	*sbom.Importer
-	*advisories.Library
-	*artifacts.Exchange
-}
-
-func (d *Daemon) inventory() inventory {
-	return inventory{
-		&sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now}, d.advisories, d.artifacts,
-	}
 }

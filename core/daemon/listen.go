@@ -10,6 +10,8 @@ import (
 
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/analyses"
+	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/node/output"
 	"github.com/instarhq/instar/core/platform/datadir"
@@ -88,9 +90,12 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 	if err != nil {
 		return server.Config{}, err
 	}
-	explainer := scaling.New(*d.scaling())
 	own := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
 	routes := features.Routes(features.API{
+		SBOMs:        &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now},
+		Advisories:   d.advisories,
+		Certificates: &acme.Feature{State: d.state, Now: d.clock.Now},
+		Scaling:      scaling.API{State: d.state, Commands: scaler{d.operations, scaling.New(*d.scaling())}, Now: d.clock.Now},
 		State:        d.state,
 		Environments: d.operations,
 	})
@@ -100,7 +105,7 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
-		Explain: explainer.Explain, Simulate: explainer.Simulate, SSO: d.cfg.Console.provider, Interim: analyses.New(*d.analyses()).Interim,
-		Query: d.queries.Query, Inventory: d.inventory(), SecretKeys: d.secrets, Repositories: d.gitSources,
+		SSO: d.cfg.Console.provider, Interim: analyses.New(*d.analyses()).Interim,
+		Query: d.queries.Query, SecretKeys: d.secrets, Repositories: d.gitSources,
 	}, nil
 }

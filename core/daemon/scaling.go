@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/feature/scaling"
 )
@@ -15,4 +16,10 @@ func (d *Daemon) scaling() *scaling.Config {
 // analyses is what the analysis of rollouts needs of this node.
 func (d *Daemon) analyses() *analyses.Config {
 	return &analyses.Config{State: d.state, Measures: d.measures, Queries: d.queries, Logger: d.log}
+}
+
+// scaler has the commands of automatic scaling.
+type scaler struct {
+	*deploy.Operations
+	*scaling.Controller
 }

@@ -1,37 +1,13 @@
 package deploy
 
 import (
-	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
-
-// RenewCertificate orders a new certificate for a host now, for example after the reason for a failure has been fixed or a key has leaked.
-// The old certificate is used until the new one is issued.
-func (o *Operations) RenewCertificate(ctx context.Context, meta core.Meta, host string) (core.Applied, error) {
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
-		c, there := state.Certificates.Get(tx, host)
-		if !there {
-			return core.Errorf(core.CodeNotFound, "no certificate for %q", host).WithObject(core.KindCertificate, host).
-				WithHint("`instar certificate list` shows those there are; a route gets one with tls { acme = \"ops@example.com\" }")
-		}
-		if len(state.CertificateRoutes(tx, host)) == 0 {
-			return core.Errorf(core.CodeConflict, "no route uses the certificate for %s any more", host).WithObject(core.KindCertificate, host)
-		}
-		c.Renew, c.Again = o.now().UTC().Round(0), time.Time{}
-		state.Certificates.Put(tx, host, c)
-		return nil
-	})
-	return core.Applied{Receipt: receipt}, err
-}
 
 // hasManagedCertificate reports whether instar obtains the certificate of any route of a service.
 func hasManagedCertificate(s *core.Spec) bool {

@@ -34,7 +34,6 @@ import (
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/ratelimit"
-	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
@@ -77,8 +76,6 @@ type Operations interface {
 	Checkpoints
 	Rebalancer
 	Volumes
-	HostCertificates
-	Overrides
 	Policies
 	Triage
 	Tasks
@@ -112,16 +109,11 @@ type Config struct {
 	Terminals  TerminalSource // nil: no sessions
 	// Observe reads a route from this node's data planes; nil: there are none.
 	Observe func(ctx context.Context, route core.Route) []core.RouteObservation
-	// Explain returns the current decision of automatic scaling on a service; nil: not known here.
-	Explain func(ctx context.Context, service string) (core.ScaleDecision, error)
 	// Interim returns the measurements so far of a rollout's analysis; nil: not known here.
 	Interim func(ctx context.Context, rollout string) (core.Verdict, error)
-	// Simulate returns how a service would have scaled with another declaration; nil: not known here.
-	Simulate func(ctx context.Context, service string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error)
 	// Load returns the measurements of all nodes after from and up to to; services nil: all services. nil: there are no measurements.
 	Load       func(ctx context.Context, services []string, from, to time.Time) (measure.Load, error)
 	Unread     func(context.Context) []core.Risk // services with metrics that cannot be read; nil: none
-	Inventory  Inventory                         // nil: this node imports neither bills of materials nor advisories
 	Snapshots  Snapshots                         // nil: this node makes none
 	Membership Membership                        // nil: this node is standalone
 	SSO        IdentityProvider                  // nil: there is no single sign-on
@@ -232,15 +224,12 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerDrain(api)
 	s.registerRebalance(api)
 	s.registerVolumes(api)
-	s.registerHostCertificates(api)
 	s.registerVolumeSnapshots(api)
-	s.registerScaling(api)
 	s.registerPatching(api)
 	s.registerTasks(api)
 	s.registerSessions(api)
 	s.registerPolicies(api)
 	s.registerVulnerabilities(api)
-	s.registerBills(api)
 	s.registerSecrets(api)
 	s.registerDrift(api)
 	s.registerAudit(api)
@@ -313,7 +302,7 @@ func withDefaults(c Config) Config {
 func limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
-		case "/v1/restore", documentsPath: // these read files of any size as a stream
+		case "/v1/restore", "/v1/documents": // these read files of any size as a stream
 		case signInPath:
 			r.Body = http.MaxBytesReader(w, r.Body, maxSignIn)
 		default:

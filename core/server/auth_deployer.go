@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -38,7 +39,7 @@ func (g guard) checkSet(ctx context.Context, set core.Set) error {
 		if err := mayChange(ctx, set.Services[i].Name); err != nil {
 			return err
 		}
-		if err := checkOwnQueries(ctx, g.state.View(), &set.Services[i]); err != nil {
+		if err := deploy.CheckQueries(ctx, g.state.View(), &set.Services[i]); err != nil {
 			return err
 		}
 		for _, m := range set.Services[i].Spec.Mounts {

@@ -55,7 +55,7 @@ const (
 var localWrites = map[string]bool{
 	"/v1/cluster/init": true, "/v1/cluster/join": true, "/v1/cluster/leave": true,
 	"/v1/snapshots": true, "/v1/snapshots/prune": true, "/v1/snapshots/verify": true, "/v1/snapshots/drill": true, "/v1/restore": true,
-	documentsPath: true,
+	"/v1/documents": true,
 }
 
 // Handler wraps the handlers of an API.

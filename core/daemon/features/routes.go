@@ -3,6 +3,10 @@ package features
 import (
 	"slices"
 
+	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/patching/advisories"
+	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/server/deployapi"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
@@ -17,6 +21,10 @@ type API struct {
 	Environments deployapi.EnvironmentCommands
 
 	// Patching, policies, certificates and scaling.
+	SBOMs        *sbom.Importer
+	Advisories   *advisories.Library
+	Certificates *acme.Feature
+	Scaling      scaling.API
 
 	// Backup, volumes, Git sources and the audit log.
 }
@@ -28,6 +36,10 @@ func Routes(a API) []route.Route {
 		deployapi.Environments{State: a.State, Commands: a.Environments}.Routes(),
 
 		// Patching, policies, certificates and scaling.
+		a.SBOMs.Routes(),
+		a.Advisories.Routes(),
+		a.Certificates.Routes(),
+		a.Scaling.Routes(),
 
 		// Backup, volumes, Git sources and the audit log.
 	)

@@ -26,6 +26,8 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
@@ -86,13 +88,16 @@ func New(t testing.TB, program ...string) *Fixture {
 		t.Fatal(err)
 	}
 	ops := deploy.New(deploy.Config{State: st, History: store, Secrets: sealer})
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, HostCertificates: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
 	f.api = features.API{State: st, Environments: ops}
+	f.api.SBOMs, f.api.Advisories = newInventory(t, st, program)
+	f.api.Certificates = &acme.Feature{State: st, Now: time.Now}
+	f.api.Scaling = scaling.API{State: st, Commands: scaler{f}, Now: time.Now}
 	handler := server.New(server.Config{
 		Routes: features.Routes(f.api),
 		State:  st, Store: store, Operations: f.Ops, Logs: logSource{}, Signers: []note.Signer{signer}, Keys: []string{public},
-		Leader: f.leader, Heard: f.heard, Explain: f.explain, Simulate: f.simulate, Load: f.load, Node: "n1", Version: Version, Origin: origin,
-		Query: queryMetrics, Inventory: newInventory(t, st, program),
+		Leader: f.leader, Heard: f.heard, Load: f.load, Node: "n1", Version: Version, Origin: origin,
+		Query: queryMetrics,
 	})
 	// As over a unix socket: an administrator, unless a token is shown.
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -153,7 +158,6 @@ type Operations struct {
 	server.Secrets
 	server.Patches
 	server.Volumes
-	server.HostCertificates
 	server.Sources
 
 	mu      sync.Mutex

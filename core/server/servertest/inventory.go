@@ -15,14 +15,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// inventory imports bills and advisories as a daemon does.
-type inventory struct {
-	*sbom.Importer
-	*advisories.Library
-	*artifacts.Exchange
-}
-
-func newInventory(t testing.TB, st *state.State, program []string) inventory {
+// newInventory imports SBOMs and advisories as a daemon does.
+func newInventory(t testing.TB, st *state.State, program []string) (*sbom.Importer, *advisories.Library) {
 	t.Helper()
 	dir := t.TempDir()
 	documents, err := artifacts.New(artifacts.Config{DataDir: dir, State: st, Logger: hclog.NewNullLogger()})
@@ -30,8 +24,6 @@ func newInventory(t testing.TB, st *state.State, program []string) inventory {
 		t.Fatal(err)
 	}
 	found := scanner.New(strings.Join(program, ""), filepath.Join(dir, "scan"))
-	return inventory{
-		&sbom.Importer{State: st, Documents: documents, Scanner: found, Now: time.Now},
-		advisories.New(advisories.Config{State: st, Documents: documents, Scanner: found, Dir: filepath.Join(dir, "advisories"), Now: time.Now, Logger: hclog.NewNullLogger()}), documents,
-	}
+	return &sbom.Importer{State: st, Documents: documents, Scanner: found, Now: time.Now},
+		advisories.New(advisories.Config{State: st, Documents: documents, Scanner: found, Dir: filepath.Join(dir, "advisories"), Now: time.Now, Logger: hclog.NewNullLogger()})
 }

@@ -10,17 +10,20 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Override implements api.Overrides.
-func (o *Operations) Override(_ context.Context, m core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
+// scaler records overrides in the fixture, and explains and simulates with a fixed load.
+type scaler struct{ f *Fixture }
+
+// Override implements scaling.Commands.
+func (s scaler) Override(_ context.Context, m core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
 	if count == nil {
-		return o.call(fmt.Sprintf("pause %s for %s", service, lasts), m)
+		return s.f.Ops.call(fmt.Sprintf("pause %s for %s", service, lasts), m)
 	}
-	return o.call(fmt.Sprintf("override %s with %d for %s", service, *count, lasts), m)
+	return s.f.Ops.call(fmt.Sprintf("override %s with %d for %s", service, *count, lasts), m)
 }
 
-// Resume implements api.Overrides.
-func (o *Operations) Resume(_ context.Context, m core.Meta, service string) (core.Applied, error) {
-	return o.call("resume "+service, m)
+// Resume implements scaling.Commands.
+func (s scaler) Resume(_ context.Context, m core.Meta, service string) (core.Applied, error) {
+	return s.f.Ops.call("resume "+service, m)
 }
 
 // Scaling gives the shop automatic scaling. until is the end of a pause; zero: there is none.
@@ -42,9 +45,9 @@ func (f *Fixture) Scaling(t Reporter, until time.Time) {
 	f.Put(t, func(tx *state.Tx) { state.Scalings.Put(tx, "shop", s) })
 }
 
-// explain decides with a load that is always the same, and a source that never answers.
-func (f *Fixture) explain(_ context.Context, service string) (core.ScaleDecision, error) {
-	v := f.State.View()
+// Explain decides with a load that is always the same, and a source that never answers.
+func (s scaler) Explain(_ context.Context, service string) (core.ScaleDecision, error) {
+	v := s.f.State.View()
 	scaling, err := state.Scalings.Find(v, service)
 	if err != nil {
 		return core.ScaleDecision{}, err
@@ -56,9 +59,9 @@ func (f *Fixture) explain(_ context.Context, service string) (core.ScaleDecision
 	}}}}), nil
 }
 
-// simulate returns half an hour in which the load triples for ten minutes. For more than an hour, the data comes from a
+// Simulate returns half an hour in which the load triples for ten minutes. For more than an hour, the data comes from a
 // metrics target.
-func (f *Fixture) simulate(_ context.Context, _ string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+func (scaler) Simulate(_ context.Context, _ string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
 	begin := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	var recorded []scale.Recorded
 	for at := time.Duration(0); at < 30*time.Minute; at += scale.Tick {

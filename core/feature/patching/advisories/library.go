@@ -52,9 +52,9 @@ func New(config Config) *Library {
 	return &Library{Config: config, client: newClient(), log: config.Logger.Named("advisories")}
 }
 
-// ImportAdvisories imports a document or the content of a URL. Its advisories replace the set with the same name. After
+// Import imports a document or the content of a URL. Its advisories replace the set with the same name. After
 // an error, nothing has changed.
-func (l *Library) ImportAdvisories(ctx context.Context, meta core.Meta, want core.AdvisorySource) (core.AdvisorySource, error) {
+func (l *Library) Import(ctx context.Context, meta core.Meta, want core.AdvisorySource) (core.AdvisorySource, error) {
 	if err := check(&want); err != nil {
 		return want, err
 	}
@@ -125,8 +125,8 @@ func (l *Library) describe(ctx context.Context, source *core.AdvisorySource) err
 
 func (l *Library) now() time.Time { return l.Now().UTC().Round(0) }
 
-// RemoveAdvisories removes a set.
-func (l *Library) RemoveAdvisories(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+// Remove removes a set.
+func (l *Library) Remove(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
 	return l.State.Update(ctx, meta, func(tx *state.Tx) error {
 		if _, err := state.Advisories.Find(tx, name); err != nil {
 			return err

@@ -113,7 +113,7 @@ func (c *cluster) imports(name, text string) {
 	if err != nil {
 		c.Fatal(err)
 	}
-	if _, err := c.library.ImportAdvisories(c.Context(), by, core.AdvisorySource{Name: name, Digest: digest}); err != nil {
+	if _, err := c.library.Import(c.Context(), by, core.AdvisorySource{Name: name, Digest: digest}); err != nil {
 		c.Fatal(err)
 	}
 }
@@ -266,7 +266,7 @@ func TestAdvisoriesFromAURL(t *testing.T) {
 	defer server.Close()
 	c.runs("web", "package openssl 3.0.1 deb\n")
 	want := core.AdvisorySource{Name: "osv", Location: server.URL + "/all.json", Interval: core.Duration(6 * time.Hour)}
-	first, err := c.library.ImportAdvisories(t.Context(), by, want)
+	first, err := c.library.Import(t.Context(), by, want)
 	if err != nil || first.Records != 1 || first.Checked.IsZero() {
 		t.Fatalf("%+v, %v", first, err)
 	}

@@ -132,7 +132,7 @@ func TestSBOMsAreMade(t *testing.T) {
 	if sbom.Packages != 2 || sbom.Failure != "" || sbom.Origin != core.BillScanned || sbom.Source != "example/web" || sbom.Node != "n1" {
 		t.Errorf("the bill is %+v", sbom)
 	}
-	shown, err := Show(t.Context(), exchange, c.state.View(), "web", 0)
+	shown, err := show(t.Context(), exchange, c.state.View(), "web", 0)
 	if err != nil || len(shown.Contains) != 2 || shown.Contains[1].Name != "zlib" || shown.Contains[1].PURL != "pkg:deb/zlib@1.2" {
 		t.Errorf("it shows %+v, %v", shown, err)
 	}

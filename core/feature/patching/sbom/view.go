@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Views returns the SBOMs of all artifacts that services need, and imported ones, by id.
-func Views(r state.Reader) map[string]core.BillView {
+// views returns the SBOMs of all artifacts that services need, and imported ones, by id.
+func views(r state.Reader) map[string]core.BillView {
 	all := map[string]core.BillView{}
 	for id, sbom := range state.Bills.All(r) {
 		all[id] = core.BillView{ID: id, Bill: sbom}
@@ -79,9 +79,9 @@ func Find(r state.Reader, name string, revision int) (driver string, artifact co
 		return core.MachineBills, core.Artifact{Source: machine.System, Digest: machine.Packages}, nil
 	}
 	var found []core.BillView
-	views := Views(r)
-	for _, id := range slices.Sorted(maps.Keys(views)) {
-		view := views[id]
+	all := views(r)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		view := all[id]
 		digest := string(view.Digest)
 		if id == name || digest == name || len(name) >= 8 && (strings.HasPrefix(digest, name) || strings.HasPrefix(digest, "sha256:"+name)) {
 			found = append(found, view)
@@ -97,13 +97,13 @@ func Find(r state.Reader, name string, revision int) (driver string, artifact co
 	return "", core.Artifact{}, core.Errorf(core.CodeInvalid, "%q is the beginning of %d digests", name, len(found)).WithHint("write more of it")
 }
 
-// Show reads an SBOM with all packages.
-func Show(ctx context.Context, documents Documents, r state.Reader, name string, revision int) (core.BillContent, error) {
+// show reads an SBOM with all packages.
+func show(ctx context.Context, documents Documents, r state.Reader, name string, revision int) (core.BillContent, error) {
 	driver, artifact, err := Find(r, name, revision)
 	if err != nil {
 		return core.BillContent{}, err
 	}
-	out := core.BillContent{BillView: Views(r)[core.BillID(driver, artifact.Digest)], Contains: []core.Package{}}
+	out := core.BillContent{BillView: views(r)[core.BillID(driver, artifact.Digest)], Contains: []core.Package{}}
 	if out.Document == "" {
 		return out, nil
 	}

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// checkOwnQueries refuses new queries of metrics to a token with limited reads. A query can select the measurements of any service, and
+// CheckQueries refuses new queries of metrics to a token with limited reads. A query can select the measurements of any service, and
 // decisions and verdicts show its result. So such a token may use only those that the service has already.
-func checkOwnQueries(ctx context.Context, r state.Reader, d *core.Declared) error {
+func CheckQueries(ctx context.Context, r state.Reader, d *core.Declared) error {
 	caller := identity.CallerOf(ctx)
 	if !caller.LimitReads {
 		return nil
