@@ -1,4 +1,5 @@
-// Package clitest checks that the programs keep the command line of earlier versions.
+// Package clitest helps to test the programs: it checks that they keep the command line of earlier versions, and opens
+// terminals.
 package clitest
 
 import (

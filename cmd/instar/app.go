@@ -3,35 +3,37 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/instarhq/instar/cmd/instar/table"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/cmd/internal/cmdline"
 )
 
 // run executes a command line and returns the exit code.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	u := newUI(in, out, errOut)
+	u := ui.New(in, out, errOut)
 	app := newApp(u)
-	names := func(l *cmdline.Line, what string) []string { return completeNames(ctx, l, what) }
+	names := func(l *cmdline.Line, what string) []string { return completeNames(ctx, app, l, what) }
 	if candidates, asked := cmdline.Complete(app, args, names); asked {
-		say(out, "%s", candidates)
-		return exitDone
+		fmt.Fprintf(out, "%s", candidates)
+		return ui.ExitDone
 	}
 	line := cmdline.Parse(app, args[1:])
-	u.begin(&line)
+	u.Begin(&line)
 	err := checkLine(&line)
 	if err == nil {
 		err = app.RunContext(ctx, flagsFirst(app, args))
 	}
-	err = u.finish(err)
-	code := report(u.err, err, table.Style{Color: isTerminal(errOut) && wantsColor(), Guarded: true})
-	if code == exitUsage && !errors.Is(err, errChanges) && isPlan(&line) {
-		return exitFailed
+	err = u.Finish(err)
+	code := ui.ReportError(u.Err, err, table.Style{Color: ui.IsTerminal(errOut) && ui.WantsColor(), Guarded: true})
+	if code == ui.ExitUsage && !errors.Is(err, ui.ErrChanges) && isPlan(&line) {
+		return ui.ExitFailed
 	}
 	return code
 }
@@ -39,11 +41,11 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 // checkLine refuses mistakes that a command would notice only after its change, or not at all.
 func checkLine(l *cmdline.Line) error {
 	if l.Pending != nil { // flagsFirst would make an argument its value
-		return usage("the flag -%s needs a value", l.Pending.Names()[0]).withHint("-h shows the flags, and an example")
+		return ui.Usage("the flag -%s needs a value", l.Pending.Names()[0]).WithHint("-h shows the flags, and an example")
 	}
-	formats := formatsOf(l)
+	formats := ui.FormatsOf(l)
 	if format, isSet := l.Values["o"]; isSet && formats != nil && !slices.Contains(formats, format) {
-		return usage("unknown output format %q", format).withHint("-o table, -o json or -o yaml")
+		return ui.Usage("unknown output format %q", format).WithHint("-o table, -o json or -o yaml")
 	}
 	return nil
 }
@@ -55,26 +57,21 @@ func isPlan(l *cmdline.Line) bool {
 	return name == "plan" || name == "source plan" || (name == "" || name == "source") && slices.Contains(l.Args, "plan")
 }
 
-func newApp(u *ui) *cli.App {
+func newApp(u *ui.UI) *cli.App {
 	app := &cli.App{
 		Name:  "instar",
 		Usage: "replace infrastructure instead of changing it",
 		Description: "instar is the client of instard: it declares services, follows rollouts, rolls back, and reads the audit log.\n" +
 			"Start with: instar status",
-		Version: version, HideVersion: true,
-		Reader: u.in, Writer: &u.result, ErrWriter: u.err,
+		Version: Version, HideVersion: true,
+		Reader: u.In, Writer: &u.Result, ErrWriter: u.Err,
 		Suggest:                   true,
 		DisableSliceFlagSeparator: true, // values keep their commas and spaces: see verbatim
 		Flags:                     globalFlags(),
-		Commands: []*cli.Command{
-			u.initCommand(), u.applyCommand(), u.planCommand(), u.validateCommand(), u.statusCommand(), u.topCommand(), u.rollbackCommand(), u.logsCommand(),
-			u.serviceCommand(), u.taskCommand(), u.runCommand(), u.scaleCommand(), u.revisionCommand(), u.rolloutCommand(), u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.certificateCommand(), u.environmentCommand(), u.sourceCommand(),
-			u.policyCommand(), u.sbomCommand(), u.advisoriesCommand(), u.vulnerabilitiesCommand(), u.patchCommand(), u.driftCommand(), u.nodeCommand(), u.clusterCommand(), u.driverCommand(), u.auditCommand(), u.reportCommand(), u.snapshotCommand(), u.recoveryCommand(), u.checkpointCommand(),
-			u.consoleCommand(), u.loginCommand(), u.contextCommand(), u.whoamiCommand(), u.tokenCommand(), u.secretCommand(), u.eventsCommand(), u.metricsCommand(), u.debugCommand(), u.completionCommand(), u.versionCommand(),
-		},
+		Commands:                  commands(u),
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usage("unknown command %q", c.Args().First()).withHint("instar -h lists them")
+				return ui.Usage("unknown command %q", c.Args().First()).WithHint("instar -h lists them")
 			}
 			return cli.ShowAppHelp(c)
 		},
@@ -95,14 +92,6 @@ func globalFlags() []cli.Flag {
 	}
 }
 
-func reasonFlag() cli.Flag {
-	return &cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"}
-}
-
-func yesFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation"}
-}
-
 // inherit gives the global flags, error handling and an example to every command.
 func inherit(commands []*cli.Command) {
 	for _, c := range commands {
@@ -113,7 +102,7 @@ func inherit(commands []*cli.Command) {
 			group := c
 			c.Action = func(ctx *cli.Context) error {
 				if ctx.Args().Present() {
-					return usage("%s has no command %q", group.Name, ctx.Args().First()).withHint("instar %s -h lists them", group.Name)
+					return ui.Usage("%s has no command %q", group.Name, ctx.Args().First()).WithHint("instar %s -h lists them", group.Name)
 				}
 				return cli.ShowSubcommandHelp(ctx)
 			}
@@ -146,8 +135,8 @@ func checkRequired(c *cli.Command) {
 	c.Action = func(ctx *cli.Context) error {
 		for _, name := range required {
 			if !ctx.IsSet(name) {
-				missing := usage("the flag -%s is missing", name).withHint("%s -h shows an example", ctx.Command.HelpName)
-				missing.code = exitFailed // scripts may rely on it
+				missing := ui.Usage("the flag -%s is missing", name).WithHint("%s -h shows an example", ctx.Command.HelpName)
+				missing.Code = ui.ExitFailed // scripts may rely on it
 				return missing
 			}
 		}
@@ -160,31 +149,5 @@ func badUsage(_ *cli.Context, err error, _ bool) error {
 	if name, unknown := strings.CutPrefix(message, "provided but not defined: "); unknown {
 		message = "unknown flag " + name
 	}
-	return usage("%s", message).withHint("-h shows the flags, and an example")
-}
-
-// flag reads a string flag wherever it was given on the command line.
-func flag(c *cli.Context, name string) string {
-	for _, level := range c.Lineage() {
-		if level.Command != nil && level.IsSet(name) {
-			return level.String(name)
-		}
-	}
-	return c.String(name)
-}
-
-// one returns the single positional argument.
-func one(c *cli.Context, what string) (string, error) {
-	if c.NArg() != 1 {
-		return "", usage("expected one argument (%s), got %d", what, c.NArg()).withHint("%s -h shows an example", c.Command.HelpName)
-	}
-	return c.Args().First(), nil
-}
-
-// none refuses positional arguments.
-func none(c *cli.Context) error {
-	if c.Args().Present() {
-		return usage("unexpected argument %q", c.Args().First())
-	}
-	return nil
+	return ui.Usage("%s", message).WithHint("-h shows the flags, and an example")
 }

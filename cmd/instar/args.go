@@ -3,7 +3,6 @@ package main
 import (
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/urfave/cli/v2"
 
@@ -123,10 +122,4 @@ func verbatim(flags []cli.Flag) {
 			texts.KeepSpace = true
 		}
 	}
-}
-
-// listed reads a repeatable flag whose values contain neither commas nor spaces, such as names. One value may also be a list
-// of them.
-func listed(c *cli.Context, name string) []string {
-	return strings.FieldsFunc(strings.Join(c.StringSlice(name), ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }

@@ -3,10 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 )
 
 func TestFlagsFirst(t *testing.T) {
-	app := newApp(newUI(strings.NewReader(""), &strings.Builder{}, &strings.Builder{}))
+	app := newApp(ui.New(strings.NewReader(""), &strings.Builder{}, &strings.Builder{}))
 	for in, want := range map[string]string{
 		"instar apply shop.hcl -var version=2":         "instar apply -var version=2 shop.hcl",
 		"instar apply shop.hcl -yes other.hcl":         "instar apply -yes shop.hcl other.hcl",

@@ -2,13 +2,15 @@ package main
 
 import (
 	"context"
-	goflag "flag"
+	"flag"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/internal/cmdline"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -17,22 +19,22 @@ import (
 // completionTimeout is how long the Tab key waits for names.
 const completionTimeout = 5 * time.Second
 
-func (u *ui) completionCommand() *cli.Command {
+func completionCommand(u *ui.UI) *cli.Command {
 	return &cli.Command{
 		Name: "completion", Usage: "print a completion script", ArgsUsage: "bash|zsh|fish",
 		Description: "It completes commands, flags and names, and changes nothing.\n\n" +
 			"Example:\n  instar completion bash > /etc/bash_completion.d/instar",
 		Action: func(c *cli.Context) error {
-			shell, err := one(c, "shell")
+			shell, err := ui.OneArgument(c, "shell")
 			if err != nil {
 				return err
 			}
 			script, ok := cmdline.Script("instar", shell)
 			if !ok {
-				return usage("no completion for %q", shell).withHint("choose bash, zsh or fish")
+				return ui.Usage("no completion for %q", shell).WithHint("choose bash, zsh or fish")
 			}
-			return u.show(c, map[string]string{"shell": shell, "script": script}, func() error {
-				_, err := io.WriteString(u.out, script)
+			return u.Show(c, map[string]string{"shell": shell, "script": script}, func() error {
+				_, err := io.WriteString(u.Out, script)
 				return err
 			})
 		},
@@ -68,7 +70,7 @@ type nameSource func(ctx context.Context, api *client.Client, args []string) []s
 // namesOf makes a source from a list of the API. name returns "" to omit an item.
 func namesOf[T any](read func(*client.Client, context.Context, client.List) (core.Page[T], error), name func(v *T, first string) string) nameSource {
 	return func(ctx context.Context, api *client.Client, args []string) (names []string) {
-		items, _ := pages(func(l client.List) (core.Page[T], error) { return read(api, ctx, l) }) // a shell cannot show an error
+		items, _ := connect.Pages(func(l client.List) (core.Page[T], error) { return read(api, ctx, l) }) // a shell cannot show an error
 		first := ""
 		if len(args) > 0 {
 			first, _, _ = strings.Cut(args[0], "/")
@@ -117,30 +119,30 @@ var nameSources = map[string]nameSource{
 }
 
 // completeNames returns the names for a flag or an argument. After an error it returns none.
-func completeNames(ctx context.Context, l *cmdline.Line, what string) []string {
+func completeNames(ctx context.Context, app *cli.App, l *cmdline.Line, what string) []string {
 	if strings.Contains(l.Command.ArgsUsage, "SERVICE[/") && strings.HasPrefix(what, "SERVICE/") {
 		what = "SERVICE" // the rest is optional
 	}
 	kind := nameKind(l, what)
 	switch kind {
 	case "o":
-		return formatsOf(l)
+		return ui.FormatsOf(l)
 	case "context":
-		store, err := contexts()
+		store, err := connect.OpenContexts()
 		if err != nil {
 			return nil
 		}
-		names, _ := store.list()
+		names, _ := store.List()
 		return names
 	}
 	read := nameSources[kind]
 	if read == nil {
 		return nil
 	}
-	flags := goflag.NewFlagSet("", goflag.ContinueOnError)
+	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	flags.String("address", l.Values["address"], "")
 	flags.String("context", l.Values["context"], "")
-	api, err := connect(cli.NewContext(nil, flags, nil))
+	api, err := connect.Client(cli.NewContext(app, flags, nil))
 	if err != nil {
 		return nil
 	}

@@ -7,12 +7,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/instarhq/instar/cmd/clitest"
 )
 
 // inTerminal runs a program in a new terminal, types keys, and returns what the terminal has received until the program's end.
 func inTerminal(t *testing.T, keys string, command ...string) string {
 	t.Helper()
-	master, slave := openTerminal(t)
+	master, slave := clitest.OpenTerminal(t)
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
 	cmd.Env = append(os.Environ(), "TERM=xterm", "NO_COLOR=", "GORACE=atexit_sleep_ms=0")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -34,7 +35,7 @@ func TestCompletionCandidates(t *testing.T) {
 		"instar -address unix://./none rollback ": "",
 	} {
 		got := runLine(t.Context(), "__complete", "--", line)
-		if strings.Join(strings.Fields(got.stdout), " ") != want || got.code != exitDone || got.stderr != "" {
+		if strings.Join(strings.Fields(got.stdout), " ") != want || got.code != ui.ExitDone || got.stderr != "" {
 			t.Errorf("%q: %+v, want %q", line, got, want)
 		}
 	}
@@ -58,7 +59,7 @@ func TestCompletionOnlyReads(t *testing.T) {
 			for _, args := range [][]string{
 				append(typed, "--generate-bash-completion"), {"__complete", "--", "instar " + strings.Join(typed, " ") + " "},
 			} {
-				if got := runLine(t.Context(), args...); got.code != exitDone || got.stderr != "" || strings.Contains(got.stdout, " ") {
+				if got := runLine(t.Context(), args...); got.code != ui.ExitDone || got.stderr != "" || strings.Contains(got.stdout, " ") {
 					t.Errorf("instar %q: %+v", args, got)
 				}
 			}

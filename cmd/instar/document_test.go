@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core/server/servertest"
 	"github.com/instarhq/instar/e2e/soak"
 )
@@ -52,7 +53,7 @@ func allCommands() map[string]*cli.Command {
 			}
 		}
 	}
-	add("", newApp(newUI(strings.NewReader(""), io.Discard, io.Discard)).Commands)
+	add("", newApp(ui.New(strings.NewReader(""), io.Discard, io.Discard)).Commands)
 	return all
 }
 
@@ -135,19 +136,5 @@ func TestDocuments(t *testing.T) {
 		if !json.Valid([]byte(got.stdout)) || !strings.Contains(got.stdout, want) {
 			t.Errorf("instar %s: %+v, want %s", line, got, want)
 		}
-	}
-}
-
-func TestListsInsideDocumentsAreNotNull(t *testing.T) {
-	type item struct {
-		Names   []string        `json:"names"`
-		Omitted []string        `json:"omitted,omitzero"`
-		Raw     json.RawMessage `json:"raw,omitempty"`
-	}
-	original := &item{}
-	r := result{isStream: true}
-	got, err := r.encode(map[string]any{"items": []*item{original, {Raw: json.RawMessage("1")}}})
-	if want := `{"items":[{"names":[]},{"names":[],"raw":1}]}`; err != nil || string(got) != want || original.Names != nil {
-		t.Errorf("got %s, %v; want %s, and the original unchanged", got, err, want)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 )
 
 // For a plan, the exit code 2 means only that it has changes.
@@ -13,7 +15,7 @@ func TestPlanWithAMistakeFails(t *testing.T) {
 		"plan", "plan x.hcl -vra a=b", "plan x.hcl -var", "plan x.hcl -context nope", "-context nope plan x.hcl", "-contxt prod plan x.hcl",
 		"plan x.hcl -o jsno", "source plan", "source plan x.hcl -nonsense", "source -o json plan x.hcl",
 	} {
-		if got := runLine(t.Context(), strings.Fields(line)...); got.code != exitFailed {
+		if got := runLine(t.Context(), strings.Fields(line)...); got.code != ui.ExitFailed {
 			t.Errorf("instar %s: %+v", line, got)
 		}
 	}
@@ -27,7 +29,7 @@ func TestMistakesAreFoundBeforeTheChange(t *testing.T) {
 	f.Shop(t)
 	for _, line := range []string{"service scale shop 1 -o jsno", "service scale a shop 1 -reason", "run shop apt-get install -y curl"} {
 		got := runLine(t.Context(), strings.Fields(line)...)
-		if calls, _ := f.Ops.Calls(); got.code != exitUsage || len(calls) > 0 {
+		if calls, _ := f.Ops.Calls(); got.code != ui.ExitUsage || len(calls) > 0 {
 			t.Errorf("instar %s: %+v, calls %v", line, got, calls)
 		}
 	}
@@ -54,11 +56,11 @@ func TestHugeFilesAreRefused(t *testing.T) {
 	if err := os.WriteFile("huge", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate("huge", maxReport+1); err != nil {
+	if err := os.Truncate("huge", 256<<20+1); err != nil {
 		t.Fatal(err)
 	}
 	for line, limit := range map[string]string{"report verify huge": "256 MiB", "audit prove huge": "64 MiB", "audit verify -key huge": "64 MiB"} {
-		if got := runLine(t.Context(), strings.Fields(line)...); got.code != exitFailed || !strings.Contains(got.stderr, "limit of "+limit) {
+		if got := runLine(t.Context(), strings.Fields(line)...); got.code != ui.ExitFailed || !strings.Contains(got.stderr, "limit of "+limit) {
 			t.Errorf("instar %s: %+v", line, got)
 		}
 	}

@@ -1,22 +1,68 @@
 // Command instar is the client of instard. It uses only the API.
+//
+// The commands are in internal, in one package for each subject: see commands. Subjects do not import each other. They
+// share the packages ui, connect, follow, declaration, evidence, secretkeys and secretsource.
 package main
 
 import (
 	"context"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/access"
+	"github.com/instarhq/instar/cmd/instar/internal/audit"
+	"github.com/instarhq/instar/cmd/instar/internal/backup"
+	"github.com/instarhq/instar/cmd/instar/internal/cluster"
+	"github.com/instarhq/instar/cmd/instar/internal/deploy"
+	"github.com/instarhq/instar/cmd/instar/internal/driver"
+	"github.com/instarhq/instar/cmd/instar/internal/observe"
+	"github.com/instarhq/instar/cmd/instar/internal/security"
+	"github.com/instarhq/instar/cmd/instar/internal/task"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/internal/build"
 )
 
-// version is set by the build of a release. Otherwise main takes it from the Go build information.
-var version = "dev"
+// Version is set by the build of a release. Otherwise main takes it from the Go build information.
+var Version = "dev"
 
 func main() {
-	version = build.Version(version)
+	Version = build.Version(Version)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
+}
+
+// helpOrder has every command, in the order of the help.
+var helpOrder = []string{
+	"init", "apply", "plan", "validate", "status", "top", "rollback", "logs",
+	"service", "task", "run", "scale", "revision", "rollout", "instance", "route", "volume", "certificate",
+	"environment", "source",
+	"policy", "sbom", "advisories", "vulnerabilities", "patch", "drift",
+	"node", "cluster", "driver", "audit", "report", "snapshot", "recovery", "checkpoint",
+	"console", "login", "context", "whoami", "token", "secret", "events", "metrics", "debug", "completion", "version",
+}
+
+// commands returns the commands of all subjects.
+func commands(u *ui.UI) []*cli.Command {
+	all := slices.Concat(
+		deploy.Commands(u),
+		task.Commands(u),
+		observe.Commands(u),
+		security.Commands(u),
+		cluster.Commands(u),
+		driver.Commands(u),
+		audit.Commands(u),
+		backup.Commands(u),
+		access.Commands(u),
+		[]*cli.Command{completionCommand(u), versionCommand(u)},
+	)
+	slices.SortFunc(all, func(a, b *cli.Command) int {
+		return slices.Index(helpOrder, a.Name) - slices.Index(helpOrder, b.Name)
+	})
+	return all
 }

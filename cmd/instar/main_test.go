@@ -2,13 +2,16 @@ package main
 
 import (
 	"context"
+	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
@@ -140,7 +143,8 @@ func cmdAnswer(ts *testscript.TestScript, _ bool, args []string) {
 // scriptT lets fixtures report errors through a script.
 type scriptT struct{ *testscript.TestScript }
 
-func (t scriptT) Helper()           {}
+func (t scriptT) Helper() {}
+
 func (t scriptT) Fatal(args ...any) { t.Fatalf("%v", args) }
 
 func TestRunWithoutArguments(t *testing.T) {
@@ -148,7 +152,7 @@ func TestRunWithoutArguments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if code := run(context.Background(), []string{"instar"}, strings.NewReader(""), out, os.Stderr); code != exitDone {
+	if code := run(context.Background(), []string{"instar"}, strings.NewReader(""), out, os.Stderr); code != ui.ExitDone {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -161,4 +165,14 @@ func cmdEnvironment(ts *testscript.TestScript, _ bool, _ []string) {
 		r.Environment = &core.EnvironmentRollout{Name: "market", Number: 1}
 		state.Rollouts.Put(tx, "shop/2", r)
 	})
+}
+
+func TestHelpOrderHasEveryCommand(t *testing.T) {
+	var names []string
+	for _, c := range commands(ui.New(strings.NewReader(""), io.Discard, io.Discard)) {
+		names = append(names, c.Name)
+	}
+	if !slices.Equal(names, helpOrder) {
+		t.Errorf("the commands are\n%v, but helpOrder is\n%v", names, helpOrder)
+	}
 }

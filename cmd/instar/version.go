@@ -3,28 +3,30 @@ package main
 import (
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core/api/client"
 )
 
-func (u *ui) versionCommand() *cli.Command {
+func versionCommand(u *ui.UI) *cli.Command {
 	return &cli.Command{
 		Name: "version", Usage: "show the versions of the client and the daemon", Description: "Example:\n  instar version -o json",
 		Action: func(c *cli.Context) error {
-			out := map[string]string{"client": version}
-			api, err := connect(c)
+			out := map[string]string{"client": Version}
+			api, err := connect.Client(c)
 			if err != nil {
 				return err
 			}
 			if h, err := api.Health(c.Context); err == nil {
 				out["daemon"], out["address"] = h.Version, api.Address()
 			}
-			return u.show(c, out, func() error {
-				say(u.out, "instar  %s\n", version)
+			return u.Show(c, out, func() error {
+				u.Say("instar  %s\n", Version)
 				if out["daemon"] != "" {
-					say(u.out, "instard %s at %s\n", out["daemon"], out["address"])
+					u.Say("instard %s at %s\n", out["daemon"], out["address"])
 					return nil
 				}
-				say(u.out, "instard does not answer at %s\n", client.Discover(flag(c, "address")))
+				u.Say("instard does not answer at %s\n", client.Discover(ui.GlobalFlag(c, "address")))
 				return nil
 			})
 		},

@@ -1,0 +1,273 @@
+package audit
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/evidence"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/textfile"
+)
+
+func (u commands) auditCommand() *cli.Command {
+	key := &cli.StringSliceFlag{Name: "key", Usage: "the public `KEY` of a node that must have signed, or a file with it (may be repeated)"}
+	return &cli.Command{Name: "audit", Usage: "the audit log: list, show, verify, export, prove, stream", Subcommands: []*cli.Command{
+		{
+			Name: "list", Aliases: []string{"ls"}, Usage: "list records, newest first", Description: "Example:\n  instar audit list -object service/shop -since 24h",
+			Flags: []cli.Flag{
+				&cli.IntFlag{Name: "n", Usage: "the number of records", Value: 50},
+				&cli.StringFlag{Name: "principal", Usage: "only records of this `PRINCIPAL`"},
+				&cli.StringFlag{Name: "verb", Usage: "only this `VERB`, or group of verbs, for example service"},
+				&cli.StringFlag{Name: "object", Usage: "only records that write this object: KIND/ID, or KIND"},
+				&cli.StringFlag{Name: "since", Usage: "a time, or a duration before now"}, &cli.StringFlag{Name: "until", Usage: "likewise; a day means its start"},
+			}, Action: connect.NoArgument(u.auditList),
+		},
+		{Name: "show", Usage: "show a record with everything that it wrote", ArgsUsage: "SEQ", Description: "Example:\n  instar audit show 17", Action: connect.OneArgument("record", u.auditShow)},
+		{
+			Name: "verify", Usage: "verify the whole log: hashes, root, signatures, and order", ArgsUsage: "[FILE]",
+			Description: "With a FILE from instar audit export, it needs no daemon. -against compares the log with copies outside the cluster:\n" +
+				"checkpoints and records that instar audit stream has sent, an earlier export, or a report. Only that detects a log that was rewritten.\n\n" +
+				"Examples:\n  instar audit verify log.instar -key node.pub\n  instar audit verify -against /archive/checkpoints",
+			Flags: []cli.Flag{key, &cli.StringSliceFlag{Name: "against", Usage: "a file, folder or URL with published checkpoints or records (may be repeated)"}}, Action: u.auditVerify,
+		},
+		u.streamCommand(),
+		{
+			Name: "export", Usage: "write the whole log to a file, which can be verified offline", ArgsUsage: "FILE",
+			Description: "Example:\n  instar audit export log.instar", Action: connect.OneArgument("file", u.auditExport),
+		},
+		{
+			Name: "prove", Usage: "prove that a record is in the log, or check such a proof", ArgsUsage: "SEQ | PROOF-FILE",
+			Description: "With the number of a record, it writes a proof as JSON, from the daemon or, with -file, from an export.\n" +
+				"With a file, it checks the proof in it, offline.\n\nExample:\n  instar audit prove 17 > proof.json\n  instar audit prove proof.json",
+			Flags: []cli.Flag{key, &cli.StringFlag{Name: "file", Usage: "make the proof from an export instead of the daemon"}}, Action: u.auditProve,
+		},
+	}}
+}
+
+func (u commands) auditList(c *cli.Context, api *client.Client) error {
+	since, err := ui.ParseTime(c.String("since"), time.Local)
+	if err != nil {
+		return err
+	}
+	until, err := ui.ParseTime(c.String("until"), time.Local)
+	if err != nil {
+		return err
+	}
+	if !until.IsZero() && !since.Before(until) {
+		return ui.Usage("the period is empty: -since %s -until %s", c.String("since"), c.String("until")).WithHint("a day means its start, so give -until the next day")
+	}
+	filter := client.Records{
+		Principal: c.String("principal"), Verb: c.String("verb"), Object: c.String("object"), Since: since, Until: until,
+	}
+	records, err := u.records(c, api, filter, c.Int("n"))
+	if err != nil {
+		return err
+	}
+	return u.Show(c, records, func() error {
+		t := table.New("SEQ", "TIME", "PRINCIPAL", "VERB", "WRITES", "REASON")
+		for i := range records {
+			m := &records[i].Txn.Meta
+			t.Row(strconv.FormatUint(records[i].Seq, 10), m.Time.Local().Format("2006-01-02 15:04:05.000"), table.Clean(m.Principal), m.Verb,
+				writes(&records[i]), ui.Abbreviate(m.Reason))
+		}
+		if len(records) == 0 && filter.Principal+filter.Verb+filter.Object != "" {
+			u.SayErr("no record matches; filters take whole names, for example -principal token:ci -object service/shop\n")
+		}
+		return t.Write(u.Out, u.Style)
+	})
+}
+
+// records reads pages until there are n records, or no more.
+func (u commands) records(c *cli.Context, api *client.Client, filter client.Records, n int) ([]core.Record, error) {
+	out := []core.Record{}
+	for len(out) < n {
+		filter.Limit = min(n-len(out), 1000)
+		p, err := api.Records(c.Context, filter)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, p.Items...)
+		if p.Next == "" {
+			break
+		}
+		if filter.Before, err = strconv.ParseUint(p.Next, 10, 64); err != nil {
+			return nil, core.Errorf(core.CodeInternal, "the cursor %q of the daemon is not a number", p.Next)
+		}
+	}
+	return out, nil
+}
+
+// isCondition reports whether an operation writes nothing, but requires that the object did not exist.
+func isCondition(o *core.Op) bool { return o.Delete && o.IfSeq == 0 }
+
+func writes(r *core.Record) string {
+	names := make([]string, 0, len(r.Txn.Ops))
+	for i := range r.Txn.Ops {
+		o := &r.Txn.Ops[i]
+		if isCondition(o) {
+			continue
+		}
+		name := string(o.Kind) + "/" + table.Clean(o.ID)
+		if o.Delete {
+			name = "-" + name
+		}
+		names = append(names, name)
+	}
+	return ui.Abbreviate(ui.Some(names))
+}
+
+func (u commands) auditShow(c *cli.Context, api *client.Client, text string) error {
+	seq, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || seq == 0 {
+		return ui.Usage("%q is not the number of a record", text)
+	}
+	r, err := api.Record(c.Context, seq)
+	if err != nil {
+		return err
+	}
+	return u.Show(c, r, func() error {
+		m := &r.Txn.Meta
+		u.Say("%s   %s\n  %s by %s   %s\n  leaf %s\n", u.Style.Bold(fmt.Sprintf("record %d", r.Seq)), m.Time.Local().Format(time.RFC3339Nano),
+			m.Verb, table.Clean(m.Principal), table.Clean(m.Reason), r.LeafHash)
+		for i := range r.Txn.Ops {
+			o := &r.Txn.Ops[i]
+			if isCondition(o) {
+				u.Say("\n%s %s/%s did not exist\n", u.Style.Faint("while"), o.Kind, table.Clean(o.ID))
+				continue
+			}
+			if o.Delete {
+				u.Say("\n%s %s/%s\n", u.Style.Bad("deletes"), o.Kind, table.Clean(o.ID))
+				continue
+			}
+			var v any
+			if err := json.Unmarshal(o.Value, &v); err != nil {
+				return fmt.Errorf("%s %s: %w", o.Kind, o.ID, err)
+			}
+			data, err := ui.ToYAML(o.Value)
+			if err != nil {
+				return err
+			}
+			u.Say("\n%s %s/%s\n%s", u.Style.Good("writes"), o.Kind, table.Clean(o.ID), data)
+		}
+		return nil
+	})
+}
+
+// trust reads the keys that must have signed, from the flags or from the files that they name. A file may have several keys.
+func trust(c *cli.Context) (audit.Trust, error) {
+	var texts []string
+	for _, k := range c.StringSlice("key") {
+		data, err := textfile.Read(k)
+		switch found := strings.Fields(string(data)); {
+		case len(found) > 0:
+			texts = append(texts, found...)
+		case err == nil: // otherwise no signature would be checked
+			return audit.Trust{}, core.Errorf(core.CodeInvalid, "%s has no key", k)
+		case strings.Contains(k, "+"):
+			texts = append(texts, strings.Split(k, ",")...)
+		default:
+			return audit.Trust{}, err
+		}
+	}
+	keys, err := audit.Verifiers(texts...)
+	return audit.Trust{Keys: keys}, err
+}
+
+func (u commands) auditVerify(c *cli.Context) error {
+	known, err := trust(c)
+	if err != nil {
+		return err
+	}
+	if known.Published, err = evidence.ReadAgainst(u.UI, c, known); err != nil {
+		return err
+	}
+	known.Live = c.NArg() == 0
+	source, name, err := u.exportSource(c)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = source.Close() }() // it has been read to its end, or the error says why not
+	started := time.Now()
+	report, verifyErr := audit.VerifyExport(source, known)
+	if err := u.Show(c, report, func() error { return u.printReport(name, &report, time.Since(started)) }); err != nil {
+		return err
+	}
+	if verifyErr != nil && ui.ForPrograms(c) && report.Failure != nil {
+		return &ui.ExitError{Code: ui.ExitFailed}
+	}
+	return verifyErr
+}
+
+// exportSource opens the named export, or streams one from the daemon.
+func (u commands) exportSource(c *cli.Context) (io.ReadCloser, string, error) {
+	if c.NArg() > 1 {
+		return nil, "", ui.Usage("one file at a time")
+	}
+	if path := c.Args().First(); path != "" {
+		f, err := os.Open(path)
+		return f, path, err
+	}
+	api, err := connect.Client(c)
+	if err != nil {
+		return nil, "", err
+	}
+	if c.IsSet("against") { // this node must have all that was published
+		if _, err := api.CurrentHead(c.Context); err != nil {
+			return nil, "", err
+		}
+	}
+	body, err := api.Export(c.Context)
+	return body, "the log of " + api.Address(), err
+}
+
+func (u commands) printReport(name string, r *audit.Report, took time.Duration) error {
+	if r.Failure != nil {
+		u.Say("%s %s\n", u.Style.Bad("NOT VERIFIED"), name)
+		return nil
+	}
+	signed := "signatures not checked (give trusted keys with -key)"
+	if r.Signed {
+		signed = "signed by the given keys"
+	}
+	u.Say("%s %s\n  origin   %s\n  records  %d, without gaps, from %s to %s\n  root     %s\n  objects  %d, every write continues the one before\n  %s\n  %s in %d ms\n",
+		u.Style.Good("VERIFIED"), name, table.Clean(r.Origin), r.Records, r.First.Local().Format(time.DateTime), r.Last.Local().Format(time.DateTime),
+		r.Root, r.Objects, signed, ui.Size(r.Bytes), took.Milliseconds())
+	if r.Published != nil {
+		evidence.PrintComparison(u.UI, r.Published)
+	}
+	return nil
+}
+
+func (u commands) auditExport(c *cli.Context, api *client.Client, path string) error {
+	if path == "-" && ui.ForPrograms(c) {
+		return ui.Usage("an export has its own format, so - does not work with -o %s", ui.GlobalFlag(c, "o")).WithHint("name a file, or omit -o")
+	}
+	body, err := api.Export(c.Context)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // copy reports a body that broke off
+	if path == "-" {
+		_, err := io.Copy(&u.Result, body)
+		return err
+	}
+	n, err := durable.WriteFrom(path, body, 0o600)
+	if err != nil {
+		return fmt.Errorf("export broke off after %d bytes: %w", n, err)
+	}
+	u.SayErr("wrote %s, %s; verify it with: instar audit verify %s\n", path, ui.Size(n), path)
+	return u.Show(c, map[string]any{"file": path, "bytes": n}, func() error { return nil })
+}

@@ -1,0 +1,17 @@
+// Package backup saves and restores the state of a cluster: snapshots, the recovery after a restore, and checkpoints.
+package backup
+
+import (
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+)
+
+// commands gives the commands of this package their input and output.
+type commands struct{ *ui.UI }
+
+// Commands returns the commands of this package.
+func Commands(streams *ui.UI) []*cli.Command {
+	u := commands{streams}
+	return []*cli.Command{u.snapshotCommand(), u.recoveryCommand(), u.checkpointCommand()}
+}

@@ -1,0 +1,357 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/secretkeys"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/audit"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+func (u commands) snapshotCommand() *cli.Command {
+	artifacts := &cli.BoolFlag{Name: "artifacts", Usage: "include the artifacts of all revisions in use"}
+	volumes := &cli.BoolFlag{Name: "volumes", Usage: "include the latest snapshot of the volumes of each service, not encrypted"}
+	keys := &cli.StringSliceFlag{Name: "key", Usage: "the trusted public `KEY` of a node (may be repeated)"}
+	place := &cli.StringFlag{Name: "in", Usage: "a directory of the node, or a bucket (s3://NAME?region=…, azblob://NAME)", Required: true}
+	keep := &cli.IntFlag{Name: "keep", Usage: "keep the latest `N` snapshots of each generation of the log (a restore starts a new generation)"}
+	keepFor := &cli.DurationFlag{Name: "keep-for", Usage: "keep snapshots that are younger, for example 720h"}
+	return &cli.Command{Name: "snapshot", Usage: "backups of the cluster: save, restore, verify, drill, schedule, …", Subcommands: []*cli.Command{
+		{
+			Name: "save", Usage: "save a snapshot of the current state", ArgsUsage: "[FILE]",
+			Description: "Examples:\n  instar snapshot save before-the-move.instar\n  instar snapshot save -to s3://backups?region=eu-central-1 -artifacts",
+			Flags: []cli.Flag{
+				&cli.StringFlag{Name: "to", Usage: "save it to a directory of the node, or to a bucket, instead of a local file"},
+				artifacts, volumes, acceptMissingFlag(),
+			},
+			Action: connect.Action(u.snapshotSave),
+		},
+		{
+			Name: "inspect", Usage: "show the contents of a snapshot file", ArgsUsage: "FILE", Description: "Example:\n  instar snapshot inspect before-the-move.instar\n\nReads only the beginning of the file; instar snapshot verify reads all of it.",
+			Flags: []cli.Flag{keys}, Action: u.snapshotInspect,
+		},
+		{
+			Name: "verify", Usage: "verify a snapshot file", ArgsUsage: "FILE",
+			Description: "Examples:\n  instar snapshot verify before-the-move.instar -key main/n1+…\n  instar snapshot verify s3://backups/main-g1-s2041-….instar -deep\n\n" +
+				"A local file is verified without a daemon. With -deep, the node restores the snapshot into a temporary directory, which verifies every record.",
+			Flags: []cli.Flag{keys, &cli.BoolFlag{Name: "deep", Usage: "restore it into a temporary directory of the node"}}, Action: u.snapshotVerify,
+		},
+		{
+			Name: "restore", Usage: "restore the state of a cluster from a snapshot", ArgsUsage: "FILE",
+			Description: "Examples:\n  instar snapshot restore main-g1-s2041-20261123T015000Z.instar\n  instar snapshot restore s3://backups/main-g1-….instar -rebuild\n\n" +
+				"On a node that has not joined a cluster yet, this creates the cluster from the snapshot. In a running cluster, connect to the leader:\n" +
+				"the snapshot replaces the state. In both cases, running instances are not changed before you approve the recovery.",
+			Flags: []cli.Flag{
+				&cli.BoolFlag{Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances"},
+				&cli.BoolFlag{Name: "approve", Usage: "wait for the reports of all nodes, show them, and ask for approval"},
+				ui.YesFlag(),
+				secretkeys.Flag(),
+				&cli.BoolFlag{Name: "without-secrets", Usage: "do not read the keys of secrets from the snapshot: the cluster still has them"},
+				&cli.BoolFlag{Name: "accept-lost-secrets", Usage: "restore although secrets cannot be decrypted afterwards; you must set them again"},
+				&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "with -approve: how long to wait for the reports"},
+				ui.ReasonFlag(),
+			},
+			Action: u.snapshotRestore,
+		},
+		{
+			Name: "list", Aliases: []string{"ls"}, Usage: "list the snapshots in a directory or bucket", Description: "Example:\n  instar snapshot list -in /backup",
+			Flags: []cli.Flag{place, &cli.BoolFlag{Name: "all", Usage: "include snapshots of other clusters"}}, Action: connect.NoArgument(u.snapshotList),
+		},
+		{
+			Name: "prune", Usage: "delete old snapshots of this cluster; the latest always stays", Description: "Example:\n  instar snapshot prune -in /backup -keep 14",
+			Flags: []cli.Flag{place, keep, keepFor}, Action: connect.NoArgument(u.snapshotPrune),
+		},
+		{
+			Name: "drill", Usage: "test the latest snapshot: restore it into a temporary directory", Description: "Example:\n  instar snapshot drill -in /backup",
+			Flags: []cli.Flag{place, keys}, Action: connect.NoArgument(u.snapshotDrill),
+		},
+		u.scheduleCommand(artifacts, keep, keepFor),
+	}}
+}
+
+// notEncrypted is shown wherever a snapshot gets or has the data of volumes.
+const notEncrypted = "the data of volumes is not encrypted, also not with a recovery key: anyone who can read the snapshot can read it"
+
+func acceptMissingFlag() cli.Flag {
+	return &cli.StringSliceFlag{Name: "accept-missing", Usage: "with -volumes: a `SERVICE/VOLUME` that the snapshot may lack (may be repeated)"}
+}
+
+func snapshotParts(c *cli.Context) core.SnapshotParts {
+	return core.SnapshotParts{Artifacts: c.Bool("artifacts"), Volumes: c.Bool("volumes")}
+}
+
+func (u commands) snapshotSave(c *cli.Context, api *client.Client) error {
+	to := c.String("to")
+	if (to == "") == (c.Args().Len() != 1) {
+		return ui.Usage("expected either a local FILE, or -to with a directory of the node or a bucket")
+	}
+	if to == "" {
+		return u.download(c, api, c.Args().First())
+	}
+	done := u.Waiting("saving a snapshot to " + to)
+	saved, err := api.SaveSnapshotParts(c.Context, client.Write{}, to, snapshotParts(c))
+	done()
+	if err != nil {
+		return err
+	}
+	return u.saved(c, &saved)
+}
+
+// download saves a snapshot to a local file, and verifies it.
+func (u commands) download(c *cli.Context, api *client.Client, path string) error {
+	file, err := os.CreateTemp(filepath.Dir(path), ".snapshot-*")
+	if err != nil {
+		return fmt.Errorf("snapshot: %w", err)
+	}
+	defer func() { _ = os.Remove(file.Name()) }() // it has been renamed, unless there was an error
+	done := u.Waiting("saving a snapshot to " + path)
+	err = api.DownloadSnapshotParts(c.Context, file, snapshotParts(c))
+	done()
+	if local := new(*os.PathError); errors.As(err, local) {
+		err = *local // the connection is not the cause
+	}
+	if err == nil {
+		err = file.Sync()
+	}
+	var saved core.SnapshotSaved
+	if err == nil {
+		saved.File.Bytes, err = file.Seek(0, io.SeekCurrent)
+	}
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err == nil {
+		saved.Manifest, _, err = readSnapshot(file, audit.Trust{}, true)
+	}
+	err = errors.Join(err, file.Close())
+	if err == nil {
+		err = durable.Rename(file.Name(), path)
+	}
+	if err != nil {
+		return fmt.Errorf("snapshot: %w", err)
+	}
+	saved.File.Name, saved.File.Seq, saved.File.Time = path, saved.Manifest.Head.Size, saved.Manifest.Created
+	return u.saved(c, &saved)
+}
+
+// saved shows a new snapshot. It returns an error if the snapshot lacks data that was requested.
+func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
+	m, accepted := &s.Manifest, ui.ListFlag(c, "accept-missing")
+	err := u.Show(c, s, func() error {
+		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, ui.Size(s.File.Bytes), m.Head.Size, m.Head.Origin)
+		u.printMissing(m)
+		return nil
+	})
+	var lacks []string
+	for _, missing := range m.MissingVolumes(accepted...) {
+		lacks = append(lacks, cmp.Or(missing.Volume, missing.Reason))
+	}
+	if err != nil || len(lacks) == 0 {
+		return err
+	}
+	return &ui.ExitError{
+		Code: ui.ExitFailed, Message: "the snapshot is saved, but lacks data: " + table.Clean(strings.Join(lacks, ", ")),
+		Hint: "take the missing snapshots of volumes; for a volume that you save in another way, add -accept-missing SERVICE/VOLUME",
+	}
+}
+
+// completeMark is green only for a snapshot that lacks no data of volumes, except the accepted ones.
+func (u commands) completeMark(m *core.Manifest, accepted ...string) string {
+	if len(m.MissingVolumes(accepted...)) > 0 {
+		return u.Style.Warn("!")
+	}
+	return u.Style.Good("✔")
+}
+
+// printMissing shows what cannot be restored from a snapshot, and what it does not protect.
+func (u commands) printMissing(manifest *core.Manifest) {
+	if manifest.HasVolumes() {
+		u.Say("  %s %s\n", u.Style.Warn("!"), notEncrypted)
+	}
+	if x := manifest.Secrets; x != nil && x.Problem != "" {
+		u.Say("  %s secrets cannot be restored from it: %s\n", u.Style.Warn("!"), table.Clean(x.Problem))
+		if x.Recipient == "" {
+			u.Say("    to create a recovery key: instar secret recovery-key\n")
+		}
+	}
+	for _, m := range manifest.Missing {
+		if m.Driver == core.VolumesDriver {
+			u.Say("  %s the data of a service is not included: %s\n", u.Style.Warn("!"), table.Clean(m.Reason))
+			continue
+		}
+		u.Say("  %s artifact %s of driver %s is not included: %s\n", u.Style.Warn("!"), m.Digest, m.Driver, table.Clean(m.Reason))
+	}
+}
+
+// readSnapshot reads the manifest of a snapshot, and with whole verifies all of it.
+func readSnapshot(r io.Reader, trust audit.Trust, whole bool) (core.Manifest, []string, error) {
+	s, err := snapshotfile.Open(r, trust)
+	if err != nil {
+		return core.Manifest{}, nil, err
+	}
+	defer s.Close()
+	if whole {
+		err = s.Verify()
+	}
+	return s.Manifest, s.SignedBy, err
+}
+
+func trustOf(c *cli.Context) (audit.Trust, error) {
+	keys, err := audit.Verifiers(ui.ListFlag(c, "key")...)
+	return audit.Trust{Keys: keys}, err
+}
+
+func (u commands) snapshotInspect(c *cli.Context) error { return u.examine(c, false) }
+
+func (u commands) snapshotVerify(c *cli.Context) error {
+	path, err := ui.OneArgument(c, "file")
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(path); err == nil && !c.Bool("deep") {
+		return u.examine(c, true)
+	}
+	if abs, err := filepath.Abs(path); err == nil && !strings.Contains(path, "://") {
+		path = abs
+	}
+	api, err := connect.Client(c)
+	if err != nil {
+		return err
+	}
+	done := u.Waiting("checking " + path)
+	report, err := api.VerifySnapshot(c.Context, path, ui.ListFlag(c, "key"), c.Bool("deep"))
+	done()
+	if err != nil {
+		return err
+	}
+	return u.Show(c, report, func() error { return u.report(&report) })
+}
+
+// examine shows a local snapshot file, and with whole verifies it.
+func (u commands) examine(c *cli.Context, whole bool) error {
+	path, err := ui.OneArgument(c, "file")
+	if err != nil {
+		return err
+	}
+	trust, err := trustOf(c)
+	if err != nil {
+		return err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return fmt.Errorf("snapshot: %w", err)
+	}
+	defer func() { _ = file.Close() }() // only read
+	began := time.Now()
+	manifest, signed, err := readSnapshot(file, trust, whole)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	report := core.SnapshotReport{
+		File: path, Manifest: manifest, SignedBy: signed, Records: manifest.Head.Size, Took: core.Duration(time.Since(began).Round(time.Millisecond)),
+	}
+	return u.Show(c, report, func() error {
+		if whole {
+			u.Say("%s the file is complete and unchanged\n", u.Style.Good("✔"))
+		}
+		return u.report(&report)
+	})
+}
+
+func (u commands) report(r *core.SnapshotReport) error {
+	m := &r.Manifest
+	t := table.New("", "")
+	t.Row("cluster", m.Cluster+" "+m.ClusterID+", generation "+fmt.Sprint(m.Generation))
+	t.Row("taken", m.Created.Local().Format(time.RFC3339)+" by "+m.Node+", instard "+m.Version)
+	t.Row("audit log", fmt.Sprintf("%d records, root %s", m.Head.Size, m.Head.Root))
+	t.Row("state", ui.Size(m.State.Bytes))
+	volumes := 0
+	for _, a := range m.Artifacts {
+		if a.Driver == core.VolumesDriver {
+			volumes++
+		}
+	}
+	missing := slices.DeleteFunc(slices.Clone(m.Missing), func(a core.MissingArtifact) bool { return a.Driver == core.VolumesDriver })
+	t.Row("artifacts", fmt.Sprintf("%d, and %d missing", len(m.Artifacts)-volumes, len(missing)))
+	if volumes > 0 {
+		t.Row("data", "of "+english.Count(volumes, "service"))
+	}
+	if s := m.Secrets; s != nil {
+		switch {
+		case len(s.Sealed) == 0:
+			t.Row("secrets", u.Style.Warn(fmt.Sprintf("%d, without their keys", s.Values)))
+		default:
+			t.Row("secrets", fmt.Sprintf("%d, for the recovery key %s", s.Values, s.Recipient))
+		}
+	}
+	switch {
+	case len(r.SignedBy) > 0:
+		t.Row("signed by", strings.Join(r.SignedBy, ", "))
+	default:
+		t.Row("signed by", u.Style.Warn("not checked (give trusted keys with -key)"))
+	}
+	if r.Restored {
+		t.Row("restored", u.Style.Good(fmt.Sprintf("%d services, every record verified, in %s", r.Services, r.Took)))
+	}
+	defer u.printMissing(m)
+	return t.Write(u.Out, u.Style)
+}
+
+func (u commands) snapshotList(c *cli.Context, api *client.Client) error {
+	files, err := api.Snapshots(c.Context, c.String("in"), c.Bool("all"))
+	if err != nil {
+		return err
+	}
+	return u.Show(c, files, func() error { return u.files(files) })
+}
+
+func (u commands) files(files []core.SnapshotFile) error {
+	t := table.New("TAKEN", "RECORDS", "SIZE", "NAME")
+	for _, f := range files {
+		t.Row(f.Time.Local().Format("2006-01-02 15:04:05"), fmt.Sprint(f.Seq), ui.Size(f.Bytes), f.Name)
+	}
+	return t.Write(u.Out, u.Style)
+}
+
+func (u commands) snapshotPrune(c *cli.Context, api *client.Client) error {
+	files, err := api.PruneSnapshots(c.Context, client.Write{}, c.String("in"), c.Int("keep"), core.Duration(c.Duration("keep-for")))
+	if err != nil {
+		return err
+	}
+	return u.Show(c, files, func() error {
+		u.Say("%d deleted\n", len(files))
+		return u.files(files)
+	})
+}
+
+func (u commands) snapshotDrill(c *cli.Context, api *client.Client) error {
+	done := u.Waiting("restoring the latest snapshot in " + c.String("in") + " into a temporary directory")
+	report, err := api.Drill(c.Context, c.String("in"), ui.ListFlag(c, "key"))
+	done()
+	if err != nil {
+		return err
+	}
+	return u.Show(c, report, func() error {
+		u.Say("%s %s\n", u.completeMark(&report.Manifest), report.File)
+		if report.Unrecorded != "" {
+			u.SayErr("%s\n", u.Style.Warn("this drill is not recorded in the audit log: "+report.Unrecorded))
+		}
+		return u.report(&report)
+	})
+}

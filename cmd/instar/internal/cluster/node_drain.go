@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+func (u commands) nodeDrainCommand() *cli.Command {
+	return &cli.Command{
+		Name: "drain", Usage: "move the instances of a node to other nodes", ArgsUsage: "NODE",
+		Description: "The node gets no new instances. Each of its instances serves until a replacement on another node does.\n" +
+			"An instance that cannot move, for example because of its volume, goes on running unless you give -interrupt.\n" +
+			"The node stays a member of the cluster, and its proxies keep working.\n\nExample:\n  instar node drain n2 -reason \"new disks\" -wait",
+		Flags: []cli.Flag{
+			ui.ReasonFlag(),
+			&cli.BoolFlag{Name: "undo", Usage: "let the node take instances again"},
+			&cli.BoolFlag{Name: "interrupt", Usage: "stop the instances that cannot move, after the others have left; -undo starts them again"},
+			&cli.BoolFlag{Name: "wait", Usage: "wait until the node has no instances"},
+			&cli.DurationFlag{Name: "timeout", Usage: "with -wait: how long to wait (exit code 3)", Value: 30 * time.Minute},
+		},
+		Action: connect.OneArgument("node", u.nodeDrain),
+	}
+}
+
+func (u commands) nodeDrain(c *cli.Context, api *client.Client, node string) error {
+	if c.Bool("undo") && c.Bool("wait") {
+		return ui.Usage("-undo takes effect at once, so -wait does not go with it")
+	}
+	if c.Bool("undo") && c.Bool("interrupt") {
+		return ui.Usage("-undo ends the drain, so -interrupt does not go with it")
+	}
+	write := connect.Write(c)
+	if c.Bool("undo") {
+		a, err := api.UndrainNode(c.Context, write, node)
+		if err != nil {
+			return err
+		}
+		return u.Show(c, a, func() error { u.Say("node %s takes instances again\n", node); return nil })
+	}
+	drain := api.DrainNode
+	if c.Bool("interrupt") {
+		drain = api.InterruptNode
+	}
+	a, err := drain(c.Context, write, node)
+	if err != nil {
+		return err
+	}
+	if !c.Bool("wait") {
+		return u.Show(c, a, func() error { return u.drainBegun(c, api, node) })
+	}
+	return u.drainWait(c, api, node)
+}
+
+func (u commands) drainBegun(c *cli.Context, api *client.Client, node string) error {
+	v, err := api.Drain(c.Context, node)
+	if err != nil {
+		return err
+	}
+	u.Say("%s\n", drainText(&v))
+	if !v.Done {
+		u.Say("follow it with: instar node drain %s -wait\n", node)
+	}
+	return nil
+}
+
+// drainWait waits until the node is empty, and prints the progress.
+func (u commands) drainWait(c *cli.Context, api *client.Client, node string) error {
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
+	defer cancel()
+	tick := time.NewTicker(follow.Redraw)
+	defer tick.Stop()
+	last := ""
+	for {
+		v, err := api.Drain(ctx, node)
+		switch {
+		case err == nil && v.Done:
+			return u.Show(c, v, func() error { u.Say("%s\n", drainText(&v)); return nil })
+		case err == nil && v.Drain == nil:
+			return &ui.ExitError{Code: ui.ExitFailed, Message: "node " + node + " is not being drained: the drain was cancelled", Hint: "instar node drain " + node + " starts it again"}
+		case err == nil:
+			if text := drainText(&v); text != last && !ui.ForPrograms(c) {
+				u.Say("%s\n", text)
+				last = text
+			}
+		case !core.Retryable(err) && ctx.Err() == nil:
+			return err
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			message := "stopped waiting; the drain continues"
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				message = fmt.Sprintf("not empty after %s; the drain continues", c.Duration("timeout"))
+			}
+			return &ui.ExitError{Code: ui.ExitTimeout, Message: message, Hint: "instar node drain " + node + " -wait"}
+		}
+	}
+}
+
+// drainText is one line such as "node n2: 3 instances left: shop 2 (1 stopping), hello 1".
+func drainText(v *core.DrainView) string {
+	if v.Done {
+		return "node " + v.Node + " is empty"
+	}
+	all, parts := 0, make([]string, 0, len(v.Left))
+	for _, l := range v.Left {
+		all += l.Instances
+		part := fmt.Sprintf("%s %d", l.Service, l.Instances)
+		var notes []string
+		if l.Ending > 0 {
+			notes = append(notes, fmt.Sprintf("%d stopping", l.Ending))
+		}
+		switch {
+		case l.Pinned != "" && v.Drain != nil && v.Drain.Interrupt:
+			notes = append(notes, "cannot move, and stops after the others")
+		case l.Pinned != "":
+			notes = append(notes, "cannot move, as "+table.Clean(l.Pinned)+"; -interrupt stops it")
+		}
+		if l.Waiting != "" {
+			notes = append(notes, table.Clean(l.Waiting))
+		}
+		if len(notes) > 0 {
+			part += " (" + strings.Join(notes, "; ") + ")"
+		}
+		parts = append(parts, part)
+	}
+	noun := "instances"
+	if all == 1 {
+		noun = "instance"
+	}
+	return fmt.Sprintf("node %s: %d %s left: %s", v.Node, all, noun, strings.Join(parts, ", "))
+}

@@ -1,0 +1,147 @@
+// Package connect finds the daemon and the credentials for it: in flags, the environment, or a saved context.
+package connect
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/textfile"
+)
+
+// The environment variables that say how to reach a cluster, besides client.EnvAddress.
+const (
+	envContext   = "INSTAR_CONTEXT"
+	EnvToken     = "INSTAR_TOKEN"
+	envTokenFile = "INSTAR_TOKEN_FILE"
+	envCAFile    = "INSTAR_CA_FILE"
+	envCADigest  = "INSTAR_CA_DIGEST"
+	envCertFile  = "INSTAR_CERT_FILE"
+	envKeyFile   = "INSTAR_KEY_FILE"
+)
+
+// Client makes the client of the daemon that the flags, the environment or the context name.
+func Client(c *cli.Context) (*client.Client, error) {
+	options, err := target(c)
+	if err != nil {
+		return nil, err
+	}
+	options.Version = c.App.Version
+	return client.Open(options)
+}
+
+// Action makes the action of a command that calls the API.
+func Action(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		api, err := Client(c)
+		if err != nil {
+			return err
+		}
+		return do(c, api)
+	}
+}
+
+// NoArgument makes the action of a command that calls the API and takes no arguments.
+func NoArgument(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if err := ui.NoArgument(c); err != nil {
+			return err
+		}
+		return Action(do)(c)
+	}
+}
+
+// OneArgument makes the action of a command that calls the API and takes one argument. what names it in errors.
+func OneArgument(what string, do func(c *cli.Context, api *client.Client, argument string) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		argument, err := ui.OneArgument(c, what)
+		if err != nil {
+			return err
+		}
+		return Action(func(c *cli.Context, api *client.Client) error { return do(c, api, argument) })(c)
+	}
+}
+
+// Write are what a change says of itself in the audit log.
+func Write(c *cli.Context) client.Write { return client.Write{Reason: c.String("reason")} }
+
+// target finds the address of the daemon and the credentials for it: flags first, then the environment, then the current
+// context, then the usual sockets. The secrets of a context are sent only to the address of that context.
+func target(c *cli.Context) (client.Options, error) {
+	name, options, err := chosen(c)
+	if err != nil {
+		return client.Options{}, err
+	}
+	if name != "" {
+		store, err := OpenContexts()
+		if err != nil {
+			return client.Options{}, err
+		}
+		s, err := store.Load(name)
+		if err != nil {
+			return client.Options{}, err
+		}
+		options = s.Options()
+	}
+	err = environment(&options)
+	return options, err
+}
+
+// chosen returns the name of the context to use, or an address.
+func chosen(c *cli.Context) (name string, options client.Options, err error) {
+	if address := ui.GlobalFlag(c, "address"); address != "" {
+		return "", client.Options{Address: address}, nil
+	}
+	if name := ui.GlobalFlag(c, "context"); name != "" {
+		return name, options, nil
+	}
+	if address := os.Getenv(client.EnvAddress); address != "" {
+		return "", client.Options{Address: address}, nil
+	}
+	if name := os.Getenv(envContext); name != "" {
+		return name, options, nil
+	}
+	if store, err := OpenContexts(); err == nil { // without a home directory there are no contexts
+		name, err := store.Current()
+		if err != nil || name != "" {
+			return name, options, err
+		}
+	}
+	return "", client.Options{Address: client.Discover("")}, nil
+}
+
+// environment adds the credentials that environment variables name.
+func environment(o *client.Options) error {
+	if token := os.Getenv(EnvToken); token != "" {
+		o.Token = token
+	} else if err := fromFile(envTokenFile, &o.Token); err != nil {
+		return err
+	}
+	for variable, into := range map[string]*string{envCAFile: &o.CA, envCertFile: &o.Certificate, envKeyFile: &o.Key} {
+		if err := fromFile(variable, into); err != nil {
+			return err
+		}
+	}
+	if digest := os.Getenv(envCADigest); digest != "" {
+		o.CA, o.CADigest = "", digest
+	}
+	return nil
+}
+
+// fromFile reads the file that a variable names, if it names one.
+func fromFile(variable string, into *string) error {
+	path := os.Getenv(variable)
+	if path == "" {
+		return nil
+	}
+	data, err := textfile.Read(path)
+	if err != nil {
+		return fmt.Errorf("%s: %w", variable, err)
+	}
+	*into = strings.TrimSpace(string(data)) + "\n"
+	return nil
+}

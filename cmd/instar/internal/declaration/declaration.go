@@ -1,0 +1,85 @@
+// Package declaration reads the declarations that a command line names.
+package declaration
+
+import (
+	"context"
+	"os"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/spec"
+)
+
+// Flags are the flags of commands that read declarations.
+func Flags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringSliceFlag{Name: "var", Usage: "set a variable: -var version=2 (may be repeated)"},
+		&cli.StringSliceFlag{Name: "var-file", Usage: "read variables from a file (may be repeated)"},
+	}
+}
+
+// Drivers finds driver descriptions that the cluster has published.
+type Drivers []core.DriverView
+
+// Driver implements spec.Schemas.
+func (p Drivers) Driver(kind core.DriverKind, name string) (core.Driver, bool) {
+	for i := range p {
+		if p[i].Driver.Kind == kind && p[i].Driver.Name == name {
+			return p[i].Driver, true
+		}
+	}
+	return core.Driver{}, false
+}
+
+// FetchDrivers reads every page of the published drivers.
+func FetchDrivers(ctx context.Context, c *client.Client) (Drivers, error) {
+	return connect.All(ctx, c.Drivers, client.List{})
+}
+
+// Evaluate reads the declarations that the command line names. Without schemas, driver blocks are not checked.
+func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) {
+	if !c.Args().Present() {
+		return core.Set{}, ui.Usage("expected a file or directory with declarations").WithHint("instar %s shop.hcl", c.Command.Name)
+	}
+	variables, err := Variables(c)
+	if err != nil {
+		return core.Set{}, err
+	}
+	sources, diags := spec.Load(c.Args().Slice())
+	var set core.Set
+	if !diags.HasErrors() {
+		var more hcl.Diagnostics
+		set, more = sources.Evaluate(spec.Options{
+			Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(), Schemas: schemas,
+		})
+		diags = append(diags, more...)
+	}
+	if len(diags) > 0 {
+		if err := u.Diagnose(c, sources, diags); err != nil {
+			return set, err
+		}
+	}
+	if diags.HasErrors() {
+		return set, &ui.ExitError{Code: ui.ExitFailed}
+	}
+	return set, nil
+}
+
+// Variables reads the flags -var.
+func Variables(c *cli.Context) (map[string]string, error) {
+	variables := map[string]string{}
+	for _, v := range c.StringSlice("var") {
+		name, value, ok := strings.Cut(v, "=")
+		if !ok {
+			return nil, ui.Usage("-var %q has no value", v).WithHint("write -var NAME=VALUE")
+		}
+		variables[name] = value
+	}
+	return variables, nil
+}

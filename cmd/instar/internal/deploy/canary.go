@@ -1,0 +1,81 @@
+package deploy
+
+import (
+	"context"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+// canaryCommands are the commands that decide how a rollout goes on.
+func (u commands) canaryCommands() []*cli.Command {
+	reason := &cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"}
+	return []*cli.Command{
+		{
+			Name: "pause", Usage: "keep a canary in its current step", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Description: "Until instar rollout resume, promote or abort.\n\nExample:\n  instar rollout pause shop",
+			Action:      func(c *cli.Context) error { return u.changeCanary(c, "paused", (*client.Client).PauseRollout) },
+		},
+		{
+			Name: "resume", Usage: "end the pause of a canary", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Description: "A step with pause = \"manual\" ends, too.\n\nExample:\n  instar rollout resume shop",
+			Action:      func(c *cli.Context) error { return u.changeCanary(c, "resumed", (*client.Client).ResumeRollout) },
+		},
+		{
+			Name: "promote", Usage: "end the current step of a canary now", ArgsUsage: "SERVICE",
+			Flags:       []cli.Flag{&cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}, reason},
+			Description: "Examples:\n  instar rollout promote shop\n  instar rollout promote shop -full",
+			Action: func(c *cli.Context) error {
+				return u.changeCanary(c, "promoted", func(api *client.Client, ctx context.Context, w client.Write, id string) (core.Applied, error) {
+					return api.PromoteRollout(ctx, w, id, c.Bool("full"))
+				})
+			},
+		},
+		{
+			Name: "approve", Usage: "approve the new revision of a rollout that waits for it", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Description: "Example:\n  instar rollout approve shop -reason 'tested with the sales team'",
+			Action:      func(c *cli.Context) error { return u.changeCanary(c, "approved", (*client.Client).ApproveRollout) },
+		},
+		{
+			Name: "reject", Usage: "reject the new revision of a rollout that waits for an approval", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Description: "The old revision keeps its requests, or gets them again.\n\nExample:\n  instar rollout reject shop -reason 'the prices are wrong'",
+			Action:      func(c *cli.Context) error { return u.changeCanary(c, "rejected", (*client.Client).RejectRollout) },
+		},
+	}
+}
+
+// changeCanary changes the newest rollout of a service, or the one that is named as SERVICE/NUMBER.
+func (u commands) changeCanary(c *cli.Context, verb string, change func(*client.Client, context.Context, client.Write, string) (core.Applied, error)) error {
+	id, err := ui.OneArgument(c, "service")
+	if err != nil {
+		return err
+	}
+	api, err := connect.Client(c)
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(id, "/") {
+		service, err := api.Service(c.Context, id, 0)
+		if err != nil {
+			return err
+		}
+		id = core.RolloutID(id, service.Service.Rollouts)
+	}
+	a, err := change(api, c.Context, client.Write{Reason: c.String("reason")}, id)
+	if err != nil {
+		return err
+	}
+	return u.Show(c, a, func() error {
+		if a.Note != "" {
+			u.Say("%s\n", a.Note)
+			return nil
+		}
+		u.Say("%s rollout %s is %s (record %d); follow it with: instar rollout watch %s\n", u.Style.Good("✔"), id, verb, a.Receipt.Seq, id)
+		return nil
+	})
+}

@@ -1,0 +1,78 @@
+package deploy
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/project"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core"
+)
+
+func (u commands) initCommand() *cli.Command {
+	return &cli.Command{
+		Name: "init", Usage: "write a first declaration for the program in a folder", ArgsUsage: "[FOLDER|BINARY]",
+		Description: "Recognises binaries, package.json, manage.py, app.py, main.py, server.py and Dockerfile. Needs no daemon, and never overwrites a file.\n\n" +
+			"Example:\n  instar init\n  instar init ./build/shop -file shop.hcl -listen :8080",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "file", Usage: "write the declaration to `FILE` (default: instar.hcl in the folder)"},
+			&cli.StringFlag{Name: "name", Usage: "the `NAME` of the service (default: that of the folder or binary)"},
+			&cli.StringFlag{Name: "listen", Usage: "the `ADDRESS` on which users reach the service", Value: "127.0.0.1:8080"},
+			&cli.StringFlag{Name: "driver", Usage: "the `DRIVER`, process or docker, if the folder has programs for both"},
+		},
+		Action: u.init,
+	}
+}
+
+func (u commands) init(c *cli.Context) error {
+	path := "."
+	if c.Args().Present() {
+		var err error
+		if path, err = ui.OneArgument(c, "folder or binary"); err != nil {
+			return err
+		}
+	}
+	programs, err := project.Detect(path)
+	if err != nil {
+		return err
+	}
+	if driver := c.String("driver"); driver != "" {
+		programs = slices.DeleteFunc(programs, func(p project.Program) bool { return p.Driver != driver })
+		if len(programs) == 0 {
+			return ui.Usage("%s has no program for the driver %q", path, driver).WithHint("-driver process or -driver docker; without the flag, instar init chooses")
+		}
+	}
+	o := project.Options{Name: c.String("name"), Listen: c.String("listen"), File: c.String("file")}
+	if o.Name == "" {
+		o.Name = project.NameOf(path)
+	}
+	if err := core.CheckName("service", o.Name); err != nil {
+		return err
+	}
+	if o.File == "" {
+		o.File = filepath.Join(path, "instar.hcl")
+		if info, err := os.Stat(path); err == nil && !info.IsDir() {
+			o.File = filepath.Join(filepath.Dir(path), "instar.hcl")
+		}
+	}
+	if err := project.Write(programs[0], o); err != nil {
+		return err
+	}
+	result := map[string]any{"file": o.File, "service": o.Name, "program": programs[0]}
+	return u.Show(c, result, func() error { return u.printInit(o, programs) })
+}
+
+func (u commands) printInit(o project.Options, programs []project.Program) error {
+	u.Say("%s %s declares service %s: %s\n", u.Style.Good("✔"), o.File, o.Name, programs[0].What)
+	for _, other := range programs[1:] {
+		u.Say("  not used: %s\n", other.What)
+	}
+	if programs[0].Driver == "docker" {
+		u.Say("next:  docker build -t %s:1 %s\n", o.Name, programs[0].Path)
+	}
+	u.Say("next:  instar apply %s\n", o.File)
+	return nil
+}

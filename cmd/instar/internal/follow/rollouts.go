@@ -1,0 +1,262 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/progress"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+// Redraw is the interval at which a live display is drawn again when nothing changes.
+const Redraw = time.Second
+
+const (
+	// replicationDelay is how long a node may not know a rollout yet that another node has started.
+	replicationDelay = 10 * time.Second
+	// unreachableAfter is how long the daemon may not answer before the user is told.
+	unreachableAfter = 5 * time.Second
+)
+
+// expectation returns the revision that should serve when a rollout is over; 0: none.
+type expectation func(*core.Rollout) int
+
+// ToSucceed expects every rollout to succeed.
+func ToSucceed(r *core.Rollout) int { return r.To }
+
+// Rollouts follows rollouts until all of them are done. It returns an error if one does not end as expected, and one with exit code 3
+// after timeout (0: none) or when the user interrupts.
+func Rollouts(u *ui.UI, ctx context.Context, c *client.Client, ids []string, want expectation, timeout time.Duration, quiet bool) error {
+	waiting := ctx
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	w := &waiter{UI: u, client: c, ids: ids, want: want, quiet: quiet, began: time.Now(), seen: map[string]bool{}, troubles: map[string][]core.Trouble{}}
+	w.answered = w.began
+	if !quiet {
+		w.screen = progress.NewScreen(u.Out, u.IsTerminal, ui.TerminalWidth, u.Style)
+	}
+	err := w.follow(waiting)
+	switch {
+	case err == nil:
+		return w.outcome()
+	case ctx.Err() != nil:
+		return &ui.ExitError{Code: ui.ExitTimeout, Message: "stopped waiting; the rollout continues", Hint: "instar rollout watch " + ids[0]}
+	case errors.Is(err, context.DeadlineExceeded):
+		return &ui.ExitError{Code: ui.ExitTimeout, Message: fmt.Sprintf("not done after %s; the rollout continues", timeout), Hint: "instar rollout watch " + ids[0]}
+	}
+	return err
+}
+
+// waiter follows a set of rollouts.
+type waiter struct {
+	*ui.UI
+	client   *client.Client
+	ids      []string
+	want     expectation
+	quiet    bool            // the output is for a program: print only failures
+	screen   progress.Screen // nil: show nothing
+	views    []core.RolloutView
+	began    time.Time
+	seen     map[string]bool           // rollouts that the node has returned
+	answered time.Time                 // the last answer of the daemon
+	warned   bool                      // the user knows that the daemon does not answer
+	troubles map[string][]core.Trouble // the last ones of each rollout: the API drops them together with their instances
+}
+
+// follow reads the rollouts again at every change of the cluster, and once a second.
+func (w *waiter) follow(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	changed := make(chan struct{}, 1)
+	go func() {
+		for _, err := range w.client.Watch(ctx, client.Watch{}) {
+			if err != nil {
+				return // the ticker continues, and its requests report the error
+			}
+			select {
+			case changed <- struct{}{}:
+			default:
+			}
+		}
+	}()
+	tick := time.NewTicker(Redraw)
+	defer tick.Stop()
+	for {
+		done, err := w.poll(ctx)
+		if done || err != nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-tick.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// poll reads all rollouts and shows them.
+func (w *waiter) poll(ctx context.Context) (done bool, err error) {
+	w.views, done = w.views[:0], true
+	for _, id := range w.ids {
+		v, err := w.client.Rollout(ctx, id)
+		if err != nil {
+			return false, w.retryable(ctx, id, err)
+		}
+		w.seen[id], w.answered, w.warned = true, time.Now(), false
+		if len(v.Progress.Troubles) > 0 {
+			w.troubles[id] = v.Progress.Troubles
+		}
+		w.views = append(w.views, v)
+		done = done && v.Rollout.Phase.Done()
+	}
+	if w.screen != nil {
+		if err := w.screen.Show(w.views, time.Now()); err != nil {
+			return false, fmt.Errorf("show the progress: %w", err)
+		}
+	}
+	return done, nil
+}
+
+// retryable returns nil if another poll may succeed: the daemon restarts, or its node does not have the rollout yet.
+func (w *waiter) retryable(ctx context.Context, id string, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return err
+	case core.IsNotFound(err) && !w.seen[id] && time.Since(w.began) < replicationDelay:
+		return nil
+	case core.IsNotFound(err) && w.seen[id]:
+		return &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("rollout %s was deleted together with its service", id)}
+	case !core.Retryable(err):
+		return err
+	}
+	if !w.warned && time.Since(w.answered) > unreachableAfter {
+		w.warned = true
+		w.SayErr("%s %v; still trying, and the rollout continues\n", w.Style.Warn("no answer:"), err)
+	}
+	return nil
+}
+
+// outcome prints which revisions serve now, and why rollouts did not end as expected.
+func (w *waiter) outcome() error {
+	failed := 0
+	for i := range w.views {
+		r := &w.views[i].Rollout
+		if !r.Reached(w.want(r)) {
+			failed++
+			w.explain(r)
+		} else if !w.quiet {
+			w.Say("%s service %s: %s\n", w.Style.Good("✔"), r.Service, serves(w.want(r)))
+		}
+	}
+	if failed > 0 {
+		return &ui.ExitError{Code: ui.ExitFailed}
+	}
+	return nil
+}
+
+func serves(revision int) string {
+	if revision == 0 {
+		return "no revision serves"
+	}
+	return fmt.Sprintf("revision %d serves", revision)
+}
+
+func (w *waiter) explain(r *core.Rollout) {
+	message, logs := r.Reason, []string(nil)
+	switch {
+	case r.Failure != nil:
+		message, logs = r.Failure.Message, r.Failure.Logs
+	case r.Phase == core.RolloutSuperseded && len(r.History) > 0:
+		message = r.History[len(r.History)-1].Note
+	}
+	w.SayErr("%s %s\n", w.Style.Bad(fmt.Sprintf("rollout %s %s:", r.ID(), r.Phase)), table.Clean(message))
+	troubles := w.troubles[r.ID()]
+	for _, t := range troubles[:min(3, len(troubles))] {
+		if !strings.Contains(message, t.Message) {
+			w.SayErr("  %s on %s: %s\n", t.Instance, t.Node, table.Clean(t.Message))
+		}
+		printLogs(w, t.Logs)
+	}
+	if len(troubles) == 0 {
+		printLogs(w, logs)
+	}
+	if r.Phase != core.RolloutSuperseded {
+		w.SayErr("  service %s: %s\n", r.Service, serves(r.LeadsTo()))
+	}
+	w.SayErr("  more: instar rollout show %s\n", r.ID())
+}
+
+func printLogs(w *waiter, lines []string) {
+	for _, line := range lines {
+		w.SayErr("    | %s\n", table.Clean(line))
+	}
+}
+
+// AsPlanned expects the revisions of a plan to serve.
+func AsPlanned(plan *core.Plan) expectation {
+	revisions := map[string]int{}
+	for i := range plan.Services {
+		revisions[plan.Services[i].Service] = plan.Services[i].To
+	}
+	return func(r *core.Rollout) int {
+		if revision, ok := revisions[r.Service]; ok {
+			return revision
+		}
+		return r.To
+	}
+}
+
+// Applied prints the result of a change and follows its rollouts. done is what to print if there are none. want is nil if every
+// rollout must succeed.
+func Applied(u *ui.UI, c *cli.Context, api *client.Client, a core.Applied, done string, want expectation) error {
+	switch {
+	case ui.ForPrograms(c):
+		if err := u.Show(c, a, nil); err != nil {
+			return err
+		}
+	case a.Note != "":
+		u.Say("nothing to change: %s\n", a.Note)
+	case a.Receipt.Seq == 0 && len(a.Rollouts) > 0:
+		u.Say("nothing to change: rollout %s is already in progress\n", strings.Join(a.Rollouts, ", "))
+	case a.Receipt.Seq == 0:
+		u.Say("nothing to change\n")
+	case len(a.Rollouts) == 0:
+		u.Say("%s %s (record %d)\n", u.Style.Good("✔"), done, a.Receipt.Seq)
+	case c.Bool("detach"):
+		for _, id := range a.Rollouts {
+			u.Say("rollout %s has started (record %d); follow it with: instar rollout watch %s\n", id, a.Receipt.Seq, id)
+		}
+	}
+	for i := range a.Policies {
+		if v := &a.Policies[i]; v.Level != core.PolicyObserves && !ui.ForPrograms(c) {
+			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(v.Sentence()))
+		}
+	}
+	if len(a.Rollouts) == 0 || c.Bool("detach") {
+		return nil
+	}
+	if want == nil {
+		want = ToSucceed
+	}
+	return Rollouts(u, c.Context, api, a.Rollouts, want, c.Duration("timeout"), ui.ForPrograms(c))
+}
+
+// RolloutFlags are the flags of commands that start rollouts.
+func RolloutFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "do not wait for the rollouts"},
+		&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3); the rollouts continue"},
+	}
+}

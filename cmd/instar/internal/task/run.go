@@ -1,0 +1,155 @@
+package task
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+func (u commands) runCommand() *cli.Command {
+	return &cli.Command{
+		Name: "run", Usage: "run a command in a new instance of a service, with a terminal", ArgsUsage: "SERVICE -- COMMAND…",
+		Description: "The instance has the same artifact, environment and mounts as the serving ones, but gets no traffic. It stops with the session.\n" +
+			"The audit log records the user and the command, not the input. The exit code is that of the command.\n\nExample:\n  instar run shop -- sh",
+		Flags: []cli.Flag{ui.ReasonFlag()}, Action: connect.Action(u.session),
+	}
+}
+
+func (u commands) session(c *cli.Context, api *client.Client) error {
+	args := c.Args().Slice()
+	if len(args) > 1 && args[1] == "--" {
+		args = append(args[:1:1], args[2:]...)
+	} else if c.IsSet("yes") { // it may be meant for the command
+		return ui.Usage("with -yes or -y, the command must follow --").WithHint("instar run SERVICE -- apt-get install -y curl")
+	}
+	if len(args) < 2 {
+		return ui.Usage("expected a service and a command").WithHint("instar run SERVICE -- sh")
+	}
+	run, err := api.OpenSession(c.Context, connect.Write(c), args[0], args[1:])
+	if err != nil {
+		return err
+	}
+	if err := u.attach(c.Context, api, &run); err != nil {
+		return err
+	}
+	if run, err = u.awaitTask(c.Context, api, &run); err != nil {
+		return err
+	}
+	switch result := run.Result(); {
+	case run.State == core.TaskSucceeded:
+		return nil
+	case result.Code != nil:
+		return &ui.ExitError{Code: *result.Code} // the command has printed its error
+	default:
+		return &ui.ExitError{Code: ui.ExitFailed, Message: "the session has ended: " + table.Clean(result.Message)}
+	}
+}
+
+// attach connects the terminal, or standard input and output, with a session.
+func (u commands) attach(ctx context.Context, api *client.Client, run *core.TaskRun) error {
+	var terminal *os.File
+	var size core.TerminalInput
+	if u.CanPrompt {
+		terminal, _ = u.In.(*os.File)
+		size = sizeOf(terminal)
+	}
+	shown, err := api.SessionOutput(ctx, run, size)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = shown.Close() }() // reading the stream reports its errors
+	var out io.Writer = &u.Result        // the program of a session may control the terminal
+	if terminal != nil {
+		before, err := term.MakeRaw(int(terminal.Fd()))
+		if err != nil {
+			return fmt.Errorf("prepare the terminal: %w", err)
+		}
+		defer func() { _ = term.Restore(int(terminal.Fd()), before) }()
+	} else if !u.IsTerminal {
+		out = plainLines{out}
+	}
+	typing, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go sendInput(typing, api, run, u.In, terminal)
+	if _, err := io.Copy(out, shown); err != nil && ctx.Err() == nil {
+		return core.Errorf(core.CodeUnavailable, "the connection to the session is lost: %w", err)
+	}
+	return ctx.Err()
+}
+
+func sizeOf(terminal *os.File) core.TerminalInput {
+	columns, rows, err := term.GetSize(int(terminal.Fd()))
+	if err != nil {
+		return core.TerminalInput{}
+	}
+	return core.TerminalInput{Rows: rows, Columns: columns}
+}
+
+// sendInput sends the input and changes of the terminal's size to the session, until ctx ends.
+func sendInput(ctx context.Context, api *client.Client, run *core.TaskRun, in io.Reader, terminal *os.File) {
+	typed, resized := make(chan []byte), make(chan os.Signal, 1)
+	if terminal != nil {
+		signal.Notify(resized, syscall.SIGWINCH)
+		defer signal.Stop(resized)
+	}
+	go readInput(ctx, in, terminal == nil, typed)
+	for {
+		var next core.TerminalInput
+		select {
+		case next.Data = <-typed:
+		case <-resized:
+			next = sizeOf(terminal)
+		case <-ctx.Done():
+			return
+		}
+		if api.SessionInput(ctx, run, next) != nil {
+			return // reading the output reports the error
+		}
+	}
+}
+
+// readInput reads from a terminal or a file.
+func readInput(ctx context.Context, in io.Reader, isFile bool, typed chan<- []byte) {
+	var keys ui.FileKeys
+	for {
+		buffer := make([]byte, 4<<10)
+		n, err := in.Read(buffer)
+		next := buffer[:n]
+		if isFile {
+			next = keys.Encode(next)
+		}
+		if err != nil {
+			next = append(next, keys.End()...)
+		}
+		select {
+		case typed <- next:
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// plainLines replaces the line ends of a terminal with those of a file.
+type plainLines struct{ to io.Writer }
+
+// Write implements io.Writer.
+func (p plainLines) Write(data []byte) (int, error) {
+	_, err := p.to.Write(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")))
+	return len(data), err
+}

@@ -1,0 +1,297 @@
+package ui
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// manyServices is the number of services above which a plan only counts the unchanged ones.
+const manyServices = 20
+
+// PrintPlan shows what a plan changes, service by service.
+func (u *UI) PrintPlan(plan *core.Plan) error {
+	u.printSecretPlans(plan)
+	unchanged := 0
+	for i := range plan.Services {
+		p := &plan.Services[i]
+		if p.Action == core.ActionNone && p.Rollout == "" && len(p.Warnings) == 0 {
+			if unchanged++; len(plan.Services) > manyServices {
+				continue
+			}
+		}
+		u.PrintServicePlan(p)
+		for _, line := range p.Warnings {
+			u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
+		}
+	}
+	if len(plan.Services) > manyServices && unchanged > 0 {
+		u.Say("%d of %d services   no change\n", unchanged, len(plan.Services))
+	}
+	u.printEnvironmentPlans(plan)
+	if len(plan.Services) == 0 && len(plan.Secrets) == 0 && len(plan.Environments) == 0 {
+		u.Say("no services are declared\n")
+	}
+	return nil
+}
+
+func (u *UI) printSecretPlans(plan *core.Plan) {
+	for i := range plan.Secrets {
+		s := &plan.Secrets[i]
+		name := u.Style.Bold(fmt.Sprintf("secret %q", s.Secret))
+		switch s.Action {
+		case core.ActionNone:
+			continue
+		case core.ActionCreate:
+			u.Say("%s   new, for %s\n", name, strings.Join(s.Services, ", "))
+		default:
+			u.Say("%s\n", name)
+			u.PrintDiff(s.Diff)
+		}
+	}
+}
+
+func (u *UI) printEnvironmentPlans(plan *core.Plan) {
+	for i := range plan.Environments {
+		e := &plan.Environments[i]
+		name := u.Style.Bold(fmt.Sprintf("environment %q", e.Environment))
+		if e.Action == core.ActionCreate {
+			name += "   new"
+		}
+		switch {
+		case len(e.Switches) > 1:
+			u.Say("%s   switches together: %s\n", name, strings.Join(e.Switches, ", "))
+		case len(e.Switches) == 1:
+			u.Say("%s   switches: %s\n", name, e.Switches[0])
+		default:
+			u.Say("%s   no service changes\n", name)
+		}
+		u.PrintDiff(e.Diff)
+		for _, line := range e.Warnings {
+			u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
+		}
+		if len(e.Switches) > 0 && len(e.Stays) > 0 {
+			u.Say("    unchanged, for the old and the new revisions: %s\n", strings.Join(e.Stays, ", "))
+		}
+	}
+}
+
+func (u *UI) PrintServicePlan(p *core.ServicePlan) {
+	name := u.Style.Bold(fmt.Sprintf("service %q", p.Service))
+	switch p.Action {
+	case core.ActionNone:
+		u.Say("%s   no change   revision %d%s\n", name, p.To, inProgress(p))
+		return
+	case core.ActionCreate:
+		u.Say("%s   new, revision %d   %s\n", name, p.To, p.Strategy)
+	case core.ActionScale:
+		what := "scale"
+		if p.FromCount == p.Count && !slices.ContainsFunc(p.Diff, func(d core.Diff) bool { return strings.HasPrefix(d.Path, "scale.") }) && len(p.Diff) > 0 {
+			what = "settings"
+		}
+		u.Say("%s   revision %d   %s%s\n", name, p.To, what, inProgress(p))
+	case core.ActionReturn:
+		u.Say("%s   %s   %s\n", name, returnText(p), p.Strategy)
+	default:
+		u.Say("%s   %s   %s\n", name, Transition(p.From, p.To), p.Strategy)
+	}
+	if p.Action == core.ActionCreate {
+		u.PrintDiff(slices.DeleteFunc(slices.Clone(p.Diff), func(d core.Diff) bool {
+			return !strings.HasPrefix(d.Path, "scale.") && !strings.HasPrefix(d.Path, "patch.") && d.Path != "rollout.max_age"
+		}))
+	} else {
+		u.PrintDiff(p.Diff)
+	}
+	switch {
+	case p.Action == core.ActionCreate || p.FromCount == p.Count:
+	case p.FromCount != 0:
+		u.Say("  %s count  %d → %d\n", u.Style.Warn("~"), p.FromCount, p.Count)
+	case p.Action == core.ActionScale: // from 0, or an older daemon does not send the count
+		u.Say("  %s count  %d\n", u.Style.Warn("~"), p.Count)
+	}
+	if len(p.Tasks) > 0 {
+		u.Say("    tasks: %s\n", table.Clean(strings.Join(p.Tasks, ", ")))
+	}
+	if p.Count == 0 {
+		u.Say("    the count is 0, so no instance will run; to start one: instar service scale %s 1\n", p.Service)
+	}
+	for _, line := range slices.Concat(p.Volumes, p.Certificates) {
+		u.Say("    %s\n", table.Clean(line))
+	}
+	switch {
+	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRolling:
+		u.Say("    %s will be created, %d replaced step by step (max_surge %s, max_unavailable %s): %s\n",
+			english.Count(p.Creates, "instance"), len(p.Replaces), p.MaxSurge, p.MaxUnavailable, Some(p.Replaces))
+	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRecreate:
+		u.Say("    %s will be created after %s stopped, and requests wait until then: %s\n", english.Count(p.Creates, "instance"), have(len(p.Replaces)), Some(p.Replaces))
+	case p.Creates > 0 && len(p.Replaces) > 0 && len(p.Canary) > 0:
+		u.Say("    %s will be created and get %s. %d replaced after that: %s\n", english.Count(p.Creates, "instance"), canaryPlan(p.Canary), len(p.Replaces), Some(p.Replaces))
+	case p.Creates > 0 && len(p.Replaces) > 0:
+		u.Say("    %s will be created, %d replaced after the switch: %s\n", english.Count(p.Creates, "instance"), len(p.Replaces), Some(p.Replaces))
+	case p.Creates > 0:
+		u.Say("    %s will be created\n", english.Count(p.Creates, "instance"))
+	}
+	if p.Creates > 0 && p.From != 0 {
+		for _, line := range stepTimes(p) {
+			u.Say("    %s\n", line)
+		}
+	}
+}
+
+// returnText names a revision that the service has had before.
+func returnText(p *core.ServicePlan) string {
+	if p.From == 0 { // its first rollout has failed
+		return fmt.Sprintf("revision %d again", p.To)
+	}
+	return Transition(p.From, p.To) + " (an earlier revision)"
+}
+
+// inProgress names the unfinished rollout to the declared revision.
+func inProgress(p *core.ServicePlan) string {
+	if p.Rollout == "" {
+		return ""
+	}
+	return "   in progress: rollout " + p.Rollout
+}
+
+func have(n int) string {
+	if n == 1 {
+		return "1 has"
+	}
+	return fmt.Sprintf("%d have", n)
+}
+
+func (u *UI) PrintDiff(diff []core.Diff) {
+	width := 0
+	for _, d := range diff {
+		width = max(width, table.Width(d.Path))
+	}
+	for _, d := range diff {
+		mark := u.Style.Warn("~")
+		switch {
+		case d.Old == "":
+			mark = u.Style.Good("+")
+		case d.New == "":
+			mark = u.Style.Bad("-")
+		}
+		u.Say("  %s %s  %s\n", mark, table.Pad(d.Path, width), change(d))
+	}
+}
+
+func change(d core.Diff) string {
+	switch {
+	case d.Old == "":
+		return Abbreviate(d.New)
+	case d.New == "":
+		return Abbreviate(d.Old)
+	}
+	return changed(d.Old, d.New)
+}
+
+const (
+	// longestValue is the length in characters to which the values of a diff are cut.
+	longestValue = 60
+	// contextAround is how many common characters are shown on each side of the difference between two long values.
+	contextAround = 12
+)
+
+// Transition names the revisions of a change. If from is 0, no revision serves yet.
+func Transition(from, to int) string {
+	if from == 0 {
+		return fmt.Sprintf("revision %d", to)
+	}
+	return fmt.Sprintf("revision %d → %d", from, to)
+}
+
+// changed shows an old and a new value. Of long values it shows only the part that differs.
+func changed(before, after string) string {
+	short := [2]string{digests.ReplaceAllString(table.Clean(before), "$1…"), digests.ReplaceAllString(table.Clean(after), "$1…")}
+	if short[0] == short[1] { // they differ in the digits that were cut
+		short = [2]string{table.Clean(before), table.Clean(after)}
+	}
+	from, to := []rune(short[0]), []rune(short[1])
+	if len(from) <= longestValue && len(to) <= longestValue {
+		return short[0] + " → " + short[1]
+	}
+	same := min(len(from), len(to))
+	begin := 0
+	for begin < same && from[begin] == to[begin] {
+		begin++
+	}
+	end := 0
+	for end < same-begin && from[len(from)-1-end] == to[len(to)-1-end] {
+		end++
+	}
+	begin, end = max(0, begin-contextAround), max(0, end-contextAround)
+	return excerpt(from, begin, len(from)-end) + " → " + excerpt(to, begin, len(to)-end)
+}
+
+// excerpt is a part of a text, with … where something is left out.
+func excerpt(text []rune, begin, end int) string {
+	end = min(end, begin+longestValue)
+	out := string(text[begin:end])
+	if begin > 0 {
+		out = "…" + out
+	}
+	if end < len(text) {
+		out += "…"
+	}
+	return out
+}
+
+// canaryPlan says what part of the requests the new revision gets, and for how long: "5 % of the requests for 5m0s, 50 % until
+// you promote it, then all".
+func canaryPlan(steps []core.CanaryStep) string {
+	var text strings.Builder
+	for i, step := range steps {
+		fmt.Fprintf(&text, "%d %%", step.Weight)
+		if i == 0 {
+			text.WriteString(" of the requests")
+		}
+		if step.Manual {
+			text.WriteString(" until you promote it, ")
+		} else {
+			fmt.Fprintf(&text, " for %s, ", step.Pause)
+		}
+	}
+	return text.String() + "then all"
+}
+
+// stepTimes lists the approval, and the steps of a canary with their earliest times after its start, and says which ones compare the revisions.
+func stepTimes(p *core.ServicePlan) []string {
+	var lines []string
+	if a := p.Approval; a != nil {
+		lines = append(lines, fmt.Sprintf("the new revision gets requests only after its approval (%d needed, within %s)", a.By, a.Within))
+	}
+	if len(p.Canary) == 0 {
+		if p.Analysis != nil {
+			lines = append(lines, "during the bake, the new revision is compared with the old one")
+		}
+		return lines
+	}
+	passed, isManual, needsApproval := core.Duration(0), false, false
+	line := func(share, more string) {
+		if needsApproval {
+			more = " and an approval" + more
+		}
+		if isManual {
+			more = " and a promotion" + more
+		}
+		lines = append(lines, fmt.Sprintf("%-5s after %s at the earliest%s", share, passed, more))
+	}
+	for _, step := range p.Canary {
+		more := ""
+		if step.Analysis != nil || p.Analysis != nil {
+			more = "; ends only if the analysis passes"
+		}
+		line(fmt.Sprintf("%d %%", step.Weight), more)
+		passed += step.Pause
+		isManual, needsApproval = isManual || step.Manual, needsApproval || step.Approval != nil
+	}
+	line("100 %", "")
+	return lines
+}

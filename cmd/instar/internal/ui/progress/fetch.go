@@ -1,0 +1,62 @@
+package progress
+
+import (
+	"fmt"
+
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+)
+
+// maxFetches is how many nodes are shown while they fetch an artifact.
+const maxFetches = 5
+
+// fetchLines shows the progress of the artifact on each node.
+func fetchLines(fetches []core.NodeFetch, style table.Style) []string {
+	var out []string
+	for i, f := range fetches {
+		if i == maxFetches {
+			return append(out, style.Faint(fmt.Sprintf("   and %d more", len(fetches)-maxFetches)))
+		}
+		out = append(out, style.Faint("   "+table.Pad(table.Clean(f.Node+"/"+f.Target), 15)+" has ")+Has(f.Fetch))
+	}
+	return out
+}
+
+// Has describes how much of an artifact a node has.
+func Has(f core.Fetch) string {
+	if f.Total == 0 {
+		return amount(f.Done) + " of the artifact"
+	}
+	return fmt.Sprintf("%3d %% of the artifact   %s of %s", percent(f.Done, f.Total), amount(f.Done), amount(f.Total))
+}
+
+// fetched is the progress of all nodes together, in steps of 10 %, so that a log has few lines.
+func fetched(fetches []core.NodeFetch) string {
+	var done, total int64
+	for _, f := range fetches {
+		if f.Total == 0 {
+			return ", getting the artifact"
+		}
+		done, total = done+f.Done, total+f.Total
+	}
+	if total == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", %d %% of the artifact", percent(done, total)/10*10)
+}
+
+func percent(done, total int64) int64 {
+	return int64(100 * (float64(min(done, total)) / float64(total)))
+}
+
+func amount(n int64) string {
+	const unit = 1024
+	if n < unit {
+		return fmt.Sprintf("%d B", n)
+	}
+	value, i := float64(n)/unit, 0
+	for ; value >= unit && i < 3; i++ {
+		value /= unit
+	}
+	return fmt.Sprintf("%.1f %ciB", value, "KMGT"[i])
+}
