@@ -47,7 +47,7 @@ type Daemon struct {
 	store      *raftstore.Store
 	state      *state.State
 	host       *driverhost.Host
-	operations *deploy.Operations
+	operations *deploy.Engine
 	gitSources *gitsource.Controller
 	mesh       *mesh.Mesh // nil: no other nodes
 	beats      *beats

@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core/feature/acme"
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/node/artifacts"
-	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -31,9 +30,12 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 
 // startOperations creates the commands of operators, and the controller of Git sources, which the API and the leader share.
 func (d *Daemon) startOperations(context.Context) error {
-	d.operations = deploy.New(deploy.Config{State: d.state, Node: d.cfg.Node, Resolver: d.artifacts, Signatures: d.artifacts, History: d.store, Secrets: d.secrets, Now: d.clock.Now})
+	d.operations = deploy.New(deploy.Config{
+		State: d.state, Node: d.cfg.Node, DataDir: d.cfg.DataDir, Resolver: d.artifacts, Signatures: d.artifacts,
+		History: d.store, Secrets: d.secrets, Now: d.clock.Now,
+	})
 	d.gitSources = gitsource.New(gitsource.Config{
-		State: d.state, Verbs: d.operations, Secrets: d.secrets, Authorize: server.Authorizer(d.state, d.cfg.DataDir),
+		State: d.state, Verbs: d.operations, Secrets: d.secrets, Authorize: d.operations.Authorize,
 		Cluster: d.store.ClusterName, Now: d.clock.Now, Logger: d.log,
 	})
 	return nil

@@ -103,7 +103,7 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 		Routes: routes,
 		State:  d.state, Store: d.store, Operations: d.operations, Snapshots: d.snapshots, Logs: own, Ended: own, Terminals: own,
 		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
-		Node: d.cfg.Node, DataDir: d.cfg.DataDir, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
+		Node: d.cfg.Node, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
 		SSO: d.cfg.Console.provider, Interim: analyses.New(*d.analyses()).Interim,
 		Query: d.queries.Query, SecretKeys: d.secrets, Repositories: d.gitSources,

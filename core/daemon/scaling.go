@@ -20,6 +20,6 @@ func (d *Daemon) analyses() *analyses.Config {
 
 // scaler has the commands of automatic scaling.
 type scaler struct {
-	*deploy.Operations
+	*deploy.Engine
 	*scaling.Controller
 }

@@ -1,47 +1,57 @@
 package deploy
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
-// verb is the kind of a change of services.
-type verb string
-
-const (
-	verbPlan     verb = "plan"
-	verbApply    verb = "apply"
-	verbScale    verb = "scale"
-	verbRollback verb = "rollback"
-	verbReturn   verb = "return" // to a checkpoint
-	verbAuto     verb = "autoscale"
-	verbPatch    verb = "patch" // policies see an apply: the same declaration with a newer artifact
-)
-
-// proposal is a change of services that is not written yet.
+// proposal is a change of services as the rules of admission see it.
 type proposal struct {
-	by              verb
-	requester       requester
-	plans           bool // a plan: policies return verdicts and refuse nothing
-	services        []proposed
-	configs         []core.Config   // of the services
-	foundSignatures foundSignatures // newer than those in the store
-	secrets         []core.DeclaredSecret
-	environments    map[string]string // by service; nil: no service starts for the first time
-	// verdicts are the violations that checkPolicies has found, sorted by service.
-	verdicts []core.PolicyVerdict
-	// unknown has, by service, why it is not known whether it has vulnerabilities.
-	unknown map[string]string
+	kind      changeKind
+	requester requester
+	plans     bool // a plan: policies return verdicts and refuse nothing
+	quiet     bool // as in Change
+	services  []proposed
 
+	configs              []core.Config // of the services
+	signatures           Signatures    // newer than those in the store
+	secrets              []core.DeclaredSecret
 	declaredEnvironments []core.DeclaredEnvironment
-	// warnings has, by service, what checkRoutes has found. givers are the services that give an address to another one.
-	warnings map[string][]string
-	givers   []string
-	prunes   []string // of the plan of a commit: the services that it deletes
+	environments         map[string]string // by service; nil: no service starts for the first time
+	prunes               []string          // as in Change
+
+	// What the rules find:
+	verdicts []core.PolicyVerdict // violations, sorted by service
+	unknown  map[string]string    // by service: why its vulnerabilities are unknown
+	warnings map[string][]string  // by service: about its routes
+	givers   []string             // the services that give an address to another one
+}
+
+// requester is the caller of a change with the reason, for policies.
+type requester struct {
+	principal string
+	role      core.AccessRole
+	reason    string
+	caller    identity.Caller
+}
+
+func requesterOf(ctx context.Context, meta core.Meta) requester {
+	caller := identity.CallerOf(ctx)
+	return requester{principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller}
+}
+
+// newProposal returns the proposal of a command, without services. Automatic scaling that only observes is a plan.
+func newProposal(ctx context.Context, meta core.Meta) *proposal {
+	return &proposal{
+		kind: kindOf(meta), requester: requesterOf(ctx, meta), plans: meta.HasVerb(core.VerbServiceScaleObserve),
+	}
 }
 
 // proposed is a service after the change, with one of its revisions.
@@ -58,10 +68,10 @@ type proposed struct {
 	startWithout []string // as in core.Declared
 }
 
-// proposalOf makes the proposal of a declared set and its plan.
-func proposalOf(by verb, requester requester, set core.Set, plan *core.Plan) *proposal {
-	p := &proposal{by: by, requester: requester, configs: set.Configs, secrets: set.Secrets, services: make([]proposed, len(set.Services))}
-	p.declaredEnvironments = set.Environments
+// addSet adds a set with its plan.
+func (p *proposal) addSet(set core.Set, plan *core.Plan) {
+	p.configs, p.secrets, p.declaredEnvironments = set.Configs, set.Secrets, set.Environments
+	p.services = make([]proposed, len(set.Services))
 	for i := range set.Services {
 		d, sp := &set.Services[i], &plan.Services[i]
 		p.services[i] = proposed{name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch}
@@ -70,7 +80,6 @@ func proposalOf(by verb, requester requester, set core.Set, plan *core.Plan) *pr
 			p.services[i].revision = sp.To
 		}
 	}
-	return p
 }
 
 // changes yields the services that change.
@@ -87,6 +96,7 @@ type rule func(r state.Reader, p *proposal) error
 
 var rules = []rule{
 	checkPlanAfterRestore,
+	checkScope,
 	checkTotal,
 	checkLevel,
 	checkSize,
@@ -109,15 +119,29 @@ var rules = []rule{
 	checkTrafficTargets,
 }
 
+// admitPlan is the stage admit. It adds the verdicts and warnings of the rules to the plan.
+func admitPlan(ctx context.Context, a *attempt) error {
+	p := newProposal(ctx, a.Meta)
+	p.addSet(a.Set, &a.plan)
+	p.plans, p.quiet, p.prunes = a.onlyPlan, a.Quiet, a.Prunes
+	p.signatures, p.environments = a.Signatures, a.joined.member
+	if err := a.engine.admit(a.r, p); err != nil {
+		return err
+	}
+	p.addVerdicts(&a.plan)
+	a.asked = p
+	return nil
+}
+
 // admit checks every change of services: plan, apply, scale, rollback, and the return to a checkpoint, in the transaction that writes the change.
 // A new check is a new rule.
-func (o *Operations) admit(r state.Reader, p *proposal) error {
-	for _, check := range o.rules {
+func (e *Engine) admit(r state.Reader, p *proposal) error {
+	for _, check := range e.rules {
 		if err := check(r, p); err != nil {
 			return err
 		}
 	}
-	return o.checkPolicies(r, p)
+	return e.checkPolicies(r, p)
 }
 
 // checkTotal refuses more new revisions and configs than fit into one transaction.
@@ -161,7 +185,7 @@ func checkLevel(r state.Reader, p *proposal) error {
 			{s.spec.Rollout.Strategy == core.StrategyRecreate && s.action != core.ActionScale, fmt.Sprintf("the strategy %q", core.StrategyRecreate), core.LevelApplications},
 			{len(s.spec.Volumes) > 0 && s.action != core.ActionScale, "a volume block", core.LevelApplications},
 			{usesEngineVolume(s.spec) && s.action != core.ActionScale, "a volume of a container engine", core.LevelDelivery},
-			{copiesLive(s.spec) && s.action != core.ActionScale, "a task before or after snapshots", core.LevelDelivery},
+			{CopiesLive(s.spec) && s.action != core.ActionScale, "a task before or after snapshots", core.LevelDelivery},
 			{savesVolumes(s.spec) && s.action != core.ActionScale, "snapshot = true in a volume", core.LevelDelivery},
 			{s.spec.Metrics != nil && s.action != core.ActionScale, "a metrics block", core.LevelScaling},
 			{usesNeighbours(s.spec) && s.action != core.ActionScale, "the address of a service, allow_from or depends_on", core.LevelDelivery},
@@ -194,7 +218,7 @@ const endpointBytes = 64
 // checkSize refuses more instances than a route can have endpoints. A route is one object, and has the endpoints of two revisions during a
 // rollout.
 func checkSize(_ state.Reader, p *proposal) error {
-	if p.by == verbRollback {
+	if p.kind == kindRollback {
 		return nil // the count does not change, and an estimate must not prevent a rollback
 	}
 	for s := range p.changes {

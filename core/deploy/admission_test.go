@@ -30,7 +30,7 @@ func shop(source string) core.Declared {
 }
 
 // served are verbs on a state in which revision 2 of the shop has replaced revision 1. The first record has revision 1.
-func served(t *testing.T) *Operations {
+func served(t *testing.T) *Engine {
 	t.Helper()
 	store := coretest.NewStore()
 	st := state.New(store)
@@ -68,22 +68,25 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 	declared := core.Set{Services: []core.Declared{next}}
 	for _, test := range []struct {
 		name   string
-		by     verb
-		change func(context.Context, *Operations) error
+		kind   changeKind
+		change func(context.Context, *Engine) error
 	}{
-		{"plan", verbPlan, func(ctx context.Context, o *Operations) error { _, err := o.Plan(ctx, meta, declared); return err }},
-		{"apply", verbApply, func(ctx context.Context, o *Operations) error {
+		{"plan", kindApply, func(ctx context.Context, o *Engine) error { _, err := o.Plan(ctx, meta, declared); return err }},
+		{"apply", kindApply, func(ctx context.Context, o *Engine) error {
 			_, err := o.Apply(ctx, meta, declared, nil)
 			return err
 		}},
-		{"scale", verbScale, func(ctx context.Context, o *Operations) error { _, err := o.Scale(ctx, meta, "shop", 3); return err }},
-		{"rollback", verbRollback, func(ctx context.Context, o *Operations) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }},
-		{"plan of a return", verbReturn, func(ctx context.Context, o *Operations) error {
-			_, err := o.PlanReturn(ctx, meta, core.Point{Seq: 1})
+		{"scale", kindScale, func(ctx context.Context, o *Engine) error {
+			_, err := o.Scale(ctx, meta.WithVerb(core.VerbServiceScale), "shop", 3)
 			return err
 		}},
-		{"return", verbReturn, func(ctx context.Context, o *Operations) error {
-			_, err := o.Return(ctx, meta, core.Point{Seq: 1}, false)
+		{"rollback", kindRollback, func(ctx context.Context, o *Engine) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }},
+		{"plan of a return", kindReturn, func(ctx context.Context, o *Engine) error {
+			_, err := o.PlanReturn(ctx, meta.WithVerb(core.VerbCheckpointRestore), core.Point{Seq: 1})
+			return err
+		}},
+		{"return", kindReturn, func(ctx context.Context, o *Engine) error {
+			_, err := o.Return(ctx, meta.WithVerb(core.VerbCheckpointRestore), core.Point{Seq: 1}, false)
 			return err
 		}},
 	} {
@@ -101,7 +104,7 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 			if err := test.change(t.Context(), o); core.CodeOf(err) != core.CodeDenied {
 				t.Errorf("it is not refused: %v", err)
 			}
-			if asked == nil || asked.by != test.by || len(asked.services) != 1 || asked.services[0].name != "shop" || asked.services[0].action == core.ActionNone {
+			if asked == nil || asked.kind != test.kind || len(asked.services) != 1 || asked.services[0].name != "shop" || asked.services[0].action == core.ActionNone {
 				t.Errorf("the rule got the input %+v", asked)
 			}
 			if now := o.history.Seq(); now != before {

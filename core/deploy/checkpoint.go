@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -21,31 +20,31 @@ type History interface {
 
 // CreateCheckpoint names a point of the log; the zero Point is the newest record. A checkpoint cannot be changed: an existing name is
 // CodeConflict.
-func (o *Operations) CreateCheckpoint(ctx context.Context, meta core.Meta, name string, at core.Point) (core.Receipt, error) {
+func (e *Engine) CreateCheckpoint(ctx context.Context, meta core.Meta, name string, at core.Point) (core.Receipt, error) {
 	if err := core.CheckName("checkpoint", name); err != nil {
 		return core.Receipt{}, err
 	}
 	if at == (core.Point{}) {
-		at.Seq = o.state.View().Seq()
+		at.Seq = e.state.View().Seq()
 	}
-	seq, when, err := o.locate(ctx, at)
+	seq, when, err := e.locate(ctx, at)
 	if err != nil {
 		return core.Receipt{}, err
 	}
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if old, exists := state.Checkpoints.Get(tx, name); exists {
 			return core.Errorf(core.CodeConflict, "checkpoint %q already exists, at record %d", name, old.Seq).WithObject(core.KindCheckpoint, name)
 		}
 		state.Checkpoints.Put(tx, name, core.Checkpoint{
-			Format: core.Format, Name: name, Seq: seq, Time: when, Created: o.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason,
+			Format: core.Format, Name: name, Seq: seq, Time: when, Created: e.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason,
 		})
 		return nil
 	})
 }
 
 // DeleteCheckpoint deletes the name; the log does not change.
-func (o *Operations) DeleteCheckpoint(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) DeleteCheckpoint(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if _, err := state.Checkpoints.Find(tx, name); err != nil {
 			return err
 		}
@@ -55,66 +54,53 @@ func (o *Operations) DeleteCheckpoint(ctx context.Context, meta core.Meta, name 
 }
 
 // PlanReturn returns the changes that a return to a point would make. It writes nothing.
-func (o *Operations) PlanReturn(ctx context.Context, meta core.Meta, to core.Point) (core.Return, error) {
-	seq, set, err := o.setAt(ctx, to)
+func (e *Engine) PlanReturn(ctx context.Context, meta core.Meta, to core.Point) (core.Return, error) {
+	seq, set, err := e.setAt(ctx, to)
 	if err != nil {
 		return core.Return{}, err
 	}
-	view := o.state.View()
+	view := e.state.View()
 	replaced, err := replaceDestroyedValues(view, &set)
 	if err != nil {
 		return core.Return{}, err
 	}
-	plan := core.Plan{}
-	for i := range set.Services {
-		sp, err := o.planService(view, &set.Services[i])
-		if err != nil {
-			return core.Return{}, err
-		}
-		plan.Services = append(plan.Services, sp)
-	}
-	if _, err := o.joinEnvironments(ctx, view, &set, &plan); err != nil {
+	plan, err := e.Preview(ctx, Change{Meta: meta, Set: set, Derived: true})
+	if err != nil {
 		return core.Return{}, err
 	}
-	asked := proposalOf(verbReturn, requesterOf(ctx, meta), set, &plan)
-	asked.plans = true
-	if err := o.admit(view, asked); err != nil {
-		return core.Return{}, err
-	}
-	asked.addVerdicts(&plan)
 	return core.Return{Applied: core.Applied{Plan: &plan}, Seq: seq, Newer: newerThan(view, set), Replaced: replaced}, nil
 }
 
 // Return returns all services to their revision and count at a point of the log, also those that were deleted since. It is one transaction that begins
 // ordinary rollouts. The artifacts are pinned already. Newer services stay, or are deleted afterwards, each in its own transaction.
-func (o *Operations) Return(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
-	return o.returnTo(ctx, meta, to, returnOptions{deleteNewer: deleteNewer})
+func (e *Engine) Return(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
+	return e.returnTo(ctx, meta, to, returnOptions{deleteNewer: deleteNewer})
 }
 
 // ReturnWithCurrentSecrets is Return. If a service used a value of a secret that has been destroyed since, it gets the current value.
-func (o *Operations) ReturnWithCurrentSecrets(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
-	return o.returnTo(ctx, meta, to, returnOptions{deleteNewer: deleteNewer, currentSecrets: true})
+func (e *Engine) ReturnWithCurrentSecrets(ctx context.Context, meta core.Meta, to core.Point, deleteNewer bool) (core.Return, error) {
+	return e.returnTo(ctx, meta, to, returnOptions{deleteNewer: deleteNewer, currentSecrets: true})
 }
 
 type returnOptions struct{ deleteNewer, currentSecrets bool }
 
-func (o *Operations) returnTo(ctx context.Context, meta core.Meta, to core.Point, options returnOptions) (core.Return, error) {
-	seq, set, err := o.setAt(ctx, to)
+func (e *Engine) returnTo(ctx context.Context, meta core.Meta, to core.Point, options returnOptions) (core.Return, error) {
+	seq, set, err := e.setAt(ctx, to)
 	if err != nil {
 		return core.Return{}, err
 	}
-	replaced, err := replaceDestroyedValues(o.state.View(), &set)
+	replaced, err := replaceDestroyedValues(e.state.View(), &set)
 	if err != nil {
 		return core.Return{}, err
 	}
 	if len(replaced) > 0 && !options.currentSecrets {
 		return core.Return{}, errDestroyedValues(replaced)
 	}
-	applied, err := o.applySet(ctx, meta, verbReturn, set, nil, "return to "+pointText(to), nil)
+	applied, err := e.Submit(ctx, Change{Meta: meta, Set: set, Reason: "return to " + pointText(to), Derived: true})
 	if err != nil {
 		return core.Return{}, err
 	}
-	out := core.Return{Applied: applied, Seq: seq, Newer: newerThan(o.state.View(), set), Replaced: replaced}
+	out := core.Return{Applied: applied, Seq: seq, Newer: newerThan(e.state.View(), set), Replaced: replaced}
 	if !options.deleteNewer {
 		return out, nil
 	}
@@ -123,7 +109,7 @@ func (o *Operations) returnTo(ctx context.Context, meta core.Meta, to core.Point
 		if each.RequestID != "" {
 			each.RequestID += "/" + name
 		}
-		if _, err := o.Delete(ctx, each, name); err != nil {
+		if _, err := e.Delete(ctx, each, name); err != nil {
 			return out, fmt.Errorf("service %q, which is newer than %s: %w", name, pointText(to), err)
 		}
 	}
@@ -152,8 +138,8 @@ func newerThan(r state.Reader, set core.Set) []string {
 }
 
 // locate returns the record of a point, and its time.
-func (o *Operations) locate(ctx context.Context, p core.Point) (uint64, time.Time, error) {
-	if o.history == nil {
+func (e *Engine) locate(ctx context.Context, p core.Point) (uint64, time.Time, error) {
+	if e.history == nil {
 		return 0, time.Time{}, core.Errorf(core.CodeUnsupported, "this node has no history")
 	}
 	set := 0
@@ -166,44 +152,24 @@ func (o *Operations) locate(ctx context.Context, p core.Point) (uint64, time.Tim
 		return 0, time.Time{}, core.Errorf(core.CodeInvalid, "a point needs exactly one of: name of a checkpoint, number of a record, time")
 	}
 	if p.Checkpoint != "" {
-		c, err := state.Checkpoints.Find(o.state.View(), p.Checkpoint)
+		c, err := state.Checkpoints.Find(e.state.View(), p.Checkpoint)
 		if err != nil {
 			return 0, time.Time{}, withHint(err, "`instar checkpoint list` lists the checkpoints")
 		}
 		return c.Seq, c.Time, nil
 	}
 	if p.Seq != 0 {
-		if head := o.history.Seq(); p.Seq > head {
+		if head := e.history.Seq(); p.Seq > head {
 			return 0, time.Time{}, core.Errorf(core.CodeNotFound, "no record %d: the newest is %d", p.Seq, head)
 		}
-		record, err := o.history.Record(ctx, p.Seq)
+		record, err := e.history.Record(ctx, p.Seq)
 		return p.Seq, record.Txn.Meta.Time, err
 	}
-	seq, err := o.seqAt(ctx, p.Time)
+	seq, err := e.state.SeqAt(ctx, p.Time)
 	if err != nil {
 		return 0, time.Time{}, err
 	}
 	return seq, p.Time, nil
-}
-
-// seqAt returns the newest record that is not after a time. The times of records never decrease.
-func (o *Operations) seqAt(ctx context.Context, at time.Time) (uint64, error) {
-	var failed error
-	head := o.history.Seq()
-	after := sort.Search(int(head), func(i int) bool {
-		record, err := o.history.Record(ctx, uint64(i)+1)
-		if err != nil {
-			failed = err
-		}
-		return record.Txn.Meta.Time.After(at)
-	})
-	if failed != nil {
-		return 0, fmt.Errorf("find the record of %s: %w", at.Format(time.RFC3339), failed)
-	}
-	if after == 0 {
-		return 0, core.Errorf(core.CodeNotFound, "%s is before the first record of this cluster", at.Format(time.RFC3339))
-	}
-	return uint64(after), nil
 }
 
 func withHint(err error, format string, args ...any) error {
@@ -214,15 +180,15 @@ func withHint(err error, format string, args ...any) error {
 }
 
 // setAt returns the declarations of all services at a point.
-func (o *Operations) setAt(ctx context.Context, p core.Point) (seq uint64, set core.Set, err error) {
-	if seq, _, err = o.locate(ctx, p); err != nil {
+func (e *Engine) setAt(ctx context.Context, p core.Point) (seq uint64, set core.Set, err error) {
+	if seq, _, err = e.locate(ctx, p); err != nil {
 		return 0, set, err
 	}
-	services, err := o.history.List(ctx, core.KindService, "", seq)
+	services, err := e.history.List(ctx, core.KindService, "", seq)
 	if err != nil {
 		return 0, set, fmt.Errorf("services as of record %d: %w", seq, err)
 	}
-	removed, err := o.removedOfCopies(ctx, seq)
+	removed, err := e.removedOfCopies(ctx, seq)
 	if err != nil {
 		return 0, set, err
 	}
@@ -237,7 +203,7 @@ func (o *Operations) setAt(ctx context.Context, p core.Point) (seq uint64, set c
 		if service.Deleting || revision == 0 {
 			continue // it had no serving revision
 		}
-		declared, err := o.declaredAt(ctx, &service, revision, seq)
+		declared, err := e.declaredAt(ctx, &service, revision, seq)
 		if err != nil {
 			return 0, set, err
 		}
@@ -248,7 +214,7 @@ func (o *Operations) setAt(ctx context.Context, p core.Point) (seq uint64, set c
 				continue
 			}
 			configs[id] = true
-			config, err := valueAt[core.Config](ctx, o.history, core.KindConfig, id, seq)
+			config, err := valueAt[core.Config](ctx, e.history, core.KindConfig, id, seq)
 			if err != nil {
 				return 0, set, err
 			}
@@ -258,13 +224,13 @@ func (o *Operations) setAt(ctx context.Context, p core.Point) (seq uint64, set c
 	return seq, set, nil
 }
 
-func (o *Operations) declaredAt(ctx context.Context, service *core.Service, number int, seq uint64) (core.Declared, error) {
-	revision, err := valueAt[core.Revision](ctx, o.history, core.KindRevision, core.RevisionID(service.Name, number), seq)
+func (e *Engine) declaredAt(ctx context.Context, service *core.Service, number int, seq uint64) (core.Declared, error) {
+	revision, err := valueAt[core.Revision](ctx, e.history, core.KindRevision, core.RevisionID(service.Name, number), seq)
 	if err != nil {
 		return core.Declared{}, err
 	}
 	declared := core.Declared{Name: service.Name, Count: service.Count, Spec: revision.Spec}
-	switch scaling, err := valueAt[core.Scaling](ctx, o.history, core.KindScaling, service.Name, seq); {
+	switch scaling, err := valueAt[core.Scaling](ctx, e.history, core.KindScaling, service.Name, seq); {
 	case core.IsNotFound(err):
 		declared.NoScale = true
 	case err != nil:
@@ -272,7 +238,7 @@ func (o *Operations) declaredAt(ctx context.Context, service *core.Service, numb
 	default:
 		declared.Scale = &scaling.Spec
 	}
-	switch patching, err := valueAt[core.Patching](ctx, o.history, core.KindPatching, service.Name, seq); {
+	switch patching, err := valueAt[core.Patching](ctx, e.history, core.KindPatching, service.Name, seq); {
 	case core.IsNotFound(err):
 		declared.NoPatch = true
 	case err != nil:

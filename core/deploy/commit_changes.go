@@ -19,12 +19,12 @@ type commitChanges struct {
 }
 
 // compareCommit returns the changes of a commit. After an operator has synced or changed the source, all declarations count as changed.
-func (o *Operations) compareCommit(r state.Reader, source *core.Source, set core.Set) (*commitChanges, error) {
+func (e *Engine) compareCommit(r state.Reader, source *core.Source, set core.Set) (*commitChanges, error) {
 	all, err := declarationsOf(&set) // without the defaults of drivers, which change with their versions
 	if err != nil {
 		return nil, err
 	}
-	if set, err = spec.Admit(set, o.schemas); err != nil {
+	if set, err = spec.Admit(set, e.schemas); err != nil {
 		return nil, err
 	}
 	var applied []core.SourceDeclaration
@@ -49,6 +49,9 @@ func (o *Operations) compareCommit(r state.Reader, source *core.Source, set core
 		}
 	}
 	c.changed.Services = slices.DeleteFunc(set.Services, func(d core.Declared) bool { return !services[d.Name] })
+	c.changed.Configs = slices.DeleteFunc(set.Configs, func(config core.Config) bool {
+		return !IsMounted(c.changed.Services, config.Name)
+	})
 	c.changed.Secrets = slices.DeleteFunc(set.Secrets, func(d core.DeclaredSecret) bool { return !secrets[d.Name] })
 	c.changed.Environments = slices.DeleteFunc(set.Environments, func(d core.DeclaredEnvironment) bool { return !environments[d.Name] })
 	return c, nil
@@ -125,10 +128,10 @@ func appliedResult(tx *state.Tx, d *core.Declared) core.Digest {
 
 // earlierResult returns the Result of a service that was applied earlier, and may have been changed since. Its revision may lack
 // defaults that drivers have added.
-func (o *Operations) earlierResult(r state.Reader, d *core.Declared) core.Digest {
+func (e *Engine) earlierResult(r state.Reader, d *core.Declared) core.Digest {
 	desired, _ := state.DesiredService(r, d.Name)
 	completed := desired
-	completed.Spec = spec.Complete(&desired.Spec, o.schemas)
+	completed.Spec = spec.Complete(&desired.Spec, e.schemas)
 	if declared := state.ServiceResult(d); declared != state.ServiceResult(&completed) {
 		return declared
 	}

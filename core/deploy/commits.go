@@ -6,24 +6,20 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
-// Schemas returns the schemas with which sets are checked.
-func (o *Operations) Schemas() spec.Schemas { return o.schemas }
-
 // commitMeta makes the commit the reason of a change.
-func commitMeta(source *core.Source, verb string, commit core.Commit) core.Meta {
-	return core.Meta{Principal: source.Principal(), Verb: verb, Reason: fmt.Sprintf("%s (commit %s by %s)", commit.Subject, commit.ID, commit.Author)}
+func commitMeta(source *core.Source, verb core.Verb, commit core.Commit) core.Meta {
+	return verb.By(source.Principal(), fmt.Sprintf("%s (commit %s by %s)", commit.Subject, commit.ID, commit.Author))
 }
 
 // PlanCommit returns the changes that ApplyCommit would make, and the services that it would delete. The caller in ctx is the source.
-func (o *Operations) PlanCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) (plan core.Plan, prunes []string, err error) {
-	view := o.state.View()
+func (e *Engine) PlanCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) (plan core.Plan, prunes []string, err error) {
+	view := e.state.View()
 	status, _ := state.SourceStates.Get(view, source.Name)
 	if err := claimServices(view, source, &status, &set); err != nil {
 		return plan, nil, err
@@ -33,11 +29,12 @@ func (o *Operations) PlanCommit(ctx context.Context, source *core.Source, commit
 			prunes = append(prunes, service)
 		}
 	}
-	changes, err := o.compareCommit(view, source, set)
+	changes, err := e.compareCommit(view, source, set)
 	if err != nil {
 		return plan, nil, err
 	}
-	plan, err = o.planWith(ctx, commitMeta(source, "service.apply", commit), changes.changed, prunes)
+	meta := commitMeta(source, core.VerbServiceApply, commit)
+	plan, err = e.Preview(ctx, Change{Meta: meta, Set: changes.changed, Prunes: prunes})
 	return plan, prunes, err
 }
 
@@ -45,68 +42,59 @@ func (o *Operations) PlanCommit(ctx context.Context, source *core.Source, commit
 // a commit takes effect completely and once, also if the leader changes. The caller in ctx is the source.
 //
 // It applies only the declarations that differ from the applied ones: for the others it neither undoes a rollback nor repeats a failed rollout.
-func (o *Operations) ApplyCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) error {
+func (e *Engine) ApplyCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) error {
 	digest, err := core.DigestJSON(set)
 	if err != nil {
 		return err
 	}
-	view := o.state.View()
+	view := e.state.View()
 	next := core.AppliedCommit{Commit: commit, Generation: source.Generation, Digest: digest}
 	was, _ := state.SourceStates.Get(view, source.Name)
 	if a := was.Applied; a != nil && a.Generation == source.Generation && (a.Digest == digest || a.Commit.ID == commit.ID) {
-		return o.advanceCommit(ctx, source, a, next, set)
+		return e.advanceCommit(ctx, source, a, next, set)
 	}
-	changes, err := o.compareCommit(view, source, set)
+	changes, err := e.compareCommit(view, source, set)
 	if err != nil {
 		return err
 	}
-	changed, err := o.complete(ctx, changes.changed)
+	change, err := e.Complete(ctx, Change{
+		Meta: commitMeta(source, core.VerbServiceApply, commit), Set: changes.changed,
+		Reason: fmt.Sprintf("commit %s: %s", commit.Short(), commit.Subject),
+		Quiet:  was.Refused != nil && was.Refused.Commit.ID == commit.ID, // a refused commit is tried again and again
+	})
 	if err != nil {
 		return err
 	}
-	meta, found := commitMeta(source, "service.apply", commit), o.searchSignatures(ctx, &changed)
-	err = o.UpdateSourceStatus(ctx, meta, source, func(tx *state.Tx, status *core.SourceStatus) error {
+	return e.UpdateSourceStatus(ctx, change.Meta, source, func(tx *state.Tx, status *core.SourceStatus) error {
 		if err := claimServices(tx, source, status, &set); err != nil {
 			return err
 		}
 		state.SourceStates.Put(tx, source.Name, *status) // first, so that services can take the addresses of those that are pruned
-		if err := mayDeclare(ctx, tx, &changed); err != nil {
-			return err
-		}
-		_, plan, err := o.applyIn(ctx, tx, meta, verbApply, changed, nil, fmt.Sprintf("commit %s: %s", commit.Short(), commit.Subject), found)
+		result, err := e.SubmitIn(ctx, tx, change)
 		if err != nil {
 			return err
 		}
-		for i := range plan.Services {
-			if plan.Services[i].Action != core.ActionNone {
-				storeReader(ctx, tx, plan.Services[i].Service)
-			}
-		}
 		applied := next
-		applied.Pruned, applied.Rollouts = o.prune(ctx, tx, source, status), commitRollouts(tx, plan, status.Applied)
+		applied.Pruned, applied.Rollouts = e.prune(ctx, tx, source, status), commitRollouts(tx, result.Plan, status.Applied)
 		applied.Declarations = changes.declarations(func(d *core.Declared) core.Digest { return appliedResult(tx, d) })
-		o.setApplied(status, applied)
+		e.setApplied(status, applied)
 		return nil
 	})
-	if was.Refused == nil || was.Refused.Commit.ID != commit.ID { // a refused commit is tried again and again
-		o.storeRefusal(ctx, meta, err)
-	}
-	return err
 }
 
 // advanceCommit stores a commit with the same declarations as the applied one. It adds them to a status that lacks them.
-func (o *Operations) advanceCommit(ctx context.Context, source *core.Source, was *core.AppliedCommit, next core.AppliedCommit, set core.Set) error {
+func (e *Engine) advanceCommit(ctx context.Context, source *core.Source, was *core.AppliedCommit, next core.AppliedCommit, set core.Set) error {
 	next.Rollouts, next.Declarations = was.Rollouts, was.Declarations
 	if len(was.Declarations) == 0 {
-		view := o.state.View()
-		changes, err := o.compareCommit(view, source, set)
+		view := e.state.View()
+		changes, err := e.compareCommit(view, source, set)
 		if err != nil {
 			return err
 		}
-		next.Declarations = changes.declarations(func(d *core.Declared) core.Digest { return o.earlierResult(view, d) })
+		next.Declarations = changes.declarations(func(d *core.Declared) core.Digest { return e.earlierResult(view, d) })
 	}
-	return o.UpdateSourceStatus(ctx, commitMeta(source, "source.advance", next.Commit), source, func(_ *state.Tx, status *core.SourceStatus) error {
-		o.setApplied(status, next)
+	return e.UpdateSourceStatus(ctx, commitMeta(source, "source.advance", next.Commit), source, func(_ *state.Tx, status *core.SourceStatus) error {
+		e.setApplied(status, next)
 		if was.Commit.ID == next.Commit.ID {
 			status.Applied.At, status.Applied.Pruned = was.At, was.Pruned
 		}
@@ -117,7 +105,7 @@ func (o *Operations) advanceCommit(ctx context.Context, source *core.Source, was
 // commitRollouts returns the rollouts that complete a commit: those of its plan, and those of the commit before that are still in progress.
 func commitRollouts(r state.Reader, plan *core.Plan, before *core.AppliedCommit) (ids []string) {
 	for i := range plan.Services {
-		if id := currentRollout(r, plan.Services[i].Service); id != "" {
+		if id := CurrentRollout(r, plan.Services[i].Service); id != "" {
 			ids = append(ids, id)
 		}
 	}
@@ -132,29 +120,26 @@ func commitRollouts(r state.Reader, plan *core.Plan, before *core.AppliedCommit)
 	return slices.Compact(ids)
 }
 
-func (o *Operations) setApplied(status *core.SourceStatus, applied core.AppliedCommit) {
-	applied.At = o.now().UTC().Round(0)
+func (e *Engine) setApplied(status *core.SourceStatus, applied core.AppliedCommit) {
+	applied.At = e.now().UTC().Round(0)
 	status.Generation, status.Applied, status.Refused, status.Failing = applied.Generation, &applied, nil, nil
 }
 
 // PruneUndeclared deletes the services that the applied commit could not prune, because other services still needed them.
-func (o *Operations) PruneUndeclared(ctx context.Context, source *core.Source, commit core.Commit) error {
-	return o.UpdateSourceStatus(ctx, commitMeta(source, "source.prune", commit), source, func(tx *state.Tx, status *core.SourceStatus) error {
+func (e *Engine) PruneUndeclared(ctx context.Context, source *core.Source, commit core.Commit) error {
+	return e.UpdateSourceStatus(ctx, commitMeta(source, "source.prune", commit), source, func(tx *state.Tx, status *core.SourceStatus) error {
 		status.Undeclared = unclaimed(tx, source, status.Undeclared)
-		o.prune(ctx, tx, source, status)
+		e.prune(ctx, tx, source, status)
 		return nil
 	})
 }
 
 // UpdateSourceStatus runs a transaction that may change the status of a source. It fails with CodeUnavailable if an operator has changed the
 // source in the meantime.
-func (o *Operations) UpdateSourceStatus(ctx context.Context, meta core.Meta, source *core.Source, change func(*state.Tx, *core.SourceStatus) error) error {
-	o.claiming.Lock()
-	defer o.claiming.Unlock()
-	_, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+func (e *Engine) UpdateSourceStatus(ctx context.Context, meta core.Meta, source *core.Source, change func(*state.Tx, *core.SourceStatus) error) error {
+	e.claiming.Lock()
+	defer e.claiming.Unlock()
+	_, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		if current, _ := state.Sources.Get(tx, source.Name); current.Generation != source.Generation || len(spec.DiffSource(&current.Spec, &source.Spec)) > 0 {
 			return core.Errorf(core.CodeUnavailable, "source %q has changed", source.Name)
 		}
@@ -205,29 +190,16 @@ func unclaimed(r state.Reader, source *core.Source, services []string) []string 
 
 // prune deletes the undeclared services of a source that no other service calls, and returns their names. A service whose address goes
 // to a declared one stays until that has baked: it takes the address back after a failure.
-func (o *Operations) prune(ctx context.Context, tx *state.Tx, source *core.Source, status *core.SourceStatus) (pruned []string) {
+func (e *Engine) prune(ctx context.Context, tx *state.Tx, source *core.Source, status *core.SourceStatus) (pruned []string) {
 	var kept []string
 	for _, service := range status.Undeclared {
 		mayPrune := source.Spec.Prune && identity.CallerOf(ctx).MayChange(service)
-		if !mayPrune || checkNotCalled(tx, service) != nil || planning.AwaitsHeir(tx, service, status.Services) {
+		if !mayPrune || planning.AwaitsHeir(tx, service, status.Services) || e.DeleteIn(ctx, tx, service) != nil {
 			kept = append(kept, service)
 			continue
 		}
-		view, _ := planning.View(tx, service, tx.Seq())
-		leaveEnvironment(tx, service)
-		planning.NewWriter(o.now()).Advance(tx, view, rollout.Delete(view, o.now()))
 		pruned = append(pruned, service)
 	}
 	status.Undeclared = kept
 	return pruned
-}
-
-// warnOfSource warns a client that changes a service which a source declares.
-func warnOfSource(r state.Reader, principal string, sp *core.ServicePlan) {
-	if sp.Action == core.ActionNone {
-		return
-	}
-	if owner := (core.Source{Name: state.SourceOf(r, sp.Service)}); owner.Name != "" && owner.Principal() != principal {
-		sp.Warnings = append(sp.Warnings, fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until its declaration changes there", owner.Name))
-	}
 }

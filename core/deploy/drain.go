@@ -15,14 +15,14 @@ import (
 
 // DrainNode drains a node: it gets no new instances, and its instances are replaced on other nodes. With undo the node gets instances again; those
 // that were replaced do not return.
-func (o *Operations) DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error) {
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error) {
+	receipt, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		patch, step := patchStepOf(tx, node)
 		switch {
 		case !ok || m.State == core.MemberRemoved:
-			return errNoMember(tx, node)
-		case undo && m.Drain == nil, !undo && m.Drain != nil && m.Drain.Reason != drainReason(patch): // the drain of an operator replaces that of a patch
+			return ErrNoMember(tx, node)
+		case undo && m.Drain == nil, !undo && m.Drain != nil && m.Drain.Reason != DrainReason(patch): // the drain of an operator replaces that of a patch
 			return nil
 		case undo && step == core.StepUpdating:
 			return core.Errorf(core.CodeConflict, "patch %s is updating the machine of node %q, which may restart", patch, node).WithObject(core.KindMember, node).
@@ -34,7 +34,7 @@ func (o *Operations) DrainNode(ctx context.Context, meta core.Meta, node string,
 		interrupts := m.Drain != nil && m.Drain.Interrupt
 		m.Drain = nil
 		if !undo {
-			m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts}
+			m.Drain = &core.Drain{Since: e.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts}
 		}
 		state.Members.Put(tx, node, m)
 		return nil
@@ -47,27 +47,27 @@ func (o *Operations) DrainNode(ctx context.Context, meta core.Meta, node string,
 
 // InterruptNode is DrainNode, and it stops the instances that cannot move, after the others have left. They start again when the
 // drain ends.
-func (o *Operations) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
+	receipt, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		if !ok || m.State == core.MemberRemoved {
-			return errNoMember(tx, node)
+			return ErrNoMember(tx, node)
 		}
 		if err := state.CheckLevel(tx, "a drain that interrupts services", core.LevelGuards); err != nil {
 			return err
 		}
-		if patch, _ := patchStepOf(tx, node); m.Drain != nil && m.Drain.Interrupt && m.Drain.Reason != drainReason(patch) {
+		if patch, _ := patchStepOf(tx, node); m.Drain != nil && m.Drain.Interrupt && m.Drain.Reason != DrainReason(patch) {
 			return nil
 		}
-		m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: true}
+		m.Drain = &core.Drain{Since: e.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: true}
 		state.Members.Put(tx, node, m)
 		return nil
 	})
 	return core.Applied{Receipt: receipt}, err
 }
 
-// errNoMember explains why a node cannot be drained: it is standalone, or not part of the cluster.
-func errNoMember(r state.Reader, node string) error {
+// ErrNoMember explains why a node cannot be drained: it is standalone, or not part of the cluster.
+func ErrNoMember(r state.Reader, node string) error {
 	if _, exists := state.Nodes.Get(r, node); exists && !state.IsRemoved(r, node) {
 		return core.Errorf(core.CodeConflict, "node %q is standalone: no other node can take its instances", node).
 			WithObject(core.KindNode, node).WithHint("end its instances with `instar service scale SERVICE 0`, or let other machines join")
@@ -80,7 +80,7 @@ func errNoMember(r state.Reader, node string) error {
 func Drained(view *state.View, node string, now time.Time) (core.DrainView, error) {
 	m, member := state.Members.Get(view, node)
 	if _, exists := state.Nodes.Get(view, node); !exists && !member {
-		return core.DrainView{}, errNoMember(view, node)
+		return core.DrainView{}, ErrNoMember(view, node)
 	}
 	out := core.DrainView{Node: node, Drain: m.Drain, Left: []core.DrainLeft{}}
 	shared, left, tasks := state.SharedTargets(view), map[string]*core.DrainLeft{}, map[string]string{}
@@ -112,20 +112,32 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 }
 
 // RemoveUnknownNode removes a node that is not in the cluster since a single node was restored under another name: what ran there counts as gone.
-func (o *Operations) RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+func (e *Engine) RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
+	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		if !state.IsUnknownNode(tx, node) {
 			return core.Errorf(core.CodeNotFound, "no instance is on a node %q that is not in the cluster", node).WithObject(core.KindNode, node)
 		}
 		for id, inst := range state.Instances.By(tx, state.ByNode, node) {
 			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone, Updated: o.now().UTC().Round(0),
+				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone, Updated: e.now().UTC().Round(0),
 			})
 		}
 		return nil
 	})
 	return core.Applied{Receipt: receipt}, err
+}
+
+// DrainReason is the reason of the drains of a patch.
+func DrainReason(id string) string { return "patch " + id }
+
+// patchStepOf returns the patch that has a node out of service, and the state of the node in it; empty: there is none.
+func patchStepOf(r state.Reader, node string) (id string, step core.PatchStepState) {
+	for id, p := range state.Patches.All(r) {
+		for i := range p.Nodes {
+			if n := &p.Nodes[i]; n.Node == node && n.State.OutOfService() {
+				return id, n.State
+			}
+		}
+	}
+	return "", ""
 }

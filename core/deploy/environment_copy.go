@@ -18,32 +18,25 @@ import (
 
 // CopyEnvironment makes a parallel environment from the revisions that serve: with services, configs and routes of its own, and fewer
 // instances. A copy that exists already keeps its services, unless the caller asks for an update.
-func (o *Operations) CopyEnvironment(ctx context.Context, meta core.Meta, name string, asked core.EnvironmentCopy) (core.Applied, error) {
+func (e *Engine) CopyEnvironment(ctx context.Context, meta core.Meta, name string, asked core.EnvironmentCopy) (core.Applied, error) {
 	if err := completeCopy(&asked); err != nil {
 		return core.Applied{}, err
 	}
 	if asked.Plan {
 		meta.RequestID = "" // a plan is never the repetition of a request
 	}
-	var applied core.Applied
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) (err error) {
-		applied, err = o.copyIn(ctx, tx, meta, name, &asked)
+	var plan *core.Plan
+	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+		applied, err := e.copyIn(ctx, tx, meta, name, &asked)
 		if err == nil && asked.Plan {
-			return errOnlyPlanned
+			plan, err = applied.Plan, errOnlyPlanned
 		}
-		return err
+		return applied, err
 	})
-	switch {
-	case errors.Is(err, errOnlyPlanned):
-		return core.Applied{Plan: applied.Plan}, nil
-	case err != nil && asked.Plan:
-		return core.Applied{}, err
-	case err != nil:
-		o.storeRefusal(ctx, meta, err)
-		return core.Applied{}, err
+	if errors.Is(err, errOnlyPlanned) {
+		return core.Applied{Plan: plan}, nil
 	}
-	applied.Receipt = receipt
-	return o.answerReplayed(ctx, applied)
+	return applied, err
 }
 
 // errOnlyPlanned discards the transaction of a plan.
@@ -70,10 +63,7 @@ func completeCopy(asked *core.EnvironmentCopy) (err error) {
 }
 
 // copyIn is the part of CopyEnvironment in its transaction.
-func (o *Operations) copyIn(ctx context.Context, tx *state.Tx, meta core.Meta, name string, asked *core.EnvironmentCopy) (core.Applied, error) {
-	if err := checkNoRecovery(tx); err != nil {
-		return core.Applied{}, err
-	}
+func (e *Engine) copyIn(ctx context.Context, tx *state.Tx, meta core.Meta, name string, asked *core.EnvironmentCopy) (core.Applied, error) {
 	from, exists := state.Environments.Get(tx, name)
 	if !exists {
 		return core.Applied{}, errNoEnvironment(name)
@@ -84,7 +74,7 @@ func (o *Operations) copyIn(ctx context.Context, tx *state.Tx, meta core.Meta, n
 			WithObject(core.KindEnvironment, asked.As).WithHint("choose another name: instar environment copy %s -as NAME", name)
 	}
 	c := copier{r: tx, caller: identity.CallerOf(ctx), from: &from, was: &was, asked: asked}
-	next, err := c.environment(o.now())
+	next, err := c.environment(e.now())
 	if err != nil {
 		return core.Applied{}, err
 	}
@@ -99,8 +89,8 @@ func (o *Operations) copyIn(ctx context.Context, tx *state.Tx, meta core.Meta, n
 	if len(diff) > 0 || !slices.Equal(was.Services, next.Services) {
 		state.Environments.Put(tx, next.Name, next) // first, so that admission knows that the services are those of a copy
 	}
-	var applied core.Applied
-	applied.Rollouts, applied.Plan, err = o.applyIn(ctx, tx, meta, verbApply, set, nil, "copy of environment "+name, nil)
+	change := Change{Meta: meta, Set: set, Reason: "copy of environment " + name, Derived: true, Quiet: asked.Plan}
+	applied, err := e.SubmitIn(ctx, tx, change)
 	if err != nil {
 		return core.Applied{}, err
 	}
@@ -163,7 +153,7 @@ func (c *copier) checkOutside(outside *core.CopyOutside) error {
 	for _, service := range outside.With {
 		switch svc, exists := state.Services.Get(c.r, service); {
 		case !exists || svc.Deleting:
-			return errNoService(service)
+			return ErrNoService(service)
 		case slices.Contains(c.from.Services, service):
 			return core.Errorf(core.CodeInvalid, "service %q belongs to environment %q, so the copy has its own anyway", service, c.from.Name).
 				WithObject(core.KindService, service).WithHint("-with is for services outside the environment, such as a database")
@@ -194,7 +184,7 @@ func (c *copier) checkShared(shared string) error {
 		return core.Errorf(core.CodeNotFound, "no service named %q", name).WithObject(core.KindService, name).
 			WithHint("for the secret, write -share %s%s", sharedSecret, name)
 	}
-	return errNoService(name)
+	return ErrNoService(name)
 }
 
 // diffCopies compares what a copy has besides the services of its environment.

@@ -66,7 +66,7 @@ func inheritedSecrets(r state.Reader, s *core.Spec, original string) (names []st
 func checkCopies(r state.Reader, p *proposal) error {
 	caller := p.requester.caller
 	for s := range p.changes {
-		if s.action == core.ActionScale || p.by == verbRollback {
+		if s.action == core.ActionScale || p.kind == kindRollback {
 			continue
 		}
 		is, _, ok := copyOf(r, s.name)

@@ -222,7 +222,7 @@ func checkTasksOfCopies(r state.Reader, p *proposal) error {
 	var refusal outsideRefusal
 	for s := range p.changes {
 		task := automaticTask(s.spec)
-		if task == "" || s.action == core.ActionScale || p.by == verbRollback {
+		if task == "" || s.action == core.ActionScale || p.kind == kindRollback {
 			continue
 		}
 		if is, ok := p.copyWith(r, s.name); ok && !runsAlready(r, s.name, s.spec) {

@@ -32,60 +32,58 @@ func newestDeploy(r state.Reader, is *core.Environment) (deploys []core.Rollout)
 
 // RollbackEnvironment undoes the newest deploy of an environment: the revisions that it has replaced serve again. If they are warm, the traffic
 // has moved when it returns. If the deploy is undone already, nothing changes.
-func (o *Operations) RollbackEnvironment(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
-	reason := "rollback requested by " + meta.Principal
-	asked := &proposal{by: verbRollback, requester: requesterOf(ctx, meta)}
-	var applied core.Applied
-	var err error
-	applied.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		applied.Rollouts, applied.Note, asked.services, asked.verdicts = nil, "", nil, nil
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
-		is, exists := state.Environments.Get(tx, name)
-		if !exists {
-			return errNoEnvironment(name)
-		}
-		w := planning.NewWriter(o.now())
-		back, err := o.changeBack(tx, w, &is, reason, asked)
-		if err != nil {
-			return err
-		}
-		if len(back) == 0 {
-			applied.Note = fmt.Sprintf("the newest deploy of environment %s is undone already, or there was none", name)
-			for _, service := range is.Services {
-				if id := currentRollout(tx, service); id != "" {
-					applied.Rollouts = append(applied.Rollouts, id)
-				}
-			}
-			return nil
-		}
-		if err := mayChangeEnvironment(ctx, tx, &is, back); err != nil {
-			return err
-		}
-		if err := o.admit(tx, asked); err != nil {
-			return err
-		}
-		services := slices.Sorted(maps.Keys(back))
-		w.AdvanceTogether(tx, services)
-		for _, service := range services {
-			svc, _ := state.Services.Get(tx, service)
-			applied.Rollouts = append(applied.Rollouts, core.RolloutID(service, svc.Rollouts))
-		}
-		return nil
+func (e *Engine) RollbackEnvironment(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
+	var verdicts []core.PolicyVerdict
+	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+		asked := &proposal{kind: kindRollback, requester: requesterOf(ctx, meta)}
+		applied, err := e.rollBackTogether(ctx, tx, name, asked)
+		verdicts = asked.verdicts
+		return applied, err
 	})
-	if err != nil {
-		o.storeRefusal(ctx, meta, err)
-		return core.Applied{}, err
-	}
-	applied, err = o.answerReplayed(ctx, applied)
-	applied.Policies, applied.Revision = asked.verdicts, 0
+	applied.Policies, applied.Revision = verdicts, 0
 	return applied, err
+}
+
+// rollBackTogether is the transaction of RollbackEnvironment.
+func (e *Engine) rollBackTogether(
+	ctx context.Context, tx *state.Tx, name string, asked *proposal,
+) (applied core.Applied, err error) {
+	is, exists := state.Environments.Get(tx, name)
+	if !exists {
+		return applied, errNoEnvironment(name)
+	}
+	w := planning.NewWriter(e.now())
+	back, err := changeBack(tx, w, &is, "rollback requested by "+asked.requester.principal, asked)
+	if err != nil {
+		return applied, err
+	}
+	if len(back) == 0 {
+		applied.Note = fmt.Sprintf("the newest deploy of environment %s is undone already, or there was none", name)
+		for _, service := range is.Services {
+			if id := CurrentRollout(tx, service); id != "" {
+				applied.Rollouts = append(applied.Rollouts, id)
+			}
+		}
+		return applied, nil
+	}
+	if err := mayChangeEnvironment(ctx, tx, &is, back); err != nil {
+		return applied, err
+	}
+	if err := e.admit(tx, asked); err != nil {
+		return applied, err
+	}
+	services := slices.Sorted(maps.Keys(back))
+	w.AdvanceTogether(tx, services)
+	for _, service := range services {
+		svc, _ := state.Services.Get(tx, service)
+		applied.Rollouts = append(applied.Rollouts, core.RolloutID(service, svc.Rollouts))
+	}
+	return applied, nil
 }
 
 // changeBack aborts the newest deploy of an environment, or begins rollouts to the revisions that it has replaced. It returns the services that
 // change, and adds them to the proposal.
-func (o *Operations) changeBack(tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *proposal) (map[string]bool, error) {
+func changeBack(tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *proposal) (map[string]bool, error) {
 	back, begun := map[string]bool{}, false
 	for _, deploy := range newestDeploy(tx, is) {
 		view, exists := planning.View(tx, deploy.Service, tx.Seq())

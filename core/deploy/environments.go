@@ -25,45 +25,45 @@ type environments struct {
 
 // joinEnvironments completes a set and its plan. The services of an environment call each other's new revisions, so those that call a changed
 // service get a new revision, too.
-func (o *Operations) joinEnvironments(ctx context.Context, r state.Reader, set *core.Set, plan *core.Plan) (*environments, error) {
-	e, err := affectedEnvironments(r, set)
+func (e *Engine) joinEnvironments(ctx context.Context, r state.Reader, set *core.Set, plan *core.Plan) (*environments, error) {
+	joined, err := affectedEnvironments(r, set)
 	if err != nil {
 		return nil, err
 	}
-	if len(e.after) == 0 && !hasPins(r, set) {
-		return e, nil
+	if len(joined.after) == 0 && !hasPins(r, set) {
+		return joined, nil
 	}
 	declared := len(set.Services)
 	for i := range set.Services {
 		set.Services[i].Spec = set.Services[i].Spec.WithoutPins()
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.after)) {
+	for _, name := range slices.Sorted(maps.Keys(joined.after)) {
 		was, _ := state.Environments.Get(r, name) // a service that leaves must not call fixed revisions any more
-		if err := o.addMembers(r, slices.Concat(e.after[name].Services, was.Services), name, set, plan); err != nil {
+		if err := e.addMembers(r, slices.Concat(joined.after[name].Services, was.Services), name, set, plan); err != nil {
 			return nil, err
 		}
 	}
-	pinCalls(r, e, set, plan)
+	pinCalls(r, joined, set, plan)
 	for i := range set.Services {
-		if e.rolls[set.Services[i].Name] && e.member[set.Services[i].Name] != "" {
-			if err := checkStrategy(&set.Services[i], e.member[set.Services[i].Name]); err != nil {
+		if joined.rolls[set.Services[i].Name] && joined.member[set.Services[i].Name] != "" {
+			if err := checkStrategy(&set.Services[i], joined.member[set.Services[i].Name]); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if err := e.checkPreviews(set); err != nil {
+	if err := joined.checkPreviews(set); err != nil {
 		return nil, err
 	}
-	e.warnOfInnerCanaries(set, plan)
-	e.dropUnchanged(set, plan, declared)
-	for _, name := range slices.Sorted(maps.Keys(e.after)) {
-		is := e.after[name]
-		if err := mayChangeEnvironment(ctx, r, &is, e.rolls); err != nil {
+	joined.warnOfInnerCanaries(set, plan)
+	joined.dropUnchanged(set, plan, declared)
+	for _, name := range slices.Sorted(maps.Keys(joined.after)) {
+		is := joined.after[name]
+		if err := mayChangeEnvironment(ctx, r, &is, joined.rolls); err != nil {
 			return nil, err
 		}
-		plan.Environments = append(plan.Environments, e.plan(r, &is))
+		plan.Environments = append(plan.Environments, joined.plan(r, &is))
 	}
-	return e, nil
+	return joined, nil
 }
 
 // affectedEnvironments returns the environments that a set declares, or that have a service of it.
@@ -112,7 +112,7 @@ func hasPins(r state.Reader, set *core.Set) bool {
 }
 
 // addMembers adds the services of an environment that the set does not declare, as they are.
-func (o *Operations) addMembers(r state.Reader, services []string, environment string, set *core.Set, plan *core.Plan) error {
+func (e *Engine) addMembers(r state.Reader, services []string, environment string, set *core.Set, plan *core.Plan) error {
 	for _, name := range services {
 		if slices.ContainsFunc(set.Services, func(d core.Declared) bool { return d.Name == name }) {
 			continue
@@ -124,7 +124,7 @@ func (o *Operations) addMembers(r state.Reader, services []string, environment s
 				WithObject(core.KindEnvironment, environment).WithHint("apply that service before, or together with the environment; or remove it from services")
 		}
 		same := core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec}
-		sp, err := o.planService(r, &same)
+		sp, err := e.planService(r, &same)
 		if err != nil {
 			return err
 		}
@@ -321,57 +321,56 @@ func errNoEnvironment(name string) error {
 }
 
 // RemoveEnvironment removes an environment. Its services stay, and switch on their own from then on; with services they are deleted, too.
-func (o *Operations) RemoveEnvironment(ctx context.Context, meta core.Meta, name string, services bool) (core.Applied, error) {
-	var applied core.Applied
-	var err error
-	applied.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+func (e *Engine) RemoveEnvironment(ctx context.Context, meta core.Meta, name string, services bool) (core.Applied, error) {
+	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
 		is, exists := state.Environments.Get(tx, name)
 		if !exists {
-			return errNoEnvironment(name)
+			return core.Applied{}, errNoEnvironment(name)
 		}
-		all := map[string]bool{}
-		for _, service := range is.AllServices() {
-			all[service] = true
-			if err := mayDetach(tx, identity.CallerOf(ctx), service); err != nil && !services {
-				return err
-			}
+		if err := checkRemovable(ctx, tx, &is, services); err != nil {
+			return core.Applied{}, err
 		}
-		if err := mayChangeEnvironment(ctx, tx, &is, all); err != nil {
+		planning.NewWriter(e.now()).RemoveEnvironment(tx, &is, services)
+		if services {
+			return core.Applied{}, nil
+		}
+		return e.unpin(ctx, tx, meta, is.Services)
+	})
+	return core.Applied{Receipt: applied.Receipt, Rollouts: applied.Rollouts}, err
+}
+
+// checkRemovable refuses to remove an environment, alone or with its services.
+func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, services bool) error {
+	name := is.Name
+	all := map[string]bool{}
+	for _, service := range is.AllServices() {
+		all[service] = true
+		if err := mayDetach(r, identity.CallerOf(ctx), service); err != nil && !services {
 			return err
 		}
-		for _, service := range is.Services {
-			if id := currentRollout(tx, service); id != "" && !services {
-				return core.Errorf(core.CodeConflict, "environment %q cannot be removed now: rollout %s is in progress", name, id).
-					WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
-			}
-		}
-		for _, service := range is.AllServices() {
-			for _, caller := range planning.Callers(tx, service) {
-				if services && !all[caller] {
-					return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q", caller, service, name).
-						WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
-				}
-			}
-		}
-		w := planning.NewWriter(o.now())
-		if w.RemoveEnvironment(tx, &is, services); services {
-			return nil
-		}
-		var err error
-		applied.Rollouts, err = o.unpin(ctx, tx, meta, is.Services)
-		return err
-	})
-	if err != nil {
-		return core.Applied{}, err
 	}
-	return applied, nil
+	if err := mayChangeEnvironment(ctx, r, is, all); err != nil {
+		return err
+	}
+	for _, service := range is.Services {
+		if id := CurrentRollout(r, service); id != "" && !services {
+			return core.Errorf(core.CodeConflict, "environment %q cannot be removed now: rollout %s is in progress", name, id).
+				WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
+		}
+	}
+	for _, service := range is.AllServices() {
+		for _, caller := range planning.Callers(r, service) {
+			if services && !all[caller] {
+				return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q", caller, service, name).
+					WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
+			}
+		}
+	}
+	return nil
 }
 
 // unpin gives new revisions to those services that call fixed revisions of others, because they were in an environment.
-func (o *Operations) unpin(ctx context.Context, tx *state.Tx, meta core.Meta, services []string) ([]string, error) {
+func (e *Engine) unpin(ctx context.Context, tx *state.Tx, meta core.Meta, services []string) (core.Applied, error) {
 	var set core.Set
 	for _, name := range services {
 		svc, exists := state.Services.Get(tx, name)
@@ -380,8 +379,7 @@ func (o *Operations) unpin(ctx context.Context, tx *state.Tx, meta core.Meta, se
 			set.Services = append(set.Services, core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec})
 		}
 	}
-	rollouts, _, err := o.applyIn(ctx, tx, meta, verbPatch, set, nil, "its environment was removed", nil)
-	return rollouts, err
+	return e.SubmitIn(ctx, tx, Change{Meta: meta, Set: set, Reason: "its environment was removed", Derived: true})
 }
 
 // until returns when a copy ends that lives for ttl from now on; zero: never.

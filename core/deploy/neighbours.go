@@ -13,7 +13,7 @@ import (
 // checkNeighbours refuses calls that the called service does not allow or cannot answer, and services that wait for each other. A rollback only
 // goes back to what was allowed before.
 func checkNeighbours(r state.Reader, p *proposal) error {
-	if p.by == verbRollback {
+	if p.kind == kindRollback {
 		return nil
 	}
 	for s := range p.changes {

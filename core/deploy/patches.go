@@ -3,7 +3,6 @@ package deploy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -33,24 +32,37 @@ const (
 )
 
 // StartPatch finds newer artifacts of services, and begins a patch with them. The next step scans them.
-func (o *Operations) StartPatch(ctx context.Context, meta core.Meta, request core.PatchRequest) (core.Patch, error) {
+func (e *Engine) StartPatch(ctx context.Context, meta core.Meta, request core.PatchRequest) (core.Patch, error) {
 	if request.AllNodes || len(request.Nodes) > 0 {
-		return o.startNodes(ctx, meta, &request)
+		if err := mayPatchNodes(ctx); err != nil {
+			return core.Patch{}, err
+		}
 	}
-	view := o.state.View()
+	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer && len(request.Services) == 0 {
+		return core.Patch{}, core.Errorf(core.CodeDenied, "%s may not patch all services", c.Principal).WithHint("name services of your token")
+	}
+	for _, service := range request.Services {
+		if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
+			return core.Patch{}, err
+		}
+	}
+	if request.AllNodes || len(request.Nodes) > 0 {
+		return e.startNodes(ctx, meta, &request)
+	}
+	view := e.state.View()
 	if err := state.CheckLevel(view, "a patch", core.LevelApplications); err != nil {
 		return core.Patch{}, err
 	}
-	if err := checkNoRecovery(view); err != nil {
+	if err := state.CheckNotFrozen(view); err != nil {
 		return core.Patch{}, err
 	}
-	revisions, err := o.findAffected(ctx, view, &request)
+	revisions, err := e.findAffected(ctx, view, &request)
 	if err != nil {
 		return core.Patch{}, err
 	}
 	p := core.Patch{
 		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned, By: meta.Principal, Reason: meta.Reason,
-		Started: o.now().UTC().Round(0), AtOnce: cmp.Or(request.AtOnce, patchesAtOnce), AnyTime: request.AnyTime, Auto: meta.Principal == patcher, Steps: make([]core.PatchStep, len(revisions)),
+		Started: e.now().UTC().Round(0), AtOnce: cmp.Or(request.AtOnce, patchesAtOnce), AnyTime: request.AnyTime, Auto: meta.Principal == patcher, Steps: make([]core.PatchStep, len(revisions)),
 	}
 	if request.Run {
 		p.State = core.PatchRunning
@@ -61,7 +73,7 @@ func (o *Operations) StartPatch(ctx context.Context, meta core.Meta, request cor
 		group.Go(func() {
 			places <- struct{}{}
 			defer func() { <-places }()
-			p.Steps[i] = o.stepOf(ctx, view, &revisions[i], p.Auto)
+			p.Steps[i] = e.stepOf(ctx, view, &revisions[i], p.Auto)
 		})
 	}
 	group.Wait()
@@ -71,11 +83,11 @@ func (o *Operations) StartPatch(ctx context.Context, meta core.Meta, request cor
 			return p, nil // automatic patching repeats the search, so there is nothing to store
 		}
 	}
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if state.Patches.Seq(tx, p.ID) != 0 {
 			return core.Errorf(core.CodeUnavailable, "the id %s is taken: try again", p.ID)
 		}
-		next, _, _ := patch.Advance(p, o.situations(tx), o.now())
+		next, _, _ := patch.Advance(p, e.situations(tx), e.now())
 		if p.Auto && next.State.Over() {
 			p = next
 			return nil // as above
@@ -92,7 +104,7 @@ func (o *Operations) StartPatch(ctx context.Context, meta core.Meta, request cor
 }
 
 // findAffected returns the revisions of a request that have open vulnerabilities.
-func (o *Operations) findAffected(ctx context.Context, r state.Reader, request *core.PatchRequest) ([]core.Revision, error) {
+func (e *Engine) findAffected(ctx context.Context, r state.Reader, request *core.PatchRequest) ([]core.Revision, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(request.Services)))
 	if len(names) == 0 {
 		for name := range state.Services.All(r) {
@@ -102,7 +114,7 @@ func (o *Operations) findAffected(ctx context.Context, r state.Reader, request *
 	}
 	var out []core.Revision
 	for _, name := range names {
-		if err := mayPatch(r, identity.CallerOf(ctx), name); err != nil {
+		if err := CheckMayPatch(r, identity.CallerOf(ctx), name); err != nil {
 			return nil, err
 		}
 		rev, err := replaceable(r, name)
@@ -112,7 +124,7 @@ func (o *Operations) findAffected(ctx context.Context, r state.Reader, request *
 			}
 			continue
 		}
-		open := planning.Contents(r, &rev, rev.Spec.Artifact, o.now()).Open
+		open := planning.Contents(r, &rev, rev.Spec.Artifact, e.now()).Open
 		if request.Vulnerability != "" {
 			open = slices.DeleteFunc(open, func(v core.Vulnerability) bool { return !v.IsCalled(request.Vulnerability) })
 		}
@@ -141,13 +153,13 @@ func replaceable(r state.Reader, service string) (core.Revision, error) {
 }
 
 // stepOf finds a newer artifact of a service.
-func (o *Operations) stepOf(ctx context.Context, r state.Reader, rev *core.Revision, auto bool) core.PatchStep {
+func (e *Engine) stepOf(ctx context.Context, r state.Reader, rev *core.Revision, auto bool) core.PatchStep {
 	s := core.PatchStep{Service: rev.Service, Revision: rev.Number, Driver: rev.Spec.Compute.Driver, From: rev.Spec.Artifact, State: core.StepRefused}
 	p, _ := state.Patchings.Get(r, rev.Service)
 	if auto {
 		ctx = asReader(ctx, p.Reader)
 	}
-	next, err := o.newer(ctx, rev, p.Spec.Follow)
+	next, err := e.newer(ctx, rev, p.Spec.Follow)
 	switch {
 	case err != nil:
 		s.Note = err.Error()
@@ -209,7 +221,7 @@ func hasFailed(r state.Reader, service string, digest core.Digest) bool {
 }
 
 // situations returns the input for the steps of a patch from a state.
-func (o *Operations) situations(r state.Reader) func(*core.PatchStep) patch.Situation {
+func (e *Engine) situations(r state.Reader) func(*core.PatchStep) patch.Situation {
 	return func(s *core.PatchStep) patch.Situation {
 		var out patch.Situation
 		rev, _ := state.Revisions.Get(r, core.RevisionID(s.Service, s.Revision))
@@ -217,7 +229,7 @@ func (o *Operations) situations(r state.Reader) func(*core.PatchStep) patch.Situ
 			out.Serves = serving.Spec.Artifact.Digest
 		}
 		if svc, exists := state.Services.Get(r, s.Service); exists {
-			if out.Busy = reasonNotToMove(r, &svc); out.Serves == "" && out.Busy != "" && svc.Active == s.Revision {
+			if out.Busy = ReasonNotToMove(r, &svc); out.Serves == "" && out.Busy != "" && svc.Active == s.Revision {
 				out.Serves = s.From.Digest // the rollout may still be rolled back
 			}
 		}
@@ -230,7 +242,7 @@ func (o *Operations) situations(r state.Reader) func(*core.PatchStep) patch.Situ
 			out.Spec = p.Spec
 		}
 		if s.State == core.StepScanning || s.State == core.StepReady {
-			out.Was, out.Is = planning.Contents(r, &rev, s.From, o.now()), planning.Contents(r, &rev, s.To, o.now())
+			out.Was, out.Is = planning.Contents(r, &rev, s.From, e.now()), planning.Contents(r, &rev, s.To, e.now())
 		}
 		return out
 	}
@@ -238,24 +250,24 @@ func (o *Operations) situations(r state.Reader) func(*core.PatchStep) patch.Situ
 
 // AdvancePatch begins the next steps of a patch, and handles those that have ended, in one transaction. It returns when to call it again; zero: when the
 // state changes.
-func (o *Operations) AdvancePatch(ctx context.Context, id string) (wake time.Time, err error) {
-	if p, _ := state.Patches.Get(o.state.View(), id); len(p.Nodes) > 0 {
-		return o.advanceNodes(ctx, id)
+func (e *Engine) AdvancePatch(ctx context.Context, id string) (wake time.Time, err error) {
+	if p, _ := state.Patches.Get(e.state.View(), id); len(p.Nodes) > 0 {
+		return e.advanceNodes(ctx, id)
 	}
 	meta := core.Meta{Principal: patcher, Verb: "patch.advance"}
-	found := o.signaturesFor(ctx, id)
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	found := e.signaturesFor(ctx, id)
+	_, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		was, err := state.Patches.Find(tx, id)
 		if err != nil {
 			return err
 		}
-		if err := checkNoRecovery(tx); err != nil {
+		if err := state.CheckNotFrozen(tx); err != nil {
 			return err
 		}
-		next, begin, again := patch.Advance(was, o.situations(tx), o.now())
+		next, begin, again := patch.Advance(was, e.situations(tx), e.now())
 		wake = again
 		for _, i := range begin {
-			if err := o.beginStep(ctx, tx, &next, &next.Steps[i], found); err != nil {
+			if err := e.beginStep(ctx, tx, &next, &next.Steps[i], found); err != nil {
 				return err
 			}
 		}
@@ -264,7 +276,7 @@ func (o *Operations) AdvancePatch(ctx context.Context, id string) (wake time.Tim
 		}
 		for i := range next.Steps {
 			if s := &next.Steps[i]; s.State != was.Steps[i].State {
-				o.endStep(tx, &next, s)
+				e.endStep(tx, &next, s)
 			}
 		}
 		if !samePatch(&was, &next) {
@@ -276,15 +288,15 @@ func (o *Operations) AdvancePatch(ctx context.Context, id string) (wake time.Tim
 }
 
 // signaturesFor searches the signatures of the next replacements, before the transaction, which cannot wait for registries.
-func (o *Operations) signaturesFor(ctx context.Context, id string) foundSignatures {
-	view := o.state.View()
+func (e *Engine) signaturesFor(ctx context.Context, id string) Signatures {
+	view := e.state.View()
 	p, _ := state.Patches.Get(view, id)
-	next, begin, _ := patch.Advance(p, o.situations(view), o.now())
-	all := foundSignatures{}
+	next, begin, _ := patch.Advance(p, e.situations(view), e.now())
+	all := Signatures{}
 	for _, i := range begin {
 		s := &next.Steps[i]
 		if rev, ok := state.Revisions.Get(view, core.RevisionID(s.Service, s.Revision)); ok {
-			maps.Copy(all, o.signaturesOf(ctx, &rev, s.To))
+			maps.Copy(all, e.signaturesOf(ctx, &rev, s.To))
 		}
 	}
 	return all
@@ -300,7 +312,7 @@ func samePatch(a, b *core.Patch) bool {
 }
 
 // beginStep rolls out a replacement. If a policy refuses it, the step waits and is tried again.
-func (o *Operations) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch, s *core.PatchStep, found foundSignatures) error {
+func (e *Engine) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch, s *core.PatchStep, found Signatures) error {
 	rev, err := state.Revisions.Find(tx, core.RevisionID(s.Service, s.Revision))
 	if err != nil {
 		return err
@@ -316,12 +328,9 @@ func (o *Operations) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch,
 	if len(s.Fixes) > 0 {
 		reason += " for " + listSome(s.Fixes)
 	}
-	rollout, err := o.replaceArtifact(ctx, tx, core.Meta{Principal: patcher, Reason: reason}, &rev, s.To, found)
-	var refusal *refused
+	rollout, err := e.replaceArtifact(ctx, tx, core.VerbPatchRollOut.By(patcher, reason), &rev, s.To, found)
 	switch {
-	case errors.As(err, &refusal):
-		s.Wave, s.Note = 0, "it waits: "+refusal.Error()
-	case core.CodeOf(err) == core.CodeConflict:
+	case IsRefusal(err), core.CodeOf(err) == core.CodeConflict:
 		s.Wave, s.Note = 0, "it waits: "+err.Error()
 	case core.CodeOf(err) == core.CodeInvalid, core.CodeOf(err) == core.CodeUnsupported, core.CodeOf(err) == core.CodeTooLarge:
 		s.Wave, s.State, s.Note = 0, core.StepRefused, err.Error()
@@ -352,8 +361,8 @@ func joined(names []string) (out string) {
 
 // endStep handles a step that has ended. After a success it blocks the old artifact if no service uses it any more. After a failure it accepts the
 // vulnerabilities of the old artifact for a while.
-func (o *Operations) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
-	now := o.now().UTC().Round(0)
+func (e *Engine) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
+	now := e.now().UTC().Round(0)
 	switch s.State {
 	case core.StepPatched:
 		for name, svc := range state.Services.All(tx) {
@@ -378,13 +387,16 @@ func (o *Operations) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 }
 
 // RunPatch rolls out a planned patch, or changes the options of a running one.
-func (o *Operations) RunPatch(ctx context.Context, meta core.Meta, id string, options core.PatchOptions) (core.Patch, error) {
-	return o.changePatch(ctx, meta, id, func(tx *state.Tx, p *core.Patch) error {
+func (e *Engine) RunPatch(ctx context.Context, meta core.Meta, id string, options core.PatchOptions) (core.Patch, error) {
+	if err := mayChangePatch(ctx, e.state.View(), id); err != nil {
+		return core.Patch{}, err
+	}
+	return e.changePatch(ctx, meta, id, func(tx *state.Tx, p *core.Patch) error {
 		if p.State.Over() {
 			return core.Errorf(core.CodeConflict, "patch %s has ended: %s", id, p.State).WithObject(core.KindPatch, id).WithHint("plan a new one: `instar patch plan`")
 		}
 		for i := range p.Steps {
-			if err := mayPatch(tx, identity.CallerOf(ctx), p.Steps[i].Service); err != nil {
+			if err := CheckMayPatch(tx, identity.CallerOf(ctx), p.Steps[i].Service); err != nil {
 				return err
 			}
 		}
@@ -399,9 +411,12 @@ func (o *Operations) RunPatch(ctx context.Context, meta core.Meta, id string, op
 }
 
 // CancelPatch prevents further steps. Rollouts in progress continue, and `instar rollout abort` aborts them. A running command of a node continues, too.
-func (o *Operations) CancelPatch(ctx context.Context, meta core.Meta, id string) (core.Patch, error) {
-	return o.changePatch(ctx, meta, id, func(tx *state.Tx, p *core.Patch) error {
-		o.executeOrders(tx, p, patch.CancelNodes(p, meta.Principal, o.now()))
+func (e *Engine) CancelPatch(ctx context.Context, meta core.Meta, id string) (core.Patch, error) {
+	if err := mayChangePatch(ctx, e.state.View(), id); err != nil {
+		return core.Patch{}, err
+	}
+	return e.changePatch(ctx, meta, id, func(tx *state.Tx, p *core.Patch) error {
+		e.executeOrders(tx, p, patch.CancelNodes(p, meta.Principal, e.now()))
 		for i := range p.Steps {
 			if s := &p.Steps[i]; s.State == core.StepReady || s.State == core.StepScanning {
 				s.State, s.Note = core.StepSkipped, "cancelled by "+meta.Principal
@@ -409,14 +424,14 @@ func (o *Operations) CancelPatch(ctx context.Context, meta core.Meta, id string)
 		}
 		if p.State != core.PatchDone && !slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool { return !s.State.Over() }) &&
 			!slices.ContainsFunc(p.Nodes, func(n core.PatchNode) bool { return !n.State.Over() }) {
-			p.State, p.Ended = core.PatchCancelled, o.now().UTC().Round(0)
+			p.State, p.Ended = core.PatchCancelled, e.now().UTC().Round(0)
 		}
 		return nil
 	})
 }
 
-func (o *Operations) changePatch(ctx context.Context, meta core.Meta, id string, change func(*state.Tx, *core.Patch) error) (p core.Patch, err error) {
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) changePatch(ctx context.Context, meta core.Meta, id string, change func(*state.Tx, *core.Patch) error) (p core.Patch, err error) {
+	_, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		var ok bool
 		if p, ok = state.Patches.Get(tx, id); !ok {
 			return core.Errorf(core.CodeNotFound, "no patch %q", id).WithObject(core.KindPatch, id).WithHint("`instar patch list` lists the patches")
@@ -447,4 +462,26 @@ func forgetPatches(tx *state.Tx) {
 	for i := range over[:len(over)-keptPatches] {
 		state.Patches.Delete(tx, over[i].ID)
 	}
+}
+
+// mayPatchNodes refuses a deployer the patching of machines, because other services run on them, too.
+func mayPatchNodes(ctx context.Context) error {
+	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer {
+		return core.Errorf(core.CodeDenied, "%s may not bring nodes up to date", c.Principal).WithHint("operators and administrators may")
+	}
+	return nil
+}
+
+// mayChangePatch refuses a deployer a patch of nodes or of services outside its token.
+func mayChangePatch(ctx context.Context, r state.Reader, id string) error {
+	p, _ := state.Patches.Get(r, id)
+	if len(p.Nodes) > 0 {
+		return mayPatchNodes(ctx)
+	}
+	for _, s := range p.Steps {
+		if err := identity.CallerOf(ctx).CheckScope(s.Service); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -2,10 +2,8 @@ package deploy
 
 import (
 	"context"
-	"reflect"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
@@ -14,47 +12,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-const (
-	patcher    = patch.Principal
-	verbRepave = "instance.repave"
-)
-
-// patchSpec returns the patching settings of a service; nil: none.
-func patchSpec(r state.Reader, service string) *core.PatchSpec {
-	if p, is := state.Patchings.Get(r, service); is {
-		return &p.Spec
-	}
-	return nil
-}
-
-// putPatching stores the patching settings of a service, in the transaction that declares the service; nil deletes them.
-func putPatching(tx *state.Tx, service string, spec *core.PatchSpec, now time.Time) {
-	was, exists := state.Patchings.Get(tx, service)
-	if spec == nil {
-		if exists {
-			state.Patchings.Delete(tx, service)
-		}
-		return
-	}
-	is := was
-	is.Format, is.Service = core.Format, service
-	if !exists || !reflect.DeepEqual(was.Spec, *spec) {
-		is.Spec, is.Since = *spec, now.UTC().Round(0)
-	}
-	if !exists || !reflect.DeepEqual(was, is) {
-		state.Patchings.Put(tx, service, is)
-	}
-}
-
-// storeReader stores the caller that has declared the artifact of a service with automatic patching.
-func storeReader(ctx context.Context, tx *state.Tx, service string) {
-	caller := identity.CallerOf(ctx)
-	reader := core.SourceReader{Administrator: caller.IsLocalAdmin(), Node: caller.Via}
-	if p, is := state.Patchings.Get(tx, service); is && p.Reader != reader {
-		p.Reader = reader
-		state.Patchings.Put(tx, service, p)
-	}
-}
+const patcher = patch.Principal
 
 // asReader returns a context with which sources are read with the rights of the caller that has declared them.
 func asReader(ctx context.Context, r core.SourceReader) context.Context {
@@ -67,24 +25,21 @@ func asReader(ctx context.Context, r core.SourceReader) context.Context {
 
 // Repave replaces the instances of a service that are older than its max_age, a few at a time. Each serves until its replacement does. Policies that
 // refuse changes at this time refuse this, too. It returns the number of instances.
-func (o *Operations) Repave(ctx context.Context, service string) (replaced int, err error) {
-	meta := core.Meta{Principal: patcher, Verb: verbRepave}
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) Repave(ctx context.Context, service string) (replaced int, err error) {
+	meta := core.VerbInstanceRepave.By(patcher, "")
+	_, err = e.Update(ctx, meta, func(tx *state.Tx) error {
 		replaced = 0
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
 		aging, is := planning.Aging(tx, service)
 		if !is {
 			return nil
 		}
-		ids, _ := patch.TooOld(&aging, o.now())
+		ids, _ := patch.TooOld(&aging, e.now())
 		if len(ids) == 0 {
 			return nil
 		}
 		reason := patch.AgeReason(aging.Spec)
-		tx.Describe(verbRepave, reason)
-		if err := o.admitSame(ctx, tx, service, reason); err != nil {
+		tx.Describe(core.VerbInstanceRepave, reason)
+		if err := e.AdmitRepeat(ctx, tx, core.VerbInstanceRepave.By(patcher, reason), service); err != nil {
 			return err
 		}
 		for _, id := range ids {
@@ -98,75 +53,38 @@ func (o *Operations) Repave(ctx context.Context, service string) (replaced int, 
 	return replaced, err
 }
 
-// admitSame checks whether policies allow to roll out a service again unchanged. Existing violations do not count.
-func (o *Operations) admitSame(ctx context.Context, r state.Reader, service, reason string) error {
-	svc, err := state.Services.Find(r, service)
-	if err != nil {
-		return err
-	}
-	rev, err := state.Revisions.Find(r, core.RevisionID(service, svc.Active))
-	if err != nil {
-		return err
-	}
-	asked := &proposal{by: verbPatch, requester: requesterOf(ctx, core.Meta{Principal: patcher, Reason: reason})}
-	asked.services = []proposed{{name: service, action: core.ActionScale, revision: svc.Active, count: svc.Count, spec: &rev.Spec, served: true}}
-	return o.checkPolicies(r, asked)
-}
-
-// keepPatched replaces the declared version of an artifact by the one from a patch, while the declaration is the same as before the patch. So applying
-// it again does not undo the patch. A changed declaration or a rollback does.
-func keepPatched(r state.Reader, d *core.Declared) {
-	if p, kept := patchedVersion(r, d.Name); kept && d.Spec.Artifact.Source == p.Declared && d.Spec.Artifact.Checksum == "" && !d.NoPatch && (d.Patch == nil || d.Patch.Follow != "") {
-		d.Spec.Artifact.Source = p.Source
-	}
-}
-
-// patchedVersion returns the version that replaces the declared one of a service.
-func patchedVersion(r state.Reader, service string) (core.Patched, bool) {
-	p, _ := state.Patchings.Get(r, service)
-	svc, _ := state.Services.Get(r, service)
-	if p.Patched == nil {
-		return core.Patched{}, false
-	}
-	rev, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Revision))
-	return *p.Patched, rev.Spec.Artifact.Source == p.Patched.Source
-}
-
 // Renew rolls out a newer artifact of a service, and reports whether there is one.
-func (o *Operations) Renew(ctx context.Context, service, reason string) (bool, error) {
-	view := o.state.View()
+func (e *Engine) Renew(ctx context.Context, service, reason string) (bool, error) {
+	view := e.state.View()
 	rev, err := servingRevision(view, service)
 	if err != nil {
 		return false, err
 	}
 	p, _ := state.Patchings.Get(view, service)
-	next, err := o.newer(asReader(ctx, p.Reader), &rev, p.Spec.Follow)
+	next, err := e.newer(asReader(ctx, p.Reader), &rev, p.Spec.Follow)
 	if err != nil || next.Digest == rev.Spec.Artifact.Digest || wasTakenBack(view, service, next.Digest) {
 		return false, err
 	}
-	if is := planning.Contents(view, &rev, next, o.now()); is.Assessed { // without a scan, nothing speaks against it
-		was := planning.Contents(view, &rev, rev.Spec.Artifact, o.now())
+	if is := planning.Contents(view, &rev, next, e.now()); is.Assessed { // without a scan, nothing speaks against it
+		was := planning.Contents(view, &rev, rev.Spec.Artifact, e.now())
 		if _, refusal := patch.Compare(&was, &is, ""); refusal != "" && len(is.Open) > len(was.Open) {
 			return false, core.Errorf(core.CodeConflict, "%s", refusal)
 		}
 	}
 	meta := core.Meta{Principal: patcher, Verb: "service.patch", Reason: reason}
-	found := o.signaturesOf(ctx, &rev, next)
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
-		_, err := o.replaceArtifact(ctx, tx, meta, &rev, next, found)
+	found := e.signaturesOf(ctx, &rev, next)
+	_, err = e.Update(ctx, meta, func(tx *state.Tx) error {
+		_, err := e.replaceArtifact(ctx, tx, meta, &rev, next, found)
 		return err
 	})
 	return err == nil, err
 }
 
 // signaturesOf searches the signatures of an artifact that a revision will run.
-func (o *Operations) signaturesOf(ctx context.Context, rev *core.Revision, next core.Artifact) foundSignatures {
+func (e *Engine) signaturesOf(ctx context.Context, rev *core.Revision, next core.Artifact) Signatures {
 	declared := core.Declared{Name: rev.Service, Spec: rev.Spec}
 	declared.Spec.Artifact = next
-	return o.searchSignatures(ctx, &core.Set{Services: []core.Declared{declared}})
+	return e.FindSignatures(ctx, &core.Set{Services: []core.Declared{declared}})
 }
 
 // servingRevision returns the revision of a service that serves and is the desired one.
@@ -174,7 +92,7 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 	svc, exists := state.Services.Get(r, service)
 	switch {
 	case !exists:
-		return core.Revision{}, errNoService(service)
+		return core.Revision{}, ErrNoService(service)
 	case svc.Deleting, svc.Active == 0, svc.Active != svc.Revision:
 		return core.Revision{}, core.Errorf(core.CodeConflict, "service %q is being changed", service).WithObject(core.KindService, service)
 	}
@@ -183,7 +101,7 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 
 // newer pins the replacement for a revision's artifact: the latest version that the rule allows, or the current content
 // of the same source.
-func (o *Operations) newer(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
+func (e *Engine) newer(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
 	artifact := rev.Spec.Artifact
 	switch {
 	case artifact.Source == "":
@@ -193,14 +111,14 @@ func (o *Operations) newer(ctx context.Context, rev *core.Revision, follow strin
 			WithHint("declare another version with its checksum, and apply that")
 	}
 	if follow != "" {
-		source, err := o.newestVersion(ctx, rev, follow)
+		source, err := e.newestVersion(ctx, rev, follow)
 		if err != nil {
 			return artifact, err
 		}
 		artifact.Source = source
 	}
 	artifact.Digest = ""
-	pinned, err := o.resolver.Resolve(ctx, rev.Spec.Compute, artifact)
+	pinned, err := e.resolver.Resolve(ctx, rev.Spec.Compute, artifact)
 	if err == nil && pinned.Digest == "" {
 		return pinned, core.Errorf(core.CodeInternal, "driver %s pinned artifact %q without a digest", rev.Spec.Compute.Driver, artifact.Source)
 	}
@@ -208,13 +126,13 @@ func (o *Operations) newer(ctx context.Context, rev *core.Revision, follow strin
 }
 
 // newestVersion returns the source of the newest version that a rule allows.
-func (o *Operations) newestVersion(ctx context.Context, rev *core.Revision, follow string) (string, error) {
+func (e *Engine) newestVersion(ctx context.Context, rev *core.Revision, follow string) (string, error) {
 	source := rev.Spec.Artifact.Source
 	rule, err := patch.ParseRule(follow)
 	if err != nil {
 		return "", err
 	}
-	lister, ok := o.resolver.(VersionLister)
+	lister, ok := e.resolver.(VersionLister)
 	if !ok {
 		return "", core.Errorf(core.CodeUnsupported, "this node cannot list versions")
 	}
@@ -235,7 +153,7 @@ type VersionLister interface {
 }
 
 // replaceArtifact rolls out a revision again with another artifact and no other change. It returns the rollout.
-func (o *Operations) replaceArtifact(ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found foundSignatures) (string, error) {
+func (e *Engine) replaceArtifact(ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found Signatures) (string, error) {
 	now, err := servingRevision(tx, rev.Service)
 	if err != nil {
 		return "", err
@@ -246,12 +164,13 @@ func (o *Operations) replaceArtifact(ctx context.Context, tx *state.Tx, meta cor
 	svc, _ := state.Services.Get(tx, rev.Service)
 	declared := core.Declared{Name: rev.Service, Count: svc.Count, KeepCount: true, Spec: now.Spec}
 	declared.Spec.Artifact = next
-	was, kept := patchedVersion(tx, rev.Service)
-	rollouts, _, err := o.applyIn(ctx, tx, meta, verbPatch, core.Set{Services: []core.Declared{declared}}, nil, meta.Reason, found)
+	was, kept := PatchedVersion(tx, rev.Service)
+	set := core.Set{Services: []core.Declared{declared}}
+	applied, err := e.SubmitIn(ctx, tx, Change{Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found})
 	if err != nil {
 		return "", err
 	}
-	rollouts = slices.DeleteFunc(rollouts, func(id string) bool { return !strings.HasPrefix(id, rev.Service+"/") }) // others of its environment
+	rollouts := slices.DeleteFunc(applied.Rollouts, func(id string) bool { return !strings.HasPrefix(id, rev.Service+"/") }) // others of its environment
 	if len(rollouts) == 0 {
 		return "", core.Errorf(core.CodeConflict, "service %q already has this artifact", rev.Service)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
@@ -26,12 +27,12 @@ const (
 )
 
 // PlanPolicies returns the changes that declaring policies would make, and the running services that violate them. It writes nothing.
-func (o *Operations) PlanPolicies(declared []core.DeclaredPolicy) (core.PolicyPlan, error) {
+func (e *Engine) PlanPolicies(declared []core.DeclaredPolicy) (core.PolicyPlan, error) {
 	declared, err := admitPolicies(declared)
 	if err != nil {
 		return core.PolicyPlan{}, err
 	}
-	view := o.state.View()
+	view := e.state.View()
 	plan, err := planPolicies(view, declared)
 	if err != nil {
 		return plan, err
@@ -45,7 +46,7 @@ func (o *Operations) PlanPolicies(declared []core.DeclaredPolicy) (core.PolicyPl
 	if len(changed) == 0 {
 		return plan, nil
 	}
-	for _, v := range o.askAboutRunning(view, changed) {
+	for _, v := range e.askAboutRunning(view, changed) {
 		i, _ := slices.BinarySearchFunc(plan.Policies, v.Policy, func(c core.PolicyChange, name string) int { return cmp.Compare(c.Name, name) })
 		plan.Policies[i].Broken = append(plan.Policies[i].Broken, v)
 	}
@@ -53,33 +54,33 @@ func (o *Operations) PlanPolicies(declared []core.DeclaredPolicy) (core.PolicyPl
 }
 
 // askAboutRunning evaluates policies for all running services.
-func (o *Operations) askAboutRunning(r state.Reader, policies []core.Policy) []core.PolicyVerdict {
+func (e *Engine) askAboutRunning(r state.Reader, policies []core.Policy) []core.PolicyVerdict {
 	var services []policy.Service
 	for name := range state.Services.All(r) {
-		if s, runs := compliance.RunningService(r, name, o.now()); runs {
+		if s, runs := compliance.RunningService(r, name, e.now()); runs {
 			services = append(services, s)
 		}
 	}
-	now := o.now()
+	now := e.now()
 	var evaluator compliance.Evaluator // not the one of admission, because these policies are not in force
 	return evaluator.EvaluateRunning(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), services, now)
 }
 
 // ApplyPolicies puts policies in force, in one transaction. expect has the Seq of each policy for which a plan was made; if it has changed, the
 // error is CodeConflict. Running services that violate the policies continue.
-func (o *Operations) ApplyPolicies(ctx context.Context, meta core.Meta, declared []core.DeclaredPolicy, expect map[string]uint64) (core.PoliciesApplied, error) {
+func (e *Engine) ApplyPolicies(ctx context.Context, meta core.Meta, declared []core.DeclaredPolicy, expect map[string]uint64) (core.PoliciesApplied, error) {
 	declared, err := admitPolicies(declared)
 	if err != nil {
 		return core.PoliciesApplied{}, err
 	}
 	var out core.PoliciesApplied
-	out.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		plan, err := planPolicies(tx, declared)
 		if err != nil {
 			return err
 		}
 		out.Plan = plan
-		now := o.now().UTC().Round(0)
+		now := e.now().UTC().Round(0)
 		for i := range plan.Policies {
 			c := &plan.Policies[i]
 			if seq, planned := expect[c.Name]; planned && seq != c.Seq && c.Action != core.ActionNone {
@@ -112,16 +113,16 @@ func (o *Operations) ApplyPolicies(ctx context.Context, meta core.Meta, declared
 }
 
 // DeletePolicy deletes a policy and its exceptions.
-func (o *Operations) DeletePolicy(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+func (e *Engine) DeletePolicy(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
 	if name == core.PolicyPatched {
 		return core.Receipt{}, errAlwaysInForce()
 	}
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		p, err := findPolicy(tx, name)
 		if err != nil {
 			return err
 		}
-		now := o.now().UTC().Round(0)
+		now := e.now().UTC().Round(0)
 		p.Deleted = now
 		state.Policies.Put(tx, name, p)
 		for id, e := range state.Exceptions.All(tx) {
@@ -135,7 +136,10 @@ func (o *Operations) DeletePolicy(ctx context.Context, meta core.Meta, name stri
 }
 
 // Except creates an exception from a policy for a service, which need not exist yet.
-func (o *Operations) Except(ctx context.Context, meta core.Meta, name, service string, lasts time.Duration) (core.ExceptionMade, error) {
+func (e *Engine) Except(ctx context.Context, meta core.Meta, name, service string, lasts time.Duration) (core.ExceptionMade, error) {
+	if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
+		return core.ExceptionMade{}, err
+	}
 	switch {
 	case strings.TrimSpace(meta.Reason) == "":
 		return core.ExceptionMade{}, core.Errorf(core.CodeInvalid, "an exception needs a reason").WithHint("-reason TEXT")
@@ -148,11 +152,11 @@ func (o *Operations) Except(ctx context.Context, meta core.Meta, name, service s
 	}
 	var out core.ExceptionMade
 	var err error
-	out.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if _, err := findPolicy(tx, name); err != nil {
 			return err
 		}
-		now := o.now().UTC().Round(0)
+		now := e.now().UTC().Round(0)
 		out.Exception = core.PolicyException{
 			Format: core.Format, ID: uuid.NewString()[:8], Policy: name, Service: service, Since: now, Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason,
 		}
@@ -166,7 +170,7 @@ func (o *Operations) Except(ctx context.Context, meta core.Meta, name, service s
 	if err != nil || !out.Receipt.Replayed {
 		return out, err
 	}
-	record, err := o.state.Record(ctx, out.Receipt.Seq)
+	record, err := e.state.Record(ctx, out.Receipt.Seq)
 	for i := range record.Txn.Ops {
 		if e, ok := state.Exceptions.Decode(&record.Txn.Ops[i]); ok {
 			out.Exception = e // the exception of the first request
@@ -176,14 +180,19 @@ func (o *Operations) Except(ctx context.Context, meta core.Meta, name, service s
 }
 
 // Revoke deletes an exception.
-func (o *Operations) Revoke(ctx context.Context, meta core.Meta, id string) (core.Receipt, error) {
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) Revoke(ctx context.Context, meta core.Meta, id string) (core.Receipt, error) {
+	if is, ok := state.Exceptions.Get(e.state.View(), id); ok {
+		if err := identity.CallerOf(ctx).CheckScope(is.Service); err != nil {
+			return core.Receipt{}, err
+		}
+	}
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if state.Exceptions.Seq(tx, id) == 0 {
 			return core.Errorf(core.CodeNotFound, "no exception %q; it may have ended", id).
 				WithObject(core.KindException, id).WithHint("`instar policy exceptions` lists the valid ones")
 		}
 		state.Exceptions.Delete(tx, id)
-		compliance.MarkChanged(tx, o.now())
+		compliance.MarkChanged(tx, e.now())
 		return nil
 	})
 }
@@ -314,4 +323,17 @@ func ruleFields(rule *core.PolicyRule) map[string]string {
 		}
 	}
 	return out
+}
+
+// checkSignatureLevel refuses a policy about signatures while a member cannot read them.
+func checkSignatureLevel(r state.Reader, declared []core.DeclaredPolicy) error {
+	for i := range declared {
+		if !compliance.NeedsSignatures(&declared[i].Spec) {
+			continue
+		}
+		if err := state.CheckLevel(r, fmt.Sprintf("the rule %q", policy.RuleSignatures), core.LevelApplications); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -10,27 +10,34 @@ import (
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 
 // PlanRebalance returns the moves of instances that would balance the nodes, for the named services or for all.
-func (o *Operations) PlanRebalance(services []string) (core.Rebalance, error) {
-	return rebalance(o.state.View(), services, math.MaxInt)
+func (e *Engine) PlanRebalance(services []string) (core.Rebalance, error) {
+	return rebalance(e.state.View(), services, math.MaxInt)
 }
 
 // CanRebalance reports whether a rebalance of all services would move an instance.
-func (o *Operations) CanRebalance() bool {
-	plan, err := rebalance(o.state.View(), nil, 1)
+func (e *Engine) CanRebalance() bool {
+	plan, err := rebalance(e.state.View(), nil, 1)
 	return err == nil && len(plan.Moves) > 0
 }
 
 // Rebalance makes these moves, a few at a time. Each instance is replaced on the node with most free capacity, and serves until its replacement
 // does.
-func (o *Operations) Rebalance(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
+func (e *Engine) Rebalance(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
+	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer && len(services) == 0 {
+		return core.Applied{}, core.Errorf(core.CodeDenied, "%s may not rebalance all services", c.Principal).
+			WithHint("name services of your token: instar service rebalance NAME…")
+	}
+	for _, service := range services {
+		if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
+			return core.Applied{}, err
 		}
+	}
+	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		plan, err := rebalance(tx, services, math.MaxInt)
 		if err != nil {
 			return err
@@ -52,7 +59,7 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 	for _, name := range services {
 		svc, ok := state.Services.Get(r, name)
 		if !ok {
-			return out, errNoService(name)
+			return out, ErrNoService(name)
 		}
 		chosen[name] = svc
 	}
@@ -63,7 +70,7 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 	}
 	for _, name := range slices.Sorted(maps.Keys(chosen)) {
 		svc := chosen[name]
-		if reason := reasonNotToMove(r, &svc); reason != "" {
+		if reason := ReasonNotToMove(r, &svc); reason != "" {
 			out.Skipped = append(out.Skipped, core.NotMoved{Service: name, Reason: reason})
 			delete(chosen, name)
 		}
@@ -90,8 +97,8 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 	return out, nil
 }
 
-// reasonNotToMove returns why a service cannot be rebalanced now; empty: it can.
-func reasonNotToMove(r state.Reader, svc *core.Service) string {
+// ReasonNotToMove returns why a service cannot be rebalanced now; empty: it can.
+func ReasonNotToMove(r state.Reader, svc *core.Service) string {
 	if svc.Deleting {
 		return "it is being deleted"
 	}

@@ -8,8 +8,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
-	"github.com/instarhq/instar/core/policy"
-	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -18,25 +16,25 @@ const maxCases = 1000
 
 // ReplayPolicies reads the log and returns the past changes of services that policies would have refused. It ignores exceptions, because they were made
 // for the policies of that time. It writes nothing.
-func (o *Operations) ReplayPolicies(ctx context.Context, request core.ReplayRequest) (core.PolicyReplay, error) {
-	policies, err := o.policiesToReplay(&request)
+func (e *Engine) ReplayPolicies(ctx context.Context, request core.ReplayRequest) (core.PolicyReplay, error) {
+	policies, err := e.policiesToReplay(&request)
 	if err != nil {
 		return core.PolicyReplay{}, err
 	}
-	head := o.history.Seq()
-	from, err := o.seqAt(ctx, o.now().Add(-request.Since.Std()))
+	head := e.history.Seq()
+	from, err := e.state.SeqAt(ctx, e.now().Add(-request.Since.Std()))
 	if err != nil && !core.IsNotFound(err) { // not found: the log is younger
 		return core.PolicyReplay{}, err
 	}
-	p := &replay{policies: policies, today: o.state.View()}
+	p := &replay{policies: policies, today: e.state.View()}
 	p.out.Found = []core.ReplayedCase{}
 	if from == head {
 		return p.out, nil
 	}
-	if p.past, err = o.state.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus); err != nil {
+	if p.past, err = e.state.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus); err != nil {
 		return p.out, fmt.Errorf("replay policies: %w", err)
 	}
-	for record, err := range o.history.Changes(ctx, from) {
+	for record, err := range e.history.Changes(ctx, from) {
 		if err != nil {
 			return p.out, fmt.Errorf("replay policies: %w", err)
 		}
@@ -54,14 +52,14 @@ func (o *Operations) ReplayPolicies(ctx context.Context, request core.ReplayRequ
 }
 
 // policiesToReplay returns the policies of a request.
-func (o *Operations) policiesToReplay(request *core.ReplayRequest) ([]core.Policy, error) {
-	if o.history == nil {
+func (e *Engine) policiesToReplay(request *core.ReplayRequest) ([]core.Policy, error) {
+	if e.history == nil {
 		return nil, core.Errorf(core.CodeUnsupported, "this node has no history")
 	}
 	if request.Since <= 0 {
 		return nil, core.Errorf(core.CodeInvalid, "a replay needs its length").WithHint("-since 90d")
 	}
-	view := o.state.View()
+	view := e.state.View()
 	switch {
 	case request.Name != "":
 		p, err := findPolicy(view, request.Name)
@@ -97,18 +95,17 @@ func (p *replay) record(record *core.Record) error {
 	if err := p.past.Apply(*record); err != nil {
 		return err
 	}
-	after, meta := p.past.View(), &record.Txn.Meta
-	asked := recordedProposal(before, after, record)
-	if len(asked.services) == 0 || record.Seq == 1 { // the first record is the initial state, not a change
+	after := p.past.View()
+	change := RecordedChange(before, after, record)
+	if change == nil || record.Seq == 1 { // the first record is the initial state, not a change
 		return nil
 	}
-	change := asked.change(before, meta.Time)
 	for i := range change.Services {
 		// The current signatures count, because the artifact has not changed. For a deleted one those in the log count.
 		declared := &change.Services[i].Declared
 		declared.Signatures = cmp.Or(compliance.SignaturesOf(p.today, declared.Spec), compliance.SignaturesOf(after, declared.Spec))
 	}
-	p.add(record, onePerPolicy(p.evaluator.EvaluateChange(p.policies, nil, compliance.Nodes(before), change)))
+	p.add(record, compliance.OnePerPolicy(p.evaluator.EvaluateChange(p.policies, nil, compliance.Nodes(before), change)))
 	return nil
 }
 
@@ -129,23 +126,14 @@ func (p *replay) add(record *core.Record, verdicts []core.PolicyVerdict) {
 	}
 }
 
-// differences returns the differences between two states of a service, including the count.
-func differences(schemas spec.Schemas, was, is *policy.State) []core.Diff {
-	out := spec.Diff(was.Spec, is.Spec, spec.Sensitive(schemas, was.Spec, is.Spec))
-	if was.Count != is.Count {
-		out = append(out, core.Diff{Path: "count", Old: fmt.Sprint(was.Count), New: fmt.Sprint(is.Count)})
-	}
-	return out
-}
-
 // PolicyHistory returns all versions of a policy, newest first, also of a deleted one.
-func (o *Operations) PolicyHistory(ctx context.Context, name string) ([]core.PolicyVersion, error) {
-	if o.history == nil {
+func (e *Engine) PolicyHistory(ctx context.Context, name string) ([]core.PolicyVersion, error) {
+	if e.history == nil {
 		return nil, core.Errorf(core.CodeUnsupported, "this node has no history")
 	}
 	var out []core.PolicyVersion
-	for at := o.history.Seq(); at > 0; {
-		object, err := o.history.Get(ctx, core.KindPolicy, name, at)
+	for at := e.history.Seq(); at > 0; {
+		object, err := e.history.Get(ctx, core.KindPolicy, name, at)
 		if core.IsNotFound(err) {
 			break
 		}
@@ -156,7 +144,7 @@ func (o *Operations) PolicyHistory(ctx context.Context, name string) ([]core.Pol
 		if err := json.Unmarshal(object.Value, &v.Policy); err != nil {
 			return nil, core.Errorf(core.CodeCorrupt, "policy %q as of record %d: %w", name, object.Seq, err)
 		}
-		record, err := o.history.Record(ctx, object.Seq)
+		record, err := e.history.Record(ctx, object.Seq)
 		if err != nil {
 			return nil, fmt.Errorf("record %d: %w", object.Seq, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-func prepareReplay(t *testing.T, o *Operations, change func(*state.Tx)) {
+func prepareReplay(t *testing.T, o *Engine, change func(*state.Tx)) {
 	t.Helper()
 	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { change(tx); return nil }); err != nil {
 		t.Fatal(err)
@@ -18,7 +18,7 @@ func prepareReplay(t *testing.T, o *Operations, change func(*state.Tx)) {
 }
 
 // replayed returns the verbs of the records for which a policy that requires something has a verdict, each with whether it refuses.
-func replayed(t *testing.T, o *Operations, policy core.PolicySpec) (found []string) {
+func replayed(t *testing.T, o *Engine, policy core.PolicySpec) (found []string) {
 	t.Helper()
 	policy.Level = core.PolicyDenies
 	out, err := o.ReplayPolicies(t.Context(), core.ReplayRequest{

@@ -20,8 +20,8 @@ type Sealer interface {
 	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
 }
 
-func (o *Operations) secretsUnsupported() error {
-	if o.sealer != nil {
+func (e *Engine) secretsUnsupported() error {
+	if e.sealer != nil {
 		return nil
 	}
 	return core.Errorf(core.CodeUnsupported, "this node has no secrets")
@@ -29,52 +29,42 @@ func (o *Operations) secretsUnsupported() error {
 
 // SetSecret sets a new value of a secret, and creates the secret if it does not exist. In the same transaction, every service that uses it
 // gets a new revision and a rollout. If the secret has the value already, those services get one that have an older value.
-func (o *Operations) SetSecret(ctx context.Context, meta core.Meta, name string, set core.NewSecretValue) (core.Applied, error) {
-	if err := o.checkSecret(name, &set); err != nil {
+func (e *Engine) SetSecret(ctx context.Context, meta core.Meta, name string, set core.NewSecretValue) (core.Applied, error) {
+	if err := e.checkSecret(name, &set); err != nil {
 		return core.Applied{}, err
 	}
-	if err := maySet(ctx, o.state.View(), name, set.Services); err != nil {
+	if err := maySet(ctx, e.state.View(), name, set.Services); err != nil {
 		return core.Applied{}, err
 	}
-	value, same, err := o.sealed(ctx, meta, name, set.Value)
+	value, same, err := e.sealed(ctx, meta, name, set.Value)
 	if err != nil {
 		return core.Applied{}, err
 	}
-	var applied core.Applied
-	applied.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		applied.Rollouts, applied.Plan, applied.Note = nil, nil, ""
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+	return e.Execute(ctx, meta, func(tx *state.Tx) (applied core.Applied, err error) {
 		if err := maySet(ctx, tx, name, set.Services); err != nil {
-			return err
+			return applied, err
 		}
 		if err := checkConfirmed(tx, name, &set, meta.Principal); err != nil {
-			return err
+			return applied, err
 		}
 		if current, _ := state.Secrets.Get(tx, name); same != 0 && current.Value != same {
-			return core.Errorf(core.CodeConflict, "another request has just changed the secret %q", name).WithObject(core.KindSecret, name).
+			return applied, core.Errorf(core.CodeConflict, "another request has just changed the secret %q", name).WithObject(core.KindSecret, name).
 				WithHint("set it again")
 		}
 		secret, action, err := putSecret(ctx, tx, meta, &value, set.Services, same == 0)
 		if err != nil {
-			return err
+			return applied, err
 		}
-		applied.Rollouts, applied.Plan, err = o.rollOutSecret(ctx, tx, meta, &secret, &set)
+		applied, err = e.rollOutSecret(ctx, tx, meta, &secret, &set)
 		if err != nil {
-			return err
+			return applied, err
 		}
 		applied.Plan.Secrets = []core.SecretPlan{{Secret: name, Action: action, Services: append([]string{}, secret.Services...)}}
 		if !applied.Plan.Changes() && len(applied.Rollouts) == 0 {
 			applied.Note = describeUnchanged(tx, name)
 		}
-		return nil
+		return applied, nil
 	})
-	if err != nil {
-		o.storeRefusal(ctx, meta, err)
-		return core.Applied{}, err
-	}
-	return o.answerReplayed(ctx, applied)
 }
 
 // putSecret writes a secret, and its value if that is new. services nil: they stay.
@@ -113,22 +103,27 @@ func putSecret(
 }
 
 // sealed encrypts a value, unless the secret has it already. Then same is its number.
-func (o *Operations) sealed(ctx context.Context, meta core.Meta, name string, plain []byte) (value core.SecretValue, same int, err error) {
-	value = core.SecretValue{Format: core.Format, Secret: name, ID: rand.Text(), Created: o.now().UTC().Round(0), By: meta.Principal}
-	s, _ := state.Secrets.Get(o.state.View(), name)
-	has, err := o.hasValue(ctx, name, plain)
+func (e *Engine) sealed(ctx context.Context, meta core.Meta, name string, plain []byte) (value core.SecretValue, same int, err error) {
+	value = e.newValue(name, meta.Principal)
+	s, _ := state.Secrets.Get(e.state.View(), name)
+	has, err := e.hasValue(ctx, name, plain)
 	if err != nil || has {
 		return value, s.Value, err
 	}
-	err = o.sealer.Seal(ctx, &value, plain)
+	err = e.sealer.Seal(ctx, &value, plain)
 	return value, 0, err
 }
 
-func (o *Operations) checkSecret(name string, set *core.NewSecretValue) error {
-	if err := o.secretsUnsupported(); err != nil {
+// newValue returns a value of a secret without its data.
+func (e *Engine) newValue(secret, by string) core.SecretValue {
+	return core.SecretValue{Format: core.Format, Secret: secret, ID: rand.Text(), Created: e.now().UTC().Round(0), By: by}
+}
+
+func (e *Engine) checkSecret(name string, set *core.NewSecretValue) error {
+	if err := e.secretsUnsupported(); err != nil {
 		return err
 	}
-	if err := state.CheckLevel(o.state.View(), "a secret", core.LevelApplications); err != nil {
+	if err := state.CheckLevel(e.state.View(), "a secret", core.LevelApplications); err != nil {
 		return err // older voters do not know keys of secrets
 	}
 	if err := core.CheckName("secret", name); err != nil {
@@ -151,14 +146,14 @@ func (o *Operations) checkSecret(name string, set *core.NewSecretValue) error {
 
 // hasValue reports whether a secret has this value. The caller learns nothing new: a caller that may set the secret may also deploy a
 // service that reads it.
-func (o *Operations) hasValue(ctx context.Context, name string, data []byte) (bool, error) {
-	view := o.state.View()
+func (e *Engine) hasValue(ctx context.Context, name string, data []byte) (bool, error) {
+	view := e.state.View()
 	s, ok := state.Secrets.Get(view, name)
 	newest, set := state.SecretValues.Get(view, core.SecretValueID(name, s.Value))
 	if !ok || !set || !s.Removed.IsZero() {
 		return false, nil
 	}
-	has, err := o.sealer.Open(ctx, &newest)
+	has, err := e.sealer.Open(ctx, &newest)
 	if core.IsNotFound(err) {
 		return false, nil // the key is lost: store the value again
 	}
@@ -212,12 +207,9 @@ func checkVariables(set *core.Set, name string, value []byte) error {
 
 // RemoveSecret destroys one value of a secret; 0: the secret with all values. Every voter destroys the keys, so that the encrypted values in
 // the log and in snapshots cannot be decrypted any more.
-func (o *Operations) RemoveSecret(ctx context.Context, meta core.Meta, name string, number int) (core.Receipt, error) {
-	now := o.now().UTC().Round(0)
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, number int) (core.Receipt, error) {
+	now := e.now().UTC().Round(0)
+	return e.Update(ctx, meta, func(tx *state.Tx) error {
 		s, ok := state.Secrets.Get(tx, name)
 		if !ok || !s.Removed.IsZero() {
 			return errNoSecret(name)
@@ -286,16 +278,16 @@ func usersOf(r state.Reader, name string, number int) []string {
 func SecretUsers(r state.Reader, name string, number int) []string { return usersOf(r, name, number) }
 
 // RotateSecretKeys encrypts every value with a new key, and destroys the old keys. Values and services do not change.
-func (o *Operations) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.SecretsRotated, error) {
+func (e *Engine) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.SecretsRotated, error) {
 	var out core.SecretsRotated
-	if err := o.secretsUnsupported(); err != nil {
+	if err := e.secretsUnsupported(); err != nil {
 		return out, err
 	}
-	for id, v := range state.SecretValues.All(o.state.View()) {
+	for id, v := range state.SecretValues.All(e.state.View()) {
 		if !v.Destroyed.IsZero() {
 			continue
 		}
-		data, err := o.sealer.Open(ctx, &v)
+		data, err := e.sealer.Open(ctx, &v)
 		if core.IsNotFound(err) {
 			out.Lost = append(out.Lost, id)
 			continue
@@ -305,14 +297,14 @@ func (o *Operations) RotateSecretKeys(ctx context.Context, meta core.Meta) (core
 		}
 		old := v.Key
 		v.Turn++
-		if err := o.sealer.Seal(ctx, &v, data); err != nil {
+		if err := e.sealer.Seal(ctx, &v, data); err != nil {
 			return out, err
 		}
 		each := meta
 		if each.RequestID != "" {
 			each.RequestID += "/" + id
 		}
-		receipt, err := o.state.Update(ctx, each, func(tx *state.Tx) error {
+		receipt, err := e.UpdateDuringRecovery(ctx, each, func(tx *state.Tx) error {
 			if now, ok := state.SecretValues.Get(tx, id); ok && now.Key == old && now.Destroyed.IsZero() {
 				state.SecretValues.Put(tx, id, v)
 			}

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,38 +13,6 @@ import (
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
-
-// sealDeclared encrypts the declared values of a set, except those that the secrets have already.
-func (o *Operations) sealDeclared(ctx context.Context, meta core.Meta, set *core.Set) ([]core.SecretValue, error) {
-	var values []core.SecretValue
-	if err := mayDeclare(ctx, o.state.View(), set); err != nil {
-		return nil, err
-	}
-	for i := range set.Secrets {
-		d := &set.Secrets[i]
-		if len(d.Value) == 0 {
-			continue
-		}
-		if err := o.checkSecret(d.Name, &core.NewSecretValue{Value: d.Value}); err != nil {
-			return nil, err
-		}
-		if same, err := o.hasValue(ctx, d.Name, d.Value); err != nil || same {
-			if err != nil {
-				return nil, err
-			}
-			continue
-		}
-		if err := checkVariables(set, d.Name, d.Value); err != nil {
-			return nil, err
-		}
-		v := core.SecretValue{Format: core.Format, Secret: d.Name, ID: rand.Text(), Created: o.now().UTC().Round(0), By: meta.Principal}
-		if err := o.sealer.Seal(ctx, &v, d.Value); err != nil {
-			return nil, err
-		}
-		values = append(values, v)
-	}
-	return values, nil
-}
 
 // putValues writes new values and makes them current.
 func putValues(tx *state.Tx, values []core.SecretValue) {
@@ -62,38 +29,27 @@ func putValues(tx *state.Tx, values []core.SecretValue) {
 	}
 }
 
-// planValues adds new values to the plan, and returns their numbers by secret.
-func (o *Operations) planValues(ctx context.Context, r state.Reader, set *core.Set, plans []core.SecretPlan) (map[string]int, error) {
-	planned := map[string]int{}
-	for i := range set.Secrets {
-		d := &set.Secrets[i]
-		if len(d.Value) == 0 {
+// planValues adds new values to the plans of secrets.
+func planValues(r state.Reader, values []core.SecretValue, plans []core.SecretPlan) {
+	for i := range plans {
+		p := &plans[i]
+		if !hasValueFor(values, p.Secret) {
 			continue
 		}
-		if err := o.checkSecret(d.Name, &core.NewSecretValue{Value: d.Value}); err != nil {
-			return nil, err
-		}
-		same, err := o.hasValue(ctx, d.Name, d.Value)
-		if err != nil {
-			return nil, err
-		}
-		if same {
-			continue
-		}
-		if err := checkVariables(set, d.Name, d.Value); err != nil {
-			return nil, err
-		}
-		s, _ := state.Secrets.Get(r, d.Name)
-		planned[d.Name] = s.Values + 1
+		s, _ := state.Secrets.Get(r, p.Secret)
 		diff := core.Diff{Path: "value", New: fmt.Sprintf("value %d", s.Values+1)}
 		if s.Value != 0 {
 			diff.Old = fmt.Sprintf("value %d", s.Value)
 		}
-		if plans[i].Diff = append(plans[i].Diff, diff); plans[i].Action == core.ActionNone {
-			plans[i].Action = core.ActionUpdate
+		p.Diff = append(p.Diff, diff)
+		if p.Action == core.ActionNone {
+			p.Action = core.ActionUpdate
 		}
 	}
-	return planned, nil
+}
+
+func hasValueFor(values []core.SecretValue, secret string) bool {
+	return slices.ContainsFunc(values, func(v core.SecretValue) bool { return v.Secret == secret })
 }
 
 // planSecrets compares the declared secrets with the stored ones.
@@ -152,15 +108,15 @@ func putSecrets(ctx context.Context, tx *state.Tx, set *core.Set, plan *core.Pla
 	}
 }
 
-// pinSecrets pins the current values of a declared service's secrets. planned has the numbers of values that exist only in a plan.
-func pinSecrets(r state.Reader, d *core.Declared, planned map[string]int) error {
+// pinSecrets pins the current values of a declared service's secrets. planned has the values that exist only in a plan.
+func pinSecrets(r state.Reader, d *core.Declared, planned []core.SecretValue) error {
 	for i := range d.Spec.Secrets {
 		pin := &d.Spec.Secrets[i]
-		if number := planned[pin.Name]; number != 0 {
-			pin.Number, pin.ID = number, ""
+		s, ok := state.Secrets.Get(r, pin.Name)
+		if hasValueFor(planned, pin.Name) {
+			pin.Number, pin.ID = s.Values+1, ""
 			continue
 		}
-		s, ok := state.Secrets.Get(r, pin.Name)
 		v, set := state.SecretValues.Get(r, core.SecretValueID(pin.Name, s.Value))
 		if !ok || !set || !s.Removed.IsZero() {
 			return core.Errorf(core.CodeNotFound, "service %q uses the secret %q, which has no value", d.Name, pin.Name).WithObject(core.KindSecret, pin.Name).

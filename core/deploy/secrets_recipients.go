@@ -93,3 +93,14 @@ func checkNotOfSource(r state.Reader, name string, services []string) error {
 	return core.Errorf(core.CodeConflict, "the secret %q belongs to the source %q, so services cannot have it", name, sources[0]).
 		WithObject(core.KindSecret, name).WithHint("set a separate secret for the services")
 }
+
+// checkUnusedBySources refuses to destroy a secret that a source uses, or its current value. number is that of the value; 0: all.
+func checkUnusedBySources(r state.Reader, secret *core.Secret, number int) error {
+	for name, source := range state.Sources.All(r) {
+		if (number == 0 || number == secret.Value) && slices.Contains(source.Spec.Secrets(), secret.Name) {
+			return core.Errorf(core.CodeConflict, "the secret %q is in use by the source %q", secret.Name, name).
+				WithObject(core.KindSecret, secret.Name).WithHint("first set another value, or declare the source without it")
+		}
+	}
+	return nil
+}

@@ -24,7 +24,7 @@ func OutdatedSecrets(r state.Reader) []core.OutdatedSecret {
 			}
 			use := core.OutdatedSecret{Service: name, Secret: pin.Name, Value: pin.Number, Newest: secret.Value}
 			if desired, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Revision)); hasNewest(&desired.Spec, &secret) {
-				use.Rollout = currentRollout(r, name)
+				use.Rollout = CurrentRollout(r, name)
 			}
 			out = append(out, use)
 		}
@@ -39,9 +39,9 @@ func hasNewest(s *core.Spec, secret *core.Secret) bool {
 
 // rollOutSecret gives the newest value of a secret to the services that use an older one, unless set postpones that. It returns their plan,
 // and all rollouts that must end before the value serves: also those that an earlier request has begun.
-func (o *Operations) rollOutSecret(
+func (e *Engine) rollOutSecret(
 	ctx context.Context, tx *state.Tx, meta core.Meta, secret *core.Secret, set *core.NewSecretValue,
-) (rollouts []string, plan *core.Plan, err error) {
+) (core.Applied, error) {
 	var behind core.Set
 	var running []string
 	for _, d := range servicesUsing(tx, secret.Name) {
@@ -51,18 +51,20 @@ func (o *Operations) rollOutSecret(
 		case set.Later, slices.Contains(set.LaterFor, d.Name):
 		case !hasNewest(&d.Spec, secret):
 			behind.Services = append(behind.Services, d)
-		case !hasNewest(&serving.Spec, secret) && currentRollout(tx, d.Name) != "":
-			running = append(running, currentRollout(tx, d.Name))
+		case !hasNewest(&serving.Spec, secret) && CurrentRollout(tx, d.Name) != "":
+			running = append(running, CurrentRollout(tx, d.Name))
 		}
 	}
 	if len(behind.Services) == 0 {
-		return running, &core.Plan{Services: []core.ServicePlan{}}, nil
+		return core.Applied{Rollouts: running, Plan: &core.Plan{Services: []core.ServicePlan{}}}, nil
 	}
 	if err := checkVariables(&behind, secret.Name, set.Value); err != nil {
-		return nil, nil, err
+		return core.Applied{}, err
 	}
-	rollouts, plan, err = o.applyIn(ctx, tx, meta, verbApply, behind, nil, fmt.Sprintf("secret %s has a new value", secret.Name), nil)
-	return append(rollouts, running...), plan, err
+	reason := fmt.Sprintf("secret %s has a new value", secret.Name)
+	applied, err := e.SubmitIn(ctx, tx, Change{Meta: meta, Set: behind, Reason: reason, Derived: true})
+	applied.Rollouts = append(applied.Rollouts, running...)
+	return applied, err
 }
 
 // describeUnchanged explains why setting a secret has changed nothing.

@@ -15,7 +15,7 @@ import (
 )
 
 // secretive are verbs on a shop that uses the secret db.
-func secretive(t *testing.T) *Operations {
+func secretive(t *testing.T) *Engine {
 	t.Helper()
 	o := served(t)
 	secretService, err := secrets.New(secrets.Config{
@@ -43,7 +43,7 @@ func withSecret(services ...string) core.Set {
 	return set
 }
 
-func (o *Operations) set(t *testing.T, value string, later bool) core.Applied {
+func (o *Engine) set(t *testing.T, value string, later bool) core.Applied {
 	t.Helper()
 	applied, err := o.SetSecret(t.Context(), core.Meta{Principal: "local:ann", Verb: "secret.set"}, "db", core.NewSecretValue{Value: []byte(value), Later: later})
 	if err != nil {
@@ -53,7 +53,7 @@ func (o *Operations) set(t *testing.T, value string, later bool) core.Applied {
 }
 
 // usesSecret returns the number of the value that the desired revision of the shop uses.
-func (o *Operations) usesSecret(t *testing.T) int {
+func (o *Engine) usesSecret(t *testing.T) int {
 	t.Helper()
 	view := o.state.View()
 	svc, _ := state.Services.Get(view, "shop")

@@ -11,7 +11,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
-	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -29,24 +28,24 @@ const (
 	searches = 8
 )
 
-// foundSignatures has the signatures that were found for the artifacts of a set, by core.BillID.
-type foundSignatures map[string]*core.Signatures
+// Signatures has the signatures that were found for the artifacts of a set, by core.BillID.
+type Signatures map[string]*core.Signatures
 
-// searchSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so that a later policy can be evaluated
+// FindSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so that a later policy can be evaluated
 // for running services; then signatures in the store are enough.
-func (o *Operations) searchSignatures(ctx context.Context, set *core.Set) foundSignatures {
-	view := o.state.View()
-	if o.signatures == nil || state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
+func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
+	view := e.state.View()
+	if e.signatures == nil || state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
 		return nil
 	}
-	required := slices.ContainsFunc(compliance.ActivePolicies(view), func(p core.Policy) bool { return asksForSignatures(&p.Spec) })
+	required := slices.ContainsFunc(compliance.ActivePolicies(view), func(p core.Policy) bool { return compliance.NeedsSignatures(&p.Spec) })
 	limit := optionalSearch
 	if required {
 		limit = requiredSearch
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	out := foundSignatures{}
+	out := Signatures{}
 	var group sync.WaitGroup
 	places := make(chan struct{}, searches)
 	for i := range set.Services {
@@ -56,13 +55,13 @@ func (o *Operations) searchSignatures(ctx context.Context, set *core.Set) foundS
 		if out[id] != nil || spec.Artifact.Source == "" || !required && is && len(known.Found) > 0 {
 			continue
 		}
-		now := &core.Signatures{Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest, Source: spec.Artifact.Source, At: o.now().UTC().Round(0)}
+		now := &core.Signatures{Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest, Source: spec.Artifact.Source, At: e.now().UTC().Round(0)}
 		out[id] = now
 		group.Go(func() {
 			places <- struct{}{}
 			defer func() { <-places }()
 			var err error
-			if now.Found, err = o.signatures.Signatures(ctx, spec.Compute, spec.Artifact); err != nil {
+			if now.Found, err = e.signatures.Signatures(ctx, spec.Compute, spec.Artifact); err != nil {
 				now.Found, now.Failure = known.Found, err.Error()
 			}
 			if errors.Is(err, context.DeadlineExceeded) {
@@ -81,12 +80,8 @@ func (o *Operations) searchSignatures(ctx context.Context, set *core.Set) foundS
 	return out
 }
 
-func asksForSignatures(s *core.PolicySpec) bool {
-	return s.Rule != nil && s.Rule.Name == policy.RuleSignatures
-}
-
 // of returns the signatures of a service's artifact, from the search or from the store.
-func (s foundSignatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
+func (s Signatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
 	if found := s[core.BillID(spec.Compute.Driver, spec.Artifact.Digest)]; found != nil {
 		return found
 	}
@@ -94,7 +89,7 @@ func (s foundSignatures) of(r state.Reader, spec *core.Spec) *core.Signatures {
 }
 
 // put stores new signatures.
-func (s foundSignatures) put(tx *state.Tx, set *core.Set) {
+func (s Signatures) put(tx *state.Tx, set *core.Set) {
 	for i := range set.Services {
 		spec := &set.Services[i].Spec
 		id := core.BillID(spec.Compute.Driver, spec.Artifact.Digest)
@@ -108,17 +103,4 @@ func (s foundSignatures) put(tx *state.Tx, set *core.Set) {
 		}
 		state.Signatures.Put(tx, id, *found)
 	}
-}
-
-// checkSignatureLevel refuses a policy about signatures while a member cannot read them.
-func checkSignatureLevel(r state.Reader, declared []core.DeclaredPolicy) error {
-	for i := range declared {
-		if !asksForSignatures(&declared[i].Spec) {
-			continue
-		}
-		if err := state.CheckLevel(r, fmt.Sprintf("the rule %q", policy.RuleSignatures), core.LevelApplications); err != nil {
-			return err
-		}
-	}
-	return nil
 }

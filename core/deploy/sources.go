@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/git"
@@ -11,8 +10,8 @@ import (
 )
 
 // AdmitSource normalises and checks the declaration of a source, with its keys and secrets.
-func (o *Operations) AdmitSource(d core.DeclaredSource) (core.DeclaredSource, error) {
-	return admitSource(o.state.View(), d)
+func (e *Engine) AdmitSource(d core.DeclaredSource) (core.DeclaredSource, error) {
+	return admitSource(e.state.View(), d)
 }
 
 func admitSource(r state.Reader, d core.DeclaredSource) (core.DeclaredSource, error) {
@@ -40,8 +39,8 @@ func admitSource(r state.Reader, d core.DeclaredSource) (core.DeclaredSource, er
 }
 
 // PutSource creates or changes a source.
-func (o *Operations) PutSource(ctx context.Context, meta core.Meta, declared core.DeclaredSource) (core.Receipt, error) {
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) PutSource(ctx context.Context, meta core.Meta, declared core.DeclaredSource) (core.Receipt, error) {
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		d, err := admitSource(tx, declared)
 		if err != nil {
 			return err
@@ -65,29 +64,29 @@ func putGeneration(tx *state.Tx, source core.Source) {
 }
 
 // SyncSource makes the leader apply the branch of a source now, also if it has applied the same commit before.
-func (o *Operations) SyncSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
-	return o.updateSource(ctx, meta, name, func(tx *state.Tx, source core.Source) error {
+func (e *Engine) SyncSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return e.updateSource(ctx, meta, name, func(tx *state.Tx, source core.Source) error {
 		if source.Paused != "" {
 			return core.Errorf(core.CodeConflict, "source %q is paused by %s", name, source.Paused).
 				WithObject(core.KindSource, name).WithHint("instar source resume %s", name)
 		}
 		putGeneration(tx, source)
-		return checkNoRecovery(tx)
+		return state.CheckNotFrozen(tx)
 	})
 }
 
 // PauseSource stops applying the branch of a source.
-func (o *Operations) PauseSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
-	return o.setPaused(ctx, meta, name, true)
+func (e *Engine) PauseSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return e.setPaused(ctx, meta, name, true)
 }
 
 // ResumeSource applies the branch of a paused source again.
-func (o *Operations) ResumeSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
-	return o.setPaused(ctx, meta, name, false)
+func (e *Engine) ResumeSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return e.setPaused(ctx, meta, name, false)
 }
 
-func (o *Operations) setPaused(ctx context.Context, meta core.Meta, name string, pause bool) (core.Receipt, error) {
-	return o.updateSource(ctx, meta, name, func(tx *state.Tx, source core.Source) error {
+func (e *Engine) setPaused(ctx context.Context, meta core.Meta, name string, pause bool) (core.Receipt, error) {
+	return e.updateSource(ctx, meta, name, func(tx *state.Tx, source core.Source) error {
 		if pause == (source.Paused != "") {
 			return nil
 		}
@@ -100,31 +99,20 @@ func (o *Operations) setPaused(ctx context.Context, meta core.Meta, name string,
 }
 
 // DeleteSource deletes a source. Its services keep running.
-func (o *Operations) DeleteSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
-	return o.updateSource(ctx, meta, name, func(tx *state.Tx, _ core.Source) error {
+func (e *Engine) DeleteSource(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
+	return e.updateSource(ctx, meta, name, func(tx *state.Tx, _ core.Source) error {
 		state.Sources.Delete(tx, name)
 		state.SourceStates.Delete(tx, name)
 		return nil
 	})
 }
 
-func (o *Operations) updateSource(ctx context.Context, meta core.Meta, name string, change func(*state.Tx, core.Source) error) (core.Receipt, error) {
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) updateSource(ctx context.Context, meta core.Meta, name string, change func(*state.Tx, core.Source) error) (core.Receipt, error) {
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		source, exists := state.Sources.Get(tx, name)
 		if !exists {
 			return core.Errorf(core.CodeNotFound, "no source named %q", name).WithObject(core.KindSource, name).WithHint("`instar source list` lists the sources")
 		}
 		return change(tx, source)
 	})
-}
-
-// checkUnusedBySources refuses to destroy a secret that a source uses, or its current value. number is that of the value; 0: all.
-func checkUnusedBySources(r state.Reader, secret *core.Secret, number int) error {
-	for name, source := range state.Sources.All(r) {
-		if (number == 0 || number == secret.Value) && slices.Contains(source.Spec.Secrets(), secret.Name) {
-			return core.Errorf(core.CodeConflict, "the secret %q is in use by the source %q", secret.Name, name).
-				WithObject(core.KindSecret, secret.Name).WithHint("first set another value, or declare the source without it")
-		}
-	}
-	return nil
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // PauseTask stops the schedule of a task until ResumeTask. It cancels scheduled runs that have not begun; one that has begun continues.
-func (o *Operations) PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
-	return o.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
+func (e *Engine) PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
+	return e.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused != nil {
 			return nil
 		}
@@ -20,7 +20,7 @@ func (o *Operations) PauseTask(ctx context.Context, meta core.Meta, service, tas
 		if err := state.CheckLevel(tx, "pausing a task", core.LevelGuards); err != nil {
 			return err
 		}
-		t.Paused = &core.TaskPause{By: meta.Principal, Since: o.now().UTC().Round(0), Reason: meta.Reason}
+		t.Paused = &core.TaskPause{By: meta.Principal, Since: e.now().UTC().Round(0), Reason: meta.Reason}
 		state.Tasks.Put(tx, core.TaskID(service, task), *t)
 		for id, run := range state.TaskRuns.By(tx, state.ByService, service) {
 			if run.Task == task && !run.Due.IsZero() && !run.State.Over() && len(run.Attempts) == 0 && run.Cancel == "" {
@@ -33,13 +33,13 @@ func (o *Operations) PauseTask(ctx context.Context, meta core.Meta, service, tas
 }
 
 // ResumeTask continues the schedule of a paused task with its next time. The runs of the pause are neither made up nor counted as missed.
-func (o *Operations) ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
-	return o.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
+func (e *Engine) ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
+	return e.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused == nil {
 			return checkScheduled(tx, service, task)
 		}
 		t.Paused = nil
-		if now := o.now().UTC().Round(0); now.After(t.Handled) {
+		if now := e.now().UTC().Round(0); now.After(t.Handled) {
 			t.Handled = now
 		}
 		state.Tasks.Put(tx, core.TaskID(service, task), *t)
@@ -48,15 +48,12 @@ func (o *Operations) ResumeTask(ctx context.Context, meta core.Meta, service, ta
 }
 
 // updateTask calls change with the object of a task, or a new one, and returns the result.
-func (o *Operations) updateTask(
+func (e *Engine) updateTask(
 	ctx context.Context, meta core.Meta, service, task string, change func(*state.Tx, *core.Task) error,
 ) (t core.Task, err error) {
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+	_, err = e.Update(ctx, meta, func(tx *state.Tx) error {
 		if svc, exists := state.Services.Get(tx, service); !exists || svc.Deleting {
-			return errNoService(service)
+			return ErrNoService(service)
 		}
 		t, _ = state.Tasks.Get(tx, core.TaskID(service, task))
 		t.Format, t.Service, t.Name = core.Format, service, task

@@ -51,20 +51,17 @@ func driverCan(r state.Reader, driver string, capability sdk.Capability) bool {
 }
 
 // RunTask runs a task of the active revision now, and returns the run.
-func (o *Operations) RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error) {
+func (e *Engine) RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error) {
 	var run core.TaskRun
 	name := planning.RandomText()
 	if meta.RequestID != "" { // the same request names the same run
 		sum := sha256.Sum256([]byte(meta.RequestID))
 		name = hex.EncodeToString(sum[:5])
 	}
-	_, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+	_, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {
-			return errNoService(service)
+			return ErrNoService(service)
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		if !ok || svc.Deleting {
@@ -86,7 +83,7 @@ func (o *Operations) RunTask(ctx context.Context, meta core.Meta, service, task 
 		}
 		run = core.TaskRun{
 			Format: core.Format, Service: service, Task: task, Run: name, Revision: rev.Number, By: meta.Principal,
-			State: core.TaskWaiting, Created: o.now().UTC().Round(0),
+			State: core.TaskWaiting, Created: e.now().UTC().Round(0),
 		}
 		run.Declare(&rev.Spec.Tasks[i])
 		state.TaskRuns.Put(tx, run.ID(), run)
@@ -95,13 +92,13 @@ func (o *Operations) RunTask(ctx context.Context, meta core.Meta, service, task 
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(o.state.View(), core.TaskRunID(service, task, name))
+	return state.TaskRuns.Find(e.state.View(), core.TaskRunID(service, task, name))
 }
 
 // CancelTask cancels a run of a task; run empty: the current one.
-func (o *Operations) CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error) {
+func (e *Engine) CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error) {
 	var id string
-	_, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		id = ""
 		for other, r := range state.TaskRuns.By(tx, state.ByService, service) {
 			if r.Task == task && (r.Run == run || run == "" && !r.State.Over()) {
@@ -132,22 +129,19 @@ func (o *Operations) CancelTask(ctx context.Context, meta core.Meta, service, ta
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(o.state.View(), id)
+	return state.TaskRuns.Find(e.state.View(), id)
 }
 
 // maxSession is the maximum duration of a session.
 const maxSession = 24 * time.Hour
 
 // OpenSession creates an instance of the active revision for an interactive session with a command, and returns its run.
-func (o *Operations) OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error) {
+func (e *Engine) OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error) {
 	name := planning.RandomText()
-	_, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := checkNoRecovery(tx); err != nil {
-			return err
-		}
+	_, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {
-			return errNoService(service)
+			return ErrNoService(service)
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		switch {
@@ -164,7 +158,7 @@ func (o *Operations) OpenSession(ctx context.Context, meta core.Meta, service st
 		}
 		run := core.TaskRun{
 			Format: core.Format, Service: service, Task: core.SessionTask, Run: name, Revision: rev.Number, By: meta.Principal, Terminal: true,
-			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: o.now().UTC().Round(0),
+			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: e.now().UTC().Round(0),
 		}
 		state.TaskRuns.Put(tx, run.ID(), run)
 		return nil
@@ -172,5 +166,5 @@ func (o *Operations) OpenSession(ctx context.Context, meta core.Meta, service st
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(o.state.View(), core.TaskRunID(service, core.SessionTask, name))
+	return state.TaskRuns.Find(e.state.View(), core.TaskRunID(service, core.SessionTask, name))
 }

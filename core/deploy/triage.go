@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
 )
@@ -41,15 +42,18 @@ func checkTriage(t *core.Triage, now time.Time) error {
 
 // Decide stores a decision about a vulnerability. It replaces an earlier decision about the same vulnerability, service and package, also under
 // another id.
-func (o *Operations) Decide(ctx context.Context, meta core.Meta, t core.Triage) (core.TriageMade, error) {
+func (e *Engine) Decide(ctx context.Context, meta core.Meta, t core.Triage) (core.TriageMade, error) {
+	if err := mayDecide(ctx, t.Service); err != nil {
+		return core.TriageMade{}, err
+	}
 	var out core.TriageMade
 	t.Reason = meta.Reason
-	if err := checkTriage(&t, o.now()); err != nil {
+	if err := checkTriage(&t, e.now()); err != nil {
 		return out, err
 	}
 	var err error
-	out.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
-		now := o.now().UTC().Round(0)
+	out.Receipt, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
+		now := e.now().UTC().Round(0)
 		t.Format, t.By, t.Since, t.Until = core.Format, meta.Principal, now, t.Until.UTC().Round(0)
 		out.Services = []string{}
 		v := findVulnerability(tx, &t, now)
@@ -99,12 +103,15 @@ func hasDecision(r state.Reader, id, service string, now time.Time) bool {
 }
 
 // Reopen deletes decisions about a vulnerability: all of them, or those about one service or package.
-func (o *Operations) Reopen(ctx context.Context, meta core.Meta, id, service, pkg string) (core.Reopened, error) {
+func (e *Engine) Reopen(ctx context.Context, meta core.Meta, id, service, pkg string) (core.Reopened, error) {
+	if err := mayDecide(ctx, service); err != nil {
+		return core.Reopened{}, err
+	}
 	var out core.Reopened
 	var err error
-	out.Receipt, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		out.Ended, out.Left = nil, nil
-		v := findVulnerability(tx, &core.Triage{Vulnerability: id}, o.now())
+		v := findVulnerability(tx, &core.Triage{Vulnerability: id}, e.now())
 		for key, t := range state.Triages.All(tx) {
 			switch {
 			case !v.IsCalled(t.Vulnerability):
@@ -128,17 +135,25 @@ func (o *Operations) Reopen(ctx context.Context, meta core.Meta, id, service, pk
 }
 
 // SetDeadlines sets the deadlines for patching vulnerabilities.
-func (o *Operations) SetDeadlines(ctx context.Context, meta core.Meta, d core.PatchDeadlines) (core.Receipt, error) {
+func (e *Engine) SetDeadlines(ctx context.Context, meta core.Meta, d core.PatchDeadlines) (core.Receipt, error) {
 	for _, allowed := range []core.Duration{d.Exploited, d.Critical, d.High, d.Medium, d.Low, d.Unknown} {
 		if allowed < 0 {
 			return core.Receipt{}, core.Errorf(core.CodeInvalid, "%s is not a valid deadline (example: 14d)", allowed).WithHint("0: no deadline")
 		}
 	}
 	d.Format = core.Format
-	return o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if vulnerabilities.Deadlines(tx) != d {
 			state.Deadlines.Put(tx, core.DeadlinesObject, d)
 		}
 		return nil
 	})
+}
+
+// mayDecide refuses a deployer decisions about other services than those in its token.
+func mayDecide(ctx context.Context, service string) error {
+	if service == "" && identity.CallerOf(ctx).IsLimited() {
+		return core.Errorf(core.CodeDenied, "%s may decide only for the services of its token", identity.CallerOf(ctx).Principal).WithHint("name one: -service NAME")
+	}
+	return identity.CallerOf(ctx).CheckScope(service)
 }

@@ -14,7 +14,7 @@ import (
 var ann = core.Meta{Principal: "local:ann", Verb: "test", Reason: "because"}
 
 // put writes into the state of the operations.
-func put(t *testing.T, o *Operations, fn func(tx *state.Tx)) {
+func put(t *testing.T, o *Engine, fn func(tx *state.Tx)) {
 	t.Helper()
 	if _, err := o.state.Update(t.Context(), ann, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
 		t.Fatal(err)
@@ -22,7 +22,7 @@ func put(t *testing.T, o *Operations, fn func(tx *state.Tx)) {
 }
 
 // assess stores the vulnerabilities of an artifact of the shop: "one" is that of revision 1, "two" that of revision 2.
-func assess(t *testing.T, o *Operations, artifact string, since time.Time, found ...core.Vulnerability) {
+func assess(t *testing.T, o *Engine, artifact string, since time.Time, found ...core.Vulnerability) {
 	t.Helper()
 	declared := shop(artifact)
 	id := core.BillID(declared.Spec.Compute.Driver, declared.Spec.Artifact.Digest)
@@ -76,7 +76,10 @@ func TestBlockedArtifactsDoNotGrow(t *testing.T) {
 	put(t, o, func(tx *state.Tx) {
 		compliance.BlockArtifact(tx, &core.BlockedArtifact{Driver: blocked.Spec.Compute.Driver, Digest: blocked.Spec.Artifact.Digest, Vulnerabilities: []string{log4shell.ID}, Since: time.Now()})
 	})
-	scale := func(to int) error { _, err := o.Scale(t.Context(), ann, "shop", to); return err }
+	scale := func(to int) error {
+		_, err := o.Scale(t.Context(), ann.WithVerb(core.VerbServiceScale), "shop", to)
+		return err
+	}
 	if err := scale(5); core.CodeOf(err) != core.CodeRefused {
 		t.Errorf("more: %v", err)
 	}

@@ -25,7 +25,7 @@ func checkDataKept(r state.Reader, p *proposal) error {
 		if err := checkNotRenamed(r, s); err != nil {
 			return err
 		}
-		if p.by != verbPlan && p.by != verbApply || s.action == core.ActionScale || slices.Contains(s.startWithout, core.WithoutAny) {
+		if p.kind != kindApply || s.action == core.ActionScale || slices.Contains(s.startWithout, core.WithoutAny) {
 			continue
 		}
 		for _, left := range slices.Concat(dataLeftBy(r, s.name, s.spec), dataOfPredecessors(r, p, s)) {

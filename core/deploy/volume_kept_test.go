@@ -12,7 +12,7 @@ import (
 )
 
 // serveSpec stores a service whose first revision serves, with its volumes on a node.
-func (o *Operations) serveSpec(t *testing.T, name, node string, spec core.Spec) {
+func (o *Engine) serveSpec(t *testing.T, name, node string, spec core.Spec) {
 	t.Helper()
 	o.write(t, func(tx *state.Tx) {
 		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: core.Format, Service: name, Number: 1, Spec: spec})
@@ -28,9 +28,9 @@ func proposeSpec(name string, spec core.Spec) proposed {
 }
 
 // wantLeft checks that a change needs an entry in start_without, or none if entry is empty.
-func wantLeft(t *testing.T, o *Operations, entry string, services ...proposed) {
+func wantLeft(t *testing.T, o *Engine, entry string, services ...proposed) {
 	t.Helper()
-	p := &proposal{by: verbApply, services: services}
+	p := &proposal{kind: kindApply, services: services}
 	err := checkDataKept(o.state.View(), p)
 	if e, refused := core.AsError(err); refused != (entry != "") || refused && !strings.HasSuffix(e.Hint, `start_without = ["`+entry+`"]`) {
 		t.Fatalf("%s with %+v: %+v, want the entry %q", services[0].name, services[0].spec.Volumes, e, entry)

@@ -10,12 +10,12 @@ import (
 )
 
 // RenameVolume gives the data of a volume to another name or another service. Its node moves the directory. No instance may use it.
-func (o *Operations) RenameVolume(ctx context.Context, meta core.Meta, id, to string) (core.Applied, error) {
+func (e *Engine) RenameVolume(ctx context.Context, meta core.Meta, id, to string) (core.Applied, error) {
 	service, name, _ := strings.Cut(to, "/")
 	if core.CheckName("service", service) != nil || core.CheckName("volume", name) != nil {
 		return core.Applied{}, core.Errorf(core.CodeInvalid, "%q is not the id of a volume", to).WithHint("write SERVICE/VOLUME, for example redis/data")
 	}
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		old, _ := state.Volumes.Get(tx, id)
 		before, _ := state.Volumes.Get(tx, to)
 		if err := checkRename(tx, id, &old, &before); err != nil {
@@ -42,7 +42,7 @@ func checkRename(r state.Reader, id string, old, target *core.Volume) error {
 	if err := state.CheckLevel(r, "renaming a volume", core.LevelGuards); err != nil {
 		return err
 	}
-	if err := checkNoRecovery(r); err != nil {
+	if err := state.CheckNotFrozen(r); err != nil {
 		return err
 	}
 	switch {

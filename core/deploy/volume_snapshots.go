@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +15,9 @@ import (
 // SaveVolumes requests a snapshot of volumes of a service; without names, of all. If the service has tasks for snapshots,
 // they prepare the data for the copy while the service runs. Otherwise the only instance is replaced: the data is copied
 // after the old one has ended and before the new one starts, while requests wait.
-func (o *Operations) SaveVolumes(ctx context.Context, meta core.Meta, service string, names []string) (core.VolumeSnapshot, error) {
+func (e *Engine) SaveVolumes(ctx context.Context, meta core.Meta, service string, names []string) (core.VolumeSnapshot, error) {
 	var s core.VolumeSnapshot
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := checkVolumesIdle(tx, service); err != nil {
 			return err
 		}
@@ -26,41 +25,27 @@ func (o *Operations) SaveVolumes(ctx context.Context, meta core.Meta, service st
 		if err != nil {
 			return err
 		}
-		s = o.newSnapshot(tx, meta, service, vols)
+		s = e.newSnapshot(tx, meta, service, vols)
 		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, s.Revision))
-		s.Live = copiesLive(&rev.Spec) && !state.VolumesAtRest(tx, service)
+		s.Live = CopiesLive(&rev.Spec) && !state.VolumesAtRest(tx, service)
 		state.VolumeSnapshots.Put(tx, s.ID(), s)
 		return nil
 	})
 	if err == nil && receipt.Replayed {
-		s, err = readFirstResult(ctx, o, receipt, state.VolumeSnapshots)
+		s, err = FirstResult(ctx, e, receipt, state.VolumeSnapshots)
 	}
 	return s, err
 }
 
-// readFirstResult returns the object that the first attempt of a repeated request has written.
-func readFirstResult[T any](ctx context.Context, o *Operations, receipt core.Receipt, table state.Table[T]) (value T, err error) {
-	record, err := o.state.Record(ctx, receipt.Seq)
-	if err != nil {
-		return value, fmt.Errorf("read what the request did the first time: %w", err)
-	}
-	for i := range record.Txn.Ops {
-		if v, ok := table.Decode(&record.Txn.Ops[i]); ok {
-			return v, nil
-		}
-	}
-	return value, nil
-}
-
 // checkVolumesIdle returns an error while a rollout, a snapshot or a restore of the service is in progress.
 func checkVolumesIdle(r state.Reader, service string) error {
-	if err := checkNoRecovery(r); err != nil {
+	if err := state.CheckNotFrozen(r); err != nil {
 		return err
 	}
 	conflict := func(format string, args ...any) *core.Error {
 		return core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindService, service)
 	}
-	if id := currentRollout(r, service); id != "" {
+	if id := CurrentRollout(r, service); id != "" {
 		return conflict("rollout %s is under way", id).WithHint("follow it with `instar rollout watch %s`, then try again", id)
 	}
 	if state.VolumesBusy(r, service) != "" || hasLiveSnapshot(r, service) {
@@ -119,8 +104,8 @@ func errNoVolume(id string) error {
 }
 
 // newSnapshot returns the object of a snapshot that is requested now.
-func (o *Operations) newSnapshot(r state.Reader, meta core.Meta, service string, vols []core.Volume) core.VolumeSnapshot {
-	now := o.now().UTC().Round(0)
+func (e *Engine) newSnapshot(r state.Reader, meta core.Meta, service string, vols []core.Volume) core.VolumeSnapshot {
+	now := e.now().UTC().Round(0)
 	svc, _ := state.Services.Get(r, service)
 	s := core.VolumeSnapshot{
 		Format: core.Format, Service: service, Node: vols[0].Node, Revision: svc.Active, By: meta.Principal, Reason: meta.Reason,
@@ -136,8 +121,8 @@ func (o *Operations) newSnapshot(r state.Reader, meta core.Meta, service string,
 }
 
 // RemoveVolumeSnapshot requests the removal of a snapshot of volumes. Its node deletes the data, when the node is reachable.
-func (o *Operations) RemoveVolumeSnapshot(ctx context.Context, meta core.Meta, service, name string) (core.Applied, error) {
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (e *Engine) RemoveVolumeSnapshot(ctx context.Context, meta core.Meta, service, name string) (core.Applied, error) {
+	receipt, err := e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		s, err := findSnapshot(tx, service, name)
 		if err != nil {
 			return err
@@ -167,9 +152,9 @@ func findSnapshot(r state.Reader, service, name string) (core.VolumeSnapshot, er
 
 // RestoreVolumes requests that the data of a service's volumes is replaced with that of a snapshot; without names, for all
 // volumes in the snapshot. A snapshot of the current data is taken first.
-func (o *Operations) RestoreVolumes(ctx context.Context, meta core.Meta, service, snapshot string, names []string) (core.VolumeRestore, error) {
+func (e *Engine) RestoreVolumes(ctx context.Context, meta core.Meta, service, snapshot string, names []string) (core.VolumeRestore, error) {
 	var restore core.VolumeRestore
-	receipt, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := checkVolumesIdle(tx, service); err != nil {
 			return err
 		}
@@ -177,18 +162,18 @@ func (o *Operations) RestoreVolumes(ctx context.Context, meta core.Meta, service
 		if err != nil {
 			return err
 		}
-		restore, _, err = o.restoreTo(tx, meta, &from, names, nil)
+		restore, _, err = e.restoreTo(tx, meta, &from, names, nil)
 		return err
 	})
 	if err == nil && receipt.Replayed {
-		restore, err = readFirstResult(ctx, o, receipt, state.VolumeRestores)
+		restore, err = FirstResult(ctx, e, receipt, state.VolumeRestores)
 	}
 	return restore, err
 }
 
 // restoreTo writes a restore, and the snapshot of the replaced data that is taken before it. begun is the rollout that waits
 // for both; nil: none.
-func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, names []string, begun *core.Rollout) (core.VolumeRestore, *core.VolumeSnapshot, error) {
+func (e *Engine) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, names []string, begun *core.Rollout) (core.VolumeRestore, *core.VolumeSnapshot, error) {
 	refused := func(format string, args ...any) (core.VolumeRestore, *core.VolumeSnapshot, error) {
 		return core.VolumeRestore{}, nil, core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindVolumeSnapshot, from.ID())
 	}
@@ -203,7 +188,7 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 			return refused("snapshot %s does not have the volume %q", from.ID(), name)
 		}
 	}
-	now := o.now().UTC().Round(0)
+	now := e.now().UTC().Round(0)
 	restore := core.VolumeRestore{
 		Format: core.Format, Service: from.Service, Name: planning.RandomText(), Node: from.Node, Snapshot: from.Name, By: meta.Principal, Reason: meta.Reason,
 		State: core.VolumeWaiting, Created: now,
@@ -239,7 +224,7 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 	}
 	var saved *core.VolumeSnapshot
 	if len(replaced) > 0 {
-		s := o.newSnapshot(tx, meta, from.Service, replaced)
+		s := e.newSnapshot(tx, meta, from.Service, replaced)
 		s.Reason = core.ReasonBeforeRestore + from.Name
 		if begun != nil {
 			s.Rollout = begun.ID()
@@ -256,34 +241,39 @@ func (o *Operations) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSn
 
 // RollbackWithData is Rollback, and it also restores the data as the revision left it. A snapshot of the current data is
 // taken first.
-func (o *Operations) RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
+func (e *Engine) RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
 	var restore core.VolumeRestore
-	applied, err := o.rollback(ctx, meta, service, to, func(tx *state.Tx, view *rollout.View, c *rollout.Change) error {
+	applied, err := e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		tx, view := s.Tx, s.View
 		restore = core.VolumeRestore{}
+		c, err := s.Rollback(to)
+		if err != nil {
+			return c, err
+		}
 		if state.VolumesBusy(tx, service) != "" && c.Begun != nil {
-			return checkVolumesIdle(tx, service)
+			return c, checkVolumesIdle(tx, service)
 		}
 		if c.Note != "" {
-			return core.Errorf(core.CodeConflict, "nothing is rolled back, so the data of %s does not change: %s", service, c.Note).WithObject(core.KindService, service).
+			return c, core.Errorf(core.CodeConflict, "nothing is rolled back, so the data of %s does not change: %s", service, c.Note).WithObject(core.KindService, service).
 				WithHint("`instar volume restore %s SNAPSHOT` brings back data alone", service)
 		}
 		if c.Begun == nil && !hasStartedOnData(view) {
-			return nil
+			return c, nil
 		}
 		from, err := snapshotOfSwitch(tx, service, c.Goal)
 		if err != nil {
-			return err
+			return c, err
 		}
 		var saved *core.VolumeSnapshot
-		restore, saved, err = o.restoreTo(tx, meta, &from, nil, c.Begun)
+		restore, saved, err = e.restoreTo(tx, meta, &from, nil, c.Begun)
 		if c.Begun != nil && saved != nil {
 			view.Data.Snapshot = saved
 		}
 		view.Data.Busy = state.VolumesBusy(tx, service)
-		return err
+		return c, err
 	})
 	if err == nil && applied.Receipt.Replayed {
-		restore, err = readFirstResult(ctx, o, applied.Receipt, state.VolumeRestores)
+		restore, err = FirstResult(ctx, e, applied.Receipt, state.VolumeRestores)
 	}
 	if err == nil && restore.Name != "" {
 		applied.Restore = &restore

@@ -9,9 +9,9 @@ import (
 )
 
 // checkAsBlogger checks the sources of a change by a token for blog*.
-func (o *Operations) checkAsBlogger(t *testing.T, service proposed) error {
+func (o *Engine) checkAsBlogger(t *testing.T, service proposed) error {
 	ctx := identity.WithCaller(t.Context(), identity.Caller{Role: core.AccessDeployer, Services: []string{"blog*"}})
-	return checkSharedSources(o.state.View(), &proposal{by: verbApply, requester: requesterOf(ctx, core.Meta{}), services: []proposed{service}})
+	return checkSharedSources(o.state.View(), &proposal{kind: kindApply, requester: requesterOf(ctx, core.Meta{}), services: []proposed{service}})
 }
 
 func TestConstraintsDoNotLeadToAForeignSource(t *testing.T) {

@@ -42,7 +42,7 @@ func TestSourcesOfOtherServices(t *testing.T) {
 		{deployer, []proposed{proposeSpec("blog-old", at("/srv/money", false))}, core.CodeDenied},
 		{deployer, []proposed{proposeSpec("blog-far", at("/srv/money", false))}, ""},
 	} {
-		p := &proposal{by: verbApply, requester: requesterOf(identity.WithCaller(t.Context(), test.caller), core.Meta{}), services: test.services}
+		p := &proposal{kind: kindApply, requester: requesterOf(identity.WithCaller(t.Context(), test.caller), core.Meta{}), services: test.services}
 		if err := checkSharedSources(o.state.View(), p); (err == nil) != (test.want == "") || err != nil && core.CodeOf(err) != test.want {
 			t.Errorf("%s applies %s with %+v: %v, want %q", test.caller.Role, test.services[0].name, test.services[0].spec.Volumes, err, test.want)
 		}

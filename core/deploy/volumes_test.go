@@ -65,7 +65,7 @@ func TestRemoveVolume(t *testing.T) {
 	}
 }
 
-func (o *Operations) write(t *testing.T, change func(*state.Tx)) {
+func (o *Engine) write(t *testing.T, change func(*state.Tx)) {
 	t.Helper()
 	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { change(tx); return nil }); err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestScaleToNoneNeedsNoVolumes(t *testing.T) {
 	spec := &core.Spec{Compute: core.Compute{Driver: "process"}, Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}}}
 	o := served(t)
 	for count, refused := range map[int]bool{0: false, 1: true} {
-		p := &proposal{by: verbScale, services: []proposed{{name: "shop", action: core.ActionScale, count: count, spec: spec}}}
+		p := &proposal{kind: kindScale, services: []proposed{{name: "shop", action: core.ActionScale, count: count, spec: spec}}}
 		if err := checkVolumes(o.state.View(), p); (err != nil) != refused {
 			t.Errorf("a count of %d: %v", count, err)
 		}

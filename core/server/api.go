@@ -142,7 +142,6 @@ type Config struct {
 	Heard   func() time.Time                 // when this node last had a leader; nil: there always is one
 	Waiting func(*state.View, string) string // what a service waits for; may be nil
 	Node    string
-	DataDir string        // routes must not use files in it; empty: there is none
 	Version string        // of instard
 	Origin  func() string // name/cluster-id/generation of the log, which a restore changes
 	Logger  hclog.Logger
@@ -258,7 +257,6 @@ func newServer(config Config) *server {
 	s := &server{Config: withDefaults(config)}
 	s.log = s.Logger.Named("api")
 	s.refusals = ratelimit.New(refusalsPerSecond, refusalBurst, s.Now)
-	s.Operations = guard{s.Operations, s.State, s.DataDir}
 	return s
 }
 

@@ -68,7 +68,8 @@ func newSecured(t *testing.T) *secured {
 	var running sync.WaitGroup
 	store := coretest.NewStore()
 	s.state = state.New(store)
-	s.ops.Policies = verbs.New(verbs.Config{State: s.state, History: store})
+	s.ops.Engine = verbs.New(verbs.Config{State: s.state, History: store, DataDir: s.dataDir})
+	s.ops.Policies = s.ops.Engine
 	running.Go(func() {
 		if err := s.state.Run(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("state: %v", err)
@@ -82,7 +83,6 @@ func newSecured(t *testing.T) *secured {
 		State: s.state, Store: store, Operations: s.ops, Node: "n1", Version: "1", Origin: func() string { return "prod/" + clusterID + "/1" }, Now: now,
 		Leader:       func() string { return "n1" },
 		Logs:         stillLog{},
-		DataDir:      s.dataDir,
 		VerifyClient: s.credentials.VerifyClient,
 		SignClient: func(_ context.Context, csr []byte, token string, lifetime time.Duration) (string, time.Time, error) {
 			issued, err := s.authority.SignClient(csr, token, time.Now(), lifetime)

@@ -23,7 +23,7 @@ const (
 	pathService               // about the service in its path; checkScope checks it
 	pathObject                // reads the object in its path; checkScope checks it with reader.checkPath
 	eachItem                  // the answer has only what the caller may read: see page and reader
-	inRequest                 // the request names services, or an object of theirs; guard or core/deploy checks them
+	inRequest                 // the request names services, or an object of theirs; the command checks them
 )
 
 // scopes has the scope of each operation that a deployer or a viewer may call, unless its path has {service}. A test fails for one that is
@@ -99,7 +99,7 @@ func checkScope(ctx context.Context, operation *huma.Operation, r *http.Request)
 		if onlyReads(id) {
 			return caller.checkRead(r.PathValue("service"))
 		}
-		return mayChange(ctx, r.PathValue("service"))
+		return identity.CallerOf(ctx).CheckScope(r.PathValue("service"))
 	case pathObject, eachItem:
 		if !onlyReads(id) {
 			break // these scopes check nothing that a change needs

@@ -3,12 +3,10 @@ package server
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -84,60 +82,4 @@ func (s *server) patched(ctx context.Context, p core.Patch, err error) (*output[
 		return nil, s.problem(ctx, err)
 	}
 	return &output[core.Patch]{Body: p}, nil
-}
-
-// StartPatch implements Patches. A deployer must name services, all of them in its token.
-func (g guard) StartPatch(ctx context.Context, meta core.Meta, request core.PatchRequest) (core.Patch, error) {
-	if request.AllNodes || len(request.Nodes) > 0 {
-		if err := mayPatchNodes(ctx); err != nil {
-			return core.Patch{}, err
-		}
-	}
-	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer && len(request.Services) == 0 {
-		return core.Patch{}, core.Errorf(core.CodeDenied, "%s may not patch all services", c.Principal).WithHint("name services of your token")
-	}
-	for _, service := range request.Services {
-		if err := mayChange(ctx, service); err != nil {
-			return core.Patch{}, err
-		}
-	}
-	return g.Operations.StartPatch(ctx, meta, request)
-}
-
-// RunPatch implements Patches.
-func (g guard) RunPatch(ctx context.Context, meta core.Meta, id string, options core.PatchOptions) (core.Patch, error) {
-	if err := g.mayPatch(ctx, id); err != nil {
-		return core.Patch{}, err
-	}
-	return g.Operations.RunPatch(ctx, meta, id, options)
-}
-
-// CancelPatch implements Patches.
-func (g guard) CancelPatch(ctx context.Context, meta core.Meta, id string) (core.Patch, error) {
-	if err := g.mayPatch(ctx, id); err != nil {
-		return core.Patch{}, err
-	}
-	return g.Operations.CancelPatch(ctx, meta, id)
-}
-
-// mayPatchNodes refuses a deployer the patching of machines, because other services run on them, too.
-func mayPatchNodes(ctx context.Context) error {
-	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer {
-		return core.Errorf(core.CodeDenied, "%s may not bring nodes up to date", c.Principal).WithHint("operators and administrators may")
-	}
-	return nil
-}
-
-// mayPatch refuses a deployer a patch of nodes or of services outside its token.
-func (g guard) mayPatch(ctx context.Context, id string) error {
-	p, _ := state.Patches.Get(g.state.View(), id)
-	if len(p.Nodes) > 0 {
-		return mayPatchNodes(ctx)
-	}
-	for _, s := range slices.Clone(p.Steps) {
-		if err := mayChange(ctx, s.Service); err != nil {
-			return err
-		}
-	}
-	return nil
 }

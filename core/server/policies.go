@@ -199,21 +199,3 @@ func (s *server) policyView(v *state.View, p core.Policy) core.PolicyView {
 	}
 	return out
 }
-
-// Except implements Policies. A deployer may create exceptions for its own services.
-func (g guard) Except(ctx context.Context, meta core.Meta, policy, service string, lasts time.Duration) (core.ExceptionMade, error) {
-	if err := mayChange(ctx, service); err != nil {
-		return core.ExceptionMade{}, err
-	}
-	return g.Operations.Except(ctx, meta, policy, service, lasts)
-}
-
-// Revoke implements Policies.
-func (g guard) Revoke(ctx context.Context, meta core.Meta, exception string) (core.Receipt, error) {
-	if e, ok := state.Exceptions.Get(g.state.View(), exception); ok {
-		if err := mayChange(ctx, e.Service); err != nil {
-			return core.Receipt{}, err
-		}
-	}
-	return g.Operations.Revoke(ctx, meta, exception)
-}

@@ -9,7 +9,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -48,20 +47,6 @@ func (s *server) registerRebalance(api huma.API) {
 			a, err := s.Operations.Rebalance(ctx, s.meta(ctx, in.WriteInput, "service.rebalance"), in.Body.Services)
 			return s.applied(ctx, a, err)
 		})
-}
-
-// Rebalance implements Rebalancer. A deployer must name services, all of them in its token.
-func (g guard) Rebalance(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
-	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer && len(services) == 0 {
-		return core.Applied{}, core.Errorf(core.CodeDenied, "%s may not rebalance all services", c.Principal).
-			WithHint("name services of your token: instar service rebalance NAME…")
-	}
-	for _, service := range services {
-		if err := mayChange(ctx, service); err != nil {
-			return core.Applied{}, err
-		}
-	}
-	return g.Operations.Rebalance(ctx, meta, services)
 }
 
 // imbalanceRisk reports that one node has far more instances than another, if a rebalance would move some.

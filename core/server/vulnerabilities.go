@@ -109,27 +109,3 @@ func (s *server) registerTriage(api huma.API) {
 			return &output[core.Reopened]{Body: out}, nil
 		})
 }
-
-// mayDecide refuses a deployer decisions about other services than those in its token.
-func mayDecide(ctx context.Context, service string) error {
-	if service == "" && identity.CallerOf(ctx).IsLimited() {
-		return core.Errorf(core.CodeDenied, "%s may decide only for the services of its token", identity.CallerOf(ctx).Principal).WithHint("name one: -service NAME")
-	}
-	return mayChange(ctx, service)
-}
-
-// Decide implements Triage.
-func (g guard) Decide(ctx context.Context, meta core.Meta, t core.Triage) (core.TriageMade, error) {
-	if err := mayDecide(ctx, t.Service); err != nil {
-		return core.TriageMade{}, err
-	}
-	return g.Operations.Decide(ctx, meta, t)
-}
-
-// Reopen implements Triage.
-func (g guard) Reopen(ctx context.Context, meta core.Meta, vulnerability, service, pkg string) (core.Reopened, error) {
-	if err := mayDecide(ctx, service); err != nil {
-		return core.Reopened{}, err
-	}
-	return g.Operations.Reopen(ctx, meta, vulnerability, service, pkg)
-}

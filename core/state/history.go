@@ -3,6 +3,9 @@ package state
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"sort"
+	"time"
 
 	"github.com/instarhq/instar/core"
 )
@@ -36,4 +39,24 @@ func (t *typedTable[T]) Decode(op *core.Op) (value T, ok bool) {
 		return value, false
 	}
 	return value, json.Unmarshal(op.Value, &value) == nil
+}
+
+// SeqAt returns the newest record that is not after a time. The times of records never decrease.
+func (s *State) SeqAt(ctx context.Context, at time.Time) (uint64, error) {
+	var failed error
+	head := s.source.Seq()
+	after := sort.Search(int(head), func(i int) bool {
+		record, err := s.Record(ctx, uint64(i)+1)
+		if err != nil {
+			failed = err
+		}
+		return record.Txn.Meta.Time.After(at)
+	})
+	if failed != nil {
+		return 0, fmt.Errorf("find the record of %s: %w", at.Format(time.RFC3339), failed)
+	}
+	if after == 0 {
+		return 0, core.Errorf(core.CodeNotFound, "%s is before the first record of this cluster", at.Format(time.RFC3339))
+	}
+	return uint64(after), nil
 }

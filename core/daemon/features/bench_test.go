@@ -63,7 +63,7 @@ func cpu(b *testing.B) time.Duration {
 type quickWorld struct {
 	ctx   context.Context
 	state *state.State
-	ops   *deploy.Operations
+	ops   *deploy.Engine
 }
 
 func newQuickWorld(b *testing.B) *quickWorld {

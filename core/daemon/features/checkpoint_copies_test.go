@@ -17,11 +17,11 @@ func TestReturnLeavesOutRemovedCopies(t *testing.T) {
 		w.must(err)
 		w.rest("review-web", 1, 1)
 		point := core.Point{Seq: w.store.Seq()}
-		_, err = w.ops.RemoveEnvironment(w.ctx, ann(), "review", true)
+		_, err = w.ops.RemoveEnvironment(w.ctx, ann().WithVerb(core.VerbEnvironmentRemove), "review", true)
 		w.must(err)
 		w.apply(versions(1, 1, 2)...)
 		w.rest("web", 2, 2)
-		_, err = w.ops.Return(w.ctx, ann(), point, false)
+		_, err = w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), point, false)
 		w.must(err)
 		w.rest("web", 1, 2)
 		if svc, exists := state.Services.Get(w.state.View(), "review-web"); exists {

@@ -30,7 +30,7 @@ func TestBackToACheckpoint(t *testing.T) {
 		w.must(err)
 		w.until("paper gone", func(v *state.View) bool { return state.Services.Seq(v, "paper") == 0 })
 
-		plan, err := w.ops.PlanReturn(w.ctx, core.Meta{}, core.Point{Checkpoint: "good"})
+		plan, err := w.ops.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), core.Point{Checkpoint: "good"})
 		w.must(err)
 		actions := map[string]core.Action{}
 		for _, sp := range plan.Plan.Services {
@@ -46,7 +46,7 @@ func TestBackToACheckpoint(t *testing.T) {
 		if w.state.View().Seq() != before {
 			t.Error("planning has written")
 		}
-		back, err := w.ops.Return(w.ctx, ann(), core.Point{Time: then}, true)
+		back, err := w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Time: then}, true)
 		w.must(err)
 		if len(back.Rollouts) != 2 {
 			t.Errorf("rollouts %v", back.Rollouts)
@@ -79,7 +79,7 @@ func TestPointsThatAreNone(t *testing.T) {
 			{"nothing", core.Point{}, core.CodeInvalid},
 		}
 		for _, tt := range tests {
-			if _, err := w.ops.PlanReturn(w.ctx, core.Meta{}, tt.at); core.CodeOf(err) != tt.code {
+			if _, err := w.ops.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), tt.at); core.CodeOf(err) != tt.code {
 				t.Errorf("%s: %v, want %s", tt.name, err, tt.code)
 			}
 		}

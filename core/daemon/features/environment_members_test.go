@@ -66,7 +66,7 @@ func TestCopyLeavesNoData(t *testing.T) {
 		})
 		w.must(err)
 		for _, name := range []string{"review", "market"} {
-			_, err = w.ops.RemoveEnvironment(w.ctx, ann(), name, true)
+			_, err = w.ops.RemoveEnvironment(w.ctx, ann().WithVerb(core.VerbEnvironmentRemove), name, true)
 			w.must(err)
 		}
 		w.until("both are removed", func(v *state.View) bool { return state.Environments.Seq(v, "market") == 0 })

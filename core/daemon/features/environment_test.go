@@ -122,7 +122,7 @@ func environmentStory(w *world) string {
 	for id, r := range state.Rollouts.All(w.state.View()) {
 		told = append(told, id+" "+r.Phase.String())
 	}
-	_, err = w.ops.RemoveEnvironment(w.ctx, ann(), "market", true)
+	_, err = w.ops.RemoveEnvironment(w.ctx, ann().WithVerb(core.VerbEnvironmentRemove), "market", true)
 	w.must(err)
 	w.until("nothing left", func(v *state.View) bool {
 		for range state.Services.All(v) {

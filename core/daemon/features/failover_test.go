@@ -83,7 +83,7 @@ func TestTwoLeadersReplaceOnce(t *testing.T) {
 				})
 			}
 			before := w.instances()
-			if _, err := w.ops.Scale(w.ctx, ann(), "shop", 3); err != nil {
+			if _, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop", 3); err != nil {
 				t.Fatal(err)
 			}
 			w.rest("shop", 1, 3)

@@ -186,7 +186,7 @@ func TestRequestIDsMakeVerbsHappenOnce(t *testing.T) {
 			}
 			w.phase("shop/3", core.RolloutRetiring)
 		}
-		if _, err = w.ops.Scale(w.ctx, meta("c"), "none", 3); !core.IsNotFound(err) {
+		if _, err = w.ops.Scale(w.ctx, meta("c").WithVerb(core.VerbServiceScale), "none", 3); !core.IsNotFound(err) {
 			t.Errorf("an error stays one: %v", err)
 		}
 		_, err = w.ops.Delete(w.ctx, meta("d"), "shop")
@@ -368,7 +368,7 @@ func TestRefusedOperations(t *testing.T) {
 				return w.ops.ReplaceInstance(ctx, m, "x")
 			}), core.CodeNotFound},
 			"too many": {call(func(ctx context.Context, m core.Meta) (core.Applied, error) {
-				return w.ops.Scale(ctx, m, "shop", 50000)
+				return w.ops.Scale(ctx, m.WithVerb(core.VerbServiceScale), "shop", 50000)
 			}), core.CodeTooLarge},
 			"not valid": {call(func(ctx context.Context, m core.Meta) (core.Applied, error) {
 				return w.ops.Apply(ctx, m, core.Set{Services: []core.Declared{{Name: "No!"}}}, nil)
@@ -407,7 +407,7 @@ func TestWhatDoesNotFitTakesSeveralTransactions(t *testing.T) {
 		w.apply(version("shop", 3, 50))
 		w.phase("shop/3", core.RolloutFailed)
 		w.rest("shop", 2, 60)
-		_, err := w.ops.Scale(w.ctx, ann(), "shop", 5)
+		_, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop", 5)
 		w.must(err)
 		w.rest("shop", 2, 5)
 		_, err = w.ops.Delete(w.ctx, ann(), "shop")

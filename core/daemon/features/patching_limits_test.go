@@ -105,7 +105,7 @@ func TestAutomaticPatchOfUnknownSeverityAndItsUndoing(t *testing.T) {
 		p.set(func() { p.rebuilt[source] = "built again" })
 		p.assess(source)
 		p.rest("shop", 2, 1)
-		_, err := p.ops.Return(t.Context(), ann(), core.Point{Seq: before}, false)
+		_, err := p.ops.Return(t.Context(), ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: before}, false)
 		p.must(err)
 		p.rest("shop", 1, 1)
 		<-time.After(65 * time.Minute)

@@ -13,7 +13,7 @@ import (
 )
 
 // crowded is a cluster whose node n1 has all instances of the service web.
-func crowded(t *testing.T, instances int) (*cluster, *deploy.Operations) {
+func crowded(t *testing.T, instances int) (*cluster, *deploy.Engine) {
 	t.Helper()
 	c := newCluster(t, false, "n1", "n2", "n3")
 	c.stop() // the controller must not replace anything: the test checks the requests

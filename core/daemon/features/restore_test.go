@@ -61,7 +61,7 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 			w.missing[lost] = true
 			w.backend["shop-newer"] = rev.Spec.Artifact.Source
 		})
-		if _, err := w.ops.Scale(w.ctx, ann(), "shop", 9); core.CodeOf(err) != core.CodeConflict {
+		if _, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop", 9); core.CodeOf(err) != core.CodeConflict {
 			t.Errorf("a verb before the approval: %v", err)
 		}
 		if _, err := recovery.Approve(w.ctx, w.state, ann(), core.ApproveRequest{}, time.Now); core.CodeOf(err) != core.CodeUnavailable {

@@ -180,7 +180,7 @@ func TestSupersedeScaleReplaceDelete(t *testing.T) {
 		w.apply(version("shop", 3, 2))
 		w.rest("shop", 3, 2)
 
-		_, err := w.ops.Scale(w.ctx, ann(), "shop", 5)
+		_, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop", 5)
 		w.must(err)
 		w.rest("shop", 3, 5)
 		if a := w.apply(version("shop", 3, 1)); a.Plan.Services[0].Action != core.ActionScale || len(a.Rollouts) != 0 {
@@ -236,7 +236,7 @@ func TestInstanceAndDriverTrouble(t *testing.T) {
 			node.Targets = targets
 			state.Nodes.Put(tx, "n1", node)
 		})
-		_, err := w.ops.Scale(w.ctx, ann(), "shop", 5)
+		_, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop", 5)
 		w.must(err)
 		want := "wanted 2, room for 0: n1/local: not healthy: driver exited"
 		w.until(want, func(v *state.View) bool { return planning.Waiting(v, "shop", time.Now()) == want })

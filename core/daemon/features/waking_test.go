@@ -141,7 +141,7 @@ func TestRequestsThatWaitInVain(t *testing.T) {
 			return route.Hold != nil
 		}
 
-		_, err := w.ops.Override(w.ctx, ann(), "shop", nil, time.Hour)
+		_, err := w.ops.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour)
 		w.must(err)
 		w.until("the route is not held while people keep it empty", func(v *state.View) bool { return !held(v) })
 		_, err = w.ops.Resume(w.ctx, ann(), "shop")

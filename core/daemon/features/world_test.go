@@ -34,7 +34,7 @@ type world struct {
 	ctx   context.Context
 	store *crashing
 	state *state.State
-	ops   *deploy.Operations
+	ops   *deploy.Engine
 
 	mu       sync.Mutex
 	stop     context.CancelFunc // of the present controller

@@ -1,6 +1,7 @@
 package compliance
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -166,4 +167,23 @@ type Drivers struct{ state.Reader }
 // Driver implements spec.Schemas.
 func (d Drivers) Driver(kind core.DriverKind, name string) (core.Driver, bool) {
 	return state.DriverOf(d.Reader, kind, name)
+}
+
+// OnePerPolicy sorts verdicts, and keeps one for each service and policy. If several revisions violate a policy, one that refuses counts.
+func OnePerPolicy(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
+	rank := func(v *core.PolicyVerdict) int {
+		if v.Refuses() {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(verdicts, func(a, b core.PolicyVerdict) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Policy, b.Policy), cmp.Compare(rank(&a), rank(&b)))
+	})
+	return slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool { return a.Service == b.Service && a.Policy == b.Policy })
+}
+
+// NeedsSignatures reports whether a policy is about the signatures of artifacts.
+func NeedsSignatures(s *core.PolicySpec) bool {
+	return s.Rule != nil && s.Rule.Name == policy.RuleSignatures
 }

@@ -22,7 +22,7 @@ var by = core.Meta{Principal: "local:ann", Verb: "test", Reason: "test"}
 type cluster struct {
 	t     *testing.T
 	state *state.State
-	ops   *deploy.Operations
+	ops   *deploy.Engine
 	stop  func() // the loop, as when the leader dies
 }
 

@@ -20,7 +20,6 @@ import (
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/platform/git/forge"
 	"github.com/instarhq/instar/core/platform/git/gittest"
-	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -33,7 +32,7 @@ type cluster struct {
 	git     *gittest.Server
 	store   *coretest.Store
 	state   *state.State
-	ops     *deploy.Operations
+	ops     *deploy.Engine
 	loop    *gitsource.Controller
 	stop    func()
 	resolve atomic.Pointer[func() error] // called when an artifact is pinned
@@ -59,9 +58,9 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 	c.must(err)
 	log, err := os.Create(filepath.Join(dir, "log"))
 	c.must(err)
-	c.ops = deploy.New(deploy.Config{State: c.state, Resolver: c, Secrets: secretService, History: c.store})
+	c.ops = deploy.New(deploy.Config{State: c.state, DataDir: dir, Resolver: c, Secrets: secretService, History: c.store})
 	c.loop = gitsource.New(gitsource.Config{
-		State: c.state, Verbs: c.ops, Secrets: secretService, Authorize: server.Authorizer(c.state, dir), Cluster: func() string { return name },
+		State: c.state, Verbs: c.ops, Secrets: secretService, Authorize: c.ops.Authorize, Cluster: func() string { return name },
 		Now: time.Now, Logger: hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Trace}),
 	})
 	c.put(func(tx *state.Tx) {

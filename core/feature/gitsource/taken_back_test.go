@@ -67,7 +67,7 @@ func TestWhatWasTakenBackStaysBack(t *testing.T) {
 		}, "a=1 b=2", "it was rolled back to revision 1"},
 		"abort":   {func(c *cluster) { c.applied(c.ops.Abort(c.t.Context(), admin, "a/2")) }, "a=1 b=2", "rollout a/2 has failed or was aborted"},
 		"failure": {func(c *cluster) { c.fail("a") }, "a=1 b=2", "rollout a/2 has failed or was aborted"},
-		"scale":   {func(c *cluster) { c.applied(c.ops.Scale(c.t.Context(), admin, "a", 0)) }, "a=bad b=2", "its count is 0, not 2"},
+		"scale":   {func(c *cluster) { c.applied(c.ops.Scale(c.t.Context(), admin.WithVerb(core.VerbServiceScale), "a", 0)) }, "a=bad b=2", "its count is 0, not 2"},
 		"delete":  {func(c *cluster) { c.applied(c.ops.Delete(c.t.Context(), admin, "a")) }, "b=2", "it was deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +158,7 @@ func TestRemovedEnvironmentStaysRemoved(t *testing.T) {
 	c.follow("prod", core.SourceSpec{})
 	c.pushBoth("1", "1", environment)
 	c.succeed("a", "b")
-	c.applied(c.ops.RemoveEnvironment(t.Context(), admin, "shop", false))
+	c.applied(c.ops.RemoveEnvironment(t.Context(), admin.WithVerb(core.VerbEnvironmentRemove), "shop", false))
 	c.pushBoth("1", "2", environment)
 	c.wantDifferences("environment shop: it was removed")
 	c.written(c.ops.SyncSource(t.Context(), admin, "prod"))

@@ -21,7 +21,7 @@ type cluster struct {
 	t     *testing.T
 	store *coretest.Store
 	state *state.State
-	ops   *deploy.Operations
+	ops   *deploy.Engine
 }
 
 func newCluster(t *testing.T) *cluster {

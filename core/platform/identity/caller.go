@@ -116,6 +116,17 @@ func (c Caller) MayRead(service string) bool {
 // IsLimited reports whether the caller is limited to the services of its token: in its changes, or also in its reads.
 func (c Caller) IsLimited() bool { return c.Role == core.AccessDeployer || c.LimitReads }
 
+// CheckScope refuses a limited caller a service that is not in its token.
+func (c Caller) CheckScope(service string) error {
+	if !c.IsLimited() || c.HasService(service) {
+		return nil
+	}
+	return core.Errorf(core.CodeDenied, "%s may change only %s, not the service %q",
+		c.Principal, strings.Join(c.Services, ", "), service).WithObject(core.KindService, service).
+		WithHint("an administrator can give you a token that names it: instar token create NAME -role deployer -service %s",
+			service)
+}
+
 // HasService reports whether the caller's token names a service.
 func (c Caller) HasService(service string) bool {
 	return slices.ContainsFunc(c.Services, func(pattern string) bool { return matchesService(pattern, service) })

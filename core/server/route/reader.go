@@ -36,16 +36,6 @@ func (r Reader) SeesOutput() bool { return OutputReaders.Allows(r.Role) }
 // ServiceList lists the services of the caller's token, for a message.
 func (r Reader) ServiceList() string { return strings.Join(r.Services, ", ") }
 
-// CheckChange refuses a limited caller a service that is not in its token.
-func (r Reader) CheckChange(service string) error {
-	if !r.IsLimited() || r.HasService(service) {
-		return nil
-	}
-	return core.Errorf(core.CodeDenied, "%s may change only %s, not the service %q", r.Principal, r.ServiceList(), service).
-		WithObject(core.KindService, service).
-		WithHint("an administrator can give you a token that names it: instar token create NAME -role deployer -service %s", service)
-}
-
 // ReadsAny reports whether the caller may read one of the services.
 func (r Reader) ReadsAny(services []string) bool { return slices.ContainsFunc(services, r.MayRead) }
 

@@ -76,7 +76,7 @@ func (o *Operation) CheckScope(request *http.Request) error {
 	case kind == pathService && o.onlyReads():
 		return caller.CheckRead(request.PathValue("service"))
 	case kind == pathService:
-		return caller.CheckChange(request.PathValue("service"))
+		return caller.CheckScope(request.PathValue("service"))
 	case kind == eachItem:
 		return caller.CheckRead(request.URL.Query()["service"]...)
 	case o.Scope.checkRead != nil && caller.LimitReads:

@@ -88,7 +88,7 @@ func New(t testing.TB, program ...string) *Fixture {
 		t.Fatal(err)
 	}
 	ops := deploy.New(deploy.Config{State: st, History: store, Secrets: sealer})
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops, Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
 	f.api = features.API{State: st, Environments: ops}
 	f.api.SBOMs, f.api.Advisories = newInventory(t, st, program)
 	f.api.Certificates = &acme.Feature{State: st, Now: time.Now}
@@ -160,6 +160,9 @@ type Operations struct {
 	server.Volumes
 	server.Sources
 
+	// Engine checks the rights of callers before a call is recorded.
+	Engine *deploy.Engine
+
 	mu      sync.Mutex
 	calls   []string
 	metas   []core.Meta
@@ -200,7 +203,10 @@ func (o *Operations) call(name string, meta core.Meta) (core.Applied, error) {
 }
 
 // Plan implements api.Operations.
-func (o *Operations) Plan(_ context.Context, m core.Meta, _ core.Set) (core.Plan, error) {
+func (o *Operations) Plan(ctx context.Context, m core.Meta, set core.Set) (core.Plan, error) {
+	if err := o.Engine.Authorize(ctx, set); err != nil {
+		return core.Plan{}, err
+	}
 	_, err := o.call("plan", m)
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -211,7 +217,10 @@ func (o *Operations) Plan(_ context.Context, m core.Meta, _ core.Set) (core.Plan
 }
 
 // Apply implements api.Operations.
-func (o *Operations) Apply(_ context.Context, m core.Meta, _ core.Set, _ map[string]uint64) (core.Applied, error) {
+func (o *Operations) Apply(ctx context.Context, m core.Meta, set core.Set, _ map[string]uint64) (core.Applied, error) {
+	if err := o.Engine.Authorize(ctx, set); err != nil {
+		return core.Applied{}, err
+	}
 	return o.call("apply", m)
 }
 
@@ -261,7 +270,10 @@ func (o *Operations) ApproveRollout(_ context.Context, m core.Meta, rollout stri
 }
 
 // ReplaceInstance implements api.Operations.
-func (o *Operations) ReplaceInstance(_ context.Context, m core.Meta, instance string) (core.Applied, error) {
+func (o *Operations) ReplaceInstance(ctx context.Context, m core.Meta, instance string) (core.Applied, error) {
+	if identity.CallerOf(ctx).IsLimited() {
+		return o.Engine.ReplaceInstance(ctx, m, instance)
+	}
 	return o.call("replace "+instance, m)
 }
 

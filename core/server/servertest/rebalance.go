@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
 )
 
 // PlanRebalance implements api.Rebalancer.
@@ -16,6 +17,9 @@ func (o *Operations) PlanRebalance([]string) (core.Rebalance, error) {
 func (o *Operations) CanRebalance() bool { return true }
 
 // Rebalance implements api.Rebalancer.
-func (o *Operations) Rebalance(_ context.Context, m core.Meta, services []string) (core.Applied, error) {
+func (o *Operations) Rebalance(ctx context.Context, m core.Meta, services []string) (core.Applied, error) {
+	if identity.CallerOf(ctx).IsLimited() {
+		return o.Engine.Rebalance(ctx, m, services)
+	}
 	return o.call(strings.TrimSpace("rebalance "+strings.Join(services, " ")), m)
 }

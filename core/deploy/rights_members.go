@@ -55,9 +55,9 @@ func mayEndRollout(r state.Reader, caller identity.Caller, service string) error
 	return nil
 }
 
-// mayPatch refuses to patch a service if one that the caller may not change calls it in their environment, directly or through others.
+// CheckMayPatch refuses to patch a service if one that the caller may not change calls it in their environment, directly or through others.
 // The patch would give that one a new revision.
-func mayPatch(r state.Reader, caller identity.Caller, service string) error {
+func CheckMayPatch(r state.Reader, caller identity.Caller, service string) error {
 	foreign, members := foreignMembers(r, caller, service), membersWith(r, service)
 	for changed := []string{service}; len(foreign) > 0 && len(changed) > 0; changed = changed[1:] {
 		called := changed[0]
@@ -85,11 +85,11 @@ func checkSideEffects(r state.Reader, p *proposal) error {
 	caller := p.requester.caller
 	for s := range p.changes {
 		if s.patch != nil && !reflect.DeepEqual(s.patch, patchSpec(r, s.name)) {
-			if err := mayPatch(r, caller, s.name); err != nil {
+			if err := CheckMayPatch(r, caller, s.name); err != nil {
 				return err
 			}
 		}
-		if !isReplacing(*s) || p.by == verbRollback {
+		if !isReplacing(*s) || p.kind == kindRollback {
 			continue
 		}
 		for _, member := range foreignMembers(r, caller, s.name) {

@@ -21,36 +21,36 @@ import (
 const maxFixes = 500
 
 // startNodes begins a patch that updates the machines of nodes.
-func (o *Operations) startNodes(ctx context.Context, meta core.Meta, request *core.PatchRequest) (p core.Patch, err error) {
+func (e *Engine) startNodes(ctx context.Context, meta core.Meta, request *core.PatchRequest) (p core.Patch, err error) {
 	if len(request.Services) > 0 {
 		return p, core.Errorf(core.CodeInvalid, "a patch can have services or nodes, not both").WithHint("begin two patches")
 	}
 	p = core.Patch{
 		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned, By: meta.Principal, Reason: meta.Reason,
-		Started: o.now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt, Steps: []core.PatchStep{},
+		Started: e.now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt, Steps: []core.PatchStep{},
 	}
 	if request.Run {
 		p.State = core.PatchRunning
 	}
-	_, err = o.state.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := state.CheckLevel(tx, "a patch of nodes", core.LevelDelivery); err != nil {
 			return err
 		}
-		if err := checkNoRecovery(tx); err != nil {
+		if err := state.CheckNotFrozen(tx); err != nil {
 			return err
 		}
 		if state.Patches.Seq(tx, p.ID) != 0 {
 			return core.Errorf(core.CodeUnavailable, "the id %s is taken: try again", p.ID)
 		}
-		nodes, err := o.nodesOf(tx, request)
+		nodes, err := e.nodesOf(tx, request)
 		if err != nil {
 			return err
 		}
 		p.Nodes = nodes
-		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, o.now())
+		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, e.now())
 		for i := range p.Nodes {
 			if n := &p.Nodes[i]; n.State == core.StepReady {
-				n.Note = o.expectedWait(tx, &p, n.Node)
+				n.Note = e.expectedWait(tx, &p, n.Node)
 			}
 		}
 		state.Patches.Put(tx, p.ID, p)
@@ -61,10 +61,10 @@ func (o *Operations) startNodes(ctx context.Context, meta core.Meta, request *co
 }
 
 // expectedWait says why a node of a plan would wait if the patch ran now; empty: it would not.
-func (o *Operations) expectedWait(r state.Reader, p *core.Patch, node string) string {
+func (e *Engine) expectedWait(r state.Reader, p *core.Patch, node string) string {
 	why := reasonToWait(r, p, node)
 	if why == "" && !p.AnyTime {
-		why, _ = closedWindow(r, node, o.now())
+		why, _ = closedWindow(r, node, e.now())
 	}
 	if why == "" || p.State != core.PatchPlanned {
 		return ""
@@ -73,7 +73,7 @@ func (o *Operations) expectedWait(r state.Reader, p *core.Patch, node string) st
 }
 
 // nodesOf returns the nodes of a patch: the requested ones, or all that need an update.
-func (o *Operations) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.PatchNode, error) {
+func (e *Engine) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.PatchNode, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(request.Nodes)))
 	if len(names) == 0 {
 		for name := range state.Nodes.All(r) {
@@ -88,9 +88,9 @@ func (o *Operations) nodesOf(r state.Reader, request *core.PatchRequest) ([]core
 			if len(request.Nodes) == 0 && is {
 				continue
 			}
-			return nil, errNoMember(r, name)
+			return nil, ErrNoMember(r, name)
 		}
-		n := o.nodeOf(r, name, request.Vulnerability)
+		n := e.nodeOf(r, name, request.Vulnerability)
 		if len(request.Nodes) == 0 && len(n.Fixes) == 0 && (len(n.Restart) == 0 || request.Vulnerability != "") {
 			continue
 		}
@@ -107,10 +107,10 @@ func (o *Operations) nodesOf(r state.Reader, request *core.PatchRequest) ([]core
 		WithHint("`instar node list` shows what is known; nodes that you name are updated in any case")
 }
 
-func (o *Operations) nodeOf(r state.Reader, name, vulnerability string) core.PatchNode {
+func (e *Engine) nodeOf(r state.Reader, name, vulnerability string) core.PatchNode {
 	machine, _ := state.Machines.Get(r, name)
-	n := core.PatchNode{Node: name, State: core.StepReady, Since: o.now().UTC().Round(0), Restart: machine.Restart}
-	for _, v := range o.openVulnerabilities(r, &machine) {
+	n := core.PatchNode{Node: name, State: core.StepReady, Since: e.now().UTC().Round(0), Restart: machine.Restart}
+	for _, v := range e.openVulnerabilities(r, &machine) {
 		if len(v.Fixed) > 0 && (vulnerability == "" || v.IsCalled(vulnerability)) && len(n.Fixes) < maxFixes && !slices.Contains(n.Fixes, v.ID) {
 			n.Fixes = append(n.Fixes, v.ID)
 		}
@@ -126,26 +126,26 @@ func (o *Operations) nodeOf(r state.Reader, name, vulnerability string) core.Pat
 }
 
 // openVulnerabilities returns the open vulnerabilities of a machine, worst first.
-func (o *Operations) openVulnerabilities(r state.Reader, m *core.Machine) []core.Vulnerability {
+func (e *Engine) openVulnerabilities(r state.Reader, m *core.Machine) []core.Vulnerability {
 	assessment, _ := state.Assessments.Get(r, m.Bill())
-	open := vulnerabilities.DecisionsAt(r, o.now()).Open("", assessment.Vulnerabilities)
+	open := vulnerabilities.DecisionsAt(r, e.now()).Open("", assessment.Vulnerabilities)
 	slices.SortStableFunc(open, func(a, b core.Vulnerability) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
 	return open
 }
 
 // advanceNodes takes the next steps of a patch of nodes.
-func (o *Operations) advanceNodes(ctx context.Context, id string) (wake time.Time, err error) {
-	_, err = o.state.Update(ctx, core.Meta{Principal: patcher, Verb: "patch.advance"}, func(tx *state.Tx) error {
+func (e *Engine) advanceNodes(ctx context.Context, id string) (wake time.Time, err error) {
+	_, err = e.state.Update(ctx, core.Meta{Principal: patcher, Verb: "patch.advance"}, func(tx *state.Tx) error {
 		was, err := state.Patches.Find(tx, id)
 		if err != nil {
 			return err
 		}
-		if err := checkNoRecovery(tx); err != nil {
+		if err := state.CheckNotFrozen(tx); err != nil {
 			return err
 		}
-		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return o.machine(tx, &was, node) }, o.now())
+		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return e.machine(tx, &was, node) }, e.now())
 		wake = again
-		o.executeOrders(tx, &next, orders)
+		e.executeOrders(tx, &next, orders)
 		interruptDrained(tx, &next)
 		if !samePatch(&was, &next) {
 			state.Patches.Put(tx, id, next)
@@ -156,18 +156,18 @@ func (o *Operations) advanceNodes(ctx context.Context, id string) (wake time.Tim
 }
 
 // executeOrders begins and ends the drains of nodes for a patch.
-func (o *Operations) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Order) {
+func (e *Engine) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Order) {
 	for _, order := range orders {
 		m, is := state.Members.Get(tx, order.Node)
 		if !is || m.State != core.MemberActive || (m.Drain == nil) == order.Undo {
 			continue
 		}
-		if order.Undo && m.Drain.Reason != drainReason(p.ID) {
+		if order.Undo && m.Drain.Reason != DrainReason(p.ID) {
 			continue // an operator has drained the node meanwhile
 		}
 		m.Drain = nil
 		if !order.Undo {
-			m.Drain = &core.Drain{Since: o.now().UTC().Round(0), By: p.By, Reason: drainReason(p.ID)}
+			m.Drain = &core.Drain{Since: e.now().UTC().Round(0), By: p.By, Reason: DrainReason(p.ID)}
 		}
 		state.Members.Put(tx, order.Node, m)
 	}
@@ -187,32 +187,17 @@ func interruptDrained(tx *state.Tx, p *core.Patch) {
 	}
 }
 
-// drainReason is the reason of the drains of a patch.
-func drainReason(id string) string { return "patch " + id }
-
-// patchStepOf returns the patch that has a node out of service, and the state of the node in it; empty: there is none.
-func patchStepOf(r state.Reader, node string) (id string, step core.PatchStepState) {
-	for id, p := range state.Patches.All(r) {
-		for i := range p.Nodes {
-			if n := &p.Nodes[i]; n.Node == node && n.State.OutOfService() {
-				return id, n.State
-			}
-		}
-	}
-	return "", ""
-}
-
 // machine returns the state of a node that its step depends on.
-func (o *Operations) machine(r state.Reader, p *core.Patch, node string) patch.Machine {
-	m := patch.Machine{Hold: reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == o.node}
+func (e *Engine) machine(r state.Reader, p *core.Patch, node string) patch.Machine {
+	m := patch.Machine{Hold: reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == e.node}
 	m.Machine, _ = state.Machines.Get(r, node)
 	member, _ := state.Members.Get(r, node)
 	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
-	m.Window, m.Opens = closedWindow(r, node, o.now())
+	m.Window, m.Opens = closedWindow(r, node, e.now())
 	if m.Drained {
-		m.Runs = remainingInstances(o.state.View(), node, o.now())
+		m.Runs = remainingInstances(e.state.View(), node, e.now())
 	}
-	for _, v := range o.openVulnerabilities(r, &m.Machine) {
+	for _, v := range e.openVulnerabilities(r, &m.Machine) {
 		m.Open = append(m.Open, v.ID)
 	}
 	bill, made := state.Bills.Get(r, m.Bill())

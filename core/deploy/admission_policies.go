@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,28 +10,14 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
-// requester is the caller of a change with the reason, for policies.
-type requester struct {
-	principal string
-	role      core.AccessRole
-	reason    string
-	caller    identity.Caller
-}
-
-func requesterOf(ctx context.Context, meta core.Meta) requester {
-	caller := identity.CallerOf(ctx)
-	return requester{principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller}
-}
-
 // checkPolicies evaluates the policies in force. A plan gets the verdicts; other changes are refused if a policy denies them. Replacing and moving
 // instances is never checked: a policy does not end running services.
-func (o *Operations) checkPolicies(r state.Reader, p *proposal) error {
+func (e *Engine) checkPolicies(r state.Reader, p *proposal) error {
 	if tx, writes := r.(*state.Tx); writes {
 		compliance.RequireUnchanged(tx)
 	}
@@ -41,23 +26,38 @@ func (o *Operations) checkPolicies(r state.Reader, p *proposal) error {
 	if len(policies) == 0 {
 		return nil
 	}
-	now := o.now()
+	now := e.now()
 	change := p.change(r, now)
 	p.unknown = unknownContents(policies, change.Services)
-	p.verdicts = onePerPolicy(o.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), change))
+	p.verdicts = compliance.OnePerPolicy(e.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), change))
 	if p.plans {
 		return nil
 	}
-	return refusal(p.verdicts)
+	return refusal(p.verdicts, p.quiet || p.kind == kindPatch) // a patch waits, and shows why
+}
+
+// AdmitRepeat checks whether policies allow to roll out a service again unchanged. Existing violations do not count.
+func (e *Engine) AdmitRepeat(ctx context.Context, r state.Reader, meta core.Meta, service string) error {
+	svc, err := state.Services.Find(r, service)
+	if err != nil {
+		return err
+	}
+	rev, err := state.Revisions.Find(r, core.RevisionID(service, svc.Active))
+	if err != nil {
+		return err
+	}
+	asked := newProposal(ctx, meta)
+	asked.services = []proposed{{name: service, action: core.ActionScale, revision: svc.Active, count: svc.Count, spec: &rev.Spec, served: true}}
+	return e.checkPolicies(r, asked)
 }
 
 // change returns a proposal in the form for policies; r is the state before it. Admission and replays both use it.
 func (p *proposal) change(r state.Reader, now time.Time) *compliance.Change {
 	change := &compliance.Change{Now: now, Change: policy.Change{
-		Verb: string(p.by), Principal: p.requester.principal, Role: p.requester.role, Reason: p.requester.reason,
+		Verb: string(p.kind), Principal: p.requester.principal, Role: p.requester.role, Reason: p.requester.reason,
 	}}
-	if p.by == verbPlan || p.by == verbPatch {
-		change.Verb = string(verbApply)
+	if p.kind == kindPatch {
+		change.Verb = string(kindApply)
 	}
 	for s := range p.changes {
 		change.Services = append(change.Services, p.changed(r, s, now))
@@ -65,25 +65,11 @@ func (p *proposal) change(r state.Reader, now time.Time) *compliance.Change {
 	return change
 }
 
-// onePerPolicy sorts verdicts, and keeps one for each service and policy. If several revisions violate a policy, one that refuses counts.
-func onePerPolicy(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
-	rank := func(v *core.PolicyVerdict) int {
-		if v.Refuses() {
-			return 0
-		}
-		return 1
-	}
-	slices.SortStableFunc(verdicts, func(a, b core.PolicyVerdict) int {
-		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Policy, b.Policy), cmp.Compare(rank(&a), rank(&b)))
-	})
-	return slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool { return a.Service == b.Service && a.Policy == b.Policy })
-}
-
 // isLenient reports whether violations that a service has already do not refuse a change. A rollback to a revision whose rollout never
 // got the traffic is a deploy under another name.
 func (p *proposal) isLenient(r state.Reader, s *proposed) bool {
-	if p.by != verbRollback {
-		return p.by == verbPatch || s.action == core.ActionScale
+	if p.kind != kindRollback {
+		return p.kind == kindPatch || s.action == core.ActionScale
 	}
 	return s.served || !slices.ContainsFunc(rolloutsOf(r, s.name), func(past core.Rollout) bool { return past.To == s.revision })
 }
@@ -115,11 +101,11 @@ func unknownContents(policies []core.Policy, services []compliance.ServiceChange
 // changed returns a proposed service in the form for policies.
 func (p *proposal) changed(r state.Reader, s *proposed, at time.Time) compliance.ServiceChange {
 	schemas := compliance.Drivers{Reader: r}
-	out := compliance.ServiceChange{Lenient: p.isLenient(r, s), Served: p.by == verbRollback && s.served}
+	out := compliance.ServiceChange{Lenient: p.isLenient(r, s), Served: p.kind == kindRollback && s.served}
 	out.Service = policy.Service{Name: s.name, Declared: policy.State{
 		Revision: s.revision, Count: s.count, Spec: s.spec, Scale: s.scale, Sensitive: spec.Sensitive(schemas, s.spec),
 		Contents:   compliance.Contents(r, s.name, s.revision, s.spec, at),
-		Signatures: p.foundSignatures.of(r, s.spec),
+		Signatures: p.signatures.of(r, s.spec),
 	}}
 	now, runs := compliance.RunningService(r, s.name, at)
 	if !runs {
@@ -162,6 +148,7 @@ func (p *proposal) addVerdicts(plan *core.Plan) {
 type refused struct {
 	err    *core.Error
 	denied []core.PolicyVerdict
+	quiet  bool // it is not stored
 }
 
 func (e *refused) Error() string { return e.err.Error() }
@@ -169,8 +156,14 @@ func (e *refused) Error() string { return e.err.Error() }
 // Unwrap returns the core.Error.
 func (e *refused) Unwrap() error { return e.err }
 
+// IsRefusal reports whether policies have refused a change.
+func IsRefusal(err error) bool {
+	var r *refused
+	return errors.As(err, &r)
+}
+
 // refusal returns the error of verdicts that refuse a change; nil: none does.
-func refusal(verdicts []core.PolicyVerdict) error {
+func refusal(verdicts []core.PolicyVerdict, quiet bool) error {
 	var denied []core.PolicyVerdict
 	for i := range verdicts {
 		if verdicts[i].Refuses() {
@@ -189,7 +182,7 @@ func refusal(verdicts []core.PolicyVerdict) error {
 	default:
 		text += fmt.Sprintf("; and %d more, see `instar plan`", more)
 	}
-	return &refused{denied: denied, err: core.Errorf(core.CodeRefused, "%s", text).WithObject(core.KindPolicy, first.Policy).
+	return &refused{denied: denied, quiet: quiet, err: core.Errorf(core.CodeRefused, "%s", text).WithObject(core.KindPolicy, first.Policy).
 		WithHint("`instar policy show %s` shows the policy; to create an exception: %s", first.Policy, exceptionCommands(denied))}
 }
 
@@ -211,14 +204,14 @@ func exceptionCommands(denied []core.PolicyVerdict) string {
 const sameRefusal = time.Hour
 
 // storeRefusal writes a refusal by policies into the log. The refusal is valid even if that fails.
-func (o *Operations) storeRefusal(ctx context.Context, meta core.Meta, err error) {
+func (e *Engine) storeRefusal(ctx context.Context, meta core.Meta, err error) {
 	var r *refused
-	if !errors.As(err, &r) {
+	if !errors.As(err, &r) || r.quiet {
 		return
 	}
-	note := core.Meta{Principal: meta.Principal, Verb: "policy.refuse", Reason: meta.Reason}
-	_, _ = o.state.Update(ctx, note, func(tx *state.Tx) error {
-		now := o.now().UTC().Round(0)
+	note := core.VerbPolicyRefuse.By(meta.Principal, meta.Reason)
+	_, _ = e.state.Update(ctx, note, func(tx *state.Tx) error {
+		now := e.now().UTC().Round(0)
 		for i := range r.denied {
 			v := &r.denied[i]
 			is := core.PolicyRefusal{
@@ -238,4 +231,13 @@ func (o *Operations) storeRefusal(ctx context.Context, meta core.Meta, err error
 		}
 		return nil
 	})
+}
+
+// differences returns the differences between two states of a service, including the count.
+func differences(schemas spec.Schemas, was, is *policy.State) []core.Diff {
+	out := spec.Diff(was.Spec, is.Spec, spec.Sensitive(schemas, was.Spec, is.Spec))
+	if was.Count != is.Count {
+		out = append(out, core.Diff{Path: "count", Old: fmt.Sprint(was.Count), New: fmt.Sprint(is.Count)})
+	}
+	return out
 }

@@ -1,31 +1,72 @@
 package deploy
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/state"
 )
 
-// recordedVerbs has the kind of change for verbs of the log. A record with another verb counts if it begins a rollout, so a new
-// command needs an entry only if it can change a service without one, or is not an apply or a rollback for policies.
-var recordedVerbs = map[string]verb{
-	"service.apply": verbApply, "checkpoint.restore": verbReturn,
-	"service.scale": verbScale, "service.scale.override": verbScale,
-	"service.patch": verbPatch, "patch.roll_out": verbPatch, "environment.remove": verbPatch, verbRepave: verbPatch,
+// changeKind is a kind of change of services, as policies and the rules of admission see it.
+type changeKind string
+
+const (
+	kindApply     changeKind = "apply"
+	kindScale     changeKind = "scale"
+	kindAutoscale changeKind = "autoscale"
+	kindRollback  changeKind = "rollback" // whatever its verb: the rollout says that it is one
+	kindReturn    changeKind = "return"   // to a checkpoint
+	kindPatch     changeKind = "patch"    // policies see an apply, but violations that exist already do not refuse it
+)
+
+func (k changeKind) isScaling() bool { return k == kindScale || k == kindAutoscale }
+
+// changeKinds declares the kind of change that a verb makes. A command states only its verb. Admission and replays of
+// policies both take the kind from here, so they cannot differ. Any other verb makes an apply.
+var changeKinds = map[core.Verb]changeKind{
+	core.VerbServiceApply:         kindApply,
+	core.VerbCheckpointRestore:    kindReturn,
+	core.VerbServiceScale:         kindScale,
+	core.VerbServiceScaleOverride: kindScale,
+	core.VerbServiceScaleObserve:  kindScale,
+	core.VerbServicePatch:         kindPatch,
+	core.VerbPatchRollOut:         kindPatch,
+	core.VerbInstanceRepave:       kindPatch,
+	core.VerbEnvironmentRemove:    kindPatch,
+}
+
+// Autoscaler is the principal of automatic scaling.
+const Autoscaler = "autoscaler"
+
+// kindOf returns the kind of change that a transaction makes.
+func kindOf(meta core.Meta) changeKind {
+	kind := cmp.Or(changeKinds[core.Verb(meta.Verb)], kindApply)
+	if kind == kindScale && meta.Principal == Autoscaler {
+		return kindAutoscale
+	}
+	return kind
+}
+
+// RecordedChange returns a record as policies have seen it at its admission; nil: it has changed no service. before and
+// after are the states around it.
+func RecordedChange(before, after state.Reader, record *core.Record) *compliance.Change {
+	p := recordedProposal(before, after, record)
+	if len(p.services) == 0 {
+		return nil
+	}
+	return p.change(before, record.Txn.Meta.Time)
 }
 
 // recordedProposal returns the proposal that admission has checked for a record. It has no services if there was none.
 func recordedProposal(before, after state.Reader, record *core.Record) *proposal {
 	meta := &record.Txn.Meta
-	by, listed := recordedVerbs[meta.Verb]
-	if by == verbScale && meta.Principal == autoscaler {
-		by = verbAuto
-	}
-	p := &proposal{by: by}
+	_, listed := changeKinds[core.Verb(meta.Verb)]
+	p := &proposal{kind: kindOf(*meta)}
 	for _, name := range recordedServices(record) {
 		was, _ := state.Services.Get(before, name)
 		is, exists := state.Services.Get(after, name)
@@ -34,18 +75,16 @@ func recordedProposal(before, after state.Reader, record *core.Record) *proposal
 		case !exists || is.Deleting:
 		case stored && is.Rollouts > was.Rollouts:
 			if begun.Kind == core.RolloutRollback {
-				p.by = verbRollback
-			} else if !listed {
-				p.by = verbApply
+				p.kind = kindRollback
 			}
 			p.addRecorded(before, after, &is, begun.To, core.ActionReturn)
 		case !listed: // an abort, or a step of the leader
 		case is.Revision != was.Revision:
 			p.addRecorded(before, after, &is, is.Revision, core.ActionReturn)
-		case meta.Verb == verbRepave:
+		case meta.HasVerb(core.VerbInstanceRepave):
 			p.addRecorded(before, after, &is, is.Active, core.ActionScale)
 		case is.Count != was.Count || hasOtherSettings(before, after, name):
-			if (by == verbScale || by == verbAuto) && is.Active != is.Revision {
+			if p.kind.isScaling() && is.Active != is.Revision {
 				p.addRecorded(before, after, &is, is.Active, core.ActionScale)
 			}
 			p.addRecorded(before, after, &is, is.Revision, core.ActionScale)
@@ -63,7 +102,7 @@ func recordedServices(record *core.Record) (names []string) {
 		switch op := &record.Txn.Ops[i]; {
 		case op.Kind == core.KindService, op.Kind == core.KindScaling, op.Kind == core.KindPatching:
 			names = append(names, op.ID)
-		case record.Txn.Meta.Verb == verbRepave:
+		case record.Txn.Meta.HasVerb(core.VerbInstanceRepave):
 			if inst, is := state.Instances.Decode(op); is {
 				names = append(names, inst.Service)
 			}
@@ -92,7 +131,7 @@ func (p *proposal) addRecorded(before, after state.Reader, svc *core.Service, re
 	if state.Revisions.Seq(before, id) == 0 {
 		s.action, s.revision = core.ActionUpdate, 0
 	}
-	s.served = p.by == verbRollback && rollout.HasServed(rolloutsOf(before, svc.Name), revision)
+	s.served = p.kind == kindRollback && rollout.HasServed(rolloutsOf(before, svc.Name), revision)
 	p.services = append(p.services, s)
 }
 

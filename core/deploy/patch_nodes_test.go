@@ -10,7 +10,7 @@ import (
 )
 
 // voters are members with machines that need a restart and have a command for it.
-func voters(t *testing.T, o *Operations, names ...string) {
+func voters(t *testing.T, o *Engine, names ...string) {
 	t.Helper()
 	put(t, o, func(tx *state.Tx) {
 		for _, name := range names {
@@ -114,7 +114,7 @@ func TestNodesThatCannotBeSpared(t *testing.T) {
 }
 
 // advanceTo advances a patch until its first node has a state.
-func advanceTo(t *testing.T, o *Operations, id string, want core.PatchStepState) {
+func advanceTo(t *testing.T, o *Engine, id string, want core.PatchStepState) {
 	t.Helper()
 	if _, err := o.AdvancePatch(t.Context(), id); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func bans(letter string, level core.PolicyLevel) core.DeclaredPolicy {
 }
 
 // mustApply puts policies in force.
-func mustApply(t *testing.T, o *Operations, declared ...core.DeclaredPolicy) {
+func mustApply(t *testing.T, o *Engine, declared ...core.DeclaredPolicy) {
 	t.Helper()
 	if _, err := o.ApplyPolicies(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.apply"}, declared, nil); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestPoliciesRefuseChanges(t *testing.T) {
 	}
 }
 
-func refusals(o *Operations) (out []core.PolicyRefusal) {
+func refusals(o *Engine) (out []core.PolicyRefusal) {
 	for _, r := range state.Refusals.All(o.state.View()) {
 		out = append(out, r)
 	}
@@ -97,20 +97,23 @@ func TestOldViolationsHoldNothingBack(t *testing.T) {
 	broken := core.DeclaredPolicy{Name: "broken", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.env[7].name == ''"}}
 	reasons := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "change.reason != ''"}}
 	rollbacks := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Applies: "change.verb == 'rollback'", Require: "change.reason != ''"}}
-	scale := func(to int) func(*Operations) error {
-		return func(o *Operations) error { _, err := o.Scale(ctx, meta, "shop", to); return err }
+	scale := func(to int) func(*Engine) error {
+		return func(o *Engine) error {
+			_, err := o.Scale(ctx, meta.WithVerb(core.VerbServiceScale), "shop", to)
+			return err
+		}
 	}
-	rollback := func(o *Operations) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }
+	rollback := func(o *Engine) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }
 	for name, c := range map[string]struct {
 		policy  core.DeclaredPolicy
-		change  func(*Operations) error
+		change  func(*Engine) error
 		refused bool
 	}{
 		"scaling what breaks it already":          {bans("t", core.PolicyDenies), scale(3), false},
 		"scaling beyond the allowed count":        {count, scale(5), true},
 		"scaling within":                          {count, scale(4), false},
 		"scaling with a policy that has failed":   {broken, scale(3), false},
-		"applying with a policy that fails":       {broken, func(o *Operations) error { _, err := o.Apply(ctx, meta, declare("new"), nil); return err }, true},
+		"applying with a policy that fails":       {broken, func(o *Engine) error { _, err := o.Apply(ctx, meta, declare("new"), nil); return err }, true},
 		"back to what breaks it, as what serves":  {bans("o", core.PolicyDenies), rollback, false},
 		"back to what breaks it, unlike that":     {bans("n", core.PolicyDenies), rollback, true},
 		"a rollback, with a policy about changes": {reasons, rollback, false},
@@ -160,7 +163,7 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 		defer group.Wait()
 		defer cancel()
 		var stores [2]*meddler
-		var leaders [2]*Operations
+		var leaders [2]*Engine
 		for i := range leaders {
 			stores[i] = &meddler{Store: store}
 			st := state.New(stores[i])
@@ -177,7 +180,7 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 		if _, err := leaders[0].state.Update(ctx, core.Meta{Principal: "agent:n1", Verb: "test"}, driver); err != nil {
 			r.Fatal(err)
 		}
-		act := func(o *Operations) {
+		act := func(o *Engine) {
 			if err := o.state.Wait(ctx, store.Seq()); err != nil {
 				r.Fatal(err)
 			}
@@ -208,7 +211,7 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 }
 
 // anyVerb does one of the things that change services, policies or exceptions.
-func anyVerb(ctx context.Context, r *rapid.T, o *Operations) error {
+func anyVerb(ctx context.Context, r *rapid.T, o *Engine) error {
 	letter := rapid.SampledFrom([]string{"a", "b"}).Draw(r, "letter")
 	meta := core.Meta{Principal: "local:ann", Verb: "service.apply", Reason: "test"}
 	var err error

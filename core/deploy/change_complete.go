@@ -1,0 +1,199 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// The steps of the stage complete make a declared set one that can be stored.
+
+func authorize(ctx context.Context, a *attempt) error { return a.engine.Authorize(ctx, a.Set) }
+
+// normalise checks the set and fills in its defaults.
+func normalise(_ context.Context, a *attempt) (err error) {
+	a.Set, err = spec.Admit(a.Set, a.engine.schemas)
+	if err != nil {
+		return err
+	}
+	early := &proposal{} // the size is checked before artifacts are pinned, which may take long
+	early.addSet(a.Set, plannedCreates(a.r, a.Set))
+	return checkTotal(a.r, early)
+}
+
+// plannedCreates makes the part of the plan that is known before artifacts are pinned: services that do not exist yet.
+func plannedCreates(r state.Reader, set core.Set) *core.Plan {
+	plan := &core.Plan{Services: make([]core.ServicePlan, len(set.Services))}
+	for i := range set.Services {
+		if plan.Services[i].Action = core.ActionNone; state.Services.Seq(r, set.Services[i].Name) == 0 {
+			plan.Services[i].Action = core.ActionCreate
+		}
+	}
+	return plan
+}
+
+// pinArtifacts gives each artifact its digest.
+func pinArtifacts(ctx context.Context, a *attempt) error {
+	known := planning.ArtifactsOf(ctx) // several services may run the same artifact
+	a.warnings = map[string][]string{}
+	for i := range a.Set.Services {
+		d := &a.Set.Services[i]
+		keepPatched(a.r, d)
+		if d.Spec.Artifact.Source == "" {
+			continue // the driver needs no artifact
+		}
+		key := planning.ArtifactKey{Driver: d.Spec.Compute.Driver, Target: d.Spec.Compute.Target, Artifact: d.Spec.Artifact}
+		if _, is := known[key]; !is {
+			pinning, warned := sdk.WithWarnings(ctx)
+			pinned, err := a.engine.pinArtifact(pinning, d)
+			if err != nil {
+				return err
+			}
+			known[key] = planning.PinnedArtifact{Artifact: pinned, Warnings: warned()}
+		}
+		d.Spec.Artifact, a.warnings[d.Name] = known[key].Artifact, known[key].Warnings
+	}
+	return nil
+}
+
+// pinArtifact returns the artifact of a service with its digest.
+func (e *Engine) pinArtifact(ctx context.Context, d *core.Declared) (core.Artifact, error) {
+	source := d.Spec.Artifact.Source
+	pinned, err := e.resolver.Resolve(ctx, d.Spec.Compute, d.Spec.Artifact)
+	if cause, ok := core.AsError(err); ok {
+		wrapped := *cause
+		wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, cause.Error()), nil
+		return core.Artifact{}, &wrapped
+	}
+	if err != nil {
+		return core.Artifact{}, core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w", d.Name, source, err)
+	}
+	if pinned.Digest == "" {
+		return core.Artifact{}, core.Errorf(core.CodeInternal, "service %q: driver %s pinned artifact %q without a digest", d.Name, d.Spec.Compute.Driver, source)
+	}
+	return pinned, nil
+}
+
+func askDrivers(ctx context.Context, a *attempt) error {
+	return a.engine.checkWorkloads(ctx, a.r, a.Set)
+}
+
+// WorkloadChecker is a Resolver that can ask a node and its compute driver about a declaration. CodeInvalid is a refusal.
+type WorkloadChecker interface {
+	CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error
+}
+
+// checkWorkloads refuses the declarations that no target would run. If one cannot answer, the rollout finds the mistake.
+func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Set) error {
+	checker, ok := e.resolver.(WorkloadChecker)
+	if !ok {
+		return nil
+	}
+	targets := planning.ComputeTargets(r)
+	for i := range set.Services {
+		d := &set.Services[i]
+		hasSource := slices.ContainsFunc(d.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Source != "" })
+		if !hasSource && !can(r, core.DriverCompute, d.Spec.Compute.Driver, sdk.CapCheck) || e.isServing(r, d) {
+			continue
+		}
+		if err := askTargets(ctx, checker, d, candidateTargets(r, d, targets)); err != nil {
+			return core.Errorf(core.CodeInvalid, "service %q, %w", d.Name, err).WithObject(core.KindService, d.Name)
+		}
+	}
+	return nil
+}
+
+// isServing reports whether a declaration is that of the serving revision. It can be applied again after a target has become stricter.
+func (e *Engine) isServing(r state.Reader, d *core.Declared) bool {
+	svc, _ := state.Services.Get(r, d.Name)
+	active, ok := state.Revisions.Get(r, core.RevisionID(d.Name, svc.Active))
+	if !ok {
+		return false
+	}
+	stored := spec.Complete(&active.Spec, e.schemas)
+	stored.Secrets = d.Spec.Secrets // they are pinned later
+	before, errBefore := core.DigestJSON(stored.WithoutPins())
+	after, errAfter := core.DigestJSON(d.Spec.WithoutPins())
+	return errBefore == nil && errAfter == nil && before == after
+}
+
+// candidateTargets returns the targets that could get an instance if they had room. Without any, it returns the declared target on this
+// node.
+func candidateTargets(r state.Reader, d *core.Declared, targets []place.Target) (keys []place.Key) {
+	request := planning.Request(r, d.Name, 0, 1, &d.Spec)
+	request.Resources, request.Spread = core.Resources{}, nil
+	for _, t := range targets {
+		t.Healthy = true // a driver can check a declaration without its backend
+		places, _ := place.NewLedger().Place(request, []place.Target{t})
+		keys = append(keys, places...)
+	}
+	if len(keys) == 0 {
+		return []place.Key{{Name: d.Spec.Compute.Target}}
+	}
+	return keys
+}
+
+// askTargets returns the first refusal, if all targets refuse a declaration.
+func askTargets(ctx context.Context, checker WorkloadChecker, d *core.Declared, targets []place.Key) (refusal error) {
+	for _, t := range targets {
+		asked := d.Spec
+		asked.Compute.Target = t.Name
+		err := checker.CheckWorkload(ctx, t.Node, d.Name, &asked)
+		if core.CodeOf(err) != core.CodeInvalid {
+			return nil
+		}
+		if refusal == nil {
+			refusal = err
+			if len(targets) > 1 {
+				refusal = fmt.Errorf("%w (node %s; the other targets refuse it, too)", err, t.Node)
+			}
+		}
+	}
+	return refusal
+}
+
+func findSignatures(ctx context.Context, a *attempt) error {
+	a.Signatures = a.engine.FindSignatures(ctx, &a.Set)
+	return nil
+}
+
+// sealValues encrypts the declared values of secrets, except those that the secrets have already.
+func sealValues(ctx context.Context, a *attempt) error {
+	e := a.engine
+	if err := mayDeclare(ctx, a.r, &a.Set); err != nil { // first, because comparing a value would confirm a guess
+		return err
+	}
+	for _, d := range a.Set.Secrets {
+		if len(d.Value) == 0 {
+			continue
+		}
+		if err := e.checkSecret(d.Name, &core.NewSecretValue{Value: d.Value}); err != nil {
+			return err
+		}
+		same, err := e.hasValue(ctx, d.Name, d.Value)
+		if err != nil {
+			return err
+		}
+		if same {
+			continue
+		}
+		if err := checkVariables(&a.Set, d.Name, d.Value); err != nil {
+			return err
+		}
+		value := e.newValue(d.Name, a.Meta.Principal)
+		if !a.onlyPlan {
+			if err := e.sealer.Seal(ctx, &value, d.Value); err != nil {
+				return err
+			}
+		}
+		a.values = append(a.values, value)
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package deploy
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Authorize refuses a declared set that the caller in ctx may not apply (I12). A deployer may apply only its own services,
+// and config objects that one of them mounts. It is the first step of every change, from the API or from Git.
+func (e *Engine) Authorize(ctx context.Context, set core.Set) error {
+	caller, view := identity.CallerOf(ctx), e.state.View()
+	for i := range set.Services {
+		if err := caller.CheckScope(set.Services[i].Name); err != nil {
+			return err
+		}
+		if err := CheckQueries(ctx, view, &set.Services[i]); err != nil {
+			return err
+		}
+	}
+	for i := range set.Configs {
+		name := set.Configs[i].Name
+		if caller.Role == core.AccessDeployer && !IsMounted(set.Services, name) {
+			return core.Errorf(core.CodeDenied, "%s may not store the config object %q: none of the applied services mounts it",
+				caller.Principal, name).WithObject(core.KindConfig, name).WithHint("leave it out, or mount it")
+		}
+	}
+	return e.checkCertificateFiles(caller, view, set)
+}
+
+// IsMounted reports whether one of the services mounts a config.
+func IsMounted(services []core.Declared, config string) bool {
+	for i := range services {
+		if slices.ContainsFunc(services[i].Spec.Mounts, func(m core.Mount) bool { return m.Config == config }) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkScope refuses to change a service outside the caller's token, however the change has come to include it.
+func checkScope(r state.Reader, p *proposal) error {
+	caller := p.requester.caller
+	for s := range p.changes {
+		if err := caller.CheckScope(s.name); err != nil && !mayChangeOrOwns(r, caller, s.name) {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkCertificateFiles checks the certificate files in routes. They are on the traffic nodes and contain private keys. A deployer may use only
+// files that an earlier revision of the service has used, so an operator decides which. No role may use the node's own key.
+func (e *Engine) checkCertificateFiles(caller identity.Caller, r state.Reader, set core.Set) error {
+	for i := range set.Services {
+		service := &set.Services[i]
+		for _, route := range service.Spec.Routes {
+			if route.TLS == nil {
+				continue
+			}
+			for _, path := range []string{route.TLS.Certificate, route.TLS.Key} {
+				if path == "" { // instar obtains the certificate
+					continue
+				}
+				if isWithin(e.dataDir, path) {
+					return core.Errorf(core.CodeInvalid, "route %q: %s is in instard's data directory, which routes must not use", route.Name, path).
+						WithObject(core.KindService, service.Name)
+				}
+				if caller.Role == core.AccessDeployer && !hasUsed(r, service.Name, path) {
+					return core.Errorf(core.CodeDenied, "%s may not choose the certificate file %s of route %q: no revision of the service %q has used it",
+						caller.Principal, path, route.Name, service.Name).WithObject(core.KindService, service.Name).
+						WithHint("after an operator or an administrator has applied the service with it once, your token can, too")
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// hasUsed reports whether a route of any revision of a service uses a file.
+func hasUsed(r state.Reader, service, path string) bool {
+	for _, revision := range state.Revisions.By(r, state.ByService, service) {
+		for _, route := range revision.Spec.Routes {
+			if route.TLS != nil && (route.TLS.Certificate == path || route.TLS.Key == path) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isWithin reports whether a path is in a directory, also through links and mounts.
+func isWithin(dir, path string) bool {
+	top, err := os.Stat(dir)
+	if dir == "" || err != nil {
+		return false
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		path = resolved
+	}
+	for path = filepath.Clean(path); ; path = filepath.Dir(path) {
+		if info, err := os.Stat(path); err == nil && os.SameFile(top, info) {
+			return true
+		}
+		if path == filepath.Dir(path) {
+			return false
+		}
+	}
+}
+
+// CheckQueries refuses new queries of metrics to a token with limited reads. A query can select the measurements of any service, and
+// decisions and verdicts show its result. So such a token may use only those that the service has already.
+func CheckQueries(ctx context.Context, r state.Reader, d *core.Declared) error {
+	caller := identity.CallerOf(ctx)
+	if !caller.LimitReads {
+		return nil
+	}
+	scaling, _ := state.Scalings.Get(r, d.Name)
+	known := scaleQueries(&scaling.Spec)
+	for _, revision := range state.Revisions.By(r, state.ByService, d.Name) {
+		known = append(known, analysisQueries(&revision.Spec.Rollout)...)
+	}
+	for _, query := range slices.Concat(scaleQueries(d.Scale), analysisQueries(&d.Spec.Rollout)) {
+		if query != "" && !slices.Contains(known, query) {
+			return core.Errorf(core.CodeDenied, "%s may not use the new query %q in service %q: it could read the measurements of other services",
+				caller.Principal, query, d.Name).WithObject(core.KindService, d.Name).
+				WithHint("after an operator or an administrator has applied the service with it once, your token can, too")
+		}
+	}
+	return nil
+}
+
+func scaleQueries(s *core.ScaleSpec) (queries []string) {
+	if s == nil {
+		return nil
+	}
+	for i := range s.Targets {
+		queries = append(queries, s.Targets[i].Query)
+	}
+	for i := range s.Steps {
+		queries = append(queries, s.Steps[i].Query)
+	}
+	return queries
+}
+
+func analysisQueries(s *core.RolloutSpec) (queries []string) {
+	analyses := []*core.AnalysisSpec{s.Analysis}
+	for i := range s.Canary {
+		analyses = append(analyses, s.Canary[i].Analysis)
+	}
+	for _, analysis := range analyses {
+		if analysis == nil {
+			continue
+		}
+		for i := range analysis.Queries {
+			queries = append(queries, analysis.Queries[i].Query)
+		}
+	}
+	return queries
+}
