@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/recovery"
 )
@@ -38,23 +37,7 @@ func (s *server) lostSecrets(v *state.View) (names []string) {
 	if s.SecretKeys == nil {
 		return nil
 	}
-	var lost []core.SecretValue
-	for _, value := range state.SecretValues.All(v) {
-		if s.SecretKeys.Lost(&value) {
-			lost = append(lost, value)
-		}
-	}
-	if len(lost) == 0 {
-		return nil
-	}
-	var specs []core.Spec
-	for name, svc := range state.Services.All(v) {
-		for _, number := range []int{svc.Active, svc.Revision} {
-			revision, _ := state.Revisions.Get(v, core.RevisionID(name, number))
-			specs = append(specs, revision.Spec)
-		}
-	}
-	return secrets.NamesInUse(lost, maps.Collect(state.Secrets.All(v)), specs)
+	return s.SecretKeys.LostNames(v)
 }
 
 // withUnknown adds the unknown instances that keep selects to a list of instances, which stays sorted by id.

@@ -28,6 +28,7 @@ type SecretKeys interface {
 	Adopt(ctx context.Context, keys []core.SecretKey) (int, error)
 	// Lost reports whether no voter has the key of a value.
 	Lost(v *core.SecretValue) bool
+	LostNames(v *state.View) []string
 }
 
 // SecretInput names a secret.

@@ -2,9 +2,11 @@ package secrets
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
 )
 
 // WithoutKeys returns the values for which no reachable voter has the key. They need not be in the current state.
@@ -38,4 +40,25 @@ func NamesInUse(values []core.SecretValue, byName map[string]core.Secret, specs 
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// LostNames returns the names of the secrets that have a needed value without a key.
+func (k *Service) LostNames(v *state.View) []string {
+	var lost []core.SecretValue
+	for _, value := range state.SecretValues.All(v) {
+		if k.Lost(&value) {
+			lost = append(lost, value)
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	var specs []core.Spec
+	for name, svc := range state.Services.All(v) {
+		for _, number := range []int{svc.Active, svc.Revision} {
+			revision, _ := state.Revisions.Get(v, core.RevisionID(name, number))
+			specs = append(specs, revision.Spec)
+		}
+	}
+	return NamesInUse(lost, maps.Collect(state.Secrets.All(v)), specs)
 }
