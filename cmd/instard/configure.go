@@ -18,6 +18,9 @@ import (
 // envSocketGroup is the default of socket_group. The packages set it, so that an older configuration file gets it, too.
 const envSocketGroup = "INSTAR_SOCKET_GROUP"
 
+// envStrictLoops sets daemon.Config.StrictLoops in the tests of real binaries.
+const envStrictLoops = "INSTAR_TEST_STRICT_LOOPS"
+
 // configure reads the configuration file and the flags. Flags take precedence.
 func configure(c *cli.Context) (daemon.Config, error) {
 	if c.Args().Present() {
@@ -53,6 +56,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		Targets: targets(file), Logger: logger, LogTail: tail,
 	}
 	config.SocketGroup = or(file.SocketGroup, os.Getenv(envSocketGroup))
+	config.StrictLoops = os.Getenv(envStrictLoops) != ""
 	config.Membership = membership(file)
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Maintain = maintenance(file)

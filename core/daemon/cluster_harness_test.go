@@ -52,7 +52,8 @@ func newMember(t *testing.T, name string) *member {
 
 func (m *member) config() daemon.Config {
 	c := daemon.Config{
-		DataDir: m.path, Node: m.name, Version: "1.0.0", AutoLock: true,
+		StrictLoops: true,
+		DataDir:     m.path, Node: m.name, Version: "1.0.0", AutoLock: true,
 		Logger: hclog.New(&hclog.LoggerOptions{Name: m.name, Level: hclog.Warn, Output: m.Output()}),
 		Membership: &daemon.Membership{
 			Listen: m.address, DeadAfter: time.Hour, Every: 50 * time.Millisecond, Stable: 100 * time.Millisecond,

@@ -54,6 +54,10 @@ type Config struct {
 	// binary.
 	Scanner string
 
+	// StrictLoops is for tests: the daemon ends with an error if a loop of the leader writes a kind that it has not
+	// declared.
+	StrictLoops bool
+
 	bundled string // the directory of this binary; empty: unknown
 }
 

@@ -32,6 +32,7 @@ import (
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/server/listener"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/raftstore"
 )
 
@@ -61,6 +62,7 @@ type Daemon struct {
 	bills      *sbom.Maker
 	advisories *advisories.Library
 	sent       auditlog.Progress // of the streams of the audit log
+	loops      loop.Metrics
 	secrets    *secrets.Service
 	measures   *collect.Collector
 	exporter   *export.Exporter

@@ -58,7 +58,8 @@ func newDir(t *testing.T) *dir {
 
 func (d *dir) config() daemon.Config {
 	return daemon.Config{
-		DataDir: d.path, Node: "n1", Version: "1.0.0", PluginDirs: []string{bin}, AutoLock: true, Targets: daemon.DevTargets(),
+		StrictLoops: true,
+		DataDir:     d.path, Node: "n1", Version: "1.0.0", PluginDirs: []string{bin}, AutoLock: true, Targets: daemon.DevTargets(),
 		Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: d.Output()}),
 	}
 }

@@ -9,9 +9,11 @@ import (
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // startArtifacts starts the exchange of artifacts between drivers, snapshots and other nodes.
@@ -44,9 +46,12 @@ func (d *Daemon) startOperations(context.Context) error {
 // startLeader runs the loops of the leader whenever this node leads.
 func (d *Daemon) startLeader(context.Context) error {
 	config := features.Config{
-		Elector: d.store, State: d.state, Current: d.prepareLead, Liveness: d.beats.tracker, Scaling: d.scaling(), Analyses: d.analyses(), Streams: d.streams(), Patches: d.operations, Advisories: d.advisories,
-		Certificates: &acme.Config{State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log},
-		Repository:   d.snapshots.Repository, Volumes: d.operations, Sources: d.gitSources, Cluster: d.store.ClusterName(), Now: d.clock.Now, Logger: d.log,
+		Liveness: d.beats.tracker, Analyses: d.analyses(), Scaling: d.scaling(), Streams: d.streams(),
+		Patches: d.operations, Advisories: d.advisories, Sources: d.gitSources,
+		Certificates: acme.Config{
+			State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log,
+		},
+		Backup: backup.Config{Repository: d.snapshots.Repository, Volumes: d.operations, Cluster: d.store.ClusterName()},
 	}
 	if m := d.cfg.Membership; m != nil {
 		config.Members = &members.Config{
@@ -54,7 +59,11 @@ func (d *Daemon) startLeader(context.Context) error {
 			Every: m.Every, Stable: m.Stable, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		}
 	}
-	d.background("leader", func(ctx context.Context) error { return features.Run(ctx, config) })
+	runner := &loop.Runner{
+		State: d.state, Lead: d.store.Lead, CatchUp: d.prepareLead, Strict: d.cfg.StrictLoops, Metrics: &d.loops,
+		Now: d.clock.Now, Logger: d.log,
+	}
+	d.background("leader", func(ctx context.Context) error { return runner.Run(ctx, features.Loops(&config)) })
 	return nil
 }
 

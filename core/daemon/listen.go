@@ -95,7 +95,7 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 		SBOMs:        &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now},
 		Advisories:   d.advisories,
 		Certificates: &acme.Feature{State: d.state, Now: d.clock.Now},
-		Scaling:      scaling.API{State: d.state, Commands: scaler{d.operations, scaling.New(*d.scaling())}, Now: d.clock.Now},
+		Scaling:      scaling.API{State: d.state, Commands: scaler{d.operations, scaling.New(d.scaling())}, Now: d.clock.Now},
 		State:        d.state,
 		Environments: d.operations,
 	})
@@ -105,7 +105,7 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
 		Node: d.cfg.Node, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
-		SSO: d.cfg.Console.provider, Interim: analyses.New(*d.analyses()).Interim,
+		SSO: d.cfg.Console.provider, Interim: analyses.New(d.analyses()).Interim,
 		Query: d.queries.Query, SecretKeys: d.secrets, Repositories: d.gitSources,
 	}, nil
 }

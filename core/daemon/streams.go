@@ -2,15 +2,16 @@ package daemon
 
 import (
 	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/auditlog/receiver"
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/datadir"
 )
 
 // streams provides this node's data for the streams of the audit log.
-func (d *Daemon) streams() *auditlog.Config {
-	return &auditlog.Config{
+func (d *Daemon) streams() auditlog.Config {
+	return auditlog.Config{
 		State: d.state, Log: d.store, Past: d.store, Signers: d.snapshots.Repository.Maker.Signers, Node: d.cfg.Node, Dir: d.dir.File(datadir.Streams),
-		Progress: &d.sent, Now: d.clock.Now, Logger: d.log,
+		Progress: &d.sent, Open: receiver.Open, Now: d.clock.Now, Logger: d.log,
 	}
 }
 

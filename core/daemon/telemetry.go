@@ -67,7 +67,7 @@ func (d *Daemon) startTelemetry(context.Context) error {
 	d.telemetry.Attach(telemetry.Sources{
 		Store: d.storeFigures, View: d.state.View, Leads: d.store.IsLeader, Ready: d.waits, Drivers: d.driverFigures,
 		Look: d.beats.tracker.Look, Acknowledged: d.beats.client.Acknowledged, Certificates: d.certificates,
-		Streams: d.streamFigures,
+		Streams: d.streamFigures, Loops: d.loops.Figures,
 	})
 	return nil
 }

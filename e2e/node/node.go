@@ -91,7 +91,8 @@ func (n *Node) Start(ctx context.Context) error {
 	n.process.Stdout, n.process.Stderr = log, log
 	// The default certificate authority of instard is a real one. No test may contact it.
 	n.process.Env = append(os.Environ(), "HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY=10.0.0.0/8,127.0.0.0/8,localhost")
-	n.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // an interrupt in the terminal must not reach it
+	n.process.Env = append(n.process.Env, "INSTAR_TEST_STRICT_LOOPS=1") // an undeclared write of a loop ends the daemon
+	n.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}         // an interrupt in the terminal must not reach it
 	began := time.Now()
 	if err := n.process.Start(); err != nil {
 		return err

@@ -8,11 +8,12 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // raiseLevel raises the level of stored formats when every member can read it.
-func (l *Loop) raiseLevel(ctx context.Context, view *state.View, now core.Cluster, _ []cluster.Server) error {
-	level := l.Level
+func (c *controller) raiseLevel(ctx context.Context, view *state.View, now core.Cluster, _ []cluster.Server) error {
+	level := c.Level
 	for name, m := range state.Members.All(view) {
 		if m.State == core.MemberRemoved {
 			continue
@@ -26,7 +27,7 @@ func (l *Loop) raiseLevel(ctx context.Context, view *state.View, now core.Cluste
 	if level <= now.Level {
 		return nil
 	}
-	_, err := l.State.Update(ctx, core.Meta{Principal: principal, Verb: "cluster.raise", Reason: fmt.Sprintf("every member reads level %d", level)},
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "cluster.raise", Reason: fmt.Sprintf("every member reads level %d", level)},
 		func(tx *state.Tx) error {
 			c, there := state.Clusters.Get(tx, core.ClusterObject)
 			if there && c.Level < level {
@@ -39,8 +40,8 @@ func (l *Loop) raiseLevel(ctx context.Context, view *state.View, now core.Cluste
 }
 
 // deleteExpired deletes expired certificates and join tokens, and removed members whose certificates have all expired.
-func (l *Loop) deleteExpired(ctx context.Context, view *state.View, _ core.Cluster, _ []cluster.Server) error {
-	now := l.Now()
+func (c *controller) deleteExpired(ctx context.Context, view *state.View, _ core.Cluster, _ []cluster.Server) error {
+	now := c.Now()
 	stale := func(r state.Reader) (members []core.Member, tokens []string) {
 		for _, m := range state.Members.All(r) {
 			if slices.ContainsFunc(m.Certificates, func(x core.Certificate) bool { return now.After(x.NotAfter) }) {
@@ -57,7 +58,7 @@ func (l *Loop) deleteExpired(ctx context.Context, view *state.View, _ core.Clust
 	if members, tokens := stale(view); len(members)+len(tokens) == 0 {
 		return nil
 	}
-	_, err := l.State.Update(ctx, core.Meta{Principal: principal, Verb: "cluster.prune"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "cluster.prune"}, func(tx *state.Tx) error {
 		members, tokens := stale(tx)
 		for _, m := range members {
 			m.Certificates = slices.DeleteFunc(slices.Clone(m.Certificates), func(x core.Certificate) bool { return now.After(x.NotAfter) })

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // raftOf is Raft's configuration without Raft.
@@ -66,7 +67,7 @@ func (r *raftOf) TransferLeadership(context.Context, string) error {
 // world is a leader's membership over a store in memory, with a clock that the test moves.
 type world struct {
 	*testing.T
-	loop    *Loop
+	loop    *controller
 	cluster *cluster.Cluster
 	raft    *raftOf
 	state   *state.State
@@ -107,7 +108,10 @@ func newWorld(t *testing.T, level int) *world {
 	if _, err := w.cluster.Init(t.Context(), core.Meta{Principal: "local:test"}); err != nil {
 		t.Fatal(err)
 	}
-	w.loop = New(Config{Node: "n1", Cluster: w.cluster, State: w.state, Raft: w.raft, Level: level, Now: w.now})
+	w.loop = newController(Config{
+		Node: "n1", Cluster: w.cluster, State: w.state, Raft: w.raft, Level: level, Now: w.now, Steady: w.now,
+		Logger: hclog.NewNullLogger(),
+	})
 	return w
 }
 
@@ -163,8 +167,15 @@ func (w *world) voters() []string {
 }
 
 func (w *world) rounds(n int) {
+	ctx := state.WithWriter(w.Context(), &state.Writer{
+		Kinds: Loop(Config{}).Writes, DuringRecovery: true,
+		Undeclared: func(kind core.Kind, verb core.Verb) error {
+			w.Errorf("%s writes the undeclared kind %s", verb, kind)
+			return nil
+		},
+	})
 	for range n {
-		w.loop.round(w.Context())
+		_, _ = w.loop.Round(ctx, loop.Due{}) // the next round repeats a failed step
 		w.pass(2 * time.Second)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // BenchmarkReplace replaces a whole service by a new revision, with agents that report at once and in
@@ -76,7 +77,7 @@ func newQuickWorld(b *testing.B) *quickWorld {
 		b.Fatal(err)
 	}
 	(&world{ctx: w.ctx, state: w.state}).publish()
-	go func() { _ = services.New(services.Config{State: w.state}).Run(w.ctx) }()
+	go func() { looptest.Run(w.ctx, b, w.state, services.Loops(planning.MaxBytes)...) }()
 	go w.agent(b, w.state.Watch()) // from now on, or the first instances would not be seen
 	return w
 }

@@ -9,11 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // customers send requests to the endpoints of a world's routes, and are counted like on real nodes.
@@ -134,8 +137,10 @@ func (c *customers) scales() (change func()) {
 	var group sync.WaitGroup
 	begin := func() context.CancelFunc {
 		ctx, cancel := context.WithCancel(c.ctx)
-		loop := scaling.New(scaling.Config{State: c.state, Measures: c, Verbs: c.ops})
-		group.Go(func() { _ = loop.Run(ctx) })
+		loops := scaling.Loops(scaling.Config{
+			State: c.state, Measures: c, Verbs: c.ops, Now: time.Now, Logger: hclog.NewNullLogger(),
+		})
+		group.Go(func() { looptest.Run(ctx, c.t, c.state, loops...) })
 		return cancel
 	}
 	cancel := begin()

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // replica is another node's view of a store: it learns of every record a while later.
@@ -102,7 +104,7 @@ func second(t *testing.T, w *world, lag time.Duration) {
 	view := state.New(&replica{w.store, lag})
 	var group sync.WaitGroup
 	group.Go(func() { _ = view.Run(ctx) })
-	group.Go(func() { _ = services.New(services.Config{State: view}).Run(ctx) })
+	group.Go(func() { looptest.Run(ctx, t, view, services.Loops(planning.MaxBytes)...) })
 	t.Cleanup(func() { cancel(); group.Wait() })
 }
 
@@ -122,7 +124,7 @@ func TestLeadershipThatMovesAllTheTime(t *testing.T) {
 				group.Go(func() {
 					for ctx.Err() == nil {
 						term, end := context.WithTimeout(ctx, every)
-						_ = services.New(services.Config{State: late}).Run(term)
+						looptest.Run(term, t, late, services.Loops(planning.MaxBytes)...)
 						end()
 						w.kill()
 						<-time.After(every / 3)

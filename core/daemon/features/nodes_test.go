@@ -14,9 +14,11 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy/nodes"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // beats is what a leader hears, as a test has it.
@@ -108,8 +110,8 @@ func (c *cluster) lead() {
 	}
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var group sync.WaitGroup
-	group.Go(func() { _ = services.New(services.Config{State: c.state}).Run(ctx) })
-	group.Go(func() { _ = nodes.New(nodes.Config{State: c.state, Liveness: c.beats}).Run(ctx) })
+	group.Go(func() { looptest.Run(ctx, c.t, c.state, services.Loops(planning.MaxBytes)...) })
+	group.Go(func() { looptest.Run(ctx, c.t, c.state, nodes.Loop(c.beats)) })
 	c.stop = func() { cancel(); group.Wait() }
 	synctest.Wait()
 }

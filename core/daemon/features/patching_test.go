@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // patches runs the loop over patches in a world, one leader after the other.
@@ -26,7 +27,7 @@ func patchesOf(w *world) *patches {
 		for w.ctx.Err() == nil {
 			ctx, stop := context.WithCancel(w.ctx)
 			w.set(func() { p.stop = stop })
-			_ = patching.New(patching.Config{State: w.state, Verbs: w.ops}).Run(ctx)
+			looptest.Run(ctx, w.t, w.state, patching.Loop(w.ops))
 			stop()
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	ended "github.com/instarhq/instar/core/feature/backup/recovery"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 	"github.com/instarhq/instar/core/state/recovery"
 )
 
@@ -87,8 +88,7 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 
 		_, err = recovery.Approve(w.ctx, w.state, ann(), core.ApproveRequest{}, time.Now)
 		w.must(err)
-		controller := ended.New(ended.Config{State: w.state})
-		go func() { _ = controller.Run(w.ctx) }()
+		go func() { looptest.Run(w.ctx, t, w.state, ended.Loop()) }()
 		w.rest("shop", 1, 3)
 		w.until("the recovery's end", func(v *state.View) bool { return state.Recoveries.Seq(v, core.RecoveryObject) == 0 })
 		if !slices.Contains(w.instances(), "shop-newer") {

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 func TestDeployUpgradeAndBackWarm(t *testing.T) {
@@ -309,7 +310,8 @@ func TestControllerEndsWithItsContext(t *testing.T) {
 		w := newWorld(t)
 		ctx, cancel := context.WithCancel(w.ctx)
 		ended := make(chan error)
-		go func() { ended <- services.New(services.Config{State: w.state}).Run(ctx) }() // beside the other one
+		loops := services.Loops(planning.MaxBytes) // beside the other ones
+		go func() { ended <- looptest.NewRunner(w.state).Run(ctx, loops) }()
 		w.apply(version("shop", 1, 3))
 		w.rest("shop", 1, 3)
 		cancel()

@@ -13,8 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
@@ -22,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // agentTick is the interval of the agents in a world.
@@ -137,15 +136,12 @@ func (w *world) must(err error) {
 
 // controllers runs one controller after the other: when one is stopped the next one takes over.
 func (w *world) controllers() {
-	logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Off})
+	loops := append(services.Loops(w.budget), environments.Loop())
 	for w.ctx.Err() == nil {
 		ctx, stop := context.WithCancel(w.ctx)
 		w.set(func() { w.stop = stop })
-		var others sync.WaitGroup
-		others.Go(func() { _ = environments.New(environments.Config{State: w.state, Logger: logger}).Run(ctx) })
-		_ = services.New(services.Config{State: w.state, Budget: w.budget, Logger: logger}).Run(ctx)
+		looptest.Run(ctx, w.t, w.state, loops...)
 		stop()
-		others.Wait()
 	}
 }
 

@@ -14,7 +14,9 @@ func TestInterim(t *testing.T) {
 	w := newWorld(t, usual)
 	w.answer = func(revision int, _ time.Time) (float64, float64) { return 10, []float64{0, 0, 2}[revision] }
 	for elapsed, isMeasured := range map[time.Duration]bool{time.Second: false, 100 * time.Second: true, 2 * pause: true} {
-		c := analyses.New(analyses.Config{State: w.state, Measures: w, Now: func() time.Time { return w.since.Add(elapsed) }})
+		config := w.config()
+		config.Now = func() time.Time { return w.since.Add(elapsed) }
+		c := analyses.New(config)
 		v, err := c.Interim(t.Context(), "shop/1")
 		if err != nil || v.Outcome != "" || len(v.Comparisons) > 0 != isMeasured {
 			t.Fatalf("after %s: %+v, %v", elapsed, v, err)
@@ -42,7 +44,7 @@ func TestInterimInTheBake(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := analyses.New(analyses.Config{State: w.state, Measures: w}).Interim(t.Context(), "shop/1")
+	v, err := analyses.New(w.config()).Interim(t.Context(), "shop/1")
 	if err != nil || len(v.Comparisons) == 0 || v.Comparisons[0].OldRequests == 0 {
 		t.Errorf("%+v, %v", v, err)
 	}

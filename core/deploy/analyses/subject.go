@@ -157,18 +157,12 @@ func (s *subject) countsLatencies(driver string) bool {
 	return found
 }
 
-var errNoQueries = errors.New("this node has no metrics drivers")
-
 // ask evaluates the queries. A value counts as beyond its limit if it was for the whole of queryEvery.
 func (c *Controller) ask(ctx context.Context, s *subject, begin time.Time) []analysis.Result {
 	results := make([]analysis.Result, len(s.spec.Queries))
 	names := strings.NewReplacer("$revision", strconv.Itoa(s.rollout.To), "$previous", strconv.Itoa(s.rollout.From))
 	for i := range s.spec.Queries {
 		q, result := &s.spec.Queries[i], &results[i]
-		if c.Queries == nil {
-			result.Err = errNoQueries
-			continue
-		}
 		measured := core.Measured{Measure: core.MeasureQuery, Query: names.Replace(q.Query), Source: q.Source}
 		result.Exceeds = true
 		for ago := time.Duration(0); ago < queryEvery && result.Err == nil; ago += measure.Step {

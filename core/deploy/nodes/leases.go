@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 const (
@@ -23,23 +24,23 @@ const (
 // alive, it first takes the lease back. After FenceTime the holder cannot act any more, and another node gets the
 // lease. A new leader does not know when a lease was taken back, so it counts from the start of its leadership.
 type leaseAssigner struct {
-	*Watcher
+	*watcher
 	began  time.Time            // the start of this leadership
 	taken  map[string]time.Time // when this leader took a lease back
 	unfit  map[string]time.Time // since when the holder's target is unhealthy
 	behind bool                 // instances may still have an earlier holder as their node
 }
 
-func newLeaseAssigner(w *Watcher) *leaseAssigner {
-	return &leaseAssigner{Watcher: w, began: time.Now(), taken: map[string]time.Time{}, unfit: map[string]time.Time{}, behind: true}
+func newLeaseAssigner(w *watcher) *leaseAssigner {
+	return &leaseAssigner{watcher: w, began: time.Now(), taken: map[string]time.Time{}, unfit: map[string]time.Time{}, behind: true}
 }
 
 // reconcile writes the leases that must change, and gives their instances to the new holders.
 func (a *leaseAssigner) reconcile(ctx context.Context) error {
-	if len(a.decide(a.state.View())) > 0 {
-		meta := core.Meta{Principal: principal, Verb: "lease.give"}
+	if len(a.decide(a.State.View())) > 0 {
+		meta := core.Meta{Principal: loop.Principal, Verb: "lease.give"}
 		var given []core.Lease
-		_, err := a.state.Update(ctx, meta, func(tx *state.Tx) error {
+		_, err := a.State.Update(ctx, meta, func(tx *state.Tx) error {
 			given = a.decide(tx)
 			for i := range given {
 				verb, reason := core.VerbLeaseGive, given[i].Driver+"/"+given[i].Target+" to "+given[i].Node
@@ -79,8 +80,8 @@ func (a *leaseAssigner) moveInstances(ctx context.Context) error {
 		return nil
 	}
 	more := false
-	meta := core.Meta{Principal: principal, Verb: "lease.follow", Reason: "another node acts for them"}
-	_, err := a.state.Update(ctx, meta, func(tx *state.Tx) error {
+	meta := core.Meta{Principal: loop.Principal, Verb: "lease.follow", Reason: "another node acts for them"}
+	_, err := a.State.Update(ctx, meta, func(tx *state.Tx) error {
 		more = assignHolders(tx, maxMoves)
 		return nil
 	})
@@ -194,7 +195,7 @@ func (a *leaseAssigner) next(r state.Reader, id string, t *candidates) (core.Lea
 	if !exists && lease.Node == "" {
 		lease.Epoch = 0 // it never had a holder
 	}
-	lease.Since = a.now().UTC().Round(0)
+	lease.Since = a.Now().UTC().Round(0)
 	return lease, true
 }
 
@@ -243,16 +244,6 @@ func (t *candidates) findBest(holder string) string {
 		}
 	}
 	return ""
-}
-
-// checkPlaced finds instances that were created while the lease of their target moved.
-func (a *leaseAssigner) checkPlaced(changes []state.Change) {
-	view := a.state.View()
-	for _, change := range changes {
-		if change.Kind == core.KindInstance && hasOtherHolder(view, change.ID) {
-			a.behind = true
-		}
-	}
 }
 
 // hasOtherHolder reports whether the node of an instance is not the holder of its target's lease.

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 const (
@@ -29,12 +30,12 @@ const (
 )
 
 // updateStatuses writes all changes of node states in one transaction.
-func (w *Watcher) updateStatuses(ctx context.Context) error {
-	if len(w.changedStatuses(w.state.View())) == 0 {
+func (w *watcher) updateStatuses(ctx context.Context) error {
+	if len(w.changedStatuses(w.State.View())) == 0 {
 		return nil
 	}
-	meta := core.Meta{Principal: principal, Verb: "node.status"}
-	_, err := w.state.Update(ctx, meta, func(tx *state.Tx) error {
+	meta := core.Meta{Principal: loop.Principal, Verb: "node.status"}
+	_, err := w.State.Update(ctx, meta, func(tx *state.Tx) error {
 		next := w.changedStatuses(tx)
 		for i := range next {
 			tx.Describe(core.Verb("node."+next[i].State), next[i].Node+": "+next[i].Reason)
@@ -46,9 +47,9 @@ func (w *Watcher) updateStatuses(ctx context.Context) error {
 }
 
 // changedStatuses returns the new status of each node whose state has changed.
-func (w *Watcher) changedStatuses(r state.Reader) []core.NodeStatus {
+func (w *watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 	sights := map[string]heartbeat.Sight{}
-	now := w.now().UTC().Round(0)
+	now := w.Now().UTC().Round(0)
 	for _, name := range expectedNodes(r) {
 		sight, ok := w.liveness.Look(name)
 		if !ok {

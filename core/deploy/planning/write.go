@@ -13,6 +13,17 @@ import (
 // in the first transaction (service, rollout, routes) may exceed it, up to core.MaxTxnBytes.
 const MaxBytes = core.MaxTxnBytes - 1<<20
 
+// Writes returns the kinds that a Writer writes or deletes, and more. A loop that uses a Writer declares them.
+func Writes(more ...core.Kind) []core.Kind {
+	return append([]core.Kind{
+		core.KindService, core.KindRollout, core.KindRoute, core.KindRouteStatus, core.KindInstance,
+		core.KindInstanceStatus, core.KindTaskRun, core.KindVolumeSnapshot,
+		// These go with a deleted service.
+		core.KindRevision, core.KindConfig, core.KindSignatures, core.KindCheck, core.KindTask, core.KindScaling,
+		core.KindDecision, core.KindPatching, core.KindVolumeRestore,
+	}, more...)
+}
+
 // Writer writes a decision into a transaction, up to Budget. Each attempt of a transaction needs a new Writer.
 type Writer struct {
 	Now    time.Time

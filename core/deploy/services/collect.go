@@ -2,10 +2,12 @@ package services
 
 import (
 	"context"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // keepRollouts is how many rollouts of a service stay as objects. The log keeps all of them.
@@ -35,14 +37,17 @@ func collect(tx *state.Tx, view *rollout.View) bool {
 	return found
 }
 
-// maxSweep limits how many statuses one sweep deletes.
+// maxSweep limits how many statuses one round of the sweeper deletes.
 const maxSweep = 1000
 
-// sweep deletes statuses without an instance or route: an agent may report once more while these are deleted. It also
+// sweeper is the loop that deletes what agents have left behind.
+type sweeper struct{ *loop.Term }
+
+// Round deletes statuses without an instance or route: an agent may report once more while these are deleted. It also
 // deletes the objects that removed nodes have written.
-func (c *Controller) sweep(ctx context.Context) {
-	meta := core.Meta{Principal: principal, Verb: "status.collect", Reason: "their instances or routes are gone"}
-	_, err := c.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (s sweeper) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+	meta := core.Meta{Principal: loop.Principal, Verb: "status.collect", Reason: "their instances or routes are gone"}
+	_, err := s.State.Update(ctx, meta, func(tx *state.Tx) error {
 		n := 0
 		for id := range orphans(tx, state.InstanceStatuses, func(s core.InstanceStatus) bool {
 			return state.Instances.Seq(tx, s.ID) == 0
@@ -64,9 +69,7 @@ func (c *Controller) sweep(ctx context.Context) {
 		deleteRemovedNodes(tx)
 		return nil
 	})
-	if err != nil && ctx.Err() == nil {
-		c.log.Warn("cannot delete orphaned statuses, retrying", "in", resyncEvery, "error", err)
-	}
+	return 0, err
 }
 
 func orphans[T any](r state.Reader, table state.Table[T], is func(T) bool) map[string]struct{} {

@@ -14,7 +14,7 @@ const instanceBytes = 512
 
 // placement creates the new instances of one step.
 type placement struct {
-	*Controller
+	*controller
 	writer *planning.Writer
 
 	created  []string // ids of the new instances
@@ -27,7 +27,7 @@ type placement struct {
 func (p *placement) begin() {
 	p.places.release(p.created)
 	p.created, p.noRoom, p.unplaced = nil, "", 0
-	p.writer = planning.NewWriter(p.now())
+	p.writer = planning.NewWriter(p.Now())
 	p.writer.Budget, p.writer.Create = p.budget, p.create
 }
 
@@ -46,7 +46,7 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 		count, p.writer.More = 1, true // the first one decides where the volumes are, and the others follow
 	}
 	ids, keys, why := p.places.take(planning.Request(tx, service, want.Revision, count, spec, want.After...), planning.ComputeTargets(tx),
-		func() string { return p.newID(service) })
+		func() string { return randomID(service) })
 	p.created = append(p.created, ids...)
 	if why != "" && planning.AwaitsShutdown(tx, service, spec) != "" {
 		p.writer.More = false // it waits for a node, not for room; each change of a node plans it again

@@ -11,13 +11,20 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
-// principal is the controller's name in the log.
-const principal = "controller"
+const (
+	// roomEvery is how often a service without room searches again, because nothing tells it when there is room.
+	roomEvery = 2 * time.Second
 
-// roomEvery is how often a service without room searches again, because nothing tells it when there is room.
-const roomEvery = 2 * time.Second
+	// If planning a service takes longer than shortPlanning, the service rests for restFactor times as long, at most
+	// maxRest, unless its rollout has moved. So planning uses a limited share of the time, even if many instances
+	// report.
+	shortPlanning = 2 * time.Millisecond
+	restFactor    = 8
+	maxRest       = time.Second
+)
 
 // stepped is the result of one step of a service.
 type stepped struct {
@@ -28,31 +35,37 @@ type stepped struct {
 	wake     time.Time
 }
 
+// result tells the queue when the service needs its next step.
+func (s *stepped) result(now time.Time) loop.Result {
+	result := loop.Result{Next: loop.Until(s.wake, now), More: s.more, Gone: s.gone}
+	if s.planning > shortPlanning && !s.more && !s.moved {
+		result.Rest = min(restFactor*s.planning, maxRest)
+	}
+	return result
+}
+
 // stepSafely is step, with a panic as an error.
-func (c *Controller) stepSafely(ctx context.Context, name string, cause uint64) (s stepped, err error) {
+func (c *controller) stepSafely(ctx context.Context, name string, cause uint64) (_ loop.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 			c.views.markStale(name)
 		}
 	}()
-	return c.step(ctx, name, cause)
+	s, err := c.step(ctx, name, cause)
+	return s.result(c.Now()), err
 }
 
 // step plans a service and writes the decision in one transaction.
-func (c *Controller) step(ctx context.Context, name string, cause uint64) (s stepped, err error) {
-	p := &placement{Controller: c}
+func (c *controller) step(ctx context.Context, name string, cause uint64) (s stepped, err error) {
+	p := &placement{controller: c}
 	defer func() { c.places.release(p.created) }() // no effect after places.keep
 	exists, waiting := false, ""
-	meta := core.Meta{Principal: principal, Verb: "service.update", Cause: cause}
-	_, err = c.state.Update(ctx, meta, func(tx *state.Tx) error {
+	meta := core.Meta{Principal: loop.Principal, Verb: "service.update", Cause: cause}
+	_, err = c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		begin := time.Now()
 		defer func() { s.planning += time.Since(begin) }()
 		p.begin()
-		if state.IsFrozen(tx) {
-			exists = true
-			return nil
-		}
 		var view rollout.View
 		view, exists = planning.ViewWith(tx, name, tx.Seq(), func(expected int) []rollout.Instance {
 			return c.views.instances(tx, tx.Seq(), name, expected)
@@ -83,11 +96,11 @@ func (c *Controller) step(ctx context.Context, name string, cause uint64) (s ste
 	c.places.keep(p.created)
 	s.more, s.gone = p.writer.More, !exists
 	if p.noRoom != "" {
-		c.log.Warn("no room for instances", "service", name, "reason", p.noRoom)
-		if soon := c.now().Add(roomEvery); s.wake.IsZero() || soon.Before(s.wake) {
+		c.Log.Warn("no room for instances", "service", name, "reason", p.noRoom)
+		if soon := c.Now().Add(roomEvery); s.wake.IsZero() || soon.Before(s.wake) {
 			s.wake = soon
 		}
 	}
-	c.log.Debug("planned", "service", name, "waiting", waiting, "took", s.planning)
+	c.Log.Debug("planned", "service", name, "waiting", waiting, "took", s.planning)
 	return s, nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -104,11 +105,11 @@ func (c *Controller) storeAccount(ctx context.Context, email string, a account) 
 	if err != nil {
 		return err
 	}
-	value := core.SecretValue{Format: core.Format, Secret: c.accountSecretName(email), Number: 1, ID: rand.Text(), Created: c.Now().UTC().Round(0), By: principal}
+	value := core.SecretValue{Format: core.Format, Secret: c.accountSecretName(email), Number: 1, ID: rand.Text(), Created: c.Now().UTC().Round(0), By: loop.Principal}
 	if err := c.Sealer.Seal(ctx, &value, data); err != nil {
 		return err
 	}
-	_, err = c.State.Update(ctx, core.Meta{Principal: principal, Verb: "certificate.register", Reason: email}, func(tx *state.Tx) error {
+	_, err = c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.register", Reason: email}, func(tx *state.Tx) error {
 		state.SecretValues.Put(tx, core.SecretValueID(value.Secret, 1), value)
 		return nil
 	})
@@ -124,7 +125,7 @@ func isUnknownAccount(err error) bool {
 // destroyAccount destroys the stored account of an e-mail address, so that the next order registers a new one.
 func (c *Controller) destroyAccount(ctx context.Context, email string) error {
 	id := core.SecretValueID(c.accountSecretName(email), 1)
-	receipt, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "certificate.unregister", Reason: email}, func(tx *state.Tx) error {
+	receipt, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.unregister", Reason: email}, func(tx *state.Tx) error {
 		if value, there := state.SecretValues.Get(tx, id); there {
 			value.Destroyed, value.Sealed = c.Now().UTC().Round(0), nil
 			state.SecretValues.Put(tx, id, value)

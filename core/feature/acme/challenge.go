@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
@@ -25,7 +26,7 @@ func (c *Controller) updateChallengeRoutes(ctx context.Context, managed []core.R
 	if !c.reconcileRoutes(c.State.View(), nil, managed) {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "certificate.answer"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.answer"}, func(tx *state.Tx) error {
 		c.reconcileRoutes(tx, tx, managed)
 		return nil
 	})

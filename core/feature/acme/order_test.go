@@ -63,7 +63,10 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	c := New(Config{State: st, Sealer: sealer, Authority: Authority{Directory: ca.URL + "/directory", Root: root}})
+	c := New(Config{
+		State: st, Sealer: sealer, Authority: Authority{Directory: ca.URL + "/directory", Root: root},
+		Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	began := time.Now()
 	c.orderCertificate(t.Context(), "shop.example", "ops@example.com")
 	got, _ := state.Certificates.Get(st.View(), "shop.example")
@@ -81,7 +84,7 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 // Without an authority an order fails, and the reason names the missing configuration.
 func TestWithoutAuthority(t *testing.T) {
 	st := newState(t)
-	c := New(Config{State: st})
+	c := New(Config{State: st, Now: time.Now, Logger: hclog.NewNullLogger()})
 	c.orderCertificate(t.Context(), "shop.example", "ops@example.com")
 	if got, _ := state.Certificates.Get(st.View(), "shop.example"); !strings.Contains(got.Failure, "no certificate authority is configured") {
 		t.Errorf("the state has %+v", got)
@@ -101,7 +104,8 @@ func TestBackdatedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	chain := &acme.Certificate{ChainPEM: bytes.TrimSpace(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))}
-	got, err := New(Config{Now: func() time.Time { return now }}).checkCertificate("shop.example", key, chain)
+	c := New(Config{Now: func() time.Time { return now }, Logger: hclog.NewNullLogger()})
+	got, err := c.checkCertificate("shop.example", key, chain)
 	if err != nil {
 		t.Fatal(err)
 	}

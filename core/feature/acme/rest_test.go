@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 )
@@ -12,7 +14,7 @@ import (
 func TestLastingFailureIsNotStoredAgain(t *testing.T) {
 	const host = "shop.example"
 	st, now := newState(t), time.Now()
-	c := New(Config{State: st, Now: func() time.Time { return now }})
+	c := New(Config{State: st, Now: func() time.Time { return now }, Logger: hclog.NewNullLogger()})
 	attempt := func(times int) (records uint64) {
 		before := st.View().Seq()
 		for range times {

@@ -12,12 +12,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/feature/auditlog"
 	"github.com/instarhq/instar/core/feature/auditlog/receiver"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // collector is a receiver that a test can break.
@@ -115,10 +118,11 @@ func (c *cluster) lead(node string, d time.Duration, meanwhile func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = auditlog.New(auditlog.Config{
+		looptest.Run(ctx, c, c.state, auditlog.Loops(auditlog.Config{
 			State: c.state, Log: c.store, Past: c.store, Node: node, Dir: filepath.Join(c.dir, node), Progress: &c.sent,
 			Open: func(core.Stream, receiver.Credentials) (receiver.Receiver, error) { return &c.to, nil },
-		}).Run(ctx)
+			Now:  time.Now, Logger: hclog.NewNullLogger(),
+		})...)
 	}()
 	if meanwhile != nil {
 		meanwhile()

@@ -31,8 +31,6 @@ type worker struct {
 	stream      core.Stream
 	credentials receiver.Credentials
 	log         hclog.Logger
-	cancel      context.CancelFunc
-	done        chan struct{}
 
 	receiver receiver.Receiver
 	origin   string           // of the log

@@ -8,8 +8,8 @@ import (
 )
 
 // schedulesAt returns the schedules that write to a place.
-func (s *Scheduler) schedulesAt(place string) (found []core.Schedule) {
-	for _, schedule := range state.Schedules.All(s.state.View()) {
+func (s *scheduler) schedulesAt(place string) (found []core.Schedule) {
+	for _, schedule := range state.Schedules.All(s.State.View()) {
 		if schedule.Place() == place {
 			found = append(found, schedule)
 		}

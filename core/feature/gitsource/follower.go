@@ -48,7 +48,6 @@ type follower struct {
 	seq    uint64 // of the source
 	http   *http.Client
 	log    hclog.Logger
-	stop   context.CancelFunc
 
 	wakeBranch, wakeReport, wakePlans signal
 }
@@ -69,7 +68,6 @@ type worker struct {
 }
 
 func (f *follower) start(ctx context.Context, group *sync.WaitGroup) {
-	ctx, f.stop = context.WithCancel(ctx)
 	run := func(w worker) { group.Go(func() { f.repeat(ctx, w) }) }
 	if f.source.Paused == "" {
 		run(worker{(&branch{follower: f}).poll, f.wakeBranch, func(s *core.SourceStatus, err error) {

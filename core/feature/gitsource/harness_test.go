@@ -21,6 +21,7 @@ import (
 	"github.com/instarhq/instar/core/platform/git/forge"
 	"github.com/instarhq/instar/core/platform/git/gittest"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
@@ -91,7 +92,7 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 func (c *cluster) lead() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var group sync.WaitGroup
-	group.Go(func() { _ = c.loop.Run(ctx) })
+	group.Go(func() { looptest.Run(ctx, c.t, c.state, c.loop.Loops()...) })
 	c.stop = func() { cancel(); group.Wait() }
 }
 

@@ -12,17 +12,17 @@ import (
 )
 
 // advance takes the next step of a patch.
-func (c *Controller) advance(ctx context.Context, id string) {
+func (c *controller) advance(ctx context.Context, id string) {
 	again, err := c.Verbs.AdvancePatch(ctx, id)
-	c.jobs.setTime("patch", id, again)
-	if err != nil && ctx.Err() == nil && c.jobs.isNews("patch "+id, err.Error()) {
-		c.log.Warn("cannot continue a patch, retrying", "patch", id, "error", err)
+	c.memory.setTime("patch", id, again)
+	if err != nil && ctx.Err() == nil && c.memory.isNews("patch "+id, err.Error()) {
+		c.Log.Warn("cannot continue a patch, retrying", "patch", id, "error", err)
 	}
 }
 
 // patchVulnerable starts a patch for the services with a vulnerability that their automatic patching covers. It asks
 // their sources once in renewEvery, and at once for a new vulnerability.
-func (c *Controller) patchVulnerable(ctx context.Context, view *state.View, now time.Time) {
+func (c *controller) patchVulnerable(view *state.View, now time.Time) {
 	patched := map[string]bool{}
 	for _, p := range state.Patches.All(view) {
 		for i := range p.Steps {
@@ -38,10 +38,10 @@ func (c *Controller) patchVulnerable(ctx context.Context, view *state.View, now 
 		}
 		found := dueOf(view, name, &p.Spec, now)
 		if found == "" {
-			c.jobs.isNews("vulnerable "+name, "")
+			c.memory.isNews("vulnerable "+name, "")
 			continue
 		}
-		if isNew := c.jobs.isNews("vulnerable "+name, found); isNew || now.Sub(c.jobs.timeOf("vulnerable", name)) >= renewEvery {
+		if isNew := c.memory.isNews("vulnerable "+name, found); isNew || now.Sub(c.memory.timeOf("vulnerable", name)) >= renewEvery {
 			due = append(due, name)
 		}
 	}
@@ -49,21 +49,21 @@ func (c *Controller) patchVulnerable(ctx context.Context, view *state.View, now 
 		return
 	}
 	slices.Sort(due)
-	c.jobs.start("vulnerable", func() {
+	c.startJob("vulnerable", func(ctx context.Context) {
 		for _, name := range due {
-			c.jobs.setTime("vulnerable", name, now)
+			c.memory.setTime("vulnerable", name, now)
 		}
 		asking, cancel := context.WithTimeout(ctx, sourceTimeout)
 		defer cancel()
 		meta := core.Meta{Principal: patch.Principal, Verb: "patch.start", Reason: "automatic patching of vulnerable services"}
 		p, err := c.Verbs.StartPatch(asking, meta, core.PatchRequest{Services: due, Run: true})
 		if err != nil {
-			c.log.Warn("cannot patch vulnerable services now", "services", due, "error", err)
+			c.Log.Warn("cannot patch vulnerable services now", "services", due, "error", err)
 			return
 		}
 		for i := range p.Steps {
 			if s := &p.Steps[i]; s.State == core.StepRefused {
-				c.log.Warn("no better artifact for a vulnerable service yet", "service", s.Service, "reason", s.Note)
+				c.Log.Warn("no better artifact for a vulnerable service yet", "service", s.Service, "reason", s.Note)
 			}
 		}
 	})

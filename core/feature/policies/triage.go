@@ -5,11 +5,12 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
 )
 
 // endTriage deletes expired decisions about vulnerabilities, which then count again.
-func (c *Controller) endTriage(ctx context.Context, view *state.View) error {
+func (c *controller) endTriage(ctx context.Context, view *state.View) error {
 	now := c.Now()
 	over := func(r state.Reader) (ids []string) {
 		for id, t := range state.Triages.All(r) {
@@ -22,7 +23,7 @@ func (c *Controller) endTriage(ctx context.Context, view *state.View) error {
 	if len(over(view)) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "vulnerability.end", Reason: "it has expired"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "vulnerability.end", Reason: "it has expired"}, func(tx *state.Tx) error {
 		for _, id := range over(tx) {
 			state.Triages.Delete(tx, id)
 		}

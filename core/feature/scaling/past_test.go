@@ -104,7 +104,9 @@ func simulating(t *testing.T, w *warehouse, targets ...string) *Controller {
 		t.Fatal(err)
 	}
 	asker := query.New(query.Config{Node: "n1", State: st, Drivers: w, Logger: hclog.NewNullLogger()})
-	return New(Config{State: st, Queries: asker, Now: func() time.Time { return w.now.Add(settle) }})
+	return New(Config{
+		State: st, Queries: asker, Now: func() time.Time { return w.now.Add(settle) }, Logger: hclog.NewNullLogger(),
+	})
 }
 
 func following(m core.Measured, value float64) *core.ScaleSpec {

@@ -2,33 +2,28 @@ package scaling
 
 import (
 	"context"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // maxWakeTries is how often a decision is repeated after a conflict. After that the next tick decides.
 const maxWakeTries = 5
 
-// wakeServices creates the first instance of services as soon as requests wait for it, until ctx ends.
-func (c *Controller) wakeServices(ctx context.Context, watch *state.Watch) {
-	for name := range state.Scalings.All(c.State.View()) {
-		c.wake(ctx, name)
-	}
-	for {
-		select {
-		case <-watch.Changed():
-		case <-ctx.Done():
-			return
-		}
-		for _, change := range watch.Take() {
-			switch change.Kind {
-			case core.KindRouteStatus, core.KindScaling, core.KindRollout: // requests wait, an override has ended, or a rollout has failed
-				c.wake(ctx, change.Service)
-			}
+// wakeServices creates the first instance of services for which requests wait.
+func (c *Controller) wakeServices(ctx context.Context, due loop.Due) (time.Duration, error) {
+	if due.All {
+		for name := range state.Scalings.All(c.State.View()) {
+			c.wake(ctx, name)
 		}
 	}
+	for _, change := range due.Changes {
+		c.wake(ctx, change.Service)
+	}
+	return 0, nil
 }
 
 // wake creates the first instance of a service if requests wait for it.
@@ -37,7 +32,7 @@ func (c *Controller) wake(ctx context.Context, name string) {
 		view := c.State.View()
 		scaling, scales := state.Scalings.Get(view, name)
 		svc, exists := state.Services.Get(view, name)
-		if !scales || !exists || svc.Deleting || !scaling.Spec.CanBeEmpty() || !state.RequestsWait(view, name) || !isEmpty(view, &svc) || state.IsFrozen(view) {
+		if !scales || !exists || svc.Deleting || !scaling.Spec.CanBeEmpty() || !state.RequestsWait(view, name) || !isEmpty(view, &svc) {
 			return
 		}
 		in, start := input(view, &scaling, &svc, c.Now())

@@ -7,6 +7,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // interruptedNodes returns the nodes whose drains stop the instances that cannot move.
@@ -20,9 +21,9 @@ func interruptedNodes(r state.Reader) (nodes []string) {
 }
 
 // interrupt marks the next instances that must stop for a drain. The planner drains them like any other instance.
-func (c *Controller) interrupt(ctx context.Context) error {
+func (c *controller) interrupt(ctx context.Context) error {
 	for _, node := range interruptedNodes(c.State.View()) {
-		_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "instance.interrupt"}, func(tx *state.Tx) error {
+		_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "instance.interrupt"}, func(tx *state.Tx) error {
 			if !slices.Contains(interruptedNodes(tx), node) {
 				return nil
 			}

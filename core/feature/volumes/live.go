@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // prepareLive runs the service's tasks before a snapshot, one after the other. Then it requests the copy, while the service runs.
@@ -61,7 +62,7 @@ func (s *step) tasksAt(v *core.VolumeSnapshot, when core.TaskMoment) (tasks []co
 // runTask requests a run of a task for a snapshot. The run has the snapshot's name, so it exists only once.
 func (s *step) runTask(v *core.VolumeSnapshot, task *core.TaskSpec) {
 	run := core.TaskRun{
-		Format: core.Format, Service: s.service, Task: task.Name, Run: v.Name, Revision: v.Revision, When: task.When, By: cmp.Or(v.By, principal),
+		Format: core.Format, Service: s.service, Task: task.Name, Run: v.Name, Revision: v.Revision, When: task.When, By: cmp.Or(v.By, loop.Principal),
 		State: core.TaskWaiting, Created: s.now,
 	}
 	run.Declare(task)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // step advances the snapshots and the restore of one service in one transaction. It reads only objects of the store.
@@ -177,7 +178,7 @@ func kindOf(v *core.VolumeSnapshot) snapshotKind {
 	switch {
 	case v.Rollout != "":
 		return byRollout
-	case v.By == principal:
+	case v.By == loop.Principal:
 		return bySchedule
 	}
 	return byUser

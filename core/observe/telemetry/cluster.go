@@ -49,6 +49,7 @@ func (o output) addClusterMetrics(s *Sources) {
 	o.addRoutes(view)
 	o.addNodes(s, view)
 	o.addStreams(s, view, time.Now())
+	o.addLoops(s)
 	for _, l := range state.Leases.All(view) {
 		o.addBool(leaseHeld, l.Node != "", l.Kind, l.Driver, l.Target, l.Node)
 	}
@@ -64,9 +65,9 @@ func (o output) addClusterMetrics(s *Sources) {
 		o.addTime(drillLast, drill.At)
 		o.addBool(drillFailed, drill.Failure != "")
 	}
-	recovery, recovering := state.Recoveries.Get(view, core.RecoveryObject)
+	_, recovering := state.Recoveries.Get(view, core.RecoveryObject)
 	o.addBool(recoveryActive, recovering)
-	o.addBool(recoveryWaits, recovering && recovery.Approved.IsZero())
+	o.addBool(recoveryWaits, state.IsFrozen(view))
 }
 
 // addNodes adds the state of all nodes and the number of members.

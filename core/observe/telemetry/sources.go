@@ -6,6 +6,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // Sources are the functions that are called at each scrape. All are required.
@@ -23,6 +24,8 @@ type Sources struct {
 	Certificates func() map[string]time.Time
 	// Streams returns the progress of the streams of the audit log by name, on the leader.
 	Streams func() map[string]Stream
+	// Loops returns the figures of the leader's loops by name.
+	Loops func() map[string]loop.Figures
 }
 
 // Store holds the figures of this node's store.

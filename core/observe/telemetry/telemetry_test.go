@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/heartbeat"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // cluster is a state that metrics are made of.
@@ -58,6 +59,7 @@ func newCluster(t testing.TB, leads bool) *cluster {
 		Acknowledged: func() time.Time { return time.Now().Add(-time.Second) },
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"node": time.Unix(2_000_000_000, 0)} },
 		Streams:      func() map[string]telemetry.Stream { return map[string]telemetry.Stream{"siem": {Failures: 2}} },
+		Loops:        func() map[string]loop.Figures { return map[string]loop.Figures{"services": {Rounds: 1}} },
 	})
 	return c
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -34,11 +35,17 @@ func (t *Term) Wake() {
 	}
 }
 
+// Watch is State.Watch for a cache of the loop. It stops with the term, and causes no rounds.
+func (t *Term) Watch(kinds ...core.Kind) *state.Watch {
+	watch := t.State.Watch(kinds...)
+	context.AfterFunc(t.Jobs.ctx, watch.Stop)
+	return watch
+}
+
 // run runs rounds until ctx ends.
 func (t *Term) run(ctx context.Context) {
 	if len(t.loop.Watches) > 0 {
-		t.watch = t.State.Watch(t.loop.Watches...) // before the loop reads anything, so that it misses no change
-		defer t.watch.Stop()
+		t.watch = t.Watch(t.loop.Watches...) // before the loop reads anything, so that it misses no change
 	}
 	reconciler := t.loop.Start(t)
 	t.filter, _ = reconciler.(Filter)

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/decide/measure"
@@ -53,7 +55,7 @@ func run(rounds, services, instances, steps int) error {
 		}
 	}
 	verbs := &written{}
-	loop := scaling.New(scaling.Config{State: s, Measures: load, Verbs: verbs})
+	loop := scaling.New(scaling.Config{State: s, Measures: load, Verbs: verbs, Now: time.Now, Logger: hclog.NewNullLogger()})
 	at := begin
 	first := cpuTime()
 	loop.Tick(ctx, at)

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
@@ -27,7 +28,9 @@ func scheduling(t *testing.T, f *fixture) (*state.State, *atomic.Int64) {
 	clock.Store(f.now.Unix())
 	f.repository.Maker.Now = func() time.Time { return time.Unix(clock.Load(), 0).UTC() }
 	st := state.New(coretest.NewStore())
-	for _, run := range []func(context.Context) error{st.Run, backup.New(f.repository, st, "dev", nil).Run} {
+	loops := backup.Loops(backup.Config{Repository: f.repository, Volumes: &countedCopies{}, Cluster: "dev"})
+	lead := func(ctx context.Context) error { return looptest.NewRunner(st).Run(ctx, loops) }
+	for _, run := range []func(context.Context) error{st.Run, lead} {
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- run(ctx) }()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -14,52 +15,49 @@ type attempt struct {
 	next  time.Time
 }
 
-// refresh downloads advisories, each set in its interval.
-func (c *Controller) refresh(ctx context.Context) error {
-	failed := map[string]*attempt{}
-	watch := c.State.Watch()
-	defer watch.Stop()
+// downloader is the loop that downloads advisories, each set in its interval.
+type downloader struct {
+	*loop.Term
+	library Library
+	failed  map[string]*attempt // by set
+}
+
+// Round downloads all sets that are due.
+func (d *downloader) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
 	for {
-		watch.Take()
-		name, wait := c.nextSource(failed)
+		name, wait := d.nextSource()
 		if name == "" {
-			if err := watch.Wait(ctx, wait, concerns); err != nil {
-				return err
-			}
-			continue
+			return wait, nil
 		}
-		began := c.Now()
-		fresh, err := c.Library.Refresh(ctx, name)
+		began := d.Now()
+		fresh, err := d.library.Refresh(ctx, name)
 		switch {
 		case ctx.Err() != nil:
-			return ctx.Err()
+			return 0, ctx.Err()
 		case err != nil:
-			if failed[name] == nil {
-				failed[name] = &attempt{pause: retry.Backoff{First: time.Minute, Most: time.Hour}}
+			if d.failed[name] == nil {
+				d.failed[name] = &attempt{pause: retry.Backoff{First: time.Minute, Most: time.Hour}}
 			}
-			wait := failed[name].pause.Next()
-			failed[name].next = began.Add(wait)
-			c.log.Warn("cannot download advisories, the old ones stay in use", "name", name, "trying_again_in", wait, "error", err)
+			wait := d.failed[name].pause.Next()
+			d.failed[name].next = began.Add(wait)
+			d.Log.Warn("cannot download advisories, the old ones stay in use", "name", name, "trying_again_in", wait, "error", err)
 		default:
-			delete(failed, name)
-			c.log.Info("advisories downloaded", "name", name, "changed", fresh)
+			delete(d.failed, name)
+			d.Log.Info("advisories downloaded", "name", name, "changed", fresh)
 		}
 	}
 }
 
 // nextSource returns the next set to download, or how long to wait if none is due.
-func (c *Controller) nextSource(failed map[string]*attempt) (name string, wait time.Duration) {
-	view, now := c.State.View(), c.Now()
+func (d *downloader) nextSource() (name string, wait time.Duration) {
+	view, now := d.State.View(), d.Now()
 	wait = every
-	if state.IsFrozen(view) {
-		return "", wait
-	}
 	for id, source := range state.Advisories.All(view) {
 		if source.Location == "" || source.Interval == 0 {
 			continue
 		}
 		due := source.Checked.Add(source.Interval.Std())
-		if a := failed[id]; a != nil && a.next.After(due) {
+		if a := d.failed[id]; a != nil && a.next.After(due) {
 			due = a.next
 		}
 		if !now.Before(due) {

@@ -7,11 +7,12 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // writer collects changed assessments, and writes many in one transaction.
 type writer struct {
-	controller *Controller
+	controller *controller
 	waiting    []core.Assessment
 	size       int
 	changed    int
@@ -38,7 +39,7 @@ func (w *writer) flush(ctx context.Context) error {
 	if len(w.waiting) == 0 {
 		return nil
 	}
-	_, err := w.controller.State.Update(ctx, core.Meta{Principal: principal, Verb: "advisories.assess"}, func(tx *state.Tx) error {
+	_, err := w.controller.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "advisories.assess"}, func(tx *state.Tx) error {
 		for i := range w.waiting {
 			now := w.waiting[i]
 			id := core.BillID(now.Driver, now.Digest)
@@ -62,7 +63,7 @@ func (w *writer) flush(ctx context.Context) error {
 }
 
 // follows sets the times of an assessment that replaces another one, and reports whether its content has changed.
-func (c *Controller) follows(before, now *core.Assessment) bool {
+func (c *controller) follows(before, now *core.Assessment) bool {
 	now.At = c.Now().UTC().Round(0)
 	now.Follow(before)
 	dated := *now

@@ -6,15 +6,18 @@ package gitsource
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/git/forge"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 // Verbs are the operations that the loop uses.
@@ -44,12 +47,12 @@ type Config struct {
 	Logger    hclog.Logger
 }
 
-// Controller follows the sources while Run runs. Run can be called again after it has returned.
+// Controller follows the sources while its loop runs. It also answers webhooks and plans sources.
 type Controller struct {
 	Config
 
 	mu        sync.Mutex
-	followers map[string]*follower // only Run writes it
+	followers map[string]*follower // by source
 }
 
 // New returns a Controller.
@@ -57,51 +60,58 @@ func New(c Config) *Controller {
 	return &Controller{Config: c, followers: map[string]*follower{}}
 }
 
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	if err := c.State.Ready(ctx); err != nil {
-		return err
+// Loops returns the loop over sources. It waits for the approval of a recovery, so that a test of a backup does not
+// write to the forge.
+func (c *Controller) Loops() []loop.Loop {
+	return []loop.Loop{{
+		Name:    "sources",
+		Watches: []core.Kind{core.KindSource, core.KindRollout, core.KindSecret},
+		Writes:  deploy.Writes(core.KindSourceStatus),
+		Start: func(term *loop.Term) loop.Reconciler {
+			return loop.RoundFunc(func(_ context.Context, due loop.Due) (time.Duration, error) {
+				c.match(term.Jobs, due.Changes)
+				return 0, nil
+			})
+		},
+	}}
+}
+
+// match tells the followers about changes, stops those of changed and deleted sources, and starts missing ones. Each
+// follower is a job with the name of its source.
+func (c *Controller) match(jobs *loop.Jobs, changes []state.Change) {
+	view := c.State.View()
+	c.mu.Lock()
+	followers := maps.Clone(c.followers)
+	c.mu.Unlock()
+	for name, f := range followers {
+		if state.Sources.Seq(view, name) != f.seq {
+			jobs.Stop(name)
+			continue
+		}
+		for _, change := range changes {
+			f.notice(change)
+		}
 	}
-	watch := c.State.Watch()
-	defer watch.Stop()
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	for {
-		c.match(ctx, &workers)
-		select {
-		case <-ctx.Done():
-			c.match(ctx, &workers)
-			return ctx.Err()
-		case <-watch.Changed():
-			for _, change := range watch.Take() {
-				for _, f := range c.followers {
-					f.notice(change)
-				}
-			}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, source := range state.Sources.All(view) {
+		if c.followers[name] == nil {
+			f := newFollower(&c.Config, source, state.Sources.Seq(view, name))
+			c.followers[name] = f
+			jobs.Start(name, func(ctx context.Context) { c.follow(ctx, f) })
 		}
 	}
 }
 
-// match stops the followers of changed and deleted sources, and starts missing ones. After a restore none runs until the recovery is
-// approved, so that a test of a backup does not write to the forge.
-func (c *Controller) match(ctx context.Context, workers *sync.WaitGroup) {
+// follow runs a follower until ctx ends, and then forgets it.
+func (c *Controller) follow(ctx context.Context, f *follower) {
+	var workers sync.WaitGroup
+	f.start(ctx, &workers)
+	<-ctx.Done()
+	workers.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	view := c.State.View()
-	active := ctx.Err() == nil && !state.IsFrozen(view)
-	for name, f := range c.followers {
-		if !active || state.Sources.Seq(view, name) != f.seq {
-			f.stop()
-			delete(c.followers, name)
-		}
-	}
-	for name, source := range state.Sources.All(view) {
-		if active && c.followers[name] == nil {
-			f := newFollower(&c.Config, source, state.Sources.Seq(view, name))
-			f.start(ctx, workers)
-			c.followers[name] = f
-		}
-	}
+	delete(c.followers, f.source.Name)
 }
 
 // Notify authenticates a webhook, and polls its source now. An anonymous caller does not learn which sources exist.

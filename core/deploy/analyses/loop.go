@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/decide/analysis"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 const (
@@ -38,13 +39,13 @@ type Queries interface {
 	Number(ctx context.Context, measured core.Measured, at time.Time) (float64, error)
 }
 
-// Config configures a Controller. State and Measures are required.
+// Config configures a Controller. All fields are required.
 type Config struct {
 	State    *state.State
 	Measures Measures
-	Queries  Queries          // nil: no metrics drivers
-	Now      func() time.Time // the clock of the nodes' measurements; nil: time.Now
-	Logger   hclog.Logger     // nil: none
+	Queries  Queries
+	Now      func() time.Time // the clock of the nodes' measurements
+	Logger   hclog.Logger
 }
 
 // Controller compares revisions while its node is the leader.
@@ -58,47 +59,34 @@ type Controller struct {
 
 // New returns a controller.
 func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger}
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("analysis")
-	return c
+	return &Controller{Config: config, log: config.Logger.Named("analysis")}
 }
 
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	for {
-		at := c.Now().Add(-settle).Truncate(measure.Step)
-		if at.After(c.last) {
-			c.Tick(ctx, at)
-		}
-		next := time.NewTimer(max(at.Add(measure.Step+settle).Sub(c.Now()), 0))
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-			next.Stop()
-			return ctx.Err()
-		}
+// Loop returns the loop over analyses.
+func Loop(config Config) loop.Loop {
+	return loop.Loop{
+		Name:   "analyses",
+		Writes: []core.Kind{core.KindVerdict},
+		Start:  func(*loop.Term) loop.Reconciler { return New(config) },
 	}
 }
 
-// Tick judges all rollouts with an analysis, with the measurements up to a time. Run calls it.
+// Round makes a tick when the nodes have finished the measurements of another step.
+func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+	at := c.Now().Add(-settle).Truncate(measure.Step)
+	if at.After(c.last) {
+		c.Tick(ctx, at)
+	}
+	return loop.Until(at.Add(measure.Step+settle), c.Now()), nil
+}
+
+// Tick judges all rollouts with an analysis, with the measurements up to a time. Round calls it.
 func (c *Controller) Tick(ctx context.Context, at time.Time) {
 	before := c.last
 	if c.last = at; before.IsZero() {
 		before = at.Add(-measure.Step)
 	}
 	view := c.State.View()
-	if state.IsFrozen(view) {
-		return
-	}
 	due := make(chan *subject)
 	var group sync.WaitGroup
 	for range workers {
@@ -141,15 +129,15 @@ func (c *Controller) judge(ctx context.Context, s *subject) {
 		(last.Text == verdict.Text || s.at.Sub(last.At) < repeatEvery) {
 		return
 	}
-	c.store(&verdict)
+	c.store(ctx, &verdict)
 }
 
-// store writes a verdict, unless the rollout is in another step by now. It does not use the context of the measurements, whose time may
-// be over.
-func (c *Controller) store(v *core.Verdict) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// store writes a verdict, unless the rollout is in another step by now. It has its own time limit, because that
+// of the measurements may be over.
+func (c *Controller) store(ctx context.Context, v *core.Verdict) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
-	meta := core.Meta{Principal: "controller", Verb: "rollout.judge", Reason: string(v.Outcome) + ": " + v.Text}
+	meta := core.Meta{Principal: loop.Principal, Verb: "rollout.judge", Reason: string(v.Outcome) + ": " + v.Text}
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		r, exists := state.Rollouts.Get(tx, v.Rollout)
 		if exists && r.CurrentIndex() == v.Step && r.Measured().Equal(v.Since) {

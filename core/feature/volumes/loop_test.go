@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 // cluster is a state with the service db, whose instance uses a volume, and the loop over it. The test is planner, task runner and node.
@@ -41,7 +42,7 @@ func newCluster(t *testing.T, tasks ...core.TaskSpec) *cluster {
 		state.Instances.Put(tx, "db-a", core.Instance{Format: 1, ID: "db-a", Service: "db", Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: time.Now()})
 		c.phase(tx, core.InstanceRunning)
 	})
-	group.Go(func() { _ = volumes.New(volumes.Config{State: c.state}).Run(ctx) })
+	group.Go(func() { looptest.Run(ctx, t, c.state, volumes.Loops()...) })
 	return c
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/decide/measure"
@@ -48,6 +50,10 @@ func (w *world) LoadLatencies(_ context.Context, service string, from, to time.T
 		load.Instances, load.Latencies[service][revision] = append(load.Instances, inst), latencies
 	}
 	return load, w.err
+}
+
+func (w *world) config() analyses.Config {
+	return analyses.Config{State: w.state, Measures: w, Queries: w, Now: time.Now, Logger: hclog.NewNullLogger()}
 }
 
 // Number implements analyses.Queries.
@@ -111,7 +117,7 @@ func (w *world) bake(length time.Duration) {
 // verdict is the one that a new leader stores at the end of the step.
 func (w *world) verdict() core.Verdict {
 	w.Helper()
-	c := analyses.New(analyses.Config{State: w.state, Measures: w, Queries: w})
+	c := analyses.New(w.config())
 	c.Tick(w.Context(), w.since.Add(pause))
 	v, _ := state.Verdicts.Get(w.state.View(), "shop/1")
 	return v
@@ -261,7 +267,7 @@ func TestLongBake(t *testing.T) {
 				}
 				return 10, 0
 			}
-			controller := analyses.New(analyses.Config{State: w.state, Measures: w})
+			controller := analyses.New(w.config())
 			for now.Sub(w.since) < length {
 				now = now.Add(10 * time.Minute)
 				controller.Tick(t.Context(), now)

@@ -14,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 var by = core.Meta{Principal: "local:ann", Verb: "test", Reason: "test"}
@@ -57,7 +58,7 @@ func newCluster(t *testing.T, declared ...core.TaskSpec) *cluster {
 func (c *cluster) lead() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); _ = tasks.New(tasks.Config{State: c.state}).Run(ctx) }()
+	go func() { defer close(done); looptest.Run(ctx, c.t, c.state, tasks.Loop()) }()
 	c.stop = func() { cancel(); <-done }
 }
 

@@ -17,11 +17,11 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
-	principal = "controller"
 	// resyncInterval is the longest time between two reconciliations without a change of the state.
 	resyncInterval = 10 * time.Minute
 	// maxParallel is the maximum number of hosts whose certificates are ordered at the same time.
@@ -37,14 +37,14 @@ type Sealer interface {
 	Lost(value *core.SecretValue) bool
 }
 
-// Config is what a Controller needs.
+// Config is what a Controller needs. All fields are required.
 type Config struct {
 	State     *state.State
 	Sealer    Sealer
 	Authority Authority
-	Version   string           // of instard; it is in the User-Agent for the authority
-	Now       func() time.Time // nil: time.Now
-	Logger    hclog.Logger     // nil: none
+	Version   string // of instard; it is in the User-Agent for the authority
+	Now       func() time.Time
+	Logger    hclog.Logger
 }
 
 // Controller orders and renews certificates. It runs on the leader.
@@ -52,99 +52,67 @@ type Controller struct {
 	Config
 	log    hclog.Logger
 	client *acme.Client
+	term   *loop.Term
 
-	managing bool // the last reconcile found a route that needs a certificate
+	managing bool // the last round found a route that needs a certificate
 
 	accounts sync.Mutex // held while an account is read or registered
 
 	mu            sync.Mutex
-	busy          map[string]bool      // hosts with work in progress
 	renewalInfoAt map[string]time.Time // by host: when to request the renewal information next
 	postponed     map[string]postponed // by host
-	workEnded     chan struct{}        // receives when the work for a host has ended
 }
 
 // New makes a Controller.
 func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger, busy: map[string]bool{}, renewalInfoAt: map[string]time.Time{}, workEnded: make(chan struct{}, 1)}
-	c.postponed = map[string]postponed{}
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("certificates")
-	c.client = config.Authority.newClient(config.Version)
-	return c
-}
-
-// Run reconciles until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	watch := c.State.Watch()
-	defer watch.Stop()
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	var orders sync.WaitGroup
-	defer orders.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	backoff := retry.Backoff{First: time.Second, Most: time.Minute}
-	for {
-		watch.Take()
-		wait, err := c.reconcile(ctx, &orders)
-		if err == nil {
-			backoff.Reset()
-		} else if ctx.Err() == nil {
-			wait = backoff.Next()
-			c.log.Warn("certificates cannot be reconciled, retrying", "in", wait, "error", err)
-		}
-		timer := time.NewTimer(wait)
-		for waiting := true; waiting; {
-			select {
-			case <-ctx.Done():
-				timer.Stop()
-				return ctx.Err()
-			case <-timer.C:
-				waiting = false
-			case <-c.workEnded:
-				waiting = false
-			case <-watch.Changed():
-				waiting = !c.needsReconcile(c.State.View(), watch.Take())
-			}
-		}
-		timer.Stop()
+	return &Controller{
+		Config: config, log: config.Logger.Named("certificates"), client: config.Authority.newClient(config.Version),
+		renewalInfoAt: map[string]time.Time{}, postponed: map[string]postponed{},
 	}
 }
 
-// needsReconcile reports whether changes may require a new certificate or other challenge routes.
-func (c *Controller) needsReconcile(view *state.View, changes []state.Change) bool {
-	return slices.ContainsFunc(changes, func(change state.Change) bool {
-		switch change.Kind {
-		case core.KindCertificate, core.KindRecovery, core.KindCluster:
-			return true
-		case core.KindRoute: // reconcile reads all routes, so without certificates other routes must not cause it
-			route, _ := state.Routes.Get(view, change.ID)
-			return c.managing || route.IsChallenge() || route.Spec.TLS.IsManaged()
-		case core.KindRollout:
-			rollout, _ := state.Rollouts.Get(view, change.ID)
-			revision, _ := state.Revisions.Get(view, core.RevisionID(rollout.Service, rollout.To))
-			return c.managing || slices.ContainsFunc(revision.Spec.Routes, func(r core.RouteSpec) bool { return r.TLS.IsManaged() })
-		case core.KindRouteStatus: // a challenge route may have been removed at all traffic targets
-			status, _ := state.RouteStatuses.Get(view, change.ID)
-			route, there := state.Routes.Get(view, status.Route)
-			return there && route.IsChallenge() && route.Removed
-		}
-		return false
-	})
+// Loops returns the loop over certificates.
+func Loops(config Config) []loop.Loop {
+	return []loop.Loop{{
+		Name: "certificates",
+		Watches: []core.Kind{
+			core.KindCertificate, core.KindCluster, core.KindRoute, core.KindRollout, core.KindRouteStatus,
+		},
+		Writes: []core.Kind{core.KindCertificate, core.KindSecretValue, core.KindRoute, core.KindRouteStatus},
+		Every:  resyncInterval,
+		Retry:  retry.Backoff{First: time.Second, Most: time.Minute},
+		Start: func(term *loop.Term) loop.Reconciler {
+			c := New(config)
+			c.term = term
+			return c
+		},
+	}}
 }
 
-// reconcile updates the challenge routes, starts the orders that are due, and returns the time until the next call.
-func (c *Controller) reconcile(ctx context.Context, orders *sync.WaitGroup) (time.Duration, error) {
+// Concerns reports whether a change may require a new certificate or other challenge routes.
+func (c *Controller) Concerns(view *state.View, change state.Change) bool {
+	switch change.Kind {
+	case core.KindRoute: // a round reads all routes, so without certificates other routes must not cause one
+		route, _ := state.Routes.Get(view, change.ID)
+		return c.managing || route.IsChallenge() || route.Spec.TLS.IsManaged()
+	case core.KindRollout:
+		rollout, _ := state.Rollouts.Get(view, change.ID)
+		revision, _ := state.Revisions.Get(view, core.RevisionID(rollout.Service, rollout.To))
+		isManaged := func(r core.RouteSpec) bool { return r.TLS.IsManaged() }
+		return c.managing || slices.ContainsFunc(revision.Spec.Routes, isManaged)
+	case core.KindRouteStatus: // a challenge route may have been removed at all traffic targets
+		status, _ := state.RouteStatuses.Get(view, change.ID)
+		route, there := state.Routes.Get(view, status.Route)
+		return there && route.IsChallenge() && route.Removed
+	}
+	return true
+}
+
+// Round updates the challenge routes, starts the orders that are due, and returns the time until the next one is.
+func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
 	view := c.State.View()
-	if state.IsFrozen(view) || !state.HasLevel(view, core.LevelDelivery) {
-		return resyncInterval, nil
+	if !state.HasLevel(view, core.LevelDelivery) {
+		return 0, nil
 	}
 	managed := state.ManagedRoutes(view)
 	c.managing = len(managed) > 0
@@ -164,9 +132,9 @@ func (c *Controller) reconcile(ctx context.Context, orders *sync.WaitGroup) (tim
 		known, _ := state.Certificates.Get(view, host)
 		orderAt := c.findOrderTime(view, &known)
 		if infoAt := c.findRenewalInfoTime(&known, now); !orderAt.After(now) {
-			c.startWork(orders, host, func() { c.orderCertificate(ctx, host, accounts[host]) })
+			c.startWork(host, func(ctx context.Context) { c.orderCertificate(ctx, host, accounts[host]) })
 		} else if wait = min(wait, orderAt.Sub(now)); !infoAt.After(now) {
-			c.startWork(orders, host, func() { c.updateRenewalTime(ctx, host) })
+			c.startWork(host, func(ctx context.Context) { c.updateRenewalTime(ctx, host) })
 		} else {
 			wait = min(wait, infoAt.Sub(now))
 		}
@@ -190,25 +158,12 @@ func (c *Controller) findOrderTime(r state.Reader, known *core.HostCertificate) 
 	return at
 }
 
-// startWork runs work for a host in the background, unless the host is busy or too many others are: reconcile runs again when
-// their work ends.
-func (c *Controller) startWork(orders *sync.WaitGroup, host string, work func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.busy[host] || len(c.busy) >= maxParallel {
-		return
+// startWork runs work for a host as a job, unless the host is busy or too many others are. The end of a job causes
+// another round.
+func (c *Controller) startWork(host string, work func(context.Context)) {
+	if len(c.term.Jobs.Running()) < maxParallel {
+		c.term.Jobs.StartThen(host, work, c.term.Wake)
 	}
-	c.busy[host] = true
-	orders.Go(func() {
-		work()
-		c.mu.Lock()
-		delete(c.busy, host)
-		c.mu.Unlock()
-		select {
-		case c.workEnded <- struct{}{}:
-		default:
-		}
-	})
 }
 
 // findRenewalInfoTime returns the time when the renewal information of a certificate must be requested next.
@@ -236,7 +191,7 @@ func (c *Controller) deleteUnused(ctx context.Context) error {
 	if len(unused(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "certificate.forget", Reason: "no route uses it"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.forget", Reason: "no route uses it"}, func(tx *state.Tx) error {
 		for _, host := range unused(tx) {
 			state.Certificates.Delete(tx, host)
 			c.destroyValues(tx, core.CertificateSecret(host), 0)

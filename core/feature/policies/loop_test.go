@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
 var by = core.Meta{Principal: "local:ann", Verb: "test", Reason: "test"}
@@ -35,7 +36,7 @@ func newCluster(t *testing.T) *cluster {
 	if err := c.state.Ready(ctx); err != nil {
 		t.Fatal(err)
 	}
-	group.Go(func() { _ = policies.New(policies.Config{State: c.state}).Run(ctx) })
+	group.Go(func() { looptest.Run(ctx, t, c.state, policies.Loops()...) })
 	t.Cleanup(func() { cancel(); group.Wait() })
 	return c
 }

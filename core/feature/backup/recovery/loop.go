@@ -7,72 +7,44 @@ import (
 	"context"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
-	principal = "controller"
 	// settleEvery is the interval in which the recovery is checked.
 	settleEvery = 2 * time.Second
 	// maxSweep limits how many findings one transaction deletes.
 	maxSweep = 5000
 )
 
-// Config configures a Controller. State is required.
-type Config struct {
-	State  *state.State
-	Now    func() time.Time // nil: time.Now
-	Logger hclog.Logger     // nil: none
-}
-
-// Controller runs while its node is the leader.
-type Controller struct {
-	state *state.State
-	now   func() time.Time
-	log   hclog.Logger
-}
-
-// New returns a controller.
-func New(config Config) *Controller {
-	c := &Controller{state: config.State, now: config.Now, log: config.Logger}
-	if c.now == nil {
-		c.now = time.Now
-	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("recovery")
-	return c
-}
-
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	watch := c.state.Watch()
-	defer watch.Stop()
-	if err := c.state.Ready(ctx); err != nil {
-		return err
-	}
-	ticker := time.NewTicker(settleEvery)
-	defer ticker.Stop()
-	for {
-		if err := c.step(ctx); err != nil && ctx.Err() == nil {
-			c.log.Warn("cannot continue the recovery, retrying", "in", settleEvery, "error", err)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-		}
-		watch.Take() // only so that changes do not accumulate
+// Loop returns the loop over the recovery.
+func Loop() loop.Loop {
+	return loop.Loop{
+		Name: "recovery",
+		Writes: []core.Kind{
+			core.KindRecovery, core.KindFinding, core.KindInstance, core.KindInstanceStatus, core.KindRollout,
+			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus,
+		},
+		DuringRecovery: true,
+		Every:          settleEvery,
+		Retry:          retry.Backoff{First: settleEvery, Most: settleEvery},
+		Start:          func(term *loop.Term) loop.Reconciler { return &controller{term} },
 	}
 }
 
-func (c *Controller) step(ctx context.Context) error {
-	view := c.state.View()
+type controller struct{ *loop.Term }
+
+// Round takes the next step of the recovery, if there is one.
+func (c *controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+	return 0, c.step(ctx)
+}
+
+func (c *controller) step(ctx context.Context) error {
+	view := c.State.View()
 	r, ok := state.Recoveries.Get(view, core.RecoveryObject)
 	switch {
 	case !ok:
@@ -81,13 +53,13 @@ func (c *Controller) step(ctx context.Context) error {
 		if !r.Rebuild || !hasListed(view) || len(recovery.Unreported(view)) > 0 {
 			return nil
 		}
-		c.log.Info("every target has reported its instances, rebuilding")
-		meta := core.Meta{Principal: principal, Verb: "recovery.approve", Reason: "asked for at the restore (-rebuild)"}
-		_, err := recovery.Approve(ctx, c.state, meta, core.ApproveRequest{}, c.now)
+		c.Log.Info("every target has reported its instances, rebuilding")
+		meta := core.Meta{Principal: loop.Principal, Verb: "recovery.approve", Reason: "asked for at the restore (-rebuild)"}
+		_, err := recovery.Approve(ctx, c.State, meta, core.ApproveRequest{}, c.Now)
 		return err
 	case r.Moved.IsZero():
 		if lag := routesLag(view); lag != "" {
-			c.log.Debug("a route is not in effect yet", "waiting_for", lag)
+			c.Log.Debug("a route is not in effect yet", "waiting_for", lag)
 			return nil
 		}
 		return c.finishMove(ctx)
@@ -104,14 +76,14 @@ func hasListed(r state.Reader) bool {
 	return false
 }
 
-func (c *Controller) finishMove(ctx context.Context) error {
-	meta := core.Meta{Principal: principal, Verb: "recovery.moved", Reason: "all routes of the restored state are in effect"}
-	_, err := c.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (c *controller) finishMove(ctx context.Context) error {
+	meta := core.Meta{Principal: loop.Principal, Verb: "recovery.moved", Reason: "all routes of the restored state are in effect"}
+	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		r, ok := state.Recoveries.Get(tx, core.RecoveryObject)
 		if !ok || !r.Moved.IsZero() || routesLag(tx) != "" {
 			return nil
 		}
-		r.Moved = c.now().UTC().Round(0)
+		r.Moved = c.Now().UTC().Round(0)
 		state.Recoveries.Put(tx, core.RecoveryObject, r)
 		return nil
 	})
@@ -120,9 +92,9 @@ func (c *Controller) finishMove(ctx context.Context) error {
 
 // sweep deletes the findings, and then the recovery. A finding of an unknown instance that must end stays until its
 // agent has destroyed the instance. That of another running unknown instance outlasts the recovery, so that it stays visible.
-func (c *Controller) sweep(ctx context.Context) error {
-	meta := core.Meta{Principal: principal, Verb: "recovery.end", Reason: "the running instances match the restored state"}
-	_, err := c.state.Update(ctx, meta, func(tx *state.Tx) error {
+func (c *controller) sweep(ctx context.Context) error {
+	meta := core.Meta{Principal: loop.Principal, Verb: "recovery.end", Reason: "the running instances match the restored state"}
+	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		r, ok := state.Recoveries.Get(tx, core.RecoveryObject)
 		if !ok {
 			return nil

@@ -9,8 +9,10 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 const (
@@ -43,69 +45,61 @@ type Verbs interface {
 	Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error
 }
 
-// Config configures a Controller. State and Measures are required, for Run also Verbs.
+// Config configures a Controller. State, Measures, Now and Logger are required, for the loops also Verbs.
 type Config struct {
 	State    *state.State
 	Measures Measures
 	Queries  Queries // nil: no metrics drivers
 	Verbs    Verbs
-	Now      func() time.Time // nil: time.Now
-	Logger   hclog.Logger     // nil: none
+	Now      func() time.Time
+	Logger   hclog.Logger
 }
 
 // Controller decides how many instances services have, while its node is the leader. Create one for each term.
 type Controller struct {
 	Config
-	log      hclog.Logger
-	services map[string]*service // with automatic scaling
+	log            hclog.Logger
+	services       map[string]*service // with automatic scaling
+	ticked, looked time.Time           // the times of the last Tick and Look
 }
 
 // New returns a controller.
 func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger, services: map[string]*service{}}
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("scaling")
-	return c
+	return &Controller{Config: config, log: config.Logger.Named("scaling"), services: map[string]*service{}}
 }
 
-// Run runs until ctx ends, and returns its error. It decides at every tick, between two ticks if the load rises, and at
-// once when requests wait for the first instance.
-func (c *Controller) Run(ctx context.Context) error {
-	watch := c.State.Watch()
-	defer watch.Stop()
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	var waking sync.WaitGroup
-	defer waking.Wait()
-	waking.Go(func() { c.wakeServices(ctx, watch) })
-	ticked, looked := time.Time{}, time.Time{}
-	for {
-		at := c.Now().Add(-settle).Truncate(measure.Step)
-		if tick := at.Truncate(scale.Tick); tick.After(ticked) {
-			c.Tick(ctx, tick)
-			ticked, looked = tick, tick
-		}
-		if at.After(looked) {
-			c.Look(ctx, at)
-			looked = at
-		}
-		next := time.NewTimer(max(at.Add(measure.Step+settle).Sub(c.Now()), 0))
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-			next.Stop()
-			return ctx.Err()
-		}
-	}
+// Loops returns the loop that decides by the load, and the one that decides at once when requests wait for the first
+// instance of a service.
+func Loops(config Config) []loop.Loop {
+	writes := planning.Writes(core.KindRefusal)
+	return []loop.Loop{{
+		Name:   "scaling",
+		Writes: writes,
+		Start:  func(*loop.Term) loop.Reconciler { return New(config) },
+	}, {
+		Name: "waking",
+		// Requests wait, an override has ended, or a rollout has failed.
+		Watches: []core.Kind{core.KindRouteStatus, core.KindScaling, core.KindRollout},
+		Writes:  writes,
+		Start:   func(*loop.Term) loop.Reconciler { return loop.RoundFunc(New(config).wakeServices) },
+	}}
 }
 
-// Tick makes one decision for every service, as of a time. Run calls it.
+// Round decides at every tick, and between two ticks if the load rises.
+func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+	at := c.Now().Add(-settle).Truncate(measure.Step)
+	if tick := at.Truncate(scale.Tick); tick.After(c.ticked) {
+		c.Tick(ctx, tick)
+		c.ticked, c.looked = tick, tick
+	}
+	if at.After(c.looked) {
+		c.Look(ctx, at)
+		c.looked = at
+	}
+	return loop.Until(at.Add(measure.Step+settle), c.Now()), nil
+}
+
+// Tick makes one decision for every service, as of a time. Round calls it.
 func (c *Controller) Tick(ctx context.Context, at time.Time) { c.decideAll(ctx, at, false) }
 
 // Look decides between two ticks, and only adds instances. It uses the mean of as long a period as a tick, so it reacts
@@ -114,9 +108,6 @@ func (c *Controller) Look(ctx context.Context, at time.Time) { c.decideAll(ctx, 
 
 func (c *Controller) decideAll(ctx context.Context, at time.Time, between bool) {
 	view := c.State.View()
-	if state.IsFrozen(view) {
-		return
-	}
 	c.follow(view)
 	if len(c.services) == 0 {
 		return

@@ -2,6 +2,7 @@ package matching_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +25,7 @@ import (
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop/looptest"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 	"github.com/instarhq/instar/sdk/scan"
 )
@@ -71,8 +73,12 @@ func (c *cluster) now() time.Time { return time.Now().Add(time.Duration(c.ahead.
 func (c *cluster) lead() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
+	runner := looptest.NewRunner(c.state)
+	runner.Now = c.now
 	running.Go(func() {
-		_ = matching.New(matching.Config{State: c.state, Library: c.library, Now: c.now}).Run(ctx)
+		if err := runner.Run(ctx, matching.Loops(c.library)); !errors.Is(err, context.Canceled) {
+			c.Errorf("the loops have ended: %v", err)
+		}
 	})
 	stop = sync.OnceFunc(func() { cancel(); running.Wait() })
 	c.Cleanup(stop)

@@ -6,6 +6,7 @@ package members
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -15,18 +16,18 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
-	// principal is the loop's name in the log.
-	principal = "controller"
 	// stepLimit limits one change of Raft's configuration.
 	stepLimit = 10 * time.Second
 	// maxBehind is how many records a future voter may be behind, because some are written while it answers.
 	maxBehind = 64
 )
 
-// Config configures a Loop. Node, Cluster, State and Raft are required.
+// Config configures the loop. Fields without a default are required.
 type Config struct {
 	Node    string
 	Cluster *cluster.Cluster // this node's membership
@@ -37,51 +38,38 @@ type Config struct {
 	Every  time.Duration // interval of the rounds; 0: 500ms
 	Stable time.Duration // how long a future voter must keep up before it is promoted; 0: 2s
 
-	Now    func() time.Time // nil: time.Now
-	Steady func() time.Time // never jumps, for durations that are stored; nil: Now
-	Logger hclog.Logger     // nil: none
+	Now    func() time.Time
+	Steady func() time.Time // never jumps, for durations that are stored
+	Logger hclog.Logger
 }
 
-// Loop runs while its node is the leader. Create one for each term.
-type Loop struct {
+// Loop returns the loop over members.
+func Loop(config Config) loop.Loop {
+	every := cmp.Or(config.Every, 500*time.Millisecond)
+	return loop.Loop{
+		Name: "members",
+		Writes: []core.Kind{
+			core.KindCluster, core.KindMember, core.KindJoinToken, core.KindNode, core.KindDriver,
+			core.KindMachine,
+		},
+		DuringRecovery: true, // nodes join a restored cluster before its recovery is approved
+		Every:          every,
+		Retry:          retry.Backoff{First: every, Most: every},
+		Start:          func(*loop.Term) loop.Reconciler { return newController(config) },
+	}
+}
+
+type controller struct {
 	Config
 	log    hclog.Logger
 	steady map[string]time.Time // since when a future voter keeps up
 	gone   map[string]time.Time // since when a leaving member is not in Raft's configuration any more
 }
 
-// New returns a loop.
-func New(config Config) *Loop {
-	l := &Loop{Config: config, steady: map[string]time.Time{}, gone: map[string]time.Time{}}
-	l.Level = cmp.Or(l.Level, core.Level)
-	l.Every, l.Stable = cmp.Or(l.Every, 500*time.Millisecond), cmp.Or(l.Stable, 2*time.Second)
-	if l.Now == nil {
-		l.Now = time.Now
-	}
-	if l.Steady == nil {
-		l.Steady = l.Now
-	}
-	if l.Logger == nil {
-		l.Logger = hclog.NewNullLogger()
-	}
-	l.log = l.Logger.Named("members")
-	return l
-}
-
-// Run makes rounds until ctx ends, and returns its error.
-func (l *Loop) Run(ctx context.Context) error {
-	if err := l.State.Ready(ctx); err != nil {
-		return err
-	}
-	tick := time.NewTicker(l.Every)
-	defer tick.Stop()
-	for {
-		l.round(ctx)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
+func newController(config Config) *controller {
+	config.Level, config.Stable = cmp.Or(config.Level, core.Level), cmp.Or(config.Stable, 2*time.Second)
+	return &controller{
+		Config: config, log: config.Logger.Named("members"), steady: map[string]time.Time{}, gone: map[string]time.Time{},
 	}
 }
 
@@ -93,44 +81,45 @@ func ownStep(take func(context.Context) error) step {
 	return func(ctx context.Context, _ *state.View, _ core.Cluster, _ []cluster.Server) error { return take(ctx) }
 }
 
-// round takes one step of each kind. A failed step is repeated in the next round.
-func (l *Loop) round(ctx context.Context) {
+// Round takes one step of each kind. A failed step does not keep the others from being taken.
+func (c *controller) Round(ctx context.Context, _ loop.Due) (_ time.Duration, failures error) {
 	for _, s := range []struct {
 		what string
 		take step
 	}{
-		{"remove the members that a restore has brought back", ownStep(l.Cluster.FinishRestore)},
-		{"get the CA's key", ownStep(l.Cluster.FetchAuthority)},
-		{"add a new member", l.addNew},
-		{"remove a leaving member", l.removeLeaving},
-		{"promote a member to voter", l.promote},
-		{"remove a dead voter", l.removeDead},
-		{"replace the CA", ownStep(l.Cluster.AdvanceRotation)},
-		{"raise the level of stored formats", l.raiseLevel},
-		{"delete expired certificates", l.deleteExpired},
+		{"remove the members that a restore has brought back", ownStep(c.Cluster.FinishRestore)},
+		{"get the CA's key", ownStep(c.Cluster.FetchAuthority)},
+		{"add a new member", c.addNew},
+		{"remove a leaving member", c.removeLeaving},
+		{"promote a member to voter", c.promote},
+		{"remove a dead voter", c.removeDead},
+		{"replace the CA", ownStep(c.Cluster.AdvanceRotation)},
+		{"raise the level of stored formats", c.raiseLevel},
+		{"delete expired certificates", c.deleteExpired},
 	} {
-		view := l.State.View() // with the changes of the step before
+		view := c.State.View() // with the changes of the step before
 		now, there := state.Clusters.Get(view, core.ClusterObject)
 		if !there || ctx.Err() != nil {
-			return
+			break
 		}
-		servers, err := l.Raft.Servers()
+		servers, err := c.Raft.Servers()
 		if err == nil {
 			err = s.take(ctx, view, now, servers)
 		}
-		if err != nil && ctx.Err() == nil {
-			l.log.Warn("cannot "+s.what, "error", err)
+		if err != nil {
+			failures = errors.Join(failures, fmt.Errorf("cannot %s: %w", s.what, err))
 		}
 	}
+	return 0, failures
 }
 
 // addNew adds active members to Raft.
-func (l *Loop) addNew(ctx context.Context, view *state.View, _ core.Cluster, servers []cluster.Server) error {
+func (c *controller) addNew(ctx context.Context, view *state.View, _ core.Cluster, servers []cluster.Server) error {
 	for name, m := range state.Members.All(view) {
 		if m.State != core.MemberActive || isServer(servers, name) {
 			continue
 		}
-		if err := withLimit(ctx, name, l.Raft.AddNonvoter); err != nil {
+		if err := withLimit(ctx, name, c.Raft.AddNonvoter); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -146,25 +135,25 @@ func withLimit(ctx context.Context, node string, change func(context.Context, st
 
 // removeLeaving removes leaving members from Raft's configuration, and then revokes their certificates. The other order
 // would keep a voter in the quorum that cannot vote any more.
-func (l *Loop) removeLeaving(ctx context.Context, view *state.View, _ core.Cluster, servers []cluster.Server) error {
+func (c *controller) removeLeaving(ctx context.Context, view *state.View, _ core.Cluster, servers []cluster.Server) error {
 	for _, s := range servers {
 		m, there := state.Members.Get(view, s.Node)
-		if s.Node == l.Node || (there && m.State == core.MemberActive) {
+		if s.Node == c.Node || (there && m.State == core.MemberActive) {
 			continue
 		}
-		if err := withLimit(ctx, s.Node, l.Raft.Remove); err != nil {
+		if err := withLimit(ctx, s.Node, c.Raft.Remove); err != nil {
 			return fmt.Errorf("%s: %w", s.Node, err)
 		}
 		servers = slices.DeleteFunc(slices.Clone(servers), func(other cluster.Server) bool { return other == s })
 	}
 	for name, m := range state.Members.All(view) {
-		if m.State != core.MemberLeaving || isServer(servers, name) || !l.hasWaited(name) {
+		if m.State != core.MemberLeaving || isServer(servers, name) || !c.hasWaited(name) {
 			continue
 		}
-		if err := l.Cluster.FinishRemoval(ctx, name, m.Reason); err != nil {
+		if err := c.Cluster.FinishRemoval(ctx, name, m.Reason); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		l.log.Info("member removed", "node", name, "reason", m.Reason)
+		c.log.Info("member removed", "node", name, "reason", m.Reason)
 	}
 	return nil
 }
@@ -174,16 +163,16 @@ func (l *Loop) removeLeaving(ctx context.Context, view *state.View, _ core.Clust
 const answerTime = time.Second
 
 // hasWaited reports whether answerTime has passed since the first call for a member.
-func (l *Loop) hasWaited(node string) bool {
-	since, known := l.gone[node]
+func (c *controller) hasWaited(node string) bool {
+	since, known := c.gone[node]
 	if !known {
-		l.gone[node] = l.Now()
+		c.gone[node] = c.Now()
 		return false
 	}
-	if l.Now().Sub(since) < answerTime {
+	if c.Now().Sub(since) < answerTime {
 		return false
 	}
-	delete(l.gone, node)
+	delete(c.gone, node)
 	return true
 }
 

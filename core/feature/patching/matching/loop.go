@@ -7,17 +7,15 @@ import (
 	"maps"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
-	principal = "controller"
-	// rest is the shortest pause between two comparisons, so that artifacts of one deploy are compared together.
+	// rest is the time before each comparison, so that artifacts of one deploy are compared together.
 	rest = 2 * time.Second
 	// every is how often the state is checked without a change.
 	every = time.Minute
@@ -38,100 +36,47 @@ type Library interface {
 	Tidy()
 }
 
-// Config is what a Controller needs.
-type Config struct {
-	State   *state.State
+// Loops returns the loop that compares, and the one that downloads: a slow server must not delay comparisons.
+func Loops(library Library) []loop.Loop {
+	return []loop.Loop{{
+		Name:    "advisories",
+		Watches: []core.Kind{core.KindBill, core.KindAdvisories, core.KindCluster},
+		Writes:  []core.Kind{core.KindAssessment, core.KindMatching, core.KindBill, core.KindAdvisories},
+		Every:   every,
+		Delay:   rest,
+		Retry:   retry.Backoff{First: rest, Most: 10 * time.Minute},
+		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term, Library: library} },
+	}, {
+		Name:    "downloads",
+		Watches: []core.Kind{core.KindAdvisories},
+		Writes:  []core.Kind{core.KindAdvisories},
+		Every:   every,
+		Start: func(term *loop.Term) loop.Reconciler {
+			return &downloader{Term: term, library: library, failed: map[string]*attempt{}}
+		},
+	}}
+}
+
+type controller struct {
+	*loop.Term
 	Library Library
-	Now     func() time.Time // nil: time.Now
-	Logger  hclog.Logger     // nil: none
 }
 
-// Controller runs while its node is the leader.
-type Controller struct {
-	Config
-	log hclog.Logger
-}
-
-// New returns a Controller.
-func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger}
-	if c.Now == nil {
-		c.Now = time.Now
+// Round compares, if all members can read the results.
+func (c *controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+	if !state.HasLevel(c.State.View(), core.LevelApplications) {
+		return 0, nil
 	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("advisories")
-	return c
+	return 0, c.compare(ctx)
 }
 
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	refreshed := make(chan struct{})
-	go func() { // a slow server must not delay comparisons
-		defer close(refreshed)
-		_ = c.refresh(ctx) // it ends with ctx
-	}()
-	err := c.compare(ctx)
-	cancel()
-	<-refreshed
-	return err
-}
-
-// compare makes a comparison whenever bills or advisories have changed.
-func (c *Controller) compare(ctx context.Context) error {
-	watch := c.State.Watch()
-	defer watch.Stop()
-	again := retry.Backoff{First: rest, Most: 10 * time.Minute}
-	for {
-		watch.Take()
-		wait := every
-		if err := c.round(ctx); err != nil && ctx.Err() == nil {
-			wait = again.Next()
-			c.log.Warn("cannot compare bills with advisories, retrying", "in", wait, "error", err)
-		} else {
-			again.Reset()
-		}
-		if err := watch.Wait(ctx, wait, concerns); err != nil {
-			return err
-		}
-		if err := retry.Pause(ctx, rest); err != nil {
-			return err
-		}
-	}
-}
-
-func concerns(changes []state.Change) bool {
-	for i := range changes {
-		switch changes[i].Kind {
-		case core.KindBill, core.KindAdvisories, core.KindRecovery, core.KindCluster:
-			return true
-		}
-	}
-	return false
-}
-
-// canCompare reports whether all members can read the results, and no restore waits for approval.
-func canCompare(r state.Reader) bool {
-	return state.CheckLevel(r, "", core.LevelApplications) == nil && !state.IsFrozen(r)
-}
-
-// round compares all bills that were not compared with the newest advisories yet.
-func (c *Controller) round(ctx context.Context) error {
-	view := c.State.View()
-	if !canCompare(view) {
-		return nil
-	}
+// compare compares all bills that were not compared with the newest advisories yet.
+func (c *controller) compare(ctx context.Context) error {
 	if err := c.deleteUnused(ctx); err != nil {
 		return err
 	}
 	c.Library.Tidy()
-	view = c.State.View()
+	view := c.State.View()
 	sources := sourcesOf(view)
 	newest, _ := state.Matchings.Get(view, core.MatchingObject)
 	due := dueBills(view, !maps.Equal(sources, newest.Advisories))
@@ -147,7 +92,7 @@ func (c *Controller) round(ctx context.Context) error {
 		if flushed := w.flush(ctx); err == nil {
 			err = flushed
 		}
-		c.log.Debug("compared bills with advisories", "bills", len(due), "changed", w.changed, "took", c.Now().Sub(began).Round(time.Millisecond), "error", err)
+		c.Log.Debug("compared bills with advisories", "bills", len(due), "changed", w.changed, "took", c.Now().Sub(began).Round(time.Millisecond), "error", err)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -181,9 +126,9 @@ func dueBills(r state.Reader, all bool) []core.Bill {
 }
 
 // conclude stores the advisories with which all bills were compared, or the failure.
-func (c *Controller) conclude(ctx context.Context, sources map[string]core.Digest, failure error) error {
+func (c *controller) conclude(ctx context.Context, sources map[string]core.Digest, failure error) error {
 	now := core.Matching{Format: core.Format, Advisories: sources, At: c.Now().UTC().Round(0)}
-	meta := core.Meta{Principal: principal, Verb: "advisories.compare"}
+	meta := core.Meta{Principal: loop.Principal, Verb: "advisories.compare"}
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		before, there := state.Matchings.Get(tx, core.MatchingObject)
 		next := now
@@ -204,9 +149,9 @@ func (c *Controller) conclude(ctx context.Context, sources map[string]core.Diges
 }
 
 // markLost stores that no node has the document of a bill, so that the bill is made again.
-func (c *Controller) markLost(ctx context.Context, bill *core.Bill) error {
+func (c *controller) markLost(ctx context.Context, bill *core.Bill) error {
 	id := core.BillID(bill.Driver, bill.Digest)
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "bill.lose", Reason: "no node has its document"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "bill.lose", Reason: "no node has its document"}, func(tx *state.Tx) error {
 		if now, there := state.Bills.Get(tx, id); there && now.Document == bill.Document {
 			now.Document, now.Size, now.Packages = "", 0, 0
 			now.Failure, now.Again = "the node that had the bill is gone", c.Now().UTC().Round(0)
@@ -218,7 +163,7 @@ func (c *Controller) markLost(ctx context.Context, bill *core.Bill) error {
 }
 
 // deleteUnused deletes bills and assessments of artifacts that no service has used for a day. The log keeps them.
-func (c *Controller) deleteUnused(ctx context.Context) error {
+func (c *controller) deleteUnused(ctx context.Context) error {
 	now := c.Now()
 	unused := func(r state.Reader) (ids []string) {
 		needed, machines := state.Artifacts(r), state.MachineBills(r)
@@ -237,7 +182,7 @@ func (c *Controller) deleteUnused(ctx context.Context) error {
 	if len(unused(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "bill.forget", Reason: "no service needs the artifacts"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "bill.forget", Reason: "no service needs the artifacts"}, func(tx *state.Tx) error {
 		for _, id := range unused(tx) {
 			if _, there := state.Bills.Get(tx, id); there {
 				state.Bills.Delete(tx, id)

@@ -9,12 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/recovery"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -29,86 +30,76 @@ const (
 	maxReason = 250
 )
 
-// Scheduler takes the scheduled snapshots while its node is the leader. The time of the last snapshot is stored, so a
-// new leader waits until the next one is due.
-type Scheduler struct {
-	repository *snapshot.Repository
-	state      *state.State
-	cluster    string
-	log        hclog.Logger
-	retry      map[string]retry
-	volumes    VolumeSaver
-	seen       map[string]uint64 // by schedule: its sequence number after the last run, or when this scheduler first saw it
-}
-
 // VolumeSaver takes snapshots of volumes.
 type VolumeSaver interface {
 	SaveVolumes(ctx context.Context, meta core.Meta, service string, names []string) (core.VolumeSnapshot, error)
 }
 
-// SaveVolumesWith sets what takes the snapshots of volumes for schedules that have the data of services.
-func (s *Scheduler) SaveVolumesWith(saver VolumeSaver) *Scheduler {
-	s.volumes = saver
-	return s
+// Config configures the loops. All fields are required.
+type Config struct {
+	Repository *snapshot.Repository
+	Volumes    VolumeSaver // for schedules that have the data of services
+	Cluster    string      // its name
 }
 
-type retry struct {
-	at    time.Time
-	delay time.Duration
-	// unwritten: the last attempt has stored no file.
-	unwritten bool
+// Loops returns the loop over schedules, and the one over the recovery after a restore.
+//
+// Schedules wait for the approval of a recovery: a restored cluster may lack keys and data, or be a test, and its
+// snapshots must not replace good ones.
+func Loops(config Config) []loop.Loop {
+	return []loop.Loop{{
+		Name:   "snapshots",
+		Writes: []core.Kind{core.KindSchedule, core.KindVolumeSnapshot},
+		Every:  lookEvery,
+		Start: func(term *loop.Term) loop.Reconciler {
+			return &scheduler{Term: term, Config: config, failed: map[string]backoff{}, seen: map[string]uint64{}}
+		},
+	}, recovery.Loop()}
 }
 
-// New returns a scheduler for the snapshots of a cluster.
-func New(repository *snapshot.Repository, s *state.State, cluster string, logger hclog.Logger) *Scheduler {
-	if logger == nil {
-		logger = hclog.NewNullLogger()
-	}
-	return &Scheduler{
-		repository: repository, state: s, cluster: cluster, log: logger.Named("snapshot"),
-		retry: map[string]retry{}, seen: map[string]uint64{},
-	}
+// scheduler takes the scheduled snapshots during one term. The time of the last snapshot is stored, so a new leader
+// waits until the next one is due.
+type scheduler struct {
+	*loop.Term
+	Config
+	failed map[string]backoff // by schedule
+	seen   map[string]uint64  // by schedule: its sequence number after the last run, or when this term first saw it
 }
 
-// Run runs until ctx ends, and returns its error.
-func (s *Scheduler) Run(ctx context.Context) error {
-	if err := s.state.Ready(ctx); err != nil {
-		return err
-	}
-	ticker := time.NewTicker(lookEvery)
-	defer ticker.Stop()
-	for {
-		view := s.state.View()
-		for name, schedule := range state.Schedules.All(view) {
-			// A restored cluster may lack keys and data, or be a test. Its snapshots must not replace good ones before the approval.
-			seen, seq := s.seen[name], state.Schedules.Seq(view, name)
-			s.seen[name] = seq
-			isCorrected := schedule.Failing != nil && seen != 0 && seq > seen // an operator has set it again
-			if (isCorrected || s.due(name, &schedule)) && !state.IsFrozen(view) {
-				s.run(ctx, name, schedule)
-			}
+// backoff has the failed attempts of a schedule.
+type backoff struct {
+	count     int
+	again     time.Time
+	unwritten bool // the last attempt has stored no file
+}
+
+// Round takes the snapshots that are due.
+func (s *scheduler) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+	view := s.State.View()
+	for name, schedule := range state.Schedules.All(view) {
+		seen, seq := s.seen[name], state.Schedules.Seq(view, name)
+		s.seen[name] = seq
+		isCorrected := schedule.Failing != nil && seen != 0 && seq > seen // an operator has set it again
+		if isCorrected || s.due(name, &schedule) {
+			s.run(ctx, name, schedule)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-		}
 	}
+	return 0, nil
 }
 
-func (s *Scheduler) due(name string, schedule *core.Schedule) bool {
-	now := s.repository.Maker.Now()
-	if r, failing := s.retry[name]; failing && now.Before(r.at) {
+func (s *scheduler) due(name string, schedule *core.Schedule) bool {
+	now := s.Repository.Maker.Now()
+	if now.Before(s.failed[name].again) {
 		return false
 	}
 	return schedule.Last == nil || !now.Before(schedule.Last.Time.Add(schedule.Every.Std())) ||
 		schedule.Last.Time.After(now.Add(time.Hour)) // the clock was set back
 }
 
-func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule) {
+func (s *scheduler) run(ctx context.Context, name string, schedule core.Schedule) {
 	save, cancel := context.WithTimeout(ctx, saveLimit)
 	defer cancel()
-	began := s.repository.Maker.Now()
+	began := s.Repository.Maker.Now()
 	var (
 		file     core.SnapshotFile
 		manifest core.Manifest
@@ -116,10 +107,10 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	)
 	err := s.checkPlace(save, name, &schedule)
 	if err == nil {
-		if schedule.Volumes && s.volumes != nil {
+		if schedule.Volumes {
 			unsaved = s.saveVolumes(save, name)
 		}
-		file, manifest, err = s.repository.Save(save, schedule.URL, schedule.Parts(), nil)
+		file, manifest, err = s.Repository.Save(save, schedule.URL, schedule.Parts(), nil)
 	}
 	saved := err == nil
 	if saved {
@@ -133,15 +124,14 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	}
 	err = errors.Join(err, unsaved)
 	if err != nil {
-		r := s.retry[name]
-		r.delay = min(max(2*r.delay, firstRetry), lastRetry)
-		r.at, r.unwritten = s.repository.Maker.Now().Add(r.delay), !saved
-		s.retry[name] = r
-		s.log.Warn("scheduled snapshot failed, retrying", "schedule", name, "in", r.delay, "error", err)
+		count := s.failed[name].count + 1
+		delay := retry.Delay(firstRetry, lastRetry, count)
+		s.failed[name] = backoff{count: count, again: s.Repository.Maker.Now().Add(delay), unwritten: !saved}
+		s.Log.Warn("scheduled snapshot failed, retrying", "schedule", name, "in", delay, "error", err)
 	} else {
-		delete(s.retry, name)
-		s.log.Info("snapshot taken", "schedule", name, "file", file.Name, "bytes", file.Bytes, "records", file.Seq,
-			"missing_artifacts", len(manifest.Missing), "took", s.repository.Maker.Now().Sub(began))
+		delete(s.failed, name)
+		s.Log.Info("snapshot taken", "schedule", name, "file", file.Name, "bytes", file.Bytes, "records", file.Seq,
+			"missing_artifacts", len(manifest.Missing), "took", s.Repository.Maker.Now().Sub(began))
 	}
 	if !saved {
 		file = core.SnapshotFile{}
@@ -151,24 +141,24 @@ func (s *Scheduler) run(ctx context.Context, name string, schedule core.Schedule
 
 // checkPlace repeats a snapshot that could not be stored, with the copies of volumes that exist. A new copy stops its service for a
 // moment, so none is taken while the place fails.
-func (s *Scheduler) checkPlace(ctx context.Context, name string, schedule *core.Schedule) error {
-	if !schedule.Volumes || s.volumes == nil || !s.retry[name].unwritten {
+func (s *scheduler) checkPlace(ctx context.Context, name string, schedule *core.Schedule) error {
+	if !schedule.Volumes || !s.failed[name].unwritten {
 		return nil
 	}
-	_, _, err := s.repository.Save(ctx, schedule.URL, schedule.Parts(), nil)
+	_, _, err := s.Repository.Save(ctx, schedule.URL, schedule.Parts(), nil)
 	return err
 }
 
 // prune deletes the old snapshots at the place of a schedule, unless another schedule that writes there fails: the old ones
 // may be its last complete snapshots.
-func (s *Scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
+func (s *scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
 	all := s.schedulesAt(schedule.Place())
 	keep, keepFor := retention(all)
 	isFailing := func(other core.Schedule) bool { return other.Name != schedule.Name && other.Failing != nil }
 	if keep == 0 && keepFor == 0 || slices.ContainsFunc(all, isFailing) {
 		return nil
 	}
-	_, err := s.repository.PruneAfterComplete(ctx, schedule.URL, s.cluster, keep, keepFor)
+	_, err := s.Repository.PruneAfterComplete(ctx, schedule.URL, s.Cluster, keep, keepFor)
 	return err
 }
 
@@ -192,12 +182,12 @@ func checkComplete(m *core.Manifest, accepted *core.AcceptedMissing) (failures e
 }
 
 // note stores the result of a schedule, if it has changed. file has no name if no snapshot was taken.
-func (s *Scheduler) note(ctx context.Context, name string, file core.SnapshotFile, failure error) {
-	meta := core.Meta{Principal: "controller", Verb: "schedule.ran", Reason: "snapshot " + file.Name}
+func (s *scheduler) note(ctx context.Context, name string, file core.SnapshotFile, failure error) {
+	meta := core.Meta{Principal: loop.Principal, Verb: "schedule.ran", Reason: "snapshot " + file.Name}
 	if failure != nil {
 		meta.Verb, meta.Reason = "schedule.failed", fmt.Sprintf("%.*s", maxReason, failure.Error())
 	}
-	receipt, err := s.state.Update(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := s.State.Update(ctx, meta, func(tx *state.Tx) error {
 		schedule, ok := state.Schedules.Get(tx, name)
 		if !ok {
 			return nil
@@ -209,7 +199,7 @@ func (s *Scheduler) note(ctx context.Context, name string, file core.SnapshotFil
 		case failure == nil:
 			schedule.Failing = nil
 		case schedule.Failing == nil:
-			schedule.Failing = &core.Failing{Since: s.repository.Maker.Now().UTC(), Error: failure.Error()}
+			schedule.Failing = &core.Failing{Since: s.Repository.Maker.Now().UTC(), Error: failure.Error()}
 		case !cause.IsSame(schedule.Failing.Error, failure.Error()):
 			schedule.Failing = &core.Failing{Since: schedule.Failing.Since, Error: failure.Error()}
 		case file.Name == "":
@@ -220,6 +210,6 @@ func (s *Scheduler) note(ctx context.Context, name string, file core.SnapshotFil
 	})
 	s.seen[name] = max(s.seen[name], receipt.Seq)
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("cannot store the result of a schedule", "schedule", name, "error", err)
+		s.Log.Warn("cannot store the result of a schedule", "schedule", name, "error", err)
 	}
 }

@@ -11,160 +11,106 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-const (
-	principal = "controller"
-	// every is how often all services are checked without a change.
-	every = time.Minute
-	// soon is the pause after a failed write.
-	soon = 500 * time.Millisecond
-)
+// checkEvery is how often all services are checked without a change.
+const checkEvery = time.Minute
 
-// Config is what a Controller needs. State is required.
-type Config struct {
-	State  *state.State
-	Now    func() time.Time // nil: time.Now
-	Logger hclog.Logger     // nil: none
-}
-
-// Controller runs on the leader.
-type Controller struct {
-	Config
-	log  hclog.Logger
-	wake map[string]time.Time // by service: when to check it again if nothing changes
-}
-
-// New returns a controller.
-func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger, wake: map[string]time.Time{}}
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("tasks")
-	return c
-}
-
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	watch := c.State.Watch()
-	defer watch.Stop()
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	due, again := c.all(), retry.Backoff{First: soon, Most: every}
-	for {
-		if err := c.round(ctx, due); err != nil {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			c.log.Warn("cannot update tasks, retrying", "error", err)
-			if err := again.Wait(ctx); err != nil {
-				return err
-			}
-			due = c.all()
-			continue
-		}
-		again.Reset()
-		timer := time.NewTimer(c.untilNext())
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return ctx.Err()
-		case <-watch.Changed():
-			due = c.changedServices(watch.Take())
-		case <-timer.C:
-			due = c.dueServices()
-		}
-		timer.Stop()
+// Loop returns the loop over tasks.
+func Loop() loop.Loop {
+	return loop.Loop{
+		Name: "tasks",
+		Watches: []core.Kind{
+			core.KindService, core.KindTask, core.KindTaskRun, core.KindInstance, core.KindInstanceStatus,
+			core.KindNodeStatus, core.KindMember, core.KindCluster,
+		},
+		Writes: []core.Kind{
+			core.KindTask, core.KindTaskRun, core.KindInstance, core.KindInstanceStatus, core.KindVolume,
+		},
+		Every: checkEvery,
+		Retry: retry.Backoff{First: 500 * time.Millisecond, Most: checkEvery},
+		Start: func(term *loop.Term) loop.Reconciler {
+			c := &controller{Term: term}
+			c.queue = term.NewQueue(1, c.updateService)
+			return c
+		},
 	}
 }
 
-// untilNext returns how long the loop may wait if nothing changes.
-func (c *Controller) untilNext() time.Duration {
-	now, next := c.Now(), every
-	for _, at := range c.wake {
-		next = min(next, at.Sub(now))
-	}
-	return max(next, time.Millisecond)
+type controller struct {
+	*loop.Term
+	queue *loop.Queue // of services
 }
 
-// dueServices returns the services whose time in wake has come, or all if there is none.
-func (c *Controller) dueServices() map[string]bool {
-	now, due := c.Now(), map[string]bool{}
-	for name, at := range c.wake {
-		if !now.Before(at) {
-			due[name] = true
+// Concerns leaves out the instances that belong to no run.
+func (c *controller) Concerns(view *state.View, change state.Change) bool {
+	if change.Kind != core.KindInstance && change.Kind != core.KindInstanceStatus {
+		return true
+	}
+	inst, _ := state.Instances.Get(view, change.ID)
+	return inst.Run != ""
+}
+
+// Round puts the services whose tasks may need a step into the queue.
+func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
+	view := c.State.View()
+	for name := range dueServices(view, due) {
+		if hasTasks(view, name) {
+			c.queue.Add(name, 0)
 		}
 	}
-	if len(due) == 0 {
-		return c.all()
-	}
-	return due
+	return 0, c.sweep(ctx)
 }
 
-// all returns all services, and deleted ones that still have runs.
-func (c *Controller) all() map[string]bool {
-	view, due := c.State.View(), map[string]bool{}
+// dueServices returns the services whose tasks a round must check.
+func dueServices(view *state.View, due loop.Due) map[string]bool {
+	if due.All {
+		return allServices(view)
+	}
+	names := map[string]bool{}
+	for _, change := range due.Changes {
+		switch change.Kind {
+		case core.KindNodeStatus, core.KindMember, core.KindCluster:
+			return allServices(view)
+		case core.KindInstance, core.KindInstanceStatus:
+			inst, _ := state.Instances.Get(view, change.ID)
+			names[inst.Service] = true
+		default:
+			names[change.Service] = true
+		}
+	}
+	return names
+}
+
+// allServices returns all services, and deleted ones that still have runs.
+func allServices(view *state.View) map[string]bool {
+	names := map[string]bool{}
 	for name := range state.Services.All(view) {
-		due[name] = true
+		names[name] = true
 	}
 	for _, run := range state.TaskRuns.All(view) {
-		due[run.Service] = true
+		names[run.Service] = true
 	}
-	return due
+	return names
 }
 
-// changedServices returns the services whose tasks changes may affect.
-func (c *Controller) changedServices(changes []state.Change) map[string]bool {
-	view, due := c.State.View(), map[string]bool{}
-	for _, change := range changes {
-		switch change.Kind {
-		case core.KindNodeStatus, core.KindMember, core.KindRecovery, core.KindCluster:
-			return c.all()
-		case core.KindService, core.KindTask, core.KindTaskRun:
-			due[change.Service] = true
-		case core.KindInstance, core.KindInstanceStatus:
-			if inst, ok := state.Instances.Get(view, change.ID); ok && inst.Run != "" {
-				due[inst.Service] = true
-			}
-		}
+// updateService updates the tasks of a service in one transaction.
+func (c *controller) updateService(ctx context.Context, name string, _ uint64) (loop.Result, error) {
+	if !hasTasks(c.State.View(), name) {
+		return loop.Result{Gone: true}, nil
 	}
-	return due
-}
-
-// round updates the tasks of services, each service in its own transaction.
-func (c *Controller) round(ctx context.Context, services map[string]bool) error {
-	if state.IsFrozen(c.State.View()) {
+	var wake time.Time
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "task.update"}, func(tx *state.Tx) error {
+		s := &step{tx: tx, service: name, now: c.Now().UTC().Round(0)}
+		s.update()
+		wake = s.wake
 		return nil
-	}
-	for name := range services {
-		if !hasTasks(c.State.View(), name) {
-			delete(c.wake, name)
-			continue
-		}
-		var s *step
-		_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "task.update"}, func(tx *state.Tx) error {
-			s = &step{tx: tx, service: name, now: c.Now().UTC().Round(0)}
-			s.update()
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		if c.wake[name] = s.wake; s.wake.IsZero() {
-			delete(c.wake, name)
-		}
-	}
-	return c.sweep(ctx)
+	})
+	return loop.Result{Next: loop.Until(wake, c.Now())}, err
 }
 
 // hasTasks reports whether a service has runs, task objects or scheduled tasks.
@@ -181,7 +127,7 @@ func hasTasks(r state.Reader, service string) bool {
 }
 
 // sweep deletes ended instances whose runs do not exist, which a restore may cause.
-func (c *Controller) sweep(ctx context.Context) error {
+func (c *controller) sweep(ctx context.Context) error {
 	stray := func(r state.Reader) (ids []string) {
 		for id, inst := range state.Instances.Having(r, state.ByParent) { // only those of tasks
 			if state.TaskRuns.Seq(r, inst.Run) != 0 {
@@ -196,7 +142,7 @@ func (c *Controller) sweep(ctx context.Context) error {
 	if len(stray(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "task.collect", Reason: "their runs do not exist"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "task.collect", Reason: "their runs do not exist"}, func(tx *state.Tx) error {
 		s := &step{tx: tx, now: c.Now().UTC().Round(0)}
 		for _, id := range stray(tx) {
 			s.dispose(id)

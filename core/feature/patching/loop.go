@@ -10,19 +10,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/feature/patching/matching"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/sdk/kit/retry"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 const (
 	// checkEvery is how often all services are checked without a change.
 	checkEvery = time.Minute
-	// minPause is the shortest pause between two rounds.
+	// minPause is the time before each round, and the shortest that a round asks for.
 	minPause = 500 * time.Millisecond
 	// renewEvery is how often the source of an artifact is asked for a newer version, while instances are too old.
 	renewEvery = time.Hour
@@ -30,6 +30,8 @@ const (
 	sourceTimeout = 10 * time.Minute
 	// maxReplacing is how many services may replace old instances at the same time.
 	maxReplacing = 4
+	// maxJobs is how many jobs run at the same time. A job mostly waits for a registry.
+	maxJobs = 16
 )
 
 // Verbs are the changes that the loop makes.
@@ -44,88 +46,64 @@ type Verbs interface {
 	AdvancePatch(ctx context.Context, id string) (time.Time, error)
 }
 
-// Config configures a Controller. State and Verbs are required.
-type Config struct {
-	State  *state.State
+// Loops returns the loop over patches, and those over advisories.
+func Loops(verbs Verbs, library matching.Library) []loop.Loop {
+	return append(matching.Loops(library), Loop(verbs))
+}
+
+// Loop returns the loop over patches.
+func Loop(verbs Verbs) loop.Loop {
+	return loop.Loop{
+		Name: "patching",
+		Watches: []core.Kind{
+			core.KindPatching, core.KindPatch, core.KindAssessment, core.KindBill, core.KindTriage,
+			core.KindRollout, core.KindInstance, core.KindPolicySet, core.KindMachine, core.KindMember,
+			core.KindNode, core.KindNodeStatus,
+		},
+		Writes: deploy.Writes(core.KindPatch, core.KindTriage, core.KindBlocked, core.KindPolicySet, core.KindMember),
+		Every:  checkEvery,
+		Delay:  minPause,
+		Start: func(term *loop.Term) loop.Reconciler {
+			return &controller{Term: term, Verbs: verbs, memory: newMemory()}
+		},
+	}
+}
+
+type controller struct {
+	*loop.Term
 	Verbs  Verbs
-	Now    func() time.Time // nil: time.Now
-	Logger hclog.Logger     // nil: none
+	memory *memory
 }
 
-// Controller runs while its node is the leader. Create one for each term.
-type Controller struct {
-	Config
-	log  hclog.Logger
-	jobs *jobs
-}
-
-// New returns a controller.
-func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger, jobs: newJobs()}
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
-	}
-	c.log = c.log.Named("patching")
-	return c
-}
-
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	watch := c.State.Watch()
-	defer watch.Stop()
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	defer c.jobs.wait()
-	for {
-		next := c.round(ctx)
-		if err := watch.Wait(ctx, min(checkEvery, max(next.Sub(c.Now()), minPause)), concerns); err != nil {
-			return err
-		}
-		if err := retry.Pause(ctx, minPause); err != nil {
-			return err
-		}
+// startJob runs do beside the loop, unless a job with this name runs already or too many others do. Then a later round
+// starts it.
+func (c *controller) startJob(name string, do func(context.Context)) {
+	if len(c.Jobs.Running()) < maxJobs {
+		c.Jobs.Start(name, do)
 	}
 }
 
-// concerns reports whether the loop must react to changes.
-func concerns(changes []state.Change) bool {
-	for i := range changes {
-		switch changes[i].Kind {
-		case core.KindPatching, core.KindPatch, core.KindAssessment, core.KindBill, core.KindTriage, core.KindRollout, core.KindInstance, core.KindPolicySet, core.KindRecovery,
-			core.KindMachine, core.KindMember, core.KindNode, core.KindNodeStatus:
-			return true
-		}
-	}
-	return false
-}
-
-// round starts all jobs that are due, and returns when the next one is.
-func (c *Controller) round(ctx context.Context) (next time.Time) {
-	running := c.jobs.names() // before the view, which then has the writes of all other jobs
+// Round starts all jobs that are due, and returns when the next one is.
+func (c *controller) Round(context.Context, loop.Due) (time.Duration, error) {
+	running := c.Jobs.Running() // before the view, which then has the writes of all other jobs
 	view, now := c.State.View(), c.Now()
-	next = now.Add(checkEvery)
-	if state.IsFrozen(view) {
-		return next
-	}
+	next := now.Add(checkEvery)
 	for id, p := range state.Patches.All(view) {
 		if !p.State.Over() {
-			c.jobs.start("patch "+id, func() { c.advance(ctx, id) })
-			if again := c.jobs.timeOf("patch", id); again.After(now) && again.Before(next) {
+			c.startJob("patch "+id, func(ctx context.Context) { c.advance(ctx, id) })
+			if again := c.memory.timeOf("patch", id); again.After(now) && again.Before(next) {
 				next = again
 			}
 		}
 	}
-	c.patchVulnerable(ctx, view, now)
-	return c.replaceOld(ctx, view, running, now, next)
+	c.patchVulnerable(view, now)
+	next = c.replaceOld(view, running, now, next)
+	return max(next.Sub(c.Now()), minPause), nil
 }
 
 // replaceOld starts to replace old instances, in at most maxReplacing services at a time. running has the names of the running jobs. It
 // returns when to call it again, at the latest at next.
-func (c *Controller) replaceOld(ctx context.Context, view *state.View, running map[string]bool, now, next time.Time) time.Time {
+func (c *controller) replaceOld(view *state.View, running map[string]bool, now, next time.Time) time.Time {
 	var due []string
 	replacing, asking := 0, 0 // asking: jobs that may end without a change of the state
 	for name := range state.Patchings.All(view) {
@@ -141,7 +119,7 @@ func (c *Controller) replaceOld(ctx context.Context, view *state.View, running m
 		case aging.IsReplacing():
 			replacing++
 			if len(ids) > 0 && replacing <= maxReplacing {
-				c.startReplacing(ctx, name, now)
+				c.startReplacing(name, now)
 			}
 		case running[ageJob(name)]:
 			asking++
@@ -150,37 +128,37 @@ func (c *Controller) replaceOld(ctx context.Context, view *state.View, running m
 		}
 	}
 	// Those that have waited longest go first, so that services which a policy refuses do not keep the others waiting.
-	slices.SortStableFunc(due, func(a, b string) int { return c.jobs.timeOf("age", a).Compare(c.jobs.timeOf("age", b)) })
+	slices.SortStableFunc(due, func(a, b string) int { return c.memory.timeOf("age", a).Compare(c.memory.timeOf("age", b)) })
 	for _, name := range due {
 		if replacing+asking >= maxReplacing {
-			if asking > 0 && now.Sub(c.jobs.timeOf("age", name)) >= checkEvery {
+			if asking > 0 && now.Sub(c.memory.timeOf("age", name)) >= checkEvery {
 				next = now
 			}
 			break
 		}
 		asking++
-		c.startReplacing(ctx, name, now)
+		c.startReplacing(name, now)
 	}
 	return next
 }
 
 func ageJob(service string) string { return "age " + service }
 
-func (c *Controller) startReplacing(ctx context.Context, service string, now time.Time) {
-	c.jobs.start(ageJob(service), func() {
-		c.jobs.setTime("age", service, now)
+func (c *controller) startReplacing(service string, now time.Time) {
+	c.startJob(ageJob(service), func(ctx context.Context) {
+		c.memory.setTime("age", service, now)
 		c.replace(ctx, service)
 	})
 }
 
 // replace replaces the old instances of a service, with a newer version of the artifact if there is one.
-func (c *Controller) replace(ctx context.Context, service string) {
+func (c *controller) replace(ctx context.Context, service string) {
 	aging, ok := planning.Aging(c.State.View(), service)
 	if !ok {
 		return
 	}
-	if now := c.Now(); now.Sub(c.jobs.timeOf("renew", service)) >= renewEvery {
-		c.jobs.setTime("renew", service, now)
+	if now := c.Now(); now.Sub(c.memory.timeOf("renew", service)) >= renewEvery {
+		c.memory.setTime("renew", service, now)
 		asking, cancel := context.WithTimeout(ctx, sourceTimeout)
 		renewed, err := c.Verbs.Renew(asking, service, patch.AgeReason(aging.Spec))
 		cancel()
@@ -189,7 +167,7 @@ func (c *Controller) replace(ctx context.Context, service string) {
 			return
 		}
 		if err != nil {
-			c.log.Debug("no newer version found", "service", service, "error", err)
+			c.Log.Debug("no newer version found", "service", service, "error", err)
 		}
 	}
 	_, err := c.Verbs.Repave(ctx, service)
@@ -197,12 +175,12 @@ func (c *Controller) replace(ctx context.Context, service string) {
 }
 
 // warnOnce logs why old instances are not replaced, once for each reason.
-func (c *Controller) warnOnce(service string, err error) {
+func (c *controller) warnOnce(service string, err error) {
 	why := ""
 	if err != nil && core.CodeOf(err) != core.CodeConflict {
 		why = err.Error()
 	}
-	if c.jobs.isNews(service, why) {
-		c.log.Warn("cannot replace old instances now", "service", service, "error", why)
+	if c.memory.isNews(service, why) {
+		c.Log.Warn("cannot replace old instances now", "service", service, "error", why)
 	}
 }

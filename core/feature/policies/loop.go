@@ -10,17 +10,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
-	principal = "controller"
 	// every is how often all services are checked without a change, because some policies depend on the time.
 	every = time.Minute
 	// rest is the shortest pause between two rounds.
@@ -31,70 +29,43 @@ const (
 	keepRefusals = 7 * 24 * time.Hour
 )
 
-// Config is what a Controller needs. State is required.
-type Config struct {
-	State  *state.State
-	Now    func() time.Time // nil: time.Now
-	Logger hclog.Logger     // nil: none
+// Loops returns the loop over policies.
+func Loops() []loop.Loop {
+	return []loop.Loop{{
+		Name: "policies",
+		Watches: []core.Kind{
+			core.KindPolicySet, core.KindNode, core.KindAssessment, core.KindMatching, core.KindTriage,
+			core.KindSignatures, core.KindService, core.KindScaling, core.KindInstance, core.KindInstanceStatus,
+		},
+		Writes: []core.Kind{
+			core.KindViolation, core.KindException, core.KindRefusal, core.KindTriage, core.KindPolicySet,
+		},
+		Every: every,
+		Pause: rest,
+		Retry: retry.Backoff{First: rest, Most: every},
+		Start: func(term *loop.Term) loop.Reconciler { return &controller{Term: term} },
+	}}
 }
 
-// Controller runs while its node is the leader.
-type Controller struct {
-	Config
-	log       hclog.Logger
+type controller struct {
+	*loop.Term
 	evaluator compliance.Evaluator
 }
 
-// New returns a controller.
-func New(config Config) *Controller {
-	c := &Controller{Config: config, log: config.Logger}
-	if c.Now == nil {
-		c.Now = time.Now
+// Round deletes what has expired, and updates the violations of the services that are due.
+func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
+	view := c.State.View()
+	if err := errors.Join(c.end(ctx, view), c.endTriage(ctx, view)); err != nil {
+		return 0, err
 	}
-	if c.log == nil {
-		c.log = hclog.NewNullLogger()
+	if err := c.updateViolations(ctx, dueServices(c.State.View(), due)); err != nil {
+		return 0, err
 	}
-	c.log = c.log.Named("policies")
-	return c
-}
-
-// Run runs until ctx ends, and returns its error.
-func (c *Controller) Run(ctx context.Context) error {
-	watch := c.State.Watch()
-	defer watch.Stop()
-	if err := c.State.Ready(ctx); err != nil {
-		return err
-	}
-	due, again := scope{all: true}, retry.Backoff{First: rest, Most: every}
-	for {
-		if err := c.round(ctx, due); err != nil && ctx.Err() == nil {
-			c.log.Warn("cannot write violations, retrying", "error", err)
-		} else {
-			due = scope{}
-			again.Reset()
-		}
-		if err := again.Wait(ctx); err != nil {
-			return err
-		}
-		for !due.due() {
-			wait := time.NewTimer(min(every, c.nextEnd()))
-			select {
-			case <-watch.Changed():
-				due.add(watch.Take())
-			case <-wait.C:
-				due.all = true
-			case <-ctx.Done():
-			}
-			wait.Stop()
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-		}
-	}
+	return c.nextEnd(), nil
 }
 
 // nextEnd returns the time until the next exception or decision ends, at most every.
-func (c *Controller) nextEnd() time.Duration {
+func (c *controller) nextEnd() time.Duration {
 	now, next := c.Now(), every
 	for _, e := range state.Exceptions.All(c.State.View()) {
 		next = min(next, e.Until.Sub(now))
@@ -107,41 +78,18 @@ func (c *Controller) nextEnd() time.Duration {
 	return max(next, rest)
 }
 
-// scope has the services that must be checked in the next round.
-type scope struct {
-	all      bool
-	services map[string]bool
-}
-
-func (s *scope) due() bool { return s.all || len(s.services) > 0 }
-
-func (s *scope) add(changes []state.Change) {
-	for i := range changes {
-		switch change := &changes[i]; change.Kind {
-		case core.KindPolicySet, core.KindNode, core.KindRecovery, core.KindAssessment, core.KindMatching, core.KindTriage, core.KindSignatures:
-			s.all = true
+// dueServices returns the services that a round must check.
+func dueServices(view *state.View, due loop.Due) map[string]bool {
+	names, all := map[string]bool{}, due.All
+	for _, change := range due.Changes {
+		switch change.Kind {
 		case core.KindService, core.KindScaling, core.KindInstance, core.KindInstanceStatus:
-			if s.services == nil {
-				s.services = map[string]bool{}
-			}
-			s.services[change.Service] = true
+			names[change.Service] = true
+		default:
+			all = true
 		}
 	}
-}
-
-// round evaluates the policies for services, and updates their violations.
-func (c *Controller) round(ctx context.Context, due scope) error {
-	view := c.State.View()
-	if state.IsFrozen(view) {
-		return nil
-	}
-	if err := errors.Join(c.end(ctx, view), c.endTriage(ctx, view)); err != nil {
-		return err
-	}
-	view = c.State.View()
-	names := due.services
-	if due.all {
-		names = map[string]bool{}
+	if all {
 		for name := range state.Services.All(view) {
 			names[name] = true
 		}
@@ -149,8 +97,13 @@ func (c *Controller) round(ctx context.Context, due scope) error {
 			names[v.Service] = true
 		}
 	}
+	return names
+}
+
+// updateViolations evaluates the policies for services, and writes the violations that have changed.
+func (c *controller) updateViolations(ctx context.Context, names map[string]bool) error {
 	changed := map[string]bool{}
-	for _, t := range c.transitions(view, names) {
+	for _, t := range c.transitions(c.State.View(), names) {
 		if changed[t.service] = true; len(changed) == maxChanges {
 			break
 		}
@@ -158,7 +111,7 @@ func (c *Controller) round(ctx context.Context, due scope) error {
 	if len(changed) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "policy.observe"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "policy.observe"}, func(tx *state.Tx) error {
 		for _, t := range c.transitions(tx, changed) {
 			if t.now == nil {
 				state.Violations.Delete(tx, t.id)
@@ -169,7 +122,7 @@ func (c *Controller) round(ctx context.Context, due scope) error {
 		return nil
 	})
 	if err == nil && len(changed) == maxChanges {
-		return c.round(ctx, due)
+		return c.updateViolations(ctx, names)
 	}
 	return err
 }
@@ -181,7 +134,7 @@ type transition struct {
 }
 
 // transitions compares the results of the policies with the stored violations.
-func (c *Controller) transitions(r state.Reader, names map[string]bool) []transition {
+func (c *controller) transitions(r state.Reader, names map[string]bool) []transition {
 	now := c.Now().UTC().Round(0)
 	found := c.violations(r, names, now)
 	var out []transition
@@ -205,7 +158,7 @@ func (c *Controller) transitions(r state.Reader, names map[string]bool) []transi
 
 // violations evaluates the policies for the revisions of which instances start: that of a rollout, and the active one. If both violate a
 // policy, the violation names the active one.
-func (c *Controller) violations(r state.Reader, names map[string]bool, now time.Time) map[string]core.PolicyViolation {
+func (c *controller) violations(r state.Reader, names map[string]bool, now time.Time) map[string]core.PolicyViolation {
 	found := map[string]core.PolicyViolation{}
 	policies := compliance.ActivePolicies(r)
 	if len(policies) == 0 {
@@ -239,7 +192,7 @@ func violation(v *core.PolicyVerdict, revision int, since time.Time) core.Policy
 }
 
 // end deletes expired exceptions and old refusals.
-func (c *Controller) end(ctx context.Context, view *state.View) error {
+func (c *controller) end(ctx context.Context, view *state.View) error {
 	now := c.Now()
 	over := func(r state.Reader) (exceptions, refusals []string) {
 		for id, e := range state.Exceptions.All(r) {
@@ -257,7 +210,7 @@ func (c *Controller) end(ctx context.Context, view *state.View) error {
 	if exceptions, refusals := over(view); len(exceptions)+len(refusals) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: principal, Verb: "policy.end", Reason: "it has expired"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "policy.end", Reason: "it has expired"}, func(tx *state.Tx) error {
 		exceptions, refusals := over(tx)
 		for _, id := range exceptions {
 			state.Exceptions.Delete(tx, id)

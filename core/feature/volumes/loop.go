@@ -1,0 +1,80 @@
+// Package volumes is the leader's loop over snapshots and restores of volumes. The data is copied while no instance uses it,
+// or after tasks of the service have prepared it for a copy. The loop decides when that is the case. Then the node of the
+// volumes copies the data and reports the result in a VolumeStatus, which the loop reads and deletes.
+//
+// The loop also stops the instances that cannot leave a drained node, usually because of their volumes, if the drain asks for that.
+package volumes
+
+import (
+	"context"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+// checkEvery is how often all snapshots and restores are checked without a change.
+const checkEvery = time.Minute
+
+// Loops returns the loop over volumes.
+func Loops() []loop.Loop {
+	return []loop.Loop{{
+		Name:    "volumes",
+		Watches: state.Kinds(),
+		Writes: []core.Kind{
+			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus, core.KindTaskRun,
+			core.KindInstance, core.KindService,
+		},
+		Every: checkEvery,
+		Retry: retry.Backoff{First: 200 * time.Millisecond, Most: checkEvery},
+		Start: func(term *loop.Term) loop.Reconciler { return &controller{term} },
+	}}
+}
+
+type controller struct{ *loop.Term }
+
+// servicesWithJobs returns the services that have a snapshot or a restore of volumes.
+func (c *controller) servicesWithJobs() map[string]bool {
+	view, due := c.State.View(), map[string]bool{}
+	for _, s := range state.VolumeSnapshots.All(view) {
+		due[s.Service] = true
+	}
+	for service := range state.VolumeRestores.All(view) {
+		due[service] = true
+	}
+	return due
+}
+
+// dueServices returns those of servicesWithJobs that a round must check.
+func (c *controller) dueServices(due loop.Due) map[string]bool {
+	all, names := c.servicesWithJobs(), map[string]bool{}
+	if due.All {
+		return all
+	}
+	for _, change := range due.Changes {
+		if change.Kind == core.KindMember {
+			return all
+		}
+		if all[change.Service] {
+			names[change.Service] = true
+		}
+	}
+	return names
+}
+
+// Round advances the snapshots and restores of services, each service in its own transaction.
+func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
+	for name := range c.dueServices(due) {
+		_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "volume.update"}, func(tx *state.Tx) error {
+			s := &step{tx: tx, service: name, now: c.Now().UTC().Round(0)}
+			s.run()
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 0, c.interrupt(ctx)
+}
