@@ -93,7 +93,7 @@ func (c *Cluster) storeAddress(ctx context.Context, peer mesh.Peer, request addr
 	if err := checkAddress(request.Address); err != nil {
 		return struct{}{}, err
 	}
-	return struct{}{}, c.updatePeer(ctx, peer, "cluster.move", "the node is reached there from now on", func(tx *state.Tx, m *core.Member) error {
+	return struct{}{}, c.updatePeer(ctx, peer, core.VerbClusterMove, "the node is reached there from now on", func(tx *state.Tx, m *core.Member) error {
 		for name, other := range state.Members.All(tx) {
 			if address, known := c.cfg.Registry.Resolve(name); known && address != request.Address {
 				continue // it has moved, too, and has not reported its new address yet

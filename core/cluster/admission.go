@@ -100,10 +100,13 @@ func (c *Cluster) admit(ctx context.Context, request *joinRequest) (admission, e
 		return out, err
 	}
 	reason := fmt.Sprintf("joined with token %s and key %s", request.Token, key.Short())
-	meta := core.Meta{Principal: "join:" + request.Node, Verb: "cluster.join", RequestID: "join-" + request.Token + "-" + string(key), Reason: reason}
+	meta := core.VerbClusterJoin.By("join:"+request.Node, reason)
+	meta.RequestID = "join-" + request.Token + "-" + string(key)
 	receipt, err := c.update(ctx, meta, func(tx *state.Tx) error { return c.addMember(tx, request, issued.Record(), reason) })
 	if err == nil && receipt.Replayed {
-		_, err = c.update(ctx, core.Meta{Principal: meta.Principal, Verb: "cluster.certify", Cause: receipt.Seq}, func(tx *state.Tx) error {
+		certify := core.VerbClusterCertify.By(meta.Principal, "")
+		certify.Cause = receipt.Seq
+		_, err = c.update(ctx, certify, func(tx *state.Tx) error {
 			m, ok := state.Members.Get(tx, request.Node)
 			if !ok || m.State != core.MemberActive || m.Reason != reason {
 				return core.Errorf(core.CodeDenied, "node %q has joined with this key before, and was removed or replaced since", request.Node).

@@ -201,7 +201,7 @@ func (c *Cluster) replaceLostAuthority(ctx context.Context) error {
 		return err
 	}
 	c.log.Warn("the CA's key is lost: the cluster has a new CA")
-	_, err = c.update(ctx, core.Meta{Principal: controller, Verb: "cluster.authority", Reason: "the key of the old one is lost"}, func(tx *state.Tx) error {
+	_, err = c.update(ctx, core.VerbClusterAuthority.By(controller, "the key of the old one is lost"), func(tx *state.Tx) error {
 		cluster, _ := clusterOf(tx)
 		cluster.CA = append([]string{authority.PEM()}, cluster.CA...)
 		state.Clusters.Put(tx, core.ClusterObject, cluster)

@@ -47,7 +47,7 @@ func (c *Cluster) signRenewal(ctx context.Context, peer mesh.Peer, request renew
 		return renewAnswer{}, err
 	}
 	var bundle []string
-	err = c.updatePeer(ctx, peer, "cluster.certify", "", func(tx *state.Tx, m *core.Member) error {
+	err = c.updatePeer(ctx, peer, core.VerbClusterCertify, "", func(tx *state.Tx, m *core.Member) error {
 		cluster, _ := clusterOf(tx)
 		bundle = cluster.CA
 		m.Certificates = append(slices.Clone(m.Certificates), issued.Record())
@@ -62,7 +62,7 @@ func (c *Cluster) RenewCertificate(ctx context.Context, meta core.Meta, node str
 	if _, ok := clusterOf(c.cfg.State.View()); !ok {
 		return core.Receipt{}, errStandalone()
 	}
-	meta.Verb = "cluster.renew"
+	meta = meta.WithVerb(core.VerbClusterRenew)
 	return c.update(ctx, meta, func(tx *state.Tx) error {
 		m, err := state.Members.Find(tx, node)
 		if err != nil {

@@ -29,7 +29,7 @@ func (c *Cluster) Init(ctx context.Context, meta core.Meta) (core.Joined, error)
 	if err != nil {
 		return core.Joined{}, err
 	}
-	meta.Verb = "cluster.init"
+	meta = meta.WithVerb(core.VerbClusterInit)
 	if _, err := c.update(ctx, meta, func(tx *state.Tx) error {
 		if _, ok := clusterOf(tx); ok {
 			return nil

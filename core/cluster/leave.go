@@ -60,7 +60,7 @@ func (c *Cluster) Leave(ctx context.Context, meta core.Meta, drain bool) error {
 
 // drainPeer marks the member that sent the request as drained, on the leader.
 func (c *Cluster) drainPeer(ctx context.Context, peer mesh.Peer, request leaveRequest) (struct{}, error) {
-	return struct{}{}, c.updatePeer(ctx, peer, "node.drain", request.Reason, func(tx *state.Tx, m *core.Member) error {
+	return struct{}{}, c.updatePeer(ctx, peer, core.VerbNodeDrain, request.Reason, func(tx *state.Tx, m *core.Member) error {
 		if m.Drain == nil {
 			m.Drain = &core.Drain{Since: c.now().UTC(), By: request.Principal, Reason: request.Reason}
 			state.Members.Put(tx, m.Name, *m)
@@ -122,7 +122,7 @@ func (c *Cluster) removePeer(ctx context.Context, peer mesh.Peer, request leaveR
 	if err := c.checkRemovable(peer.Node); err != nil {
 		return struct{}{}, err
 	}
-	err := c.StartRemoval(ctx, core.Meta{Principal: "agent:" + peer.Node, Verb: "cluster.leave", Reason: request.Reason}, peer.Node, request.Reason)
+	err := c.StartRemoval(ctx, core.VerbClusterLeave.By("agent:"+peer.Node, request.Reason), peer.Node, request.Reason)
 	if err != nil {
 		return struct{}{}, err
 	}

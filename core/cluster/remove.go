@@ -33,7 +33,7 @@ func (c *Cluster) Remove(ctx context.Context, meta core.Meta, node string, force
 	if err := c.checkRemovable(node); err != nil {
 		return core.Receipt{}, err
 	}
-	meta.Verb = "cluster.remove"
+	meta = meta.WithVerb(core.VerbClusterRemove)
 	reason := meta.Reason
 	if reason == "" {
 		reason = "removed by " + meta.Principal
@@ -118,7 +118,7 @@ func (c *Cluster) StartRemoval(ctx context.Context, meta core.Meta, node, reason
 
 // FinishRemoval marks a member as removed, revokes its certificates, and deletes the objects in which it described itself.
 func (c *Cluster) FinishRemoval(ctx context.Context, node, reason string) error {
-	_, err := c.update(ctx, core.Meta{Principal: controller, Verb: "cluster.removed", Reason: reason}, func(tx *state.Tx) error {
+	_, err := c.update(ctx, core.VerbClusterRemoved.By(controller, reason), func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		if !ok || m.State == core.MemberRemoved {
 			return nil

@@ -203,7 +203,7 @@ func (c *Cluster) replaceRestoredCA(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.update(ctx, core.Meta{Principal: controller, Verb: "cluster.restored"}, func(tx *state.Tx) error {
+	_, err = c.update(ctx, core.VerbClusterRestored.By(controller, ""), func(tx *state.Tx) error {
 		cluster, _ := clusterOf(tx)
 		cluster.CA = []string{authority.PEM()}
 		state.Clusters.Put(tx, core.ClusterObject, cluster)

@@ -25,7 +25,7 @@ func (c *Cluster) RotateAuthority(ctx context.Context, meta core.Meta) (core.Rec
 	if _, ok := clusterOf(c.cfg.State.View()); !ok {
 		return core.Receipt{}, errStandalone()
 	}
-	meta.Verb = "cluster.rotate"
+	meta = meta.WithVerb(core.VerbClusterRotate)
 	return c.update(ctx, meta, func(tx *state.Tx) error {
 		cluster, _ := clusterOf(tx)
 		if r := cluster.Rotation; r != nil {
@@ -71,7 +71,7 @@ func (c *Cluster) AdvanceRotation(ctx context.Context) error {
 	}
 	if !slices.Contains(cluster.CA, next.PEM()) {
 		c.log.Info("rotation of the CA: every member must trust the new one first", "digest", next.Digest())
-		return c.updateRotation(ctx, "cluster.ca.trust", func(now *core.Cluster) { now.CA = []string{now.CA[0], next.PEM()} })
+		return c.updateRotation(ctx, core.VerbClusterCATrust, func(now *core.Cluster) { now.CA = []string{now.CA[0], next.PEM()} })
 	}
 	if len(c.unreadyMembers(ctx, view, func(m *core.MemberView) bool { return hasRecord(m, c.cfg.Raft.Replica().Origin, trustSeq(view)) })) > 0 {
 		return nil // the status names them
@@ -83,7 +83,7 @@ func (c *Cluster) AdvanceRotation(ctx context.Context) error {
 		return fmt.Errorf("the new CA's key: %w", err)
 	}
 	c.log.Info("rotation of the CA: the new one signs from now on", "digest", next.Digest())
-	return c.updateRotation(ctx, "cluster.ca.sign", func(now *core.Cluster) {
+	return c.updateRotation(ctx, core.VerbClusterCASign, func(now *core.Cluster) {
 		rest := slices.DeleteFunc(slices.Clone(now.CA), func(pem string) bool { return pem == next.PEM() })
 		now.CA = append([]string{next.PEM()}, rest...)
 		now.Rotation.Switched = c.now().UTC()
@@ -91,8 +91,8 @@ func (c *Cluster) AdvanceRotation(ctx context.Context) error {
 }
 
 // updateRotation changes the Cluster object, unless the rotation has ended.
-func (c *Cluster) updateRotation(ctx context.Context, verb string, change func(*core.Cluster)) error {
-	_, err := c.update(ctx, core.Meta{Principal: controller, Verb: verb}, func(tx *state.Tx) error {
+func (c *Cluster) updateRotation(ctx context.Context, verb core.Verb, change func(*core.Cluster)) error {
+	_, err := c.update(ctx, verb.By(controller, ""), func(tx *state.Tx) error {
 		now, ok := clusterOf(tx)
 		if !ok || now.Rotation == nil {
 			return nil
@@ -159,7 +159,7 @@ func (c *Cluster) retireOldAuthority(ctx context.Context, view *state.View, clus
 		return nil
 	}
 	c.log.Info("rotation of the CA: finished, the old one is no longer trusted", "digest", signing)
-	return c.updateRotation(ctx, "cluster.ca.retire", func(now *core.Cluster) { now.CA, now.Rotation = now.CA[:1], nil })
+	return c.updateRotation(ctx, core.VerbClusterCARetire, func(now *core.Cluster) { now.CA, now.Rotation = now.CA[:1], nil })
 }
 
 // unreadyMembers asks all members for their Replica, and names those that are not ready for the next step or do not answer.

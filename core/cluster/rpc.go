@@ -61,8 +61,8 @@ func onLeader[Q, A any](c *Cluster, handle func(context.Context, mesh.Peer, Q) (
 }
 
 // updatePeer changes the Member object of the node that sent the request.
-func (c *Cluster) updatePeer(ctx context.Context, peer mesh.Peer, verb, reason string, change func(*state.Tx, *core.Member) error) error {
-	meta := core.Meta{Principal: "agent:" + peer.Node, Verb: verb, Reason: reason}
+func (c *Cluster) updatePeer(ctx context.Context, peer mesh.Peer, verb core.Verb, reason string, change func(*state.Tx, *core.Member) error) error {
+	meta := verb.By("agent:"+peer.Node, reason)
 	_, err := c.update(ctx, meta, func(tx *state.Tx) error {
 		m, err := state.Members.Find(tx, peer.Node)
 		if err != nil {

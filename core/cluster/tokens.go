@@ -67,7 +67,7 @@ func (c *Cluster) CreateToken(ctx context.Context, meta core.Meta, r core.JoinTo
 		return out, err
 	}
 	now := c.now().UTC()
-	meta.Verb = "join_token.create"
+	meta = meta.WithVerb(core.VerbJoinTokenCreate)
 	_, err = c.update(ctx, meta, func(tx *state.Tx) error {
 		if _, ok := clusterOf(tx); !ok {
 			return errStandalone()
@@ -108,7 +108,7 @@ func (c *Cluster) Tokens() []core.JoinToken {
 
 // RevokeToken deletes a join token.
 func (c *Cluster) RevokeToken(ctx context.Context, meta core.Meta, id string) (core.Receipt, error) {
-	meta.Verb = "join_token.revoke"
+	meta = meta.WithVerb(core.VerbJoinTokenRevoke)
 	return c.update(ctx, meta, func(tx *state.Tx) error {
 		if _, err := state.JoinTokens.Find(tx, id); err != nil {
 			return err

@@ -11,12 +11,12 @@ import (
 func (e entry) addSnapshots() {
 	s, written := read[core.Schedule](e)
 	values := map[string]string{"schedule": s.Name, "place": s.URL}
-	switch verb := e.rec.Txn.Meta.Verb; {
+	switch verb := core.Verb(e.rec.Txn.Meta.Verb); {
 	case !written:
 		return
-	case verb == "schedule.ran" && s.Last != nil:
+	case verb == core.VerbScheduleRan && s.Last != nil:
 		values["file"] = s.Last.Name
-	case verb == "schedule.failed" && s.Failing != nil:
+	case verb == core.VerbScheduleFailed && s.Failing != nil:
 		values["failure"] = s.Failing.Error
 	default:
 		return
@@ -52,11 +52,11 @@ func (e entry) addRestore() {
 
 func (e entry) addRecovery() {
 	m := &e.rec.Txn.Meta
-	if m.Verb != "recovery.approve" && m.Verb != "recovery.end" {
+	if !m.HasVerb(core.VerbRecoveryApprove, core.VerbRecoveryEnd) {
 		return
 	}
 	event := "approved: the restored state may act on what runs"
-	if m.Verb == "recovery.end" {
+	if m.HasVerb(core.VerbRecoveryEnd) {
 		event = "over: what runs agrees with the restored state"
 	}
 	e.addEvent("restores", strconv.FormatUint(e.rec.Seq, 10), map[string]string{"who": m.Principal, "event": event, "why": m.Reason})

@@ -106,7 +106,7 @@ func (c *controller) removeDead(ctx context.Context, view *state.View, now core.
 		}
 		reason := fmt.Sprintf("away since %s, for longer than %s", status.Since.Format("2006-01-02 15:04:05Z07:00"), now.DeadAfter)
 		c.log.Warn("removing a dead voter", "node", s.Node, "reason", reason)
-		return c.Cluster.StartRemoval(ctx, core.Meta{Principal: loop.Principal, Verb: "cluster.bury"}, s.Node, reason)
+		return c.Cluster.StartRemoval(ctx, core.VerbClusterBury.By(loop.Principal, ""), s.Node, reason)
 	}
 	return nil
 }

@@ -50,10 +50,16 @@ func (d *Decision) Empty() bool {
 
 // phaseVerbs names the transactions that enter a phase.
 var phaseVerbs = map[core.RolloutPhase]core.Verb{
-	core.RolloutVerifying: "rollout.verify", core.RolloutApproving: "rollout.await_approval", core.RolloutCanary: "rollout.canary", core.RolloutSwitching: "rollout.switch",
-	core.RolloutBaking: "rollout.bake", core.RolloutRetiring: "rollout.retire",
-	core.RolloutSucceeded: "rollout.succeed", core.RolloutRollingBack: "rollout.roll_back",
-	core.RolloutRolledBack: "rollout.rolled_back", core.RolloutFailed: "rollout.fail",
+	core.RolloutVerifying:   core.VerbRolloutVerify,
+	core.RolloutApproving:   core.VerbRolloutAwaitApproval,
+	core.RolloutCanary:      core.VerbRolloutCanary,
+	core.RolloutSwitching:   core.VerbRolloutSwitch,
+	core.RolloutBaking:      core.VerbRolloutBake,
+	core.RolloutRetiring:    core.VerbRolloutRetire,
+	core.RolloutSucceeded:   core.VerbRolloutSucceed,
+	core.RolloutRollingBack: core.VerbRolloutRollBack,
+	core.RolloutRolledBack:  core.VerbRolloutRolledBack,
+	core.RolloutFailed:      core.VerbRolloutFail,
 }
 
 // setVerb names the transaction after its most important effect. The phase that moves traffic is more important than
@@ -67,37 +73,37 @@ func (p *planner) setVerb() {
 		}
 	}
 	if r := p.currentRollout(); d.Verb == "" && r != nil && r.Phase >= core.RolloutSwitching && r.Current().Replace && len(d.Routes) > 0 && len(d.Instances) > 0 {
-		d.Verb, d.Reason = "rollout.step", english.CountOf(p.countRunning(replacedRevisions(r)), "instance must still be replaced", "instances must still be replaced")
+		d.Verb, d.Reason = core.VerbRolloutStep, english.CountOf(p.countRunning(replacedRevisions(r)), "instance must still be replaced", "instances must still be replaced")
 		return
 	}
 	switch {
 	case d.Verb != "":
 	case d.RemoveService:
-		d.Verb, d.Reason = "service.remove", "all its instances and routes are gone"
+		d.Verb, d.Reason = core.VerbServiceRemove, "all its instances and routes are gone"
 	case len(d.Create) > 0:
-		d.Verb = "instance.create"
+		d.Verb = core.VerbInstanceCreate
 	case len(d.Runs) > 0:
-		d.Verb, d.Reason = "task.run", d.Runs[0].When.Text()
+		d.Verb, d.Reason = core.VerbTaskRun, d.Runs[0].When.Text()
 		if d.Runs[0].Cancel != "" {
-			d.Verb, d.Reason = "task.cancel", d.Runs[0].Cancel
+			d.Verb, d.Reason = core.VerbTaskCancel, d.Runs[0].Cancel
 		}
 	case d.Snapshot != nil:
-		d.Verb, d.Reason = "volume.snapshot", d.Snapshot.Reason
+		d.Verb, d.Reason = core.VerbVolumeSnapshot, d.Snapshot.Reason
 	case len(d.Instances) > 0:
 		d.Verb, d.Reason = instanceVerb(d.Instances)
 	case d.Rollout != nil && d.Rollout.Suspended != p.v.Rollout.Suspended:
-		d.Verb, d.Reason = "rollout.suspend", d.Rollout.Suspended
+		d.Verb, d.Reason = core.VerbRolloutSuspend, d.Rollout.Suspended
 		if d.Reason == "" {
-			d.Verb = "rollout.continue"
+			d.Verb = core.VerbRolloutContinue
 		}
 	case len(d.Routes) > 0:
-		d.Verb = "route.update"
+		d.Verb = core.VerbRouteUpdate
 	case len(d.RemoveRoutes) > 0:
-		d.Verb = "route.remove"
+		d.Verb = core.VerbRouteRemove
 	case len(d.Forget) > 0:
-		d.Verb = "instance.forget"
+		d.Verb = core.VerbInstanceForget
 	default:
-		d.Verb = "service.update"
+		d.Verb = core.VerbServiceUpdate
 	}
 }
 
@@ -106,12 +112,12 @@ func instanceVerb(changed []core.Instance) (verb core.Verb, reason string) {
 	for i := range changed {
 		switch changed[i].Desired {
 		case core.DesiredDrain:
-			return "instance.drain", changed[i].Reason
+			return core.VerbInstanceDrain, changed[i].Reason
 		case core.DesiredDestroy:
-			return "instance.destroy", changed[i].Reason
+			return core.VerbInstanceDestroy, changed[i].Reason
 		}
 	}
-	return "instance.start", "the instances that must not run at the same time are gone"
+	return core.VerbInstanceStart, "the instances that must not run at the same time are gone"
 }
 
 // formatClock formats a time for messages.

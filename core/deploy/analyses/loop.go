@@ -137,7 +137,7 @@ func (c *Controller) judge(ctx context.Context, s *subject) {
 func (c *Controller) store(ctx context.Context, v *core.Verdict) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
-	meta := core.Meta{Principal: loop.Principal, Verb: "rollout.judge", Reason: string(v.Outcome) + ": " + v.Text}
+	meta := core.VerbRolloutJudge.By(loop.Principal, string(v.Outcome)+": "+v.Text)
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		r, exists := state.Rollouts.Get(tx, v.Rollout)
 		if exists && r.CurrentIndex() == v.Step && r.Measured().Equal(v.Since) {

@@ -80,15 +80,15 @@ func (c *controller) Round(ctx context.Context, _ loop.Due) (next time.Duration,
 
 // advance writes the next common steps of a rollout.
 func (c *controller) advance(ctx context.Context, id string, services []string) error {
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "environment.update"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbEnvironmentUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
 		switch entered := planning.NewWriter(c.Now()).AdvanceTogether(tx, services); {
 		case entered == 0:
 		case entered < core.RolloutSwitching:
-			tx.Describe("environment.verify", "rollout "+id)
+			tx.Describe(core.VerbEnvironmentVerify, "rollout "+id)
 		case entered < core.RolloutRollingBack:
-			tx.Describe("environment.switch", "rollout "+id)
+			tx.Describe(core.VerbEnvironmentSwitch, "rollout "+id)
 		default:
-			tx.Describe("environment.roll_back", "rollout "+id)
+			tx.Describe(core.VerbEnvironmentRollingBack, "rollout "+id)
 		}
 		return nil
 	})
@@ -106,7 +106,7 @@ func (c *controller) advance(ctx context.Context, id string, services []string) 
 
 // remove removes a copy of an environment with its services.
 func (c *controller) remove(ctx context.Context, name string) error {
-	meta := core.Meta{Principal: loop.Principal, Verb: "environment.remove", Reason: "its time is over"}
+	meta := core.VerbEnvironmentRemove.By(loop.Principal, "its time is over")
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		is, exists := state.Environments.Get(tx, name)
 		if w := planning.NewWriter(c.Now()); exists && !is.Until.IsZero() && !w.Now.Before(is.Until) {

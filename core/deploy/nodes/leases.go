@@ -38,14 +38,14 @@ func newLeaseAssigner(w *watcher) *leaseAssigner {
 // reconcile writes the leases that must change, and gives their instances to the new holders.
 func (a *leaseAssigner) reconcile(ctx context.Context) error {
 	if len(a.decide(a.State.View())) > 0 {
-		meta := core.Meta{Principal: loop.Principal, Verb: "lease.give"}
+		meta := core.VerbLeaseGive.By(loop.Principal, "")
 		var given []core.Lease
 		_, err := a.State.Update(ctx, meta, func(tx *state.Tx) error {
 			given = a.decide(tx)
 			for i := range given {
 				verb, reason := core.VerbLeaseGive, given[i].Driver+"/"+given[i].Target+" to "+given[i].Node
 				if given[i].Node == "" {
-					verb, reason = "lease.take", given[i].Driver+"/"+given[i].Target
+					verb, reason = core.VerbLeaseTake, given[i].Driver+"/"+given[i].Target
 				}
 				tx.Describe(verb, reason)
 				state.Leases.Put(tx, core.LeaseID(core.DriverKind(given[i].Kind), given[i].Driver, given[i].Target), given[i])
@@ -80,7 +80,7 @@ func (a *leaseAssigner) moveInstances(ctx context.Context) error {
 		return nil
 	}
 	more := false
-	meta := core.Meta{Principal: loop.Principal, Verb: "lease.follow", Reason: "another node acts for them"}
+	meta := core.VerbLeaseFollow.By(loop.Principal, "another node acts for them")
 	_, err := a.State.Update(ctx, meta, func(tx *state.Tx) error {
 		more = assignHolders(tx, maxMoves)
 		return nil

@@ -29,16 +29,23 @@ const (
 	defaultNodeGrace = 30 * time.Second
 )
 
+// stateVerbs names the transactions that change the state of a node.
+var stateVerbs = map[core.NodeState]core.Verb{
+	core.NodeReady:       core.VerbNodeReady,
+	core.NodeUnreachable: core.VerbNodeUnreachable,
+	core.NodeDown:        core.VerbNodeDown,
+}
+
 // updateStatuses writes all changes of node states in one transaction.
 func (w *watcher) updateStatuses(ctx context.Context) error {
 	if len(w.changedStatuses(w.State.View())) == 0 {
 		return nil
 	}
-	meta := core.Meta{Principal: loop.Principal, Verb: "node.status"}
+	meta := core.VerbNodeStatus.By(loop.Principal, "")
 	_, err := w.State.Update(ctx, meta, func(tx *state.Tx) error {
 		next := w.changedStatuses(tx)
 		for i := range next {
-			tx.Describe(core.Verb("node."+next[i].State), next[i].Node+": "+next[i].Reason)
+			tx.Describe(stateVerbs[next[i].State], next[i].Node+": "+next[i].Reason)
 			state.NodeStatuses.Put(tx, next[i].Node, next[i])
 		}
 		return nil

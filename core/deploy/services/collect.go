@@ -46,7 +46,7 @@ type sweeper struct{ *loop.Term }
 // Round deletes statuses without an instance or route: an agent may report once more while these are deleted. It also
 // deletes the objects that removed nodes have written.
 func (s sweeper) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
-	meta := core.Meta{Principal: loop.Principal, Verb: "status.collect", Reason: "their instances or routes are gone"}
+	meta := core.VerbStatusCollect.By(loop.Principal, "their instances or routes are gone")
 	_, err := s.State.Update(ctx, meta, func(tx *state.Tx) error {
 		n := 0
 		for id := range orphans(tx, state.InstanceStatuses, func(s core.InstanceStatus) bool {

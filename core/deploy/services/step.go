@@ -61,7 +61,7 @@ func (c *controller) step(ctx context.Context, name string, cause uint64) (s ste
 	p := &placement{controller: c}
 	defer func() { c.places.release(p.created) }() // no effect after places.keep
 	exists, waiting := false, ""
-	meta := core.Meta{Principal: loop.Principal, Verb: "service.update", Cause: cause}
+	meta := core.Meta{Principal: loop.Principal, Verb: string(core.VerbServiceUpdate), Cause: cause}
 	_, err = c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		begin := time.Now()
 		defer func() { s.planning += time.Since(begin) }()
@@ -80,13 +80,13 @@ func (c *controller) step(ctx context.Context, name string, cause uint64) (s ste
 		s.wake, s.moved, waiting = d.Wake, d.Rollout != nil || len(d.Create) > 0, d.Waiting
 		tx.Describe(d.Verb, d.Reason)
 		if called := planning.PutLinks(tx, &view); len(called) > 0 && d.Empty() {
-			tx.Describe("route.update", "it calls "+strings.Join(called, ", "))
+			tx.Describe(core.VerbRouteUpdate, "it calls "+strings.Join(called, ", "))
 		}
 		p.writer.Write(tx, &view, &d)
 		p.endWarm(tx, name)
 		p.storeUnplaced(tx, &view, &d)
 		if collect(tx, &view) && d.Empty() {
-			tx.Describe("rollout.collect", "older than the newest rollouts")
+			tx.Describe(core.VerbRolloutCollect, "older than the newest rollouts")
 		}
 		return nil
 	})

@@ -8,7 +8,6 @@ package tasks
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -104,7 +103,7 @@ func (c *controller) updateService(ctx context.Context, name string, _ uint64) (
 		return loop.Result{Gone: true}, nil
 	}
 	var wake time.Time
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "task.update"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbTaskUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
 		s := &step{tx: tx, service: name, now: c.Now().UTC().Round(0)}
 		s.update()
 		wake = s.wake
@@ -142,7 +141,7 @@ func (c *controller) sweep(ctx context.Context) error {
 	if len(stray(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "task.collect", Reason: "their runs do not exist"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbTaskCollect.By(loop.Principal, "their runs do not exist"), func(tx *state.Tx) error {
 		s := &step{tx: tx, now: c.Now().UTC().Round(0)}
 		for _, id := range stray(tx) {
 			s.dispose(id)
@@ -206,13 +205,21 @@ func blockingRun(earlier []core.TaskRun, run *core.TaskRun) string {
 	return ""
 }
 
+// endVerbs names the transactions that end a run.
+var endVerbs = map[core.TaskRunState]core.Verb{
+	core.TaskSucceeded:   core.VerbTaskSucceed,
+	core.TaskFailed:      core.VerbTaskFailed,
+	core.TaskInterrupted: core.VerbTaskInterrupted,
+	core.TaskCancelled:   core.VerbTaskCancelled,
+}
+
 // describe names the transaction after its most important change.
 func (s *step) describe(before, run *core.TaskRun) {
 	switch {
 	case run.State.Over():
-		s.tx.Describe(core.Verb("task."+strings.ReplaceAll(string(run.State), "succeeded", "succeed")), run.ID()+": "+run.Result().Message)
+		s.tx.Describe(endVerbs[run.State], run.ID()+": "+run.Result().Message)
 	case len(run.Attempts) > len(before.Attempts):
-		s.tx.Describe("task.begin", run.ID())
+		s.tx.Describe(core.VerbTaskBegin, run.ID())
 	}
 }
 

@@ -171,7 +171,7 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 		}
 	}
 	again.Reset()
-	meta := core.Meta{Principal: "agent:" + a.cfg.Node, Verb: "agent.report", Origin: a.cfg.Node}
+	meta := core.Meta{Principal: "agent:" + a.cfg.Node, Verb: string(core.VerbAgentReport), Origin: a.cfg.Node}
 	for {
 		_, err := a.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
 			if a.wantsVolumeJob(tx, id, service, name, wanted) {

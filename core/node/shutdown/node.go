@@ -119,7 +119,7 @@ func (n *Node) ReportStopped(ctx context.Context) {
 	}
 	n.reporting.Lock()
 	defer n.reporting.Unlock()
-	meta := core.Meta{Principal: "agent:" + n.cfg.Node, Verb: "agent.report", Origin: n.cfg.Node}
+	meta := core.Meta{Principal: "agent:" + n.cfg.Node, Verb: string(core.VerbAgentReport), Origin: n.cfg.Node}
 	_, err := n.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
 		for _, inst := range ownInstances(tx, n.cfg.Node) {
 			status, _ := state.InstanceStatuses.Get(tx, inst.ID)

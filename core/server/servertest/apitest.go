@@ -272,7 +272,9 @@ func (o *Operations) ApproveRollout(_ context.Context, m core.Meta, rollout stri
 // ReplaceInstance implements api.Operations.
 func (o *Operations) ReplaceInstance(ctx context.Context, m core.Meta, instance string) (core.Applied, error) {
 	if identity.CallerOf(ctx).IsLimited() {
-		return o.Engine.ReplaceInstance(ctx, m, instance)
+		if _, err := o.Engine.ReplaceInstance(ctx, m, instance); core.CodeOf(err) == core.CodeDenied {
+			return core.Applied{}, err
+		}
 	}
 	return o.call("replace "+instance, m)
 }

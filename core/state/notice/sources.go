@@ -21,7 +21,7 @@ func (w *writer) describeSource() {
 		w.addSource(notable, "is paused")
 	case before != nil && before.Paused != "" && now.Paused == "":
 		w.addSource(notable, "is resumed")
-	case w.meta.Verb == "source.put":
+	case w.meta.HasVerb(core.VerbSourcePut):
 		w.addSource(notable, "follows the branch %s of %s", now.Spec.Branch, now.Spec.URL)
 	}
 }
@@ -36,7 +36,7 @@ func (w *writer) describeSourceStatus() {
 	if now.Failing == nil && before.Failing != nil {
 		w.addSource(notable, "can read its repository again")
 	}
-	if a := now.Applied; a != nil && w.meta.Verb == "service.apply" {
+	if a := now.Applied; a != nil && w.meta.HasVerb(core.VerbServiceApply) {
 		w.addSource(notable, "has applied commit %s%s", a.Commit.Short(), withReason(a.Commit.Subject))
 	}
 	if r, was := now.Refused, before.Refused; r != nil && (was == nil || was.Commit.ID != r.Commit.ID || was.Error != r.Error) {

@@ -81,7 +81,7 @@ func (w *writer) describeTriage() {
 
 // replacesDecision reports whether the record replaces the decision that it deletes by another one.
 func (w *writer) replacesDecision() bool {
-	return w.meta.Verb == "vulnerability.accept" || w.meta.Verb == "vulnerability.exclude"
+	return w.meta.HasVerb(core.VerbVulnerabilityAccept, core.VerbVulnerabilityExclude)
 }
 
 func (w *writer) describeBlocked() {

@@ -21,8 +21,8 @@ func Approve(ctx context.Context, s *state.State, meta core.Meta, opts core.Appr
 	if view := s.View(); opts.DestroyUnknown && !state.IsFrozen(view) && len(Unknown(view)) > 0 {
 		return destroyUnknownLater(ctx, s, meta)
 	}
-	prepare := meta
-	prepare.RequestID, prepare.Verb = "", "recovery.prepare"
+	prepare := meta.WithVerb(core.VerbRecoveryPrepare)
+	prepare.RequestID = ""
 	for more := true; more; {
 		_, err := s.Update(ctx, prepare, func(tx *state.Tx) error {
 			if err := checkApprovable(tx, opts); err != nil {

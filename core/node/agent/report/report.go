@@ -64,7 +64,7 @@ type key struct {
 func New(store Updater, node string, logger hclog.Logger) *Reporter {
 	return &Reporter{
 		store: store, logger: logger, wake: make(chan struct{}, 1), pending: map[key]Observation{},
-		meta: core.Meta{Principal: "agent:" + node, Verb: "agent.report", Origin: node},
+		meta: core.Meta{Principal: "agent:" + node, Verb: string(core.VerbAgentReport), Origin: node},
 	}
 }
 
