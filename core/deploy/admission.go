@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
-	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -94,29 +94,30 @@ func (p *proposal) changes(yield func(*proposed) bool) {
 // rule checks a proposal; r is the state before the change.
 type rule func(r state.Reader, p *proposal) error
 
+// rules are the rules of admission. The first one that refuses a change gives the answer. Policies come after them.
 var rules = []rule{
-	checkPlanAfterRestore,
-	checkScope,
-	checkTotal,
-	checkLevel,
-	checkSize,
-	checkRoutes,
-	checkListenerAliases,
-	checkSideEffects,
-	checkCopies,
-	checkEmpty,
-	checkTasks,
-	checkHealthCommands,
-	checkConfigPorts,
-	checkSecrets,
-	checkVolumes,
-	checkDataKept,
-	checkSharedSources,
-	checkCertificates,
-	checkNeighbours,
-	checkSticky,
-	checkRequests,
-	checkTrafficTargets,
+	checkPlanAfterRestore, // a plan is frozen like its change
+	checkScope,            // each service is in the caller's token
+	checkTotal,            // the change fits into a transaction
+	checkLevel,            // all members can read it
+	checkSize,             // a route can list the instances
+	checkRoutes,           // no route conflicts with another, or takes its requests without the right
+	checkListenerAliases,  // a deployer opens no other team's listener under another spelling
+	checkSideEffects,      // it joins or ends no rollout of a service outside the token
+	checkCopies,           // a copy of an environment gets no foreign secrets, and its tasks stay inside
+	checkEmpty,            // a service that scales to 0 can wake again
+	checkTasks,            // the compute driver can run tasks,
+	checkHealthCommands,   // run health commands,
+	checkConfigPorts,      // write ports into configs,
+	checkSecrets,          // give secrets (and the service may have them),
+	checkVolumes,          // and mount volumes
+	checkDataKept,         // no service starts without its data
+	checkSharedSources,    // no two volumes overlap, unless they are shared
+	checkCertificates,     // the traffic driver can use certificates from ACME
+	checkNeighbours,       // called services exist and allow the calls; dependencies have no circle
+	checkSticky,           // the traffic driver can keep clients at a revision
+	checkRequests,         // a canary gets requests
+	checkTrafficTargets,   // the traffic targets can split and count requests
 }
 
 // admitPlan is the stage admit. It adds the verdicts and warnings of the rules to the plan.
@@ -133,8 +134,8 @@ func admitPlan(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// admit checks every change of services: plan, apply, scale, rollback, and the return to a checkpoint, in the transaction that writes the change.
-// A new check is a new rule.
+// admit checks a change of services, in the transaction that writes it. Scaling and rollbacks, which need no Change, call
+// it too.
 func (e *Engine) admit(r state.Reader, p *proposal) error {
 	for _, check := range e.rules {
 		if err := check(r, p); err != nil {
@@ -144,93 +145,36 @@ func (e *Engine) admit(r state.Reader, p *proposal) error {
 	return e.checkPolicies(r, p)
 }
 
-// checkTotal refuses more new revisions and configs than fit into one transaction.
-func checkTotal(r state.Reader, p *proposal) error {
-	total, services, mounted := 0, 0, map[core.Digest]bool{}
-	for s := range p.changes {
-		if s.action != core.ActionCreate && s.action != core.ActionUpdate {
-			continue
-		}
-		services++
-		total += spec.ServiceBytes(s.spec)
-		for _, m := range s.spec.Mounts {
-			mounted[m.Digest] = true
-		}
-	}
-	for i := range p.configs {
-		if c := &p.configs[i]; mounted[c.Digest] && state.Configs.Seq(r, core.ConfigID(c.Name, c.Digest)) == 0 {
-			total += spec.ConfigBytes(c)
-		}
-	}
-	if total <= spec.MaxChangeBytes {
+// checkPlanAfterRestore refuses a plan as long as its change would be refused.
+func checkPlanAfterRestore(r state.Reader, p *proposal) error {
+	if !p.plans {
 		return nil
 	}
-	return core.Errorf(core.CodeTooLarge, "the new revisions of %d services and their new configs have %d bytes, and one change can have at most %d",
-		services, total, spec.MaxChangeBytes).WithHint(spec.SmallerSet)
+	return state.CheckNotFrozen(r)
 }
 
-// checkLevel refuses attributes that older members cannot read.
-func checkLevel(r state.Reader, p *proposal) error {
-	for s := range p.changes {
-		for _, needs := range []struct {
-			used  bool
-			what  string
-			level int
-		}{
-			{s.spec.Rollout.Strategy == core.StrategyRolling && s.action != core.ActionScale, fmt.Sprintf("the strategy %q", core.StrategyRolling), core.LevelRolling},
-			{s.spec.Rollout.Strategy == core.StrategyCanary && s.action != core.ActionScale, fmt.Sprintf("the strategy %q", core.StrategyCanary), core.LevelDelivery},
-			{s.spec.Rollout.Analysis != nil && s.action != core.ActionScale, "an analysis block", core.LevelDelivery},
-			{s.spec.Rollout.Approval != nil && s.action != core.ActionScale, "an approval block", core.LevelDelivery},
-			{s.spec.Rollout.Sticky != 0 && s.action != core.ActionScale, "sticky", core.LevelDelivery},
-			{s.spec.Rollout.Strategy == core.StrategyRecreate && s.action != core.ActionScale, fmt.Sprintf("the strategy %q", core.StrategyRecreate), core.LevelApplications},
-			{len(s.spec.Volumes) > 0 && s.action != core.ActionScale, "a volume block", core.LevelApplications},
-			{usesEngineVolume(s.spec) && s.action != core.ActionScale, "a volume of a container engine", core.LevelDelivery},
-			{CopiesLive(s.spec) && s.action != core.ActionScale, "a task before or after snapshots", core.LevelDelivery},
-			{savesVolumes(s.spec) && s.action != core.ActionScale, "snapshot = true in a volume", core.LevelDelivery},
-			{s.spec.Metrics != nil && s.action != core.ActionScale, "a metrics block", core.LevelScaling},
-			{usesNeighbours(s.spec) && s.action != core.ActionScale, "the address of a service, allow_from or depends_on", core.LevelDelivery},
-			{s.scale != nil, "a scale block", core.LevelScaling},
-			{s.patch != nil, "a patch block, or max_age", core.LevelApplications},
-			{len(s.spec.Tasks) > 0 && s.action != core.ActionScale, "a task", core.LevelApplications},
-			{hasManagedCertificate(s.spec) && s.action != core.ActionScale, "tls with acme", core.LevelDelivery},
-			{len(s.spec.Secrets) > 0 && s.action != core.ActionScale, "a secret", core.LevelApplications},
-			{hasCommandsOrHeaders(s.spec) && s.action != core.ActionScale, "a health check with a command or headers", core.LevelPrograms},
-			{hasConfigValues(s.spec) && s.action != core.ActionScale, "a port, a secret or instance.id in a config", core.LevelPrograms},
-			{hasWeightZero(s.spec) && s.action != core.ActionScale, "a step with the weight 0", core.LevelPrograms},
-			{hasConfigMode(s.spec) && s.action != core.ActionScale, "the mode of a config", core.LevelPrograms},
-			{hasDottedVariable(s.spec) && s.action != core.ActionScale, "a variable with . or - in its name", core.LevelPrograms},
-		} {
-			if !needs.used {
-				continue
-			}
-			err := state.CheckLevel(r, fmt.Sprintf("service %q: %s", s.name, needs.what), needs.level)
-			if e, ok := core.AsError(err); ok {
-				return e.WithObject(core.KindService, s.name)
-			}
-		}
+// warn adds a warning about a service to the plan, once.
+func (p *proposal) warn(service, format string, args ...any) {
+	if p.warnings == nil {
+		p.warnings = map[string][]string{}
 	}
-	return nil
+	if text := fmt.Sprintf(format, args...); !slices.Contains(p.warnings[service], text) {
+		p.warnings[service] = append(p.warnings[service], text)
+	}
 }
 
-// endpointBytes is the estimated size of an endpoint in a route, without its instance's id.
-const endpointBytes = 64
-
-// checkSize refuses more instances than a route can have endpoints. A route is one object, and has the endpoints of two revisions during a
-// rollout.
-func checkSize(_ state.Reader, p *proposal) error {
-	if p.kind == kindRollback {
-		return nil // the count does not change, and an estimate must not prevent a rollback
+// addWarnings adds the warnings of admission to a plan. Those about a service that only its environment changes go to the environment.
+func (p *proposal) addWarnings(plan *core.Plan) {
+	left := maps.Clone(p.warnings)
+	for i := range plan.Services {
+		sp := &plan.Services[i]
+		sp.Warnings = append(sp.Warnings, left[sp.Service]...)
+		delete(left, sp.Service)
 	}
-	for s := range p.changes {
-		if len(s.spec.Routes) == 0 {
-			continue
-		}
-		each := 2 * (len(s.name) + 9 + endpointBytes)
-		most := min(core.MaxValueBytes, planning.MaxBytes/len(s.spec.Routes)) / each
-		if s.count > most {
-			return core.Errorf(core.CodeTooLarge, "service %q with %d instances: its routes cannot list more than %d", s.name, s.count, most).
-				WithObject(core.KindService, s.name).WithHint("use larger instances, or several services")
+	for i := range plan.Environments {
+		e := &plan.Environments[i]
+		for _, service := range e.Stays {
+			e.Warnings = append(e.Warnings, left[service]...)
 		}
 	}
-	return nil
 }

@@ -220,13 +220,3 @@ func replacedInstances(r state.Reader, svc *core.Service, to, count int) (ids []
 func (e *Engine) diff(old, next *core.Spec) []core.Diff {
 	return spec.Diff(old, next, spec.Sensitive(e.schemas, old, next))
 }
-
-// warnOfSource warns a client that changes a service which a source declares.
-func warnOfSource(r state.Reader, principal string, sp *core.ServicePlan) {
-	if sp.Action == core.ActionNone {
-		return
-	}
-	if owner := (core.Source{Name: state.SourceOf(r, sp.Service)}); owner.Name != "" && owner.Principal() != principal {
-		sp.Warnings = append(sp.Warnings, fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until its declaration changes there", owner.Name))
-	}
-}

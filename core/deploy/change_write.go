@@ -124,3 +124,9 @@ func checkTxSize(_ context.Context, a *attempt) error {
 	return core.Errorf(core.CodeTooLarge, "applying %d services needs %d bytes, and one transaction can have at most %d",
 		len(a.Set.Services), a.tx.Size(), core.MaxTxnBytes).WithHint(spec.SmallerSet)
 }
+
+// Writes returns the kinds that a change of services writes or deletes, and more. A loop that applies changes declares
+// them.
+func Writes(more ...core.Kind) []core.Kind {
+	return append(planning.Writes(core.KindEnvironment, core.KindSecret, core.KindRefusal), more...)
+}

@@ -420,21 +420,6 @@ func removeCanary(r *core.RolloutSpec) {
 	r.Canary, r.Sticky, r.Analysis = nil, 0, nil
 }
 
-// withCopies returns the services of a declared secret, and those of their copies that have the secret now. Declarations do not name copies.
-func withCopies(r state.Reader, d *core.DeclaredSecret) []string {
-	services := slices.Clone(d.Services)
-	stored, _ := state.Secrets.Get(r, d.Name)
-	for name, is := range state.Environments.All(r) {
-		for _, original := range d.Services {
-			if copied := name + "-" + original; is.CopyOf != "" && slices.Contains(is.AllServices(), copied) && slices.Contains(stored.Services, copied) {
-				services = append(services, copied)
-			}
-		}
-	}
-	slices.Sort(services)
-	return slices.Compact(services)
-}
-
 // renamed returns a spec that calls the services of the copy instead of those of the environment.
 func (c *copier) renamed(s *core.Spec) (out core.Spec, err error) {
 	data, err := json.Marshal(s.WithoutPins())
@@ -543,4 +528,42 @@ func (c *copier) secrets(service string, s *core.Spec) error {
 		c.set.Secrets[i].Services = append(c.set.Secrets[i].Services, service)
 	}
 	return nil
+}
+
+// useOwnSecrets replaces the secrets in a config of a copy by those of the copy, if it has them.
+func (c *copier) useOwnSecrets(m *core.Mount, config *core.Config) {
+	for _, name := range m.Secrets() {
+		own, exists := state.Secrets.Get(c.r, c.named(name))
+		if !exists || !own.Removed.IsZero() {
+			continue
+		}
+		parts := strings.Split(string(config.Data), "$${") // an escaped placeholder is text
+		for i := range parts {
+			parts[i] = strings.ReplaceAll(parts[i], core.SecretPlaceholder(name), core.SecretPlaceholder(own.Name))
+		}
+		config.Data = []byte(strings.Join(parts, "$${"))
+		config.Digest = core.DigestBytes(config.Data)
+		m.Values[slices.Index(m.Values, "secret."+name)] = "secret." + own.Name
+	}
+	slices.Sort(m.Values)
+}
+
+// checkOwnSecret refuses a secret that replaces one of the original only by its name: another deployer has chosen its services, and none of
+// them belongs to the copy or the original. That deployer would choose a value for services that it may not change (I12).
+func (c *copier) checkOwnSecret(own *core.Secret, service string) error {
+	isRelated := func(name string) bool { return c.isCopied(name) || c.isCopied(strings.TrimPrefix(name, c.named(""))) }
+	if !IsUnconfirmed(c.r, own, c.caller.Principal) || slices.ContainsFunc(own.Services, isRelated) {
+		return nil
+	}
+	return core.Errorf(core.CodeConflict, "service %q would get the secret %q, which a deployer has set for other services: %s",
+		service, own.Name, strings.Join(own.Services, ", ")).WithObject(core.KindSecret, own.Name).
+		WithHint("choose another name for the copy, or add the service %s to the secret", service)
+}
+
+// until returns when a copy ends that lives for ttl from now on; zero: never.
+func until(now time.Time, ttl time.Duration) time.Time {
+	if ttl == 0 {
+		return time.Time{}
+	}
+	return now.Add(ttl).UTC().Round(time.Second)
 }

@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/sdk"
 )
 
 // putValues writes new values and makes them current.
@@ -127,30 +125,6 @@ func pinSecrets(r state.Reader, d *core.Declared, planned []core.SecretValue) er
 	return nil
 }
 
-// checkSecrets refuses revisions whose instances could not get their secrets.
-func checkSecrets(r state.Reader, p *proposal) error {
-	for s := range p.changes {
-		if len(s.spec.Secrets) == 0 || s.action == core.ActionScale {
-			continue
-		}
-		if driver := s.spec.Compute.Driver; !driverCan(r, driver, sdk.CapSecrets) {
-			return core.Errorf(core.CodeUnsupported, "service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
-				WithObject(core.KindService, s.name).WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
-		}
-		for _, pin := range s.spec.Secrets {
-			if p.plans && pin.ID == "" {
-				continue // the apply creates the value
-			}
-			_, err := secrets.Pinned(r, s.name, pin)
-			declared := slices.ContainsFunc(p.secrets, func(d core.DeclaredSecret) bool { return d.Name == pin.Name && slices.Contains(d.Services, s.name) })
-			if err != nil && (!p.plans || !declared || core.CodeOf(err) != core.CodeDenied) {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // mayDeclare refuses a deployer declarations of secrets that maySet would refuse.
 func mayDeclare(ctx context.Context, r state.Reader, set *core.Set) error {
 	if identity.CallerOf(ctx).Role != core.AccessDeployer {
@@ -172,4 +146,19 @@ func mayDeclare(ctx context.Context, r state.Reader, set *core.Set) error {
 		}
 	}
 	return nil
+}
+
+// withCopies returns the services of a declared secret, and those of their copies that have the secret now. Declarations do not name copies.
+func withCopies(r state.Reader, d *core.DeclaredSecret) []string {
+	services := slices.Clone(d.Services)
+	stored, _ := state.Secrets.Get(r, d.Name)
+	for name, is := range state.Environments.All(r) {
+		for _, original := range d.Services {
+			if copied := name + "-" + original; is.CopyOf != "" && slices.Contains(is.AllServices(), copied) && slices.Contains(stored.Services, copied) {
+				services = append(services, copied)
+			}
+		}
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
 }

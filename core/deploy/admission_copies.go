@@ -1,10 +1,8 @@
 package deploy
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity"
@@ -116,35 +114,4 @@ func revokeInherited(tx *state.Tx, service string) {
 			state.Secrets.Put(tx, secret.Name, secret)
 		}
 	}
-}
-
-// CopyRisks names the services of copies that run although checkCopies would refuse them.
-func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
-	for name, is := range state.Environments.All(r) {
-		if is.CopyOf == "" {
-			continue
-		}
-		callers := limitedCallers(r, now)
-		for _, service := range is.AllServices() {
-			svc, _ := state.Services.Get(r, service)
-			rev, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
-			for _, original := range originalsOf(r, service) {
-				secrets, outsider := inheritedSecrets(r, &rev.Spec, original), outsiderOf(callers, service, original)
-				if len(secrets) > 0 && outsider != "" {
-					risks = append(risks, core.Risk{
-						Severity: core.SeverityWarning,
-						Message: fmt.Sprintf("service %s of the copy %s has the secret %s of service %s, and %s may change only the copy",
-							service, name, strings.Join(secrets, ", "), original, outsider),
-						Hint: fmt.Sprintf("if that is not intended: instar environment remove %s -services, then give the secret a new value", name),
-					})
-				}
-			}
-			if task := automaticTask(&rev.Spec); task != "" {
-				if e, refused := core.AsError(checkTaskOfCopy(r, service, &rev.Spec, task)); refused {
-					risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: e.Message, Hint: e.Hint})
-				}
-			}
-		}
-	}
-	return risks
 }

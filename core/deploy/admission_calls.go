@@ -39,10 +39,6 @@ func checkNeighbours(r state.Reader, p *proposal) error {
 	return nil
 }
 
-func usesNeighbours(s *core.Spec) bool {
-	return len(s.Calls) > 0 || s.AllowFrom != nil || len(s.DependsOn) > 0
-}
-
 func checkCall(r state.Reader, p *proposal, caller, service string) error {
 	refused := func(hint, format string, args ...any) error {
 		return core.Errorf(core.CodeInvalid, "service %q uses the address of service %q, %s", caller, service, fmt.Sprintf(format, args...)).
@@ -174,4 +170,18 @@ func isCalled(r state.Reader, p *proposal, service string) bool {
 	return len(planning.Callers(r, service)) > 0 || slices.ContainsFunc(p.services, func(s proposed) bool {
 		return s.spec != nil && slices.ContainsFunc(s.spec.Calls, func(c core.Call) bool { return c.Service == service })
 	})
+}
+
+// checkRequests refuses to update a service with a canary, or with an analysis of requests, if it gets no requests. A first revision needs
+// none, so its callers can be applied later.
+func checkRequests(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		declared := &s.spec.Rollout
+		needs := len(declared.Canary) > 0 || declared.Analysis != nil && len(declared.Analysis.Queries) == 0
+		if needs && p.kind == kindApply && !p.plans && s.action == core.ActionUpdate && len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) {
+			return core.Errorf(core.CodeInvalid, "the rollout of service %q needs requests, but the service has no route, and no other service calls it", s.name).
+				WithObject(core.KindService, s.name).WithHint("add a route, or remove the strategy %q and the analysis", core.StrategyCanary)
+		}
+	}
+	return nil
 }

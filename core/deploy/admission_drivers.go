@@ -1,0 +1,222 @@
+package deploy
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk"
+)
+
+// These rules refuse what the drivers of a service cannot do.
+
+// can reports whether a driver exists, and has a capability on every node that has it.
+func can(r state.Reader, kind core.DriverKind, name string, capability sdk.Capability) bool {
+	return state.HasCapability(r, kind, name, string(capability))
+}
+
+// driverCan reports whether a compute driver has a capability, on every node that has it.
+func driverCan(r state.Reader, driver string, capability sdk.Capability) bool {
+	for _, d := range state.Drivers.All(r) {
+		if d.Kind == core.DriverCompute && d.Name == driver && !slices.Contains(d.Capabilities, string(capability)) {
+			return false
+		}
+	}
+	return true
+}
+
+// checkTasks refuses tasks with a command if the compute driver cannot run other commands than that of the instances.
+func checkTasks(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		i := slices.IndexFunc(s.spec.Tasks, func(t core.TaskSpec) bool { return len(t.Command) > 0 })
+		if i < 0 || s.action == core.ActionScale || driverCan(r, s.spec.Compute.Driver, sdk.CapCommand) {
+			continue
+		}
+		return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run task %s: it runs only the configured command",
+			s.name, s.spec.Compute.Driver, s.spec.Tasks[i].Name).WithObject(core.KindService, s.name).
+			WithHint("use a driver with the capability %q on every node; `instar driver list` shows the capabilities", sdk.CapCommand)
+	}
+	return nil
+}
+
+// checkHealthCommands refuses health commands if the compute driver cannot run them.
+func checkHealthCommands(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		if driver := s.spec.Compute.Driver; s.action != core.ActionScale && slices.ContainsFunc(s.spec.Health, isCommand) && !driverCan(r, driver, sdk.CapHealthCommand) {
+			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run health commands", s.name, driver).
+				WithObject(core.KindService, s.name).WithHint(`use health "http" or health "tcp"`)
+		}
+	}
+	return nil
+}
+
+func isCommand(c core.HealthCheck) bool { return c.Type == core.CheckCommand }
+
+// checkConfigPorts refuses a config with a port that the driver chooses, if the driver cannot write it into the file.
+func checkConfigPorts(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		for i := range s.spec.Mounts {
+			m, driver := &s.spec.Mounts[i], s.spec.Compute.Driver
+			if s.action != core.ActionScale && s.spec.HasChosenPort(m) && !driverCan(r, driver, sdk.CapExpandMounts) {
+				return core.Errorf(core.CodeUnsupported, "service %q: the config %q contains a port without a number, and the compute driver %s cannot fill it in", s.name, m.Config, driver).
+					WithObject(core.KindService, s.name).WithHint("set number in the port block")
+			}
+		}
+	}
+	return nil
+}
+
+// checkSecrets refuses revisions whose instances could not get their secrets.
+func checkSecrets(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		if len(s.spec.Secrets) == 0 || s.action == core.ActionScale {
+			continue
+		}
+		if driver := s.spec.Compute.Driver; !driverCan(r, driver, sdk.CapSecrets) {
+			return core.Errorf(core.CodeUnsupported, "service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
+				WithObject(core.KindService, s.name).WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
+		}
+		for _, pin := range s.spec.Secrets {
+			if p.plans && pin.ID == "" {
+				continue // the apply creates the value
+			}
+			_, err := secrets.Pinned(r, s.name, pin)
+			declared := slices.ContainsFunc(p.secrets, func(d core.DeclaredSecret) bool { return d.Name == pin.Name && slices.Contains(d.Services, s.name) })
+			if err != nil && (!p.plans || !declared || core.CodeOf(err) != core.CodeDenied) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkVolumes refuses volumes if the compute driver does not support them.
+func checkVolumes(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		if s.action == core.ActionScale && s.count == 0 {
+			continue // it ends instances, and makes none
+		}
+		if driver := s.spec.Compute.Driver; usesEngineVolume(s.spec) && !can(r, core.DriverCompute, driver, sdk.CapEngineVolumes) {
+			return core.Errorf(core.CodeInvalid, "service %q uses a volume of a container engine, which the compute driver %s does not support", s.name, driver).
+				WithObject(core.KindService, s.name).WithHint("remove source, so that instar manages the volume, or use the driver docker")
+		}
+		if driver := s.spec.Compute.Driver; len(s.spec.Volumes) > 0 && !can(r, core.DriverCompute, driver, sdk.CapVolumes) {
+			return core.Errorf(core.CodeInvalid, "service %q has a volume, and the compute driver %s does not support volumes", s.name, driver).
+				WithObject(core.KindService, s.name).WithHint("use a driver that supports them on every node, such as process or docker")
+		}
+	}
+	return nil
+}
+
+// checkCertificates refuses routes whose traffic driver cannot use the certificates that instar obtains.
+func checkCertificates(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		for i := range s.spec.Routes {
+			route := &s.spec.Routes[i]
+			if route.TLS.IsManaged() && s.action != core.ActionScale && !can(r, core.DriverTraffic, route.Driver, sdk.CapTLS) {
+				return core.Errorf(core.CodeInvalid, "route %q has tls with acme, and the traffic driver %s does not take certificates from routes", route.Name, route.Driver).
+					WithObject(core.KindRoute, route.Name).WithHint("use a driver that lists the capability \"tls\" on every node: instar driver list")
+			}
+		}
+	}
+	return nil
+}
+
+// checkSticky refuses sticky rollouts whose traffic driver cannot keep clients at a revision.
+func checkSticky(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		for i := range s.spec.Routes {
+			route := &s.spec.Routes[i]
+			if s.spec.Rollout.Sticky != 0 && s.action != core.ActionScale && route.Protocol == core.ProtocolHTTP && !can(r, core.DriverTraffic, route.Driver, sdk.CapSticky) {
+				return core.Errorf(core.CodeInvalid, "the rollout of service %q is sticky, and the traffic driver %s cannot keep clients at a revision", s.name, route.Driver).
+					WithObject(core.KindRoute, route.Name).WithHint("remove sticky, or use a driver that lists the capability \"sticky\" on every node: instar driver list")
+			}
+		}
+	}
+	return nil
+}
+
+// checkEmpty refuses automatic scaling to 0 instances if it could not scale up again.
+func checkEmpty(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		if s.scale == nil || !s.scale.CanBeEmpty() {
+			continue
+		}
+		refused := func(reason, hint string) error {
+			return core.Errorf(core.CodeInvalid, "service %q cannot be scaled to 0 instances: %s", s.name, reason).
+				WithObject(core.KindService, s.name).WithHint("%s", hint)
+		}
+		for i := range s.spec.Routes {
+			route := &s.spec.Routes[i]
+			if !canHold(r, route.Driver) {
+				return refused(fmt.Sprintf("without instances the requests of route %q must wait, and the traffic driver %s cannot hold them", route.Name, route.Driver),
+					"set min = 1, or use a traffic driver that can, such as proxy")
+			}
+		}
+		if len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) && !slices.ContainsFunc(s.scale.Targets, func(t core.ScaleTarget) bool { return t.Measure == core.MeasureQuery }) {
+			return refused("a service without instances has no measurements, except for a target with a query", "set min = 1")
+		}
+	}
+	return nil
+}
+
+// canHold reports whether a traffic driver can hold requests, on every node that has it.
+func canHold(r state.Reader, driver string) bool {
+	return can(r, core.DriverTraffic, driver, sdk.CapHold)
+}
+
+// checkTrafficTargets refuses declarations that rely on a feature which a target of their routes lacks. Otherwise a smoke check would
+// pass at the old revision, and a service would look idle and free of errors.
+func checkTrafficTargets(r state.Reader, p *proposal) error {
+	if p.kind != kindApply {
+		return nil // a rollback must stay possible
+	}
+	for _, node := range state.Nodes.All(r) {
+		for _, target := range node.Targets {
+			if target.Kind != core.DriverTraffic || target.Unsupported == (core.Unsupported{}) {
+				continue
+			}
+			for i := range p.services {
+				if err := checkTrafficTarget(&p.services[i], target); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func checkTrafficTarget(s *proposed, target core.Target) error {
+	if s.spec == nil {
+		return nil
+	}
+	rollout, lacks := &s.spec.Rollout, target.Unsupported
+	for _, route := range s.spec.Routes {
+		if !route.IsCarriedBy(target.Driver, target.Name) {
+			continue
+		}
+		for _, feature := range []struct {
+			name, reason string
+			isUsed       bool
+		}{
+			{"a smoke check", lacks.Split, slices.ContainsFunc(rollout.Smoke, func(c core.SmokeCheck) bool { return c.Route == route.Name })},
+			{"a canary", lacks.Split, len(rollout.Canary) > 0},
+			{"max_error_rate", lacks.Counts, rollout.MaxErrorRate > 0},
+			{"scaling by requests", lacks.Counts, isScaledByTraffic(s.scale)},
+		} {
+			if feature.isUsed && feature.reason != "" {
+				return core.Errorf(core.CodeInvalid, "service %q has %s, which the traffic target %s %q does not support", s.name, feature.name, target.Driver, target.Name).
+					WithObject(core.KindRoute, route.Name).WithHint("%s", feature.reason)
+			}
+		}
+	}
+	return nil
+}
+
+func isScaledByTraffic(scale *core.ScaleSpec) bool {
+	counted := []core.ScaleMeasure{core.MeasureRequests, core.MeasureInFlight, core.MeasureLatency}
+	return scale != nil && (slices.ContainsFunc(scale.Targets, func(t core.ScaleTarget) bool { return slices.Contains(counted, t.Measure) }) ||
+		slices.ContainsFunc(scale.Steps, func(s core.ScaleStep) bool { return slices.Contains(counted, s.Measure) }))
+}

@@ -1,0 +1,169 @@
+package deploy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
+)
+
+// These rules refuse what the log cannot hold, or what older members cannot read.
+
+// checkTotal refuses more new revisions and configs than fit into one transaction.
+func checkTotal(r state.Reader, p *proposal) error {
+	total, services, mounted := 0, 0, map[core.Digest]bool{}
+	for s := range p.changes {
+		if s.action != core.ActionCreate && s.action != core.ActionUpdate {
+			continue
+		}
+		services++
+		total += spec.ServiceBytes(s.spec)
+		for _, m := range s.spec.Mounts {
+			mounted[m.Digest] = true
+		}
+	}
+	for i := range p.configs {
+		if c := &p.configs[i]; mounted[c.Digest] && state.Configs.Seq(r, core.ConfigID(c.Name, c.Digest)) == 0 {
+			total += spec.ConfigBytes(c)
+		}
+	}
+	if total <= spec.MaxChangeBytes {
+		return nil
+	}
+	return core.Errorf(core.CodeTooLarge, "the new revisions of %d services and their new configs have %d bytes, and one change can have at most %d",
+		services, total, spec.MaxChangeBytes).WithHint(spec.SmallerSet)
+}
+
+// endpointBytes is the estimated size of an endpoint in a route, without its instance's id.
+const endpointBytes = 64
+
+// checkSize refuses more instances than a route can have endpoints. A route is one object, and has the endpoints of two revisions during a
+// rollout.
+func checkSize(_ state.Reader, p *proposal) error {
+	if p.kind == kindRollback {
+		return nil // the count does not change, and an estimate must not prevent a rollback
+	}
+	for s := range p.changes {
+		if len(s.spec.Routes) == 0 {
+			continue
+		}
+		each := 2 * (len(s.name) + 9 + endpointBytes)
+		most := min(core.MaxValueBytes, planning.MaxBytes/len(s.spec.Routes)) / each
+		if s.count > most {
+			return core.Errorf(core.CodeTooLarge, "service %q with %d instances: its routes cannot list more than %d", s.name, s.count, most).
+				WithObject(core.KindService, s.name).WithHint("use larger instances, or several services")
+		}
+	}
+	return nil
+}
+
+// checkLevel refuses attributes that older members cannot read.
+func checkLevel(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		for _, a := range newerAttributes(s) {
+			if !a.isUsed {
+				continue
+			}
+			err := state.CheckLevel(r, fmt.Sprintf("service %q: %s", s.name, a.name), a.level)
+			if e, ok := core.AsError(err); ok {
+				return e.WithObject(core.KindService, s.name)
+			}
+		}
+	}
+	return nil
+}
+
+// attribute is a part of a declaration that members can read from a level on.
+type attribute struct {
+	level  int
+	name   string
+	isUsed bool
+}
+
+// newerAttributes lists the attributes that need a level. Those of a revision count only if the service gets another one.
+func newerAttributes(s *proposed) []attribute {
+	rev, rollout, isNew := s.spec, &s.spec.Rollout, s.action != core.ActionScale
+	strategy := func(level int, name core.Strategy) attribute {
+		return attribute{level, fmt.Sprintf("the strategy %q", name), isNew && rollout.Strategy == name}
+	}
+	return []attribute{
+		strategy(core.LevelRolling, core.StrategyRolling),
+		strategy(core.LevelDelivery, core.StrategyCanary),
+		{core.LevelDelivery, "an analysis block", isNew && rollout.Analysis != nil},
+		{core.LevelDelivery, "an approval block", isNew && rollout.Approval != nil},
+		{core.LevelDelivery, "sticky", isNew && rollout.Sticky != 0},
+		strategy(core.LevelApplications, core.StrategyRecreate),
+		{core.LevelApplications, "a volume block", isNew && len(rev.Volumes) > 0},
+		{core.LevelDelivery, "a volume of a container engine", isNew && usesEngineVolume(rev)},
+		{core.LevelDelivery, "a task before or after snapshots", isNew && CopiesLive(rev)},
+		{core.LevelDelivery, "snapshot = true in a volume", isNew && savesVolumes(rev)},
+		{core.LevelScaling, "a metrics block", isNew && rev.Metrics != nil},
+		{core.LevelDelivery, "the address of a service, allow_from or depends_on", isNew && usesNeighbours(rev)},
+		{core.LevelScaling, "a scale block", s.scale != nil},
+		{core.LevelApplications, "a patch block, or max_age", s.patch != nil},
+		{core.LevelApplications, "a task", isNew && len(rev.Tasks) > 0},
+		{core.LevelDelivery, "tls with acme", isNew && hasManagedCertificate(rev)},
+		{core.LevelApplications, "a secret", isNew && len(rev.Secrets) > 0},
+		{core.LevelPrograms, "a health check with a command or headers", isNew && hasCommandsOrHeaders(rev)},
+		{core.LevelPrograms, "a port, a secret or instance.id in a config", isNew && hasConfigValues(rev)},
+		{core.LevelPrograms, "a step with the weight 0", isNew && hasWeightZero(rev)},
+		{core.LevelPrograms, "the mode of a config", isNew && hasConfigMode(rev)},
+		{core.LevelPrograms, "a variable with . or - in its name", isNew && hasDottedVariable(rev)},
+	}
+}
+
+// hasWeightZero reports whether a canary begins without requests. Weights increase, so only the first one can be 0.
+func hasWeightZero(s *core.Spec) bool {
+	return len(s.Rollout.Canary) > 0 && s.Rollout.Canary[0].Weight == 0
+}
+
+// hasManagedCertificate reports whether instar obtains the certificate of any route of a service.
+func hasManagedCertificate(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.TLS.IsManaged() })
+}
+
+func hasConfigValues(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Mounts, func(m core.Mount) bool { return len(m.Values) > 0 })
+}
+
+func hasCommandsOrHeaders(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Health, func(c core.HealthCheck) bool { return isCommand(c) || len(c.Headers) > 0 })
+}
+
+func hasConfigMode(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Mounts, func(m core.Mount) bool { return m.Mode != 0 })
+}
+
+func hasDottedVariable(s *core.Spec) bool {
+	for name := range s.Env {
+		if strings.ContainsAny(name, ".-") {
+			return true
+		}
+	}
+	return false
+}
+
+// usesEngineVolume reports whether a service has a named volume of a container engine.
+func usesEngineVolume(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.EngineName() != "" })
+}
+
+// CopiesLive reports whether a service has tasks that prepare its data for a snapshot while it runs.
+func CopiesLive(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Tasks, func(t core.TaskSpec) bool {
+		return t.When == core.TaskBeforeSnapshot || t.When == core.TaskAfterSnapshot
+	})
+}
+
+// savesVolumes reports whether rollouts of a service take a snapshot of a volume.
+func savesVolumes(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.Snapshot })
+}
+
+func usesNeighbours(s *core.Spec) bool {
+	return len(s.Calls) > 0 || s.AllowFrom != nil || len(s.DependsOn) > 0
+}

@@ -1,0 +1,118 @@
+package deploy
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// A plan says what a person should know before the change. Rules of admission add their own warnings.
+
+// warnOfSource warns a client that changes a service which a source declares.
+func warnOfSource(r state.Reader, principal string, sp *core.ServicePlan) {
+	if sp.Action == core.ActionNone {
+		return
+	}
+	if owner := (core.Source{Name: state.SourceOf(r, sp.Service)}); owner.Name != "" && owner.Principal() != principal {
+		sp.Warnings = append(sp.Warnings, fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until its declaration changes there", owner.Name))
+	}
+}
+
+// warnNotHeld warns of routes that refuse requests while the instance of a service is replaced.
+func warnNotHeld(r state.Reader, s *core.Spec) (warnings []string) {
+	if s.Rollout.Strategy != core.StrategyRecreate {
+		return nil
+	}
+	for i := range s.Routes {
+		if route := &s.Routes[i]; !canHold(r, route.Driver) {
+			warnings = append(warnings, fmt.Sprintf("requests of route %q fail between the end of the old instance and the start of the new one: the traffic driver %s cannot hold them, unlike proxy",
+				route.Name, route.Driver))
+		}
+	}
+	return warnings
+}
+
+// warnOfUnseenErrors warns of routes whose failed gRPC calls may escape a rollout that is judged by its errors. HAProxy
+// cannot read trailers.
+func warnOfUnseenErrors(s *core.Spec) (warnings []string) {
+	if !isJudgedByErrors(&s.Rollout) {
+		return nil
+	}
+	for i := range s.Routes {
+		var config struct {
+			HTTP2 bool `json:"http2"`
+		}
+		route := &s.Routes[i]
+		if route.Driver != "haproxy" || route.Protocol == core.ProtocolTCP || json.Unmarshal(route.Config, &config) != nil || !config.HTTP2 {
+			continue
+		}
+		warnings = append(warnings, fmt.Sprintf("the error rate of route %q lacks gRPC calls that fail after the headers of their response, "+
+			"because the traffic driver haproxy cannot read trailers; add a query to the analysis, or use the driver proxy", route.Name))
+	}
+	return warnings
+}
+
+// isJudgedByErrors reports whether failed requests can end a rollout.
+func isJudgedByErrors(r *core.RolloutSpec) bool {
+	compares := func(a *core.AnalysisSpec) bool { return a != nil && a.Errors >= 0 }
+	return r.MaxErrorRate > 0 || compares(r.Analysis) ||
+		slices.ContainsFunc(r.Canary, func(step core.CanaryStep) bool { return compares(step.Analysis) })
+}
+
+// describeMissingCertificates returns a line for each certificate that a service needs and that has not been issued yet.
+func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) {
+	for i := range s.Routes {
+		route := &s.Routes[i]
+		if !route.TLS.IsManaged() {
+			continue
+		}
+		c, _ := state.Certificates.Get(r, route.Host)
+		var line string
+		switch {
+		case c.Value != 0:
+			continue
+		case c.Failure != "":
+			line = fmt.Sprintf("route %s has no certificate for %s yet: %s", route.Name, route.Host, c.Failure)
+		default:
+			line = fmt.Sprintf("route %s waits for a certificate for %s: the certificate authority must reach the traffic nodes by that name, at port 80, or at 443 for the challenge tls-alpn-01", route.Name, route.Host)
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// volumesAt lists the nodes of a service's volumes, where its instances must run.
+func volumesAt(r state.Reader, d *core.Declared) (lines []string) {
+	for i := range d.Spec.Volumes {
+		vol, ok := state.Volumes.Get(r, core.VolumeID(d.Name, d.Spec.Volumes[i].Name))
+		if !ok || !vol.Exists() || !d.Spec.Volumes[i].StaysOnNode() {
+			continue
+		}
+		line := fmt.Sprintf("volume %s is on node %s", vol.ID(), vol.Node)
+		if trouble := state.VolumeView(r, vol).Trouble; trouble != "" {
+			line += ": " + trouble
+		}
+		if d.Spec.Volumes[i].Snapshot {
+			line += "; a snapshot is taken before the new revision starts"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// tasksOf lists the tasks that a rollout to a revision runs, with their moments.
+func tasksOf(s *core.Spec) (out []string) {
+	for _, when := range []core.TaskMoment{core.TaskBeforeStart, core.TaskBeforeSwitch, core.TaskAfterSwitch} {
+		for i := range s.Tasks {
+			if t := &s.Tasks[i]; t.When == when {
+				out = append(out, t.Name+" "+when.Text())
+			}
+		}
+	}
+	return out
+}

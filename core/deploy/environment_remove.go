@@ -1,0 +1,72 @@
+package deploy
+
+import (
+	"context"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+// RemoveEnvironment removes an environment. Its services stay, and switch on their own from then on; with services they are deleted, too.
+func (e *Engine) RemoveEnvironment(ctx context.Context, meta core.Meta, name string, services bool) (core.Applied, error) {
+	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+		is, exists := state.Environments.Get(tx, name)
+		if !exists {
+			return core.Applied{}, errNoEnvironment(name)
+		}
+		if err := checkRemovable(ctx, tx, &is, services); err != nil {
+			return core.Applied{}, err
+		}
+		planning.NewWriter(e.now()).RemoveEnvironment(tx, &is, services)
+		if services {
+			return core.Applied{}, nil
+		}
+		return e.unpin(ctx, tx, meta, is.Services)
+	})
+	return core.Applied{Receipt: applied.Receipt, Rollouts: applied.Rollouts}, err
+}
+
+// checkRemovable refuses to remove an environment, alone or with its services.
+func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, services bool) error {
+	name := is.Name
+	all := map[string]bool{}
+	for _, service := range is.AllServices() {
+		all[service] = true
+		if err := mayDetach(r, identity.CallerOf(ctx), service); err != nil && !services {
+			return err
+		}
+	}
+	if err := mayChangeEnvironment(ctx, r, is, all); err != nil {
+		return err
+	}
+	for _, service := range is.Services {
+		if id := CurrentRollout(r, service); id != "" && !services {
+			return core.Errorf(core.CodeConflict, "environment %q cannot be removed now: rollout %s is in progress", name, id).
+				WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
+		}
+	}
+	for _, service := range is.AllServices() {
+		for _, caller := range planning.Callers(r, service) {
+			if services && !all[caller] {
+				return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q", caller, service, name).
+					WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
+			}
+		}
+	}
+	return nil
+}
+
+// unpin gives new revisions to those services that call fixed revisions of others, because they were in an environment.
+func (e *Engine) unpin(ctx context.Context, tx *state.Tx, meta core.Meta, services []string) (core.Applied, error) {
+	var set core.Set
+	for _, name := range services {
+		svc, exists := state.Services.Get(tx, name)
+		rev, has := state.Revisions.Get(tx, core.RevisionID(name, svc.Revision))
+		if exists && has && !svc.Deleting {
+			set.Services = append(set.Services, core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec})
+		}
+	}
+	return e.SubmitIn(ctx, tx, Change{Meta: meta, Set: set, Reason: "its environment was removed", Derived: true})
+}
