@@ -59,7 +59,7 @@ type Daemon struct {
 	snapshots  *snapshots
 	artifacts  *artifacts.Exchange
 	scanner    *scanner.Scanner
-	bills      *sbom.Maker
+	sboms      *sbom.Maker
 	advisories *advisories.Library
 	sent       auditlog.Progress // of the streams of the audit log
 	loops      loop.Metrics

@@ -8,7 +8,6 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
-	"github.com/instarhq/instar/core/feature/acme"
 	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/node/artifacts"
@@ -47,10 +46,7 @@ func (d *Daemon) startOperations(context.Context) error {
 func (d *Daemon) startLeader(context.Context) error {
 	config := features.Config{
 		Liveness: d.beats.tracker, Analyses: d.analyses(), Scaling: d.scaling(), Streams: d.streams(),
-		Patches: d.operations, Advisories: d.advisories, Sources: d.gitSources,
-		Certificates: acme.Config{
-			State: d.state, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version, Now: d.clock.Now, Logger: d.log,
-		},
+		Patching: d.patching(), Policies: d.policies(), Certificates: d.acme(), Sources: d.gitSources,
 		Backup: backup.Config{Repository: d.snapshots.Repository, Volumes: d.operations, Cluster: d.store.ClusterName()},
 	}
 	if m := d.cfg.Membership; m != nil {

@@ -10,9 +10,6 @@ import (
 
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/analyses"
-	"github.com/instarhq/instar/core/feature/acme"
-	"github.com/instarhq/instar/core/feature/patching/sbom"
-	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/node/output"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/server"
@@ -92,10 +89,10 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 	}
 	own := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
 	routes := features.Routes(features.API{
-		SBOMs:        &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now},
-		Advisories:   d.advisories,
-		Certificates: &acme.Feature{State: d.state, Now: d.clock.Now},
-		Scaling:      scaling.API{State: d.state, Commands: scaler{d.operations, scaling.New(d.scaling())}, Now: d.clock.Now},
+		Patching:     d.patching(),
+		Policies:     d.policies(),
+		Certificates: d.acme(),
+		Scaling:      d.scaling().API(),
 		State:        d.state,
 		Environments: d.operations,
 	})

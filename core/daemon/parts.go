@@ -41,7 +41,7 @@ func (d *Daemon) parts() []part {
 		{"relay", memberOnly, d.startRelay, nil},
 		{"secrets", everyNode, d.startSecrets, nil},
 		{"artifacts", everyNode, d.startArtifacts, nil},
-		{"bills of materials", everyNode, d.startBills, nil},
+		{"bills of materials", everyNode, d.startSBOMs, nil},
 		{"measurements", everyNode, d.startMeasuring, d.stopMeasuring},
 		{"metrics queries", everyNode, d.startQueries, nil},
 		{"operations", everyNode, d.startOperations, nil},

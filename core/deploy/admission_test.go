@@ -9,6 +9,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
+	"github.com/instarhq/instar/core/deploy/compliance"
+	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -112,4 +114,38 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 			}
 		})
 	}
+}
+
+var ann = core.Meta{Principal: "local:ann", Verb: "test", Reason: "because"}
+
+// put writes into the state of the operations.
+func put(t *testing.T, o *Engine, fn func(tx *state.Tx)) {
+	t.Helper()
+	if _, err := o.state.Update(t.Context(), ann, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func declare(source string) core.Set {
+	d := shop(source)
+	d.Spec.Artifact.Digest = ""
+	return core.Set{Services: []core.Declared{d}}
+}
+
+// mustApply puts a policy in force.
+func mustApply(t *testing.T, o *Engine, declared core.DeclaredPolicy) {
+	t.Helper()
+	declared, err := spec.AdmitPolicy(declared)
+	if err != nil {
+		t.Fatal(err)
+	}
+	digest, err := core.DigestJSON(declared.Spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, o, func(tx *state.Tx) {
+		p := core.Policy{Format: core.Format, Name: declared.Name, Version: 1, Digest: digest, Spec: declared.Spec}
+		state.Policies.Put(tx, p.Name, p)
+		compliance.MarkChanged(tx, time.Now())
+	})
 }

@@ -76,11 +76,8 @@ type Operations interface {
 	Checkpoints
 	Rebalancer
 	Volumes
-	Policies
-	Triage
 	Tasks
 	Secrets
-	Patches
 	Sources
 }
 
@@ -224,11 +221,8 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerRebalance(api)
 	s.registerVolumes(api)
 	s.registerVolumeSnapshots(api)
-	s.registerPatching(api)
 	s.registerTasks(api)
 	s.registerSessions(api)
-	s.registerPolicies(api)
-	s.registerVulnerabilities(api)
 	s.registerSecrets(api)
 	s.registerDrift(api)
 	s.registerAudit(api)

@@ -18,7 +18,10 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
+	"github.com/instarhq/instar/core/daemon/features"
 	verbs "github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/feature/patching"
+	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
@@ -69,7 +72,6 @@ func newSecured(t *testing.T) *secured {
 	store := coretest.NewStore()
 	s.state = state.New(store)
 	s.ops.Engine = verbs.New(verbs.Config{State: s.state, History: store, DataDir: s.dataDir})
-	s.ops.Policies = s.ops.Engine
 	running.Go(func() {
 		if err := s.state.Run(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("state: %v", err)
@@ -79,8 +81,14 @@ func newSecured(t *testing.T) *secured {
 	s.authority, s.credentials = newMember(t, "n1")
 	now := func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
 	s.credentials.Now = now
+	api := features.API{
+		State:    s.state,
+		Policies: policies.Feature{State: s.state, Engine: s.ops.Engine, History: store, Now: time.Now},
+		Patching: patching.Feature{State: s.state, Engine: s.ops.Engine, Now: time.Now},
+	}
 	handler := server.New(server.Config{
-		State: s.state, Store: store, Operations: s.ops, Node: "n1", Version: "1", Origin: func() string { return "prod/" + clusterID + "/1" }, Now: now,
+		Routes: features.Routes(api),
+		State:  s.state, Store: store, Operations: s.ops, Node: "n1", Version: "1", Origin: func() string { return "prod/" + clusterID + "/1" }, Now: now,
 		Leader:       func() string { return "n1" },
 		Logs:         stillLog{},
 		VerifyClient: s.credentials.VerifyClient,

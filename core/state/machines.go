@@ -2,9 +2,9 @@ package state
 
 import "github.com/instarhq/instar/core"
 
-// MachineBills returns the ids of the SBOMs of machines that are still needed. The previous SBOM stays in
+// MachineSBOMs returns the ids of the SBOMs of machines that are still needed. The previous SBOM stays in
 // use until the current packages have been compared with the advisories: see Formerly.
-func MachineBills(r Reader) map[string]bool {
+func MachineSBOMs(r Reader) map[string]bool {
 	needed := map[string]bool{}
 	for _, m := range Machines.All(r) {
 		needed[m.Bill()] = true

@@ -9,12 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
-	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
 )
@@ -137,9 +134,9 @@ func (c *customers) scales() (change func()) {
 	var group sync.WaitGroup
 	begin := func() context.CancelFunc {
 		ctx, cancel := context.WithCancel(c.ctx)
-		loops := scaling.Loops(scaling.Config{
-			State: c.state, Measures: c, Verbs: c.ops, Now: time.Now, Logger: hclog.NewNullLogger(),
-		})
+		feature := *c.scaling
+		feature.Measures = c
+		loops := feature.Loops()
 		group.Go(func() { looptest.Run(ctx, c.t, c.state, loops...) })
 		return cancel
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/patching"
-	"github.com/instarhq/instar/core/feature/patching/matching"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/feature/volumes"
@@ -29,11 +28,11 @@ type Config struct {
 	Liveness     nodes.Liveness
 	Members      *members.Config // nil: a single node without a cluster
 	Analyses     analyses.Config
-	Scaling      scaling.Config
+	Scaling      *scaling.Feature
 	Streams      auditlog.Config
-	Patches      patching.Verbs
-	Advisories   matching.Library
-	Certificates acme.Config
+	Patching     patching.Feature
+	Policies     policies.Feature
+	Certificates acme.Feature
 	Sources      *gitsource.Controller
 	Backup       backup.Config
 }
@@ -43,13 +42,13 @@ func Loops(c *Config) []loop.Loop {
 	all := slices.Concat(
 		services.Loops(planning.MaxBytes),
 		[]loop.Loop{environments.Loop(), analyses.Loop(c.Analyses), tasks.Loop(), nodes.Loop(c.Liveness)},
-		acme.Loops(c.Certificates),
+		c.Certificates.Loops(),
 		auditlog.Loops(c.Streams),
 		backup.Loops(c.Backup),
 		c.Sources.Loops(),
-		patching.Loops(c.Patches, c.Advisories),
-		policies.Loops(),
-		scaling.Loops(c.Scaling),
+		c.Patching.Loops(),
+		c.Policies.Loops(),
+		c.Scaling.Loops(),
 		volumes.Loops(),
 	)
 	if c.Members != nil {

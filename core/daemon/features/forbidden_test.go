@@ -64,7 +64,7 @@ func TestFindingDuringARollout(t *testing.T) {
 		}},
 		"with an exception": {serves: 2, story: func(w *world) {
 			w.awaitsApproval(version("shop", 2, 3))
-			_, err := w.ops.Except(w.ctx, core.Meta{Principal: "local:ann", Verb: "test", Reason: "no fix yet"}, "clean", "shop", time.Hour)
+			_, err := w.policies.Except(w.ctx, core.Meta{Principal: "local:ann", Verb: "test", Reason: "no fix yet"}, "clean", "shop", time.Hour)
 			w.must(err)
 			w.findIn("shop-2.tar.gz")
 			w.approveShop()
@@ -86,7 +86,7 @@ func TestFindingDuringARollout(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				rule := core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "vulnerabilities"}}
-				_, err := w.ops.ApplyPolicies(w.ctx, ann(), []core.DeclaredPolicy{{Name: "clean", Spec: rule}}, nil)
+				_, err := w.policies.Apply(w.ctx, ann(), []core.DeclaredPolicy{{Name: "clean", Spec: rule}}, nil)
 				w.must(err)
 				w.apply(version("shop", 1, 3))
 				w.rest("shop", 1, 3)

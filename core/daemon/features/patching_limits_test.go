@@ -75,7 +75,7 @@ func TestRefusedServicesDoNotHoldMaxAgeBack(t *testing.T) {
 		frozen := core.DeclaredPolicy{Name: "frozen", Spec: core.PolicySpec{
 			Level: core.PolicyDenies, Require: "service.name == 's8' || change.principal == 'local:ann'",
 		}}
-		_, err := p.ops.ApplyPolicies(t.Context(), ann(), []core.DeclaredPolicy{frozen}, nil)
+		_, err := p.policies.Apply(t.Context(), ann(), []core.DeclaredPolicy{frozen}, nil)
 		p.must(err)
 		first := p.oldTogether(9, false)
 		p.until("s8 has a new instance", func(v *state.View) bool {

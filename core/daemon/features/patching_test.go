@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
 )
@@ -27,7 +26,7 @@ func patchesOf(w *world) *patches {
 		for w.ctx.Err() == nil {
 			ctx, stop := context.WithCancel(w.ctx)
 			w.set(func() { p.stop = stop })
-			looptest.Run(ctx, w.t, w.state, patching.Loop(w.ops))
+			looptest.Run(ctx, w.t, w.state, w.patching.Loop())
 			stop()
 		}
 	})
@@ -127,7 +126,7 @@ func TestFreezeHoldsRepavingBack(t *testing.T) {
 		freeze := core.DeclaredPolicy{Name: "freeze", Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "freeze", Windows: []core.PolicyWindow{
 			{Name: "audit", From: "2000-01-01 00:00", To: until.UTC().Format("2006-01-02 15:04")},
 		}}}}
-		if _, err := p.ops.ApplyPolicies(t.Context(), ann(), []core.DeclaredPolicy{freeze}, nil); err != nil {
+		if _, err := p.policies.Apply(t.Context(), ann(), []core.DeclaredPolicy{freeze}, nil); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(5 * time.Minute)
@@ -164,7 +163,7 @@ func vulnerable(id string, severity core.AdvisorySeverity) core.Vulnerability {
 func (p *patches) patch(request core.PatchRequest) core.Patch {
 	p.t.Helper()
 	request.Run = true
-	began, err := p.ops.StartPatch(p.ctx, ann(), request)
+	began, err := p.patching.Start(p.ctx, ann(), request)
 	p.must(err)
 	return p.over(began.ID)
 }
@@ -196,7 +195,7 @@ func TestPatchInWaves(t *testing.T) {
 			p.set(func() { p.rebuilt[name+"-1.tar.gz"] = name + " built again" })
 			p.assess(name + "-1.tar.gz")
 		}
-		began, err := p.ops.StartPatch(p.ctx, ann(), core.PatchRequest{Vulnerability: critical, Run: true})
+		began, err := p.patching.Start(p.ctx, ann(), core.PatchRequest{Vulnerability: critical, Run: true})
 		p.must(err)
 		kills, most := 0, 0
 		p.until("all are patched", func(v *state.View) bool {
@@ -262,7 +261,7 @@ func TestPatchRefuses(t *testing.T) {
 		if svc, _ := state.Services.Get(p.state.View(), "shop"); svc.Revisions != 1 {
 			t.Errorf("%d revisions", svc.Revisions)
 		}
-		if _, err := p.ops.StartPatch(p.ctx, ann(), core.PatchRequest{Vulnerability: "CVE-2020-1"}); !core.IsNotFound(err) {
+		if _, err := p.patching.Start(p.ctx, ann(), core.PatchRequest{Vulnerability: "CVE-2020-1"}); !core.IsNotFound(err) {
 			t.Error(err)
 		}
 	})
@@ -359,7 +358,7 @@ func TestPatchWaitsForRollout(t *testing.T) {
 		p.apply(shop)
 		p.set(func() { p.rebuilt[source] = "built again" })
 		p.assess(source)
-		began, err := p.ops.StartPatch(p.ctx, ann(), core.PatchRequest{Run: true})
+		began, err := p.patching.Start(p.ctx, ann(), core.PatchRequest{Run: true})
 		p.must(err)
 		p.until("it reports what it waits for", func(v *state.View) bool {
 			now, _ := state.Patches.Get(v, began.ID)

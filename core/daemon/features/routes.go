@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core/feature/acme"
-	"github.com/instarhq/instar/core/feature/patching/advisories"
-	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/feature/patching"
+	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/server/deployapi"
 	"github.com/instarhq/instar/core/server/route"
@@ -21,9 +21,9 @@ type API struct {
 	Environments deployapi.EnvironmentCommands
 
 	// Patching, policies, certificates and scaling.
-	SBOMs        *sbom.Importer
-	Advisories   *advisories.Library
-	Certificates *acme.Feature
+	Patching     patching.Feature
+	Policies     policies.Feature
+	Certificates acme.Feature
 	Scaling      scaling.API
 
 	// Backup, volumes, Git sources and the audit log.
@@ -36,8 +36,8 @@ func Routes(a API) []route.Route {
 		deployapi.Environments{State: a.State, Commands: a.Environments}.Routes(),
 
 		// Patching, policies, certificates and scaling.
-		a.SBOMs.Routes(),
-		a.Advisories.Routes(),
+		a.Patching.Routes(),
+		a.Policies.Routes(),
 		a.Certificates.Routes(),
 		a.Scaling.Routes(),
 

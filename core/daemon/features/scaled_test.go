@@ -23,7 +23,7 @@ func (w *world) reach(count int) {
 	w.t.Helper()
 	v := w.state.View()
 	svc, _ := state.Services.Get(v, "shop")
-	w.must(w.ops.Autoscale(w.ctx, core.ScaleDecision{Format: core.Format, Service: "shop", At: time.Now(), Mode: core.ScaleActs, From: svc.Count, To: count, Text: "load", Basis: &core.ScaleBasis{}},
+	w.must(w.scaling.Autoscale(w.ctx, core.ScaleDecision{Format: core.Format, Service: "shop", At: time.Now(), Mode: core.ScaleActs, From: svc.Count, To: count, Text: "load", Basis: &core.ScaleBasis{}},
 		state.Scalings.Seq(v, "shop")))
 }
 

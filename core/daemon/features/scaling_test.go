@@ -271,7 +271,7 @@ func TestPeopleHoldScalingBack(t *testing.T) {
 		w := newWorld(t)
 		w.apply(version("shop", 1, 2))
 		w.rest("shop", 1, 2)
-		if _, err := w.ops.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour); !core.IsConflict(err) {
+		if _, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour); !core.IsConflict(err) {
 			t.Errorf("a service that does not scale by itself: %v", err)
 		}
 		w.scaled(byRequests(40))
@@ -285,23 +285,23 @@ func TestPeopleHoldScalingBack(t *testing.T) {
 			count *int
 			lasts time.Duration
 		}{{&many, time.Hour}, {&twelve, 0}, {&twelve, -time.Hour}} {
-			if _, err := w.ops.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", bad.count, bad.lasts); core.CodeOf(err) != core.CodeInvalid {
+			if _, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", bad.count, bad.lasts); core.CodeOf(err) != core.CodeInvalid {
 				t.Errorf("%+v: %v", bad, err)
 			}
 		}
-		_, err := w.ops.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", &twelve, time.Hour)
+		_, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", &twelve, time.Hour)
 		w.must(err)
 		w.rest("shop", 1, 12)
 		<-time.After(50 * time.Minute)
 		w.rest("shop", 1, 12)
 		<-time.After(10 * time.Minute)
 		w.rest("shop", 1, 2) // it is over
-		_, err = w.ops.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour)
+		_, err = w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour)
 		w.must(err)
 		c.send(900)
 		<-time.After(10 * time.Minute)
 		w.rest("shop", 1, 2)
-		_, err = w.ops.Resume(w.ctx, ann(), "shop")
+		_, err = w.scaling.Resume(w.ctx, ann(), "shop")
 		w.must(err)
 		w.rest("shop", 1, 9)
 	})

@@ -53,7 +53,7 @@ func TestPatchNeedsTheRightToTheCallers(t *testing.T) {
 		w := newWorld(t)
 		w.openMarket(versions(1, 1, 1))
 		ctx := identity.WithCaller(w.ctx, deployerOf("search", "api"))
-		_, byHand := w.ops.StartPatch(ctx, ann(), core.PatchRequest{Services: []string{"search"}})
+		_, byHand := w.patching.Start(ctx, ann(), core.PatchRequest{Services: []string{"search"}})
 		search := versions(1, 1, 1)[1]
 		search.Patch = &core.PatchSpec{MaxAge: core.Duration(time.Hour)}
 		_, automatic := w.ops.Plan(ctx, ann(), core.Set{Services: []core.Declared{search}})
@@ -63,7 +63,7 @@ func TestPatchNeedsTheRightToTheCallers(t *testing.T) {
 			}
 		}
 		web := identity.WithCaller(w.ctx, deployerOf("web"))
-		if _, err := w.ops.StartPatch(web, ann(), core.PatchRequest{Services: []string{"web"}}); !core.IsNotFound(err) {
+		if _, err := w.patching.Start(web, ann(), core.PatchRequest{Services: []string{"web"}}); !core.IsNotFound(err) {
 			t.Errorf("a patch of web, which has no callers and no vulnerabilities: %v", err)
 		}
 	})

@@ -141,10 +141,10 @@ func TestRequestsThatWaitInVain(t *testing.T) {
 			return route.Hold != nil
 		}
 
-		_, err := w.ops.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour)
+		_, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour)
 		w.must(err)
 		w.until("the route is not held while people keep it empty", func(v *state.View) bool { return !held(v) })
-		_, err = w.ops.Resume(w.ctx, ann(), "shop")
+		_, err = w.scaling.Resume(w.ctx, ann(), "shop")
 		w.must(err)
 		w.until("the route is held again", held)
 

@@ -13,12 +13,17 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/environments"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
+	"github.com/instarhq/instar/core/feature/patching"
+	"github.com/instarhq/instar/core/feature/policies"
+	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
 )
@@ -34,6 +39,10 @@ type world struct {
 	store *crashing
 	state *state.State
 	ops   *deploy.Engine
+
+	policies *policies.Feature
+	patching *patching.Feature
+	scaling  *scaling.Feature
 
 	mu       sync.Mutex
 	stop     context.CancelFunc // of the present controller
@@ -114,6 +123,9 @@ func newWorldWithBudget(t *testing.T, budget int) *world {
 	}
 	w.state = state.New(w.store)
 	w.ops = deploy.New(deploy.Config{State: w.state, Resolver: w, History: w.store})
+	w.policies = &policies.Feature{State: w.state, Engine: w.ops, History: w.store, Now: time.Now}
+	w.patching = &patching.Feature{State: w.state, Engine: w.ops, Artifacts: w, Now: time.Now}
+	w.scaling = &scaling.Feature{State: w.state, Engine: w.ops, Now: time.Now, Logger: hclog.NewNullLogger()}
 	var group sync.WaitGroup
 	group.Go(func() { _ = w.state.Run(ctx) })
 	w.must(w.state.Ready(ctx))
@@ -189,7 +201,7 @@ func (w *world) Resolve(_ context.Context, _ core.Compute, a core.Artifact) (cor
 	return a, nil
 }
 
-// Versions implements operations.VersionLister.
+// Versions implements patching.Artifacts.
 func (w *world) Versions(context.Context, core.Compute, string) ([]string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,6 +15,10 @@ import (
 // keptSets is how many policy sets are stored. A transaction that was evaluated with an older one has ended long ago.
 const keptSets = 200
 
+// MaxExceptionTime is the maximum duration of an exception, and of a decision about a vulnerability. A permanent
+// exception belongs into the policy.
+const MaxExceptionTime = 366 * 24 * time.Hour
+
 // ActivePolicies returns the policies that are in force, sorted by name.
 func ActivePolicies(r state.Reader) []core.Policy {
 	var out []core.Policy

@@ -28,13 +28,13 @@ type account struct {
 }
 
 // accountSecretName returns the name under which the account of an e-mail address is stored.
-func (c *Controller) accountSecretName(email string) string {
+func (c *controller) accountSecretName(email string) string {
 	sum := sha256.Sum256([]byte(c.Authority.Directory + "\n" + email))
 	return "acme-account:" + hex.EncodeToString(sum[:8])
 }
 
 // ensureAccount returns the ACME account of an e-mail address. It registers one if none is stored.
-func (c *Controller) ensureAccount(ctx context.Context, email string) (acme.Account, error) {
+func (c *controller) ensureAccount(ctx context.Context, email string) (acme.Account, error) {
 	c.accounts.Lock()
 	defer c.accounts.Unlock()
 	out := acme.Account{Status: acme.StatusValid, Contact: []string{"mailto:" + email}, TermsOfServiceAgreed: true}
@@ -84,7 +84,7 @@ func parseSigner(der []byte) (crypto.Signer, error) {
 }
 
 // bindExternalAccount binds the new ACME account to the external account in the configuration, if there is one.
-func (c *Controller) bindExternalAccount(ctx context.Context, a *acme.Account) error {
+func (c *controller) bindExternalAccount(ctx context.Context, a *acme.Account) error {
 	if c.Authority.KeyID == "" {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (c *Controller) bindExternalAccount(ctx context.Context, a *acme.Account) e
 }
 
 // storeAccount encrypts an account and writes it to the state.
-func (c *Controller) storeAccount(ctx context.Context, email string, a account) error {
+func (c *controller) storeAccount(ctx context.Context, email string, a account) error {
 	data, err := json.Marshal(a)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func isUnknownAccount(err error) bool {
 }
 
 // destroyAccount destroys the stored account of an e-mail address, so that the next order registers a new one.
-func (c *Controller) destroyAccount(ctx context.Context, email string) error {
+func (c *controller) destroyAccount(ctx context.Context, email string) error {
 	id := core.SecretValueID(c.accountSecretName(email), 1)
 	receipt, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.unregister", Reason: email}, func(tx *state.Tx) error {
 		if value, there := state.SecretValues.Get(tx, id); there {

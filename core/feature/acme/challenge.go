@@ -22,7 +22,7 @@ import (
 
 // updateChallengeRoutes writes the routes to the nodes' answers to challenges. They stay for as long as any route needs a certificate, not
 // only during orders: a load balancer in front sends no requests to a port that is open for a few seconds only.
-func (c *Controller) updateChallengeRoutes(ctx context.Context, managed []core.RouteSpec) error {
+func (c *controller) updateChallengeRoutes(ctx context.Context, managed []core.RouteSpec) error {
 	if !c.reconcileRoutes(c.State.View(), nil, managed) {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (c *Controller) updateChallengeRoutes(ctx context.Context, managed []core.R
 }
 
 // reconcileRoutes makes the challenge routes match the desired ones, and reports whether any differed. If tx is nil, it changes nothing.
-func (c *Controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []core.RouteSpec) (changed bool) {
+func (c *controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []core.RouteSpec) (changed bool) {
 	desired := planChallengeRoutes(r, managed, &c.Authority)
 	put := func(old *core.Route, next core.Route) {
 		changed = true

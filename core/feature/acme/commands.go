@@ -4,23 +4,35 @@ import (
 	"context"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 )
 
-// Feature has the command and the routes for the certificates of routes.
+// Sealer encrypts and decrypts values of secrets; core/cluster/secrets implements it.
+type Sealer interface {
+	Seal(ctx context.Context, value *core.SecretValue, data []byte) error
+	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
+	Lost(value *core.SecretValue) bool
+}
+
+// Feature has the command, the loop and the routes for the certificates of routes. All fields are required.
 type Feature struct {
-	State *state.State
-	Now   func() time.Time
+	State     *state.State
+	Engine    *deploy.Engine
+	Sealer    Sealer
+	Authority Authority
+	Version   string // of instard; it is in the User-Agent for the authority
+	Now       func() time.Time
+	Logger    hclog.Logger
 }
 
 // Renew orders a new certificate for a host now, for example after the reason for a failure has been fixed or a key
 // has leaked. The old certificate is used until the new one is issued.
 func (f *Feature) Renew(ctx context.Context, meta core.Meta, host string) (core.Applied, error) {
-	receipt, err := f.State.Update(ctx, meta, func(tx *state.Tx) error {
-		if err := state.CheckNotFrozen(tx); err != nil {
-			return err
-		}
+	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		c, exists := state.Certificates.Get(tx, host)
 		if !exists {
 			return errNoCertificate(host).WithHint(

@@ -1,6 +1,3 @@
-// Package acme is the leader's reconciler for the certificates of routes. It orders them from a certificate authority by ACME,
-// renews them before they expire, and publishes the answers to HTTP-01 challenges, which the traffic nodes serve. The nodes read new
-// certificates from the state: a renewal needs neither a rollout nor a new generation of the route.
 package acme
 
 import (
@@ -30,26 +27,9 @@ const (
 	renewalInfoInterval = 6 * time.Hour
 )
 
-// Sealer encrypts and decrypts values of secrets; core/cluster/secrets implements it.
-type Sealer interface {
-	Seal(ctx context.Context, value *core.SecretValue, data []byte) error
-	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
-	Lost(value *core.SecretValue) bool
-}
-
-// Config is what a Controller needs. All fields are required.
-type Config struct {
-	State     *state.State
-	Sealer    Sealer
-	Authority Authority
-	Version   string // of instard; it is in the User-Agent for the authority
-	Now       func() time.Time
-	Logger    hclog.Logger
-}
-
-// Controller orders and renews certificates. It runs on the leader.
-type Controller struct {
-	Config
+// controller orders and renews certificates. It runs on the leader.
+type controller struct {
+	*Feature
 	log    hclog.Logger
 	client *acme.Client
 	term   *loop.Term
@@ -63,16 +43,15 @@ type Controller struct {
 	postponed     map[string]postponed // by host
 }
 
-// New makes a Controller.
-func New(config Config) *Controller {
-	return &Controller{
-		Config: config, log: config.Logger.Named("certificates"), client: config.Authority.newClient(config.Version),
+func newController(f *Feature) *controller {
+	return &controller{
+		Feature: f, log: f.Logger.Named("certificates"), client: f.Authority.newClient(f.Version),
 		renewalInfoAt: map[string]time.Time{}, postponed: map[string]postponed{},
 	}
 }
 
 // Loops returns the loop over certificates.
-func Loops(config Config) []loop.Loop {
+func (f *Feature) Loops() []loop.Loop {
 	return []loop.Loop{{
 		Name: "certificates",
 		Watches: []core.Kind{
@@ -82,7 +61,7 @@ func Loops(config Config) []loop.Loop {
 		Every:  resyncInterval,
 		Retry:  retry.Backoff{First: time.Second, Most: time.Minute},
 		Start: func(term *loop.Term) loop.Reconciler {
-			c := New(config)
+			c := newController(f)
 			c.term = term
 			return c
 		},
@@ -90,7 +69,7 @@ func Loops(config Config) []loop.Loop {
 }
 
 // Concerns reports whether a change may require a new certificate or other challenge routes.
-func (c *Controller) Concerns(view *state.View, change state.Change) bool {
+func (c *controller) Concerns(view *state.View, change state.Change) bool {
 	switch change.Kind {
 	case core.KindRoute: // a round reads all routes, so without certificates other routes must not cause one
 		route, _ := state.Routes.Get(view, change.ID)
@@ -109,7 +88,7 @@ func (c *Controller) Concerns(view *state.View, change state.Change) bool {
 }
 
 // Round updates the challenge routes, starts the orders that are due, and returns the time until the next one is.
-func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
+func (c *controller) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
 	view := c.State.View()
 	if !state.HasLevel(view, core.LevelDelivery) {
 		return 0, nil
@@ -143,7 +122,7 @@ func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, erro
 }
 
 // findOrderTime returns the time when the next certificate for a host must be ordered. It may be in the past.
-func (c *Controller) findOrderTime(r state.Reader, known *core.HostCertificate) time.Time {
+func (c *controller) findOrderTime(r state.Reader, known *core.HostCertificate) time.Time {
 	at := known.Renew
 	value, there := state.SecretValues.Get(r, core.SecretValueID(core.CertificateSecret(known.Host), known.Value))
 	switch {
@@ -160,14 +139,14 @@ func (c *Controller) findOrderTime(r state.Reader, known *core.HostCertificate) 
 
 // startWork runs work for a host as a job, unless the host is busy or too many others are. The end of a job causes
 // another round.
-func (c *Controller) startWork(host string, work func(context.Context)) {
+func (c *controller) startWork(host string, work func(context.Context)) {
 	if len(c.term.Jobs.Running()) < maxParallel {
 		c.term.Jobs.StartThen(host, work, c.term.Wake)
 	}
 }
 
 // findRenewalInfoTime returns the time when the renewal information of a certificate must be requested next.
-func (c *Controller) findRenewalInfoTime(known *core.HostCertificate, now time.Time) time.Time {
+func (c *controller) findRenewalInfoTime(known *core.HostCertificate, now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at, there := c.renewalInfoAt[known.Host]
@@ -179,7 +158,7 @@ func (c *Controller) findRenewalInfoTime(known *core.HostCertificate, now time.T
 }
 
 // deleteUnused deletes certificates that have expired and that no route uses. Valid ones are kept for services that are declared again.
-func (c *Controller) deleteUnused(ctx context.Context) error {
+func (c *controller) deleteUnused(ctx context.Context) error {
 	unused := func(r state.Reader) (hosts []string) {
 		for host, known := range state.Certificates.All(r) {
 			if !known.Valid(c.Now()) && len(state.CertificateRoutes(r, host)) == 0 {
@@ -202,7 +181,7 @@ func (c *Controller) deleteUnused(ctx context.Context) error {
 }
 
 // destroyValues marks all values of a certificate as destroyed, except the one with the number keep. The voters then delete their keys.
-func (c *Controller) destroyValues(tx *state.Tx, secret string, keep int) {
+func (c *controller) destroyValues(tx *state.Tx, secret string, keep int) {
 	for id, v := range state.SecretValues.Prefix(tx, secret+"/") {
 		switch {
 		case v.Number == keep:

@@ -47,7 +47,7 @@ type issued struct {
 }
 
 // orderCertificate orders a certificate for a host, and stores the certificate or the reason why there is none.
-func (c *Controller) orderCertificate(ctx context.Context, host, email string) {
+func (c *controller) orderCertificate(ctx context.Context, host, email string) {
 	var notBefore time.Time // from the authority's Retry-After
 	limited, cancel := context.WithTimeout(withRetryAfter(ctx, &notBefore), orderTimeout)
 	defer cancel()
@@ -71,7 +71,7 @@ func (c *Controller) orderCertificate(ctx context.Context, host, email string) {
 }
 
 // obtainCertificate registers an account if necessary, runs one ACME order, and checks the result.
-func (c *Controller) obtainCertificate(ctx context.Context, host, email string) (*issued, error) {
+func (c *controller) obtainCertificate(ctx context.Context, host, email string) (*issued, error) {
 	if c.Authority.Directory == "" {
 		return nil, core.Errorf(core.CodeUnsupported, "no certificate authority is configured: add an acme block to the configuration of the nodes")
 	}
@@ -119,7 +119,7 @@ func isAboutOrder(err error) bool {
 }
 
 // checkCertificate refuses a certificate for another host or key than the order's, and sets the time to renew it.
-func (c *Controller) checkCertificate(host string, key crypto.Signer, chain *acme.Certificate) (*issued, error) {
+func (c *controller) checkCertificate(host string, key crypto.Signer, chain *acme.Certificate) (*issued, error) {
 	leaf, err := parseLeaf(chain.ChainPEM)
 	if err == nil {
 		err = leaf.VerifyHostname(host)
@@ -158,7 +158,7 @@ func parseLeaf(chain []byte) (*x509.Certificate, error) {
 
 // openCurrentLeaf decrypts the current certificate of a host. It returns nil if there is none, or if another authority
 // has issued it.
-func (c *Controller) openCurrentLeaf(ctx context.Context, host string) *x509.Certificate {
+func (c *controller) openCurrentLeaf(ctx context.Context, host string) *x509.Certificate {
 	view := c.State.View()
 	known, _ := state.Certificates.Get(view, host)
 	value, there := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(host), known.Value))
@@ -177,7 +177,7 @@ func (c *Controller) openCurrentLeaf(ctx context.Context, host string) *x509.Cer
 }
 
 // storeCertificate encrypts a certificate and writes it to the state, from where the traffic nodes read it.
-func (c *Controller) storeCertificate(ctx context.Context, host string, got *issued) error {
+func (c *controller) storeCertificate(ctx context.Context, host string, got *issued) error {
 	secret := core.CertificateSecret(host)
 	value := core.SecretValue{Format: core.Format, Secret: secret, ID: rand.Text(), Created: c.Now().UTC().Round(0), By: loop.Principal}
 	if err := c.Sealer.Seal(ctx, &value, got.pem); err != nil {
@@ -206,7 +206,7 @@ func (c *Controller) storeCertificate(ctx context.Context, host string, got *iss
 }
 
 // recordFailure stores why an order has failed, and when to retry: after the back-off, and never before notBefore.
-func (c *Controller) recordFailure(ctx context.Context, host string, failure error, notBefore time.Time) error {
+func (c *controller) recordFailure(ctx context.Context, host string, failure error, notBefore time.Time) error {
 	text, now := c.Authority.describeError(failure), c.Now().UTC().Round(0)
 	if !isRefusal(failure) && notBefore.IsZero() && c.postpone(host, text, now) {
 		return nil
@@ -236,7 +236,7 @@ type postponed struct {
 }
 
 // postpone plans the next attempt without a record if the same failure is stored, and its back-off has reached the maximum (I14).
-func (c *Controller) postpone(host, failure string, now time.Time) bool {
+func (c *controller) postpone(host, failure string, now time.Time) bool {
 	view := c.State.View()
 	known, _ := state.Certificates.Get(view, host)
 	if !cause.IsSame(known.Failure, failure) || len(known.Challenges) > 0 || known.Again.Before(known.FailedAt.Add(unreachableMost)) {
@@ -249,7 +249,7 @@ func (c *Controller) postpone(host, failure string, now time.Time) bool {
 }
 
 // nextAttempt returns the earliest time of the next order after a failure.
-func (c *Controller) nextAttempt(r state.Reader, known *core.HostCertificate) time.Time {
+func (c *controller) nextAttempt(r state.Reader, known *core.HostCertificate) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p, is := c.postponed[known.Host]; is && p.seq == state.Certificates.Seq(r, known.Host) {
@@ -260,7 +260,7 @@ func (c *Controller) nextAttempt(r state.Reader, known *core.HostCertificate) ti
 
 // updateRenewalTime requests the ACME renewal information of a certificate (RFC 9773), and changes the planned renewal if it is outside the
 // suggested window. An authority suggests an earlier time before it revokes a certificate.
-func (c *Controller) updateRenewalTime(ctx context.Context, host string) {
+func (c *controller) updateRenewalTime(ctx context.Context, host string) {
 	next := c.Now().Add(renewalInfoInterval)
 	defer func() {
 		c.mu.Lock()
@@ -300,7 +300,7 @@ func (c *Controller) updateRenewalTime(ctx context.Context, host string) {
 
 // solver publishes the answer to a challenge for the traffic nodes. It implements acmez.Solver and acmez.Waiter.
 type solver struct {
-	*Controller
+	*controller
 	host string
 }
 

@@ -63,7 +63,7 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	c := New(Config{
+	c := newController(&Feature{
 		State: st, Sealer: sealer, Authority: Authority{Directory: ca.URL + "/directory", Root: root},
 		Now: time.Now, Logger: hclog.NewNullLogger(),
 	})
@@ -84,7 +84,7 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 // Without an authority an order fails, and the reason names the missing configuration.
 func TestWithoutAuthority(t *testing.T) {
 	st := newState(t)
-	c := New(Config{State: st, Now: time.Now, Logger: hclog.NewNullLogger()})
+	c := newController(&Feature{State: st, Now: time.Now, Logger: hclog.NewNullLogger()})
 	c.orderCertificate(t.Context(), "shop.example", "ops@example.com")
 	if got, _ := state.Certificates.Get(st.View(), "shop.example"); !strings.Contains(got.Failure, "no certificate authority is configured") {
 		t.Errorf("the state has %+v", got)
@@ -104,7 +104,7 @@ func TestBackdatedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	chain := &acme.Certificate{ChainPEM: bytes.TrimSpace(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))}
-	c := New(Config{Now: func() time.Time { return now }, Logger: hclog.NewNullLogger()})
+	c := newController(&Feature{Now: func() time.Time { return now }, Logger: hclog.NewNullLogger()})
 	got, err := c.checkCertificate("shop.example", key, chain)
 	if err != nil {
 		t.Fatal(err)

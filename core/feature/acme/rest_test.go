@@ -14,7 +14,7 @@ import (
 func TestLastingFailureIsNotStoredAgain(t *testing.T) {
 	const host = "shop.example"
 	st, now := newState(t), time.Now()
-	c := New(Config{State: st, Now: func() time.Time { return now }, Logger: hclog.NewNullLogger()})
+	c := newController(&Feature{State: st, Now: func() time.Time { return now }, Logger: hclog.NewNullLogger()})
 	attempt := func(times int) (records uint64) {
 		before := st.View().Seq()
 		for range times {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/platform/git/gittest"
 	"github.com/instarhq/instar/core/state"
 )
@@ -34,7 +35,8 @@ func TestBadCommitChangesNothing(t *testing.T) {
 	good := c.git.Push("good", gittest.Files{"web.hcl": service("web", "1"), "old.hcl": service("web-old", "1")})
 	c.follow("prod", core.SourceSpec{Prune: true, Services: []string{"web*"}})
 	c.awaitApplied(good)
-	_, err := c.ops.ApplyPolicies(t.Context(), admin, []core.DeclaredPolicy{
+	rules := policies.Feature{State: c.state, Engine: c.ops, Now: time.Now}
+	_, err := rules.Apply(t.Context(), admin, []core.DeclaredPolicy{
 		{Name: "small", Spec: core.PolicySpec{Level: "deny", Require: "service.count < 5", Message: "too many"}},
 	}, nil)
 	c.must(err)

@@ -1,20 +1,15 @@
-// Package patching is the leader's loop over patches. It continues patches, starts automatic ones, and replaces
-// instances that are older than their services allow.
-//
-// It makes all changes with the commands of core/deploy, so policies apply to them, and the planner replaces the
-// instances. What it keeps in memory only saves work.
 package patching
 
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
-	"github.com/instarhq/instar/core/feature/patching/matching"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
@@ -34,25 +29,8 @@ const (
 	maxJobs = 16
 )
 
-// Verbs are the changes that the loop makes.
-type Verbs interface {
-	// Renew rolls out a newer version of a service's artifact, and reports whether there is one.
-	Renew(ctx context.Context, service, reason string) (bool, error)
-	// Repave replaces instances that are too old, and returns their number.
-	Repave(ctx context.Context, service string) (int, error)
-	// StartPatch starts to replace vulnerable artifacts that have a better version.
-	StartPatch(ctx context.Context, meta core.Meta, request core.PatchRequest) (core.Patch, error)
-	// AdvancePatch takes the next step of a patch, and returns when to call it again.
-	AdvancePatch(ctx context.Context, id string) (time.Time, error)
-}
-
-// Loops returns the loop over patches, and those over advisories.
-func Loops(verbs Verbs, library matching.Library) []loop.Loop {
-	return append(matching.Loops(library), Loop(verbs))
-}
-
 // Loop returns the loop over patches.
-func Loop(verbs Verbs) loop.Loop {
+func (f *Feature) Loop() loop.Loop {
 	return loop.Loop{
 		Name: "patching",
 		Watches: []core.Kind{
@@ -64,15 +42,15 @@ func Loop(verbs Verbs) loop.Loop {
 		Every:  checkEvery,
 		Delay:  minPause,
 		Start: func(term *loop.Term) loop.Reconciler {
-			return &controller{Term: term, Verbs: verbs, memory: newMemory()}
+			return &controller{Term: term, feature: f, memory: newMemory()}
 		},
 	}
 }
 
 type controller struct {
 	*loop.Term
-	Verbs  Verbs
-	memory *memory
+	feature *Feature
+	memory  *memory
 }
 
 // startJob runs do beside the loop, unless a job with this name runs already or too many others do. Then a later round
@@ -101,86 +79,107 @@ func (c *controller) Round(context.Context, loop.Due) (time.Duration, error) {
 	return max(next.Sub(c.Now()), minPause), nil
 }
 
-// replaceOld starts to replace old instances, in at most maxReplacing services at a time. running has the names of the running jobs. It
-// returns when to call it again, at the latest at next.
-func (c *controller) replaceOld(view *state.View, running map[string]bool, now, next time.Time) time.Time {
+// advance takes the next step of a patch.
+func (c *controller) advance(ctx context.Context, id string) {
+	again, err := c.feature.advance(ctx, id)
+	c.memory.setTime("patch", id, again)
+	if err != nil && ctx.Err() == nil && c.memory.isNews("patch "+id, err.Error()) {
+		c.Log.Warn("cannot continue a patch, retrying", "patch", id, "error", err)
+	}
+}
+
+// patchVulnerable starts a patch for the services with a vulnerability that their automatic patching covers. It asks
+// their sources once in renewEvery, and at once for a new vulnerability.
+func (c *controller) patchVulnerable(view *state.View, now time.Time) {
+	patched := map[string]bool{}
+	for _, p := range state.Patches.All(view) {
+		for i := range p.Steps {
+			if !p.State.Over() && !p.Steps[i].State.Over() {
+				patched[p.Steps[i].Service] = true
+			}
+		}
+	}
 	var due []string
-	replacing, asking := 0, 0 // asking: jobs that may end without a change of the state
-	for name := range state.Patchings.All(view) {
-		aging, ok := planning.Aging(view, name)
-		if !ok {
+	for name, p := range state.Patchings.All(view) {
+		if p.Spec.Auto == "" || patched[name] {
 			continue
 		}
-		ids, later := patch.TooOld(&aging, now)
-		if !later.IsZero() && later.Before(next) {
-			next = later
+		found := dueOf(view, name, &p.Spec, now)
+		if found == "" {
+			c.memory.isNews("vulnerable "+name, "")
+			continue
 		}
-		switch {
-		case aging.IsReplacing():
-			replacing++
-			if len(ids) > 0 && replacing <= maxReplacing {
-				c.startReplacing(name, now)
-			}
-		case running[ageJob(name)]:
-			asking++
-		case len(ids) > 0:
+		if isNew := c.memory.isNews("vulnerable "+name, found); isNew || now.Sub(c.memory.timeOf("vulnerable", name)) >= renewEvery {
 			due = append(due, name)
 		}
 	}
-	// Those that have waited longest go first, so that services which a policy refuses do not keep the others waiting.
-	slices.SortStableFunc(due, func(a, b string) int { return c.memory.timeOf("age", a).Compare(c.memory.timeOf("age", b)) })
-	for _, name := range due {
-		if replacing+asking >= maxReplacing {
-			if asking > 0 && now.Sub(c.memory.timeOf("age", name)) >= checkEvery {
-				next = now
-			}
-			break
-		}
-		asking++
-		c.startReplacing(name, now)
+	if len(due) == 0 {
+		return
 	}
-	return next
-}
-
-func ageJob(service string) string { return "age " + service }
-
-func (c *controller) startReplacing(service string, now time.Time) {
-	c.startJob(ageJob(service), func(ctx context.Context) {
-		c.memory.setTime("age", service, now)
-		c.replace(ctx, service)
+	slices.Sort(due)
+	c.startJob("vulnerable", func(ctx context.Context) {
+		for _, name := range due {
+			c.memory.setTime("vulnerable", name, now)
+		}
+		asking, cancel := context.WithTimeout(ctx, sourceTimeout)
+		defer cancel()
+		meta := core.VerbPatchStart.By(patch.Principal, "automatic patching of vulnerable services")
+		p, err := c.feature.Start(asking, meta, core.PatchRequest{Services: due, Run: true})
+		if err != nil {
+			c.Log.Warn("cannot patch vulnerable services now", "services", due, "error", err)
+			return
+		}
+		for i := range p.Steps {
+			if s := &p.Steps[i]; s.State == core.StepRefused {
+				c.Log.Warn("no better artifact for a vulnerable service yet", "service", s.Service, "reason", s.Note)
+			}
+		}
 	})
 }
 
-// replace replaces the old instances of a service, with a newer version of the artifact if there is one.
-func (c *controller) replace(ctx context.Context, service string) {
-	aging, ok := planning.Aging(c.State.View(), service)
-	if !ok {
-		return
+// dueOf returns the vulnerabilities of a service that its automatic patching covers; empty if it has none.
+func dueOf(view *state.View, service string, spec *core.PatchSpec, now time.Time) (ids string) {
+	svc, _ := state.Services.Get(view, service)
+	rev, serves := state.Revisions.Get(view, core.RevisionID(service, svc.Active))
+	if !serves || svc.Deleting || svc.Active != svc.Revision {
+		return ""
 	}
-	if now := c.Now(); now.Sub(c.memory.timeOf("renew", service)) >= renewEvery {
-		c.memory.setTime("renew", service, now)
-		asking, cancel := context.WithTimeout(ctx, sourceTimeout)
-		renewed, err := c.Verbs.Renew(asking, service, patch.AgeReason(aging.Spec))
-		cancel()
-		if renewed || core.CodeOf(err) == core.CodeRefused {
-			c.warnOnce(service, err)
-			return
-		}
-		if err != nil {
-			c.Log.Debug("no newer version found", "service", service, "error", err)
+	open := planning.Contents(view, &rev, rev.Spec.Artifact, now).Open
+	for i := range open {
+		if patch.IsDue(spec, &open[i]) {
+			ids += open[i].ID + " "
 		}
 	}
-	_, err := c.Verbs.Repave(ctx, service)
-	c.warnOnce(service, err)
+	return ids
 }
 
-// warnOnce logs why old instances are not replaced, once for each reason.
-func (c *controller) warnOnce(service string, err error) {
-	why := ""
-	if err != nil && core.CodeOf(err) != core.CodeConflict {
-		why = err.Error()
-	}
-	if c.memory.isNews(service, why) {
-		c.Log.Warn("cannot replace old instances now", "service", service, "error", why)
-	}
+// memory is what the rounds and jobs of one term remember. It only saves work.
+type memory struct {
+	mu    sync.Mutex
+	times map[string]time.Time
+	told  map[string]string
+}
+
+func newMemory() *memory { return &memory{times: map[string]time.Time{}, told: map[string]string{}} }
+
+// timeOf returns the time that setTime stored, or zero if this leader has stored none.
+func (m *memory) timeOf(what, name string) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.times[what+"/"+name]
+}
+
+func (m *memory) setTime(what, name string, at time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.times[what+"/"+name] = at
+}
+
+// isNews reports whether a text is not empty and differs from the last one with the same name.
+func (m *memory) isNews(name, text string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	was := m.told[name]
+	m.told[name] = text
+	return text != "" && text != was
 }

@@ -1,6 +1,3 @@
-// Package policies is the leader's loop over policies. It writes a violation when a running service does not comply
-// with a policy, and deletes it when the service complies again. It also deletes exceptions at their end. It never
-// changes running services.
 package policies
 
 import (
@@ -9,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/instarhq/instar/core/state/vulnerabilities"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
@@ -30,7 +29,7 @@ const (
 )
 
 // Loops returns the loop over policies.
-func Loops() []loop.Loop {
+func (*Feature) Loops() []loop.Loop {
 	return []loop.Loop{{
 		Name: "policies",
 		Watches: []core.Kind{
@@ -220,6 +219,29 @@ func (c *controller) end(ctx context.Context, view *state.View) error {
 		}
 		if len(exceptions) > 0 {
 			compliance.MarkChanged(tx, now)
+		}
+		return nil
+	})
+	return err
+}
+
+// endTriage deletes expired decisions about vulnerabilities, which then count again.
+func (c *controller) endTriage(ctx context.Context, view *state.View) error {
+	now := c.Now()
+	over := func(r state.Reader) (ids []string) {
+		for id, t := range state.Triages.All(r) {
+			if !vulnerabilities.Lasts(&t, now) {
+				ids = append(ids, id)
+			}
+		}
+		return ids
+	}
+	if len(over(view)) == 0 {
+		return nil
+	}
+	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "vulnerability.end", Reason: "it has expired"}, func(tx *state.Tx) error {
+		for _, id := range over(tx) {
+			state.Triages.Delete(tx, id)
 		}
 		return nil
 	})

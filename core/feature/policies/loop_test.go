@@ -9,8 +9,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/deploy"
-	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
 )
@@ -22,21 +20,21 @@ type cluster struct {
 	t     *testing.T
 	store *coretest.Store
 	state *state.State
-	ops   *deploy.Engine
+	ops   *leader
 }
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{t: t, store: coretest.NewStore()}
 	c.state = state.New(c.store)
-	c.ops = deploy.New(deploy.Config{State: c.state, History: c.store})
+	c.ops = newLeader(c.state, c.store)
 	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	group.Go(func() { _ = c.state.Run(ctx) })
 	if err := c.state.Ready(ctx); err != nil {
 		t.Fatal(err)
 	}
-	group.Go(func() { looptest.Run(ctx, t, c.state, policies.Loops()...) })
+	group.Go(func() { looptest.Run(ctx, t, c.state, c.ops.policies.Loops()...) })
 	t.Cleanup(func() { cancel(); group.Wait() })
 	return c
 }
@@ -73,7 +71,7 @@ func (c *cluster) after(d time.Duration) map[string]core.PolicyViolation {
 
 func (c *cluster) declare(policies ...core.DeclaredPolicy) {
 	c.t.Helper()
-	if _, err := c.ops.ApplyPolicies(c.t.Context(), by, policies, nil); err != nil {
+	if _, err := c.ops.policies.Apply(c.t.Context(), by, policies, nil); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -97,7 +95,7 @@ func TestViolationsAreTransitions(t *testing.T) {
 			t.Errorf("%d records were written while nothing changed", c.store.Seq()-quiet)
 		}
 
-		made, err := c.ops.Except(t.Context(), by, "ours", "web", time.Hour)
+		made, err := c.ops.policies.Except(t.Context(), by, "ours", "web", time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,7 +133,7 @@ func TestAcceptedVulnerabilities(t *testing.T) {
 			t.Errorf("with a critical one: %+v", all)
 		}
 		accept := core.Triage{Vulnerability: "CVE-2021-44228", Status: core.TriageAccepted, Until: time.Now().Add(time.Hour)}
-		if _, err := c.ops.Decide(t.Context(), by, accept); err != nil {
+		if _, err := c.ops.patching.Decide(t.Context(), by, accept); err != nil {
 			t.Fatal(err)
 		}
 		if all := c.after(time.Second); len(all) != 0 {
@@ -166,7 +164,7 @@ func TestInstancesGetOld(t *testing.T) {
 		if all := c.after(time.Hour + 2*time.Minute); len(all) != 1 {
 			t.Errorf("after a day there is %+v", all)
 		}
-		if _, err := c.ops.DeletePolicy(t.Context(), by, "young"); err != nil {
+		if _, err := c.ops.policies.Delete(t.Context(), by, "young"); err != nil {
 			t.Fatal(err)
 		}
 		if all := c.after(time.Second); len(all) != 0 {

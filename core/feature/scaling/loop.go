@@ -26,62 +26,35 @@ const (
 	manyServices = 50
 )
 
-// Measures returns the measurements of services on all nodes, within a period.
-type Measures interface {
-	// Load returns the measurements of some services; nil: of all.
-	Load(ctx context.Context, services []string, from, to time.Time) (measure.Load, error)
-}
-
-// Queries sends queries to metrics drivers.
-type Queries interface {
-	// Number returns the value of a query at a time.
-	Number(ctx context.Context, measured core.Measured, at time.Time) (float64, error)
-	// Query returns all series within a period.
-	Query(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error)
-}
-
-// Verbs applies a decision, if the scaling object still has the sequence number on which it is based.
-type Verbs interface {
-	Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error
-}
-
-// Config configures a Controller. State, Measures, Now and Logger are required, for the loops also Verbs.
-type Config struct {
-	State    *state.State
-	Measures Measures
-	Queries  Queries // nil: no metrics drivers
-	Verbs    Verbs
-	Now      func() time.Time
-	Logger   hclog.Logger
-}
-
 // Controller decides how many instances services have, while its node is the leader. Create one for each term.
 type Controller struct {
-	Config
+	*Feature
+	apply          func(ctx context.Context, d core.ScaleDecision, seq uint64) error
 	log            hclog.Logger
 	services       map[string]*service // with automatic scaling
 	ticked, looked time.Time           // the times of the last Tick and Look
 }
 
-// New returns a controller.
-func New(config Config) *Controller {
-	return &Controller{Config: config, log: config.Logger.Named("scaling"), services: map[string]*service{}}
+// NewController returns a controller that calls apply with each decision that changes a count. The loops pass
+// Autoscale.
+func (f *Feature) NewController(apply func(context.Context, core.ScaleDecision, uint64) error) *Controller {
+	return &Controller{Feature: f, apply: apply, log: f.Logger.Named("scaling"), services: map[string]*service{}}
 }
 
 // Loops returns the loop that decides by the load, and the one that decides at once when requests wait for the first
 // instance of a service.
-func Loops(config Config) []loop.Loop {
+func (f *Feature) Loops() []loop.Loop {
 	writes := planning.Writes(core.KindRefusal)
 	return []loop.Loop{{
 		Name:   "scaling",
 		Writes: writes,
-		Start:  func(*loop.Term) loop.Reconciler { return New(config) },
+		Start:  func(*loop.Term) loop.Reconciler { return f.NewController(f.Autoscale) },
 	}, {
 		Name: "waking",
 		// Requests wait, an override has ended, or a rollout has failed.
 		Watches: []core.Kind{core.KindRouteStatus, core.KindScaling, core.KindRollout},
 		Writes:  writes,
-		Start:   func(*loop.Term) loop.Reconciler { return loop.RoundFunc(New(config).wakeServices) },
+		Start:   func(*loop.Term) loop.Reconciler { return loop.RoundFunc(f.NewController(f.Autoscale).wakeServices) },
 	}}
 }
 
@@ -210,7 +183,7 @@ func (t *turn) work(ctx context.Context, services <-chan *service) {
 		if !ok || !changes(t.view, &d) || t.between && !adds(t.view, &d) {
 			continue
 		}
-		err := t.Verbs.Autoscale(ctx, d, seq)
+		err := t.apply(ctx, d, seq)
 		switch {
 		case err == nil:
 			t.log.Info("scaled", "service", d.Service, "from", d.From, "to", d.To, "mode", d.Mode, "why", d.Text)
@@ -241,24 +214,4 @@ func adds(r state.Reader, d *core.ScaleDecision) bool {
 		return d.To > max(d.From, last.To)
 	}
 	return d.To > d.From
-}
-
-// Explain returns the decision for a service now, without writing it. It works on any node.
-func (c *Controller) Explain(ctx context.Context, name string) (core.ScaleDecision, error) {
-	view := c.State.View()
-	scaling, exists := state.Scalings.Get(view, name)
-	if !exists {
-		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q has no automatic scaling", name).
-			WithObject(core.KindScaling, name).WithHint("declare it with a scale block")
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	at, s := c.Now().Add(-settle).Truncate(scale.Tick), newService(&scaling)
-	c.load(ctx, map[string]*service{name: s}, at, false)
-	t := &turn{Controller: c, view: view, at: at, rooms: rooms{view: view}, sources: sources{queries: c.Queries}}
-	d, _, ok := t.decide(ctx, s)
-	if !ok {
-		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q does not exist", name).WithObject(core.KindService, name)
-	}
-	return d, nil
 }

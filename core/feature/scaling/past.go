@@ -173,9 +173,6 @@ func (p *past) numbers(ctx context.Context, spec *core.ScaleSpec, end time.Time,
 
 // query returns the series within a period.
 func (p *past) query(ctx context.Context, m core.Measured, end time.Time, points int) (core.MetricsAnswer, error) {
-	if p.Queries == nil {
-		return core.MetricsAnswer{}, errNoSource
-	}
 	answer, err := p.Queries.Query(ctx, core.MetricsQuery{
 		Text: m.Query, Target: m.Source, At: end, Window: time.Duration(points) * p.step, Step: p.step,
 	})

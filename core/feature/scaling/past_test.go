@@ -78,7 +78,7 @@ func (w *warehouse) Query(_ context.Context, q sdk.Query) (sdk.Result, error) {
 }
 
 // simulating is a controller in a cluster that has the shop, and metrics targets with these names.
-func simulating(t *testing.T, w *warehouse, targets ...string) *Controller {
+func simulating(t *testing.T, w *warehouse, targets ...string) *Feature {
 	t.Helper()
 	st := state.New(coretest.NewStore())
 	ctx, cancel := context.WithCancel(context.Background())
@@ -104,9 +104,9 @@ func simulating(t *testing.T, w *warehouse, targets ...string) *Controller {
 		t.Fatal(err)
 	}
 	asker := query.New(query.Config{Node: "n1", State: st, Drivers: w, Logger: hclog.NewNullLogger()})
-	return New(Config{
+	return &Feature{
 		State: st, Queries: asker, Now: func() time.Time { return w.now.Add(settle) }, Logger: hclog.NewNullLogger(),
-	})
+	}
 }
 
 func following(m core.Measured, value float64) *core.ScaleSpec {
@@ -162,7 +162,7 @@ func TestSimulateWithoutStoredMeasurements(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 6, 8, 12, 0, 0, 0, time.UTC)
 	spec := following(core.Measured{Measure: core.MeasureRequests}, 90)
-	for want, c := range map[string]*Controller{
+	for want, c := range map[string]*Feature{
 		"no node has a metrics target":                         simulating(t, &warehouse{now: now}),
 		`no metrics driver has measurements of service "shop"`: simulating(t, &warehouse{now: now, empty: true}, "local"),
 	} {

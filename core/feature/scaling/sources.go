@@ -20,16 +20,10 @@ type sources struct {
 	failed  map[string]error // by the name of the source
 }
 
-var (
-	errNoSource   = core.Errorf(core.CodeUnavailable, "the cluster has no metrics driver")
-	errNotQueried = core.Errorf(core.CodeUnavailable, "queries run at the next tick")
-)
+var errNotQueried = core.Errorf(core.CodeUnavailable, "queries run at the next tick")
 
 // query returns the number that a source has for a metric at a time.
 func (s *sources) query(ctx context.Context, m *core.Measured, at time.Time) (float64, error) {
-	if s.queries == nil {
-		return 0, errNoSource
-	}
 	if err := s.failure(m.Source); err != nil {
 		return 0, err
 	}

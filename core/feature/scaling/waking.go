@@ -41,7 +41,7 @@ func (c *Controller) wake(ctx context.Context, name string) {
 		if d.Start = start; d.To == 0 {
 			return // an override or a schedule keeps the count at 0
 		}
-		err := c.Verbs.Autoscale(ctx, d, state.Scalings.Seq(view, name))
+		err := c.apply(ctx, d, state.Scalings.Seq(view, name))
 		switch {
 		case err == nil:
 			c.log.Info("creating the first instance", "service", name, "why", d.Text)

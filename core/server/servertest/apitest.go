@@ -27,6 +27,7 @@ import (
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
@@ -88,10 +89,11 @@ func New(t testing.TB, program ...string) *Fixture {
 		t.Fatal(err)
 	}
 	ops := deploy.New(deploy.Config{State: st, History: store, Secrets: sealer})
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops, Policies: ops, Triage: ops, Tasks: ops, Secrets: ops, Patches: ops, Volumes: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops, Tasks: ops, Secrets: ops, Volumes: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
 	f.api = features.API{State: st, Environments: ops}
-	f.api.SBOMs, f.api.Advisories = newInventory(t, st, program)
-	f.api.Certificates = &acme.Feature{State: st, Now: time.Now}
+	f.api.Patching = newPatching(t, st, ops, program)
+	f.api.Policies = policies.Feature{State: st, Engine: ops, History: store, Now: time.Now}
+	f.api.Certificates = acme.Feature{State: st, Engine: ops, Now: time.Now}
 	f.api.Scaling = scaling.API{State: st, Commands: scaler{f}, Now: time.Now}
 	handler := server.New(server.Config{
 		Routes: features.Routes(f.api),
@@ -152,11 +154,8 @@ func (f *Fixture) Shop(t Reporter) {
 
 // Operations records its calls, and returns the configured results.
 type Operations struct {
-	server.Policies // the real ones
-	server.Triage
 	server.Tasks
 	server.Secrets
-	server.Patches
 	server.Volumes
 	server.Sources
 

@@ -54,8 +54,9 @@ func run(rounds, services, instances, steps int) error {
 			return err
 		}
 	}
-	verbs := &written{}
-	loop := scaling.New(scaling.Config{State: s, Measures: load, Verbs: verbs, Now: time.Now, Logger: hclog.NewNullLogger()})
+	decisions := &written{}
+	feature := &scaling.Feature{State: s, Measures: load, Now: time.Now, Logger: hclog.NewNullLogger()}
+	loop := feature.NewController(decisions.Autoscale)
 	at := begin
 	first := cpuTime()
 	loop.Tick(ctx, at)
@@ -76,7 +77,7 @@ func run(rounds, services, instances, steps int) error {
 		}
 		ticks, walls = append(ticks, used.Seconds()), append(walls, now.Seconds())
 	}
-	if verbs.count > 0 {
+	if decisions.count > 0 {
 		return errors.New("the load is as it should be, and counts have changed")
 	}
 	name := fmt.Sprintf("%d services, %d instances", services, services*instances)

@@ -26,8 +26,8 @@ import (
 	"github.com/instarhq/instar/sdk/scan"
 )
 
-// ShortestInterval is the minimum interval for reading a URL.
-const ShortestInterval = 10 * time.Minute
+// shortestInterval is the minimum interval for reading a URL.
+const shortestInterval = 10 * time.Minute
 
 // Config configures a Library.
 type Config struct {
@@ -91,8 +91,8 @@ func check(want *core.AdvisorySource) error {
 	case want.Location == "" && want.Interval != 0:
 		return core.Errorf(core.CodeInvalid, "advisories %q: only a URL can be read again", want.Name).
 			WithHint("import the file again whenever it has changed; it replaces the set with the same name")
-	case want.Interval != 0 && want.Interval.Std() < ShortestInterval:
-		return core.Errorf(core.CodeInvalid, "advisories %q: every %s is too often, at least %s is needed", want.Name, want.Interval, ShortestInterval)
+	case want.Interval != 0 && want.Interval.Std() < shortestInterval:
+		return core.Errorf(core.CodeInvalid, "advisories %q: every %s is too often, at least %s is needed", want.Name, want.Interval, shortestInterval)
 	case want.Location != "":
 		return checkLocation(want.Location)
 	}
@@ -181,8 +181,8 @@ func (l *Library) distrust(sources map[string]core.Digest) {
 	}
 }
 
-// Tidy deletes the databases of removed sets.
-func (l *Library) Tidy() {
+// tidy deletes the databases of removed sets.
+func (l *Library) tidy() {
 	needed := map[string]bool{}
 	for _, source := range state.Advisories.All(l.State.View()) {
 		needed[strings.TrimPrefix(string(source.Digest), "sha256:")] = true
@@ -202,8 +202,8 @@ func (l *Library) Tidy() {
 	}
 }
 
-// Refresh reads the URL of a set again, and reports whether the set has changed.
-func (l *Library) Refresh(ctx context.Context, name string) (bool, error) {
+// refresh reads the URL of a set again, and reports whether the set has changed.
+func (l *Library) refresh(ctx context.Context, name string) (bool, error) {
 	source, err := state.Advisories.Find(l.State.View(), name)
 	if err != nil {
 		return false, err
@@ -236,8 +236,8 @@ func (l *Library) Refresh(ctx context.Context, name string) (bool, error) {
 	return next.Digest != source.Digest, errors.Join(err, updateErr)
 }
 
-// Reload downloads a document that no node has any more. A set without a URL must be imported again by its owner.
-func (l *Library) Reload(ctx context.Context, source *core.AdvisorySource) error {
+// reload downloads a document that no node has any more. A set without a URL must be imported again by its owner.
+func (l *Library) reload(ctx context.Context, source *core.AdvisorySource) error {
 	lost := core.Errorf(core.CodeNotFound, "the file of the advisories %q is on no node: import it again", source.Name)
 	if source.Location == "" {
 		return lost

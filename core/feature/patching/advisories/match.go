@@ -20,15 +20,15 @@ import (
 // have a limit.
 const maxAssessment = core.MaxValueBytes - 64<<10
 
-// Compare compares sets of advisories, given by their names and digests, with SBOMs. It calls found for each readable
+// compare compares sets of advisories, given by their names and digests, with SBOMs. It calls found for each readable
 // SBOM, and lost for each one whose document no node has. An error of either function ends it.
-func (l *Library) Compare(ctx context.Context, sources map[string]core.Digest, all []core.Bill, found func(*core.Bill, core.Assessment) error, lost func(*core.Bill) error) error {
+func (l *Library) compare(ctx context.Context, sources map[string]core.Digest, all []core.Bill, found func(*core.Bill, core.Assessment) error, lost func(*core.Bill) error) error {
 	var folders []string
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
 		folder, _, err := l.folder(ctx, sources[name])
 		if core.IsNotFound(err) {
 			source, _ := state.Advisories.Get(l.State.View(), name)
-			if err = l.Reload(ctx, &source); err == nil {
+			if err = l.reload(ctx, &source); err == nil {
 				return core.Errorf(core.CodeUnavailable, "the advisories %q were read again", name)
 			}
 		}

@@ -1,4 +1,4 @@
-package deploy
+package patching
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
@@ -34,26 +35,26 @@ func checkTriage(t *core.Triage, now time.Time) error {
 		return core.Errorf(core.CodeInvalid, "an accepted vulnerability needs an end").WithHint("-until 30d, or -until 2026-12-31; if it cannot be exploited here, use not-affected")
 	case !t.Until.After(now):
 		return core.Errorf(core.CodeInvalid, "the time %s is in the past", t.Until.Format(time.RFC3339))
-	case t.Until.Sub(now) > maxExceptionTime:
-		return core.Errorf(core.CodeInvalid, "a decision can be valid for at most %d days", maxExceptionTime/24/time.Hour).WithHint("decide again then")
+	case t.Until.Sub(now) > compliance.MaxExceptionTime:
+		return core.Errorf(core.CodeInvalid, "a decision can be valid for at most %d days", compliance.MaxExceptionTime/24/time.Hour).WithHint("decide again then")
 	}
 	return nil
 }
 
 // Decide stores a decision about a vulnerability. It replaces an earlier decision about the same vulnerability, service and package, also under
 // another id.
-func (e *Engine) Decide(ctx context.Context, meta core.Meta, t core.Triage) (core.TriageMade, error) {
+func (f *Feature) Decide(ctx context.Context, meta core.Meta, t core.Triage) (core.TriageMade, error) {
 	if err := mayDecide(ctx, t.Service); err != nil {
 		return core.TriageMade{}, err
 	}
 	var out core.TriageMade
 	t.Reason = meta.Reason
-	if err := checkTriage(&t, e.now()); err != nil {
+	if err := checkTriage(&t, f.Now()); err != nil {
 		return out, err
 	}
 	var err error
-	out.Receipt, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
-		now := e.now().UTC().Round(0)
+	out.Receipt, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+		now := f.Now().UTC().Round(0)
 		t.Format, t.By, t.Since, t.Until = core.Format, meta.Principal, now, t.Until.UTC().Round(0)
 		out.Services = []string{}
 		v := findVulnerability(tx, &t, now)
@@ -103,15 +104,15 @@ func hasDecision(r state.Reader, id, service string, now time.Time) bool {
 }
 
 // Reopen deletes decisions about a vulnerability: all of them, or those about one service or package.
-func (e *Engine) Reopen(ctx context.Context, meta core.Meta, id, service, pkg string) (core.Reopened, error) {
+func (f *Feature) Reopen(ctx context.Context, meta core.Meta, id, service, pkg string) (core.Reopened, error) {
 	if err := mayDecide(ctx, service); err != nil {
 		return core.Reopened{}, err
 	}
 	var out core.Reopened
 	var err error
-	out.Receipt, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		out.Ended, out.Left = nil, nil
-		v := findVulnerability(tx, &core.Triage{Vulnerability: id}, e.now())
+		v := findVulnerability(tx, &core.Triage{Vulnerability: id}, f.Now())
 		for key, t := range state.Triages.All(tx) {
 			switch {
 			case !v.IsCalled(t.Vulnerability):
@@ -135,14 +136,14 @@ func (e *Engine) Reopen(ctx context.Context, meta core.Meta, id, service, pkg st
 }
 
 // SetDeadlines sets the deadlines for patching vulnerabilities.
-func (e *Engine) SetDeadlines(ctx context.Context, meta core.Meta, d core.PatchDeadlines) (core.Receipt, error) {
+func (f *Feature) SetDeadlines(ctx context.Context, meta core.Meta, d core.PatchDeadlines) (core.Receipt, error) {
 	for _, allowed := range []core.Duration{d.Exploited, d.Critical, d.High, d.Medium, d.Low, d.Unknown} {
 		if allowed < 0 {
 			return core.Receipt{}, core.Errorf(core.CodeInvalid, "%s is not a valid deadline (example: 14d)", allowed).WithHint("0: no deadline")
 		}
 	}
 	d.Format = core.Format
-	return e.state.Update(ctx, meta, func(tx *state.Tx) error {
+	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		if vulnerabilities.Deadlines(tx) != d {
 			state.Deadlines.Put(tx, core.DeadlinesObject, d)
 		}

@@ -1,8 +1,9 @@
-package deploy
+package policies_test
 
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,18 +11,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-func prepareReplay(t *testing.T, o *Engine, change func(*state.Tx)) {
-	t.Helper()
-	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { change(tx); return nil }); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // replayed returns the verbs of the records for which a policy that requires something has a verdict, each with whether it refuses.
-func replayed(t *testing.T, o *Engine, policy core.PolicySpec) (found []string) {
+func replayed(t *testing.T, o *leader, policy core.PolicySpec) (found []string) {
 	t.Helper()
 	policy.Level = core.PolicyDenies
-	out, err := o.ReplayPolicies(t.Context(), core.ReplayRequest{
+	out, err := o.policies.Replay(t.Context(), core.ReplayRequest{
 		Since: core.Duration(time.Hour), Policies: []core.DeclaredPolicy{{Name: "new", Spec: policy}},
 	})
 	if err != nil {
@@ -49,7 +43,7 @@ func TestReplaySeesEveryAdmittedChange(t *testing.T) {
 	}
 	aging := declare("version-0")
 	aging.Services[0].Count, aging.Services[0].Patch = 1, &core.PatchSpec{MaxAge: core.Duration(time.Hour)}
-	prepareReplay(t, o, func(tx *state.Tx) {
+	put(t, o, func(tx *state.Tx) {
 		state.Instances.Put(tx, "shop-a", core.Instance{Format: 1, ID: "shop-a", Service: "shop", Revision: 3, Desired: core.DesiredRun})
 		state.InstanceStatuses.Put(tx, "shop-a", core.InstanceStatus{Format: 1, ID: "shop-a", Service: "shop", Phase: core.InstanceRunning, Healthy: true})
 		svc, _ := state.Services.Get(tx, "shop")
@@ -60,7 +54,7 @@ func TestReplaySeesEveryAdmittedChange(t *testing.T) {
 	if err != nil || applied.Plan.Services[0].Action != core.ActionScale {
 		t.Fatalf("an apply of max_age only: %+v, %v", applied.Plan, err)
 	}
-	if replaced, err := o.Repave(ctx, "shop"); replaced != 1 {
+	if replaced, err := o.patching.Repave(ctx, "shop"); replaced != 1 {
 		t.Fatalf("%d instances are replaced: %v", replaced, err)
 	}
 	if _, err := o.Rollback(ctx, core.Meta{Principal: "token:ci", Verb: "environment.rollback"}, "shop", 1); err != nil {
@@ -78,12 +72,12 @@ func TestReplaySeesEveryAdmittedChange(t *testing.T) {
 // A replay knows the role of a source, and the artifacts that were blocked.
 func TestReplayHasTheInputOfAdmission(t *testing.T) {
 	o, source := served(t), core.Source{Format: 1, Name: "prod"}
-	prepareReplay(t, o, func(tx *state.Tx) {
+	put(t, o, func(tx *state.Tx) {
 		state.Sources.Put(tx, source.Name, source)
 		blocked := core.BlockedArtifact{Format: 1, Driver: "process", Digest: core.DigestBytes([]byte("old")), Vulnerabilities: []string{"CVE-2026-1"}}
 		state.Blocked.Put(tx, core.BillID(blocked.Driver, blocked.Digest), blocked)
 	})
-	if _, err := o.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except", Reason: "urgent"}, core.PolicyPatched, "shop", time.Hour); err != nil {
+	if _, err := o.policies.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except", Reason: "urgent"}, core.PolicyPatched, "shop", time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := o.Apply(t.Context(), core.Meta{Principal: source.Principal(), Verb: "service.apply"}, declare("old"), nil); err != nil {
@@ -92,7 +86,7 @@ func TestReplayHasTheInputOfAdmission(t *testing.T) {
 	if found := replayed(t, o, core.PolicySpec{Require: "change.role != 'deployer'"}); len(found) != 1 {
 		t.Errorf("by a deployer: %q", found)
 	}
-	out, err := o.ReplayPolicies(t.Context(), core.ReplayRequest{Since: core.Duration(time.Hour)})
+	out, err := o.policies.Replay(t.Context(), core.ReplayRequest{Since: core.Duration(time.Hour)})
 	if err != nil || out.Refused != 1 {
 		t.Errorf("a blocked artifact: %+v, %v", out, err)
 	}
@@ -110,5 +104,42 @@ func TestRollbackToARevisionThatNeverServed(t *testing.T) {
 	mustApply(t, o, bans("w", core.PolicyDenies))
 	if _, err := o.Rollback(ctx, meta, "shop", 3); core.CodeOf(err) != core.CodeRefused {
 		t.Errorf("a rollback to it: %v", err)
+	}
+}
+
+// TestReplay evaluates current policies for the changes in a log: a record that is not a change, an apply, and a change
+// of the count.
+func TestReplay(t *testing.T) {
+	o, ctx := served(t), t.Context()
+	if _, err := o.Apply(ctx, core.Meta{Principal: "token:ci", Verb: "service.apply", Reason: "r1"}, declare("xyz"), nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := o.Scale(ctx, core.Meta{Principal: "local:ann", Verb: "service.scale"}, "shop", 5); err != nil {
+		t.Fatal(err)
+	}
+	few := core.DeclaredPolicy{Name: "few", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.count <= 4", Message: "too many"}}
+	reasons := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{
+		Level: core.PolicyWarns, Require: "change.reason != '' && previous.count == 2 && change.differences.size() > 0", Message: "say why",
+	}}
+	out, err := o.policies.Replay(ctx, core.ReplayRequest{
+		Since: core.Duration(time.Hour), Policies: []core.DeclaredPolicy{bans("x", core.PolicyDenies), few, reasons},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var found []string
+	for i := range out.Found {
+		c := &out.Found[i]
+		found = append(found, fmt.Sprint(c.By, " ", c.Verb, " ", c.Verdict.Policy, " ", c.Verdict.Refuses()))
+	}
+	want := []string{
+		"token:ci service.apply no-x true",
+		"local:ann service.scale few true", "local:ann service.scale no-x true", "local:ann service.scale reasons false",
+	}
+	if !slices.Equal(found, want) || out.Changes != 2 || out.Refused != 2 || out.Records != o.history.Seq() {
+		t.Errorf("%d records, %d changes, %d refused, found:\n%s\nwant:\n%s", out.Records, out.Changes, out.Refused, strings.Join(found, "\n"), strings.Join(want, "\n"))
+	}
+	if out, err = o.policies.Replay(ctx, core.ReplayRequest{Since: core.Duration(time.Nanosecond)}); err != nil || out.Records > 1 {
+		t.Errorf("a replay of no time: %+v, %v", out, err)
 	}
 }

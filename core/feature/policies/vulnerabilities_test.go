@@ -1,4 +1,4 @@
-package deploy
+package policies_test
 
 import (
 	"slices"
@@ -11,18 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-var ann = core.Meta{Principal: "local:ann", Verb: "test", Reason: "because"}
-
-// put writes into the state of the operations.
-func put(t *testing.T, o *Engine, fn func(tx *state.Tx)) {
-	t.Helper()
-	if _, err := o.state.Update(t.Context(), ann, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // assess stores the vulnerabilities of an artifact of the shop: "one" is that of revision 1, "two" that of revision 2.
-func assess(t *testing.T, o *Engine, artifact string, since time.Time, found ...core.Vulnerability) {
+func assess(t *testing.T, o *leader, artifact string, since time.Time, found ...core.Vulnerability) {
 	t.Helper()
 	declared := shop(artifact)
 	id := core.BillID(declared.Spec.Compute.Driver, declared.Spec.Artifact.Digest)
@@ -58,10 +48,10 @@ func TestBlockedArtifactsStayAway(t *testing.T) {
 			t.Errorf("%s: %#v", name, err)
 		}
 	}
-	if _, err := o.ApplyPolicies(t.Context(), ann, []core.DeclaredPolicy{{Name: core.PolicyPatched, Spec: core.PolicySpec{Level: core.PolicyWarns, Require: "true"}}}, nil); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := o.policies.Apply(t.Context(), ann, []core.DeclaredPolicy{{Name: core.PolicyPatched, Spec: core.PolicySpec{Level: core.PolicyWarns, Require: "true"}}}, nil); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("the policy is declared again: %v", err)
 	}
-	if _, err := o.Except(t.Context(), ann, core.PolicyPatched, "shop", time.Hour); err != nil {
+	if _, err := o.policies.Except(t.Context(), ann, core.PolicyPatched, "shop", time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if err := rollback(); err != nil {
@@ -116,48 +106,11 @@ func TestVulnerabilityPolicy(t *testing.T) {
 	if core.CodeOf(err) != core.CodeRefused || !strings.Contains(err.Error(), "CVE-2021-44228 in log4j-core 2.14.1 (critical, fixed in 2.17.1)") {
 		t.Errorf("with a vulnerability: %v", err)
 	}
-	made, err := o.Decide(t.Context(), ann, core.Triage{Vulnerability: "ghsa-jfh8-c2jp-5v3q", Service: "shop", Status: core.TriageAccepted, Until: now.Add(time.Hour)})
+	made, err := o.patching.Decide(t.Context(), ann, core.Triage{Vulnerability: "ghsa-jfh8-c2jp-5v3q", Service: "shop", Status: core.TriageAccepted, Until: now.Add(time.Hour)})
 	if err != nil || len(made.Services) != 0 {
 		t.Fatalf("%+v, %v", made, err)
 	}
 	if _, err := o.Apply(t.Context(), ann, declare("new"), nil); err != nil {
 		t.Errorf("accepted: %v", err)
-	}
-}
-
-// A decision applies to all ids of a vulnerability. A newer decision about it replaces the older one.
-func TestTriage(t *testing.T) {
-	o, now := served(t), time.Now()
-	o.now = func() time.Time { return now }
-	assess(t, o, "two", now, log4shell)
-	accept := core.Triage{Vulnerability: "GHSA-jfh8-c2jp-5v3q", Status: core.TriageAccepted, Until: now.Add(time.Hour)}
-	for name, bad := range map[string]core.Triage{
-		"no end":          {Vulnerability: "CVE-1-1", Status: core.TriageAccepted},
-		"an end before":   {Vulnerability: "CVE-1-1", Status: core.TriageAccepted, Until: now},
-		"an end too late": {Vulnerability: "CVE-1-1", Status: core.TriageAccepted, Until: now.Add(2 * maxExceptionTime)},
-		"no id":           {Vulnerability: "all of them", Status: core.TriageNotAffected},
-		"a bad service":   {Vulnerability: "CVE-1-1", Service: "a/b", Status: core.TriageNotAffected},
-		"no decision":     {Vulnerability: "CVE-1-1", Status: "fine"},
-	} {
-		if _, err := o.Decide(t.Context(), ann, bad); core.CodeOf(err) != core.CodeInvalid {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-	if _, err := o.Decide(t.Context(), core.Meta{Principal: "local:ann", Verb: "test"}, accept); core.CodeOf(err) != core.CodeInvalid {
-		t.Errorf("without a reason: %v", err)
-	}
-	made, err := o.Decide(t.Context(), ann, accept)
-	if err != nil || made.Triage.Vulnerability != log4shell.ID || !slices.Equal(made.Services, []string{"shop"}) || made.Triage.By != "local:ann" || made.Triage.Reason != "because" {
-		t.Fatalf("%+v, %v", made, err)
-	}
-	if _, err := o.Decide(t.Context(), ann, core.Triage{Vulnerability: log4shell.ID, Status: core.TriageNotAffected}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := o.Reopen(t.Context(), ann, log4shell.ID, "shop", ""); core.CodeOf(err) != core.CodeNotFound || !strings.Contains(err.Error(), log4shell.ID) {
-		t.Errorf("reopened for one service, where all are decided about: %v", err)
-	}
-	out, err := o.Reopen(t.Context(), ann, "ghsa-JFH8-c2jp-5v3q", "", "")
-	if err != nil || len(out.Ended) != 1 || out.Ended[0].Status != core.TriageNotAffected {
-		t.Errorf("%+v, %v", out, err)
 	}
 }

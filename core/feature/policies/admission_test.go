@@ -1,4 +1,4 @@
-package deploy
+package policies_test
 
 import (
 	"context"
@@ -25,17 +25,11 @@ func bans(letter string, level core.PolicyLevel) core.DeclaredPolicy {
 }
 
 // mustApply puts policies in force.
-func mustApply(t *testing.T, o *Engine, declared ...core.DeclaredPolicy) {
+func mustApply(t *testing.T, o *leader, declared ...core.DeclaredPolicy) {
 	t.Helper()
-	if _, err := o.ApplyPolicies(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.apply"}, declared, nil); err != nil {
+	if _, err := o.policies.Apply(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.apply"}, declared, nil); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func declare(source string) core.Set {
-	d := shop(source)
-	d.Spec.Artifact.Digest = ""
-	return core.Set{Services: []core.Declared{d}}
 }
 
 // A refusal names the policy, the reason and the command for an exception. It is logged once. With an exception the same change is accepted.
@@ -65,10 +59,10 @@ func TestPoliciesRefuseChanges(t *testing.T) {
 	}
 
 	reason := core.Meta{Principal: "local:ann", Verb: "policy.except", Reason: "hotfix"}
-	if _, err := o.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except"}, "no-x", "shop", time.Hour); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := o.policies.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except"}, "no-x", "shop", time.Hour); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("an exception without a reason: %v", err)
 	}
-	made, err := o.Except(t.Context(), reason, "no-x", "shop", time.Hour)
+	made, err := o.policies.Except(t.Context(), reason, "no-x", "shop", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +77,7 @@ func TestPoliciesRefuseChanges(t *testing.T) {
 	}
 }
 
-func refusals(o *Engine) (out []core.PolicyRefusal) {
+func refusals(o *leader) (out []core.PolicyRefusal) {
 	for _, r := range state.Refusals.All(o.state.View()) {
 		out = append(out, r)
 	}
@@ -97,23 +91,23 @@ func TestOldViolationsHoldNothingBack(t *testing.T) {
 	broken := core.DeclaredPolicy{Name: "broken", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.env[7].name == ''"}}
 	reasons := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "change.reason != ''"}}
 	rollbacks := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Applies: "change.verb == 'rollback'", Require: "change.reason != ''"}}
-	scale := func(to int) func(*Engine) error {
-		return func(o *Engine) error {
+	scale := func(to int) func(*leader) error {
+		return func(o *leader) error {
 			_, err := o.Scale(ctx, meta.WithVerb(core.VerbServiceScale), "shop", to)
 			return err
 		}
 	}
-	rollback := func(o *Engine) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }
+	rollback := func(o *leader) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }
 	for name, c := range map[string]struct {
 		policy  core.DeclaredPolicy
-		change  func(*Engine) error
+		change  func(*leader) error
 		refused bool
 	}{
 		"scaling what breaks it already":          {bans("t", core.PolicyDenies), scale(3), false},
 		"scaling beyond the allowed count":        {count, scale(5), true},
 		"scaling within":                          {count, scale(4), false},
 		"scaling with a policy that has failed":   {broken, scale(3), false},
-		"applying with a policy that fails":       {broken, func(o *Engine) error { _, err := o.Apply(ctx, meta, declare("new"), nil); return err }, true},
+		"applying with a policy that fails":       {broken, func(o *leader) error { _, err := o.Apply(ctx, meta, declare("new"), nil); return err }, true},
 		"back to what breaks it, as what serves":  {bans("o", core.PolicyDenies), rollback, false},
 		"back to what breaks it, unlike that":     {bans("n", core.PolicyDenies), rollback, true},
 		"a rollback, with a policy about changes": {reasons, rollback, false},
@@ -163,7 +157,7 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 		defer group.Wait()
 		defer cancel()
 		var stores [2]*meddler
-		var leaders [2]*Engine
+		var leaders [2]*leader
 		for i := range leaders {
 			stores[i] = &meddler{Store: store}
 			st := state.New(stores[i])
@@ -171,7 +165,7 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 			if err := st.Ready(ctx); err != nil {
 				r.Fatal(err)
 			}
-			leaders[i] = New(Config{State: st, Resolver: pinned{}, History: store})
+			leaders[i] = newLeader(st, store)
 		}
 		driver := func(tx *state.Tx) error {
 			state.Drivers.Put(tx, core.DriverID("n1", core.DriverCompute, "process"), core.Driver{Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0"})
@@ -180,11 +174,11 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 		if _, err := leaders[0].state.Update(ctx, core.Meta{Principal: "agent:n1", Verb: "test"}, driver); err != nil {
 			r.Fatal(err)
 		}
-		act := func(o *Engine) {
+		act := func(o *leader) {
 			if err := o.state.Wait(ctx, store.Seq()); err != nil {
 				r.Fatal(err)
 			}
-			if err := anyVerb(ctx, r, o); err != nil {
+			if err := anyCommand(ctx, r, o); err != nil {
 				switch core.CodeOf(err) {
 				case core.CodeRefused, core.CodeConflict, core.CodeNotFound:
 				default:
@@ -210,8 +204,8 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 	})
 }
 
-// anyVerb does one of the things that change services, policies or exceptions.
-func anyVerb(ctx context.Context, r *rapid.T, o *Engine) error {
+// anyCommand does one of the things that change services, policies or exceptions.
+func anyCommand(ctx context.Context, r *rapid.T, o *leader) error {
 	letter := rapid.SampledFrom([]string{"a", "b"}).Draw(r, "letter")
 	meta := core.Meta{Principal: "local:ann", Verb: "service.apply", Reason: "test"}
 	var err error
@@ -220,14 +214,14 @@ func anyVerb(ctx context.Context, r *rapid.T, o *Engine) error {
 		_, err = o.Apply(ctx, meta, declare(rapid.SampledFrom([]string{"a", "b", "ab", "c", "d"}).Draw(r, "source")), nil)
 	case "policy":
 		level := rapid.SampledFrom([]core.PolicyLevel{core.PolicyDenies, core.PolicyDenies, core.PolicyWarns}).Draw(r, "level")
-		_, err = o.ApplyPolicies(ctx, meta, []core.DeclaredPolicy{bans(letter, level)}, nil)
+		_, err = o.policies.Apply(ctx, meta, []core.DeclaredPolicy{bans(letter, level)}, nil)
 	case "delete":
-		_, err = o.DeletePolicy(ctx, meta, "no-"+letter)
+		_, err = o.policies.Delete(ctx, meta, "no-"+letter)
 	case "except":
-		_, err = o.Except(ctx, meta, "no-"+letter, "shop", time.Hour)
+		_, err = o.policies.Except(ctx, meta, "no-"+letter, "shop", time.Hour)
 	case "revoke":
 		for id := range state.Exceptions.All(o.state.View()) {
-			_, err = o.Revoke(ctx, meta, id)
+			_, err = o.policies.Revoke(ctx, meta, id)
 			break
 		}
 	}
@@ -283,4 +277,15 @@ func hasException(ctx context.Context, r *rapid.T, store *coretest.Store, policy
 		}
 	}
 	return false
+}
+
+// valueAt returns an object as of a record.
+func valueAt[T any](ctx context.Context, store *coretest.Store, kind core.Kind, id string, seq uint64) (T, error) {
+	var value T
+	object, err := store.Get(ctx, kind, id, seq)
+	if err != nil {
+		return value, err
+	}
+	err = json.Unmarshal(object.Value, &value)
+	return value, err
 }

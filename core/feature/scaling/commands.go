@@ -1,4 +1,4 @@
-package deploy
+package scaling
 
 import (
 	"context"
@@ -6,19 +6,48 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/deploy"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
 )
 
+// Measures returns the measurements of services on all nodes, within a period.
+type Measures interface {
+	// Load returns the measurements of some services; nil: of all.
+	Load(ctx context.Context, services []string, from, to time.Time) (measure.Load, error)
+}
+
+// Queries sends queries to metrics drivers.
+type Queries interface {
+	// Number returns the value of a query at a time.
+	Number(ctx context.Context, measured core.Measured, at time.Time) (float64, error)
+	// Query returns all series within a period.
+	Query(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error)
+}
+
+// Feature has the commands and the loops of automatic scaling. All fields are required.
+type Feature struct {
+	State    *state.State
+	Engine   *deploy.Engine
+	Measures Measures
+	Queries  Queries
+	Now      func() time.Time
+	Logger   hclog.Logger
+}
+
 // Override suspends the automatic scaling of a service for a while, with count instances; nil: the current number. A later override replaces it.
-func (e *Engine) Override(ctx context.Context, meta core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
+func (f *Feature) Override(ctx context.Context, meta core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
 	if lasts <= 0 {
 		return core.Applied{}, core.Errorf(core.CodeInvalid, "%s is not a valid duration of an override (example: 2h)", lasts).WithObject(core.KindScaling, service)
 	}
-	return e.overrideWith(ctx, meta, service, func(s *core.Scaling, view *rollout.View) (int, error) {
-		now := e.now().UTC().Round(0)
+	return f.overrideWith(ctx, meta, service, func(s *core.Scaling, view *rollout.View) (int, error) {
+		now := f.Now().UTC().Round(0)
 		s.Override = &core.ScaleOverride{Count: count, Since: now, Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason}
 		if count == nil {
 			return view.Service.Count, nil
@@ -32,16 +61,16 @@ func (e *Engine) Override(ctx context.Context, meta core.Meta, service string, c
 }
 
 // Resume ends an override early. Without an override nothing changes.
-func (e *Engine) Resume(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	return e.overrideWith(ctx, meta, service, func(s *core.Scaling, view *rollout.View) (int, error) {
+func (f *Feature) Resume(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
+	return f.overrideWith(ctx, meta, service, func(s *core.Scaling, view *rollout.View) (int, error) {
 		s.Override = nil
 		return view.Service.Count, nil
 	})
 }
 
 // overrideWith changes the override of a service and its count in one transaction.
-func (e *Engine) overrideWith(ctx context.Context, meta core.Meta, service string, edit func(*core.Scaling, *rollout.View) (int, error)) (core.Applied, error) {
-	applied, err := e.UpdateService(ctx, meta, service, func(c *ServiceTx) (rollout.Change, error) {
+func (f *Feature) overrideWith(ctx context.Context, meta core.Meta, service string, edit func(*core.Scaling, *rollout.View) (int, error)) (core.Applied, error) {
+	applied, err := f.Engine.UpdateService(ctx, meta, service, func(c *deploy.ServiceTx) (rollout.Change, error) {
 		tx, view := c.Tx, c.View
 		s, exists := state.Scalings.Get(tx, service)
 		if !exists {
@@ -64,12 +93,12 @@ func (e *Engine) overrideWith(ctx context.Context, meta core.Meta, service strin
 
 // Autoscale executes a decision of automatic scaling, and stores it in the same transaction. seq is the sequence number of the scaling settings that it
 // is based on. If they or the service have changed since, the error is CodeConflict.
-func (e *Engine) Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error {
-	meta := core.Meta{Principal: Autoscaler, Verb: "service.scale", Reason: d.Text}
+func (f *Feature) Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error {
+	meta := core.VerbServiceScale.By(deploy.Autoscaler, d.Text)
 	if d.Mode == core.ScaleObserves {
-		meta.Verb = "service.scale.observe"
+		meta = meta.WithVerb(core.VerbServiceScaleObserve)
 	}
-	_, err := e.UpdateService(ctx, meta, d.Service, func(c *ServiceTx) (rollout.Change, error) {
+	_, err := f.Engine.UpdateService(ctx, meta, d.Service, func(c *deploy.ServiceTx) (rollout.Change, error) {
 		tx, view := c.Tx, c.View
 		if state.Scalings.Seq(tx, d.Service) != seq || view.Service.Count != d.From || view.Service.Deleting || currentRolloutOf(view) != d.Basis.Rollout {
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has changed since %s", d.Service, d.At.Format(time.RFC3339)).
@@ -79,7 +108,7 @@ func (e *Engine) Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64
 		if err != nil {
 			return change, err
 		}
-		d.Victims = removedInstances(view, change, e.now())
+		d.Victims = removedInstances(view, change, f.Now())
 		state.Decisions.Put(tx, d.Service, d)
 		if d.Mode == core.ScaleObserves {
 			return rollout.Change{Service: view.Service, Note: "only observed"}, nil

@@ -1,16 +1,44 @@
-package deploy
+package patching
 
 import (
+	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/coretest"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 )
 
+var ann = core.Meta{Principal: "local:ann", Verb: "test", Reason: "because"}
+
+// newFeature returns the feature over an empty state.
+func newFeature(t *testing.T) *Feature {
+	t.Helper()
+	st := state.New(coretest.NewStore())
+	ctx, cancel := context.WithCancel(t.Context())
+	var group sync.WaitGroup
+	group.Go(func() { _ = st.Run(ctx) })
+	t.Cleanup(func() { cancel(); group.Wait() })
+	if err := st.Ready(ctx); err != nil {
+		t.Fatal(err)
+	}
+	return &Feature{State: st, Engine: deploy.New(deploy.Config{State: st}), Now: time.Now}
+}
+
+// put writes into the state.
+func put(t *testing.T, o *Feature, fn func(tx *state.Tx)) {
+	t.Helper()
+	if _, err := o.State.Update(t.Context(), ann, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // voters are members with machines that need a restart and have a command for it.
-func voters(t *testing.T, o *Engine, names ...string) {
+func voters(t *testing.T, o *Feature, names ...string) {
 	t.Helper()
 	put(t, o, func(tx *state.Tx) {
 		for _, name := range names {
@@ -23,9 +51,9 @@ func voters(t *testing.T, o *Engine, names ...string) {
 
 // A request that can never succeed is refused immediately.
 func TestNodesThatCannotBePatched(t *testing.T) {
-	o := served(t)
+	o := newFeature(t)
 	start := func(names ...string) (core.Patch, error) {
-		return o.StartPatch(t.Context(), ann, core.PatchRequest{Nodes: names, AllNodes: len(names) == 0, Run: true})
+		return o.Start(t.Context(), ann, core.PatchRequest{Nodes: names, AllNodes: len(names) == 0, Run: true})
 	}
 	put(t, o, func(tx *state.Tx) { state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1"}) })
 	if _, err := start("n1"); core.CodeOf(err) != core.CodeConflict || !strings.Contains(err.Error(), "standalone") {
@@ -53,12 +81,12 @@ func TestNodesThatCannotBePatched(t *testing.T) {
 }
 
 func TestPlanOfNodesSaysWhyOneWouldWait(t *testing.T) {
-	o := served(t)
+	o := newFeature(t)
 	voters(t, o, "n1", "n2", "n3")
 	put(t, o, func(tx *state.Tx) {
 		state.NodeStatuses.Put(tx, "n3", core.NodeStatus{Format: 1, State: core.NodeDown})
 	})
-	p, err := o.StartPatch(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}})
+	p, err := o.Start(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}})
 	if err != nil || !strings.HasPrefix(p.Nodes[0].Note, "it would wait: ") {
 		t.Errorf("%+v, %v", p, err)
 	}
@@ -66,7 +94,7 @@ func TestPlanOfNodesSaysWhyOneWouldWait(t *testing.T) {
 
 // A node that the cluster needs stays in service. The patch has the reason.
 func TestNodesThatCannotBeSpared(t *testing.T) {
-	o := served(t)
+	o := newFeature(t)
 	voters(t, o, "n1", "n2", "n3")
 	for name, c := range map[string]struct {
 		change func(tx *state.Tx)
@@ -114,33 +142,33 @@ func TestNodesThatCannotBeSpared(t *testing.T) {
 }
 
 // advanceTo advances a patch until its first node has a state.
-func advanceTo(t *testing.T, o *Engine, id string, want core.PatchStepState) {
+func advanceTo(t *testing.T, o *Feature, id string, want core.PatchStepState) {
 	t.Helper()
-	if _, err := o.AdvancePatch(t.Context(), id); err != nil {
+	if _, err := o.advance(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	if p, _ := state.Patches.Get(o.state.View(), id); p.Nodes[0].State != want {
+	if p, _ := state.Patches.Get(o.State.View(), id); p.Nodes[0].State != want {
 		t.Fatalf("not %s: %+v", want, p.Nodes[0])
 	}
 }
 
 // The flags of `patch run` also apply to a plan, and to a patch that waits.
 func TestOptionsOfAPlannedPatch(t *testing.T) {
-	o := served(t)
+	o := newFeature(t)
 	voters(t, o, "n1", "n2", "n3")
 	put(t, o, func(tx *state.Tx) {
 		state.Routes.Put(tx, "edge", core.Route{Format: 1, Name: "edge", Spec: core.RouteSpec{Name: "edge", Driver: "proxy", Target: "public"}})
 		state.Nodes.Put(tx, "n2", core.Node{Format: 1, Name: "n2", Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "public", Healthy: true}}})
 	})
-	p, err := o.StartPatch(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}})
+	p, err := o.Start(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, err = o.RunPatch(t.Context(), ann, p.ID, core.PatchOptions{AnyTime: true}); err != nil {
+	if p, err = o.Run(t.Context(), ann, p.ID, core.PatchOptions{AnyTime: true}); err != nil {
 		t.Fatal(err)
 	}
 	advanceTo(t, o, p.ID, core.StepReady)
-	if p, err = o.RunPatch(t.Context(), ann, p.ID, core.PatchOptions{Interrupt: true}); err != nil || !p.AnyTime {
+	if p, err = o.Run(t.Context(), ann, p.ID, core.PatchOptions{Interrupt: true}); err != nil || !p.AnyTime {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	advanceTo(t, o, p.ID, core.StepDraining)
@@ -148,25 +176,25 @@ func TestOptionsOfAPlannedPatch(t *testing.T) {
 
 // A node gets no instances while its command may restart the machine. If an operator drains it meanwhile, it stays drained.
 func TestDrainDuringAPatch(t *testing.T) {
-	o := served(t)
+	o := newFeature(t)
 	voters(t, o, "n1", "n2", "n3")
-	p, err := o.StartPatch(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}, Run: true})
+	p, err := o.Start(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}, Run: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	advanceTo(t, o, p.ID, core.StepDraining)
 	advanceTo(t, o, p.ID, core.StepUpdating)
-	if _, err := o.DrainNode(t.Context(), ann, "n2", true); core.CodeOf(err) != core.CodeConflict || !strings.Contains(err.Error(), "may restart") {
+	if _, err := o.Engine.DrainNode(t.Context(), ann, "n2", true); core.CodeOf(err) != core.CodeConflict || !strings.Contains(err.Error(), "may restart") {
 		t.Errorf("undo: %v", err)
 	}
-	if _, err := o.DrainNode(t.Context(), core.Meta{Principal: "bob", Verb: "node.drain", Reason: "a bad disk"}, "n2", false); err != nil {
+	if _, err := o.Engine.DrainNode(t.Context(), core.Meta{Principal: "bob", Verb: "node.drain", Reason: "a bad disk"}, "n2", false); err != nil {
 		t.Fatal(err)
 	}
 	put(t, o, func(tx *state.Tx) {
 		state.Machines.Put(tx, "n2", core.Machine{Format: 1, Node: "n2", Run: &core.MachineRun{Patch: p.ID, Ended: time.Now()}})
 	})
 	advanceTo(t, o, p.ID, core.StepPatched)
-	if m, _ := state.Members.Get(o.state.View(), "n2"); m.Drain == nil || m.Drain.Reason != "a bad disk" {
+	if m, _ := state.Members.Get(o.State.View(), "n2"); m.Drain == nil || m.Drain.Reason != "a bad disk" {
 		t.Errorf("the drain is %+v", m.Drain)
 	}
 }

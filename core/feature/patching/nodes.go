@@ -1,4 +1,4 @@
-package deploy
+package patching
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/instarhq/instar/core/deploy"
 
 	"github.com/google/uuid"
 
@@ -21,36 +23,33 @@ import (
 const maxFixes = 500
 
 // startNodes begins a patch that updates the machines of nodes.
-func (e *Engine) startNodes(ctx context.Context, meta core.Meta, request *core.PatchRequest) (p core.Patch, err error) {
+func (f *Feature) startNodes(ctx context.Context, meta core.Meta, request *core.PatchRequest) (p core.Patch, err error) {
 	if len(request.Services) > 0 {
 		return p, core.Errorf(core.CodeInvalid, "a patch can have services or nodes, not both").WithHint("begin two patches")
 	}
 	p = core.Patch{
 		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned, By: meta.Principal, Reason: meta.Reason,
-		Started: e.now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt, Steps: []core.PatchStep{},
+		Started: f.Now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt, Steps: []core.PatchStep{},
 	}
 	if request.Run {
 		p.State = core.PatchRunning
 	}
-	_, err = e.state.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := state.CheckLevel(tx, "a patch of nodes", core.LevelDelivery); err != nil {
-			return err
-		}
-		if err := state.CheckNotFrozen(tx); err != nil {
 			return err
 		}
 		if state.Patches.Seq(tx, p.ID) != 0 {
 			return core.Errorf(core.CodeUnavailable, "the id %s is taken: try again", p.ID)
 		}
-		nodes, err := e.nodesOf(tx, request)
+		nodes, err := f.nodesOf(tx, request)
 		if err != nil {
 			return err
 		}
 		p.Nodes = nodes
-		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, e.now())
+		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, f.Now())
 		for i := range p.Nodes {
 			if n := &p.Nodes[i]; n.State == core.StepReady {
-				n.Note = e.expectedWait(tx, &p, n.Node)
+				n.Note = f.expectedWait(tx, &p, n.Node)
 			}
 		}
 		state.Patches.Put(tx, p.ID, p)
@@ -61,10 +60,10 @@ func (e *Engine) startNodes(ctx context.Context, meta core.Meta, request *core.P
 }
 
 // expectedWait says why a node of a plan would wait if the patch ran now; empty: it would not.
-func (e *Engine) expectedWait(r state.Reader, p *core.Patch, node string) string {
+func (f *Feature) expectedWait(r state.Reader, p *core.Patch, node string) string {
 	why := reasonToWait(r, p, node)
 	if why == "" && !p.AnyTime {
-		why, _ = closedWindow(r, node, e.now())
+		why, _ = closedWindow(r, node, f.Now())
 	}
 	if why == "" || p.State != core.PatchPlanned {
 		return ""
@@ -73,7 +72,7 @@ func (e *Engine) expectedWait(r state.Reader, p *core.Patch, node string) string
 }
 
 // nodesOf returns the nodes of a patch: the requested ones, or all that need an update.
-func (e *Engine) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.PatchNode, error) {
+func (f *Feature) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.PatchNode, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(request.Nodes)))
 	if len(names) == 0 {
 		for name := range state.Nodes.All(r) {
@@ -88,9 +87,9 @@ func (e *Engine) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.Pat
 			if len(request.Nodes) == 0 && is {
 				continue
 			}
-			return nil, ErrNoMember(r, name)
+			return nil, deploy.ErrNoMember(r, name)
 		}
-		n := e.nodeOf(r, name, request.Vulnerability)
+		n := f.nodeOf(r, name, request.Vulnerability)
 		if len(request.Nodes) == 0 && len(n.Fixes) == 0 && (len(n.Restart) == 0 || request.Vulnerability != "") {
 			continue
 		}
@@ -107,10 +106,10 @@ func (e *Engine) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.Pat
 		WithHint("`instar node list` shows what is known; nodes that you name are updated in any case")
 }
 
-func (e *Engine) nodeOf(r state.Reader, name, vulnerability string) core.PatchNode {
+func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchNode {
 	machine, _ := state.Machines.Get(r, name)
-	n := core.PatchNode{Node: name, State: core.StepReady, Since: e.now().UTC().Round(0), Restart: machine.Restart}
-	for _, v := range e.openVulnerabilities(r, &machine) {
+	n := core.PatchNode{Node: name, State: core.StepReady, Since: f.Now().UTC().Round(0), Restart: machine.Restart}
+	for _, v := range f.openVulnerabilities(r, &machine) {
 		if len(v.Fixed) > 0 && (vulnerability == "" || v.IsCalled(vulnerability)) && len(n.Fixes) < maxFixes && !slices.Contains(n.Fixes, v.ID) {
 			n.Fixes = append(n.Fixes, v.ID)
 		}
@@ -126,26 +125,23 @@ func (e *Engine) nodeOf(r state.Reader, name, vulnerability string) core.PatchNo
 }
 
 // openVulnerabilities returns the open vulnerabilities of a machine, worst first.
-func (e *Engine) openVulnerabilities(r state.Reader, m *core.Machine) []core.Vulnerability {
+func (f *Feature) openVulnerabilities(r state.Reader, m *core.Machine) []core.Vulnerability {
 	assessment, _ := state.Assessments.Get(r, m.Bill())
-	open := vulnerabilities.DecisionsAt(r, e.now()).Open("", assessment.Vulnerabilities)
+	open := vulnerabilities.DecisionsAt(r, f.Now()).Open("", assessment.Vulnerabilities)
 	slices.SortStableFunc(open, func(a, b core.Vulnerability) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
 	return open
 }
 
 // advanceNodes takes the next steps of a patch of nodes.
-func (e *Engine) advanceNodes(ctx context.Context, id string) (wake time.Time, err error) {
-	_, err = e.state.Update(ctx, core.Meta{Principal: patcher, Verb: "patch.advance"}, func(tx *state.Tx) error {
+func (f *Feature) advanceNodes(ctx context.Context, id string) (wake time.Time, err error) {
+	_, err = f.Engine.Update(ctx, core.VerbPatchAdvance.By(patch.Principal, ""), func(tx *state.Tx) error {
 		was, err := state.Patches.Find(tx, id)
 		if err != nil {
 			return err
 		}
-		if err := state.CheckNotFrozen(tx); err != nil {
-			return err
-		}
-		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return e.machine(tx, &was, node) }, e.now())
+		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return f.machine(tx, &was, node) }, f.Now())
 		wake = again
-		e.executeOrders(tx, &next, orders)
+		f.executeOrders(tx, &next, orders)
 		interruptDrained(tx, &next)
 		if !samePatch(&was, &next) {
 			state.Patches.Put(tx, id, next)
@@ -156,18 +152,18 @@ func (e *Engine) advanceNodes(ctx context.Context, id string) (wake time.Time, e
 }
 
 // executeOrders begins and ends the drains of nodes for a patch.
-func (e *Engine) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Order) {
+func (f *Feature) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Order) {
 	for _, order := range orders {
 		m, is := state.Members.Get(tx, order.Node)
 		if !is || m.State != core.MemberActive || (m.Drain == nil) == order.Undo {
 			continue
 		}
-		if order.Undo && m.Drain.Reason != DrainReason(p.ID) {
+		if order.Undo && m.Drain.Reason != deploy.DrainReason(p.ID) {
 			continue // an operator has drained the node meanwhile
 		}
 		m.Drain = nil
 		if !order.Undo {
-			m.Drain = &core.Drain{Since: e.now().UTC().Round(0), By: p.By, Reason: DrainReason(p.ID)}
+			m.Drain = &core.Drain{Since: f.Now().UTC().Round(0), By: p.By, Reason: deploy.DrainReason(p.ID)}
 		}
 		state.Members.Put(tx, order.Node, m)
 	}
@@ -188,21 +184,21 @@ func interruptDrained(tx *state.Tx, p *core.Patch) {
 }
 
 // machine returns the state of a node that its step depends on.
-func (e *Engine) machine(r state.Reader, p *core.Patch, node string) patch.Machine {
-	m := patch.Machine{Hold: reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == e.node}
+func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Machine {
+	m := patch.Machine{Hold: reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == f.Node}
 	m.Machine, _ = state.Machines.Get(r, node)
 	member, _ := state.Members.Get(r, node)
 	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
-	m.Window, m.Opens = closedWindow(r, node, e.now())
+	m.Window, m.Opens = closedWindow(r, node, f.Now())
 	if m.Drained {
-		m.Runs = remainingInstances(e.state.View(), node, e.now())
+		m.Runs = remainingInstances(f.State.View(), node, f.Now())
 	}
-	for _, v := range e.openVulnerabilities(r, &m.Machine) {
+	for _, v := range f.openVulnerabilities(r, &m.Machine) {
 		m.Open = append(m.Open, v.ID)
 	}
-	bill, made := state.Bills.Get(r, m.Bill())
+	sbom, made := state.Bills.Get(r, m.Bill())
 	assessment, assessed := state.Assessments.Get(r, m.Bill())
-	m.Known = m.Packages == "" || assessed && assessment.Bill == bill.Document || made && bill.Failure != ""
+	m.Known = m.Packages == "" || assessed && assessment.Bill == sbom.Document || made && sbom.Failure != ""
 	return m
 }
 
@@ -257,7 +253,7 @@ func closedWindow(r state.Reader, node string, now time.Time) (why string, opens
 
 // remainingInstances describes the remaining instances on a draining node; empty: it has none.
 func remainingInstances(r *state.View, node string, now time.Time) string {
-	drained, err := Drained(r, node, now)
+	drained, err := deploy.Drained(r, node, now)
 	if err != nil || len(drained.Left) == 0 {
 		return ""
 	}

@@ -1,4 +1,4 @@
-package matching
+package advisories
 
 import (
 	"context"
@@ -18,7 +18,7 @@ type attempt struct {
 // downloader is the loop that downloads advisories, each set in its interval.
 type downloader struct {
 	*loop.Term
-	library Library
+	library *Library
 	failed  map[string]*attempt // by set
 }
 
@@ -30,7 +30,7 @@ func (d *downloader) Round(ctx context.Context, _ loop.Due) (time.Duration, erro
 			return wait, nil
 		}
 		began := d.Now()
-		fresh, err := d.library.Refresh(ctx, name)
+		fresh, err := d.library.refresh(ctx, name)
 		switch {
 		case ctx.Err() != nil:
 			return 0, ctx.Err()

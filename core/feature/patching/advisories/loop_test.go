@@ -1,4 +1,4 @@
-package matching_test
+package advisories_test
 
 import (
 	"context"
@@ -18,8 +18,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	known "github.com/instarhq/instar/core/feature/patching/advisories"
-	"github.com/instarhq/instar/core/feature/patching/matching"
+	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/platform/scanner"
@@ -43,7 +42,7 @@ type cluster struct {
 	state     *state.State
 	documents *artifacts.Exchange
 	scanner   *scanner.Scanner
-	library   *known.Library
+	library   *advisories.Library
 	dir       string
 	ahead     atomic.Int64 // of the clock, in nanoseconds
 }
@@ -63,7 +62,7 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	c.scanner = scanner.New(scannertest.Install(t, t.TempDir()), filepath.Join(c.dir, "scan"))
-	c.library = known.New(known.Config{State: c.state, Documents: c.documents, Scanner: c.scanner, Dir: filepath.Join(c.dir, "advisories"), Now: c.now, Logger: hclog.NewNullLogger()})
+	c.library = advisories.New(advisories.Config{State: c.state, Documents: c.documents, Scanner: c.scanner, Dir: filepath.Join(c.dir, "advisories"), Now: c.now, Logger: hclog.NewNullLogger()})
 	return c
 }
 
@@ -76,7 +75,7 @@ func (c *cluster) lead() (stop func()) {
 	runner := looptest.NewRunner(c.state)
 	runner.Now = c.now
 	running.Go(func() {
-		if err := runner.Run(ctx, matching.Loops(c.library)); !errors.Is(err, context.Canceled) {
+		if err := runner.Run(ctx, c.library.Loops()); !errors.Is(err, context.Canceled) {
 			c.Errorf("the loops have ended: %v", err)
 		}
 	})
@@ -92,24 +91,24 @@ func (c *cluster) put(fn func(tx *state.Tx)) {
 	}
 }
 
-// runs has a service run an artifact with packages, whose bill there is.
+// runs has a service run an artifact with packages, whose SBOM there is.
 func (c *cluster) runs(service, packages string) {
 	c.Helper()
 	path := filepath.Join(c.TempDir(), "artifact")
 	if err := os.WriteFile(path, []byte(packages), 0o600); err != nil {
 		c.Fatal(err)
 	}
-	bill, err := sbom.Convert(c.Context(), c.scanner, c.documents, scan.KindFile, path)
+	listed, err := sbom.Convert(c.Context(), c.scanner, c.documents, scan.KindFile, path)
 	if err != nil {
 		c.Fatal(err)
 	}
 	digest := core.DigestBytes([]byte(service))
-	bill.Format, bill.Driver, bill.Digest, bill.Source, bill.Made = 1, "docker", digest, service, time.Now()
+	listed.Format, listed.Driver, listed.Digest, listed.Source, listed.Made = 1, "docker", digest, service, time.Now()
 	c.put(func(tx *state.Tx) {
 		spec := core.Spec{Artifact: core.Artifact{Source: service, Digest: digest}, Compute: core.Compute{Driver: "docker"}}
 		state.Revisions.Put(tx, core.RevisionID(service, 1), core.Revision{Format: 1, Service: service, Number: 1, Spec: spec})
 		state.Services.Put(tx, service, core.Service{Format: 1, Name: service, Revision: 1, Active: 1, Revisions: 1})
-		state.Bills.Put(tx, core.BillID("docker", digest), bill)
+		state.Bills.Put(tx, core.BillID("docker", digest), listed)
 	})
 }
 
@@ -130,7 +129,7 @@ func (c *cluster) await(what string, is func(*state.View) bool) {
 	waittest.Until(c, what, func() bool { return is(c.state.View()) })
 }
 
-// compared waits until all bills are compared with the newest advisories.
+// compared waits until all SBOMs are compared with the newest advisories.
 func (c *cluster) compared() {
 	c.Helper()
 	c.await("all is compared", func(v *state.View) bool {
@@ -140,8 +139,8 @@ func (c *cluster) compared() {
 				return false
 			}
 		}
-		for id, bill := range state.Bills.All(v) {
-			if a, there := state.Assessments.Get(v, id); !there || a.Bill != bill.Document {
+		for id, listed := range state.Bills.All(v) {
+			if a, there := state.Assessments.Get(v, id); !there || a.Bill != listed.Document {
 				return false
 			}
 		}
@@ -158,9 +157,9 @@ func advisory(id, name, fixed, severity string) string {
 	return fmt.Sprintf(`{"id": %q, "package": %q, "fixed": [%q], "severity": %q, "modified": "2026-01-02T00:00:00Z"}`+"\n", id, name, fixed, severity)
 }
 
-// New advisories are compared with all bills, and new bills with all advisories. The time since when a vulnerability is
+// New advisories are compared with all SBOMs, and new SBOMs with all advisories. The time since when a vulnerability is
 // known stays the same, also with another leader.
-func TestAdvisoriesMeetBills(t *testing.T) {
+func TestAdvisoriesMeetSBOMs(t *testing.T) {
 	c := newCluster(t)
 	c.runs("web", "package openssl 3.0.1 deb\npackage zlib 1.2 deb\n")
 	c.runs("api", "package zlib 1.3 deb\n")
@@ -190,8 +189,8 @@ func TestAdvisoriesMeetBills(t *testing.T) {
 	}
 }
 
-// A bill that ends the scanner is unknown, and keeps no other from being compared.
-func TestBillThatEndsTheScanner(t *testing.T) {
+// An SBOM that ends the scanner is unknown, and keeps no other from being compared.
+func TestSBOMThatEndsTheScanner(t *testing.T) {
 	c := newCluster(t)
 	for _, service := range []string{"a", "b", "c", "d", "e"} {
 		packages := "package openssl 3.0.1 deb\n"
@@ -240,8 +239,8 @@ func TestLostDocuments(t *testing.T) {
 	}
 	c.imports("osv", advisory("CVE-1", "openssl", "3.0.2", "high")+advisory("CVE-2", "openssl", "3.0.2", "low"))
 	c.await("the lost bill must be created again", func(v *state.View) bool {
-		bill, _ := state.Bills.Get(v, core.BillID("docker", core.DigestBytes([]byte("web"))))
-		return bill.Document == "" && bill.Failure != "" && !bill.Again.IsZero()
+		listed, _ := state.Bills.Get(v, core.BillID("docker", core.DigestBytes([]byte("web"))))
+		return listed.Document == "" && listed.Failure != "" && !listed.Again.IsZero()
 	})
 	if now, _ := state.Advisories.Get(c.state.View(), "osv"); now.Digest == source.Digest {
 		t.Error("the advisories are still the old ones")

@@ -11,13 +11,35 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
+// Explain returns the decision for a service now, without writing it. It works on any node.
+func (f *Feature) Explain(ctx context.Context, name string) (core.ScaleDecision, error) {
+	c := f.NewController(f.Autoscale)
+	view := c.State.View()
+	scaling, exists := state.Scalings.Get(view, name)
+	if !exists {
+		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q has no automatic scaling", name).
+			WithObject(core.KindScaling, name).WithHint("declare it with a scale block")
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	at, s := c.Now().Add(-settle).Truncate(scale.Tick), newService(&scaling)
+	c.load(ctx, map[string]*service{name: s}, at, false)
+	t := &turn{Controller: c, view: view, at: at, rooms: rooms{view: view}, sources: sources{queries: c.Queries}}
+	d, _, ok := t.decide(ctx, s)
+	if !ok {
+		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q does not exist", name).WithObject(core.KindService, name)
+	}
+	return d, nil
+}
+
 // Simulate says how a service would have scaled with a declaration. It uses the measurements of the nodes, and for
 // longer periods those of metrics drivers. It works on any node.
-func (c *Controller) Simulate(ctx context.Context, name string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+func (f *Feature) Simulate(ctx context.Context, name string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
 	if since <= 0 || since > maxPast {
 		return scale.Simulation{}, core.Errorf(core.CodeInvalid, "a simulation covers up to %g days, not %g hours", maxPast.Hours()/24, since.Hours()).
 			WithHint("simulate with -since 7d, for example")
 	}
+	c := f.NewController(f.Autoscale)
 	view := c.State.View()
 	svc, err := state.Services.Find(view, name)
 	if err != nil {

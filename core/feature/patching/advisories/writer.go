@@ -1,4 +1,4 @@
-package matching
+package advisories
 
 import (
 	"bytes"
@@ -18,8 +18,8 @@ type writer struct {
 	changed    int
 }
 
-func (w *writer) add(ctx context.Context, bill *core.Bill, a core.Assessment) error {
-	a.Format, a.Driver, a.Digest, a.Bill = core.Format, bill.Driver, bill.Digest, bill.Document
+func (w *writer) add(ctx context.Context, sbom *core.Bill, a core.Assessment) error {
+	a.Format, a.Driver, a.Digest, a.Bill = core.Format, sbom.Driver, sbom.Digest, sbom.Document
 	view := w.controller.State.View()
 	if before, there := state.Assessments.Get(view, core.BillID(a.Driver, a.Digest)); there && !w.controller.follows(&before, &a) {
 		return nil

@@ -1,10 +1,12 @@
-package deploy
+package policies
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+
+	"github.com/instarhq/instar/core/deploy"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
@@ -14,27 +16,27 @@ import (
 // maxCases is the maximum number of cases in the result of a replay.
 const maxCases = 1000
 
-// ReplayPolicies reads the log and returns the past changes of services that policies would have refused. It ignores exceptions, because they were made
+// Replay reads the log and returns the past changes of services that policies would have refused. It ignores exceptions, because they were made
 // for the policies of that time. It writes nothing.
-func (e *Engine) ReplayPolicies(ctx context.Context, request core.ReplayRequest) (core.PolicyReplay, error) {
-	policies, err := e.policiesToReplay(&request)
+func (f *Feature) Replay(ctx context.Context, request core.ReplayRequest) (core.PolicyReplay, error) {
+	policies, err := f.policiesToReplay(&request)
 	if err != nil {
 		return core.PolicyReplay{}, err
 	}
-	head := e.history.Seq()
-	from, err := e.state.SeqAt(ctx, e.now().Add(-request.Since.Std()))
+	head := f.History.Seq()
+	from, err := f.State.SeqAt(ctx, f.Now().Add(-request.Since.Std()))
 	if err != nil && !core.IsNotFound(err) { // not found: the log is younger
 		return core.PolicyReplay{}, err
 	}
-	p := &replay{policies: policies, today: e.state.View()}
+	p := &replay{policies: policies, today: f.State.View()}
 	p.out.Found = []core.ReplayedCase{}
 	if from == head {
 		return p.out, nil
 	}
-	if p.past, err = e.state.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus); err != nil {
+	if p.past, err = f.State.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus); err != nil {
 		return p.out, fmt.Errorf("replay policies: %w", err)
 	}
-	for record, err := range e.history.Changes(ctx, from) {
+	for record, err := range f.History.Changes(ctx, from) {
 		if err != nil {
 			return p.out, fmt.Errorf("replay policies: %w", err)
 		}
@@ -52,14 +54,11 @@ func (e *Engine) ReplayPolicies(ctx context.Context, request core.ReplayRequest)
 }
 
 // policiesToReplay returns the policies of a request.
-func (e *Engine) policiesToReplay(request *core.ReplayRequest) ([]core.Policy, error) {
-	if e.history == nil {
-		return nil, core.Errorf(core.CodeUnsupported, "this node has no history")
-	}
+func (f *Feature) policiesToReplay(request *core.ReplayRequest) ([]core.Policy, error) {
 	if request.Since <= 0 {
 		return nil, core.Errorf(core.CodeInvalid, "a replay needs its length").WithHint("-since 90d")
 	}
-	view := e.state.View()
+	view := f.State.View()
 	switch {
 	case request.Name != "":
 		p, err := findPolicy(view, request.Name)
@@ -96,7 +95,7 @@ func (p *replay) record(record *core.Record) error {
 		return err
 	}
 	after := p.past.View()
-	change := RecordedChange(before, after, record)
+	change := deploy.RecordedChange(before, after, record)
 	if change == nil || record.Seq == 1 { // the first record is the initial state, not a change
 		return nil
 	}
@@ -126,14 +125,11 @@ func (p *replay) add(record *core.Record, verdicts []core.PolicyVerdict) {
 	}
 }
 
-// PolicyHistory returns all versions of a policy, newest first, also of a deleted one.
-func (e *Engine) PolicyHistory(ctx context.Context, name string) ([]core.PolicyVersion, error) {
-	if e.history == nil {
-		return nil, core.Errorf(core.CodeUnsupported, "this node has no history")
-	}
+// Versions returns all versions of a policy, newest first, also of a deleted one.
+func (f *Feature) Versions(ctx context.Context, name string) ([]core.PolicyVersion, error) {
 	var out []core.PolicyVersion
-	for at := e.history.Seq(); at > 0; {
-		object, err := e.history.Get(ctx, core.KindPolicy, name, at)
+	for at := f.History.Seq(); at > 0; {
+		object, err := f.History.Get(ctx, core.KindPolicy, name, at)
 		if core.IsNotFound(err) {
 			break
 		}
@@ -144,7 +140,7 @@ func (e *Engine) PolicyHistory(ctx context.Context, name string) ([]core.PolicyV
 		if err := json.Unmarshal(object.Value, &v.Policy); err != nil {
 			return nil, core.Errorf(core.CodeCorrupt, "policy %q as of record %d: %w", name, object.Seq, err)
 		}
-		record, err := e.history.Record(ctx, object.Seq)
+		record, err := f.History.Record(ctx, object.Seq)
 		if err != nil {
 			return nil, fmt.Errorf("record %d: %w", object.Seq, err)
 		}

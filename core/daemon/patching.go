@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/instarhq/instar/core/feature/patching/advisories"
+	"github.com/instarhq/instar/core/feature/patching/machine"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/scanner"
@@ -14,8 +15,8 @@ import (
 // unpackDir is the directory for unpacking artifacts during scans.
 const unpackDir = "scan"
 
-// startBills starts the scans of this node's artifacts, and keeps the advisories for the time when it is the leader.
-func (d *Daemon) startBills(context.Context) error {
+// startSBOMs starts the scans of this node's artifacts, and keeps the advisories for the time when it is the leader.
+func (d *Daemon) startSBOMs(context.Context) error {
 	scratch := d.dir.File(unpackDir)
 	if err := os.RemoveAll(scratch); err != nil { // remains after a crash
 		return fmt.Errorf("scratch directory of the scanner: %w", err)
@@ -24,10 +25,21 @@ func (d *Daemon) startBills(context.Context) error {
 	d.advisories = advisories.New(advisories.Config{
 		State: d.state, Documents: d.artifacts, Scanner: d.scanner, Dir: d.dir.File(datadir.Advisories), Now: d.clock.Now, Logger: d.log,
 	})
-	d.bills = sbom.NewMaker(sbom.Config{
+	d.sboms = sbom.NewMaker(sbom.Config{
 		Node: d.cfg.Node, State: d.state, Artifacts: d.artifacts, Scanner: d.scanner, Scratch: scratch, Now: d.clock.Now, Logger: d.log,
 	})
 	d.background("documents", d.artifacts.KeepDocuments)
-	d.background("bills of materials", d.bills.Run)
+	d.background("bills of materials", d.sboms.Run)
+	return nil
+}
+
+// startMachine reports the packages of the machine, and updates them when a patch requests it.
+func (d *Daemon) startMachine(context.Context) error {
+	m := &d.cfg.Maintain
+	reporter := machine.New(machine.Config{
+		Node: d.cfg.Node, State: d.state, SBOMs: d.sboms, Root: m.Root, Command: m.Command, Timeout: m.Timeout, Runner: m.Runner,
+		Dir: d.dir.File("maintenance"), Leave: d.handOver, IsStopping: d.shutdown.IsStopping, Now: d.clock.Now, Logger: d.log,
+	})
+	d.background("machine", reporter.Run)
 	return nil
 }

@@ -1,6 +1,4 @@
-// Package matching is the leader's loop over vulnerabilities. It downloads advisories from their URLs, compares them
-// with the bills of materials of all artifacts, and writes changed results. It does not scan artifacts.
-package matching
+package advisories
 
 import (
 	"context"
@@ -19,25 +17,15 @@ const (
 	rest = 2 * time.Second
 	// every is how often the state is checked without a change.
 	every = time.Minute
-	// keepUnused is how long the bill of an unused artifact is kept, because a service may use it again.
+	// keepUnused is how long the SBOM of an unused artifact is kept, because a service may use it again.
 	keepUnused = 24 * time.Hour
 	// maxBytes limits the bytes of one transaction, and most the objects.
 	maxBytes = core.MaxTxnBytes / 4
 	most     = 500
 )
 
-// Library has the advisories; core/feature/patching/advisories implements it.
-type Library interface {
-	// Refresh downloads a set of advisories again, and reports whether it has changed.
-	Refresh(ctx context.Context, name string) (bool, error)
-	// Compare compares bills with sets of advisories. It calls found for each bill, or lost if no node has its document.
-	Compare(ctx context.Context, sources map[string]core.Digest, all []core.Bill, found func(*core.Bill, core.Assessment) error, lost func(*core.Bill) error) error
-	// Tidy deletes files that no set needs any more.
-	Tidy()
-}
-
 // Loops returns the loop that compares, and the one that downloads: a slow server must not delay comparisons.
-func Loops(library Library) []loop.Loop {
+func (l *Library) Loops() []loop.Loop {
 	return []loop.Loop{{
 		Name:    "advisories",
 		Watches: []core.Kind{core.KindBill, core.KindAdvisories, core.KindCluster},
@@ -45,21 +33,21 @@ func Loops(library Library) []loop.Loop {
 		Every:   every,
 		Delay:   rest,
 		Retry:   retry.Backoff{First: rest, Most: 10 * time.Minute},
-		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term, Library: library} },
+		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term, library: l} },
 	}, {
 		Name:    "downloads",
 		Watches: []core.Kind{core.KindAdvisories},
 		Writes:  []core.Kind{core.KindAdvisories},
 		Every:   every,
 		Start: func(term *loop.Term) loop.Reconciler {
-			return &downloader{Term: term, library: library, failed: map[string]*attempt{}}
+			return &downloader{Term: term, library: l, failed: map[string]*attempt{}}
 		},
 	}}
 }
 
 type controller struct {
 	*loop.Term
-	Library Library
+	library *Library
 }
 
 // Round compares, if all members can read the results.
@@ -70,16 +58,16 @@ func (c *controller) Round(ctx context.Context, _ loop.Due) (time.Duration, erro
 	return 0, c.compare(ctx)
 }
 
-// compare compares all bills that were not compared with the newest advisories yet.
+// compare compares all SBOMs that were not compared with the newest advisories yet.
 func (c *controller) compare(ctx context.Context) error {
 	if err := c.deleteUnused(ctx); err != nil {
 		return err
 	}
-	c.Library.Tidy()
+	c.library.tidy()
 	view := c.State.View()
 	sources := sourcesOf(view)
 	newest, _ := state.Matchings.Get(view, core.MatchingObject)
-	due := dueBills(view, !maps.Equal(sources, newest.Advisories))
+	due := dueSBOMs(view, !maps.Equal(sources, newest.Advisories))
 	if len(sources) == 0 {
 		return c.conclude(ctx, sources, nil)
 	}
@@ -87,8 +75,8 @@ func (c *controller) compare(ctx context.Context) error {
 	var err error
 	if len(due) > 0 {
 		began := c.Now()
-		err = c.Library.Compare(ctx, sources, due,
-			func(bill *core.Bill, a core.Assessment) error { return w.add(ctx, bill, a) }, func(bill *core.Bill) error { return c.markLost(ctx, bill) })
+		err = c.library.compare(ctx, sources, due,
+			func(sbom *core.Bill, a core.Assessment) error { return w.add(ctx, sbom, a) }, func(sbom *core.Bill) error { return c.markLost(ctx, sbom) })
 		if flushed := w.flush(ctx); err == nil {
 			err = flushed
 		}
@@ -111,21 +99,21 @@ func sourcesOf(r state.Reader) map[string]core.Digest {
 	return sources
 }
 
-// dueBills returns the bills that were not compared with the newest advisories.
-func dueBills(r state.Reader, all bool) []core.Bill {
+// dueSBOMs returns the SBOMs that were not compared with the newest advisories.
+func dueSBOMs(r state.Reader, all bool) []core.Bill {
 	var due []core.Bill
-	for id, bill := range state.Bills.All(r) {
-		if bill.Document == "" {
+	for id, sbom := range state.Bills.All(r) {
+		if sbom.Document == "" {
 			continue
 		}
-		if a, there := state.Assessments.Get(r, id); all || !there || a.Bill != bill.Document {
-			due = append(due, bill)
+		if a, there := state.Assessments.Get(r, id); all || !there || a.Bill != sbom.Document {
+			due = append(due, sbom)
 		}
 	}
 	return due
 }
 
-// conclude stores the advisories with which all bills were compared, or the failure.
+// conclude stores the advisories with which all SBOMs were compared, or the failure.
 func (c *controller) conclude(ctx context.Context, sources map[string]core.Digest, failure error) error {
 	now := core.Matching{Format: core.Format, Advisories: sources, At: c.Now().UTC().Round(0)}
 	meta := core.Meta{Principal: loop.Principal, Verb: "advisories.compare"}
@@ -148,11 +136,11 @@ func (c *controller) conclude(ctx context.Context, sources map[string]core.Diges
 	return err
 }
 
-// markLost stores that no node has the document of a bill, so that the bill is made again.
-func (c *controller) markLost(ctx context.Context, bill *core.Bill) error {
-	id := core.BillID(bill.Driver, bill.Digest)
+// markLost stores that no node has the document of an SBOM, so that the SBOM is made again.
+func (c *controller) markLost(ctx context.Context, sbom *core.Bill) error {
+	id := core.BillID(sbom.Driver, sbom.Digest)
 	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "bill.lose", Reason: "no node has its document"}, func(tx *state.Tx) error {
-		if now, there := state.Bills.Get(tx, id); there && now.Document == bill.Document {
+		if now, there := state.Bills.Get(tx, id); there && now.Document == sbom.Document {
 			now.Document, now.Size, now.Packages = "", 0, 0
 			now.Failure, now.Again = "the node that had the bill is gone", c.Now().UTC().Round(0)
 			state.Bills.Put(tx, id, now)
@@ -162,13 +150,13 @@ func (c *controller) markLost(ctx context.Context, bill *core.Bill) error {
 	return err
 }
 
-// deleteUnused deletes bills and assessments of artifacts that no service has used for a day. The log keeps them.
+// deleteUnused deletes SBOMs and assessments of artifacts that no service has used for a day. The log keeps them.
 func (c *controller) deleteUnused(ctx context.Context) error {
 	now := c.Now()
 	unused := func(r state.Reader) (ids []string) {
-		needed, machines := state.Artifacts(r), state.MachineBills(r)
-		for id, bill := range state.Bills.All(r) {
-			if _, is := needed[bill.Driver][bill.Digest]; !is && !machines[id] && now.Sub(bill.Made) > keepUnused {
+		needed, machines := state.Artifacts(r), state.MachineSBOMs(r)
+		for id, sbom := range state.Bills.All(r) {
+			if _, is := needed[sbom.Driver][sbom.Digest]; !is && !machines[id] && now.Sub(sbom.Made) > keepUnused {
 				ids = append(ids, id)
 			}
 		}

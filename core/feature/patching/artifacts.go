@@ -1,0 +1,163 @@
+package patching
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core/deploy"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
+)
+
+// asReader returns a context with which sources are read with the rights of the caller that has declared them.
+func asReader(ctx context.Context, r core.SourceReader) context.Context {
+	caller := identity.Caller{Principal: patch.Principal, Role: core.AccessOperator, Via: r.Node}
+	if r.Administrator {
+		caller.Principal, caller.Role = "local:"+patch.Principal, core.AccessAdmin
+	}
+	return identity.WithCaller(ctx, caller)
+}
+
+// signaturesOf searches the signatures of an artifact that a revision will run.
+func (f *Feature) signaturesOf(ctx context.Context, rev *core.Revision, next core.Artifact) deploy.Signatures {
+	declared := core.Declared{Name: rev.Service, Spec: rev.Spec}
+	declared.Spec.Artifact = next
+	return f.Engine.FindSignatures(ctx, &core.Set{Services: []core.Declared{declared}})
+}
+
+// servingRevision returns the revision of a service that serves and is the desired one.
+func servingRevision(r state.Reader, service string) (core.Revision, error) {
+	svc, exists := state.Services.Get(r, service)
+	switch {
+	case !exists:
+		return core.Revision{}, deploy.ErrNoService(service)
+	case svc.Deleting, svc.Active == 0, svc.Active != svc.Revision:
+		return core.Revision{}, core.Errorf(core.CodeConflict, "service %q is being changed", service).WithObject(core.KindService, service)
+	}
+	return state.Revisions.Find(r, core.RevisionID(service, svc.Active))
+}
+
+// newer pins the replacement for a revision's artifact: the latest version that the rule allows, or the current content
+// of the same source.
+func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) (core.Artifact, error) {
+	artifact := rev.Spec.Artifact
+	switch {
+	case artifact.Source == "":
+		return artifact, core.Errorf(core.CodeUnsupported, "it has no artifact that could be newer")
+	case artifact.Checksum != "":
+		return artifact, core.Errorf(core.CodeUnsupported, "its artifact is declared with a checksum, which nothing newer has").
+			WithHint("declare another version with its checksum, and apply that")
+	}
+	if follow != "" {
+		source, err := f.newestVersion(ctx, rev, follow)
+		if err != nil {
+			return artifact, err
+		}
+		artifact.Source = source
+	}
+	artifact.Digest = ""
+	pinned, err := f.Artifacts.Resolve(ctx, rev.Spec.Compute, artifact)
+	if err == nil && pinned.Digest == "" {
+		return pinned, core.Errorf(core.CodeInternal, "driver %s pinned artifact %q without a digest", rev.Spec.Compute.Driver, artifact.Source)
+	}
+	return pinned, err
+}
+
+// newestVersion returns the source of the newest version that a rule allows.
+func (f *Feature) newestVersion(ctx context.Context, rev *core.Revision, follow string) (string, error) {
+	source := rev.Spec.Artifact.Source
+	rule, err := patch.ParseRule(follow)
+	if err != nil {
+		return "", err
+	}
+	tags, err := f.Artifacts.Versions(ctx, rev.Spec.Compute, source)
+	if err != nil {
+		return "", err
+	}
+	newer := rule.Newer(patch.TagOf(source), tags)
+	if len(newer) == 0 {
+		return source, nil
+	}
+	return patch.WithTag(source, newer[0])
+}
+
+// replaceArtifact rolls out a revision again with another artifact and no other change. It returns the rollout.
+func (f *Feature) replaceArtifact(ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found deploy.Signatures) (string, error) {
+	now, err := servingRevision(tx, rev.Service)
+	if err != nil {
+		return "", err
+	}
+	if now.Number != rev.Number {
+		return "", core.Errorf(core.CodeConflict, "service %q has changed", rev.Service).WithObject(core.KindService, rev.Service)
+	}
+	svc, _ := state.Services.Get(tx, rev.Service)
+	declared := core.Declared{Name: rev.Service, Count: svc.Count, KeepCount: true, Spec: now.Spec}
+	declared.Spec.Artifact = next
+	was, kept := deploy.PatchedVersion(tx, rev.Service)
+	set := core.Set{Services: []core.Declared{declared}}
+	applied, err := f.Engine.SubmitIn(ctx, tx, deploy.Change{Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found})
+	if err != nil {
+		return "", err
+	}
+	rollouts := slices.DeleteFunc(applied.Rollouts, func(id string) bool { return !strings.HasPrefix(id, rev.Service+"/") }) // others of its environment
+	if len(rollouts) == 0 {
+		return "", core.Errorf(core.CodeConflict, "service %q already has this artifact", rev.Service)
+	}
+	if p, is := state.Patchings.Get(tx, rev.Service); is && next.Source != now.Spec.Artifact.Source {
+		p.Patched = &core.Patched{Declared: now.Spec.Artifact.Source, Source: next.Source}
+		if kept {
+			p.Patched.Declared = was.Declared
+		}
+		state.Patchings.Put(tx, rev.Service, p)
+	}
+	return rollouts[0], nil
+}
+
+// wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has gone back.
+func wasTakenBack(r state.Reader, service string, digest core.Digest) bool {
+	return hasFailed(r, service, digest) || hasReturnedFrom(r, service, digest)
+}
+
+// hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the current one, in whichever
+// way: a rollback, an abort, a checkpoint, or an apply of the earlier declaration.
+func hasReturnedFrom(r state.Reader, service string, digest core.Digest) bool {
+	svc, _ := state.Services.Get(r, service)
+	current, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))
+	hadCurrent := false
+	for number := 1; number <= svc.Revisions; number++ {
+		rev, _ := state.Revisions.Get(r, core.RevisionID(service, number))
+		if rev.Spec.Artifact.Digest == digest {
+			return hadCurrent
+		}
+		hadCurrent = hadCurrent || rev.Spec.Artifact.Digest == current.Spec.Artifact.Digest
+	}
+	return false
+}
+
+// hasFailed reports whether a service was rolled back from an artifact, automatically or by an operator.
+func hasFailed(r state.Reader, service string, digest core.Digest) bool {
+	for _, p := range state.Patches.All(r) {
+		if slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool {
+			return s.Service == service && s.State == core.StepFailed && s.To.Digest == digest
+		}) {
+			return true
+		}
+	}
+	for _, rollout := range state.Rollouts.By(r, state.ByService, service) {
+		left := 0
+		switch {
+		case rollout.Kind == core.RolloutRollback:
+			left = rollout.From
+		case rollout.Phase == core.RolloutRolledBack, rollout.Phase == core.RolloutFailed:
+			left = rollout.To
+		}
+		if rev, ok := state.Revisions.Get(r, core.RevisionID(service, left)); ok && rev.Spec.Artifact.Digest == digest {
+			return true
+		}
+	}
+	return false
+}
