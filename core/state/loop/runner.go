@@ -39,9 +39,9 @@ func (r *Runner) Run(ctx context.Context, loops []Loop) error {
 	for i := range loops {
 		l := &loops[i]
 		counters := r.Metrics.of(l.Name)
-		limited := state.WithWriter(ctx, r.writer(l, counters, stop))
+		writer := r.writer(l, counters, stop)
 		group.Go(func() {
-			err := r.Lead(limited, func(ctx context.Context) error { return r.lead(ctx, l, counters) })
+			err := r.Lead(ctx, func(ctx context.Context) error { return r.lead(ctx, l, writer, counters) })
 			stop(fmt.Errorf("%s: %w", l.Name, err))
 		})
 	}
@@ -68,13 +68,14 @@ func (r *Runner) writer(l *Loop, counters *counters, stop context.CancelCauseFun
 }
 
 // lead runs a loop until the leadership ends. A restore ends the loop's term, and the approval begins the next one.
-func (r *Runner) lead(ctx context.Context, l *Loop, counters *counters) error {
+func (r *Runner) lead(ctx context.Context, l *Loop, writer *state.Writer, counters *counters) error {
 	if err := r.CatchUp(ctx); err != nil {
 		return err
 	}
 	if err := r.State.Ready(ctx); err != nil {
 		return err
 	}
+	ctx = state.WithWriter(ctx, writer) // only now: what CatchUp writes is not the loop's
 	if l.DuringRecovery {
 		r.runTerm(ctx, l, counters)
 		return ctx.Err()
