@@ -19,5 +19,7 @@
 //
 // Revisions and configs stay in the store, and are read from there when needed, because each deploy adds more of them.
 //
+// DESIGN.md explains the loops of the leader and the freeze after a restore, and lists who writes each kind.
+//
 // Values are shared between readers: change a copy of a slice or map, never the one that Get returned.
 package state
