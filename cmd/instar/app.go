@@ -10,9 +10,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
-	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/cmd/internal/cmdline"
+	"github.com/instarhq/instar/core/api/client"
 )
 
 // run executes a command line and returns the exit code.
@@ -31,7 +32,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		err = app.RunContext(ctx, flagsFirst(app, args))
 	}
 	err = u.Finish(err)
-	code := ui.ReportError(u.Err, err, table.Style{Color: ui.IsTerminal(errOut) && ui.WantsColor(), Guarded: true})
+	code := u.ReportError(err)
 	if code == ui.ExitUsage && !errors.Is(err, ui.ErrChanges) && isPlan(&line) {
 		return ui.ExitFailed
 	}
@@ -135,9 +136,8 @@ func checkRequired(c *cli.Command) {
 	c.Action = func(ctx *cli.Context) error {
 		for _, name := range required {
 			if !ctx.IsSet(name) {
-				missing := ui.Usage("the flag -%s is missing", name).WithHint("%s -h shows an example", ctx.Command.HelpName)
-				missing.Code = ui.ExitFailed // scripts may rely on it
-				return missing
+				// Not ui.Usage: scripts may rely on the exit code 1.
+				return ui.Failed("the flag -%s is missing", name).WithHint("%s -h shows an example", ctx.Command.HelpName)
 			}
 		}
 		return action(ctx)
@@ -150,4 +150,29 @@ func badUsage(_ *cli.Context, err error, _ bool) error {
 		message = "unknown flag " + name
 	}
 	return ui.Usage("%s", message).WithHint("-h shows the flags, and an example")
+}
+
+func versionCommand(u *ui.UI) *cli.Command {
+	return &cli.Command{
+		Name: "version", Usage: "show the versions of the client and the daemon", Description: "Example:\n  instar version -o json",
+		Action: func(c *cli.Context) error {
+			out := map[string]string{"client": Version}
+			api, err := connect.Client(c)
+			if err != nil {
+				return err
+			}
+			if h, err := api.Health(c.Context); err == nil {
+				out["daemon"], out["address"] = h.Version, api.Address()
+			}
+			return u.Show(c, out, func() error {
+				u.Say("instar  %s\n", Version)
+				if out["daemon"] != "" {
+					u.Say("instard %s at %s\n", out["daemon"], out["address"])
+					return nil
+				}
+				u.Say("instard does not answer at %s\n", client.Discover(ui.GlobalFlag(c, "address")))
+				return nil
+			})
+		},
+	}
 }

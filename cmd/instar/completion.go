@@ -70,7 +70,8 @@ type nameSource func(ctx context.Context, api *client.Client, args []string) []s
 // namesOf makes a source from a list of the API. name returns "" to omit an item.
 func namesOf[T any](read func(*client.Client, context.Context, client.List) (core.Page[T], error), name func(v *T, first string) string) nameSource {
 	return func(ctx context.Context, api *client.Client, args []string) (names []string) {
-		items, _ := connect.Pages(func(l client.List) (core.Page[T], error) { return read(api, ctx, l) }) // a shell cannot show an error
+		page := func(ctx context.Context, l client.List) (core.Page[T], error) { return read(api, ctx, l) }
+		items, _ := connect.All(ctx, page, client.List{}) // a shell cannot show an error
 		first := ""
 		if len(args) > 0 {
 			first, _, _ = strings.Cut(args[0], "/")

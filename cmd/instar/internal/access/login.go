@@ -92,7 +92,7 @@ func (u commands) pin(c *cli.Context, address string) (string, error) {
 	case want == authority.Digest:
 		return authority.PEM, nil
 	case want != "":
-		return "", (&ui.ExitError{Code: ui.ExitDenied, Message: fmt.Sprintf("the CA of %s has the digest %s, not %s", address, authority.Digest, want)}).
+		return "", ui.Denied("the CA of %s has the digest %s, not %s", address, authority.Digest, want).
 			WithHint("the address belongs to another cluster, or another machine intercepts the connection")
 	case !u.CanPrompt:
 		return "", ui.Usage("the CA of %s has the digest %s, which is not confirmed, but the input is not a terminal", address, authority.Digest).
@@ -104,7 +104,7 @@ func (u commands) pin(c *cli.Context, address string) (string, error) {
 		return "", err
 	}
 	if !yes {
-		return "", &ui.ExitError{Code: ui.ExitFailed, Message: "not logged in"}
+		return "", ui.Failed("not logged in")
 	}
 	return authority.PEM, nil
 }

@@ -40,7 +40,8 @@ func (u commands) signIn(c *cli.Context, options client.Options) (string, error)
 		return "", err
 	}
 	if !provider.Enabled {
-		return "", &ui.ExitError{Code: ui.ExitFailed, Message: "the cluster has no identity provider", Hint: "use a token, or add an sso block to the configuration of every voter"}
+		return "", ui.Failed("the cluster has no identity provider").
+			WithHint("use a token, or add an sso block to the configuration of every voter")
 	}
 	page, err := url.Parse(provider.AuthorizationURL)
 	if err != nil || page.Scheme != "https" && page.Scheme != "http" {
@@ -100,7 +101,7 @@ func awaitCode(ctx context.Context, listener net.Listener, state string) (string
 	}
 	answer := <-answers
 	if answer.Get("code") == "" {
-		return "", &ui.ExitError{Code: ui.ExitDenied, Message: fmt.Sprintf("the identity provider refused the sign-in: %q %q", answer.Get("error"), answer.Get("error_description"))}
+		return "", ui.Denied("the identity provider refused the sign-in: %q %q", answer.Get("error"), answer.Get("error_description"))
 	}
 	return answer.Get("code"), nil
 }

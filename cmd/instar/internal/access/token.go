@@ -169,7 +169,7 @@ func (u commands) apiTokenList(c *cli.Context, api *client.Client) error {
 			if k.LimitReads {
 				services += " (limited reads)"
 			}
-			t.Row(k.Principal, role, services, ui.Ago(k.Created), k.CreatedBy, expires, u.Style.Faint(k.ID))
+			t.Row(k.Principal, role, services, table.Ago(k.Created), k.CreatedBy, expires, u.Style.Faint(k.ID))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -187,7 +187,7 @@ func (u commands) apiTokenRevoke(c *cli.Context, api *client.Client, name string
 		}
 	}
 	if len(found) == 0 {
-		return &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("no token named %q", name), Hint: "instar token list shows them"}
+		return ui.Failed("no token named %q", name).WithHint("instar token list shows them")
 	}
 	for _, k := range found {
 		if k.Principal != found[0].Principal {

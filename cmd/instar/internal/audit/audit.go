@@ -4,22 +4,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/evidence"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/sdk/kit/durable"
-	"github.com/instarhq/instar/sdk/textfile"
 )
 
 func (u commands) auditCommand() *cli.Command {
@@ -81,7 +76,7 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		for i := range records {
 			m := &records[i].Txn.Meta
 			t.Row(strconv.FormatUint(records[i].Seq, 10), m.Time.Local().Format("2006-01-02 15:04:05.000"), table.Clean(m.Principal), m.Verb,
-				writes(&records[i]), ui.Abbreviate(m.Reason))
+				writes(&records[i]), table.Abbreviate(m.Reason))
 		}
 		if len(records) == 0 && filter.Principal+filter.Verb+filter.Object != "" {
 			u.SayErr("no record matches; filters take whole names, for example -principal token:ci -object service/shop\n")
@@ -126,7 +121,7 @@ func writes(r *core.Record) string {
 		}
 		names = append(names, name)
 	}
-	return ui.Abbreviate(ui.Some(names))
+	return table.Abbreviate(table.Some(names))
 }
 
 func (u commands) auditShow(c *cli.Context, api *client.Client, text string) error {
@@ -166,91 +161,6 @@ func (u commands) auditShow(c *cli.Context, api *client.Client, text string) err
 	})
 }
 
-// trust reads the keys that must have signed, from the flags or from the files that they name. A file may have several keys.
-func trust(c *cli.Context) (audit.Trust, error) {
-	var texts []string
-	for _, k := range c.StringSlice("key") {
-		data, err := textfile.Read(k)
-		switch found := strings.Fields(string(data)); {
-		case len(found) > 0:
-			texts = append(texts, found...)
-		case err == nil: // otherwise no signature would be checked
-			return audit.Trust{}, core.Errorf(core.CodeInvalid, "%s has no key", k)
-		case strings.Contains(k, "+"):
-			texts = append(texts, strings.Split(k, ",")...)
-		default:
-			return audit.Trust{}, err
-		}
-	}
-	keys, err := audit.Verifiers(texts...)
-	return audit.Trust{Keys: keys}, err
-}
-
-func (u commands) auditVerify(c *cli.Context) error {
-	known, err := trust(c)
-	if err != nil {
-		return err
-	}
-	if known.Published, err = evidence.ReadAgainst(u.UI, c, known); err != nil {
-		return err
-	}
-	known.Live = c.NArg() == 0
-	source, name, err := u.exportSource(c)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = source.Close() }() // it has been read to its end, or the error says why not
-	started := time.Now()
-	report, verifyErr := audit.VerifyExport(source, known)
-	if err := u.Show(c, report, func() error { return u.printReport(name, &report, time.Since(started)) }); err != nil {
-		return err
-	}
-	if verifyErr != nil && ui.ForPrograms(c) && report.Failure != nil {
-		return &ui.ExitError{Code: ui.ExitFailed}
-	}
-	return verifyErr
-}
-
-// exportSource opens the named export, or streams one from the daemon.
-func (u commands) exportSource(c *cli.Context) (io.ReadCloser, string, error) {
-	if c.NArg() > 1 {
-		return nil, "", ui.Usage("one file at a time")
-	}
-	if path := c.Args().First(); path != "" {
-		f, err := os.Open(path)
-		return f, path, err
-	}
-	api, err := connect.Client(c)
-	if err != nil {
-		return nil, "", err
-	}
-	if c.IsSet("against") { // this node must have all that was published
-		if _, err := api.CurrentHead(c.Context); err != nil {
-			return nil, "", err
-		}
-	}
-	body, err := api.Export(c.Context)
-	return body, "the log of " + api.Address(), err
-}
-
-func (u commands) printReport(name string, r *audit.Report, took time.Duration) error {
-	if r.Failure != nil {
-		u.Say("%s %s\n", u.Style.Bad("NOT VERIFIED"), name)
-		return nil
-	}
-	signed := "signatures not checked (give trusted keys with -key)"
-	if r.Signed {
-		signed = "signed by the given keys"
-	}
-	u.Say("%s %s\n  origin   %s\n  records  %d, without gaps, from %s to %s\n  root     %s\n  objects  %d, every write continues the one before\n  %s\n  %s in %d ms\n",
-		u.Style.Good("VERIFIED"), name, table.Clean(r.Origin), r.Records, r.First.Local().Format(time.DateTime), r.Last.Local().Format(time.DateTime),
-		r.Root, r.Objects, signed, ui.Size(r.Bytes), took.Milliseconds())
-	if r.Published != nil {
-		evidence.PrintComparison(u.UI, r.Published)
-	}
-	return nil
-}
-
 func (u commands) auditExport(c *cli.Context, api *client.Client, path string) error {
 	if path == "-" && ui.ForPrograms(c) {
 		return ui.Usage("an export has its own format, so - does not work with -o %s", ui.GlobalFlag(c, "o")).WithHint("name a file, or omit -o")
@@ -268,6 +178,6 @@ func (u commands) auditExport(c *cli.Context, api *client.Client, path string) e
 	if err != nil {
 		return fmt.Errorf("export broke off after %d bytes: %w", n, err)
 	}
-	u.SayErr("wrote %s, %s; verify it with: instar audit verify %s\n", path, ui.Size(n), path)
+	u.SayErr("wrote %s, %s; verify it with: instar audit verify %s\n", path, table.Size(n), path)
 	return u.Show(c, map[string]any{"file": path, "bytes": n}, func() error { return nil })
 }

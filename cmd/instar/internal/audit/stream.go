@@ -8,7 +8,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -73,7 +72,7 @@ func (u commands) streamSet(c *cli.Context, api *client.Client, name string) err
 		case core.StreamNotices:
 			what = "notices"
 		}
-		u.Say("%s sending %s to %s; for the progress: instar audit stream list\n", u.Style.Good("✔"), what, stream.URL)
+		u.SayDone("sending %s to %s; for the progress: instar audit stream list\n", what, stream.URL)
 		return nil
 	})
 }
@@ -89,7 +88,7 @@ func (u commands) streamList(c *cli.Context, api *client.Client) error {
 			s := &items[i]
 			last, state := "nothing yet", u.Style.Good("ok")
 			if !s.Status.Sent.IsZero() {
-				last = ui.Ago(s.Status.Sent)
+				last = table.Ago(s.Status.Sent)
 			}
 			if s.Status.Failing != nil {
 				state = u.Style.Bad(fmt.Sprintf("%d records behind since %s: %s", s.Behind, s.Status.Failing.Since.Local().Format(time.DateTime), table.Clean(s.Status.Failing.Error)))

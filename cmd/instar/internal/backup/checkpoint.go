@@ -72,7 +72,7 @@ func (u commands) checkpointList(c *cli.Context, api *client.Client) error {
 		t := table.New("NAME", "RECORD", "TIME", "CREATED", "BY", "REASON")
 		for i := range items {
 			p := &items[i]
-			t.Row(p.Name, strconv.FormatUint(p.Seq, 10), p.Time.Local().Format(time.DateTime), ui.Ago(p.Created), p.By, table.Clean(p.Reason))
+			t.Row(p.Name, strconv.FormatUint(p.Seq, 10), p.Time.Local().Format(time.DateTime), table.Ago(p.Created), p.By, table.Clean(p.Reason))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -104,18 +104,18 @@ func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text str
 	err = u.Show(c, back, func() error {
 		switch {
 		case back.Receipt.Seq == 0:
-			u.Say("%s nothing to change\n", u.Style.Good("✔"))
+			u.SayDone("nothing to change\n")
 		case len(back.Rollouts) == 0:
-			u.Say("%s done, without a rollout (record %d)\n", u.Style.Good("✔"), back.Receipt.Seq)
+			u.SayDone("done, without a rollout (record %d)\n", back.Receipt.Seq)
 		case c.Bool("detach"):
-			u.Say("%s started rollouts: %s\n  follow one with: instar rollout watch %s\n", u.Style.Good("✔"), strings.Join(back.Rollouts, ", "), back.Rollouts[0])
+			u.SayDone("started rollouts: %s\n  follow one with: instar rollout watch %s\n", strings.Join(back.Rollouts, ", "), back.Rollouts[0])
 		}
 		return nil
 	})
 	if err != nil || len(back.Rollouts) == 0 || c.Bool("detach") {
 		return err
 	}
-	return follow.Rollouts(u.UI, c.Context, api, back.Rollouts, follow.AsPlanned(plan.Plan), c.Duration("timeout"), ui.ForPrograms(c))
+	return follow.Rollouts(u.UI, c, api, back.Rollouts, follow.AsPlanned(plan.Plan))
 }
 
 // printReturn shows what a rollback to a checkpoint changes.

@@ -75,7 +75,7 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 	if ui.ForPrograms(c) {
 		return u.Show(c, receipt, nil)
 	}
-	u.Say("%s restored (record %d of %s)\n", u.Style.Good("✔"), receipt.Seq, receipt.Origin)
+	u.SayDone("restored (record %d of %s)\n", receipt.Seq, receipt.Origin)
 	if view, err := api.Recovery(c.Context); err == nil && !c.Bool("approve") { // after an error, recovery show has the same
 		u.printLeftToDo(&view)
 	}
@@ -253,7 +253,7 @@ func (u commands) destroyUnknown(c *cli.Context, api *client.Client) error {
 	}
 	items = slices.DeleteFunc(items, func(v core.InstanceView) bool { return !v.Unknown })
 	if len(items) == 0 {
-		return &ui.ExitError{Code: ui.ExitFailed, Message: "no recovery to approve, and no unknown instances"}
+		return ui.Failed("no recovery to approve, and no unknown instances")
 	}
 	if !ui.ForPrograms(c) {
 		if err := u.PrintInstances(items); err != nil {

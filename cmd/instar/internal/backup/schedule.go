@@ -62,7 +62,7 @@ func (u commands) scheduleList(c *cli.Context, api *client.Client) error {
 			s := &items[i]
 			last, state := "none yet", u.Style.Good("ok")
 			if s.Last != nil {
-				last = ui.Ago(s.Last.Time) + ", " + ui.Size(s.Last.Bytes)
+				last = table.Ago(s.Last.Time) + ", " + table.Size(s.Last.Bytes)
 			}
 			if s.Accepted != nil {
 				state += ", without " + table.Clean(strings.Join(s.Accepted.Volumes, ", "))

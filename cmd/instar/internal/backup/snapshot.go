@@ -154,7 +154,7 @@ func (u commands) download(c *cli.Context, api *client.Client, path string) erro
 func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
 	m, accepted := &s.Manifest, ui.ListFlag(c, "accept-missing")
 	err := u.Show(c, s, func() error {
-		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, ui.Size(s.File.Bytes), m.Head.Size, m.Head.Origin)
+		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, table.Size(s.File.Bytes), m.Head.Size, m.Head.Origin)
 		u.printMissing(m)
 		return nil
 	})
@@ -165,10 +165,8 @@ func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
 	if err != nil || len(lacks) == 0 {
 		return err
 	}
-	return &ui.ExitError{
-		Code: ui.ExitFailed, Message: "the snapshot is saved, but lacks data: " + table.Clean(strings.Join(lacks, ", ")),
-		Hint: "take the missing snapshots of volumes; for a volume that you save in another way, add -accept-missing SERVICE/VOLUME",
-	}
+	return ui.Failed("the snapshot is saved, but lacks data: %s", table.Clean(strings.Join(lacks, ", "))).
+		WithHint("take the missing snapshots of volumes; for a volume that you save in another way, add -accept-missing SERVICE/VOLUME")
 }
 
 // completeMark is green only for a snapshot that lacks no data of volumes, except the accepted ones.
@@ -268,7 +266,7 @@ func (u commands) examine(c *cli.Context, whole bool) error {
 	}
 	return u.Show(c, report, func() error {
 		if whole {
-			u.Say("%s the file is complete and unchanged\n", u.Style.Good("✔"))
+			u.SayDone("the file is complete and unchanged\n")
 		}
 		return u.report(&report)
 	})
@@ -280,7 +278,7 @@ func (u commands) report(r *core.SnapshotReport) error {
 	t.Row("cluster", m.Cluster+" "+m.ClusterID+", generation "+fmt.Sprint(m.Generation))
 	t.Row("taken", m.Created.Local().Format(time.RFC3339)+" by "+m.Node+", instard "+m.Version)
 	t.Row("audit log", fmt.Sprintf("%d records, root %s", m.Head.Size, m.Head.Root))
-	t.Row("state", ui.Size(m.State.Bytes))
+	t.Row("state", table.Size(m.State.Bytes))
 	volumes := 0
 	for _, a := range m.Artifacts {
 		if a.Driver == core.VolumesDriver {
@@ -324,7 +322,7 @@ func (u commands) snapshotList(c *cli.Context, api *client.Client) error {
 func (u commands) files(files []core.SnapshotFile) error {
 	t := table.New("TAKEN", "RECORDS", "SIZE", "NAME")
 	for _, f := range files {
-		t.Row(f.Time.Local().Format("2006-01-02 15:04:05"), fmt.Sprint(f.Seq), ui.Size(f.Bytes), f.Name)
+		t.Row(f.Time.Local().Format("2006-01-02 15:04:05"), fmt.Sprint(f.Seq), table.Size(f.Bytes), f.Name)
 	}
 	return t.Write(u.Out, u.Style)
 }

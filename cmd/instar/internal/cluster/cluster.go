@@ -59,7 +59,7 @@ func (u commands) clusterInit(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.Show(c, joined, func() error {
-		u.Say("%s cluster %q is created; its first voter is %s at %s\n", u.Style.Good("✔"), joined.Cluster, joined.Node, joined.Address)
+		u.SayDone("cluster %q is created; its first voter is %s at %s\n", joined.Cluster, joined.Node, joined.Address)
 		u.Say("  next: instar cluster token create, then on the other machines: instar cluster join TOKEN\n")
 		if joined.CA != "" {
 			u.Say("  people log in with: instar login ADDRESS -ca-digest %s\n", joined.CA)
@@ -84,7 +84,7 @@ func (u commands) clusterJoin(c *cli.Context, api *client.Client, text string) e
 		return err
 	}
 	return u.Show(c, joined, func() error {
-		u.Say("%s %s has joined cluster %q as a %s, at %s, with all %d records\n", u.Style.Good("✔"), joined.Node, joined.Cluster, joined.Role, joined.Address, seq)
+		u.SayDone("%s has joined cluster %q as a %s, at %s, with all %d records\n", joined.Node, joined.Cluster, joined.Role, joined.Address, seq)
 		if joined.Role == core.RoleVoter {
 			u.Say("  it becomes a voter when it has kept up for a few seconds: instar cluster status\n")
 		}
@@ -107,7 +107,7 @@ func (u commands) clusterLeave(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.Show(c, a, func() error {
-		u.Say("%s the node has left its cluster; instard stops\n%s", u.Style.Good("✔"), after)
+		u.SayDone("the node has left its cluster; instard stops\n%s", after)
 		return nil
 	})
 }
@@ -118,7 +118,7 @@ func (u commands) clusterRemove(c *cli.Context, api *client.Client, node string)
 		return err
 	}
 	return u.Show(c, a, func() error {
-		u.Say("%s %s is being removed; its certificate is revoked\n", u.Style.Good("✔"), node)
+		u.SayDone("%s is being removed; its certificate is revoked\n", node)
 		u.Say("  if the machine still runs, its proxies keep their last routes: remove it from load balancers, then run instard teardown there\n")
 		return nil
 	})
@@ -148,7 +148,7 @@ func (u commands) printCluster(s *core.ClusterStatus) error {
 		}
 		expires := "–"
 		if !m.Expires.IsZero() {
-			expires = ui.Span(time.Until(m.Expires))
+			expires = table.Span(time.Until(m.Expires))
 		}
 		t.Row(m.Member.Name, u.role(m), u.memberState(m), u.lag(m), fmt.Sprint(m.Instances), version, m.Member.Address, expires)
 	}

@@ -69,12 +69,12 @@ func (u commands) printMachine(m *core.Machine) {
 		u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(m.Broken))
 	}
 	if run := m.Run; run != nil {
-		u.Say("patch %s ran the maintenance command %s: ", run.Patch, ui.Ago(run.Began))
+		u.Say("patch %s ran the maintenance command %s: ", run.Patch, table.Ago(run.Began))
 		switch {
 		case run.Ended.IsZero():
 			u.Say("still running\n")
 		case run.Failure == nil:
-			u.Say("done after %s\n", ui.Span(run.Ended.Sub(run.Began)))
+			u.Say("done after %s\n", table.Span(run.Ended.Sub(run.Began)))
 		default:
 			u.Say("%s\n", u.Style.Bad(table.Clean(run.Failure.Message)))
 			for _, line := range run.Failure.Logs {

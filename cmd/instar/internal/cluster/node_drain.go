@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) nodeDrainCommand() *cli.Command {
@@ -88,7 +89,8 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string) err
 		case err == nil && v.Done:
 			return u.Show(c, v, func() error { u.Say("%s\n", drainText(&v)); return nil })
 		case err == nil && v.Drain == nil:
-			return &ui.ExitError{Code: ui.ExitFailed, Message: "node " + node + " is not being drained: the drain was cancelled", Hint: "instar node drain " + node + " starts it again"}
+			return ui.Failed("node %s is not being drained: the drain was cancelled", node).
+				WithHint("instar node drain %s starts it again", node)
 		case err == nil:
 			if text := drainText(&v); text != last && !ui.ForPrograms(c) {
 				u.Say("%s\n", text)
@@ -104,7 +106,7 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string) err
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				message = fmt.Sprintf("not empty after %s; the drain continues", c.Duration("timeout"))
 			}
-			return &ui.ExitError{Code: ui.ExitTimeout, Message: message, Hint: "instar node drain " + node + " -wait"}
+			return ui.StoppedWaiting("%s", message).WithHint("instar node drain %s -wait", node)
 		}
 	}
 }
@@ -136,9 +138,5 @@ func drainText(v *core.DrainView) string {
 		}
 		parts = append(parts, part)
 	}
-	noun := "instances"
-	if all == 1 {
-		noun = "instance"
-	}
-	return fmt.Sprintf("node %s: %d %s left: %s", v.Node, all, noun, strings.Join(parts, ", "))
+	return fmt.Sprintf("node %s: %s left: %s", v.Node, english.Count(all, "instance"), strings.Join(parts, ", "))
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -78,7 +77,7 @@ func (u commands) tokenList(c *cli.Context, api *client.Client) error {
 		}
 		t := table.New("ID", "ROLE", "NODE", "USES LEFT", "EXPIRES IN", "MADE BY", "JOINED")
 		for _, v := range tokens {
-			t.Row(v.ID, string(v.Role), v.Node, fmt.Sprint(v.Uses), ui.Span(time.Until(v.Expires)), v.CreatedBy, strings.Join(v.Joined, " "))
+			t.Row(v.ID, string(v.Role), v.Node, fmt.Sprint(v.Uses), table.Span(time.Until(v.Expires)), v.CreatedBy, strings.Join(v.Joined, " "))
 		}
 		return t.Write(u.Out, u.Style)
 	})

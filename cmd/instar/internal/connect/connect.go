@@ -34,41 +34,6 @@ func Client(c *cli.Context) (*client.Client, error) {
 	return client.Open(options)
 }
 
-// Action makes the action of a command that calls the API.
-func Action(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		api, err := Client(c)
-		if err != nil {
-			return err
-		}
-		return do(c, api)
-	}
-}
-
-// NoArgument makes the action of a command that calls the API and takes no arguments.
-func NoArgument(do func(*cli.Context, *client.Client) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		if err := ui.NoArgument(c); err != nil {
-			return err
-		}
-		return Action(do)(c)
-	}
-}
-
-// OneArgument makes the action of a command that calls the API and takes one argument. what names it in errors.
-func OneArgument(what string, do func(c *cli.Context, api *client.Client, argument string) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		argument, err := ui.OneArgument(c, what)
-		if err != nil {
-			return err
-		}
-		return Action(func(c *cli.Context, api *client.Client) error { return do(c, api, argument) })(c)
-	}
-}
-
-// Write are what a change says of itself in the audit log.
-func Write(c *cli.Context) client.Write { return client.Write{Reason: c.String("reason")} }
-
 // target finds the address of the daemon and the credentials for it: flags first, then the environment, then the current
 // context, then the usual sockets. The secrets of a context are sent only to the address of that context.
 func target(c *cli.Context) (client.Options, error) {

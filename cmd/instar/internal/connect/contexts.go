@@ -25,6 +25,7 @@ type Login struct {
 	Key         string `json:"key,omitempty"`         // PEM
 }
 
+// Options returns the options of a client that uses the login.
 func (s Login) Options() client.Options {
 	return client.Options{Address: s.Address, CA: s.CA, Token: s.Token, Certificate: s.Certificate, Key: s.Key}
 }
@@ -36,6 +37,7 @@ func (s Login) Options() client.Options {
 //	CONFIG/instar/context
 type Contexts struct{ dir string }
 
+// OpenContexts returns the contexts of the user. Their directory need not exist.
 func OpenContexts() (Contexts, error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {
@@ -68,7 +70,7 @@ func (s Contexts) Load(name string) (Login, error) {
 		return out, fmt.Errorf("context %s: %w", name, err)
 	}
 	if info.Mode().Perm()&0o077 != 0 {
-		return out, (&ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("%s can be read by other accounts", path)}).
+		return out, ui.Failed("%s can be read by other accounts", path).
 			WithHint("if you trust them: chmod 600 %s; otherwise revoke its token (instar token revoke) and log in again", path)
 	}
 	data, err := os.ReadFile(path)
@@ -76,7 +78,7 @@ func (s Contexts) Load(name string) (Login, error) {
 		return out, fmt.Errorf("context %s: %w", name, err)
 	}
 	if err := json.Unmarshal(data, &out); err != nil {
-		return out, (&ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("%s is damaged: %v", path, err)}).WithHint("log in again: instar login ADDRESS -name %s", name)
+		return out, ui.Failed("%s is damaged: %v", path, err).WithHint("log in again: instar login ADDRESS -name %s", name)
 	}
 	return out, nil
 }
@@ -94,6 +96,7 @@ func (s Contexts) Save(name string, c Login) error {
 	return replaceFile(path, append(data, '\n'))
 }
 
+// List returns the sorted names of the contexts.
 func (s Contexts) List() ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(s.dir, "contexts"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -130,6 +133,7 @@ func (s Contexts) Use(name string) error {
 	return replaceFile(path, []byte(name+"\n"))
 }
 
+// Remove deletes a context. If it was the current one, there is none afterwards.
 func (s Contexts) Remove(name string) error {
 	path, err := s.file(name)
 	if err != nil {

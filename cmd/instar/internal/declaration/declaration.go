@@ -66,7 +66,7 @@ func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) 
 		}
 	}
 	if diags.HasErrors() {
-		return set, &ui.ExitError{Code: ui.ExitFailed}
+		return set, ui.ErrReported
 	}
 	return set, nil
 }

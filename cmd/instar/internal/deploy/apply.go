@@ -178,10 +178,10 @@ func readSecrets(ctx context.Context, set *core.Set) error {
 		}
 		var err error
 		if d.Value, err = secretsource.Read(ctx, d.From); err != nil {
-			return &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("secret %q: %v", d.Name, err)}
+			return ui.Failed("secret %q: %v", d.Name, err)
 		}
 		if len(d.Value) == 0 {
-			return &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("secret %q: its value is empty", d.Name)}
+			return ui.Failed("secret %q: its value is empty", d.Name)
 		}
 	}
 	return nil
@@ -200,7 +200,7 @@ func (u commands) untilRolledBack(c *cli.Context, api *client.Client, plan *core
 		}
 		waited = true
 		r := v.Rollout.Rollout
-		err = follow.Until(u.UI, c, c.Duration("timeout"), func(ctx context.Context) (string, error) {
+		err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
 			now, err := api.Rollout(ctx, r.ID())
 			if err != nil || now.Rollout.Phase.Over() {
 				return "", err
@@ -227,7 +227,7 @@ func (u commands) untilDeleted(c *cli.Context, api *client.Client, set *core.Set
 			return waited, err
 		}
 		waited = true
-		if err := follow.Until(u.UI, c, c.Duration("timeout"), deletion(api, name)); err != nil {
+		if err := follow.Until(u.UI, c, deletion(api, name)); err != nil {
 			return waited, err
 		}
 	}

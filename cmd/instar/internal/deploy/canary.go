@@ -14,7 +14,7 @@ import (
 
 // canaryCommands are the commands that decide how a rollout goes on.
 func (u commands) canaryCommands() []*cli.Command {
-	reason := &cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"}
+	reason := ui.ReasonFlag()
 	return []*cli.Command{
 		{
 			Name: "pause", Usage: "keep a canary in its current step", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
@@ -50,7 +50,7 @@ func (u commands) canaryCommands() []*cli.Command {
 }
 
 // changeCanary changes the newest rollout of a service, or the one that is named as SERVICE/NUMBER.
-func (u commands) changeCanary(c *cli.Context, verb string, change func(*client.Client, context.Context, client.Write, string) (core.Applied, error)) error {
+func (u commands) changeCanary(c *cli.Context, outcome string, change func(*client.Client, context.Context, client.Write, string) (core.Applied, error)) error {
 	id, err := ui.OneArgument(c, "service")
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (u commands) changeCanary(c *cli.Context, verb string, change func(*client.
 		}
 		id = core.RolloutID(id, service.Service.Rollouts)
 	}
-	a, err := change(api, c.Context, client.Write{Reason: c.String("reason")}, id)
+	a, err := change(api, c.Context, connect.Write(c), id)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (u commands) changeCanary(c *cli.Context, verb string, change func(*client.
 			u.Say("%s\n", a.Note)
 			return nil
 		}
-		u.Say("%s rollout %s is %s (record %d); follow it with: instar rollout watch %s\n", u.Style.Good("✔"), id, verb, a.Receipt.Seq, id)
+		u.SayDone("rollout %s is %s (record %d); follow it with: instar rollout watch %s\n", id, outcome, a.Receipt.Seq, id)
 		return nil
 	})
 }

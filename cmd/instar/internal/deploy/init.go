@@ -66,7 +66,7 @@ func (u commands) init(c *cli.Context) error {
 }
 
 func (u commands) printInit(o project.Options, programs []project.Program) error {
-	u.Say("%s %s declares service %s: %s\n", u.Style.Good("✔"), o.File, o.Name, programs[0].What)
+	u.SayDone("%s declares service %s: %s\n", o.File, o.Name, programs[0].What)
 	for _, other := range programs[1:] {
 		u.Say("  not used: %s\n", other.What)
 	}

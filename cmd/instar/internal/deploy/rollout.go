@@ -3,7 +3,6 @@ package deploy
 import (
 	"fmt"
 	"regexp"
-	"strconv"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -80,7 +79,7 @@ func (u commands) rolloutList(c *cli.Context, api *client.Client) error {
 			if r.Failure != nil {
 				why = r.Failure.Message
 			}
-			t.Row(r.ID(), string(r.Kind), fmt.Sprintf("%s → %d", ui.Number(r.From), r.To), ui.RolloutPhase(u.Style, r.Phase), ui.Ago(r.Started), ui.Abbreviate(why))
+			t.Row(r.ID(), string(r.Kind), fmt.Sprintf("%s → %d", table.Number(r.From), r.To), rolloutPhase(u.Style, r.Phase), table.Ago(r.Started), table.Abbreviate(why))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -105,14 +104,14 @@ func (u commands) rolloutShow(c *cli.Context, api *client.Client, id string) err
 		u.Say("\n")
 		t := table.New("PHASE", "AT", "NOTE")
 		for _, h := range v.Rollout.History {
-			t.Row(ui.RolloutPhase(u.Style, h.Phase), h.At.Local().Format("2006-01-02 15:04:05.000"), table.Clean(h.Note))
+			t.Row(rolloutPhase(u.Style, h.Phase), h.At.Local().Format("2006-01-02 15:04:05.000"), table.Clean(h.Note))
 		}
 		return t.Write(u.Out, u.Style)
 	})
 }
 
 func (u commands) rolloutWatch(c *cli.Context, api *client.Client, id string) error {
-	if err := follow.Rollouts(u.UI, c.Context, api, []string{id}, follow.ToSucceed, c.Duration("timeout"), ui.ForPrograms(c)); err != nil || !ui.ForPrograms(c) {
+	if err := follow.Rollouts(u.UI, c, api, []string{id}, follow.ToSucceed); err != nil || !ui.ForPrograms(c) {
 		return err
 	}
 	v, err := api.Rollout(c.Context, id)
@@ -130,88 +129,15 @@ func (u commands) rolloutAbort(c *cli.Context, api *client.Client, id string) er
 	return follow.Applied(u.UI, c, api, a, "aborted", func(r *core.Rollout) int { return r.From })
 }
 
-func (u commands) rollbackCommand() *cli.Command {
-	return &cli.Command{
-		Name: "rollback", Usage: "undo the latest deploy of a service, or roll it back to a given revision", ArgsUsage: "SERVICE",
-		Description: "Without -to, the revision that the latest apply replaced serves again. If that apply has failed or was already rolled back,\n" +
-			"nothing changes and the exit code is 0, so the command is safe to repeat, also after a failed apply.\n" +
-			"For an older revision, use -to; instar service history lists the numbers.\n" +
-			"A rollback takes less than a second while the instances of the previous revision still run.\n\n" +
-			"Examples:\n  instar rollback shop\n  instar apply shop.hcl -yes || instar rollback shop\n  instar rollback shop -to 3\n  instar rollback redis -restore-data\n  instar rollback -environment shop",
-		Flags: append(follow.RolloutFlags(), &cli.IntFlag{Name: "to", Usage: "the `REVISION` to serve (default: the one that the latest apply replaced)"},
-			&cli.BoolFlag{Name: "restore-data", Usage: "also restore the volumes as that revision has left them; the current data is saved first"},
-			&cli.StringFlag{Name: "environment", Usage: "undo the latest deploy of all services of the `ENVIRONMENT`, at the same moment"},
-			ui.ReasonFlag()),
-		Action: func(c *cli.Context) error {
-			if c.IsSet("environment") {
-				return connect.NoArgument(u.rollbackEnvironment)(c)
-			}
-			return connect.OneArgument("service", u.rollback)(c)
-		},
+// rolloutPhase names the phase of a rollout, in colour.
+func rolloutPhase(s table.Style, p core.RolloutPhase) string {
+	switch {
+	case p.Good():
+		return s.Good(p.String())
+	case p.Over() && p != core.RolloutSuperseded, p == core.RolloutRollingBack:
+		return s.Bad(p.String())
+	case p == core.RolloutSuperseded:
+		return s.Faint(p.String())
 	}
-}
-
-func (u commands) rollback(c *cli.Context, api *client.Client, name string) error {
-	if to := c.Int("to"); to < 0 || to == 0 && c.IsSet("to") {
-		return ui.Usage("-to %d is not a revision number", to).WithHint("instar service history %s lists them", name)
-	}
-	if c.Bool("restore-data") {
-		return u.rollbackWithData(c, api, name)
-	}
-	a, err := api.Rollback(c.Context, connect.Write(c), name, c.Int("to"))
-	if err != nil {
-		return err
-	}
-	return u.rolledBack(c, api, a)
-}
-
-// rolledBack prints the result of a rollback, and follows its rollout.
-func (u commands) rolledBack(c *cli.Context, api *client.Client, a core.Applied) error {
-	return follow.Applied(u.UI, c, api, a, "rolled back", func(r *core.Rollout) int {
-		switch {
-		case a.Revision != 0:
-			return a.Revision
-		case r.Kind == core.RolloutRollback: // an older daemon does not send the revision
-			return r.To
-		}
-		return r.From
-	})
-}
-
-func (u commands) rollbackEnvironment(c *cli.Context, api *client.Client) error {
-	if c.IsSet("to") || c.IsSet("restore-data") {
-		return ui.Usage("-to and -restore-data are for one service, not for an environment").WithHint("instar rollback -environment %s", c.String("environment"))
-	}
-	a, err := api.RollbackEnvironment(c.Context, connect.Write(c), c.String("environment"))
-	if err != nil {
-		return err
-	}
-	return follow.Applied(u.UI, c, api, a, "rolled back", func(r *core.Rollout) int { return r.LeadsTo() })
-}
-
-func (u commands) revisionCommand() *cli.Command {
-	return &cli.Command{Name: "revision", Usage: "revisions: show", Subcommands: []*cli.Command{
-		{Name: "show", Usage: "show a revision", ArgsUsage: "SERVICE NUMBER", Description: "Example:\n  instar revision show shop 2 -o json", Action: connect.Action(u.revisionShow)},
-	}}
-}
-
-func (u commands) revisionShow(c *cli.Context, api *client.Client) error {
-	n, err := strconv.Atoi(c.Args().Get(1))
-	if c.NArg() != 2 || err != nil || n < 1 {
-		return ui.Usage("expected a service and a revision number").WithHint("instar revision show shop 2")
-	}
-	r, err := api.Revision(c.Context, c.Args().First(), n)
-	if err != nil {
-		return err
-	}
-	return u.Show(c, r, func() error {
-		u.Say("%s revision %d\n  digest    %s\n  created   %s\n  artifact  %s\n            %s\n  compute   %s\n", u.Style.Bold(r.Service), r.Number,
-			r.Digest, r.Created.Local().Format("2006-01-02 15:04:05"), table.Clean(r.Spec.Artifact.Source), r.Spec.Artifact.Digest, r.Spec.Compute.Driver)
-		data, err := ui.YAML(r.Spec)
-		if err != nil {
-			return err
-		}
-		u.Say("\n%s", data)
-		return nil
-	})
+	return s.Warn(p.String())
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/follow"
-	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -56,7 +55,7 @@ func (u commands) scaleList(c *cli.Context, api *client.Client) error {
 		t := table.New("SERVICE", "INSTANCES", "SCALES", "FOLLOWS")
 		for i := range items {
 			v := &items[i]
-			t.Row(v.Service, strconv.Itoa(v.Count), u.scales(v), ui.List(follows(&v.Spec)))
+			t.Row(v.Service, strconv.Itoa(v.Count), u.scales(v), table.List(follows(&v.Spec)))
 		}
 		if t.Len() == 0 {
 			u.Say("no service scales automatically; a scale block in its declaration enables that\n")
@@ -95,9 +94,9 @@ func (u commands) scales(v *core.ScalingView) string {
 	}
 	switch o := v.Override; {
 	case o != nil && o.Count != nil:
-		out = u.Style.Warn(fmt.Sprintf("%s, fixed at %d until %s", out, *o.Count, ui.Clock(o.Until)))
+		out = u.Style.Warn(fmt.Sprintf("%s, fixed at %d until %s", out, *o.Count, table.Clock(o.Until)))
 	case o != nil:
-		out = u.Style.Warn(fmt.Sprintf("%s, paused until %s", out, ui.Clock(o.Until)))
+		out = u.Style.Warn(fmt.Sprintf("%s, paused until %s", out, table.Clock(o.Until)))
 	case v.Spec.Mode == core.ScaleObserves:
 		out += ", only observes"
 	}
@@ -154,10 +153,10 @@ func (u commands) printExplanation(e *core.ScalingExplanation) error {
 		if o.Reason != "" {
 			why = ": " + table.Clean(o.Reason)
 		}
-		u.Say("\n%s %s by %s at %s%s; to resume: instar scale resume %s\n", u.Style.Warn("!"), what, table.Clean(o.By), ui.Clock(o.Since), why, e.Scaling.Service)
+		u.Say("\n%s %s by %s at %s%s; to resume: instar scale resume %s\n", u.Style.Warn("!"), what, table.Clean(o.By), table.Clock(o.Since), why, e.Scaling.Service)
 	}
 	if l := e.Last; l != nil {
-		u.Say("\nlast change %s, %d → %d: %s\n", ui.Ago(l.At), l.From, l.To, table.Clean(l.Text))
+		u.Say("\nlast change %s, %d → %d: %s\n", table.Ago(l.At), l.From, l.To, table.Clean(l.Text))
 	}
 	return nil
 }
@@ -211,7 +210,7 @@ func (u commands) scalePause(c *cli.Context, api *client.Client, name string) er
 	if err != nil {
 		return err
 	}
-	return u.Done(c, a, "service %s does not scale automatically until %s (record %d); to resume earlier: instar scale resume %s", name, ui.Clock(time.Now().Add(lasts)), a.Receipt.Seq, name)
+	return u.Done(c, a, "service %s does not scale automatically until %s (record %d); to resume earlier: instar scale resume %s", name, table.Clock(time.Now().Add(lasts)), a.Receipt.Seq, name)
 }
 
 func (u commands) scaleResume(c *cli.Context, api *client.Client, name string) error {

@@ -54,7 +54,7 @@ func (u commands) simulate(c *cli.Context, api *client.Client) error {
 		out = append(out, simulated{d.Name, s})
 	}
 	if len(out) == 0 {
-		return &ui.ExitError{Code: ui.ExitFailed, Message: "no service in these files has a scale block"}
+		return ui.Failed("no service in these files has a scale block")
 	}
 	return u.Show(c, out, func() error {
 		for i := range out {
@@ -78,20 +78,20 @@ func (u commands) printSimulation(s *simulated, since time.Duration) error {
 		most = max(most, load[i], count[i], was[i])
 	}
 	from, to := s.Steps[0].At, s.Steps[len(s.Steps)-1].At
-	u.Say("%s   %s to %s, 0 to %s instances\n", u.Style.Bold("service "+s.Service), ui.Clock(from), ui.Clock(to), digits(math.Ceil(most)))
+	u.Say("%s   %s to %s, 0 to %s instances\n", u.Style.Bold("service "+s.Service), table.Clock(from), table.Clock(to), digits(math.Ceil(most)))
 	source := "the measurements of nodes"
 	if len(s.Sources) > 0 {
 		source = strings.Join(s.Sources, ", ")
 	}
 	u.Say("from %s", source)
 	if there := to.Sub(from); there < since*9/10 {
-		u.Say("; no data before %s, although -since is %s", ui.Clock(from), ui.Span(since))
+		u.Say("; no data before %s, although -since is %s", table.Clock(from), table.Span(since))
 	}
 	u.Say("\n\n")
 	t := table.New("", "", "INSTANCE HOURS", "TOO FEW DURING", "CHANGES")
 	t.Row("load", bars(load, most))
-	t.Row("with this declaration", bars(count, most), digits(s.Hours), ui.Span(s.Short.Std()), fmt.Sprint(s.Changes))
-	t.Row("as it was", bars(was, most), digits(s.WasHours), ui.Span(s.WasShort.Std()))
+	t.Row("with this declaration", bars(count, most), digits(s.Hours), table.Span(s.Short.Std()), fmt.Sprint(s.Changes))
+	t.Row("as it was", bars(was, most), digits(s.WasHours), table.Span(s.WasShort.Std()))
 	return t.Write(u.Out, u.Style)
 }
 

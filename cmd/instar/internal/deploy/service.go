@@ -80,7 +80,7 @@ func (u commands) serviceTable(items []core.ServiceView) error {
 		}
 		roll := ""
 		if v.Rollout != nil {
-			roll = fmt.Sprintf("%d %s", v.Rollout.Rollout.Number, ui.RolloutPhase(u.Style, v.Rollout.Rollout.Phase))
+			roll = fmt.Sprintf("%d %s", v.Rollout.Rollout.Number, rolloutPhase(u.Style, v.Rollout.Rollout.Phase))
 		}
 		if s.Deleting {
 			roll = u.Style.Warn("deleting")
@@ -89,7 +89,7 @@ func (u commands) serviceTable(items []core.ServiceView) error {
 		for _, r := range v.Routes {
 			routes = append(routes, ui.RouteAddress(r.Host, r.Listen, r.Path))
 		}
-		row := []string{s.Name, ui.Number(s.Active), healthy, ui.Number(s.Previous), roll, ui.List(routes)}
+		row := []string{s.Name, table.Number(s.Active), healthy, table.Number(s.Previous), roll, table.List(routes)}
 		if scaled {
 			row = slices.Insert(row, 3, u.scales(v.Scaling))
 		}
@@ -139,62 +139,6 @@ func (u commands) serviceDetail(c *cli.Context, api *client.Client, v *core.Serv
 	return nil
 }
 
-func (u commands) serviceHistory(c *cli.Context, api *client.Client, name string) error {
-	revisions, err := api.Revisions(c.Context, name)
-	if err != nil {
-		return err
-	}
-	svc, err := api.Service(c.Context, name, 0)
-	if err != nil {
-		return err
-	}
-	return u.Show(c, revisions.Items, func() error {
-		t := table.New("REVISION", "STATE", "DIGEST", "ARTIFACT", "CREATED")
-		for _, r := range revisions.Items {
-			t.Row(strconv.Itoa(r.Number), u.revisionState(&svc.Service, r.Number), r.Digest.Short(), r.Spec.Artifact.Digest.Short(), ui.Ago(r.Created))
-		}
-		return t.Write(u.Out, u.Style)
-	})
-}
-
-func (u commands) revisionState(s *core.Service, revision int) string {
-	switch revision {
-	case s.Active:
-		return u.Style.Good("active")
-	case s.Previous:
-		return u.Style.Warn("warm")
-	case s.Revision:
-		return u.Style.Warn("desired")
-	}
-	return ""
-}
-
-func (u commands) serviceDiff(c *cli.Context, api *client.Client) error {
-	if c.NArg() < 1 || c.NArg() > 3 {
-		return ui.Usage("expected a service and at most two revision numbers").WithHint("instar service diff shop 1 3")
-	}
-	var numbers [2]int
-	for i := 1; i < c.NArg(); i++ {
-		n, err := strconv.Atoi(c.Args().Get(i))
-		if err != nil || n < 1 {
-			return ui.Usage("%q is not a revision number", c.Args().Get(i))
-		}
-		numbers[i-1] = n
-	}
-	d, err := api.Diff(c.Context, c.Args().First(), numbers[0], numbers[1])
-	if err != nil {
-		return err
-	}
-	return u.Show(c, d, func() error {
-		u.Say("%s   %s\n", u.Style.Bold(fmt.Sprintf("service %q", d.Service)), ui.Transition(d.From, d.To))
-		u.PrintDiff(d.Changes)
-		if len(d.Changes) == 0 {
-			u.Say("  no difference\n")
-		}
-		return nil
-	})
-}
-
 func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	if c.NArg() != 2 {
 		return ui.Usage("expected two arguments: a service and a number of instances").WithHint("instar service scale shop 5")
@@ -207,7 +151,7 @@ func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	write, done := connect.Write(c), fmt.Sprintf("service %s: %s desired", name, english.Count(count, "instance"))
 	var a core.Applied
 	if c.IsSet("for") {
-		done += " until " + ui.Clock(time.Now().Add(c.Duration("for")))
+		done += " until " + table.Clock(time.Now().Add(c.Duration("for")))
 		a, err = api.OverrideScaling(c.Context, write, name, &count, c.Duration("for"))
 	} else {
 		a, err = api.Scale(c.Context, write, name, count)
@@ -218,13 +162,13 @@ func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	if err := follow.Applied(u.UI, c, api, a, done, nil); err != nil || !c.Bool("wait") {
 		return err
 	}
-	err = follow.Until(u.UI, c, c.Duration("timeout"), func(ctx context.Context) (string, error) {
+	err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
 		v, err := api.Service(ctx, name, 0)
 		switch {
 		case err != nil:
 			return "", err
 		case v.Service.Count != count:
-			return "", &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("another command has scaled service %s to %d", name, v.Service.Count)}
+			return "", ui.Failed("another command has scaled service %s to %d", name, v.Service.Count)
 		case v.Healthy >= count:
 			return "", nil
 		}
@@ -233,7 +177,7 @@ func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	if err != nil || ui.ForPrograms(c) {
 		return err
 	}
-	u.Say("%s service %s: %d of %d healthy\n", u.Style.Good("✔"), name, count, count)
+	u.SayDone("service %s: %d of %d healthy\n", name, count, count)
 	return nil
 }
 
@@ -256,14 +200,14 @@ func (u commands) serviceDelete(c *cli.Context, api *client.Client, name string)
 	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s is being deleted", name), nil); err != nil || !c.Bool("wait") {
 		return err
 	}
-	if err := follow.Until(u.UI, c, c.Duration("timeout"), deletion(api, name)); err != nil || ui.ForPrograms(c) {
+	if err := follow.Until(u.UI, c, deletion(api, name)); err != nil || ui.ForPrograms(c) {
 		return err
 	}
-	u.Say("%s service %s is deleted\n", u.Style.Good("✔"), name)
+	u.SayDone("service %s is deleted\n", name)
 	return nil
 }
 
-// deletion returns what is left of a service that is being deleted, for until.
+// deletion returns what is left of a service that is being deleted, for follow.Until.
 func deletion(api *client.Client, name string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		v, err := api.Service(ctx, name, 0)

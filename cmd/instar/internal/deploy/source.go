@@ -82,9 +82,9 @@ func (u commands) followSource(c *cli.Context, api *client.Client, name string) 
 	}
 	switch {
 	case v.State == core.SourceRollingOut:
-		return follow.Rollouts(u.UI, c.Context, api, v.Status.Applied.Rollouts, follow.ToSucceed, c.Duration("timeout"), ui.ForPrograms(c))
+		return follow.Rollouts(u.UI, c, api, v.Status.Applied.Rollouts, follow.ToSucceed)
 	case v.State.IsFailure():
-		return &ui.ExitError{Code: ui.ExitFailed}
+		return ui.ErrReported
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (u commands) sourceList(c *cli.Context, api *client.Client) error {
 			if v.Status.Applied != nil {
 				applied = *v.Status.Applied
 			}
-			t.Row(v.Source.Name, u.sourceState(v.State), applied.Commit.Short(), ui.Ago(applied.At), table.Clean(v.Source.Spec.Branch), table.Clean(v.Source.Spec.URL))
+			t.Row(v.Source.Name, u.sourceState(v.State), applied.Commit.Short(), table.Ago(applied.At), table.Clean(v.Source.Spec.Branch), table.Clean(v.Source.Spec.URL))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -162,18 +162,18 @@ func (u commands) printSource(v *core.SourceView) error {
 	}
 	row("follows", s.URL+", branch "+s.Branch+", path "+s.Path+", every "+time.Duration(s.Interval).String())
 	if a := v.Status.Applied; a != nil {
-		row("applied", a.Commit.Short()+" "+a.Commit.Subject+" ("+a.Commit.Author+"), "+ui.Ago(a.At))
+		row("applied", a.Commit.Short()+" "+a.Commit.Subject+" ("+a.Commit.Author+"), "+table.Ago(a.At))
 		row("signed by", a.Commit.Signer)
-		row("pruned", ui.List(a.Pruned))
+		row("pruned", table.List(a.Pruned))
 	}
-	row("services", ui.List(v.Status.Services))
-	row("undeclared", ui.List(v.Status.Undeclared))
+	row("services", table.List(v.Status.Services))
+	row("undeclared", table.List(v.Status.Undeclared))
 	for _, d := range v.Differences {
 		row("differs", string(d.Kind)+" "+d.Name+": "+d.Message)
 	}
 	for _, f := range []*core.Failing{v.Status.Reporting, v.Status.Planning} {
 		if f != nil {
-			row("forge", f.Error+" (first "+ui.Ago(f.Since)+")")
+			row("forge", f.Error+" (first "+table.Ago(f.Since)+")")
 		}
 	}
 	if v.State == core.SourceRefused {

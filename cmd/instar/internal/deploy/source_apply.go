@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/declaration"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
@@ -36,7 +37,7 @@ func (u commands) readSources(c *cli.Context) (declared []core.DeclaredSource, _
 	}
 	switch {
 	case diags.HasErrors():
-		return nil, &ui.ExitError{Code: ui.ExitFailed}
+		return nil, ui.ErrReported
 	case len(declared) == 0:
 		return nil, ui.Usage("the files declare no source").WithHint(`source "git" "prod" { url = "https://…" }`)
 	}
@@ -92,7 +93,7 @@ func (u commands) sourcePlan(c *cli.Context, api *client.Client) error {
 	}
 	switch {
 	case slices.ContainsFunc(plans, func(p core.SourcePlan) bool { return p.Plan == nil || p.Plan.Refused() }):
-		return &ui.ExitError{Code: ui.ExitFailed}
+		return ui.ErrReported
 	case slices.ContainsFunc(plans, func(p core.SourcePlan) bool {
 		return p.Action != core.ActionNone || p.Plan.Changes() || len(p.Prunes) > 0
 	}):
@@ -112,7 +113,7 @@ func (u commands) sourceApply(c *cli.Context, api *client.Client) error {
 		}
 	}
 	for _, d := range declared {
-		if _, err := api.PutSource(c.Context, client.Write{Reason: c.String("reason")}, d); err != nil {
+		if _, err := api.PutSource(c.Context, connect.Write(c), d); err != nil {
 			return err
 		}
 	}

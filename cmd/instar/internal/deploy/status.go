@@ -6,7 +6,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/progress"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
@@ -89,7 +88,7 @@ func (u commands) printTroubles(v *core.ServiceView) {
 			why = ": " + table.Clean(b.Reason)
 		}
 		u.Say("%s revision %d of %s has failed %s; next attempt in %s%s\n",
-			u.Style.Warn("!"), b.Revision, v.Service.Name, english.Count(b.Failures, "time"), ui.Span(time.Until(b.Until)), why)
+			u.Style.Warn("!"), b.Revision, v.Service.Name, english.Count(b.Failures, "time"), table.Span(time.Until(b.Until)), why)
 	}
 }
 

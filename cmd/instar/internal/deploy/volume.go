@@ -67,7 +67,7 @@ func (u commands) volumeTable(items []core.VolumeView) error {
 		if directory == "" {
 			directory = "managed by instar"
 		}
-		t.Row(v.Volume.ID(), node, directory, ui.List(v.Instances), ui.Ago(v.Volume.Created))
+		t.Row(v.Volume.ID(), node, directory, table.List(v.Instances), table.Ago(v.Volume.Created))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err

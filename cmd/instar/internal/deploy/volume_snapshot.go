@@ -84,7 +84,7 @@ func (u commands) volumeSave(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := follow.Until(u.UI, c, c.Duration("timeout"), func(ctx context.Context) (left string, err error) {
+	if err := follow.Until(u.UI, c, func(ctx context.Context) (left string, err error) {
 		s, err = api.VolumeSnapshot(ctx, s.Service, s.Name)
 		if err != nil || s.State.Over() {
 			return "", err
@@ -98,7 +98,7 @@ func (u commands) volumeSave(c *cli.Context) error {
 	}
 	return u.Show(c, s, func() error {
 		files, bytes := sumOf(&s)
-		u.Say("%s snapshot %s   %s in %s\n", u.Style.Good("✔"), s.ID(), ui.Size(bytes), english.Count(int(files), "file"))
+		u.SayDone("snapshot %s   %s in %s\n", s.ID(), table.Size(bytes), english.Count(files, "file"))
 		return nil
 	})
 }
@@ -133,10 +133,7 @@ func (u commands) volumeSnapshotList(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	items, err := connect.Pages(func(l client.List) (core.Page[core.VolumeSnapshot], error) {
-		l.Service = c.Args().First()
-		return api.VolumeSnapshots(c.Context, l)
-	})
+	items, err := connect.All(c.Context, api.VolumeSnapshots, client.List{Service: c.Args().First()})
 	if err != nil {
 		return err
 	}
@@ -158,14 +155,14 @@ func (u commands) volumeSnapshotList(c *cli.Context) error {
 			if s.State == core.VolumeFailed {
 				how, why = u.Style.Bad(how), s.Failure
 			}
-			t.Row(s.Service, s.Name, ui.List(names), fmt.Sprint(s.Revision), s.Node, ui.Size(bytes), how, ui.Ago(s.Created), table.Clean(why))
+			t.Row(s.Service, s.Name, table.List(names), fmt.Sprint(s.Revision), s.Node, table.Size(bytes), how, table.Ago(s.Created), table.Clean(why))
 		}
 		return t.Write(u.Out, u.Style)
 	})
 }
 
 func (u commands) volumeSnapshotRemove(c *cli.Context) error {
-	service, name, err := snapshotName(c)
+	service, name, err := volumeSnapshotName(c)
 	if err != nil {
 		return err
 	}
@@ -183,8 +180,8 @@ func (u commands) volumeSnapshotRemove(c *cli.Context) error {
 	return follow.Applied(u.UI, c, api, a, fmt.Sprintf("snapshot %s of %s is removed; its node deletes the data", name, service), nil)
 }
 
-// snapshotName reads the arguments SERVICE SNAPSHOT.
-func snapshotName(c *cli.Context) (service, name string, err error) {
+// volumeSnapshotName reads the arguments SERVICE SNAPSHOT.
+func volumeSnapshotName(c *cli.Context) (service, name string, err error) {
 	if c.NArg() != 2 {
 		return "", "", ui.Usage("expected two arguments (service and snapshot), got %d", c.NArg()).WithHint("instar volume snapshot list shows the snapshots")
 	}
@@ -192,7 +189,7 @@ func snapshotName(c *cli.Context) (service, name string, err error) {
 }
 
 func (u commands) volumeRestore(c *cli.Context) error {
-	arg, snapshot, err := snapshotName(c)
+	arg, snapshot, err := volumeSnapshotName(c)
 	if err != nil {
 		return err
 	}
@@ -221,7 +218,7 @@ func (u commands) rollbackWithData(c *cli.Context, api *client.Client, service s
 		return err
 	}
 	if r := a.Restore; r != nil && !ui.ForPrograms(c) {
-		u.Say("restoring %s of %s from snapshot %s, which has the data of the switch\n", ui.List(r.Volumes), service, r.Snapshot)
+		u.Say("restoring %s of %s from snapshot %s, which has the data of the switch\n", table.List(r.Volumes), service, r.Snapshot)
 		if r.Saved != "" {
 			u.Say("  the current data is saved first, as snapshot %s\n", r.Saved)
 		}
@@ -235,7 +232,7 @@ func (u commands) rollbackWithData(c *cli.Context, api *client.Client, service s
 // awaitRestore waits until a restore is over, and updates r. It returns an error if the restore has failed.
 func (u commands) awaitRestore(c *cli.Context, api *client.Client, r *core.VolumeRestore) error {
 	name := r.Name
-	if err := follow.Until(u.UI, c, c.Duration("timeout"), func(ctx context.Context) (string, error) {
+	if err := follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
 		now, err := api.VolumeRestore(ctx, r.Service)
 		if err != nil {
 			return "", err
@@ -259,7 +256,7 @@ func (u commands) untilRestored(c *cli.Context, api *client.Client, r *core.Volu
 		return err
 	}
 	return u.Show(c, r, func() error {
-		u.Say("%s the data of %s is that of snapshot %s\n", u.Style.Good("✔"), r.Service, r.Snapshot)
+		u.SayDone("the data of %s is that of snapshot %s\n", r.Service, r.Snapshot)
 		if r.Saved != "" {
 			u.Say("  what it replaced is snapshot %s\n", r.Saved)
 		}

@@ -110,7 +110,7 @@ func (u commands) driverShow(c *cli.Context) error {
 		for i := range drivers {
 			d := &drivers[i].Driver
 			u.Say("%s   %s driver, version %s, protocol %d, scope %s\n", u.Style.Bold(d.Name), d.Kind, d.Version, d.Protocol, d.Scope)
-			u.Say("  node %s   %s\n  sha256 %s\n  capabilities: %s\n", d.Node, table.Clean(d.Path), d.SHA256, ui.List(d.Capabilities))
+			u.Say("  node %s   %s\n  sha256 %s\n  capabilities: %s\n", d.Node, table.Clean(d.Path), d.SHA256, table.List(d.Capabilities))
 			for _, nt := range drivers[i].Targets {
 				u.Say("  target %q   %s   %s\n", nt.Target.Name, u.Health(nt.Target), ui.Capacity(nt.Target.Capacity))
 			}

@@ -55,15 +55,15 @@ func (u commands) driverInstall(c *cli.Context) error {
 }
 
 func (u commands) printInstallation(out *installed.Outcome, hasTarget bool) error {
-	verb := "installed"
+	outcome := "installed"
 	switch {
 	case out.Already:
-		verb = "already installed:"
+		outcome = "already installed:"
 	case out.Replaced != "":
-		verb = "replaced " + table.Clean(out.Replaced) + " by"
+		outcome = "replaced " + table.Clean(out.Replaced) + " by"
 	}
-	u.Say("%s %s driver %s, version %s, protocol %d\n", verb, out.Kind, u.Style.Bold(out.Name), table.Clean(out.Version), out.Protocol)
-	u.Say("  %s\n  %s   %s\n", out.Path, out.Digest, ui.Size(out.Size))
+	u.Say("%s %s driver %s, version %s, protocol %d\n", outcome, out.Kind, u.Style.Bold(out.Name), table.Clean(out.Version), out.Protocol)
+	u.Say("  %s\n  %s   %s\n", out.Path, out.Digest, table.Size(out.Size))
 	if !out.Searched {
 		u.Say("instard does not search this directory: add plugin_dirs = [%q] to its configuration, and restart it.\n", filepath.Dir(out.Path))
 	}
@@ -95,7 +95,7 @@ func (u commands) driverListInstalled(c *cli.Context) error {
 		t := table.New("DRIVER", "KIND", "VERSION", "PROTOCOL", "SHA-256", "FILE", "TARGETS", "INSTANCES", "PATH")
 		for i := range drivers {
 			d := &drivers[i]
-			t.Row(d.Name, string(d.Kind), orDash(d.Version), ui.Number(d.Protocol), orDash(d.SHA256[:min(12, len(d.SHA256))]),
+			t.Row(d.Name, string(d.Kind), orDash(d.Version), table.Number(d.Protocol), orDash(d.SHA256[:min(12, len(d.SHA256))]),
 				u.fileState(d.State), strings.Join(d.Targets, " "), usedBy(d), table.Clean(d.Path))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
@@ -119,7 +119,7 @@ func usedBy(d *installed.Driver) string {
 	if !d.Asked {
 		return "?"
 	}
-	return ui.Number(len(d.Instances))
+	return table.Number(len(d.Instances))
 }
 
 func orDash(text string) string {

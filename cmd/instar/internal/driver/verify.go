@@ -67,7 +67,7 @@ func (u commands) driverVerify(c *cli.Context) error {
 		return err
 	}
 	if !report.OK() {
-		return &ui.ExitError{Code: ui.ExitFailed}
+		return ui.ErrReported
 	}
 	return nil
 }

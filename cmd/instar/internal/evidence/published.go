@@ -2,7 +2,6 @@ package evidence
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -18,7 +17,7 @@ import (
 	compliance "github.com/instarhq/instar/core/audit/report"
 )
 
-// publishedAt reads published checkpoints and records of a log from files, folders and URLs. skipped are files without any.
+// publishedAt reads published tree heads and records of a log from files, folders and URLs. skipped are files without any.
 func publishedAt(ctx context.Context, places []string, trust audit.Trust) (all *audit.Published, skipped []string, err error) {
 	all = audit.NewPublished()
 	found := 0
@@ -97,36 +96,23 @@ func fetchPublished(ctx context.Context, all *audit.Published, address string, t
 	return all.Add(address, answer.Body, trust)
 }
 
-func PrintComparison(u *ui.UI, c *audit.Comparison) {
-	u.Say("  %s the first %d records match what was published: %d checkpoints and %d records\n", u.Style.Good("✔"), c.Through, c.Checkpoints, c.Records)
-	if c.Newer > 0 {
-		u.Say("  %s\n", u.Style.Warn(fmt.Sprintf("not compared: %d published checkpoints and records are newer than the export", c.Newer)))
-	}
-	if c.Lost > 0 {
-		u.Say("  %s\n", u.Style.Warn(fmt.Sprintf("not compared: %d published checkpoints and records were written before a restore discarded that part of the log", c.Lost)))
-	}
-	for _, origin := range c.Others {
-		u.Say("  %s\n", u.Style.Warn("not compared: the published log "+table.Clean(origin)))
-	}
-}
-
-// ReadAgainst reads the flag -against: reports, checkpoints, records of streams, and exports. It returns nil if the flag is not set.
+// ReadAgainst reads the flag -against: reports, tree heads, records of streams, and exports. It returns nil if the flag is not set.
 func ReadAgainst(u *ui.UI, c *cli.Context, trust audit.Trust) (*audit.Published, error) {
 	var places []string
-	var checkpoints []string
+	var heads []string
 	for _, place := range c.StringSlice("against") {
 		file := reportAt(place)
 		if file == nil {
 			places = append(places, place)
 			continue
 		}
-		checkpoint, err := file.Checkpoint()
+		head, err := file.Checkpoint()
 		if err != nil {
 			return nil, err
 		}
-		checkpoints = append(checkpoints, checkpoint)
+		heads = append(heads, head)
 	}
-	if len(places)+len(checkpoints) == 0 {
+	if len(places)+len(heads) == 0 {
 		return nil, nil
 	}
 	all := audit.NewPublished()
@@ -140,8 +126,8 @@ func ReadAgainst(u *ui.UI, c *cli.Context, trust audit.Trust) (*audit.Published,
 			u.SayErr("%s\n", u.Style.Warn("not compared: "+table.Clean(file)))
 		}
 	}
-	for _, checkpoint := range checkpoints {
-		if err := all.AddCheckpoint("a report", checkpoint, trust); err != nil {
+	for _, head := range heads {
+		if err := all.AddCheckpoint("a report", head, trust); err != nil {
 			return nil, err
 		}
 	}

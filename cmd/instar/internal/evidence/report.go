@@ -69,7 +69,7 @@ func MakeReport(u *ui.UI, c *cli.Context, request client.ReportRequest, name str
 	return file, nil
 }
 
-// newestSizes returns the log sizes of the latest checkpoints, as many as a report can have proofs for. Older ones were compared when
+// newestSizes returns the log sizes of the latest tree heads, as many as a report can have proofs for. Older ones were compared when
 // these were made.
 func newestSizes(kept *audit.Published) []uint64 {
 	var sizes []uint64

@@ -26,22 +26,37 @@ const (
 	unreachableAfter = 5 * time.Second
 )
 
-// expectation returns the revision that should serve when a rollout is over; 0: none.
-type expectation func(*core.Rollout) int
+// Expectation returns the revision that should serve when a rollout is over; 0: none.
+type Expectation func(*core.Rollout) int
 
 // ToSucceed expects every rollout to succeed.
 func ToSucceed(r *core.Rollout) int { return r.To }
 
+// AsPlanned expects the revisions of a plan to serve.
+func AsPlanned(plan *core.Plan) Expectation {
+	revisions := map[string]int{}
+	for i := range plan.Services {
+		revisions[plan.Services[i].Service] = plan.Services[i].To
+	}
+	return func(r *core.Rollout) int {
+		if revision, ok := revisions[r.Service]; ok {
+			return revision
+		}
+		return r.To
+	}
+}
+
 // Rollouts follows rollouts until all of them are done. It returns an error if one does not end as expected, and one with exit code 3
-// after timeout (0: none) or when the user interrupts.
-func Rollouts(u *ui.UI, ctx context.Context, c *client.Client, ids []string, want expectation, timeout time.Duration, quiet bool) error {
+// after -timeout (0: none) or when the user interrupts.
+func Rollouts(u *ui.UI, c *cli.Context, api *client.Client, ids []string, want Expectation) error {
+	ctx, timeout, quiet := c.Context, c.Duration("timeout"), ui.ForPrograms(c)
 	waiting := ctx
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		waiting, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	w := &waiter{UI: u, client: c, ids: ids, want: want, quiet: quiet, began: time.Now(), seen: map[string]bool{}, troubles: map[string][]core.Trouble{}}
+	w := &waiter{UI: u, client: api, ids: ids, want: want, quiet: quiet, began: time.Now(), seen: map[string]bool{}, troubles: map[string][]core.Trouble{}}
 	w.answered = w.began
 	if !quiet {
 		w.screen = progress.NewScreen(u.Out, u.IsTerminal, ui.TerminalWidth, u.Style)
@@ -51,9 +66,11 @@ func Rollouts(u *ui.UI, ctx context.Context, c *client.Client, ids []string, wan
 	case err == nil:
 		return w.outcome()
 	case ctx.Err() != nil:
-		return &ui.ExitError{Code: ui.ExitTimeout, Message: "stopped waiting; the rollout continues", Hint: "instar rollout watch " + ids[0]}
+		return ui.StoppedWaiting("stopped waiting; the rollout continues").
+			WithHint("instar rollout watch %s", ids[0])
 	case errors.Is(err, context.DeadlineExceeded):
-		return &ui.ExitError{Code: ui.ExitTimeout, Message: fmt.Sprintf("not done after %s; the rollout continues", timeout), Hint: "instar rollout watch " + ids[0]}
+		return ui.StoppedWaiting("not done after %s; the rollout continues", timeout).
+			WithHint("instar rollout watch %s", ids[0])
 	}
 	return err
 }
@@ -63,7 +80,7 @@ type waiter struct {
 	*ui.UI
 	client   *client.Client
 	ids      []string
-	want     expectation
+	want     Expectation
 	quiet    bool            // the output is for a program: print only failures
 	screen   progress.Screen // nil: show nothing
 	views    []core.RolloutView
@@ -137,7 +154,7 @@ func (w *waiter) retryable(ctx context.Context, id string, err error) error {
 	case core.IsNotFound(err) && !w.seen[id] && time.Since(w.began) < replicationDelay:
 		return nil
 	case core.IsNotFound(err) && w.seen[id]:
-		return &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("rollout %s was deleted together with its service", id)}
+		return ui.Failed("rollout %s was deleted together with its service", id)
 	case !core.Retryable(err):
 		return err
 	}
@@ -157,11 +174,11 @@ func (w *waiter) outcome() error {
 			failed++
 			w.explain(r)
 		} else if !w.quiet {
-			w.Say("%s service %s: %s\n", w.Style.Good("✔"), r.Service, serves(w.want(r)))
+			w.SayDone("service %s: %s\n", r.Service, serves(w.want(r)))
 		}
 	}
 	if failed > 0 {
-		return &ui.ExitError{Code: ui.ExitFailed}
+		return ui.ErrReported
 	}
 	return nil
 }
@@ -187,10 +204,10 @@ func (w *waiter) explain(r *core.Rollout) {
 		if !strings.Contains(message, t.Message) {
 			w.SayErr("  %s on %s: %s\n", t.Instance, t.Node, table.Clean(t.Message))
 		}
-		printLogs(w, t.Logs)
+		w.printLogs(t.Logs)
 	}
 	if len(troubles) == 0 {
-		printLogs(w, logs)
+		w.printLogs(logs)
 	}
 	if r.Phase != core.RolloutSuperseded {
 		w.SayErr("  service %s: %s\n", r.Service, serves(r.LeadsTo()))
@@ -198,65 +215,8 @@ func (w *waiter) explain(r *core.Rollout) {
 	w.SayErr("  more: instar rollout show %s\n", r.ID())
 }
 
-func printLogs(w *waiter, lines []string) {
+func (w *waiter) printLogs(lines []string) {
 	for _, line := range lines {
 		w.SayErr("    | %s\n", table.Clean(line))
-	}
-}
-
-// AsPlanned expects the revisions of a plan to serve.
-func AsPlanned(plan *core.Plan) expectation {
-	revisions := map[string]int{}
-	for i := range plan.Services {
-		revisions[plan.Services[i].Service] = plan.Services[i].To
-	}
-	return func(r *core.Rollout) int {
-		if revision, ok := revisions[r.Service]; ok {
-			return revision
-		}
-		return r.To
-	}
-}
-
-// Applied prints the result of a change and follows its rollouts. done is what to print if there are none. want is nil if every
-// rollout must succeed.
-func Applied(u *ui.UI, c *cli.Context, api *client.Client, a core.Applied, done string, want expectation) error {
-	switch {
-	case ui.ForPrograms(c):
-		if err := u.Show(c, a, nil); err != nil {
-			return err
-		}
-	case a.Note != "":
-		u.Say("nothing to change: %s\n", a.Note)
-	case a.Receipt.Seq == 0 && len(a.Rollouts) > 0:
-		u.Say("nothing to change: rollout %s is already in progress\n", strings.Join(a.Rollouts, ", "))
-	case a.Receipt.Seq == 0:
-		u.Say("nothing to change\n")
-	case len(a.Rollouts) == 0:
-		u.Say("%s %s (record %d)\n", u.Style.Good("✔"), done, a.Receipt.Seq)
-	case c.Bool("detach"):
-		for _, id := range a.Rollouts {
-			u.Say("rollout %s has started (record %d); follow it with: instar rollout watch %s\n", id, a.Receipt.Seq, id)
-		}
-	}
-	for i := range a.Policies {
-		if v := &a.Policies[i]; v.Level != core.PolicyObserves && !ui.ForPrograms(c) {
-			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(v.Sentence()))
-		}
-	}
-	if len(a.Rollouts) == 0 || c.Bool("detach") {
-		return nil
-	}
-	if want == nil {
-		want = ToSucceed
-	}
-	return Rollouts(u, c.Context, api, a.Rollouts, want, c.Duration("timeout"), ui.ForPrograms(c))
-}
-
-// RolloutFlags are the flags of commands that start rollouts.
-func RolloutFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "do not wait for the rollouts"},
-		&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3); the rollouts continue"},
 	}
 }

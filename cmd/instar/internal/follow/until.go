@@ -29,9 +29,10 @@ func WaitFlags(what string) []cli.Flag {
 	}
 }
 
-// Until calls poll until it returns an empty text, and prints the text whenever it changes. After limit the command ends
-// with exit code 3.
-func Until(u *ui.UI, c *cli.Context, limit time.Duration, poll func(context.Context) (left string, err error)) error {
+// Until calls poll until it returns an empty text, and prints the text whenever it changes. After -timeout the
+// command ends with exit code 3.
+func Until(u *ui.UI, c *cli.Context, poll func(context.Context) (left string, err error)) error {
+	limit := c.Duration("timeout")
 	if limit <= 0 {
 		limit = waitLimit
 	}
@@ -60,7 +61,7 @@ func Until(u *ui.UI, c *cli.Context, limit time.Duration, poll func(context.Cont
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				message = fmt.Sprintf("not done after %s; the work continues: %s", limit, last)
 			}
-			return &ui.ExitError{Code: ui.ExitTimeout, Message: message, Hint: "instar status"}
+			return ui.StoppedWaiting("%s", message).WithHint("instar status")
 		}
 	}
 }
@@ -90,7 +91,7 @@ func UntilReady(u *ui.UI, c *cli.Context, api *client.Client, timeout time.Durat
 			if c.Err() != nil {
 				return 0, c.Err()
 			}
-			return 0, (&ui.ExitError{Code: ui.ExitTimeout, Message: fmt.Sprintf("the node is a member, but is not ready after %s: it waits for %s", timeout, health.Waiting)}).
+			return 0, ui.StoppedWaiting("the node is a member, but is not ready after %s: it waits for %s", timeout, health.Waiting).
 				WithHint("it continues in the background; see instar cluster status and the log of instard")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 )
 
 func (u commands) debugCommand() *cli.Command {
@@ -52,6 +53,6 @@ func (u commands) debug(c *cli.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("diagnostics: %w", err)
 	}
-	u.Say("%s wrote %s, %s\n  known secrets are masked; check the contents before you share it\n", u.Style.Good("✔"), name, ui.Size(info.Size()))
+	u.SayDone("wrote %s, %s\n  known secrets are masked; check the contents before you share it\n", name, table.Size(info.Size()))
 	return nil
 }

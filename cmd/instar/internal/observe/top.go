@@ -169,7 +169,7 @@ func (u commands) figures(f *core.Figures) []string {
 	}
 	return []string{
 		text(f.CPU, func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }),
-		text(f.Memory, func(v float64) string { return ui.Size(int64(v)) }),
+		text(f.Memory, func(v float64) string { return table.Size(int64(v)) }),
 		text(f.Requests, rate), failed,
 		text(f.InFlight, func(v float64) string { return strconv.FormatFloat(v, 'f', 0, 64) }),
 		text(f.Latency, func(v float64) string {

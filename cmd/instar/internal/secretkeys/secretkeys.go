@@ -22,6 +22,7 @@ import (
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
+// Flag is the flag -recovery-key, which Open reads.
 func Flag() cli.Flag {
 	return &cli.StringFlag{Name: "recovery-key", Usage: "the `FILE` with the recovery key; it is not sent to the cluster"}
 }
@@ -55,7 +56,7 @@ func Read(u *ui.UI, c *cli.Context, api *client.Client, path string) (keys []cor
 	return keys, err == nil && sealed.Problem == "", err
 }
 
-// ReadAfterRestore is readSecretKeys for a snapshot in a bucket. Without a recovery key it only warns.
+// ReadAfterRestore is Read for a snapshot in a bucket. Without a recovery key it only warns.
 func ReadAfterRestore(u *ui.UI, c *cli.Context, api *client.Client, path string) (keys []core.SecretKey, err error) {
 	var sealed *core.SnapshotSecrets
 	err = retryAfterRestore(c.Context, func() error {
@@ -74,7 +75,7 @@ func ReadAfterRestore(u *ui.UI, c *cli.Context, api *client.Client, path string)
 		keys, err = Open(u, c, sealed)
 	}
 	if err != nil {
-		return nil, &ui.ExitError{Code: ui.ExitFailed, Message: "the state is restored, but not the secrets: " + err.Error(), Hint: hint}
+		return nil, ui.Failed("the state is restored, but not the secrets: %v", err).WithHint("%s", hint)
 	}
 	return keys, nil
 }
@@ -91,11 +92,11 @@ func Open(u *ui.UI, c *cli.Context, sealed *core.SnapshotSecrets) ([]core.Secret
 	}
 	r, err := age.Decrypt(bytes.NewReader(sealed.Sealed), identities...)
 	if err != nil {
-		return nil, &ui.ExitError{Code: ui.ExitDenied, Message: "the snapshot needs another recovery key: that of " + sealed.Recipient}
+		return nil, ui.Denied("the snapshot needs another recovery key: that of %s", sealed.Recipient)
 	}
 	var keys []core.SecretKey
 	if err := json.NewDecoder(r).Decode(&keys); err != nil {
-		return nil, &ui.ExitError{Code: ui.ExitFailed, Message: "the keys of secrets in the snapshot are damaged"}
+		return nil, ui.Failed("the keys of secrets in the snapshot are damaged")
 	}
 	return keys, nil
 }
@@ -147,7 +148,7 @@ func Adopt(u *ui.UI, c *cli.Context, api *client.Client, keys []core.SecretKey) 
 	err := retryAfterRestore(ctx, func() error {
 		out, err := api.AdoptSecretKeys(ctx, client.Write{}, keys)
 		if err == nil && !ui.ForPrograms(c) {
-			u.Say("%s %d secrets can be decrypted again\n", u.Style.Good("✔"), out.Keys)
+			u.SayDone("%d secrets can be decrypted again\n", out.Keys)
 		}
 		return err
 	})

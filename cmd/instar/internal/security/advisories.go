@@ -74,7 +74,7 @@ func (u commands) advisoriesImport(c *cli.Context, api *client.Client, from stri
 		return err
 	}
 	return u.Show(c, source, func() error {
-		u.Say("%s imported %d advisories as %s%s\n", u.Style.Good("✔"), source.Records, source.Name, newest(source.Built))
+		u.SayDone("imported %d advisories as %s%s\n", source.Records, source.Name, newest(source.Built))
 		if source.Unreadable > 0 {
 			u.Say("%s %d advisories could not be read; their packages count as unknown\n", u.Style.Warn("!"), source.Unreadable)
 		}
@@ -184,9 +184,9 @@ func (u commands) advisoriesList(c *cli.Context, api *client.Client) error {
 			}
 			built := "unknown"
 			if !s.Built.IsZero() {
-				built = ui.Ago(s.Built)
+				built = table.Ago(s.Built)
 			}
-			t.Row(s.Name, s.Contains, records, built, ui.Ago(s.Imported), from)
+			t.Row(s.Name, s.Contains, records, built, table.Ago(s.Imported), from)
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err

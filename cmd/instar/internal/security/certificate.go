@@ -61,7 +61,7 @@ func (u commands) certificateTable(items []core.HostCertificateView) error {
 		if len(items[i].Routes) == 0 {
 			renewal = "not in use"
 		}
-		t.Row(v.Host, v.Issuer, until, renewal, ui.List(items[i].Routes))
+		t.Row(v.Host, v.Issuer, until, renewal, table.List(items[i].Routes))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (u commands) certificateShow(c *cli.Context, api *client.Client, host strin
 }
 
 func (u commands) hostCertificateRenew(c *cli.Context, api *client.Client, host string) error {
-	a, err := api.RenewHostCertificate(c.Context, client.Write{Reason: c.String("reason")}, host)
+	a, err := api.RenewHostCertificate(c.Context, connect.Write(c), host)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
-	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -37,7 +36,7 @@ func (u commands) drift(c *cli.Context, api *client.Client) error {
 		t := table.New("SERVICE", "CAUSE", "SINCE", "WHAT", "NODES", "NEXT")
 		for i := range p.Items {
 			d := &p.Items[i]
-			t.Row(d.Service, u.Style.Warn(table.Clean(d.Message)), ui.Ago(d.Since), driftedParts(d), ui.List(nodesOf(d)), d.Next)
+			t.Row(d.Service, u.Style.Warn(table.Clean(d.Message)), table.Ago(d.Since), driftedParts(d), table.List(nodesOf(d)), d.Next)
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -52,7 +51,7 @@ func driftedParts(d *core.DriftView) string {
 		}
 	}
 	if len(names) > 0 {
-		return "route " + ui.List(names)
+		return "route " + table.List(names)
 	}
 	return english.Count(len(d.Instances), "instance")
 }

@@ -186,7 +186,7 @@ func (u commands) followPatch(c *cli.Context, api *client.Client, p core.Patch, 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return &ui.ExitError{Code: ui.ExitTimeout, Message: "no longer waiting; the patch goes on", Hint: "instar patch show " + p.ID}
+			return ui.StoppedWaiting("no longer waiting; the patch goes on").WithHint("instar patch show %s", p.ID)
 		}
 		next, err := api.Patch(ctx, p.ID)
 		if err == nil {
@@ -207,7 +207,8 @@ func patchFailure(p *core.Patch, hasRun bool) error {
 	for i := range p.Steps {
 		switch s := &p.Steps[i]; s.State {
 		case core.StepFailed:
-			return &ui.ExitError{Code: ui.ExitFailed, Message: "service " + s.Service + " was rolled back to its vulnerable artifact", Hint: "instar rollout show " + s.Rollout}
+			return ui.Failed("service %s was rolled back to its vulnerable artifact", s.Service).
+				WithHint("instar rollout show %s", s.Rollout)
 		case core.StepRefused:
 			refused = append(refused, "service "+s.Service)
 		}
@@ -215,13 +216,15 @@ func patchFailure(p *core.Patch, hasRun bool) error {
 	for i := range p.Nodes {
 		switch n := &p.Nodes[i]; n.State {
 		case core.StepFailed:
-			return &ui.ExitError{Code: ui.ExitFailed, Message: "the machine of node " + n.Node + " is not up to date", Hint: "instar node show " + n.Node}
+			return ui.Failed("the machine of node %s is not up to date", n.Node).
+				WithHint("instar node show %s", n.Node)
 		case core.StepRefused:
 			refused = append(refused, "node "+n.Node)
 		}
 	}
 	if hasRun && len(refused) > 0 {
-		return &ui.ExitError{Code: ui.ExitFailed, Message: "not patched: " + strings.Join(english.Shorten(refused, 5), ", "), Hint: "instar patch show " + p.ID + " has the reasons"}
+		return ui.Failed("not patched: %s", strings.Join(english.Shorten(refused, 5), ", ")).
+			WithHint("instar patch show %s has the reasons", p.ID)
 	}
 	return nil
 }
@@ -241,7 +244,7 @@ func (u commands) printPatchNodes(p *core.Patch) error {
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		ready = ready || n.State == core.StepReady
-		t.Row(n.Node, table.Clean(cmp.Or(strings.Join(n.Restart, "; "), "not needed")), ui.Some(n.Fixes), table.Clean(ui.List(english.Shorten(n.Left, 3))), table.Clean(stepText(n.State, n.Note)))
+		t.Row(n.Node, table.Clean(cmp.Or(strings.Join(n.Restart, "; "), "not needed")), table.Some(n.Fixes), table.Clean(table.List(english.Shorten(n.Left, 3))), table.Clean(stepText(n.State, n.Note)))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
@@ -253,7 +256,7 @@ func (u commands) printPatchNodes(p *core.Patch) error {
 }
 
 func (u commands) printPatch(p *core.Patch) error {
-	u.Say("\n%s   %s   started %s by %s\n", u.Style.Bold("patch "+p.ID), p.State, ui.Ago(p.Started), p.By)
+	u.Say("\n%s   %s   started %s by %s\n", u.Style.Bold("patch "+p.ID), p.State, table.Ago(p.Started), p.By)
 	if len(p.Nodes) > 0 {
 		return u.printPatchNodes(p)
 	}
@@ -266,7 +269,7 @@ func (u commands) printPatch(p *core.Patch) error {
 			to = artifactText(&s.To)
 		}
 		ready = ready || s.State == core.StepReady
-		t.Row(s.Service, artifactText(&s.From), to, ui.Some(s.Fixes), table.Clean(stepText(s.State, s.Note)))
+		t.Row(s.Service, artifactText(&s.From), to, table.Some(s.Fixes), table.Clean(stepText(s.State, s.Note)))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
@@ -319,7 +322,7 @@ func (u commands) patchListCommand() *cli.Command {
 					if len(p.Nodes) > 0 {
 						of = english.Count(len(p.Nodes), "node")
 					}
-					t.Row(p.ID, string(p.State), cmp.Or(p.Vulnerability, "all"), of, fmt.Sprint(patched), ui.Ago(p.Started), p.By)
+					t.Row(p.ID, string(p.State), cmp.Or(p.Vulnerability, "all"), of, fmt.Sprint(patched), table.Ago(p.Started), p.By)
 				}
 				return t.Write(u.Out, u.Style)
 			})

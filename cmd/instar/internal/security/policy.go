@@ -83,7 +83,7 @@ func (u commands) policies(c *cli.Context, paths []string) ([]core.DeclaredPolic
 		}
 	}
 	if diags.HasErrors() {
-		return nil, &ui.ExitError{Code: ui.ExitFailed}
+		return nil, ui.ErrReported
 	}
 	return declared, nil
 }
@@ -140,7 +140,7 @@ func (u commands) policyApply(c *cli.Context, api *client.Client) error {
 			u.Say("nothing to change\n")
 			return nil
 		}
-		u.Say("%s in force (record %d)\n", u.Style.Good("✔"), applied.Receipt.Seq)
+		u.SayDone("in force (record %d)\n", applied.Receipt.Seq)
 		return nil
 	})
 }
@@ -209,7 +209,7 @@ func (u commands) policyList(c *cli.Context, api *client.Client) error {
 			if n := len(items[i].Violations); n > 0 {
 				by = u.Style.Warn(english.Count(n, "service"))
 			}
-			t.Row(p.Name, strconv.Itoa(p.Version), string(p.Spec.Level), by, ui.Number(len(items[i].Exceptions)), ui.Ago(p.Declared), p.By)
+			t.Row(p.Name, strconv.Itoa(p.Version), string(p.Spec.Level), by, table.Number(len(items[i].Exceptions)), table.Ago(p.Declared), p.By)
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -221,12 +221,10 @@ func (u commands) policyShow(c *cli.Context, api *client.Client, name string) er
 		return err
 	}
 	return u.Show(c, v, func() error {
-		u.Say("%s   version %d   %s   declared %s by %s\n\n", u.Style.Bold("policy "+v.Policy.Name), v.Policy.Version, v.Policy.Spec.Level, ui.Ago(v.Policy.Declared), v.Policy.By)
-		text, err := ui.YAML(v.Policy.Spec)
-		if err != nil {
+		u.Say("%s   version %d   %s   declared %s by %s\n\n", u.Style.Bold("policy "+v.Policy.Name), v.Policy.Version, v.Policy.Spec.Level, table.Ago(v.Policy.Declared), v.Policy.By)
+		if err := u.PrintYAML(v.Policy.Spec); err != nil {
 			return err
 		}
-		u.Say("%s", text)
 		if len(v.Violations) > 0 {
 			u.Say("\nviolated by\n")
 			if err := u.PrintViolations(v.Violations); err != nil {
@@ -246,7 +244,7 @@ func (u commands) policyShow(c *cli.Context, api *client.Client, name string) er
 		t := table.New("SERVICE", "TIME", "BY", "CHANGE", "REASON")
 		for i := range v.Refusals {
 			r := &v.Refusals[i]
-			t.Row(r.Service, ui.Ago(r.At), r.By, r.Verb, table.Clean(r.Message))
+			t.Row(r.Service, table.Ago(r.At), r.By, r.Verb, table.Clean(r.Message))
 		}
 		return t.Write(u.Out, u.Style)
 	})

@@ -36,7 +36,7 @@ func (u commands) policyViolations(c *cli.Context, api *client.Client) error {
 		return u.PrintViolations(shown)
 	})
 	if err == nil && denied {
-		return &ui.ExitError{Code: ui.ExitFailed}
+		return ui.ErrReported
 	}
 	return err
 }
@@ -57,8 +57,7 @@ func (u commands) policyExcept(c *cli.Context, api *client.Client) error {
 	}
 	return u.Show(c, made, func() error {
 		e := &made.Exception
-		u.Say("%s service %s may violate policy %s until %s (record %d); to end that earlier: instar policy revoke %s\n",
-			u.Style.Good("✔"), e.Service, e.Policy, ui.Clock(e.Until), made.Receipt.Seq, e.ID)
+		u.SayDone("service %s may violate policy %s until %s (record %d); to end that earlier: instar policy revoke %s\n", e.Service, e.Policy, table.Clock(e.Until), made.Receipt.Seq, e.ID)
 		return nil
 	})
 }
@@ -81,7 +80,7 @@ func (u commands) exceptionTable(items []core.PolicyException) error {
 	t := table.New("ID", "POLICY", "SERVICE", "UNTIL", "BY", "REASON")
 	for i := range items {
 		e := &items[i]
-		t.Row(e.ID, e.Policy, e.Service, ui.Clock(e.Until), e.By, table.Clean(e.Reason))
+		t.Row(e.ID, e.Policy, e.Service, table.Clock(e.Until), e.By, table.Clean(e.Reason))
 	}
 	return t.Write(u.Out, u.Style)
 }
@@ -151,7 +150,7 @@ func (u commands) printReplay(r *core.PolicyReplay) error {
 		if f.Verdict.Failure != "" {
 			why = f.Verdict.Failure
 		}
-		t.Row(f.Time.Local().Format(time.DateTime), f.Verdict.Service, f.Verb, f.By, f.Verdict.Policy, what, table.Clean(why), ui.Number(int(f.Seq))) //nolint:gosec // a record's number
+		t.Row(f.Time.Local().Format(time.DateTime), f.Verdict.Service, f.Verb, f.By, f.Verdict.Policy, what, table.Clean(why), table.Number(int(f.Seq))) //nolint:gosec // a record's number
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err

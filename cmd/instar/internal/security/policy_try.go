@@ -111,7 +111,7 @@ func (u commands) policyTest(c *cli.Context) error {
 	if err != nil || failed == 0 {
 		return err
 	}
-	return &ui.ExitError{Code: ui.ExitFailed}
+	return ui.ErrReported
 }
 
 func names(policies []core.Policy) []string {
@@ -156,7 +156,7 @@ func (u commands) readPolicies(c *cli.Context, paths []string, more func(*spec.S
 		}
 	}
 	if diags.HasErrors() {
-		return nil, &ui.ExitError{Code: ui.ExitFailed}
+		return nil, ui.ErrReported
 	}
 	if len(declared) == 0 {
 		return nil, ui.Usage("no policies in %s", strings.Join(paths, ", ")).WithHint("also name the files with policies")
@@ -215,5 +215,5 @@ func (u commands) policyEval(c *cli.Context) error {
 	if err != nil || len(policy.Denied(verdicts)) == 0 {
 		return err
 	}
-	return &ui.ExitError{Code: ui.ExitFailed}
+	return ui.ErrReported
 }

@@ -46,7 +46,7 @@ func (u commands) sbomList(c *cli.Context, api *client.Client) error {
 		t := table.New("ARTIFACT", "DIGEST", "SERVICES", "PACKAGES", "MADE", "BY")
 		for i := range items {
 			b := &items[i]
-			packages, made, by := strconv.Itoa(b.Packages), ui.Ago(b.Made), b.By
+			packages, made, by := strconv.Itoa(b.Packages), table.Ago(b.Made), b.By
 			switch {
 			case b.Failure != "":
 				packages, by = u.Style.Warn("unknown"), u.Style.Bad(table.Clean(b.Failure))
@@ -68,33 +68,33 @@ func short(digest core.Digest) string {
 }
 
 func (u commands) sbomShow(c *cli.Context, api *client.Client, name string) error {
-	bill, err := api.Bill(c.Context, name, c.Int("revision"))
+	sbom, err := api.Bill(c.Context, name, c.Int("revision"))
 	if err != nil {
 		return err
 	}
 	if c.Bool("cyclonedx") {
-		if bill.Document == "" {
-			return core.Errorf(core.CodeNotFound, "the contents of %s are unknown", bill.Source).WithHint("for the reason: instar sbom show %s", name)
+		if sbom.Document == "" {
+			return core.Errorf(core.CodeNotFound, "the contents of %s are unknown", sbom.Source).WithHint("for the reason: instar sbom show %s", name)
 		}
-		return u.ShowJSON(c, cycloneDX(&bill))
+		return u.ShowJSON(c, cycloneDX(&sbom))
 	}
-	return u.Show(c, bill, func() error {
+	return u.Show(c, sbom, func() error {
 		switch {
-		case bill.Failure != "":
-			u.Say("the contents of %s are %s: %s\n", table.Clean(bill.Source), u.Style.Warn("unknown"), table.Clean(bill.Failure))
+		case sbom.Failure != "":
+			u.Say("the contents of %s are %s: %s\n", table.Clean(sbom.Source), u.Style.Warn("unknown"), table.Clean(sbom.Failure))
 			return nil
-		case bill.Document == "":
-			u.Say("the contents of %s are %s: it has not been scanned yet\n", table.Clean(bill.Source), u.Style.Warn("unknown"))
+		case sbom.Document == "":
+			u.Say("the contents of %s are %s: it has not been scanned yet\n", table.Clean(sbom.Source), u.Style.Warn("unknown"))
 			return nil
 		}
 		t := table.New("PACKAGE", "VERSION", "TYPE")
-		for _, p := range bill.Contains {
+		for _, p := range sbom.Contains {
 			t.Row(table.Clean(p.Name), table.Clean(p.Version), table.Clean(p.Type))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err
 		}
-		u.Say("\n%d packages in %s, found %s by %s\n", bill.Packages, table.Clean(bill.Source), ui.Ago(bill.Made), table.Clean(bill.By))
+		u.Say("\n%d packages in %s, found %s by %s\n", sbom.Packages, table.Clean(sbom.Source), table.Ago(sbom.Made), table.Clean(sbom.By))
 		return nil
 	})
 }
@@ -108,10 +108,10 @@ type component struct {
 	PURL    string `json:"purl,omitempty"`
 }
 
-// cycloneDX writes a bill in the format of CycloneDX 1.6, with what instar knows.
-func cycloneDX(bill *core.BillContent) any {
-	components := make([]component, len(bill.Contains))
-	for i, p := range bill.Contains {
+// cycloneDX writes an SBOM in the format of CycloneDX 1.6, with what instar knows.
+func cycloneDX(sbom *core.BillContent) any {
+	components := make([]component, len(sbom.Contains))
+	for i, p := range sbom.Contains {
 		components[i] = component{Type: "library", Ref: fmt.Sprintf("package-%d", i+1), Name: p.Name, Version: p.Version, PURL: p.PURL}
 	}
 	type metadata struct {
@@ -124,7 +124,7 @@ func cycloneDX(bill *core.BillContent) any {
 		Revision   int         `json:"version"`
 		Metadata   metadata    `json:"metadata"`
 		Components []component `json:"components"`
-	}{"CycloneDX", "1.6", 1, metadata{bill.Made.Format("2006-01-02T15:04:05Z07:00"), component{Type: "application", Ref: "artifact", Name: cmp.Or(bill.Source, bill.Driver), Version: string(bill.Digest)}}, components}
+	}{"CycloneDX", "1.6", 1, metadata{sbom.Made.Format("2006-01-02T15:04:05Z07:00"), component{Type: "application", Ref: "artifact", Name: cmp.Or(sbom.Source, sbom.Driver), Version: string(sbom.Digest)}}, components}
 }
 
 func (u commands) sbomImport(c *cli.Context, api *client.Client, path string) error {
@@ -136,9 +136,9 @@ func (u commands) sbomImport(c *cli.Context, api *client.Client, path string) er
 		return err
 	}
 	defer func() { _ = file.Close() }() // only read
-	bill, err := api.ImportBill(c.Context, connect.Write(c), c.String("of"), c.Int("revision"), file)
+	sbom, err := api.ImportBill(c.Context, connect.Write(c), c.String("of"), c.Int("revision"), file)
 	if err != nil {
 		return err
 	}
-	return u.Done(c, bill, "imported %d packages of %s", bill.Packages, table.Clean(bill.Driver+" "+short(bill.Digest)))
+	return u.Done(c, sbom, "imported %d packages of %s", sbom.Packages, table.Clean(sbom.Driver+" "+short(sbom.Digest)))
 }

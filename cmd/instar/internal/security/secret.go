@@ -7,13 +7,11 @@ import (
 	"os"
 	"strings"
 
-	"filippo.io/age"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/follow"
-	"github.com/instarhq/instar/cmd/instar/internal/secretkeys"
 	"github.com/instarhq/instar/cmd/instar/internal/secretsource"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
@@ -166,7 +164,7 @@ func (u commands) secretList(c *cli.Context, api *client.Client) error {
 			value, set, by := u.Style.Warn("none"), "–", "–"
 			if len(s.Values) > 0 {
 				v := &s.Values[0]
-				value, set, by = ui.Number(v.Number), ui.Ago(v.Created), v.By
+				value, set, by = table.Number(v.Number), table.Ago(v.Created), v.By
 				if v.Lost {
 					value = u.Style.Bad("lost")
 				}
@@ -198,13 +196,13 @@ func (u commands) secretHistory(c *cli.Context, api *client.Client, name string)
 			state := "kept"
 			switch {
 			case !v.Destroyed.IsZero():
-				state = u.Style.Faint("deleted " + ui.Ago(v.Destroyed))
+				state = u.Style.Faint("deleted " + table.Ago(v.Destroyed))
 			case v.Lost:
 				state = u.Style.Bad("the key is lost: set the secret again")
 			case len(v.UsedBy) > 0:
 				state = u.Style.Good("used by " + strings.Join(v.UsedBy, ", "))
 			}
-			t.Row(ui.Number(v.Number), ui.Ago(v.Created), v.By, state)
+			t.Row(table.Number(v.Number), table.Ago(v.Created), v.By, state)
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -231,80 +229,10 @@ func (u commands) secretRotate(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.Show(c, out, func() error {
-		u.Say("%s encrypted %d values with new keys; the old keys are deleted\n", u.Style.Good("✔"), out.Values)
+		u.SayDone("encrypted %d values with new keys; the old keys are deleted\n", out.Values)
 		for _, id := range out.Lost {
 			u.Say("  %s the key of %s is lost: set the secret again\n", u.Style.Warn("!"), id)
 		}
 		return nil
 	})
-}
-
-func (u commands) recoveryKeyCommand() *cli.Command {
-	return &cli.Command{
-		Name: "recovery-key", Usage: "create the key that is needed to restore secrets from snapshots",
-		Description: "From now on, snapshots contain the secrets, encrypted for this key. The key is printed once and not stored, so keep it, and keep it\n" +
-			"apart from the snapshots. The cluster stores only the public key. A new key is for later snapshots; older ones need the older key.\n\n" +
-			"Examples:\n  instar secret recovery-key > recovery.key\n  instar secret recovery-key -recipient age1…",
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "recipient", Usage: "the public part of an existing age `KEY`"},
-			ui.ReasonFlag(),
-		},
-		Action: connect.NoArgument(u.recoveryKey),
-	}
-}
-
-func (u commands) recoveryKey(c *cli.Context, api *client.Client) error {
-	recipient, secret := c.String("recipient"), ""
-	if recipient == "" {
-		identity, err := age.GenerateX25519Identity()
-		if err != nil {
-			return fmt.Errorf("make a key: %w", err)
-		}
-		recipient, secret = identity.Recipient().String(), identity.String()
-	}
-	receipt, err := api.SetRecoveryKey(c.Context, connect.Write(c), recipient)
-	if err != nil {
-		return err
-	}
-	if ui.ForPrograms(c) {
-		return u.Show(c, map[string]any{"receipt": receipt, "recipient": recipient, "key": secret}, nil)
-	}
-	if secret != "" {
-		if _, err := fmt.Fprintf(u.Out, "# recovery key of instar, for %s\n%s\n", recipient, secret); err != nil {
-			return fmt.Errorf("the new key is in use, but could not be saved; run the command again: %w", err)
-		}
-	}
-	u.SayErr("snapshots now contain the secrets, encrypted for this key. Keep it apart from the snapshots; it is not shown again\n")
-	return nil
-}
-
-func (u commands) recoverCommand() *cli.Command {
-	return &cli.Command{
-		Name: "recover", Usage: "restore lost keys of secrets from a snapshot", ArgsUsage: "SNAPSHOT",
-		Description: "instar snapshot restore does the same. The recovery key is not sent to the cluster.\n\n" +
-			"Example:\n  instar secret recover main-g1-s2041-20261123T015000Z.instar -recovery-key recovery.key",
-		Flags: []cli.Flag{secretkeys.Flag()},
-		Action: func(c *cli.Context) error {
-			path, err := ui.OneArgument(c, "snapshot")
-			if err != nil {
-				return err
-			}
-			api, err := connect.Client(c)
-			if err != nil {
-				return err
-			}
-			sealed, err := secretkeys.Sealed(c.Context, api, path)
-			if err != nil {
-				return err
-			}
-			if sealed == nil || len(sealed.Sealed) == 0 {
-				return &ui.ExitError{Code: ui.ExitFailed, Message: path + " contains no keys of secrets", Hint: "set the secrets again; instar secret list shows them"}
-			}
-			keys, err := secretkeys.Open(u.UI, c, sealed)
-			if err != nil {
-				return err
-			}
-			return secretkeys.Adopt(u.UI, c, api, keys)
-		},
-	}
 }

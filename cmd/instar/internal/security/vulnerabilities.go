@@ -63,8 +63,8 @@ func (u commands) vulnerabilityTable(all *core.Vulnerabilities, whole bool) erro
 			continue
 		}
 		rows++
-		t.Row(v.ID, u.severity(v.Severity), u.standing(v), ui.List(english.Shorten(fixes(v.Services), 3)), ui.List(english.Shorten(having(v), 3)), ui.Number(v.Instances),
-			ui.Ago(v.Since), u.due(v.Due), dataAge(v.Services[0].Data))
+		t.Row(v.ID, u.severity(v.Severity), u.standing(v), table.List(english.Shorten(fixes(v.Services), 3)), table.List(english.Shorten(having(v), 3)), table.Number(v.Instances),
+			table.Ago(v.Since), u.due(v.Due), dataAge(v.Services[0].Data))
 	}
 	if rows > 0 {
 		if err := t.Write(u.Out, u.Style); err != nil {
@@ -129,9 +129,9 @@ func (u commands) due(t time.Time) string {
 	case t.IsZero():
 		return "–"
 	case left <= 0:
-		return u.Style.Bad(ui.Span(-left) + " overdue")
+		return u.Style.Bad(table.Span(-left) + " overdue")
 	default:
-		return "in " + ui.Span(left)
+		return "in " + table.Span(left)
 	}
 }
 
@@ -140,7 +140,7 @@ func dataAge(t time.Time) string {
 	if t.IsZero() {
 		return "of unknown age"
 	}
-	return ui.Span(time.Since(t)) + " old"
+	return table.Span(time.Since(t)) + " old"
 }
 
 func (u commands) printVulnerability(all *core.Vulnerabilities, id string) error {
@@ -158,8 +158,8 @@ func (u commands) printVulnerability(all *core.Vulnerabilities, id string) error
 		t := table.New("SERVICE", "REVISION", "PACKAGE", "VERSION", "FIXED IN", "INSTANCES", "KNOWN", "DUE", "STATUS", "DATA")
 		for j := range v.Services {
 			s := &v.Services[j]
-			t.Row(s.Where(), strings.Trim(fmt.Sprint(s.Revisions), "[]"), table.Clean(s.Package), table.Clean(s.Version), ui.List(s.Fixed), ui.Number(len(s.Instances)),
-				ui.Ago(s.Since), u.due(s.Due), table.Clean(status(s)), dataAge(s.Data))
+			t.Row(s.Where(), strings.Trim(fmt.Sprint(s.Revisions), "[]"), table.Clean(s.Package), table.Clean(s.Version), table.List(s.Fixed), table.Number(len(s.Instances)),
+				table.Ago(s.Since), u.due(s.Due), table.Clean(status(s)), dataAge(s.Data))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err
@@ -174,7 +174,7 @@ func status(s *core.AffectedService) string {
 	switch {
 	case s.Triage != nil:
 		if !s.Triage.Until.IsZero() {
-			text += " until " + ui.Clock(s.Triage.Until)
+			text += " until " + table.Clock(s.Triage.Until)
 		}
 		text += fmt.Sprintf(" by %s: %s", s.Triage.By, s.Triage.Reason)
 	case s.Excluded != nil:
@@ -200,6 +200,6 @@ func (u commands) printUnknown(all *core.Vulnerabilities) {
 	}
 	for i := range all.Sources {
 		s := &all.Sources[i]
-		u.Say("%s\n", u.Style.Faint(fmt.Sprintf("advisories %s: %s, imported %s", table.Clean(s.Name), dataAge(s.Built), ui.Ago(s.Imported))))
+		u.Say("%s\n", u.Style.Faint(fmt.Sprintf("advisories %s: %s, imported %s", table.Clean(s.Name), dataAge(s.Built), table.Ago(s.Imported))))
 	}
 }

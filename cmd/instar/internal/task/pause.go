@@ -7,6 +7,7 @@ import (
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 )
@@ -15,7 +16,7 @@ func isPaused(v *core.TaskView) bool { return v.Task != nil && v.Task.Paused != 
 
 // pauseText returns a text such as "2h ago by local:ann: maintenance".
 func pauseText(p *core.TaskPause) string {
-	text := ui.Ago(p.Since)
+	text := table.Ago(p.Since)
 	if p.By != "" {
 		text += " by " + p.By
 	}
@@ -74,10 +75,10 @@ func scheduledTasks(views []core.TaskView) (names []string) {
 // printSchedule prints whether a task is paused, and names a run that continues in spite of that.
 func (u commands) printSchedule(t *core.Task, views []core.TaskView) {
 	if t.Paused == nil {
-		u.Say("%s task %s of %s runs on its schedule\n", u.Style.Good("✔"), t.Name, t.Service)
+		u.SayDone("task %s of %s runs on its schedule\n", t.Name, t.Service)
 		return
 	}
-	u.Say("%s task %s of %s is paused; to continue: instar task resume %s %s\n", u.Style.Good("✔"), t.Name, t.Service, t.Service, t.Name)
+	u.SayDone("task %s of %s is paused; to continue: instar task resume %s %s\n", t.Name, t.Service, t.Service, t.Name)
 	for i := range views {
 		if run := views[i].Last; run != nil && run.Task == t.Name && !run.State.Over() && run.Attempt() != nil {
 			u.Say("%s its run %s continues; to end it: instar task cancel %s %s\n", u.Style.Warn("!"), run.Run, t.Service, t.Name)

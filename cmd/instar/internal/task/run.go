@@ -52,9 +52,9 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	case run.State == core.TaskSucceeded:
 		return nil
 	case result.Code != nil:
-		return &ui.ExitError{Code: *result.Code} // the command has printed its error
+		return ui.ExitWith(*result.Code) // the command has printed its error
 	default:
-		return &ui.ExitError{Code: ui.ExitFailed, Message: "the session has ended: " + table.Clean(result.Message)}
+		return ui.Failed("the session has ended: %s", table.Clean(result.Message))
 	}
 }
 

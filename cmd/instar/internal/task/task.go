@@ -69,7 +69,7 @@ func (u commands) taskList(c *cli.Context, api *client.Client) error {
 			v := &items[i]
 			next, last, failed, missed := "", "not yet", 0, 0
 			if !v.Next.IsZero() {
-				next = ui.Clock(v.Next)
+				next = table.Clock(v.Next)
 			}
 			if v.Last != nil {
 				last = u.runState(v.Last)
@@ -80,7 +80,7 @@ func (u commands) taskList(c *cli.Context, api *client.Client) error {
 			if isPaused(v) {
 				next = u.Style.Warn("paused")
 			}
-			t.Row(v.Service, v.Spec.Name, v.Spec.Text(), next, last, ui.Number(failed), ui.Number(missed))
+			t.Row(v.Service, v.Spec.Name, v.Spec.Text(), next, last, table.Number(failed), table.Number(missed))
 		}
 		if t.Len() == 0 {
 			u.Say("no service has tasks; a task block in a declaration adds one\n")
@@ -91,7 +91,7 @@ func (u commands) taskList(c *cli.Context, api *client.Client) error {
 		}
 		for i := range items {
 			if k := items[i].Task; k != nil && k.Missed > 0 {
-				u.Say("%s %s/%s missed its run of %s: %s\n", u.Style.Warn("!"), k.Service, k.Name, ui.Clock(k.LastMissed), table.Clean(k.WhyMissed))
+				u.Say("%s %s/%s missed its run of %s: %s\n", u.Style.Warn("!"), k.Service, k.Name, table.Clock(k.LastMissed), table.Clean(k.WhyMissed))
 			}
 			if k := items[i].Task; isPaused(&items[i]) {
 				u.Say("%s %s/%s was paused %s\n", u.Style.Warn("!"), k.Service, k.Name, table.Clean(pauseText(k.Paused)))
@@ -105,15 +105,15 @@ func (u commands) taskList(c *cli.Context, api *client.Client) error {
 func (u commands) runState(r *core.TaskRun) string {
 	switch {
 	case !r.State.Over() && r.Attempt() != nil && r.State == core.TaskRunning:
-		return u.Style.Warn("running for " + ui.Span(time.Since(r.Attempt().Begun)))
+		return u.Style.Warn("running for " + table.Span(time.Since(r.Attempt().Begun)))
 	case !r.State.Over():
 		return u.Style.Warn("waiting")
 	case r.State == core.TaskSucceeded:
-		return u.Style.Good("succeeded") + " " + ui.Ago(r.Ended)
+		return u.Style.Good("succeeded") + " " + table.Ago(r.Ended)
 	case r.State == core.TaskCancelled:
-		return "cancelled " + ui.Ago(r.Ended)
+		return "cancelled " + table.Ago(r.Ended)
 	}
-	return u.Style.Bad(string(r.State)) + " " + ui.Ago(r.Ended)
+	return u.Style.Bad(string(r.State)) + " " + table.Ago(r.Ended)
 }
 
 // oneTask makes the action of a command that takes a service, a task and, if arguments is 3, a run: the latest one if it is left out.
@@ -151,7 +151,7 @@ func (u commands) taskRun(c *cli.Context, api *client.Client, service, task, _ s
 	if err := u.Show(c, run, func() error { return nil }); err != nil || run.State == core.TaskSucceeded {
 		return err
 	}
-	return &ui.ExitError{Code: ui.ExitFailed, Message: fmt.Sprintf("task %s of %s %s: %s", task, service, run.State, table.Clean(run.Result().Message))}
+	return ui.Failed("task %s of %s %s: %s", task, service, run.State, table.Clean(run.Result().Message))
 }
 
 // followTask prints the output of a run until it ends. If the user's role may not read it, it prints nothing.
@@ -181,10 +181,8 @@ func (u commands) stoppedWaiting(ctx context.Context, run *core.TaskRun, err err
 	if ctx.Err() == nil {
 		return err
 	}
-	return &ui.ExitError{
-		Code: ui.ExitTimeout, Message: "stopped waiting; the task continues",
-		Hint: fmt.Sprintf("instar task cancel %s %s %s", run.Service, run.Task, run.Run),
-	}
+	return ui.StoppedWaiting("stopped waiting; the task continues").
+		WithHint("instar task cancel %s %s %s", run.Service, run.Task, run.Run)
 }
 
 // awaitTask waits for the end of a run.
@@ -211,10 +209,9 @@ func (u commands) taskHistory(c *cli.Context, api *client.Client) error {
 	if c.NArg() > 2 {
 		return ui.Usage("expected at most one service and one task")
 	}
-	items, err := connect.Pages(func(l client.List) (core.Page[core.TaskRun], error) {
-		l.Service = c.Args().First()
-		return api.TaskRuns(c.Context, l, c.Args().Get(1))
-	})
+	items, err := connect.All(c.Context, func(ctx context.Context, l client.List) (core.Page[core.TaskRun], error) {
+		return api.TaskRuns(ctx, l, c.Args().Get(1))
+	}, client.List{Service: c.Args().First()})
 	if err != nil {
 		return err
 	}
@@ -223,16 +220,16 @@ func (u commands) taskHistory(c *cli.Context, api *client.Client) error {
 		t := table.New("SERVICE", "TASK", "RUN", "REVISION", "BEGUN", "NODE", "STATE", "NOTE")
 		for i := range items {
 			r := &items[i]
-			begun, node, note := ui.Clock(r.Created), "", r.Result().Message
+			begun, node, note := table.Clock(r.Created), "", r.Result().Message
 			if a := r.Attempt(); a != nil {
-				begun, node = ui.Clock(a.Begun), a.Node
+				begun, node = table.Clock(a.Begun), a.Node
 			}
 			if !r.State.Over() {
 				if note = r.Cancel; note == "" && r.Waiting != "" {
 					note = "waits for " + r.Waiting
 				}
 			}
-			t.Row(r.Service, r.Task, r.Run, ui.Number(r.Revision), begun, node, u.runState(r), table.Clean(note))
+			t.Row(r.Service, r.Task, r.Run, table.Number(r.Revision), begun, node, u.runState(r), table.Clean(note))
 		}
 		if t.Len() == 0 {
 			u.Say("no task has run yet\n")

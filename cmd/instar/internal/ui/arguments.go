@@ -10,10 +10,12 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
+// ReasonFlag is the flag -reason of commands that change something.
 func ReasonFlag() cli.Flag {
 	return &cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"}
 }
 
+// YesFlag is the flag -yes of commands that call Confirm.
 func YesFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "do not ask for confirmation"}
 }

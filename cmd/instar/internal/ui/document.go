@@ -17,7 +17,7 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
-// result is the standard output of a command. With -o json or -o yaml it is exactly one document, which finish prints.
+// result is the standard output of a command. With -o json or -o yaml it is exactly one document, which Finish prints.
 type result struct {
 	Stdout    io.Writer // without a guard
 	format    string

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
-	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 )
@@ -15,44 +13,67 @@ import (
 const (
 	ExitDone        = 0
 	ExitFailed      = 1
-	ExitUsage       = 2 // of a plan: it has changes, and a wrong command line is exitFailed
-	ExitTimeout     = 3 // the command stopped waiting; the work continues
-	ExitDenied      = 4
-	ExitUnreachable = 5
+	ExitUsage       = 2 // of a plan: it has changes, and a wrong command line is ExitFailed
+	exitTimeout     = 3 // the command stopped waiting; the work continues
+	exitDenied      = 4
+	exitUnreachable = 5
 )
 
-// ErrChanges ends a plan that has changes.
-var ErrChanges = &ExitError{Code: ExitUsage}
+var (
+	// ErrChanges ends a plan that has changes.
+	ErrChanges = ExitWith(ExitUsage)
+	// ErrReported ends a command that has already printed why it has failed.
+	ErrReported = ExitWith(ExitFailed)
+)
 
 // ExitError ends the program with a code; an empty message prints nothing.
 type ExitError struct {
-	Code    int
-	Message string
-	Hint    string
+	code    int
+	message string
+	hint    string
 }
 
-func (e *ExitError) Error() string { return e.Message }
+// Error implements error.
+func (e *ExitError) Error() string { return e.message }
 
-func Usage(format string, args ...any) *ExitError {
-	return &ExitError{Code: ExitUsage, Message: fmt.Sprintf(format, args...)}
-}
-
+// WithHint adds what the user can do about the error.
 func (e *ExitError) WithHint(format string, args ...any) *ExitError {
-	e.Hint = fmt.Sprintf(format, args...)
+	e.hint = fmt.Sprintf(format, args...)
 	return e
 }
 
+// ExitWith ends the program with a code, and prints nothing.
+func ExitWith(code int) error { return &ExitError{code: code} }
+
+// Failed is the error of a command that has not done what was requested.
+func Failed(format string, args ...any) *ExitError { return exitf(ExitFailed, format, args...) }
+
+// Usage is the error of a wrong command line.
+func Usage(format string, args ...any) *ExitError { return exitf(ExitUsage, format, args...) }
+
+// StoppedWaiting is the error of a command that was interrupted or has timed out, while its work continues.
+func StoppedWaiting(format string, args ...any) *ExitError {
+	return exitf(exitTimeout, format, args...)
+}
+
+// Denied is the error of credentials or keys that were not accepted.
+func Denied(format string, args ...any) *ExitError { return exitf(exitDenied, format, args...) }
+
+func exitf(code int, format string, args ...any) *ExitError {
+	return &ExitError{code: code, message: fmt.Sprintf(format, args...)}
+}
+
 // ReportError prints an error for a person and returns the exit code.
-func ReportError(w io.Writer, err error, style table.Style) int {
+func (u *UI) ReportError(err error) int {
 	if err == nil {
 		return ExitDone
 	}
 	code, message, hint := describe(err)
 	if message != "" {
-		fmt.Fprintf(w, "%s %s\n", style.Bad("error:"), message)
+		u.SayErr("%s %s\n", u.errStyle.Bad("error:"), message)
 	}
 	if hint != "" {
-		fmt.Fprintf(w, "%s %s\n", style.Faint(" hint:"), hint)
+		u.SayErr("%s %s\n", u.errStyle.Faint(" hint:"), hint)
 	}
 	return code
 }
@@ -61,7 +82,7 @@ func ReportError(w io.Writer, err error, style table.Style) int {
 func describe(err error) (code int, message, hint string) {
 	var exit *ExitError
 	if errors.As(err, &exit) {
-		return exit.Code, exit.Message, exit.Hint
+		return exit.code, exit.message, exit.hint
 	}
 	if e, ok := core.AsError(err); ok {
 		return exitCode(err, e.Code), err.Error(), e.Hint
@@ -75,9 +96,9 @@ func describe(err error) (code int, message, hint string) {
 func exitCode(err error, code core.Code) int {
 	switch {
 	case errors.Is(err, client.ErrUnreachable):
-		return ExitUnreachable
+		return exitUnreachable
 	case code == core.CodeDenied, code == core.CodeLimited:
-		return ExitDenied
+		return exitDenied
 	}
 	return ExitFailed
 }

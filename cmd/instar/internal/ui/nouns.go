@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
+// PrintRisk prints a risk of the cluster as one line.
 func (u *UI) PrintRisk(r *core.Risk) {
 	mark := u.Style.Faint("·")
 	switch r.Severity {
@@ -28,6 +29,7 @@ func (u *UI) PrintRisk(r *core.Risk) {
 	u.Say("\n")
 }
 
+// PrintInstances prints a table of instances.
 func (u *UI) PrintInstances(items []core.InstanceView) error {
 	t := table.New("INSTANCE", "REVISION", "NODE", "STATE", "DESIRED", "ADDRESSES", "AGE", "NOTE")
 	for _, v := range items {
@@ -36,7 +38,7 @@ func (u *UI) PrintInstances(items []core.InstanceView) error {
 			t.Row(i.ID, "", i.Node, u.Style.Warn("unknown"), "", addresses(v.Status), "", note(v))
 			continue
 		}
-		t.Row(i.ID, strconv.Itoa(i.Revision), i.Node, phase(u.Style, v), string(i.Desired), addresses(v.Status), Span(time.Since(i.Created)), note(v))
+		t.Row(i.ID, strconv.Itoa(i.Revision), i.Node, phase(u.Style, v), string(i.Desired), addresses(v.Status), table.Span(time.Since(i.Created)), note(v))
 	}
 	if t.Len() == 0 {
 		u.Say("no instances\n")
@@ -60,15 +62,15 @@ func addresses(s *core.InstanceStatus) string {
 func note(v core.InstanceView) string {
 	switch {
 	case v.Status != nil && v.Status.Failure != nil:
-		return Abbreviate(v.Status.Failure.Message)
+		return table.Abbreviate(v.Status.Failure.Message)
 	case v.Status != nil && v.Status.Unhealthy != "":
-		return Abbreviate(v.Status.Unhealthy)
+		return table.Abbreviate(v.Status.Unhealthy)
 	case v.Status != nil && v.Status.Drift != nil:
-		return Abbreviate(v.Status.Drift.Message)
+		return table.Abbreviate(v.Status.Drift.Message)
 	case v.Status != nil && v.Status.Fetch != nil:
 		return strings.TrimSpace(progress.Has(*v.Status.Fetch))
 	}
-	return Abbreviate(v.Instance.Reason)
+	return table.Abbreviate(v.Instance.Reason)
 }
 
 // phase names the phase of an instance, in colour.
@@ -88,19 +90,7 @@ func phase(s table.Style, v core.InstanceView) string {
 	return s.Warn(v.Status.Phase.String())
 }
 
-// RolloutPhase names the phase of a rollout, in colour.
-func RolloutPhase(s table.Style, p core.RolloutPhase) string {
-	switch {
-	case p.Good():
-		return s.Good(p.String())
-	case p.Over() && p != core.RolloutSuperseded, p == core.RolloutRollingBack:
-		return s.Bad(p.String())
-	case p == core.RolloutSuperseded:
-		return s.Faint(p.String())
-	}
-	return s.Warn(p.String())
-}
-
+// PrintViolations prints a table of the policies that services violate.
 func (u *UI) PrintViolations(items []core.PolicyViolation) error {
 	t := table.New("POLICY", "SERVICE", "REVISION", "LEVEL", "SINCE", "EXCEPTION", "REASON")
 	for i := range items {
@@ -114,7 +104,7 @@ func (u *UI) PrintViolations(items []core.PolicyViolation) error {
 		case v.Level == core.PolicyWarns:
 			level = u.Style.Warn(level)
 		}
-		t.Row(v.Policy, v.Service, Number(v.Revision), level, Ago(v.Since), v.Exception, table.Clean(v.Message))
+		t.Row(v.Policy, v.Service, table.Number(v.Revision), level, table.Ago(v.Since), v.Exception, table.Clean(v.Message))
 	}
 	return t.Write(u.Out, u.Style)
 }
@@ -127,6 +117,7 @@ func RouteAddress(host, listen, path string) string {
 	return listen + path
 }
 
+// Health names the health of a target, in colour.
 func (u *UI) Health(t core.Target) string {
 	if t.Healthy && t.Reason != "" {
 		return u.Style.Warn("healthy, " + table.Clean(t.Reason))
@@ -137,9 +128,10 @@ func (u *UI) Health(t core.Target) string {
 	return u.Style.Bad(table.Clean(t.Reason))
 }
 
+// Capacity formats the resources of a target: "4.0 cores, 8.0 GiB".
 func Capacity(r core.Resources) string {
 	if r.CPU == 0 && r.Memory == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%.1f cores, %s", float64(r.CPU)/1000, Size(r.Memory))
+	return fmt.Sprintf("%.1f cores, %s", float64(r.CPU)/1000, table.Size(r.Memory))
 }

@@ -80,6 +80,7 @@ func (u *UI) printEnvironmentPlans(plan *core.Plan) {
 	}
 }
 
+// PrintServicePlan shows what a plan changes in one service.
 func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 	name := u.Style.Bold(fmt.Sprintf("service %q", p.Service))
 	switch p.Action {
@@ -125,13 +126,13 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 	switch {
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRolling:
 		u.Say("    %s will be created, %d replaced step by step (max_surge %s, max_unavailable %s): %s\n",
-			english.Count(p.Creates, "instance"), len(p.Replaces), p.MaxSurge, p.MaxUnavailable, Some(p.Replaces))
+			english.Count(p.Creates, "instance"), len(p.Replaces), p.MaxSurge, p.MaxUnavailable, table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRecreate:
-		u.Say("    %s will be created after %s stopped, and requests wait until then: %s\n", english.Count(p.Creates, "instance"), have(len(p.Replaces)), Some(p.Replaces))
+		u.Say("    %s will be created after %s stopped, and requests wait until then: %s\n", english.Count(p.Creates, "instance"), english.CountOf(len(p.Replaces), "has", "have"), table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0 && len(p.Canary) > 0:
-		u.Say("    %s will be created and get %s. %d replaced after that: %s\n", english.Count(p.Creates, "instance"), canaryPlan(p.Canary), len(p.Replaces), Some(p.Replaces))
+		u.Say("    %s will be created and get %s. %d replaced after that: %s\n", english.Count(p.Creates, "instance"), canaryPlan(p.Canary), len(p.Replaces), table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0:
-		u.Say("    %s will be created, %d replaced after the switch: %s\n", english.Count(p.Creates, "instance"), len(p.Replaces), Some(p.Replaces))
+		u.Say("    %s will be created, %d replaced after the switch: %s\n", english.Count(p.Creates, "instance"), len(p.Replaces), table.Some(p.Replaces))
 	case p.Creates > 0:
 		u.Say("    %s will be created\n", english.Count(p.Creates, "instance"))
 	}
@@ -158,13 +159,7 @@ func inProgress(p *core.ServicePlan) string {
 	return "   in progress: rollout " + p.Rollout
 }
 
-func have(n int) string {
-	if n == 1 {
-		return "1 has"
-	}
-	return fmt.Sprintf("%d have", n)
-}
-
+// PrintDiff prints one line for each attribute that changes.
 func (u *UI) PrintDiff(diff []core.Diff) {
 	width := 0
 	for _, d := range diff {
@@ -185,19 +180,15 @@ func (u *UI) PrintDiff(diff []core.Diff) {
 func change(d core.Diff) string {
 	switch {
 	case d.Old == "":
-		return Abbreviate(d.New)
+		return table.Abbreviate(d.New)
 	case d.New == "":
-		return Abbreviate(d.Old)
+		return table.Abbreviate(d.Old)
 	}
 	return changed(d.Old, d.New)
 }
 
-const (
-	// longestValue is the length in characters to which the values of a diff are cut.
-	longestValue = 60
-	// contextAround is how many common characters are shown on each side of the difference between two long values.
-	contextAround = 12
-)
+// contextAround is how many common characters are shown on each side of the difference between two long values.
+const contextAround = 12
 
 // Transition names the revisions of a change. If from is 0, no revision serves yet.
 func Transition(from, to int) string {
@@ -209,12 +200,12 @@ func Transition(from, to int) string {
 
 // changed shows an old and a new value. Of long values it shows only the part that differs.
 func changed(before, after string) string {
-	short := [2]string{digests.ReplaceAllString(table.Clean(before), "$1…"), digests.ReplaceAllString(table.Clean(after), "$1…")}
+	short := [2]string{table.ShortDigests(before), table.ShortDigests(after)}
 	if short[0] == short[1] { // they differ in the digits that were cut
 		short = [2]string{table.Clean(before), table.Clean(after)}
 	}
 	from, to := []rune(short[0]), []rune(short[1])
-	if len(from) <= longestValue && len(to) <= longestValue {
+	if len(from) <= table.LongestValue && len(to) <= table.LongestValue {
 		return short[0] + " → " + short[1]
 	}
 	same := min(len(from), len(to))
@@ -232,7 +223,7 @@ func changed(before, after string) string {
 
 // excerpt is a part of a text, with … where something is left out.
 func excerpt(text []rune, begin, end int) string {
-	end = min(end, begin+longestValue)
+	end = min(end, begin+table.LongestValue)
 	out := string(text[begin:end])
 	if begin > 0 {
 		out = "…" + out

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 )
 
@@ -45,7 +46,7 @@ func TestChangedShowsTheDifference(t *testing.T) {
 			t.Errorf("changed(%.20q…, %.20q…)\n got %s\nwant %s", c.before, c.after, got, c.want)
 		}
 	}
-	if got := changed(long, strings.ToUpper(long)); !strings.HasPrefix(got, "abcdefghij") || len(got) > 3*longestValue {
+	if got := changed(long, strings.ToUpper(long)); !strings.HasPrefix(got, "abcdefghij") || len(got) > 3*table.LongestValue {
 		t.Errorf("two long values that have nothing in common: %s", got)
 	}
 }

@@ -22,17 +22,20 @@ import (
 // UI is the input and output of a command, and what the terminal can do.
 type UI struct {
 	In         io.Reader
-	Out, Err   io.Writer   // for people: a terminal gets no control characters except those of style
+	Out, Err   io.Writer   // for people: a terminal gets no control characters except those of Style
 	Result     result      // for programs
-	Style      table.Style // of out
-	IsTerminal bool        // out is a terminal: live progress, prompts
-	CanPrompt  bool        // in is a terminal as well
+	Style      table.Style // of Out
+	errStyle   table.Style // of Err
+	IsTerminal bool        // Out is a terminal: live progress, prompts
+	CanPrompt  bool        // In is a terminal as well
 }
 
+// New returns the UI for the standard streams of a command.
 func New(in io.Reader, out, errOut io.Writer) *UI {
-	u := &UI{In: in, Out: out, Err: table.Guard(errOut), Result: result{Stdout: out}, IsTerminal: IsTerminal(out)}
+	u := &UI{In: in, Out: out, Err: table.Guard(errOut), Result: result{Stdout: out}, IsTerminal: isTerminal(out)}
+	u.errStyle = table.Style{Color: isTerminal(errOut) && wantsColor(), Guarded: true}
 	if u.IsTerminal {
-		u.Out, u.Style = table.Guard(out), table.Style{Color: WantsColor(), Guarded: true}
+		u.Out, u.Style = table.Guard(out), table.Style{Color: wantsColor(), Guarded: true}
 	}
 	if f, ok := in.(*os.File); ok {
 		u.CanPrompt = u.IsTerminal && term.IsTerminal(int(f.Fd()))
@@ -40,16 +43,21 @@ func New(in io.Reader, out, errOut io.Writer) *UI {
 	return u
 }
 
-// WantsColor honours no-color.org and terminals that cannot paint.
-func WantsColor() bool { return os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" }
+// wantsColor honours no-color.org and terminals that cannot paint.
+func wantsColor() bool { return os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" }
 
-func IsTerminal(w io.Writer) bool {
+func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // Say prints text for people. It ignores errors of the terminal: there is no other place to report them.
 func (u *UI) Say(format string, args ...any) { fmt.Fprintf(u.Out, format, args...) }
+
+// SayDone is Say for a success: it puts a check mark in front.
+func (u *UI) SayDone(format string, args ...any) {
+	u.Say("%s %s", u.Style.Good("✔"), fmt.Sprintf(format, args...))
+}
 
 // SayErr is Say for standard error.
 func (u *UI) SayErr(format string, args ...any) { fmt.Fprintf(u.Err, format, args...) }
@@ -65,7 +73,7 @@ func (u *UI) Confirm(c *cli.Context, question string) error {
 	}
 	yes, err := u.Ask(question)
 	if err == nil && !yes {
-		err = &ExitError{Code: ExitFailed, Message: "nothing was changed"}
+		err = Failed("nothing was changed")
 	}
 	return err
 }

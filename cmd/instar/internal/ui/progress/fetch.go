@@ -25,9 +25,9 @@ func fetchLines(fetches []core.NodeFetch, style table.Style) []string {
 // Has describes how much of an artifact a node has.
 func Has(f core.Fetch) string {
 	if f.Total == 0 {
-		return amount(f.Done) + " of the artifact"
+		return table.Size(f.Done) + " of the artifact"
 	}
-	return fmt.Sprintf("%3d %% of the artifact   %s of %s", percent(f.Done, f.Total), amount(f.Done), amount(f.Total))
+	return fmt.Sprintf("%3d %% of the artifact   %s of %s", percent(f.Done, f.Total), table.Size(f.Done), table.Size(f.Total))
 }
 
 // fetched is the progress of all nodes together, in steps of 10 %, so that a log has few lines.
@@ -47,16 +47,4 @@ func fetched(fetches []core.NodeFetch) string {
 
 func percent(done, total int64) int64 {
 	return int64(100 * (float64(min(done, total)) / float64(total)))
-}
-
-func amount(n int64) string {
-	const unit = 1024
-	if n < unit {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, i := float64(n)/unit, 0
-	for ; value >= unit && i < 3; i++ {
-		value /= unit
-	}
-	return fmt.Sprintf("%.1f %ciB", value, "KMGT"[i])
 }

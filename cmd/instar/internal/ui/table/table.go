@@ -1,4 +1,4 @@
-// Package table prints aligned tables for people.
+// Package table prints aligned tables for people, and formats the values in them.
 package table
 
 import (

@@ -1,4 +1,4 @@
-package ui
+package table
 
 import (
 	"fmt"
@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Ago formats the time since t: "5m ago".
@@ -17,6 +17,7 @@ func Ago(t time.Time) string {
 	return Span(time.Since(t)) + " ago"
 }
 
+// Span formats a duration in its largest units: "5m", "3h20m", "12d".
 func Span(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < time.Minute:
@@ -29,6 +30,7 @@ func Span(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours())/24)
 }
 
+// Number formats a number, and 0 as a dash.
 func Number(n int) string {
 	if n == 0 {
 		return "–"
@@ -36,25 +38,22 @@ func Number(n int) string {
 	return fmt.Sprint(n)
 }
 
-func List(items []string) string { return table.Clean(strings.Join(items, " ")) }
-
-// Some lists the first few items.
-func Some(items []string) string {
-	const most = 5
-	if len(items) <= most {
-		return strings.Join(items, " ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:most], " "), len(items)-most)
-}
+// List joins items with spaces, and cleans them.
+func List(items []string) string { return Clean(strings.Join(items, " ")) }
 
 var digests = regexp.MustCompile(`(sha256:[0-9a-f]{8})[0-9a-f]{56}`)
 
+// ShortDigests cleans text, and cuts the digests in it.
+func ShortDigests(text string) string { return digests.ReplaceAllString(Clean(text), "$1…") }
+
+// LongestValue is the length in characters to which values are cut.
+const LongestValue = 60
+
 // Abbreviate shortens digests and long texts.
 func Abbreviate(text string) string {
-	const most = 60
-	text = digests.ReplaceAllString(table.Clean(text), "$1…")
-	if runes := []rune(text); len(runes) > most {
-		return string(runes[:most]) + "…"
+	text = ShortDigests(text)
+	if runes := []rune(text); len(runes) > LongestValue {
+		return string(runes[:LongestValue]) + "…"
 	}
 	return text
 }
@@ -68,6 +67,7 @@ func Clock(t time.Time) string {
 	return t.Format("2006-01-02 15:04")
 }
 
+// Size formats a number of bytes: "1.5 MiB".
 func Size(n int64) string {
 	const unit = 1024
 	if n < unit {
@@ -79,3 +79,6 @@ func Size(n int64) string {
 	}
 	return fmt.Sprintf("%.1f %ciB", value, "KMGT"[i])
 }
+
+// Some joins the first few items with spaces, and counts the others.
+func Some(items []string) string { return strings.Join(english.Shorten(items, 5), " ") }

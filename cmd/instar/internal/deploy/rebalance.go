@@ -58,7 +58,7 @@ func (u commands) rebalance(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	if c.Bool("wait") {
-		err := follow.Until(u.UI, c, c.Duration("timeout"), func(ctx context.Context) (string, error) {
+		err := follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
 			left, err := leftOf(ctx, api, plan.Moves)
 			if err != nil || left == 0 {
 				return "", err
@@ -71,7 +71,7 @@ func (u commands) rebalance(c *cli.Context, api *client.Client) error {
 	}
 	return u.Show(c, a, func() error {
 		if c.Bool("wait") {
-			u.Say("%s moved %s\n", u.Style.Good("✔"), english.Count(len(plan.Moves), "instance"))
+			u.SayDone("moved %s\n", english.Count(len(plan.Moves), "instance"))
 		} else {
 			u.Say("moving %s, a few of each service at a time; instar instance list shows them\n", english.Count(len(plan.Moves), "instance"))
 		}
