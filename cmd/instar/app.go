@@ -22,7 +22,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	app := newApp(u)
 	names := func(l *cmdline.Line, what string) []string { return completeNames(ctx, app, l, what) }
 	if candidates, asked := cmdline.Complete(app, args, names); asked {
-		fmt.Fprintf(out, "%s", candidates)
+		fmt.Fprint(out, candidates)
 		return ui.ExitDone
 	}
 	line := cmdline.Parse(app, args[1:])
@@ -64,7 +64,7 @@ func newApp(u *ui.UI) *cli.App {
 		Usage: "replace infrastructure instead of changing it",
 		Description: "instar is the client of instard: it declares services, follows rollouts, rolls back, and reads the audit log.\n" +
 			"Start with: instar status",
-		Version: Version, HideVersion: true,
+		Version: version, HideVersion: true,
 		Reader: u.In, Writer: &u.Result, ErrWriter: u.Err,
 		Suggest:                   true,
 		DisableSliceFlagSeparator: true, // values keep their commas and spaces: see verbatim
@@ -156,7 +156,7 @@ func versionCommand(u *ui.UI) *cli.Command {
 	return &cli.Command{
 		Name: "version", Usage: "show the versions of the client and the daemon", Description: "Example:\n  instar version -o json",
 		Action: func(c *cli.Context) error {
-			out := map[string]string{"client": Version}
+			out := map[string]string{"client": version}
 			api, err := connect.Client(c)
 			if err != nil {
 				return err
@@ -165,7 +165,7 @@ func versionCommand(u *ui.UI) *cli.Command {
 				out["daemon"], out["address"] = h.Version, api.Address()
 			}
 			return u.Show(c, out, func() error {
-				u.Say("instar  %s\n", Version)
+				u.Say("instar  %s\n", version)
 				if out["daemon"] != "" {
 					u.Say("instard %s at %s\n", out["daemon"], out["address"])
 					return nil

@@ -26,11 +26,11 @@ import (
 	"github.com/instarhq/instar/cmd/internal/build"
 )
 
-// Version is set by the build of a release. Otherwise main takes it from the Go build information.
-var Version = "dev"
+// version is set by the build of a release, with -X main.version. Otherwise main takes it from the Go build information.
+var version = "dev"
 
 func main() {
-	Version = build.Version(Version)
+	version = build.Version(version)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args, os.Stdin, os.Stdout, os.Stderr)
 	stop()
