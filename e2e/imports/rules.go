@@ -31,6 +31,11 @@ var (
 	engineLoops = []string{
 		"core/deploy/services", "core/deploy/environments", "core/deploy/analyses", "core/deploy/tasks", "core/deploy/nodes",
 	}
+	clientSubjects = []string{
+		"cmd/instar/internal/access", "cmd/instar/internal/audit", "cmd/instar/internal/backup",
+		"cmd/instar/internal/cluster", "cmd/instar/internal/deploy", "cmd/instar/internal/driver",
+		"cmd/instar/internal/observe", "cmd/instar/internal/security", "cmd/instar/internal/task",
+	}
 	// harnesses are the packages that only tests use.
 	harnesses = []string{
 		"core/coretest", "core/server/servertest", "core/platform/scanner/scannertest/...",
@@ -134,6 +139,11 @@ var outerRules = []Rule{
 			"proto", "sdk/...",
 		}),
 		Reason: "the client uses only the API, so that others can write their own",
+	},
+	{
+		Of:     []string{"cmd/instar/internal/..."},
+		Ban:    clientSubjects,
+		Reason: "only main imports a subject of the client; what subjects share is in a package below them",
 	},
 	{
 		Of:     []string{"..."},
