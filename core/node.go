@@ -20,7 +20,7 @@ type Node struct {
 	API string `json:"api,omitempty"`
 	// Level is the newest level of stored formats that the node reads; 0 counts as 1.
 	Level int `json:"level,omitempty"`
-	// Key is the public key that checkpoints, exports and snapshots of this node are signed with.
+	// Key is the public key that tree heads, exports and snapshots of this node are signed with.
 	Key string `json:"key,omitempty"`
 	// Loopback identifies the node's loopback interface. Nodes on the same machine and network namespace have the same,
 	// and reach each other's instances there. Empty: an older version.

@@ -14,9 +14,11 @@ import (
 	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/node/relay"
@@ -49,19 +51,20 @@ type Daemon struct {
 	state      *state.State
 	host       *driverhost.Host
 	operations *deploy.Engine
-	gitSources *gitsource.Controller
+	gitSources *gitsource.Feature
+	volumes    *volumes.Feature
 	mesh       *mesh.Mesh // nil: no other nodes
 	beats      *beats
 	relay      *relay.Relay // nil: no other nodes
 	links      *links.Links
 	shutdown   *shutdown.Node
 	recording  sync.Mutex // held while targets are added to the node's record
-	snapshots  *snapshots
+	backup     backup.Feature
 	artifacts  *artifacts.Exchange
 	scanner    *scanner.Scanner
 	sboms      *sbom.Maker
 	advisories *advisories.Library
-	sent       auditlog.Progress // of the streams of the audit log
+	auditLog   *auditlog.Feature
 	loops      loop.Metrics
 	secrets    *secrets.Service
 	measures   *collect.Collector

@@ -8,9 +8,12 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
-	"github.com/instarhq/instar/core/feature/backup"
+	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/auditlog/receiver"
 	"github.com/instarhq/instar/core/feature/gitsource"
+	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
@@ -29,15 +32,24 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 	return nil
 }
 
-// startOperations creates the commands of operators, and the controller of Git sources, which the API and the leader share.
+// startOperations creates the engine and the features that the API and the leader share.
 func (d *Daemon) startOperations(context.Context) error {
 	d.operations = deploy.New(deploy.Config{
 		State: d.state, Node: d.cfg.Node, DataDir: d.cfg.DataDir, Resolver: d.artifacts, Signatures: d.artifacts,
 		History: d.store, Secrets: d.secrets, Now: d.clock.Now,
 	})
 	d.gitSources = gitsource.New(gitsource.Config{
-		State: d.state, Verbs: d.operations, Secrets: d.secrets, Authorize: d.operations.Authorize,
+		State: d.state, Engine: d.operations, Secrets: d.secrets,
 		Cluster: d.store.ClusterName, Now: d.clock.Now, Logger: d.log,
+	})
+	d.volumes = volumes.New(d.state, d.operations, d.clock.Now)
+	signer, public, err := d.signer()
+	if err != nil {
+		return err
+	}
+	d.auditLog = auditlog.New(auditlog.Config{
+		State: d.state, Store: d.store, Signer: signer, Key: public, Node: d.cfg.Node, Version: d.cfg.Version,
+		Dir: d.dir.File(datadir.Streams), Open: receiver.Open, Now: d.clock.Now, Wall: d.wall.Now, Logger: d.log,
 	})
 	return nil
 }
@@ -45,9 +57,9 @@ func (d *Daemon) startOperations(context.Context) error {
 // startLeader runs the loops of the leader whenever this node leads.
 func (d *Daemon) startLeader(context.Context) error {
 	config := features.Config{
-		Liveness: d.beats.tracker, Analyses: d.analyses(), Scaling: d.scaling(), Streams: d.streams(),
-		Patching: d.patching(), Policies: d.policies(), Certificates: d.acme(), Sources: d.gitSources,
-		Backup: backup.Config{Repository: d.snapshots.Repository, Volumes: d.operations, Cluster: d.store.ClusterName()},
+		Liveness: d.beats.tracker, Analyses: d.analyses(), Scaling: d.scaling(),
+		Patching: d.patching(), Policies: d.policies(), Certificates: d.acme(),
+		AuditLog: d.auditLog, Backup: d.backup, Sources: d.gitSources, Volumes: d.volumes,
 	}
 	if m := d.cfg.Membership; m != nil {
 		config.Members = &members.Config{

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"net/http"
 
-	"golang.org/x/mod/sumdb/note"
-
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/node/output"
@@ -83,10 +81,6 @@ func (d *Daemon) handler() (http.Handler, error) {
 func (d *Daemon) archive() output.Archive { return output.Archive{Dir: d.dir.File(datadir.Output)} }
 
 func (d *Daemon) apiConfig() (server.Config, error) {
-	signer, public, err := d.signer()
-	if err != nil {
-		return server.Config{}, err
-	}
 	own := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
 	routes := features.Routes(features.API{
 		Patching:     d.patching(),
@@ -95,14 +89,15 @@ func (d *Daemon) apiConfig() (server.Config, error) {
 		Scaling:      d.scaling().API(),
 		State:        d.state,
 		Environments: d.operations,
+		AuditLog:     d.auditLog, Backup: d.backup, Sources: d.gitSources, Volumes: d.volumes,
 	})
 	return server.Config{
 		Routes: routes,
-		State:  d.state, Store: d.store, Operations: d.operations, Snapshots: d.snapshots, Logs: own, Ended: own, Terminals: own,
-		Signers: []note.Signer{signer}, Keys: []string{public}, Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
+		State:  d.state, Store: d.store, Operations: d.operations, Volumes: d.volumes, Logs: own, Ended: own, Terminals: own,
+		Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
 		Node: d.cfg.Node, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
 		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
 		SSO: d.cfg.Console.provider, Interim: analyses.New(d.analyses()).Interim,
-		Query: d.queries.Query, SecretKeys: d.secrets, Repositories: d.gitSources,
+		Query: d.queries.Query, SecretKeys: d.secrets,
 	}, nil
 }

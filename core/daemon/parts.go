@@ -45,7 +45,7 @@ func (d *Daemon) parts() []part {
 		{"measurements", everyNode, d.startMeasuring, d.stopMeasuring},
 		{"metrics queries", everyNode, d.startQueries, nil},
 		{"operations", everyNode, d.startOperations, nil},
-		{"snapshots", everyNode, d.startSnapshots, nil},
+		{"snapshots", everyNode, d.startBackup, nil},
 		{"heartbeat", everyNode, d.startHeartbeat, nil},
 		{"shutdown", everyNode, d.startShutdown, nil},
 		{"leader", everyNode, d.startLeader, nil},

@@ -178,3 +178,11 @@ func (d *Daemon) writeDiagnostics(ctx context.Context, w io.Writer) error {
 	}
 	return node.Write(ctx, w)
 }
+
+func (d *Daemon) streamFigures() map[string]telemetry.Stream {
+	all := map[string]telemetry.Stream{}
+	for name, f := range d.auditLog.Progress.Streams() {
+		all[name] = telemetry.Stream(f)
+	}
+	return all
+}

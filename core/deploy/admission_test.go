@@ -62,6 +62,12 @@ func served(t *testing.T) *Engine {
 	return New(Config{State: st, Resolver: pinned{}, History: store})
 }
 
+// returnOfShop is the change with which a return to the first record brings back revision 1.
+func returnOfShop(meta core.Meta) Change {
+	set := core.Set{Services: []core.Declared{shop("one")}}
+	return Change{Meta: meta.WithVerb(core.VerbCheckpointRestore), Set: set, Derived: true}
+}
+
 // Every change of services is checked by all rules. If one of them refuses, nothing is written.
 func TestEveryChangeIsAdmitted(t *testing.T) {
 	meta := core.Meta{Principal: "local:ann", Verb: "test"}
@@ -84,11 +90,11 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 		}},
 		{"rollback", kindRollback, func(ctx context.Context, o *Engine) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }},
 		{"plan of a return", kindReturn, func(ctx context.Context, o *Engine) error {
-			_, err := o.PlanReturn(ctx, meta.WithVerb(core.VerbCheckpointRestore), core.Point{Seq: 1})
+			_, err := o.Preview(ctx, returnOfShop(meta))
 			return err
 		}},
 		{"return", kindReturn, func(ctx context.Context, o *Engine) error {
-			_, err := o.Return(ctx, meta.WithVerb(core.VerbCheckpointRestore), core.Point{Seq: 1}, false)
+			_, err := o.Submit(ctx, returnOfShop(meta))
 			return err
 		}},
 	} {

@@ -88,3 +88,10 @@ func (p published) Drivers(kind core.DriverKind) []string {
 	}
 	return slices.Sorted(maps.Keys(seen))
 }
+
+// History reads earlier versions and records from the local replica.
+type History interface {
+	core.Reader
+	core.Feed
+	Record(ctx context.Context, seq uint64) (core.Record, error)
+}

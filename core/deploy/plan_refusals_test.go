@@ -75,7 +75,7 @@ func TestPlanIsRefusedUntilARecoveryIsApproved(t *testing.T) {
 	if _, err := o.Plan(t.Context(), meta, core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
 		t.Errorf("plan: %v", err)
 	}
-	if _, err := o.PlanReturn(t.Context(), meta.WithVerb(core.VerbCheckpointRestore), core.Point{Seq: 1}); !core.IsConflict(err) {
+	if _, err := o.Preview(t.Context(), returnOfShop(meta)); !core.IsConflict(err) {
 		t.Errorf("plan of a return: %v", err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
@@ -91,52 +90,4 @@ func TestARenamedServiceDoesNotStartEmpty(t *testing.T) {
 	o.write(t, func(tx *state.Tx) { state.Services.Delete(tx, "db") })
 	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain))
 	wantLeft(t, o, "", proposeSpec("pg", withVolumes(core.VolumeSpec{Name: "data", Path: "other"})))
-}
-
-// No instance creates a renamed volume again, until an operator removes the old name.
-func TestARenamedVolumeIsNotCreatedAgain(t *testing.T) {
-	o, meta := served(t), core.Meta{Principal: "local:ann", Verb: "volume.rename"}
-	spec := withVolumes(core.VolumeSpec{Name: "data", Path: "data"}, core.VolumeSpec{Name: "logs", Path: "logs"})
-	o.serveSpec(t, "db", "n1", spec)
-	for to, code := range map[string]core.Code{"db/logs": core.CodeConflict, "pg": core.CodeInvalid, "../x": core.CodeInvalid} {
-		if _, err := o.RenameVolume(t.Context(), meta, "db/data", to); core.CodeOf(err) != code {
-			t.Errorf("renamed to %s: %v", to, err)
-		}
-	}
-	if _, err := o.RenameVolume(t.Context(), meta, "db/data", "pg/data"); err != nil {
-		t.Fatal(err)
-	}
-	isCreated := func() bool {
-		o.write(t, func(tx *state.Tx) { planning.PutVolumes(tx, "db", "n1", &spec, time.Now()) })
-		vol, _ := state.Volumes.Get(o.state.View(), "db/data")
-		return vol.Exists()
-	}
-	if isCreated() {
-		t.Error("an instance has created the volume again")
-	}
-	if _, err := o.RemoveVolume(t.Context(), meta, "db/data"); err != nil || !isCreated() {
-		t.Errorf("the old name is not free after its removal: %v", err)
-	}
-	if vol, _ := state.Volumes.Get(o.state.View(), "pg/data"); !vol.Exists() || vol.Node != "n1" {
-		t.Errorf("the renamed volume is %+v", vol)
-	}
-}
-
-// An abort with -restore-data needs a snapshot as soon as the new revision has started.
-func TestAbortNeedsASnapshotAfterTheStart(t *testing.T) {
-	for _, test := range []struct {
-		phase    core.RolloutPhase
-		snapshot *core.VolumeSnapshot
-		want     bool
-	}{
-		{core.RolloutProvisioning, nil, false},
-		{core.RolloutVerifying, &core.VolumeSnapshot{State: core.VolumeSaving}, false},
-		{core.RolloutBaking, nil, true},
-		{core.RolloutBaking, &core.VolumeSnapshot{State: core.VolumeRemoving}, true},
-	} {
-		view := &rollout.View{Rollout: &core.Rollout{Recreate: true, Phase: test.phase}, Data: rollout.Data{Snapshot: test.snapshot}}
-		if hasStartedOnData(view) != test.want {
-			t.Errorf("in phase %s with the snapshot %+v: want %t", test.phase, test.snapshot, test.want)
-		}
-	}
 }

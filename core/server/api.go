@@ -28,7 +28,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/mod/sumdb/note"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
@@ -73,12 +72,14 @@ type Operations interface {
 	DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error)
 	InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error)
 	RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error)
-	Checkpoints
 	Rebalancer
-	Volumes
 	Tasks
 	Secrets
-	Sources
+}
+
+// Volumes rolls back a service with its data.
+type Volumes interface {
+	RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error)
 }
 
 // LogSource reads the output of instances.
@@ -101,6 +102,7 @@ type Config struct {
 	State      *state.State
 	Store      Store
 	Operations Operations
+	Volumes    Volumes
 	Logs       LogSource
 	Ended      EndedSource    // nil: no output is kept
 	Terminals  TerminalSource // nil: no sessions
@@ -111,18 +113,13 @@ type Config struct {
 	// Load returns the measurements of all nodes after from and up to to; services nil: all services. nil: there are no measurements.
 	Load       func(ctx context.Context, services []string, from, to time.Time) (measure.Load, error)
 	Unread     func(context.Context) []core.Risk // services with metrics that cannot be read; nil: none
-	Snapshots  Snapshots                         // nil: this node makes none
 	Membership Membership                        // nil: this node is standalone
 	SSO        IdentityProvider                  // nil: there is no single sign-on
 	SecretKeys SecretKeys                        // nil: there are none
 	Ready      func() string                     // what the replica waits for; empty: it is current; nil: always ready
-	Signers    []note.Signer                     // sign checkpoints, proofs and exports
-	Keys       []string                          // the signers' public keys, as audit.NewKey makes them
 	// VerifyClient verifies a client certificate and returns the id of its Token object; nil: certificates are not accepted. See
 	// credentials.Store.VerifyClient.
 	VerifyClient func(*x509.Certificate) (string, error)
-	// Repositories plans sources and takes their webhooks; nil: this node cannot.
-	Repositories Repositories
 	// SignClient signs a client certificate for a Token object; nil: this node cannot.
 	SignClient func(ctx context.Context, csr []byte, token string, lifetime time.Duration) (pem string, expires time.Time, err error)
 	// Forward wraps the handlers, after authentication and authorization, and forwards requests to the leader. nil: this node answers
@@ -219,24 +216,15 @@ func build(config Config) (*server, *http.ServeMux, huma.API) {
 	s.registerNodes(api)
 	s.registerDrain(api)
 	s.registerRebalance(api)
-	s.registerVolumes(api)
-	s.registerVolumeSnapshots(api)
 	s.registerTasks(api)
 	s.registerSessions(api)
 	s.registerSecrets(api)
 	s.registerDrift(api)
-	s.registerAudit(api)
-	s.registerStreams(api)
-	s.registerSources(api)
-	s.registerReport(api)
 	s.registerStatus(api)
 	s.registerTokens(api)
 	s.registerSingleSignOn(api)
 	s.registerCluster(api)
 	s.registerCertificates(api)
-	s.registerCheckpoints(api)
-	s.registerSnapshots(api)
-	s.registerRecovery(api)
 	s.registerObjects(api)
 	s.registerWatch(api)
 	s.registerEvents(api)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/core/state/findings"
 )
 
 // recoveryRisks returns what a restore has left for an operator: lost secrets, unknown instances and paused sources.
@@ -18,14 +18,14 @@ func (s *server) recoveryRisks(v *state.View) (out []core.Risk) {
 			"secret %s is lost: its key is missing, so no instance that uses it can start", name))
 	}
 	byService := map[string][]string{}
-	for _, f := range recovery.Unknown(v) {
+	for _, f := range findings.Unknown(v) {
 		byService[f.Service] = append(byService[f.Service], f.Instance+" on "+f.Node)
 	}
 	for _, service := range slices.Sorted(maps.Keys(byService)) {
-		out = append(out, risk(core.SeverityWarning, "to stop all unknown instances: "+recovery.StopUnknownCommand,
+		out = append(out, risk(core.SeverityWarning, "to stop all unknown instances: "+findings.StopUnknownCommand,
 			"service %s has running instances that are unknown since a restore: %s", service, listSome(byService[service])))
 	}
-	for _, name := range recovery.PausedSources(v) {
+	for _, name := range findings.PausedSources(v) {
 		out = append(out, risk(core.SeverityWarning, "to apply its branch again: instar source resume "+name,
 			"source %s is paused since a restore", name))
 	}
@@ -42,7 +42,7 @@ func (s *server) lostSecrets(v *state.View) (names []string) {
 
 // withUnknown adds the unknown instances that keep selects to a list of instances, which stays sorted by id.
 func withUnknown(v *state.View, known iter.Seq2[string, core.InstanceView], keep func(core.Instance) bool) iter.Seq2[string, core.InstanceView] {
-	unknown := recovery.Unknown(v)
+	unknown := findings.Unknown(v)
 	if len(unknown) == 0 {
 		return known
 	}

@@ -75,7 +75,7 @@ func (s *server) registerServices(api huma.API) {
 		func(ctx context.Context, in *rollbackInput) (*applied, error) {
 			back := s.Operations.Rollback
 			if in.Body.RestoreData {
-				back = s.Operations.RollbackWithData
+				back = s.Volumes.RollbackWithData
 			}
 			a, err := back(ctx, s.meta(ctx, in.WriteInput, "service.rollback"), in.Service, in.Body.To)
 			return s.applied(ctx, a, err)

@@ -1,6 +1,11 @@
 package state
 
-import "github.com/instarhq/instar/core"
+import (
+	"strconv"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+)
 
 // IsFrozen reports whether the cluster was restored from a snapshot, and the recovery waits for its approval. The
 // restored state may be older than what runs, so nothing may be changed because of it.
@@ -20,4 +25,28 @@ func CheckNotFrozen(r Reader) error {
 	return core.Errorf(core.CodeConflict,
 		"the cluster was restored from a snapshot; changes are refused until the recovery is approved").
 		WithHint("check `instar recovery show`, then run `instar recovery approve`")
+}
+
+// floorShift gives each generation of a cluster 2^40 generations of routes. JSON readers are exact up to 2^53, which allows
+// 2^13 generations of the cluster.
+const floorShift = 40
+
+// RouteFloor returns a number that is lower than the generation of each route that was written after the newest restore. Data
+// planes may have routes that the restored state lacks: their generations are not above it. It is 0 if there never was a
+// restore.
+func RouteFloor(r Reader) uint64 {
+	generation := uint64(1)
+	for origin := range Lineages.All(r) {
+		_, last, _ := strings.Cut(origin[strings.Index(origin, "/")+1:], "/")
+		if n, err := strconv.ParseUint(last, 10, 64); err == nil {
+			generation = max(generation, n)
+		}
+	}
+	return (generation - 1) << floorShift
+}
+
+// CurrentRecovery returns the current recovery; the zero Recovery if there is none.
+func CurrentRecovery(r Reader) core.Recovery {
+	recovery, _ := Recoveries.Get(r, core.RecoveryObject)
+	return recovery
 }

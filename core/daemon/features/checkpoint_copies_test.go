@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -21,7 +22,7 @@ func TestReturnLeavesOutRemovedCopies(t *testing.T) {
 		w.must(err)
 		w.apply(versions(1, 1, 2)...)
 		w.rest("web", 2, 2)
-		_, err = w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), point, false)
+		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), point, checkpoint.ReturnOptions{})
 		w.must(err)
 		w.rest("web", 1, 2)
 		if svc, exists := state.Services.Get(w.state.View(), "review-web"); exists {

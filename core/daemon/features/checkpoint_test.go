@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -18,7 +19,7 @@ func TestBackToACheckpoint(t *testing.T) {
 		w.rest("shop", 1, 3)
 		w.rest("paper", 1, 2)
 		w.rest("gallery", 1, 1)
-		_, err := w.ops.CreateCheckpoint(w.ctx, ann(), "good", core.Point{})
+		_, err := w.checkpoints.Create(w.ctx, ann(), "good", core.Point{})
 		w.must(err)
 		good, _ := state.Checkpoints.Get(w.state.View(), "good")
 		then := time.Now()
@@ -30,7 +31,7 @@ func TestBackToACheckpoint(t *testing.T) {
 		w.must(err)
 		w.until("paper gone", func(v *state.View) bool { return state.Services.Seq(v, "paper") == 0 })
 
-		plan, err := w.ops.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), core.Point{Checkpoint: "good"})
+		plan, err := w.checkpoints.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), core.Point{Checkpoint: "good"})
 		w.must(err)
 		actions := map[string]core.Action{}
 		for _, sp := range plan.Plan.Services {
@@ -46,7 +47,7 @@ func TestBackToACheckpoint(t *testing.T) {
 		if w.state.View().Seq() != before {
 			t.Error("planning has written")
 		}
-		back, err := w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Time: then}, true)
+		back, err := w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Time: then}, checkpoint.ReturnOptions{DeleteNewer: true})
 		w.must(err)
 		if len(back.Rollouts) != 2 {
 			t.Errorf("rollouts %v", back.Rollouts)
@@ -79,19 +80,19 @@ func TestPointsThatAreNone(t *testing.T) {
 			{"nothing", core.Point{}, core.CodeInvalid},
 		}
 		for _, tt := range tests {
-			if _, err := w.ops.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), tt.at); core.CodeOf(err) != tt.code {
+			if _, err := w.checkpoints.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), tt.at); core.CodeOf(err) != tt.code {
 				t.Errorf("%s: %v, want %s", tt.name, err, tt.code)
 			}
 		}
-		if _, err := w.ops.CreateCheckpoint(w.ctx, ann(), "Not A Name", core.Point{}); core.CodeOf(err) != core.CodeInvalid {
+		if _, err := w.checkpoints.Create(w.ctx, ann(), "Not A Name", core.Point{}); core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("name: %v", err)
 		}
-		_, err := w.ops.CreateCheckpoint(w.ctx, ann(), "a", core.Point{Seq: 2})
+		_, err := w.checkpoints.Create(w.ctx, ann(), "a", core.Point{Seq: 2})
 		w.must(err)
-		if _, err := w.ops.CreateCheckpoint(w.ctx, ann(), "a", core.Point{}); core.CodeOf(err) != core.CodeConflict {
+		if _, err := w.checkpoints.Create(w.ctx, ann(), "a", core.Point{}); core.CodeOf(err) != core.CodeConflict {
 			t.Errorf("twice: %v", err)
 		}
-		_, err = w.ops.DeleteCheckpoint(w.ctx, ann(), "a")
+		_, err = w.checkpoints.Delete(w.ctx, ann(), "a")
 		w.must(err)
 	})
 }

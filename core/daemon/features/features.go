@@ -29,12 +29,13 @@ type Config struct {
 	Members      *members.Config // nil: a single node without a cluster
 	Analyses     analyses.Config
 	Scaling      *scaling.Feature
-	Streams      auditlog.Config
+	AuditLog     *auditlog.Feature
 	Patching     patching.Feature
 	Policies     policies.Feature
 	Certificates acme.Feature
-	Sources      *gitsource.Controller
-	Backup       backup.Config
+	Sources      *gitsource.Feature
+	Backup       backup.Feature
+	Volumes      *volumes.Feature
 }
 
 // Loops returns all loops of the leader. core/state/DESIGN.md has a table of them.
@@ -43,13 +44,13 @@ func Loops(c *Config) []loop.Loop {
 		services.Loops(planning.MaxBytes),
 		[]loop.Loop{environments.Loop(), analyses.Loop(c.Analyses), tasks.Loop(), nodes.Loop(c.Liveness)},
 		c.Certificates.Loops(),
-		auditlog.Loops(c.Streams),
-		backup.Loops(c.Backup),
+		c.AuditLog.Loops(),
+		c.Backup.Loops(),
 		c.Sources.Loops(),
 		c.Patching.Loops(),
 		c.Policies.Loops(),
 		c.Scaling.Loops(),
-		volumes.Loops(),
+		c.Volumes.Loops(),
 	)
 	if c.Members != nil {
 		all = append(all, members.Loop(*c.Members))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -105,7 +106,7 @@ func TestAutomaticPatchOfUnknownSeverityAndItsUndoing(t *testing.T) {
 		p.set(func() { p.rebuilt[source] = "built again" })
 		p.assess(source)
 		p.rest("shop", 2, 1)
-		_, err := p.ops.Return(t.Context(), ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: before}, false)
+		_, err := p.checkpoints.Return(t.Context(), ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: before}, checkpoint.ReturnOptions{})
 		p.must(err)
 		p.rest("shop", 1, 1)
 		<-time.After(65 * time.Minute)

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/recovery"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/core/state/findings"
 )
 
 // I10: a drifted instance, for example after its driver has lost its state, serves during a recovery until its
@@ -21,9 +22,9 @@ func TestI10RecoveryReplacesWhatServes(t *testing.T) {
 		before := w.instances()
 		w.restored()
 		rev, _ := state.Revisions.Get(w.state.View(), "shop/1")
-		var found []recovery.Listed
+		var found []findings.Listed
 		for _, id := range before {
-			found = append(found, recovery.Listed{
+			found = append(found, findings.Listed{
 				ID: id, Cluster: "1234", Service: "shop", Revision: rev.Digest, Running: true, Hollow: true,
 				Addresses: map[string]string{"http": "127.0.0.1:8000"},
 			})

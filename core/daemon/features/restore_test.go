@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/recovery"
 	ended "github.com/instarhq/instar/core/feature/backup/recovery"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop/looptest"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // restored puts a world into the state that a restore leaves: a new generation, and nothing approved.
@@ -23,22 +24,22 @@ func (w *world) restored() {
 }
 
 // find reports the instances of the backend, like an agent after a restore.
-func (w *world) find(extra ...recovery.Listed) {
+func (w *world) find(extra ...findings.Listed) {
 	w.update("agent:n1", func(tx *state.Tx) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		var listed []recovery.Listed
+		var listed []findings.Listed
 		for _, id := range slices.Sorted(maps.Keys(w.backend)) {
 			if inst, ok := state.Instances.Get(tx, id); ok {
 				rev, _ := state.Revisions.Get(tx, core.RevisionID(inst.Service, inst.Revision))
-				listed = append(listed, recovery.Listed{
+				listed = append(listed, findings.Listed{
 					ID: id, Cluster: "1234", Service: inst.Service, Revision: rev.Digest, Running: true,
 					Addresses: map[string]string{"http": "127.0.0.1:8000"},
 				})
 			}
 		}
-		at := recovery.Target{Node: "n1", Driver: "process", Name: "local"}
-		findings := recovery.Classify(tx, "1234", at, append(listed, extra...))
+		at := findings.Target{Node: "n1", Driver: "process", Name: "local"}
+		findings := findings.Classify(tx, "1234", at, append(listed, extra...))
 		findings = append(findings, core.Finding{Format: core.Format, Node: "n1", Driver: "process", Target: "local", Class: core.ClassListed})
 		for _, f := range findings {
 			state.Findings.Put(tx, core.FindingID(f.Node, f.Driver, f.Target, f.Instance), f)
@@ -70,8 +71,8 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 		}
 		at := map[string]string{"http": "127.0.0.1:8000"}
 		w.find(
-			recovery.Listed{ID: "shop-newer", Cluster: "1234", Service: "shop", Revision: rev.Digest, Running: true, Addresses: at},
-			recovery.Listed{ID: "shop-v2", Cluster: "1234", Service: "shop", Revision: "sha256:22", Running: true, Addresses: at},
+			findings.Listed{ID: "shop-newer", Cluster: "1234", Service: "shop", Revision: rev.Digest, Running: true, Addresses: at},
+			findings.Listed{ID: "shop-v2", Cluster: "1234", Service: "shop", Revision: "sha256:22", Running: true, Addresses: at},
 		)
 		view, err := recovery.Show(w.state.View())
 		w.must(err)
@@ -98,7 +99,7 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 			t.Errorf("made %v: the instance that was found should have done", w.made)
 		}
 		route, _ := state.Routes.Get(w.state.View(), "shop")
-		if floor := recovery.Floor(w.state.View()); floor == 0 || route.Generation <= floor {
+		if floor := state.RouteFloor(w.state.View()); floor == 0 || route.Generation <= floor {
 			t.Errorf("the route has generation %d, the floor is %d", route.Generation, floor)
 		}
 		left := slices.Collect(maps.Keys(maps.Collect(state.Findings.All(w.state.View()))))
@@ -134,7 +135,7 @@ func TestTrafficStaysUntilTheRestoredRevisionServes(t *testing.T) {
 		w.rest("shop", 1, 2)
 		w.until("a new route", func(v *state.View) bool {
 			now, _ := state.Routes.Get(v, "shop")
-			return now.Generation > recovery.Floor(v) && len(now.Pools) == 1 && len(now.Pools[0].Endpoints) == 2
+			return now.Generation > state.RouteFloor(v) && len(now.Pools) == 1 && len(now.Pools[0].Endpoints) == 2
 		})
 	})
 }

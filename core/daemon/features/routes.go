@@ -4,9 +4,13 @@ import (
 	"slices"
 
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/backup"
+	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
+	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/server/deployapi"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
@@ -27,6 +31,10 @@ type API struct {
 	Scaling      scaling.API
 
 	// Backup, volumes, Git sources and the audit log.
+	Backup   backup.Feature
+	Volumes  *volumes.Feature
+	Sources  *gitsource.Feature
+	AuditLog *auditlog.Feature
 }
 
 // Routes returns all operations of the API.
@@ -42,5 +50,9 @@ func Routes(a API) []route.Route {
 		a.Scaling.Routes(),
 
 		// Backup, volumes, Git sources and the audit log.
+		a.Backup.Routes(),
+		a.Volumes.Routes(),
+		a.Sources.Routes(),
+		a.AuditLog.Routes(),
 	)
 }

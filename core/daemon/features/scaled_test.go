@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -142,7 +143,7 @@ func TestReturnBringsScalingBack(t *testing.T) {
 		w.apply(scaled(1, 1, 20))
 		w.reach(15)
 
-		_, err := w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving}, false)
+		_, err := w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving}, checkpoint.ReturnOptions{})
 		w.must(err)
 		s, _ := state.Scalings.Get(w.state.View(), "shop")
 		if w.count() != 10 || s.Spec.Min != 2 || s.Spec.Max != 10 {
@@ -151,12 +152,12 @@ func TestReturnBringsScalingBack(t *testing.T) {
 		_, err = w.ops.Delete(w.ctx, ann(), "shop")
 		w.must(err)
 		w.until("it is gone", func(v *state.View) bool { return state.Services.Seq(v, "shop") == 0 })
-		_, err = w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving}, false)
+		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving}, checkpoint.ReturnOptions{})
 		w.must(err)
 		if _, there := state.Scalings.Get(w.state.View(), "shop"); !there || w.count() != 8 {
 			t.Errorf("a service that comes back has %d instances, scaling %v", w.count(), there)
 		}
-		_, err = w.ops.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: fixed}, false)
+		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: fixed}, checkpoint.ReturnOptions{})
 		w.must(err)
 		if _, there := state.Scalings.Get(w.state.View(), "shop"); there || w.count() != 3 {
 			t.Errorf("back to before it scaled: %d instances, scaling %v", w.count(), there)

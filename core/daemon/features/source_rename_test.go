@@ -23,7 +23,7 @@ type pruning struct {
 
 func pruningOf(w *world) *pruning {
 	declared := core.DeclaredSource{Name: "prod", Spec: core.SourceSpec{URL: "https://git.example/infra.git", Prune: true}}
-	_, err := w.ops.PutSource(w.ctx, ann(), declared)
+	_, err := w.sources.PutSource(w.ctx, ann(), declared)
 	w.must(err)
 	p := &pruning{world: w}
 	p.source, _ = state.Sources.Get(w.state.View(), "prod")
@@ -36,15 +36,15 @@ func (p *pruning) commit(d core.Declared) {
 	p.t.Helper()
 	p.commits++
 	commit := core.Commit{ID: fmt.Sprintf("%040d", p.commits), Subject: "declare " + d.Name}
-	_, _, err := p.ops.PlanCommit(p.as, &p.source, commit, core.Set{Services: []core.Declared{d}})
+	_, _, err := p.sources.PlanCommit(p.as, &p.source, commit, core.Set{Services: []core.Declared{d}})
 	p.must(err)
-	p.must(p.ops.ApplyCommit(p.as, &p.source, commit, core.Set{Services: []core.Declared{d}}))
+	p.must(p.sources.ApplyCommit(p.as, &p.source, commit, core.Set{Services: []core.Declared{d}}))
 }
 
 // wantPruned lets the source poll, and checks whether it has deleted the service old.
 func (p *pruning) wantPruned(want bool) {
 	p.t.Helper()
-	p.must(p.ops.PruneUndeclared(p.as, &p.source, core.Commit{ID: strings.Repeat("0", 40)}))
+	p.must(p.sources.PruneUndeclared(p.as, &p.source, core.Commit{ID: strings.Repeat("0", 40)}))
 	if svc, exists := state.Services.Get(p.state.View(), "old"); (!exists || svc.Deleting) != want {
 		p.t.Fatalf("the old service is %+v; want it pruned: %t", svc, want)
 	}
@@ -107,7 +107,7 @@ func TestCommitDoesNotRenameAServiceWithData(t *testing.T) {
 			state.Volumes.Put(tx, "old/data", core.Volume{Format: core.Format, Service: "old", Name: "data", Node: "n1", Number: 1})
 		})
 		_, next := renamed("front")
-		if err := p.ops.ApplyCommit(p.as, &p.source, core.Commit{ID: "renames"}, core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
+		if err := p.sources.ApplyCommit(p.as, &p.source, core.Commit{ID: "renames"}, core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
 			t.Errorf("the commit ends with %v", err)
 		}
 	})

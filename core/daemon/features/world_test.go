@@ -21,6 +21,8 @@ import (
 	"github.com/instarhq/instar/core/deploy/environments"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
+	"github.com/instarhq/instar/core/feature/backup/checkpoint"
+	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
@@ -40,9 +42,11 @@ type world struct {
 	state *state.State
 	ops   *deploy.Engine
 
-	policies *policies.Feature
-	patching *patching.Feature
-	scaling  *scaling.Feature
+	policies    *policies.Feature
+	patching    *patching.Feature
+	scaling     *scaling.Feature
+	checkpoints *checkpoint.Commands
+	sources     *gitsource.Feature
 
 	mu       sync.Mutex
 	stop     context.CancelFunc // of the present controller
@@ -126,6 +130,8 @@ func newWorldWithBudget(t *testing.T, budget int) *world {
 	w.policies = &policies.Feature{State: w.state, Engine: w.ops, History: w.store, Now: time.Now}
 	w.patching = &patching.Feature{State: w.state, Engine: w.ops, Artifacts: w, Now: time.Now}
 	w.scaling = &scaling.Feature{State: w.state, Engine: w.ops, Now: time.Now, Logger: hclog.NewNullLogger()}
+	w.checkpoints = &checkpoint.Commands{State: w.state, Engine: w.ops, History: w.store, Now: time.Now}
+	w.sources = gitsource.New(gitsource.Config{State: w.state, Engine: w.ops, Now: time.Now})
 	var group sync.WaitGroup
 	group.Go(func() { _ = w.state.Run(ctx) })
 	w.must(w.state.Ready(ctx))

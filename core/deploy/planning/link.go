@@ -8,7 +8,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // linkOf returns the link of a service with its present callers, or nil if it has none.
@@ -154,7 +153,7 @@ func putLink(tx *state.Tx, caller string, call core.Call) bool {
 		spec.Name = name
 		route = core.Route{Format: core.Format, Name: name, Service: service, Generation: route.Generation, Spec: spec}
 	}
-	route.Generation = max(route.Generation, tx.Seq(), recovery.Floor(tx)) + 1
+	route.Generation = max(route.Generation, tx.Seq(), state.RouteFloor(tx)) + 1
 	state.Routes.Put(tx, name, route)
 	return true
 }

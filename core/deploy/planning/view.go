@@ -7,7 +7,6 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 )
 
 // View reads the input of the planner for a service; false if the service does not exist. seq is the sequence number of r.
@@ -93,10 +92,10 @@ func AddSpec(r state.Reader, v *rollout.View, revision int) {
 // readRestoreLimits returns the limits for a service's routes after a restore: new generations are above floor, and until
 // hold the service's routes stay as they are while too few instances are healthy.
 func readRestoreLimits(r state.Reader, v *rollout.View) (floor uint64, hold time.Time) {
-	if floor = recovery.Floor(r); floor == 0 {
+	if floor = state.RouteFloor(r); floor == 0 {
 		return 0, time.Time{}
 	}
-	under := recovery.Current(r)
+	under := state.CurrentRecovery(r)
 	if spec := v.Specs[v.Service.Active]; spec != nil && !under.Approved.IsZero() {
 		hold = under.Approved.Add(spec.Rollout.ProgressDeadline.Std())
 	}

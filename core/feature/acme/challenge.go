@@ -16,7 +16,6 @@ import (
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -39,14 +38,14 @@ func (c *controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []cor
 	put := func(old *core.Route, next core.Route) {
 		changed = true
 		if tx != nil {
-			next.Generation = max(old.Generation, tx.Seq(), recovery.Floor(tx)) + 1
+			next.Generation = max(old.Generation, tx.Seq(), state.RouteFloor(tx)) + 1
 			state.Routes.Put(tx, next.Name, next)
 		}
 	}
 	for name, spec := range desired {
 		old, _ := state.Routes.Get(r, name)
 		answer := findTLSAnswer(r, &spec)
-		if old.Removed || old.Generation <= recovery.Floor(r) || old.Challenge != answer || !reflect.DeepEqual(old.Spec, spec) {
+		if old.Removed || old.Generation <= state.RouteFloor(r) || old.Challenge != answer || !reflect.DeepEqual(old.Spec, spec) {
 			put(&old, core.Route{Format: core.Format, Name: name, Spec: spec, Challenge: answer})
 		}
 	}

@@ -1,5 +1,3 @@
-// Package auditlog is the leader's loop over streams of the audit log: it sends new records to their receivers. Each
-// stream has its own worker, so a slow or unreachable receiver does not delay the others.
 package auditlog
 
 import (
@@ -7,47 +5,28 @@ import (
 	"maps"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"golang.org/x/mod/sumdb/note"
-
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/feature/auditlog/receiver"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
 
-// Config configures the loop. All fields are required.
-type Config struct {
-	State    *state.State
-	Log      audit.Source
-	Past     Past          // needed for notices
-	Signers  []note.Signer // of checkpoints
-	Node     string
-	Dir      string    // the credentials of this node, one directory for each stream
-	Progress *Progress // for metrics
-	// Open returns the receiver of a stream, usually with receiver.Open.
-	Open   func(core.Stream, receiver.Credentials) (receiver.Receiver, error)
-	Now    func() time.Time
-	Logger hclog.Logger
-}
-
 // Loops returns the loop over streams. It waits for the approval of a recovery, so that a test of a backup does not
 // write into the archives of the original cluster.
-func Loops(config Config) []loop.Loop {
+func (f *Feature) Loops() []loop.Loop {
 	return []loop.Loop{{
 		Name:    "streams",
 		Watches: []core.Kind{core.KindStream},
 		Writes:  []core.Kind{core.KindStreamStatus},
 		Start: func(term *loop.Term) loop.Reconciler {
-			return &controller{Config: config, jobs: term.Jobs, started: map[string]core.Stream{}}
+			return &controller{Feature: f, jobs: term.Jobs, started: map[string]core.Stream{}}
 		},
 	}}
 }
 
 // controller runs a worker for each stream, as a job with the stream's name.
 type controller struct {
-	Config
+	*Feature
 	jobs    *loop.Jobs
 	started map[string]core.Stream
 }
@@ -71,7 +50,7 @@ func (c *controller) Round(context.Context, loop.Due) (time.Duration, error) {
 func (c *controller) send(ctx context.Context, stream core.Stream) {
 	defer c.Progress.forget(stream.Name)
 	w := &worker{
-		Config: c.Config, stream: stream, log: c.Logger.Named("stream").With("stream", stream.Name), most: maxRecords,
+		Feature: c.Feature, stream: stream, log: c.Logger.Named("stream").With("stream", stream.Name), most: maxRecords,
 		credentials: receiver.CredentialsOf(c.Dir, stream.Name, c.Node),
 	}
 	w.run(ctx)

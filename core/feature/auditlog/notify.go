@@ -12,11 +12,6 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// Past reads objects as they were.
-type Past interface {
-	Get(ctx context.Context, kind core.Kind, id string, at uint64) (core.Object, error)
-}
-
 const (
 	// oldestNotice is how old a notice may be to be sent, so that a receiver that was away gets no flood of old news.
 	oldestNotice = 24 * time.Hour
@@ -35,10 +30,10 @@ func (w *worker) notify(ctx context.Context, b batch) error {
 			continue
 		}
 		for _, n := range notice.Of(record, func(kind core.Kind, id string) ([]byte, bool) {
-			if record.Seq == 1 || w.Past == nil {
+			if record.Seq == 1 {
 				return nil, false
 			}
-			object, err := w.Past.Get(ctx, kind, id, record.Seq-1)
+			object, err := w.Store.Get(ctx, kind, id, record.Seq-1)
 			return object.Value, err == nil
 		}) {
 			if n.Severity != core.SeverityNotice {

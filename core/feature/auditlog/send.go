@@ -33,17 +33,17 @@ func (w *worker) deliver(ctx context.Context, records []receiver.Record) error {
 	}
 }
 
-// publish sends a checkpoint of the log with size records.
+// publish sends a tree head of the log with size records.
 func (w *worker) publish(ctx context.Context, size uint64) error {
-	head, err := w.Log.HeadAt(ctx, size)
+	head, err := w.Store.HeadAt(ctx, size)
 	if err != nil {
 		return err
 	}
-	note, err := audit.SignCheckpoint(head, w.Signers...)
+	note, err := audit.SignCheckpoint(head, w.Signer)
 	if err != nil {
 		return err
 	}
-	if err := w.send(ctx, &receiver.Delivery{Name: receiver.Name(w.origin, 0, size), Checkpoint: note}, size); err != nil {
+	if err := w.send(ctx, &receiver.Delivery{Name: receiver.Name(w.origin, 0, size), TreeHead: note}, size); err != nil {
 		return err
 	}
 	w.note(ctx, nil)

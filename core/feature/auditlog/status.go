@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 )
 
 const (
@@ -57,7 +58,7 @@ func (w *worker) fail(ctx context.Context, since time.Time, why string) {
 
 // note stores the position of the stream, and its failure if it has one.
 func (w *worker) note(ctx context.Context, failing *core.Failing) {
-	meta := core.Meta{Principal: "controller", Verb: "stream.sent"}
+	meta := core.VerbStreamSent.By(loop.Principal, "")
 	if failing != nil {
 		meta.Verb, meta.Reason = "stream.failed", failing.Error
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"golang.org/x/mod/sumdb/note"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/coretest"
@@ -42,8 +44,8 @@ func (c *collector) Send(_ context.Context, d *receiver.Delivery) error {
 		}
 	}
 	c.deliveries, c.records = append(c.deliveries, d.Name), append(c.records, d.Records...)
-	if d.Checkpoint != "" {
-		c.checkpoints = append(c.checkpoints, d.Checkpoint)
+	if d.TreeHead != "" {
+		c.checkpoints = append(c.checkpoints, d.TreeHead)
 	}
 	return nil
 }
@@ -72,17 +74,26 @@ func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // in a bubble, 
 // own.
 type cluster struct {
 	*testing.T
-	store *coretest.Store
-	state *state.State
-	to    collector
-	dir   string
-	sent  auditlog.Progress
+	store  *coretest.Store
+	state  *state.State
+	to     collector
+	dir    string
+	signer note.Signer
+	leader *auditlog.Feature // of the node that has led last
 }
 
 func newCluster(t *testing.T, stream core.Stream) *cluster {
 	t.Helper()
 	c := &cluster{T: t, store: coretest.NewStore(), dir: t.TempDir()}
 	c.state = state.New(c.store)
+	secret, _, err := audit.NewKey("test/n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.signer, err = note.NewSigner(secret)
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = c.state.Run(ctx) })
@@ -116,13 +127,15 @@ func (c *cluster) lead(node string, d time.Duration, meanwhile func()) {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
 	done := make(chan struct{})
+	c.leader = auditlog.New(auditlog.Config{
+		State: c.state, Store: c.store, Signer: c.signer, Node: node, Dir: filepath.Join(c.dir, node),
+		Open: func(core.Stream, receiver.Credentials) (receiver.Receiver, error) { return &c.to, nil },
+		Now:  time.Now, Logger: hclog.NewNullLogger(),
+	})
+	loops := c.leader.Loops()
 	go func() {
 		defer close(done)
-		looptest.Run(ctx, c, c.state, auditlog.Loops(auditlog.Config{
-			State: c.state, Log: c.store, Past: c.store, Node: node, Dir: filepath.Join(c.dir, node), Progress: &c.sent,
-			Open: func(core.Stream, receiver.Credentials) (receiver.Receiver, error) { return &c.to, nil },
-			Now:  time.Now, Logger: hclog.NewNullLogger(),
-		})...)
+		looptest.Run(ctx, c, c.state, loops...)
 	}()
 	if meanwhile != nil {
 		meanwhile()
@@ -187,7 +200,7 @@ func TestStreamsDoNotFollowThemselves(t *testing.T) {
 			if seq > 9 {
 				t.Errorf("a day without any change has brought the log to record %d", seq)
 			}
-			if f := c.sent.Streams()["siem"]; f.Seq != seq || !f.Oldest.IsZero() {
+			if f := c.leader.Progress.Streams()["siem"]; f.Seq != seq || !f.Oldest.IsZero() {
 				t.Errorf("figures %+v with %d records", f, seq)
 			}
 		})
@@ -205,7 +218,7 @@ func TestReceiverThatFails(t *testing.T) {
 		c.lead("n1", time.Hour, func() {
 			c.write(10) // writes do not wait for the receiver
 			pass(10 * time.Minute)
-			f := c.sent.Streams()["siem"]
+			f := c.leader.Progress.Streams()["siem"]
 			if f.Oldest.IsZero() || f.Failures == 0 || f.Seq != 0 {
 				t.Errorf("figures %+v", f)
 			}

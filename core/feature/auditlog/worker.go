@@ -27,7 +27,7 @@ const (
 
 // worker sends one stream.
 type worker struct {
-	Config
+	*Feature
 	stream      core.Stream
 	credentials receiver.Credentials
 	log         hclog.Logger
@@ -60,7 +60,7 @@ func (w *worker) follow(ctx context.Context) (err error) {
 	if w.receiver, err = w.Open(w.stream, w.credentials); err != nil {
 		return err
 	}
-	head, err := w.Log.Head(ctx)
+	head, err := w.Store.Head(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (w *worker) read(ctx context.Context, after uint64) *feed {
 	f := &feed{records: make(chan core.Record)}
 	go func() {
 		defer close(f.records)
-		for record, err := range w.Log.Changes(ctx, after) {
+		for record, err := range w.Store.Changes(ctx, after) {
 			if err != nil {
 				f.err = err
 				return
@@ -133,7 +133,7 @@ type batch struct {
 
 // collect waits for records, until the interval of the stream has passed or the batch is full.
 func (w *worker) collect(ctx context.Context, from *feed) (b batch, err error) {
-	checkpoints := w.stream.Content == core.StreamCheckpoints
+	onlyHeads := w.stream.Content == core.StreamCheckpoints
 	var due <-chan time.Time
 	bytes, news := 0, 0
 	for {
@@ -143,7 +143,7 @@ func (w *worker) collect(ctx context.Context, from *feed) (b batch, err error) {
 				return b, errors.Join(errors.New("the log ends"), from.err)
 			}
 			b.last = record.Seq
-			if !checkpoints {
+			if !onlyHeads {
 				b.records = append(b.records, record)
 				bytes += len(record.Raw)
 			}
@@ -159,7 +159,7 @@ func (w *worker) collect(ctx context.Context, from *feed) (b batch, err error) {
 				w.Progress.update(w.stream.Name, func(f *Figures) { f.Oldest = record.Txn.Meta.Time })
 			}
 			b.full = len(b.records) >= w.most || bytes >= maxBytes
-			if b.full || checkpoints && w.stream.Records > 0 && news >= w.stream.Records {
+			if b.full || onlyHeads && w.stream.Records > 0 && news >= w.stream.Records {
 				return b, nil
 			}
 		case <-due:

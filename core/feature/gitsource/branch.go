@@ -66,7 +66,7 @@ func (b *branch) poll(ctx context.Context) error {
 	}
 	return errors.Join(
 		b.updateStatus(ctx, "source.observe", func(status *core.SourceStatus) { status.Refused = nil }),
-		b.Verbs.PruneUndeclared(ctx, b.source, applied.Commit),
+		b.PruneUndeclared(ctx, b.source, applied.Commit),
 	)
 }
 
@@ -84,7 +84,7 @@ func (b *branch) apply(ctx context.Context, d *declaration, applied *core.Applie
 		err = b.checkNotOlder(d, applied)
 	}
 	if err == nil {
-		err = b.Verbs.ApplyCommit(ctx, b.source, d.commit, d.set)
+		err = b.ApplyCommit(ctx, b.source, d.commit, d.set)
 	}
 	switch {
 	case err == nil:
@@ -141,7 +141,7 @@ func (f *follower) planBranch(ctx context.Context, out *core.SourcePlan) error {
 	if out.Commit = &d.commit; d.invalid != nil {
 		return d.invalid
 	}
-	plan, prunes, err := f.Verbs.PlanCommit(ctx, f.source, d.commit, d.set)
+	plan, prunes, err := f.PlanCommit(ctx, f.source, d.commit, d.set)
 	if err == nil {
 		out.Plan, out.Prunes = &plan, prunes
 	}

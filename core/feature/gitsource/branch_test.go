@@ -128,15 +128,15 @@ func TestPauseStopsAnApplyInProgress(t *testing.T) {
 	c := newCluster(t)
 	c.follow("prod", core.SourceSpec{})
 	release, before := c.holdApply(web("1")), c.view("prod").Source
-	c.written(c.ops.PauseSource(t.Context(), admin, "prod"))
+	c.written(c.sources.PauseSource(t.Context(), admin, "prod"))
 	release()
 	c.stop()
 	c.wantDesired("")
-	if err := c.ops.ApplyCommit(t.Context(), &before, core.Commit{}, core.Set{}); core.CodeOf(err) != core.CodeUnavailable {
+	if err := c.sources.ApplyCommit(t.Context(), &before, core.Commit{}, core.Set{}); core.CodeOf(err) != core.CodeUnavailable {
 		t.Errorf("an apply for the earlier generation: %v", err)
 	}
 	c.lead()
-	c.written(c.ops.ResumeSource(t.Context(), admin, "prod"))
+	c.written(c.sources.ResumeSource(t.Context(), admin, "prod"))
 	c.await("the commit is applied", func() bool { return c.desired() == "web=1" })
 }
 
@@ -157,7 +157,7 @@ func TestManualChangeStaysUntilSync(t *testing.T) {
 	readme := c.git.Push("readme", gittest.Files{"README": "text"})
 	c.awaitApplied(readme)
 	c.wantDesired("web=fix")
-	c.written(c.ops.SyncSource(t.Context(), admin, "prod"))
+	c.written(c.sources.SyncSource(t.Context(), admin, "prod"))
 	c.awaitApplied(readme)
 	c.wantDesired("web=1")
 }
@@ -172,12 +172,12 @@ func TestPrune(t *testing.T) {
 
 	second := c.git.Push("second", gittest.Files{"a/x.hcl": service("web", "1"), "c/renamed.hcl": service("web", "1")})
 	c.awaitApplied(second)
-	c.written(c.ops.SyncSource(t.Context(), admin, "other"))
+	c.written(c.sources.SyncSource(t.Context(), admin, "other"))
 	c.await("nothing is deleted without prune", func() bool { return c.desired() == "moved=2 old=1 web=1" })
 
 	pruning := c.view("prod").Source.Spec
 	pruning.Path, pruning.Prune, pruning.Interval = "c", true, 0
-	if plan, err := c.loop.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: pruning}); err != nil || !slices.Equal(plan.Prunes, []string{"old"}) {
+	if plan, err := c.sources.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: pruning}); err != nil || !slices.Equal(plan.Prunes, []string{"old"}) {
 		t.Errorf("the plan is %+v, %v", plan, err)
 	}
 	c.follow("prod", pruning)
@@ -186,7 +186,7 @@ func TestPrune(t *testing.T) {
 
 	c.awaitRefused(c.git.Push("no service", gittest.Files{"c/renamed.hcl": "locals {}"}), "would delete all")
 	c.awaitRefused(c.git.Push("no directory", gittest.Files{"c/renamed.hcl": ""}), "does not exist")
-	c.written(c.ops.DeleteSource(t.Context(), admin, "prod"))
+	c.written(c.sources.DeleteSource(t.Context(), admin, "prod"))
 	c.wantDesired("moved=2 web=1")
 }
 
@@ -222,7 +222,7 @@ func TestSignedCommits(t *testing.T) {
 	c.git.Reset(old)
 	c.awaitRefused(old, "older than")
 	c.wantDesired("web=2")
-	c.written(c.ops.SyncSource(t.Context(), admin, "prod"))
+	c.written(c.sources.SyncSource(t.Context(), admin, "prod"))
 	c.awaitApplied(old)
 	c.git.Env = append(c.git.Env, "GIT_COMMITTER_DATE=2019-01-01T00:00:00Z")
 	c.awaitApplied(c.git.Push("from a machine whose clock is behind", web("3")))
@@ -234,7 +234,7 @@ func TestMissingBranch(t *testing.T) {
 	c.git.Git("push", c.git.Bare, "HEAD:refs/tags/v1")
 	for branch, want := range map[string]string{"master": `declare branch = "main"`, "v1": "that is a tag"} {
 		source := core.SourceSpec{URL: c.git.URL, CA: c.git.CA, Credentials: "token", Branch: branch}
-		if plan, err := c.loop.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: source}); err != nil || !strings.Contains(plan.Error, want) {
+		if plan, err := c.sources.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: source}); err != nil || !strings.Contains(plan.Error, want) {
 			t.Errorf("%s: %q, %v; want %q", branch, plan.Error, err, want)
 		}
 	}

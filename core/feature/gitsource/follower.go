@@ -43,7 +43,7 @@ func (s signal) send() {
 
 // follower runs the workers for one generation of a source.
 type follower struct {
-	*Config
+	*Feature
 	source *core.Source
 	seq    uint64 // of the source
 	http   *http.Client
@@ -52,9 +52,9 @@ type follower struct {
 	wakeBranch, wakeReport, wakePlans signal
 }
 
-func newFollower(c *Config, source core.Source, seq uint64) *follower {
+func newFollower(feature *Feature, source core.Source, seq uint64) *follower {
 	return &follower{
-		Config: c, source: &source, seq: seq, http: git.NewHTTPClient(source.Spec.CA), log: c.Logger.Named("source").With("source", source.Name),
+		Feature: feature, source: &source, seq: seq, http: git.NewHTTPClient(source.Spec.CA), log: feature.Logger.Named("source").With("source", source.Name),
 		wakeBranch: make(signal, 1), wakeReport: make(signal, 1), wakePlans: make(signal, 1),
 	}
 }
@@ -162,7 +162,7 @@ func (f *follower) status() core.SourceStatus {
 }
 
 func (f *follower) updateStatus(ctx context.Context, verb string, change func(*core.SourceStatus)) error {
-	return f.Verbs.UpdateSourceStatus(ctx, core.Meta{Principal: f.source.Principal(), Verb: verb}, f.source, func(_ *state.Tx, status *core.SourceStatus) error {
+	return f.updateSourceStatus(ctx, core.Meta{Principal: f.source.Principal(), Verb: verb}, f.source, func(_ *state.Tx, status *core.SourceStatus) error {
 		change(status)
 		return nil
 	})

@@ -34,7 +34,7 @@ type cluster struct {
 	store   *coretest.Store
 	state   *state.State
 	ops     *deploy.Engine
-	loop    *gitsource.Controller
+	sources *gitsource.Feature
 	stop    func()
 	resolve atomic.Pointer[func() error] // called when an artifact is pinned
 }
@@ -60,8 +60,8 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 	log, err := os.Create(filepath.Join(dir, "log"))
 	c.must(err)
 	c.ops = deploy.New(deploy.Config{State: c.state, DataDir: dir, Resolver: c, Secrets: secretService, History: c.store})
-	c.loop = gitsource.New(gitsource.Config{
-		State: c.state, Verbs: c.ops, Secrets: secretService, Authorize: c.ops.Authorize, Cluster: func() string { return name },
+	c.sources = gitsource.New(gitsource.Config{
+		State: c.state, Engine: c.ops, Secrets: secretService, Cluster: func() string { return name },
 		Now: time.Now, Logger: hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Trace}),
 	})
 	c.put(func(tx *state.Tx) {
@@ -92,7 +92,7 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 func (c *cluster) lead() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var group sync.WaitGroup
-	group.Go(func() { looptest.Run(ctx, c.t, c.state, c.loop.Loops()...) })
+	group.Go(func() { looptest.Run(ctx, c.t, c.state, c.sources.Loops()...) })
 	c.stop = func() { cancel(); group.Wait() }
 }
 
@@ -142,7 +142,7 @@ func (c *cluster) follow(name string, s core.SourceSpec) {
 	if s.Interval == 0 {
 		s.WebhookSecret, s.Interval = "hook", core.Duration(24*time.Hour)
 	}
-	c.written(c.ops.PutSource(c.t.Context(), admin, core.DeclaredSource{Name: name, Spec: s}))
+	c.written(c.sources.PutSource(c.t.Context(), admin, core.DeclaredSource{Name: name, Spec: s}))
 }
 
 func (c *cluster) view(name string) core.SourceView {
@@ -158,7 +158,7 @@ func (c *cluster) await(what string, condition func() bool) {
 		if condition() {
 			return nil
 		}
-		_ = c.loop.Notify(c.t.Context(), "prod", forge.Webhook{Token: "hook"})
+		_ = c.sources.Notify(c.t.Context(), "prod", forge.Webhook{Token: "hook"})
 		v := c.view("prod")
 		return fmt.Errorf("the source is %s: %s %v %v", v.State, v.Message, v.Status.Reporting, v.Status.Planning)
 	})

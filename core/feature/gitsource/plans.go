@@ -169,7 +169,7 @@ func (p *planner) review(ctx context.Context, d *declaration, applied core.Diges
 	var prunes []string
 	if invalid = d.invalid; invalid == nil {
 		if digest, err := core.DigestJSON(d.set); err != nil || digest != applied {
-			plan, prunes, invalid = p.Verbs.PlanCommit(ctx, p.source, d.commit, d.set)
+			plan, prunes, invalid = p.PlanCommit(ctx, p.source, d.commit, d.set)
 		}
 	}
 	name := p.label() + "/plan"

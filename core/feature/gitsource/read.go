@@ -28,17 +28,17 @@ const (
 const fetchTimeout = 5 * time.Minute
 
 // readSecret returns the current value of a secret as text, without the line end that editors and echo add. An empty name has an empty value.
-func (c *Config) readSecret(ctx context.Context, name string) (string, error) {
+func (f *Feature) readSecret(ctx context.Context, name string) (string, error) {
 	if name == "" {
 		return "", nil
 	}
-	view := c.State.View()
+	view := f.State.View()
 	secret, _ := state.Secrets.Get(view, name)
 	value, exists := state.SecretValues.Get(view, core.SecretValueID(name, secret.Value))
 	if !exists {
 		return "", fmt.Errorf("the secret %q has no value: set it with `instar secret set %s`", name, name)
 	}
-	data, err := c.Secrets.Open(ctx, &value)
+	data, err := f.Secrets.Open(ctx, &value)
 	if err != nil {
 		return "", fmt.Errorf("secret %q: %w", name, err)
 	}
@@ -114,7 +114,7 @@ func (f *follower) evaluate(ctx context.Context, commit *git.Commit, content tre
 	}
 	files, diags := spec.LoadRepository(content, s.Path)
 	if !diags.HasErrors() {
-		d.set, diags = files.Evaluate(spec.Options{Variables: s.Variables, VarFiles: s.VarFiles, Schemas: f.Verbs.Schemas()})
+		d.set, diags = files.Evaluate(spec.Options{Variables: s.Variables, VarFiles: s.VarFiles, Schemas: f.Engine.Schemas()})
 	}
 	switch err := content.Err(); {
 	case errors.Is(err, git.ErrTooLarge):
@@ -130,7 +130,7 @@ func (f *follower) evaluate(ctx context.Context, commit *git.Commit, content tre
 }
 
 func (f *follower) authorize(ctx context.Context, set core.Set) error {
-	err := f.Authorize(ctx, set)
+	err := f.Engine.Authorize(ctx, set)
 	if e, is := core.AsError(err); is && strings.Contains(e.Hint, "instar token create") {
 		return e.WithHint("an administrator can add it to the services of the source")
 	}

@@ -161,7 +161,7 @@ func TestRemovedEnvironmentStaysRemoved(t *testing.T) {
 	c.applied(c.ops.RemoveEnvironment(t.Context(), admin.WithVerb(core.VerbEnvironmentRemove), "shop", false))
 	c.pushBoth("1", "2", environment)
 	c.wantDifferences("environment shop: it was removed")
-	c.written(c.ops.SyncSource(t.Context(), admin, "prod"))
+	c.written(c.sources.SyncSource(t.Context(), admin, "prod"))
 	c.await("the environment is back", func() bool { return len(c.view("prod").Differences) == 0 })
 }
 

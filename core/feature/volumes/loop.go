@@ -1,8 +1,3 @@
-// Package volumes is the leader's loop over snapshots and restores of volumes. The data is copied while no instance uses it,
-// or after tasks of the service have prepared it for a copy. The loop decides when that is the case. Then the node of the
-// volumes copies the data and reports the result in a VolumeStatus, which the loop reads and deletes.
-//
-// The loop also stops the instances that cannot leave a drained node, usually because of their volumes, if the drain asks for that.
 package volumes
 
 import (
@@ -19,7 +14,7 @@ import (
 const checkEvery = time.Minute
 
 // Loops returns the loop over volumes.
-func Loops() []loop.Loop {
+func (*Feature) Loops() []loop.Loop {
 	return []loop.Loop{{
 		Name:    "volumes",
 		Watches: state.Kinds(),

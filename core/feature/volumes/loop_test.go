@@ -42,7 +42,7 @@ func newCluster(t *testing.T, tasks ...core.TaskSpec) *cluster {
 		state.Instances.Put(tx, "db-a", core.Instance{Format: 1, ID: "db-a", Service: "db", Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: time.Now()})
 		c.phase(tx, core.InstanceRunning)
 	})
-	group.Go(func() { looptest.Run(ctx, t, c.state, volumes.Loops()...) })
+	group.Go(func() { looptest.Run(ctx, t, c.state, new(volumes.Feature).Loops()...) })
 	return c
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -35,7 +35,7 @@ func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 			a.publishNode(targets)
 			for _, t := range targets {
 				if t.Kind == core.DriverCompute && t.Scope == core.ScopeNode {
-					a.reportTarget(ctx, view, recovery.Target{Node: a.cfg.Node, Driver: t.Driver, Name: t.Name})
+					a.reportTarget(ctx, view, findings.Target{Node: a.cfg.Node, Driver: t.Driver, Name: t.Name})
 				}
 			}
 		}
@@ -54,7 +54,7 @@ func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 }
 
 // reportTarget reports the instances of one target as findings. A target without an available driver has no finding.
-func (a *Agent) reportTarget(ctx context.Context, view *state.View, at recovery.Target) {
+func (a *Agent) reportTarget(ctx context.Context, view *state.View, at findings.Target) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	version := a.driverVersion(targetKey{at.Driver, at.Name})
@@ -63,18 +63,18 @@ func (a *Agent) reportTarget(ctx context.Context, view *state.View, at recovery.
 		a.log.Warn("cannot list the instances, retrying", "driver", at.Driver, "target", at.Name, "error", err)
 		return
 	}
-	seen := make([]recovery.Listed, 0, len(listed))
+	seen := make([]findings.Listed, 0, len(listed))
 	for i := range listed {
 		seen = append(seen, a.describeListed(ctx, view, &listed[i], version))
 	}
-	findings := recovery.Classify(view, a.cfg.Cluster, at, seen)
+	findings := findings.Classify(view, a.cfg.Cluster, at, seen)
 	findings = append(findings, core.Finding{
 		Format: core.Format, Node: at.Node, Driver: at.Driver, Target: at.Name, Class: core.ClassListed,
 	})
 	a.reportFindings(view, at, findings)
 }
 
-func (a *Agent) listInstances(ctx context.Context, at recovery.Target) ([]sdk.Instance, error) {
+func (a *Agent) listInstances(ctx context.Context, at findings.Target) ([]sdk.Instance, error) {
 	driver, err := a.cfg.Host.Compute(at.Driver, at.Name)
 	if err != nil {
 		return nil, err
@@ -84,8 +84,8 @@ func (a *Agent) listInstances(ctx context.Context, at recovery.Target) ([]sdk.In
 
 // describeListed describes an instance that a version of its driver has listed, with the result of one probe of its health
 // checks.
-func (a *Agent) describeListed(ctx context.Context, view *state.View, inst *sdk.Instance, version string) recovery.Listed {
-	l := recovery.Listed{
+func (a *Agent) describeListed(ctx context.Context, view *state.View, inst *sdk.Instance, version string) findings.Listed {
+	l := findings.Listed{
 		ID: inst.ID, Cluster: inst.Cluster, Service: inst.Service, Revision: core.Digest(inst.RevisionDigest),
 		Generation: inst.Generation, Running: inst.State == sdk.StateRunning,
 		Fingerprint: inst.Fingerprint, Addresses: inst.Addresses, Hollow: inst.Fingerprint == sdk.FingerprintLost,
@@ -125,7 +125,7 @@ func probeOnce(ctx context.Context, spec *core.Spec, addresses map[string]string
 }
 
 // reportFindings writes the changed findings of a target, and deletes the obsolete ones.
-func (a *Agent) reportFindings(view *state.View, at recovery.Target, findings []core.Finding) {
+func (a *Agent) reportFindings(view *state.View, at findings.Target, findings []core.Finding) {
 	have := map[string]bool{}
 	for _, f := range findings {
 		id := core.FindingID(f.Node, f.Driver, f.Target, f.Instance)
@@ -159,7 +159,7 @@ func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 	if state.IsFrozen(view) {
 		return
 	}
-	r := recovery.Current(view)
+	r := state.CurrentRecovery(view)
 	all := r.DestroyUnknown && !r.Moved.IsZero()
 	for id, f := range state.Findings.By(view, state.ByNode, a.cfg.Node) {
 		if f.Class != core.ClassUnknown || !all && !f.Destroy || !a.claimFinding(id) {
@@ -213,6 +213,6 @@ func (a *Agent) releaseFinding(id string) {
 // isOlderThanRestore reports whether the leader has not written a route again since the last restore. Data planes may have a
 // newer one.
 func isOlderThanRestore(view *state.View, generation uint64) bool {
-	floor := recovery.Floor(view)
+	floor := state.RouteFloor(view)
 	return floor > 0 && generation <= floor
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -39,7 +38,7 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 	for id, f := range state.Findings.By(before, state.ByNode, a.cfg.Node) {
 		inst, exists := listed[f.Instance]
 		isHere := f.Class == core.ClassUnknown && (targetKey{f.Driver, f.Target}) == c.key
-		awaitsDestroy := exists && (f.Destroy || recovery.Current(view).DestroyUnknown) // which removes what an ended instance leaves
+		awaitsDestroy := exists && (f.Destroy || state.CurrentRecovery(view).DestroyUnknown) // which removes what an ended instance leaves
 		if isHere && !isAlive(&inst) && !awaitsDestroy {
 			a.retract(core.KindFinding, id, func(tx *state.Tx) { state.Findings.Delete(tx, id) })
 		}

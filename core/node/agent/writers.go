@@ -14,7 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
+	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
@@ -84,7 +84,7 @@ func (e *inUseError) Error() string { return e.reason }
 func errInUse(view *state.View, source, instance string) error {
 	reason := fmt.Sprintf("instance %s still writes to %s", instance, source)
 	if _, known := state.Instances.Get(view, instance); !known {
-		reason += "; to stop it: " + recovery.StopUnknownCommand
+		reason += "; to stop it: " + findings.StopUnknownCommand
 	}
 	return &inUseError{reason}
 }
@@ -121,9 +121,9 @@ func (s *startingWriters) remove(id string) {
 func (w *worker) claimVolumes(ctx context.Context, view *state.View, spec *core.Spec) (release func(), err error) {
 	a, inst := w.agent, w.instance()
 	if spec.Single && inst.Run == "" {
-		if f, there := recovery.FindUnknownOf(view, inst.Service); there && f.Instance != w.id {
+		if f, there := findings.FindUnknownOf(view, inst.Service); there && f.Instance != w.id {
 			return nil, &inUseError{fmt.Sprintf("the unknown instance %s still runs on node %s, and the service must run once; to stop it: %s",
-				f.Instance, f.Node, recovery.StopUnknownCommand)}
+				f.Instance, f.Node, findings.StopUnknownCommand)}
 		}
 	}
 	own := &writer{Driver: inst.Driver, Target: inst.Target, Service: inst.Service}
@@ -173,7 +173,7 @@ func (a *Agent) checkWriters(ctx context.Context, view *state.View, own *writer,
 	}
 	for _, key := range a.targetsToAsk(view, own, saved, ignores) {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
-		listed, err := a.listInstances(call, recovery.Target{Driver: key.driver, Name: key.name})
+		listed, err := a.listInstances(call, findings.Target{Driver: key.driver, Name: key.name})
 		cancel()
 		if err != nil {
 			return sdk.Unavailable(0, "cannot check whether an instance of %s/%s writes to the volumes: %w", key.driver, key.name, err)

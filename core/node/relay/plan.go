@@ -6,7 +6,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
 
@@ -107,7 +106,7 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 			}
 		}
 	}
-	recovering := !recovery.Current(view).Since.IsZero()
+	recovering := !state.CurrentRecovery(view).Since.IsZero()
 	for _, e := range previous.Reaches {
 		if recovering || mayGetConnections(view, e.Instance) {
 			p.Reaches = append(p.Reaches, e)

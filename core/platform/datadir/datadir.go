@@ -28,7 +28,7 @@ import (
 //	instar.sock    the API
 //	node.json      what a teardown needs to know if nothing else can be read
 //	shutdown/      the request and the progress of the machine's shutdown, and the order in which services stop
-//	signer.key     the key that signs checkpoints of the audit log, and its public half, signer.pub
+//	signer.key     the key that signs tree heads of the audit log, and its public half, signer.pub
 //	drivers.json   the driver binaries that may be launched: those beside instard, and those that
 //	               instard lock and instar driver install have accepted (-dev accepts new ones by itself);
 //	               drivers.json.guard is held while it is changed
@@ -122,6 +122,9 @@ const nodeFile = "node.json"
 
 // Streams is the directory of the credentials for receivers of the audit log. Operators fill it.
 const Streams = "streams"
+
+// Scratch is the directory for creating, testing and receiving snapshots. It is deleted at each start.
+const Scratch = "tmp"
 
 // Advisories returns the directory of the scanner's databases.
 const Advisories = "advisories"

@@ -27,8 +27,11 @@ import (
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
+	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
@@ -89,15 +92,23 @@ func New(t testing.TB, program ...string) *Fixture {
 		t.Fatal(err)
 	}
 	ops := deploy.New(deploy.Config{State: st, History: store, Secrets: sealer})
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops, Tasks: ops, Secrets: ops, Volumes: ops, Sources: ops}, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops, Tasks: ops, Secrets: ops}, Trust: audit.Trust{Keys: keys}}
 	f.api = features.API{State: st, Environments: ops}
 	f.api.Patching = newPatching(t, st, ops, program)
 	f.api.Policies = policies.Feature{State: st, Engine: ops, History: store, Now: time.Now}
 	f.api.Certificates = acme.Feature{State: st, Engine: ops, Now: time.Now}
 	f.api.Scaling = scaling.API{State: st, Commands: scaler{f}, Now: time.Now}
+	f.api.Backup, f.api.Volumes = f.newBackup(t, ops, signer, public), volumes.New(st, ops, time.Now)
+	f.api.Sources = gitsource.New(gitsource.Config{
+		State: st, Engine: ops, Secrets: sealer, Cluster: func() string { return "test" },
+		Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
+	f.api.AuditLog = auditlog.New(auditlog.Config{
+		State: st, Store: store, Signer: signer, Key: public, Node: "n1", Version: Version, Wall: time.Now,
+	})
 	handler := server.New(server.Config{
 		Routes: features.Routes(f.api),
-		State:  st, Store: store, Operations: f.Ops, Logs: logSource{}, Signers: []note.Signer{signer}, Keys: []string{public},
+		State:  st, Store: store, Operations: f.Ops, Volumes: f.api.Volumes, Logs: logSource{},
 		Leader: f.leader, Heard: f.heard, Load: f.load, Node: "n1", Version: Version, Origin: origin,
 		Query: queryMetrics,
 	})
@@ -156,8 +167,6 @@ func (f *Fixture) Shop(t Reporter) {
 type Operations struct {
 	server.Tasks
 	server.Secrets
-	server.Volumes
-	server.Sources
 
 	// Engine checks the rights of callers before a call is recorded.
 	Engine *deploy.Engine

@@ -75,7 +75,7 @@ func TestExampleAuditor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := known.Send(t.Context(), &Delivery{Name: "x", Checkpoint: checkpoint}); err != nil {
+	if err := known.Send(t.Context(), &Delivery{Name: "x", TreeHead: checkpoint}); err != nil {
 		t.Fatal(err)
 	}
 	answer, err := http.Get("http://" + address + "/checkpoints")

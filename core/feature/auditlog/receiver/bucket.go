@@ -8,7 +8,7 @@ import (
 	"github.com/instarhq/instar/core/platform/bucket"
 )
 
-// files writes a file for each delivery: records as JSON lines, a checkpoint as it is.
+// files writes a file for each delivery: records as JSON lines, a tree head as it is.
 type files struct {
 	address string
 	retain  time.Duration
@@ -25,8 +25,8 @@ func (b *files) Send(ctx context.Context, d *Delivery) error {
 	if b.retain > 0 {
 		until = time.Now().Add(b.retain)
 	}
-	if d.Checkpoint != "" {
-		return place.PutRetained(ctx, d.Name+".checkpoint", "text/plain; charset=utf-8", []byte(d.Checkpoint), until)
+	if d.TreeHead != "" {
+		return place.PutRetained(ctx, d.Name+".checkpoint", "text/plain; charset=utf-8", []byte(d.TreeHead), until)
 	}
 	var lines bytes.Buffer
 	for i := range d.Records {

@@ -14,12 +14,12 @@ import (
 	"github.com/instarhq/instar/core/platform/bucket"
 )
 
-// Delivery is one message to a receiver. It has consecutive records, a checkpoint or notices.
+// Delivery is one message to a receiver. It has consecutive records, a tree head or notices.
 type Delivery struct {
-	Name       string // "prod-g1-000000000017-000000000042": the name depends only on the records, so receivers can recognize repetitions
-	Records    []Record
-	Checkpoint string // a signed note, as `instar audit verify` reads it
-	Notices    []Notice
+	Name     string // "prod-g1-000000000017-000000000042": the name depends only on the records, so receivers can recognize repetitions
+	Records  []Record
+	TreeHead string // a signed note, as `instar audit verify` reads it
+	Notices  []Notice
 }
 
 // Receiver is a system outside of the cluster. Send returns nil only when it has confirmed the whole delivery. After an error the
@@ -170,7 +170,7 @@ func maxMessage(target *url.URL) (int, error) {
 	return size, nil
 }
 
-// Name returns the name of a delivery with the records from first to last. If first is 0, it has the checkpoint at last.
+// Name returns the name of a delivery with the records from first to last. If first is 0, it has the tree head at last.
 func Name(origin string, first, last uint64) string {
 	cluster, rest, _ := strings.Cut(origin, "/")
 	generation := rest[strings.LastIndex(rest, "/")+1:]

@@ -175,7 +175,7 @@ func TestWebhook(t *testing.T) {
 	if seen.header.Get("Authorization") != "Bearer t0ken" || seen.header.Get("Webhook-Id") != "dev-g1-000000000017-000000000018" {
 		t.Errorf("header %v", seen.header)
 	}
-	if err := r.Send(t.Context(), &Delivery{Name: "x", Checkpoint: "note\n"}); err != nil {
+	if err := r.Send(t.Context(), &Delivery{Name: "x", TreeHead: "note\n"}); err != nil {
 		t.Fatal(err)
 	}
 	if seen = <-got; string(seen.body) != "note\n" || !strings.HasPrefix(seen.header.Get("Content-Type"), "text/plain") {
@@ -278,7 +278,7 @@ func TestDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := r.Send(t.Context(), &Delivery{Name: Name("dev/4f/1", 0, 2), Checkpoint: "note\n"}); err != nil {
+	if err := r.Send(t.Context(), &Delivery{Name: Name("dev/4f/1", 0, 2), TreeHead: "note\n"}); err != nil {
 		t.Fatal(err)
 	}
 	files, err := os.ReadDir(dir)

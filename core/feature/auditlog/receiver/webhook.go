@@ -18,7 +18,7 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// webhook posts each delivery: records as a JSON array, a checkpoint as it is. An answer with status 2xx confirms it.
+// webhook posts each delivery: records as a JSON array, a tree head as it is. An answer with status 2xx confirms it.
 type webhook struct {
 	url         string
 	template    string // of notices
@@ -27,7 +27,7 @@ type webhook struct {
 
 // Send implements Receiver.
 func (w *webhook) Send(ctx context.Context, d *Delivery) error {
-	body, kind := []byte(d.Checkpoint), "text/plain; charset=utf-8"
+	body, kind := []byte(d.TreeHead), "text/plain; charset=utf-8"
 	address, err := w.address()
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 			return err
 		}
 		kind = "application/json"
-	} else if d.Checkpoint == "" {
+	} else if d.TreeHead == "" {
 		body, kind = encode(d.Records), "application/json"
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))

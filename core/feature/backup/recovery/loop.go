@@ -1,6 +1,3 @@
-// Package recovery is the leader's loop over the recovery after a restore. It approves the recovery if the operator
-// asked for that at the restore, and ends it when all routes are in effect. core/state/recovery/DESIGN.md describes
-// recoveries.
 package recovery
 
 import (
@@ -9,8 +6,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop"
-	"github.com/instarhq/instar/core/state/recovery"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -50,12 +47,12 @@ func (c *controller) step(ctx context.Context) error {
 	case !ok:
 		return nil
 	case r.Approved.IsZero():
-		if !r.Rebuild || !hasListed(view) || len(recovery.Unreported(view)) > 0 {
+		if !r.Rebuild || !hasListed(view) || len(Unreported(view)) > 0 {
 			return nil
 		}
 		c.Log.Info("every target has reported its instances, rebuilding")
 		meta := core.Meta{Principal: loop.Principal, Verb: "recovery.approve", Reason: "asked for at the restore (-rebuild)"}
-		_, err := recovery.Approve(ctx, c.State, meta, core.ApproveRequest{}, c.Now)
+		_, err := Approve(ctx, c.State, meta, core.ApproveRequest{}, c.Now)
 		return err
 	case r.Moved.IsZero():
 		if lag := routesLag(view); lag != "" {
@@ -105,7 +102,7 @@ func (c *controller) sweep(ctx context.Context) error {
 			switch {
 			case r.DestroyUnknown && f.Class == core.ClassUnknown:
 				left = true
-			case recovery.IsUnknownRunning(tx, &f):
+			case findings.IsUnknownRunning(tx, &f):
 			case len(done) == maxSweep:
 				left = true
 			default:
@@ -125,7 +122,7 @@ func (c *controller) sweep(ctx context.Context) error {
 
 // routesLag says which route is not in effect yet with a generation above the floor; empty if all are.
 func routesLag(r state.Reader) string {
-	floor := recovery.Floor(r)
+	floor := state.RouteFloor(r)
 	for name, service := range state.Services.All(r) {
 		revision, ok := state.Revisions.Get(r, core.RevisionID(name, service.Active))
 		if !ok || service.Deleting {

@@ -31,6 +31,7 @@ type Store interface {
 	ClusterName() string
 	ClusterID() string
 	Generation() uint64
+	Origin() string
 	// RestoreAnd replaces the content by that of a snapshot, and writes the operations that corrections returns in the next record.
 	RestoreAnd(ctx context.Context, content io.Reader, meta core.Meta, corrections func(snapshot Lister) ([]core.Op, error)) (core.Receipt, error)
 }
@@ -46,7 +47,7 @@ type Node struct {
 	Address string // at which other members reach it; empty: it is standalone
 	Dir     *datadir.Dir
 	Store   Store
-	Keys    Keys // nil: a restore may lose secrets
+	Keys    Keys // nil: the operator accepts that the restore loses secrets
 	Logger  hclog.Logger
 }
 
@@ -109,28 +110,6 @@ func (n *Node) saveRecord(ctx context.Context) (*cluster.Record, error) {
 	}
 	err := record.Save(n.Dir.Path())
 	return record, err
-}
-
-// RestoreRunning restores a snapshot in a running cluster, on its leader. scratch is a directory for the file.
-// After CodeTimeout the snapshot may be in place.
-func (n *Node) RestoreRunning(ctx context.Context, meta core.Meta, snapshot io.Reader, rebuild bool, scratch string) (core.Receipt, error) {
-	if !n.Store.IsLeader() {
-		return core.Receipt{}, core.Errorf(core.CodeUnsupported, "node %q is not the leader; a running cluster is restored on its leader, %q", n.Name, n.Store.Leader()).
-			WithHint("run the same command against %s", n.Store.Leader())
-	}
-	if err := os.MkdirAll(scratch, 0o700); err != nil {
-		return core.Receipt{}, fmt.Errorf("restore: %w", err)
-	}
-	file, err := os.CreateTemp(scratch, "restore-*")
-	if err != nil {
-		return core.Receipt{}, fmt.Errorf("restore: %w", err)
-	}
-	defer func() { _ = os.Remove(file.Name()) }()
-	defer func() { _ = file.Close() }() // only read since it was checked
-	if _, err := receive(file.Name(), snapshot); err != nil {
-		return core.Receipt{}, err
-	}
-	return n.replace(ctx, meta, file, rebuild, n.keepMembership)
 }
 
 // corrections returns the writes that correct the membership in a snapshot.

@@ -129,7 +129,7 @@ func TestAzure(t *testing.T) {
 		}
 		f.now = f.now.Add(time.Hour)
 		f.state.head.Size = uint64(100 + i)
-		file, _, err := f.repository.Save(t.Context(), server.address(), core.SnapshotParts{}, nil)
+		file, _, err := f.repository.Save(t.Context(), server.address(), core.SnapshotParts{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ func TestAzureThatFails(t *testing.T) {
 			once := policy.WithRetryOptions(t.Context(), policy.RetryOptions{MaxRetries: -1}) // without the SDK's pauses between attempts
 			for what, call := range map[string]func(context.Context) error{
 				"save": func(ctx context.Context) error {
-					_, _, err := f.repository.Save(ctx, server.address(), core.SnapshotParts{}, nil)
+					_, _, err := f.repository.Save(ctx, server.address(), core.SnapshotParts{})
 					return err
 				},
 				"list": func(ctx context.Context) error { _, err := f.repository.List(ctx, server.address(), "dev"); return err },

@@ -28,7 +28,7 @@ func TestS3(t *testing.T) {
 	for i := range 4 {
 		f.now = f.now.Add(time.Hour)
 		f.state.head.Size = uint64(100 + i)
-		file, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{Artifacts: true}, nil)
+		file, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{Artifacts: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ func TestS3OfManyPages(t *testing.T) {
 func TestS3InParts(t *testing.T) {
 	f, server := newFixture(t), newS3(t)
 	manyParts(f)
-	if _, _, err := f.repository.Save(t.Context(), server.address(bucketName), core.SnapshotParts{}, nil); err != nil {
+	if _, _, err := f.repository.Save(t.Context(), server.address(bucketName), core.SnapshotParts{}); err != nil {
 		t.Fatal(err)
 	}
 	if requests := strings.Join(server.seen(), "\n"); !strings.Contains(requests, "partNumber=3") {
@@ -131,7 +131,7 @@ func TestS3OverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("AWS_CA_BUNDLE", authority)
-	if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}, nil); err != nil {
+	if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, report, err := f.repository.Drill(t.Context(), address, "dev", f.trust); err != nil || !report.Restored {
@@ -199,7 +199,7 @@ func TestS3ThatFails(t *testing.T) {
 				tt.bucket = bucketName
 			}
 			address := server.address(tt.bucket)
-			_, _, saved := f.repository.Save(t.Context(), address, core.SnapshotParts{}, nil)
+			_, _, saved := f.repository.Save(t.Context(), address, core.SnapshotParts{})
 			_, listed := f.repository.List(t.Context(), address, "dev")
 			_, pruned := f.repository.Prune(t.Context(), address, "dev", 1, 0)
 			_, _, drilled := f.repository.Drill(t.Context(), address, "dev", f.trust)
@@ -210,7 +210,7 @@ func TestS3ThatFails(t *testing.T) {
 					t.Errorf("%s: %s error %v, hint %+v", what, core.CodeOf(err), err, e)
 				}
 			}
-			_, _, again := f.repository.Save(t.Context(), address, core.SnapshotParts{}, nil)
+			_, _, again := f.repository.Save(t.Context(), address, core.SnapshotParts{})
 			if again == nil || again.Error() != saved.Error() {
 				t.Errorf("the second error is\n%v\nand the first\n%v", again, saved)
 			}
@@ -229,7 +229,7 @@ func TestS3UploadCutOff(t *testing.T) {
 		return r.URL.Query().Get("partNumber") == "2" && hangUp(w, r)
 	})
 	address := server.address(bucketName)
-	_, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}, nil)
+	_, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{})
 	if core.CodeOf(err) != core.CodeUnavailable || !strings.Contains(err.Error(), "s3://backups?") {
 		t.Errorf("error %v", err)
 	}
@@ -245,7 +245,7 @@ func TestS3UploadCutOff(t *testing.T) {
 		t.Error("the parts that were there are left behind")
 	}
 	server.meddleWith(nil)
-	if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}, nil); err != nil {
+	if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}); err != nil {
 		t.Error(err)
 	}
 	if files, err := f.repository.List(t.Context(), address, "dev"); err != nil || len(files) != 1 {
@@ -257,7 +257,7 @@ func TestS3UploadCutOff(t *testing.T) {
 func TestS3DownloadCutOff(t *testing.T) {
 	f, server := newFixture(t), newS3(t)
 	address := server.address(bucketName)
-	if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}, nil); err != nil {
+	if _, _, err := f.repository.Save(t.Context(), address, core.SnapshotParts{}); err != nil {
 		t.Fatal(err)
 	}
 	server.meddleWith(func(w http.ResponseWriter, r *http.Request) bool {

@@ -28,7 +28,7 @@ func TestPruneKeepsTheLastCompleteSnapshot(t *testing.T) {
 	f.repository.Maker.Artifacts, f.repository.Maker.Now = data, func() time.Time { return now }
 	save := func(unsaved ...core.MissingArtifact) string {
 		data.unsaved, now = unsaved, now.Add(time.Hour)
-		file, _, err := f.repository.Save(t.Context(), dir, core.SnapshotParts{Volumes: true}, nil)
+		file, _, err := f.repository.Save(t.Context(), dir, core.SnapshotParts{Volumes: true})
 		if err != nil {
 			t.Fatal(err)
 		}

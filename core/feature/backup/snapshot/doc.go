@@ -1,5 +1,5 @@
 // Package snapshot creates the files from which a cluster can be restored, stores them in a directory or a bucket, and
-// reads them.
+// reads them. Its loop takes the snapshots of schedules, and deletes old ones.
 //
 // A file is a tar archive with zstd compression, which has
 //

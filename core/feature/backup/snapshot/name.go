@@ -44,31 +44,6 @@ func generationOf(name string) string {
 	return ""
 }
 
-// Expired returns the files that exceed a retention: all but the newest keep files of each generation, and all that are
-// older than keepFor. Zero means no limit, and the newest file always stays. A restore starts another generation: earlier
-// snapshots may be needed again if the restore was a mistake.
-func Expired(files []core.SnapshotFile, keep int, keepFor time.Duration, now time.Time) []core.SnapshotFile {
-	newest := slices.Clone(files)
-	slices.SortFunc(newest, func(a, b core.SnapshotFile) int {
-		if c := b.Time.Compare(a.Time); c != 0 {
-			return c
-		}
-		return int(int64(b.Seq) - int64(a.Seq))
-	})
-	var out []core.SnapshotFile
-	kept := map[string]int{}
-	for i, f := range newest {
-		generation := generationOf(f.Name)
-		tooMany := keep > 0 && kept[generation] >= keep
-		kept[generation]++
-		tooOld := keepFor > 0 && now.Sub(f.Time) > keepFor
-		if i > 0 && (tooMany || tooOld) {
-			out = append(out, f)
-		}
-	}
-	return out
-}
-
 // listFiles returns the snapshots of a cluster, the newest first. Empty: of all clusters.
 func listFiles(ctx context.Context, place *bucket.Bucket, cluster string) ([]core.SnapshotFile, error) {
 	sizes, err := place.List(ctx, cluster)

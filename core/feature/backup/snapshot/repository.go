@@ -25,8 +25,8 @@ type Repository struct {
 	Patience time.Duration
 }
 
-// Save creates a snapshot and stores it at address. progress may be nil.
-func (k *Repository) Save(ctx context.Context, address string, parts core.SnapshotParts, progress func(string)) (core.SnapshotFile, core.Manifest, error) {
+// Save creates a snapshot and stores it at address.
+func (k *Repository) Save(ctx context.Context, address string, parts core.SnapshotParts) (core.SnapshotFile, core.Manifest, error) {
 	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return core.SnapshotFile{}, core.Manifest{}, err
@@ -44,7 +44,7 @@ func (k *Repository) Save(ctx context.Context, address string, parts core.Snapsh
 	defer func() { _ = os.Remove(spool.Name()) }()
 	defer func() { _ = spool.Close() }() // the file was read completely
 	// The name describes the content, so the file must be complete first.
-	manifest, err := k.Maker.Write(ctx, spool, parts, progress)
+	manifest, err := k.Maker.Write(ctx, spool, parts)
 	if err != nil {
 		return core.SnapshotFile{}, manifest, err
 	}

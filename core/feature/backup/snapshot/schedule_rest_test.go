@@ -12,7 +12,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/feature/backup"
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
 )
@@ -37,8 +37,8 @@ func TestFailingScheduleLeavesVolumesAlone(t *testing.T) {
 		var group sync.WaitGroup
 		t.Cleanup(group.Wait)
 		group.Go(func() { _ = st.Run(t.Context()) })
-		loops := backup.Loops(backup.Config{Repository: f.repository, Volumes: copies, Cluster: "dev"})
-		group.Go(func() { looptest.Run(t.Context(), t, st, loops...) })
+		service := &snapshot.Service{State: st, Repository: f.repository, Volumes: copies, Cluster: "dev"}
+		group.Go(func() { looptest.Run(t.Context(), t, st, service.Loop()) })
 		synctest.Wait()
 		if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
 			state.Volumes.Put(tx, "db/data", core.Volume{Format: core.Format, Service: "db", Name: "data", Node: "n1", Number: 1})

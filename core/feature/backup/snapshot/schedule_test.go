@@ -15,8 +15,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/feature/backup"
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/core/state/loop/looptest"
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
@@ -28,8 +29,8 @@ func scheduling(t *testing.T, f *fixture) (*state.State, *atomic.Int64) {
 	clock.Store(f.now.Unix())
 	f.repository.Maker.Now = func() time.Time { return time.Unix(clock.Load(), 0).UTC() }
 	st := state.New(coretest.NewStore())
-	loops := backup.Loops(backup.Config{Repository: f.repository, Volumes: &countedCopies{}, Cluster: "dev"})
-	lead := func(ctx context.Context) error { return looptest.NewRunner(st).Run(ctx, loops) }
+	service := &snapshot.Service{State: st, Repository: f.repository, Volumes: &countedCopies{}, Cluster: "dev"}
+	lead := func(ctx context.Context) error { return looptest.NewRunner(st).Run(ctx, []loop.Loop{service.Loop()}) }
 	for _, run := range []func(context.Context) error{st.Run, lead} {
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)

@@ -25,7 +25,7 @@ import (
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
-// content is a State with the given bytes.
+// content is a state with the given bytes.
 type content struct {
 	data []byte
 	head core.TreeHead
@@ -90,11 +90,12 @@ func newFixture(t *testing.T) *fixture {
 		now:   time.Date(2026, 11, 23, 1, 2, 3, 0, time.UTC),
 	}
 	f.repository = &snapshot.Repository{Patience: bucket.Patience, Maker: snapshot.Maker{
-		State: f.state, Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public}, TempDir: t.TempDir(),
+		State: f.state.Snapshot, Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public}, TempDir: t.TempDir(),
 		Manifest: func() core.Manifest {
 			return core.Manifest{Cluster: "dev", ClusterID: "1234", Generation: 1, Node: "n1"}
 		},
-		Now: func() time.Time { return f.now },
+		Secrets: func(context.Context) *core.SnapshotSecrets { return nil },
+		Now:     func() time.Time { return f.now },
 	}}
 	f.repository.Scratch = func(_ context.Context, _ string, state io.Reader) (int, core.TreeHead, error) {
 		data, err := io.ReadAll(state)
@@ -109,7 +110,7 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) file(t *testing.T) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if _, err := f.repository.Maker.Write(t.Context(), &b, core.SnapshotParts{Artifacts: true}, nil); err != nil {
+	if _, err := f.repository.Maker.Write(t.Context(), &b, core.SnapshotParts{Artifacts: true}); err != nil {
 		t.Fatal(err)
 	}
 	return b.Bytes()
@@ -205,7 +206,7 @@ func TestDirectory(t *testing.T) {
 	for i := range 4 {
 		f.now = f.now.Add(time.Hour)
 		f.state.head.Size = uint64(100 + i)
-		file, _, err := f.repository.Save(t.Context(), dir, core.SnapshotParts{}, nil)
+		file, _, err := f.repository.Save(t.Context(), dir, core.SnapshotParts{})
 		if err != nil {
 			t.Fatal(err)
 		}

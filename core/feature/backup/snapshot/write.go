@@ -16,11 +16,6 @@ import (
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
-// State writes the complete current state, and returns its position.
-type State interface {
-	Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, error)
-}
-
 // Artifacts exports the artifacts of drivers.
 type Artifacts interface {
 	// Needed returns the artifacts of the given parts, in any order.
@@ -33,21 +28,19 @@ type Artifacts interface {
 
 // Maker creates snapshot files.
 type Maker struct {
-	State     State
-	Artifacts Artifacts // nil: snapshots never have artifacts
+	// State writes the complete current state, and returns its position.
+	State     func(context.Context, io.Writer) (core.TreeHead, error)
+	Artifacts Artifacts
 	Signers   []note.Signer
 	Keys      []string // the public keys of the signers
 	TempDir   string   // for temporary files; it needs space for all parts
 	Manifest  func() core.Manifest
-	Secrets   func(context.Context) *core.SnapshotSecrets // the encrypted keys of secrets; nil: there are none
+	Secrets   func(context.Context) *core.SnapshotSecrets // the encrypted keys of secrets; nil if there are none
 	Now       func() time.Time
 }
 
-// Write creates a snapshot of the current state. progress, if not nil, is called for each step.
-func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts, progress func(string)) (core.Manifest, error) {
-	if progress == nil {
-		progress = func(string) {}
-	}
+// Write creates a snapshot of the current state.
+func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts) (core.Manifest, error) {
 	if err := os.MkdirAll(m.TempDir, 0o700); err != nil {
 		return core.Manifest{}, fmt.Errorf("snapshot: %w", err)
 	}
@@ -59,36 +52,31 @@ func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts
 
 	manifest := m.Manifest()
 	manifest.Format, manifest.Created, manifest.Keys = core.Format, m.Now().UTC().Round(0), m.Keys
-	progress("collecting the state")
 	manifest.State, err = spool(filepath.Join(dir, "state"), func(w io.Writer) error {
-		manifest.Head, err = m.State.Snapshot(ctx, w)
+		manifest.Head, err = m.State(ctx, w)
 		return err
 	})
 	if err != nil {
 		return manifest, fmt.Errorf("snapshot: %w", err)
 	}
-	if m.Secrets != nil {
-		manifest.Secrets = m.Secrets(ctx) // after the state, so that it has the keys of new secrets
-	}
+	manifest.Secrets = m.Secrets(ctx) // after the state, so that it has the keys of new secrets
 	var files []string
-	if parts != (core.SnapshotParts{}) && m.Artifacts != nil {
-		if files, err = m.collect(ctx, dir, parts, &manifest, progress); err != nil {
+	if parts != (core.SnapshotParts{}) {
+		if files, err = m.collect(ctx, dir, parts, &manifest); err != nil {
 			return manifest, err
 		}
 	}
-	progress("writing")
 	err = snapshotfile.Write(ctx, w, &manifest, m.Signers, filepath.Join(dir, "state"), files)
 	return manifest, err
 }
 
 // collect exports the artifacts. It records failures, because a snapshot without an artifact is better than none.
-func (m *Maker) collect(ctx context.Context, dir string, parts core.SnapshotParts, manifest *core.Manifest, progress func(string)) ([]string, error) {
+func (m *Maker) collect(ctx context.Context, dir string, parts core.SnapshotParts, manifest *core.Manifest) ([]string, error) {
 	var files []string
 	if parts.Volumes {
 		manifest.Missing = m.Artifacts.UnsavedVolumes()
 	}
 	for _, a := range m.Artifacts.Needed(parts) {
-		progress("collecting artifact " + string(a.Digest))
 		file := filepath.Join(dir, fmt.Sprintf("artifact-%d", len(files)))
 		part, err := spool(file, func(w io.Writer) error { return m.Artifacts.Export(ctx, a.Driver, a.Digest, w) })
 		if ctx.Err() != nil {

@@ -1,0 +1,102 @@
+package auditlog
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+)
+
+// maxScan is the maximum number of records that one filtered page reads. The cursor continues from there.
+const maxScan = 20000
+
+type listRecordsInput struct {
+	Limit     int       `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+	Before    uint64    `query:"before" doc:"Only records before this one; 0: from the newest"`
+	Principal string    `query:"principal" maxLength:"255"`
+	Verb      string    `query:"verb" maxLength:"255" doc:"A verb, or its part before a dot: service"`
+	Object    string    `query:"object" maxLength:"300" doc:"kind/id of an object that the record changes; or only the kind"`
+	Reason    string    `query:"reason" maxLength:"1024" doc:"A part of the reason, in upper or lower case"`
+	Without   []string  `query:"without" maxItems:"20" doc:"Leave out principals that begin with one of these: controller,agent:"`
+	Since     time.Time `query:"since"`
+	Until     time.Time `query:"until"`
+}
+
+// listRecords searches the log backwards.
+func (f *Feature) listRecords(ctx context.Context, in *listRecordsInput) (core.Page[core.Record], error) {
+	head, err := f.Store.Head(ctx)
+	if err != nil {
+		return core.Page[core.Record]{}, err
+	}
+	out := core.Page[core.Record]{Items: []core.Record{}, Seq: head.Size}
+	next := head.Size
+	if in.Before != 0 && in.Before-1 < next {
+		next = in.Before - 1
+	}
+	if !in.Until.IsZero() {
+		next, err = f.countRecordsUntil(ctx, in.Until, next)
+		if err != nil {
+			return out, err
+		}
+	}
+	for scanned := 0; next >= 1; next-- {
+		if len(out.Items) == in.Limit || scanned == maxScan {
+			out.Next = strconv.FormatUint(next+1, 10)
+			break
+		}
+		rec, err := f.Store.Record(ctx, next)
+		if err != nil {
+			return out, err
+		}
+		scanned++
+		if !in.Since.IsZero() && rec.Txn.Meta.Time.Before(in.Since) {
+			break // the times of records never decrease
+		}
+		if in.matches(&rec) {
+			out.Items = append(out.Items, rec)
+		}
+	}
+	return out, nil
+}
+
+// countRecordsUntil returns how many of the first n records are not after a time.
+func (f *Feature) countRecordsUntil(ctx context.Context, until time.Time, n uint64) (_ uint64, failed error) {
+	count := sort.Search(int(n), func(i int) bool {
+		record, err := f.Store.Record(ctx, uint64(i)+1)
+		failed = cmp.Or(failed, err)
+		return record.Txn.Meta.Time.After(until)
+	})
+	return uint64(count), failed
+}
+
+func (in *listRecordsInput) matches(rec *core.Record) bool {
+	m := &rec.Txn.Meta
+	if in.Principal != "" && m.Principal != in.Principal {
+		return false
+	}
+	if in.Verb != "" && m.Verb != in.Verb && !strings.HasPrefix(m.Verb, in.Verb+".") {
+		return false
+	}
+	if !strings.Contains(strings.ToLower(m.Reason), strings.ToLower(in.Reason)) {
+		return false
+	}
+	if slices.ContainsFunc(in.Without, func(prefix string) bool { return strings.HasPrefix(m.Principal, prefix) }) {
+		return false
+	}
+	if in.Object == "" {
+		return true
+	}
+	kind, id, one := strings.Cut(in.Object, "/")
+	for i := range rec.Txn.Ops {
+		o := &rec.Txn.Ops[i]
+		if string(o.Kind) == kind && (!one || o.ID == id) {
+			return true
+		}
+	}
+	return false
+}

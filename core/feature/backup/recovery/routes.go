@@ -1,0 +1,52 @@
+package recovery
+
+import (
+	"context"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/core/state"
+)
+
+type approveInput struct {
+	route.WriteInput
+	Body core.ApproveRequest
+}
+
+// API has the operations on a recovery. All fields are required.
+type API struct {
+	State *state.State
+	// LostSecrets returns the names of the secrets that have a needed value without a key.
+	LostSecrets func(*state.View) []string
+	Now         func() time.Time
+}
+
+// Routes returns the operations.
+func (a *API) Routes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "show-recovery", Path: "GET /v1/recovery",
+			Summary: "Differences between running instances and the restored state",
+			Roles:   route.Everyone, Scope: route.WholeCluster,
+			Shows: []core.Kind{core.KindRecovery, core.KindFinding},
+		}, a.show),
+		route.Write(route.Operation{
+			ID: "approve-recovery", Path: "POST /v1/recovery/approve",
+			Summary: "Approve a recovery, after which the restored cluster makes changes",
+			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbRecoveryApprove,
+		}, func(ctx context.Context, meta core.Meta, in *approveInput) (core.Receipt, error) {
+			return Approve(ctx, a.State, meta, in.Body, a.Now)
+		}),
+	}
+}
+
+func (a *API) show(context.Context, *struct{}) (core.RecoveryView, error) {
+	view := a.State.View()
+	shown, err := Show(view)
+	if err != nil {
+		return core.RecoveryView{}, err
+	}
+	shown.LostSecrets = a.LostSecrets(view)
+	return shown, nil
+}

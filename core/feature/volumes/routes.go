@@ -1,0 +1,168 @@
+package volumes
+
+import (
+	"context"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/core/state"
+)
+
+// VolumeInput names a volume.
+type VolumeInput struct {
+	route.ServiceInput
+	Volume string `path:"volume" maxLength:"63"`
+}
+
+type renameVolumeInput struct {
+	route.WriteInput
+	VolumeInput
+	Body struct {
+		To string `json:"to" maxLength:"127" doc:"The new id: SERVICE/VOLUME"`
+	}
+}
+
+type removeVolumeInput struct {
+	route.WriteInput
+	VolumeInput
+}
+
+// VolumeSnapshotInput names a snapshot of a service's volumes.
+type VolumeSnapshotInput struct {
+	route.ServiceInput
+	Snapshot string `path:"snapshot" maxLength:"63"`
+}
+
+// volumeChoice selects volumes of a service.
+type volumeChoice struct {
+	Volumes []string `json:"volumes,omitempty" maxItems:"1000" doc:"Names of volumes of the service; none: all"`
+}
+
+type listVolumeSnapshotsInput struct {
+	route.ListInput
+	Service string `query:"service" maxLength:"63"`
+}
+
+type saveVolumesInput struct {
+	route.WriteInput
+	route.ServiceInput
+	Body volumeChoice
+}
+
+type removeVolumeSnapshotInput struct {
+	route.WriteInput
+	VolumeSnapshotInput
+}
+
+type restoreVolumesInput struct {
+	route.WriteInput
+	VolumeSnapshotInput
+	Body volumeChoice
+}
+
+// Routes returns the operations on volumes and their snapshots.
+func (f *Feature) Routes() []route.Route {
+	return append(f.volumeRoutes(), f.volumeSnapshotRoutes()...)
+}
+
+func (f *Feature) volumeRoutes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "list-volumes", Path: "GET /v1/volumes",
+			Summary: "Volumes of services, with their nodes",
+			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindVolume},
+		}, f.listVolumes),
+		route.JSON(route.Operation{
+			ID: "show-volume", Path: "GET /v1/volumes/{service}/{volume}",
+			Summary: "One volume",
+			Roles:   route.Everyone, Scope: route.PathService,
+		}, f.showVolume),
+		route.Write(route.Operation{
+			ID: "rename-volume", Path: "POST /v1/volumes/{service}/{volume}/rename",
+			Summary: "Give the data of a volume to another name or service",
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeRename,
+		}, func(ctx context.Context, meta core.Meta, in *renameVolumeInput) (core.Applied, error) {
+			return f.RenameVolume(ctx, meta, core.VolumeID(in.Service, in.Volume), in.Body.To)
+		}),
+		route.Write(route.Operation{
+			ID: "remove-volume", Path: "DELETE /v1/volumes/{service}/{volume}",
+			Summary: "Delete a volume with its data",
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeRemove,
+		}, func(ctx context.Context, meta core.Meta, in *removeVolumeInput) (core.Applied, error) {
+			return f.RemoveVolume(ctx, meta, core.VolumeID(in.Service, in.Volume))
+		}),
+	}
+}
+
+func (f *Feature) volumeSnapshotRoutes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "list-volume-snapshots", Path: "GET /v1/volume-snapshots",
+			Summary: "Snapshots of volumes",
+			Roles:   route.Everyone, Scope: route.EachItem,
+			Shows: []core.Kind{core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus},
+		}, f.listVolumeSnapshots),
+		route.JSON(route.Operation{
+			ID: "show-volume-snapshot", Path: "GET /v1/services/{service}/volume-snapshots/{snapshot}",
+			Summary: "One snapshot of volumes",
+			Roles:   route.Everyone, Scope: route.PathService,
+		}, func(_ context.Context, in *VolumeSnapshotInput) (core.VolumeSnapshot, error) {
+			return state.VolumeSnapshots.Find(f.State.View(), core.VolumeSnapshotID(in.Service, in.Snapshot))
+		}),
+		route.Write(route.Operation{
+			ID: "save-volumes", Path: "POST /v1/services/{service}/volume-snapshots",
+			Summary: "Take a snapshot of volumes",
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbVolumeSnapshot,
+		}, func(ctx context.Context, meta core.Meta, in *saveVolumesInput) (core.VolumeSnapshot, error) {
+			return f.SaveVolumes(ctx, meta, in.Service, in.Body.Volumes)
+		}),
+		route.Write(route.Operation{
+			ID: "remove-volume-snapshot", Path: "DELETE /v1/services/{service}/volume-snapshots/{snapshot}",
+			Summary: "Delete a snapshot of volumes",
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeSnapshotRemove,
+		}, func(ctx context.Context, meta core.Meta, in *removeVolumeSnapshotInput) (core.Applied, error) {
+			return f.RemoveVolumeSnapshot(ctx, meta, in.Service, in.Snapshot)
+		}),
+		route.Write(route.Operation{
+			ID: "restore-volumes", Path: "POST /v1/services/{service}/volume-snapshots/{snapshot}/restore",
+			Summary: "Put volumes back to a snapshot",
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbVolumeRestore,
+		}, func(ctx context.Context, meta core.Meta, in *restoreVolumesInput) (core.VolumeRestore, error) {
+			return f.RestoreVolumes(ctx, meta, in.Service, in.Snapshot, in.Body.Volumes)
+		}),
+		route.JSON(route.Operation{
+			ID: "show-volume-restore", Path: "GET /v1/services/{service}/volume-restore",
+			Summary: "The newest return of a service's volumes to a snapshot",
+			Roles:   route.Everyone, Scope: route.PathService,
+		}, func(_ context.Context, in *route.ServiceInput) (core.VolumeRestore, error) {
+			return state.VolumeRestores.Find(f.State.View(), in.Service)
+		}),
+	}
+}
+
+func (f *Feature) listVolumes(ctx context.Context, in *route.ListInput) (core.Page[core.VolumeView], error) {
+	v := f.State.View()
+	existing := route.Filter(state.Volumes.All(v), func(vol core.Volume) bool { return vol.Exists() })
+	view := func(vol core.Volume) core.VolumeView { return state.VolumeView(v, vol) }
+	return route.Page(ctx, *in, v.Seq(), route.Map(existing, view)), nil
+}
+
+func (f *Feature) showVolume(_ context.Context, in *VolumeInput) (core.VolumeView, error) {
+	v, id := f.State.View(), core.VolumeID(in.Service, in.Volume)
+	vol, ok := state.Volumes.Get(v, id)
+	if !ok || !vol.Exists() {
+		return core.VolumeView{}, core.Errorf(core.CodeNotFound, "no volume %q", id).WithObject(core.KindVolume, id)
+	}
+	return state.VolumeView(v, vol), nil
+}
+
+func (f *Feature) listVolumeSnapshots(
+	ctx context.Context, in *listVolumeSnapshotsInput,
+) (core.Page[core.VolumeSnapshot], error) {
+	v := f.State.View()
+	all := state.VolumeSnapshots.All(v)
+	if in.Service != "" {
+		all = state.VolumeSnapshots.By(v, state.ByService, in.Service)
+	}
+	return route.Page(ctx, in.ListInput, v.Seq(), all), nil
+}
