@@ -35,8 +35,7 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 // startOperations creates the engine and the features that the API and the leader share.
 func (d *Daemon) startOperations(context.Context) error {
 	d.operations = deploy.New(deploy.Config{
-		State: d.state, Node: d.cfg.Node, DataDir: d.cfg.DataDir, Resolver: d.artifacts, Signatures: d.artifacts,
-		History: d.store, Secrets: d.secrets, Now: d.clock.Now,
+		State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: d.clock.Now,
 	})
 	d.gitSources = gitsource.New(gitsource.Config{
 		State: d.state, Engine: d.operations, Secrets: d.secrets,

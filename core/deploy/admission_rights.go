@@ -98,7 +98,7 @@ func hasUsed(r state.Reader, service, path string) bool {
 // isWithin reports whether a path is in a directory, also through links and mounts.
 func isWithin(dir, path string) bool {
 	top, err := os.Stat(dir)
-	if dir == "" || err != nil {
+	if err != nil {
 		return false
 	}
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {

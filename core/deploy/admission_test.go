@@ -22,6 +22,12 @@ func (pinned) Resolve(_ context.Context, _ core.Compute, a core.Artifact) (core.
 	return a, nil
 }
 
+func (pinned) Signatures(context.Context, core.Compute, core.Artifact) ([]core.Signature, error) {
+	return nil, nil
+}
+
+func (pinned) CheckWorkload(context.Context, string, string, *core.Spec) error { return nil }
+
 // shop declares a service that runs an artifact.
 func shop(source string) core.Declared {
 	return core.Declared{Name: "shop", Count: 2, Spec: core.Spec{
@@ -59,7 +65,7 @@ func served(t *testing.T) *Engine {
 			t.Fatal(err)
 		}
 	}
-	return New(Config{State: st, Resolver: pinned{}, History: store})
+	return New(Config{State: st, Drivers: pinned{}, Now: time.Now})
 }
 
 // returnOfShop is the change with which a return to the first record brings back revision 1.
@@ -108,14 +114,14 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 				asked = p
 				return core.Errorf(core.CodeDenied, "not on a Friday")
 			})
-			before := o.history.Seq()
+			before := o.state.View().Seq()
 			if err := test.change(t.Context(), o); core.CodeOf(err) != core.CodeDenied {
 				t.Errorf("it is not refused: %v", err)
 			}
 			if asked == nil || asked.kind != test.kind || len(asked.services) != 1 || asked.services[0].name != "shop" || asked.services[0].action == core.ActionNone {
 				t.Errorf("the rule got the input %+v", asked)
 			}
-			if now := o.history.Seq(); now != before {
+			if now := o.state.View().Seq(); now != before {
 				t.Errorf("%d records were written", now-before)
 			}
 		})

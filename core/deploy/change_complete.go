@@ -66,7 +66,7 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 // pinArtifact returns the artifact of a service with its digest.
 func (e *Engine) pinArtifact(ctx context.Context, d *core.Declared) (core.Artifact, error) {
 	source := d.Spec.Artifact.Source
-	pinned, err := e.resolver.Resolve(ctx, d.Spec.Compute, d.Spec.Artifact)
+	pinned, err := e.drivers.Resolve(ctx, d.Spec.Compute, d.Spec.Artifact)
 	if cause, ok := core.AsError(err); ok {
 		wrapped := *cause
 		wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, cause.Error()), nil
@@ -85,17 +85,8 @@ func askDrivers(ctx context.Context, a *attempt) error {
 	return a.engine.checkWorkloads(ctx, a.r, a.Set)
 }
 
-// WorkloadChecker is a Resolver that can ask a node and its compute driver about a declaration. CodeInvalid is a refusal.
-type WorkloadChecker interface {
-	CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error
-}
-
 // checkWorkloads refuses the declarations that no target would run. If one cannot answer, the rollout finds the mistake.
 func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Set) error {
-	checker, ok := e.resolver.(WorkloadChecker)
-	if !ok {
-		return nil
-	}
 	targets := planning.ComputeTargets(r)
 	for i := range set.Services {
 		d := &set.Services[i]
@@ -103,7 +94,7 @@ func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Se
 		if !hasSource && !can(r, core.DriverCompute, d.Spec.Compute.Driver, sdk.CapCheck) || e.isServing(r, d) {
 			continue
 		}
-		if err := askTargets(ctx, checker, d, candidateTargets(r, d, targets)); err != nil {
+		if err := askTargets(ctx, e.drivers, d, candidateTargets(r, d, targets)); err != nil {
 			return core.Errorf(core.CodeInvalid, "service %q, %w", d.Name, err).WithObject(core.KindService, d.Name)
 		}
 	}
@@ -141,11 +132,11 @@ func candidateTargets(r state.Reader, d *core.Declared, targets []place.Target) 
 }
 
 // askTargets returns the first refusal, if all targets refuse a declaration.
-func askTargets(ctx context.Context, checker WorkloadChecker, d *core.Declared, targets []place.Key) (refusal error) {
+func askTargets(ctx context.Context, drivers Drivers, d *core.Declared, targets []place.Key) (refusal error) {
 	for _, t := range targets {
 		asked := d.Spec
 		asked.Compute.Target = t.Name
-		err := checker.CheckWorkload(ctx, t.Node, d.Name, &asked)
+		err := drivers.CheckWorkload(ctx, t.Node, d.Name, &asked)
 		if core.CodeOf(err) != core.CodeInvalid {
 			return nil
 		}

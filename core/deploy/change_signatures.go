@@ -14,11 +14,6 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// SignatureFinder finds signatures of pinned artifacts at their source. CodeUnsupported: the driver cannot.
-type SignatureFinder interface {
-	Signatures(ctx context.Context, compute core.Compute, artifact core.Artifact) ([]core.Signature, error)
-}
-
 const (
 	// requiredSearch is the timeout of the search for the signatures of a set, if a policy needs them.
 	requiredSearch = 30 * time.Second
@@ -35,7 +30,7 @@ type Signatures map[string]*core.Signatures
 // for running services; then signatures in the store are enough.
 func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
 	view := e.state.View()
-	if e.signatures == nil || state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
+	if state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
 		return nil
 	}
 	required := slices.ContainsFunc(compliance.ActivePolicies(view), func(p core.Policy) bool { return compliance.NeedsSignatures(&p.Spec) })
@@ -61,7 +56,7 @@ func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
 			places <- struct{}{}
 			defer func() { <-places }()
 			var err error
-			if now.Found, err = e.signatures.Signatures(ctx, spec.Compute, spec.Artifact); err != nil {
+			if now.Found, err = e.drivers.Signatures(ctx, spec.Compute, spec.Artifact); err != nil {
 				now.Found, now.Failure = known.Found, err.Error()
 			}
 			if errors.Is(err, context.DeadlineExceeded) {

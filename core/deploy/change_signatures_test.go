@@ -16,6 +16,7 @@ import (
 
 // finder finds the same signatures for every artifact.
 type finder struct {
+	pinned
 	found []core.Signature
 	err   error
 	asked int
@@ -45,7 +46,7 @@ func signedBy(t *testing.T, artifact core.Digest) (core.DeclaredPolicy, core.Sig
 
 func TestSignaturesAreLookedForAndKept(t *testing.T) {
 	o, ctx, f := served(t), t.Context(), &finder{}
-	o.signatures = f
+	o.drivers = f
 	meta := core.Meta{Principal: "token:ci", Verb: "service.apply"}
 	artifact := shop("new").Spec.Artifact.Digest
 	policy, made := signedBy(t, artifact)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -15,50 +14,49 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Resolver pins artifacts: it gets the digest from the service's compute driver.
-type Resolver interface {
+// Drivers asks the compute drivers of any node.
+type Drivers interface {
+	// Resolve pins an artifact: it returns it with its digest.
 	Resolve(ctx context.Context, compute core.Compute, artifact core.Artifact) (core.Artifact, error)
+	// Signatures finds the signatures of a pinned artifact at its source. CodeUnsupported: the driver cannot.
+	Signatures(ctx context.Context, compute core.Compute, artifact core.Artifact) ([]core.Signature, error)
+	// CheckWorkload asks a node and its driver about a declaration. CodeInvalid is a refusal.
+	CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error
 }
 
-// Config configures an Engine. State and Resolver are required.
+// Sealer encrypts and decrypts values of secrets. The log has only the encrypted values, and never the keys.
+type Sealer interface {
+	Seal(ctx context.Context, value *core.SecretValue, data []byte) error
+	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
+}
+
+// Config configures an Engine. All fields are required.
 type Config struct {
-	State      *state.State
-	Node       string // this node; a patch updates the leader's machine last
-	DataDir    string // routes must not use files in it
-	Resolver   Resolver
-	Signatures SignatureFinder  // nil: no signatures are searched
-	History    History          // for checkpoints; nil: they are CodeUnsupported
-	Secrets    Sealer           // encrypts the values of secrets; nil: they are CodeUnsupported
-	Now        func() time.Time // nil: time.Now
+	State   *state.State
+	DataDir string // routes must not use files in it
+	Drivers Drivers
+	Secrets Sealer
+	Now     func() time.Time
 }
 
 // Engine executes commands on the leader. It is safe for concurrent use.
 type Engine struct {
-	state      *state.State
-	node       string
-	dataDir    string
-	schemas    spec.Schemas
-	resolver   Resolver
-	signatures SignatureFinder
-	history    History
-	sealer     Sealer
-	now        func() time.Time
-	rules      []rule // of admission
-	evaluator  compliance.Evaluator
-	claiming   sync.Mutex // held while the status of a source changes, so that two sources cannot claim one service
+	state     *state.State
+	dataDir   string
+	drivers   Drivers
+	sealer    Sealer
+	now       func() time.Time
+	schemas   spec.Schemas
+	rules     []rule
+	evaluator compliance.Evaluator
 }
 
 // New makes an Engine.
 func New(config Config) *Engine {
-	e := &Engine{
-		state: config.State, node: config.Node, dataDir: config.DataDir, schemas: published{config.State},
-		resolver: config.Resolver, signatures: config.Signatures, history: config.History, sealer: config.Secrets,
-		now: config.Now, rules: rules,
+	return &Engine{
+		state: config.State, dataDir: config.DataDir, drivers: config.Drivers, sealer: config.Secrets, now: config.Now,
+		schemas: published{config.State}, rules: rules,
 	}
-	if e.now == nil {
-		e.now = time.Now
-	}
-	return e
 }
 
 // Schemas returns the schemas with which sets are checked.
@@ -87,11 +85,4 @@ func (p published) Drivers(kind core.DriverKind) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(seen))
-}
-
-// History reads earlier versions and records from the local replica.
-type History interface {
-	core.Reader
-	core.Feed
-	Record(ctx context.Context, seq uint64) (core.Record, error)
 }

@@ -52,7 +52,7 @@ func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
 		"the only possible refuses": {onSecond, "", core.CodeInvalid, "not on n2"},
 		"it serves already":         {shop("two"), core.CodeInvalid, core.CodeInvalid, ""},
 	} {
-		o.resolver = answeringNodes{answers: map[string]core.Code{"n1": c.first, "n2": c.second}}
+		o.drivers = answeringNodes{answers: map[string]core.Code{"n1": c.first, "n2": c.second}}
 		c.declared.Spec = spec.Complete(&c.declared.Spec, o.schemas)
 		err := o.checkWorkloads(t.Context(), o.state.View(), core.Set{Services: []core.Declared{c.declared}})
 		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {

@@ -14,19 +14,6 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Sealer encrypts and decrypts values of secrets. The log has only the encrypted values, and never the keys.
-type Sealer interface {
-	Seal(ctx context.Context, value *core.SecretValue, data []byte) error
-	Open(ctx context.Context, value *core.SecretValue) ([]byte, error)
-}
-
-func (e *Engine) secretsUnsupported() error {
-	if e.sealer != nil {
-		return nil
-	}
-	return core.Errorf(core.CodeUnsupported, "this node has no secrets")
-}
-
 // SetSecret sets a new value of a secret, and creates the secret if it does not exist. In the same transaction, every service that uses it
 // gets a new revision and a rollout. If the secret has the value already, those services get one that have an older value.
 func (e *Engine) SetSecret(ctx context.Context, meta core.Meta, name string, set core.NewSecretValue) (core.Applied, error) {
@@ -120,9 +107,6 @@ func (e *Engine) newValue(secret, by string) core.SecretValue {
 }
 
 func (e *Engine) checkSecret(name string, set *core.NewSecretValue) error {
-	if err := e.secretsUnsupported(); err != nil {
-		return err
-	}
 	if err := state.CheckLevel(e.state.View(), "a secret", core.LevelApplications); err != nil {
 		return err // older voters do not know keys of secrets
 	}
@@ -280,9 +264,6 @@ func SecretUsers(r state.Reader, name string, number int) []string { return user
 // RotateSecretKeys encrypts every value with a new key, and destroys the old keys. Values and services do not change.
 func (e *Engine) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.SecretsRotated, error) {
 	var out core.SecretsRotated
-	if err := e.secretsUnsupported(); err != nil {
-		return out, err
-	}
 	for id, v := range state.SecretValues.All(e.state.View()) {
 		if !v.Destroyed.IsZero() {
 			continue

@@ -108,8 +108,8 @@ func TestValuesOfSecretsAreRevisions(t *testing.T) {
 			t.Errorf("value %d after the rotation: turn %d, %v", v.Number, v.Turn, err)
 		}
 	}
-	for seq := uint64(1); seq <= o.history.Seq(); seq++ {
-		record, err := o.history.Record(t.Context(), seq)
+	for seq := uint64(1); seq <= o.state.View().Seq(); seq++ {
+		record, err := o.state.Record(t.Context(), seq)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestSecretsThatCannotBe(t *testing.T) {
 	if _, err := o.Apply(t.Context(), meta, withSecret("shop"), nil); err != nil {
 		t.Fatal(err)
 	}
-	before := o.history.Seq()
+	before := o.state.View().Seq()
 	for name, c := range map[string]struct {
 		set  core.NewSecretValue
 		code core.Code
@@ -147,7 +147,7 @@ func TestSecretsThatCannotBe(t *testing.T) {
 	if _, err := o.Apply(t.Context(), meta, core.Set{Secrets: []core.DeclaredSecret{{Name: "db", Services: []string{"other"}}}}, nil); !core.IsConflict(err) {
 		t.Errorf("declared for others while it is in use: %v", err)
 	}
-	if o.history.Seq() != before {
+	if o.state.View().Seq() != before {
 		t.Error("something was written")
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/daemon/features"
 	verbs "github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/platform/identity"
@@ -71,7 +72,9 @@ func newSecured(t *testing.T) *secured {
 	var running sync.WaitGroup
 	store := coretest.NewStore()
 	s.state = state.New(store)
-	s.ops.Engine = verbs.New(verbs.Config{State: s.state, History: store, DataDir: s.dataDir})
+	config := deploytest.Config(s.state)
+	config.DataDir = s.dataDir
+	s.ops.Engine = verbs.New(config)
 	running.Go(func() {
 		if err := s.state.Run(ctx); !errors.Is(err, context.Canceled) {
 			t.Errorf("state: %v", err)

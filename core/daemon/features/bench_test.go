@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
 	"github.com/instarhq/instar/core/state"
@@ -71,7 +72,9 @@ func newQuickWorld(b *testing.B) *quickWorld {
 	b.Helper()
 	w := &quickWorld{ctx: b.Context()}
 	w.state = state.New(coretest.NewStore())
-	w.ops = deploy.New(deploy.Config{State: w.state, Resolver: &world{}})
+	config := deploytest.Config(w.state)
+	config.Drivers = &world{}
+	w.ops = deploy.New(config)
 	go func() { _ = w.state.Run(w.ctx) }()
 	if err := w.state.Ready(w.ctx); err != nil {
 		b.Fatal(err)

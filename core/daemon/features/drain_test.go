@@ -8,6 +8,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -16,7 +17,7 @@ func TestDrainVerb(t *testing.T) {
 		c := newCluster(t, true, "n1", "n2")
 		c.after(time.Second) // the shared target has its lease
 		c.stop()
-		ops := deploy.New(deploy.Config{State: c.state})
+		ops := deploy.New(deploytest.Config(c.state))
 		meta := core.Meta{Principal: "local:ann", Verb: "node.drain", Reason: "new disks"}
 		c.write(func(tx *state.Tx) {
 			state.Nodes.Put(tx, "alone", core.Node{Format: core.Format, Name: "alone"})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -37,7 +38,7 @@ func crowded(t *testing.T, instances int) (*cluster, *deploy.Engine) {
 			})
 		}
 	})
-	return c, deploy.New(deploy.Config{State: c.state})
+	return c, deploy.New(deploytest.Config(c.state))
 }
 
 func TestRebalance(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/deploy/environments"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/deploy/services"
@@ -36,6 +37,8 @@ const agentTick = 200 * time.Millisecond
 // world is a cluster of one node without drivers: a store, its State, simulated agents, and the Controller and Operations
 // under test. It runs in a synctest bubble.
 type world struct {
+	deploytest.Drivers
+
 	t     *testing.T
 	ctx   context.Context
 	store *crashing
@@ -126,7 +129,9 @@ func newWorldWithBudget(t *testing.T, budget int) *world {
 		failing: map[string]*core.Failure{}, missing: map[string]bool{}, planes: map[string]core.Route{}, quietFor: map[string]bool{}, rebuilt: map[string]string{},
 	}
 	w.state = state.New(w.store)
-	w.ops = deploy.New(deploy.Config{State: w.state, Resolver: w, History: w.store})
+	config := deploytest.Config(w.state)
+	config.Drivers = w
+	w.ops = deploy.New(config)
 	w.policies = &policies.Feature{State: w.state, Engine: w.ops, History: w.store, Now: time.Now}
 	w.patching = &patching.Feature{State: w.state, Engine: w.ops, Artifacts: w, Now: time.Now}
 	w.scaling = &scaling.Feature{State: w.state, Engine: w.ops, Now: time.Now, Logger: hclog.NewNullLogger()}

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop/looptest"
@@ -31,7 +32,7 @@ func newCluster(t *testing.T, declared ...core.TaskSpec) *cluster {
 	t.Helper()
 	store := coretest.NewStore()
 	c := &cluster{t: t, state: state.New(store)}
-	c.ops = deploy.New(deploy.Config{State: c.state, History: store})
+	c.ops = deploy.New(deploytest.Config(c.state))
 	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	group.Go(func() { _ = c.state.Run(ctx) })

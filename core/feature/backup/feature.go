@@ -32,7 +32,7 @@ const freshFor = 5 * time.Second
 
 // Store is the store of this node.
 type Store interface {
-	deploy.History
+	checkpoint.History
 	restore.Store
 	// Snapshot writes the complete current state, and returns its position.
 	Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, error)

@@ -17,6 +17,7 @@ import (
 	"github.com/instarhq/instar/core/cluster/secrets"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/platform/git/forge"
 	"github.com/instarhq/instar/core/platform/git/gittest"
@@ -29,6 +30,8 @@ var admin = core.Meta{Principal: "local:root", Verb: "test"}
 
 // cluster is a store with the real operations and the loop. No rollout makes progress unless the test ends it.
 type cluster struct {
+	deploytest.Drivers
+
 	t       *testing.T
 	git     *gittest.Server
 	store   *coretest.Store
@@ -59,7 +62,9 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 	c.must(err)
 	log, err := os.Create(filepath.Join(dir, "log"))
 	c.must(err)
-	c.ops = deploy.New(deploy.Config{State: c.state, DataDir: dir, Resolver: c, Secrets: secretService, History: c.store})
+	config := deploytest.Config(c.state)
+	config.DataDir, config.Secrets, config.Drivers = dir, secretService, c
+	c.ops = deploy.New(config)
 	c.sources = gitsource.New(gitsource.Config{
 		State: c.state, Engine: c.ops, Secrets: secretService, Cluster: func() string { return name },
 		Now: time.Now, Logger: hclog.New(&hclog.LoggerOptions{Output: log, Level: hclog.Trace}),

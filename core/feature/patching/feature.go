@@ -16,7 +16,8 @@ import (
 
 // Artifacts asks the drivers about the sources of artifacts.
 type Artifacts interface {
-	deploy.Resolver
+	// Resolve pins an artifact: it returns it with its digest.
+	Resolve(ctx context.Context, compute core.Compute, artifact core.Artifact) (core.Artifact, error)
 	// Versions returns the tags that a source has.
 	Versions(ctx context.Context, compute core.Compute, source string) ([]string, error)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -26,7 +27,7 @@ func newFeature(t *testing.T) *Feature {
 	if err := st.Ready(ctx); err != nil {
 		t.Fatal(err)
 	}
-	return &Feature{State: st, Engine: deploy.New(deploy.Config{State: st}), Now: time.Now}
+	return &Feature{State: st, Engine: deploy.New(deploytest.Config(st)), Now: time.Now}
 }
 
 // put writes into the state.

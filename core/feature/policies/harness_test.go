@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/state"
@@ -27,7 +28,9 @@ type leader struct {
 func newLeader(st *state.State, store *coretest.Store) *leader {
 	o := &leader{state: st, history: store, now: time.Now}
 	now := func() time.Time { return o.now() }
-	o.Engine = deploy.New(deploy.Config{State: st, Resolver: pinned{}, History: store, Now: now})
+	config := deploytest.Config(st)
+	config.Now = now
+	o.Engine = deploy.New(config)
 	o.policies = &policies.Feature{State: st, Engine: o.Engine, History: store, Now: now}
 	o.patching = &patching.Feature{State: st, Engine: o.Engine, Now: now}
 	return o

@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
@@ -20,7 +21,7 @@ func newFeature(t *testing.T) *Feature {
 	if err := st.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	f := New(st, deploy.New(deploy.Config{State: st}), time.Now)
+	f := New(st, deploy.New(deploytest.Config(st)), time.Now)
 	f.write(t, func(tx *state.Tx) {
 		shop := core.Service{Format: core.Format, Name: "shop", Count: 2, Revision: 2, Active: 2, Revisions: 2}
 		state.Services.Put(tx, "shop", shop)

@@ -14,9 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/mod/sumdb/note"
-
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/mod/sumdb/note"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -26,6 +25,7 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/feature/acme"
 	"github.com/instarhq/instar/core/feature/auditlog"
 	"github.com/instarhq/instar/core/feature/gitsource"
@@ -91,7 +91,9 @@ func New(t testing.TB, program ...string) *Fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ops := deploy.New(deploy.Config{State: st, History: store, Secrets: sealer})
+	config := deploytest.Config(st)
+	config.Secrets = sealer
+	ops := deploy.New(config)
 	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops, Tasks: ops, Secrets: ops}, Trust: audit.Trust{Keys: keys}}
 	f.api = features.API{State: st, Environments: ops}
 	f.api.Patching = newPatching(t, st, ops, program)

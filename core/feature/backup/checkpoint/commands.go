@@ -14,11 +14,18 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
+// History reads earlier versions and records from the local replica.
+type History interface {
+	core.Reader
+	core.Feed
+	Record(ctx context.Context, seq uint64) (core.Record, error)
+}
+
 // Commands has the commands and routes for checkpoints. All fields are required.
 type Commands struct {
 	State   *state.State
 	Engine  *deploy.Engine
-	History deploy.History
+	History History
 	Now     func() time.Time
 }
 
