@@ -202,8 +202,8 @@ func cmdSaved(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Check(err)
 }
 
-// vulnerable gives the shop an artifact with known vulnerabilities, and another service one without a bill of
-// materials.
+// vulnerable gives the shop an artifact with known vulnerabilities, and another service one without an
+// SBOM.
 func cmdVulnerable(ts *testscript.TestScript, _ bool, _ []string) {
 	const digest = core.Digest("sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa")
 	const other = core.Digest("sha256:bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb")
@@ -217,11 +217,11 @@ func cmdVulnerable(ts *testscript.TestScript, _ bool, _ []string) {
 			state.InstanceStatuses.Put(tx, name+"-a", core.InstanceStatus{Format: 1, ID: name + "-a", Service: name, Node: "n1", Phase: core.InstanceRunning, Healthy: true})
 		}
 		id := core.BillID("docker", digest)
-		state.Bills.Put(tx, id, core.Bill{Format: 1, Driver: "docker", Digest: digest, Source: "registry.example/web:1.4", Packages: 12})
+		state.SBOMs.Put(tx, id, core.Bill{Format: 1, Driver: "docker", Digest: digest, Source: "registry.example/web:1.4", Packages: 12})
 		state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Contains: "osv", Digest: "sha256:1", Built: now.Add(-72 * time.Hour), Imported: now.Add(-time.Hour)})
 		state.Matchings.Put(tx, core.MatchingObject, core.Matching{Format: 1, At: now, Advisories: map[string]core.Digest{"osv": "sha256:1"}})
 	})
-	fixture(ts).Put(scriptT{ts}, func(tx *state.Tx) { // after the bill is known, so that events name the artifact
+	fixture(ts).Put(scriptT{ts}, func(tx *state.Tx) { // after the SBOM is known, so that events name the artifact
 		a := core.Assessment{
 			Format: 1, Driver: "docker", Digest: digest, At: now.Add(-20 * 24 * time.Hour),
 			Vulnerabilities: []core.Vulnerability{

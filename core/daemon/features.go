@@ -3,12 +3,11 @@ package daemon
 import (
 	"time"
 
+	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/feature/acme"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/feature/policies"
-
-	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/feature/scaling"
 )
 

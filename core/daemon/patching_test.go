@@ -115,27 +115,27 @@ func assessments(m *member, what string, wanted func(*core.Assessment) bool) cor
 	return core.Assessment{}
 }
 
-// One node creates the bill of an artifact, every voter has it, and the leader, also a new one, compares it with new
+// One node creates the SBOM of an artifact, every voter has it, and the leader, also a new one, compares it with new
 // advisories.
 func TestAdvisoriesAfterChangeOfLeader(t *testing.T) {
 	soak.Slow(t)
 	all := runsProcesses(t, "n1", "n2", "n3")
 	shop(&dir{T: t, path: all[0].path}, "package openssl 3.0.1 deb\n")
-	var bill core.BillView
+	var sbom core.BillView
 	all[0].await("there is a bill", func() bool {
 		page, err := all[0].api().Bills(t.Context(), client.List{})
 		i := slices.IndexFunc(page.Items, func(b core.BillView) bool { return b.Driver == "process" }) // the others are of machines
 		if err != nil || i < 0 {
 			return false
 		}
-		bill = page.Items[i]
-		return bill.Document != ""
+		sbom = page.Items[i]
+		return sbom.Document != ""
 	})
-	if bill.Packages != 1 || bill.By != scannertest.Version || bill.Origin != core.BillScanned || bill.Node == "" || strings.Join(bill.Services, "") != "shop" {
-		t.Errorf("the bill is %+v", bill)
+	if sbom.Packages != 1 || sbom.By != scannertest.Version || sbom.Origin != core.BillScanned || sbom.Node == "" || strings.Join(sbom.Services, "") != "shop" {
+		t.Errorf("the bill is %+v", sbom)
 	}
 	for _, m := range all {
-		file := filepath.Join(m.path, "artifacts", "instar-documents", strings.TrimPrefix(string(bill.Document), "sha256:"))
+		file := filepath.Join(m.path, "artifacts", "instar-documents", strings.TrimPrefix(string(sbom.Document), "sha256:"))
 		m.await(m.name+" has the document of the bill", func() bool { _, err := os.Stat(file); return err == nil })
 	}
 

@@ -83,7 +83,7 @@ var (
 		return keys{service: v.Service, node: v.Node}
 	})
 	Signatures  = register(core.KindSignatures, core.LevelApplications, func(v *core.Signatures) int { return v.Format }, nil)
-	Bills       = register(core.KindBill, core.LevelApplications, func(v *core.Bill) int { return v.Format }, nil)
+	SBOMs       = register(core.KindBill, core.LevelApplications, func(v *core.Bill) int { return v.Format }, nil)
 	Advisories  = register(core.KindAdvisories, core.LevelApplications, func(v *core.AdvisorySource) int { return v.Format }, nil)
 	Assessments = register(core.KindAssessment, core.LevelApplications, func(v *core.Assessment) int { return v.Format }, nil)
 	Matchings   = register(core.KindMatching, core.LevelApplications, func(v *core.Matching) int { return v.Format }, nil)

@@ -28,7 +28,7 @@ var patching = []scene{
 }
 
 const (
-	// scanned is the time limit for a bill of materials. Scans have a low priority, so they take long on a busy
+	// scanned is the time limit for an SBOM. Scans have a low priority, so they take long on a busy
 	// machine.
 	scanned    = 10 * time.Minute
 	oldPackage = "CVE-2021-38561" // in golang.org/x/text before 0.3.7

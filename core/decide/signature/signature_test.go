@@ -14,7 +14,7 @@ import (
 )
 
 // made is a signature that cosign 3.0.4 has made, with the public key of each kind of key: of an image in a tag (as version 2 does) and in a
-// bundle, and of a file. The attestation is one of a bill of materials.
+// bundle, and of a file. The attestation is one of an SBOM.
 type made struct {
 	Name, Key, Type, Data string
 	Signature             []byte

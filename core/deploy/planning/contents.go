@@ -24,7 +24,7 @@ func Contents(r state.Reader, rev *core.Revision, artifact core.Artifact, now ti
 		}
 	}
 	c := patch.Contents{Assessed: assessed, Open: vulnerabilities.DecisionsOf(counted, now).Open(rev.Service, assessment.Vulnerabilities), Unknown: assessment.Unknown}
-	if sbom, made := state.Bills.Get(r, id); made && !assessed && (sbom.Failures >= mostScanFailures || sbom.Failure != "" && sbom.Again.IsZero()) {
+	if sbom, made := state.SBOMs.Get(r, id); made && !assessed && (sbom.Failures >= mostScanFailures || sbom.Failure != "" && sbom.Again.IsZero()) {
 		c.Failure = sbom.Failure
 	}
 	return c

@@ -109,7 +109,7 @@ func (c *controller) storeAccount(ctx context.Context, email string, a account) 
 	if err := c.Sealer.Seal(ctx, &value, data); err != nil {
 		return err
 	}
-	_, err = c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.register", Reason: email}, func(tx *state.Tx) error {
+	_, err = c.State.Update(ctx, core.VerbCertificateRegister.By(loop.Principal, email), func(tx *state.Tx) error {
 		state.SecretValues.Put(tx, core.SecretValueID(value.Secret, 1), value)
 		return nil
 	})
@@ -125,7 +125,7 @@ func isUnknownAccount(err error) bool {
 // destroyAccount destroys the stored account of an e-mail address, so that the next order registers a new one.
 func (c *controller) destroyAccount(ctx context.Context, email string) error {
 	id := core.SecretValueID(c.accountSecretName(email), 1)
-	receipt, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.unregister", Reason: email}, func(tx *state.Tx) error {
+	receipt, err := c.State.Update(ctx, core.VerbCertificateUnregister.By(loop.Principal, email), func(tx *state.Tx) error {
 		if value, there := state.SecretValues.Get(tx, id); there {
 			value.Destroyed, value.Sealed = c.Now().UTC().Round(0), nil
 			state.SecretValues.Put(tx, id, value)

@@ -25,7 +25,7 @@ func (c *controller) updateChallengeRoutes(ctx context.Context, managed []core.R
 	if !c.reconcileRoutes(c.State.View(), nil, managed) {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.answer"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbCertificateAnswer.By(loop.Principal, ""), func(tx *state.Tx) error {
 		c.reconcileRoutes(tx, tx, managed)
 		return nil
 	})

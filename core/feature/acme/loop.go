@@ -170,7 +170,7 @@ func (c *controller) deleteUnused(ctx context.Context) error {
 	if len(unused(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.forget", Reason: "no route uses it"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbCertificateForget.By(loop.Principal, "no route uses it"), func(tx *state.Tx) error {
 		for _, host := range unused(tx) {
 			state.Certificates.Delete(tx, host)
 			c.destroyValues(tx, core.CertificateSecret(host), 0)

@@ -183,7 +183,7 @@ func (c *controller) storeCertificate(ctx context.Context, host string, got *iss
 	if err := c.Sealer.Seal(ctx, &value, got.pem); err != nil {
 		return err
 	}
-	meta := core.Meta{Principal: loop.Principal, Verb: "certificate.issue", Reason: "until " + got.leaf.NotAfter.UTC().Format(time.DateOnly)}
+	meta := core.VerbCertificateIssue.By(loop.Principal, "until "+got.leaf.NotAfter.UTC().Format(time.DateOnly))
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		before, _ := state.Certificates.Get(tx, host)
 		value.Number = before.Value + 1
@@ -211,7 +211,7 @@ func (c *controller) recordFailure(ctx context.Context, host string, failure err
 	if !isRefusal(failure) && notBefore.IsZero() && c.postpone(host, text, now) {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.fail", Reason: text}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbCertificateFail.By(loop.Principal, text), func(tx *state.Tx) error {
 		known, _ := state.Certificates.Get(tx, host)
 		first, most := unreachableFirst, unreachableMost
 		if isRefusal(failure) {
@@ -286,7 +286,7 @@ func (c *controller) updateRenewalTime(ctx context.Context, host string) {
 	if known, _ := state.Certificates.Get(c.State.View(), host); !isOutside(&known) {
 		return
 	}
-	meta := core.Meta{Principal: loop.Principal, Verb: "certificate.plan", Reason: "the certificate authority suggests another renewal time"}
+	meta := core.VerbCertificatePlan.By(loop.Principal, "the certificate authority suggests another renewal time")
 	if _, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		if known, _ := state.Certificates.Get(tx, host); isOutside(&known) {
 			known.Renew = info.SelectedTime.UTC().Round(0)
@@ -306,7 +306,7 @@ type solver struct {
 
 // Present implements acmez.Solver: it writes the answer to the state.
 func (s *solver) Present(ctx context.Context, challenge acme.Challenge) error {
-	_, err := s.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "certificate.order"}, func(tx *state.Tx) error {
+	_, err := s.State.Update(ctx, core.VerbCertificateOrder.By(loop.Principal, ""), func(tx *state.Tx) error {
 		known, _ := state.Certificates.Get(tx, s.host)
 		known.Format, known.Host, known.Challenges = core.Format, s.host, map[string]string{challenge.Token: challenge.KeyAuthorization}
 		state.Certificates.Put(tx, s.host, known)

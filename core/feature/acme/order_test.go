@@ -18,9 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mholt/acmez/v3/acme"
-
 	"github.com/hashicorp/go-hclog"
+	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"

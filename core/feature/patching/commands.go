@@ -6,10 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/instarhq/instar/core/deploy"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )

@@ -7,12 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/instarhq/instar/core/deploy"
-
 	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
@@ -196,7 +195,7 @@ func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Mach
 	for _, v := range f.openVulnerabilities(r, &m.Machine) {
 		m.Open = append(m.Open, v.ID)
 	}
-	sbom, made := state.Bills.Get(r, m.Bill())
+	sbom, made := state.SBOMs.Get(r, m.Bill())
 	assessment, assessed := state.Assessments.Get(r, m.Bill())
 	m.Known = m.Packages == "" || assessed && assessment.Bill == sbom.Document || made && sbom.Failure != ""
 	return m

@@ -8,17 +8,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/core/deploy"
-	"github.com/instarhq/instar/sdk/kit/english"
-
 	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const (

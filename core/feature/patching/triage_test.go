@@ -28,7 +28,7 @@ func TestTriage(t *testing.T) {
 		state.Matchings.Put(tx, core.MatchingObject, matching)
 		a := core.Assessment{Format: 1, At: now, Vulnerabilities: []core.Vulnerability{log4shell}}
 		a.Follow(nil)
-		state.Bills.Put(tx, core.BillID("process", digest), core.Bill{Format: 1})
+		state.SBOMs.Put(tx, core.BillID("process", digest), core.Bill{Format: 1})
 		state.Assessments.Put(tx, core.BillID("process", digest), a)
 	})
 	accept := core.Triage{Vulnerability: "GHSA-jfh8-c2jp-5v3q", Status: core.TriageAccepted, Until: now.Add(time.Hour)}

@@ -5,11 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/core/deploy"
-
 	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"

@@ -7,13 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/core/state/vulnerabilities"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/compliance"
 	"github.com/instarhq/instar/core/policy"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/core/state/vulnerabilities"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
@@ -110,7 +109,7 @@ func (c *controller) updateViolations(ctx context.Context, names map[string]bool
 	if len(changed) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "policy.observe"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbPolicyObserve.By(loop.Principal, ""), func(tx *state.Tx) error {
 		for _, t := range c.transitions(tx, changed) {
 			if t.now == nil {
 				state.Violations.Delete(tx, t.id)
@@ -209,7 +208,7 @@ func (c *controller) end(ctx context.Context, view *state.View) error {
 	if exceptions, refusals := over(view); len(exceptions)+len(refusals) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "policy.end", Reason: "it has expired"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbPolicyEnd.By(loop.Principal, "it has expired"), func(tx *state.Tx) error {
 		exceptions, refusals := over(tx)
 		for _, id := range exceptions {
 			state.Exceptions.Delete(tx, id)
@@ -239,7 +238,7 @@ func (c *controller) endTriage(ctx context.Context, view *state.View) error {
 	if len(over(view)) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "vulnerability.end", Reason: "it has expired"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbVulnerabilityEnd.By(loop.Principal, "it has expired"), func(tx *state.Tx) error {
 		for _, id := range over(tx) {
 			state.Triages.Delete(tx, id)
 		}

@@ -20,7 +20,7 @@ func assess(t *testing.T, o *leader, artifact string, since time.Time, found ...
 		state.Matchings.Put(tx, core.MatchingObject, core.Matching{Format: 1, At: since, Advisories: map[string]core.Digest{"osv": ""}})
 		a := core.Assessment{Format: 1, At: since, Vulnerabilities: found}
 		a.Follow(nil)
-		state.Bills.Put(tx, id, core.Bill{Format: 1})
+		state.SBOMs.Put(tx, id, core.Bill{Format: 1})
 		state.Assessments.Put(tx, id, a)
 	})
 }

@@ -8,11 +8,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/instarhq/instar/core/decide/measure"
-	"github.com/instarhq/instar/core/deploy"
-
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/scale"
 	"github.com/instarhq/instar/core/state"
 )

@@ -34,7 +34,7 @@ const keepDocument = time.Hour
 // referred returns the documents to which the state refers.
 func referred(r state.Reader) map[core.Digest]bool {
 	all := map[core.Digest]bool{}
-	for _, b := range state.Bills.All(r) {
+	for _, b := range state.SBOMs.All(r) {
 		all[b.Document] = true
 	}
 	for _, a := range state.Advisories.All(r) {

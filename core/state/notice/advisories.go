@@ -8,7 +8,7 @@ import (
 // describeSBOM describes that the content of an artifact cannot be read, or that an SBOM was imported. SBOMs
 // by instar itself have no notice.
 func (w *writer) describeSBOM() {
-	now, ok := newObject(w, state.Bills)
+	now, ok := newObject(w, state.SBOMs)
 	if !ok {
 		return
 	}

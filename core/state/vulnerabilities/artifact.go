@@ -33,7 +33,7 @@ func unknown(r state.Reader, a *Artifact) []string {
 		return []string{"it declares no artifact, so the content is not known"}
 	}
 	assessment, assessed := state.Assessments.Get(r, a.id())
-	sbom, made := state.Bills.Get(r, a.id())
+	sbom, made := state.SBOMs.Get(r, a.id())
 	var out []string
 	switch {
 	case made && sbom.Failure != "":

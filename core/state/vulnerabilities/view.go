@@ -140,7 +140,7 @@ func (b *builder) artifact(a *core.ArtifactView) {
 		from.Revision = a.Revisions[0]
 	}
 	assessment, assessed := state.Assessments.Get(b, from.id())
-	sbom, _ := state.Bills.Get(b, from.id())
+	sbom, _ := state.SBOMs.Get(b, from.id())
 	a.Packages, a.Unknown = sbom.Packages, unknown(b, &from)
 	if !assessed {
 		return

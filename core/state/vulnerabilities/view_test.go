@@ -81,7 +81,7 @@ func (s *store) assess(artifact string, ago time.Duration, unknown []string, fou
 	s.t.Helper()
 	s.put(func(tx *state.Tx) {
 		id := core.BillID("docker", digest(artifact))
-		state.Bills.Put(tx, id, core.Bill{Format: 1, Driver: "docker", Digest: digest(artifact), Packages: 12})
+		state.SBOMs.Put(tx, id, core.Bill{Format: 1, Driver: "docker", Digest: digest(artifact), Packages: 12})
 		state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Contains: "osv", Digest: "sha256:1", Built: now.Add(-3 * day)})
 		a := core.Assessment{
 			Format: 1, Driver: "docker", Digest: digest(artifact), At: now.Add(-ago), Unknown: unknown, Vulnerabilities: found,
@@ -169,9 +169,9 @@ func TestUnknownIsNotClean(t *testing.T) {
 	}{
 		{func(*state.Tx, string) {}, "it has no bill of materials yet"},
 		{func(tx *state.Tx, id string) {
-			state.Bills.Put(tx, id, core.Bill{Format: 1, Failure: "it took too long"})
+			state.SBOMs.Put(tx, id, core.Bill{Format: 1, Failure: "it took too long"})
 		}, "its bill of materials could not be made: it took too long"},
-		{func(tx *state.Tx, id string) { state.Bills.Put(tx, id, core.Bill{Format: 1}) }, "it has not been compared with advisories yet"},
+		{func(tx *state.Tx, id string) { state.SBOMs.Put(tx, id, core.Bill{Format: 1}) }, "it has not been compared with advisories yet"},
 		{func(tx *state.Tx, id string) { state.Assessments.Put(tx, id, core.Assessment{Format: 1}) }, "no advisories to compare it with"},
 		{func(tx *state.Tx, id string) {
 			state.Assessments.Put(tx, id, core.Assessment{Format: 1, Unknown: []string{"no advisories for debian 12"}})

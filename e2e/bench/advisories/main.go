@@ -1,5 +1,5 @@
 // Command advisories measures the scanner: run `make bench-advisories` in the root of the repository. It imports up
-// to 10,000 advisories and compares them with up to 2,000 bills of materials with 150 packages each. Time and memory
+// to 10,000 advisories and compares them with up to 2,000 SBOMs with 150 packages each. Time and memory
 // should grow at most linearly. It measures CPU time, so other load on the machine has no influence.
 package main
 
@@ -32,9 +32,9 @@ func main() {
 
 const (
 	mostAdvisories = 10_000
-	mostBills      = 2_000
+	mostSBOMs      = 2_000
 	names          = 20_000 // number of packages
-	inBill         = 150
+	inSBOM         = 150
 	releases       = 50 // versions of each package; half of them are affected by an advisory
 )
 
@@ -45,26 +45,26 @@ func run(scanner string, rounds int) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	var rows []report.Row
-	sizes := []struct{ advisories, bills int }{
-		{mostAdvisories / 10, mostBills},
-		{mostAdvisories / 3, mostBills},
-		{mostAdvisories, mostBills / 10},
-		{mostAdvisories, mostBills / 3},
-		{mostAdvisories, mostBills},
+	sizes := []struct{ advisories, sboms int }{
+		{mostAdvisories / 10, mostSBOMs},
+		{mostAdvisories / 3, mostSBOMs},
+		{mostAdvisories, mostSBOMs / 10},
+		{mostAdvisories, mostSBOMs / 3},
+		{mostAdvisories, mostSBOMs},
 	}
 	if report.IsShort() {
-		sizes = []struct{ advisories, bills int }{{mostAdvisories / 10, mostBills / 100}}
+		sizes = []struct{ advisories, sboms int }{{mostAdvisories / 10, mostSBOMs / 100}}
 	}
 	for _, size := range sizes {
 		var imports, matches, memory []float64
 		for range rounds {
-			imported, matched, err := measure(scanner, dir, size.advisories, size.bills)
+			imported, matched, err := measure(scanner, dir, size.advisories, size.sboms)
 			if err != nil {
 				return err
 			}
 			imports, matches, memory = append(imports, imported.seconds), append(matches, matched.seconds), append(memory, max(imported.megabytes, matched.megabytes))
 		}
-		name := fmt.Sprintf("%d advisories, %d bills", size.advisories, size.bills)
+		name := fmt.Sprintf("%d advisories, %d bills", size.advisories, size.sboms)
 		rows = append(rows,
 			report.Row{Case: name, Subject: "instar", Metric: "import", Value: report.Median(imports), Unit: "s"},
 			report.Row{Case: name, Subject: "instar", Metric: "match", Value: report.Median(matches), Unit: "s"},
@@ -76,7 +76,7 @@ func run(scanner string, rounds int) (err error) {
 // cost is the CPU time and memory of a process.
 type cost struct{ seconds, megabytes float64 }
 
-func measure(scanner, dir string, advisories, bills int) (imported, matched cost, err error) {
+func measure(scanner, dir string, advisories, sboms int) (imported, matched cost, err error) {
 	file, folder := filepath.Join(dir, "osv.jsonl"), filepath.Join(dir, "advisories")
 	if err := write(file, func(e *json.Encoder) error { return writeAdvisories(e, advisories) }); err != nil {
 		return cost{}, cost{}, err
@@ -85,7 +85,7 @@ func measure(scanner, dir string, advisories, bills int) (imported, matched cost
 		return cost{}, cost{}, err
 	}
 	file = filepath.Join(dir, "bills.jsonl")
-	if err := write(file, func(e *json.Encoder) error { return writeBills(e, bills) }); err != nil {
+	if err := write(file, func(e *json.Encoder) error { return writeSBOMs(e, sboms) }); err != nil {
 		return cost{}, cost{}, err
 	}
 	in, err := os.Open(file)
@@ -98,8 +98,8 @@ func measure(scanner, dir string, advisories, bills int) (imported, matched cost
 	found := &counter{}
 	match.Stdout = found
 	matched, err = execute(match)
-	if err == nil && found.bytes < int64(bills)*20 {
-		err = fmt.Errorf("%d bills were answered with %d bytes", bills, found.bytes)
+	if err == nil && found.bytes < int64(sboms)*20 {
+		err = fmt.Errorf("%d bills were answered with %d bytes", sboms, found.bytes)
 	}
 	return imported, matched, err
 }
@@ -158,10 +158,10 @@ func writeAdvisories(out *json.Encoder, count int) error {
 	return nil
 }
 
-func writeBills(out *json.Encoder, count int) error {
+func writeSBOMs(out *json.Encoder, count int) error {
 	r := chance(2)
 	for n := range count {
-		packages := make([]map[string]any, inBill)
+		packages := make([]map[string]any, inSBOM)
 		for i := range packages {
 			packages[i] = map[string]any{
 				"name": fmt.Sprintf("package-%d", r.IntN(names)), "version": fmt.Sprintf("1.%d.0", r.IntN(releases)), "type": "npm", "language": "javascript",

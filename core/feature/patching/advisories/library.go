@@ -21,6 +21,7 @@ import (
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/keyed"
 	"github.com/instarhq/instar/sdk/scan"
@@ -220,10 +221,11 @@ func (l *Library) refresh(ctx context.Context, name string) (bool, error) {
 	if ctx.Err() != nil {
 		return false, ctx.Err()
 	}
-	meta := core.Meta{Principal: "controller", Verb: "advisories.refresh"}
+	meta := core.VerbAdvisoriesRefresh.By(loop.Principal, "")
 	if err != nil {
 		next = source
-		next.Failure, meta.Verb, meta.Reason = err.Error(), "advisories.fail", err.Error()
+		next.Failure = err.Error()
+		meta = core.VerbAdvisoriesFail.By(loop.Principal, next.Failure)
 	}
 	_, updateErr := l.State.Update(ctx, meta, func(tx *state.Tx) error {
 		now, there := state.Advisories.Get(tx, name)
@@ -251,7 +253,7 @@ func (l *Library) reload(ctx context.Context, source *core.AdvisorySource) error
 	if err := l.describe(ctx, &next); err != nil {
 		return err
 	}
-	_, err = l.State.Update(ctx, core.Meta{Principal: "controller", Verb: "advisories.refresh", Reason: "no node had its file"}, func(tx *state.Tx) error {
+	_, err = l.State.Update(ctx, core.VerbAdvisoriesRefresh.By(loop.Principal, "no node had its file"), func(tx *state.Tx) error {
 		if now, there := state.Advisories.Get(tx, source.Name); there && now.Digest == source.Digest {
 			state.Advisories.Put(tx, source.Name, next)
 		}

@@ -102,7 +102,7 @@ func sourcesOf(r state.Reader) map[string]core.Digest {
 // dueSBOMs returns the SBOMs that were not compared with the newest advisories.
 func dueSBOMs(r state.Reader, all bool) []core.Bill {
 	var due []core.Bill
-	for id, sbom := range state.Bills.All(r) {
+	for id, sbom := range state.SBOMs.All(r) {
 		if sbom.Document == "" {
 			continue
 		}
@@ -116,14 +116,14 @@ func dueSBOMs(r state.Reader, all bool) []core.Bill {
 // conclude stores the advisories with which all SBOMs were compared, or the failure.
 func (c *controller) conclude(ctx context.Context, sources map[string]core.Digest, failure error) error {
 	now := core.Matching{Format: core.Format, Advisories: sources, At: c.Now().UTC().Round(0)}
-	meta := core.Meta{Principal: loop.Principal, Verb: "advisories.compare"}
+	meta := core.VerbAdvisoriesCompare.By(loop.Principal, "")
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		before, there := state.Matchings.Get(tx, core.MatchingObject)
 		next := now
 		if failure != nil {
 			next = before
 			next.Format, next.Failure = core.Format, cause.Keep(before.Failure, failure.Error())
-			tx.Describe("advisories.fail", failure.Error())
+			tx.Describe(core.VerbAdvisoriesFail, failure.Error())
 		} else if maps.Equal(before.Advisories, now.Advisories) {
 			next.At = before.At
 		}
@@ -139,11 +139,11 @@ func (c *controller) conclude(ctx context.Context, sources map[string]core.Diges
 // markLost stores that no node has the document of an SBOM, so that the SBOM is made again.
 func (c *controller) markLost(ctx context.Context, sbom *core.Bill) error {
 	id := core.BillID(sbom.Driver, sbom.Digest)
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "bill.lose", Reason: "no node has its document"}, func(tx *state.Tx) error {
-		if now, there := state.Bills.Get(tx, id); there && now.Document == sbom.Document {
+	_, err := c.State.Update(ctx, core.VerbSBOMLose.By(loop.Principal, "no node has its document"), func(tx *state.Tx) error {
+		if now, there := state.SBOMs.Get(tx, id); there && now.Document == sbom.Document {
 			now.Document, now.Size, now.Packages = "", 0, 0
 			now.Failure, now.Again = "the node that had the bill is gone", c.Now().UTC().Round(0)
-			state.Bills.Put(tx, id, now)
+			state.SBOMs.Put(tx, id, now)
 		}
 		return nil
 	})
@@ -155,13 +155,13 @@ func (c *controller) deleteUnused(ctx context.Context) error {
 	now := c.Now()
 	unused := func(r state.Reader) (ids []string) {
 		needed, machines := state.Artifacts(r), state.MachineSBOMs(r)
-		for id, sbom := range state.Bills.All(r) {
+		for id, sbom := range state.SBOMs.All(r) {
 			if _, is := needed[sbom.Driver][sbom.Digest]; !is && !machines[id] && now.Sub(sbom.Made) > keepUnused {
 				ids = append(ids, id)
 			}
 		}
 		for id := range state.Assessments.All(r) {
-			if _, there := state.Bills.Get(r, id); !there {
+			if _, there := state.SBOMs.Get(r, id); !there {
 				ids = append(ids, id)
 			}
 		}
@@ -170,10 +170,10 @@ func (c *controller) deleteUnused(ctx context.Context) error {
 	if len(unused(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "bill.forget", Reason: "no service needs the artifacts"}, func(tx *state.Tx) error {
+	_, err := c.State.Update(ctx, core.VerbSBOMForget.By(loop.Principal, "no service needs the artifacts"), func(tx *state.Tx) error {
 		for _, id := range unused(tx) {
-			if _, there := state.Bills.Get(tx, id); there {
-				state.Bills.Delete(tx, id)
+			if _, there := state.SBOMs.Get(tx, id); there {
+				state.SBOMs.Delete(tx, id)
 			}
 			if _, there := state.Assessments.Get(tx, id); there {
 				state.Assessments.Delete(tx, id)

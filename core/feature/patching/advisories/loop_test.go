@@ -108,7 +108,7 @@ func (c *cluster) runs(service, packages string) {
 		spec := core.Spec{Artifact: core.Artifact{Source: service, Digest: digest}, Compute: core.Compute{Driver: "docker"}}
 		state.Revisions.Put(tx, core.RevisionID(service, 1), core.Revision{Format: 1, Service: service, Number: 1, Spec: spec})
 		state.Services.Put(tx, service, core.Service{Format: 1, Name: service, Revision: 1, Active: 1, Revisions: 1})
-		state.Bills.Put(tx, core.BillID("docker", digest), listed)
+		state.SBOMs.Put(tx, core.BillID("docker", digest), listed)
 	})
 }
 
@@ -139,7 +139,7 @@ func (c *cluster) compared() {
 				return false
 			}
 		}
-		for id, listed := range state.Bills.All(v) {
+		for id, listed := range state.SBOMs.All(v) {
 			if a, there := state.Assessments.Get(v, id); !there || a.Bill != listed.Document {
 				return false
 			}
@@ -239,7 +239,7 @@ func TestLostDocuments(t *testing.T) {
 	}
 	c.imports("osv", advisory("CVE-1", "openssl", "3.0.2", "high")+advisory("CVE-2", "openssl", "3.0.2", "low"))
 	c.await("the lost bill must be created again", func(v *state.View) bool {
-		listed, _ := state.Bills.Get(v, core.BillID("docker", core.DigestBytes([]byte("web"))))
+		listed, _ := state.SBOMs.Get(v, core.BillID("docker", core.DigestBytes([]byte("web"))))
 		return listed.Document == "" && listed.Failure != "" && !listed.Again.IsZero()
 	})
 	if now, _ := state.Advisories.Get(c.state.View(), "osv"); now.Digest == source.Digest {

@@ -39,11 +39,11 @@ func (w *writer) flush(ctx context.Context) error {
 	if len(w.waiting) == 0 {
 		return nil
 	}
-	_, err := w.controller.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "advisories.assess"}, func(tx *state.Tx) error {
+	_, err := w.controller.State.Update(ctx, core.VerbAdvisoriesAssess.By(loop.Principal, ""), func(tx *state.Tx) error {
 		for i := range w.waiting {
 			now := w.waiting[i]
 			id := core.BillID(now.Driver, now.Digest)
-			if _, there := state.Bills.Get(tx, id); !there {
+			if _, there := state.SBOMs.Get(tx, id); !there {
 				continue
 			}
 			before, there := state.Assessments.Get(tx, id)

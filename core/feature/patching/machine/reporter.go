@@ -191,7 +191,7 @@ func (r *Reporter) publish(ctx context.Context, run *core.MachineRun) error {
 	if _, differs := write(r.State.View()); !differs {
 		return nil
 	}
-	_, err := r.State.Update(ctx, core.Meta{Principal: "agent:" + r.Node, Verb: "machine.report"}, func(tx *state.Tx) error {
+	_, err := r.State.Update(ctx, core.VerbMachineReport.By("agent:"+r.Node, ""), func(tx *state.Tx) error {
 		if now, differs := write(tx); differs {
 			state.Machines.Put(tx, r.Node, now)
 		}

@@ -50,8 +50,8 @@ func Content(ctx context.Context, documents Documents, sbom *core.Bill) (json.Ra
 	return data, nil
 }
 
-// Packages returns the packages of an SBOM.
-func Packages(ctx context.Context, documents Documents, sbom *core.Bill) ([]scan.Package, error) {
+// readPackages returns the packages of an SBOM.
+func readPackages(ctx context.Context, documents Documents, sbom *core.Bill) ([]scan.Package, error) {
 	data, err := Content(ctx, documents, sbom)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (i *Importer) Import(ctx context.Context, meta core.Meta, driver string, ar
 	sbom.Format, sbom.Driver, sbom.Digest, sbom.Source = core.Format, driver, artifact.Digest, artifact.Source
 	sbom.Origin, sbom.By, sbom.Made = core.BillImported, meta.Principal, i.Now().UTC().Round(0)
 	_, err = i.State.Update(ctx, meta, func(tx *state.Tx) error {
-		state.Bills.Put(tx, core.BillID(driver, artifact.Digest), sbom)
+		state.SBOMs.Put(tx, core.BillID(driver, artifact.Digest), sbom)
 		return nil
 	})
 	return sbom, err

@@ -15,7 +15,7 @@ import (
 // gather copies the files that the scanner needs into a directory, because the machine can change during the scan, and
 // returns the digest of the directory.
 func (m *Maker) MakeMachine(ctx context.Context, machine *core.Machine, gather func(dir string) (core.Digest, error)) error {
-	before, there := state.Bills.Get(m.State.View(), machine.Bill())
+	before, there := state.SBOMs.Get(m.State.View(), machine.Bill())
 	switch {
 	case machine.Packages == "" || before.Document != "":
 		return nil

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -138,16 +137,16 @@ func (m *Maker) make(ctx context.Context, w *wanted) error {
 
 // store writes an SBOM, or the reason why there is none.
 func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact, sbom core.Bill, err error, took time.Duration) error {
-	meta := core.Meta{Principal: "agent:" + m.Node, Verb: "bill.make"}
+	meta := core.VerbSBOMMake.By("agent:"+m.Node, "")
 	if err != nil {
-		meta.Verb = "bill.fail"
+		meta = meta.WithVerb(core.VerbSBOMFail)
 		m.log.Warn("the content of an artifact is not known", "driver", driver, "artifact", artifact.Source, "error", err)
 	} else {
 		m.log.Info("made a bill of materials", "driver", driver, "artifact", artifact.Source, "packages", sbom.Packages, "took", took.Round(time.Millisecond))
 	}
 	id := core.BillID(driver, artifact.Digest)
 	_, updateErr := m.State.Update(ctx, meta, func(tx *state.Tx) error {
-		before, _ := state.Bills.Get(tx, id)
+		before, _ := state.SBOMs.Get(tx, id)
 		if before.Document != "" {
 			return nil // another node has written it
 		}
@@ -157,7 +156,7 @@ func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact
 		}
 		now.Format, now.Driver, now.Digest, now.Source, now.Node = core.Format, driver, artifact.Digest, artifact.Source, m.Node
 		now.Made = m.Now().UTC().Round(0)
-		state.Bills.Put(tx, id, now)
+		state.SBOMs.Put(tx, id, now)
 		return nil
 	})
 	return updateErr
@@ -237,14 +236,4 @@ func (m *Maker) fetch(ctx context.Context, w *wanted, path string) error {
 		return err
 	}
 	return errors.Join(m.Artifacts.Content(ctx, w.driver, w.artifact, file), file.Close())
-}
-
-// Nodes returns the sorted names of the nodes that run an artifact now, by the id of its SBOM.
-func Nodes(r state.Reader) map[string][]string {
-	all := map[string][]string{}
-	for id, w := range wantedOf(r) {
-		slices.Sort(w.nodes)
-		all[id] = w.nodes
-	}
-	return all
 }

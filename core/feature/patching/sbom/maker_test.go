@@ -82,7 +82,7 @@ func (c *cluster) await(digest string, wanted func(core.Bill) bool) core.Bill {
 	c.Helper()
 	var sbom core.Bill
 	waittest.Until(c, "the bill of "+digest, func() (there bool) {
-		sbom, there = state.Bills.Get(c.state.View(), "docker@"+digest)
+		sbom, there = state.SBOMs.Get(c.state.View(), "docker@"+digest)
 		return there && wanted(sbom)
 	})
 	return sbom

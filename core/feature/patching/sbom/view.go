@@ -14,7 +14,7 @@ import (
 // views returns the SBOMs of all artifacts that services need, and imported ones, by id.
 func views(r state.Reader) map[string]core.BillView {
 	all := map[string]core.BillView{}
-	for id, sbom := range state.Bills.All(r) {
+	for id, sbom := range state.SBOMs.All(r) {
 		all[id] = core.BillView{ID: id, Bill: sbom}
 	}
 	for id, w := range wantedOf(r) {
@@ -107,7 +107,7 @@ func show(ctx context.Context, documents Documents, r state.Reader, name string,
 	if out.Document == "" {
 		return out, nil
 	}
-	packages, err := Packages(ctx, documents, &out.Bill)
+	packages, err := readPackages(ctx, documents, &out.Bill)
 	if err != nil {
 		return out, err
 	}

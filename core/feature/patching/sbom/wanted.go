@@ -39,7 +39,7 @@ func wantedOf(r state.Reader) map[string]*wanted {
 func openOf(r state.Reader, node string) map[string]*wanted {
 	own, _ := state.Nodes.Get(r, node)
 	return selectWanted(r, func(id string) bool {
-		sbom, there := state.Bills.Get(r, id)
+		sbom, there := state.SBOMs.Get(r, id)
 		needsScanner := there && sbom.Again.IsZero()
 		return sbom.Document == "" && (own.Scans || !needsScanner)
 	})
@@ -134,7 +134,7 @@ func isReady(r state.Reader, node string) bool {
 // isDue reports whether this node must create an SBOM now. Otherwise it returns the earliest time; zero: only after a
 // change.
 func (w *wanted) isDue(r state.Reader, node string, now time.Time) (due bool, at time.Time) {
-	sbom, there := state.Bills.Get(r, w.id())
+	sbom, there := state.SBOMs.Get(r, w.id())
 	if sbom.Document != "" {
 		return false, time.Time{}
 	}
@@ -155,7 +155,7 @@ func Missing(r state.Reader) (missing, all int) {
 	for driver, list := range derivedArtifacts.Of(r) {
 		for digest := range list {
 			all++
-			if sbom, _ := state.Bills.Get(r, core.BillID(driver, digest)); sbom.Document == "" {
+			if sbom, _ := state.SBOMs.Get(r, core.BillID(driver, digest)); sbom.Document == "" {
 				missing++
 			}
 		}

@@ -40,13 +40,13 @@ func TestOneNodeMakesAnSBOM(t *testing.T) {
 	}
 	c.put(func(tx *state.Tx) {
 		state.NodeStatuses.Put(tx, first[0], core.NodeStatus{Format: 1, Node: first[0], State: core.NodeReady})
-		state.Bills.Put(tx, "docker@sha256:1", failed(&core.Bill{}, errors.New("it hangs"), time.Now().Add(-time.Hour)))
+		state.SBOMs.Put(tx, "docker@sha256:1", failed(&core.Bill{}, errors.New("it hangs"), time.Now().Add(-time.Hour)))
 	})
 	if got := makers(); len(got) != 1 || got[0] != other {
 		t.Errorf("after a failure of %s the bill is made by %v, want %s", first[0], got, other)
 	}
 	c.put(func(tx *state.Tx) {
-		state.Bills.Put(tx, "docker@sha256:1", core.Bill{Format: 1, Driver: "docker", Digest: "sha256:1", Document: "sha256:2"})
+		state.SBOMs.Put(tx, "docker@sha256:1", core.Bill{Format: 1, Driver: "docker", Digest: "sha256:1", Document: "sha256:2"})
 	})
 	if got := makers(); len(got) != 0 {
 		t.Errorf("there is a bill, and %v make another", got)
@@ -69,7 +69,7 @@ func TestScannerIsInstalledLater(t *testing.T) {
 		t.Fatal("want one node to report that there is no scanner")
 	}
 	c.put(func(tx *state.Tx) {
-		state.Bills.Put(tx, "docker@sha256:1", failed(&core.Bill{}, scanner.ErrMissing, now))
+		state.SBOMs.Put(tx, "docker@sha256:1", failed(&core.Bill{}, scanner.ErrMissing, now))
 	})
 	if now = now.Add(365 * 24 * time.Hour); due("n1") || due("n2") {
 		t.Error("reported again without a change")
