@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // Risks are what admission has allowed, but an operator should know of. The list of problems shows them.
@@ -132,10 +133,4 @@ func outsiderOf(callers []identity.Caller, service, other string) string {
 }
 
 // joinSome joins the first few sentences.
-func joinSome(sentences []string) string {
-	const most = 3
-	if len(sentences) <= most {
-		return strings.Join(sentences, "; ")
-	}
-	return fmt.Sprintf("%s; and %d more", strings.Join(sentences[:most], "; "), len(sentences)-most)
-}
+func joinSome(sentences []string) string { return strings.Join(english.Shorten(sentences, 3), "; ") }

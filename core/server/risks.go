@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // asOf returns when this node's state was last known to be current; zero: it is current, as there is a leader.
@@ -48,11 +49,7 @@ func (s *server) waitsFor(v *state.View, svc *core.Service) string {
 
 // unplaced returns a text such as "2 instances: wanted 2, room for 0: …".
 func unplaced(u *core.Unplaced) string {
-	noun := "instances"
-	if u.Instances == 1 {
-		noun = "instance"
-	}
-	return fmt.Sprintf("%d %s: %s", u.Instances, noun, u.Reason)
+	return english.Count(u.Instances, "instance") + ": " + u.Reason
 }
 
 // risks returns the problems that need an operator, worst first.
@@ -207,11 +204,10 @@ func (s *server) vulnerabilityRisks(v *state.View) []core.Risk {
 	return []core.Risk{risk(severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s", all.Counts.Exploited, all.Counts.Overdue, listSome(which), listSome(urgent))}
 }
 
-// listSome returns a text such as "web, api, shop and 4 more".
+// listSome returns a text such as "web, api, shop and 4 more". It names a fourth one instead of "and 1 more".
 func listSome(names []string) string {
-	const most = 3
-	if len(names) <= most+1 {
+	if len(names) == 4 {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	return english.Some(names, 3)
 }

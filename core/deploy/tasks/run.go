@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/decide/place"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -59,12 +60,7 @@ func (s *step) advance(run *core.TaskRun, blocked string) {
 	}
 }
 
-func pauseAfter(attempts int) time.Duration {
-	if attempts > 7 {
-		return lastPause
-	}
-	return min(firstPause<<(attempts-1), lastPause)
-}
+func pauseAfter(attempts int) time.Duration { return retry.Delay(firstPause, lastPause, attempts) }
 
 // mayRepeat reports whether another attempt may follow. It must not if the last one may still run on an unreachable node.
 func (s *step) mayRepeat(run *core.TaskRun, last *core.TaskAttempt) bool {

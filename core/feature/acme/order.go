@@ -26,6 +26,7 @@ import (
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -217,7 +218,7 @@ func (c *controller) recordFailure(ctx context.Context, host string, failure err
 		if isRefusal(failure) {
 			first, most = refusedFirst, refusedMost
 		}
-		wait := min(first<<min(known.Failures, 16), most)
+		wait := retry.Delay(first, most, known.Failures+1)
 		known.Format, known.Host, known.Challenges = core.Format, host, nil
 		known.Failure, known.FailedAt, known.Failures, known.Again = text, now, known.Failures+1, now.Add(wait)
 		if notBefore.After(known.Again) {

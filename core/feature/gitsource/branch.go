@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/cause"
 	"github.com/instarhq/instar/core/platform/git"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 // branch is the worker that applies the newest commit of the branch.
@@ -20,9 +21,9 @@ type branch struct {
 // backoff delays the next attempt with a commit. The cause of a refusal can end without a new commit: a pipeline uploads the artifact, an
 // operator sets the secret, a freeze ends.
 type backoff struct {
-	key   string // what was tried
-	delay time.Duration
-	until time.Time // zero: it is not tried again
+	key      string // what was tried
+	failures int
+	until    time.Time // zero: it is not tried again
 }
 
 func (b backoff) isDue(key string) bool {
@@ -35,10 +36,10 @@ func (b backoff) after(key string, err error) backoff {
 		return backoff{key: key}
 	}
 	if b.key != key {
-		b.delay = 0
+		b.failures = 0
 	}
-	delay := nextRetry(b.delay)
-	return backoff{key, delay, time.Now().Add(delay)}
+	b.failures++
+	return backoff{key, b.failures, time.Now().Add(retry.Delay(firstRetry, maxRetry, b.failures))}
 }
 
 // poll returns an error if the repository cannot be read, or the store cannot be written.

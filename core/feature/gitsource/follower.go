@@ -19,6 +19,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
 const (
@@ -107,7 +108,7 @@ func (f *follower) mayPruneAfter(service string) bool {
 // repeat runs a worker at the interval of the source, when it is woken, and with back-off after a failure.
 func (f *follower) repeat(ctx context.Context, w worker) {
 	defer f.http.CloseIdleConnections()
-	var retry time.Duration
+	again := retry.Backoff{First: firstRetry, Most: maxRetry}
 	for ctx.Err() == nil {
 		err := f.runRound(ctx, w.round)
 		if ctx.Err() != nil {
@@ -116,10 +117,9 @@ func (f *follower) repeat(ctx context.Context, w worker) {
 		err = errors.Join(err, f.updateStatus(ctx, "source.observe", func(status *core.SourceStatus) { w.record(status, err) }))
 		pause, wait := minPause, time.Duration(f.source.Spec.Interval)
 		if err != nil || w.wake == f.wakeBranch && f.status().Refused != nil { // a refused commit is retried before a long interval ends
-			retry = nextRetry(retry)
-			wait = min(wait, retry)
+			wait = min(wait, again.Next())
 		} else {
-			retry = 0
+			again.Reset()
 		}
 		if err != nil {
 			f.log.Warn("failed", "error", err)
@@ -131,8 +131,6 @@ func (f *follower) repeat(ctx context.Context, w worker) {
 		sleep(ctx, wait-pause, w.wake)
 	}
 }
-
-func nextRetry(last time.Duration) time.Duration { return min(max(2*last, firstRetry), maxRetry) }
 
 func sleep(ctx context.Context, d time.Duration, wake signal) {
 	select {

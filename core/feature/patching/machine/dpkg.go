@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // dpkgDir has dpkg's database.
@@ -54,7 +56,7 @@ func describeInterruption(root string, unfinished []string) string {
 	if len(names) == 0 || isDpkgRunning(root) {
 		return ""
 	}
-	return fmt.Sprintf("the installation of %s was interrupted: `dpkg --configure -a` finishes it", listSome(names))
+	return fmt.Sprintf("the installation of %s was interrupted: `dpkg --configure -a` finishes it", english.Some(names, 3))
 }
 
 // readJournal returns the packages in dpkg's journal. dpkg moves the journal into its database when it ends, so after a kill or a

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,12 +61,3 @@ func readProc(root, name string) string {
 }
 
 func runningKernel(root string) string { return readProc(root, "sys/kernel/osrelease") }
-
-// listSome returns the first names, and the number of the others.
-func listSome(names []string) string {
-	const most = 3
-	if len(names) <= most {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-}

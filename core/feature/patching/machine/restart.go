@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // imagePrefix is the prefix of kernel packages of Debian and Ubuntu. The kernel's release follows it.
@@ -20,7 +22,7 @@ func restartReasons(root, kernel string, status *dpkgStatus) []string {
 	if _, err := os.Stat(filepath.Join(root, "run/reboot-required")); err == nil { // Debian and Ubuntu
 		reason := "/run/reboot-required asks for it"
 		if packages := readWords(filepath.Join(root, "run/reboot-required.pkgs")); len(packages) > 0 {
-			reason = "it was asked for by " + listSome(packages)
+			reason = "it was asked for by " + english.Some(packages, 3)
 		}
 		out = append(out, reason)
 	}
@@ -36,7 +38,7 @@ func restartReasons(root, kernel string, status *dpkgStatus) []string {
 		out = append(out, "kernel "+kernel+" is installed in version "+installed+", and "+runs+" runs")
 	}
 	if replaced := replacedFiles(root); len(replaced) > 0 {
-		out = append(out, "the first process still uses files that were replaced: "+listSome(replaced))
+		out = append(out, "the first process still uses files that were replaced: "+english.Some(replaced, 3))
 	}
 	return out
 }

@@ -173,11 +173,9 @@ func failed(before *core.Bill, err error, now time.Time) core.Bill {
 	if errors.Is(err, scanner.ErrMissing) {
 		return sbom
 	}
-	pause := lastRetry
+	pause := retry.Delay(firstRetry, lastRetry, 2*before.Failures+1) // it doubles twice with each failure
 	if core.CodeOf(err) == core.CodeUnsupported {
 		pause = 7 * lastRetry // only another version of the driver can help
-	} else if before.Failures < 6 {
-		pause = min(firstRetry<<(2*before.Failures), lastRetry)
 	}
 	sbom.Failures++
 	sbom.Again = now.Add(pause).UTC().Round(0)
