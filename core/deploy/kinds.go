@@ -27,9 +27,11 @@ const (
 func (k changeKind) isScaling() bool { return k == kindScale || k == kindAutoscale }
 
 // changeKinds declares the kind of change that a verb makes. A command states only its verb. Admission and replays of
-// policies both take the kind from here, so they cannot differ. Any other verb makes an apply.
+// policies both take the kind from here, so they cannot differ. Any other verb makes an apply, which a replay finds
+// only by its rollouts.
 var changeKinds = map[core.Verb]changeKind{
 	core.VerbServiceApply:         kindApply,
+	core.VerbEnvironmentCopy:      kindApply,
 	core.VerbCheckpointRestore:    kindReturn,
 	core.VerbServiceScale:         kindScale,
 	core.VerbServiceScaleOverride: kindScale,

@@ -67,14 +67,6 @@ func served(t *testing.T) *leader {
 	return newLeader(st, store)
 }
 
-// pinned pins every artifact.
-type pinned struct{}
-
-func (pinned) Resolve(_ context.Context, _ core.Compute, a core.Artifact) (core.Artifact, error) {
-	a.Digest = core.DigestBytes([]byte(a.Source))
-	return a, nil
-}
-
 // shop declares a service that runs an artifact.
 func shop(source string) core.Declared {
 	return core.Declared{Name: "shop", Count: 2, Spec: core.Spec{

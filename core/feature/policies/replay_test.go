@@ -69,6 +69,25 @@ func TestReplaySeesEveryAdmittedChange(t *testing.T) {
 	}
 }
 
+// An update of a copy may change only the number of its instances, and so begin no rollout.
+func TestReplaySeesTheNewCountOfACopy(t *testing.T) {
+	o, ctx := served(t), t.Context()
+	meta := core.VerbEnvironmentCopy.By("local:ann", "")
+	put(t, o, func(tx *state.Tx) {
+		state.Environments.Put(tx, "prod", core.Environment{Format: core.Format, Name: "prod", Services: []string{"shop"}})
+	})
+	for _, count := range []int{1, 9} {
+		asked := core.EnvironmentCopy{As: "review", Count: count, Update: true}
+		if _, err := o.CopyEnvironment(ctx, meta, "prod", asked); err != nil {
+			t.Fatal(err)
+		}
+	}
+	found := replayed(t, o, core.PolicySpec{Require: "service.count < 9"})
+	if !slices.Equal(found, []string{"environment.copy true"}) {
+		t.Errorf("found %q", found)
+	}
+}
+
 // A replay knows the role of a source, and the artifacts that were blocked.
 func TestReplayHasTheInputOfAdmission(t *testing.T) {
 	o, source := served(t), core.Source{Format: 1, Name: "prod"}
