@@ -169,6 +169,7 @@ const (
 	VerbVolumeFailed         Verb = "volume.failed"
 	VerbVolumeForget         Verb = "volume.forget"
 	VerbVolumePrepare        Verb = "volume.prepare"
+	VerbVolumeReady          Verb = "volume.ready"
 	VerbVolumeRemove         Verb = "volume.remove"
 	VerbVolumeRename         Verb = "volume.rename"
 	VerbVolumeRestore        Verb = "volume.restore"

@@ -75,7 +75,7 @@ func tryOut(ctx context.Context, dir string, file io.Reader) (services int, head
 		return 0, head, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	receipt, err := store.Restore(ctx, file, core.Meta{Principal: "drill", Verb: "snapshot.drill"})
+	receipt, err := store.Restore(ctx, file, core.VerbSnapshotDrill.By("drill", ""))
 	if err != nil {
 		return 0, head, err
 	}

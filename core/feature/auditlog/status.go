@@ -60,7 +60,7 @@ func (w *worker) fail(ctx context.Context, since time.Time, why string) {
 func (w *worker) note(ctx context.Context, failing *core.Failing) {
 	meta := core.VerbStreamSent.By(loop.Principal, "")
 	if failing != nil {
-		meta.Verb, meta.Reason = "stream.failed", failing.Error
+		meta = core.VerbStreamFailed.By(meta.Principal, failing.Error)
 	}
 	_, err := w.State.Update(ctx, meta, func(tx *state.Tx) error {
 		if now, there := state.Streams.Get(tx, w.stream.Name); !there || now != w.stream {

@@ -66,7 +66,7 @@ func (b *branch) poll(ctx context.Context) error {
 		b.refused = backoff{} // a force push may have removed a refused commit
 	}
 	return errors.Join(
-		b.updateStatus(ctx, "source.observe", func(status *core.SourceStatus) { status.Refused = nil }),
+		b.updateStatus(ctx, core.VerbSourceObserve, func(status *core.SourceStatus) { status.Refused = nil }),
 		b.PruneUndeclared(ctx, b.source, applied.Commit),
 	)
 }
@@ -105,7 +105,7 @@ func (b *branch) apply(ctx context.Context, d *declaration, applied *core.Applie
 }
 
 func (b *branch) storeRefusal(ctx context.Context, refused *core.RefusedCommit) error {
-	return b.updateStatus(ctx, "source.refuse", func(status *core.SourceStatus) {
+	return b.updateStatus(ctx, core.VerbSourceRefuse, func(status *core.SourceStatus) {
 		if a := status.Applied; a != nil && a.Commit.ID == refused.Commit.ID && a.Generation == b.source.Generation {
 			return // the transaction was committed after its timeout
 		}

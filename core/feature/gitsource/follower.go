@@ -114,7 +114,7 @@ func (f *follower) repeat(ctx context.Context, w worker) {
 		if ctx.Err() != nil {
 			return
 		}
-		err = errors.Join(err, f.updateStatus(ctx, "source.observe", func(status *core.SourceStatus) { w.record(status, err) }))
+		err = errors.Join(err, f.updateStatus(ctx, core.VerbSourceObserve, func(status *core.SourceStatus) { w.record(status, err) }))
 		pause, wait := minPause, time.Duration(f.source.Spec.Interval)
 		if err != nil || w.wake == f.wakeBranch && f.status().Refused != nil { // a refused commit is retried before a long interval ends
 			wait = min(wait, again.Next())
@@ -159,8 +159,8 @@ func (f *follower) status() core.SourceStatus {
 	return status
 }
 
-func (f *follower) updateStatus(ctx context.Context, verb string, change func(*core.SourceStatus)) error {
-	return f.updateSourceStatus(ctx, core.Meta{Principal: f.source.Principal(), Verb: verb}, f.source, func(_ *state.Tx, status *core.SourceStatus) error {
+func (f *follower) updateStatus(ctx context.Context, verb core.Verb, change func(*core.SourceStatus)) error {
+	return f.updateSourceStatus(ctx, verb.By(f.source.Principal(), ""), f.source, func(_ *state.Tx, status *core.SourceStatus) error {
 		change(status)
 		return nil
 	})

@@ -23,7 +23,7 @@ func interruptedNodes(r state.Reader) (nodes []string) {
 // interrupt marks the next instances that must stop for a drain. The planner drains them like any other instance.
 func (c *controller) interrupt(ctx context.Context) error {
 	for _, node := range interruptedNodes(c.State.View()) {
-		_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "instance.interrupt"}, func(tx *state.Tx) error {
+		_, err := c.State.Update(ctx, core.VerbInstanceInterrupt.By(loop.Principal, ""), func(tx *state.Tx) error {
 			if !slices.Contains(interruptedNodes(tx), node) {
 				return nil
 			}

@@ -25,7 +25,7 @@ func (s *step) prepareLive(v *core.VolumeSnapshot) {
 		}
 	}
 	v.State, v.Taken = core.VolumeSaving, s.now
-	s.putSnapshot(v, "volume.save", "the data is ready for a copy")
+	s.putSnapshot(v, core.VerbVolumeSave, "the data is ready for a copy")
 }
 
 // runTasksAfter requests the service's tasks after a snapshot, also after a failed one. It waits until the tasks before the
@@ -67,7 +67,7 @@ func (s *step) runTask(v *core.VolumeSnapshot, task *core.TaskSpec) {
 	}
 	run.Declare(task)
 	state.TaskRuns.Put(s.tx, run.ID(), run)
-	s.tx.Describe("task.run", task.When.Text()+" "+v.ID())
+	s.tx.Describe(core.VerbTaskRun, task.When.Text()+" "+v.ID())
 }
 
 // isDisturbed reports whether the prepared instance has ended, or another instance has started, during the copy.

@@ -62,7 +62,7 @@ func (c *controller) dueServices(due loop.Due) map[string]bool {
 // Round advances the snapshots and restores of services, each service in its own transaction.
 func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
 	for name := range c.dueServices(due) {
-		_, err := c.State.Update(ctx, core.Meta{Principal: loop.Principal, Verb: "volume.update"}, func(tx *state.Tx) error {
+		_, err := c.State.Update(ctx, core.VerbVolumeUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
 			s := &step{tx: tx, service: name, now: c.Now().UTC().Round(0)}
 			s.run()
 			return nil

@@ -61,7 +61,7 @@ func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
 			s.endSnapshot(v, core.VolumeFailed, why)
 		} else if s.freeData("snapshot " + v.ID() + " of its data") {
 			v.State, v.Taken = core.VolumeSaving, s.now
-			s.putSnapshot(v, "volume.save", "no instance uses the data")
+			s.putSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
 		}
 	case core.VolumeWaiting, core.VolumeSaving:
 		status, done := s.takeStatus(v.Node, v.Name)
@@ -69,7 +69,7 @@ func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
 		case !done:
 		case status.State == core.VolumeReady:
 			v.State = core.VolumeReady
-			s.putSnapshot(v, "volume.prepare", "there is room for the snapshot")
+			s.putSnapshot(v, core.VerbVolumePrepare, "there is room for the snapshot")
 		case status.State == core.VolumeSaved && v.Live && s.isDisturbed(v):
 			s.endSnapshot(v, core.VolumeFailed, "an instance has started or ended while the data was copied")
 		case status.State == core.VolumeSaved:
@@ -81,7 +81,7 @@ func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
 	case core.VolumeRemoving:
 		if _, done := s.takeStatus(v.Node, v.Name); done && (v.Released || !v.Live) {
 			state.VolumeSnapshots.Delete(s.tx, v.ID())
-			s.tx.Describe("volume.forget", "snapshot "+v.ID()+" is deleted")
+			s.tx.Describe(core.VerbVolumeForget, "snapshot "+v.ID()+" is deleted")
 		}
 	}
 }
@@ -91,9 +91,18 @@ func (s *step) putSnapshot(v *core.VolumeSnapshot, verb core.Verb, reason string
 	s.tx.Describe(verb, reason)
 }
 
+// stateVerbs names the transactions that end a volume snapshot, or advance a restore.
+var stateVerbs = map[core.VolumeState]core.Verb{
+	core.VolumeReady:     core.VerbVolumeReady,
+	core.VolumeSaved:     core.VerbVolumeSaved,
+	core.VolumeRestoring: core.VerbVolumeRestoring,
+	core.VolumeRestored:  core.VerbVolumeRestored,
+	core.VolumeFailed:    core.VerbVolumeFailed,
+}
+
 func (s *step) endSnapshot(v *core.VolumeSnapshot, how core.VolumeState, why string) {
 	v.State, v.Ended, v.Failure = how, s.now, why
-	s.putSnapshot(v, core.Verb("volume."+how), why)
+	s.putSnapshot(v, stateVerbs[how], why)
 }
 
 // obsoleteReason returns why the snapshot of a rollout is not needed any more; empty: it is needed.
@@ -126,7 +135,7 @@ func (s *step) freeData(why string) bool {
 		if inst.Desired == core.DesiredRun && !inst.Waits && inst.Reason == "" {
 			inst.Reason = why
 			state.Instances.Put(s.tx, id, inst)
-			s.tx.Describe("instance.replace", inst.Reason)
+			s.tx.Describe(core.VerbInstanceReplace, inst.Reason)
 		}
 	}
 	return false
@@ -162,7 +171,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 		state.Services.Put(s.tx, s.service, svc)
 	}
 	state.VolumeRestores.Put(s.tx, s.service, *r)
-	s.tx.Describe(core.Verb("volume."+r.State), reason)
+	s.tx.Describe(stateVerbs[r.State], reason)
 }
 
 // snapshotKind says what has asked for a snapshot. Each kind has its own retention.

@@ -51,7 +51,7 @@ func (c *controller) step(ctx context.Context) error {
 			return nil
 		}
 		c.Log.Info("every target has reported its instances, rebuilding")
-		meta := core.Meta{Principal: loop.Principal, Verb: "recovery.approve", Reason: "asked for at the restore (-rebuild)"}
+		meta := core.VerbRecoveryApprove.By(loop.Principal, "asked for at the restore (-rebuild)")
 		_, err := Approve(ctx, c.State, meta, core.ApproveRequest{}, c.Now)
 		return err
 	case r.Moved.IsZero():
@@ -74,7 +74,7 @@ func hasListed(r state.Reader) bool {
 }
 
 func (c *controller) finishMove(ctx context.Context) error {
-	meta := core.Meta{Principal: loop.Principal, Verb: "recovery.moved", Reason: "all routes of the restored state are in effect"}
+	meta := core.VerbRecoveryMoved.By(loop.Principal, "all routes of the restored state are in effect")
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		r, ok := state.Recoveries.Get(tx, core.RecoveryObject)
 		if !ok || !r.Moved.IsZero() || routesLag(tx) != "" {
@@ -90,7 +90,7 @@ func (c *controller) finishMove(ctx context.Context) error {
 // sweep deletes the findings, and then the recovery. A finding of an unknown instance that must end stays until its
 // agent has destroyed the instance. That of another running unknown instance outlasts the recovery, so that it stays visible.
 func (c *controller) sweep(ctx context.Context) error {
-	meta := core.Meta{Principal: loop.Principal, Verb: "recovery.end", Reason: "the running instances match the restored state"}
+	meta := core.VerbRecoveryEnd.By(loop.Principal, "the running instances match the restored state")
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		r, ok := state.Recoveries.Get(tx, core.RecoveryObject)
 		if !ok {

@@ -83,7 +83,7 @@ func (n *Node) restoreStaged(ctx context.Context, request *Staged) (core.Receipt
 	}
 	defer func() { _ = file.Close() }() // only read
 	meta := core.Meta{
-		Principal: request.Principal, Verb: "snapshot.restore", Reason: request.Reason, RequestID: request.RequestID,
+		Principal: request.Principal, Verb: string(core.VerbSnapshotRestore), Reason: request.Reason, RequestID: request.RequestID,
 	}
 	receipt, err := n.replace(ctx, meta, file, request.Rebuild, n.newMembership)
 	if err == nil {

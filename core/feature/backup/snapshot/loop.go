@@ -173,9 +173,9 @@ func checkComplete(m *core.Manifest, accepted *core.AcceptedMissing) (failures e
 
 // note stores the result of a schedule, if it has changed. file has no name if no snapshot was taken.
 func (s *scheduler) note(ctx context.Context, name string, file core.SnapshotFile, failure error) {
-	meta := core.Meta{Principal: loop.Principal, Verb: "schedule.ran", Reason: "snapshot " + file.Name}
+	meta := core.VerbScheduleRan.By(loop.Principal, "snapshot "+file.Name)
 	if failure != nil {
-		meta.Verb, meta.Reason = "schedule.failed", fmt.Sprintf("%.*s", maxReason, failure.Error())
+		meta = core.VerbScheduleFailed.By(meta.Principal, fmt.Sprintf("%.*s", maxReason, failure.Error()))
 	}
 	receipt, err := s.State.Update(ctx, meta, func(tx *state.Tx) error {
 		schedule, ok := state.Schedules.Get(tx, name)

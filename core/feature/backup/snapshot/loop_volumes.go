@@ -29,7 +29,7 @@ func (s *scheduler) saveVolumes(ctx context.Context, schedule string) (failures 
 			}
 		}
 	}
-	meta := core.Meta{Principal: loop.Principal, Verb: "volume.snapshot", Reason: "for the schedule " + schedule}
+	meta := core.VerbVolumeSnapshot.By(loop.Principal, "for the schedule "+schedule)
 	for _, service := range slices.Sorted(maps.Keys(services)) {
 		if err := s.saveVolumesOf(ctx, meta, service); err != nil {
 			failures = errors.Join(failures, fmt.Errorf("data of service %s: %w", service, err))
