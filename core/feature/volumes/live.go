@@ -20,12 +20,12 @@ func (s *step) prepareLive(v *core.VolumeSnapshot) {
 		case !run.State.Over():
 			return
 		case run.State != core.TaskSucceeded:
-			s.endSnapshot(v, core.VolumeFailed, fmt.Sprintf("task %s: %s", task.Name, run.Result().Message))
+			s.endVolumeSnapshot(v, core.VolumeFailed, fmt.Sprintf("task %s: %s", task.Name, run.Result().Message))
 			return
 		}
 	}
 	v.State, v.Taken = core.VolumeSaving, s.now
-	s.putSnapshot(v, core.VerbVolumeSave, "the data is ready for a copy")
+	s.putVolumeSnapshot(v, core.VerbVolumeSave, "the data is ready for a copy")
 }
 
 // runTasksAfter requests the service's tasks after a snapshot, also after a failed one. It waits until the tasks before the

@@ -24,7 +24,7 @@ func (s *step) run() {
 	}
 	slices.SortStableFunc(all, func(a, b core.VolumeSnapshot) int { return a.Created.Compare(b.Created) })
 	for i := range all {
-		s.advanceSnapshot(&all[i])
+		s.advanceVolumeSnapshot(&all[i])
 		if v := &all[i]; v.Live && !v.Released && v.State.Over() {
 			s.runTasksAfter(v)
 		}
@@ -51,17 +51,17 @@ func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
 	return status, false
 }
 
-// advanceSnapshot does the next step of a snapshot, if that can be done now.
-func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
+// advanceVolumeSnapshot does the next step of a snapshot, if that can be done now.
+func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
 	switch v.State {
 	case core.VolumeReady:
 		if v.Live {
 			s.prepareLive(v)
 		} else if why := s.obsoleteReason(v); why != "" {
-			s.endSnapshot(v, core.VolumeFailed, why)
+			s.endVolumeSnapshot(v, core.VolumeFailed, why)
 		} else if s.freeData("snapshot " + v.ID() + " of its data") {
 			v.State, v.Taken = core.VolumeSaving, s.now
-			s.putSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
+			s.putVolumeSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
 		}
 	case core.VolumeWaiting, core.VolumeSaving:
 		status, done := s.takeStatus(v.Node, v.Name)
@@ -69,14 +69,14 @@ func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
 		case !done:
 		case status.State == core.VolumeReady:
 			v.State = core.VolumeReady
-			s.putSnapshot(v, core.VerbVolumePrepare, "there is room for the snapshot")
+			s.putVolumeSnapshot(v, core.VerbVolumePrepare, "there is room for the snapshot")
 		case status.State == core.VolumeSaved && v.Live && s.isDisturbed(v):
-			s.endSnapshot(v, core.VolumeFailed, "an instance has started or ended while the data was copied")
+			s.endVolumeSnapshot(v, core.VolumeFailed, "an instance has started or ended while the data was copied")
 		case status.State == core.VolumeSaved:
 			v.Volumes = status.Volumes
-			s.endSnapshot(v, core.VolumeSaved, "")
+			s.endVolumeSnapshot(v, core.VolumeSaved, "")
 		default:
-			s.endSnapshot(v, core.VolumeFailed, status.Failure)
+			s.endVolumeSnapshot(v, core.VolumeFailed, status.Failure)
 		}
 	case core.VolumeRemoving:
 		if _, done := s.takeStatus(v.Node, v.Name); done && (v.Released || !v.Live) {
@@ -86,7 +86,7 @@ func (s *step) advanceSnapshot(v *core.VolumeSnapshot) {
 	}
 }
 
-func (s *step) putSnapshot(v *core.VolumeSnapshot, verb core.Verb, reason string) {
+func (s *step) putVolumeSnapshot(v *core.VolumeSnapshot, verb core.Verb, reason string) {
 	state.VolumeSnapshots.Put(s.tx, v.ID(), *v)
 	s.tx.Describe(verb, reason)
 }
@@ -100,9 +100,9 @@ var stateVerbs = map[core.VolumeState]core.Verb{
 	core.VolumeFailed:    core.VerbVolumeFailed,
 }
 
-func (s *step) endSnapshot(v *core.VolumeSnapshot, how core.VolumeState, why string) {
+func (s *step) endVolumeSnapshot(v *core.VolumeSnapshot, how core.VolumeState, why string) {
 	v.State, v.Ended, v.Failure = how, s.now, why
-	s.putSnapshot(v, stateVerbs[how], why)
+	s.putVolumeSnapshot(v, stateVerbs[how], why)
 }
 
 // obsoleteReason returns why the snapshot of a rollout is not needed any more; empty: it is needed.
@@ -174,16 +174,16 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	s.tx.Describe(stateVerbs[r.State], reason)
 }
 
-// snapshotKind says what has asked for a snapshot. Each kind has its own retention.
-type snapshotKind int
+// volumeSnapshotKind says what has asked for a snapshot. Each kind has its own retention.
+type volumeSnapshotKind int
 
 const (
-	byUser snapshotKind = iota
+	byUser volumeSnapshotKind = iota
 	byRollout
 	bySchedule
 )
 
-func kindOf(v *core.VolumeSnapshot) snapshotKind {
+func kindOf(v *core.VolumeSnapshot) volumeSnapshotKind {
 	switch {
 	case v.Rollout != "":
 		return byRollout
@@ -196,7 +196,7 @@ func kindOf(v *core.VolumeSnapshot) snapshotKind {
 // prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older than a
 // successful one of these. Successful snapshots of users stay until a user deletes them.
 func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
-	limit, newer := s.snapshotLimit(), map[snapshotKind]int{}
+	limit, newer := s.volumeSnapshotLimit(), map[volumeSnapshotKind]int{}
 	for _, v := range slices.Backward(all) {
 		kind := kindOf(&v)
 		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
@@ -211,8 +211,8 @@ func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
 	}
 }
 
-// snapshotLimit returns how many snapshots of rollouts are kept, and how many of schedules.
-func (s *step) snapshotLimit() int {
+// volumeSnapshotLimit returns how many snapshots of rollouts are kept, and how many of schedules.
+func (s *step) volumeSnapshotLimit() int {
 	svc, _ := state.Services.Get(s.tx, s.service)
 	rev, _ := state.Revisions.Get(s.tx, core.RevisionID(s.service, svc.Revision))
 	keep := 0

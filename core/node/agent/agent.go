@@ -164,7 +164,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.group.Go(func() { a.watchSources(ctx, sourcesChanged) })
 	}
 	a.syncTargets(ctx)
-	a.deletePartialSnapshots()
+	a.deletePartialVolumeSnapshots()
 	a.syncAll(ctx)
 	a.startComparing()
 	a.group.Go(func() { a.watchFirewall(ctx) })

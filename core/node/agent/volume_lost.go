@@ -58,9 +58,9 @@ func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core
 	return vol.Created.Before(record.Txn.Meta.Time), nil
 }
 
-// checkSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good snapshots.
+// checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good snapshots.
 // The snapshot before a restore may be empty.
-func (a *Agent) checkSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
+func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
 	view := a.cfg.State.View()
 	for _, v := range s.Volumes {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))

@@ -33,18 +33,18 @@ func (a *Agent) syncVolumeJobs(ctx context.Context) {
 		return
 	}
 	for _, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
-		a.syncVolumeJob(ctx, view, s.Service, s.Name, s.State, a.snapshotStep(dir, &s))
+		a.syncVolumeJob(ctx, view, s.Service, s.Name, s.State, a.volumeSnapshotStep(dir, &s))
 	}
 	for _, r := range state.VolumeRestores.By(view, state.ByNode, a.cfg.Node) {
 		a.syncVolumeJob(ctx, view, r.Service, r.Name, r.State, a.restoreStep(dir, &r))
 	}
 }
 
-func (a *Agent) snapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) volumeStep {
+func (a *Agent) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) volumeStep {
 	switch s.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
-			if err := a.checkSnapshotData(ctx, s); err != nil {
+			if err := a.checkVolumeSnapshotData(ctx, s); err != nil {
 				return core.VolumeFailed, nil, err
 			}
 			var dirs []string
@@ -196,8 +196,8 @@ func (a *Agent) wantsVolumeJob(r state.Reader, id, service, name string, wanted 
 	return snapshot.State == wanted || restore.Name == name && restore.State == wanted
 }
 
-// deletePartialSnapshots deletes partial snapshots and restores that remain after a crash and are not requested any more.
-func (a *Agent) deletePartialSnapshots() {
+// deletePartialVolumeSnapshots deletes partial snapshots and restores that remain after a crash and are not requested any more.
+func (a *Agent) deletePartialVolumeSnapshots() {
 	if a.cfg.Volumes.Dir == "" {
 		return
 	}

@@ -1,5 +1,5 @@
-// Package restore replaces the state of a node by a snapshot: at the first start of a machine, for which the snapshot was staged, and in a
-// running cluster.
+// Package restore replaces the state of a node by a snapshot: at the first start of a machine, for which the snapshot
+// was staged (stage.go), and in a running cluster (running.go). The record of a restore begins a recovery.
 package restore
 
 import (
