@@ -128,5 +128,6 @@ func checkTxSize(_ context.Context, a *attempt) error {
 // Writes returns the kinds that a change of services writes or deletes, and more. A loop that applies changes declares
 // them.
 func Writes(more ...core.Kind) []core.Kind {
-	return append(planning.Writes(core.KindEnvironment, core.KindSecret, core.KindRefusal), more...)
+	kinds := planning.Writes(core.KindEnvironment, core.KindSecret, core.KindSecretValue, core.KindRefusal)
+	return append(kinds, more...)
 }
