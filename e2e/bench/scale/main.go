@@ -172,7 +172,7 @@ func (m *measured) Load(_ context.Context, _ []string, from, to time.Time) (meas
 // written counts the changes.
 type written struct{ count int }
 
-// Autoscale implements scaling.Verbs.
+// Autoscale takes the place of scaling.Feature.Autoscale.
 func (w *written) Autoscale(context.Context, core.ScaleDecision, uint64) error {
 	w.count++
 	return nil
