@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -31,9 +31,9 @@ func runLine(ctx context.Context, args ...string) answer {
 }
 
 // isolate gives a test an empty folder and home, and an API of its own.
-func isolate(t *testing.T) *servertest.Fixture {
+func isolate(t *testing.T) *apitest.Fixture {
 	t.Helper()
-	f, dir := servertest.New(t), t.TempDir()
+	f, dir := apitest.New(t), t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("HOME", dir)
 	t.Setenv("XDG_CONFIG_HOME", dir)

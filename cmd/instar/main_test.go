@@ -12,9 +12,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/platform/scanner"
 	"github.com/instarhq/instar/core/platform/scanner/scannertest"
-	"github.com/instarhq/instar/core/server/servertest"
 )
 
 func TestMain(m *testing.M) {
@@ -40,7 +40,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			f := servertest.New(t, program)
+			f := apitest.New(t, program)
 			env.Defer(func() { endBackend(env.WorkDir) })
 			env.Values[fixtureKey{}] = f
 			env.Values[testKey{}] = t
@@ -57,8 +57,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-func fixture(ts *testscript.TestScript) *servertest.Fixture {
-	return ts.Value(fixtureKey{}).(*servertest.Fixture)
+func fixture(ts *testscript.TestScript) *apitest.Fixture {
+	return ts.Value(fixtureKey{}).(*apitest.Fixture)
 }
 
 // scriptT lets fixtures report errors through a script.

@@ -13,7 +13,6 @@ import (
 	"github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/backup/restore"
-	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/raftstore"
 )
 
@@ -111,19 +110,11 @@ func (d *Daemon) restoreStaged(ctx context.Context) error {
 }
 
 // restore starts a new cluster from a snapshot, on a node that is not a member of one.
-func (s *setup) restore(ctx context.Context, meta core.Meta, file io.Reader, from string, rebuild bool) (core.Receipt, error) {
-	if from != "" {
-		opened, err := bucket.OpenFile(ctx, from)
-		if err != nil {
-			return core.Receipt{}, err
-		}
-		defer func() { _ = opened.Close() }() // only read
-		file = opened
-	}
+func (s *setup) restore(ctx context.Context, meta core.Meta, file io.Reader, options restore.Options) (core.Receipt, error) {
 	m := s.daemon.member
 	record := &cluster.Record{Phase: cluster.PhaseFounding, Node: s.daemon.cfg.Node}
 	err := m.choose(record, func() error {
-		request, err := restore.Keep(s.daemon.dir, file, meta, rebuild)
+		request, err := restore.Keep(s.daemon.dir, file, meta, options.Rebuild)
 		if err != nil {
 			return err
 		}

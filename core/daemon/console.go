@@ -6,7 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity/sso"
-	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/accessapi"
 	"github.com/instarhq/instar/core/server/console"
 	"github.com/instarhq/instar/core/server/listener"
 )
@@ -16,7 +16,7 @@ type Console struct {
 	SSO              *sso.Config // nil: users sign in with tokens only
 	Certificate, Key string      // files for the API address; empty: it has only the certificate of the node
 
-	provider  server.IdentityProvider
+	provider  accessapi.IdentityProvider
 	configFor func(*tls.ClientHelloInfo) (*tls.Config, error)
 }
 

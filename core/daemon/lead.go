@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 
-	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/members"
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy"
@@ -77,9 +76,4 @@ func (d *Daemon) startLeader(context.Context) error {
 // waiting describes what a service waits for.
 func (d *Daemon) waiting(view *state.View, service string) string {
 	return planning.Waiting(view, service, d.clock.Now())
-}
-
-// drained describes the progress of draining a node.
-func (d *Daemon) drained(view *state.View, node string) (core.DrainView, error) {
-	return deploy.Drained(view, node, d.clock.Now())
 }

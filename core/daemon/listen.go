@@ -9,15 +9,20 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/node/output"
+	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/server"
 )
 
 func (d *Daemon) startAPI(ctx context.Context) error {
-	handler, err := d.handler()
+	api := d.apiParts(d.store.Leader, d.output())
+	handler, err := server.New(server.Config{
+		Routes: features.Routes(api), State: d.state, Observer: d.telemetry, Now: d.wall.Now, Logger: d.log,
+	})
 	if err != nil {
 		return err
 	}
+	handler = withConsole(handler)
 	d.api.set(handler)
 	if err := d.serveSocket(ctx, handler); err != nil {
 		return err
@@ -31,22 +36,27 @@ func (d *Daemon) startAPI(ctx context.Context) error {
 // startMemberAPI serves the complete API from now on: at the socket, at the API address, and for requests that other
 // members forward.
 func (d *Daemon) startMemberAPI(ctx context.Context) error {
-	config, err := d.apiConfig()
+	logs := d.output()
+	logs.Mesh = d.member.mesh
+	logs.Serve()
+	api := d.apiParts(d.leader, logs)
+	api.Node.Waiting, api.Membership, api.SignClient = d.member.waits, d.member.cluster, d.member.cluster.SignClient
+	forwarding := d.forwarding()
+	config := server.Config{
+		Routes: features.Routes(api), State: d.state, VerifyClient: d.member.credentials.VerifyClient,
+		Forward: forwarding.LeaderOnly, Now: d.wall.Now, Logger: d.log,
+	}
+	forPeers, err := server.New(config) // without an observer: the node that has forwarded a request counts it
 	if err != nil {
 		return err
 	}
-	forwarding := d.forwarding()
-	config.Membership, config.Ready, config.Leader = d.member.cluster, d.member.waits, d.leader
-	logs := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive(), Mesh: d.member.mesh}
-	logs.Serve()
-	config.Logs, config.Ended, config.Terminals = logs, logs, logs
-	config.VerifyClient = d.member.credentials.VerifyClient
-	config.SignClient = d.member.cluster.SignClient
-	config.Forward = forwarding.LeaderOnly
-	config.Observer = nil // each request is counted at the node that received it from the client
-	d.peers().Serve(server.New(config))
+	d.peers().Serve(forPeers)
 	config.Forward, config.Observer = forwarding.Handler, d.telemetry
-	handler := withConsole(server.New(config))
+	handler, err := server.New(config)
+	if err != nil {
+		return err
+	}
+	handler = withConsole(handler)
 	secure := d.member.credentials.API("h2", "http/1.1")
 	secure.GetConfigForClient = d.cfg.Console.configFor
 	if err := d.startTCP(ctx, handler, secure); err != nil {
@@ -70,34 +80,31 @@ func (d *Daemon) startTCP(ctx context.Context, handler http.Handler, secure *tls
 	return err
 }
 
-func (d *Daemon) handler() (http.Handler, error) {
-	config, err := d.apiConfig()
-	if err != nil {
-		return nil, err
-	}
-	return withConsole(server.New(config)), nil
-}
-
 func (d *Daemon) archive() output.Archive { return output.Archive{Dir: d.dir.File(datadir.Output)} }
 
-func (d *Daemon) apiConfig() (server.Config, error) {
-	own := &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
-	routes := features.Routes(features.API{
-		Patching:     d.patching(),
-		Policies:     d.policies(),
-		Certificates: d.acme(),
-		Scaling:      d.scaling().API(),
-		State:        d.state,
-		Environments: d.operations,
-		AuditLog:     d.auditLog, Backup: d.backup, Sources: d.gitSources, Volumes: d.volumes,
-	})
-	return server.Config{
-		Routes: routes,
-		State:  d.state, Store: d.store, Operations: d.operations, Volumes: d.volumes, Logs: own, Ended: own, Terminals: own,
-		Leader: d.store.Leader, Heard: d.heard, Waiting: d.waiting, Drained: d.drained,
-		Node: d.cfg.Node, Version: d.cfg.Version, Origin: d.store.Origin, Now: d.wall.Now, Steady: d.clock.Now, Logger: d.log,
-		Observer: d.telemetry, Metrics: d.telemetry.Handler(), Debug: d.writeDiagnostics, Observe: d.observeRoute, Load: d.measures.Load, Unread: d.exporter.Risks,
-		SSO: d.cfg.Console.provider, Interim: analyses.New(d.analyses()).Interim,
-		Query: d.queries.Query, SecretKeys: d.secrets,
-	}, nil
+// output returns the output of this node's instances.
+func (d *Daemon) output() *output.Source {
+	return &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
+}
+
+// apiParts returns the parts of the API that a standalone node has, too.
+func (d *Daemon) apiParts(leader func() string, logs *output.Source) features.API {
+	return features.API{
+		Node: features.Node{
+			Name: d.cfg.Node, Version: d.cfg.Version, Origin: d.store.Origin,
+			Leader: leader, Waiting: func() string { return "" },
+			Metrics: d.telemetry.Handler(), Diagnostics: d.writeDiagnostics, Observe: d.observeRoute,
+		},
+		State: d.state, Store: d.store, Now: d.wall.Now, Steady: d.clock.Now,
+		Problems: &problems.Finder{
+			Node: d.cfg.Node, Leader: leader, Heard: d.heard, Now: d.wall.Now, Steady: d.clock.Now,
+			LostSecrets: d.secrets.LostNames, CanRebalance: d.operations.CanRebalance, Unread: d.exporter.Risks,
+		},
+		Engine: d.operations, Waiting: d.waiting, Output: logs, SecretKeys: d.secrets, SSO: d.cfg.Console.provider,
+		Measured: features.Measured{
+			Load: d.measures.Load, Query: d.queries.Query, Interim: analyses.New(d.analyses()).Interim,
+		},
+		Patching: d.patching(), Policies: d.policies(), Certificates: d.acme(), Scaling: d.scaling().API(),
+		Backup: d.backup, Volumes: d.volumes, Sources: d.gitSources, AuditLog: d.auditLog,
+	}
 }

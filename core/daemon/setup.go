@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/clusterapi"
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
@@ -22,9 +24,17 @@ func (d *Daemon) startSetup(ctx context.Context) (err error) {
 	}
 	choice := &setup{daemon: d, chosen: make(chan *cluster.Record, 1)}
 	d.member.setup = choice
-	d.api.set(server.NewSetup(server.SetupConfig{
-		Node: d.cfg.Node, Version: d.cfg.Version, Waiting: d.member.waits, Init: choice.init, Join: choice.join, Restore: choice.restore, Logger: d.log,
-	}))
+	joining := clusterapi.Setup{
+		Node: d.cfg.Node, Version: d.cfg.Version, Waiting: d.member.waits, Init: choice.init, Join: choice.join,
+	}
+	handler, err := server.NewSetup(server.SetupConfig{
+		Routes: slices.Concat(joining.Routes(), restore.Routes(choice.restore)),
+		Node:   d.cfg.Node, Waiting: d.member.waits, Logger: d.log,
+	})
+	if err != nil {
+		return err
+	}
+	d.api.set(handler)
 	return d.serveSocket(ctx, &d.api)
 }
 

@@ -18,20 +18,19 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
-	"github.com/instarhq/instar/core/daemon/features"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/server"
-	"github.com/instarhq/instar/core/server/servertest"
 	"github.com/instarhq/instar/core/state"
 )
 
 func TestStatusAndProgress(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	status, err := f.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(status.Services) != 1 || status.Leader != "n1" || status.Version != servertest.Version {
+	if len(status.Services) != 1 || status.Leader != "n1" || status.Version != apitest.Version {
 		t.Fatalf("status %+v", status)
 	}
 	svc := status.Services[0]
@@ -48,7 +47,7 @@ func TestStatusAndProgress(t *testing.T) {
 }
 
 func TestFetchesAreSeen(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	f.Put(t, func(tx *state.Tx) {
 		for i, node := range []string{"n2", "n1"} {
@@ -75,7 +74,7 @@ func TestFetchesAreSeen(t *testing.T) {
 }
 
 func TestListsPage(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	var ids []string
 	list := client.List{Limit: 3, Service: "shop"}
@@ -101,7 +100,7 @@ func TestListsPage(t *testing.T) {
 }
 
 func TestReadsAsOf(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	before := f.Store.Seq()
 	f.Put(t, func(tx *state.Tx) {
@@ -123,7 +122,7 @@ func TestReadsAsOf(t *testing.T) {
 }
 
 func TestWritesCarryWhoAndWhy(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	ctx, w := t.Context(), client.Write{Reason: "because"}
 	calls := map[string]func() (core.Applied, error){
 		"apply":          func() (core.Applied, error) { return f.Apply(ctx, w, core.Set{Services: []core.Declared{}}, nil) },
@@ -152,7 +151,7 @@ func TestWritesCarryWhoAndWhy(t *testing.T) {
 }
 
 func TestErrorsCrossTheWire(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	for code, status := range map[core.Code]int{
 		core.CodeInvalid: 422, core.CodeNotFound: 404, core.CodeConflict: 409, core.CodeTooLarge: 413, core.CodeDenied: 403,
 		core.CodeUnsupported: 501, core.CodeCorrupt: 500, core.CodeInternal: 500,
@@ -180,7 +179,7 @@ func TestErrorsCrossTheWire(t *testing.T) {
 
 // A retryable refusal is repeated with the same request id until it passes.
 func TestClientRepeats(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Ops.Fail(core.Errorf(core.CodeUnavailable, "no leader"))
 	asked := make(chan error, 1)
 	go func() {
@@ -207,7 +206,7 @@ func TestClientRepeats(t *testing.T) {
 }
 
 func TestHostileRequests(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	for name, c := range map[string]struct {
 		method, path, body string
 		want               int
@@ -249,7 +248,7 @@ func TestHostileRequests(t *testing.T) {
 
 // A config may be an empty file.
 func TestEmptyConfig(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	set := core.Set{Configs: []core.Config{{Format: core.Format, Name: "empty", Digest: core.DigestBytes(nil), Data: []byte{}}}}
 	if _, err := f.Plan(t.Context(), set); err != nil {
 		t.Error(err)
@@ -270,7 +269,7 @@ func TestEmptyConfig(t *testing.T) {
 
 // A plan warns about queries that cannot be used for scaling. They do not prevent the plan.
 func TestPlanWarnsOfQueries(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	scale := &core.ScaleSpec{Max: 5}
 	for _, query := range []string{"load", "none", "nonsense("} {
 		scale.Targets = append(scale.Targets, core.ScaleTarget{Name: "by-" + query[:4], Measured: core.Measured{Measure: core.MeasureQuery, Query: query}, Value: 1})
@@ -288,7 +287,7 @@ scale, target "by-nons": query: "nonsense(" is not a valid query`; got != want {
 }
 
 func TestLogs(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	var lines []string
 	for line, err := range f.Logs(t.Context(), "shop-a", false, 0) {
@@ -315,7 +314,7 @@ func TestLogs(t *testing.T) {
 
 // A standalone node answers consistent reads, for which a member would ask the leader.
 func TestConsistentReadsOfOneNode(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	if plan, err := f.PlanRebalance(t.Context(), "shop"); err != nil || len(plan.Moves) != 1 {
 		t.Errorf("%+v, %v", plan, err)
@@ -326,7 +325,7 @@ func TestConsistentReadsOfOneNode(t *testing.T) {
 }
 
 func TestAudit(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	f.Put(t, func(tx *state.Tx) { state.Services.Delete(tx, "shop") })
 	p, err := f.Records(t.Context(), client.Records{Object: "service/shop", Limit: 1})
@@ -372,7 +371,7 @@ func TestAudit(t *testing.T) {
 }
 
 func TestWatchResumes(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -435,7 +434,7 @@ var update = flag.Bool("update", false, "write docs/openapi.json")
 
 // The committed docs/openapi.json matches the handlers. Run the test with -update to write it.
 func TestOpenAPIDocument(t *testing.T) {
-	compact, err := server.OpenAPI(features.Routes(features.API{}))
+	compact, err := server.OpenAPI(declared)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,12 +7,12 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 )
 
 // A page reads at most 20,000 records. Those after the requested time do not count.
 func TestSearchInALongLog(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	for i := range 20_100 {
 		op := core.Op{Kind: core.KindNodeStatus, ID: strconv.Itoa(i), Value: []byte(`{"format":1}`)}
 		if _, err := f.Store.Propose(t.Context(), core.Txn{Meta: core.Meta{Principal: "test", Verb: "test.put"}, Ops: []core.Op{op}}); err != nil {

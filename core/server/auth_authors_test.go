@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/visibility"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -66,7 +66,7 @@ func TestAuthorsAreFoundByTheirForm(t *testing.T) {
 		`{"by":"autoscaler","reason":"load"}`:                   `{"by":"autoscaler","reason":"load"}`,
 		`{"spec":{"by":"token:x"},"x":12345678901234567890123}`: `{"spec":{"by":"token:x"},"x":12345678901234567890123}`,
 	} {
-		if got := server.WithoutAuthors(text, "token:me"); got != want {
+		if got := string(visibility.WithoutAuthors([]byte(text), "token:me")); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,18 +16,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/coretest"
-	"github.com/instarhq/instar/core/daemon/features"
-	verbs "github.com/instarhq/instar/core/deploy"
-	"github.com/instarhq/instar/core/deploy/deploytest"
-	"github.com/instarhq/instar/core/feature/patching"
-	"github.com/instarhq/instar/core/feature/policies"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/platform/identity/ca"
 	"github.com/instarhq/instar/core/platform/identity/credentials"
 	"github.com/instarhq/instar/core/platform/identity/token"
 	"github.com/instarhq/instar/core/server"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/server/clusterapi"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -40,7 +34,7 @@ type secured struct {
 	authority   *ca.CA
 	credentials *credentials.Store
 	state       *state.State
-	ops         *servertest.Operations
+	ops         *apitest.Operations
 	url         string
 	ahead       atomic.Int64 // difference of the server's clock
 	log         *lines
@@ -67,40 +61,21 @@ func (l *lines) String() string {
 
 func newSecured(t *testing.T) *secured {
 	t.Helper()
-	s := &secured{t: t, ops: &servertest.Operations{}, log: &lines{}, dataDir: t.TempDir()}
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	store := coretest.NewStore()
-	s.state = state.New(store)
-	config := deploytest.Config(s.state)
-	config.DataDir = s.dataDir
-	s.ops.Engine = verbs.New(config)
-	running.Go(func() {
-		if err := s.state.Run(ctx); !errors.Is(err, context.Canceled) {
-			t.Errorf("state: %v", err)
-		}
-	})
-	t.Cleanup(func() { cancel(); running.Wait() })
+	f := apitest.New(t)
+	s := &secured{t: t, state: f.State, ops: f.Ops, log: &lines{}, dataDir: f.DataDir}
 	s.authority, s.credentials = newMember(t, "n1")
 	now := func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
 	s.credentials.Now = now
-	api := features.API{
-		State:    s.state,
-		Policies: policies.Feature{State: s.state, Engine: s.ops.Engine, History: store, Now: time.Now},
-		Patching: patching.Feature{State: s.state, Engine: s.ops.Engine, Now: time.Now},
+	f.API.Now, f.API.Output = now, stillLog{f.API.Output}
+	f.API.Node.Version, f.API.Node.Origin = "1", func() string { return "prod/" + clusterID + "/1" }
+	f.API.SignClient = func(_ context.Context, csr []byte, token string, lifetime time.Duration) (string, time.Time, error) {
+		issued, err := s.authority.SignClient(csr, token, time.Now(), lifetime)
+		return issued.PEM, issued.NotAfter, err
 	}
-	handler := server.New(server.Config{
-		Routes: features.Routes(api),
-		State:  s.state, Store: store, Operations: s.ops, Node: "n1", Version: "1", Origin: func() string { return "prod/" + clusterID + "/1" }, Now: now,
-		Leader:       func() string { return "n1" },
-		Logs:         stillLog{},
-		VerifyClient: s.credentials.VerifyClient,
-		SignClient: func(_ context.Context, csr []byte, token string, lifetime time.Duration) (string, time.Time, error) {
-			issued, err := s.authority.SignClient(csr, token, time.Now(), lifetime)
-			return issued.PEM, issued.NotAfter, err
-		},
-		Logger: hclog.New(&hclog.LoggerOptions{Output: s.log, Level: hclog.Warn}),
-	})
+	config := f.ServerConfig()
+	config.VerifyClient = s.credentials.VerifyClient
+	config.Logger = hclog.New(&hclog.LoggerOptions{Output: s.log, Level: hclog.Warn})
+	handler := newHandler(t, config)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -259,8 +234,8 @@ func TestAuthentication(t *testing.T) {
 func TestHealthWithoutAuthentication(t *testing.T) {
 	s := newSecured(t)
 	text, _ := s.grant("ci", core.AccessViewer, time.Time{})
-	var stranger, known server.Health
-	for header, into := range map[string]*server.Health{"": &stranger, "Bearer " + text: &known, "Bearer instar_wrong": {}} {
+	var stranger, known clusterapi.Health
+	for header, into := range map[string]*clusterapi.Health{"": &stranger, "Bearer " + text: &known, "Bearer instar_wrong": {}} {
 		a := s.call(s.client(nil), http.MethodGet, "/v1/health", header, "")
 		if a.status != http.StatusOK {
 			t.Fatalf("status %d, %s", a.status, a.body)

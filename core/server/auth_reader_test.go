@@ -10,7 +10,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -20,7 +19,7 @@ func reads(t *testing.T, service string) []string {
 	var paths []string
 	for id, where := range operations(t) {
 		path, isRead := strings.CutPrefix(where, "get ")
-		if isRead && server.Allowed(id, core.AccessDeployer) && !slices.Contains([]string{"watch", "events", "list-objects"}, id) {
+		if isRead && allows(id, core.AccessDeployer) && !slices.Contains([]string{"watch", "events", "list-objects"}, id) {
 			paths = append(paths, pathFor(path, service))
 		}
 	}
@@ -60,7 +59,7 @@ func TestLimitedReadsHaveNothingOfOtherServices(t *testing.T) {
 func TestLimitedReadsHaveTheOwnServices(t *testing.T) {
 	f := newTeams(t)
 	unlimited, limited := f.token("old", core.AccessDeployer, false, "blog*"), f.token("new", core.AccessDeployer, true, "blog*")
-	aboutAll := []string{"/v1/checkpoints", "/v1/sources", "/v1/sources/blog"}
+	aboutAll := []string{"/v1/checkpoints", "/v1/sources", "/v1/sources/blog", "/v1/nodes/n1/drain"}
 	for _, path := range reads(t, "blog") {
 		status, body := f.send(unlimited, http.MethodGet, path, "")
 		if status != http.StatusOK || !strings.Contains(body, "blog") || slices.Contains(aboutAll, path) || strings.HasPrefix(path, "/v1/objects") {

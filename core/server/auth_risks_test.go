@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/clusterapi"
 	"github.com/instarhq/instar/core/state"
 )
 
 // quietCluster is the membership of a cluster without problems of its own.
-type quietCluster struct{ server.Membership }
+type quietCluster struct{ clusterapi.Membership }
 
 func (quietCluster) Status(context.Context) (core.ClusterStatus, error) {
 	return core.ClusterStatus{}, nil
@@ -33,10 +33,8 @@ func TestLimitedStatusHasTheProblemsOfItsServices(t *testing.T) {
 		state.Nodes.Put(tx, "n1", node)
 	})
 	token := f.token("own", core.AccessViewer, true, "blog")
-	member := httptest.NewServer(server.New(server.Config{
-		State: f.State, Store: f.Store, Operations: f.Ops, Membership: quietCluster{}, Node: "n1",
-		Leader: func() string { return "n1" }, Origin: func() string { return "test" },
-	}))
+	f.API.Membership = quietCluster{}
+	member := httptest.NewServer(newHandler(t, f.ServerConfig()))
 	t.Cleanup(member.Close)
 	f.URL = member.URL
 	for _, path := range []string{"/v1/status", "/v1/cluster/status"} {

@@ -10,21 +10,19 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/platform/identity"
-	"github.com/instarhq/instar/core/server"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/state"
 )
 
 // teams is an API with the services blog and bank. Each has an object of most kinds, with its name in it.
 type teams struct {
-	*servertest.Fixture
+	*apitest.Fixture
 	t *testing.T
 }
 
 func newTeams(t *testing.T) teams {
 	t.Helper()
-	f := teams{servertest.New(t), t}
+	f := teams{apitest.New(t), t}
 	f.Put(t, func(tx *state.Tx) {
 		state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1"})
 		state.Policies.Put(tx, "few", core.Policy{Format: 1, Name: "few", Version: 1})
@@ -130,25 +128,6 @@ func pathFor(path, service string) string {
 	})
 }
 
-func TestEveryOperationHasAScope(t *testing.T) {
-	for id, where := range operations(t) {
-		if _, path, _ := strings.Cut(where, " "); !server.HasScope(id, path) {
-			t.Errorf("auth_scope.go does not say which services %s (%s) is about: it is refused to deployers", id, where)
-		}
-	}
-}
-
-// I12: an operation that a deployer's role allows is refused until it states its scope.
-func TestOperationWithoutAScopeIsRefused(t *testing.T) {
-	deployer := identity.Caller{Principal: "token:ci", Role: core.AccessDeployer, Services: []string{"blog*"}}
-	if err := server.CheckScope(deployer, "scale-service", "/v1/something-new"); core.CodeOf(err) != core.CodeDenied {
-		t.Errorf("a deployer: %v", err)
-	}
-	if err := server.CheckScope(identity.Caller{Role: core.AccessOperator}, "scale-service", "/v1/something-new"); err != nil {
-		t.Errorf("an operator: %v", err)
-	}
-}
-
 // I12: no operation lets a limited token change the service of another team.
 func TestLimitedTokensChangeOnlyTheirServices(t *testing.T) {
 	f := newTeams(t)
@@ -163,7 +142,7 @@ func TestLimitedTokensChangeOnlyTheirServices(t *testing.T) {
 	}
 	before := f.Store.Seq()
 	for id, where := range operations(t) {
-		if server.Allowed(id, core.AccessAuditor) {
+		if allows(id, core.AccessAuditor) {
 			continue // it only reads
 		}
 		method, path, _ := strings.Cut(where, " ")

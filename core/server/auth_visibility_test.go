@@ -8,17 +8,19 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/deployapi"
+	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
 
 // stillLog is the output of an instance that writes one line and then nothing.
-type stillLog struct{}
+type stillLog struct{ deployapi.Output }
 
 func (stillLog) Logs(ctx context.Context, _ string, _ bool, _ int, line func(core.LogLine) error) error {
 	if err := line(core.LogLine{Stream: "stdout", Text: "hello"}); err != nil {
@@ -211,8 +213,9 @@ func TestCertificateFiles(t *testing.T) {
 // Every kind of objects is assigned to the operation that shows it, or only to the audit log.
 func TestEveryKindIsShownSomewhere(t *testing.T) {
 	for _, kind := range state.Kinds() {
-		if !server.HasRule(server.ShownBy(kind)) && kind != core.KindLineage {
-			t.Errorf("auth_visibility.go does not say which operation shows objects of the kind %s", kind)
+		shows := func(r route.Route) bool { return slices.Contains(r.Shows, kind) }
+		if !slices.ContainsFunc(declared, shows) && kind != core.KindLineage {
+			t.Errorf("no operation has the kind %s in its Shows", kind)
 		}
 	}
 }

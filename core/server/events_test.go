@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/state"
 )
 
 // messages reads events until there are no more, or n.
-func messages(t *testing.T, f *servertest.Fixture, e client.Events, n int) (out []string, last uint64) {
+func messages(t *testing.T, f *apitest.Fixture, e client.Events, n int) (out []string, last uint64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -28,7 +28,7 @@ func messages(t *testing.T, f *servertest.Fixture, e client.Events, n int) (out 
 	return out, last
 }
 
-func scaleTo(t *testing.T, f *servertest.Fixture, service string, count int) {
+func scaleTo(t *testing.T, f *apitest.Fixture, service string, count int) {
 	t.Helper()
 	f.Put(t, func(tx *state.Tx) {
 		svc, _ := state.Services.Get(tx, service)
@@ -38,7 +38,7 @@ func scaleTo(t *testing.T, f *servertest.Fixture, service string, count int) {
 }
 
 func TestEventsResume(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	scaleTo(t, f, "shop", 1)
 	scaleTo(t, f, "other", 1)
 	scaleTo(t, f, "shop", 2)
@@ -64,7 +64,7 @@ func TestEventsResume(t *testing.T) {
 }
 
 func TestEventsFollow(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	scaleTo(t, f, "shop", 1)
 	got := make(chan string)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -91,7 +91,7 @@ func TestEventsFollow(t *testing.T) {
 }
 
 func TestEventsSince(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	resp, err := http.Get(f.URL + "/v1/events?since=yesterday")
 	if err != nil {
 		t.Fatal(err)

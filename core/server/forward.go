@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"path"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/server/route"
 )
 
 // Forwarding lets every node of a cluster answer all requests: it forwards writes to the leader, and waits for the
@@ -30,9 +30,9 @@ type Forwarding struct {
 	Applied func(ctx context.Context, seq uint64) error
 	// Current returns when this node's view has everything that any node had committed at the time of the call.
 	Current func(ctx context.Context) error
-	// Heard returns when this node last had a leader; zero: not since it was started. nil: not known.
+	// Heard returns when this node last had a leader; zero: not since it was started.
 	Heard func() time.Time
-	// Explain returns an error with the reason why there is no leader, and advice; nil: a general one is sufficient.
+	// Explain returns an error with the reason why there is no leader, and advice.
 	Explain func(ctx context.Context) error
 
 	noLeader noLeader
@@ -51,41 +51,21 @@ const (
 	hintRepeat = "repeat it with the same Request-Id: it happens at most once"
 )
 
-// localWrites are the writes that the node which gets them executes.
-var localWrites = map[string]bool{
-	"/v1/cluster/init": true, "/v1/cluster/join": true, "/v1/cluster/leave": true,
-	"/v1/snapshots": true, "/v1/snapshots/prune": true, "/v1/snapshots/verify": true, "/v1/snapshots/drill": true, "/v1/restore": true,
-	"/v1/documents": true,
-}
-
-// Handler wraps the handlers of an API.
+// Handler wraps the handlers of an API. The operation of a request says where it runs.
 func (f *Forwarding) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case isLeaderRead(r) && f.Leader() != "":
+		switch place := route.RequestOf(r.Context()).Operation.Runs; {
+		case place == route.OnLeader && r.Method == http.MethodGet && f.Leader() != "":
 			r.Body = http.NoBody
 			f.write(w, r, next)
 		case r.Method == http.MethodGet || r.Method == http.MethodHead:
 			f.read(w, r, next)
-		case localWrites[r.URL.Path], isSessionInput(r):
+		case place == route.OnReceiver:
 			next.ServeHTTP(w, r)
 		default:
 			f.write(w, r, next)
 		}
 	})
-}
-
-// isSessionInput reports whether a request has input of a session. The node that streams the session's output takes it.
-func isSessionInput(r *http.Request) bool {
-	ok, _ := path.Match("/v1/sessions/*/*/input", r.URL.Path)
-	return ok
-}
-
-// isLeaderRead reports whether the leader should answer a read. It decides on the scaling with its own measurements, and
-// signs users in with its own configuration.
-func isLeaderRead(r *http.Request) bool {
-	ok, _ := path.Match("/v1/services/*/scaling", r.URL.Path)
-	return (ok || r.URL.Path == ssoPath) && r.Method == http.MethodGet
 }
 
 // LeaderOnly wraps the handlers for requests that another node has forwarded. They are not forwarded again.
@@ -255,7 +235,7 @@ type noLeader struct {
 // leaderTimeout returns how long a request may wait for a leader.
 func (f *Forwarding) leaderTimeout() time.Duration {
 	f.noLeader.once.Do(func() { f.noLeader.since = time.Now() })
-	if f.Heard == nil || f.Leader() != "" {
+	if f.Leader() != "" {
 		return electionTimeout
 	}
 	last := f.Heard()
@@ -272,9 +252,6 @@ func (f *Forwarding) errNoLeader() error {
 
 // explainNoLeader returns an error with the reason why there is no leader, and advice.
 func (f *Forwarding) explainNoLeader(ctx context.Context) error {
-	if f.Explain == nil {
-		return f.errNoLeader()
-	}
 	f.noLeader.mu.Lock()
 	defer f.noLeader.mu.Unlock()
 	if f.noLeader.explanation == nil || time.Since(f.noLeader.explained) > explanationAge {

@@ -1,8 +1,6 @@
 package server_test
 
 import (
-	"context"
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,10 +9,8 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/coretest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/platform/identity"
-	"github.com/instarhq/instar/core/server"
-	"github.com/instarhq/instar/core/state"
 )
 
 // seen is an api.Observer.
@@ -40,20 +36,17 @@ const as = "Test-Role"
 
 func observedAPI(t *testing.T, waiting func() string) (url string, observer *seen) {
 	t.Helper()
-	st := state.New(coretest.NewStore())
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		if err := st.Run(ctx); !errors.Is(err, context.Canceled) {
-			t.Errorf("state: %v", err)
-		}
+	f := apitest.New(t)
+	if waiting != nil {
+		f.API.Node.Waiting = waiting
+	}
+	f.API.Node.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "instar_up 1\n")
 	})
-	t.Cleanup(func() { cancel(); running.Wait() })
 	observer = &seen{seen: map[string]int{}}
-	handler := server.New(server.Config{
-		State: st, Store: coretest.NewStore(), Leader: func() string { return "n1" }, Node: "n1", Ready: waiting, Observer: observer,
-		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "instar_up 1\n") }),
-	})
+	config := f.ServerConfig()
+	config.Observer = observer
+	handler := newHandler(t, config)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if role := r.Header.Get(as); role != "" {
 			r = r.WithContext(identity.WithCaller(r.Context(), identity.Caller{Principal: "token:x", Role: core.AccessRole(role)}))

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/accessapi"
 )
 
 // Exceptions from policies need a permission in addition to the role. That of a deployer is limited to its services.
@@ -22,7 +22,7 @@ func TestPermissionForExceptions(t *testing.T) {
 	create := func(name, body string) string {
 		t.Helper()
 		a := s.call(c, http.MethodPost, "/v1/tokens", "Bearer "+admin, `{"name":"`+name+`",`+body+`}`)
-		var made server.TokenCreated
+		var made accessapi.TokenCreated
 		if err := json.Unmarshal([]byte(a.body), &made); err != nil || a.status != http.StatusOK {
 			t.Fatalf("status %d, %s", a.status, a.body)
 		}

@@ -81,9 +81,6 @@ func (p *Problem) write(w http.ResponseWriter) {
 // problem returns the response for any error. The text of an error without a code may contain data that the caller must
 // not see: it is logged, and not sent.
 func (s *server) problem(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
-	}
 	if core.CodeOf(err) == core.CodeDenied {
 		err = s.countRefusal(ctx, err)
 	}
@@ -94,7 +91,7 @@ func (s *server) problem(ctx context.Context, err error) error {
 	}
 	e, ok := core.AsError(err)
 	if !ok {
-		s.log.Error("request failed", "principal", s.Principal(ctx), "error", err)
+		s.Logger.Error("request failed", "principal", identity.Principal(ctx), "error", err)
 		return newProblem(&core.Error{Code: core.CodeInternal}, "internal error; the log of instard has the cause")
 	}
 	p := newProblem(e, err.Error())
@@ -128,7 +125,7 @@ func (s *server) writeRefusal(ctx context.Context, w http.ResponseWriter, err er
 }
 
 // unknownPath answers requests for paths that the API does not have.
-func (s *server) unknownPath(w http.ResponseWriter, r *http.Request) {
+func unknownPath(w http.ResponseWriter, r *http.Request) {
 	writeError(w, core.Errorf(core.CodeNotFound, "there is no %s %s", r.Method, r.URL.Path).WithHint("/openapi.json has all paths"))
 }
 

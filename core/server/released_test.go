@@ -10,14 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/server"
 )
 
 // Clients of earlier versions work: their routes, parameters and fields exist, with the same types, and nothing new is required.
 func TestReleasedAPI(t *testing.T) {
 	t.Parallel()
-	compact, err := server.OpenAPI(features.Routes(features.API{}))
+	compact, err := server.OpenAPI(declared)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/state"
 )
 
 // Without a leader, all views of services have the time since when they may be outdated.
 func TestStatusWithoutALeader(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Shop(t)
 	since := time.Date(2026, 3, 1, 14, 3, 7, 0, time.UTC)
 	f.LoseLeader(since)
@@ -79,7 +79,7 @@ func TestRisks(t *testing.T) {
 		}, "until the recovery is approved", "instar recovery approve"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := servertest.New(t)
+			f := apitest.New(t)
 			f.Shop(t)
 			f.Put(t, c.change)
 			status, err := f.Status(t.Context())

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/server/servertest"
+	"github.com/instarhq/instar/core/daemon/apitest"
 	"github.com/instarhq/instar/core/state"
 )
 
 // Services that an earlier version has admitted on one directory go on running, so the status must name them.
 func TestStatusNamesServicesOnOneDirectory(t *testing.T) {
-	f := servertest.New(t)
+	f := apitest.New(t)
 	f.Put(t, func(tx *state.Tx) {
 		for name, source := range map[string]string{"bank": "/srv/bank", "blog": "/srv/bank/blog", "wiki": "/srv/wiki"} {
 			spec := core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Source: source}}}

@@ -16,15 +16,15 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity/ca"
-	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/accessapi"
 	"github.com/instarhq/instar/core/state"
 )
 
 // create makes a token as an administrator.
-func (s *secured) create(admin, body string) (server.TokenCreated, answer) {
+func (s *secured) create(admin, body string) (accessapi.TokenCreated, answer) {
 	s.t.Helper()
 	a := s.call(s.client(nil), http.MethodPost, "/v1/tokens", "Bearer "+admin, body)
-	var out server.TokenCreated
+	var out accessapi.TokenCreated
 	if a.status == http.StatusOK {
 		if err := json.Unmarshal([]byte(a.body), &out); err != nil {
 			s.t.Fatal(err)

@@ -38,7 +38,7 @@ var (
 	}
 	// harnesses are the packages that only tests use.
 	harnesses = []string{
-		"core/coretest", "core/server/servertest", "core/platform/scanner/scannertest/...",
+		"core/coretest", "core/daemon/apitest", "core/platform/scanner/scannertest/...",
 		"core/platform/identity/sso/ssotest", "core/platform/git/gittest", "cmd/clitest", "sdk/sdktest/...",
 		"plugins/compute/docker/dockertest",
 	}

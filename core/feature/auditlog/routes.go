@@ -79,6 +79,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "list-records", Path: "GET /v1/audit/records",
 			Summary: "Records of the audit log, newest first",
 			Roles:   route.LogReaders, Scope: route.WholeCluster,
+			Shows: []core.Kind{core.KindRefusal, core.KindSecretValue, core.KindRecoveryKey},
 		}, f.listRecords),
 		route.JSON(route.Operation{
 			ID: "show-record", Path: "GET /v1/audit/records/{seq}",

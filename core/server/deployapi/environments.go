@@ -1,4 +1,3 @@
-// Package deployapi has the operations of the API on what the engine deploys.
 package deployapi
 
 import (

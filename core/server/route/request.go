@@ -3,7 +3,6 @@ package route
 import (
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"io"
 	"strings"
 	"unicode"
@@ -19,9 +18,10 @@ import (
 // Request is what the server puts into the context of a handler, beside the caller.
 type Request struct {
 	Operation Operation
+	Source    string // the address or the principal, for the limit of refusals
 	Table     *Table
 	State     *state.State
-	History   core.Reader // has the earlier versions of objects
+	Problem   func(ctx context.Context, err error) error // returns the response for an error
 	Logger    hclog.Logger
 }
 
@@ -107,18 +107,9 @@ type AtInput struct {
 
 // Find reads a stored object as of a sequence number; 0: the current version.
 func Find[T any](ctx context.Context, table state.Table[T], id string, at uint64) (T, error) {
-	request := RequestOf(ctx)
+	st := RequestOf(ctx).State
 	if at == 0 {
-		return table.Find(request.State.View(), id)
+		return table.Find(st.View(), id)
 	}
-	var out T
-	object, err := request.History.Get(ctx, table.Kind(), id, at)
-	if err != nil {
-		return out, err
-	}
-	err = json.Unmarshal(object.Value, &out)
-	if err != nil {
-		return out, core.Errorf(core.CodeCorrupt, "%s %q as of %d: %w", table.Kind(), id, at, err)
-	}
-	return out, nil
+	return table.At(ctx, st, id, at)
 }

@@ -100,14 +100,11 @@ type Route struct {
 	Operation
 	writes   bool // the handler gets a core.Meta
 	streams  bool
-	register func(api huma.API, o huma.Operation, respond ErrorMapper)
+	register func(api huma.API, o huma.Operation)
 }
 
-// ErrorMapper returns the response for the error of a handler.
-type ErrorMapper func(ctx context.Context, err error) error
-
 // Register adds the route to an API.
-func (r *Route) Register(api huma.API, respond ErrorMapper) { r.register(api, r.describe(), respond) }
+func (r *Route) Register(api huma.API) { r.register(api, r.describe()) }
 
 // IsStream reports whether the duration of a request depends on the client, or on the size of the data.
 func (r *Route) IsStream() bool { return r.streams || r.MaxBody == AnySize }
@@ -132,11 +129,11 @@ func Write[I, O any](o Operation, handle func(context.Context, core.Meta, *I) (O
 
 // Raw binds an operation to a handler that returns huma's output: *struct{} for none, or a short *huma.StreamResponse.
 func Raw[I, O any](o Operation, handle func(context.Context, *I) (*O, error)) Route {
-	return Route{Operation: o, register: func(api huma.API, described huma.Operation, respond ErrorMapper) {
+	return Route{Operation: o, register: func(api huma.API, described huma.Operation) {
 		huma.Register(api, described, func(ctx context.Context, in *I) (*O, error) {
 			out, err := handle(ctx, in)
 			if err != nil {
-				return nil, respond(ctx, err)
+				return nil, RequestOf(ctx).Problem(ctx, err)
 			}
 			return out, nil
 		})
@@ -152,7 +149,7 @@ func Stream[I any](o Operation, handle func(context.Context, *I) (*huma.StreamRe
 
 // Events binds an operation to a handler that sends server-sent events. types has a value for each name of an event.
 func Events[I any](o Operation, types map[string]any, handle func(context.Context, *I, sse.Sender)) Route {
-	return Route{Operation: o, streams: true, register: func(api huma.API, described huma.Operation, _ ErrorMapper) {
+	return Route{Operation: o, streams: true, register: func(api huma.API, described huma.Operation) {
 		described.Middlewares = huma.Middlewares{delayHeaders}
 		sse.Register(api, described, types, handle)
 		documentNumericIDs(api.OpenAPI().Paths[described.Path].Get)

@@ -2,10 +2,14 @@ package route
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/instarhq/instar/core"
 )
 
 // Download returns a response with the file that write writes.
@@ -22,6 +26,51 @@ func Download(contentType string, write func(context.Context, io.Writer) error) 
 			panic(http.ErrAbortHandler)
 		}
 	}}
+}
+
+// Lines returns a response with one JSON object a line. It sends the HTTP status with the first line, so an error before
+// that becomes the answer. A later error only ends the stream.
+func Lines[T any](write func(ctx context.Context, line func(T) error) error) *huma.StreamResponse {
+	return &huma.StreamResponse{Body: func(response huma.Context) {
+		ctx, hasStarted := response.Context(), false
+		start := func() {
+			if !hasStarted {
+				hasStarted = true
+				response.SetHeader("Content-Type", "application/jsonl")
+				response.SetStatus(http.StatusOK)
+			}
+		}
+		body := response.BodyWriter()
+		encoder := json.NewEncoder(body)
+		err := write(ctx, func(line T) error {
+			start()
+			err := encoder.Encode(line)
+			if flusher, ok := body.(http.Flusher); ok {
+				flusher.Flush()
+			}
+			return err
+		})
+		if hasStarted || err == nil {
+			start()
+			return
+		}
+		sendError(response, err)
+	}}
+}
+
+// sendError answers with an error from within a stream that has sent nothing.
+func sendError(response huma.Context, err error) {
+	ctx := response.Context()
+	if cause := context.Cause(ctx); core.CodeOf(cause) == core.CodeDenied {
+		err = cause // the server has ended the stream, because the caller's token is no longer valid
+	}
+	var problem huma.StatusError
+	if !errors.As(RequestOf(ctx).Problem(ctx, err), &problem) {
+		problem = huma.Error503ServiceUnavailable(err.Error())
+	}
+	response.SetHeader("Content-Type", "application/problem+json")
+	response.SetStatus(problem.GetStatus())
+	_ = json.NewEncoder(response.BodyWriter()).Encode(problem) // fails only if the client has disconnected
 }
 
 // documentNumericIDs says that the id of an event is a sequence number. Package sse also allows strings.

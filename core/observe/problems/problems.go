@@ -1,0 +1,132 @@
+// Package problems finds what needs an operator, and what services wait for. The status shows each problem as a
+// core.Risk.
+//
+// A token with limited reads sees a problem only if its message begins with one of the token's services, in a form that
+// route.Reader knows: "service shop …".
+package problems
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/platform/clock"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// Finder finds the problems, as one node sees them.
+type Finder struct {
+	Node         string
+	Leader       func() string    // the leader's node name, or empty
+	Heard        func() time.Time // when this node last had a leader
+	Now          func() time.Time
+	Steady       func() time.Time                  // the clock of schedules and deadlines
+	LostSecrets  func(*state.View) []string        // the names of the secrets whose keys are missing
+	CanRebalance func() bool                       // whether a rebalance would move instances
+	Unread       func(context.Context) []core.Risk // the services with metrics that cannot be read
+
+	movable movable
+}
+
+// AsOf returns when this node's state was last known to be current; zero: it is current, as there is a leader.
+func (f *Finder) AsOf() time.Time {
+	if f.Leader() != "" {
+		return time.Time{}
+	}
+	return f.Heard().UTC().Round(0)
+}
+
+// BlockedBy returns what all services wait for, such as a leader; empty: nothing.
+func (f *Finder) BlockedBy(v *state.View) string {
+	switch {
+	case !f.AsOf().IsZero():
+		return "a leader: changes and replacements need one (instar cluster status)"
+	case state.IsFrozen(v):
+		return "the approval of the recovery: nothing changes before (instar recovery show)"
+	}
+	return ""
+}
+
+// WaitsFor returns what a service waits for to have its desired instances; empty: nothing, or not known.
+func (f *Finder) WaitsFor(v *state.View, svc *core.Service) string {
+	if why := f.BlockedBy(v); why != "" {
+		return why
+	}
+	if held, is := state.HeldBy(v, svc); is && held.Instance != "" {
+		return fmt.Sprintf("node %s, which is %s: %s may still run there, and no other instance may run beside it", held.Node.Node, held.Node.Text(), held.Instance)
+	}
+	if svc.Unplaced != nil {
+		return "room for " + unplaced(svc.Unplaced)
+	}
+	return ""
+}
+
+// unplaced returns a text such as "2 instances: wanted 2, room for 0: …".
+func unplaced(u *core.Unplaced) string {
+	return english.Count(u.Instances, "instance") + ": " + u.Reason
+}
+
+// Blocking returns the problems that stop all changes. The other problems cannot be solved before them.
+func (f *Finder) Blocking(v *state.View) []core.Risk {
+	var out []core.Risk
+	if since := f.AsOf(); !since.IsZero() {
+		out = append(out, risk(core.SeverityCritical, "instar cluster status names the missing voters, and what to do",
+			"no leader since %s: no changes and no replacements, and this status is from then", since.Format("2006-01-02 15:04:05 MST")))
+	}
+	if state.IsFrozen(v) {
+		out = append(out, risk(core.SeverityCritical, "instar recovery show lists what was found; then: instar recovery approve",
+			"the cluster was restored: no changes and no replacements until the recovery is approved"))
+	}
+	return out
+}
+
+// All returns the problems that are not Blocking.
+func (f *Finder) All(ctx context.Context, v *state.View) []core.Risk {
+	return slices.Concat(f.clockRisk(), f.OfServices(v), outdatedSecretRisks(v), f.Unread(ctx))
+}
+
+// OfServices returns the problems in the state. A new kind of problems has its place in this list.
+func (f *Finder) OfServices(v *state.View) []core.Risk {
+	now := f.Now()
+	return slices.Concat(
+		serviceRisks(v),
+		deploy.CopyRisks(v, now),
+		deploy.RouteRisks(v, now),
+		certificateRisks(v, now),
+		volumeRisks(v),
+		sourceRisks(v),
+		taskRisks(v),
+		snapshotRisks(v),
+		recoveryRisks(v, f.LostSecrets(v)),
+		vulnerabilityRisks(v, now),
+		policyRisks(v, now),
+		f.imbalanceRisk(v),
+	)
+}
+
+// clockRisk returns a risk if this node's clock was corrected by so much that schedules would need long to follow it.
+func (f *Finder) clockRisk() []core.Risk {
+	offset := f.Steady().Sub(f.Now())
+	if offset.Abs() <= clock.MaxStep {
+		return nil
+	}
+	return []core.Risk{risk(core.SeverityWarning, "if the clock is right now, restart instard there; instances keep running",
+		"the clock of %s was set while instard ran: schedules and deadlines are %s the clock", f.Node, clock.DescribeOffset(offset))}
+}
+
+func risk(severity core.Severity, hint, format string, args ...any) core.Risk {
+	return core.Risk{Severity: severity, Message: fmt.Sprintf(format, args...), Hint: hint}
+}
+
+// listSome returns a text such as "web, api, shop and 4 more". It names a fourth one instead of "and 1 more".
+func listSome(names []string) string {
+	if len(names) == 4 {
+		return strings.Join(names, ", ")
+	}
+	return english.Some(names, 3)
+}

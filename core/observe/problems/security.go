@@ -1,0 +1,114 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/vulnerabilities"
+)
+
+// certificateRisks returns a risk for each certificate of a route that cannot be issued or renewed.
+func certificateRisks(v *state.View, now time.Time) []core.Risk {
+	var out []core.Risk
+	for host, c := range state.Certificates.All(v) {
+		if c.Failure == "" || len(state.CertificateRoutes(v, host)) == 0 {
+			continue
+		}
+		hint := "mend that, then: instar certificate renew " + host
+		switch {
+		case c.Value == 0:
+			out = append(out, risk(core.SeverityWarning, hint, "no certificate for %s yet: %s", host, c.Failure))
+		case !c.Valid(now):
+			out = append(out, risk(core.SeverityCritical, hint, "the certificate for %s has expired on %s and cannot be renewed: %s", host, c.Until.Format(time.DateOnly), c.Failure))
+		default:
+			out = append(out, risk(core.SeverityWarning, hint, "the certificate for %s cannot be renewed, and is valid until %s: %s", host, c.Until.Format("2006-01-02 15:04 MST"), c.Failure))
+		}
+	}
+	return out
+}
+
+// refusalAge is the time for which the status shows that a policy has refused to scale a service.
+const refusalAge = time.Hour
+
+// policyRisks returns one problem for each violated policy, and for each service that a policy prevents from scaling.
+func policyRisks(v *state.View, now time.Time) []core.Risk {
+	type found struct {
+		services []string
+		first    core.PolicyViolation
+	}
+	var order []string
+	by := map[string]*found{}
+	for _, x := range state.Violations.All(v) {
+		if x.Level == core.PolicyObserves || x.Exception != "" {
+			continue
+		}
+		f := by[x.Policy]
+		if f == nil {
+			f = &found{first: x}
+			by[x.Policy], order = f, append(order, x.Policy)
+		}
+		f.services = append(f.services, x.Service)
+	}
+	var out []core.Risk
+	for _, name := range order {
+		f := by[name]
+		if len(f.services) == 1 {
+			out = append(out, risk(core.SeverityWarning, "instar policy show "+name, "service %s violates policy %s since %s: %s",
+				f.first.Service, name, f.first.Since.UTC().Format("2006-01-02 15:04 MST"), f.first.Message))
+			continue
+		}
+		out = append(out, risk(core.SeverityWarning, "instar policy violations -policy "+name, "%d services violate policy %s: %s", len(f.services), name, listSome(f.services)))
+	}
+	for _, r := range state.Refusals.All(v) {
+		if r.By == "autoscaler" && now.Sub(r.At) < refusalAge {
+			out = append(out, risk(core.SeverityWarning, fmt.Sprintf("instar policy except %s %s -for 24h -reason TEXT lets it scale", r.Policy, r.Service),
+				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message))
+		}
+	}
+	return out
+}
+
+// vulnerabilityRisks returns one problem if vulnerabilities are exploited or overdue.
+func vulnerabilityRisks(v *state.View, now time.Time) []core.Risk {
+	all := vulnerabilities.View(v, vulnerabilities.Filter{}, now)
+	var which, urgent []string
+	for i := range all.Items {
+		item := &all.Items[i]
+		if item.Status != core.VulnerabilityOpen || !item.Exploited && !item.Overdue {
+			continue
+		}
+		which = append(which, item.ID)
+		for j := range item.Services {
+			if a := &item.Services[j]; a.Status == core.VulnerabilityOpen && !slices.Contains(urgent, a.Where()) {
+				urgent = append(urgent, a.Where())
+			}
+		}
+	}
+	if len(which) == 0 {
+		return nil
+	}
+	severity := core.SeverityWarning
+	if all.Counts.Exploited > 0 {
+		severity = core.SeverityCritical
+	}
+	return []core.Risk{risk(severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s", all.Counts.Exploited, all.Counts.Overdue, listSome(which), listSome(urgent))}
+}
+
+// outdatedSecretRisks returns a risk for each service that serves an older value of a secret than the newest.
+func outdatedSecretRisks(v *state.View) []core.Risk {
+	var out []core.Risk
+	for _, use := range deploy.OutdatedSecrets(v) {
+		severity := core.SeverityWarning
+		hint := fmt.Sprintf("apply the service, or set the same value again: instar secret set %s < FILE", use.Secret)
+		if use.Rollout != "" {
+			severity, hint = core.SeverityNotice, "a rollout of the newest value is in progress: instar rollout watch "+use.Rollout
+		}
+		out = append(out, risk(severity, hint, "service %s serves value %d of secret %s, but the newest is value %d",
+			use.Service, use.Value, use.Secret, use.Newest))
+	}
+	return out
+}

@@ -1,0 +1,118 @@
+package problems
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// serviceRisks returns the services that cannot have their instances, or whose limits a node does not keep.
+func serviceRisks(v *state.View) []core.Risk {
+	var out []core.Risk
+	for name, svc := range state.Services.All(v) {
+		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
+			out = append(out, risk(core.SeverityCritical, "if you have made sure that it is off: instar cluster remove "+held.Node.Node,
+				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
+				name, held.Node.Node, held.Node.Text(), held.Instance))
+		} else if vol, is := state.LostVolume(v, &svc); is {
+			out = append(out, risk(core.SeverityCritical, fmt.Sprintf("restore its data with `instar volume restore` (`instar volume snapshot list %s` shows snapshots), "+
+				"or begin with an empty volume: instar volume remove %s", name, vol.ID()),
+				"service %s waits for volume %s, which was on node %s: that is not in the cluster any more", name, vol.ID(), vol.Node))
+		} else if svc.Unplaced != nil {
+			out = append(out, risk(core.SeverityWarning, "start missing nodes or add some, scale services down, or lower the requirements of this one",
+				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
+		}
+		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Revision))
+		for _, line := range core.LimitsNotKept(&revision.Spec, state.Nodes.All(v)) {
+			out = append(out, risk(core.SeverityWarning, "", "service %s: %s", name, line))
+		}
+	}
+	return out
+}
+
+// taskRisks returns a risk for each paused task, because nothing else ends a pause.
+func taskRisks(v *state.View) (out []core.Risk) {
+	for _, t := range state.Tasks.All(v) {
+		if t.Paused != nil {
+			out = append(out, risk(core.SeverityWarning, "instar task resume "+t.Service+" "+t.Name,
+				"service %s: task %s is paused since %s", t.Service, t.Name, t.Paused.Since.Format("2006-01-02 15:04 MST")))
+		}
+	}
+	return out
+}
+
+// imbalanceRisk reports that one node has far more instances than another, if a rebalance would move some.
+func (f *Finder) imbalanceRisk(v *state.View) []core.Risk {
+	on := map[string]int{}
+	for name, node := range state.Nodes.All(v) {
+		status, _ := state.NodeStatuses.Get(v, name)
+		member, joined := state.Members.Get(v, name)
+		open := (status.State == "" || status.State == core.NodeReady) && (!joined || member.State == core.MemberActive && member.Drain == nil)
+		for i := range node.Targets {
+			if t := &node.Targets[i]; open && t.Kind == core.DriverCompute && t.Scope != core.ScopeCluster && t.Healthy {
+				on[name] = 0
+			}
+		}
+	}
+	for _, inst := range state.Instances.All(v) {
+		if _, open := on[inst.Node]; open && inst.Run == "" {
+			on[inst.Node]++
+		}
+	}
+	fullest, emptiest := "", ""
+	for name, n := range on {
+		if fullest == "" || n > on[fullest] || n == on[fullest] && name < fullest {
+			fullest = name
+		}
+		if emptiest == "" || n < on[emptiest] || n == on[emptiest] && name < emptiest {
+			emptiest = name
+		}
+	}
+	if on[fullest] < 2*on[emptiest]+2 {
+		return nil
+	}
+	if !f.movable.helps(f.CanRebalance) {
+		return nil
+	}
+	return []core.Risk{risk(core.SeverityNotice, "instar service rebalance lists the moves, and makes them",
+		"instances are spread unevenly: %s has %d, %s has %d", fullest, on[fullest], emptiest, on[emptiest])}
+}
+
+// movable caches whether a rebalance would move instances. If it would not, finding that out takes long, and every status needs it. So it is
+// asked again only after a hundred times as long as it took.
+type movable struct {
+	mu    sync.Mutex
+	until time.Time
+	yes   bool
+}
+
+func (m *movable) helps(canRebalance func() bool) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if began := time.Now(); began.After(m.until) {
+		m.yes = canRebalance()
+		m.until = time.Now().Add(100 * time.Since(began))
+	}
+	return m.yes
+}
+
+// sourceRisks returns a risk for each source that the cluster does not follow because of an error, and for what differs from Git.
+func sourceRisks(v *state.View) (out []core.Risk) {
+	for name, source := range state.Sources.All(v) {
+		view := state.SourceView(v, source)
+		if view.State.IsFailure() {
+			out = append(out, risk(core.SeverityWarning, "instar source show "+name, "source %s: %s", name, view.Message))
+		}
+		hint := "change its declaration in Git, or apply the whole branch again: instar source sync " + name
+		if view.State == core.SourcePaused {
+			hint = "to apply the whole branch again: instar source resume " + name
+		}
+		for _, d := range view.Differences {
+			out = append(out, risk(core.SeverityWarning, hint, "%s %s differs from source %s: %s", d.Kind, d.Name, name, d.Message))
+		}
+	}
+	return out
+}

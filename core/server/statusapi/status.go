@@ -1,0 +1,56 @@
+// Package statusapi has the operations of the API that report on the whole cluster: its status, drift, load and
+// metrics, and the streams of changes and events.
+package statusapi
+
+import (
+	"context"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/observe/problems"
+	"github.com/instarhq/instar/core/server/deployapi"
+	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Status has the operation that summarizes the cluster.
+type Status struct {
+	Node     string
+	Version  string // of instard
+	State    *state.State
+	Views    deployapi.Views
+	Problems *problems.Finder
+	Origin   func() string // name/cluster-id/generation of the log, which a restore changes
+	Leader   func() string // the leader's node name, or empty
+}
+
+// Routes returns the operations.
+func (h Status) Routes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "status", Path: "GET /v1/status",
+			Summary: "Summary of the cluster",
+			Roles:   route.Everyone, Scope: route.EachItem,
+		}, h.status),
+	}
+}
+
+// status returns the status as the caller may read it.
+func (h Status) status(ctx context.Context, _ *struct{}) (core.Status, error) {
+	v, caller := h.State.View(), route.ReaderOf(ctx)
+	out := core.Status{
+		Node: h.Node, Version: h.Version, Origin: h.Origin(), Leader: h.Leader(), Seq: v.Seq(),
+		Nodes: []core.Node{}, Services: []core.ServiceView{}, AsOf: h.Problems.AsOf(),
+		Risks: h.Problems.Blocking(v), // they concern all services, so every caller sees them
+	}
+	if len(out.Risks) == 0 {
+		out.Risks = route.Readable(caller, h.Problems.All(ctx, v))
+	}
+	for _, n := range state.Nodes.All(v) {
+		out.Nodes = append(out.Nodes, n)
+	}
+	for _, svc := range state.Services.All(v) {
+		out.Services = append(out.Services, h.Views.Service(v, svc))
+	}
+	out.Services = route.Readable(caller, out.Services)
+	return out, nil
+}
