@@ -23,7 +23,7 @@ func (d *Daemon) startBackup(context.Context) error {
 	}
 	d.backup, err = backup.New(backup.Config{
 		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
-		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.operations,
+		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
 		Volumes: d.volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut,
 		CatchUp: d.current, Stopping: d.ctx.Done(), Now: d.clock.Now, Wall: d.wall.Now, Logger: d.log,
 	})

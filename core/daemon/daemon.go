@@ -50,7 +50,7 @@ type Daemon struct {
 	store      *raftstore.Store
 	state      *state.State
 	host       *driverhost.Host
-	operations *deploy.Engine
+	engine     *deploy.Engine
 	gitSources *gitsource.Feature
 	volumes    *volumes.Feature
 	mesh       *mesh.Mesh // nil: no other nodes

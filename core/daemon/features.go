@@ -18,25 +18,25 @@ func (d *Daemon) analyses() analyses.Config {
 
 func (d *Daemon) patching() patching.Feature {
 	return patching.Feature{
-		Node: d.cfg.Node, State: d.state, Engine: d.operations, Artifacts: d.artifacts, Advisories: d.advisories,
+		Node: d.cfg.Node, State: d.state, Engine: d.engine, Artifacts: d.artifacts, Advisories: d.advisories,
 		SBOMs: &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now},
 		Now:   d.clock.Now,
 	}
 }
 
 func (d *Daemon) policies() policies.Feature {
-	return policies.Feature{State: d.state, Engine: d.operations, History: d.store, Now: d.clock.Now}
+	return policies.Feature{State: d.state, Engine: d.engine, History: d.store, Now: d.clock.Now}
 }
 
 func (d *Daemon) acme() acme.Feature {
 	return acme.Feature{
-		State: d.state, Engine: d.operations, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version,
+		State: d.state, Engine: d.engine, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version,
 		Now: d.clock.Now, Logger: d.log,
 	}
 }
 
 func (d *Daemon) scaling() *scaling.Feature {
 	return &scaling.Feature{
-		State: d.state, Engine: d.operations, Measures: d.measures, Queries: d.queries, Now: d.clock.Now, Logger: d.log,
+		State: d.state, Engine: d.engine, Measures: d.measures, Queries: d.queries, Now: d.clock.Now, Logger: d.log,
 	}
 }

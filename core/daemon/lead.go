@@ -33,14 +33,14 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 
 // startOperations creates the engine and the features that the API and the leader share.
 func (d *Daemon) startOperations(context.Context) error {
-	d.operations = deploy.New(deploy.Config{
+	d.engine = deploy.New(deploy.Config{
 		State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: d.clock.Now,
 	})
 	d.gitSources = gitsource.New(gitsource.Config{
-		State: d.state, Engine: d.operations, Secrets: d.secrets,
+		State: d.state, Engine: d.engine, Secrets: d.secrets,
 		Cluster: d.store.ClusterName, Now: d.clock.Now, Logger: d.log,
 	})
-	d.volumes = volumes.New(d.state, d.operations, d.clock.Now)
+	d.volumes = volumes.New(d.state, d.engine, d.clock.Now)
 	signer, public, err := d.signer()
 	if err != nil {
 		return err

@@ -8,6 +8,8 @@ import (
 
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/analyses"
+	"github.com/instarhq/instar/core/deploy/nodes"
+	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/node/output"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/platform/datadir"
@@ -98,9 +100,12 @@ func (d *Daemon) apiParts(leader func() string, logs *output.Source) features.AP
 		State: d.state, Store: d.store, Now: d.wall.Now, Steady: d.clock.Now,
 		Problems: &problems.Finder{
 			Node: d.cfg.Node, Leader: leader, Heard: d.heard, Now: d.wall.Now, Steady: d.clock.Now,
-			LostSecrets: d.secrets.LostNames, CanRebalance: d.operations.CanRebalance, Unread: d.exporter.Risks,
+			LostSecrets: d.secrets.LostNames, CanRebalance: d.engine.CanRebalance, Unread: d.exporter.Risks,
 		},
-		Engine: d.operations, Waiting: d.waiting, Output: logs, SecretKeys: d.secrets, SSO: d.cfg.Console.provider,
+		Engine:  d.engine,
+		Tasks:   &tasks.Commands{State: d.state, Engine: d.engine, Now: d.clock.Now},
+		Nodes:   &nodes.Commands{Engine: d.engine, Now: d.clock.Now},
+		Waiting: d.waiting, Output: logs, SecretKeys: d.secrets, SSO: d.cfg.Console.provider,
 		Measured: features.Measured{
 			Load: d.measures.Load, Query: d.queries.Query, Interim: analyses.New(d.analyses()).Interim,
 		},

@@ -8,18 +8,18 @@ import (
 // part is a component of a daemon.
 type part struct {
 	name  string
-	on    nodes
+	on    nodeKind
 	start func(context.Context) error
 	stop  func() error // nil: it stops with the daemon's context
 }
 
-// nodes says which nodes have a part.
-type nodes int
+// nodeKind says which nodes have a part.
+type nodeKind int
 
 const (
-	everyNode  nodes = iota
-	memberOnly       // nodes with a cluster block in their configuration
-	singleOnly       // nodes without one
+	everyNode  nodeKind = iota
+	memberOnly          // nodes with a cluster block in their configuration
+	singleOnly          // nodes without one
 )
 
 // parts returns the components of this daemon, in the order of their start. Each may use those before it.

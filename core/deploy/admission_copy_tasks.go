@@ -272,8 +272,8 @@ func automaticTask(s *core.Spec) string {
 	return ""
 }
 
-// checkTaskOfCopy refuses to run a task or a session of a copy's service that could use state outside the copy.
-func checkTaskOfCopy(r state.Reader, service string, s *core.Spec, task string) error {
+// CheckTaskOfCopy refuses to run a task or a session of a copy's service that could use state outside the copy.
+func CheckTaskOfCopy(r state.Reader, service string, s *core.Spec, task string) error {
 	var refusal outsideRefusal
 	if is, _, ok := copyOf(r, service); ok {
 		refusal.add(&copyScope{r: r, is: &is}, service, s, task)

@@ -17,8 +17,8 @@ func can(r state.Reader, kind core.DriverKind, name string, capability sdk.Capab
 	return state.HasCapability(r, kind, name, string(capability))
 }
 
-// driverCan reports whether a compute driver has a capability, on every node that has it.
-func driverCan(r state.Reader, driver string, capability sdk.Capability) bool {
+// DriverCan reports whether a compute driver has a capability, on every node that has it.
+func DriverCan(r state.Reader, driver string, capability sdk.Capability) bool {
 	for _, d := range state.Drivers.All(r) {
 		if d.Kind == core.DriverCompute && d.Name == driver && !slices.Contains(d.Capabilities, string(capability)) {
 			return false
@@ -31,7 +31,7 @@ func driverCan(r state.Reader, driver string, capability sdk.Capability) bool {
 func checkTasks(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		i := slices.IndexFunc(s.spec.Tasks, func(t core.TaskSpec) bool { return len(t.Command) > 0 })
-		if i < 0 || s.action == core.ActionScale || driverCan(r, s.spec.Compute.Driver, sdk.CapCommand) {
+		if i < 0 || s.action == core.ActionScale || DriverCan(r, s.spec.Compute.Driver, sdk.CapCommand) {
 			continue
 		}
 		return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run task %s: it runs only the configured command",
@@ -44,7 +44,7 @@ func checkTasks(r state.Reader, p *proposal) error {
 // checkHealthCommands refuses health commands if the compute driver cannot run them.
 func checkHealthCommands(r state.Reader, p *proposal) error {
 	for s := range p.changes {
-		if driver := s.spec.Compute.Driver; s.action != core.ActionScale && slices.ContainsFunc(s.spec.Health, isCommand) && !driverCan(r, driver, sdk.CapHealthCommand) {
+		if driver := s.spec.Compute.Driver; s.action != core.ActionScale && slices.ContainsFunc(s.spec.Health, isCommand) && !DriverCan(r, driver, sdk.CapHealthCommand) {
 			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run health commands", s.name, driver).
 				WithObject(core.KindService, s.name).WithHint(`use health "http" or health "tcp"`)
 		}
@@ -59,7 +59,7 @@ func checkConfigPorts(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		for i := range s.spec.Mounts {
 			m, driver := &s.spec.Mounts[i], s.spec.Compute.Driver
-			if s.action != core.ActionScale && s.spec.HasChosenPort(m) && !driverCan(r, driver, sdk.CapExpandMounts) {
+			if s.action != core.ActionScale && s.spec.HasChosenPort(m) && !DriverCan(r, driver, sdk.CapExpandMounts) {
 				return core.Errorf(core.CodeUnsupported, "service %q: the config %q contains a port without a number, and the compute driver %s cannot fill it in", s.name, m.Config, driver).
 					WithObject(core.KindService, s.name).WithHint("set number in the port block")
 			}
@@ -74,7 +74,7 @@ func checkSecrets(r state.Reader, p *proposal) error {
 		if len(s.spec.Secrets) == 0 || s.action == core.ActionScale {
 			continue
 		}
-		if driver := s.spec.Compute.Driver; !driverCan(r, driver, sdk.CapSecrets) {
+		if driver := s.spec.Compute.Driver; !DriverCan(r, driver, sdk.CapSecrets) {
 			return core.Errorf(core.CodeUnsupported, "service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
 				WithObject(core.KindService, s.name).WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
 		}

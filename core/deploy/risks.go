@@ -101,7 +101,7 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 				}
 			}
 			if task := automaticTask(&rev.Spec); task != "" {
-				if e, refused := core.AsError(checkTaskOfCopy(r, service, &rev.Spec, task)); refused {
+				if e, refused := core.AsError(CheckTaskOfCopy(r, service, &rev.Spec, task)); refused {
 					risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: e.Message, Hint: e.Hint})
 				}
 			}

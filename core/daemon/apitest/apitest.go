@@ -27,6 +27,7 @@ import (
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/deploytest"
+	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/feature/acme"
 	"github.com/instarhq/instar/core/feature/auditlog"
 	"github.com/instarhq/instar/core/feature/gitsource"
@@ -145,7 +146,8 @@ func (f *Fixture) newAPI(keys *secrets.Service) features.API {
 			LostSecrets: keys.LostNames, CanRebalance: func() bool { return true },
 			Unread: func(context.Context) []core.Risk { return nil },
 		},
-		Engine: f.Ops, Waiting: func(*state.View, string) string { return "" }, Output: logSource{}, SecretKeys: keys,
+		Engine: f.Ops, Nodes: f.Ops, Tasks: &tasks.Commands{State: f.State, Engine: f.Ops.Engine, Now: time.Now},
+		Waiting: func(*state.View, string) string { return "" }, Output: logSource{}, SecretKeys: keys,
 		Measured: features.Measured{Load: f.load, Query: queryMetrics, Interim: noVerdict},
 	}
 }
@@ -194,7 +196,7 @@ func (f *Fixture) Shop(t Reporter) {
 
 // Operations records its calls, and returns the configured results.
 type Operations struct {
-	// Engine executes the commands on environments, tasks and secrets, and checks the rights of callers before a call is
+	// Engine executes the commands on environments and secrets, and checks the rights of callers before a call is
 	// recorded.
 	*deploy.Engine
 
@@ -314,7 +316,7 @@ func (o *Operations) ReplaceInstance(ctx context.Context, m core.Meta, instance 
 	return o.call("replace "+instance, m)
 }
 
-// DrainNode implements features.Engine.
+// DrainNode implements clusterapi.NodeCommands.
 func (o *Operations) DrainNode(_ context.Context, m core.Meta, node string, undo bool) (core.Applied, error) {
 	if undo {
 		return o.call("undrain "+node, m)
@@ -322,12 +324,12 @@ func (o *Operations) DrainNode(_ context.Context, m core.Meta, node string, undo
 	return o.call("drain "+node, m)
 }
 
-// InterruptNode implements features.Engine.
+// InterruptNode implements clusterapi.NodeCommands.
 func (o *Operations) InterruptNode(_ context.Context, m core.Meta, node string) (core.Applied, error) {
 	return o.call("interrupt "+node, m)
 }
 
-// RemoveUnknownNode implements features.Engine.
+// RemoveUnknownNode implements clusterapi.NodeCommands.
 func (o *Operations) RemoveUnknownNode(_ context.Context, m core.Meta, node string) (core.Applied, error) {
 	return o.call("remove unknown "+node, m)
 }

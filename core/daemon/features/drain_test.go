@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/deploytest"
+	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -17,7 +18,7 @@ func TestDrainVerb(t *testing.T) {
 		c := newCluster(t, true, "n1", "n2")
 		c.after(time.Second) // the shared target has its lease
 		c.stop()
-		ops := deploy.New(deploytest.Config(c.state))
+		ops := &nodes.Commands{Engine: deploy.New(deploytest.Config(c.state)), Now: time.Now}
 		meta := core.Meta{Principal: "local:ann", Verb: "node.drain", Reason: "new disks"}
 		c.write(func(tx *state.Tx) {
 			state.Nodes.Put(tx, "alone", core.Node{Format: core.Format, Name: "alone"})
@@ -46,14 +47,14 @@ func TestDrainVerb(t *testing.T) {
 		if m.Drain == nil || m.Drain.By != "local:ann" || m.Drain.Reason != "new disks" {
 			t.Errorf("%+v", m.Drain)
 		}
-		v, err := deploy.Drained(c.state.View(), "n2", time.Now())
+		v, err := nodes.Drained(c.state.View(), "n2", time.Now())
 		if err != nil || v.Done || len(v.Left) != 1 || v.Left[0].Service != "web" || v.Left[0].Instances != 2 || v.Left[0].Ending != 1 {
 			t.Errorf("%+v, %v", v, err)
 		}
-		if v, err := deploy.Drained(c.state.View(), "n1", time.Now()); err != nil || v.Done || v.Drain != nil {
+		if v, err := nodes.Drained(c.state.View(), "n1", time.Now()); err != nil || v.Done || v.Drain != nil {
 			t.Errorf("%+v, %v", v, err)
 		}
-		if _, err := deploy.Drained(c.state.View(), "n9", time.Now()); !core.IsNotFound(err) || !strings.Contains(err.Error(), "n9") {
+		if _, err := nodes.Drained(c.state.View(), "n9", time.Now()); !core.IsNotFound(err) || !strings.Contains(err.Error(), "n9") {
 			t.Error(err)
 		}
 		if _, err := ops.DrainNode(t.Context(), meta, "n2", true); err != nil {

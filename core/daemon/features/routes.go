@@ -37,6 +37,8 @@ type API struct {
 	Steady   func() time.Time // the clock of schedules and deadlines
 
 	Engine     Engine
+	Tasks      deployapi.TaskCommands
+	Nodes      clusterapi.NodeCommands
 	Waiting    func(v *state.View, service string) string // what the planner of a service waits for
 	Output     deployapi.Output
 	SecretKeys deployapi.SecretKeys
@@ -84,9 +86,7 @@ type Engine interface {
 	deployapi.InstanceCommands
 	deployapi.RebalanceCommands
 	deployapi.EnvironmentCommands
-	deployapi.TaskCommands
 	deployapi.SecretCommands
-	clusterapi.NodeCommands
 }
 
 // Routes returns all operations of the API.
@@ -112,7 +112,7 @@ func (a *API) views() deployapi.Views {
 }
 
 func (a *API) deployRoutes() []route.Route {
-	sessions := &deployapi.Sessions{Node: a.Node.Name, State: a.State, Commands: a.Engine, Output: a.Output}
+	sessions := &deployapi.Sessions{Node: a.Node.Name, State: a.State, Commands: a.Tasks, Output: a.Output}
 	return slices.Concat(
 		deployapi.Sets{Commands: a.Engine, Query: a.Measured.Query, Now: a.Now}.Routes(),
 		deployapi.Services{State: a.State, Views: a.views(), Commands: a.Engine, Volumes: a.Volumes}.Routes(),
@@ -121,7 +121,7 @@ func (a *API) deployRoutes() []route.Route {
 		deployapi.Rebalancing{Commands: a.Engine}.Routes(),
 		deployapi.Traffic{State: a.State, Observe: a.Node.Observe}.Routes(),
 		deployapi.Environments{State: a.State, Commands: a.Engine}.Routes(),
-		deployapi.Tasks{State: a.State, Commands: a.Engine, Output: a.Output, Now: a.Now}.Routes(),
+		deployapi.Tasks{State: a.State, Commands: a.Tasks, Output: a.Output, Now: a.Now}.Routes(),
 		deployapi.Secrets{State: a.State, Commands: a.Engine, Keys: a.SecretKeys}.Routes(),
 		sessions.Routes(),
 	)
@@ -132,10 +132,10 @@ func (a *API) clusterRoutes() []route.Route {
 	tokens := &accessapi.Tokens{Node: n.Name, State: a.State, Origin: n.Origin, SignClient: a.SignClient, Now: a.Now}
 	return slices.Concat(
 		clusterapi.Members{
-			Node: n.Name, State: a.State, Membership: a.Membership, Commands: a.Engine, Problems: a.Problems,
+			Node: n.Name, State: a.State, Membership: a.Membership, Commands: a.Nodes, Problems: a.Problems,
 		}.Routes(),
 		clusterapi.Nodes{
-			State: a.State, Commands: a.Engine, Problems: a.Problems, Leader: n.Leader, Steady: a.Steady,
+			State: a.State, Commands: a.Nodes, Problems: a.Problems, Leader: n.Leader, Steady: a.Steady,
 		}.Routes(),
 		clusterapi.Probes{Node: n.Name, Version: n.Version, State: a.State, Leader: n.Leader, Waiting: n.Waiting}.Routes(),
 		accessapi.SignIn{Node: n.Name, State: a.State, Provider: a.SSO, Now: a.Now}.Routes(),

@@ -1,5 +1,5 @@
-// Package tasks is the leader's loop over tasks. It starts scheduled runs, creates the instance of each run, waits for
-// its end, and deletes old runs. Runs for rollouts and users are written by core/decide/rollout and core/deploy.
+// Package tasks has the commands on tasks, and the leader's loop over them. The loop starts scheduled runs, creates the
+// instance of each run, waits for its end, and deletes old runs. Runs for rollouts are written by core/decide/rollout.
 //
 // A run never starts twice. Its object is written before any driver is called, the id of its instance is unique, and
 // drivers create an id once. After a crash, the loop continues from the stored objects. DESIGN.md lists them.

@@ -24,7 +24,7 @@ var by = core.Meta{Principal: "local:ann", Verb: "test", Reason: "test"}
 type cluster struct {
 	t     *testing.T
 	state *state.State
-	ops   *deploy.Engine
+	ops   *tasks.Commands
 	stop  func() // the loop, as when the leader dies
 }
 
@@ -32,7 +32,7 @@ func newCluster(t *testing.T, declared ...core.TaskSpec) *cluster {
 	t.Helper()
 	store := coretest.NewStore()
 	c := &cluster{t: t, state: state.New(store)}
-	c.ops = deploy.New(deploytest.Config(c.state))
+	c.ops = &tasks.Commands{State: c.state, Engine: deploy.New(deploytest.Config(c.state)), Now: time.Now}
 	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
 	group.Go(func() { _ = c.state.Run(ctx) })

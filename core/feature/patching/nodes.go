@@ -11,7 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/patch"
-	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/vulnerabilities"
@@ -40,11 +40,11 @@ func (f *Feature) startNodes(ctx context.Context, meta core.Meta, request *core.
 		if state.Patches.Seq(tx, p.ID) != 0 {
 			return core.Errorf(core.CodeUnavailable, "the id %s is taken: try again", p.ID)
 		}
-		nodes, err := f.nodesOf(tx, request)
+		chosen, err := f.nodesOf(tx, request)
 		if err != nil {
 			return err
 		}
-		p.Nodes = nodes
+		p.Nodes = chosen
 		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, f.Now())
 		for i := range p.Nodes {
 			if n := &p.Nodes[i]; n.State == core.StepReady {
@@ -86,7 +86,7 @@ func (f *Feature) nodesOf(r state.Reader, request *core.PatchRequest) ([]core.Pa
 			if len(request.Nodes) == 0 && is {
 				continue
 			}
-			return nil, deploy.ErrNoMember(r, name)
+			return nil, nodes.ErrNoMember(r, name)
 		}
 		n := f.nodeOf(r, name, request.Vulnerability)
 		if len(request.Nodes) == 0 && len(n.Fixes) == 0 && (len(n.Restart) == 0 || request.Vulnerability != "") {
@@ -157,12 +157,12 @@ func (f *Feature) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Orde
 		if !is || m.State != core.MemberActive || (m.Drain == nil) == order.Undo {
 			continue
 		}
-		if order.Undo && m.Drain.Reason != deploy.DrainReason(p.ID) {
+		if order.Undo && m.Drain.Reason != nodes.DrainReason(p.ID) {
 			continue // an operator has drained the node meanwhile
 		}
 		m.Drain = nil
 		if !order.Undo {
-			m.Drain = &core.Drain{Since: f.Now().UTC().Round(0), By: p.By, Reason: deploy.DrainReason(p.ID)}
+			m.Drain = &core.Drain{Since: f.Now().UTC().Round(0), By: p.By, Reason: nodes.DrainReason(p.ID)}
 		}
 		state.Members.Put(tx, order.Node, m)
 	}
@@ -252,7 +252,7 @@ func closedWindow(r state.Reader, node string, now time.Time) (why string, opens
 
 // remainingInstances describes the remaining instances on a draining node; empty: it has none.
 func remainingInstances(r *state.View, node string, now time.Time) string {
-	drained, err := deploy.Drained(r, node, now)
+	drained, err := nodes.Drained(r, node, now)
 	if err != nil || len(drained.Left) == 0 {
 		return ""
 	}

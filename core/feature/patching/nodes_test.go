@@ -11,6 +11,7 @@ import (
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/deploytest"
+	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -185,10 +186,11 @@ func TestDrainDuringAPatch(t *testing.T) {
 	}
 	advanceTo(t, o, p.ID, core.StepDraining)
 	advanceTo(t, o, p.ID, core.StepUpdating)
-	if _, err := o.Engine.DrainNode(t.Context(), ann, "n2", true); core.CodeOf(err) != core.CodeConflict || !strings.Contains(err.Error(), "may restart") {
+	drains := &nodes.Commands{Engine: o.Engine, Now: o.Now}
+	if _, err := drains.DrainNode(t.Context(), ann, "n2", true); core.CodeOf(err) != core.CodeConflict || !strings.Contains(err.Error(), "may restart") {
 		t.Errorf("undo: %v", err)
 	}
-	if _, err := o.Engine.DrainNode(t.Context(), core.Meta{Principal: "bob", Verb: "node.drain", Reason: "a bad disk"}, "n2", false); err != nil {
+	if _, err := drains.DrainNode(t.Context(), core.Meta{Principal: "bob", Verb: "node.drain", Reason: "a bad disk"}, "n2", false); err != nil {
 		t.Fatal(err)
 	}
 	put(t, o, func(tx *state.Tx) {

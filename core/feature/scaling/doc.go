@@ -10,6 +10,6 @@
 // The loop keeps the samples of earlier ticks in memory. A new leader reads the same ones from the nodes, so it decides
 // as the old one would have.
 //
-// The scale block of a service is stored with the service, by core/deploy/settings.go. core/observe/measurements
+// The scale block of a service is stored with the service, by core/deploy/change_settings.go. core/observe/measurements
 // collects the load.
 package scaling

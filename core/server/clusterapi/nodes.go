@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
@@ -124,7 +124,7 @@ func (h Nodes) drain(ctx context.Context, meta core.Meta, in *drainInput) (core.
 
 func (h Nodes) showDrain(_ context.Context, in *NodeInput) (core.DrainView, error) {
 	v := h.State.View()
-	view, err := deploy.Drained(v, in.Node, h.Steady())
+	view, err := nodes.Drained(v, in.Node, h.Steady())
 	if why := h.Problems.BlockedBy(v); why != "" {
 		for i := range view.Left {
 			view.Left[i].Waiting = why

@@ -1,4 +1,4 @@
-package deploy
+package nodes
 
 import (
 	"cmp"
@@ -9,14 +9,21 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
+// Commands has the commands on nodes. All fields are required.
+type Commands struct {
+	Engine *deploy.Engine
+	Now    func() time.Time
+}
+
 // DrainNode drains a node: it gets no new instances, and its instances are replaced on other nodes. With undo the node gets instances again; those
 // that were replaced do not return.
-func (e *Engine) DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error) {
-	receipt, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error) {
+	receipt, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		patch, step := patchStepOf(tx, node)
 		switch {
@@ -34,7 +41,7 @@ func (e *Engine) DrainNode(ctx context.Context, meta core.Meta, node string, und
 		interrupts := m.Drain != nil && m.Drain.Interrupt
 		m.Drain = nil
 		if !undo {
-			m.Drain = &core.Drain{Since: e.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts}
+			m.Drain = &core.Drain{Since: c.Now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: interrupts}
 		}
 		state.Members.Put(tx, node, m)
 		return nil
@@ -47,8 +54,8 @@ func (e *Engine) DrainNode(ctx context.Context, meta core.Meta, node string, und
 
 // InterruptNode is DrainNode, and it stops the instances that cannot move, after the others have left. They start again when the
 // drain ends.
-func (e *Engine) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
-	receipt, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+func (c *Commands) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
+	receipt, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		if !ok || m.State == core.MemberRemoved {
 			return ErrNoMember(tx, node)
@@ -59,7 +66,7 @@ func (e *Engine) InterruptNode(ctx context.Context, meta core.Meta, node string)
 		if patch, _ := patchStepOf(tx, node); m.Drain != nil && m.Drain.Interrupt && m.Drain.Reason != DrainReason(patch) {
 			return nil
 		}
-		m.Drain = &core.Drain{Since: e.now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: true}
+		m.Drain = &core.Drain{Since: c.Now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason, Interrupt: true}
 		state.Members.Put(tx, node, m)
 		return nil
 	})
@@ -112,14 +119,14 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 }
 
 // RemoveUnknownNode removes a node that is not in the cluster since a single node was restored under another name: what ran there counts as gone.
-func (e *Engine) RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
-	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
+func (c *Commands) RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
+	receipt, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if !state.IsUnknownNode(tx, node) {
 			return core.Errorf(core.CodeNotFound, "no instance is on a node %q that is not in the cluster", node).WithObject(core.KindNode, node)
 		}
 		for id, inst := range state.Instances.By(tx, state.ByNode, node) {
 			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone, Updated: e.now().UTC().Round(0),
+				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone, Updated: c.Now().UTC().Round(0),
 			})
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
@@ -77,5 +78,63 @@ func TestPlanIsRefusedUntilARecoveryIsApproved(t *testing.T) {
 	}
 	if _, err := o.Preview(t.Context(), returnOfShop(meta)); !core.IsConflict(err) {
 		t.Errorf("plan of a return: %v", err)
+	}
+}
+
+func TestPlanWarnsOfErrorsThatHAProxyCannotSee(t *testing.T) {
+	o := served(t)
+	limited, compared := core.RolloutSpec{MaxErrorRate: 0.1}, &core.AnalysisSpec{Errors: 0.005}
+	const grpc = `{"http2": true}`
+	for name, c := range map[string]struct {
+		driver, config string
+		rollout        core.RolloutSpec
+		warns          bool
+	}{
+		"max_error_rate":          {"haproxy", grpc, limited, true},
+		"an analysis":             {"haproxy", grpc, core.RolloutSpec{Analysis: compared}, true},
+		"an analysis of a step":   {"haproxy", grpc, core.RolloutSpec{Canary: []core.CanaryStep{{Weight: 5, Analysis: compared}}}, true},
+		"errors are not compared": {"haproxy", grpc, core.RolloutSpec{Analysis: &core.AnalysisSpec{Errors: -1}}, false},
+		"nothing is judged":       {"haproxy", grpc, core.RolloutSpec{}, false},
+		"HTTP/1.1":                {"haproxy", `{"http2": false}`, limited, false},
+		"the proxy":               {"proxy", grpc, limited, false},
+	} {
+		d := shop("three")
+		d.Spec.Rollout = c.rollout
+		d.Spec.Routes = []core.RouteSpec{{Name: "web", Driver: c.driver, Protocol: core.ProtocolHTTP, Config: []byte(c.config)}}
+		plan, err := o.planService(o.state.View(), &d)
+		if err != nil || strings.Contains(strings.Join(plan.Warnings, "\n"), `route "web" lacks gRPC calls`) != c.warns {
+			t.Errorf("%s: the warnings are %q (%v)", name, plan.Warnings, err)
+		}
+	}
+}
+
+// A feature cannot skip the rights of the caller: neither with a set that is not complete, nor with a derived one.
+func TestNoChangeLeavesTheScopeOfItsCaller(t *testing.T) {
+	e := served(t)
+	blogger := identity.Caller{Principal: "token:blog", Role: core.AccessDeployer, Services: []string{"blog"}}
+	ctx, meta := identity.WithCaller(t.Context(), blogger), core.VerbServiceApply.By(blogger.Principal, "")
+	set := core.Set{Services: []core.Declared{shop("three")}}
+	for _, derived := range []bool{false, true} {
+		_, err := e.Submit(ctx, Change{Meta: meta, Set: set, Derived: derived})
+		if core.CodeOf(err) != core.CodeDenied {
+			t.Errorf("derived %t: %v", derived, err)
+		}
+	}
+	if _, err := e.Restart(ctx, meta, "shop"); core.CodeOf(err) != core.CodeDenied {
+		t.Errorf("a command on the service: %v", err)
+	}
+	_, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
+		return e.SubmitIn(ctx, tx, Change{Meta: meta, Set: set})
+	})
+	if core.CodeOf(err) != core.CodeInternal {
+		t.Errorf("a change that is not complete: %v", err)
+	}
+}
+
+// A replay of policies finds a new count only by the verb, so another verb must not scale.
+func TestOnlyDeclaredVerbsScale(t *testing.T) {
+	_, err := served(t).Scale(t.Context(), core.VerbServiceRestart.By("local:ann", ""), "shop", 3)
+	if core.CodeOf(err) != core.CodeInternal {
+		t.Errorf("got %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package deploy
+package tasks
 
 import (
 	"context"
@@ -9,23 +9,31 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
 
+// Commands has the commands on tasks and sessions. All fields are required.
+type Commands struct {
+	State  *state.State
+	Engine *deploy.Engine
+	Now    func() time.Time
+}
+
 // RunTask runs a task of the active revision now, and returns the run.
-func (e *Engine) RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error) {
+func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task string) (core.TaskRun, error) {
 	var run core.TaskRun
 	name := planning.RandomText()
 	if meta.RequestID != "" { // the same request names the same run
 		sum := sha256.Sum256([]byte(meta.RequestID))
 		name = hex.EncodeToString(sum[:5])
 	}
-	_, err := e.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {
-			return ErrNoService(service)
+			return deploy.ErrNoService(service)
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		if !ok || svc.Deleting {
@@ -36,7 +44,7 @@ func (e *Engine) RunTask(ctx context.Context, meta core.Meta, service, task stri
 			return core.Errorf(core.CodeNotFound, "the serving revision %d of service %q has no task %q", rev.Number, service, task).
 				WithObject(core.KindTask, core.TaskID(service, task)).WithHint("`instar task list %s` lists them", service)
 		}
-		if err := checkTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
+		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
 			return err
 		}
 		for _, other := range state.TaskRuns.By(tx, state.ByService, service) {
@@ -47,7 +55,7 @@ func (e *Engine) RunTask(ctx context.Context, meta core.Meta, service, task stri
 		}
 		run = core.TaskRun{
 			Format: core.Format, Service: service, Task: task, Run: name, Revision: rev.Number, By: meta.Principal,
-			State: core.TaskWaiting, Created: e.now().UTC().Round(0),
+			State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
 		run.Declare(&rev.Spec.Tasks[i])
 		state.TaskRuns.Put(tx, run.ID(), run)
@@ -56,13 +64,13 @@ func (e *Engine) RunTask(ctx context.Context, meta core.Meta, service, task stri
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(e.state.View(), core.TaskRunID(service, task, name))
+	return state.TaskRuns.Find(c.State.View(), core.TaskRunID(service, task, name))
 }
 
 // CancelTask cancels a run of a task; run empty: the current one.
-func (e *Engine) CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error) {
+func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error) {
 	var id string
-	_, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	_, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		id = ""
 		for other, r := range state.TaskRuns.By(tx, state.ByService, service) {
 			if r.Task == task && (r.Run == run || run == "" && !r.State.Over()) {
@@ -93,19 +101,19 @@ func (e *Engine) CancelTask(ctx context.Context, meta core.Meta, service, task, 
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(e.state.View(), id)
+	return state.TaskRuns.Find(c.State.View(), id)
 }
 
 // maxSession is the maximum duration of a session.
 const maxSession = 24 * time.Hour
 
 // OpenSession creates an instance of the active revision for an interactive session with a command, and returns its run.
-func (e *Engine) OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error) {
+func (c *Commands) OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error) {
 	name := planning.RandomText()
-	_, err := e.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
 		if !ok {
-			return ErrNoService(service)
+			return deploy.ErrNoService(service)
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		switch {
@@ -113,16 +121,16 @@ func (e *Engine) OpenSession(ctx context.Context, meta core.Meta, service string
 			return core.Errorf(core.CodeConflict, "service %q has no serving revision", service).WithObject(core.KindService, service)
 		case len(command) == 0 || command[0] == "":
 			return core.Errorf(core.CodeInvalid, "a session needs a command").WithHint("instar run %s -- sh", service)
-		case !driverCan(tx, rev.Spec.Compute.Driver, sdk.CapTerminal) || !driverCan(tx, rev.Spec.Compute.Driver, sdk.CapCommand):
+		case !deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapTerminal) || !deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapCommand):
 			return core.Errorf(core.CodeUnsupported, "the compute driver %s of service %q does not support terminals", rev.Spec.Compute.Driver, service).
 				WithObject(core.KindService, service)
 		}
-		if err := checkTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
+		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
 			return err
 		}
 		run := core.TaskRun{
 			Format: core.Format, Service: service, Task: core.SessionTask, Run: name, Revision: rev.Number, By: meta.Principal, Terminal: true,
-			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: e.now().UTC().Round(0),
+			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
 		state.TaskRuns.Put(tx, run.ID(), run)
 		return nil
@@ -130,12 +138,12 @@ func (e *Engine) OpenSession(ctx context.Context, meta core.Meta, service string
 	if err != nil {
 		return core.TaskRun{}, err
 	}
-	return state.TaskRuns.Find(e.state.View(), core.TaskRunID(service, core.SessionTask, name))
+	return state.TaskRuns.Find(c.State.View(), core.TaskRunID(service, core.SessionTask, name))
 }
 
 // PauseTask stops the schedule of a task until ResumeTask. It cancels scheduled runs that have not begun; one that has begun continues.
-func (e *Engine) PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
-	return e.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
+func (c *Commands) PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
+	return c.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused != nil {
 			return nil
 		}
@@ -145,7 +153,7 @@ func (e *Engine) PauseTask(ctx context.Context, meta core.Meta, service, task st
 		if err := state.CheckLevel(tx, "pausing a task", core.LevelGuards); err != nil {
 			return err
 		}
-		t.Paused = &core.TaskPause{By: meta.Principal, Since: e.now().UTC().Round(0), Reason: meta.Reason}
+		t.Paused = &core.TaskPause{By: meta.Principal, Since: c.Now().UTC().Round(0), Reason: meta.Reason}
 		state.Tasks.Put(tx, core.TaskID(service, task), *t)
 		for id, run := range state.TaskRuns.By(tx, state.ByService, service) {
 			if run.Task == task && !run.Due.IsZero() && !run.State.Over() && len(run.Attempts) == 0 && run.Cancel == "" {
@@ -158,13 +166,13 @@ func (e *Engine) PauseTask(ctx context.Context, meta core.Meta, service, task st
 }
 
 // ResumeTask continues the schedule of a paused task with its next time. The runs of the pause are neither made up nor counted as missed.
-func (e *Engine) ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
-	return e.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
+func (c *Commands) ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
+	return c.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused == nil {
 			return checkScheduled(tx, service, task)
 		}
 		t.Paused = nil
-		if now := e.now().UTC().Round(0); now.After(t.Handled) {
+		if now := c.Now().UTC().Round(0); now.After(t.Handled) {
 			t.Handled = now
 		}
 		state.Tasks.Put(tx, core.TaskID(service, task), *t)
@@ -173,12 +181,12 @@ func (e *Engine) ResumeTask(ctx context.Context, meta core.Meta, service, task s
 }
 
 // updateTask calls change with the object of a task, or a new one, and returns the result.
-func (e *Engine) updateTask(
+func (c *Commands) updateTask(
 	ctx context.Context, meta core.Meta, service, task string, change func(*state.Tx, *core.Task) error,
 ) (t core.Task, err error) {
-	_, err = e.Update(ctx, meta, func(tx *state.Tx) error {
+	_, err = c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if svc, exists := state.Services.Get(tx, service); !exists || svc.Deleting {
-			return ErrNoService(service)
+			return deploy.ErrNoService(service)
 		}
 		t, _ = state.Tasks.Get(tx, core.TaskID(service, task))
 		t.Format, t.Service, t.Name = core.Format, service, task

@@ -5,20 +5,26 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/state"
 )
 
-// The driver of the test has only the capability "secrets".
-func TestPortInConfigNeedsNumberOrCapability(t *testing.T) {
-	for number, want := range map[int]core.Code{0: core.CodeUnsupported, 8080: ""} {
-		o, set := secretive(t), declare("three")
-		data := []byte("listen ${port.admin}")
-		set.Configs = append(set.Configs, core.Config{Format: core.Format, Name: "admin", Digest: core.DigestBytes(data), Data: data})
-		s := &set.Services[0].Spec
-		s.Ports = append(s.Ports, core.Port{Name: "admin", Number: number})
-		s.Mounts = append(s.Mounts, core.Mount{Config: "admin", Digest: core.DigestBytes(data), Path: "admin.conf", Values: []string{"port.admin"}})
-		_, err := o.Plan(t.Context(), core.Meta{Principal: "local:ann", Verb: "service.apply"}, set)
-		if want == "" && err != nil || want != "" && core.CodeOf(err) != want {
-			t.Errorf("number %d: %v, want the code %q", number, err, want)
+func TestCopyTakesNoSecretOfAnotherTeamByItsName(t *testing.T) {
+	o := served(t)
+	c := copier{
+		caller: identity.Caller{Principal: "local:root", Role: core.AccessAdmin},
+		from:   &core.Environment{Services: []string{"pay", "web"}}, asked: &core.EnvironmentCopy{As: "review"},
+	}
+	for service, isRefused := range map[string]bool{"blog": true, "review-blog": true, "review-web": false, "web": false} {
+		o.write(t, func(tx *state.Tx) {
+			state.Secrets.Put(tx, "review-db", core.Secret{
+				Format: core.Format, Name: "review-db", Services: []string{service}, ServicesBy: "token:team", ServicesRole: core.AccessDeployer,
+			})
+		})
+		c.r = o.state.View()
+		err := c.secrets("review-pay", &core.Spec{Secrets: []core.SecretPin{{Name: "db"}}})
+		if (err != nil) != isRefused {
+			t.Errorf("the secret is for %s: %v", service, err)
 		}
 	}
 }
