@@ -4,6 +4,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -109,5 +111,20 @@ func TestProbes(t *testing.T) {
 	}
 	if status, _ := ask(t, url+"/livez", ""); status != http.StatusOK {
 		t.Error("a node that is not ready is alive")
+	}
+}
+
+// The client decides how long these requests take, so they must not count as slow answers.
+func TestStreamsHaveNoDuration(t *testing.T) {
+	var streams []string
+	for i := range declared {
+		if declared[i].IsStream() {
+			streams = append(streams, declared[i].ID)
+		}
+	}
+	slices.Sort(streams)
+	const want = "add-document debug download-snapshot events export instance-logs restore session-output task-logs watch"
+	if got := strings.Join(streams, " "); got != want {
+		t.Errorf("the streams are %s, want %s", got, want)
 	}
 }

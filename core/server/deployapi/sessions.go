@@ -61,7 +61,7 @@ func (h *Sessions) Routes() []route.Route {
 		}, func(ctx context.Context, meta core.Meta, in *openSessionInput) (core.TaskRun, error) {
 			return h.Commands.OpenSession(ctx, meta, in.Service, in.Body.Command)
 		}),
-		route.Raw(route.Operation{
+		route.Stream(route.Operation{
 			ID: "session-output", Path: "GET /v1/sessions/{service}/{run}/output",
 			Summary: "Output of a session's terminal; ending the request ends the command",
 			Roles:   users, Scope: route.PathService,

@@ -92,7 +92,7 @@ func (h Tasks) Routes() []route.Route {
 			Summary: "One run of a task",
 			Roles:   route.Everyone, Scope: route.PathService,
 		}, h.taskRun),
-		route.Raw(route.Operation{
+		route.Stream(route.Operation{
 			ID: "task-logs", Path: "GET /v1/services/{service}/tasks/{task}/runs/{run}/logs",
 			Summary: "Output of a run, one JSON object (LogLine) a line",
 			Roles:   route.OutputReaders, Scope: route.PathService,
