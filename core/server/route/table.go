@@ -72,8 +72,8 @@ func (t *Table) Find(pattern string) *Route { return t.byPath[pattern] }
 // auditLog stands for the operation that shows the kinds which no other one shows.
 var auditLog = &Operation{ID: "list-records", Roles: LogReaders, Scope: WholeCluster}
 
-// ShownBy returns the operation whose callers may see the stored objects of a kind.
-func (t *Table) ShownBy(kind core.Kind) *Operation {
+// operationOf returns the operation whose callers may see the stored objects of a kind.
+func (t *Table) operationOf(kind core.Kind) *Operation {
 	if o := t.shownBy[kind]; o != nil {
 		return o
 	}
@@ -88,18 +88,18 @@ type StoredObject struct {
 
 // CheckKind refuses a caller whose role may not see the stored objects of a kind.
 func (r Reader) CheckKind(kind core.Kind) error {
-	shownBy := r.request.Table.ShownBy(kind)
+	shownBy := r.request.Table.operationOf(kind)
 	return shownBy.Roles.Check(r.Caller, shownBy.ID)
 }
 
 // ReadsKind reports whether the caller's role may see the stored objects of a kind.
 func (r Reader) ReadsKind(kind core.Kind) bool {
-	return r.request.Table.ShownBy(kind).Roles.Allows(r.Role)
+	return r.request.Table.operationOf(kind).Roles.Allows(r.Role)
 }
 
 // ReadsStored reports whether an object as the log has it is within the limit of the caller's token.
 func (r Reader) ReadsStored(kind core.Kind, id string, value []byte) bool {
-	switch scope := r.request.Table.ShownBy(kind).Scope.kind; {
+	switch scope := r.request.Table.operationOf(kind).Scope.kind; {
 	case !r.LimitReads, scope == noService, kind == core.KindPolicy:
 		return true
 	case scope == wholeCluster:

@@ -73,7 +73,7 @@ func checkOwn(r route.Reader, request *http.Request) error {
 		return r.CheckRead(name)
 	}
 	revision, _ := strconv.Atoi(request.URL.Query().Get("revision")) // the operation refuses an invalid number
-	driver, artifact, err := Find(v, name, revision)
+	driver, artifact, err := findArtifact(v, name, revision)
 	runs := func(s *core.Spec) bool { return s.Compute.Driver == driver && s.Artifact.Digest == artifact.Digest }
 	if err == nil && !r.HasRevision(runs) {
 		return r.ErrNotOwn(core.KindBill, name)
@@ -82,7 +82,7 @@ func checkOwn(r route.Reader, request *http.Request) error {
 }
 
 func (i *Importer) importNamed(ctx context.Context, meta core.Meta, in *billInput) (core.Bill, error) {
-	driver, artifact, err := Find(i.State.View(), in.Name, in.Revision)
+	driver, artifact, err := findArtifact(i.State.View(), in.Name, in.Revision)
 	id := sbomID.FindStringSubmatch(in.Name)
 	if err != nil && id != nil { // no service runs it yet
 		driver, artifact, err = id[1], core.Artifact{Digest: core.Digest(id[2])}, nil

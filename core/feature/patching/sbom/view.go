@@ -62,9 +62,9 @@ func inUse(r state.Reader) map[string]core.Revision {
 	return used
 }
 
-// Find returns the artifact for a name. The name is the id of an SBOM, a digest or its beginning, a service (its serving
+// findArtifact returns the artifact for a name. The name is the id of an SBOM, a digest or its beginning, a service (its serving
 // revision, unless a revision is given), or a node (its machine).
-func Find(r state.Reader, name string, revision int) (driver string, artifact core.Artifact, err error) {
+func findArtifact(r state.Reader, name string, revision int) (driver string, artifact core.Artifact, err error) {
 	if svc, there := state.Services.Get(r, name); there {
 		pinned, there := state.Revisions.Get(r, core.RevisionID(name, cmp.Or(revision, svc.Active, svc.Revision)))
 		switch {
@@ -99,7 +99,7 @@ func Find(r state.Reader, name string, revision int) (driver string, artifact co
 
 // show reads an SBOM with all packages.
 func show(ctx context.Context, documents Documents, r state.Reader, name string, revision int) (core.BillContent, error) {
-	driver, artifact, err := Find(r, name, revision)
+	driver, artifact, err := findArtifact(r, name, revision)
 	if err != nil {
 		return core.BillContent{}, err
 	}
