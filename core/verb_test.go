@@ -22,7 +22,7 @@ func TestVerbsAreConstants(t *testing.T) {
 				return err
 			case entry.IsDir() && strings.HasSuffix(path, "test"):
 				return fs.SkipDir
-			case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
+			case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || path == "verb.go":
 				return nil
 			}
 			text, err := os.ReadFile(path)

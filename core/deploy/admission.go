@@ -134,8 +134,8 @@ func admitPlan(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// admit checks a change of services, in the transaction that writes it. Scaling and rollbacks, which need no Change, call
-// it too.
+// admit checks a change of services, in the transaction that writes it. Scaling and rollbacks, which need no Change,
+// call it too.
 func (e *Engine) admit(r state.Reader, p *proposal) error {
 	for _, check := range e.rules {
 		if err := check(r, p); err != nil {

@@ -31,7 +31,7 @@ func (e *Engine) completeDeclared(r state.Reader, declared *core.Declared) (d co
 	}
 	switch {
 	case d.Scale != nil && d.Scale.Mode == core.ScaleActs:
-		count := ScaledCount(r, d.Name, d.Scale, e.now())
+		count := scaledCount(r, d.Name, d.Scale, e.now())
 		if !exists { // a service from a checkpoint starts with its former count
 			bounds := scale.BoundsAt(d.Scale, e.now())
 			count = max(count, bounds.Clamp(d.Count))
@@ -63,9 +63,9 @@ func PutScaling(tx *state.Tx, service string, spec *core.ScaleSpec, now time.Tim
 	return true
 }
 
-// ScaledCount returns the count of a service that is declared with automatic scaling: its current count within the bounds. A new service begins with
+// scaledCount returns the count of a service that is declared with automatic scaling: its current count within the bounds. A new service begins with
 // the minimum, or with one instance, because a revision must run to be verified.
-func ScaledCount(r state.Reader, service string, spec *core.ScaleSpec, now time.Time) int {
+func scaledCount(r state.Reader, service string, spec *core.ScaleSpec, now time.Time) int {
 	bounds := scale.BoundsAt(spec, now)
 	switch svc, exists := state.Services.Get(r, service); {
 	case !exists:

@@ -15,24 +15,23 @@ import (
 // already, nothing changes.
 func (e *Engine) Abort(ctx context.Context, meta core.Meta, id string) (core.Applied, error) {
 	service, _, _ := strings.Cut(id, "/")
-	return e.UpdateService(ctx, meta, service, func(c *ServiceTx) (rollout.Change, error) {
-		tx, view := c.Tx, c.View
-		r, ok := state.Rollouts.Get(tx, id)
+	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		r, ok := state.Rollouts.Get(s.Tx, id)
 		switch {
 		case !ok:
 			return rollout.Change{}, core.Errorf(core.CodeNotFound, "no rollout %q", id).
 				WithObject(core.KindRollout, id).WithHint("`instar rollout list` lists the rollouts")
 		case r.Phase == core.RolloutRolledBack, r.Phase == core.RolloutFailed && r.SwitchedAt.IsZero():
 			note := fmt.Sprintf("rollout %s has already ended: %s", id, r.Phase)
-			return rollout.Change{Service: view.Service, Goal: view.Service.Active, Note: note}, nil
+			return rollout.Change{Service: s.View.Service, Goal: s.View.Service.Active, Note: note}, nil
 		case r.Phase.Over():
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).
 				WithObject(core.KindRollout, id).WithHint("to return to an earlier revision: `instar rollback %s`", service)
 		}
-		if err := mayEndRollout(tx, identity.CallerOf(ctx), service); err != nil {
+		if err := mayEndRollout(s.Tx, identity.CallerOf(ctx), service); err != nil {
 			return rollout.Change{}, err
 		}
-		return rollout.Abort(*view, "abort requested by "+meta.Principal)
+		return rollout.Abort(*s.View, "abort requested by "+meta.Principal)
 	})
 }
 
@@ -61,9 +60,8 @@ func (e *Engine) ApproveRollout(ctx context.Context, meta core.Meta, id string, 
 // changeRollout changes the rollout in progress of a service.
 func (e *Engine) changeRollout(ctx context.Context, meta core.Meta, id string, change func(v rollout.View, by string) (rollout.Change, error)) (core.Applied, error) {
 	service, _, _ := strings.Cut(id, "/")
-	return e.UpdateService(ctx, meta, service, func(c *ServiceTx) (rollout.Change, error) {
-		tx, view := c.Tx, c.View
-		r, ok := state.Rollouts.Get(tx, id)
+	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		r, ok := state.Rollouts.Get(s.Tx, id)
 		if !ok {
 			return rollout.Change{}, core.Errorf(core.CodeNotFound, "no rollout %q", id).
 				WithObject(core.KindRollout, id).WithHint("`instar rollout list` lists the rollouts")
@@ -72,6 +70,6 @@ func (e *Engine) changeRollout(ctx context.Context, meta core.Meta, id string, c
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).WithObject(core.KindRollout, id).
 				WithHint("`instar rollout list %s -active` shows the current one", service)
 		}
-		return change(*view, meta.Principal)
+		return change(*s.View, meta.Principal)
 	})
 }

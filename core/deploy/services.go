@@ -31,15 +31,14 @@ func (e *Engine) Rollback(ctx context.Context, meta core.Meta, service string, t
 	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) { return s.Rollback(to) })
 }
 
-// Scale changes the number of instances. It refuses services with automatic scaling, which would change the number again; Override is for them.
+// Scale changes the number of instances. It refuses services with automatic scaling, which would change the number again; they have overrides.
 func (e *Engine) Scale(ctx context.Context, meta core.Meta, service string, count int) (core.Applied, error) {
-	applied, err := e.UpdateService(ctx, meta, service, func(c *ServiceTx) (rollout.Change, error) {
-		tx, view := c.Tx, c.View
-		if s, ok := state.Scalings.Get(tx, service); ok && s.Spec.Mode == core.ScaleActs && count != view.Service.Count {
+	applied, err := e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		if scalesItself(s.Tx, service) && count != s.View.Service.Count {
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has automatic scaling", service).
 				WithObject(core.KindService, service).WithHint("override it for a while: `instar service scale %s %d -for 1h`", service, count)
 		}
-		return c.Scale(count)
+		return s.Scale(count)
 	})
 	applied.Rollouts = nil // scaling is not part of a rollout
 	return applied, err
@@ -47,16 +46,15 @@ func (e *Engine) Scale(ctx context.Context, meta core.Meta, service string, coun
 
 // Delete deletes a service with its instances and routes.
 func (e *Engine) Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	applied, err := e.UpdateService(ctx, meta, service, func(c *ServiceTx) (rollout.Change, error) {
-		tx, view := c.Tx, c.View
-		if err := checkNotCalled(tx, service); err != nil {
+	applied, err := e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
+		if err := checkNotCalled(s.Tx, service); err != nil {
 			return rollout.Change{}, err
 		}
-		if err := mayEndRollout(tx, identity.CallerOf(ctx), service); err != nil {
+		if err := mayEndRollout(s.Tx, identity.CallerOf(ctx), service); err != nil {
 			return rollout.Change{}, err
 		}
-		leaveEnvironment(tx, service)
-		return rollout.Delete(*view, e.now()), nil
+		leaveEnvironment(s.Tx, service)
+		return rollout.Delete(*s.View, e.now()), nil
 	})
 	applied.Rollouts = nil
 	return applied, err
@@ -109,30 +107,29 @@ func (e *Engine) ReplaceInstance(ctx context.Context, meta core.Meta, instance s
 // Restart replaces every instance of a service by a new one of the same revision, a few at a time. Each one serves until its replacement does. Only
 // the instance of a service that must run once ends first, while requests wait.
 func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	return e.UpdateService(ctx, meta, service, func(c *ServiceTx) (rollout.Change, error) {
-		tx, view := c.Tx, c.View
+	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
 		refused := func(reason, hint string) (rollout.Change, error) {
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q cannot be restarted now: %s", service, reason).
 				WithObject(core.KindService, service).WithHint("%s", hint)
 		}
-		if view.Service.Deleting {
+		if s.View.Service.Deleting {
 			return refused("it is being deleted", "apply it again when it is deleted")
 		}
-		if id := CurrentRollout(tx, service); id != "" {
+		if id := CurrentRollout(s.Tx, service); id != "" {
 			return refused(fmt.Sprintf("rollout %s is in progress, which creates new instances anyway", id), fmt.Sprintf("follow it with `instar rollout watch %s`", id))
 		}
-		for i := range view.Instances {
-			inst := &view.Instances[i].Instance
-			if inst.Revision != view.Service.Active || inst.Desired != core.DesiredRun || inst.Reason != "" || inst.Waits {
+		for i := range s.View.Instances {
+			inst := &s.View.Instances[i].Instance
+			if inst.Revision != s.View.Service.Active || inst.Desired != core.DesiredRun || inst.Reason != "" || inst.Waits {
 				continue
 			}
 			inst.Reason = "restart requested by " + meta.Principal
-			state.Instances.Put(tx, inst.ID, *inst)
+			state.Instances.Put(s.Tx, inst.ID, *inst)
 		}
-		if tx.Size() > core.MaxTxnBytes {
+		if s.Tx.Size() > core.MaxTxnBytes {
 			return rollout.Change{}, core.Errorf(core.CodeTooLarge, "service %q has too many instances to be restarted with one command", service).
 				WithObject(core.KindService, service).WithHint("apply it with a changed environment variable, which replaces all of them")
 		}
-		return rollout.Change{Service: view.Service}, nil
+		return rollout.Change{Service: s.View.Service}, nil
 	})
 }

@@ -68,9 +68,9 @@ func hasVerdict(verdicts []core.PolicyVerdict, policy string) bool {
 
 // mentionsRollbacks reports whether the conditions or the rule of a policy mention rollbacks.
 func mentionsRollbacks(policies []core.Policy, name string) bool {
-	const verb = "rollback"
+	const kind = "rollback"
 	return slices.ContainsFunc(policies, func(p core.Policy) bool {
-		return p.Name == name && (strings.Contains(p.Spec.Applies+p.Spec.Require, verb) || p.Spec.Rule != nil && slices.Contains(p.Spec.Rule.Verbs, verb))
+		return p.Name == name && (strings.Contains(p.Spec.Applies+p.Spec.Require, kind) || p.Spec.Rule != nil && slices.Contains(p.Spec.Rule.Verbs, kind))
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 // views caches the instances of each service between steps, and reads only changed ones again. Else the cost of a step
 // would grow with the number of instances.
 //
-// The state reports a change before any snapshot has it. So the changes that are read after a snapshot was taken
+// The state reports a change before any view has it. So the changes that are read after a view was taken
 // include all that it has. Changes that it does not have yet stay marked.
 type views struct {
 	watch *state.Watch
@@ -36,7 +36,7 @@ func newViews(watch *state.Watch) *views {
 	return &views{watch: watch, services: map[string]*cached{}}
 }
 
-// instances returns the instances of a service in snapshot r, which has sequence number seq. The result is valid until
+// instances returns the instances of a service in view r, which has sequence number seq. The result is valid until
 // the next call for the same service, and must not be changed.
 func (v *views) instances(r state.Reader, seq uint64, service string, expected int) []rollout.Instance {
 	k, changed, stale := v.take(seq, service)
