@@ -209,7 +209,7 @@ func (s *Store) recoverRecord(identity fsm.Identity, old core.TreeHead, lastTime
 		meta.Origin = s.config.Node
 	}
 	if meta.Verb == "" {
-		meta.Verb = "cluster.recover"
+		meta = meta.WithVerb(core.VerbClusterRecover)
 	}
 	txn := core.Txn{Meta: meta, Ops: append([]core.Op{{Kind: core.KindLineage, ID: identity.Origin(), Value: value}}, also...)}
 	if err := audit.Check(&txn); err != nil {
