@@ -11,7 +11,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/calendar"
+	"github.com/instarhq/instar/core/decide/crontab"
 )
 
 var taskSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
@@ -91,7 +91,7 @@ func (s *serviceChecker) task(t *core.TaskSpec) {
 		s.fault("Never used", "zone and overlap work only with a schedule.", "task", t.Name)
 	}
 	if t.Schedule != "" {
-		if _, err := calendar.ParseSchedule(t.Schedule, t.Zone); err != nil {
+		if _, err := crontab.ParseSchedule(t.Schedule, t.Zone); err != nil {
 			text := sentence(err.Error())
 			if e, ok := core.AsError(err); ok && e.Hint != "" {
 				text += " " + sentence(e.Hint)
@@ -133,7 +133,7 @@ func normaliseTasks(s *core.Spec) {
 			t.Command = nil
 		}
 		if t.Schedule != "" {
-			t.Schedule = calendar.Normalise(t.Schedule)
+			t.Schedule = crontab.Normalise(t.Schedule)
 			t.Zone, t.Overlap = cmp.Or(t.Zone, defaultZone), cmp.Or(t.Overlap, core.OverlapSkip)
 		}
 	}

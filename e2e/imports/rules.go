@@ -104,7 +104,6 @@ var wingRules = []Rule{
 	{
 		Of:     []string{"core/decide/rollout", "core/decide/place", "core/scale"},
 		Ban:    []string{thirdParty, "lib:net", "lib:net/http", "lib:os/exec", "lib:time/tzdata"},
-		Allow:  []string{"lib:github.com/robfig/cron/v3"}, // the parser of calendar
 		Reason: "a planner needs the nouns and nothing else",
 	},
 }
@@ -129,7 +128,7 @@ var outerRules = []Rule{
 			"core", "cmd/instar/...", "cmd/internal/...",
 			// A declaration is validated by the packages that use it.
 			"core/scale", "core/policy", "core/decide/measure", "core/decide/signature", "core/decide/patch",
-			"core/decide/calendar",
+			"core/decide/calendar", "core/decide/crontab",
 			// Snapshots are inspected and verified offline, like exports of the log.
 			"core/platform/snapshotfile",
 			// driver install and remove work on the local machine, with or without a daemon.

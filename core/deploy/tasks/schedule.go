@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/calendar"
+	"github.com/instarhq/instar/core/decide/crontab"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -28,7 +28,7 @@ func (s *step) startScheduled(svc *core.Service) {
 }
 
 func (s *step) schedule(svc *core.Service, declared *core.TaskSpec) {
-	schedule, err := calendar.ParseSchedule(declared.Schedule, declared.Zone)
+	schedule, err := crontab.ParseSchedule(declared.Schedule, declared.Zone)
 	if err != nil {
 		return // cannot happen: schedules are checked when they are declared
 	}

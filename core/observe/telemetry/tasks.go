@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/calendar"
+	"github.com/instarhq/instar/core/decide/crontab"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -67,7 +67,7 @@ func nextRun(view *state.View, t *core.Task) time.Time {
 		if declared.Name != t.Name || declared.Schedule == "" {
 			continue
 		}
-		if schedule, err := calendar.ParseSchedule(declared.Schedule, declared.Zone); err == nil {
+		if schedule, err := crontab.ParseSchedule(declared.Schedule, declared.Zone); err == nil {
 			return schedule.Next(t.Handled)
 		}
 	}

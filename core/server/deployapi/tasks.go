@@ -9,7 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/decide/calendar"
+	"github.com/instarhq/instar/core/decide/crontab"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
@@ -165,7 +165,7 @@ func (h Tasks) taskView(v *state.View, rev *core.Revision, declared core.TaskSpe
 		out.Last = &run
 	}
 	if declared.Schedule != "" && (out.Task == nil || out.Task.Paused == nil) {
-		if schedule, err := calendar.ParseSchedule(declared.Schedule, declared.Zone); err == nil {
+		if schedule, err := crontab.ParseSchedule(declared.Schedule, declared.Zone); err == nil {
 			out.Next = schedule.Next(h.Now())
 		}
 	}

@@ -1,17 +1,17 @@
-package calendar_test
+package crontab_test
 
 import (
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/instarhq/instar/core/decide/calendar"
+	"github.com/instarhq/instar/core/decide/crontab"
 )
 
 // next returns the next times after a moment, in local time.
 func next(t *testing.T, text, zone, from string, n int) string {
 	t.Helper()
-	s, err := calendar.ParseSchedule(text, zone)
+	s, err := crontab.ParseSchedule(text, zone)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestNext(t *testing.T) {
 }
 
 func TestDue(t *testing.T) {
-	s, err := calendar.ParseSchedule("* * * * *", "UTC")
+	s, err := crontab.ParseSchedule("* * * * *", "UTC")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestRefusedSchedules(t *testing.T) {
 		{"0 3 * * *", "Mars/Olympus", "not a time zone"},
 		{"0 3 * * *", "Local", "different ones"},
 	} {
-		if _, err := calendar.ParseSchedule(test[0], test[1]); err == nil || !strings.Contains(err.Error(), test[2]) {
+		if _, err := crontab.ParseSchedule(test[0], test[1]); err == nil || !strings.Contains(err.Error(), test[2]) {
 			t.Errorf("%q in %q: %v, want %q", test[0], test[1], err, test[2])
 		}
 	}

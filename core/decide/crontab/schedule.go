@@ -1,6 +1,5 @@
-// Package calendar computes when scheduled tasks run, and when a local time comes next, also on the days on which
-// clocks are set forward or back. It is pure: the caller passes the time.
-package calendar
+// Package crontab computes when scheduled tasks run. It is pure: the caller passes the time.
+package crontab
 
 import (
 	"cmp"
@@ -14,6 +13,7 @@ import (
 	"github.com/robfig/cron/v3"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/calendar"
 )
 
 var parser = cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
@@ -107,12 +107,12 @@ func (s *Schedule) Next(at time.Time) time.Time {
 	if s.fields.Hour&hourStar != 0 {
 		return s.fields.Next(at.In(s.zone)).UTC()
 	}
-	for shown := Shown(at.In(s.zone)).Add(-time.Minute); ; {
+	for shown := calendar.Shown(at.In(s.zone)).Add(-time.Minute); ; {
 		shown = s.fields.Next(shown)
 		if shown.IsZero() {
 			return time.Time{}
 		}
-		if next := First(shown, s.zone); next.After(at) {
+		if next := calendar.First(shown, s.zone); next.After(at) {
 			return next.UTC()
 		}
 	}

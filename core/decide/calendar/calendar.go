@@ -1,3 +1,5 @@
+// Package calendar finds the moments at which clocks on the wall show a time, also on the days on which they are set
+// forward or back.
 package calendar
 
 import "time"
