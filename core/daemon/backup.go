@@ -11,24 +11,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster"
-	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/raftstore"
 )
-
-func (d *Daemon) startBackup(context.Context) error {
-	signer, public, err := d.signer()
-	if err != nil {
-		return err
-	}
-	d.backup, err = backup.New(backup.Config{
-		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
-		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
-		Volumes: d.volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut,
-		CatchUp: d.current, Stopping: d.ctx.Done(), Now: d.clock.Now, Wall: d.wall.Now, Logger: d.log,
-	})
-	return err
-}
 
 // memberAddress returns the address at which other members reach this node; empty: it is standalone.
 func (d *Daemon) memberAddress() string {

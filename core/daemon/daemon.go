@@ -12,13 +12,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy"
-	"github.com/instarhq/instar/core/feature/auditlog"
-	"github.com/instarhq/instar/core/feature/backup"
-	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
-	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/node/relay"
@@ -51,20 +48,17 @@ type Daemon struct {
 	state      *state.State
 	host       *driverhost.Host
 	engine     *deploy.Engine
-	gitSources *gitsource.Feature
-	volumes    *volumes.Feature
+	features   features.Set
 	mesh       *mesh.Mesh // nil: no other nodes
 	beats      *beats
 	relay      *relay.Relay // nil: no other nodes
 	links      *links.Links
 	shutdown   *shutdown.Node
 	recording  sync.Mutex // held while targets are added to the node's record
-	backup     backup.Feature
 	artifacts  *artifacts.Exchange
 	scanner    *scanner.Scanner
 	sboms      *sbom.Maker
 	advisories *advisories.Library
-	auditLog   *auditlog.Feature
 	loops      loop.Metrics
 	secrets    *secrets.Service
 	measures   *collect.Collector

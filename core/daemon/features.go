@@ -1,14 +1,23 @@
 package daemon
 
 import (
+	"context"
 	"time"
 
+	"github.com/instarhq/instar/core/daemon/features"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/feature/auditlog"
+	"github.com/instarhq/instar/core/feature/auditlog/receiver"
+	"github.com/instarhq/instar/core/feature/backup"
+	"github.com/instarhq/instar/core/feature/gitsource"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
+	"github.com/instarhq/instar/core/feature/volumes"
+	"github.com/instarhq/instar/core/platform/datadir"
 )
 
 // analyses is what the analysis of rollouts needs of this node.
@@ -16,27 +25,44 @@ func (d *Daemon) analyses() analyses.Config {
 	return analyses.Config{State: d.state, Measures: d.measures, Queries: d.queries, Now: time.Now, Logger: d.log}
 }
 
-func (d *Daemon) patching() patching.Feature {
-	return patching.Feature{
-		Node: d.cfg.Node, State: d.state, Engine: d.engine, Artifacts: d.artifacts, Advisories: d.advisories,
-		SBOMs: &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: d.clock.Now},
-		Now:   d.clock.Now,
+// startFeatures creates the engine and the features, which the API and the leader share.
+func (d *Daemon) startFeatures(context.Context) error {
+	signer, public, err := d.signer()
+	if err != nil {
+		return err
 	}
-}
-
-func (d *Daemon) policies() policies.Feature {
-	return policies.Feature{State: d.state, Engine: d.engine, History: d.store, Now: d.clock.Now}
-}
-
-func (d *Daemon) acme() acme.Feature {
-	return acme.Feature{
-		State: d.state, Engine: d.engine, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version,
-		Now: d.clock.Now, Logger: d.log,
+	now := d.clock.Now
+	d.engine = deploy.New(deploy.Config{
+		State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: now,
+	})
+	d.features = features.Set{
+		ACME: acme.Feature{
+			State: d.state, Engine: d.engine, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version,
+			Now: now, Logger: d.log,
+		},
+		AuditLog: auditlog.New(auditlog.Config{
+			State: d.state, Store: d.store, Signer: signer, Key: public, Node: d.cfg.Node, Version: d.cfg.Version,
+			Dir: d.dir.File(datadir.Streams), Open: receiver.Open, Now: now, Wall: d.wall.Now, Logger: d.log,
+		}),
+		GitSource: gitsource.New(gitsource.Config{
+			State: d.state, Engine: d.engine, Secrets: d.secrets, Cluster: d.store.ClusterName, Now: now, Logger: d.log,
+		}),
+		Patching: patching.Feature{
+			Node: d.cfg.Node, State: d.state, Engine: d.engine, Artifacts: d.artifacts, Advisories: d.advisories,
+			SBOMs: &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: now},
+			Now:   now,
+		},
+		Policies: policies.Feature{State: d.state, Engine: d.engine, History: d.store, Now: now},
+		Scaling: scaling.Feature{
+			State: d.state, Engine: d.engine, Measures: d.measures, Queries: d.queries, Now: now, Logger: d.log,
+		},
+		Volumes: volumes.New(d.state, d.engine, now),
 	}
-}
-
-func (d *Daemon) scaling() *scaling.Feature {
-	return &scaling.Feature{
-		State: d.state, Engine: d.engine, Measures: d.measures, Queries: d.queries, Now: d.clock.Now, Logger: d.log,
-	}
+	d.features.Backup, err = backup.New(backup.Config{
+		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
+		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
+		Volumes: d.features.Volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut,
+		CatchUp: d.current, Stopping: d.ctx.Done(), Now: now, Wall: d.wall.Now, Logger: d.log,
+	})
+	return err
 }

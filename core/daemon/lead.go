@@ -5,14 +5,8 @@ import (
 
 	"github.com/instarhq/instar/core/cluster/members"
 	"github.com/instarhq/instar/core/daemon/features"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
-	"github.com/instarhq/instar/core/feature/auditlog"
-	"github.com/instarhq/instar/core/feature/auditlog/receiver"
-	"github.com/instarhq/instar/core/feature/gitsource"
-	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/node/artifacts"
-	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
@@ -31,34 +25,9 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 	return nil
 }
 
-// startOperations creates the engine and the features that the API and the leader share.
-func (d *Daemon) startOperations(context.Context) error {
-	d.engine = deploy.New(deploy.Config{
-		State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: d.clock.Now,
-	})
-	d.gitSources = gitsource.New(gitsource.Config{
-		State: d.state, Engine: d.engine, Secrets: d.secrets,
-		Cluster: d.store.ClusterName, Now: d.clock.Now, Logger: d.log,
-	})
-	d.volumes = volumes.New(d.state, d.engine, d.clock.Now)
-	signer, public, err := d.signer()
-	if err != nil {
-		return err
-	}
-	d.auditLog = auditlog.New(auditlog.Config{
-		State: d.state, Store: d.store, Signer: signer, Key: public, Node: d.cfg.Node, Version: d.cfg.Version,
-		Dir: d.dir.File(datadir.Streams), Open: receiver.Open, Now: d.clock.Now, Wall: d.wall.Now, Logger: d.log,
-	})
-	return nil
-}
-
 // startLeader runs the loops of the leader whenever this node leads.
 func (d *Daemon) startLeader(context.Context) error {
-	config := features.Config{
-		Liveness: d.beats.tracker, Analyses: d.analyses(), Scaling: d.scaling(),
-		Patching: d.patching(), Policies: d.policies(), Certificates: d.acme(),
-		AuditLog: d.auditLog, Backup: d.backup, Sources: d.gitSources, Volumes: d.volumes,
-	}
+	config := features.Leader{Liveness: d.beats.tracker, Analyses: d.analyses(), Features: d.features}
 	if m := d.cfg.Membership; m != nil {
 		config.Members = &members.Config{
 			Node: d.cfg.Node, Cluster: d.member.cluster, State: d.state, Raft: raftMembers{d.store}, Level: m.Level,
@@ -69,7 +38,7 @@ func (d *Daemon) startLeader(context.Context) error {
 		State: d.state, Lead: d.store.Lead, CatchUp: d.prepareLead, Strict: d.cfg.StrictLoops, Metrics: &d.loops,
 		Now: d.clock.Now, Logger: d.log,
 	}
-	d.background("leader", func(ctx context.Context) error { return runner.Run(ctx, features.Loops(&config)) })
+	d.background("leader", func(ctx context.Context) error { return runner.Run(ctx, features.Loops(config)) })
 	return nil
 }
 

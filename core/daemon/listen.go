@@ -109,7 +109,6 @@ func (d *Daemon) apiParts(leader func() string, logs *output.Source) features.AP
 		Measured: features.Measured{
 			Load: d.measures.Load, Query: d.queries.Query, Interim: analyses.New(d.analyses()).Interim,
 		},
-		Patching: d.patching(), Policies: d.policies(), Certificates: d.acme(), Scaling: d.scaling().API(),
-		Backup: d.backup, Volumes: d.volumes, Sources: d.gitSources, AuditLog: d.auditLog,
+		Features: d.features,
 	}
 }

@@ -181,7 +181,7 @@ func (d *Daemon) writeDiagnostics(ctx context.Context, w io.Writer) error {
 
 func (d *Daemon) streamFigures() map[string]telemetry.Stream {
 	all := map[string]telemetry.Stream{}
-	for name, f := range d.auditLog.Progress.Streams() {
+	for name, f := range d.features.AuditLog.Progress.Streams() {
 		all[name] = telemetry.Stream(f)
 	}
 	return all

@@ -40,7 +40,7 @@ var (
 	harnesses = []string{
 		"core/coretest", "core/daemon/apitest", "core/platform/scanner/scannertest/...",
 		"core/platform/identity/sso/ssotest", "core/platform/git/gittest", "cmd/clitest", "sdk/sdktest/...",
-		"plugins/compute/docker/dockertest", "core/deploy/deploytest",
+		"plugins/compute/docker/dockertest", "core/deploy/deploytest", "core/state/loop/looptest",
 	}
 )
 

@@ -37,6 +37,7 @@ import (
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -101,16 +102,16 @@ func New(t testing.TB, program ...string) *Fixture {
 	ops := deploy.New(config)
 	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops}, DataDir: config.DataDir, Trust: audit.Trust{Keys: keys}}
 	f.API = f.newAPI(sealer)
-	f.API.Patching = newPatching(t, st, ops, program)
-	f.API.Policies = policies.Feature{State: st, Engine: ops, History: store, Now: time.Now}
-	f.API.Certificates = acme.Feature{State: st, Engine: ops, Now: time.Now}
-	f.API.Scaling = scaling.API{State: st, Commands: scaler{f}, Now: time.Now}
-	f.API.Backup, f.API.Volumes = f.newBackup(t, ops, signer, public), volumes.New(st, ops, time.Now)
-	f.API.Sources = gitsource.New(gitsource.Config{
+	set := &f.API.Features
+	set.Patching = newPatching(t, st, ops, program)
+	set.Policies = policies.Feature{State: st, Engine: ops, History: store, Now: time.Now}
+	set.ACME = acme.Feature{State: st, Engine: ops, Now: time.Now}
+	set.Backup, set.Volumes = f.newBackup(t, ops, signer, public), volumes.New(st, ops, time.Now)
+	set.GitSource = gitsource.New(gitsource.Config{
 		State: st, Engine: ops, Secrets: sealer, Cluster: func() string { return "test" },
 		Now: time.Now, Logger: hclog.NewNullLogger(),
 	})
-	f.API.AuditLog = auditlog.New(auditlog.Config{
+	set.AuditLog = auditlog.New(auditlog.Config{
 		State: st, Store: store, Signer: signer, Key: public, Node: "n1", Version: Version, Wall: time.Now,
 	})
 	handler, err := server.New(f.ServerConfig())
@@ -152,9 +153,13 @@ func (f *Fixture) newAPI(keys *secrets.Service) features.API {
 	}
 }
 
-// ServerConfig returns the configuration of a server with the routes of f.API.
+// ServerConfig returns the configuration of a server with the routes of f.API. Those of scaling give fixed decisions.
 func (f *Fixture) ServerConfig() server.Config {
-	return server.Config{Routes: features.Routes(f.API), State: f.State, Now: f.API.Now, Logger: hclog.NewNullLogger()}
+	routes := features.Routes(f.API)
+	for _, fixed := range (scaling.API{State: f.State, Commands: scaler{f}, Now: time.Now}).Routes() {
+		routes[slices.IndexFunc(routes, func(r route.Route) bool { return r.ID == fixed.ID })] = fixed
+	}
+	return server.Config{Routes: routes, State: f.State, Now: f.API.Now, Logger: hclog.NewNullLogger()}
 }
 
 // Put stores objects as control and agents would.

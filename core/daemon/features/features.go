@@ -1,10 +1,8 @@
-// Package features is the one list of what the engine and the features add to a daemon. The daemon and the tests of
-// several features together both use it.
+// Package features is the one list of features, and joins their loops and routes with those of the engine. Its tests
+// try several features together, without a daemon.
 package features
 
 import (
-	"slices"
-
 	"github.com/instarhq/instar/core/cluster/members"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/deploy/environments"
@@ -20,40 +18,49 @@ import (
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/feature/volumes"
+	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state/loop"
 )
 
-// Config has what the loops need besides the state, a clock and a logger, which their runner gives them.
-type Config struct {
-	Liveness     nodes.Liveness
-	Members      *members.Config // nil: a single node without a cluster
-	Analyses     analyses.Config
-	Scaling      *scaling.Feature
-	AuditLog     *auditlog.Feature
-	Patching     patching.Feature
-	Policies     policies.Feature
-	Certificates acme.Feature
-	Sources      *gitsource.Feature
-	Backup       backup.Feature
-	Volumes      *volumes.Feature
+// Set has the features of a node.
+type Set struct {
+	ACME      acme.Feature
+	AuditLog  *auditlog.Feature
+	Backup    backup.Feature
+	GitSource *gitsource.Feature
+	Patching  patching.Feature
+	Policies  policies.Feature
+	Scaling   scaling.Feature
+	Volumes   *volumes.Feature
+}
+
+// feature is what a folder of core/feature adds to a daemon.
+type feature interface {
+	Loops() []loop.Loop
+	Routes() []route.Route
+}
+
+func (s *Set) list() []feature {
+	return []feature{&s.ACME, s.AuditLog, &s.Backup, s.GitSource, &s.Patching, &s.Policies, &s.Scaling, s.Volumes}
+}
+
+// Leader has what the loops need besides the state, a clock and a logger, which their runner gives them.
+type Leader struct {
+	Liveness nodes.Liveness
+	Members  *members.Config // nil: a single node without a cluster
+	Analyses analyses.Config
+	Features Set
 }
 
 // Loops returns all loops of the leader. core/state/DESIGN.md has a table of them.
-func Loops(c *Config) []loop.Loop {
-	all := slices.Concat(
-		services.Loops(planning.MaxBytes),
-		[]loop.Loop{environments.Loop(), analyses.Loop(c.Analyses), tasks.Loop(), nodes.Loop(c.Liveness)},
-		c.Certificates.Loops(),
-		c.AuditLog.Loops(),
-		c.Backup.Loops(),
-		c.Sources.Loops(),
-		c.Patching.Loops(),
-		c.Policies.Loops(),
-		c.Scaling.Loops(),
-		c.Volumes.Loops(),
-	)
-	if c.Members != nil {
-		all = append(all, members.Loop(*c.Members))
+func Loops(l Leader) []loop.Loop {
+	all := append(services.Loops(planning.MaxBytes),
+		environments.Loop(), analyses.Loop(l.Analyses), tasks.Loop(), nodes.Loop(l.Liveness))
+	for _, f := range l.Features.list() {
+		all = append(all, f.Loops()...)
+	}
+	if l.Members != nil {
+		all = append(all, members.Loop(*l.Members))
 	}
 	return all
 }

@@ -9,14 +9,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
-	"github.com/instarhq/instar/core/feature/acme"
-	"github.com/instarhq/instar/core/feature/auditlog"
-	"github.com/instarhq/instar/core/feature/backup"
-	"github.com/instarhq/instar/core/feature/gitsource"
-	"github.com/instarhq/instar/core/feature/patching"
-	"github.com/instarhq/instar/core/feature/policies"
-	"github.com/instarhq/instar/core/feature/scaling"
-	"github.com/instarhq/instar/core/feature/volumes"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/accessapi"
 	"github.com/instarhq/instar/core/server/clusterapi"
@@ -48,14 +40,7 @@ type API struct {
 	SignClient accessapi.ClientSigner     // nil: the node is standalone
 	SSO        accessapi.IdentityProvider // nil: the configuration has none
 
-	Patching     patching.Feature
-	Policies     policies.Feature
-	Certificates acme.Feature
-	Scaling      scaling.API
-	Backup       backup.Feature
-	Volumes      *volumes.Feature
-	Sources      *gitsource.Feature
-	AuditLog     *auditlog.Feature
+	Features Set
 }
 
 // Node describes the node that answers.
@@ -91,20 +76,11 @@ type Engine interface {
 
 // Routes returns all operations of the API.
 func Routes(a API) []route.Route {
-	return slices.Concat(
-		a.deployRoutes(),
-		a.clusterRoutes(),
-		a.statusRoutes(),
-
-		a.Patching.Routes(),
-		a.Policies.Routes(),
-		a.Certificates.Routes(),
-		a.Scaling.Routes(),
-		a.Backup.Routes(),
-		a.Volumes.Routes(),
-		a.Sources.Routes(),
-		a.AuditLog.Routes(),
-	)
+	all := slices.Concat(a.deployRoutes(), a.clusterRoutes(), a.statusRoutes())
+	for _, f := range a.Features.list() {
+		all = append(all, f.Routes()...)
+	}
+	return all
 }
 
 func (a *API) views() deployapi.Views {
@@ -115,7 +91,7 @@ func (a *API) deployRoutes() []route.Route {
 	sessions := &deployapi.Sessions{Node: a.Node.Name, State: a.State, Commands: a.Tasks, Output: a.Output}
 	return slices.Concat(
 		deployapi.Sets{Commands: a.Engine, Query: a.Measured.Query, Now: a.Now}.Routes(),
-		deployapi.Services{State: a.State, Views: a.views(), Commands: a.Engine, Volumes: a.Volumes}.Routes(),
+		deployapi.Services{State: a.State, Views: a.views(), Commands: a.Engine, Volumes: a.Features.Volumes}.Routes(),
 		deployapi.Rollouts{State: a.State, Views: a.views(), Commands: a.Engine, Interim: a.Measured.Interim}.Routes(),
 		deployapi.Instances{State: a.State, Commands: a.Engine, Output: a.Output}.Routes(),
 		deployapi.Rebalancing{Commands: a.Engine}.Routes(),

@@ -29,7 +29,7 @@ const (
 )
 
 func allLoops() []loop.Loop {
-	all := features.Loops(&features.Config{Members: &members.Config{}})
+	all := features.Loops(features.Leader{Members: &members.Config{}})
 	slices.SortFunc(all, func(a, b loop.Loop) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }

@@ -49,8 +49,10 @@ type API struct {
 	Now      func() time.Time
 }
 
-// API returns the handlers that call the feature.
-func (f *Feature) API() API { return API{State: f.State, Commands: f, Now: f.Now} }
+// Routes returns the operations of the API, with handlers that call the feature.
+func (f *Feature) Routes() []route.Route {
+	return API{State: f.State, Commands: f, Now: f.Now}.Routes()
+}
 
 // Routes returns the operations of the API on automatic scaling.
 func (a API) Routes() []route.Route {
