@@ -2,6 +2,8 @@
 // try several features together, without a daemon.
 package features
 
+//go:generate go test -run TestTablesAreCurrent . -update
+
 import (
 	"github.com/instarhq/instar/core/cluster/members"
 	"github.com/instarhq/instar/core/deploy/analyses"
