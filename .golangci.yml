@@ -26,6 +26,7 @@ linters:
     - govet
     - ineffassign
     - intrange
+    - lll
     - makezero
     - mirror
     - misspell
@@ -73,7 +74,7 @@ linters:
           msg: left over from debugging
       analyze-types: true
     funlen:
-      lines: 60
+      lines: 100 # generous, so that no line is made wider or denser to fit
       statements: -1 # lines are what a reader sees
       ignore-comments: true
     gocritic:
@@ -95,6 +96,8 @@ linters:
         - fieldalignment
         # err in an inner scope is idiomatic; staticcheck finds the assignments that are lost by it.
         - shadow
+    lll:
+      line-length: 120
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -155,6 +158,9 @@ linters:
       # A closed body is what the test's own helper hands out.
       - path: _test\.go$
         linters: [bodyclose]
+      # The tag of a field cannot be broken into lines.
+      - source: '`\w+:".*"`'
+        linters: [lll]
       # Conformance suites are tests in all but their file names.
       - path: (^|/)(coretest|sdktest)/
         linters: [funlen]

@@ -15,9 +15,10 @@ type AccessRole string
 const (
 	AccessAdmin    AccessRole = "admin"    // everything
 	AccessOperator AccessRole = "operator" // services, nodes, snapshots; neither members, tokens nor restore
-	AccessDeployer AccessRole = "deployer" // writes to the services that the token names; reads everything but the audit log
-	AccessAuditor  AccessRole = "auditor"  // reads everything, the audit log and its exports too
-	AccessViewer   AccessRole = "viewer"   // reads everything but the audit log, exports and instances' output
+	// writes to the services that the token names; reads everything but the audit log
+	AccessDeployer AccessRole = "deployer"
+	AccessAuditor  AccessRole = "auditor" // reads everything, the audit log and its exports too
+	AccessViewer   AccessRole = "viewer"  // reads everything but the audit log, exports and instances' output
 )
 
 // Permission is something that a token allows in addition to its role.
@@ -41,11 +42,12 @@ type Token struct {
 	ID        string     `json:"id"`
 	Principal string     `json:"principal"` // the client's name in the log: "token:ci"
 	Role      AccessRole `json:"role"`
-	Services  []string   `json:"services,omitempty"` // names, or prefixes that end with *; of a deployer, or with LimitReads
-	Secret    Digest     `json:"secret"`             // SHA-256 of the secret, which has 256 random bits
-	Created   time.Time  `json:"created"`
-	CreatedBy string     `json:"created_by"`
-	Expires   time.Time  `json:"expires,omitzero"` // zero: never
+	// names, or prefixes that end with *; of a deployer, or with LimitReads
+	Services  []string  `json:"services,omitempty"`
+	Secret    Digest    `json:"secret"` // SHA-256 of the secret, which has 256 random bits
+	Created   time.Time `json:"created"`
+	CreatedBy string    `json:"created_by"`
+	Expires   time.Time `json:"expires,omitzero"` // zero: never
 	// Permissions are allowed in addition to the role, sorted.
 	Permissions []Permission `json:"permissions,omitempty"`
 	// LimitReads: a deployer or a viewer reads only what belongs to Services. Since LevelGuards.

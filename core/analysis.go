@@ -66,8 +66,8 @@ type Verdict struct {
 // Comparison is one measure of both revisions, or the result of a query.
 type Comparison struct {
 	Name string `json:"name"` // errors, p50, p99, cpu, or the name of a query
-	// New and Old are the values of the two revisions: a share of the requests, or seconds for each request. Old is nil for
-	// a query.
+	// New and Old are the values of the two revisions: a share of the requests, or seconds for each request. Old is nil
+	// for a query.
 	New *float64 `json:"new,omitempty"`
 	Old *float64 `json:"old,omitempty"`
 	// Limit is the value of the new revision that is still accepted.

@@ -1,6 +1,7 @@
 package core
 
-// BillView is the bill of materials of an artifact that services use. One that is not made yet has neither a document nor a failure.
+// BillView is the bill of materials of an artifact that services use. One that is not made yet has neither a document
+// nor a failure.
 type BillView struct {
 	ID string `json:"id"` // "docker@sha256:…"
 	Bill

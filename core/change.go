@@ -2,8 +2,8 @@ package core
 
 import "slices"
 
-// Set is an operator's declaration: the evaluated content of one or more HCL files, as the client sends it. Artifacts and
-// secrets are not pinned yet.
+// Set is an operator's declaration: the evaluated content of one or more HCL files, as the client sends it. Artifacts
+// and secrets are not pinned yet.
 type Set struct {
 	Services []Declared       `json:"services"`
 	Configs  []Config         `json:"configs,omitempty"` // Digest filled in by the client, checked by the server
@@ -125,7 +125,8 @@ type Applied struct {
 	// Rollouts are the ids of the rollouts that complete the change: new ones, or current ones to the same revision.
 	Rollouts []string `json:"rollouts,omitempty"`
 	Plan     *Plan    `json:"plan,omitempty"`
-	// Revision is the one that has the traffic when a rollback or an abort is complete; 0: none, or another kind of change.
+	// Revision is the one that has the traffic when a rollback or an abort is complete; 0: none, or another kind of
+	// change.
 	Revision int `json:"revision,omitempty"`
 	// Note explains in a sentence why nothing had to change; empty if something had to.
 	Note string `json:"note,omitempty"`

@@ -14,15 +14,19 @@ type Environment struct {
 	Format   int      `json:"format"`
 	Name     string   `json:"name"`
 	Services []string `json:"services"` // sorted; a service belongs to at most one environment
-	// Rollouts is the number of the newest rollout. The rollouts of services that belong to it name it in Rollout.Environment.
+	// Rollouts is the number of the newest rollout. The rollouts of services that belong to it name it in
+	// Rollout.Environment.
 	Rollouts int       `json:"rollouts"`
 	Created  time.Time `json:"created"`
-	// PreviewHost is a host name whose requests go to the new revisions while they are verified, and at other times to those that serve.
+	// PreviewHost is a host name whose requests go to the new revisions while they are verified, and at other times to
+	// those that serve.
 	PreviewHost string `json:"preview_host,omitempty"`
-	// CopyOf is the environment of which this one is a copy; empty: of none. Until is when it is removed with its services; zero: never.
+	// CopyOf is the environment of which this one is a copy; empty: of none. Until is when it is removed with its
+	// services; zero: never.
 	CopyOf string    `json:"copy_of,omitempty"`
 	Until  time.Time `json:"until,omitzero"`
-	// Own are the services of a copy that do not switch with it, such as its database, sorted. They are removed with it. Since level 8.
+	// Own are the services of a copy that do not switch with it, such as its database, sorted. They are removed with
+	// it. Since level 8.
 	Own []string `json:"own,omitempty"`
 	// Shared are the services outside a copy that its tasks may use, and such secrets as "secret.NAME", sorted.
 	Shared []string `json:"shared,omitempty"`
@@ -31,7 +35,8 @@ type Environment struct {
 // AllServices returns the services of the environment, and those that a copy has besides them.
 func (e *Environment) AllServices() []string { return slices.Concat(e.Services, e.Own) }
 
-// PreviewRouteName is the name of the route that shows new revisions at the preview host. The dot makes it different from all declared names.
+// PreviewRouteName is the name of the route that shows new revisions at the preview host. The dot makes it different
+// from all declared names.
 func PreviewRouteName(route string) string { return "preview." + route }
 
 // DeclaredEnvironment is one declared environment.
@@ -41,8 +46,8 @@ type DeclaredEnvironment struct {
 	PreviewHost string   `json:"preview_host,omitempty"`
 }
 
-// EnvironmentRollout says to which rollout of an environment the rollout of a service belongs. All rollouts of services with the
-// same name and number pass the common points together.
+// EnvironmentRollout says to which rollout of an environment the rollout of a service belongs. All rollouts of services
+// with the same name and number pass the common points together.
 type EnvironmentRollout struct {
 	Name   string `json:"name"`
 	Number int    `json:"number"` // from 1, per environment
@@ -59,7 +64,8 @@ func (e *EnvironmentRollout) ID() string { return fmt.Sprintf("%s/%d", e.Name, e
 // IsWaiting reports whether the rollout waits for others at a common point.
 func (e *EnvironmentRollout) IsWaiting() bool { return e != nil && e.Reached > e.Passed }
 
-// CommonPoint is a point of a rollout at which it waits for the other services of its environment. Numbers have gaps and only grow.
+// CommonPoint is a point of a rollout at which it waits for the other services of its environment. Numbers have gaps
+// and only grow.
 type CommonPoint int
 
 // The common points.
@@ -71,7 +77,10 @@ const (
 	PointBaked    CommonPoint = 40 // the bake is over; after it, the old revisions may end
 )
 
-var commonPoints = phaseNames[CommonPoint]{PointHealthy: "healthy", PointVerified: "verified", PointApproved: "approved", PointReady: "ready", PointBaked: "baked"}
+var commonPoints = phaseNames[CommonPoint]{
+	PointHealthy: "healthy", PointVerified: "verified", PointApproved: "approved", PointReady: "ready",
+	PointBaked: "baked",
+}
 
 // String is the point's name.
 func (p CommonPoint) String() string { return commonPoints.name(p) }
@@ -108,7 +117,8 @@ type EnvironmentPlan struct {
 // EnvironmentView is an environment with the state of its newest rollout.
 type EnvironmentView struct {
 	Environment Environment `json:"environment"`
-	// Rollouts are the newest rollouts of the services that belong to the newest rollout of the environment, sorted by service.
+	// Rollouts are the newest rollouts of the services that belong to the newest rollout of the environment, sorted by
+	// service.
 	Rollouts []Rollout `json:"rollouts,omitempty"`
 	// Active has the revision of each service that has the traffic.
 	Active map[string]int `json:"active,omitempty"`

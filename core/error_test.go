@@ -10,7 +10,8 @@ import (
 )
 
 func TestErrorf(t *testing.T) {
-	err := core.Errorf(core.CodeConflict, "service %q: %w", "web", io.EOF).WithObject(core.KindService, "web").WithHint("wait %ds", 3)
+	err := core.Errorf(core.CodeConflict, "service %q: %w", "web", io.EOF).WithObject(core.KindService, "web").
+		WithHint("wait %ds", 3)
 	wrapped := fmt.Errorf("apply: %w", err)
 	if got := wrapped.Error(); got != `apply: service "web": EOF` {
 		t.Errorf("message %q", got)

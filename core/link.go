@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A link is a route of a service for the instances of other services. On every node it has a listener of its own, which is for the
-// instances of that node. Links exist since LevelDelivery.
+// A link is a route of a service for the instances of other services. On every node it has a listener of its own, which
+// is for the instances of that node. Links exist since LevelDelivery.
 
 // Link says who calls a service through a link.
 type Link struct {
@@ -30,8 +30,8 @@ func (c *Call) Link() string {
 	return fmt.Sprintf("%s.%d", LinkName(c.Service), c.Revision)
 }
 
-// LinkDriver is the traffic driver of all links. Its targets for links are called LinkTarget, or begin with it: a node has one for each
-// address at which its instances reach it. instard opens them itself.
+// LinkDriver is the traffic driver of all links. Its targets for links are called LinkTarget, or begin with it: a node
+// has one for each address at which its instances reach it. instard opens them itself.
 const (
 	LinkDriver = "proxy"
 	LinkTarget = "instar-links"
@@ -45,15 +45,16 @@ func IsLinkTarget(name string) bool {
 // LinkName is the name of a service's link. The dot makes it different from all names of declared routes.
 func LinkName(service string) string { return "service." + service }
 
-// AddressPlaceholder stands for host:port of a service's link in env, commands and configs. The agent of an instance's node replaces it.
+// AddressPlaceholder stands for host:port of a service's link in env, commands and configs. The agent of an instance's
+// node replaces it.
 func AddressPlaceholder(service string) string { return "${service." + service + ".address}" }
 
-// ExpandedAttributes are the attributes of a compute block in which placeholders are replaced, like in env. In other attributes a literal ${
-// needs no escape.
+// ExpandedAttributes are the attributes of a compute block in which placeholders are replaced, like in env. In other
+// attributes a literal ${ needs no escape.
 var ExpandedAttributes = []string{"command", "entrypoint"}
 
-// ReplaceAddresses replaces every AddressPlaceholder in a text by what address returns for the service. $${ is a literal ${ and stays, like
-// all other placeholders.
+// ReplaceAddresses replaces every AddressPlaceholder in a text by what address returns for the service. $${ is a
+// literal ${ and stays, like all other placeholders.
 func ReplaceAddresses(text string, address func(service string) string) string {
 	if !strings.Contains(text, "${service.") {
 		return text
@@ -78,8 +79,8 @@ func ReplaceAddresses(text string, address func(service string) string) string {
 	}
 }
 
-// LinkPort returns the port at which other services call the instances of a spec: the only one, the only one that has routes, or the one
-// called http. Empty: there is none.
+// LinkPort returns the port at which other services call the instances of a spec: the only one, the only one that has
+// routes, or the one called http. Empty: there is none.
 func (s *Spec) LinkPort() string {
 	if len(s.Ports) == 1 {
 		return s.Ports[0].Name

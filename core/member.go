@@ -19,7 +19,8 @@ const (
 //	4  policies: LevelPolicies
 //	5  secrets, volumes, tasks, and bills of materials with advisories: LevelApplications
 //	6  certificates that renew themselves, snapshots of volumes, maintenance of machines, canaries: LevelDelivery
-//	7  health checks with commands and headers, modes of configs and values in them, steps with the weight 0: LevelPrograms
+//	7  health checks with commands and headers, modes of configs and values in them, steps with the weight 0:
+//	   LevelPrograms
 //	8  limits of tokens on reading, paused tasks, and what guards data and rights: LevelGuards
 //	9  machines that shut down: LevelShutdown
 const Level = LevelShutdown
@@ -33,7 +34,8 @@ const LevelScaling = 3
 // LevelPolicies added policies, and transactions with conditions on objects that they do not write.
 const LevelPolicies = 4
 
-// LevelApplications is the level that came with what applications with data and secrets need, and with security patching.
+// LevelApplications is the level that came with what applications with data and secrets need, and with security
+// patching.
 const LevelApplications = 5
 
 // LevelDelivery is the level that came with certificates, snapshots of volumes, maintenance of machines, and

@@ -17,7 +17,8 @@ func (m *Mount) valuesOf(prefix string) (names []string) {
 	return names
 }
 
-// HasChosenPort reports whether the config of a mount contains a port whose number the driver chooses. Only the driver can complete it.
+// HasChosenPort reports whether the config of a mount contains a port whose number the driver chooses. Only the driver
+// can complete it.
 func (s *Spec) HasChosenPort(m *Mount) bool {
 	for _, name := range m.valuesOf("port.") {
 		for _, p := range s.Ports {

@@ -45,17 +45,19 @@ type Shutdown struct {
 
 // Target is one configured driver on a node.
 type Target struct {
-	Kind     DriverKind `json:"kind"`
-	Driver   string     `json:"driver"`
-	Name     string     `json:"name"`  // "local"
-	Scope    Scope      `json:"scope"` // node or cluster
-	Version  string     `json:"version,omitempty"`
-	Healthy  bool       `json:"healthy"`
-	Reason   string     `json:"reason,omitempty"`   // why it is not healthy; or, if it is, why an old version of the driver runs
-	Capacity Resources  `json:"capacity,omitempty"` // 0: unknown, no limit
+	Kind    DriverKind `json:"kind"`
+	Driver  string     `json:"driver"`
+	Name    string     `json:"name"`  // "local"
+	Scope   Scope      `json:"scope"` // node or cluster
+	Version string     `json:"version,omitempty"`
+	Healthy bool       `json:"healthy"`
+	// why it is not healthy; or, if it is, why an old version of the driver runs
+	Reason   string    `json:"reason,omitempty"`
+	Capacity Resources `json:"capacity,omitempty"` // 0: unknown, no limit
 	// Unlimited is the reason why the target does not enforce limits of instances.
 	Unlimited Unlimited `json:"unlimited,omitzero"`
-	// NodeAddress is the IP address at which the instances of a compute target reach their node, or none. Empty: they share its loopback interface.
+	// NodeAddress is the IP address at which the instances of a compute target reach their node, or none. Empty: they
+	// share its loopback interface.
 	NodeAddress string `json:"node_address,omitempty"`
 	// Unsupported has the features that a traffic target lacks.
 	Unsupported Unsupported `json:"unsupported,omitzero"`
@@ -90,7 +92,8 @@ func LimitsNotKept(spec *Spec, nodes iter.Seq2[string, Node]) []string {
 	for name, node := range nodes {
 		for i := range node.Targets {
 			t := &node.Targets[i]
-			if t.Kind != DriverCompute || t.Driver != spec.Compute.Driver || spec.Compute.Target != "" && t.Name != spec.Compute.Target {
+			if t.Kind != DriverCompute || t.Driver != spec.Compute.Driver ||
+				spec.Compute.Target != "" && t.Name != spec.Compute.Target {
 				continue
 			}
 			if why := t.Unlimited.without(spec.Resources); why != "" && !slices.Contains(on[why], name) {

@@ -55,32 +55,37 @@ type SourceReader struct {
 	Node string `json:"node,omitempty"`
 }
 
-// Patched is an artifact that a patch has put in the place of the declared one. The next apply of the same declaration keeps it.
+// Patched is an artifact that a patch has put in the place of the declared one. The next apply of the same declaration
+// keeps it.
 type Patched struct {
 	Declared string `json:"declared"` // the source in the declaration
 	Source   string `json:"source"`   // the one in its place
 }
 
-// Patch replaces vulnerable artifacts of services by newer ones: each replacement is scanned first, then they are rolled out in waves.
+// Patch replaces vulnerable artifacts of services by newer ones: each replacement is scanned first, then they are
+// rolled out in waves.
 type Patch struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
 	// Auto: the services have automatic patching, each from a severity on.
 	Auto bool `json:"auto,omitempty"`
-	// Vulnerability is the one that must be gone; empty: a replacement lacks some that there were, and has no other one that is as bad.
-	Vulnerability string      `json:"vulnerability,omitempty"`
-	State         PatchState  `json:"state"`
-	By            string      `json:"by"`
-	Reason        string      `json:"reason,omitempty"`
-	Started       time.Time   `json:"started"`
-	Ended         time.Time   `json:"ended,omitzero"`
-	AtOnce        int         `json:"at_once"`            // how many services are rolled out at a time, at most
-	AnyTime       bool        `json:"any_time,omitempty"` // also outside of the windows of services
-	Wave          int         `json:"wave,omitempty"`     // the newest one; the first has one service, each next one twice as many
-	Steps         []PatchStep `json:"steps"`              // sorted by service
+	// Vulnerability is the one that must be gone; empty: a replacement lacks some that there were, and has no other one
+	// that is as bad.
+	Vulnerability string     `json:"vulnerability,omitempty"`
+	State         PatchState `json:"state"`
+	By            string     `json:"by"`
+	Reason        string     `json:"reason,omitempty"`
+	Started       time.Time  `json:"started"`
+	Ended         time.Time  `json:"ended,omitzero"`
+	AtOnce        int        `json:"at_once"`            // how many services are rolled out at a time, at most
+	AnyTime       bool       `json:"any_time,omitempty"` // also outside of the windows of services
+	// the newest one; the first has one service, each next one twice as many
+	Wave  int         `json:"wave,omitempty"`
+	Steps []PatchStep `json:"steps"` // sorted by service
 	// Nodes are the nodes whose machines are updated, one after the other. Such a patch has no Steps. Since LevelDelivery.
 	Nodes []PatchNode `json:"nodes,omitempty"`
-	// Interrupt: the patch includes nodes that a route or the data of a service depends on alone. That service is interrupted.
+	// Interrupt: the patch includes nodes that a route or the data of a service depends on alone. That service is
+	// interrupted.
 	Interrupt bool `json:"interrupt,omitempty"`
 }
 
@@ -146,7 +151,8 @@ type PatchNode struct {
 	Node  string         `json:"node"`
 	State PatchStepState `json:"state"`
 	Since time.Time      `json:"since"` // when State was entered
-	// Fixes are the vulnerabilities that the machine had when the patch started and that newer packages fix, the worst first.
+	// Fixes are the vulnerabilities that the machine had when the patch started and that newer packages fix, the worst
+	// first.
 	Fixes []string `json:"fixes,omitempty"`
 	// Restart is the reason why the machine needed a restart at that time.
 	Restart []string `json:"restart,omitempty"`
@@ -157,8 +163,8 @@ type PatchNode struct {
 	Note string   `json:"note,omitempty"` // why it waits or was skipped; why it has failed, with advice
 }
 
-// PatchRequest selects what to patch: services, all that have a vulnerability, or both. With Run the patch is rolled out,
-// otherwise only planned.
+// PatchRequest selects what to patch: services, all that have a vulnerability, or both. With Run the patch is rolled
+// out, otherwise only planned.
 type PatchRequest struct {
 	Services      []string `json:"services,omitempty" maxItems:"10000"`
 	Vulnerability string   `json:"vulnerability,omitempty" maxLength:"200"`

@@ -17,16 +17,17 @@ const (
 	KindDeadlines  Kind = "patch_deadlines" // PatchDeadlines, DeadlinesObject
 )
 
-// Bill is a software bill of materials: the packages in an artifact. There is one for each digest. The list of packages is
-// not in the store: it is a document, which nodes keep as a file.
+// Bill is a software bill of materials: the packages in an artifact. There is one for each digest. The list of packages
+// is not in the store: it is a document, which nodes keep as a file.
 type Bill struct {
-	Format   int        `json:"format"`
-	Driver   string     `json:"driver"` // the compute driver whose artifact it is
-	Digest   Digest     `json:"digest"` // of the artifact
-	Source   string     `json:"source"` // of the artifact, when the bill was made
-	Packages int        `json:"packages"`
-	Document Digest     `json:"document,omitempty"` // of the file with the scanner's content, compressed with gzip; empty: Failure has the reason
-	Size     int64      `json:"size,omitempty"`     // of the file, bytes
+	Format   int    `json:"format"`
+	Driver   string `json:"driver"` // the compute driver whose artifact it is
+	Digest   Digest `json:"digest"` // of the artifact
+	Source   string `json:"source"` // of the artifact, when the bill was made
+	Packages int    `json:"packages"`
+	// of the file with the scanner's content, compressed with gzip; empty: Failure has the reason
+	Document Digest     `json:"document,omitempty"`
+	Size     int64      `json:"size,omitempty"` // of the file, bytes
 	Origin   BillOrigin `json:"origin,omitempty"`
 	Made     time.Time  `json:"made"`
 	By       string     `json:"by"`             // "instar-scanner 1.4.0", or the caller who imported it
@@ -51,32 +52,36 @@ const (
 // BillID is the id of a bill and of its assessment: "docker@sha256:…".
 func BillID(driver string, digest Digest) string { return driver + "@" + string(digest) }
 
-// AdvisorySource is a set of advisories with a name that the operator chose. The next import with the same name replaces it.
-// Its records are not in the store: nodes keep them as a file.
+// AdvisorySource is a set of advisories with a name that the operator chose. The next import with the same name
+// replaces it. Its records are not in the store: nodes keep them as a file.
 type AdvisorySource struct {
 	Format int    `json:"format"`
 	Name   string `json:"name"`
-	// Location is the URL of the set, which is read again every Interval; 0: it was read once. Empty: a caller has imported
-	// the set.
-	Location   string    `json:"location,omitempty"`
-	Interval   Duration  `json:"interval,omitempty"`
-	Checked    time.Time `json:"checked,omitzero"`    // when Location last answered, even without a new version
-	Validator  string    `json:"validator,omitempty"` // identifies the version that was read: an ETag or a time of Location
-	Digest     Digest    `json:"digest,omitempty"`    // of the file as it was imported; empty: Location was never read
-	Size       int64     `json:"size"`                // bytes
-	Contains   string    `json:"contains,omitempty"`  // "osv", "grype-db", …
-	Records    int       `json:"records"`
-	Unreadable int       `json:"unreadable,omitempty"` // records that cannot be converted to rules, so their vulnerabilities are unknown
-	Built      time.Time `json:"built,omitzero"`       // the newest change in its records
+	// Location is the URL of the set, which is read again every Interval; 0: it was read once. Empty: a caller has
+	// imported the set.
+	Location string    `json:"location,omitempty"`
+	Interval Duration  `json:"interval,omitempty"`
+	Checked  time.Time `json:"checked,omitzero"` // when Location last answered, even without a new version
+	// identifies the version that was read: an ETag or a time of Location
+	Validator string `json:"validator,omitempty"`
+	Digest    Digest `json:"digest,omitempty"`   // of the file as it was imported; empty: Location was never read
+	Size      int64  `json:"size"`               // bytes
+	Contains  string `json:"contains,omitempty"` // "osv", "grype-db", …
+	Records   int    `json:"records"`
+	// records that cannot be converted to rules, so their vulnerabilities are unknown
+	Unreadable int       `json:"unreadable,omitempty"`
+	Built      time.Time `json:"built,omitzero"` // the newest change in its records
 	Imported   time.Time `json:"imported"`
 	By         string    `json:"by"`
 	Failure    string    `json:"failure,omitempty"` // of the last attempt to read Location
 }
 
-// HasAdvisories reports whether the source lists vulnerabilities. Other sources list exploited vulnerabilities, or ones that
-// do not affect an artifact: these can be old and still correct.
+// HasAdvisories reports whether the source lists vulnerabilities. Other sources list exploited vulnerabilities, or ones
+// that do not affect an artifact: these can be old and still correct.
 func (s *AdvisorySource) HasAdvisories() bool {
-	return slices.ContainsFunc(strings.Split(s.Contains, "+"), func(format string) bool { return format != "kev" && !strings.HasSuffix(format, "vex") })
+	return slices.ContainsFunc(strings.Split(s.Contains, "+"), func(format string) bool {
+		return format != "kev" && !strings.HasSuffix(format, "vex")
+	})
 }
 
 // AdvisorySeverity is the severity of a vulnerability in its advisory.
@@ -92,8 +97,8 @@ const (
 	AdvisoryUnknown    AdvisorySeverity = "unknown"
 )
 
-// Assessment has the vulnerabilities of one bill, from all advisories. It is written only when they change; Matching has the
-// time of the newest comparison.
+// Assessment has the vulnerabilities of one bill, from all advisories. It is written only when they change; Matching
+// has the time of the newest comparison.
 type Assessment struct {
 	Format          int             `json:"format"`
 	Driver          string          `json:"driver"`
@@ -111,11 +116,13 @@ type Assessment struct {
 // MatchingObject is the id of the only Matching object.
 const MatchingObject = "newest"
 
-// Matching describes the newest comparison of all advisories with all bills. All assessments are as new as this comparison.
+// Matching describes the newest comparison of all advisories with all bills. All assessments are as new as this
+// comparison.
 type Matching struct {
-	Format     int               `json:"format"`
-	Advisories map[string]Digest `json:"advisories,omitempty"` // that were compared: the digest of each source, by its name
-	At         time.Time         `json:"at,omitzero"`          // zero: never
+	Format int `json:"format"`
+	// that were compared: the digest of each source, by its name
+	Advisories map[string]Digest `json:"advisories,omitempty"`
+	At         time.Time         `json:"at,omitzero"` // zero: never
 	// Failure is the reason why newer advisories and bills are not compared.
 	Failure string `json:"failure,omitempty"`
 }
@@ -181,8 +188,8 @@ func TriageID(vulnerability, service, pkg string) string {
 	return vulnerability + "/" + service + "/" + pkg
 }
 
-// BlockedArtifact is a vulnerable artifact that a patch has replaced. Changes that make a service run it again are refused,
-// unless there is an exception from the policy PolicyPatched.
+// BlockedArtifact is a vulnerable artifact that a patch has replaced. Changes that make a service run it again are
+// refused, unless there is an exception from the policy PolicyPatched.
 type BlockedArtifact struct {
 	Format          int       `json:"format"`
 	Driver          string    `json:"driver"`
@@ -213,5 +220,8 @@ type PatchDeadlines struct {
 // DefaultDeadlines returns the deadlines of a cluster for which no others are declared.
 func DefaultDeadlines() PatchDeadlines {
 	const day = Duration(24 * time.Hour)
-	return PatchDeadlines{Format: Format, Exploited: 7 * day, Critical: 14 * day, High: 30 * day, Medium: 90 * day, Low: 180 * day, Unknown: 90 * day}
+	return PatchDeadlines{
+		Format: Format, Exploited: 7 * day, Critical: 14 * day, High: 30 * day, Medium: 90 * day, Low: 180 * day,
+		Unknown: 90 * day,
+	}
 }

@@ -2,8 +2,9 @@ package core
 
 import "slices"
 
-// A pinned call goes to one revision of a service, not to the one that has the traffic. The leader pins calls within an environment, so that
-// a new revision calls new ones and an old revision calls old ones. Pins do not count when specs are compared.
+// A pinned call goes to one revision of a service, not to the one that has the traffic. The leader pins calls within an
+// environment, so that a new revision calls new ones and an old revision calls old ones. Pins do not count when specs
+// are compared.
 
 // WithoutPins returns the spec as it was declared.
 func (s *Spec) WithoutPins() Spec { return s.WithPins(nil) }

@@ -1,6 +1,7 @@
 package core
 
-// Constraint limits the nodes and targets on which a service's instances may run. All constraints of a service must be met.
+// Constraint limits the nodes and targets on which a service's instances may run. All constraints of a service must be
+// met.
 type Constraint struct {
 	// Attribute is the compared attribute: "node.name", "node.labels.rack", "driver.version", "target.name".
 	Attribute string             `json:"attribute"`

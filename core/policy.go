@@ -14,7 +14,8 @@ const (
 	KindPolicySet Kind = "policy_set"       // PolicySet, by PolicySetID
 )
 
-// Policy is a rule for services. It never changes: another declaration is the next version, and the log keeps all versions.
+// Policy is a rule for services. It never changes: another declaration is the next version, and the log keeps all
+// versions.
 type Policy struct {
 	Format   int        `json:"format"`
 	Name     string     `json:"name"`
@@ -30,8 +31,9 @@ type Policy struct {
 
 // PolicySpec is what a policy declares. It has Require or Rule.
 type PolicySpec struct {
-	Level   PolicyLevel `json:"level"`
-	Applies string      `json:"applies,omitempty"` // a condition in CEL: which services and changes it is about; empty: all
+	Level PolicyLevel `json:"level"`
+	// a condition in CEL: which services and changes it is about; empty: all
+	Applies string      `json:"applies,omitempty"`
 	Require string      `json:"require,omitempty"` // a condition in CEL that must hold
 	Rule    *PolicyRule `json:"rule,omitempty"`    // a built-in rule that must hold
 	Message string      `json:"message,omitempty"` // the text of a violation; empty: that of the rule

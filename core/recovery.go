@@ -43,7 +43,8 @@ type Return struct {
 	Replaced []ReplacedValue `json:"replaced,omitempty"`
 }
 
-// ReplacedValue is a destroyed value of a secret that a service used at an earlier point, and the value that it gets instead.
+// ReplacedValue is a destroyed value of a secret that a service used at an earlier point, and the value that it gets
+// instead.
 type ReplacedValue struct {
 	Service   string `json:"service"`
 	Secret    string `json:"secret"`
@@ -53,10 +54,11 @@ type ReplacedValue struct {
 
 // Schedule is a schedule for automatic snapshots.
 type Schedule struct {
-	Format    int      `json:"format"`
-	Name      string   `json:"name"`
-	Every     Duration `json:"every"`
-	URL       string   `json:"url"`                 // of a bucket or directory: "file:///backup", "s3://bucket/prefix"; no secret in it
+	Format int      `json:"format"`
+	Name   string   `json:"name"`
+	Every  Duration `json:"every"`
+	// of a bucket or directory: "file:///backup", "s3://bucket/prefix"; no secret in it
+	URL       string   `json:"url"`
 	Keep      int      `json:"keep,omitempty"`      // newest snapshots to keep; 0: no limit
 	KeepFor   Duration `json:"keep_for,omitempty"`  // and for how long; 0: no limit
 	Artifacts bool     `json:"artifacts,omitempty"` // with the artifacts of all revisions that are in use
@@ -67,7 +69,8 @@ type Schedule struct {
 	Accepted *AcceptedMissing `json:"accepted,omitempty"`
 }
 
-// AcceptedMissing is the data that an operator saves in another way, or does not need. A snapshot without it counts as complete.
+// AcceptedMissing is the data that an operator saves in another way, or does not need. A snapshot without it counts as
+// complete.
 type AcceptedMissing struct {
 	Volumes []string `json:"volumes"` // by VolumeID
 }
@@ -125,9 +128,10 @@ const PausedByRestore = "the restore of a snapshot"
 // Recovery exists from a restore until the running instances match the restored state. Until it is approved, agents
 // only observe, the leader plans nothing, and commands of operators are refused.
 type Recovery struct {
-	Format   int       `json:"format"`
-	Since    time.Time `json:"since"`
-	Rebuild  bool      `json:"rebuild,omitempty"` // it is approved automatically when every target has reported its instances
+	Format int       `json:"format"`
+	Since  time.Time `json:"since"`
+	// it is approved automatically when every target has reported its instances
+	Rebuild  bool      `json:"rebuild,omitempty"`
 	Approved time.Time `json:"approved,omitzero"`
 	By       string    `json:"by,omitempty"` // who approved
 	// Moved is when all routes of the restored state were in effect, after the approval.
@@ -156,8 +160,8 @@ type Finding struct {
 	Addresses   map[string]string `json:"addresses,omitempty"`
 	Found       time.Time         `json:"found"`
 	Ended       bool              `json:"ended,omitempty"` // the driver has the instance, but it does not run
-	// Destroy makes the agent destroy an unknown instance now. Before the approval, a RecoveryView sets it for the instances
-	// that the approval stops, because their services must run once.
+	// Destroy makes the agent destroy an unknown instance now. Before the approval, a RecoveryView sets it for the
+	// instances that the approval stops, because their services must run once.
 	Destroy bool `json:"destroy,omitempty"`
 }
 
@@ -219,7 +223,8 @@ func (m *Manifest) HasVolumes() bool {
 	return slices.ContainsFunc(m.Artifacts, func(a SnapshotArtifact) bool { return a.Driver == VolumesDriver })
 }
 
-// MissingVolumes returns the data of volumes that was requested and is not in the snapshot, except that of the accepted volumes.
+// MissingVolumes returns the data of volumes that was requested and is not in the snapshot, except that of the accepted
+// volumes.
 func (m *Manifest) MissingVolumes(accepted ...string) []MissingArtifact {
 	return slices.DeleteFunc(slices.Clone(m.Missing), func(a MissingArtifact) bool {
 		return a.Driver != VolumesDriver || a.Volume != "" && slices.Contains(accepted, a.Volume)

@@ -8,16 +8,17 @@ import (
 
 // Rollout takes one service from a revision to another. It is stored under RolloutID.
 type Rollout struct {
-	Format   int          `json:"format"`
-	Service  string       `json:"service"`
-	Number   int          `json:"number"` // from 1, per service
-	Kind     RolloutKind  `json:"kind"`
-	From     int          `json:"from"` // 0: the service had no active revision
-	To       int          `json:"to"`
-	Phase    RolloutPhase `json:"phase"`
-	Started  time.Time    `json:"started"`
-	PhaseAt  time.Time    `json:"phase_at"`          // when Phase was entered
-	Deadline time.Time    `json:"deadline,omitzero"` // progress deadline of provisioning and verifying; of a rolling one's present step
+	Format  int          `json:"format"`
+	Service string       `json:"service"`
+	Number  int          `json:"number"` // from 1, per service
+	Kind    RolloutKind  `json:"kind"`
+	From    int          `json:"from"` // 0: the service had no active revision
+	To      int          `json:"to"`
+	Phase   RolloutPhase `json:"phase"`
+	Started time.Time    `json:"started"`
+	PhaseAt time.Time    `json:"phase_at"` // when Phase was entered
+	// progress deadline of provisioning and verifying; of a rolling one's present step
+	Deadline time.Time `json:"deadline,omitzero"`
 	// SwitchedAt is when the traffic was switched, and ConfirmedAt when every reachable traffic target had confirmed that.
 	SwitchedAt  time.Time `json:"switched_at,omitzero"`
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
@@ -48,8 +49,8 @@ type Rollout struct {
 	Canary *Canary `json:"canary,omitempty"`
 	// Environment is set if the rollout switches together with those of other services. Since level 6.
 	Environment *EnvironmentRollout `json:"environment,omitempty"`
-	// Author is the principal that has applied the revision; empty: unknown. Approvals are the decisions of people, oldest first.
-	// Since level 6.
+	// Author is the principal that has applied the revision; empty: unknown. Approvals are the decisions of people,
+	// oldest first. Since level 6.
 	Author    string     `json:"author,omitempty"`
 	Approvals []Approval `json:"approvals,omitempty"`
 	// Verdicts are the results of the analyses that ended steps, oldest first. Since level 6.
@@ -172,8 +173,9 @@ const (
 	RolloutSucceeded    RolloutPhase = 70
 	RolloutRollingBack  RolloutPhase = 80 // From gets the traffic again; not confirmed yet
 	RolloutRolledBack   RolloutPhase = 90
-	RolloutFailed       RolloutPhase = 100 // it never switched; or a first revision failed in its bake, and continues to serve
-	RolloutSuperseded   RolloutPhase = 110
+	// it never switched; or a first revision failed in its bake, and continues to serve
+	RolloutFailed     RolloutPhase = 100
+	RolloutSuperseded RolloutPhase = 110
 )
 
 var rolloutPhases = phaseNames[RolloutPhase]{

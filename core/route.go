@@ -22,8 +22,8 @@ type Route struct {
 	Sticky *Sticky `json:"sticky,omitempty"`
 	// Removed: the traffic nodes must close the listener. The object is deleted when all have confirmed that.
 	Removed bool `json:"removed,omitempty"`
-	// PlaneID is the id of the route in the data planes; empty: Name. A route keeps the id of the one whose address it has taken over.
-	// Since level 8.
+	// PlaneID is the id of the route in the data planes; empty: Name. A route keeps the id of the one whose address it
+	// has taken over. Since level 8.
 	PlaneID string `json:"plane_id,omitempty"`
 }
 

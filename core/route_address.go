@@ -11,7 +11,8 @@ import (
 // DataPlaneID returns the id that drivers know the route by.
 func (r *Route) DataPlaneID() string { return cmp.Or(r.PlaneID, r.Name) }
 
-// HasAddressOf reports whether two routes match the same requests, so that one can only replace the other. Links have no address.
+// HasAddressOf reports whether two routes match the same requests, so that one can only replace the other. Links have
+// no address.
 func (s *RouteSpec) HasAddressOf(other *RouteSpec) bool {
 	return s.Host == other.Host && s.Path == other.Path && s.Link == nil && other.Link == nil &&
 		s.Driver == other.Driver && s.Target == other.Target && listenersOverlap(s.Listen, other.Listen)

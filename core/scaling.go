@@ -21,9 +21,10 @@ type ScaleSpec struct {
 	Targets   []ScaleTarget   `json:"targets,omitempty"`   // sorted by name; the one that needs most instances decides
 	Steps     []ScaleStep     `json:"steps,omitempty"`     // sorted by name
 	Schedules []ScaleSchedule `json:"schedules,omitempty"` // sorted by name
-	Tolerance float64         `json:"tolerance"`           // deviation of the load from its target that causes no change; default 0.1
-	Out       ScalePace       `json:"out"`
-	In        ScalePace       `json:"in"`
+	// deviation of the load from its target that causes no change; default 0.1
+	Tolerance float64   `json:"tolerance"`
+	Out       ScalePace `json:"out"`
+	In        ScalePace `json:"in"`
 	// WarmUp is the time for which the load of a new instance does not count. 0: the time in which instances of the
 	// service have become healthy.
 	WarmUp Duration `json:"warm_up,omitempty"`
@@ -34,7 +35,10 @@ var DefaultHold = Hold{Requests: 1000, Timeout: Duration(time.Minute)}
 
 // CanBeEmpty reports whether the service may scale to zero instances, now or by a schedule.
 func (s *ScaleSpec) CanBeEmpty() bool {
-	return s.Mode == ScaleActs && (s.Min == 0 || slices.ContainsFunc(s.Schedules, func(t ScaleSchedule) bool { return t.Min != nil && *t.Min == 0 || t.Max != nil && *t.Max == 0 }))
+	return s.Mode == ScaleActs &&
+		(s.Min == 0 || slices.ContainsFunc(s.Schedules, func(t ScaleSchedule) bool {
+			return t.Min != nil && *t.Min == 0 || t.Max != nil && *t.Max == 0
+		}))
 }
 
 // ScaleMode determines whether decisions are applied.

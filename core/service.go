@@ -48,8 +48,8 @@ type Revision struct {
 // RevisionID is the id of a revision object: "web/3".
 func RevisionID(service string, number int) string { return fmt.Sprintf("%s/%d", service, number) }
 
-// Spec is the normalised declaration of a service without its count. The digest of a revision is computed from its JSON. So
-// defaults are filled in, collections are sorted and digests are pinned.
+// Spec is the normalised declaration of a service without its count. The digest of a revision is computed from its
+// JSON. So defaults are filled in, collections are sorted and digests are pinned.
 type Spec struct {
 	Artifact  Artifact          `json:"artifact"`
 	Compute   Compute           `json:"compute"`
@@ -84,7 +84,8 @@ type Spec struct {
 	DependsOn []string `json:"depends_on,omitempty"`
 }
 
-// InstancesSingle declares a service of which only one instance may run at a time. SingleReason explains that in messages.
+// InstancesSingle declares a service of which only one instance may run at a time. SingleReason explains that in
+// messages.
 const (
 	InstancesSingle = "single"
 	SingleReason    = "only one instance may run at a time"
@@ -127,7 +128,8 @@ type Mount struct {
 	Config string `json:"config"` // the config's name
 	Digest Digest `json:"digest"` // pinned at apply
 	Path   string `json:"path"`   // relative to the instance's directory
-	// Calls are the services whose address the config uses, sorted. With any, $${ in the config is a literal ${. Since level 6.
+	// Calls are the services whose address the config uses, sorted. With any, $${ in the config is a literal ${. Since
+	// level 6.
 	Calls []string `json:"calls,omitempty"`
 	// Values are the other placeholders of the config, sorted: "instance.id", "port.NAME", "secret.NAME". Since level 7.
 	Values []string `json:"values,omitempty"`
@@ -157,17 +159,19 @@ const (
 
 // HealthCheck describes how the agent checks whether an instance serves.
 type HealthCheck struct {
-	Type       CheckType `json:"type"`
-	Port       string    `json:"port"`               // a declared port's name; empty for a command
-	Path       string    `json:"path,omitempty"`     // http
-	Status     []int     `json:"status,omitempty"`   // http: accepted codes; empty: 200–399
-	Interval   Duration  `json:"interval"`           // default 5s, at least 100ms
-	Timeout    Duration  `json:"timeout"`            // default 2s
-	HealthyFor Duration  `json:"healthy_for"`        // time for which checks must pass until the instance is healthy; default 5s
-	Failures   int       `json:"failures,omitempty"` // consecutive failures until the instance is unhealthy; default 3
+	Type     CheckType `json:"type"`
+	Port     string    `json:"port"`             // a declared port's name; empty for a command
+	Path     string    `json:"path,omitempty"`   // http
+	Status   []int     `json:"status,omitempty"` // http: accepted codes; empty: 200–399
+	Interval Duration  `json:"interval"`         // default 5s, at least 100ms
+	Timeout  Duration  `json:"timeout"`          // default 2s
+	// time for which checks must pass until the instance is healthy; default 5s
+	HealthyFor Duration `json:"healthy_for"`
+	Failures   int      `json:"failures,omitempty"` // consecutive failures until the instance is unhealthy; default 3
 	// Headers are sent by an http check, by canonical name; since level 7.
 	Headers map[string]string `json:"headers,omitempty"`
-	// Command runs in the instance, and passes if it exits with status 0. Empty: the check that the artifact declares. Since level 7.
+	// Command runs in the instance, and passes if it exits with status 0. Empty: the check that the artifact declares.
+	// Since level 7.
 	Command []string `json:"command,omitempty"`
 }
 
@@ -193,12 +197,13 @@ type RouteSpec struct {
 	TLS      *TLS            `json:"tls,omitempty"`
 	Drain    Duration        `json:"drain"`            // timeout for in-flight requests; default 30s
 	Config   json.RawMessage `json:"config,omitempty"` // valid for the driver's workload schema
-	// Link is set for the route by which other services call this one. It has no Listen: each node chooses its own. Since level 6.
+	// Link is set for the route by which other services call this one. It has no Listen: each node chooses its own.
+	// Since level 6.
 	Link *Link `json:"link,omitempty"`
 }
 
-// IsCarriedBy reports whether a traffic target serves the route: it is a target of the route's driver, and the named one if
-// the route names one. Links have targets of their own.
+// IsCarriedBy reports whether a traffic target serves the route: it is a target of the route's driver, and the named
+// one if the route names one. Links have targets of their own.
 func (s *RouteSpec) IsCarriedBy(driver, target string) bool {
 	if s.Driver != driver || s.Link != nil != (driver == LinkDriver && IsLinkTarget(target)) {
 		return false
@@ -206,12 +211,13 @@ func (s *RouteSpec) IsCarriedBy(driver, target string) bool {
 	return s.Link != nil || s.Target == "" || s.Target == target
 }
 
-// TLS makes a listener terminate TLS, with certificate files on the traffic node or with a certificate that instar obtains.
+// TLS makes a listener terminate TLS, with certificate files on the traffic node or with a certificate that instar
+// obtains.
 type TLS struct {
 	Certificate string `json:"certificate"` // PEM file
 	Key         string `json:"key"`         // PEM file
-	// ACME is the e-mail address of an account at a certificate authority, which issues the certificate for the route's host.
-	// Certificate and Key are empty then. Since level 6.
+	// ACME is the e-mail address of an account at a certificate authority, which issues the certificate for the route's
+	// host. Certificate and Key are empty then. Since level 6.
 	ACME string `json:"acme,omitempty"`
 }
 
@@ -222,23 +228,26 @@ type Strategy string
 const (
 	StrategyBlueGreen Strategy = "blue_green" // all of the new revision, then one switch
 	StrategyRolling   Strategy = "rolling"    // a few instances at a time, both revisions serving; since level 2
-	StrategyCanary    Strategy = "canary"     // as blue_green, but the new revision gets a part of the requests first; since level 6
-	StrategyRecreate  Strategy = "recreate"   // the old revision ends before the new one starts, and requests wait; since level 5
+	// as blue_green, but the new revision gets a part of the requests first; since level 6
+	StrategyCanary Strategy = "canary"
+	// the old revision ends before the new one starts, and requests wait; since level 5
+	StrategyRecreate Strategy = "recreate"
 )
 
 // RolloutSpec describes how a new revision replaces the old one.
 type RolloutSpec struct {
-	Strategy         Strategy     `json:"strategy"`
-	Bake             Duration     `json:"bake"`              // default 30s
-	KeepPrevious     Duration     `json:"keep_previous"`     // default 1h; 0 for rolling and recreate, which keep nothing
-	ProgressDeadline Duration     `json:"progress_deadline"` // for provisioning and verifying together, rolling: for a step; default 10m
-	Smoke            []SmokeCheck `json:"smoke,omitempty"`   // verified through the preview route
+	Strategy     Strategy `json:"strategy"`
+	Bake         Duration `json:"bake"`          // default 30s
+	KeepPrevious Duration `json:"keep_previous"` // default 1h; 0 for rolling and recreate, which keep nothing
+	// for provisioning and verifying together, rolling: for a step; default 10m
+	ProgressDeadline Duration     `json:"progress_deadline"`
+	Smoke            []SmokeCheck `json:"smoke,omitempty"` // verified through the preview route
 	// MaxErrorRate, from 0 to 1, is the share of 5xx answers and transport errors of the new revision above which the bake
 	// ends with a rollback. At least 20 answers are needed. 0: no limit.
 	MaxErrorRate float64 `json:"max_error_rate,omitempty"`
 	// MaxSurge and MaxUnavailable are only for rolling, and one of them must be greater than 0. MaxSurge is how many
-	// instances may exist above the count, default 25%. MaxUnavailable is how many healthy instances may be missing, default
-	// 0.
+	// instances may exist above the count, default 25%. MaxUnavailable is how many healthy instances may be missing,
+	// default 0.
 	MaxSurge       Bound `json:"max_surge,omitempty"`
 	MaxUnavailable Bound `json:"max_unavailable,omitempty"`
 	// Hold is only for recreate: the time for which requests wait until the new instances serve, default 1m. After that
@@ -246,8 +255,8 @@ type RolloutSpec struct {
 	Hold Duration `json:"hold,omitempty"`
 	// Canary is only for canary: the steps in which both revisions serve, with increasing weights.
 	Canary []CanaryStep `json:"canary,omitempty"`
-	// Sticky is only for canary: a client that the new revision has served stays there, and is remembered for so long. 0: each
-	// request is distributed by itself. Since level 6.
+	// Sticky is only for canary: a client that the new revision has served stays there, and is remembered for so long.
+	// 0: each request is distributed by itself. Since level 6.
 	Sticky Duration `json:"sticky,omitempty"`
 	// Analysis compares the revisions in each canary step without an analysis of its own, and in the bake; nil: nothing is
 	// compared. Since level 6.
@@ -279,10 +288,12 @@ type SmokeCheck struct {
 
 var nameRE = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// CheckName returns an error for a name that is not a valid DNS label. Names are used in host names, file names and URLs.
+// CheckName returns an error for a name that is not a valid DNS label. Names are used in host names, file names and
+// URLs.
 func CheckName(what, name string) error {
 	if nameRE.MatchString(name) {
 		return nil
 	}
-	return Errorf(CodeInvalid, "%s %q: a name has 1 to 63 of a-z, 0-9 and -, and neither begins nor ends with -", what, name)
+	return Errorf(CodeInvalid, "%s %q: a name has 1 to 63 of a-z, 0-9 and -, and neither begins nor ends with -",
+		what, name)
 }

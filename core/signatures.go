@@ -20,7 +20,8 @@ type Signatures struct {
 
 // Signature is a signature as its maker has left it.
 type Signature struct {
-	// Payload is the statement that is signed, and names the artifact's digest. Empty: the artifact's source itself is signed.
+	// Payload is the statement that is signed, and names the artifact's digest. Empty: the artifact's source itself is
+	// signed.
 	Payload []byte `json:"payload,omitempty"`
 	// Type is the media type of Payload if it is signed as a DSSE envelope, which covers the type.
 	Type  string `json:"type,omitempty"`

@@ -102,8 +102,8 @@ type AppliedCommit struct {
 	Digest     Digest    `json:"digest"`     // of the evaluated declarations
 	Rollouts   []string  `json:"rollouts,omitempty"`
 	Pruned     []string  `json:"pruned,omitempty"` // the services that it has deleted
-	// Declarations has what the commit declares, sorted by kind and name. The next commit applies only those that differ. A
-	// version that does not know the field drops it, and the leader then reads the commit again.
+	// Declarations has what the commit declares, sorted by kind and name. The next commit applies only those that
+	// differ. A version that does not know the field drops it, and the leader then reads the commit again.
 	Declarations []SourceDeclaration `json:"declarations,omitempty"`
 }
 
@@ -112,7 +112,8 @@ type SourceDeclaration struct {
 	Kind   Kind   `json:"kind"`
 	Name   string `json:"name"`
 	Digest Digest `json:"digest"` // of the evaluated declaration
-	// Result is the digest of the desired state that it has led to, without the parts that change by themselves; empty for a secret.
+	// Result is the digest of the desired state that it has led to, without the parts that change by themselves; empty
+	// for a secret.
 	Result Digest `json:"result,omitempty"`
 	Count  *int   `json:"count,omitempty"` // of a service; nil: it declares none
 }
@@ -143,8 +144,8 @@ type SourceStatus struct {
 	Services []string `json:"services,omitempty"`
 	// Undeclared are services that only earlier commits have declared, and that were not pruned.
 	Undeclared []string `json:"undeclared,omitempty"`
-	// Failing is set while the repository cannot be read, Reporting while commits cannot get their results, and Planning while
-	// merge requests cannot get their plans.
+	// Failing is set while the repository cannot be read, Reporting while commits cannot get their results, and
+	// Planning while merge requests cannot get their plans.
 	Failing   *Failing `json:"failing,omitempty"`
 	Reporting *Failing `json:"reporting,omitempty"`
 	Planning  *Failing `json:"planning,omitempty"`
@@ -184,7 +185,8 @@ type SourcePlan struct {
 	Source string `json:"source"`
 	Action Action `json:"action"` // none, create or update
 	Diff   []Diff `json:"diff,omitempty"`
-	// Commit is the newest commit of the branch. Plan and Prunes are its changes, unless Error says why it cannot be applied.
+	// Commit is the newest commit of the branch. Plan and Prunes are its changes, unless Error says why it cannot be
+	// applied.
 	Commit *Commit  `json:"commit,omitempty"`
 	Plan   *Plan    `json:"plan,omitempty"`
 	Prunes []string `json:"prunes,omitempty"`

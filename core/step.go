@@ -57,7 +57,8 @@ func (r *Rollout) CompileSteps(spec *RolloutSpec) []Step {
 	if r.Recreate {
 		return []Step{
 			{Phase: RolloutProvisioning, Recreate: true},
-			{Phase: RolloutVerifying, Recreate: true, Preview: preview && len(spec.Smoke) > 0}, // requests must not wait for an empty preview
+			// requests must not wait for an empty preview
+			{Phase: RolloutVerifying, Recreate: true, Preview: preview && len(spec.Smoke) > 0},
 			{Phase: RolloutSwitching, Recreate: true},
 			{Phase: RolloutBaking, Recreate: true, Pause: bake, Analysis: analysis},
 		}
@@ -84,8 +85,8 @@ func (r *Rollout) CompileSteps(spec *RolloutSpec) []Step {
 	return append(steps, Step{Phase: RolloutRetiring, Keep: true, Pause: spec.KeepPrevious})
 }
 
-// addApproval adds the step in which people approve a verified revision. Its instances are treated as while it is verified. A rollback
-// needs no approval.
+// addApproval adds the step in which people approve a verified revision. Its instances are treated as while it is
+// verified. A rollback needs no approval.
 func (r *Rollout) addApproval(steps []Step, spec *RolloutSpec) []Step {
 	if spec.Approval == nil || r.Kind == RolloutRollback {
 		return steps
@@ -95,8 +96,8 @@ func (r *Rollout) addApproval(steps []Step, spec *RolloutSpec) []Step {
 	return append(steps, step)
 }
 
-// Step returns the first step of a phase, or an empty one if the rollout has none for it. A rollout goes back in the way
-// in which it came.
+// Step returns the first step of a phase, or an empty one if the rollout has none for it. A rollout goes back in the
+// way in which it came.
 func (r *Rollout) Step(phase RolloutPhase) Step {
 	if phase == RolloutRollingBack {
 		if r.Recreate {
@@ -121,8 +122,8 @@ func (r *Rollout) CurrentIndex() int {
 	return slices.IndexFunc(r.Steps, func(s Step) bool { return s.Phase == r.Phase })
 }
 
-// Measured returns since when measurements count for the analysis of the current step. It is zero while the step has not begun, or has
-// no analysis.
+// Measured returns since when measurements count for the analysis of the current step. It is zero while the step has
+// not begun, or has no analysis.
 func (r *Rollout) Measured() time.Time {
 	switch {
 	case r.Current().Analysis == nil, r.Suspended != "":

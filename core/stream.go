@@ -23,7 +23,8 @@ type Stream struct {
 	Format  int           `json:"format"`
 	Name    string        `json:"name"`
 	Content StreamContent `json:"content,omitempty"` // default: records
-	URL     string        `json:"url"`               // syslog://…, https://…, s3://…, azblob://…, or a directory; no secret in it
+	// syslog://…, https://…, s3://…, azblob://…, or a directory; no secret in it
+	URL string `json:"url"`
 	// Every is the time for which records are collected before they are sent, or the interval of checkpoints.
 	Every Duration `json:"every,omitempty"`
 	// Records sends a checkpoint also when the log has grown by so many; 0: never for that.

@@ -14,7 +14,8 @@ import (
 func TestCheckName(t *testing.T) {
 	for name, ok := range map[string]bool{
 		"a": true, "web-2": true, strings.Repeat("a", 63): true,
-		"": false, "-a": false, "a-": false, "Web": false, "a_b": false, "a.b": false, "ä": false, strings.Repeat("a", 64): false,
+		"": false, "-a": false, "a-": false, "Web": false, "a_b": false, "a.b": false, "ä": false,
+		strings.Repeat("a", 64): false,
 	} {
 		if err := core.CheckName("service", name); (err == nil) != ok {
 			t.Errorf("%q: %v", name, err)
@@ -36,7 +37,9 @@ func TestCheckFormat(t *testing.T) {
 func TestJSONRoundTrip(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		in := core.Rollout{
-			Phase:    rapid.SampledFrom([]core.RolloutPhase{core.RolloutProvisioning, core.RolloutBaking, core.RolloutRolledBack}).Draw(r, "phase"),
+			Phase: rapid.SampledFrom([]core.RolloutPhase{
+				core.RolloutProvisioning, core.RolloutBaking, core.RolloutRolledBack,
+			}).Draw(r, "phase"),
 			Started:  time.Unix(rapid.Int64Range(0, 1<<33).Draw(r, "started"), 0).UTC(),
 			Deadline: time.Time{},
 		}

@@ -11,7 +11,8 @@ import (
 )
 
 // bareVerb matches a string where a verb is expected. Go converts such a string to a Verb silently.
-var bareVerb = regexp.MustCompile(`(Verb(:| =| ==| !=|\()|Verb(, [\w.]+)+ =|Describe\(|[mM]eta\(.*,) ?"[a-z_]+\.[a-z_.-]*"`)
+var bareVerb = regexp.MustCompile(
+	`(Verb(:| =| ==| !=|\()|Verb(, [\w.]+)+ =|Describe\(|[mM]eta\(.*,) ?"[a-z_]+\.[a-z_.-]*"`)
 
 // A misspelt verb would stay in the log for ever, so code names verbs by their constants.
 func TestVerbsAreConstants(t *testing.T) {

@@ -18,7 +18,8 @@ type Page[T any] struct {
 type InstanceView struct {
 	Instance Instance        `json:"instance"`
 	Status   *InstanceStatus `json:"status,omitempty"` // nil until the agent has reported anything
-	// Unknown: the instance runs, but the state lacks it since a restore. It has no revision, and Created is when it was found.
+	// Unknown: the instance runs, but the state lacks it since a restore. It has no revision, and Created is when it
+	// was found.
 	Unknown bool `json:"unknown,omitempty"`
 }
 
@@ -85,8 +86,9 @@ type Trouble struct {
 
 // ServiceView is a service with the state of its instances and its newest rollout.
 type ServiceView struct {
-	Service  Service      `json:"service"`
-	Running  int          `json:"running"` // running instances of the serving revisions: the active one, and in a rolling update also the replaced one
+	Service Service `json:"service"`
+	// running instances of the serving revisions: the active one, and in a rolling update also the replaced one
+	Running  int          `json:"running"`
 	Healthy  int          `json:"healthy"` // of those, how many are healthy
 	Routes   []RouteSpec  `json:"routes,omitempty"`
 	Rollout  *RolloutView `json:"rollout,omitempty"` // the newest, if any

@@ -46,9 +46,11 @@ func (v *VolumeSpec) EngineName() string {
 // IsExclusive reports whether two instances must not use the volume at the same time.
 func (v *VolumeSpec) IsExclusive() bool { return !v.ReadOnly && !v.Shared }
 
-// ContainsSource reports whether a source is the same as parent, or a directory below it. It does not resolve symbolic links.
+// ContainsSource reports whether a source is the same as parent, or a directory below it. It does not resolve symbolic
+// links.
 func ContainsSource(parent, source string) bool {
-	return source == parent || strings.HasPrefix(parent, "/") && strings.HasPrefix(source, strings.TrimSuffix(parent, "/")+"/")
+	return source == parent ||
+		strings.HasPrefix(parent, "/") && strings.HasPrefix(source, strings.TrimSuffix(parent, "/")+"/")
 }
 
 // SourcesOverlap reports whether two sources have files in common. It does not resolve symbolic links.
@@ -67,7 +69,8 @@ type Volume struct {
 	Name    string `json:"name"`
 	Node    string `json:"node"`
 	Source  string `json:"source,omitempty"` // as declared; empty: a directory that instar manages
-	// Number increases when a removed volume is created again. Each node deletes its directories with numbers up to Removed.
+	// Number increases when a removed volume is created again. Each node deletes its directories with numbers up to
+	// Removed.
 	Number  int       `json:"number"`
 	Removed int       `json:"removed,omitempty"`
 	Created time.Time `json:"created"`
@@ -81,7 +84,8 @@ type Volume struct {
 	Former *VolumeHistory `json:"former,omitempty"`
 }
 
-// VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has moved it.
+// VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
+// moved it.
 type VolumeHistory struct {
 	Names []VolumeName `json:"names"`
 }
@@ -132,8 +136,9 @@ type VolumeView struct {
 	Trouble   string   `json:"trouble,omitempty"`   // why it is unavailable: "node n3 is down since 14:03:07 UTC"
 }
 
-// VolumeSnapshot is a copy of volumes of one service, all from the same moment. It is stored on the node of the volumes. The
-// leader and commands write this object, and the node reports its progress in a VolumeStatus. Since level 6.
+// VolumeSnapshot is a copy of volumes of one service, all from the same moment. It is stored on the node of the
+// volumes. The leader and commands write this object, and the node reports its progress in a VolumeStatus. Since level
+// 6.
 type VolumeSnapshot struct {
 	Format  int    `json:"format"`
 	Service string `json:"service"`
@@ -168,8 +173,8 @@ func VolumeSnapshotID(service, name string) string { return service + "/" + name
 // ID is the object's id.
 func (s *VolumeSnapshot) ID() string { return VolumeSnapshotID(s.Service, s.Name) }
 
-// VolumesDriver replaces the driver's name for snapshots of volumes in a snapshot of the cluster, which stores them like
-// artifacts. No driver has this name.
+// VolumesDriver replaces the driver's name for snapshots of volumes in a snapshot of the cluster, which stores them
+// like artifacts. No driver has this name.
 const VolumesDriver = "instar-volumes"
 
 // Key identifies the snapshot among the artifacts of a cluster's snapshot.
@@ -195,23 +200,24 @@ func (s *VolumeSnapshot) Has(volume string) bool {
 	return false
 }
 
-// VolumeRestore replaces the data of volumes with that of a snapshot, while no instance uses them. The leader and commands
-// write this object. Since level 6.
+// VolumeRestore replaces the data of volumes with that of a snapshot, while no instance uses them. The leader and
+// commands write this object. Since level 6.
 type VolumeRestore struct {
-	Format   int         `json:"format"`
-	Service  string      `json:"service"`
-	Name     string      `json:"name"` // never used twice in a service
-	Node     string      `json:"node"`
-	Snapshot string      `json:"snapshot"`          // the name of the snapshot to restore
-	Volumes  []string    `json:"volumes"`           // sorted
-	Saved    string      `json:"saved,omitempty"`   // the name of the snapshot that is taken first, of the data to replace; empty: there is no such data
-	Rollout  string      `json:"rollout,omitempty"` // the rollback that waits for it; empty: none
-	By       string      `json:"by"`
-	Reason   string      `json:"reason,omitempty"`
-	State    VolumeState `json:"state"`
-	Created  time.Time   `json:"created"`
-	Ended    time.Time   `json:"ended,omitzero"`
-	Failure  string      `json:"failure,omitempty"`
+	Format   int      `json:"format"`
+	Service  string   `json:"service"`
+	Name     string   `json:"name"` // never used twice in a service
+	Node     string   `json:"node"`
+	Snapshot string   `json:"snapshot"` // the name of the snapshot to restore
+	Volumes  []string `json:"volumes"`  // sorted
+	// the name of the snapshot that is taken first, of the data to replace; empty: there is no such data
+	Saved   string      `json:"saved,omitempty"`
+	Rollout string      `json:"rollout,omitempty"` // the rollback that waits for it; empty: none
+	By      string      `json:"by"`
+	Reason  string      `json:"reason,omitempty"`
+	State   VolumeState `json:"state"`
+	Created time.Time   `json:"created"`
+	Ended   time.Time   `json:"ended,omitzero"`
+	Failure string      `json:"failure,omitempty"`
 }
 
 // VolumeState is the state of a snapshot or a restore of volumes.
@@ -234,8 +240,8 @@ func (s VolumeState) Over() bool {
 	return s == VolumeSaved || s == VolumeRestored || s == VolumeFailed || s == VolumeRemoving
 }
 
-// VolumeStatus is a node's report of a finished step of a snapshot or restore. The leader deletes it after reading it. Since
-// level 6.
+// VolumeStatus is a node's report of a finished step of a snapshot or restore. The leader deletes it after reading it.
+// Since level 6.
 type VolumeStatus struct {
 	Format  int          `json:"format"`
 	Node    string       `json:"node"`

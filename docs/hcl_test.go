@@ -37,8 +37,13 @@ func (s schemas) Driver(kind core.DriverKind, name string) (core.Driver, bool) {
 func bundled(t *testing.T) schemas {
 	t.Helper()
 	out := schemas{
-		"compute/greeter": {Name: "greeter", Kind: core.DriverCompute, Workload: []core.Attribute{{Name: "args", Type: []byte(`["list","string"]`)}}},
-		"compute/example": {Name: "example", Kind: core.DriverCompute, Target: []core.Attribute{{Name: "region", Type: []byte(`"string"`)}}},
+		"compute/greeter": {
+			Name: "greeter", Kind: core.DriverCompute,
+			Workload: []core.Attribute{{Name: "args", Type: []byte(`["list","string"]`)}},
+		},
+		"compute/example": {
+			Name: "example", Kind: core.DriverCompute, Target: []core.Attribute{{Name: "region", Type: []byte(`"string"`)}},
+		},
 	}
 	for _, driver := range []sdk.Driver{process.New(), docker.New(), terraform.New(), proxy.New(), haproxy.New()} {
 		d, err := driver.Describe(t.Context())
@@ -51,9 +56,11 @@ func bundled(t *testing.T) schemas {
 		}
 		out[string(published.Kind)+"/"+published.Name] = published
 	}
-	out["metrics/instar"], out["metrics/prometheus"] = documented(t, "drivers/metrics-instar.md"), documented(t, "drivers/prometheus.md")
+	out["metrics/instar"], out["metrics/prometheus"] = documented(t, "drivers/metrics-instar.md"), documented(t,
+		"drivers/prometheus.md")
 	for driver, folder := range map[string]string{
-		"compute/libvirt": "libvirt", "compute/ec2": "ec2", "compute/kubernetes": "kubernetes", "traffic/kubernetes": "kubernetes",
+		"compute/libvirt": "libvirt", "compute/ec2": "ec2", "compute/kubernetes": "kubernetes",
+		"traffic/kubernetes": "kubernetes",
 	} {
 		out[driver] = declared(t, filepath.Join("../plugins", folder))
 	}
@@ -161,7 +168,8 @@ func check(t *testing.T, text string, drivers schemas) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{
 		"site.conf": "x", "site.conf.tpl": "%{for u in upstreams}${u}%{endfor}",
-		"cosign.pub": "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----\n",
+		"cosign.pub": "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n" +
+			"-----END PUBLIC KEY-----\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -169,7 +177,9 @@ func check(t *testing.T, text string, drivers schemas) {
 	}
 	path := filepath.Join(dir, "block.hcl")
 	first := body.Blocks[0]
-	configuration := len(body.Attributes) > 0 || slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso"}, first.Type) || len(first.Labels) == 2 && first.Type != "source"
+	configuration := len(body.Attributes) > 0 ||
+		slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso"}, first.Type) ||
+		len(first.Labels) == 2 && first.Type != "source"
 	ofPolicies := first.Type == "policy" || first.Type == "test"
 	if !configuration && !ofPolicies && first.Type != "source" {
 		text = declaration(text, body)
@@ -191,7 +201,9 @@ func check(t *testing.T, text string, drivers schemas) {
 	case first.Type == "source":
 		_, diags = sources.GitSources(spec.Options{})
 	case !diags.HasErrors():
-		_, diags = sources.Evaluate(spec.Options{Schemas: drivers, Environ: []string{"INSTAR_VAR_version=1", "INSTAR_VAR_smtp_password=hunter2"}})
+		_, diags = sources.Evaluate(spec.Options{
+			Schemas: drivers, Environ: []string{"INSTAR_VAR_version=1", "INSTAR_VAR_smtp_password=hunter2"},
+		})
 	}
 	if diags.HasErrors() {
 		t.Errorf("%v\n%s", diags, text)

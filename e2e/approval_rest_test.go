@@ -38,7 +38,8 @@ func TestWaitingForAnApprovalWritesNothing(t *testing.T) {
 			}
 		}
 	}
-	if r := c.rollout(); written > 2 || r.Phase.Over() { // it may note once that it has reached the point at which it waits
+	if r := c.rollout(); written > 2 || r.Phase.Over() {
+		// it may note once that it has reached the point at which it waits
 		t.Errorf("the rollout is %s, and was written %d times after its approval", r.Phase, written)
 	}
 }

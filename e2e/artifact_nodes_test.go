@@ -15,7 +15,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// An artifact is a path on one of three machines, and is then deleted there. The other nodes get it from a node that has it.
+// An artifact is a path on one of three machines, and is then deleted there. The other nodes get it from a node that
+// has it.
 func TestArtifactOfOneNode(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

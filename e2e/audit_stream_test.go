@@ -69,8 +69,10 @@ func (s *syslogServer) certify(until time.Time) []byte {
 		s.t.Fatal(err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(until.Unix()), Subject: pkix.Name{CommonName: "logs"}, NotBefore: until.Add(-48 * time.Hour), NotAfter: until,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
+		SerialNumber: big.NewInt(until.Unix()), Subject: pkix.Name{CommonName: "logs"},
+		NotBefore: until.Add(-48 * time.Hour), NotAfter: until,
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
+		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -88,7 +90,8 @@ func (s *syslogServer) certify(until time.Time) []byte {
 
 func (s *syslogServer) start() {
 	s.t.Helper()
-	s.process = exec.CommandContext(context.WithoutCancel(s.t.Context()), "rsyslogd", "-n", "-f", filepath.Join(s.dir, "rsyslog.conf"), "-i", filepath.Join(s.dir, "pid"))
+	s.process = exec.CommandContext(context.WithoutCancel(s.t.Context()), "rsyslogd",
+		"-n", "-f", filepath.Join(s.dir, "rsyslog.conf"), "-i", filepath.Join(s.dir, "pid"))
 	s.process.Stderr = s.t.Output()
 	if err := s.process.Start(); err != nil {
 		s.t.Fatal("install the package rsyslog (.ci/setup does): ", err)
@@ -127,8 +130,8 @@ func (s *syslogServer) complete(upTo uint64) bool {
 	return next > upTo
 }
 
-// The audit log arrives at a syslog server in order and without gaps, although the server is killed, its certificate expires and the leader
-// fails. The received records match the log.
+// The audit log arrives at a syslog server in order and without gaps, although the server is killed, its certificate
+// expires and the leader fails. The received records match the log.
 func TestAuditLogReachesSyslog(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -153,7 +156,8 @@ func TestAuditLogReachesSyslog(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := m.Nodes[(leader+1)%3]
-	if out, err := other.CLI(ctx, "audit", "stream", "set", "siem", "-to", fmt.Sprintf("syslog://127.0.0.1:%d", server.port), "-every", "100ms"); err != nil {
+	if out, err := other.CLI(ctx, "audit", "stream", "set", "siem",
+		"-to", fmt.Sprintf("syslog://127.0.0.1:%d", server.port), "-every", "100ms"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	written := 0

@@ -48,9 +48,11 @@ func newAuthority(t *testing.T, address string) *authority {
 	failOn(t, os.WriteFile(a.file("root.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
 	failOn(t, os.WriteFile(a.file("key.pem"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
-		"listenAddress": address + ":14000", "managementListenAddress": "", "certificate": a.file("root.pem"), "privateKey": a.file("key.pem"),
-		"httpPort": 80, "tlsPort": 443, "domainBlocklist": []string{"blocked.example"}, "retryAfter": map[string]int{"authz": 1, "order": 1},
-		"profiles": map[string]any{"default": map[string]any{"description": "one", "validityPeriod": 90 * 86400}},
+		"listenAddress": address + ":14000", "managementListenAddress": "", "certificate": a.file("root.pem"),
+		"privateKey": a.file("key.pem"),
+		"httpPort":   80, "tlsPort": 443, "domainBlocklist": []string{"blocked.example"},
+		"retryAfter": map[string]int{"authz": 1, "order": 1},
+		"profiles":   map[string]any{"default": map[string]any{"description": "one", "validityPeriod": 90 * 86400}},
 	}})
 	failOn(t, err)
 	failOn(t, os.WriteFile(a.file("pebble.json"), config, 0o600))
@@ -61,14 +63,16 @@ func (a *authority) file(name string) string { return filepath.Join(a.dir, name)
 
 // block is what the configuration of a node says of it.
 func (a *authority) block() string {
-	return fmt.Sprintf("acme {\n  directory = \"https://%s:14000/dir\"\n  root      = %q\n}\n", a.address, a.file("root.pem"))
+	return fmt.Sprintf("acme {\n  directory = \"https://%s:14000/dir\"\n  root      = %q\n}\n",
+		a.address, a.file("root.pem"))
 }
 
 // start runs both servers, each with its command line as wrap gives it.
 func (a *authority) start(ctx context.Context, wrap func([]string) []string, dial dialer) {
 	a.t.Helper()
 	a.client = &http.Client{Transport: &http.Transport{DialContext: dial}}
-	a.run(ctx, wrap, "pebble-challtestsrv", "-defaultIPv6", "", "-dnsserver", a.address+":8053", "-management", a.address+":8055",
+	a.run(ctx, wrap, "pebble-challtestsrv", "-defaultIPv6", "", "-dnsserver", a.address+":8053",
+		"-management", a.address+":8055",
 		"-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "")
 	a.command = a.run(ctx, wrap, "pebble", "-config", a.file("pebble.json"), "-dnsserver", a.address+":8053")
 	a.t.Cleanup(func() {
@@ -123,7 +127,8 @@ func (a *authority) resolve(ctx context.Context, address string) {
 	body := []byte(fmt.Sprintf(`{"ip": %q}`, address))
 	deadline := time.Now().Add(patience)
 	for {
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.address+":8055/set-default-ipv4", bytes.NewReader(body))
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.address+":8055/set-default-ipv4",
+			bytes.NewReader(body))
 		failOn(a.t, err)
 		resp, err := a.client.Do(req)
 		if err == nil {

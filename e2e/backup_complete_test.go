@@ -12,7 +12,8 @@ import (
 	"github.com/instarhq/instar/e2e/node"
 )
 
-// A backup names each volume that it lacks, fails, and deletes no older snapshot. It says that the data is not encrypted.
+// A backup names each volume that it lacks, fails, and deletes no older snapshot. It says that the data is not
+// encrypted.
 func TestI11BackupThatOmitsDataIsNotGreen(t *testing.T) {
 	t.Parallel()
 	disk, err := node.TempDir()
@@ -20,7 +21,8 @@ func TestI11BackupThatOmitsDataIsNotGreen(t *testing.T) {
 	t.Cleanup(func() { failOn(t, os.RemoveAll(disk)) })
 	failOn(t, os.Chmod(disk, 0o777))
 	config := filepath.Join(t.TempDir(), "instard.hcl")
-	text := fmt.Sprintf("volumes { allow = [%q] }\ncompute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n", disk)
+	text := fmt.Sprintf("volumes { allow = [%q] }\ncompute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n",
+		disk)
 	failOn(t, os.WriteFile(config, []byte(text), 0o600))
 	c := startCluster(t, node.Options{Config: config}, func(string) {})
 	c.applyDeclarations(c.lockingWriter("gone", "1", "") + c.lockingWriter("pictures", "1", "shared = true") +
@@ -54,7 +56,8 @@ func TestI11BackupThatOmitsDataIsNotGreen(t *testing.T) {
 	c.mustContain(failing.Error, "files/data", "pictures/data")
 
 	file := filepath.Join(c.dir, "now.instar")
-	c.mustContain(c.mustFail("snapshot", "save", file, "-volumes"), "lacks data: files/data, pictures/data", "not encrypted")
+	c.mustContain(c.mustFail("snapshot", "save", file, "-volumes"), "lacks data: files/data, pictures/data",
+		"not encrypted")
 	c.mustContain(c.must("snapshot", "inspect", file), "not encrypted")
 	for _, path := range []string{file, filepath.Join(backup, nightly().Last.Name)} {
 		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {

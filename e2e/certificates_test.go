@@ -22,8 +22,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// TestCertificatesRenewThemselves has an authority ask one traffic node after the other, while customers come and the leader is killed
-// during an order.
+// TestCertificatesRenewThemselves has an authority ask one traffic node after the other, while customers come and the
+// leader is killed during an order.
 func TestCertificatesRenewThemselves(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -49,7 +49,8 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 	s.begin("blocked")
 	s.until("the authority's refusal", func() bool {
 		out := s.must(1, "status")
-		return strings.Contains(out, "no certificate for blocked.example yet: "+m.hosts.Address(4)+":14000 says: ") && strings.Contains(out, "olicy")
+		return strings.Contains(out, "no certificate for blocked.example yet: "+m.hosts.Address(4)+":14000 says: ") &&
+			strings.Contains(out, "olicy")
 	})
 
 	leader, err := m.Leader(ctx)
@@ -152,7 +153,8 @@ func (s *secureShop) until(what string, condition func() bool) {
 	}
 }
 
-// await waits until nodes show the same certificate for the shop, and another one than before; it gives its serial number.
+// await waits until nodes show the same certificate for the shop, and another one than before; it gives its serial
+// number.
 func (s *secureShop) await(what, before string, nodes ...int) string {
 	s.Helper()
 	var serial string
@@ -183,7 +185,8 @@ func (s *secureShop) connect(ctx context.Context, i int) (*tls.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := tls.Client(plain, &tls.Config{ServerName: "shop.example", InsecureSkipVerify: true}) //nolint:gosec // the test authority is in no trust store
+	// the test authority is in no trust store
+	conn := tls.Client(plain, &tls.Config{ServerName: "shop.example", InsecureSkipVerify: true})
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = plain.Close()
 		return nil, err
@@ -191,8 +194,8 @@ func (s *secureShop) connect(ctx context.Context, i int) (*tls.Conn, error) {
 	return conn, nil
 }
 
-// customers come to every node, over one connection that stays and over new ones, until the function that it returns is called. That
-// fails the test if a request has failed, or a connection was closed.
+// customers come to every node, over one connection that stays and over new ones, until the function that it returns is
+// called. That fails the test if a request has failed, or a connection was closed.
 func (s *secureShop) customers() (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var group sync.WaitGroup
@@ -217,7 +220,8 @@ func (s *secureShop) customers() (stop func()) {
 	}
 }
 
-// visit sends requests over one connection: once, or until ctx ends. An http.Client may drop a sound connection on a busy machine.
+// visit sends requests over one connection: once, or until ctx ends. An http.Client may drop a sound connection on a
+// busy machine.
 func (s *secureShop) visit(ctx context.Context, i int, once bool, requests *atomic.Int64) error {
 	conn, err := s.connect(s.ctx, i)
 	if err != nil {

@@ -16,7 +16,11 @@ func TestChaos(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Processor(t)
-	config := chaos.Config{Bin: built.bin, Shop: built.shop, Race: soak.Race(), Duration: 3 * time.Minute, Seed: uint64(time.Now().Unix()), Out: t.Output()} //nolint:gosec // the year 1970
+	// the year 1970
+	config := chaos.Config{
+		Bin: built.bin, Shop: built.shop, Race: soak.Race(), Duration: 3 * time.Minute, Seed: uint64(time.Now().Unix()),
+		Out: t.Output(),
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), config.Duration+10*time.Minute)
 	defer cancel()
 	if err := chaos.Run(ctx, config); err != nil {

@@ -25,7 +25,8 @@ func TestCheckpointAfterAValueWasRemoved(t *testing.T) {
   }
 }
 `
-		c.applyDeclarations(fmt.Sprintf(service, "web", built.hello, version, "${secret.db}") + fmt.Sprintf(service, "other", built.hello, version, ""))
+		c.applyDeclarations(fmt.Sprintf(service, "web", built.hello, version, "${secret.db}") +
+			fmt.Sprintf(service, "other", built.hello, version, ""))
 	}
 	active := func(service string) core.Spec {
 		view, err := c.node.API.Service(t.Context(), service, 0)
@@ -53,7 +54,8 @@ func TestCheckpointAfterAValueWasRemoved(t *testing.T) {
 		t.Fatalf("without an answer: exit code %d\n%s", code, out)
 	}
 	c.must("checkpoint", "restore", "good", "-yes")
-	if web, other := active("web"), active("other"); web.Env["VERSION"] != "1" || web.Secrets[0].Number != 2 || other.Env["VERSION"] != "1" {
+	if web, other := active("web"), active("other"); web.Env["VERSION"] != "1" || web.Secrets[0].Number != 2 ||
+		other.Env["VERSION"] != "1" {
 		t.Errorf("web has %v and %v, other has %v", web.Env, web.Secrets, other.Env)
 	}
 }

@@ -48,7 +48,9 @@ func TestClientKeepsItsRules(t *testing.T) {
 		}
 	})
 	c.subtest("a commit message is a reason", func(c *cluster) {
-		for name, reason := range map[string]string{"lines": "Mend it\n\nBecause of OPS-7", "long": strings.Repeat("long", 500)} {
+		for name, reason := range map[string]string{
+			"lines": "Mend it\n\nBecause of OPS-7", "long": strings.Repeat("long", 500),
+		} {
 			c.wantExit(0, name, "checkpoint", "create", name, "-reason", reason)
 			encoded, _ := json.Marshal(reason) // a text can always be encoded
 			c.wantExit(0, string(encoded), "checkpoint", "list", "-o", "json")
@@ -77,7 +79,8 @@ func TestClientKeepsItsRules(t *testing.T) {
 // checkDocuments checks the standard output of commands with -o json, on a daemon without services.
 func checkDocuments(c *cluster) {
 	for line, want := range map[string]string{
-		"service list": "[]", "rollout list": "[]", "instance list": "[]", "volume list": "[]", "secret list": "[]", "checkpoint list": "[]",
+		"service list": "[]", "rollout list": "[]", "instance list": "[]", "volume list": "[]", "secret list": "[]",
+		"checkpoint list":   "[]",
 		"service show nope": `"not_found"`,
 	} {
 		cmd := exec.CommandContext(c.Context(), c.node.Binary("instar"), append(strings.Fields(line), "-o", "json")...)

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// typeInto runs a program in a new terminal, types keys, and returns what the terminal has received until the program's end.
+// typeInto runs a program in a new terminal, types keys, and returns what the terminal has received until the program's
+// end.
 func (c *cluster) typeInto(keys string, command ...string) string {
 	c.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -39,22 +40,28 @@ func (c *cluster) typeInto(keys string, command ...string) string {
 
 func TestTabKeyChangesNothing(t *testing.T) {
 	t.Parallel()
-	const installed = `_instar() { COMPREPLY=($("${COMP_WORDS[@]:0:COMP_CWORD}" --generate-bash-completion 2>/dev/null)); }; complete -F _instar instar`
+	const installed = `_instar() { COMPREPLY=($("${COMP_WORDS[@]:0:COMP_CWORD}" --generate-bash-completion ` +
+		`2>/dev/null)); }; complete -F _instar instar`
 	c := newCluster(t)
 	for _, version := range []string{"1", "2"} {
 		c.must("apply", "-yes", declarationFile(t, greeter("shop", fmt.Sprintf("env = { VERSION = %q }", version))))
 	}
-	press := func(c *cluster, setup string, shell ...string) string { // Ctrl-A goes to the beginning of the line, which is then printed
-		return c.typeInto(setup+"\ninstar rollback shop -detach -reason \t\x01: \ninstar rollb\t\x01printf '%s,' \nexit\n", shell...)
+	// Ctrl-A goes to the beginning of the line, which is then printed
+	press := func(c *cluster, setup string, shell ...string) string {
+		return c.typeInto(setup+"\ninstar rollback shop -detach -reason \t\x01: \ninstar rollb\t\x01printf '%s,' \nexit\n",
+			shell...)
 	}
 	for name, complete := range map[string]func(c *cluster) string{
-		"bash":                      func(c *cluster) string { return press(c, "source <(instar completion bash)", "bash", "--norc", "-i") },
+		"bash": func(c *cluster) string {
+			return press(c, "source <(instar completion bash)", "bash", "--norc", "-i")
+		},
 		"bash with a former script": func(c *cluster) string { return press(c, installed, "bash", "--norc", "-i") },
 		"zsh": func(c *cluster) string {
 			return press(c, "bindkey -e; autoload compinit; compinit -u -D; source <(instar completion zsh)", "zsh", "-f", "-i")
 		},
 		"fish": func(c *cluster) string {
-			return c.typeInto("", "fish", "-N", "-c", `instar completion fish | source; complete -C "instar rollback shop -detach -reason "
+			return c.typeInto("", "fish",
+				"-N", "-c", `instar completion fish | source; complete -C "instar rollback shop -detach -reason "
 printf 'instar,%s,' (complete -C "instar rollb" | cut -f 1)`)
 		},
 	} {
@@ -87,9 +94,13 @@ func TestTerminalShowsControlCodesAsText(t *testing.T) {
 	c.await("the instance has printed its line", func() bool { return strings.Contains(c.must("logs", "shop"), "two") })
 	c.must("checkpoint", "create", "before", "-reason", "one\u202etwo")
 	c.must("service", "scale", "shop", "0", "-wait")
-	c.await("its output is kept", func() bool { _, out := c.instar("logs", "shop", "-ended"); return strings.Contains(out, "two") })
+	c.await("its output is kept", func() bool {
+		_, out := c.instar("logs", "shop", "-ended")
+		return strings.Contains(out, "two")
+	})
 	for _, line := range []string{
-		"instar checkpoint list", "instar logs shop -ended", "TERM=dumb instar logs shop -ended", "instar logs shop -ended -o json",
+		"instar checkpoint list", "instar logs shop -ended", "TERM=dumb instar logs shop -ended",
+		"instar logs shop -ended -o json",
 	} {
 		shown := c.typeInto("", "sh", "-c", line)
 		if strings.Contains(shown, "\x1b[8m") || strings.Contains(shown, "\u202e") || !strings.Contains(shown, "two") {

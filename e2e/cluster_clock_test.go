@@ -19,8 +19,9 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// The clock of the leader jumps by a day and by years in both directions during a rollout. The bake has its normal length, no request fails, no
-// instance is created twice, and the times in the store stay right. Then a machine with a wrong clock joins.
+// The clock of the leader jumps by a day and by years in both directions during a rollout. The bake has its normal
+// length, no request fails, no instance is created twice, and the times in the store stay right. Then a machine with a
+// wrong clock joins.
 func TestClocksJumpUnderLoad(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -28,7 +29,8 @@ func TestClocksJumpUnderLoad(t *testing.T) {
 		t.Skip("the wall clock of a process can be set on linux with amd64 only")
 	}
 	bin, clocks := filepath.Join(t.TempDir(), "bin"), clock.New(t.TempDir())
-	if err := clock.Build(t.Context(), built.repository, node.Variant{Bin: built.bin, Out: bin, Race: soak.Race()}); err != nil {
+	if err := clock.Build(t.Context(), built.repository,
+		node.Variant{Bin: built.bin, Out: bin, Race: soak.Race()}); err != nil {
 		t.Fatal(err)
 	}
 	tr := newTrioOf(t, bin, func(o *node.ClusterOptions) {
@@ -67,13 +69,15 @@ func TestClocksJumpUnderLoad(t *testing.T) {
 	}
 	for i := range records[1:] {
 		if records[i+1].Txn.Meta.Time.Before(records[i].Txn.Meta.Time) {
-			t.Errorf("record %d is of %s, the one before of %s", records[i+1].Seq, records[i+1].Txn.Meta.Time, records[i].Txn.Meta.Time)
+			t.Errorf("record %d is of %s, the one before of %s",
+				records[i+1].Seq, records[i+1].Txn.Meta.Time, records[i].Txn.Meta.Time)
 		}
 	}
 	tr.joinWithAWrongClock(t, clocks)
 }
 
-// certifiesDespiteTheClock checks that the status names a node with a wrong clock, and that the others accept its next certificate.
+// certifiesDespiteTheClock checks that the status names a node with a wrong clock, and that the others accept its next
+// certificate.
 func (tr *trio) certifiesDespiteTheClock(t *testing.T, at int) {
 	t.Helper()
 	other := tr.Nodes[(at+1)%3]
@@ -84,7 +88,9 @@ func (tr *trio) certifiesDespiteTheClock(t *testing.T, at int) {
 			return false
 		}
 		expires = status.Members[at].Expires
-		return slices.ContainsFunc(status.Risks, func(r core.Risk) bool { return strings.HasPrefix(r.Message, "the clock of "+tr.Names[at]) })
+		return slices.ContainsFunc(status.Risks, func(r core.Risk) bool {
+			return strings.HasPrefix(r.Message, "the clock of "+tr.Names[at])
+		})
 	})
 	tr.must(t, at, "cluster", "certificate", "renew", tr.Names[at])
 	tr.await(t, "a new certificate", func() bool {
@@ -108,7 +114,8 @@ func (tr *trio) joinWithAWrongClock(t *testing.T, clocks *clock.Clocks) {
 	failOn(t, err)
 	made, err := tr.Nodes[0].API.CreateJoinToken(tr.ctx, client.Write{}, core.JoinTokenRequest{Role: core.RoleWorker})
 	failOn(t, err)
-	if out, err := late.CLI(tr.ctx, "cluster", "join", made.Text); err == nil || !strings.Contains(out, "compare the clocks") {
+	if out, err := late.CLI(tr.ctx, "cluster", "join", made.Text); err == nil ||
+		!strings.Contains(out, "compare the clocks") {
 		t.Fatalf("the join of a machine with a wrong clock: %v\n%s", err, out)
 	}
 	tr.jump(t, clocks, 3, 0)
@@ -138,7 +145,8 @@ func (tr *trio) bakes(t *testing.T, through int, round string) <-chan error {
 		t.Fatal(err)
 	}
 	data = bytes.Replace(data, []byte(`bake          = "0s"`), []byte(`bake = "4s"`), 1)
-	data = bytes.Replace(data, []byte(`GREETING = "hello"`), fmt.Appendf(nil, "GREETING = \"hello\", ROUND = %q", round), 1)
+	data = bytes.Replace(data, []byte(`GREETING = "hello"`),
+		fmt.Appendf(nil, "GREETING = \"hello\", ROUND = %q", round), 1)
 	file := filepath.Join(tr.dir, "bake.hcl")
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		t.Fatal(err)

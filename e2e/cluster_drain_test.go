@@ -41,9 +41,11 @@ func (tr *trio) readsItsWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	writer, reader := tr.Nodes[(leader+1)%3], tr.Nodes[(leader+2)%3]
-	asked := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", strings.TrimPrefix(reader.Address, "unix://"))
-	}}}
+	asked := &http.Client{
+		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", strings.TrimPrefix(reader.Address, "unix://"))
+		}},
+	}
 	defer asked.CloseIdleConnections()
 	for i := range 20 {
 		name := fmt.Sprintf("point-%d", i)
@@ -127,7 +129,8 @@ func (tr *trio) drain(t *testing.T) {
 		}
 	}
 	// No new instance runs on n2, so this command connects to another node.
-	if out := tr.must(t, slices.Index(tr.Names, "n2"), "run", "hello", "--", "/bin/sh", "-c", "echo from elsewhere; stty -a"); !strings.Contains(out, "from elsewhere\n") {
+	if out := tr.must(t, slices.Index(tr.Names, "n2"), "run", "hello", "--", "/bin/sh",
+		"-c", "echo from elsewhere; stty -a"); !strings.Contains(out, "from elsewhere\n") {
 		t.Errorf("a session in an instance of another node shows %q", out)
 	}
 	tr.must(t, 0, "node", "drain", "n2", "-undo")
@@ -151,7 +154,8 @@ func on(instances map[string]string, node string) bool {
 func fullest(instances map[string]string) string {
 	counts, most := map[string]int{}, ""
 	for _, at := range instances {
-		if counts[at]++; counts[at] > counts[most] {
+		counts[at]++
+		if counts[at] > counts[most] {
 			most = at
 		}
 	}
@@ -164,7 +168,8 @@ func (tr *trio) worker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, err := tr.Nodes[0].API.CreateJoinToken(tr.ctx, client.Write{}, core.JoinTokenRequest{Role: core.RoleWorker, Uses: 1})
+	token, err := tr.Nodes[0].API.CreateJoinToken(tr.ctx, client.Write{},
+		core.JoinTokenRequest{Role: core.RoleWorker, Uses: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +178,8 @@ func (tr *trio) worker(t *testing.T) {
 	}
 	tr.await(t, "the worker to take instances", func() bool {
 		v, err := tr.Nodes[0].API.NodeView(tr.ctx, "n4")
-		return err == nil && v.Node != nil && slices.ContainsFunc(v.Node.Targets, func(t core.Target) bool { return t.Kind == core.DriverCompute && t.Healthy })
+		return err == nil && v.Node != nil &&
+			slices.ContainsFunc(v.Node.Targets, func(t core.Target) bool { return t.Kind == core.DriverCompute && t.Healthy })
 	})
 	shoppers := startCustomers(tr.dial, tr.addresses)
 	from := fullest(tr.settled(t, 1, 4))

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// The lease holder of a shared compute target is killed while it creates three instances: one exists, but the driver has not answered yet. Another node takes
-// over, finds this instance, creates the other two, and the rollout succeeds.
+// The lease holder of a shared compute target is killed while it creates three instances: one exists, but the driver
+// has not answered yet. Another node takes over, finds this instance, creates the other two, and the rollout succeeds.
 func TestLeaseHolderDiesInARollout(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -45,8 +45,9 @@ func TestLeaseHolderDiesInARollout(t *testing.T) {
 	a.oneRoot(t)
 }
 
-// The lease holder of a shared compute target restarts, and nothing changes. Then it is paused during a rollout until another node has taken over and
-// finished the rollout. When it continues with its old state and pending calls, it changes nothing.
+// The lease holder of a shared compute target restarts, and nothing changes. Then it is paused during a rollout until
+// another node has taken over and finished the rollout. When it continues with its old state and pending calls, it
+// changes nothing.
 func TestLeaseHolderStandsStill(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -106,7 +107,8 @@ func TestTeardownKeepsSharedTargets(t *testing.T) {
 	holder, ids := a.succeeded(t, 0, 1)
 	retired := a.Node(holder)
 	failOn(t, retired.Stop(a.ctx))
-	if out := execute(t, retired.Binary("instard"), "teardown", "-yes", "-data-dir", retired.DataDir()); !strings.Contains(out, "add -shared") {
+	if out := execute(t, retired.Binary("instard"), "teardown",
+		"-yes", "-data-dir", retired.DataDir()); !strings.Contains(out, "add -shared") {
 		t.Errorf("teardown does not say what it has kept: %s", out)
 	}
 	a.onceAtBackend(t, ids)

@@ -35,8 +35,8 @@ func (tr *trio) replaced(t *testing.T, count int) map[string]string {
 	return now
 }
 
-// A disconnected node keeps serving, a dead one does not. In both cases its instances are replaced on other nodes, and when the node returns, no instance
-// runs twice.
+// A disconnected node keeps serving, a dead one does not. In both cases its instances are replaced on other nodes, and
+// when the node returns, no instance runs twice.
 func TestNodesDieAndComeBackLate(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits

@@ -236,8 +236,8 @@ func instances(ctx context.Context, t *testing.T, api *client.Client) []string {
 	return ids
 }
 
-// Every instard restarts, one after the other, then the leader is killed. No request through any proxy fails, all writes succeed, and no instance
-// changes.
+// Every instard restarts, one after the other, then the leader is killed. No request through any proxy fails, all
+// writes succeed, and no instance changes.
 func TestRollingRestartUnderLoad(t *testing.T) {
 	soak.Only(t, soak.Raced)
 	t.Parallel()

@@ -64,13 +64,14 @@ func (c *cluster) startDjangoDatabase() *postgres {
 	p := &postgres{port: port}
 	c.await("PostgreSQL answers", func() bool { _, err := p.ask(c.Context(), "select 1"); return err == nil })
 	for _, role := range []string{"a", "b"} {
-		p.must(c.T, fmt.Sprintf("create role %[1]s login password 'password of %[1]s' in role shop; alter role %[1]s set role shop", role))
+		p.must(c.T, fmt.Sprintf(
+			"create role %[1]s login password 'password of %[1]s' in role shop; alter role %[1]s set role shop", role))
 	}
 	return p
 }
 
-// TestDjangoExample migrates examples/django while instard is killed, rolls it back, changes its password and scales it. A client writes all
-// the time. No request fails, and no write is lost.
+// TestDjangoExample migrates examples/django while instard is killed, rolls it back, changes its password and scales
+// it. A client writes all the time. No request fails, and no write is lost.
 func TestDjangoExample(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -79,7 +80,9 @@ func TestDjangoExample(t *testing.T) {
 	failOn(t, os.CopyFS(example, os.DirFS("../examples/django")))
 	declared, err := os.ReadFile(filepath.Join(example, "django.hcl"))
 	failOn(t, err)
-	patient := strings.NewReplacer(`health "http" {`, "health \"http\" {\ntimeout = \"1m\"", "smoke {", "smoke {\ntimeout = \"1m\"") // for busy machines
+	// for busy machines
+	patient := strings.NewReplacer(`health "http" {`, "health \"http\" {\ntimeout = \"1m\"", "smoke {",
+		"smoke {\ntimeout = \"1m\"")
 	failOn(t, os.WriteFile(filepath.Join(example, "django.hcl"), []byte(patient.Replace(string(declared))), 0o600))
 	apply := func(role, password string) []string {
 		return []string{
@@ -124,7 +127,8 @@ func TestDjangoExample(t *testing.T) {
 	})
 	stop()
 	writer.Wait()
-	if rows := db.must(t, "select count(*) from notes_note where tag is null"); rows != fmt.Sprint(db.acked.Load()) || rows == "0" {
+	if rows := db.must(t, "select count(*) from notes_note where tag is null"); rows != fmt.Sprint(db.acked.Load()) ||
+		rows == "0" {
 		t.Errorf("%s rows for %d acknowledged writes", rows, db.acked.Load())
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
-// TestDockerPullIsShown rolls out an image from a slow registry. The client and the API show the progress, and the audit log has few records of
-// it.
+// TestDockerPullIsShown rolls out an image from a slow registry. The client and the API show the progress, and the
+// audit log has few records of it.
 func TestDockerPullIsShown(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -118,5 +118,6 @@ func (c *dockerCluster) slowImage() (name string, most int64, release func()) {
 	if _, err := c.engine.API.ImageRemove(c.Context(), local, mobyclient.ImageRemoveOptions{}); err != nil {
 		c.Fatal(err)
 	}
-	return slow.Host + strings.TrimPrefix(pushed, registry.Host), int64(len(noise) + len(noise)/10 + len(shop)), slow.Release
+	return slow.Host + strings.TrimPrefix(pushed, registry.Host),
+		int64(len(noise) + len(noise)/10 + len(shop)), slow.Release
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
-// TestLocalImageInTheContainerdStore deploys a local image whose name a registry has, too, builds it again, and rolls back.
+// TestLocalImageInTheContainerdStore deploys a local image whose name a registry has, too, builds it again, and rolls
+// back.
 func TestLocalImageInTheContainerdStore(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -26,7 +27,8 @@ func TestLocalImageInTheContainerdStore(t *testing.T) {
 	failOn(t, err)
 	t.Cleanup(func() { failOn(t, registry.Stop()) })
 	build := func(name, version string) string {
-		_, _ = engine.API.ImageRemove(t.Context(), name, client.ImageRemoveOptions{}) // like a build, which leaves the old image no name
+		// like a build, which leaves the old image no name
+		_, _ = engine.API.ImageRemove(t.Context(), name, client.ImageRemoveOptions{})
 		id, err := engine.Busybox(t.Context(), name, []dockertest.File{{Path: version, Mode: 0o644}}, `CMD ["sleep", "3600"]`)
 		failOn(t, err)
 		return id

@@ -84,11 +84,13 @@ func dockerClusterBehind(t *testing.T, traffic string) *dockerCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := engine.Import(t.Context(), shopImage, []dockertest.File{{Path: "shop", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/shop"]`); err != nil {
+	if _, err := engine.Import(t.Context(), shopImage, []dockertest.File{{Path: "shop", Data: data, Mode: 0o755}},
+		`ENTRYPOINT ["/shop"]`); err != nil {
 		t.Fatal(err)
 	}
 	config := filepath.Join(t.TempDir(), "instard.hcl")
-	text := fmt.Sprintf("node {\n  name = \"n1\"\n}\ncompute \"docker\" \"local\" {\n  endpoint = %q\n  address  = %q\n}\n%s\n",
+	text := fmt.Sprintf(
+		"node {\n  name = \"n1\"\n}\ncompute \"docker\" \"local\" {\n  endpoint = %q\n  address  = %q\n}\n%s\n",
 		engine.Endpoint, engine.Address, traffic)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -109,8 +111,9 @@ func (c *dockerCluster) count(t *testing.T) {
 	go func() {
 		for ctx.Err() == nil {
 			stream := c.engine.API.Events(ctx, mobyclient.EventsListOptions{
-				Since:   since.Format(time.RFC3339Nano),
-				Filters: mobyclient.Filters{}.Add("type", string(events.ContainerEventType)).Add("event", string(events.ActionStart)),
+				Since: since.Format(time.RFC3339Nano),
+				Filters: mobyclient.Filters{}.Add("type", string(events.ContainerEventType)).Add("event",
+					string(events.ActionStart)),
 			})
 			for open := true; open; {
 				select {
@@ -136,7 +139,8 @@ func (c *dockerCluster) count(t *testing.T) {
 // args returns the arguments that apply the next version of the shop.
 func (c *dockerCluster) args(version int, variables ...string) []string {
 	args := []string{"apply", "-yes", "testdata/docker.hcl"}
-	for _, v := range append([]string{"image=" + c.image, "listen=" + c.listen, fmt.Sprintf("version=%d", version)}, variables...) {
+	for _, v := range append([]string{"image=" + c.image, "listen=" + c.listen, fmt.Sprintf("version=%d", version)},
+		variables...) {
 		args = append(args, "-var", v)
 	}
 	return args
@@ -161,7 +165,8 @@ func (c *dockerCluster) settled(what string) {
 	}
 }
 
-// TestDockerService replaces a service in containers under load, while instard is killed at every phase and dockerd restarts. No request fails.
+// TestDockerService replaces a service in containers under load, while instard is killed at every phase and dockerd
+// restarts. No request fails.
 func TestDockerService(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -46,8 +46,8 @@ func (p program) write(t *testing.T, dir, greeting string) {
 	}
 }
 
-// TestNewcomer follows docs/first-service.md with each of its programs, in an empty folder. The commands print the output on the page, and all
-// requests get one of the two greetings.
+// TestNewcomer follows docs/first-service.md with each of its programs, in an empty folder. The commands print the
+// output on the page, and all requests get one of the two greetings.
 func TestNewcomer(t *testing.T) {
 	t.Parallel()
 	for _, language := range []string{"Python", "Node.js", "Go"} {
@@ -59,7 +59,10 @@ func TestNewcomer(t *testing.T) {
 			bash := exec.Command("bash")
 			bash.Dir, bash.Env = dir, append(c.node.Environment(), "PATH="+built.bin+":"+os.Getenv("PATH"),
 				"CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath") // as for the tested binaries, to use the build cache
-			n := newcomer{startShell(t, bash), strings.NewReplacer("127.0.0.1:8080", c.listen, "instar init", "instar init -listen "+c.listen)}
+			n := newcomer{
+				startShell(t, bash),
+				strings.NewReplacer("127.0.0.1:8080", c.listen, "instar init", "instar init -listen "+c.listen),
+			}
 			var build []step
 			if language == "Go" {
 				build = stepsOf(t, newcomerPage, "The program")

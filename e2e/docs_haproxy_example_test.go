@@ -19,8 +19,8 @@ import (
 // exampleREADME is the page that this test follows.
 const exampleREADME = "examples/docker-haproxy/README.md"
 
-// TestDockerHAProxyExample runs the commands of the example's README on a machine with Docker, HAProxy and the result of make build. Clients send
-// requests during the second rollout.
+// TestDockerHAProxyExample runs the commands of the example's README on a machine with Docker, HAProxy and the result
+// of make build. Clients send requests during the second rollout.
 func TestDockerHAProxyExample(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -33,7 +33,8 @@ func TestDockerHAProxyExample(t *testing.T) {
 		m.do(s)
 	}
 	customers, err := load.Start(t.Context(), load.Config{
-		Timeout: time.Minute, Target: m.relay("127.0.0.1:8080"), RevisionHeader: load.ShopRevisionHeader, Streams: load.ShopStreams(0.3),
+		Timeout: time.Minute, Target: m.relay("127.0.0.1:8080"), RevisionHeader: load.ShopRevisionHeader,
+		Streams: load.ShopStreams(0.3),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +82,8 @@ func newMachine(t *testing.T) *machine {
 	m.pid = strings.TrimSpace(pid)
 	t.Cleanup(func() { // also if the test stops early
 		m.stopDaemon()
-		_, out := m.run("test ! -e /tmp/instar-shop/instar || build/bin/instard teardown -yes -data-dir /tmp/instar-shop/instar; " +
+		_, out := m.run("test ! -e /tmp/instar-shop/instar || build/bin/instard teardown -yes -data-dir " +
+			"/tmp/instar-shop/instar; " +
 			"test ! -e /tmp/instar-shop/haproxy.pid || kill $(cat /tmp/instar-shop/haproxy.pid)")
 		if t.Failed() {
 			t.Log(out)
@@ -130,7 +132,8 @@ func checkout(t *testing.T) string {
 func (m *machine) do(s step) {
 	m.Helper()
 	if strings.HasPrefix(s.command, "build/bin/instard -config") {
-		m.await(s, exec.Command("nsenter", "--target", m.pid, "--net", "--mount", "bash", "-c", "cd /run/checkout && exec "+s.command))
+		m.await(s, exec.Command("nsenter", "--target", m.pid, "--net", "--mount", "bash",
+			"-c", "cd /run/checkout && exec "+s.command))
 		return
 	}
 	status, out := m.run(s.command)

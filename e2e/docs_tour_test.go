@@ -81,7 +81,8 @@ func (s step) pattern() *regexp.Regexp {
 	return regexp.MustCompile(b.String() + `$`)
 }
 
-// TestREADMETour runs both parts of the tour in one shell, and compares the output with the pages. Only the data directory and the port differ.
+// TestREADMETour runs both parts of the tour in one shell, and compares the output with the pages. Only the data
+// directory and the port differ.
 func TestREADMETour(t *testing.T) {
 	soak.Only(t) // it runs the programs of `make tour`
 	t.Parallel()
@@ -98,15 +99,18 @@ func TestREADMETour(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	here := strings.NewReplacer("/tmp/instar", filepath.Join(dir, "d"), "127.0.0.1:8080", fmt.Sprintf("127.0.0.1:%d", port))
+	here := strings.NewReplacer("/tmp/instar", filepath.Join(dir, "d"), "127.0.0.1:8080",
+		fmt.Sprintf("127.0.0.1:%d", port))
 	t.Cleanup(func() { // also if the test stops early
-		out, err := exec.Command(filepath.Join(built.bin, "instard"), "teardown", "-yes", "-data-dir", filepath.Join(dir, "d")).CombinedOutput()
+		out, err := exec.Command(filepath.Join(built.bin, "instard"), "teardown",
+			"-yes", "-data-dir", filepath.Join(dir, "d")).CombinedOutput()
 		if err != nil {
 			t.Errorf("teardown: %v\n%s", err, out)
 		}
 	})
 	shell := newShell(t, fmt.Sprintf("INSTAR_VAR_listen=127.0.0.1:%d", port))
-	steps := slices.Concat(tour(t, "README.md", "A tour", 9), tour(t, "docs/tour.md", "A bad version, a new configuration, the log", 7))
+	steps := slices.Concat(tour(t, "README.md", "A tour", 9),
+		tour(t, "docs/tour.md", "A bad version, a new configuration, the log", 7))
 	for _, s := range steps {
 		s.command = here.Replace(s.command)
 		for i := range s.output {
@@ -129,8 +133,8 @@ func TestREADMETour(t *testing.T) {
 	}
 }
 
-// TestThreeNodesOnOneMachine runs this section of docs/cluster.md: a cluster, and its restore after the loss of all nodes. Only the directories
-// differ.
+// TestThreeNodesOnOneMachine runs this section of docs/cluster.md: a cluster, and its restore after the loss of all
+// nodes. Only the directories differ.
 func TestThreeNodesOnOneMachine(t *testing.T) {
 	dir, err := node.TempDir()
 	if err != nil {
@@ -142,7 +146,8 @@ func TestThreeNodesOnOneMachine(t *testing.T) {
 			if _, err := os.Stat(data); err != nil {
 				continue
 			}
-			if out, err := exec.Command(filepath.Join(built.bin, "instard"), "teardown", "-yes", "-data-dir", data).CombinedOutput(); err != nil {
+			if out, err := exec.Command(filepath.Join(built.bin, "instard"), "teardown",
+				"-yes", "-data-dir", data).CombinedOutput(); err != nil {
 				t.Errorf("teardown: %v\n%s", err, out)
 			}
 		}

@@ -26,7 +26,9 @@ func TestDockerDriftIsReplaced(t *testing.T) {
 	c.must(c.args(0, "read_only=false")...)
 	for what, change := range map[string]func(id string) error{
 		"docker update": func(id string) error {
-			_, err := c.engine.API.ContainerUpdate(t.Context(), id, mobyclient.ContainerUpdateOptions{Resources: &container.Resources{CPUShares: 77}})
+			_, err := c.engine.API.ContainerUpdate(t.Context(), id, mobyclient.ContainerUpdateOptions{
+				Resources: &container.Resources{CPUShares: 77},
+			})
 			return err
 		},
 		"docker exec": func(id string) error {
@@ -60,8 +62,8 @@ func TestDockerDriftIsReplaced(t *testing.T) {
 	}
 }
 
-// TestDockerInUse runs commands in all containers, which replaces nothing. Then it changes all of them at the same time. No request fails
-// (I10).
+// TestDockerInUse runs commands in all containers, which replaces nothing. Then it changes all of them at the same
+// time. No request fails (I10).
 func TestDockerInUse(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -78,7 +80,9 @@ func TestDockerInUse(t *testing.T) {
 		}
 	}
 	for _, one := range c.containers() {
-		_, err := c.engine.API.ContainerUpdate(t.Context(), one.ID, mobyclient.ContainerUpdateOptions{Resources: &container.Resources{CPUShares: 77}})
+		_, err := c.engine.API.ContainerUpdate(t.Context(), one.ID, mobyclient.ContainerUpdateOptions{
+			Resources: &container.Resources{CPUShares: 77},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,8 +105,8 @@ func TestDockerInUse(t *testing.T) {
 	}
 }
 
-// TestDockerOrphansAreRemoved starts an unknown container of the cluster while instard is down. Requests still work (I9). After its start,
-// instard removes this container, and no container of others.
+// TestDockerOrphansAreRemoved starts an unknown container of the cluster while instard is down. Requests still work
+// (I9). After its start, instard removes this container, and no container of others.
 func TestDockerOrphansAreRemoved(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -119,11 +123,13 @@ func TestDockerOrphansAreRemoved(t *testing.T) {
 		maps.Copy(all, changes)
 		return all
 	}
-	orphan := c.run(strings.Replace(name, id, "shop-orphan", 1), labels(map[string]string{"instar.instance": "shop-orphan"}))
+	orphan := c.run(strings.Replace(name, id, "shop-orphan", 1),
+		labels(map[string]string{"instar.instance": "shop-orphan"}))
 	others := []string{
 		c.run("mine", nil),
 		c.run("copied", labels(nil)), // like an image that was created from an instance
-		c.run("instar-shop-other-00000000", labels(map[string]string{"instar.instance": "shop-other", "instar.cluster": "another"})),
+		c.run("instar-shop-other-00000000",
+			labels(map[string]string{"instar.instance": "shop-other", "instar.cluster": "another"})),
 	}
 	from, _ := customers.Count()
 	c.await("100 customers were served without a control plane", func() bool {
@@ -142,7 +148,8 @@ func TestDockerOrphansAreRemoved(t *testing.T) {
 		if !running(other) {
 			t.Errorf("container %s does not belong to instar, and has ended", other)
 		}
-		if _, err := c.engine.API.ContainerRemove(t.Context(), other, mobyclient.ContainerRemoveOptions{Force: true}); err != nil {
+		if _, err := c.engine.API.ContainerRemove(t.Context(), other,
+			mobyclient.ContainerRemoveOptions{Force: true}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -184,7 +191,9 @@ func (c *dockerCluster) run(name string, labels map[string]string) string {
 func (c *dockerCluster) exec(id string, command ...string) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
-	made, err := c.engine.API.ExecCreate(ctx, id, mobyclient.ExecCreateOptions{User: "0", Cmd: command, AttachStdout: true, AttachStderr: true})
+	made, err := c.engine.API.ExecCreate(ctx, id, mobyclient.ExecCreateOptions{
+		User: "0", Cmd: command, AttachStdout: true, AttachStderr: true,
+	})
 	if err != nil {
 		return err
 	}
@@ -208,7 +217,8 @@ func (c *dockerCluster) shopWithShell() string {
 		c.Fatal(err)
 	}
 	const name = "instar/shop-shell:1"
-	if _, err := c.engine.Busybox(c.Context(), name, []dockertest.File{{Path: "shop", Data: shop, Mode: 0o755}}, `ENTRYPOINT ["/shop"]`); err != nil {
+	if _, err := c.engine.Busybox(c.Context(), name, []dockertest.File{{Path: "shop", Data: shop, Mode: 0o755}},
+		`ENTRYPOINT ["/shop"]`); err != nil {
 		c.Fatal(err)
 	}
 	return name

@@ -33,7 +33,8 @@ func newHost(t *testing.T) *host {
 	})
 	h := &host{cluster: newCluster(t), program: filepath.Join(dir, "announce")}
 	h.install("")
-	h.must("apply", "-yes", "testdata/host.hcl", "-var", "program="+h.program, "-var", "shop="+filepath.Join(built.shop, "shop"),
+	h.must("apply", "-yes", "testdata/host.hcl", "-var", "program="+h.program,
+		"-var", "shop="+filepath.Join(built.shop, "shop"),
 		"-var", "births="+h.births.url, "-var", "listen="+h.listen)
 	return h
 }
@@ -80,8 +81,8 @@ func (h *host) replaced(before map[string]core.InstanceView) {
 	})
 }
 
-// TestI10WhatServesStays changes the program of all instances like a package manager does, and replaces instances by command, under load. No
-// request fails, and each cause is reported once.
+// TestI10WhatServesStays changes the program of all instances like a package manager does, and replaces instances by
+// command, under load. No request fails, and each cause is reported once.
 func TestI10WhatServesStays(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -110,7 +111,8 @@ func TestI10WhatServesStays(t *testing.T) {
 				return b != nil && b.Failures >= 3
 			})
 			h.same(before)
-			h.births.refuses.Store(true) // otherwise the next attempt races with the comparison, and rightly replaces an instance if it wins
+			// otherwise the next attempt races with the comparison, and rightly replaces an instance if it wins
+			h.births.refuses.Store(true)
 			defer h.births.refuses.Store(false)
 			if err := os.Rename(h.program+".away", h.program); err != nil {
 				t.Fatal(err)

@@ -39,7 +39,8 @@ func newGuide(t *testing.T) *guide {
 	g := &guide{dir: filepath.Join(dir, "guide")}
 	t.Cleanup(func() {
 		if _, err := os.Stat(filepath.Join(g.dir, "data")); err == nil { // the test has stopped early
-			out, err := exec.Command(filepath.Join(built.bin, "instard"), "teardown", "-yes", "-data-dir", filepath.Join(g.dir, "data")).CombinedOutput()
+			out, err := exec.Command(filepath.Join(built.bin, "instard"), "teardown",
+				"-yes", "-data-dir", filepath.Join(g.dir, "data")).CombinedOutput()
 			if err != nil {
 				t.Errorf("teardown: %v\n%s", err, out)
 			}

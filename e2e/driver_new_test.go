@@ -24,7 +24,8 @@ func generateDriver(t *testing.T) generated {
 	t.Helper()
 	parent := t.TempDir()
 	g := generated{module: filepath.Join(parent, "driver")}
-	g.binary, g.program = filepath.Join(g.module, "build", "instar-compute-acme"), filepath.Join(g.module, "build", "program")
+	g.binary, g.program = filepath.Join(g.module, "build", "instar-compute-acme"), filepath.Join(g.module,
+		"build", "program")
 	run := func(dir, program string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), program, args...)
@@ -41,8 +42,8 @@ func generateDriver(t *testing.T) generated {
 	return g
 }
 
-// TestVendorKit installs a driver from `driver new` while instard runs. It runs a service, and keeps working after restarts and an upgrade. It can be removed
-// only when it is not in use.
+// TestVendorKit installs a driver from `driver new` while instard runs. It runs a service, and keeps working after
+// restarts and an upgrade. It can be removed only when it is not in use.
 func TestVendorKit(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -57,10 +58,13 @@ func TestVendorKit(t *testing.T) {
 	c := startCluster(t, node.Options{Config: config}, func(string) {})
 	data := "-data-dir=" + c.node.DataDir()
 
-	if out := c.must("driver", "install", g.binary, data); !strings.Contains(out, "installed compute driver acme, version 0.1.0") {
+	if out := c.must("driver", "install", g.binary, data); !strings.Contains(out,
+		"installed compute driver acme, version 0.1.0") {
 		t.Errorf("driver install says\n%s", out)
 	}
-	c.awaitCommand("instard has found the installed driver", func() bool { return strings.Contains(c.must("driver", "list"), "acme") })
+	c.awaitCommand("instard has found the installed driver", func() bool {
+		return strings.Contains(c.must("driver", "list"), "acme")
+	})
 	if out := c.must("driver", "docs", "acme"); !strings.Contains(out, "args") {
 		t.Errorf("driver docs does not document it:\n%s", out)
 	}
@@ -80,7 +84,8 @@ func TestVendorKit(t *testing.T) {
 
 	refused := func() {
 		t.Helper()
-		if code, out := c.instar("driver", "remove", "acme", data); code != 1 || !strings.Contains(out, "in use by target local and 1 instances (hello-") {
+		if code, out := c.instar("driver", "remove", "acme", data); code != 1 ||
+			!strings.Contains(out, "in use by target local and 1 instances (hello-") {
 			t.Errorf("driver remove while it is in use: exit code %d\n%s", code, out)
 		}
 	}
@@ -91,7 +96,8 @@ func TestVendorKit(t *testing.T) {
 	if got := fetch(t, "http://"+c.listen+"/"); got != before {
 		t.Errorf("without the daemon the service answers %q, it was %q", got, before)
 	}
-	if code, out := c.instar("driver", "remove", "acme", data); code != 1 || !strings.Contains(out, "in use by target local") {
+	if code, out := c.instar("driver", "remove", "acme", data); code != 1 ||
+		!strings.Contains(out, "in use by target local") {
 		t.Errorf("driver remove without the daemon: exit code %d\n%s", code, out)
 	}
 	if err := c.node.Start(t.Context()); err != nil {
@@ -101,11 +107,15 @@ func TestVendorKit(t *testing.T) {
 	refused()
 
 	c.must("service", "delete", "hello", "-yes")
-	c.awaitCommand("the instances are gone", func() bool { return !strings.Contains(c.must("instance", "list"), "hello-") })
+	c.awaitCommand("the instances are gone", func() bool {
+		return !strings.Contains(c.must("instance", "list"), "hello-")
+	})
 	configure("")
 	c.restart()
 	c.must("driver", "remove", "acme", data)
-	c.awaitCommand("instard has seen that it is gone", func() bool { return !strings.Contains(c.must("driver", "list"), "acme") })
+	c.awaitCommand("instard has seen that it is gone", func() bool {
+		return !strings.Contains(c.must("driver", "list"), "acme")
+	})
 	if out := c.must("driver", "list", "-installed", data); strings.Contains(out, "acme") {
 		t.Errorf("driver list -installed still has it:\n%s", out)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestScriptDriver: a driver in JavaScript passes the conformance suite and runs a service. The daemon and the driver find the instances again after
-// their restarts.
+// TestScriptDriver: a driver in JavaScript passes the conformance suite and runs a service. The daemon and the driver
+// find the instances again after their restarts.
 func TestScriptDriver(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -29,7 +29,8 @@ func TestScriptDriver(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if out := c.must("driver", "docs", "script"); !strings.Contains(out, "interpreter") || !strings.Contains(out, "list(string)") {
+	if out := c.must("driver", "docs", "script"); !strings.Contains(out, "interpreter") ||
+		!strings.Contains(out, "list(string)") {
 		t.Errorf("driver docs does not document it:\n%s", out)
 	}
 	apply := func(greeting string) (code int, out string) {
@@ -93,7 +94,8 @@ func (c *cluster) killDriver(name string) {
 // because the daemon then compares the instances immediately. Otherwise it does so every five minutes.
 func (c *cluster) changeByHand(before map[string]string) {
 	c.Helper()
-	scripts, err := filepath.Glob(filepath.Join(c.node.DataDir(), "drivers", "targets", "compute_script_local", "state", "instances", "*", "script.mjs"))
+	scripts, err := filepath.Glob(filepath.Join(c.node.DataDir(), "drivers", "targets", "compute_script_local", "state",
+		"instances", "*", "script.mjs"))
 	if err != nil || len(scripts) != len(before) {
 		c.Fatalf("the scripts of %d instances: %v, %v", len(before), scripts, err)
 	}

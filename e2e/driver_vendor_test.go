@@ -15,18 +15,20 @@ import (
 // vendorEnv returns the environment for release builds. All tests use the same flags, so that packages are compiled
 // only once.
 func vendorEnv() []string {
-	return append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath '-ldflags=-s -w'")
+	return append(os.Environ(), "GOWORK=off", "CGO_ENABLED=0",
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath '-ldflags=-s -w'")
 }
 
-// vendorDriver builds examples/driver-compute-program outside the repository, as a separate module that requires only the
-// sdk, and a program for its instances.
+// vendorDriver builds examples/driver-compute-program outside the repository, as a separate module that requires only
+// the sdk, and a program for its instances.
 func vendorDriver(t *testing.T) (binary, program string) {
 	t.Helper()
 	module := t.TempDir()
 	if err := os.CopyFS(module, os.DirFS("../examples/driver-compute-program")); err != nil {
 		t.Fatal(err)
 	}
-	edit := exec.Command("go", "mod", "edit", "-replace", "github.com/instarhq/instar/sdk="+filepath.Join(built.repository, "sdk"))
+	edit := exec.Command("go", "mod", "edit",
+		"-replace", "github.com/instarhq/instar/sdk="+filepath.Join(built.repository, "sdk"))
 	edit.Dir = module
 	if out, err := edit.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -53,7 +55,8 @@ func vendorDriver(t *testing.T) (binary, program string) {
 	return binary, program
 }
 
-// TestVendorDriver verifies and uses a driver from outside the repository. Its instance keeps running without the daemon.
+// TestVendorDriver verifies and uses a driver from outside the repository. Its instance keeps running without the
+// daemon.
 func TestVendorDriver(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -91,7 +94,8 @@ func TestVendorDriver(t *testing.T) {
 	if err := os.WriteFile(spec, []byte(wrong), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out := c.instar("apply", "-yes", spec); code != 1 || !strings.Contains(out, "hello.hcl:5") || !strings.Contains(out, "arsg") {
+	if code, out := c.instar("apply", "-yes", spec); code != 1 || !strings.Contains(out, "hello.hcl:5") ||
+		!strings.Contains(out, "arsg") {
 		t.Errorf("an attribute that the driver does not have: exit code %d, want 1 and the place\n%s", code, out)
 	}
 	if err := c.node.Kill(); err != nil {

@@ -74,12 +74,13 @@ func (c *ec2Cloud) control(command string) string {
 	return string(body)
 }
 
-// TestEC2Shop runs the shop on spot machines under load. No request fails while it is replaced and rolled back, its driver is
-// killed, the API of EC2 is down, and a machine gets a spot notice. Each instance is launched once.
+// TestEC2Shop runs the shop on spot machines under load. No request fails while it is replaced and rolled back, its
+// driver is killed, the API of EC2 is down, and a machine gets a spot notice. Each instance is launched once.
 func TestEC2Shop(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	cloud := startEC2(t)
+	//nolint:lll // the lines are data
 	s := newCloudShop(t, cloud.bin, "ec2", cloud.target(), "image:amazon/al2023-*", fmt.Sprintf(`
 		instance_types = ["t3.micro"]
 		market         = "spot"
@@ -121,7 +122,8 @@ func TestEC2Page(t *testing.T) {
 	failOn(t, err)
 	port, err := node.FreePort()
 	failOn(t, err)
-	here := strings.NewReplacer("/tmp/", dir+"/", "examples/ec2", dir, "127.0.0.1:8080", listen, "8000", fmt.Sprint(port), ec2Region, cloud.target())
+	here := strings.NewReplacer("/tmp/", dir+"/", "examples/ec2", dir, "127.0.0.1:8080", listen, "8000",
+		fmt.Sprint(port), ec2Region, cloud.target())
 	for name, replaced := range map[string]string{"instard.hcl": ec2Region, "site.hcl": "127.0.0.1:8080"} {
 		text, err := os.ReadFile(filepath.Join(built.repository, "examples/ec2", name))
 		if err != nil || !strings.Contains(string(text), replaced) { // the test must never reach AWS
@@ -132,7 +134,8 @@ func TestEC2Page(t *testing.T) {
 	shell := newShell(t, "PATH="+cloud.bin+":"+os.Getenv("PATH"))
 	t.Cleanup(func() {
 		shell.run("kill %1; wait")
-		if out, err := exec.Command(filepath.Join(cloud.bin, "instard"), "teardown", "-yes", "-data-dir", dir+"/instar").CombinedOutput(); err != nil {
+		if out, err := exec.Command(filepath.Join(cloud.bin, "instard"), "teardown",
+			"-yes", "-data-dir", dir+"/instar").CombinedOutput(); err != nil {
 			t.Errorf("teardown: %v\n%s", err, out)
 		}
 		failOn(t, os.RemoveAll(dir))
@@ -140,7 +143,8 @@ func TestEC2Page(t *testing.T) {
 	for _, s := range tour(t, "docs/drivers/ec2.md", "Try it", 5) {
 		s.command = here.Replace(s.command)
 		if status, out := shell.run(s.command); status != "0" || !s.pattern().MatchString(out) {
-			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s", s.command, status, out, strings.Join(s.output, "\n"))
+			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s",
+				s.command, status, out, strings.Join(s.output, "\n"))
 		}
 		if strings.HasPrefix(s.command, "export ") { // a test is faster than a user
 			shell.run("timeout 240 sh -c 'until instar driver show ec2 2>&1 | grep -q \"  healthy\"; do sleep 0.1; done'")

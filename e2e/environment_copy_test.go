@@ -10,7 +10,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestCopyBesideItsOriginal applies an environment with a secret again while it has a copy. The copy has neither the schedule nor the canary.
+// TestCopyBesideItsOriginal applies an environment with a secret again while it has a copy. The copy has neither the
+// schedule nor the canary.
 func TestCopyBesideItsOriginal(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -51,7 +52,8 @@ service "shop" {
 		t.Errorf("the copy must have the task without its schedule:\n%s", out)
 	}
 	c.must("apply", "-yes", "-detach", file, "-var", "password=second")
-	if out := c.must("environment", "copy", "market", "-as", "review", "-update"); !strings.Contains(out, "revision 2 serves") {
+	if out := c.must("environment", "copy", "market", "-as", "review", "-update"); !strings.Contains(out,
+		"revision 2 serves") {
 		t.Errorf("the copy does not get the new password:\n%s", out)
 	}
 	c.must("rollout", "abort", "shop") // the original still waits in its canary

@@ -13,7 +13,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// limitedClient returns a function that runs the client with a deployer's token, and with a value on its standard input.
+// limitedClient returns a function that runs the client with a deployer's token, and with a value on its standard
+// input.
 func (c *cluster) limitedClient(name string, services ...string) func(args ...string) (string, error) {
 	c.Helper()
 	create := []string{"token", "create", name, "-role", "deployer", "-o", "json"}
@@ -36,7 +37,8 @@ func (c *cluster) limitedClient(name string, services ...string) func(args ...st
 func TestCopyNeedsTheRightToItsOriginal(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.must("apply", "-yes", declarationFile(t, greeter("pay", `env = { KEY = secret.key }`), `environment "money" { services = ["pay"] }
+	c.must("apply", "-yes",
+		declarationFile(t, greeter("pay", `env = { KEY = secret.key }`), `environment "money" { services = ["pay"] }
 variable "key" {
   default   = "hunter2"
   sensitive = true
@@ -58,7 +60,8 @@ secret "key" {
 	refused("apply", "-yes", declarationFile(t, greeter("blog-x-pay", `env = { STOLEN = secret.key }`)))
 	refused("environment", "copy", "blog-x", "-as", "blog-y")
 	refused("environment", "remove", "blog-x")
-	if _, out := c.instar("status"); !strings.Contains(out, "has the secret key of service pay, and token:blog may change only the copy") {
+	if _, out := c.instar("status"); !strings.Contains(out,
+		"has the secret key of service pay, and token:blog may change only the copy") {
 		t.Errorf("the status does not name the copy:\n%s", out)
 	}
 	for _, args := range [][]string{{"secret", "set", "key"}, {"environment", "remove", "blog-x", "-services", "-yes"}} {
@@ -89,7 +92,8 @@ volumes { allow = [%q] }
     path   = "data"
     source = %q
   }`, source))
-	c.must("apply", "-yes", declarationFile(t, db, app("app", "1", `when = "before_start"`), `environment "shop" { services = ["app"] }`))
+	c.must("apply", "-yes",
+		declarationFile(t, db, app("app", "1", `when = "before_start"`), `environment "shop" { services = ["app"] }`))
 	migrated := func(service string) (address string) {
 		c.await("the output of the task", func() bool {
 			_, address, _ = strings.Cut(c.must("task", "logs", service, "migrate"), "migrates ")
@@ -100,12 +104,14 @@ volumes { allow = [%q] }
 	production := migrated("app")
 	refused := func(args ...string) {
 		t.Helper()
-		if code, out := c.instar(args...); code != 1 || !strings.Contains(out, `against the service "db", which is outside the copy`) {
+		if code, out := c.instar(args...); code != 1 ||
+			!strings.Contains(out, `against the service "db", which is outside the copy`) {
 			t.Fatalf("instar %v: exit code %d\n%s", args, code, out)
 		}
 	}
 	refused("environment", "copy", "shop", "-as", "review")
-	if out := c.must("environment", "copy", "shop", "-as", "review", "-with", "db", "-plan"); !strings.Contains(out, "migrate before the start") {
+	if out := c.must("environment", "copy", "shop", "-as", "review", "-with", "db", "-plan"); !strings.Contains(out,
+		"migrate before the start") {
 		t.Errorf("the plan does not name the task:\n%s", out)
 	}
 	if out := c.must("service", "list"); strings.Contains(out, "review") {
@@ -115,14 +121,17 @@ volumes { allow = [%q] }
 	if got := migrated("review-app"); got == production {
 		t.Errorf("the copy has migrated the database at %s", got)
 	}
-	if out := c.must("revision", "show", "review-db", "1", "-o", "json"); strings.Contains(out, source) || !strings.Contains(out, `"volumes"`) {
+	if out := c.must("revision", "show", "review-db", "1", "-o", "json"); strings.Contains(out, source) ||
+		!strings.Contains(out, `"volumes"`) {
 		t.Errorf("the copy of the database needs a volume of its own:\n%s", out)
 	}
 	refused("apply", "-yes", declarationFile(t, app("review-app", "branch", `schedule = "@daily"`)))
 	c.must("apply", "-yes", declarationFile(t, app("review-app", "branch", "")))
 	refused("task", "run", "review-app", "migrate")
 	c.must("environment", "remove", "review", "-services", "-yes")
-	c.await("the database of the copy is gone", func() bool { return !strings.Contains(c.must("service", "list"), "review-db") })
+	c.await("the database of the copy is gone", func() bool {
+		return !strings.Contains(c.must("service", "list"), "review-db")
+	})
 
 	c.must("environment", "copy", "shop", "-as", "risky", "-share", "db")
 	if got := migrated("risky-app"); got != production {
@@ -155,7 +164,8 @@ func TestExtendingACopyChangesOnlyItsTime(t *testing.T) {
 	if revision, until := repeat("-ttl", "72h"); revision != 2 || until <= first {
 		t.Errorf("revision %d serves until %s, and before until %s", revision, until, first)
 	}
-	if code, out := c.instar("environment", "copy", "shop", "-as", "review", "-count", "2"); code != 1 || !strings.Contains(out, "add -update") {
+	if code, out := c.instar("environment", "copy", "shop", "-as", "review", "-count", "2"); code != 1 ||
+		!strings.Contains(out, "add -update") {
 		t.Errorf("a count that has no effect: exit code %d\n%s", code, out)
 	}
 	if revision, until := repeat("-update", "-ttl", "0"); revision != 1 || until != "" {

@@ -73,7 +73,8 @@ secret %q {
 	c.must("task", "run", "review-app", "migrate")
 }
 
-// I11: a branch reaches neither the route nor the files of the original with a task, also not from a service that it adds to the copy.
+// I11: a branch reaches neither the route nor the files of the original with a task, also not from a service that it
+// adds to the copy.
 func TestCopyKeepsAwayFromRoutesAndFiles(t *testing.T) {
 	t.Parallel()
 	source, config := t.TempDir(), filepath.Join(t.TempDir(), "instard.hcl")
@@ -106,8 +107,10 @@ volumes { allow = [%q] }
 	c.refusesTask(branch("plan", "review-app", url), `the route "app" of service "app"`, "-share app")
 	c.refusesTask(branch("plan", "review-app", uploads), "the files of volume files/uploads", "-share files")
 	c.refusesTask(branch("plan", "review-app", `env = { API = service.app.address }`), "use service.review-app.address")
-	c.refusesTask(branch("plan", "review-new", url, `environment "review" { services = ["review-app", "review-new"] }`), "-share app")
-	if code, out := c.instar(branch("plan", "review-app", `env = { HOSTS = "shop.example", API = "http://review.shop.example" }`)...); code != 2 {
+	c.refusesTask(branch("plan", "review-new", url, `environment "review" { services = ["review-app", "review-new"] }`),
+		"-share app")
+	if code, out := c.instar(branch("plan", "review-app",
+		`env = { HOSTS = "shop.example", API = "http://review.shop.example" }`)...); code != 2 {
 		t.Errorf("a name that is not an address, and the copy's own address: exit code %d\n%s", code, out)
 	}
 	c.must("environment", "copy", "shop", "-as", "review", "-share", "app")

@@ -91,7 +91,8 @@ func (v *shoppers) note(text string, err error) {
 	v.versions[version]++
 }
 
-// versionOf returns the version of the first service in an answer, and whether the others have the same: "web 2, api 2, search 2".
+// versionOf returns the version of the first service in an answer, and whether the others have the same: "web 2, api 2,
+// search 2".
 func versionOf(text string) (version string, same bool) {
 	services := strings.Split(text, ", ")
 	for i, service := range services {
@@ -120,7 +121,8 @@ func (v *shoppers) end(t *testing.T) {
 			t.Errorf("mixed versions: %s", text)
 		}
 	}
-	t.Logf("%d requests, %d failed, %d with mixed versions; answers by version: %v", v.answers, len(v.failed), len(v.mixed), v.versions)
+	t.Logf("%d requests, %d failed, %d with mixed versions; answers by version: %v",
+		v.answers, len(v.failed), len(v.mixed), v.versions)
 }
 
 // market returns the arguments that apply the example with a version.
@@ -130,14 +132,15 @@ func (c *cluster) market(version int, more ...string) []string {
 
 func marketAt(listen string, version int, more ...string) []string {
 	args := []string{"apply", "-yes", "../examples/environment/market.hcl", "-var", "bake=0s"}
-	for _, v := range append([]string{"artifact=" + built.market, "listen=" + listen, "version=" + strconv.Itoa(version)}, more...) {
+	for _, v := range append([]string{"artifact=" + built.market, "listen=" + listen, "version=" + strconv.Itoa(version)},
+		more...) {
 		args = append(args, "-var", v)
 	}
 	return args
 }
 
-// TestEnvironmentSwitchesAsOne switches three services that call each other, back and forth, while requests arrive and instard and its drivers are
-// killed. No request fails, and no answer has more than one version.
+// TestEnvironmentSwitchesAsOne switches three services that call each other, back and forth, while requests arrive and
+// instard and its drivers are killed. No request fails, and no answer has more than one version.
 func TestEnvironmentSwitchesAsOne(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -174,8 +177,8 @@ func TestEnvironmentSwitchesAsOne(t *testing.T) {
 
 var environmentRounds = flag.Int("environment-rounds", 6, "switches in TestEnvironmentBetweenNodes")
 
-// TestEnvironmentBetweenNodes does the same on three nodes, where calls go to other nodes, too. The leader or another node is killed while the
-// services switch, in every third round with its compute driver, and comes back.
+// TestEnvironmentBetweenNodes does the same on three nodes, where calls go to other nodes, too. The leader or another
+// node is killed while the services switch, in every third round with its compute driver, and comes back.
 func TestEnvironmentBetweenNodes(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -216,20 +219,23 @@ func TestEnvironmentBetweenNodes(t *testing.T) {
 	shoppers.end(t)
 }
 
-// awaitVerifying returns when a rollout to a revision, or to a later one, has reached the phase verifying, or when ctx ends.
+// awaitVerifying returns when a rollout to a revision, or to a later one, has reached the phase verifying, or when ctx
+// ends.
 func awaitVerifying(ctx context.Context, api *client.Client, revision int) {
 	hasReached := func(v core.RolloutView) bool {
 		return v.Rollout.To >= revision && v.Rollout.Phase >= core.RolloutVerifying
 	}
 	for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
-		if r, err := api.Rollouts(ctx, client.List{Active: true, Limit: 100}); err == nil && slices.ContainsFunc(r.Items, hasReached) {
+		if r, err := api.Rollouts(ctx, client.List{Active: true, Limit: 100}); err == nil &&
+			slices.ContainsFunc(r.Items, hasReached) {
 			return
 		}
 	}
 }
 
-// TestEnvironmentLosesAMachine kills the leader's machine with its proxies and instances while the services switch. Requests in these
-// processes are lost, but no answer has more than one version, and the next apply brings the other nodes to the new one.
+// TestEnvironmentLosesAMachine kills the leader's machine with its proxies and instances while the services switch.
+// Requests in these processes are lost, but no answer has more than one version, and the next apply brings the other
+// nodes to the new one.
 func TestEnvironmentLosesAMachine(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -282,7 +288,8 @@ func (c *cluster) serves(version int) bool {
 	return err == nil
 }
 
-// TestEnvironmentPreview looks at a version that does not serve yet: by header and by host name, all services answer with the new one.
+// TestEnvironmentPreview looks at a version that does not serve yet: by header and by host name, all services answer
+// with the new one.
 func TestEnvironmentPreview(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -292,12 +299,14 @@ func TestEnvironmentPreview(t *testing.T) {
 		r, err := c.node.API.Rollout(c.Context(), "web/2")
 		return err == nil && r.Rollout.Phase == core.RolloutBaking
 	})
-	text, err := askMarket(http.DefaultClient, "http://"+c.listen+"/", func(r *http.Request) { r.Host = "next.market.example" })
+	text, err := askMarket(http.DefaultClient, "http://"+c.listen+"/",
+		func(r *http.Request) { r.Host = "next.market.example" })
 	if version, same := versionOf(text); err != nil || version != "2" || !same {
 		t.Errorf("the preview answers %q, %v", text, err)
 	}
 	c.must("rollback", "-environment", "market")
-	if text, err := askMarket(http.DefaultClient, "http://"+c.listen+"/", nil); err != nil || text != "web 1, api 1, search 1" {
+	if text, err := askMarket(http.DefaultClient, "http://"+c.listen+"/", nil); err != nil ||
+		text != "web 1, api 1, search 1" {
 		t.Errorf("after the rollback: %q, %v", text, err)
 	}
 }

@@ -26,7 +26,8 @@ func TestRollbackOutlastsACommit(t *testing.T) {
 		})
 	}
 	push("good", "1")
-	_, err := c.node.API.SetSecret(t.Context(), client.Write{}, "git-token", core.NewSecretValue{Value: []byte(gittest.Token)})
+	_, err := c.node.API.SetSecret(t.Context(), client.Write{}, "git-token",
+		core.NewSecretValue{Value: []byte(gittest.Token)})
 	failOn(t, err)
 	c.must("source", "apply", "-yes", declarationFile(t, fmt.Sprintf(`source "git" "infra" {
   url         = %q

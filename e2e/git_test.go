@@ -29,16 +29,22 @@ func gitWebhook(t *testing.T, address, source, secret string) int {
 	const body = `{"ref": "refs/heads/main"}`
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte(body))
-	request, err := http.NewRequest(http.MethodPost, "https://"+address+"/v1/sources/"+source+"/webhook", strings.NewReader(body))
+	request, err := http.NewRequest(http.MethodPost, "https://"+address+"/v1/sources/"+source+"/webhook",
+		strings.NewReader(body))
 	failOn(t, err)
-	request.Header = http.Header{"Content-Type": {"application/json"}, "X-Hub-Signature-256": {fmt.Sprintf("sha256=%x", mac.Sum(nil))}}
-	response, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}).RoundTrip(request)
+	request.Header = http.Header{
+		"Content-Type": {"application/json"}, "X-Hub-Signature-256": {fmt.Sprintf("sha256=%x", mac.Sum(nil))},
+	}
+	response, err := (&http.Transport{
+		DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+	}).RoundTrip(request)
 	failOn(t, err)
 	failOn(t, response.Body.Close())
 	return response.StatusCode
 }
 
-// With examples/git, a push replaces a service under load. The leader is killed while it applies the commit, and the next one during the rollout.
+// With examples/git, a push replaces a service under load. The leader is killed while it applies the commit, and the
+// next one during the rollout.
 func TestGitPushReplacesAService(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -91,8 +97,10 @@ func TestGitPushReplacesAService(t *testing.T) {
 	}))
 	t.Cleanup(releases.Close)
 	push := func(name, artifact string) string {
-		return server.Push("Greet "+name, gittest.Files{"clusters/prod.hcl": fmt.Sprintf("greeting = %q\nartifact = %q\nlisten = %q\nchecksum = \"sha256:%x\"\n",
-			"hello from "+name, artifact, listen, sha256.Sum256(release(artifact)))})
+		return server.Push("Greet "+name, gittest.Files{
+			"clusters/prod.hcl": fmt.Sprintf("greeting = %q\nartifact = %q\nlisten = %q\nchecksum = \"sha256:%x\"\n",
+				"hello from "+name, artifact, listen, sha256.Sum256(release(artifact))),
+		})
 	}
 	example := filepath.Join(built.repository, "examples/git")
 	failOn(t, os.CopyFS(server.Work, os.DirFS(filepath.Join(example, "repository"))))
@@ -101,15 +109,20 @@ func TestGitPushReplacesAService(t *testing.T) {
 		_, err := m.Nodes[0].API.SetSecret(ctx, client.Write{}, name, core.NewSecretValue{Value: []byte(value)})
 		failOn(t, err)
 	}
-	wantOutput(tr.must(t, 1, "source", "apply", "-yes", example, "-var", "url="+server.URL, "-var", "ca="+server.CA), `service "hello"   new`, "Greet one")
+	wantOutput(tr.must(t, 1, "source", "apply", "-yes", example, "-var", "url="+server.URL, "-var", "ca="+server.CA),
+		`service "hello"   new`, "Greet one")
 
 	shoppers := startCustomers(m.dial, []string{listen})
 	defer shoppers.leave(t)
 	second := push("two", releases.URL+"/2/hello")
 	for _, wrong := range [][2]string{{"infra", "wrong"}, {"unknown", gitWebhookSecret}} {
-		tr.await(t, "a wrong webhook is refused", func() bool { return gitWebhook(t, followerAPI(), wrong[0], wrong[1]) == http.StatusForbidden })
+		tr.await(t, "a wrong webhook is refused", func() bool {
+			return gitWebhook(t, followerAPI(), wrong[0], wrong[1]) == http.StatusForbidden
+		})
 	}
-	tr.await(t, "the webhook is accepted", func() bool { return gitWebhook(t, followerAPI(), "infra", gitWebhookSecret) == http.StatusAccepted })
+	tr.await(t, "the webhook is accepted", func() bool {
+		return gitWebhook(t, followerAPI(), "infra", gitWebhookSecret) == http.StatusAccepted
+	})
 	tr.await(t, "the leader downloads the artifact", func() bool { return len(requested) > 0 })
 	killLeader(func() { close(released) })
 	head, err := m.Nodes[0].API.Head(ctx, 0)
@@ -134,7 +147,9 @@ func TestGitPushReplacesAService(t *testing.T) {
 	if out, err := m.Nodes[2].CLI(ctx, "source", "sync", "infra"); err == nil || !strings.Contains(out, "was refused") {
 		t.Errorf("sync of a private file: %v\n%s", err, out)
 	}
-	tr.await(t, "the bad commit says why", func() bool { return strings.HasPrefix(status(bad), "failure") && len(server.Comments(bad)) > 0 })
+	tr.await(t, "the bad commit says why", func() bool {
+		return strings.HasPrefix(status(bad), "failure") && len(server.Comments(bad)) > 0
+	})
 	wantOutput(server.Comments(bad)[0], "every user")
 	if v, err := m.Nodes[2].API.Service(ctx, "hello", 0); err != nil || v.Service.Rollouts != 2 || v.Service.Active != 2 {
 		t.Errorf("want two rollouts: %+v, %v", v.Service, err)
@@ -142,7 +157,8 @@ func TestGitPushReplacesAService(t *testing.T) {
 	out, _ := m.Nodes[2].CLI(ctx, "status")
 	wantOutput(out, "source infra: commit "+bad[:10]+" was refused")
 	wantOutput(tr.must(t, 2, "source", "list"), "refused", second[:10])
-	out, _ = m.Nodes[2].CLI(ctx, "plan", "-o", "markdown", filepath.Join(server.Work, "services"), "-var", "greeting=four", "-var", "artifact="+private)
+	out, _ = m.Nodes[2].CLI(ctx, "plan", "-o", "markdown", filepath.Join(server.Work, "services"),
+		"-var", "greeting=four", "-var", "artifact="+private)
 	wantOutput(out, "**Plan: 0 to create, 1 to change", `+ env.GREETING = "four"`)
 	out, _ = m.Nodes[2].CLI(ctx, "plan", "-o", "markdown", filepath.Join(server.Work, "services"))
 	wantOutput(out, "! Error: Variable without a value")
@@ -152,7 +168,8 @@ func TestGitPushReplacesAService(t *testing.T) {
 	server.Reset(second)
 	wantOutput(tr.must(t, 2, "source", "resume", "infra"), "is applied")
 	tr.must(t, 2, "source", "delete", "infra")
-	wantOutput(tr.must(t, 2, "events"), "has applied commit "+second[:10]+": Greet two", "has refused commit "+bad[:10], "source infra is paused", "source infra was deleted")
+	wantOutput(tr.must(t, 2, "events"), "has applied commit "+second[:10]+": Greet two", "has refused commit "+bad[:10],
+		"source infra is paused", "source infra was deleted")
 	for i, n := range m.Nodes {
 		if log := n.Log(1 << 20); strings.Contains(log, gittest.Token) || strings.Contains(log, gitWebhookSecret) {
 			t.Errorf("the log of %s has a secret", m.Names[i])

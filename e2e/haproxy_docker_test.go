@@ -70,8 +70,8 @@ func (c *dockerEdge) reloads() int {
 	return procs.Reloads
 }
 
-// TestI8SwitchesOfContainers repeats rollouts and rollbacks of a service in containers behind HAProxy, under every kind of load. No request fails,
-// and HAProxy is not reloaded.
+// TestI8SwitchesOfContainers repeats rollouts and rollbacks of a service in containers behind HAProxy, under every kind
+// of load. No request fails, and HAProxy is not reloaded.
 func TestI8SwitchesOfContainers(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

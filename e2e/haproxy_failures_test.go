@@ -16,8 +16,9 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestGreenDiesBeforeTheSwitch kills all containers of the new revision after their last check and before HAProxy switches, in a rollback and in a
-// rollout. Both fail, and traffic stays on the old revision without failed requests (I1, I8).
+// TestGreenDiesBeforeTheSwitch kills all containers of the new revision after their last check and before HAProxy
+// switches, in a rollback and in a rollout. Both fail, and traffic stays on the old revision without failed requests
+// (I1, I8).
 func TestGreenDiesBeforeTheSwitch(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -76,7 +77,9 @@ func (c *dockerEdge) holdSwitch() (release func()) {
 	if err != nil {
 		c.Fatal(err)
 	}
-	c.await("the driver's lock is free", func() bool { return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil })
+	c.await("the driver's lock is free", func() bool {
+		return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
+	})
 	return func() { _ = file.Close() }
 }
 
@@ -104,7 +107,8 @@ func (c *dockerEdge) heldDeploy() (done <-chan struct{}, after uint64, release f
 // smokePassed matches the event that all smoke checks have passed.
 func smokePassed(e core.Event) bool {
 	var check core.Check
-	return e.Kind == core.KindCheck && !e.Delete && json.Unmarshal(e.Object, &check) == nil && check.Total > 0 && check.Passed == check.Total
+	return e.Kind == core.KindCheck && !e.Delete && json.Unmarshal(e.Object, &check) == nil && check.Total > 0 &&
+		check.Passed == check.Total
 }
 
 // fails kills the containers of the new revision after all checks have passed, and then releases the switch. The

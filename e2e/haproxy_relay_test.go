@@ -68,7 +68,8 @@ func (m *machine) dial(address string) (conn net.Conn, err error) {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		var ns *os.File
-		if ns, err = os.Open("/proc/" + m.pid + "/ns/net"); err != nil {
+		ns, err = os.Open("/proc/" + m.pid + "/ns/net")
+		if err != nil {
 			return
 		}
 		defer func() { _ = ns.Close() }() // only a handle

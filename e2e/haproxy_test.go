@@ -63,8 +63,8 @@ func haproxyCluster(t *testing.T) (*cluster, *balancer.Balancer) {
 	return startCluster(t, node.Options{Config: config}, func(string) {}), b
 }
 
-// TestHAProxyCrashes replaces a service in containers behind HAProxy under load, while instard is killed at every phase, HAProxy is reloaded, and
-// dockerd restarts. No request fails (I1, I4, I5, I7, I8).
+// TestHAProxyCrashes replaces a service in containers behind HAProxy under load, while instard is killed at every
+// phase, HAProxy is reloaded, and dockerd restarts. No request fails (I1, I4, I5, I7, I8).
 func TestHAProxyCrashes(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -119,8 +119,9 @@ func (c *cluster) succeeded(what string) {
 	}
 }
 
-// TestHAProxyKilled kills HAProxy before, during and after a switch, and starts it again, also while instard is down. Requests fail only while
-// HAProxy is down. Afterwards it serves the current revision at once, and further rollouts and rollbacks succeed (I7, I8).
+// TestHAProxyKilled kills HAProxy before, during and after a switch, and starts it again, also while instard is down.
+// Requests fail only while HAProxy is down. Afterwards it serves the current revision at once, and further rollouts and
+// rollbacks succeed (I7, I8).
 func TestHAProxyKilled(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -217,7 +218,8 @@ func (c *cluster) satisfiedBut(result *load.Result, down []load.Window) {
 			begin = begin.Add(-nextMessage)
 		}
 		if !slices.ContainsFunc(down, func(w load.Window) bool { return end.After(w.From) && begin.Before(w.To) }) {
-			c.Errorf("I8: %s, begun at %s and over at %s, while nothing was down: %s", r.Kind, begin.Format("15:04:05.000"), end.Format("15:04:05.000"), r.Outcome)
+			c.Errorf("I8: %s, begun at %s and over at %s, while nothing was down: %s",
+				r.Kind, begin.Format("15:04:05.000"), end.Format("15:04:05.000"), r.Outcome)
 		}
 	}
 	for i, line := range result.WrongRevision(judge.Timeline(switches)) {
@@ -225,7 +227,8 @@ func (c *cluster) satisfiedBut(result *load.Result, down []load.Window) {
 			c.Errorf("I8: wrong revision: %s", line)
 		}
 	}
-	c.Logf("%d requests, %d failed while something was down; %d of %d sessions with it", len(result.Records), failed, result.Lost, result.Sessions)
+	c.Logf("%d requests, %d failed while something was down; %d of %d sessions with it",
+		len(result.Records), failed, result.Lost, result.Sessions)
 }
 
 // nextMessage is the maximum time between two messages on a WebSocket, with a reserve.

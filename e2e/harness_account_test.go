@@ -58,7 +58,8 @@ func newAccount(t *testing.T) *account {
 			}
 		}
 		o.NodeConfig = func(i int) string {
-			return fmt.Sprintf("plugin_dirs = [%q]\ncompute \"account\" \"shared\" { dir = %q }\ntraffic \"proxy\" \"edge%d\" {}\n", filepath.Dir(driver), a.backend, i)
+			return fmt.Sprintf("plugin_dirs = [%q]\ncompute \"account\" \"shared\" { dir = %q }\n"+
+				"traffic \"proxy\" \"edge%d\" {}\n", filepath.Dir(driver), a.backend, i)
 		}
 	})
 	t.Cleanup(func() { a.close(t) })
@@ -119,7 +120,8 @@ func (a *account) declare(t *testing.T, through, version int, flags ...string) {
 	t.Helper()
 	var routes strings.Builder
 	for i, address := range a.addresses {
-		fmt.Fprintf(&routes, "  route \"web%d\" {\n    target = \"edge%d\"\n    listen = %q\n  }\n", i+1, a.proxies[i]+1, address)
+		fmt.Fprintf(&routes, "  route \"web%d\" {\n    target = \"edge%d\"\n    listen = %q\n  }\n",
+			i+1, a.proxies[i]+1, address)
 	}
 	file := filepath.Join(a.dir, "hello.hcl")
 	text := fmt.Sprintf(`service "hello" {
@@ -160,7 +162,8 @@ func (a *account) won(t *testing.T, at, version int) (holder string, ids map[str
 		if holder != "" && name != holder {
 			t.Errorf("several nodes act for the instances: %v", ids)
 		}
-		if holder = name; a.births.revision(id) != fmt.Sprint(version) {
+		holder = name
+		if a.births.revision(id) != fmt.Sprint(version) {
 			t.Errorf("%s is of revision %q, not %d", id, a.births.revision(id), version)
 		}
 	}

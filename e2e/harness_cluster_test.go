@@ -47,7 +47,8 @@ func startCluster(t *testing.T, options node.Options, prepare func(dataDir strin
 		}
 	})
 	c := &cluster{T: t, dir: dir, births: newRegister(t)}
-	if c.listen, err = node.FreeAddress(); err != nil {
+	c.listen, err = node.FreeAddress()
+	if err != nil {
 		t.Fatal(err)
 	}
 	options.DataDir = filepath.Join(dir, "d")
@@ -55,7 +56,8 @@ func startCluster(t *testing.T, options node.Options, prepare func(dataDir strin
 		options.Bin = built.bin
 	}
 	prepare(options.DataDir)
-	if c.node, err = node.Start(t.Context(), options); c.node != nil {
+	c.node, err = node.Start(t.Context(), options)
+	if c.node != nil {
 		t.Cleanup(c.tearDown)
 	}
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// driversOf returns the process ids of the drivers of a data directory, by the directory names of their targets. A target is
-// missing between the end of its driver and the next launch.
+// driversOf returns the process ids of the drivers of a data directory, by the directory names of their targets. A
+// target is missing between the end of its driver and the next launch.
 func driversOf(t *testing.T, dataDir string) map[string]int {
 	t.Helper()
 	root := filepath.Join(dataDir, "drivers", "targets")

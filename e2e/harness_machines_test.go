@@ -57,7 +57,8 @@ func newMachinesWith(t *testing.T, bin string) *machines {
 	if err := os.Chmod(m.births, 0o666); err != nil { // instances run as other users
 		t.Fatal(err)
 	}
-	if m.lab, err = lab.New(ctx, 3); err != nil {
+	m.lab, err = lab.New(ctx, 3)
+	if err != nil {
 		t.Fatal(err)
 	}
 	manual := manualConfiguration(t)
@@ -119,8 +120,10 @@ func (m *machines) must(at int, args ...string) string {
 // deploy applies a version of the shop through a node.
 func (m *machines) deploy(at int, version string) {
 	m.Helper()
-	m.must(at, "apply", "-yes", filepath.Join(built.repository, "e2e/testdata/shop.hcl"), "-var", "version="+version, "-var", "count=3",
-		"-var", "artifact="+built.shop, "-var", "births="+m.births, "-var", "listen="+shopAddress, "-var", "progress_deadline=90s")
+	m.must(at, "apply", "-yes", filepath.Join(built.repository, "e2e/testdata/shop.hcl"), "-var", "version="+version,
+		"-var", "count=3",
+		"-var", "artifact="+built.shop, "-var", "births="+m.births, "-var", "listen="+shopAddress,
+		"-var", "progress_deadline=90s")
 }
 
 // customers sends requests on every machine, scale × 200 per second.
@@ -159,10 +162,12 @@ func (m *machines) satisfied(runs []*load.Run) {
 	for i, run := range runs {
 		result := run.Stop()
 		if n := result.Failed(); n > 0 {
-			m.Errorf("%d of %d requests failed on %s:\n%s", n, len(result.Records), m.Names[i], strings.Join(result.Failures(15), "\n"))
+			m.Errorf("%d of %d requests failed on %s:\n%s",
+				n, len(result.Records), m.Names[i], strings.Join(result.Failures(15), "\n"))
 		}
 		if wrong := result.WrongRevision(served); len(wrong) > 0 {
-			m.Errorf("%d answers on %s came from a revision that was not active; the first: %s", len(wrong), m.Names[i], wrong[0])
+			m.Errorf("%d answers on %s came from a revision that was not active; the first: %s",
+				len(wrong), m.Names[i], wrong[0])
 		}
 		if len(result.Records) == 0 {
 			m.Errorf("%s had no customers", m.Names[i])
@@ -171,8 +176,9 @@ func (m *machines) satisfied(runs []*load.Run) {
 	}
 }
 
-// The configuration in docs/cluster.md works on separate machines, although all instances listen on 127.0.0.1: during a rollout, a rollback, the
-// failure of the leader, a stop of instard, and an upgrade of the relay, with requests to every node.
+// The configuration in docs/cluster.md works on separate machines, although all instances listen on 127.0.0.1: during a
+// rollout, a rollback, the failure of the leader, a stop of instard, and an upgrade of the relay, with requests to
+// every node.
 func TestMachinesWithTheConfigurationOfTheManual(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -108,7 +108,8 @@ func (r *register) alive() map[string]int {
 	r.read()
 	found := map[string]int{}
 	for _, b := range r.births {
-		if stat, err := procfs.ReadStat(b.Pid); err == nil && stat.Start == b.Start && stat.State != 'Z' { // a zombie has ended
+		if stat, err := procfs.ReadStat(b.Pid); err == nil && stat.Start == b.Start && stat.State != 'Z' {
+			// a zombie has ended
 			found[b.Instance] = b.Pid
 		}
 	}

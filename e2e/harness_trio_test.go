@@ -52,7 +52,9 @@ func emptyTrio(t *testing.T, bin string, change ...func(*node.ClusterOptions)) *
 			t.Error(err)
 		}
 	})
-	return &trio{members: m, dir: dir, addresses: m.addresses(), births: newFileRegister(t, filepath.Join(dir, "births")), ctx: ctx}
+	return &trio{
+		members: m, dir: dir, addresses: m.addresses(), births: newFileRegister(t, filepath.Join(dir, "births")), ctx: ctx,
+	}
 }
 
 // apply declares the service through a node, and waits until it serves. Its instances answer with the greeting.
@@ -123,7 +125,8 @@ func (tr *trio) serving(at int) map[string]string {
 	found := map[string]string{}
 	for i := range page.Items {
 		v := &page.Items[i]
-		if v.Instance.Revision == service.Service.Active && v.Instance.Desired == core.DesiredRun && v.Status != nil && v.Status.Healthy &&
+		if v.Instance.Revision == service.Service.Active && v.Instance.Desired == core.DesiredRun && v.Status != nil &&
+			v.Status.Healthy &&
 			v.Status.Phase == core.InstanceRunning {
 			found[v.Instance.ID] = v.Instance.Node
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestGoInstall simulates a release: it installs the programs with go install from a repository with the sources of the working tree, and runs a
-// service with them.
+// TestGoInstall simulates a release: it installs the programs with go install from a repository with the sources of the
+// working tree, and runs a service with them.
 func TestGoInstall(t *testing.T) {
 	soak.Only(t, soak.Full) // compiles all packages of the daemon again
 	t.Parallel()
@@ -34,7 +34,8 @@ func TestGoInstall(t *testing.T) {
 	commit := strings.TrimSpace(git("rev-parse", "--short=12", "HEAD"))
 
 	// With the flags of the other binaries, the dependencies are in the build cache.
-	install := exec.CommandContext(t.Context(), filepath.Join(source, "packaging", "from-clone"), "go", "install", "-trimpath", "-ldflags=-s -w", "-modcacherw")
+	install := exec.CommandContext(t.Context(), filepath.Join(source, "packaging", "from-clone"), "go", "install",
+		"-trimpath", "-ldflags=-s -w", "-modcacherw")
 	for _, name := range []string{"instar", "instard", "instar-compute-process", "instar-traffic-proxy"} {
 		install.Args = append(install.Args, "github.com/instarhq/instar/cmd/"+name+"@latest")
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestI1NoUnverifiedInstanceGetsTraffic: revisions that never become healthy, crash, or fail a smoke check get no request.
+// TestI1NoUnverifiedInstanceGetsTraffic: revisions that never become healthy, crash, or fail a smoke check get no
+// request.
 func TestI1NoUnverifiedInstanceGetsTraffic(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -24,7 +25,8 @@ func TestI1NoUnverifiedInstanceGetsTraffic(t *testing.T) {
 	if out := c.refuse("version=2", "never_healthy=true", "progress_deadline=3s"); !strings.Contains(out, "503") {
 		t.Errorf("the client does not say what the health check got:\n%s", out)
 	}
-	if out := c.refuse("version=3", "crash=the shelves are empty", "progress_deadline=3s"); !strings.Contains(out, "the shelves are empty") {
+	if out := c.refuse("version=3", "crash=the shelves are empty", "progress_deadline=3s"); !strings.Contains(out,
+		"the shelves are empty") {
 		t.Errorf("the client does not show what the instance said:\n%s", out)
 	}
 	if active := c.service().Service.Active; active != 1 {
@@ -40,8 +42,8 @@ func TestI1NoUnverifiedInstanceGetsTraffic(t *testing.T) {
 	c.hold(judge.Verified)
 }
 
-// TestI2NeverFewerThanWanted: during rollouts, rollbacks, and scaling with a rollout, a route always has at least the desired number of healthy
-// instances.
+// TestI2NeverFewerThanWanted: during rollouts, rollbacks, and scaling with a rollout, a route always has at least the
+// desired number of healthy instances.
 func TestI2NeverFewerThanWanted(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -55,7 +57,8 @@ func TestI2NeverFewerThanWanted(t *testing.T) {
 	c.hold(judge.Drained)
 }
 
-// TestI3InstancesNeverChange: an instance keeps its artifact when the source changes, and its replacement gets the same artifact.
+// TestI3InstancesNeverChange: an instance keeps its artifact when the source changes, and its replacement gets the same
+// artifact.
 func TestI3InstancesNeverChange(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -107,8 +110,8 @@ func fetch(t *testing.T, url string) string {
 	return string(body)
 }
 
-// TestI5NothingIsDestroyedInUse: the old revision stops directly after the switch (keep_previous 0), while it still has slow requests and open
-// WebSockets.
+// TestI5NothingIsDestroyedInUse: the old revision stops directly after the switch (keep_previous 0), while it still has
+// slow requests and open WebSockets.
 func TestI5NothingIsDestroyedInUse(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -119,7 +122,9 @@ func TestI5NothingIsDestroyedInUse(t *testing.T) {
 			streams[i].Pace, streams[i].Rate = 500*time.Millisecond, 20
 		}
 	}
-	customers, err := load.Start(t.Context(), load.Config{Timeout: time.Minute, Target: c.listen, RevisionHeader: load.ShopRevisionHeader, Streams: streams})
+	customers, err := load.Start(t.Context(), load.Config{
+		Timeout: time.Minute, Target: c.listen, RevisionHeader: load.ShopRevisionHeader, Streams: streams,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +167,8 @@ func TestI7OlderTrafficStateNeverWins(t *testing.T) {
 	})
 }
 
-// TestI8NoFailedRequests: no request fails during rollouts, a rollback, a revision that becomes unhealthy, scaling, and a new configuration.
+// TestI8NoFailedRequests: no request fails during rollouts, a rollback, a revision that becomes unhealthy, scaling, and
+// a new configuration.
 func TestI8NoFailedRequests(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -184,7 +190,8 @@ func TestI8NoFailedRequests(t *testing.T) {
 	}
 }
 
-// TestI9LifeGoesOnWithoutControlPlane: instances and traffic continue while instard is down, and the same instances run after its start.
+// TestI9LifeGoesOnWithoutControlPlane: instances and traffic continue while instard is down, and the same instances run
+// after its start.
 func TestI9LifeGoesOnWithoutControlPlane(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

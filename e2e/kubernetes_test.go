@@ -95,13 +95,15 @@ func kubernetesStart(t *testing.T) *kubernetesHost {
 	k := &kubernetesHost{dir: dir, bin: filepath.Join(dir, "bin")}
 	failOn(t, node.Link(k.bin, built.bin))
 	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", k.bin+"/", "./cmd/...")
-	build.Dir, build.Env, build.Stderr = filepath.Join(built.repository, "plugins/kubernetes"), append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	build.Dir, build.Env, build.Stderr = filepath.Join(built.repository, "plugins/kubernetes"), append(os.Environ(),
+		"CGO_ENABLED=0"), os.Stderr
 	failOn(t, build.Run())
 	install := exec.Command(filepath.Join(built.repository, ".ci/kubernetes"))
 	install.Stderr = os.Stderr
 	programs, err := install.Output()
 	failOn(t, err)
-	k.env = append(os.Environ(), "HOME="+dir, "KUBECONFIG=", "PATH="+k.bin+":"+strings.TrimSpace(string(programs))+":"+os.Getenv("PATH"))
+	k.env = append(os.Environ(), "HOME="+dir, "KUBECONFIG=",
+		"PATH="+k.bin+":"+strings.TrimSpace(string(programs))+":"+os.Getenv("PATH"))
 
 	k.Lab, err = lab.New(t.Context(), 1)
 	failOn(t, err)
@@ -175,14 +177,16 @@ func (k *kubernetesHost) followPage(t *testing.T) {
 	t.Cleanup(func() {
 		shell.run("kill %1; wait")
 		k.run(t, "instard", "teardown", "-yes", "-data-dir", here.Replace("/tmp/instar"))
-		if left := k.run(t, "kubectl", "get", "pods,instances,services", "-o", "name", "-l", "instar.target=main"); left != "" {
+		if left := k.run(t, "kubectl", "get", "pods,instances,services", "-o", "name",
+			"-l", "instar.target=main"); left != "" {
 			t.Errorf("the teardown has left %s", left)
 		}
 	})
 	for _, s := range tour(t, "docs/drivers/kubernetes.md", "Try it", 5) {
 		status, out := shell.run(here.Replace(s.command))
 		if status != "0" || !s.pattern().MatchString(out) {
-			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s", s.command, status, out, strings.Join(s.output, "\n"))
+			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s",
+				s.command, status, out, strings.Join(s.output, "\n"))
 		}
 		if strings.HasPrefix(s.command, "export ") { // a test is faster than a user
 			kubernetesAwaitTargets(t, 2, func() string { _, out := shell.run("instar driver show kubernetes"); return out })
@@ -195,13 +199,15 @@ func kubernetesAwaitTargets(t *testing.T, healthy int, show func() string) {
 	(&cluster{T: t}).await("the targets are healthy", func() bool { return strings.Count(show(), " healthy") >= healthy })
 }
 
-// replaceShop replaces the shop under load while its drivers are killed, rolls it back, and restarts the API server. awaitAlone
-// returns when no other test uses the cluster.
+// replaceShop replaces the shop under load while its drivers are killed, rolls it back, and restarts the API server.
+// awaitAlone returns when no other test uses the cluster.
 func (k *kubernetesHost) replaceShop(t *testing.T, awaitAlone func()) {
 	k.run(t, "plugins/kubernetes/testdata/push", "shop:1", built.shop, `["/shop"]`)
 	config, shop := filepath.Join(k.dir, "instard.hcl"), filepath.Join(k.dir, "shop.hcl")
 	failOn(t, os.WriteFile(shop, []byte(kubernetesShop), 0o600))
-	options := node.Options{Bin: k.bin, Config: config, Wrap: func(command []string) []string { return k.Wrap(1, command) }}
+	options := node.Options{
+		Bin: k.bin, Config: config, Wrap: func(command []string) []string { return k.Wrap(1, command) },
+	}
 	c := startCluster(t, options, func(data string) {
 		failOn(t, os.WriteFile(config, fmt.Appendf(nil, `data_dir = %q
 compute "kubernetes" "pods" { kubeconfig = %[2]q }
@@ -220,7 +226,9 @@ traffic "kubernetes" "gateway" {
 	apply := func(version string, more ...string) []string {
 		return append([]string{"apply", "-yes", shop, "-var", "version=" + version}, more...)
 	}
-	for variable, remedy := range map[string]string{"smoke=inside": "a target with a gateway", "error_rate=0.1": "a query of a metrics driver"} {
+	for variable, remedy := range map[string]string{
+		"smoke=inside": "a target with a gateway", "error_rate=0.1": "a query of a metrics driver",
+	} {
 		if code, out := c.instar(apply("1", "-var", variable)...); code == 0 || !strings.Contains(out, remedy) {
 			t.Fatalf("%s: exit code %d, want a refusal with %q\n%s", variable, code, remedy, out)
 		}
@@ -234,7 +242,10 @@ traffic "kubernetes" "gateway" {
 	c.listen, err = k.Forward(t.Context(), 1, "127.0.0.1:8080")
 	failOn(t, err)
 	customers := c.customers(0.1)
-	loads := map[string]*load.Run{"the Service": k.startLoad(t, k.serviceAddress(t, "inside"), load.Fresh), "the gateway": k.startLoad(t, "127.0.0.1:8000", load.KeepAlive)}
+	loads := map[string]*load.Run{
+		"the Service": k.startLoad(t, k.serviceAddress(t, "inside"), load.Fresh),
+		"the gateway": k.startLoad(t, "127.0.0.1:8000", load.KeepAlive),
+	}
 
 	kubernetesKillDrivers(c, apply("2"))
 	k.awaitPods(c, 2)
@@ -254,7 +265,8 @@ traffic "kubernetes" "gateway" {
 	for name, run := range loads {
 		result := run.Stop()
 		t.Logf("%s: %d requests, %d failed", name, len(result.Records), result.Failed())
-		if switched := slices.ContainsFunc(result.Records, func(r load.Record) bool { return r.Revision == 2 }); !switched || result.Failed() > 0 {
+		if switched := slices.ContainsFunc(result.Records, func(r load.Record) bool { return r.Revision == 2 }); !switched ||
+			result.Failed() > 0 {
 			t.Errorf("%s: revision 2 has answered: %t; failures: %q", name, switched, result.Failures(5))
 		}
 	}
@@ -266,7 +278,8 @@ func (k *kubernetesHost) startLoad(t *testing.T, address string, kind load.Kind)
 	near, err := k.Forward(t.Context(), 1, address)
 	failOn(t, err)
 	run, err := load.Start(t.Context(), load.Config{
-		Target: near, RevisionHeader: load.ShopRevisionHeader, Timeout: time.Minute, Streams: []load.Stream{{Kind: kind, Rate: 20, Users: 2, Path: "/api/products"}},
+		Target: near, RevisionHeader: load.ShopRevisionHeader, Timeout: time.Minute,
+		Streams: []load.Stream{{Kind: kind, Rate: 20, Users: 2, Path: "/api/products"}},
 	})
 	failOn(t, err)
 	t.Cleanup(func() { run.Stop() })
@@ -276,7 +289,9 @@ func (k *kubernetesHost) startLoad(t *testing.T, address string, kind load.Kind)
 // awaitPods waits until a revision serves alone, checks that the Pods are its instances, and returns their names.
 func (k *kubernetesHost) awaitPods(c *cluster, revision int) string {
 	c.Helper()
-	c.await("the rollout is over", func() bool { return c.rollout().Phase.Over() && len(c.instances()) == 2 && len(c.serving()) == 2 })
+	c.await("the rollout is over", func() bool {
+		return c.rollout().Phase.Over() && len(c.instances()) == 2 && len(c.serving()) == 2
+	})
 	pods := k.run(c.T, "kubectl", "get", "pods", "-l", "instar.service=shop", "-o", "jsonpath={.items[*].metadata.name}")
 	want := strings.Join(slices.Sorted(maps.Keys(c.serving())), " ")
 	if active := c.service().Service.Active; active != revision || pods != want {
@@ -287,7 +302,9 @@ func (k *kubernetesHost) awaitPods(c *cluster, revision int) string {
 
 // kubernetesKillDrivers runs a rollout. In each phase it kills the drivers that have work to do.
 func kubernetesKillDrivers(c *cluster, apply []string) {
-	pods, routes := []string{"compute_kubernetes_pods"}, []string{"traffic_kubernetes_service", "traffic_kubernetes_gateway"}
+	pods, routes := []string{"compute_kubernetes_pods"}, []string{
+		"traffic_kubernetes_service", "traffic_kubernetes_gateway",
+	}
 	kills := []struct {
 		at      func(core.Event) bool
 		targets []string
@@ -316,7 +333,8 @@ func kubernetesKillDrivers(c *cluster, apply []string) {
 			killed = append(killed, pid)
 			failOn(c.T, syscall.Kill(pid, syscall.SIGKILL))
 		}
-		if kills = kills[1:]; len(kills) == 0 {
+		kills = kills[1:]
+		if len(kills) == 0 {
 			break
 		}
 	}

@@ -23,10 +23,12 @@ func TestLibvirtBesideProcessesAndContainers(t *testing.T) {
 	t.Cleanup(func() { failOn(t, engine.Stop()) })
 	shop, err := os.ReadFile(filepath.Join(built.shop, "shop"))
 	failOn(t, err)
-	_, err = engine.Import(t.Context(), shopImage, []dockertest.File{{Path: "shop", Data: shop, Mode: 0o755}}, `ENTRYPOINT ["/shop"]`)
+	_, err = engine.Import(t.Context(), shopImage, []dockertest.File{{Path: "shop", Data: shop, Mode: 0o755}},
+		`ENTRYPOINT ["/shop"]`)
 	failOn(t, err)
-	c := libvirtNewCluster(t, fmt.Sprintf("compute \"process\" \"local\" {}\ncompute \"docker\" \"local\" {\nendpoint = %q\naddress = %q\n}\n",
-		engine.Endpoint, engine.Address))
+	c := libvirtNewCluster(t,
+		fmt.Sprintf("compute \"process\" \"local\" {}\ncompute \"docker\" \"local\" {\nendpoint = %q\naddress = %q\n}\n",
+			engine.Endpoint, engine.Address))
 
 	c.must(c.declare(fmt.Sprintf(`count = 2
 		artifact { source = %q }
@@ -34,6 +36,7 @@ func TestLibvirtBesideProcessesAndContainers(t *testing.T) {
 	customers := c.customers(0.05)
 
 	// Only the first process becomes healthy.
+	//nolint:lll // the lines are data
 	c.must(append(c.declare(fmt.Sprintf(`count = 2
 		artifact { source = %q }
 		volume "flags" {
@@ -45,7 +48,8 @@ func TestLibvirtBesideProcessesAndContainers(t *testing.T) {
 		}`, built.shop), "strategy = \"rolling\"\nmax_surge = 1"), "-detach")...)
 	c.awaitAnswersOf("docker", "process")
 
-	c.must(append(c.declare("count = 2\nstart_without = [\"volume:shop/flags\"]"+c.inMachine, "strategy = \"canary\"\nstep {\nweight = 33\npause = \"manual\"\n}"), "-detach")...)
+	c.must(append(c.declare("count = 2\nstart_without = [\"volume:shop/flags\"]"+c.inMachine,
+		"strategy = \"canary\"\nstep {\nweight = 33\npause = \"manual\"\n}"), "-detach")...)
 	c.awaitAnswersOf("libvirt")
 	c.awaitAnswersOf("docker", "process", "libvirt")
 	for _, line := range customers.Stop().Failures(10) {

@@ -57,7 +57,8 @@ func libvirtNewCluster(t *testing.T, otherTargets string) *libvirtCluster {
 	image, err := h.MakeImage(t.Context(), filepath.Join(built.shop, "shop"))
 	failOn(t, err)
 	config := filepath.Join(h.Dir, "instard.hcl")
-	failOn(t, os.WriteFile(config, []byte(h.Target()+"traffic \"proxy\" \"local\" { connect_patience = \"30s\" }\n"+otherTargets), 0o600))
+	failOn(t, os.WriteFile(config,
+		[]byte(h.Target()+"traffic \"proxy\" \"local\" { connect_patience = \"30s\" }\n"+otherTargets), 0o600))
 	return &libvirtCluster{startCluster(t, node.Options{Config: config, Bin: bin}, func(string) {}), h, fmt.Sprintf(`
 		artifact { source = %q }
 		resources { memory = "192MiB" }
@@ -94,7 +95,9 @@ func (c *libvirtCluster) declare(blocks, rollout string) []string {
 // settle waits until the rollout has succeeded, and the only domain is that of the serving instance.
 func (c *libvirtCluster) settle(revision int) (domain string) {
 	c.Helper()
-	c.await("one instance is left", func() bool { return c.rollout().Phase.Over() && len(c.instances()) == 1 && len(c.serving()) == 1 })
+	c.await("one instance is left", func() bool {
+		return c.rollout().Phase.Over() && len(c.instances()) == 1 && len(c.serving()) == 1
+	})
 	if r := c.rollout(); r.Phase != core.RolloutSucceeded || c.service().Service.Active != revision {
 		c.Fatalf("rollout %s is %s, want revision %d active: %+v", r.ID(), r.Phase, revision, r.Failure)
 	}
@@ -146,7 +149,8 @@ func TestLibvirtShop(t *testing.T) {
 	t.Parallel()
 	c := libvirtNewCluster(t, "")
 	const rollout = "bake = \"2s\"\nkeep_previous = \"1s\""
-	code, out := c.instar(c.declare(fmt.Sprintf("artifact { source = %q }\ncompute \"libvirt\" {}", built.shop+"/shop"), rollout)...)
+	code, out := c.instar(c.declare(fmt.Sprintf("artifact { source = %q }\ncompute \"libvirt\" {}", built.shop+"/shop"),
+		rollout)...)
 	if code == 0 || !strings.Contains(out, "neither a qcow2 image") {
 		t.Errorf("apply of a program as an image: exit code %d\n%s", code, out)
 	}
@@ -189,14 +193,16 @@ func TestLibvirtShop(t *testing.T) {
 	c.hold(judge.All)
 }
 
-// TestLibvirtPage runs the commands of docs/drivers/libvirt.md. Only the directories, the port and libvirt's socket differ.
+// TestLibvirtPage runs the commands of docs/drivers/libvirt.md. Only the directories, the port and libvirt's socket
+// differ.
 func TestLibvirtPage(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	h, bin := libvirtStart(t)
 	listen, err := node.FreeAddress()
 	failOn(t, err)
-	here := strings.NewReplacer("/tmp/", h.Dir+"/", "examples/vm/", h.Dir+"/vm/", "127.0.0.1:8080", listen, `compute "libvirt" "local" {}`, h.Target())
+	here := strings.NewReplacer("/tmp/", h.Dir+"/", "examples/vm/", h.Dir+"/vm/", "127.0.0.1:8080", listen,
+		`compute "libvirt" "local" {}`, h.Target())
 	failOn(t, os.CopyFS(h.Dir+"/vm", os.DirFS(filepath.Join(built.repository, "examples/vm"))))
 	for _, path := range []string{h.Dir + "/vm/instard.hcl", h.Dir + "/vm/site.hcl"} {
 		text, err := os.ReadFile(path)
@@ -206,7 +212,8 @@ func TestLibvirtPage(t *testing.T) {
 	shell := newShell(t, "PATH="+bin+":"+os.Getenv("PATH"))
 	t.Cleanup(func() {
 		shell.run("kill %1; wait")
-		if out, err := exec.Command(filepath.Join(bin, "instard"), "teardown", "-yes", "-data-dir", h.Dir+"/instar").CombinedOutput(); err != nil {
+		if out, err := exec.Command(filepath.Join(bin, "instard"), "teardown", "-yes", "-data-dir", h.Dir+"/instar").
+			CombinedOutput(); err != nil {
 			t.Errorf("teardown: %v\n%s", err, out)
 		}
 		if left, err := h.Virsh(context.Background(), "list --all --name"); err != nil || strings.TrimSpace(left) != "" {
@@ -217,7 +224,8 @@ func TestLibvirtPage(t *testing.T) {
 		s.command = here.Replace(s.command)
 		status, out := shell.run(s.command)
 		if status != "0" || !s.pattern().MatchString(out) {
-			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s", s.command, status, out, strings.Join(s.output, "\n"))
+			t.Fatalf("$ %s\nexit status %s, printed\n%s\nthe page promises\n%s",
+				s.command, status, out, strings.Join(s.output, "\n"))
 		}
 		if strings.HasPrefix(s.command, "export ") { // a test is faster than a user
 			shell.run("until instar driver show libvirt 2>/dev/null | grep -qw healthy; do sleep 0.2; done")

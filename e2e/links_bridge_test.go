@@ -63,7 +63,8 @@ service "web" {
   rollout { bake = "0s" }
 }`
 
-// TestLinksOnTheBridge runs a node in the network namespace of an engine. The container web calls api, and only the process api calls db.
+// TestLinksOnTheBridge runs a node in the network namespace of an engine. The container web calls api, and only the
+// process api calls db.
 func TestLinksOnTheBridge(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -74,7 +75,8 @@ func TestLinksOnTheBridge(t *testing.T) {
 	failOn(t, err)
 	data, err := os.ReadFile(program)
 	failOn(t, err)
-	_, err = engine.Import(t.Context(), "instar/calls:1", []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/calls"]`)
+	_, err = engine.Import(t.Context(), "instar/calls:1", []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}},
+		`ENTRYPOINT ["/calls"]`)
 	failOn(t, err)
 	data, err = os.ReadFile(filepath.Join(engine.Dir, "dockerd.pid"))
 	failOn(t, err)
@@ -130,12 +132,16 @@ traffic "proxy" "local" {}
 		dial := func(ctx context.Context, network, to string) (net.Conn, error) {
 			return hosts.DialFrom(ctx, host, network, to)
 		}
-		_, err := visit(&http.Client{Timeout: patience, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}, "http://"+address)
+		_, err := visit(&http.Client{
+			Timeout: patience, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true},
+		}, "http://"+address)
 		return err == nil
 	}
 	for _, when := range []string{"with instard", "after its restart"} {
 		c.await("web calls api, which calls db", func() bool { return reaches(neighbour, "10.178.1.1:8080") })
-		for host, name := range map[int]string{neighbour: "a neighbour", inDefault: "a container", inOtherNetwork: "a container of another network"} {
+		for host, name := range map[int]string{
+			neighbour: "a neighbour", inDefault: "a container", inOtherNetwork: "a container of another network",
+		} {
 			if got := reaches(host, link("api")); got != (host != neighbour) {
 				t.Errorf("%s, %s reaches api: %t", when, name, got)
 			}
@@ -147,7 +153,8 @@ traffic "proxy" "local" {}
 	}
 }
 
-// bridgedLinks returns the node's address on the bridge, and a function that returns the address of a service's link there.
+// bridgedLinks returns the node's address on the bridge, and a function that returns the address of a service's link
+// there.
 func (c *cluster) bridgedLinks() (gateway netip.Addr, link func(service string) string) {
 	c.Helper()
 	var ports map[string]uint16

@@ -35,8 +35,8 @@ service "web" {
   rollout { bake = "0s" }
 }`
 
-// TestLinksOfAnIdleEngine starts the first container of an engine, which calls a service. dockerd 20.10 does not report its
-// gateway then, and Podman has no bridge yet.
+// TestLinksOfAnIdleEngine starts the first container of an engine, which calls a service. dockerd 20.10 does not report
+// its gateway then, and Podman has no bridge yet.
 func TestLinksOfAnIdleEngine(t *testing.T) {
 	soak.Only(t)
 	for name, start := range map[string]func(context.Context) (*dockertest.Engine, error){
@@ -59,7 +59,8 @@ func callFromIdleEngine(t *testing.T, engine *dockertest.Engine) {
 	data, err := os.ReadFile(program)
 	failOn(t, err)
 	image := engine.Local("instar/calls:1")
-	_, err = engine.Import(t.Context(), image, []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/calls"]`)
+	_, err = engine.Import(t.Context(), image, []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}},
+		`ENTRYPOINT ["/calls"]`)
 	failOn(t, err)
 	config := filepath.Join(t.TempDir(), "instard.hcl")
 	failOn(t, os.WriteFile(config, fmt.Appendf(nil, `node { name = "n1" }
@@ -100,7 +101,8 @@ func killBeside(t *testing.T, engine *dockertest.Engine, program string) {
 	killed := 0
 	for _, process := range processes {
 		exe, _ := os.Readlink(process + "/exe") // it may have ended
-		if in, err := os.Stat(process + "/ns/net"); err == nil && os.SameFile(in, namespace) && filepath.Base(exe) == program {
+		if in, err := os.Stat(process + "/ns/net"); err == nil && os.SameFile(in, namespace) &&
+			filepath.Base(exe) == program {
 			pid, _ := strconv.Atoi(filepath.Base(process))
 			failOn(t, syscall.Kill(pid, syscall.SIGKILL))
 			killed++

@@ -32,9 +32,11 @@ var buildCalls = sync.OnceValues(func() (string, error) {
 	return program, nil
 })
 
-// callers sends requests to a service until stopped, over connections that stay open. stop returns how many succeeded and which failed.
-// dial may be nil.
-func callers(t *testing.T, dial func(ctx context.Context, network, address string) (net.Conn, error), addresses ...string) (count func() int64, stop func() []string) {
+// callers sends requests to a service until stopped, over connections that stay open. stop returns how many succeeded
+// and which failed. dial may be nil.
+func callers(
+	t *testing.T, dial func(ctx context.Context, network, address string) (net.Conn, error), addresses ...string,
+) (count func() int64, stop func() []string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var group sync.WaitGroup
@@ -95,7 +97,8 @@ func noneFailed(t *testing.T, served int64, failed []string) {
 	}
 }
 
-// TestI8Calls replaces a service that another one calls, rolls it back, scales it, and kills instard and the compute driver. No request fails.
+// TestI8Calls replaces a service that another one calls, rolls it back, scales it, and kills instard and the compute
+// driver. No request fails.
 func TestI8Calls(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -103,7 +106,10 @@ func TestI8Calls(t *testing.T) {
 	program, err := buildCalls()
 	failOn(t, err)
 	apply := func(variables ...string) []string {
-		args := []string{"apply", "-yes", filepath.Join(built.repository, "examples/calls/calls.hcl"), "-var", "artifact=" + program, "-var", "listen=" + c.listen}
+		args := []string{
+			"apply", "-yes", filepath.Join(built.repository, "examples/calls/calls.hcl"), "-var", "artifact=" + program,
+			"-var", "listen=" + c.listen,
+		}
 		for _, v := range variables {
 			args = append(args, "-var", v)
 		}
@@ -132,7 +138,8 @@ func TestI8Calls(t *testing.T) {
 	failed := stop()
 	noneFailed(t, count(), failed)
 
-	if code, out := c.instar("service", "delete", "api", "-yes"); code == 0 || !strings.Contains(out, `service "web" uses the address of service "api"`) {
+	if code, out := c.instar("service", "delete", "api", "-yes"); code == 0 ||
+		!strings.Contains(out, `service "web" uses the address of service "api"`) {
 		t.Errorf("deleting a called service: exit code %d\n%s", code, out)
 	}
 	c.must("service", "delete", "web", "-yes")
@@ -286,7 +293,8 @@ func TestCallsOfContainers(t *testing.T) {
 	failOn(t, err)
 	data, err := os.ReadFile(program)
 	failOn(t, err)
-	_, err = engine.Import(t.Context(), "instar/calls:1", []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/calls"]`)
+	_, err = engine.Import(t.Context(), "instar/calls:1", []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}},
+		`ENTRYPOINT ["/calls"]`)
 	failOn(t, err)
 	config := filepath.Join(t.TempDir(), "instard.hcl")
 	failOn(t, os.WriteFile(config, fmt.Appendf(nil, `node { name = "n1" }

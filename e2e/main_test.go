@@ -69,7 +69,8 @@ func buildAndRun(m *testing.M) (code int, err error) {
 
 func build(ctx context.Context, dir string) error {
 	var err error
-	if built.repository, err = node.Repository(); err != nil {
+	built.repository, err = node.Repository()
+	if err != nil {
 		return err
 	}
 	built.bin, built.shop, built.hello = filepath.Join(dir, "bin"), filepath.Join(dir, "shop"), filepath.Join(dir, "hello")
@@ -77,7 +78,9 @@ func build(ctx context.Context, dir string) error {
 	if err := node.BuildOrLink(ctx, built.repository, built.bin, soak.Race()); err != nil {
 		return err
 	}
-	for out, example := range map[string]string{built.shop: "./examples/shop", built.hello: "./examples/hello", built.market: "./examples/environment"} {
+	for out, example := range map[string]string{
+		built.shop: "./examples/shop", built.hello: "./examples/hello", built.market: "./examples/environment",
+	} {
 		cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", out+"/", example, "./e2e/announce")
 		cmd.Dir, cmd.Env = built.repository, append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {

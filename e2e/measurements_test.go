@@ -27,7 +27,9 @@ func (m *machines) sessions(at, number int) *load.Run {
 
 // stored returns the values of a query in the last ten minutes, according to a machine; none if it does not respond.
 func (m *machines) stored(at int, query string) (values []float64) {
-	answer, err := m.Nodes[at].API.QueryMetrics(m.ctx, core.MetricsQuery{Text: query, Window: 10 * time.Minute, Step: 5 * time.Second})
+	answer, err := m.Nodes[at].API.QueryMetrics(m.ctx, core.MetricsQuery{
+		Text: query, Window: 10 * time.Minute, Step: 5 * time.Second,
+	})
 	if err != nil {
 		return nil
 	}
@@ -41,13 +43,14 @@ func (m *machines) stored(at int, query string) (values []float64) {
 	return values
 }
 
-// TestStoredMeasurementsOutliveNodes: two of three machines store measurements. First the leader fails, and after its return the other one. The remaining
-// machines always have the earlier measurements, and no service scales in.
+// TestStoredMeasurementsOutliveNodes: two of three machines store measurements. First the leader fails, and after its
+// return the other one. The remaining machines always have the earlier measurements, and no service scales in.
 func TestStoredMeasurementsOutliveNodes(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	m := newMachinesWith(t, withMetrics(t))
-	m.must(0, "apply", "-yes", filepath.Join(built.repository, "e2e/testdata/sources.hcl"), "-var", "artifact="+built.shop, "-var", "births="+m.births,
+	m.must(0, "apply", "-yes", filepath.Join(built.repository, "e2e/testdata/sources.hcl"),
+		"-var", "artifact="+built.shop, "-var", "births="+m.births,
 		"-var", "listen="+shopAddress, "-var", "quiet=10m")
 	has := func(at int, sessions float64) func() bool {
 		return func() bool { return slices.Contains(m.stored(at, "sum(shop_sessions)"), sessions) }

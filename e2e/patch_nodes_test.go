@@ -59,13 +59,17 @@ func newMaintained(t *testing.T) *maintained {
 	m, ctx := neighbours(t, func(o *node.ClusterOptions) {
 		targets := o.NodeConfig
 		o.NodeConfig = func(i int) string {
-			return targets(i) + fmt.Sprintf("maintenance {\n  command = [%q]\n  timeout = \"5m\"\n  root = %q\n}\n", script, filepath.Join(dir, fmt.Sprint("n", i)))
+			return targets(i) + fmt.Sprintf("maintenance {\n  command = [%q]\n  timeout = \"5m\"\n  root = %q\n}\n",
+				script, filepath.Join(dir, fmt.Sprint("n", i)))
 		}
 	})
 	all := &maintained{members: m, ctx: ctx, dir: dir}
 	file := filepath.Join(dir, "hello.hcl")
-	write(file, fmt.Sprintf("service \"hello\" {\n  count = 3\n  artifact { source = %q }\n  compute \"process\" { command = [\"./hello\", \"127.0.0.1:${port.http}\"] }\n  port \"http\" {}\n"+
-		"  health \"http\" {\n    path = \"/\"\n    interval = \"500ms\"\n    healthy_for = \"500ms\"\n  }\n  rollout {\n    bake = \"0s\"\n    keep_previous = \"0s\"\n  }\n}\n", built.hello+"/hello"), 0o600)
+	write(file,
+		fmt.Sprintf("service \"hello\" {\n  count = 3\n  artifact { source = %q }\n"+
+			"  compute \"process\" { command = [\"./hello\", \"127.0.0.1:${port.http}\"] }\n  port \"http\" {}\n"+
+			"  health \"http\" {\n    path = \"/\"\n    interval = \"500ms\"\n    healthy_for = \"500ms\"\n  }\n"+
+			"  rollout {\n    bake = \"0s\"\n    keep_previous = \"0s\"\n  }\n}\n", built.hello+"/hello"), 0o600)
 	all.must(t, "apply", "-yes", file)
 	all.await(t, "every node reports its machine", func() bool {
 		return strings.Count(all.must(t, "node", "list"), "needs a restart") == 3
@@ -111,7 +115,9 @@ func (m *maintained) exists(name string) bool {
 // begin starts a patch of nodes and returns its id.
 func (m *maintained) begin(t *testing.T, names ...string) string {
 	t.Helper()
-	p, err := m.Nodes[0].API.StartPatch(m.ctx, client.Write{Reason: "test"}, core.PatchRequest{Nodes: names, AllNodes: len(names) == 0, Run: true})
+	p, err := m.Nodes[0].API.StartPatch(m.ctx, client.Write{Reason: "test"}, core.PatchRequest{
+		Nodes: names, AllNodes: len(names) == 0, Run: true,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +150,8 @@ func (m *maintained) over(t *testing.T, id string) core.Patch {
 	return p
 }
 
-// Machines are patched one after the other, that of the leader last. A daemon that restarts during the command finds it again.
+// Machines are patched one after the other, that of the leader last. A daemon that restarts during the command finds it
+// again.
 func TestMachinesAreBroughtUpToDate(t *testing.T) {
 	soak.Only(t)
 	m := newMaintained(t)
@@ -184,22 +191,26 @@ func TestMachinesAreBroughtUpToDate(t *testing.T) {
 		}
 	}
 	for i, name := range m.Names {
-		if v, err := m.Nodes[leader].API.NodeView(m.ctx, name); err != nil || v.Member.Drain != nil || len(v.Machine.Restart) > 0 {
+		if v, err := m.Nodes[leader].API.NodeView(m.ctx, name); err != nil || v.Member.Drain != nil ||
+			len(v.Machine.Restart) > 0 {
 			t.Errorf("node %d: %+v, error %v", i+1, v, err)
 		}
 	}
 }
 
-// If the maintenance command fails, the patch ends and the node stays drained. A patch never ends the drain of an operator.
+// If the maintenance command fails, the patch ends and the node stays drained. A patch never ends the drain of an
+// operator.
 func TestMachineThatCannotBeUpdated(t *testing.T) {
 	soak.Only(t)
 	m := newMaintained(t)
 	m.file(t, "n2.fail", true)
 	p := m.over(t, m.begin(t, "n2"))
-	if n := p.Nodes[0]; n.State != core.StepFailed || !strings.Contains(n.Note, "status 7") || !strings.Contains(n.Note, "instar node drain n2 -undo") {
+	if n := p.Nodes[0]; n.State != core.StepFailed || !strings.Contains(n.Note, "status 7") ||
+		!strings.Contains(n.Note, "instar node drain n2 -undo") {
 		t.Errorf("%+v", n)
 	}
-	if v, err := m.Nodes[0].API.NodeView(m.ctx, "n2"); err != nil || v.Member.Drain == nil || v.Machine.Run.Failure == nil ||
+	if v, err := m.Nodes[0].API.NodeView(m.ctx, "n2"); err != nil || v.Member.Drain == nil ||
+		v.Machine.Run.Failure == nil ||
 		!slices.Contains(v.Machine.Run.Failure.Logs, "no space left on device") {
 		t.Errorf("%+v, error %v", v, err)
 	}

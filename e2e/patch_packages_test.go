@@ -15,9 +15,13 @@ import (
 // oldPackages have real advisories. file is where a package manager records the version.
 var oldPackages = []struct{ vulnerability, file, text, old, fixed string }{
 	{"CVE-2021-44906", "node_modules/minimist/package.json", `{"name": "minimist", "version": "%s"}`, "1.2.5", "1.2.6"},
-	{"CVE-2018-18074", "site-packages/requests.dist-info/METADATA", "Metadata-Version: 2.1\nName: requests\nVersion: %s\n", "2.19.0", "2.20.0"},
 	{
-		"CVE-2023-5363", "var/lib/dpkg/status", "Package: libssl3\nStatus: install ok installed\nArchitecture: all\nSource: openssl\nVersion: %s\n\n",
+		"CVE-2018-18074", "site-packages/requests.dist-info/METADATA",
+		"Metadata-Version: 2.1\nName: requests\nVersion: %s\n", "2.19.0", "2.20.0",
+	},
+	{
+		"CVE-2023-5363", "var/lib/dpkg/status",
+		"Package: libssl3\nStatus: install ok installed\nArchitecture: all\nSource: openssl\nVersion: %s\n\n",
 		"3.0.9-1", "3.0.11-1~deb12u2",
 	},
 }
@@ -55,7 +59,8 @@ func TestPackagesArePatchedUnderLoad(t *testing.T) {
 		rebuild(p.file, fmt.Sprintf(p.text, p.fixed))
 		c.must("patch", "run", "-yes", p.vulnerability)
 		c.await(p.vulnerability+" is gone", isFound(false))
-		if text := c.must("patch", "report", p.vulnerability, "-out", report); !strings.Contains(text, "instances affected, 0 remaining") {
+		if text := c.must("patch", "report", p.vulnerability, "-out", report); !strings.Contains(text,
+			"instances affected, 0 remaining") {
 			t.Errorf("the report of %s:\n%s", p.vulnerability, text)
 		}
 		c.must("report", "verify", report)

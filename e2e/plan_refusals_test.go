@@ -23,7 +23,8 @@ func declareWeb(t *testing.T, body string) string {
 }
 
 func withSource(dir string) string {
-	return fmt.Sprintf("compute \"process\" { command = [\"true\"] }\nvolume \"data\" {\n  path = \"data\"\n  source = %q\n}", dir)
+	return fmt.Sprintf(
+		"compute \"process\" { command = [\"true\"] }\nvolume \"data\" {\n  path = \"data\"\n  source = %q\n}", dir)
 }
 
 // A plan refuses what the configuration of the node forbids.

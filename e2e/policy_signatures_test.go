@@ -24,8 +24,8 @@ policy "signed" {
 }
 `
 
-// TestDockerSignatures: a policy refuses an image until it is signed with the command in the error message. A policy with another key finds the
-// running service.
+// TestDockerSignatures: a policy refuses an image until it is signed with the command in the error message. A policy
+// with another key finds the running service.
 func TestDockerSignatures(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -39,13 +39,15 @@ func TestDockerSignatures(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	if c.image, err = registry.Push(c.Context(), c.engine, shopImage, "shop:1"); err != nil {
+	c.image, err = registry.Push(c.Context(), c.engine, shopImage, "shop:1")
+	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	keys := map[string]*dockertest.Key{}
 	for _, name := range []string{"ours.pub", "theirs.pub"} {
-		if keys[name], err = dockertest.NewKey(); err != nil {
+		keys[name], err = dockertest.NewKey()
+		if err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(keys[name].Public()), 0o600); err != nil {
@@ -59,7 +61,8 @@ func TestDockerSignatures(t *testing.T) {
 	c.must("policy", "apply", file, "-yes")
 
 	refused, err := c.node.CLI(c.Context(), c.args(1)...)
-	remedy := regexp.MustCompile("is not signed: sign it with `cosign sign --key cosign.key " + regexp.QuoteMeta(registry.Host) + "/shop@(sha256:[0-9a-f]{64})`").FindStringSubmatch(refused)
+	remedy := regexp.MustCompile("is not signed: sign it with `cosign sign --key cosign.key " +
+		regexp.QuoteMeta(registry.Host) + "/shop@(sha256:[0-9a-f]{64})`").FindStringSubmatch(refused)
 	if err == nil || remedy == nil {
 		t.Fatalf("an image that is not signed: %v\n%s", err, refused)
 	}
@@ -70,7 +73,8 @@ func TestDockerSignatures(t *testing.T) {
 	c.settled("a signed image")
 	c.must("policy", "violations")
 
-	if out := c.must("policy", "apply", file, "-yes", "-var", "key=theirs.pub"); !strings.Contains(out, "1 service violates it") {
+	if out := c.must("policy", "apply", file, "-yes", "-var", "key=theirs.pub"); !strings.Contains(out,
+		"1 service violates it") {
 		t.Errorf("the plan for another key:\n%s", out)
 	}
 	c.await("the running service breaks the policy", func() bool {

@@ -22,9 +22,9 @@ const banned = `policy "banned" {
 }
 `
 
-// TestPoliciesHoldWhenTheLeaderDies: the leader accepts a version and is killed before the commit. A new policy refuses this version at the next
-// leader, so the log has the version before the policy or not at all. An exception allows it. When the exception ends, the version keeps running,
-// and its failed instances are replaced.
+// TestPoliciesHoldWhenTheLeaderDies: the leader accepts a version and is killed before the commit. A new policy refuses
+// this version at the next leader, so the log has the version before the policy or not at all. An exception allows it.
+// When the exception ends, the version keeps running, and its failed instances are replaced.
 func TestPoliciesHoldWhenTheLeaderDies(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -46,7 +46,8 @@ func TestPoliciesHoldWhenTheLeaderDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-told // the client has repeated the command at the next leader
-	if out, err := m.Nodes[next].CLI(m.ctx, m.version("8")...); err == nil || !strings.Contains(out, "this version is not for customers") {
+	if out, err := m.Nodes[next].CLI(m.ctx, m.version("8")...); err == nil ||
+		!strings.Contains(out, "this version is not for customers") {
 		t.Errorf("version 8 is not refused: %v\n%s", err, out)
 	}
 	m.neverAfterPolicy(next)
@@ -69,8 +70,10 @@ func TestPoliciesHoldWhenTheLeaderDies(t *testing.T) {
 // version returns the command that applies a version of the shop.
 func (m *machines) version(version string) []string {
 	return []string{
-		"apply", "-yes", filepath.Join(built.repository, "e2e/testdata/shop.hcl"), "-var", "version=" + version, "-var", "count=3",
-		"-var", "artifact=" + built.shop, "-var", "births=" + m.births, "-var", "listen=" + shopAddress, "-var", "progress_deadline=90s",
+		"apply", "-yes", filepath.Join(built.repository, "e2e/testdata/shop.hcl"), "-var", "version=" + version,
+		"-var", "count=3",
+		"-var", "artifact=" + built.shop, "-var", "births=" + m.births, "-var", "listen=" + shopAddress, "-var",
+		"progress_deadline=90s",
 	}
 }
 

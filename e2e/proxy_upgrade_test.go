@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/sdk/launch"
 )
 
-// TestConnectionsOutliveTheProxy upgrades the proxy twice while a client holds a TCP connection. The connection ends only
-// with its instance, and the old processes end with it.
+// TestConnectionsOutliveTheProxy upgrades the proxy twice while a client holds a TCP connection. The connection ends
+// only with its instance, and the old processes end with it.
 func TestConnectionsOutliveTheProxy(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -74,7 +74,9 @@ func TestI9StarvedProxyOutlivesARestart(t *testing.T) {
 	failOn(t, syscall.Kill(proxy.PID, syscall.SIGSTOP))
 	started := make(chan error, 1)
 	go func() { started <- c.node.Start(t.Context()) }()
-	c.await("instard has stopped waiting for the proxy", func() bool { return !proxy.Alive() || c.proxyRecord("local").Next.PID != 0 })
+	c.await("instard has stopped waiting for the proxy", func() bool {
+		return !proxy.Alive() || c.proxyRecord("local").Next.PID != 0
+	})
 	if err := errors.Join(syscall.Kill(proxy.PID, syscall.SIGCONT), <-started); err != nil {
 		t.Fatalf("the proxy or instard has ended: %v", err)
 	}

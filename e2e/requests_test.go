@@ -48,7 +48,9 @@ func TestClientCannotChooseItsRealIP(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.mirrorService()("-http1", `rollout { bake = "0s" }`)
-	got, err := askMarket(&http.Client{}, "http://"+c.listen, func(r *http.Request) { r.Header.Set("X-Real-Ip", "192.0.2.1") })
+	got, err := askMarket(&http.Client{}, "http://"+c.listen, func(r *http.Request) {
+		r.Header.Set("X-Real-Ip", "192.0.2.1")
+	})
 	if err != nil || !strings.HasPrefix(got, "client 127.") {
 		t.Errorf("the instance sees the %s, %v", got, err)
 	}
@@ -75,13 +77,15 @@ func TestCanaryWithFailingGRPCCallsIsRolledBack(t *testing.T) {
 	t.Cleanup(transport.CloseIdleConnections)
 	c.await("the calls with the status 13 end the canary", func() bool {
 		for range 10 {
-			response, err := (&http.Client{Transport: transport}).Post("http://"+c.listen+"/shop.Shop/Buy", "application/grpc", http.NoBody)
+			response, err := (&http.Client{Transport: transport}).Post("http://"+c.listen+"/shop.Shop/Buy",
+				"application/grpc", http.NoBody)
 			failOn(t, err)
 			failOn(t, response.Body.Close())
 		}
 		return c.rollout().Phase.Over()
 	})
-	if r := c.rollout(); r.Phase == core.RolloutSucceeded || r.Failure == nil || !strings.Contains(r.Failure.Message, "%") {
+	if r := c.rollout(); r.Phase == core.RolloutSucceeded || r.Failure == nil ||
+		!strings.Contains(r.Failure.Message, "%") {
 		t.Errorf("the rollout is %s, not for its error rate: %+v", r.Phase, r.Failure)
 	}
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// brokenServer resets each connection, so that the text of the client's error has another port each time. It counts the requests.
+// brokenServer resets each connection, so that the text of the client's error has another port each time. It counts the
+// requests.
 type brokenServer struct {
 	url      string
 	requests atomic.Int64
@@ -68,18 +69,21 @@ func (c *cluster) waitingServices() {
 	apply := func(declarations ...string) {
 		c.must("apply", "-yes", "-detach", declarationFile(c.T, declarations...))
 	}
-	c.must("apply", "-yes", declarationFile(c.T, approved("api", 1), approved("web", 1), `environment "shop" { services = ["api", "web"] }`))
+	c.must("apply", "-yes",
+		declarationFile(c.T, approved("api", 1), approved("web", 1), `environment "shop" { services = ["api", "web"] }`))
 	apply(approved("api", 2), approved("web", 2))
 	c.awaitOutput("approving", "rollout", "list", "api")
 	c.must("rollout", "approve", "api/2")
 
-	apply(strings.Replace(greeter("broken", ""), "./environment", "./missing", 1), greeter("dependent", `depends_on = ["broken"]`))
+	apply(strings.Replace(greeter("broken", ""), "./environment", "./missing", 1),
+		greeter("dependent", `depends_on = ["broken"]`))
 	c.awaitOutput("failed", "rollout", "list", "broken")
 	c.must("task", "pause", "web", "report")
 }
 
-// I14: the log does not grow while states last. The attempts of the daemon are the clock of this test. It looks for a series of attempts
-// without a record, so a late record of a slow machine only delays it, and one that repeats lets it fail.
+// I14: the log does not grow while states last. The attempts of the daemon are the clock of this test. It looks for a
+// series of attempts without a record, so a late record of a slow machine only delays it, and one that repeats lets it
+// fail.
 func TestLogRestsWhileStatesLast(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

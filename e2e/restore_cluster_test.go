@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// A running cluster is restored from a snapshot, then a lost one, and then a lost one with automatic approval. The running instances are adopted each time,
-// and no request through any node fails.
+// A running cluster is restored from a snapshot, then a lost one, and then a lost one with automatic approval. The
+// running instances are adopted each time, and no request through any node fails.
 func TestClusterComesBackFromASnapshot(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -105,7 +105,9 @@ func (tr *trio) lose(t *testing.T) {
 func (tr *trio) rejoin(t *testing.T) {
 	t.Helper()
 	for i, n := range tr.Nodes[1:] {
-		token, err := tr.Nodes[0].API.CreateJoinToken(tr.ctx, client.Write{}, core.JoinTokenRequest{Role: core.RoleVoter, Node: tr.Names[i+1]})
+		token, err := tr.Nodes[0].API.CreateJoinToken(tr.ctx, client.Write{}, core.JoinTokenRequest{
+			Role: core.RoleVoter, Node: tr.Names[i+1],
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,8 @@ import (
 )
 
 // The node with a volume is lost. One of the other two stands still during the restore, so the leader loses its
-// leadership after it has installed the snapshot. The command reports the effect, and the data is unpacked without a restart.
+// leadership after it has installed the snapshot. The command reports the effect, and the data is unpacked without a
+// restart.
 func TestRestoreMeetsAnElection(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -49,8 +50,8 @@ func TestRestoreMeetsAnElection(t *testing.T) {
 	})
 }
 
-// restoreWithoutFollower stops the follower until the leader has stepped down, and reports whether the restore has taken
-// effect. It has none if the leader steps down too early. The exit code must say which it is.
+// restoreWithoutFollower stops the follower until the leader has stepped down, and reports whether the restore has
+// taken effect. It has none if the leader steps down too early. The exit code must say which it is.
 func (tr *trio) restoreWithoutFollower(t *testing.T, leader, follower *node.Node, file string) bool {
 	t.Helper()
 	ended := make(chan struct{})

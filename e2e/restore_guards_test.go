@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/e2e/node"
 )
 
-// lockingWriter declares a service that locks its volume, and appends a line to the file "starts" in it: its version, or
-// "twice" if another process has the lock. volume has further attributes of the volume.
+// lockingWriter declares a service that locks its volume, and appends a line to the file "starts" in it: its version,
+// or "twice" if another process has the lock. volume has further attributes of the volume.
 func (c *cluster) lockingWriter(name, version, volume string) string {
 	const script = "exec 9>data/lock; flock -n 9 || VERSION=twice; echo $VERSION >>data/starts; exec sleep 3600"
 	return fmt.Sprintf(`service %q {
@@ -43,7 +43,8 @@ func (c *cluster) awaitStarts(service string, want ...string) {
 	c.Helper()
 	var lines []string
 	c.await(fmt.Sprintf("%d starts of %s", len(want), service), func() bool {
-		data, _ := os.ReadFile(filepath.Join(c.dir, "d", "volumes", service, "data", "1", "starts")) // missing before the first start
+		// missing before the first start
+		data, _ := os.ReadFile(filepath.Join(c.dir, "d", "volumes", service, "data", "1", "starts"))
 		lines = strings.Fields(string(data))
 		return len(lines) >= len(want)
 	})
@@ -104,7 +105,9 @@ func TestI11RestoreNeverStartsASecondWriter(t *testing.T) {
 	declarations := filepath.Join(c.dir, "late.hcl")
 	failOn(t, os.WriteFile(declarations, []byte(c.lockingWriter("late", "2", "")), 0o600))
 	c.must("apply", "-yes", "-detach", declarations)
-	c.await("the new instance waits", func() bool { return strings.Contains(c.must("instance", "list", "late"), "is not created yet") })
+	c.await("the new instance waits", func() bool {
+		return strings.Contains(c.must("instance", "list", "late"), "is not created yet")
+	})
 	c.awaitStarts("late", "1")
 	c.must("recovery", "approve", "-destroy-unknown", "-yes")
 	c.awaitStarts("late", "1", "2")
@@ -155,14 +158,17 @@ func TestI11FailedVolumeRestoreKeepsTheServiceWaiting(t *testing.T) {
 	failOn(t, os.Rename(hidden, unpacked))
 	c.must("volume", "restore", "shop", name, "-yes")
 	c.await("the service runs with its data", func() bool {
-		data, _ := os.ReadFile(filepath.Join(c.dir, "d", "volumes", "shop", "data", "2", "starts")) // missing before the restore
+		// missing before the restore
+		data, _ := os.ReadFile(filepath.Join(c.dir, "d", "volumes", "shop", "data", "2", "starts"))
 		return string(data) == "1\n1\n"
 	})
 }
 
 func (c *cluster) setSecretValue(name, value string, services ...string) {
 	c.Helper()
-	_, err := c.node.API.SetSecret(c.Context(), client.Write{}, name, core.NewSecretValue{Value: []byte(value), Services: services})
+	_, err := c.node.API.SetSecret(c.Context(), client.Write{}, name, core.NewSecretValue{
+		Value: []byte(value), Services: services,
+	})
 	failOn(c.T, err)
 }
 
@@ -170,7 +176,8 @@ func TestRestoreAfterRotateKeyNamesTheSecrets(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.setSecretValue("password", "one")
-	plain, sealed, key := filepath.Join(c.dir, "plain.instar"), filepath.Join(c.dir, "sealed.instar"), filepath.Join(c.dir, "key")
+	plain, sealed, key := filepath.Join(c.dir, "plain.instar"), filepath.Join(c.dir,
+		"sealed.instar"), filepath.Join(c.dir, "key")
 	c.saved(plain)
 	_, private, _ := strings.Cut(c.must("secret", "recovery-key"), "AGE-SECRET-KEY-")
 	failOn(t, os.WriteFile(key, []byte("AGE-SECRET-KEY-"+strings.Fields(private)[0]+"\n"), 0o600))
@@ -178,7 +185,8 @@ func TestRestoreAfterRotateKeyNamesTheSecrets(t *testing.T) {
 	c.must("secret", "rotate-key")
 
 	for _, args := range [][]string{{plain}, {"file://" + plain}, {sealed, "-without-secrets"}} {
-		c.mustContain(c.mustFail(append([]string{"snapshot", "restore", "-yes"}, args...)...), "password", "-accept-lost-secrets")
+		c.mustContain(c.mustFail(append([]string{"snapshot", "restore", "-yes"}, args...)...), "password",
+			"-accept-lost-secrets")
 		if _, restored := c.recovery(); restored {
 			t.Fatalf("the refused restore of %v has replaced the state", args)
 		}

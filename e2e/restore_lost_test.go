@@ -83,8 +83,8 @@ func TestRestoreOfEverything(t *testing.T) {
 	}
 }
 
-// Drivers, instances and traffic continue after the loss of the data directory. The new proxy takes over from the old one, and instances of which
-// only the process is known are replaced.
+// Drivers, instances and traffic continue after the loss of the data directory. The new proxy takes over from the old
+// one, and instances of which only the process is known are replaced.
 func TestRestoreUnderWhatRuns(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

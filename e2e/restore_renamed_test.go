@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestRestoreUnderAnotherName restores a single node under another name. A service that must run once waits for the old node, and `instar status`
-// has the command that ends the wait.
+// TestRestoreUnderAnotherName restores a single node under another name. A service that must run once waits for the old
+// node, and `instar status` has the command that ends the wait.
 func TestRestoreUnderAnotherName(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -49,8 +49,8 @@ func (c *cluster) saved(file string, args ...string) core.Manifest {
 	return saved.Manifest
 }
 
-// The store is lost during a rollout under load, and restored from a snapshot. Running instances are adopted, newer ones are not changed without
-// an order, the rollout continues, and no request fails.
+// The store is lost during a rollout under load, and restored from a snapshot. Running instances are adopted, newer
+// ones are not changed without an order, the rollout continues, and no request fails.
 func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -97,7 +97,10 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 	}
 	c.must("recovery", "approve", "-yes")
 	c.await("the recovery's end", func() bool { _, ok := c.recovery(); return !ok })
-	c.await("the rollout's end", func() bool { r := c.rollout(); return r.Phase.Over() || r.Phase == core.RolloutRetiring })
+	c.await("the rollout's end", func() bool {
+		r := c.rollout()
+		return r.Phase.Over() || r.Phase == core.RolloutRetiring
+	})
 	c.await("the wanted instances", func() bool { return len(c.serving()) == c.service().Service.Count })
 
 	result := customers.Stop()
@@ -113,12 +116,14 @@ func TestRestoreInTheMiddleOfARollout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.HasSuffix(checkpoint.Head.Origin, "/2") || checkpoint.Head.Size <= manifest.Head.Size {
-		t.Errorf("the log continues as %s with %d records, after %d of %s", checkpoint.Head.Origin, checkpoint.Head.Size, manifest.Head.Size, manifest.Head.Origin)
+		t.Errorf("the log continues as %s with %d records, after %d of %s",
+			checkpoint.Head.Origin, checkpoint.Head.Size, manifest.Head.Size, manifest.Head.Origin)
 	}
 	c.must("audit", "verify")
 }
 
-// A snapshot replaces the state of a running cluster. Instances that are not in the snapshot stop only with -destroy-unknown.
+// A snapshot replaces the state of a running cluster. Instances that are not in the snapshot stop only with
+// -destroy-unknown.
 func TestRestoreInPlace(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -139,7 +144,8 @@ func TestRestoreInPlace(t *testing.T) {
 		view, ok := c.recovery()
 		return ok && len(view.Silent) == 0 && view.Classes[core.ClassUnknown] == 2
 	})
-	if _, err := c.node.API.ApproveRecovery(t.Context(), client.Write{}, core.ApproveRequest{DestroyUnknown: true}); err != nil {
+	if _, err := c.node.API.ApproveRecovery(t.Context(), client.Write{},
+		core.ApproveRequest{DestroyUnknown: true}); err != nil {
 		t.Fatal(err)
 	}
 	c.await("the recovery's end", func() bool { _, ok := c.recovery(); return !ok })
@@ -176,7 +182,10 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 	seq := c.seq()
 	for _, args := range [][]string{
-		{"snapshot", "verify", bad}, {"snapshot", "restore", bad, "-yes"}, {"snapshot", "inspect", "testdata/shop.hcl"}, {"recovery", "approve", "-yes"},
+		{"snapshot", "verify", bad},
+		{"snapshot", "restore", bad, "-yes"},
+		{"snapshot", "inspect", "testdata/shop.hcl"},
+		{"recovery", "approve", "-yes"},
 	} {
 		if code, out := c.instar(args...); code != 1 {
 			t.Errorf("%v: exit code %d\n%s", args, code, out)
@@ -185,7 +194,8 @@ func TestRestoreRefuses(t *testing.T) {
 	if now := c.seq(); now != seq {
 		t.Errorf("%d records, before it were %d", now, seq)
 	}
-	out, err := exec.Command(filepath.Join(built.bin, "instard"), "restore", "-data-dir", filepath.Join(c.dir, "d"), file).CombinedOutput()
+	out, err := exec.Command(filepath.Join(built.bin, "instard"), "restore", "-data-dir", filepath.Join(c.dir, "d"),
+		file).CombinedOutput()
 	if err == nil {
 		t.Errorf("restored under a running daemon:\n%s", out)
 	}

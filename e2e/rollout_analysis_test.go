@@ -21,7 +21,8 @@ type analysed struct{ *cluster }
 func (a analysed) apply(variables ...string) core.Rollout {
 	a.Helper()
 	args := []string{"apply", "-yes", "-detach", "testdata/analysed.hcl"}
-	for _, v := range append([]string{"artifact=" + built.shop, "births=" + a.births.url, "listen=" + a.listen}, variables...) {
+	for _, v := range append([]string{"artifact=" + built.shop, "births=" + a.births.url, "listen=" + a.listen},
+		variables...) {
 		args = append(args, "-var", v)
 	}
 	a.must(args...)
@@ -51,8 +52,8 @@ var bad = []struct{ fault, pause, measure string }{
 
 var analysisRounds = flag.Int("analysis-rounds", 4, "versions of each kind in TestAnalysis")
 
-// TestAnalysis gives customers good and bad versions of the shop. Every bad one is rolled back, no good one is, and no more than
-// the canary's share of the requests reaches a bad one.
+// TestAnalysis gives customers good and bad versions of the shop. Every bad one is rolled back, no good one is, and no
+// more than the canary's share of the requests reaches a bad one.
 func TestAnalysis(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -94,7 +95,8 @@ func (a analysed) compareRound(round int) {
 			b.fault, b.pause = "errors=0.2", "20s" // fewer requests show that
 		}
 		r := a.apply(fmt.Sprintf("version=%d-%s", round, b.measure), "pause="+b.pause, b.fault)
-		if r.Phase != core.RolloutFailed || len(r.Verdicts) != 1 || r.Verdicts[0].Outcome != core.OutcomeFail || !strings.Contains(r.Failure.Message, "step 1 of 1 failed: ") {
+		if r.Phase != core.RolloutFailed || len(r.Verdicts) != 1 || r.Verdicts[0].Outcome != core.OutcomeFail ||
+			!strings.Contains(r.Failure.Message, "step 1 of 1 failed: ") {
 			a.Fatalf("a version with %s is %s: %+v, %+v", b.fault, r.Phase, r.Failure, r.Verdicts)
 		}
 		a.Log(r.Failure.Message)
@@ -131,15 +133,17 @@ func shareOf(records []load.Record, revision int) (reached, all int) {
 	return reached, all
 }
 
-// TestAnalysisWithoutData has no customers, and kills the daemon in the middle of a step. Nothing is promoted before there is
-// enough data.
+// TestAnalysisWithoutData has no customers, and kills the daemon in the middle of a step. Nothing is promoted before
+// there is enough data.
 func TestAnalysisWithoutData(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	a := analysed{newCluster(t)}
 	a.apply("version=1", "pause=1s")
 	args := []string{"apply", "-yes", "-detach", "testdata/analysed.hcl"}
-	for _, v := range []string{"artifact=" + built.shop, "births=" + a.births.url, "listen=" + a.listen, "version=2", "pause=1s"} {
+	for _, v := range []string{
+		"artifact=" + built.shop, "births=" + a.births.url, "listen=" + a.listen, "version=2", "pause=1s",
+	} {
 		args = append(args, "-var", v)
 	}
 	a.crash("canary", enters(core.RolloutCanary), args...)

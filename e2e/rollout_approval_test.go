@@ -51,7 +51,8 @@ func (c *chat) twice() string {
 	return ""
 }
 
-// TestApproval approves and rejects revisions of which a chat system was told. Visitors who have seen the new revision stay there.
+// TestApproval approves and rejects revisions of which a chat system was told. Visitors who have seen the new revision
+// stay there.
 func TestApproval(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -62,11 +63,16 @@ func TestApproval(t *testing.T) {
 
 	apply := func(version string) core.Rollout {
 		args := []string{"apply", "-yes", "-detach", "testdata/approved.hcl"}
-		for _, v := range []string{"artifact=" + built.shop, "births=" + c.births.url, "listen=" + c.listen, "version=" + version} {
+		for _, v := range []string{
+			"artifact=" + built.shop, "births=" + c.births.url, "listen=" + c.listen, "version=" + version,
+		} {
 			args = append(args, "-var", v)
 		}
 		c.must(args...)
-		c.await("the rollout waits for an approval", func() bool { r := c.rollout(); return r.Phase == core.RolloutApproving })
+		c.await("the rollout waits for an approval", func() bool {
+			r := c.rollout()
+			return r.Phase == core.RolloutApproving
+		})
 		r := c.rollout()
 		c.await("the chat system is told", func() bool { return to.has("rollout " + r.ID() + " waits for an approval") })
 		return r
@@ -108,7 +114,9 @@ func TestApproval(t *testing.T) {
 
 	r := apply("3")
 	c.must("rollout", "reject", "shop", "-reason", "wrong \"prices\"")
-	c.await("the chat system is told of the end", func() bool { return to.has("rollout "+r.ID()+" has failed: rejected by ") && to.has(`wrong "prices"`) })
+	c.await("the chat system is told of the end", func() bool {
+		return to.has("rollout "+r.ID()+" has failed: rejected by ") && to.has(`wrong "prices"`)
+	})
 	if active := c.service().Service.Active; active != 2 {
 		t.Errorf("revision %d is active after the rejection, want 2", active)
 	}

@@ -94,8 +94,9 @@ func desired(d core.Desired) func(core.Event) bool {
 	}
 }
 
-// TestI4EachInstanceIsMadeOnce kills the daemon at every phase of a rollout and of an instance, under load. Each time the rollout finishes after
-// the restart, every instance was created once, no unknown process is left, and no request fails.
+// TestI4EachInstanceIsMadeOnce kills the daemon at every phase of a rollout and of an instance, under load. Each time
+// the rollout finishes after the restart, every instance was created once, no unknown process is left, and no request
+// fails.
 func TestI4EachInstanceIsMadeOnce(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -152,7 +153,8 @@ func TestI4RollingBackSurvivesACrash(t *testing.T) {
 func (c *cluster) settles(what string, want int) {
 	c.Helper()
 	c.await("settled after the kill at "+what, func() bool {
-		return c.rollout().Phase.Over() && len(c.instances()) == want && len(c.serving()) == want && len(c.births.alive()) == want
+		return c.rollout().Phase.Over() && len(c.instances()) == want && len(c.serving()) == want &&
+			len(c.births.alive()) == want
 	})
 	serving := c.serving()
 	for id := range c.births.alive() {

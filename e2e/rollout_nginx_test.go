@@ -13,7 +13,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestNginxConfigurationIsReplaced replaces the configuration of nginx twice. Every request gets the old or the new page.
+// TestNginxConfigurationIsReplaced replaces the configuration of nginx twice. Every request gets the old or the new
+// page.
 func TestNginxConfigurationIsReplaced(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -9,8 +9,9 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestRollingWithoutFailedRequests replaces six instances step by step under load, and kills instard during the rollout. Then a revision that becomes
-// unhealthy is rolled back automatically. No request fails (I8), enough instances always serve (I2), and max_surge is never exceeded.
+// TestRollingWithoutFailedRequests replaces six instances step by step under load, and kills instard during the
+// rollout. Then a revision that becomes unhealthy is rolled back automatically. No request fails (I8), enough instances
+// always serve (I2), and max_surge is never exceeded.
 func TestRollingWithoutFailedRequests(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -30,7 +31,8 @@ func TestRollingWithoutFailedRequests(t *testing.T) {
 
 	c.refuse(append(rolling, "max_surge=100%", "max_unavailable=0", "version=3", "unhealthy_after=6s", "bake=20s")...)
 	c.settles("the rollback", 6)
-	if r = c.rollout(); r.Phase != core.RolloutRolledBack || r.To != 3 || c.service().Service.Active != 2 {
+	r = c.rollout()
+	if r.Phase != core.RolloutRolledBack || r.To != 3 || c.service().Service.Active != 2 {
 		t.Fatalf("rollout %s is %s: %+v", r.ID(), r.Phase, r.Failure)
 	}
 	c.satisfied(customers.Stop())
@@ -43,7 +45,8 @@ func TestRollingWithoutFailedRequests(t *testing.T) {
 func (tr *trio) stepByStep(t *testing.T) {
 	before := tr.settled(t, 0, 3)
 	shoppers := startCustomers(tr.dial, tr.addresses)
-	tr.applyBy(t, 1, "hello from the next one, hello", 3, "    strategy = \"rolling\"\n    max_surge = \"1\"\n    max_unavailable = \"1\"\n")
+	tr.applyBy(t, 1, "hello from the next one, hello", 3,
+		"    strategy = \"rolling\"\n    max_surge = \"1\"\n    max_unavailable = \"1\"\n")
 	after := tr.settled(t, 2, 3)
 	shoppers.leave(t)
 	for id := range before {

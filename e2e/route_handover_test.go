@@ -36,7 +36,8 @@ func declarationFile(t *testing.T, declarations ...string) string {
 	return file
 }
 
-// TestRouteReplacesItsPredecessor changes the listener, the name and the service of a route while clients send requests (I8).
+// TestRouteReplacesItsPredecessor changes the listener, the name and the service of a route while clients send requests
+// (I8).
 func TestRouteReplacesItsPredecessor(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

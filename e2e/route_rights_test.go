@@ -22,11 +22,14 @@ func TestTokenCannotTakeRequests(t *testing.T) {
 	c := newCluster(t)
 	c.must("apply", "-yes", declarationFile(t, c.answering("shop", `host = "shop.example"`), c.answering("rest", "")))
 	blog := c.limitedClient("blog", "blog*")
-	for _, test := range []struct{ host, path, loser string }{{"shop.example", "/login", "shop"}, {"blog.example", "/", "rest"}} {
+	for _, test := range []struct{ host, path, loser string }{
+		{"shop.example", "/login", "shop"}, {"blog.example", "/", "rest"},
+	} {
 		file := declarationFile(t, c.answering("blog", fmt.Sprintf("host = %q\npath = %q", test.host, test.path)))
 		_, plan := c.instar("plan", file)
 		c.mustContain(plan, "from service "+test.loser)
-		if out, err := blog("apply", "-yes", file); err == nil || !strings.Contains(out, fmt.Sprintf("may not change the service %q", test.loser)) {
+		if out, err := blog("apply", "-yes", file); err == nil ||
+			!strings.Contains(out, fmt.Sprintf("may not change the service %q", test.loser)) {
 			t.Errorf("%+v: the apply returns %v:\n%s", test, err, out)
 		}
 		got, err := askMarket(&http.Client{}, "http://"+c.listen+test.path, func(r *http.Request) { r.Host = test.host })

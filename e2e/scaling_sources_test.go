@@ -52,7 +52,8 @@ func newPrometheus(t *testing.T, page string) *prometheus {
 	address, err := node.FreeAddress()
 	failOn(t, err)
 	p := &prometheus{dir: t.TempDir(), address: address}
-	config := fmt.Sprintf("global: { scrape_interval: 1s }\nscrape_configs:\n- job_name: mail\n  static_configs: [{ targets: [%q] }]\n", page)
+	config := fmt.Sprintf(
+		"global: { scrape_interval: 1s }\nscrape_configs:\n- job_name: mail\n  static_configs: [{ targets: [%q] }]\n", page)
 	failOn(t, os.WriteFile(filepath.Join(p.dir, "prometheus.yml"), []byte(config), 0o600))
 	p.start(t)
 	t.Cleanup(p.kill)
@@ -61,7 +62,8 @@ func newPrometheus(t *testing.T, page string) *prometheus {
 
 func (p *prometheus) start(t *testing.T) {
 	t.Helper()
-	p.process = exec.Command("prometheus", "--config.file", filepath.Join(p.dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(p.dir, "data"),
+	p.process = exec.Command("prometheus", "--config.file", filepath.Join(p.dir, "prometheus.yml"),
+		"--storage.tsdb.path", filepath.Join(p.dir, "data"),
 		"--web.listen-address", p.address, "--log.level", "error")
 	failOn(t, p.process.Start())
 }
@@ -93,9 +95,9 @@ func (c *cluster) scaled(what string, count int) {
 	})
 }
 
-// TestSourcesGoneAtThePeak: a service scales by its requests, by its own metric in the driver instar, and by one of a Prometheus server. At the peak
-// the driver fails, then the server. The service does not scale in, it still scales out by the other metrics, and has the right number when the
-// server is back.
+// TestSourcesGoneAtThePeak: a service scales by its requests, by its own metric in the driver instar, and by one of a
+// Prometheus server. At the peak the driver fails, then the server. The service does not scale in, it still scales out
+// by the other metrics, and has the right number when the server is back.
 func TestSourcesGoneAtThePeak(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -114,7 +116,8 @@ metrics "prometheus" "main" { url = "http://%s" }
 `, server.address), 0o600))
 	c := startCluster(t, node.Options{Bin: withMetrics(t), Config: config}, func(string) {})
 	const quiet = 15 * time.Second
-	c.must("apply", "-yes", "testdata/sources.hcl", "-var", "artifact="+built.shop, "-var", "births="+c.births.url, "-var", "listen="+c.listen,
+	c.must("apply", "-yes", "testdata/sources.hcl", "-var", "artifact="+built.shop, "-var", "births="+c.births.url,
+		"-var", "listen="+c.listen,
 		"-var", "quiet="+quiet.String())
 	c.scaled("47 mails", 5)
 
@@ -138,7 +141,8 @@ metrics "prometheus" "main" { url = "http://%s" }
 		d = c.explained()
 		return d.At.After(left.Add(2*quiet)) && d.Wanted < 9
 	})
-	if d.To != 9 || !strings.Contains(d.Text, "prometheus/main is not healthy") || !slices.ContainsFunc(d.Limits, func(l core.ScaleLimit) bool { return l.By == core.BoundMissing }) {
+	if d.To != 9 || !strings.Contains(d.Text, "prometheus/main is not healthy") ||
+		!slices.ContainsFunc(d.Limits, func(l core.ScaleLimit) bool { return l.By == core.BoundMissing }) {
 		t.Errorf("without the server: %s", d.Text)
 	}
 	if now := c.service().Service.Count; now != 9 {
@@ -158,7 +162,9 @@ type visitors struct {
 
 func (c *cluster) visitors(stream load.Stream) *visitors {
 	c.Helper()
-	run, err := load.Start(c.Context(), load.Config{Target: c.listen, Timeout: time.Minute, Streams: []load.Stream{stream}})
+	run, err := load.Start(c.Context(), load.Config{
+		Target: c.listen, Timeout: time.Minute, Streams: []load.Stream{stream},
+	})
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -171,6 +177,7 @@ func (v *visitors) leave() {
 	v.Helper()
 	result := v.run.Stop()
 	if result.Failed() > 0 || result.Lost > 0 {
-		v.Errorf("%d of %d requests failed, %d sessions were lost:\n%s", result.Failed(), len(result.Records), result.Lost, strings.Join(result.Failures(10), "\n"))
+		v.Errorf("%d of %d requests failed, %d sessions were lost:\n%s",
+			result.Failed(), len(result.Records), result.Lost, strings.Join(result.Failures(10), "\n"))
 	}
 }

@@ -17,8 +17,8 @@ func (m *machines) scaling(at int, version string) {
 		"-var", "artifact="+built.shop, "-var", "births="+m.births, "-var", "listen="+shopAddress)
 }
 
-// TestScalingFollowsTheLoad triples the load on three machines and lowers it again. During the increase, the leader is killed and a new revision is
-// rolled out. No request fails, and there are always enough instances.
+// TestScalingFollowsTheLoad triples the load on three machines and lowers it again. During the increase, the leader is
+// killed and a new revision is rolled out. No request fails, and there are always enough instances.
 func TestScalingFollowsTheLoad(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

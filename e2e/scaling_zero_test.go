@@ -51,9 +51,13 @@ func (s *sleeper) asleep(at int) {
 
 // visit sends a request to each of the nodes at the same time, on new connections. All must return the greeting.
 func (s *sleeper) visit(greeting string, nodes ...int) (wait func()) {
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-		return s.dial(ctx, network, address)
-	}}}
+	client := &http.Client{
+		Timeout: patience, Transport: &http.Transport{
+			DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+				return s.dial(ctx, network, address)
+			},
+		},
+	}
 	addresses := s.addresses()
 	var group sync.WaitGroup
 	sent := make(chan struct{}, len(nodes))
@@ -68,7 +72,8 @@ func (s *sleeper) visit(greeting string, nodes ...int) (wait func()) {
 			}
 			defer func() { _ = answer.Body.Close() }()
 			body, err := io.ReadAll(answer.Body)
-			if said := string(body); err != nil || answer.StatusCode != http.StatusOK || !strings.HasPrefix(said, greeting+" from ") {
+			if said := string(body); err != nil || answer.StatusCode != http.StatusOK ||
+				!strings.HasPrefix(said, greeting+" from ") {
 				s.t.Errorf("a visitor of %s got %s %q, %v", s.Names[at], answer.Status, said, err)
 			}
 			s.t.Logf("a visitor of %s was answered after %s", s.Names[at], time.Since(begun).Round(time.Millisecond))

@@ -12,8 +12,9 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 )
 
-// TestScripts runs the scripts of testdata/script, each with its own daemon. TERRAFORM is the path of OpenTofu or Terraform, SPEC is the declaration of the shop, w.hcl a smaller one, and crash.sh
-// SERVICE ROLLOUT kills the instances that bake. "exits N command…" expects an exit code.
+// TestScripts runs the scripts of testdata/script, each with its own daemon. TERRAFORM is the path of OpenTofu or
+// Terraform, SPEC is the declaration of the shop, w.hcl a smaller one, and crash.sh SERVICE ROLLOUT kills the instances
+// that bake. "exits N command…" expects an exit code.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	scripts, err := filepath.Glob("testdata/script/*.txtar")

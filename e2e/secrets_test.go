@@ -40,8 +40,8 @@ type secretive struct {
 	file string // the declaration of the service
 }
 
-// TestSecretsAreNowhereElse searches for the values of secrets in all files and answers of instar, while the secrets change, are rolled back, deleted,
-// and restored from a snapshot, and while nodes fail.
+// TestSecretsAreNowhereElse searches for the values of secrets in all files and answers of instar, while the secrets
+// change, are rolled back, deleted, and restored from a snapshot, and while nodes fail.
 func TestSecretsAreNowhereElse(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -69,7 +69,8 @@ func TestSecretsAreNowhereElse(t *testing.T) {
 		_, err := s.Nodes[0].CLI(ctx, "secret", "remove", "db", "-value", "2", "-yes")
 		return err == nil
 	})
-	if out, err := s.Nodes[0].CLI(ctx, "rollback", "web", "-to", "2"); err == nil || !strings.Contains(out, "has been destroyed") {
+	if out, err := s.Nodes[0].CLI(ctx, "rollback", "web", "-to", "2"); err == nil ||
+		!strings.Contains(out, "has been destroyed") {
 		t.Errorf("back to a value that is destroyed: %v\n%s", err, out)
 	}
 	s.noisy()
@@ -199,7 +200,8 @@ func (s *secretive) hasFile(id, at, value string) {
 	}
 	place, _ := os.Readlink(found[0])
 	info, statErr := os.Stat(found[0])
-	if err != nil || statErr != nil || string(data) != value || !strings.HasPrefix(place, "/dev/shm/") || info.Mode().Perm() != 0o400 {
+	if err != nil || statErr != nil || string(data) != value || !strings.HasPrefix(place, "/dev/shm/") ||
+		info.Mode().Perm() != 0o400 {
 		s.Errorf("%s leads to %s, %v, with %q; %v", found[0], place, info, data, err)
 	}
 }
@@ -303,7 +305,8 @@ func (s *secretive) search(value string) {
 		s.Fatal(err)
 	}
 	for _, command := range []string{
-		"secret list", "secret history db", "service show web", "service history web", "instance list", "status", "events", "audit list", "plan " + s.file,
+		"secret list", "secret history db", "service show web", "service history web", "instance list", "status",
+		"events", "audit list", "plan " + s.file,
 	} {
 		out, err := s.Nodes[0].CLI(s.ctx, append(strings.Fields(command), "-o", "json")...)
 		if err != nil {
@@ -330,7 +333,8 @@ func writtenAs(value string) map[string][]byte {
 	}
 	for offset := range 3 {
 		encoded := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", offset) + value))
-		forms[fmt.Sprintf("in base64 at offset %d", offset)] = []byte(encoded[4 : len(encoded)-4]) // the neighbouring bytes change both ends
+		// the neighbouring bytes change both ends
+		forms[fmt.Sprintf("in base64 at offset %d", offset)] = []byte(encoded[4 : len(encoded)-4])
 	}
 	return forms
 }
@@ -379,7 +383,8 @@ func (s *secretive) memory(pid int, part func([]byte)) {
 	for lines := bufio.NewScanner(maps); lines.Scan(); {
 		var from, to int64
 		var rights string
-		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &from, &to, &rights); err != nil || !strings.HasPrefix(rights, "rw") || to-from > 1<<30 {
+		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &from, &to, &rights); err != nil ||
+			!strings.HasPrefix(rights, "rw") || to-from > 1<<30 {
 			continue
 		}
 		data := make([]byte, to-from)
@@ -392,7 +397,8 @@ func (s *secretive) memory(pid int, part func([]byte)) {
 func (s *secretive) restore(snapshot, key string) {
 	s.Helper()
 	(&trio{members: s.members, ctx: s.ctx}).lose(s.T)
-	if out, err := s.Nodes[0].CLI(s.ctx, "snapshot", "restore", "-yes", snapshot); err == nil || !strings.Contains(out, "-recovery-key") {
+	if out, err := s.Nodes[0].CLI(s.ctx, "snapshot", "restore", "-yes", snapshot); err == nil ||
+		!strings.Contains(out, "-recovery-key") {
 		s.Errorf("restored without the recovery key: %v\n%s", err, out)
 	}
 	s.must("snapshot", "restore", "-yes", "-recovery-key", key, snapshot)
@@ -404,7 +410,8 @@ func (s *secretive) restore(snapshot, key string) {
 		if i == 2 {
 			role = core.RoleWorker
 		}
-		token, err := s.Nodes[0].API.CreateJoinToken(s.ctx, client.Write{}, core.JoinTokenRequest{Role: role, Node: s.Names[i+1]})
+		token, err := s.Nodes[0].API.CreateJoinToken(s.ctx, client.Write{},
+			core.JoinTokenRequest{Role: role, Node: s.Names[i+1]})
 		if err != nil {
 			s.Fatal(err)
 		}

@@ -74,7 +74,9 @@ func TestShutdownAndRollback(t *testing.T) {
 	c.await("the shop to serve", func() bool { return len(c.serving()) == count })
 	customers := c.customers(0.05)
 	c.must("rollback", "shop")
-	c.await("the first revision to serve", func() bool { return c.service().Service.Active == 1 && len(c.serving()) == count })
+	c.await("the first revision to serve", func() bool {
+		return c.service().Service.Active == 1 && len(c.serving()) == count
+	})
 	c.satisfied(customers.Stop())
 	wantNoFailure(t, c.node)
 }
@@ -124,6 +126,8 @@ func TestShutdownByAMaintenanceCommand(t *testing.T) {
 		t.Errorf("the patch has ended with %+v", p.Nodes)
 	}
 	m.must(t, "service", "scale", "hello", "4")
-	m.await(t, "an instance on "+name, func() bool { return slices.Contains(strings.Fields(m.must(t, "instance", "list")), name) })
+	m.await(t, "an instance on "+name, func() bool {
+		return slices.Contains(strings.Fields(m.must(t, "instance", "list")), name)
+	})
 	wantNoFailure(t, m.Nodes[0])
 }

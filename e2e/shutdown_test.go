@@ -18,8 +18,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// tiers are the services front and db. front calls db, which has a volume. Both write their starts and stops to a file. db is slow
-// to start and front is slow to stop, so only instar can put the lines in order.
+// tiers are the services front and db. front calls db, which has a volume. Both write their starts and stops to a file.
+// db is slow to start and front is slow to stop, so only instar can put the lines in order.
 type tiers struct{ journal string }
 
 func deployTiers(t *testing.T, n *node.Node, dir, bake string) *tiers {
@@ -27,7 +27,8 @@ func deployTiers(t *testing.T, n *node.Node, dir, bake string) *tiers {
 	s := &tiers{journal: newFileRegister(t, filepath.Join(dir, "journal")).url}
 	service := func(name, starts, stops, more string) string {
 		script := fmt.Sprintf(`%[3]s; echo %[1]s starts >>%[2]s; setsid ./hello 127.0.0.1:${port.http} & `+
-			`trap '%[4]s; echo %[1]s stops >>%[2]s; kill $!; exit' INT; while :; do sleep 0.1; done`, name, s.journal, starts, stops)
+			`trap '%[4]s; echo %[1]s stops >>%[2]s; kill $!; exit' INT; while :; do sleep 0.1; done`, name, s.journal,
+			starts, stops)
 		return fmt.Sprintf(`service %q {
   artifact { source = %q }
   compute "process" {
@@ -86,7 +87,9 @@ func awaitTiers(t *testing.T, n *node.Node) {
 	services := []string{"db", "front"}
 	failOn(t, waittest.Poll(t.Context(), patience, "front and db to be healthy", waittest.Check(func() bool {
 		page, err := n.API.Instances(t.Context(), client.List{})
-		found := slices.DeleteFunc(page.Items, func(v core.InstanceView) bool { return !slices.Contains(services, v.Instance.Service) })
+		found := slices.DeleteFunc(page.Items, func(v core.InstanceView) bool {
+			return !slices.Contains(services, v.Instance.Service)
+		})
 		return err == nil && len(found) == len(services) && !slices.ContainsFunc(found, func(v core.InstanceView) bool {
 			return v.Status == nil || !v.Status.Healthy || v.Status.Shutdown
 		})
@@ -94,7 +97,8 @@ func awaitTiers(t *testing.T, n *node.Node) {
 }
 
 func shutdownOf(ctx context.Context, n *node.Node, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, n.Binary("instard"), append([]string{"shutdown", "-data-dir", n.DataDir()}, args...)...)
+	return exec.CommandContext(ctx, n.Binary("instard"),
+		append([]string{"shutdown", "-data-dir", n.DataDir()}, args...)...)
 }
 
 // shutDown runs `instard shutdown`, and returns its output.
@@ -116,7 +120,9 @@ func wantNoFailure(t *testing.T, n *node.Node) {
 		t.Errorf("the events do not cover the test:\n%s", out)
 	}
 	for line := range strings.Lines(out) {
-		for _, bad := range []string{"has failed", "is lost", "no room", "is down", "is unreachable", "rolled back", "was killed"} {
+		for _, bad := range []string{
+			"has failed", "is lost", "no room", "is down", "is unreachable", "rolled back", "was killed",
+		} {
 			if strings.Contains(line, bad) {
 				t.Errorf("event: %s", line)
 			}
@@ -131,7 +137,8 @@ func wantNoFailure(t *testing.T, n *node.Node) {
 	}
 }
 
-// A single node stops callers first, whatever its daemon does, and starts them last. The bake of front goes on afterwards.
+// A single node stops callers first, whatever its daemon does, and starts them last. The bake of front goes on
+// afterwards.
 func TestShutdownOfSingleNode(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -153,7 +160,8 @@ func TestShutdownOfSingleNode(t *testing.T) {
 		"the command is killed": func(t *testing.T, n *node.Node) {
 			command := shutdownOf(t.Context(), n)
 			logs := func(text string) {
-				failOn(t, waittest.Poll(t.Context(), patience, text, waittest.Check(func() bool { return strings.Contains(n.Log(50), text) })))
+				failOn(t, waittest.Poll(t.Context(), patience, text,
+					waittest.Check(func() bool { return strings.Contains(n.Log(50), text) })))
 			}
 			failOn(t, command.Start())
 			logs("stopping front")
@@ -194,7 +202,8 @@ func TestShutdownOfSingleNode(t *testing.T) {
 	}
 }
 
-// The leader shuts down under load, and no request at the other nodes fails (I8). It takes instances again after its start.
+// The leader shuts down under load, and no request at the other nodes fails (I8). It takes instances again after its
+// start.
 func TestShutdownOfLeaderUnderLoad(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -217,10 +226,14 @@ func TestShutdownOfLeaderUnderLoad(t *testing.T) {
 		t.Errorf("%s still listens: %v", name, conn.Close())
 	}
 	failOn(t, n.Stop(tr.ctx))
-	tr.await(t, "the node to be shut down", func() bool { return strings.Contains(tr.must(t, stays, "node", "list"), "shut down") })
+	tr.await(t, "the node to be shut down", func() bool {
+		return strings.Contains(tr.must(t, stays, "node", "list"), "shut down")
+	})
 	again(tr.ctx, t, n)
 	failOn(t, tr.AwaitReady(tr.ctx))
-	tr.await(t, "the node to be ready", func() bool { return !strings.Contains(tr.must(t, stays, "node", "list"), "shut") })
+	tr.await(t, "the node to be ready", func() bool {
+		return !strings.Contains(tr.must(t, stays, "node", "list"), "shut")
+	})
 	tr.must(t, stays, "service", "scale", "hello", "4")
 	if now := tr.settled(t, stays, 4); !on(now, name) {
 		t.Errorf("nothing is on %s, which has returned: %v", name, now)
@@ -230,7 +243,8 @@ func TestShutdownOfLeaderUnderLoad(t *testing.T) {
 	tr.onceEach(t)
 }
 
-// All machines power off, at the same time or each after the other, so that the last one has no quorum. A drained node stays drained.
+// All machines power off, at the same time or each after the other, so that the last one has no quorum. A drained node
+// stays drained.
 func TestShutdownOfAllNodes(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -271,7 +285,8 @@ func TestShutdownOfAllNodes(t *testing.T) {
 	}
 }
 
-// A member of this version shuts down under a leader of the last release. Its instances move first, and no request fails.
+// A member of this version shuts down under a leader of the last release. Its instances move first, and no request
+// fails.
 func TestShutdownUnderAnOlderLeader(t *testing.T) {
 	soak.Only(t, soak.Upgrade) // building the previous release takes minutes
 	t.Parallel()

@@ -90,16 +90,19 @@ func TestSingleSignOn(t *testing.T) {
 	dir, err := node.TempDir()
 	failOn(t, err)
 	certificate, key := filepath.Join(dir, "console.crt"), filepath.Join(dir, "console.key")
-	failOn(t, exec.Command(need.Program(t, "openssl"), "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=console", "-addext", "subjectAltName=DNS:localhost",
+	failOn(t, exec.Command(need.Program(t, "openssl"), "req", "-x509", "-newkey", "ed25519",
+		"-nodes", "-subj", "/CN=console", "-addext", "subjectAltName=DNS:localhost",
 		"-keyout", key, "-out", certificate).Run())
 	port, err := node.FreePort()
 	failOn(t, err)
-	c, err := node.StartCluster(ctx, node.ClusterOptions{Bin: built.bin, Dir: dir, Voters: 1, Workers: 1, NodeConfig: func(i int) string {
-		if i == 2 {
-			return fmt.Sprintf("api {\n listen = \"127.0.0.2:%d\"\n}\n", port)
-		}
-		return provider.Block("operator") + fmt.Sprintf("api {\n listen = \"127.0.0.1:%d\"\n certificate = %q\n key = %q\n}\n", port, certificate, key)
-	}})
+	c, err := node.StartCluster(ctx,
+		node.ClusterOptions{Bin: built.bin, Dir: dir, Voters: 1, Workers: 1, NodeConfig: func(i int) string {
+			if i == 2 {
+				return fmt.Sprintf("api {\n listen = \"127.0.0.2:%d\"\n}\n", port)
+			}
+			return provider.Block("operator") +
+				fmt.Sprintf("api {\n listen = \"127.0.0.1:%d\"\n certificate = %q\n key = %q\n}\n", port, certificate, key)
+		}})
 	t.Cleanup(func() {
 		failOn(t, c.Teardown(context.WithoutCancel(ctx)))
 		node.KeepLogs(t, c.Nodes...)
@@ -114,7 +117,11 @@ func TestSingleSignOn(t *testing.T) {
 	failOn(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(root)
-	browser := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true, DisableKeepAlives: true}}
+	browser := &http.Client{
+		Transport: &http.Transport{
+			TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true, DisableKeepAlives: true,
+		},
+	}
 	w.expect(w.visit(browser, voter, ""), "<html")
 	w.expect(w.visit(browser, voter+"/v1/status", ""), "401 Unauthorized")
 
@@ -132,7 +139,9 @@ func TestSingleSignOn(t *testing.T) {
 	w.expect(login(worker), "\"not assigned\"\nerror: exit status 4")
 
 	provider.Set(ssotest.Behavior{Down: true})
-	for principal, args := range map[string][]string{"sso:user@example.com": nil, "local:": {"-address", c.Nodes[0].Address}} {
+	for principal, args := range map[string][]string{
+		"sso:user@example.com": nil, "local:": {"-address", c.Nodes[0].Address},
+	} {
 		page, process, finish := w.start(slices.Concat([]string{"console"}, args)...)
 		origin, password, _ := strings.Cut(page, "/console/#token=")
 		w.expect(w.visit(browser, page, ""), "<html")

@@ -123,7 +123,10 @@ service "shop" {
 		},
 	} {
 		done := c.start(next()...)
-		c.await("the rollout verifies", func() bool { r := c.rollout(); return r.Number > version && r.Phase >= core.RolloutVerifying })
+		c.await("the rollout verifies", func() bool {
+			r := c.rollout()
+			return r.Number > version && r.Phase >= core.RolloutVerifying
+		})
 		kill()
 		<-done
 		replaced(what)
@@ -133,7 +136,8 @@ service "shop" {
 	close(w.stop)
 	w.group.Wait()
 	w.judge(t)
-	if found, err := filepath.Glob(filepath.Join(c.node.DataDir(), "volumes/shop/data/*/ledger.twice")); err != nil || len(found) > 0 {
+	if found, err := filepath.Glob(filepath.Join(c.node.DataDir(), "volumes/shop/data/*/ledger.twice")); err != nil ||
+		len(found) > 0 {
 		t.Errorf("two containers had the volume: %v %v", found, err)
 	}
 }
@@ -181,7 +185,8 @@ func (c *dockerCluster) importLedger() {
 	if err != nil {
 		c.Fatal(err)
 	}
-	if _, err := c.engine.Import(c.Context(), "instar/ledger:1", []dockertest.File{{Path: "ledger", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/ledger"]`); err != nil {
+	if _, err := c.engine.Import(c.Context(), "instar/ledger:1",
+		[]dockertest.File{{Path: "ledger", Data: data, Mode: 0o755}}, `ENTRYPOINT ["/ledger"]`); err != nil {
 		c.Fatal(err)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestSingleOnNodeCutOff: a disconnected node keeps the only instance of a service, which still serves its clients. The instance is not replaced until the
-// node answers or is removed, so two processes never run at the same time.
+// TestSingleOnNodeCutOff: a disconnected node keeps the only instance of a service, which still serves its clients. The
+// instance is not replaced until the node answers or is removed, so two processes never run at the same time.
 func TestSingleOnNodeCutOff(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -41,7 +41,8 @@ func TestSingleOnNodeCutOff(t *testing.T) {
 	}
 	tr.await(t, "the restart continues", func() bool {
 		view, err := tr.Nodes[other].API.Service(tr.ctx, "hello", 0)
-		return err == nil && view.Rollout != nil && view.Rollout.Rollout.Phase == core.RolloutSucceeded && tr.births.alive()[id] == 0
+		return err == nil && view.Rollout != nil && view.Rollout.Rollout.Phase == core.RolloutSucceeded &&
+			tr.births.alive()[id] == 0
 	})
 	clients.leave(t)
 
@@ -66,8 +67,8 @@ func TestSingleOnNodeCutOff(t *testing.T) {
 	never()
 }
 
-// TestVolumeOnLostNode: the only instance of a service runs on the node of its volume. If that node is permanently lost,
-// the service starts elsewhere only after both the node and the volume were removed.
+// TestVolumeOnLostNode: the only instance of a service runs on the node of its volume. If that node is permanently
+// lost, the service starts elsewhere only after both the node and the volume were removed.
 func TestVolumeOnLostNode(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -140,7 +141,8 @@ func (tr *trio) saysWhy(t *testing.T, at int, home string) {
 	}()
 	tr.await(t, "status says that "+home+" is waited for", func() bool {
 		out, _ = tr.Nodes[at].CLI(tr.ctx, "status")
-		return strings.Contains(out, "service hello waits for node "+home) && strings.Contains(out, "instar cluster remove "+home)
+		return strings.Contains(out, "service hello waits for node "+home) &&
+			strings.Contains(out, "instar cluster remove "+home)
 	})
 }
 

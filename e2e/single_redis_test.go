@@ -80,8 +80,8 @@ func (r *redisClient) more(c *cluster) {
 	c.await("redis takes writes", func() bool { return r.acked.Load() > now+20 })
 }
 
-// TestRedisLosesNothing upgrades and rolls back a Redis during writes, while instard and the compute driver are killed. No acknowledged write is lost,
-// and two servers never run at the same time.
+// TestRedisLosesNothing upgrades and rolls back a Redis during writes, while instard and the compute driver are killed.
+// No acknowledged write is lost, and two servers never run at the same time.
 func TestRedisLosesNothing(t *testing.T) {
 	soak.Only(t)
 	need.Program(t, "redis-server")
@@ -92,7 +92,8 @@ func TestRedisLosesNothing(t *testing.T) {
 service "shop" {
   artifact { source = "` + built.hello + `" }
   compute "process" {
-    command = ["./announce", "` + c.births.url + `", "/usr/bin/redis-server", "--bind", "127.0.0.1", "--port", "${port.redis}",
+    command = ["./announce", "` + c.births.url +
+		`", "/usr/bin/redis-server", "--bind", "127.0.0.1", "--port", "${port.redis}",
       "--dir", "data", "--appendonly", "yes", "--maxmemory", var.memory]
   }
   port "redis" {}

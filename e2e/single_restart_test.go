@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestSingleRunsOnce replaces the only instance of a service in every possible way, under load and while the daemon is killed. No request fails, and two
-// processes never run at the same time.
+// TestSingleRunsOnce replaces the only instance of a service in every possible way, under load and while the daemon is
+// killed. No request fails, and two processes never run at the same time.
 func TestSingleRunsOnce(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -59,14 +59,17 @@ service "shop" {
 	})
 	customers, err := load.Start(t.Context(), load.Config{
 		Target: c.listen, Timeout: patience, Requests: 100_000,
-		Streams: []load.Stream{{Kind: load.KeepAlive, Rate: 40, Users: 8, Path: "/"}, {Kind: load.Fresh, Rate: 20, Path: "/"}},
+		Streams: []load.Stream{
+			{Kind: load.KeepAlive, Rate: 40, Users: 8, Path: "/"}, {Kind: load.Fresh, Rate: 20, Path: "/"},
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.must("apply", "-yes", file, "-var", "greeting=good morning")
 	c.must("service", "restart", "shop", "-wait")
-	if code, out := c.instar("service", "scale", "shop", "2"); code == 0 || !strings.Contains(out, "only one instance may run at a time") {
+	if code, out := c.instar("service", "scale", "shop", "2"); code == 0 ||
+		!strings.Contains(out, "only one instance may run at a time") {
 		t.Errorf("scaled to 2: %d\n%s", code, out)
 	}
 	if _, err := c.node.API.Rollback(t.Context(), client.Write{}, "shop", 0); err != nil {

@@ -28,7 +28,9 @@ const answerLimit = 25 * time.Second
 const honestLimit = 5 * time.Minute
 
 // awaitStatus waits until the status of a node is as expected.
-func awaitStatus(ctx context.Context, t *testing.T, n *node.Node, what string, ok func(*core.Status) bool) *core.Status {
+func awaitStatus(
+	ctx context.Context, t *testing.T, n *node.Node, what string, ok func(*core.Status) bool,
+) *core.Status {
 	t.Helper()
 	var s core.Status
 	waittest.For(t, what, func() (err error) {
@@ -41,8 +43,8 @@ func awaitStatus(ctx context.Context, t *testing.T, n *node.Node, what string, o
 	return &s
 }
 
-// instar status counts instances as healthy only if clients can reach them. Without a leader it says since when, and the error of every command
-// contains a solution.
+// instar status counts instances as healthy only if clients can reach them. Without a leader it says since when, and
+// the error of every command contains a solution.
 func TestStatusSaysWhatCanBeReached(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -58,7 +60,8 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := awaitStatus(ctx, t, c.Nodes[0], "2 healthy while n2 is down", healthy(2))
-	if troubles := s.Services[0].Troubles; len(troubles) != 1 || !strings.Contains(troubles[0].Message, "node n2 is unreachable") {
+	if troubles := s.Services[0].Troubles; len(troubles) != 1 ||
+		!strings.Contains(troubles[0].Message, "node n2 is unreachable") {
 		t.Errorf("troubles %+v", troubles)
 	}
 
@@ -66,7 +69,8 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = awaitStatus(ctx, t, c.Nodes[0], "no leader", func(s *core.Status) bool { return s.Leader == "" })
-	if s.AsOf.IsZero() || s.Services[0].AsOf.IsZero() || len(s.Risks) == 0 || s.Risks[0].Severity != core.SeverityCritical {
+	if s.AsOf.IsZero() || s.Services[0].AsOf.IsZero() || len(s.Risks) == 0 ||
+		s.Risks[0].Severity != core.SeverityCritical {
 		t.Errorf("without a leader status says %+v", s)
 	}
 	for _, args := range [][]string{
@@ -78,7 +82,8 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 	} {
 		began := time.Now()
 		out, err := c.Nodes[0].CLI(ctx, args...)
-		t.Logf("instar %s: %s after %s", strings.Join(args, " "), strings.TrimSpace(out), time.Since(began).Round(time.Millisecond))
+		t.Logf("instar %s: %s after %s",
+			strings.Join(args, " "), strings.TrimSpace(out), time.Since(began).Round(time.Millisecond))
 		if took := time.Since(began); err == nil || took > answerLimit {
 			t.Errorf("%v after %s", err, took)
 		}
@@ -101,8 +106,8 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 	}
 }
 
-// All instances are on one node because the others were drained, and rebalance distributes them again. Then a node leaves the cluster with its
-// proxy. No request fails.
+// All instances are on one node because the others were drained, and rebalance distributes them again. Then a node
+// leaves the cluster with its proxy. No request fails.
 func TestRebalanceAndDeparture(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -122,9 +127,12 @@ func TestRebalanceAndDeparture(t *testing.T) {
 	}
 	shoppers := startCustomers(c.dial, addresses[:2])
 	awaitStatus(ctx, t, c.Nodes[0], "a hint that n1 has everything", func(s *core.Status) bool {
-		return slices.ContainsFunc(s.Risks, func(r core.Risk) bool { return strings.Contains(r.Hint, "instar service rebalance") })
+		return slices.ContainsFunc(s.Risks, func(r core.Risk) bool {
+			return strings.Contains(r.Hint, "instar service rebalance")
+		})
 	})
-	if out, err := c.Nodes[1].CLI(ctx, "service", "rebalance", "hello", "-yes", "-wait"); err != nil || !strings.Contains(out, "moved 2 instances") {
+	if out, err := c.Nodes[1].CLI(ctx, "service", "rebalance", "hello", "-yes", "-wait"); err != nil ||
+		!strings.Contains(out, "moved 2 instances") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	page, err := c.Nodes[0].API.Instances(ctx, client.List{})
@@ -140,15 +148,17 @@ func TestRebalanceAndDeparture(t *testing.T) {
 	}
 
 	refused := throughBalancer(ctx, t, c.dial, addresses[2])
-	if out, err := c.Nodes[2].CLI(ctx, "cluster", "leave", "-drain"); err != nil || !strings.Contains(out, "its routes end with instard") {
+	if out, err := c.Nodes[2].CLI(ctx, "cluster", "leave", "-drain"); err != nil ||
+		!strings.Contains(out, "its routes end with instard") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	refused()
 	shoppers.leave(t)
 }
 
-// throughBalancer sends requests like a load balancer: it repeats a request at another node if the connection is refused, or closes without an
-// answer. Every other failure counts. The returned function waits until the address refuses connections.
+// throughBalancer sends requests like a load balancer: it repeats a request at another node if the connection is
+// refused, or closes without an answer. Every other failure counts. The returned function waits until the address
+// refuses connections.
 func throughBalancer(ctx context.Context, t *testing.T, dial dialer, address string) (refused func()) {
 	t.Helper()
 	var group sync.WaitGroup
@@ -179,8 +189,8 @@ func throughBalancer(ctx context.Context, t *testing.T, dial dialer, address str
 	return group.Wait
 }
 
-// Every node answers commands in time: a disconnected leader, the others, which elect a new one, and a single node when the machines of the other
-// voters do not respond at all.
+// Every node answers commands in time: a disconnected leader, the others, which elect a new one, and a single node when
+// the machines of the other voters do not respond at all.
 func TestEveryNodeAnswersWhenMachinesAreCutOff(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -10,19 +10,22 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// instar run opens a terminal in a new instance: the command gets the input and the size of the terminal, and the client its exit code. The audit log
-// has no input, and the instance stops with the session.
+// instar run opens a terminal in a new instance: the command gets the input and the size of the terminal, and the
+// client its exit code. The audit log has no input, and the instance stops with the session.
 func TestSessionWithAFreshInstance(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	j := newJobs(t)
 	j.must(j.apply("1")...)
-	if code, out := j.instar("run", "jobs", "--", "/bin/sh", "-c", "echo version $VERSION; exit 7"); code != 7 || !strings.Contains(out, "version 1\n") {
+	if code, out := j.instar("run", "jobs", "--", "/bin/sh", "-c", "echo version $VERSION; exit 7"); code != 7 ||
+		!strings.Contains(out, "version 1\n") {
 		t.Errorf("exit code %d, want 7:\n%s", code, out)
 	}
 
 	api := j.node.API
-	run, err := api.OpenSession(t.Context(), client.Write{Reason: "a look"}, "jobs", []string{"/bin/sh", "-c", "read -r word; stty size; echo got $word; exit 3"})
+	run, err := api.OpenSession(t.Context(), client.Write{Reason: "a look"}, "jobs", []string{
+		"/bin/sh", "-c", "read -r word; stty size; echo got $word; exit 3",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +52,8 @@ func TestSessionWithAFreshInstance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if shown, err = api.SessionOutput(t.Context(), &stubborn, core.TerminalInput{}); err != nil {
+	shown, err = api.SessionOutput(t.Context(), &stubborn, core.TerminalInput{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := shown.Close(); err != nil {

@@ -72,7 +72,8 @@ func runIs(is func(*core.TaskRun) bool) func(core.Event) bool {
 	}
 }
 
-// TestI4TaskRunsOnce kills the daemon at every phase of a migration. The migration always runs once and to its end, and the rollout continues.
+// TestI4TaskRunsOnce kills the daemon at every phase of a migration. The migration always runs once and to its end, and
+// the rollout continues.
 func TestI4TaskRunsOnce(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -100,7 +101,8 @@ func TestI4TaskRunsOnce(t *testing.T) {
 
 	// If a migration fails, the new revision gets no traffic, and the error has the reason.
 	code, out := j.instar(j.apply("bad", "ends=echo no such table; exit 3")...)
-	if code != 1 || !strings.Contains(out, "task migrate of revision") || !strings.Contains(out, "exited with status 3") || !strings.Contains(out, "no such table") {
+	if code != 1 || !strings.Contains(out, "task migrate of revision") ||
+		!strings.Contains(out, "exited with status 3") || !strings.Contains(out, "no such table") {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 	j.has("ended", "bad", 1)
@@ -110,7 +112,8 @@ func TestI4TaskRunsOnce(t *testing.T) {
 	}
 }
 
-// TestI4TaskOutlivesItsDriver kills the driver during a migration. The next driver process finds the migration and its result.
+// TestI4TaskOutlivesItsDriver kills the driver during a migration. The next driver process finds the migration and its
+// result.
 func TestI4TaskOutlivesItsDriver(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -169,7 +172,7 @@ func TestI4TaskOutlivesTheLeader(t *testing.T) {
 	t.Parallel()
 	tr := newTrio(t)
 	marks := filepath.Join(tr.dir, "marks")
-	if err := errors.Join(os.Mkdir(marks, 0o700), os.Chmod(marks, 0o777)); err != nil { //nolint:gosec // each run has its own user
+	if err := errors.Join(os.Mkdir(marks, 0o700), os.Chmod(marks, 0o777)); err != nil { // each run has its own user
 		t.Fatal(err)
 	}
 	for i, state := range []core.TaskRunState{core.TaskWaiting, core.TaskRunning, core.TaskSucceeded} {
@@ -179,7 +182,8 @@ func TestI4TaskOutlivesTheLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		through := (leader + 1) % 3
-		tr.must(t, through, "apply", "-yes", "-detach", "testdata/tasks.hcl", "-var", "marks="+marks, "-var", "version="+version)
+		tr.must(t, through, "apply", "-yes", "-detach", "testdata/tasks.hcl", "-var", "marks="+marks,
+			"-var", "version="+version)
 		tr.await(t, "a run is "+string(state), func() bool {
 			run, err := tr.Nodes[through].API.TaskRun(tr.ctx, "jobs", "migrate", "r"+version)
 			return err == nil && (run.State == state || run.State.Over())

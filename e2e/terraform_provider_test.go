@@ -96,7 +96,8 @@ func (p *terraformProject) begin(args string) (prints func(want string)) {
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, p.program, strings.Fields(args)...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.folder, &out, &out
-	cmd.Env = append(os.Environ(), "TF_CLI_CONFIG_FILE="+p.folder+"/rc", "TF_CLI_ARGS=-no-color", "TF_CLI_ARGS_apply=-auto-approve",
+	cmd.Env = append(os.Environ(), "TF_CLI_CONFIG_FILE="+p.folder+"/rc", "TF_CLI_ARGS=-no-color",
+		"TF_CLI_ARGS_apply=-auto-approve",
 		"CHECKPOINT_DISABLE=1", "INSTAR_ADDR=unix://"+p.folder+"/another-cluster.sock")
 	failOn(p.T, cmd.Start())
 	return func(want string) {
@@ -121,7 +122,8 @@ func TestTerraformProviderReports(t *testing.T) {
 	p.write("rc", fmt.Sprintf("provider_installation {\n dev_overrides { \"instarhq/instar\" = %q }\n}\n", built.bin))
 	p.write("main.tf", fmt.Sprintf(terraformMain, p.node.Address))
 	p.write("shop.hcl", strings.ReplaceAll(fmt.Sprintf(terraformService, built.shop), "\n", "\r\n"))
-	p.write("policy.hcl", "policy \"few\" {\n level = \"deny\"\n require = \"service.count <= 5\"\n message = \"too many\"\n}\n")
+	p.write("policy.hcl",
+		"policy \"few\" {\n level = \"deny\"\n require = \"service.count <= 5\"\n message = \"too many\"\n}\n")
 
 	// The address is not known during the plan.
 	p.run("apply", `seen = "1 on 1"`)
@@ -147,8 +149,10 @@ func TestTerraformProviderReports(t *testing.T) {
 	p.run("apply", "1 added, 1 changed")
 
 	// With create_before_destroy, the deletion of the old resources must not remove the objects of the new ones.
-	p.edit("main.tf", `  reason `, "  lifecycle { create_before_destroy = true }\n  reason ", `  files = ["policy.hcl"]`, "  files = [\"policy.hcl\"]\n  lifecycle { create_before_destroy = true }")
-	p.run(`apply -replace=instar_service.it -replace=instar_policy.few -replace=instar_secret.all["changed"]`, "3 added, 0 changed, 3 destroyed")
+	p.edit("main.tf", `  reason `, "  lifecycle { create_before_destroy = true }\n  reason ",
+		`  files = ["policy.hcl"]`, "  files = [\"policy.hcl\"]\n  lifecycle { create_before_destroy = true }")
+	p.run(`apply -replace=instar_service.it -replace=instar_policy.few -replace=instar_secret.all["changed"]`,
+		"3 added, 0 changed, 3 destroyed")
 	p.edit("main.tf", "  lifecycle { create_before_destroy = true }\n", "")
 	p.run("plan", "No changes")
 
@@ -178,7 +182,10 @@ func TestTerraformProviderReports(t *testing.T) {
 	before := p.rollout()
 	p.edit("main.tf", "größe", "other")
 	prints := p.begin("apply")
-	p.await("the new revision bakes", func() bool { r := p.rollout(); return r.ID() != before.ID() && r.Phase >= core.RolloutBaking })
+	p.await("the new revision bakes", func() bool {
+		r := p.rollout()
+		return r.ID() != before.ID() && r.Phase >= core.RolloutBaking
+	})
 	failOn(t, p.node.Restart(t.Context()))
 	prints("Apply complete")
 

@@ -19,6 +19,8 @@ import (
 )
 
 // terraformShopModule starts the shop on a loopback address of its own.
+//
+//nolint:lll // the lines are data
 const terraformShopModule = `
 variable "instar" { type = any }
 variable "programs" { type = string }
@@ -56,13 +58,16 @@ type cloudShop struct {
 func newCloudShop(t *testing.T, bin, driver, target, source, workload string) *cloudShop {
 	dir := t.TempDir()
 	config, file := filepath.Join(dir, "instard.hcl"), filepath.Join(dir, "shop.hcl")
-	failOn(t, os.WriteFile(config, fmt.Appendf(nil, "traffic \"proxy\" \"local\" {}\ncompute %q \"local\" {\n%s\n}\n", driver, target), 0o600))
+	failOn(t, os.WriteFile(config,
+		fmt.Appendf(nil, "traffic \"proxy\" \"local\" {}\ncompute %q \"local\" {\n%s\n}\n", driver, target), 0o600))
 	usual, err := os.ReadFile("testdata/shop.hcl")
 	failOn(t, err)
 	port, err := node.FreePort()
 	failOn(t, err)
-	text := regexp.MustCompile(`compute "process" \{\n.*`).ReplaceAllLiteralString(string(usual), fmt.Sprintf("compute %q {\n%s", driver, workload))
-	text = strings.NewReplacer(`port "http" {}`, fmt.Sprintf(`port "http" { number = %d }`, port), `timeout     = "2s"`, `timeout = "20s"`).Replace(text)
+	text := regexp.MustCompile(`compute "process" \{\n.*`).ReplaceAllLiteralString(string(usual),
+		fmt.Sprintf("compute %q {\n%s", driver, workload))
+	text = strings.NewReplacer(`port "http" {}`, fmt.Sprintf(`port "http" { number = %d }`, port), `timeout     = "2s"`,
+		`timeout = "20s"`).Replace(text)
 	failOn(t, os.WriteFile(file, []byte(text), 0o600))
 	s := &cloudShop{startCluster(t, node.Options{Bin: bin, Config: config}, func(string) {}), driver, file, source}
 	s.awaitTarget(true)
@@ -74,7 +79,9 @@ func (s *cloudShop) awaitTarget(healthy bool) {
 	s.await(fmt.Sprint("the health of the target is ", healthy), func() bool {
 		nodes, err := s.node.API.Nodes(s.Context(), client.List{})
 		return err == nil && len(nodes.Items) == 1 &&
-			slices.ContainsFunc(nodes.Items[0].Targets, func(t core.Target) bool { return t.Driver == s.driver && t.Healthy == healthy })
+			slices.ContainsFunc(nodes.Items[0].Targets, func(t core.Target) bool {
+				return t.Driver == s.driver && t.Healthy == healthy
+			})
 	})
 }
 
@@ -95,7 +102,8 @@ func (s *cloudShop) refusePlan(text, mistake, want string) {
 	failOn(s.T, err)
 	file := filepath.Join(s.TempDir(), "shop.hcl")
 	failOn(s.T, os.WriteFile(file, []byte(strings.Replace(string(valid), text, mistake, 1)), 0o600))
-	if code, out := s.instar(append([]string{"plan", file}, s.version(1)[3:]...)...); code != 1 || !strings.Contains(out, want) {
+	if code, out := s.instar(append([]string{"plan", file}, s.version(1)[3:]...)...); code != 1 ||
+		!strings.Contains(out, want) {
 		s.Errorf("a plan with %s: exit code %d\n%s", mistake, code, out)
 	}
 }
@@ -118,7 +126,8 @@ func (s *cloudShop) killAt(version int, moments ...moment) {
 		failOn(s.T, err)
 		if event.Kind != "" && moments[0].at(event) {
 			s.kill()
-			if moments = moments[1:]; len(moments) == 0 {
+			moments = moments[1:]
+			if len(moments) == 0 {
 				break
 			}
 		}
@@ -163,7 +172,8 @@ func TestTerraformShop(t *testing.T) {
 	t.Parallel()
 	module := t.TempDir()
 	failOn(t, os.WriteFile(filepath.Join(module, "main.tf"), []byte(terraformShopModule), 0o600))
-	s := newCloudShop(t, built.bin, "terraform", fmt.Sprintf("modules = [%q]\nbinary = %q", module, developmentTool(t, "tofu")),
+	s := newCloudShop(t, built.bin, "terraform",
+		fmt.Sprintf("modules = [%q]\nbinary = %q", module, developmentTool(t, "tofu")),
 		module, fmt.Sprintf("inputs = { programs = %q, births = var.births }", built.shop))
 	s.must(s.version(1)...)
 	s.refusePlan("programs =", "program =", "inputs.program")

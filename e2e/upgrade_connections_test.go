@@ -26,8 +26,8 @@ import (
 // likeBridge stands for the node's address on a bridge: its links have a target of their own, with limited access.
 const likeBridge = "127.76.0.9"
 
-// TestUpgradeKeepsConnections upgrades a node of the last release while clients hold connections to a route and to links.
-// The connections end only with their instance, and the old processes end with them.
+// TestUpgradeKeepsConnections upgrades a node of the last release while clients hold connections to a route and to
+// links. The connections end only with their instance, and the old processes end with them.
 func TestUpgradeKeepsConnections(t *testing.T) {
 	soak.Only(t, soak.Upgrade)
 	t.Parallel()
@@ -52,7 +52,8 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 	c.await("the upgrade of all proxies", func() bool {
 		upgraded := true
 		for target, address := range addresses {
-			_, err := visit(&http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}, "http://"+address)
+			_, err := visit(&http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}},
+				"http://"+address)
 			if err := errors.Join(err, held[target]()); err != nil {
 				t.Fatalf("a call at %s fails during the upgrade: %v", target, err)
 			}
@@ -71,7 +72,8 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 	log, err := os.ReadFile(c.node.LogPath())
 	failOn(t, err)
 	for line := range strings.Lines(string(log)) {
-		if strings.Contains(line, "bridge_only") || strings.Contains(line, "has taken over") && strings.Contains(line, "healthy=false") {
+		if strings.Contains(line, "bridge_only") ||
+			strings.Contains(line, "has taken over") && strings.Contains(line, "healthy=false") {
 			t.Errorf("an old process has made its target unhealthy: %s", line)
 		}
 	}
@@ -84,7 +86,8 @@ func TestUpgradeKeepsConnections(t *testing.T) {
 	}
 }
 
-// applyTCPService rolls out a service, with a TCP route unless listen is empty. value is an expression for its environment.
+// applyTCPService rolls out a service, with a TCP route unless listen is empty. value is an expression for its
+// environment.
 func (c *cluster) applyTCPService(name, listen, drain, value string) {
 	c.Helper()
 	program, err := buildCalls()
@@ -164,6 +167,7 @@ func (c *cluster) linkAddress(target, service string) string {
 // proxyRecord returns the processes of a target of the proxy. Next exists during an upgrade.
 func (c *cluster) proxyRecord(target string) (record struct{ Current, Next launch.State }) {
 	c.Helper()
-	failOn(c.T, durable.ReadJSON(filepath.Join(c.node.DataDir(), "drivers", "targets", "traffic_proxy_"+target, "process.json"), &record))
+	failOn(c.T, durable.ReadJSON(filepath.Join(c.node.DataDir(), "drivers", "targets", "traffic_proxy_"+target,
+		"process.json"), &record))
 	return record
 }

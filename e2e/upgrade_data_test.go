@@ -66,8 +66,8 @@ func fixtures(t *testing.T) []fixture {
 	return all
 }
 
-// TestDataOfEarlierVersions opens data directories and snapshots of all earlier versions with the current binaries, and compares their contents. The
-// routes have fixed ports, so each daemon runs in its own network.
+// TestDataOfEarlierVersions opens data directories and snapshots of all earlier versions with the current binaries, and
+// compares their contents. The routes have fixed ports, so each daemon runs in its own network.
 func TestDataOfEarlierVersions(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
@@ -132,7 +132,8 @@ func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, 
 		question := strings.TrimSuffix(filepath.Base(path), ".json")
 		then, err := os.ReadFile(path)
 		failOn(t, err)
-		if missing := lacks(decoded(t, c.must(append(strings.Fields(question), "-o", "json")...)), decoded(t, string(then))); missing != "" {
+		if missing := lacks(decoded(t, c.must(append(strings.Fields(question), "-o", "json")...)),
+			decoded(t, string(then))); missing != "" {
 			t.Errorf("instar %s answered something else then: %s", question, missing)
 		}
 	}
@@ -182,9 +183,12 @@ func (f *fixture) compare(c *cluster) {
 	var holders []string
 	for _, token := range tokens.Items {
 		rights := append([]string{string(token.Role)}, token.Services...)
-		holders = append(holders, fmt.Sprintf("%s (%s)", strings.TrimPrefix(token.Principal, "token:"), strings.Join(rights, ", ")))
+		holders = append(holders,
+			fmt.Sprintf("%s (%s)", strings.TrimPrefix(token.Principal, "token:"), strings.Join(rights, ", ")))
 	}
-	valid := slices.DeleteFunc(slices.Clone(f.Tokens), func(token string) bool { return strings.HasSuffix(token, "(revoked)") })
+	valid := slices.DeleteFunc(slices.Clone(f.Tokens), func(token string) bool {
+		return strings.HasSuffix(token, "(revoked)")
+	})
 	same(c.T, "tokens", holders, valid)
 
 	checkpoints, err := api.Checkpoints(ctx, list)
@@ -225,7 +229,8 @@ func (f *fixture) verifyLog(c *cluster) {
 	}
 }
 
-// TestProgramOfEarlierVersions compiles a program for the public packages of an earlier version, and a driver for its sdk, and runs them.
+// TestProgramOfEarlierVersions compiles a program for the public packages of an earlier version, and a driver for its
+// sdk, and runs them.
 func TestProgramOfEarlierVersions(t *testing.T) {
 	soak.Only(t, soak.Upgrade)
 	t.Parallel()
@@ -244,7 +249,8 @@ func TestProgramOfEarlierVersions(t *testing.T) {
 	compile := func(args ...string) {
 		t.Helper()
 		cmd := exec.Command("go", args...)
-		cmd.Dir, cmd.Env = module, append(os.Environ(), "GOWORK=off", "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod", "CGO_ENABLED=0")
+		cmd.Dir, cmd.Env = module, append(os.Environ(), "GOWORK=off", "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod",
+			"CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
@@ -263,7 +269,8 @@ func TestProgramOfEarlierVersions(t *testing.T) {
 			t.Errorf("the program does not print %q: %v\n%s", want, err, out)
 		}
 	}
-	said := c.must("driver", "verify", filepath.Join(module, "bin", "instar-metrics-fixed"), "-query", "any", "-empty-query", "nothing")
+	said := c.must("driver", "verify", filepath.Join(module, "bin", "instar-metrics-fixed"), "-query", "any",
+		"-empty-query", "nothing")
 	if !strings.Contains(said, `VERIFIED metrics driver "fixed" 0.1.0: `) || !strings.Contains(said, " 0 failed,") {
 		t.Errorf("the driver is not verified:\n%s", said)
 	}

@@ -29,7 +29,8 @@ func versions(t *testing.T) (before, now string) {
 	// This does not change core.Level itself, because then all packages would be compiled again.
 	const path = "cmd/instard/configure.go"
 	source, err := node.Substitute(built.repository, path, `(?m)^\tconfig\.Membership = membership\(file\)$`,
-		fmt.Sprintf("\tif config.Membership = membership(file); config.Membership != nil {\n\t\tconfig.Membership.Level = %d\n\t}", core.LevelRolling-1))
+		fmt.Sprintf("\tif config.Membership = membership(file); config.Membership != nil {\n"+
+			"\t\tconfig.Membership.Level = %d\n\t}", core.LevelRolling-1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,8 +45,9 @@ func versions(t *testing.T) (before, now string) {
 	return before, now
 }
 
-// A cluster with nodes of two versions stays at the level of the older one. Writes and rollouts work with any leader, and features of the newer level are
-// refused. After the upgrade of the last node the level increases, and the older version can no longer join. No request fails.
+// A cluster with nodes of two versions stays at the level of the older one. Writes and rollouts work with any leader,
+// and features of the newer level are refused. After the upgrade of the last node the level increases, and the older
+// version can no longer join. No request fails.
 func TestTwoVersionsInOneCluster(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -151,7 +153,10 @@ func (tr *trio) declareRolling(t *testing.T, greeting string) string {
 func (tr *trio) refusesRolling(t *testing.T, at int, olds ...string) {
 	t.Helper()
 	out, err := tr.Nodes[at].CLI(tr.ctx, "apply", "-yes", tr.declareRolling(t, "never"))
-	want := []string{fmt.Sprintf("needs stored formats of level %d", core.LevelRolling), "install the newest instard on " + strings.Join(olds, ", ")}
+	want := []string{
+		fmt.Sprintf("needs stored formats of level %d", core.LevelRolling),
+		"install the newest instard on " + strings.Join(olds, ", "),
+	}
 	if err == nil {
 		t.Fatalf("%s takes what %v cannot read:\n%s", tr.Names[at], olds, out)
 	}
@@ -172,7 +177,8 @@ func (tr *trio) rolling(t *testing.T, greeting string) {
 func tooOld(t *testing.T, said string) {
 	t.Helper()
 	for _, want := range []string{
-		fmt.Sprintf("level %d", core.Level), fmt.Sprintf("up to level %d", core.LevelRolling-1), oldVersion, "install instard " + newVersion, "n1",
+		fmt.Sprintf("level %d", core.Level), fmt.Sprintf("up to level %d", core.LevelRolling-1), oldVersion,
+		"install instard " + newVersion, "n1",
 	} {
 		if !strings.Contains(said, want) {
 			t.Errorf("the refusal lacks %q:\n%s", want, said)

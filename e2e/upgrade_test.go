@@ -27,7 +27,9 @@ import (
 )
 
 // releasedPrograms are the programs of the release that the tests run.
-var releasedPrograms = []string{"instard", "instar", "instar-compute-process", "instar-traffic-proxy", "instar-traffic-relay"}
+var releasedPrograms = []string{
+	"instard", "instar", "instar-compute-process", "instar-traffic-proxy", "instar-traffic-relay",
+}
 
 // buildingRelease lets one test build, and the others wait: Go does not share the work of builds that run at once.
 var buildingRelease sync.Mutex
@@ -42,7 +44,8 @@ func releasedBinaries(t *testing.T) string {
 	lastRelease := strings.TrimSpace(string(last))
 	cache, err := os.UserCacheDir()
 	failOn(t, err)
-	bin := filepath.Join(cache, "instar", "released", lastRelease+"-"+runtime.Version(), strings.Join(releasedPrograms, "+"))
+	bin := filepath.Join(cache, "instar", "released", lastRelease+"-"+runtime.Version(),
+		strings.Join(releasedPrograms, "+"))
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
@@ -148,7 +151,9 @@ func (s *site) tearDown() {
 // apply declares the service through a machine, and waits for the end of the rollout.
 func (s *site) apply(at int, greeting string, more ...string) {
 	s.Helper()
-	args := []string{"apply", "-yes", "-var", "artifact=" + built.hello, "-var", "births=" + s.births.url, "-var", "greeting=" + greeting}
+	args := []string{
+		"apply", "-yes", "-var", "artifact=" + built.hello, "-var", "births=" + s.births.url, "-var", "greeting=" + greeting,
+	}
 	out, err := s.Nodes[at-1].CLI(s.ctx, append(append(args, more...), "testdata/upgrade.hcl")...)
 	if err != nil {
 		s.Fatalf("apply at n%d: %v\n%s", at, err, out)
@@ -226,8 +231,8 @@ func (s *site) unreached(i int) string {
 	return ""
 }
 
-// TestUpgradeFromTheLastRelease replaces the binaries of three machines, one after the other, under load. The drivers are upgraded, too, the instances keep
-// running and stay reachable from every machine, and no request fails.
+// TestUpgradeFromTheLastRelease replaces the binaries of three machines, one after the other, under load. The drivers
+// are upgraded, too, the instances keep running and stay reachable from every machine, and no request fails.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	soak.Only(t, soak.Upgrade) // building the previous release takes minutes
 	t.Parallel()
@@ -257,8 +262,8 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 	s.judge()
 }
 
-// TestUpgradeInTheMiddleOfRollouts replaces the binaries of each machine during a rollout, which a leader of another version may continue. All rollouts
-// succeed, and no request fails.
+// TestUpgradeInTheMiddleOfRollouts replaces the binaries of each machine during a rollout, which a leader of another
+// version may continue. All rollouts succeed, and no request fails.
 func TestUpgradeInTheMiddleOfRollouts(t *testing.T) {
 	soak.Only(t, soak.Upgrade) // building the previous release takes minutes
 	t.Parallel()

@@ -22,8 +22,9 @@ func dataIs(kind core.Kind, state core.VolumeState) moment {
 	}}
 }
 
-// TestSnapshotsOfVolumesSurviveCrashes kills instard and the compute driver in every phase of a snapshot and of a restore, while clients write. Each
-// snapshot is complete or does not exist, each restore has replaced all data or none, the service serves, and no partial copy is left.
+// TestSnapshotsOfVolumesSurviveCrashes kills instard and the compute driver in every phase of a snapshot and of a
+// restore, while clients write. Each snapshot is complete or does not exist, each restore has replaced all data or
+// none, the service serves, and no partial copy is left.
 func TestSnapshotsOfVolumesSurviveCrashes(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -36,7 +37,8 @@ func TestSnapshotsOfVolumesSurviveCrashes(t *testing.T) {
 	var all []saved
 	for _, moment := range soak.Few([]moment{
 		dataIs(core.KindVolumeSnapshot, core.VolumeWaiting), dataIs(core.KindVolumeSnapshot, core.VolumeSaving),
-		dataIs(core.KindVolumeSnapshot, core.VolumeReady), dataIs(core.KindVolumeStatus, core.VolumeSaved), dataIs(core.KindVolumeSnapshot, core.VolumeSaved),
+		dataIs(core.KindVolumeSnapshot, core.VolumeReady), dataIs(core.KindVolumeStatus, core.VolumeSaved),
+		dataIs(core.KindVolumeSnapshot, core.VolumeSaved),
 	}, 2) {
 		r.more(c)
 		writes, known := r.acked.Load(), c.volumeSnapshots()
@@ -54,20 +56,23 @@ func TestSnapshotsOfVolumesSurviveCrashes(t *testing.T) {
 	}
 	for i, moment := range soak.Few([]moment{
 		dataIs(core.KindVolumeRestore, core.VolumeWaiting), dataIs(core.KindVolumeRestore, core.VolumeRestoring),
-		dataIs(core.KindVolumeRestore, core.VolumeReady), dataIs(core.KindVolumeStatus, core.VolumeRestored), dataIs(core.KindVolumeRestore, core.VolumeRestored),
+		dataIs(core.KindVolumeRestore, core.VolumeReady), dataIs(core.KindVolumeStatus, core.VolumeRestored),
+		dataIs(core.KindVolumeRestore, core.VolumeRestored),
 	}, 2) {
 		from := all[i%len(all)]
 		c.crashWithDriver(moment, "volume", "restore", "shop", from.name, "-yes")
 		c.dataIsWhole(moment.what)
 		r.more(c)
-		if restore, err := c.node.API.VolumeRestore(t.Context(), "shop"); err != nil || restore.Snapshot != from.name || restore.State != core.VolumeRestored {
+		if restore, err := c.node.API.VolumeRestore(t.Context(), "shop"); err != nil || restore.Snapshot != from.name ||
+			restore.State != core.VolumeRestored {
 			t.Fatalf("killed at %s: the restore is %+v, %v", moment.what, restore, err)
 		}
 		if missing := r.missing(t, from.writes); missing > 0 {
 			t.Errorf("killed at %s: %d of %d writes are missing in snapshot %s", moment.what, missing, from.writes, from.name)
 		}
 	}
-	c.crashWithDriver(dataIs(core.KindVolumeSnapshot, core.VolumeRemoving), "volume", "snapshot", "remove", "shop", all[0].name, "-yes")
+	c.crashWithDriver(dataIs(core.KindVolumeSnapshot, core.VolumeRemoving), "volume", "snapshot", "remove", "shop",
+		all[0].name, "-yes")
 	c.await("the snapshot is deleted", func() bool { _, there := c.volumeSnapshots()[all[0].name]; return !there })
 	c.dataIsWhole("the removal")
 	close(r.stop)
@@ -89,7 +94,8 @@ func (c *cluster) crashWithDriver(m moment, args ...string) {
 	}, args...)
 }
 
-// dataIsWhole waits until snapshots and restores have ended, and the node has exactly the saved snapshots and no partial copy.
+// dataIsWhole waits until snapshots and restores have ended, and the node has exactly the saved snapshots and no
+// partial copy.
 func (c *cluster) dataIsWhole(what string) {
 	c.Helper()
 	volumes := filepath.Join(c.node.DataDir(), "volumes")
@@ -118,7 +124,8 @@ func (c *cluster) dataIsWhole(what string) {
 			there = append(there, e.Name())
 		}
 		partial, _ = filepath.Glob(filepath.Join(volumes, "shop", "data", ".*")) // the pattern is valid
-		partial = append(partial, slices.DeleteFunc(slices.Clone(there), func(name string) bool { return !strings.HasPrefix(name, ".") })...)
+		partial = append(partial,
+			slices.DeleteFunc(slices.Clone(there), func(name string) bool { return !strings.HasPrefix(name, ".") })...)
 		slices.Sort(want)
 		return (err == nil || os.IsNotExist(err)) && len(partial) == 0 && slices.Equal(there, want)
 	})

@@ -12,12 +12,14 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// TestEngineVolume upgrades and rolls back a database whose data is in a named volume of Docker, while clients write. No write is lost. The volume
-// stays when the service is deleted. A volume that the node does not allow is refused, and so is a driver without an engine.
+// TestEngineVolume upgrades and rolls back a database whose data is in a named volume of Docker, while clients write.
+// No write is lost. The volume stays when the service is deleted. A volume that the node does not allow is refused, and
+// so is a driver without an engine.
 func TestEngineVolume(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	c := dockerClusterBehind(t, "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\nvolumes {\n  allow = [\"engine:sales\"]\n}")
+	c := dockerClusterBehind(t,
+		"compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\nvolumes {\n  allow = [\"engine:sales\"]\n}")
 	c.importLedger()
 	file := filepath.Join(c.dir, "ledger.hcl")
 	text := fmt.Sprintf(`variable "version" { default = "1" }
@@ -64,16 +66,19 @@ service "shop" {
 	w.group.Wait()
 	w.judge(t)
 
-	if code, out := c.instar("apply", "-yes", file, "-var", "volume=others"); code == 0 || !strings.Contains(out, `allow = ["engine:others"]`) {
+	if code, out := c.instar("apply", "-yes", file, "-var", "volume=others"); code == 0 ||
+		!strings.Contains(out, `allow = ["engine:others"]`) {
 		t.Errorf("a volume that the node does not allow: exit code %d\n%s", code, out)
 	}
 	other := filepath.Join(c.dir, "process.hcl")
-	text = fmt.Sprintf("service \"other\" {\n  artifact { source = %q }\n  compute \"process\" { command = [\"./hello\", \"127.0.0.1:1\"] }\n"+
+	text = fmt.Sprintf("service \"other\" {\n  artifact { source = %q }\n"+
+		"  compute \"process\" { command = [\"./hello\", \"127.0.0.1:1\"] }\n"+
 		"  volume \"data\" {\n    path   = \"data\"\n    source = \"engine:sales\"\n  }\n}\n", built.hello)
 	if err := os.WriteFile(other, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, out := c.instar("apply", "-yes", other); code == 0 || !strings.Contains(out, "uses a volume of a container engine, which the compute driver process does not support") {
+	if code, out := c.instar("apply", "-yes", other); code == 0 ||
+		!strings.Contains(out, "uses a volume of a container engine, which the compute driver process does not support") {
 		t.Errorf("a driver without an engine: exit code %d\n%s", code, out)
 	}
 	w.judge(t) // the refused revision has not changed what serves

@@ -13,14 +13,15 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// A service with a volume stops before the machine of its node is updated, and its clients wait until it is back. A drain by hand
-// does the same with -interrupt.
+// A service with a volume stops before the machine of its node is updated, and its clients wait until it is back. A
+// drain by hand does the same with -interrupt.
 func TestInterruptStopsWhatCannotMove(t *testing.T) {
 	soak.Only(t)
 	m := newMaintained(t)
 	listen, err := node.FreeAddress()
 	failOn(t, err)
-	more := fmt.Sprintf("constraint {\n attribute = \"node.name\"\n value = \"n2\"\n}\nroute \"db\" {\n listen = %q\n target = \"edge1\"\n}", listen)
+	more := fmt.Sprintf("constraint {\n attribute = \"node.name\"\n value = \"n2\"\n}\nroute \"db\" {\n listen = %q\n"+
+		" target = \"edge1\"\n}", listen)
 	m.must(t, "apply", "-yes", diary{name: "db", volume: "data", word: "one", more: more}.write(t, m.dir))
 
 	m.file(t, "n2.wait", true)
@@ -37,7 +38,8 @@ func TestInterruptStopsWhatCannotMove(t *testing.T) {
 	go func() { answer <- bodyOrError("http://" + listen) }()
 	m.await(t, "the request waits", func() bool {
 		route, _ := m.Nodes[0].API.Route(m.ctx, "db") // an error is no match
-		return len(answer) > 0 || slices.ContainsFunc(route.Statuses, func(s core.RouteStatus) bool { return !s.Waiting.IsZero() })
+		return len(answer) > 0 ||
+			slices.ContainsFunc(route.Statuses, func(s core.RouteStatus) bool { return !s.Waiting.IsZero() })
 	})
 	m.file(t, "n2.wait", false)
 	if got := <-answer; !strings.Contains(got, "from db-") {
@@ -48,7 +50,8 @@ func TestInterruptStopsWhatCannotMove(t *testing.T) {
 		return err == nil && left.Drain == nil
 	})
 
-	if out := m.must(t, "node", "drain", "n2"); !strings.Contains(out, "its volume db/data is there; -interrupt stops it") {
+	if out := m.must(t, "node", "drain", "n2"); !strings.Contains(out,
+		"its volume db/data is there; -interrupt stops it") {
 		t.Errorf("the drain does not say what stays:\n%s", out)
 	}
 	if out := m.must(t, "node", "drain", "n2", "-interrupt", "-wait"); !strings.Contains(out, "node n2 is empty") {

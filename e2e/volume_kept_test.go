@@ -70,7 +70,8 @@ func (c *cluster) failsSaying(args []string, parts ...string) {
 	}
 }
 
-// A renamed volume and a renamed service are refused, also with -yes. The commands that the refusal names keep the data.
+// A renamed volume and a renamed service are refused, also with -yes. The commands that the refusal names keep the
+// data.
 func TestRenamesKeepTheData(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -78,7 +79,8 @@ func TestRenamesKeepTheData(t *testing.T) {
 
 	renamed := diary{name: "db", volume: "files", word: "two"}
 	file := renamed.write(t, c.dir)
-	c.failsSaying([]string{"plan", file}, "would start without the data of volume db/data", "instar volume rename db/data db/files")
+	c.failsSaying([]string{"plan", file}, "would start without the data of volume db/data",
+		"instar volume rename db/data db/files")
 	c.failsSaying([]string{"apply", "-yes", file}, `start_without = ["volume:db/data"]`)
 	c.failsSaying([]string{"volume", "rename", "db/data", "db/files"}, "uses the volume")
 	c.must("service", "scale", "db", "0", "-wait")
@@ -103,7 +105,8 @@ func TestRenamesKeepTheData(t *testing.T) {
 	c.wantDiary("pg/files/1", "one two three")
 }
 
-// A rollback restores the data of the switch and names the snapshot. An older snapshot of the same revision is no substitute.
+// A rollback restores the data of the switch and names the snapshot. An older snapshot of the same revision is no
+// substitute.
 func TestRollbackRestoresOnlyTheDataOfTheSwitch(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

@@ -20,6 +20,7 @@ func (c *cluster) applyRedis(more string) *redisClient {
 	need.Program(c, "redis-server")
 	c.Helper()
 	file := filepath.Join(c.dir, "redis.hcl")
+	//nolint:lll // the lines are data
 	text := fmt.Sprintf(`service "shop" {
   artifact { source = %q }
   compute "process" {
@@ -47,8 +48,9 @@ func (c *cluster) applyRedis(more string) *redisClient {
 	return r
 }
 
-// TestDataIsInClusterSnapshots: a schedule saves the cluster with the data of a Redis that holds back its writes for the copy and is not replaced.
-// The file is enough to restore the service on an empty machine, with every write that was acknowledged before.
+// TestDataIsInClusterSnapshots: a schedule saves the cluster with the data of a Redis that holds back its writes for
+// the copy and is not replaced. The file is enough to restore the service on an empty machine, with every write that
+// was acknowledged before.
 func TestDataIsInClusterSnapshots(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -65,7 +67,8 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
   }
 `, port))
 	r.more(c)
-	c.mustContain(c.mustFail("snapshot", "save", filepath.Join(c.dir, "early.instar"), "-volumes"), "shop/data has no snapshot")
+	c.mustContain(c.mustFail("snapshot", "save", filepath.Join(c.dir, "early.instar"), "-volumes"),
+		"shop/data has no snapshot")
 	before := r.acked.Load()
 	backup := filepath.Join(c.dir, "backup")
 	if err := os.Mkdir(backup, 0o700); err != nil {
@@ -93,7 +96,8 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
 	if err != nil || len(files) != 1 {
 		t.Fatalf("the schedule has saved %v, %v", files, err)
 	}
-	if m := c.saved(filepath.Join(c.dir, "now.instar"), "-volumes"); len(m.Artifacts) != 1 || m.Artifacts[0].Driver != core.VolumesDriver {
+	if m := c.saved(filepath.Join(c.dir, "now.instar"), "-volumes"); len(m.Artifacts) != 1 ||
+		m.Artifacts[0].Driver != core.VolumesDriver {
 		t.Errorf("a snapshot by hand has %+v, want the data of one service", m.Artifacts)
 	}
 	close(r.stop)
@@ -114,7 +118,8 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
 	c.await("the service does not start without its data", func() bool {
 		return strings.Contains(c.must("status"), "instar volume restore shop "+page.Items[0].Name)
 	})
-	if out, err := c.node.CLI(t.Context(), "volume", "snapshot", "shop"); err == nil || !strings.Contains(out, "its data is missing") {
+	if out, err := c.node.CLI(t.Context(), "volume", "snapshot", "shop"); err == nil ||
+		!strings.Contains(out, "its data is missing") {
 		t.Errorf("a snapshot of lost data: %v\n%s", err, out)
 	}
 	c.must("volume", "restore", "shop", page.Items[0].Name, "-yes")
@@ -123,7 +128,8 @@ func TestDataIsInClusterSnapshots(t *testing.T) {
 	if missing := r.missing(t, before); missing > 0 {
 		t.Errorf("%d of %d writes before the snapshot are missing", missing, before)
 	}
-	if m := c.saved(filepath.Join(c.dir, "after.instar"), "-volumes"); len(m.Artifacts) != 1 || m.Artifacts[0].Digest != page.Items[0].Key() {
+	if m := c.saved(filepath.Join(c.dir, "after.instar"), "-volumes"); len(m.Artifacts) != 1 ||
+		m.Artifacts[0].Digest != page.Items[0].Key() {
 		t.Errorf("a snapshot after the restore has %+v, want the restored data and not the replaced", m.Artifacts)
 	}
 

@@ -26,7 +26,8 @@ type postgres struct {
 func (p *postgres) ask(ctx context.Context, query string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-h", "127.0.0.1", "-p", p.port, "-U", "shop", "-d", "postgres", "-c", query)
+	cmd := exec.CommandContext(ctx, "psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-h", "127.0.0.1", "-p", p.port,
+		"-U", "shop", "-d", "postgres", "-c", query)
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
@@ -50,7 +51,8 @@ func (p *postgres) sell(ctx context.Context) {
 	}
 }
 
-// TestPostgresSnapshot takes a snapshot of a PostgreSQL under writes. After its restore, the database has every row that was acknowledged before.
+// TestPostgresSnapshot takes a snapshot of a PostgreSQL under writes. After its restore, the database has every row
+// that was acknowledged before.
 func TestPostgresSnapshot(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -59,6 +61,7 @@ func TestPostgresSnapshot(t *testing.T) {
 	if err != nil || len(servers) == 0 {
 		t.Fatalf("no PostgreSQL is installed (Debian's package postgresql): %v", err)
 	}
+	//nolint:lll // the lines are data
 	text := fmt.Sprintf(`variable "buffers" { default = "16MB" }
 service "shop" {
   artifact { source = %q }

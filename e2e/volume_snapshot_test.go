@@ -29,13 +29,15 @@ func (r *redisClient) has(t *testing.T, key int64) bool {
 	return value == fmt.Sprint(key)
 }
 
-// TestDataComesBackWithARollback upgrades a Redis under writes to a version that destroys its data. Every write that was acknowledged before
-// comes back with the rollback, and what came after it is kept as a snapshot, which can be restored while instard is killed.
+// TestDataComesBackWithARollback upgrades a Redis under writes to a version that destroys its data. Every write that
+// was acknowledged before comes back with the rollback, and what came after it is kept as a snapshot, which can be
+// restored while instard is killed.
 func TestDataComesBackWithARollback(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	c := newCluster(t)
 	file := filepath.Join(c.dir, "redis.hcl")
+	//nolint:lll // the lines are data
 	text := `variable "first" { default = "true" }
 service "shop" {
   artifact { source = "` + built.hello + `" }
@@ -65,7 +67,8 @@ service "shop" {
 	r := &redisClient{address: c.listen, stop: make(chan struct{})}
 	r.group.Go(r.run)
 	r.more(c)
-	if out := c.must("apply", "-yes", file, "-var", "first=rm -r data/*"); !strings.Contains(out, "a snapshot is taken before the new revision starts") {
+	if out := c.must("apply", "-yes", file, "-var", "first=rm -r data/*"); !strings.Contains(out,
+		"a snapshot is taken before the new revision starts") {
 		t.Errorf("the plan does not tell of the snapshot:\n%s", out)
 	}
 	r.more(c)
@@ -119,8 +122,8 @@ service "shop" {
 	})
 }
 
-// TestSnapshotsOfADeletedService applies a service again whose snapshots are still there. Its rollouts have the same numbers as before, but
-// take and restore their own snapshots.
+// TestSnapshotsOfADeletedService applies a service again whose snapshots are still there. Its rollouts have the same
+// numbers as before, but take and restore their own snapshots.
 func TestSnapshotsOfADeletedService(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -24,7 +24,8 @@ func openDirectory(t *testing.T, parent, pattern string) string {
 func allowingCluster(t *testing.T) *cluster {
 	t.Helper()
 	config := filepath.Join(t.TempDir(), "instard.hcl")
-	text := "node { name = \"n1\" }\ncompute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\nvolumes { allow = [\"/\"] }\n"
+	text := "node { name = \"n1\" }\ncompute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n" +
+		"volumes { allow = [\"/\"] }\n"
 	failOn(t, os.WriteFile(config, []byte(text), 0o600))
 	return startCluster(t, node.Options{Config: config}, func(string) {})
 }
@@ -74,7 +75,9 @@ func TestSourcesOfOthersAreRefused(t *testing.T) {
 		{"apply", link, "the source of volume money/data"},
 		{"apply", c.node.DataDir(), "belongs to instard"},
 	} {
-		d := diary{name: fmt.Sprint("blog", i), volume: "data", word: "blog", inVolume: fmt.Sprintf("source = %q", test.source)}
+		d := diary{
+			name: fmt.Sprint("blog", i), volume: "data", word: "blog", inVolume: fmt.Sprintf("source = %q", test.source),
+		}
 		args := []string{test.command, d.write(t, c.dir)}
 		if test.command == "apply" {
 			args = append(args, "-yes")

@@ -22,7 +22,8 @@ func newMachine(t *testing.T) *machine {
 	m := &machine{T: t, root: filepath.Join(top, "root"), deb: filepath.Join(top, "instar.deb")}
 	tree := filepath.Join(top, "tree")
 	files := map[string]string{
-		"DEBIAN/control":          "Package: instar\nVersion: 1.2.3\nArchitecture: all\nMaintainer: x <x@x.example>\nDescription: x\n",
+		"DEBIAN/control": "Package: instar\nVersion: 1.2.3\nArchitecture: all\nMaintainer: x <x@x.example>\n" +
+			"Description: x\n",
 		"DEBIAN/conffiles":        "/etc/instar/instard.hcl\n",
 		"etc/instar/instard.hcl":  "cluster = \"main\"\n",
 		"usr/bin/instar":          "#!/bin/sh\necho \"asked for $*: hello-1\"\n",
@@ -41,7 +42,9 @@ func newMachine(t *testing.T) *machine {
 	for name, content := range files {
 		m.write(filepath.Join(tree, name), content)
 	}
-	m.write(filepath.Join(m.root, "etc/debconf.conf"), "Config: c\nTemplates: t\n\nName: c\nDriver: File\nFilename: /etc/c.dat\n\nName: t\nDriver: File\nFilename: /etc/t.dat\n")
+	m.write(filepath.Join(m.root, "etc/debconf.conf"),
+		"Config: c\nTemplates: t\n\nName: c\nDriver: File\nFilename: /etc/c.dat\n\nName: t\nDriver: File\n"+
+			"Filename: /etc/t.dat\n")
 	m.write(filepath.Join(m.root, "var/lib/dpkg/status"), "")
 	m.run("dpkg-deb", "--build", "--root-owner-group", "-Znone", tree, m.deb)
 	return m
@@ -70,7 +73,8 @@ func (m *machine) run(name string, args ...string) string {
 
 func (m *machine) dpkg(args ...string) string {
 	m.Helper()
-	return m.run("dpkg", append([]string{"--root=" + m.root, "--log=/dev/null", "--force-script-chrootless", "--force-not-root"}, args...)...)
+	return m.run("dpkg",
+		append([]string{"--root=" + m.root, "--log=/dev/null", "--force-script-chrootless", "--force-not-root"}, args...)...)
 }
 
 func (m *machine) has(path string) bool {
@@ -90,7 +94,8 @@ func TestRemovalLeavesWhatEndsTheRest(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
 	m.dpkg("-i", m.deb)
-	m.write(filepath.Join(m.root, "etc/instar/instard.hcl"), "cluster = \"main\"\ndata_dir = \"/srv/instar\" # a larger disk\n")
+	m.write(filepath.Join(m.root, "etc/instar/instard.hcl"),
+		"cluster = \"main\"\ndata_dir = \"/srv/instar\" # a larger disk\n")
 	m.write(filepath.Join(m.root, "srv/instar/drivers.json"), "{}")
 	out := m.dpkg("-r", "instar")
 	command, ok := strings.CutPrefix(out[max(0, strings.Index(out, "to end them: ")):], "to end them: ")
@@ -101,7 +106,8 @@ func TestRemovalLeavesWhatEndsTheRest(t *testing.T) {
 	if out := m.run("sh", "-c", command); !strings.HasPrefix(out, "instard teardown -config ") {
 		t.Errorf("%s prints %q", command, out)
 	}
-	if m.has("usr/bin/instard") || !m.has("var/lib/instar/removed/instar-x-driver") || !m.has("var/lib/instar/removed/instard.hcl") {
+	if m.has("usr/bin/instard") || !m.has("var/lib/instar/removed/instar-x-driver") ||
+		!m.has("var/lib/instar/removed/instard.hcl") {
 		t.Error("the package is still there, or the driver or the configuration is gone")
 	}
 	m.dpkg("-i", m.deb)
@@ -156,7 +162,8 @@ func TestUnusedPackageGoesQuietly(t *testing.T) {
 		t.Errorf("purge says\n%s", out)
 	}
 	err := filepath.WalkDir(m.root, func(path string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() && !strings.HasPrefix(path, filepath.Join(m.root, "var/lib/dpkg")) && filepath.Dir(path) != filepath.Join(m.root, "etc") {
+		if err == nil && !e.IsDir() && !strings.HasPrefix(path, filepath.Join(m.root, "var/lib/dpkg")) &&
+			filepath.Dir(path) != filepath.Join(m.root, "etc") {
 			t.Errorf("%s is left", path)
 		}
 		return err

@@ -108,7 +108,8 @@ func TestEveryPackagedFileExists(t *testing.T) {
 	}
 	for _, source := range sources {
 		files, err := filepath.Glob(filepath.Join("..", source))
-		if err != nil || len(files) == 0 || slices.ContainsFunc(files, func(file string) bool { return filepath.Ext(file) == ".go" }) {
+		if err != nil || len(files) == 0 ||
+			slices.ContainsFunc(files, func(file string) bool { return filepath.Ext(file) == ".go" }) {
 			t.Errorf("%s is %v, %v", source, files, err)
 		}
 	}
@@ -144,7 +145,9 @@ func settingsOf(t *testing.T, file string) map[string]string {
 // A stop of the shutdown unit stops all instances. Only the end of the machine may cause it (I9).
 func TestOnlyMachineStopsShutdownUnit(t *testing.T) {
 	settings := settingsOf(t, "instar-shutdown.service")
-	for _, key := range []string{"Requires", "Requisite", "BindsTo", "PartOf", "RequiresMountsFor", "StopWhenUnneeded", "DefaultDependencies"} {
+	for _, key := range []string{
+		"Requires", "Requisite", "BindsTo", "PartOf", "RequiresMountsFor", "StopWhenUnneeded", "DefaultDependencies",
+	} {
 		if value, ok := settings[key]; ok {
 			t.Errorf("%s=%s changes when the unit stops", key, value)
 		}
@@ -154,7 +157,9 @@ func TestOnlyMachineStopsShutdownUnit(t *testing.T) {
 			t.Errorf("%s=%s, want yes", key, settings[key])
 		}
 	}
-	for _, unit := range []string{"instard.service", cgroup.Scope, "docker.service", "libvirtd.service", "network.target", "local-fs.target"} {
+	for _, unit := range []string{
+		"instard.service", cgroup.Scope, "docker.service", "libvirtd.service", "network.target", "local-fs.target",
+	} {
 		if !slices.Contains(strings.Fields(settings["After"]), unit) {
 			t.Errorf("%s may stop before the instances", unit)
 		}
@@ -183,10 +188,12 @@ func TestUnitLeavesDriversAndInstancesRunning(t *testing.T) {
 	}
 }
 
-// TestWorkspacesHaveTheirSdk: go.mod requires the sdk at a commit, and on a machine that has never built instar Go would look for
-// that commit in a proxy if no module of the workspace replaced it.
+// TestWorkspacesHaveTheirSdk: go.mod requires the sdk at a commit, and on a machine that has never built instar Go
+// would look for that commit in a proxy if no module of the workspace replaced it.
 func TestWorkspacesHaveTheirSdk(t *testing.T) {
-	for _, dir := range []string{"..", "../plugins/metrics", "../plugins/scanner", "../plugins/libvirt", "../plugins/kubernetes", "../plugins/ec2"} {
+	for _, dir := range []string{
+		"..", "../plugins/metrics", "../plugins/scanner", "../plugins/libvirt", "../plugins/kubernetes", "../plugins/ec2",
+	} {
 		data, err := os.ReadFile(filepath.Join(dir, "go.work"))
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,8 @@ const (
 	storeFile  = "var/lib/instar/store/state.db"
 )
 
-// machineWithVolume has an administrator who agrees to the purge of instar's own data, and gives an answer about volumes.
+// machineWithVolume has an administrator who agrees to the purge of instar's own data, and gives an answer about
+// volumes.
 func machineWithVolume(t *testing.T, answer string) *machine {
 	t.Helper()
 	m := newMachine(t)
@@ -37,7 +38,8 @@ func TestPurgeKeepsVolumesUnlessToldTo(t *testing.T) {
 			m := machineWithVolume(t, answer)
 			out := m.dpkg("-P", "instar")
 			if m.has(volumeFile) != stay || m.has(markerFile) != stay || m.has("var/lib/instar") != stay || m.has(storeFile) {
-				t.Errorf("the volume is left: %v, want %v; the store is left: %v\n%s", m.has(volumeFile), stay, m.has(storeFile), out)
+				t.Errorf("the volume is left: %v, want %v; the store is left: %v\n%s",
+					m.has(volumeFile), stay, m.has(storeFile), out)
 			}
 			if strings.Contains(out, "the volumes of services stay") != stay {
 				t.Errorf("the purge says\n%s", out)

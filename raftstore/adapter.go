@@ -178,7 +178,10 @@ func (a *adapter) openState() (*raft.SnapshotMeta, io.ReadCloser, error) {
 func (a *adapter) Create(_ raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configIndex uint64, _ raft.Transport,
 ) (raft.SnapshotSink, error) {
-	return &sink{adapter: a, index: index, term: term, configuration: raft.EncodeConfiguration(configuration), configIndex: configIndex}, nil
+	return &sink{
+		adapter: a, index: index, term: term, configuration: raft.EncodeConfiguration(configuration),
+		configIndex: configIndex,
+	}, nil
 }
 
 // sink receives a snapshot from Raft. A snapshot of Raft's own has no bytes: then Close only flushes the machine's file

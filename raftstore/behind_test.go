@@ -49,7 +49,9 @@ func TestStateCatchesUp(t *testing.T) {
 // The log, which is truncated all the time, must still have the missing entries.
 func TestNewestStatePageIsDamaged(t *testing.T) {
 	dir := t.TempDir()
-	s := openStore(t, Config{Dir: dir, tune: smallLogs, segmentBytes: clusterSegment, FSM: fsm.Options{FlushEvery: 50 * time.Millisecond}})
+	s := openStore(t, Config{
+		Dir: dir, tune: smallLogs, segmentBytes: clusterSegment, FSM: fsm.Options{FlushEvery: 50 * time.Millisecond},
+	})
 	for i := 0; i < 200 || s.Stats().LogFirst < 50; i++ {
 		write(t, s, fmt.Sprint(i), strings.Repeat("x", 200))
 	}
@@ -81,8 +83,8 @@ func TestNewestStatePageIsDamaged(t *testing.T) {
 	}
 }
 
-// TestLogOfAnEarlierVersion opens a log with the remains of an interrupted write after its end, as earlier versions leave
-// them. The state of such a directory is never behind.
+// TestLogOfAnEarlierVersion opens a log with the remains of an interrupted write after its end, as earlier versions
+// leave them. The state of such a directory is never behind.
 func TestLogOfAnEarlierVersion(t *testing.T) {
 	w := writeLogs(t)[0]
 	rest, end := writtenAgain(w)

@@ -39,7 +39,10 @@ func newCluster(t *testing.T, tune func(*raft.Config)) *cluster {
 		voters = append(voters, raft.Server{ID: raft.ServerID(name(i)), Address: transport.LocalAddr()})
 	}
 	for i := range clusterSize {
-		c.stores[i] = openStore(t, Config{Dir: c.dirs[i], Node: name(i), Cluster: "three", Transport: c.transports[i], Voters: voters, tune: tune, segmentBytes: clusterSegment})
+		c.stores[i] = openStore(t, Config{
+			Dir: c.dirs[i], Node: name(i), Cluster: "three", Transport: c.transports[i], Voters: voters, tune: tune,
+			segmentBytes: clusterSegment,
+		})
 	}
 	c.connect(0, 1, 2)
 	return c
@@ -192,7 +195,9 @@ func TestFollowerBehindTheLog(t *testing.T) {
 	}
 
 	_, c.transports[down] = raft.NewInmemTransport(c.transports[down].LocalAddr())
-	s := openStore(t, Config{Dir: c.dirs[down], Node: name(down), Transport: c.transports[down], tune: smallLogs, segmentBytes: clusterSegment})
+	s := openStore(t, Config{
+		Dir: c.dirs[down], Node: name(down), Transport: c.transports[down], tune: smallLogs, segmentBytes: clusterSegment,
+	})
 	c.stores[down] = s
 	c.connect(0, 1, 2)
 	waittest.Until(t, "the node has caught up", func() bool { return s.Seq() >= last.Seq })
@@ -208,7 +213,9 @@ func TestFollowerBehindTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, c.transports[down] = raft.NewInmemTransport(c.transports[down].LocalAddr())
-	s = openStore(t, Config{Dir: c.dirs[down], Node: name(down), Transport: c.transports[down], tune: smallLogs, segmentBytes: clusterSegment})
+	s = openStore(t, Config{
+		Dir: c.dirs[down], Node: name(down), Transport: c.transports[down], tune: smallLogs, segmentBytes: clusterSegment,
+	})
 	if s.Seq() < after.Seq {
 		t.Fatalf("after its restart the node is at %d, it was at %d", s.Seq(), after.Seq)
 	}
@@ -230,7 +237,9 @@ func TestClusterRestore(t *testing.T) {
 		t.Fatalf("after the restore %+v, the write got %+v", receipt, after)
 	}
 	for i, s := range c.stores {
-		waittest.Until(t, name(i)+" has caught up", func() bool { return s.Origin() == receipt.Origin && s.Seq() == after.Seq })
+		waittest.Until(t, name(i)+" has caught up", func() bool {
+			return s.Origin() == receipt.Origin && s.Seq() == after.Seq
+		})
 		if _, err := s.Get(t.Context(), core.KindService, "second", 0); !core.IsNotFound(err) {
 			t.Errorf("%s still has what the restore took back: %v", name(i), err)
 		}

@@ -18,8 +18,8 @@ import (
 
 const corruptSegment = 32 << 10
 
-// damagedDir creates a data directory with records and several log files. It returns the files and the records that must
-// never be lost.
+// damagedDir creates a data directory with records and several log files. It returns the files and the records that
+// must never be lost.
 func damagedDir(t *testing.T) (files map[string][]byte, records []core.Record) {
 	t.Helper()
 	dir := t.TempDir()
@@ -142,7 +142,8 @@ func wantLoud(t *testing.T, dir, what string, want []core.Record) (refused bool)
 	got, err := load(dir)
 	if err != nil {
 		e, ok := core.AsError(err)
-		if !ok || e.Code != core.CodeCorrupt && e.Code != core.CodeUnsupported || !strings.Contains(err.Error(), dir) || e.Hint == "" {
+		if !ok || e.Code != core.CodeCorrupt && e.Code != core.CodeUnsupported || !strings.Contains(err.Error(), dir) ||
+			e.Hint == "" {
 			t.Errorf("%s: error %q (code %q, hint %q)", what, err, core.CodeOf(err), hintOf(err))
 		}
 		return true
@@ -244,7 +245,9 @@ func TestOpenReportsDamage(t *testing.T) {
 	garbled := func(name string) []byte {
 		return bytes.ReplaceAll(files[name], records[40].Raw, make([]byte, len(records[40].Raw)))
 	}
-	for _, name := range []string{nodeFile, stateFile, raftDir + "/" + metaFile, raftDir + "/00000000000000000043-0000000000000001.wal"} {
+	for _, name := range []string{
+		nodeFile, stateFile, raftDir + "/" + metaFile, raftDir + "/00000000000000000043-0000000000000001.wal",
+	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			writeFiles(t, dir, files)
@@ -261,7 +264,8 @@ func TestOpenReportsDamage(t *testing.T) {
 				t.Fatal(errors.Join(errors.New("opened"), s.Close()))
 			}
 			t.Logf("%v\nhint: %s", err, hintOf(err))
-			if core.CodeOf(err) != core.CodeCorrupt || !strings.Contains(err.Error(), filepath.Join(dir, strings.Split(name, "/")[0])) || hintOf(err) == "" {
+			if core.CodeOf(err) != core.CodeCorrupt ||
+				!strings.Contains(err.Error(), filepath.Join(dir, strings.Split(name, "/")[0])) || hintOf(err) == "" {
 				t.Fatalf("error %q, code %q, hint %q", err, core.CodeOf(err), hintOf(err))
 			}
 		})

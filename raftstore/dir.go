@@ -118,7 +118,8 @@ func (d *dir) checkNode(node string) error {
 		return core.Errorf(core.CodeCorrupt, "%s is damaged: %w", path, err).WithHint(restoreHint)
 	}
 	if info.Format > dirFormat {
-		return core.Errorf(core.CodeUnsupported, "%s: the directory is in format %d, this instard reads format %d", path, info.Format, dirFormat).
+		return core.Errorf(core.CodeUnsupported, "%s: the directory is in format %d, this instard reads format %d",
+			path, info.Format, dirFormat).
 			WithHint("run the version of instard that wrote it, or a newer one")
 	}
 	if want, err := info.encode(); err != nil || !bytes.Equal(data, want) {
@@ -140,4 +141,5 @@ func (d *dir) writeNode(info nodeInfo) error {
 }
 
 // restoreHint is the hint for a damaged directory.
-const restoreHint = "keep a copy of the data directory, then start with an empty one and restore a snapshot or, in a cluster, let the node join again"
+const restoreHint = "keep a copy of the data directory, then start with an empty one and restore a snapshot or, in a " +
+	"cluster, let the node join again"

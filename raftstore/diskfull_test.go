@@ -17,8 +17,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// writeUntilFull writes with a limit on the size of files. The kernel reports the limit like a full disk: as an error in
-// the middle of a write.
+// writeUntilFull writes with a limit on the size of files. The kernel reports the limit like a full disk: as an error
+// in the middle of a write.
 func writeUntilFull(dir string) error {
 	var limit uint64
 	dir, what, _ := strings.Cut(dir, ":")

@@ -26,13 +26,15 @@ func TestFaults(t *testing.T) {
 	}
 	if text := os.Getenv("INSTAR_FAULTS"); text != "" {
 		var err error
-		if length, err = time.ParseDuration(text); err != nil {
+		length, err = time.ParseDuration(text)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	if text := os.Getenv("INSTAR_SEED"); text != "" {
 		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+		seed, err = strconv.ParseUint(text, 10, 64)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -87,7 +89,9 @@ type nemesis struct {
 }
 
 func (n *nemesis) run(ctx context.Context) {
-	faults := []func(context.Context){n.leaderAlone, n.oneWay, n.split, n.bridge, n.flapping, n.delays, n.restart, n.handOver}
+	faults := []func(context.Context){
+		n.leaderAlone, n.oneWay, n.split, n.bridge, n.flapping, n.delays, n.restart, n.handOver,
+	}
 	order := n.random.Perm(len(faults))
 	for i := 0; ctx.Err() == nil; i++ {
 		faults[order[i%len(order)]](ctx)

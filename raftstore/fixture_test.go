@@ -64,11 +64,13 @@ func TestFixtures(t *testing.T) {
 
 func checkFixture(t *testing.T, s *Store, want fixture, added uint64) {
 	t.Helper()
-	if head, err := s.HeadAt(t.Context(), want.Head.Size); err != nil || head.Root != want.Head.Root || added == 0 && head != want.Head {
+	if head, err := s.HeadAt(t.Context(), want.Head.Size); err != nil || head.Root != want.Head.Root ||
+		added == 0 && head != want.Head {
 		t.Errorf("head %+v, %v; want %+v", head, err, want.Head)
 	}
 	got, err := s.Get(t.Context(), core.KindRoute, "last", 0)
-	if err != nil || got.Seq != want.Last.Seq || got.Created != want.Last.Created || !bytes.Equal(got.Value, want.Last.Value) {
+	if err != nil || got.Seq != want.Last.Seq || got.Created != want.Last.Created ||
+		!bytes.Equal(got.Value, want.Last.Value) {
 		t.Errorf("object %+v, %v; want %+v", got, err, want.Last)
 	}
 	if err := s.Verify(t.Context()); err != nil {

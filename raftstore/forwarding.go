@@ -36,7 +36,8 @@ const (
 	leaderWaiters = 4096
 )
 
-// leaderPeer returns the address of the leader as far as this node knows; false: there is no leader, or it is this node.
+// leaderPeer returns the address of the leader as far as this node knows; false: there is no leader, or it is this
+// node.
 func (s *Store) leaderPeer() (forward.Peer, bool) {
 	address, id := s.raft.LeaderWithID()
 	if id == "" || string(id) == s.config.Node {
@@ -201,7 +202,8 @@ func (s *Store) proposeThere(ctx context.Context, leader forward.Peer, txn core.
 		return core.Receipt{}, err
 	}
 	if err := s.waitFor(ctx, answer.Receipt); err != nil {
-		return core.Receipt{}, core.Errorf(core.CodeTimeout, "transaction %q is committed as record %d, but not applied on node %q yet: %w",
+		return core.Receipt{}, core.Errorf(core.CodeTimeout,
+			"transaction %q is committed as record %d, but not applied on node %q yet: %w",
 			txn.Meta.Verb, answer.Receipt.Seq, s.config.Node, err).WithHint("repeat it with the same request id")
 	}
 	return answer.Receipt, nil
@@ -217,7 +219,8 @@ func (s *Store) waitFor(ctx context.Context, receipt core.Receipt) error {
 func (s *Store) WaitApplied(ctx context.Context, seq uint64) error {
 	err := s.waitUntil(ctx, func() bool { return s.Seq() >= seq })
 	if err != nil {
-		return core.Errorf(core.CodeTimeout, "node %q is at record %d and has not got to %d in time: %w", s.config.Node, s.Seq(), seq, err)
+		return core.Errorf(core.CodeTimeout, "node %q is at record %d and has not got to %d in time: %w",
+			s.config.Node, s.Seq(), seq, err)
 	}
 	return nil
 }
@@ -243,8 +246,8 @@ func (s *Store) Handler() forward.Handler { return handler{s} }
 
 type handler struct{ store *Store }
 
-// Propose implements forward.Handler. A node that does not lead returns an error, and the sender finds the new leader or
-// waits for it.
+// Propose implements forward.Handler. A node that does not lead returns an error, and the sender finds the new leader
+// or waits for it.
 func (h handler) Propose(txn core.Txn, until time.Time, done func(core.Receipt, error)) {
 	err := audit.Check(&txn)
 	if err == nil {

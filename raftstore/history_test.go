@@ -78,7 +78,9 @@ func (h *history) add(client int, in input, call time.Duration, out output) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.operations = append(h.operations, porcupine.Operation{ClientId: client, Input: in, Call: int64(call), Output: out, Return: int64(back)})
+	h.operations = append(h.operations, porcupine.Operation{
+		ClientId: client, Input: in, Call: int64(call), Output: out, Return: int64(back),
+	})
 }
 
 // client sends requests to the nodes that pick returns, until ctx ends.
@@ -179,7 +181,8 @@ func (h *history) judge(t *testing.T, c *nodes) {
 			break
 		}
 	}
-	t.Logf("%d operations, %d acknowledged writes, %d attempts failed, %d records", len(h.operations), len(h.acked), h.refused, head.Size)
+	t.Logf("%d operations, %d acknowledged writes, %d attempts failed, %d records",
+		len(h.operations), len(h.acked), h.refused, head.Size)
 	if len(h.acked) < 10 {
 		t.Errorf("only %d writes were acknowledged: the test has tested little", len(h.acked))
 	}

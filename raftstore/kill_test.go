@@ -90,7 +90,10 @@ func writeUntilKilled(dir string) error {
 func writeTxn(id, value string) core.Txn {
 	return core.Txn{
 		Meta: core.Meta{Principal: "test", Verb: "test.write", RequestID: "request-" + id},
-		Ops:  []core.Op{{Kind: core.KindService, ID: id, Value: []byte(`"` + value + `"`)}, {Kind: core.KindRoute, ID: "last", Value: []byte(id), IfSeq: core.AnySeq}},
+		Ops: []core.Op{
+			{Kind: core.KindService, ID: id, Value: []byte(`"` + value + `"`)},
+			{Kind: core.KindRoute, ID: "last", Value: []byte(id), IfSeq: core.AnySeq},
+		},
 	}
 }
 
@@ -131,7 +134,8 @@ func runAndKill(t *testing.T, dir string, after int) []acked {
 			if err := a.receipt.LeafHash.UnmarshalText([]byte(leaf)); err != nil {
 				continue
 			}
-			if lines = append(lines, a); len(lines) == after {
+			lines = append(lines, a)
+			if len(lines) == after {
 				_ = child.Process.Kill()
 			}
 		}
@@ -187,9 +191,11 @@ func TestI6AcknowledgedWritesSurviveKills(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d acknowledged writes, %d records; after %d of %d kills the state was behind", len(all), heads[len(heads)-1].Size, behind, rounds)
+	t.Logf("%d acknowledged writes, %d records; after %d of %d kills the state was behind",
+		len(all), heads[len(heads)-1].Size, behind, rounds)
 	if len(all) < rounds || behind == 0 {
-		t.Fatalf("%d writes were acknowledged in %d rounds, and the state was behind %d times: the test has tested nothing", len(all), rounds, behind)
+		t.Fatalf("%d writes were acknowledged in %d rounds, and the state was behind %d times: the test has tested nothing",
+			len(all), rounds, behind)
 	}
 }
 

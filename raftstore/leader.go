@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/raftstore/fsm"
 )
 
-// leadership is the state of this node's own leadership. A term starts when a barrier has shown that all earlier entries
-// are applied on this node, and ends with its context.
+// leadership is the state of this node's own leadership. A term starts when a barrier has shown that all earlier
+// entries are applied on this node, and ends with its context.
 type leadership struct {
 	mu      sync.Mutex
 	term    context.Context // nil: not the leader, or not ready yet
@@ -88,7 +88,8 @@ func (s *Store) takeOver(term context.Context) {
 			}
 			return
 		}
-		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrRaftShutdown) {
+		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) ||
+			errors.Is(err, raft.ErrRaftShutdown) {
 			return
 		}
 		s.config.Logger.Warn("leader is not ready", "error", err)
@@ -112,9 +113,9 @@ func (s *Store) begin() error {
 	return future.Response().(response).err
 }
 
-// Lead runs fn whenever this node is the leader and has applied everything that earlier leaders committed. The context of
-// fn ends with the leadership. Then fn must return, and runs again in the next term. Lead returns when ctx ends or the
-// store stops. If fn ends by itself, Lead returns its error.
+// Lead runs fn whenever this node is the leader and has applied everything that earlier leaders committed. The context
+// of fn ends with the leadership. Then fn must return, and runs again in the next term. Lead returns when ctx ends or
+// the store stops. If fn ends by itself, Lead returns its error.
 func (s *Store) Lead(ctx context.Context, fn func(ctx context.Context) error) error {
 	for {
 		term, changed := s.leader.get()
@@ -146,8 +147,8 @@ func (s *Store) Lead(ctx context.Context, fn func(ctx context.Context) error) er
 	}
 }
 
-// leadAlone makes a single voter the leader immediately. When the timeout becomes shorter, Raft checks its election timer
-// again, and detects that there was never a leader.
+// leadAlone makes a single voter the leader immediately. When the timeout becomes shorter, Raft checks its election
+// timer again, and detects that there was never a leader.
 func (s *Store) leadAlone(ctx context.Context) error {
 	sooner := s.raft.ReloadableConfig()
 	sooner.HeartbeatTimeout -= time.Millisecond

@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// TestFreshNodeGetsTheStateUnderLoad adds a node to a cluster that has truncated most of its log, over a slow connection,
-// during writes. The node gets the state file, and the writes do not wait for it.
+// TestFreshNodeGetsTheStateUnderLoad adds a node to a cluster that has truncated most of its log, over a slow
+// connection, during writes. The node gets the state file, and the writes do not wait for it.
 func TestFreshNodeGetsTheStateUnderLoad(t *testing.T) {
 	c := newNodes(t, 1, func(config *Config) {
 		config.segmentBytes = 64 << 10

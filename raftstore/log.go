@@ -110,7 +110,8 @@ func checkSum(entry *raft.Log) error {
 	if cut < 0 || entrySum(entry, entry.Extensions[:cut]) != binary.BigEndian.Uint32(entry.Extensions[cut:]) {
 		return errChecksum
 	}
-	if entry.Extensions = entry.Extensions[:cut]; cut == 0 {
+	entry.Extensions = entry.Extensions[:cut]
+	if cut == 0 {
 		entry.Extensions = nil
 	}
 	return nil
@@ -123,7 +124,8 @@ func (l *durableLog) DeleteRange(first, last uint64) error {
 		return errLogDown
 	}
 	if end, err := l.LastIndex(); err == nil && l.keep != nil && last < end {
-		if last = min(last, l.keep()); last < first {
+		last = min(last, l.keep())
+		if last < first {
 			return nil
 		}
 	}
@@ -163,8 +165,8 @@ func (l *durableLog) SetUint64(key []byte, value uint64) error {
 }
 
 // logMeta stores the metadata of raft-wal, and Raft's term and vote, in one small file that is always replaced as a
-// whole. raft-wal's own store is a bbolt database without checksums. A flipped bit can make it crash or return wrong data
-// before a check is possible. Both kinds of data change rarely: with each new log file, and with each election.
+// whole. raft-wal's own store is a bbolt database without checksums. A flipped bit can make it crash or return wrong
+// data before a check is possible. Both kinds of data change rarely: with each new log file, and with each election.
 type logMeta struct {
 	path string
 
@@ -214,7 +216,8 @@ func openLogMeta(path string, fresh bool) (*logMeta, error) {
 		return nil, core.Errorf(core.CodeCorrupt, "%s is damaged: %w", path, err).WithHint(restoreHint)
 	}
 	if m.content.Format > metaFormat {
-		return nil, core.Errorf(core.CodeUnsupported, "%s is in format %d, this instard reads format %d", path, m.content.Format, metaFormat).
+		return nil, core.Errorf(core.CodeUnsupported, "%s is in format %d, this instard reads format %d",
+			path, m.content.Format, metaFormat).
 			WithHint("run the version of instard that wrote it, or a newer one")
 	}
 	if want, err := m.content.encode(); err != nil || !bytes.Equal(data, want) {
@@ -275,9 +278,9 @@ func (m *logMeta) write(next metaContent) error {
 	return nil
 }
 
-// openCheckedLog opens Raft's log and checks that it matches the state: entries that the state has applied may be missing
-// at the beginning of the log, but not at its end. raft-wal treats a damaged end as an interrupted write, and silently
-// removes it. The state would show such a loss, but it is slightly behind, so tidyTail checks the end first.
+// openCheckedLog opens Raft's log and checks that it matches the state: entries that the state has applied may be
+// missing at the beginning of the log, but not at its end. raft-wal treats a damaged end as an interrupted write, and
+// silently removes it. The state would show such a loss, but it is slightly behind, so tidyTail checks the end first.
 func openCheckedLog(d *dir, position fsm.Position, config *Config, fail func(error)) (log *durableLog, err error) {
 	path := d.file(raftDir)
 	damaged := func(format string, args ...any) error {
@@ -302,7 +305,8 @@ func openCheckedLog(d *dir, position fsm.Position, config *Config, fail func(err
 	if err := finishTail(path, meta, config.segmentBytes); err != nil {
 		return nil, damaged("%w", err)
 	}
-	files, err := wal.Open(path, wal.WithMetaStore(meta), wal.WithSegmentSize(config.segmentBytes), wal.WithLogger(config.Logger.Named("wal")))
+	files, err := wal.Open(path, wal.WithMetaStore(meta), wal.WithSegmentSize(config.segmentBytes),
+		wal.WithLogger(config.Logger.Named("wal")))
 	if err != nil {
 		if errors.Is(err, os.ErrPermission) {
 			return nil, fmt.Errorf("open %s: %w", path, err)
@@ -334,7 +338,8 @@ func checkLog(log *durableLog, position fsm.Position) error {
 			return fmt.Errorf("entry %d: %w", index, err)
 		}
 		if entry.Index != index || entry.Term < previous {
-			return fmt.Errorf("entry %d has the number %d and term %d, but the previous one has term %d", index, entry.Index, entry.Term, previous)
+			return fmt.Errorf("entry %d has the number %d and term %d, but the previous one has term %d",
+				index, entry.Index, entry.Term, previous)
 		}
 		previous = entry.Term
 		if index == position.RaftIndex && entry.Term != position.RaftTerm {
@@ -345,14 +350,16 @@ func checkLog(log *durableLog, position fsm.Position) error {
 	switch {
 	case last < position.RaftIndex || !agrees:
 		if !installed {
-			return fmt.Errorf("the log ends at entry %d, but entry %d of term %d has been applied: its end is missing", last, position.RaftIndex, position.RaftTerm)
+			return fmt.Errorf("the log ends at entry %d, but entry %d of term %d has been applied: its end is missing",
+				last, position.RaftIndex, position.RaftTerm)
 		}
 		// A crash after a restore, before Raft deleted the old log.
 		if last > 0 {
 			return log.DeleteRange(first, last)
 		}
 	case first > position.RaftIndex+1:
-		return fmt.Errorf("the log begins at entry %d, but the state in %s ends at %d: either was replaced", first, stateFile, position.RaftIndex)
+		return fmt.Errorf("the log begins at entry %d, but the state in %s ends at %d: either was replaced",
+			first, stateFile, position.RaftIndex)
 	}
 	return nil
 }
@@ -360,7 +367,8 @@ func checkLog(log *durableLog, position fsm.Position) error {
 // checkTerm compares Raft's stored term with the log.
 func checkTerm(log *durableLog, position fsm.Position, path string) error {
 	bad := func(format string, args ...any) error {
-		return core.Errorf(core.CodeCorrupt, "%s is damaged: %w", filepath.Join(path, metaFile), fmt.Errorf(format, args...)).WithHint(restoreHint)
+		return core.Errorf(core.CodeCorrupt, "%s is damaged: %w", filepath.Join(path, metaFile), fmt.Errorf(format, args...)).
+			WithHint(restoreHint)
 	}
 	term, err := log.GetUint64([]byte(currentTerm))
 	if err != nil {

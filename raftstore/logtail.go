@@ -21,9 +21,9 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// The format of a file of raft-wal 0.4, with little-endian numbers: a header, and then frames. Each frame has a head of 8
-// bytes (type, three zeros, length), and is padded to a multiple of 8. Every write to the file ends with a frame of type
-// commit, which has the CRC-32C of the write instead of the length. After the last write there are zeros.
+// The format of a file of raft-wal 0.4, with little-endian numbers: a header, and then frames. Each frame has a head of
+// 8 bytes (type, three zeros, length), and is padded to a multiple of 8. Every write to the file ends with a frame of
+// type commit, which has the CRC-32C of the write instead of the length. After the last write there are zeros.
 const (
 	walMagic       = 0x58eb6b0d
 	walHeaderBytes = 32
@@ -39,11 +39,11 @@ const (
 
 // logTail is the newest file of Raft's log, after a crash or a disk error.
 //
-// raft-wal checks only the last write. If its checksum is wrong, raft-wal treats it as interrupted and overwrites it. But
-// this write may have been acknowledged and have a flipped bit, and earlier writes are not checked. Two facts distinguish
-// damage from an interrupted write. First, a write starts only after the previous one is on disk, so no complete write
-// follows an interrupted one. Second, an interrupted write lacks complete sectors, which read as zeros, because the file
-// is allocated in advance and cleaned at every start. All other sectors must be correct.
+// raft-wal checks only the last write. If its checksum is wrong, raft-wal treats it as interrupted and overwrites it.
+// But this write may have been acknowledged and have a flipped bit, and earlier writes are not checked. Two facts
+// distinguish damage from an interrupted write. First, a write starts only after the previous one is on disk, so no
+// complete write follows an interrupted one. Second, an interrupted write lacks complete sectors, which read as zeros,
+// because the file is allocated in advance and cleaned at every start. All other sectors must be correct.
 type logTail struct {
 	info    types.SegmentInfo
 	data    []byte
@@ -96,12 +96,13 @@ func (t *logTail) write(begin int) (end, entries int, ok bool) {
 	}
 }
 
-// judge explains the data after the last complete write. It returns nil if a crash can be the cause, otherwise the reason
-// why not. thorough is false for a file from a version of instard that did not clean the end.
+// judge explains the data after the last complete write. It returns nil if a crash can be the cause, otherwise the
+// reason why not. thorough is false for a file from a version of instard that did not clean the end.
 func (t *logTail) judge(thorough bool) error {
 	for at := t.end + frameBytes; at < t.used; at += frameBytes {
 		if end, _, ok := t.write(at); ok {
-			return fmt.Errorf("the bytes from %d to %d are damaged: a later write to the file, which ends at %d, is whole", t.end, at, end)
+			return fmt.Errorf("the bytes from %d to %d are damaged: a later write to the file, which ends at %d, is whole",
+				t.end, at, end)
 		}
 	}
 	if !thorough || t.used <= t.end {
@@ -109,7 +110,8 @@ func (t *logTail) judge(thorough bool) error {
 	}
 	at, err := t.judgeWrite()
 	if err != nil {
-		return fmt.Errorf("the write from byte %d on is damaged at byte %d: %w; it was not cut short, all of its sectors are there", t.end, at, err)
+		return fmt.Errorf("the write from byte %d on is damaged at byte %d: %w; it was not cut short, all of its "+
+			"sectors are there", t.end, at, err)
 	}
 	return nil
 }
@@ -158,8 +160,8 @@ func (t *logTail) judgeWrite() (at int, err error) {
 // entryHead is the maximum size of the fields before an entry's data: index, term, type and size.
 const entryHead = 4 * binary.MaxVarintLen64
 
-// judgeEntry checks an entry of size bytes, and reports whether sectors of it are missing. The size is stored twice, so a
-// damaged size does not look like an interrupted write.
+// judgeEntry checks an entry of size bytes, and reports whether sectors of it are missing. The size is stored twice, so
+// a damaged size does not look like an interrupted write.
 func (t *logTail) judgeEntry(at, size int, index uint64) (cut bool, err error) {
 	if t.missing(at, at+min(size, entryHead)) {
 		return true, nil
@@ -178,7 +180,8 @@ func (t *logTail) judgeEntry(at, size int, index uint64) (cut bool, err error) {
 	const times = 15 // size of a time in bytes; 16 for time zones with seconds
 	rest := size - length - 1 - sumSize - times
 	if numbers[0] != index || rest < 0 || numbers[3] != uint64(rest) && numbers[3]+1 != uint64(rest) {
-		return false, fmt.Errorf("entry %d has the number %d with %d bytes, in a frame of %d", index, numbers[0], numbers[3], size)
+		return false, fmt.Errorf("entry %d has the number %d with %d bytes, in a frame of %d",
+			index, numbers[0], numbers[3], size)
 	}
 	if t.missing(at, at+size) {
 		return true, nil
@@ -194,8 +197,8 @@ func (t *logTail) judgeEntry(at, size int, index uint64) (cut bool, err error) {
 	return false, nil
 }
 
-// missing reports whether a sector with some of these bytes reads as zeros after the last complete write, or is after the
-// end of the file.
+// missing reports whether a sector with some of these bytes reads as zeros after the last complete write, or is after
+// the end of the file.
 func (t *logTail) missing(begin, end int) bool {
 	if end > len(t.data) {
 		return true
@@ -217,8 +220,8 @@ func (t *logTail) header() []byte {
 	return b
 }
 
-// tailKey is the metadata key that marks a log as cleaned at every start since the last version that did not do this. The
-// value is 1 + the number of the newest file that is known to have a complete write; 0: none.
+// tailKey is the metadata key that marks a log as cleaned at every start since the last version that did not do this.
+// The value is 1 + the number of the newest file that is known to have a complete write; 0: none.
 const tailKey = "InstarTail"
 
 func (m *logMeta) tail() (begun uint64, tidy bool, err error) {
@@ -254,8 +257,8 @@ func (m *logMeta) noteBegun(index uint64) error {
 	return m.setTail(begun)
 }
 
-// tidyTail checks the newest file of the log before raft-wal opens it, and removes the remains of a crash after its last
-// complete write. An error means that a crash cannot be the cause.
+// tidyTail checks the newest file of the log before raft-wal opens it, and removes the remains of a crash after its
+// last complete write. An error means that a crash cannot be the cause.
 func tidyTail(dir string, meta *logMeta) error {
 	begun, tidy, err := meta.tail()
 	if err != nil {
@@ -338,10 +341,10 @@ func removeFile(path string) error {
 	return durable.SyncDir(filepath.Dir(path))
 }
 
-// finishTail works around a problem of raft-wal 0.4.2, if the process ends after the last write to a full file and before
-// the next file is recorded. raft-wal then treats the file as sealed, and fails at every later write, also if that last
-// write is incomplete and removed. finishTail copies the entries to a new file, which replaces the old one in the
-// metadata.
+// finishTail works around a problem of raft-wal 0.4.2, if the process ends after the last write to a full file and
+// before the next file is recorded. raft-wal then treats the file as sealed, and fails at every later write, also if
+// that last write is incomplete and removed. finishTail copies the entries to a new file, which replaces the old one in
+// the metadata.
 func finishTail(dir string, meta *logMeta, segmentBytes int) error {
 	state, err := meta.Load(dir)
 	if err != nil || len(state.Segments) == 0 {
@@ -369,7 +372,7 @@ func finishTail(dir string, meta *logMeta, segmentBytes int) error {
 	}
 	fresh := tail
 	fresh.ID, fresh.BaseIndex, fresh.CreateTime = state.NextSegmentID, tail.MinIndex, time.Now()
-	fresh.SizeLimit = uint32(size + segmentBytes) //nolint:gosec // size of a file, with some reserve so that it is not full immediately
+	fresh.SizeLimit = uint32(size + segmentBytes) // size of a file, with some reserve so that it is not full immediately
 	if err := writeSegment(filer, fresh, entries); err != nil {
 		return fmt.Errorf("finish the log file %s: %w", segment.FileName(tail), err)
 	}

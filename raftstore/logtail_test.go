@@ -219,7 +219,8 @@ func TestNewestFileIsGone(t *testing.T) {
 		w := drawLog(r, logs)
 		size := rapid.SampledFrom([]int{-1, 0, 8, w.ends[0] - 1, w.ends[0], w.limit - 1}).Draw(r, "size")
 		// After the limit it can be an interrupted write, so only the last write goes there.
-		if size = min(size, w.limit-1); size < 0 {
+		size = min(size, w.limit-1)
+		if size < 0 {
 			delete(w.files, w.name)
 		} else {
 			w.files[w.name] = w.files[w.name][:size]
@@ -250,7 +251,8 @@ func unflushed(t *testing.T) (files map[string][]byte, records []core.Record) {
 		}
 		files = readFiles(t, dir)
 		var err error
-		if records, _, err = s.machine.Records(0, 1000, 1<<30); err != nil || len(records) != 60 {
+		records, _, err = s.machine.Records(0, 1000, 1<<30)
+		if err != nil || len(records) != 60 {
 			t.Fatalf("%d records, %v", len(records), err)
 		}
 	}
@@ -285,15 +287,17 @@ func testEntry(index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: 1, Data: []byte(strings.Repeat("x", 500))}
 }
 
-// fullTail fills one log file, and leaves the metadata as if the process had ended at that moment. It returns the number
-// of entries.
+// fullTail fills one log file, and leaves the metadata as if the process had ended at that moment. It returns the
+// number of entries.
 func fullTail(t *testing.T, d *dir) (path string, entries uint64) {
 	t.Helper()
 	meta, err := openLogMeta(d.file(raftDir+"/"+metaFile), true)
 	if err != nil {
 		t.Fatal(err)
 	}
-	info := types.SegmentInfo{ID: 0, BaseIndex: 1, MinIndex: 1, Codec: wal.CodecBinaryV1, CreateTime: time.Now(), SizeLimit: 4 << 10}
+	info := types.SegmentInfo{
+		ID: 0, BaseIndex: 1, MinIndex: 1, Codec: wal.CodecBinaryV1, CreateTime: time.Now(), SizeLimit: 4 << 10,
+	}
 	if err := meta.CommitState(types.PersistentState{NextSegmentID: 1, Segments: []types.SegmentInfo{info}}); err != nil {
 		t.Fatal(err)
 	}
@@ -314,7 +318,8 @@ func fullTail(t *testing.T, d *dir) (path string, entries uint64) {
 		if err := file.Append([]types.LogEntry{{Index: entries, Data: data.Bytes()}}); err != nil {
 			t.Fatal(err)
 		}
-		if sealed, _, err = file.Sealed(); err != nil {
+		sealed, _, err = file.Sealed()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -324,8 +329,8 @@ func fullTail(t *testing.T, d *dir) (path string, entries uint64) {
 	return filepath.Join(d.file(raftDir), segment.FileName(info)), entries
 }
 
-// TestFullTail opens a log whose process ended after the write that filled a file, and before the next file was started.
-// The last write is complete or interrupted.
+// TestFullTail opens a log whose process ended after the write that filled a file, and before the next file was
+// started. The last write is complete or interrupted.
 func TestFullTail(t *testing.T) {
 	for name, torn := range map[string]bool{"whole": false, "torn": true} {
 		t.Run(name, func(t *testing.T) {

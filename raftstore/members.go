@@ -101,8 +101,8 @@ func (s *Store) server(node string) (server raft.Server, voters int, ok bool, er
 	return server, voters, ok, err
 }
 
-// Changes of the membership. The leader makes them (CodeNotLeader on other nodes), one at a time, and they are committed
-// like other entries. Each can be repeated without an effect.
+// Changes of the membership. The leader makes them (CodeNotLeader on other nodes), one at a time, and they are
+// committed like other entries. Each can be repeated without an effect.
 
 // AddNonvoter adds a member without a vote, which gets the complete state. For an existing member, it changes the
 // address.
@@ -128,8 +128,8 @@ func (s *Store) Promote(ctx context.Context, node string) error {
 	})
 }
 
-// Demote makes a voter a member without a vote. CodeConflict for the last voter, and for the leader, which must hand over
-// first.
+// Demote makes a voter a member without a vote. CodeConflict for the last voter, and for the leader, which must hand
+// over first.
 func (s *Store) Demote(ctx context.Context, node string) error {
 	server, voters, err := s.member(node)
 	if err != nil || server.Suffrage != raft.Voter {
@@ -198,7 +198,9 @@ const changePatience = 10 * time.Second
 
 // change applies one change to the configuration that this leader has applied. If the configuration has changed in the
 // meantime, the change is refused and can be repeated.
-func (s *Store) change(ctx context.Context, what, node string, begin func(previous uint64, timeout time.Duration) raft.IndexFuture) error {
+func (s *Store) change(
+	ctx context.Context, what, node string, begin func(previous uint64, timeout time.Duration) raft.IndexFuture,
+) error {
 	if !s.IsLeader() {
 		return s.notLeader()
 	}
@@ -224,7 +226,8 @@ func (s *Store) change(ctx context.Context, what, node string, begin func(previo
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return core.Errorf(core.CodeTimeout, "%s member %q: it is not known whether it was done: %w", what, node, err)
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return core.Errorf(core.CodeUnavailable, "%s member %q: the change before this one has not committed yet: %w", what, node, err)
+		return core.Errorf(core.CodeUnavailable, "%s member %q: the change before this one has not committed yet: %w",
+			what, node, err)
 	}
 	return core.Errorf(core.CodeConflict, "%s member %q: %w", what, node, err)
 }

@@ -25,7 +25,8 @@ func TestOpenRefuses(t *testing.T) {
 		}
 		return err
 	}
-	if err := open(Config{Dir: dir, Node: "n1"}); core.CodeOf(err) != core.CodeUnavailable || !strings.Contains(err.Error(), "in use") {
+	if err := open(Config{Dir: dir, Node: "n1"}); core.CodeOf(err) != core.CodeUnavailable ||
+		!strings.Contains(err.Error(), "in use") {
 		t.Errorf("a directory in use: %v", err)
 	}
 	if err := s.Close(); err != nil {

@@ -15,8 +15,8 @@ import (
 
 // Propose implements core.Proposer on every node. A follower sends the transaction to the leader (Config.Forward), and
 // returns when it has applied the record itself. Without a leader it waits up to leaderPatience. CodeNotLeader and
-// CodeUnavailable mean that nothing was proposed: with RetryAfter, too many transactions are waiting; otherwise there is
-// no leader, or the store has stopped.
+// CodeUnavailable mean that nothing was proposed: with RetryAfter, too many transactions are waiting; otherwise there
+// is no leader, or the store has stopped.
 func (s *Store) Propose(ctx context.Context, txn core.Txn) (receipt core.Receipt, err error) {
 	if err := ctx.Err(); err != nil {
 		return core.Receipt{}, core.Errorf(core.CodeTimeout, "transaction %q was not proposed: %w", txn.Meta.Verb, err)
@@ -49,7 +49,8 @@ func (s *Store) proposeHere(ctx context.Context, txn core.Txn) (core.Receipt, er
 		return outcome.Receipt, outcome.Err
 	case <-ctx.Done():
 		if s.queue.withdraw(p) {
-			return core.Receipt{}, core.Errorf(core.CodeTimeout, "transaction %q was not proposed in time: %w", txn.Meta.Verb, ctx.Err())
+			return core.Receipt{}, core.Errorf(core.CodeTimeout, "transaction %q was not proposed in time: %w",
+				txn.Meta.Verb, ctx.Err())
 		}
 		return core.Receipt{}, unknown(txn.Meta.Verb, ctx.Err())
 	case <-s.stopping.Done():

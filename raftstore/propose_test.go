@@ -157,7 +157,8 @@ func TestCloseWhileWriting(t *testing.T) {
 					mu.Unlock()
 					continue
 				}
-				if code := core.CodeOf(err); code != core.CodeUnavailable && code != core.CodeTimeout && code != core.CodeNotLeader {
+				if code := core.CodeOf(err); code != core.CodeUnavailable && code != core.CodeTimeout &&
+					code != core.CodeNotLeader {
 					t.Errorf("writer %d got %v", w, err)
 				}
 				return
@@ -242,7 +243,8 @@ func addTo(q *queue, txn core.Txn) (*proposal, error) {
 func TestQueueDropsExpiredProposals(t *testing.T) {
 	q := testQueue(time.Now)
 	outcomes := make(chan fsm.Outcome, 1)
-	if _, err := q.add(writeTxn("late", "x"), time.Now().Add(-time.Second), func(o fsm.Outcome) { outcomes <- o }); err != nil {
+	if _, err := q.add(writeTxn("late", "x"), time.Now().Add(-time.Second),
+		func(o fsm.Outcome) { outcomes <- o }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := addTo(q, writeTxn("in time", "x")); err != nil {

@@ -60,7 +60,8 @@ func (q *queue) add(txn core.Txn, until time.Time, answer func(fsm.Outcome)) (*p
 	}
 	if len(q.waiting) >= queueProposals || q.bytes >= queueBytes {
 		q.full++
-		e := core.Errorf(core.CodeUnavailable, "node %q has %d transactions waiting to be committed and takes no more right now", q.node, len(q.waiting))
+		e := core.Errorf(core.CodeUnavailable,
+			"node %q has %d transactions waiting to be committed and takes no more right now", q.node, len(q.waiting))
 		e.RetryAfter = 100 * time.Millisecond
 		return nil, e
 	}

@@ -60,7 +60,8 @@ func (s *Store) Changes(ctx context.Context, after uint64) iter.Seq2[core.Record
 				origin = now
 			}
 			if now != origin {
-				err = core.Errorf(core.CodeUnavailable, "%w: it was %s and is %s: read from the beginning", core.ErrReplaced, origin, now)
+				err = core.Errorf(core.CodeUnavailable, "%w: it was %s and is %s: read from the beginning",
+					core.ErrReplaced, origin, now)
 			}
 			if err != nil {
 				yield(core.Record{}, err)
@@ -180,8 +181,8 @@ func (s *Store) readIndexHere(ctx context.Context) (uint64, error) {
 	return s.barriers.wait(ctx, s.barrier)
 }
 
-// barrier commits an empty entry. Its commit proves that no other leader had started when it was proposed. Heartbeats do
-// not prove that, because VerifyLeader accepts responses to earlier ones.
+// barrier commits an empty entry. Its commit proves that no other leader had started when it was proposed. Heartbeats
+// do not prove that, because VerifyLeader accepts responses to earlier ones.
 func (s *Store) barrier() (uint64, error) {
 	err := s.raft.Barrier(0).Error()
 	switch {

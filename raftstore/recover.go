@@ -40,13 +40,13 @@ type Recovered struct {
 	Uncertain uint64
 }
 
-// Recover turns the store in a directory into a cluster with one node. Use it if most voters of the cluster are lost for good.
-// It keeps everything in the directory. Records that only the lost voters had are lost, and it is not known which. The log
-// continues with a new generation, so that its records cannot be confused with those of a lost voter that returns. Such a voter
-// must join again with an empty directory.
+// Recover turns the store in a directory into a cluster with one node. Use it if most voters of the cluster are lost
+// for good. It keeps everything in the directory. Records that only the lost voters had are lost, and it is not known
+// which. The log continues with a new generation, so that its records cannot be confused with those of a lost voter
+// that returns. Such a voter must join again with an empty directory.
 //
-// Run it on the node with the latest position, while no other voter is running. Otherwise two parts of the cluster would
-// continue independently.
+// Run it on the node with the latest position, while no other voter is running. Otherwise two parts of the cluster
+// would continue independently.
 func Recover(ctx context.Context, config RecoverConfig) (result Recovered, err error) {
 	s, err := openOffline(config)
 	if err != nil {
@@ -56,7 +56,8 @@ func Recover(ctx context.Context, config RecoverConfig) (result Recovered, err e
 	if s.machine.Identity().ID == "" {
 		return result, core.Errorf(core.CodeInvalid, "the store in %s never belonged to a cluster", config.Dir)
 	}
-	if result.Uncertain, err = s.applyRest(); err != nil {
+	result.Uncertain, err = s.applyRest()
+	if err != nil {
 		return result, err
 	}
 	server, former, err := s.survivor(config.Address)
@@ -153,7 +154,8 @@ func (s *Store) survivor(address string) (server raft.Server, former []string, e
 		}
 	}
 	if server.Address == "" {
-		return server, nil, core.Errorf(core.CodeInvalid, "node %q was no member of the cluster, so its address is not known", s.config.Node).
+		return server, nil, core.Errorf(core.CodeInvalid, "node %q was no member of the cluster, so its address is not known",
+			s.config.Node).
 			WithHint("recover on a node that was a voter, or name its address")
 	}
 	return server, former, nil
@@ -161,10 +163,12 @@ func (s *Store) survivor(address string) (server raft.Server, former []string, e
 
 // nextTerm starts a term that is higher than all terms in the log.
 func (s *Store) nextTerm() (last, term uint64, err error) {
-	if term, err = s.log.GetUint64([]byte(currentTerm)); err != nil {
+	term, err = s.log.GetUint64([]byte(currentTerm))
+	if err != nil {
 		return 0, 0, err
 	}
-	if last, err = s.log.LastIndex(); err != nil {
+	last, err = s.log.LastIndex()
+	if err != nil {
 		return 0, 0, err
 	}
 	term++
@@ -176,7 +180,8 @@ func (s *Store) recovered(ctx context.Context, config RecoverConfig, result *Rec
 	var also []core.Op
 	if config.Also != nil {
 		var err error
-		if also, err = config.Also(ctx, s); err != nil {
+		also, err = config.Also(ctx, s)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -199,8 +204,12 @@ func (s *Store) recovered(ctx context.Context, config RecoverConfig, result *Rec
 	return incoming, err
 }
 
-func (s *Store) recoverRecord(identity fsm.Identity, old core.TreeHead, lastTime int64, meta core.Meta, also []core.Op) ([]byte, error) {
-	value, err := json.Marshal(core.Lineage{Format: core.Format, Origin: identity.Origin(), Previous: old, Recovered: s.config.Node})
+func (s *Store) recoverRecord(
+	identity fsm.Identity, old core.TreeHead, lastTime int64, meta core.Meta, also []core.Op,
+) ([]byte, error) {
+	value, err := json.Marshal(core.Lineage{
+		Format: core.Format, Origin: identity.Origin(), Previous: old, Recovered: s.config.Node,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +220,9 @@ func (s *Store) recoverRecord(identity fsm.Identity, old core.TreeHead, lastTime
 	if meta.Verb == "" {
 		meta = meta.WithVerb(core.VerbClusterRecover)
 	}
-	txn := core.Txn{Meta: meta, Ops: append([]core.Op{{Kind: core.KindLineage, ID: identity.Origin(), Value: value}}, also...)}
+	txn := core.Txn{
+		Meta: meta, Ops: append([]core.Op{{Kind: core.KindLineage, ID: identity.Origin(), Value: value}}, also...),
+	}
 	if err := audit.Check(&txn); err != nil {
 		return nil, err
 	}

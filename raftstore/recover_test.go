@@ -41,13 +41,16 @@ func TestRecover(t *testing.T) {
 		}
 		return []core.Op{{Kind: core.KindConfig, ID: "also", Value: []byte(`1`), IfSeq: core.AnySeq}}, nil
 	}
-	config := RecoverConfig{Dir: c.dirs[name], Node: name, Meta: core.Meta{Principal: "local:root", Reason: "the rest burnt"}, Also: also}
+	config := RecoverConfig{
+		Dir: c.dirs[name], Node: name, Meta: core.Meta{Principal: "local:root", Reason: "the rest burnt"}, Also: also,
+	}
 	result, err := Recover(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	after := strings.TrimSuffix(before, "1") + "2"
-	if result.Previous.Origin != before || result.Previous.Size < 20 || result.Receipt.Origin != after || len(result.Former) != 2 || result.Uncertain == 0 {
+	if result.Previous.Origin != before || result.Previous.Size < 20 || result.Receipt.Origin != after ||
+		len(result.Former) != 2 || result.Uncertain == 0 {
 		t.Fatalf("%+v", result)
 	}
 
@@ -89,11 +92,13 @@ func checkRecovered(t *testing.T, s *Store, result Recovered) {
 		t.Fatal(err)
 	}
 	var lineage core.Lineage
-	if err := json.Unmarshal(object.Value, &lineage); err != nil || lineage.Recovered != s.Node() || lineage.Previous != result.Previous {
+	if err := json.Unmarshal(object.Value, &lineage); err != nil || lineage.Recovered != s.Node() ||
+		lineage.Previous != result.Previous {
 		t.Errorf("lineage %+v, %v", lineage, err)
 	}
 	record, err := s.Record(t.Context(), result.Receipt.Seq)
-	if err != nil || record.Txn.Meta.Verb != "cluster.recover" || record.Txn.Meta.Reason != "the rest burnt" || len(record.Txn.Ops) != 2 {
+	if err != nil || record.Txn.Meta.Verb != "cluster.recover" || record.Txn.Meta.Reason != "the rest burnt" ||
+		len(record.Txn.Ops) != 2 {
 		t.Errorf("%+v, %v", record, err)
 	}
 	if err := s.Verify(t.Context()); err != nil {
@@ -155,7 +160,8 @@ func TestRecoverRefuses(t *testing.T) {
 	}
 	s := openStore(t, Config{Dir: dir})
 	write(t, s, "first", "x")
-	if _, err := Recover(t.Context(), RecoverConfig{Dir: dir, Node: "n1", Meta: meta}); core.CodeOf(err) != core.CodeUnavailable {
+	if _, err := Recover(t.Context(),
+		RecoverConfig{Dir: dir, Node: "n1", Meta: meta}); core.CodeOf(err) != core.CodeUnavailable {
 		t.Errorf("a running store: %v", err)
 	}
 }

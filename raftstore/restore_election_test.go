@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// The leader of two voters loses its leadership after it has installed a snapshot. It has the longer log, so it wins the next
-// election, and the restore takes effect.
+// The leader of two voters loses its leadership after it has installed a snapshot. It has the longer log, so it wins
+// the next election, and the restore takes effect.
 func TestRestoreReportsItsEffectAfterAnElection(t *testing.T) {
 	c := newNodes(t, 2, nil)
 	c.write(c.leader(), "first")

@@ -34,8 +34,8 @@ type SnapshotInfo struct {
 	Digest core.Digest   `json:"digest,omitempty"` // of the snapshot file up to its last line, which has this digest
 }
 
-// Snapshot writes a file from which Restore creates the complete store: every object and every record. It does not block
-// the store. The snapshot has the state at the time of the call.
+// Snapshot writes a file from which Restore creates the complete store: every object and every record. It does not
+// block the store. The snapshot has the state at the time of the call.
 func (s *Store) Snapshot(ctx context.Context, w io.Writer) (SnapshotInfo, error) {
 	var info SnapshotInfo
 	sum := sha256.New()
@@ -77,10 +77,10 @@ func (i *interruptible) Write(data []byte) (int, error) {
 }
 
 // Restore replaces the content of the store by that of a snapshot. It runs on the leader, and the other nodes get the
-// result. The snapshot must be of the same cluster, unless this store is empty. The cluster keeps the id in the snapshot
-// and gets a higher generation, so the log continues with a new origin. Its first record has a core.Lineage and the
-// additional writes, with the principal and reason in meta; Restore returns its receipt. An incomplete or damaged
-// snapshot is CodeCorrupt, and changes nothing.
+// result. The snapshot must be of the same cluster, unless this store is empty. The cluster keeps the id in the
+// snapshot and gets a higher generation, so the log continues with a new origin. Its first record has a core.Lineage
+// and the additional writes, with the principal and reason in meta; Restore returns its receipt. An incomplete or
+// damaged snapshot is CodeCorrupt, and changes nothing.
 func (s *Store) Restore(ctx context.Context, r io.Reader, meta core.Meta, besides ...core.Op) (core.Receipt, error) {
 	return s.RestoreAnd(ctx, r, meta, func(Lister) ([]core.Op, error) { return besides, nil })
 }
@@ -132,7 +132,8 @@ func (s *Store) receive(ctx context.Context, r io.Reader) (*fsm.Incoming, core.D
 	var info SnapshotInfo
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(in, magic); err != nil || string(magic) != snapshotMagic {
-		return nil, "", core.Errorf(core.CodeCorrupt, "this is not a snapshot of instar: it does not begin with %q", snapshotMagic[:len(snapshotMagic)-1])
+		return nil, "", core.Errorf(core.CodeCorrupt, "this is not a snapshot of instar: it does not begin with %q",
+			snapshotMagic[:len(snapshotMagic)-1])
 	}
 	header, err := in.ReadSlice('\n')
 	if err != nil || json.Unmarshal(header, &info) != nil || info.Bytes <= 0 {
@@ -154,7 +155,8 @@ func (s *Store) receive(ctx context.Context, r io.Reader) (*fsm.Incoming, core.D
 	digest := core.Digest("sha256:" + hex.EncodeToString(sum.Sum(nil)))
 	trailer, err := io.ReadAll(io.LimitReader(in, 256))
 	if err != nil || !bytes.Equal(trailer, []byte(digest+"\n")) {
-		err := core.Errorf(core.CodeCorrupt, "the snapshot is damaged: its content has the digest %s, but its last line has %.80q", digest, trailer)
+		err := core.Errorf(core.CodeCorrupt,
+			"the snapshot is damaged: its content has the digest %s, but its last line has %.80q", digest, trailer)
 		return nil, "", errors.Join(err, incoming.Abort())
 	}
 	if err := incoming.Verify(); err != nil {
@@ -174,7 +176,8 @@ func (s *Store) identityAfter(incoming *fsm.Incoming) (fsm.Identity, error) {
 	}
 	now := s.machine.Identity()
 	if now.ID != identity.ID && s.Seq() > 0 {
-		return identity, core.Errorf(core.CodeConflict, "the snapshot is of cluster %s/%s, this store is of %s/%s and has %d records",
+		return identity, core.Errorf(core.CodeConflict,
+			"the snapshot is of cluster %s/%s, this store is of %s/%s and has %d records",
 			identity.Cluster, identity.ID, now.Cluster, now.ID, s.Seq()).
 			WithHint("restore it into an empty data directory")
 	}
@@ -186,8 +189,12 @@ func (s *Store) identityAfter(incoming *fsm.Incoming) (fsm.Identity, error) {
 }
 
 // lineage creates the first record after a restore.
-func (s *Store) lineage(identity fsm.Identity, old core.TreeHead, digest core.Digest, lastTime int64, meta core.Meta, besides []core.Op) ([]byte, error) {
-	value, err := json.Marshal(core.Lineage{Format: core.Format, Origin: identity.Origin(), Previous: old, Snapshot: digest})
+func (s *Store) lineage(
+	identity fsm.Identity, old core.TreeHead, digest core.Digest, lastTime int64, meta core.Meta, besides []core.Op,
+) ([]byte, error) {
+	value, err := json.Marshal(core.Lineage{
+		Format: core.Format, Origin: identity.Origin(), Previous: old, Snapshot: digest,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -233,9 +240,9 @@ const (
 	confirmPause = 100 * time.Millisecond
 )
 
-// confirmRestore finds the outcome of a restore that this node has installed, but has not committed as the leader. It has
-// taken effect when this node applies a later entry to the restored state, because a leader has committed that entry after it.
-// The result is unknown if that cannot be decided in time.
+// confirmRestore finds the outcome of a restore that this node has installed, but has not committed as the leader. It
+// has taken effect when this node applies a later entry to the restored state, because a leader has committed that
+// entry after it. The result is unknown if that cannot be decided in time.
 func (s *Store) confirmRestore(ctx context.Context, origin string, unknown error) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
 	defer cancel()
@@ -245,7 +252,8 @@ func (s *Store) confirmRestore(ctx context.Context, origin string, unknown error
 		applied := s.raft.AppliedIndex()
 		switch {
 		case s.Origin() != origin:
-			return core.Errorf(core.CodeConflict, "the restore has not taken effect: another node became the leader before it got the snapshot").
+			return core.Errorf(core.CodeConflict,
+				"the restore has not taken effect: another node became the leader before it got the snapshot").
 				WithHint("repeat it on the new leader")
 		case applied > installed:
 			return nil

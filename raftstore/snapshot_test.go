@@ -62,7 +62,8 @@ func TestSnapshotAndRestore(t *testing.T) {
 		t.Errorf("a feed went on over the restore: %v", err)
 	}
 	checkRestored(t, s, info, receipt, 2)
-	if record, err := s.Record(t.Context(), 21); err != nil || record.Txn.Meta.Principal != "local:root" || record.Txn.Meta.Reason != "drill" {
+	if record, err := s.Record(t.Context(), 21); err != nil || record.Txn.Meta.Principal != "local:root" ||
+		record.Txn.Meta.Reason != "drill" {
 		t.Errorf("record of the restore: %+v, %v", record, err)
 	}
 	if again := write(t, s, "before-3", "y"); !again.Replayed || again.Seq != 4 {
@@ -93,7 +94,8 @@ func checkRestored(t *testing.T, s *Store, info SnapshotInfo, receipt core.Recei
 		t.Fatal(err)
 	}
 	origin := fmt.Sprintf("prod/%s/%d", s.ClusterID(), generation)
-	if s.Origin() != origin || receipt.Origin != origin || receipt.Seq != info.Head.Size+1 || s.Generation() != generation || s.ClusterName() != "prod" {
+	if s.Origin() != origin || receipt.Origin != origin || receipt.Seq != info.Head.Size+1 ||
+		s.Generation() != generation || s.ClusterName() != "prod" {
 		t.Fatalf("origin %q, receipt %+v; want %q", s.Origin(), receipt, origin)
 	}
 	object, err := s.Get(t.Context(), core.KindLineage, origin, 0)
@@ -136,7 +138,8 @@ func TestRestoreIntoNewStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.ClusterID() != old.ClusterID() || s.ClusterName() != "prod" || s.Generation() != 2 || receipt.Seq != info.Head.Size+1 {
+	if s.ClusterID() != old.ClusterID() || s.ClusterName() != "prod" || s.Generation() != 2 ||
+		receipt.Seq != info.Head.Size+1 {
 		t.Fatalf("origin %q of %q", s.Origin(), old.Origin())
 	}
 	busy := openStore(t, Config{Dir: t.TempDir()})
@@ -176,7 +179,8 @@ func TestRestoreRefusesDamage(t *testing.T) {
 			t.Errorf("%s: got %v (code %q), want code corrupt", name, err, core.CodeOf(err))
 		}
 	}
-	if _, err := s.Restore(t.Context(), bytes.NewReader(snapshot), core.Meta{Verb: "store.restore"}); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := s.Restore(t.Context(), bytes.NewReader(snapshot),
+		core.Meta{Verb: "store.restore"}); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("a restore without a principal: %v", err)
 	}
 	if s.Seq() != 10 || s.Generation() != 1 {
@@ -229,7 +233,8 @@ func TestCrashBetweenInstallAndLog(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s = openStore(t, Config{Dir: dir}); s.Seq() != 11 {
+	s = openStore(t, Config{Dir: dir})
+	if s.Seq() != 11 {
 		t.Fatalf("at %d", s.Seq())
 	}
 }

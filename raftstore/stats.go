@@ -80,7 +80,8 @@ func folderBytes(path string) (total int64) {
 	return total
 }
 
-// Observer receives statistics for metrics. The store's own goroutines call its methods, so they must return immediately.
+// Observer receives statistics for metrics. The store's own goroutines call its methods, so they must return
+// immediately.
 type Observer interface {
 	// Committed is called on the leader for each transaction that Raft has committed and the state machine has checked,
 	// with the time since it was queued.

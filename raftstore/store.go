@@ -53,8 +53,8 @@ const shutdownPatience = 10 * time.Second
 
 // Open opens the store in config.Dir, or starts a new cluster there. It verifies all files first. CodeCorrupt names the
 // damaged file and has a hint. CodeUnsupported means a newer format, and CodeUnavailable that another process uses the
-// directory. A single node accepts writes when Open returns. Otherwise the cluster elects a leader in the background. ctx
-// limits only Open.
+// directory. A single node accepts writes when Open returns. Otherwise the cluster elects a leader in the background.
+// ctx limits only Open.
 func Open(ctx context.Context, config Config) (*Store, error) {
 	if err := config.complete(); err != nil {
 		return nil, err
@@ -82,7 +82,8 @@ func newStore(config Config) *Store {
 
 // openFiles opens all files, and starts a new cluster if they are empty.
 func (s *Store) openFiles() (alone bool, err error) {
-	if s.dir, err = openDir(s.config.Dir, s.config.Node); err != nil {
+	s.dir, err = openDir(s.config.Dir, s.config.Node)
+	if err != nil {
 		return false, err
 	}
 	if !s.dir.has(stateFile) && s.dir.has(raftDir+"/"+metaFile) {
@@ -90,15 +91,18 @@ func (s *Store) openFiles() (alone bool, err error) {
 	}
 	options := s.config.FSM
 	options.AfterFunc, options.Failed, options.Stall = time.AfterFunc, s.fail, s.config.DiskStall
-	if s.machine, err = fsm.Open(s.dir.file(stateFile), options); err != nil {
+	s.machine, err = fsm.Open(s.dir.file(stateFile), options)
+	if err != nil {
 		return false, err
 	}
 	identity := s.machine.Identity()
 	if s.config.Cluster != "" && identity.ID != "" && s.config.Cluster != identity.Cluster {
-		return false, core.Errorf(core.CodeInvalid, "%s belongs to cluster %q, not to %q", s.config.Dir, identity.Cluster, s.config.Cluster).
+		return false, core.Errorf(core.CodeInvalid, "%s belongs to cluster %q, not to %q",
+			s.config.Dir, identity.Cluster, s.config.Cluster).
 			WithHint("give each cluster a directory of its own")
 	}
-	if s.log, err = openCheckedLog(s.dir, s.machine.Position(), &s.config, s.fail); err != nil {
+	s.log, err = openCheckedLog(s.dir, s.machine.Position(), &s.config, s.fail)
+	if err != nil {
 		return false, err
 	}
 	s.log.keep = func() uint64 {
@@ -131,7 +135,8 @@ func (s *Store) bootstrap() (alone bool, err error) {
 	}
 	var members raft.Configuration
 	err = s.makeRaft(func() (err error) {
-		members, err = raft.GetConfiguration(config, s.adapter, s.log, s.log, s.adapter, quiet(s.transport, s.stopping.Done()))
+		members, err = raft.GetConfiguration(config, s.adapter, s.log, s.log, s.adapter,
+			quiet(s.transport, s.stopping.Done()))
 		return err
 	})
 	if err != nil {
@@ -165,7 +170,9 @@ func (s *Store) beginLog(members raft.Configuration) error {
 	if err := s.log.WAL.SetUint64([]byte(currentTerm), 1); err != nil {
 		return err
 	}
-	return s.log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)})
+	return s.log.StoreLog(&raft.Log{
+		Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members),
+	})
 }
 
 func (s *Store) start() (err error) {
@@ -176,7 +183,8 @@ func (s *Store) start() (err error) {
 		return core.Errorf(core.CodeUnavailable, "the store stopped while it was opened: %w", <-s.failed)
 	}
 	err = s.makeRaft(func() (err error) {
-		s.raft, err = raft.NewRaft(s.config.raft(notify), s.adapter, s.log, s.log, s.adapter, quiet(s.transport, s.stopping.Done()))
+		s.raft, err = raft.NewRaft(s.config.raft(notify), s.adapter, s.log, s.log, s.adapter,
+			quiet(s.transport, s.stopping.Done()))
 		return err
 	})
 	if err != nil {
@@ -191,8 +199,8 @@ func (s *Store) start() (err error) {
 	return nil
 }
 
-// makeRaft runs the function that creates a raft.Raft, in a goroutine of its own. It writes the term, and a failed write
-// ends the goroutine (durableLog.Set).
+// makeRaft runs the function that creates a raft.Raft, in a goroutine of its own. It writes the term, and a failed
+// write ends the goroutine (durableLog.Set).
 func (s *Store) makeRaft(do func() error) error {
 	var err error
 	returned := false
@@ -225,7 +233,8 @@ func (s *Store) fail(err error) {
 	s.failOnce.Do(func() {
 		s.config.Logger.Error("the store has stopped", "error", err)
 		s.queue.close(core.Errorf(core.CodeUnavailable, "the store of node %q has stopped: %w", s.config.Node, err).
-			WithHint("free some space or replace the disk, then restart instard: it checks its files and continues from the durable state"))
+			WithHint("free some space or replace the disk, then restart instard: it checks its files and continues " +
+				"from the durable state"))
 		s.failed <- err
 		close(s.failed)
 		s.stop(err)
@@ -261,8 +270,8 @@ func (s *Store) shutdownRaft() error {
 	}
 }
 
-// Failed receives the error that has stopped the store, once. The process should exit then: a node that cannot write must
-// not lead, and after a failed write, the content of the files is known only after they are read again.
+// Failed receives the error that has stopped the store, once. The process should exit then: a node that cannot write
+// must not lead, and after a failed write, the content of the files is known only after they are read again.
 func (s *Store) Failed() <-chan error { return s.failed }
 
 // Close stops the store and closes its files. Waiting writes get CodeUnavailable or CodeTimeout.
@@ -293,8 +302,8 @@ func (s *Store) Close() error {
 	return s.closeErr
 }
 
-// Origin identifies the log: cluster name, cluster id and generation. It is empty until a new node has received the state
-// of its cluster.
+// Origin identifies the log: cluster name, cluster id and generation. It is empty until a new node has received the
+// state of its cluster.
 func (s *Store) Origin() string { return s.machine.Identity().Origin() }
 
 // ClusterName returns the original name of the cluster.

@@ -19,8 +19,8 @@ const (
 )
 
 // TransferLeadership makes another voter the leader: the named one, or, if node is empty, the one with the latest
-// position. Writes wait for less than a second. A member that does not answer or is behind is refused (CodeUnavailable),
-// because Raft can hang while it updates such a member (hashicorp/raft#696).
+// position. Writes wait for less than a second. A member that does not answer or is behind is refused
+// (CodeUnavailable), because Raft can hang while it updates such a member (hashicorp/raft#696).
 func (s *Store) TransferLeadership(ctx context.Context, node string) error {
 	term, changed := s.leader.get()
 	if term == nil {
@@ -68,7 +68,8 @@ func (s *Store) successor(ctx context.Context, node string) (forward.Peer, error
 			continue
 		}
 		if m.Lag > transferLag || m.Progress.Leader != s.config.Node {
-			err = core.Errorf(core.CodeUnavailable, "node %q is %d entries behind, or follows another leader (%q)", m.Name, m.Lag, m.Progress.Leader)
+			err = core.Errorf(core.CodeUnavailable, "node %q is %d entries behind, or follows another leader (%q)",
+				m.Name, m.Lag, m.Progress.Leader)
 			continue
 		}
 		if best == nil || m.Lag < best.Lag {
@@ -153,7 +154,8 @@ func (s *Store) watchTransfer() {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.fail(core.Errorf(core.CodeInternal, "raft has been handing leadership over for %s and takes nothing meanwhile", transferStuck))
+			s.fail(core.Errorf(core.CodeInternal, "raft has been handing leadership over for %s and takes nothing meanwhile",
+				transferStuck))
 			return
 		}
 		select {

@@ -13,19 +13,20 @@ import (
 // Timeouts of the transport. A node with a slow disk may answer late. A node that receives no data, or accepts no
 // connection, is given up sooner.
 const (
-	rpcPatience    = 5 * time.Second  // for a request and its response; a snapshot has the same time for each snapshotSlice
+	// for a request and its response; a snapshot has the same time for each snapshotSlice
+	rpcPatience    = 5 * time.Second
 	writePatience  = 10 * time.Second // for one write during the transfer of a snapshot
 	dialPatience   = 3 * time.Second
 	snapshotSlice  = 4 << 20
 	connectionPool = 3 // idle connections per peer
 )
 
-// keepAlive detects disconnected peers while no data is sent. Otherwise a follower that waits for the rest of a snapshot
-// could not vote for a long time.
+// keepAlive detects disconnected peers while no data is sent. Otherwise a follower that waits for the rest of a
+// snapshot could not vote for a long time.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// NewTransport returns a transport for Config. It uses a layer that opens and accepts connections, and closes the layer.
-// The layer must authenticate the peers: every connection counts as one of a member.
+// NewTransport returns a transport for Config. It uses a layer that opens and accepts connections, and closes the
+// layer. The layer must authenticate the peers: every connection counts as one of a member.
 func NewTransport(layer raft.StreamLayer, logger hclog.Logger) raft.Transport {
 	if logger == nil {
 		logger = hclog.NewNullLogger()
@@ -38,8 +39,8 @@ func NewTransport(layer raft.StreamLayer, logger hclog.Logger) raft.Transport {
 	return transport
 }
 
-// boundedLayer limits the duration of writes, and closes all connections when it is closed. Otherwise Raft would wait for
-// silent peers.
+// boundedLayer limits the duration of writes, and closes all connections when it is closed. Otherwise Raft would wait
+// for silent peers.
 type boundedLayer struct {
 	raft.StreamLayer
 
@@ -203,7 +204,9 @@ func (r *returns) await(id raft.ServerID) {
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (t quietTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+func (t quietTransport) AppendEntriesPipeline(
+	id raft.ServerID, target raft.ServerAddress,
+) (raft.AppendPipeline, error) {
 	p, err := t.Transport.AppendEntriesPipeline(id, target)
 	if err != nil {
 		return nil, err
@@ -253,7 +256,8 @@ func newDrainedPipeline(p raft.AppendPipeline) *drainedPipeline {
 	return d
 }
 
-// drain stores the answers that Raft has not received yet. These are few, because Raft sends one request after the other.
+// drain stores the answers that Raft has not received yet. These are few, because Raft sends one request after the
+// other.
 func (d *drainedPipeline) drain() {
 	var held []raft.AppendFuture
 	for {

@@ -29,10 +29,16 @@ func TestWritesAreBounded(t *testing.T) {
 		set  func(conn net.Conn) error
 		want time.Duration
 	}{
-		"none":                 {func(net.Conn) error { return nil }, writePatience},
-		"near":                 {func(conn net.Conn) error { return conn.SetDeadline(time.Now().Add(time.Second)) }, time.Second},
-		"near, of writes only": {func(conn net.Conn) error { return conn.SetWriteDeadline(time.Now().Add(time.Second)) }, time.Second},
-		"that of a snapshot":   {func(conn net.Conn) error { return conn.SetDeadline(time.Now().Add(time.Hour)) }, writePatience},
+		"none": {func(net.Conn) error { return nil }, writePatience},
+		"near": {
+			func(conn net.Conn) error { return conn.SetDeadline(time.Now().Add(time.Second)) }, time.Second,
+		},
+		"near, of writes only": {
+			func(conn net.Conn) error { return conn.SetWriteDeadline(time.Now().Add(time.Second)) }, time.Second,
+		},
+		"that of a snapshot": {
+			func(conn net.Conn) error { return conn.SetDeadline(time.Now().Add(time.Hour)) }, writePatience,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inner := &deadlines{}
@@ -91,7 +97,9 @@ type away struct {
 	back atomic.Bool
 }
 
-func (a *away) AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error {
+func (a *away) AppendEntries(
+	raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse,
+) error {
 	if a.back.Load() {
 		return nil
 	}
@@ -105,7 +113,9 @@ func TestReplicationWaitsForThePeer(t *testing.T) {
 		end := make(chan struct{})
 		peer := &away{}
 		transport := quiet(peer, end)
-		heartbeat, entries := &raft.AppendEntriesRequest{Term: 2}, &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 7, PrevLogTerm: 1}
+		heartbeat, entries := &raft.AppendEntriesRequest{Term: 2}, &raft.AppendEntriesRequest{
+			Term: 2, PrevLogEntry: 7, PrevLogTerm: 1,
+		}
 		results := make(chan error, 1)
 		send := func() {
 			go func() { results <- transport.AppendEntries("n2", "n2", entries, nil) }()

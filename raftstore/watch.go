@@ -41,8 +41,8 @@ func (s *Store) watch() {
 	}
 }
 
-// installs detects a follower that gets snapshots again and again. The end of its log contradicts the cluster's, and Raft
-// does not delete it (hashicorp/raft#697). A restart does.
+// installs detects a follower that gets snapshots again and again. The end of its log contradicts the cluster's, and
+// Raft does not delete it (hashicorp/raft#697). A restart does.
 type installs struct {
 	epoch uint64 // of the machine at the last check
 	vain  int
@@ -63,7 +63,9 @@ func (i *installs) look(epoch uint64, position fsm.Position) bool {
 func (s *Store) watchInstalls() {
 	_, epoch, err := s.machine.Records(s.Seq(), 1, 1)
 	if err == nil && s.installs.look(epoch, s.machine.Position()) {
-		s.fail(core.Errorf(core.CodeUnavailable, "node %q has received the cluster's state %d times in a row and could not continue from there", s.config.Node, s.installs.vain).
+		s.fail(core.Errorf(core.CodeUnavailable,
+			"node %q has received the cluster's state %d times in a row and could not continue from there",
+			s.config.Node, s.installs.vain).
 			WithHint("restart instard: it drops a log that contradicts the cluster's"))
 	}
 }
@@ -113,7 +115,8 @@ func (s *Store) watchMembers() {
 	}
 	for i := range members {
 		if m := &members[i]; m.Stuck >= stuckAfter {
-			s.config.Logger.Warn("a member answers, is behind and gets nothing: restart its instard", "node", m.Name, "lag", m.Lag, "for", m.Stuck)
+			s.config.Logger.Warn("a member answers, is behind and gets nothing: restart its instard", "node", m.Name,
+				"lag", m.Lag, "for", m.Stuck)
 		}
 	}
 }
@@ -155,14 +158,16 @@ func differ(a, b core.TreeHead) bool {
 // compareFor answers a peer. If the heads differ, this node also starts settle, because it may be the wrong one.
 func (s *Store) compareFor(ctx context.Context, peer string, theirs core.TreeHead) (core.TreeHead, error) {
 	if s.Seq() < theirs.Size || s.Origin() != theirs.Origin {
-		return core.TreeHead{}, core.Errorf(core.CodeUnavailable, "node %q is at record %d of %s", s.config.Node, s.Seq(), s.Origin())
+		return core.TreeHead{}, core.Errorf(core.CodeUnavailable, "node %q is at record %d of %s",
+			s.config.Node, s.Seq(), s.Origin())
 	}
 	mine, err := s.HeadAt(ctx, theirs.Size)
 	if err != nil {
 		return mine, err
 	}
 	if differ(mine, theirs) {
-		s.config.Logger.Error("another node's log differs from this one's", "peer", peer, "size", theirs.Size, "root", mine.Root, "theirs", theirs.Root)
+		s.config.Logger.Error("another node's log differs from this one's", "peer", peer, "size", theirs.Size,
+			"root", mine.Root, "theirs", theirs.Root)
 		if s.IsLeader() {
 			s.settling.Do(func() { s.settle(mine) })
 		}
@@ -170,8 +175,8 @@ func (s *Store) compareFor(ctx context.Context, peer string, theirs core.TreeHea
 	return mine, nil
 }
 
-// settle finds the wrong node after a difference. It requests the root at this size from every voter. The store stops if
-// more voters have one other root than have its own. If the numbers are equal, the leader's root is right.
+// settle finds the wrong node after a difference. It requests the root at this size from every voter. The store stops
+// if more voters have one other root than have its own. If the numbers are equal, the leader's root is right.
 func (s *Store) settle(mine core.TreeHead) {
 	ctx, cancel := context.WithTimeout(s.stopping, comparePatience)
 	defer cancel()
@@ -188,7 +193,8 @@ func (s *Store) settle(mine core.TreeHead) {
 			votes[mine.Root]++
 			continue
 		}
-		theirs, err := s.config.Forward.Compare(ctx, forward.Peer{Node: string(server.ID), Address: string(server.Address)}, mine)
+		theirs, err := s.config.Forward.Compare(ctx,
+			forward.Peer{Node: string(server.ID), Address: string(server.Address)}, mine)
 		if err == nil && theirs.Origin == mine.Origin && theirs.Size == mine.Size {
 			votes[theirs.Root]++
 		}
@@ -197,7 +203,8 @@ func (s *Store) settle(mine core.TreeHead) {
 		if root == mine.Root || count < votes[mine.Root] || count == votes[mine.Root] && s.IsLeader() {
 			continue
 		}
-		s.fail(core.Errorf(core.CodeCorrupt, "the log of node %q has the root %s at record %d, %d other voters have %s: this node's state is not the cluster's",
+		s.fail(core.Errorf(core.CodeCorrupt,
+			"the log of node %q has the root %s at record %d, %d other voters have %s: this node's state is not the cluster's",
 			s.config.Node, mine.Root, mine.Size, count, root).WithHint(restoreHint))
 		return
 	}

@@ -2,8 +2,8 @@ package sdk
 
 import "context"
 
-// WorkloadChecker is an optional part of a Compute driver, declared as CapCheck. With it, "instar plan" and "instar apply"
-// refuse values that the schema allows but Create would refuse, such as an unknown machine type.
+// WorkloadChecker is an optional part of a Compute driver, declared as CapCheck. With it, "instar plan" and "instar
+// apply" refuse values that the schema allows but Create would refuse, such as an unknown machine type.
 type WorkloadChecker interface {
 	// CheckWorkload creates nothing. spec has only Service, Artifact, Config, Ports and Resources. InvalidConfig refuses
 	// the declaration, and other errors are ignored. It is refused if every target that could run it refuses it.

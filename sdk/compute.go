@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Compute runs instances. It has no Start, Stop or Update, because an instance is created and destroyed, but never modified.
+// Compute runs instances. It has no Start, Stop or Update, because an instance is created and destroyed, but never
+// modified.
 type Compute interface {
 	Driver
 	// Resolve pins an artifact: it returns the artifact with its Digest. A checksum that does not match is InvalidConfig
@@ -150,7 +151,8 @@ type Drift struct {
 	// the same sentence, for all instances.
 	Changes []string
 	Since   time.Time // when it has changed; zero if unknown
-	// Urgent: the backend will end the instance soon, as after a spot notice. It is replaced at once, also during a rollout.
+	// Urgent: the backend will end the instance soon, as after a spot notice. It is replaced at once, also during a
+	// rollout.
 	Urgent bool
 }
 

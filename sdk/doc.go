@@ -1,10 +1,10 @@
-// Package sdk has the contracts that a driver for instar implements: the interfaces of the three kinds of drivers, their
-// types, and typed errors.
+// Package sdk has the contracts that a driver for instar implements: the interfaces of the three kinds of drivers,
+// their types, and typed errors.
 //
 // A driver is a separate program. It implements Compute, Traffic or Metrics and calls serve.Run. instard finds the
 // program in a plugin directory, compares it with its lock file, starts one process for each configured target, and
-// calls it over gRPC on a unix socket. The processes continue when instard restarts or crashes; instard then connects to
-// them again.
+// calls it over gRPC on a unix socket. The processes continue when instard restarts or crashes; instard then connects
+// to them again.
 //
 // Rules for every driver:
 //

@@ -44,11 +44,13 @@ const (
 	CapEvidence  Capability = "evidence"  // compute: the driver is an EvidenceFinder
 	CapVersions  Capability = "versions"  // compute: the driver is a VersionLister
 	CapCheck     Capability = "check"     // compute: the driver is a WorkloadChecker
-	CapCommand   Capability = "command"   // compute: Create uses InstanceSpec.Command, and the workload schema has the attribute "command"
-	CapSecrets   Capability = "secrets"   // compute: Create supports Secrets and secret Mounts
-	CapTerminal  Capability = "terminal"  // compute: the driver is an Attacher
-	CapVolumes   Capability = "volumes"   // compute: Create supports Volumes
-	// CapExpandMounts: Create replaces the placeholders in a Mount with Expand. A driver needs it only if it chooses ports.
+	// compute: Create uses InstanceSpec.Command, and the workload schema has the attribute "command"
+	CapCommand  Capability = "command"
+	CapSecrets  Capability = "secrets"  // compute: Create supports Secrets and secret Mounts
+	CapTerminal Capability = "terminal" // compute: the driver is an Attacher
+	CapVolumes  Capability = "volumes"  // compute: Create supports Volumes
+	// CapExpandMounts: Create replaces the placeholders in a Mount with Expand. A driver needs it only if it chooses
+	// ports.
 	CapExpandMounts Capability = "expand-mounts"
 	// CapHealthCommand: the compute driver is a HealthCommander.
 	CapHealthCommand Capability = "health-command"
@@ -61,8 +63,9 @@ const (
 	CapLatencies     Capability = "latencies" // traffic: the driver is a LatencyCounter
 	CapSticky        Capability = "sticky"    // traffic: Route.Sticky works
 	CapWrite         Capability = "write"     // metrics: the driver is a MetricsWriter
-	// CapTLSChallenge: the certificate of a route may be the answer to an ACME challenge of the type tls-alpn-01 (RFC 8737).
-	// The driver then uses it only for clients that negotiate the protocol acme-tls/1, and closes their connections.
+	// CapTLSChallenge: the certificate of a route may be the answer to an ACME challenge of the type tls-alpn-01 (RFC
+	// 8737). The driver then uses it only for clients that negotiate the protocol acme-tls/1, and closes their
+	// connections.
 	CapTLSChallenge Capability = "tls-alpn-01"
 )
 
@@ -136,22 +139,23 @@ const (
 	UnlimitedMemory = "unlimited.memory"
 )
 
-// Attributes of Health that a traffic driver sets if its data plane lacks a feature, also while it is unhealthy. The value is the
-// reason and what to do. The daemon refuses declarations that need the feature.
+// Attributes of Health that a traffic driver sets if its data plane lacks a feature, also while it is unhealthy. The
+// value is the reason and what to do. The daemon refuses declarations that need the feature.
 const (
 	UnsupportedSplit  = "unsupported.split"  // weights and previews: canaries and smoke checks
 	UnsupportedCounts = "unsupported.counts" // of requests and errors: max_error_rate and scaling by requests
 )
 
-// NodeAddress is an attribute of Health that a compute driver sets if its instances do not share the loopback interface of
-// their node. The value is the IP address at which they reach the node, such as the gateway of a bridge, or NoNodeAddress.
+// NodeAddress is an attribute of Health that a compute driver sets if its instances do not share the loopback interface
+// of their node. The value is the IP address at which they reach the node, such as the gateway of a bridge, or
+// NoNodeAddress.
 const (
 	NodeAddress   = "node.address"
 	NoNodeAddress = "none"
 )
 
-// NodeAddressOnDemand is an attribute of Health that a compute driver sets to "true" if the node has its NodeAddress only
-// while instances run, because the backend creates its bridge for the first instance.
+// NodeAddressOnDemand is an attribute of Health that a compute driver sets to "true" if the node has its NodeAddress
+// only while instances run, because the backend creates its bridge for the first instance.
 const NodeAddressOnDemand = "node.address.on_demand"
 
 // Repaired is an attribute of Health that a traffic driver sets after it has reverted changes that others made in the

@@ -13,8 +13,8 @@ const MaxHealthOutput = 4 << 10
 type HealthCommander interface {
 	// RunHealthCommand runs spec.Command in the running instance spec.ID, with the user, the files and the environment of
 	// its program. spec has only ID, Command, Env and Secrets; the last two are those of Create, for drivers that do not
-	// keep them. Command has the placeholders of Create. If it is empty, the check that the artifact declares runs, such as
-	// the HEALTHCHECK of an image. The command is not drift.
+	// keep them. Command has the placeholders of Create. If it is empty, the check that the artifact declares runs,
+	// such as the HEALTHCHECK of an image. The command is not drift.
 	//
 	// A command that fails, cannot start or exceeds timeout has a HealthResult. An error means that the health is unknown:
 	// NotFound if the instance does not run, Unavailable if the backend is down. The daemon keeps its verdict then.

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// SourceRule says which files of the node an artifact may come from. A driver whose sources are paths calls SourceRuleOf
-// in Resolve. For a forbidden path it returns InvalidConfig at "artifact.source", whether the file exists or not. The
-// rule does not apply to other sources, such as URLs.
+// SourceRule says which files of the node an artifact may come from. A driver whose sources are paths calls
+// SourceRuleOf in Resolve. For a forbidden path it returns InvalidConfig at "artifact.source", whether the file exists
+// or not. The rule does not apply to other sources, such as URLs.
 type SourceRule struct {
 	// Private are directories that must not be read, also not through links: they have the daemon's data and its keys.
 	Private []string
@@ -43,8 +43,8 @@ func SourceRuleOf(ctx context.Context) SourceRule {
 	return v.rule
 }
 
-// PeekSourceRule returns the rule of a context, or false if it has none. Unlike SourceRuleOf it does not count as a call
-// of the driver. Proxies use it.
+// PeekSourceRule returns the rule of a context, or false if it has none. Unlike SourceRuleOf it does not count as a
+// call of the driver. Proxies use it.
 func PeekSourceRule(ctx context.Context) (SourceRule, bool) {
 	v, ok := ctx.Value(ruleKey{}).(*ruleValue)
 	if !ok {

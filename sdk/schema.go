@@ -15,7 +15,8 @@ func (s Schema) Validate() error {
 	seen := make(map[string]bool, len(s))
 	for _, a := range s {
 		if !attributeName.MatchString(a.Name) {
-			return fmt.Errorf("attribute %q: a name has at most 63 of the characters a-z, 0-9 and _, and begins with a letter", a.Name)
+			return fmt.Errorf("attribute %q: a name has at most 63 of the characters a-z, 0-9 and _, and begins with a letter",
+				a.Name)
 		}
 		if seen[a.Name] {
 			return fmt.Errorf("attribute %q is in the schema twice", a.Name)

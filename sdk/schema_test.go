@@ -45,7 +45,9 @@ func (w *wait) UnmarshalText(text []byte) error {
 
 func TestDecode(t *testing.T) {
 	var got config
-	err := sdk.Decode(schema, json.RawMessage(`{"command": ["a", 2], "labels": {"x": "y"}, "limit": {"soft": 1}, "verbose": null, "extra": {"a": [1, "b"]}}`), &got)
+	err := sdk.Decode(schema,
+		json.RawMessage(`{"command": ["a", 2], "labels": {"x": "y"}, "limit": {"soft": 1}, "verbose": null, "extra": `+
+			`{"a": [1, "b"]}}`), &got)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +77,8 @@ func TestDecodeRefuses(t *testing.T) {
 	} {
 		err := sdk.Decode(schema, json.RawMessage(c.config), &config{})
 		var e *sdk.Error
-		if !errors.As(err, &e) || e.Code != sdk.CodeInvalidConfig || e.Attribute != c.attribute || !strings.Contains(e.Message, c.message) {
+		if !errors.As(err, &e) || e.Code != sdk.CodeInvalidConfig || e.Attribute != c.attribute ||
+			!strings.Contains(e.Message, c.message) {
 			t.Errorf("%s: %v at %+v, want attribute %q and %q", c.config, err, e, c.attribute, c.message)
 		}
 	}
@@ -85,7 +88,8 @@ func TestDecodeNeverPanics(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.OneOf(rapid.String(), rapid.Custom(func(t *rapid.T) string {
 			name := rapid.SampledFrom([]string{"command", "count", "labels", "limit", "wait", "other"}).Draw(t, "name")
-			value := rapid.SampledFrom([]string{`1`, `"a"`, `[]`, `{}`, `[1]`, `{"soft":{}}`, `null`, `true`, `1e999`, `{"a":`}).Draw(t, "value")
+			value := rapid.SampledFrom([]string{`1`, `"a"`, `[]`, `{}`, `[1]`, `{"soft":{}}`, `null`, `true`, `1e999`, `{"a":`}).
+				Draw(t, "value")
 			return fmt.Sprintf(`{%q: %s}`, name, value)
 		})).Draw(t, "config")
 		err := sdk.Decode(schema, json.RawMessage(text), &config{})
@@ -106,11 +110,13 @@ func TestSchemaValidate(t *testing.T) {
 		schema sdk.Schema
 		want   string
 	}{
-		"sound":              {schema, ""},
-		"upper case":         {good(func(a *sdk.Attribute) { a.Name = "A" }), "a-z"},
-		"no type":            {good(func(a *sdk.Attribute) { a.Type = cty.NilType }), "no type"},
-		"capsule":            {good(func(a *sdk.Attribute) { a.Type = cty.List(capsule) }), "capsule"},
-		"capsule in object":  {good(func(a *sdk.Attribute) { a.Type = cty.Object(map[string]cty.Type{"b": capsule}) }), "b: capsule"},
+		"sound":      {schema, ""},
+		"upper case": {good(func(a *sdk.Attribute) { a.Name = "A" }), "a-z"},
+		"no type":    {good(func(a *sdk.Attribute) { a.Type = cty.NilType }), "no type"},
+		"capsule":    {good(func(a *sdk.Attribute) { a.Type = cty.List(capsule) }), "capsule"},
+		"capsule in object": {
+			good(func(a *sdk.Attribute) { a.Type = cty.Object(map[string]cty.Type{"b": capsule}) }), "b: capsule",
+		},
 		"no documentation":   {good(func(a *sdk.Attribute) { a.Doc = "" }), "documentation"},
 		"wrong default":      {good(func(a *sdk.Attribute) { a.Default = cty.True }), "another type"},
 		"unknown default":    {good(func(a *sdk.Attribute) { a.Default = cty.UnknownVal(cty.String) }), "not known"},
@@ -144,7 +150,8 @@ func TestExpand(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"${port.https}": `no port named "https"`, "${env.HOME}": "no such placeholder", "${port.http": "no closing }", "${}": "no such placeholder",
+		"${port.https}": `no port named "https"`, "${env.HOME}": "no such placeholder", "${port.http": "no closing }",
+		"${}": "no such placeholder",
 	} {
 		_, err := sdk.Expand(text, ports, "web-1")
 		if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), want) {
@@ -178,7 +185,8 @@ func TestExpandedEscapesRoundTrip(t *testing.T) {
 func TestErrors(t *testing.T) {
 	cause := errors.New("connection refused")
 	err := fmt.Errorf("backend: %w", sdk.Unavailable(time.Second, "docker: %w", cause))
-	if sdk.CodeOf(err) != sdk.CodeUnavailable || !errors.Is(err, cause) || err.Error() != "backend: docker: connection refused" {
+	if sdk.CodeOf(err) != sdk.CodeUnavailable || !errors.Is(err, cause) ||
+		err.Error() != "backend: docker: connection refused" {
 		t.Errorf("got %v, code %q", err, sdk.CodeOf(err))
 	}
 	if sdk.CodeOf(nil) != "" || sdk.CodeOf(cause) != sdk.CodeInternal {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// PreviewHeader selects a pool that is not active yet. Its value is the pool's revision number. The request goes to that
-// pool if the pool has Preview set, and is refused with 404 otherwise. The driver removes the header before it forwards
-// the request.
+// PreviewHeader selects a pool that is not active yet. Its value is the pool's revision number. The request goes to
+// that pool if the pool has Preview set, and is refused with 404 otherwise. The driver removes the header before it
+// forwards the request.
 const PreviewHeader = "Instar-Preview"
 
 // Traffic forwards requests to instances.
@@ -63,9 +63,10 @@ type Route struct {
 	Sticky     *Sticky // http: clients stay at a revision; nil: each request is distributed by itself. Only with CapSticky
 }
 
-// The cookies of sticky routes. ClientCookie has a random number from FirstClient to LastClient, which decides on the pool.
-// The pool of Sticky.Revision has the lowest numbers, as many as its weight says, and the other pools follow in their order.
-// PreviewHeader as a cookie has the effect of the header, or none if the revision has no pool with Preview.
+// The cookies of sticky routes. ClientCookie has a random number from FirstClient to LastClient, which decides on the
+// pool. The pool of Sticky.Revision has the lowest numbers, as many as its weight says, and the other pools follow in
+// their order. PreviewHeader as a cookie has the effect of the header, or none if the revision has no pool with
+// Preview.
 const (
 	ClientCookie = "Instar-Client"
 	FirstClient  = 10000
@@ -154,8 +155,8 @@ type Latency struct {
 // LatencyCounter is a traffic driver with CapLatencies.
 type LatencyCounter interface {
 	Traffic
-	// CountLatencies returns the answers of each endpoint of a route, by the time that they took; NotFound if the route does
-	// not exist.
+	// CountLatencies returns the answers of each endpoint of a route, by the time that they took; NotFound if the route
+	// does not exist.
 	CountLatencies(ctx context.Context, route string) ([]EndpointLatencies, error)
 }
 
@@ -166,8 +167,8 @@ type EndpointLatencies struct {
 	Counts  []LatencyCount // in ascending order of UpTo
 }
 
-// LatencyCount is a number of requests that took about the same time. It never decreases, but may start at 0 again if it
-// has not changed for a minute or if the data plane was reloaded.
+// LatencyCount is a number of requests that took about the same time. It never decreases, but may start at 0 again if
+// it has not changed for a minute or if the data plane was reloaded.
 type LatencyCount struct {
 	UpTo     time.Duration // none of them took longer
 	Requests uint64

@@ -8,9 +8,9 @@ import (
 // maxWeight is the largest weight of a pool.
 const maxWeight = 1_000_000
 
-// CheckRoute validates a route by itself: its id, generation, address, TLS files, pools and protocol. Only an HTTP route has
-// a host and a path. The error is InvalidConfig. Traffic drivers call it at the beginning of Apply. Then they check what
-// their data plane restricts further, such as the characters of a host.
+// CheckRoute validates a route by itself: its id, generation, address, TLS files, pools and protocol. Only an HTTP
+// route has a host and a path. The error is InvalidConfig. Traffic drivers call it at the beginning of Apply. Then they
+// check what their data plane restricts further, such as the characters of a host.
 func CheckRoute(r Route) error {
 	switch {
 	case r.ID == "":
@@ -45,7 +45,8 @@ func CheckPools(pools []Pool) error {
 		}
 		seen[p.Revision] = true
 		if p.Weight < 0 || p.Weight > maxWeight {
-			return InvalidConfig("pools", "revision %d has weight %d: it must be between 0 and %d", p.Revision, p.Weight, maxWeight)
+			return InvalidConfig("pools", "revision %d has weight %d: it must be between 0 and %d",
+				p.Revision, p.Weight, maxWeight)
 		}
 		ids := make(map[string]bool)
 		for _, e := range p.Endpoints {
@@ -54,15 +55,16 @@ func CheckPools(pools []Pool) error {
 			}
 			ids[e.ID] = true
 			if err := CheckAddress(e.Address); err != nil {
-				return InvalidConfig("pools", "endpoint %s: %q is not a valid address (example: 10.0.0.7:8080): %w", e.ID, e.Address, err)
+				return InvalidConfig("pools", "endpoint %s: %q is not a valid address (example: 10.0.0.7:8080): %w",
+					e.ID, e.Address, err)
 			}
 		}
 	}
 	return nil
 }
 
-// CheckAddress checks that an address is host:port with a numeric port from 1 to 65535. The host may be empty, which for
-// a listener means all addresses.
+// CheckAddress checks that an address is host:port with a numeric port from 1 to 65535. The host may be empty, which
+// for a listener means all addresses.
 func CheckAddress(address string) error {
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -14,18 +14,28 @@ func TestCheckPools(t *testing.T) {
 		pools []sdk.Pool
 		want  string // part of the error; empty: none
 	}{
-		"none":             {nil, ""},
-		"two revisions":    {[]sdk.Pool{{Revision: 1, Weight: 100, Endpoints: []sdk.Endpoint{one}}, {Revision: 2, Endpoints: []sdk.Endpoint{one}}}, ""},
-		"IPv6":             {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "[::1]:80"}}}}, ""},
-		"revision 0":       {[]sdk.Pool{{}}, "revisions start at 1"},
-		"one twice":        {[]sdk.Pool{{Revision: 3}, {Revision: 3}}, "revision 3 has more than one pool"},
-		"negative weight":  {[]sdk.Pool{{Revision: 1, Weight: -1}}, "weight -1"},
-		"too much weight":  {[]sdk.Pool{{Revision: 1, Weight: 1_000_001}}, "weight 1000001"},
-		"endpoint twice":   {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{one, one}}}, `"a" is empty or not unique`},
-		"no id":            {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{Address: one.Address}}}}, `"" is empty`},
-		"no port":          {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1"}}}}, "missing port"},
-		"port 0":           {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1:0"}}}}, "out of range"},
-		"port with a name": {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1:http"}}}}, "invalid syntax"},
+		"none": {nil, ""},
+		"two revisions": {
+			[]sdk.Pool{
+				{Revision: 1, Weight: 100, Endpoints: []sdk.Endpoint{one}}, {Revision: 2, Endpoints: []sdk.Endpoint{one}},
+			}, "",
+		},
+		"IPv6":            {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "[::1]:80"}}}}, ""},
+		"revision 0":      {[]sdk.Pool{{}}, "revisions start at 1"},
+		"one twice":       {[]sdk.Pool{{Revision: 3}, {Revision: 3}}, "revision 3 has more than one pool"},
+		"negative weight": {[]sdk.Pool{{Revision: 1, Weight: -1}}, "weight -1"},
+		"too much weight": {[]sdk.Pool{{Revision: 1, Weight: 1_000_001}}, "weight 1000001"},
+		"endpoint twice":  {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{one, one}}}, `"a" is empty or not unique`},
+		"no id":           {[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{Address: one.Address}}}}, `"" is empty`},
+		"no port": {
+			[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1"}}}}, "missing port",
+		},
+		"port 0": {
+			[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1:0"}}}}, "out of range",
+		},
+		"port with a name": {
+			[]sdk.Pool{{Revision: 1, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1:http"}}}}, "invalid syntax",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := sdk.CheckPools(c.pools)
@@ -44,7 +54,9 @@ func TestCheckPools(t *testing.T) {
 }
 
 func TestCheckRoute(t *testing.T) {
-	valid := sdk.Route{ID: "web", Generation: 1, Listen: ":80", Protocol: sdk.ProtocolHTTP, Host: "shop.example", Path: "/api"}
+	valid := sdk.Route{
+		ID: "web", Generation: 1, Listen: ":80", Protocol: sdk.ProtocolHTTP, Host: "shop.example", Path: "/api",
+	}
 	if err := sdk.CheckRoute(valid); err != nil {
 		t.Error(err)
 	}

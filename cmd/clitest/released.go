@@ -39,14 +39,16 @@ func KeepsReleased(t *testing.T, app *cli.App) {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(data)) {
-			if line = strings.TrimSpace(line); !slices.Contains(current, line) {
+			line = strings.TrimSpace(line)
+			if !slices.Contains(current, line) {
 				t.Errorf("%s has %q, which is not accepted any more", filepath.Base(file), line)
 			}
 		}
 	}
 }
 
-// list returns the sorted commands and flags below a command, also by their aliases: "instar apply", "instar apply -var VALUE".
+// list returns the sorted commands and flags below a command, also by their aliases: "instar apply", "instar apply -var
+// VALUE".
 func list(path string, flags []cli.Flag, commands []*cli.Command) []string {
 	lines := []string{path}
 	for _, f := range flags {

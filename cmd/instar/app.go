@@ -51,8 +51,8 @@ func checkLine(l *cmdline.Line) error {
 	return nil
 }
 
-// isPlan reports whether the exit code 2 means "has changes" to the caller. A mistake before the name of the command, such as the value
-// of an unknown flag, leaves that name among the arguments.
+// isPlan reports whether the exit code 2 means "has changes" to the caller. A mistake before the name of the command,
+// such as the value of an unknown flag, leaves that name among the arguments.
 func isPlan(l *cmdline.Line) bool {
 	name := l.Name()
 	return name == "plan" || name == "source plan" || (name == "" || name == "source") && slices.Contains(l.Args, "plan")
@@ -62,7 +62,8 @@ func newApp(u *ui.UI) *cli.App {
 	app := &cli.App{
 		Name:  "instar",
 		Usage: "replace infrastructure instead of changing it",
-		Description: "instar is the client of instard: it declares services, follows rollouts, rolls back, and reads the audit log.\n" +
+		Description: "instar is the client of instard: it declares services, follows rollouts, rolls back, and reads " +
+			"the audit log.\n" +
 			"Start with: instar status",
 		Version: version, HideVersion: true,
 		Reader: u.In, Writer: &u.Result, ErrWriter: u.Err,
@@ -87,9 +88,15 @@ func newApp(u *ui.UI) *cli.App {
 // globalFlags are valid for every command, before or after its name.
 func globalFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "address", Usage: "the `ADDRESS` of instard: unix:///PATH or https://HOST:PORT (default: $INSTAR_ADDR, else the current context, else a local instard)"},
+		&cli.StringFlag{
+			Name: "address",
+			Usage: "the `ADDRESS` of instard: unix:///PATH or https://HOST:PORT (default: $INSTAR_ADDR, else the " +
+				"current context, else a local instard)",
+		},
 		&cli.StringFlag{Name: "context", Usage: "use the context `NAME`, which instar login has saved"},
-		&cli.StringFlag{Name: "o", Aliases: []string{"output"}, Usage: "the output `FORMAT`: table, json or yaml", Value: "table"},
+		&cli.StringFlag{
+			Name: "o", Aliases: []string{"output"}, Usage: "the output `FORMAT`: table, json or yaml", Value: "table",
+		},
 	}
 }
 
@@ -103,7 +110,8 @@ func inherit(commands []*cli.Command) {
 			group := c
 			c.Action = func(ctx *cli.Context) error {
 				if ctx.Args().Present() {
-					return ui.Usage("%s has no command %q", group.Name, ctx.Args().First()).WithHint("instar %s -h lists them", group.Name)
+					return ui.Usage("%s has no command %q", group.Name, ctx.Args().First()).
+						WithHint("instar %s -h lists them", group.Name)
 				}
 				return cli.ShowSubcommandHelp(ctx)
 			}
@@ -154,7 +162,8 @@ func badUsage(_ *cli.Context, err error, _ bool) error {
 
 func versionCommand(u *ui.UI) *cli.Command {
 	return &cli.Command{
-		Name: "version", Usage: "show the versions of the client and the daemon", Description: "Example:\n  instar version -o json",
+		Name: "version", Usage: "show the versions of the client and the daemon",
+		Description: "Example:\n  instar version -o json",
 		Action: func(c *cli.Context) error {
 			out := map[string]string{"client": version}
 			api, err := connect.Client(c)

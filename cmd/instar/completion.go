@@ -68,7 +68,9 @@ func nameKind(l *cmdline.Line, what string) string {
 type nameSource func(ctx context.Context, api *client.Client, args []string) []string
 
 // namesOf makes a source from a list of the API. name returns "" to omit an item.
-func namesOf[T any](read func(*client.Client, context.Context, client.List) (core.Page[T], error), name func(v *T, first string) string) nameSource {
+func namesOf[T any](
+	read func(*client.Client, context.Context, client.List) (core.Page[T], error), name func(v *T, first string) string,
+) nameSource {
 	return func(ctx context.Context, api *client.Client, args []string) (names []string) {
 		page := func(ctx context.Context, l client.List) (core.Page[T], error) { return read(api, ctx, l) }
 		items, _ := connect.All(ctx, page, client.List{}) // a shell cannot show an error
@@ -93,24 +95,39 @@ func ofService(name, owner, named string) string {
 
 // nameSources has all calls that completion makes. They only read.
 var nameSources = map[string]nameSource{
-	"service":           namesOf((*client.Client).Services, func(v *core.ServiceView, _ string) string { return v.Service.Name }),
-	"rollout":           namesOf((*client.Client).Rollouts, func(v *core.RolloutView, _ string) string { return v.Rollout.ID() }),
-	"instance":          namesOf((*client.Client).Instances, func(v *core.InstanceView, _ string) string { return v.Instance.ID }),
-	"route":             namesOf((*client.Client).Routes, func(v *core.RouteView, _ string) string { return v.Route.Name }),
-	"node":              namesOf((*client.Client).Nodes, func(v *core.Node, _ string) string { return v.Name }),
-	"driver":            namesOf((*client.Client).Drivers, func(v *core.DriverView, _ string) string { return v.Driver.Name }),
-	"environment":       namesOf((*client.Client).Environments, func(v *core.EnvironmentView, _ string) string { return v.Environment.Name }),
-	"secret":            namesOf((*client.Client).Secrets, func(v *core.SecretView, _ string) string { return v.Secret.Name }),
-	"policy":            namesOf((*client.Client).Policies, func(v *core.PolicyView, _ string) string { return v.Policy.Name }),
-	"exception":         namesOf((*client.Client).Exceptions, func(v *core.PolicyException, _ string) string { return v.ID }),
-	"source":            namesOf((*client.Client).Sources, func(v *core.SourceView, _ string) string { return v.Source.Name }),
-	"checkpoint":        namesOf((*client.Client).Checkpoints, func(v *core.Checkpoint, _ string) string { return v.Name }),
+	"service": namesOf((*client.Client).Services,
+		func(v *core.ServiceView, _ string) string { return v.Service.Name }),
+	"rollout": namesOf((*client.Client).Rollouts,
+		func(v *core.RolloutView, _ string) string { return v.Rollout.ID() }),
+	"instance": namesOf((*client.Client).Instances,
+		func(v *core.InstanceView, _ string) string { return v.Instance.ID }),
+	"route": namesOf((*client.Client).Routes,
+		func(v *core.RouteView, _ string) string { return v.Route.Name }),
+	"node": namesOf((*client.Client).Nodes, func(v *core.Node, _ string) string { return v.Name }),
+	"driver": namesOf((*client.Client).Drivers,
+		func(v *core.DriverView, _ string) string { return v.Driver.Name }),
+	"environment": namesOf((*client.Client).Environments,
+		func(v *core.EnvironmentView, _ string) string { return v.Environment.Name }),
+	"secret": namesOf((*client.Client).Secrets,
+		func(v *core.SecretView, _ string) string { return v.Secret.Name }),
+	"policy": namesOf((*client.Client).Policies,
+		func(v *core.PolicyView, _ string) string { return v.Policy.Name }),
+	"exception": namesOf((*client.Client).Exceptions,
+		func(v *core.PolicyException, _ string) string { return v.ID }),
+	"source": namesOf((*client.Client).Sources,
+		func(v *core.SourceView, _ string) string { return v.Source.Name }),
+	"checkpoint": namesOf((*client.Client).Checkpoints,
+		func(v *core.Checkpoint, _ string) string { return v.Name }),
 	"snapshot schedule": namesOf((*client.Client).Schedules, func(v *core.Schedule, _ string) string { return v.Name }),
 	"audit stream":      namesOf((*client.Client).Streams, func(v *core.StreamView, _ string) string { return v.Name }),
 	"patch":             namesOf((*client.Client).Patches, func(v *core.Patch, _ string) string { return v.ID }),
-	"volume":            namesOf((*client.Client).Volumes, func(v *core.VolumeView, _ string) string { return v.Volume.ID() }),
-	"host":              namesOf((*client.Client).HostCertificates, func(v *core.HostCertificateView, _ string) string { return v.Certificate.Host }),
-	"token":             namesOf((*client.Client).Tokens, func(v *client.Token, _ string) string { return strings.TrimPrefix(v.Principal, "token:") }),
+	"volume": namesOf((*client.Client).Volumes,
+		func(v *core.VolumeView, _ string) string { return v.Volume.ID() }),
+	"host": namesOf((*client.Client).HostCertificates,
+		func(v *core.HostCertificateView, _ string) string { return v.Certificate.Host }),
+	"token": namesOf((*client.Client).Tokens, func(v *client.Token, _ string) string {
+		return strings.TrimPrefix(v.Principal, "token:")
+	}),
 	"task": namesOf((*client.Client).Tasks, func(v *core.TaskView, service string) string {
 		return ofService(v.Spec.Name, v.Service, service)
 	}),

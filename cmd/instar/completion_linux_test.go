@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/cmd/clitest"
 )
 
-// inTerminal runs a program in a new terminal, types keys, and returns what the terminal has received until the program's end.
+// inTerminal runs a program in a new terminal, types keys, and returns what the terminal has received until the
+// program's end.
 func inTerminal(t *testing.T, keys string, command ...string) string {
 	t.Helper()
 	master, slave := clitest.OpenTerminal(t)
@@ -48,7 +49,8 @@ func TestTabInShells(t *testing.T) {
 		}
 	}
 	completed := map[string]string{
-		"rollb": "rollback", "rollback sh": "rollback shop", "rollback shop -rea": "rollback shop -reason", "apply uni": "apply unique.hcl",
+		"rollb": "rollback", "rollback sh": "rollback shop", "rollback shop -rea": "rollback shop -reason",
+		"apply uni":         "apply unique.hcl",
 		"events -service=s": "events -service=shop", "rollback shop -reason zz": "rollback shop -reason zz",
 		"-address " + f.URL + " node drain n": "-address " + f.URL + " node drain n1",
 	}
@@ -66,10 +68,12 @@ func TestTabInShells(t *testing.T) {
 	}
 	press("source <(instar completion bash)", completed, "bash", "--norc", "-i")
 	press("bindkey -e; autoload compinit; compinit -u -D; source <(instar completion zsh)", completed, "zsh", "-f", "-i")
-	press("source released.bash", map[string]string{"rollb": "rollback", "service scale shop 0 -reason zz": "service scale shop 0 -reason zz"},
+	press("source released.bash",
+		map[string]string{"rollb": "rollback", "service scale shop 0 -reason zz": "service scale shop 0 -reason zz"},
 		"bash", "--norc", "-i")
 	for typed, line := range completed {
-		out, err := exec.CommandContext(t.Context(), "fish", "-N", "-c", "instar completion fish | source; complete -C $argv[1]", "instar "+typed).Output()
+		out, err := exec.CommandContext(t.Context(), "fish",
+			"-N", "-c", "instar completion fish | source; complete -C $argv[1]", "instar "+typed).Output()
 		got, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\t")
 		want := line[strings.LastIndex(line, " ")+1:]
 		if typed == line {

@@ -59,7 +59,8 @@ func TestCompletionOnlyReads(t *testing.T) {
 			for _, args := range [][]string{
 				append(typed, "--generate-bash-completion"), {"__complete", "--", "instar " + strings.Join(typed, " ") + " "},
 			} {
-				if got := runLine(t.Context(), args...); got.code != ui.ExitDone || got.stderr != "" || strings.Contains(got.stdout, " ") {
+				if got := runLine(t.Context(), args...); got.code != ui.ExitDone || got.stderr != "" ||
+					strings.Contains(got.stdout, " ") {
 					t.Errorf("instar %q: %+v", args, got)
 				}
 			}

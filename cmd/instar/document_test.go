@@ -41,7 +41,8 @@ func isolate(t *testing.T) *apitest.Fixture {
 	return f
 }
 
-// allCommands returns the commands by their names, such as "service show". Groups without an action of their own are left out.
+// allCommands returns the commands by their names, such as "service show". Groups without an action of their own are
+// left out.
 func allCommands() map[string]*cli.Command {
 	all := map[string]*cli.Command{}
 	var add func(prefix string, commands []*cli.Command)
@@ -61,7 +62,8 @@ func hasFlag(c *cli.Command, name string) bool {
 	return slices.ContainsFunc(c.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
 }
 
-// sampleLine returns a command with its required arguments. It does not wait, and uses only the folder and the API of the test.
+// sampleLine returns a command with its required arguments. It does not wait, and uses only the folder and the API of
+// the test.
 func sampleLine(name string, c *cli.Command, address string) []string {
 	line := strings.Fields(name)
 	for flag, value := range map[string]string{"timeout": "1ms", "detach": "true", "data-dir": ".", "reason": "a test"} {
@@ -70,8 +72,9 @@ func sampleLine(name string, c *cli.Command, address string) []string {
 		}
 	}
 	samples := map[string]string{
-		"SERVICE/NUMBER": "shop/2", "INSTANCE": "shop-a", "NODE": "n1", "COUNT": "1", "NUMBER": "1", "SEQ": "1", "FILE|DIR…": "set.hcl",
-		"ADDRESS": address, "bash|zsh|fish": "bash", "--": "--",
+		"SERVICE/NUMBER": "shop/2", "INSTANCE": "shop-a", "NODE": "n1", "COUNT": "1", "NUMBER": "1", "SEQ": "1",
+		"FILE|DIR…": "set.hcl",
+		"ADDRESS":   address, "bash|zsh|fish": "bash", "--": "--",
 	}
 	for _, word := range strings.Fields(c.ArgsUsage) {
 		if strings.HasPrefix(word, "[") || word == "|" || word == "<" {
@@ -100,7 +103,8 @@ func TestEveryCommandPrintsOneDocument(t *testing.T) {
 		// One after the other: all apps of a process share the help flag of urfave/cli.
 		for name, c := range allCommands() {
 			t.Run(name, func(t *testing.T) {
-				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // a command that is interrupted prints a document, too
+				// a command that is interrupted prints a document, too
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 				defer cancel()
 				words := len(strings.Fields(name))
 				got := runLine(ctx, slices.Insert(sampleLine(name, c, f.URL), words, "-o", "json", "-yes")...)
@@ -109,7 +113,8 @@ func TestEveryCommandPrintsOneDocument(t *testing.T) {
 					documents = slices.Collect(strings.Lines(got.stdout))
 				}
 				for _, document := range documents {
-					if !json.Valid([]byte(document)) || strings.TrimSpace(document) == "null" || strings.Contains(got.stderr, "unknown flag") {
+					if !json.Valid([]byte(document)) || strings.TrimSpace(document) == "null" ||
+						strings.Contains(got.stderr, "unknown flag") {
 						t.Errorf("instar %s: %+v", name, got)
 					}
 				}

@@ -69,9 +69,14 @@ func cmdUses(ts *testscript.TestScript, _ bool, args []string) {
 		kind, name := core.DriverKind(args[0]), args[1]
 		target := core.Target{Kind: kind, Driver: name, Name: "local", Healthy: true}
 		state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: []core.Target{target}})
-		state.Drivers.Put(tx, core.DriverID("n1", kind, name), core.Driver{Format: 1, Name: name, Kind: kind, Version: "7.7.7", Protocol: 1, Node: "n1"})
+		state.Drivers.Put(tx, core.DriverID("n1", kind, name), core.Driver{
+			Format: 1, Name: name, Kind: kind, Version: "7.7.7", Protocol: 1, Node: "n1",
+		})
 		if len(args) > 2 {
-			state.Instances.Put(tx, "used-a", core.Instance{Format: 1, ID: "used-a", Service: "used", Revision: 1, Node: "n1", Driver: name, Target: "local", Desired: core.DesiredRun})
+			state.Instances.Put(tx, "used-a", core.Instance{
+				Format: 1, ID: "used-a", Service: "used", Revision: 1, Node: "n1", Driver: name, Target: "local",
+				Desired: core.DesiredRun,
+			})
 		}
 	})
 }

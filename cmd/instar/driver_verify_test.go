@@ -26,7 +26,8 @@ func testBackend() {
 	l, err := net.Listen("unix", path)
 	for err == nil {
 		var conn net.Conn
-		if conn, err = l.Accept(); err == nil {
+		conn, err = l.Accept()
+		if err == nil {
 			_, _ = io.WriteString(conn, "yes") // fails only if the driver has exited
 			_ = conn.Close()
 		}

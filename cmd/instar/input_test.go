@@ -12,7 +12,8 @@ import (
 func TestPlanWithAMistakeFails(t *testing.T) {
 	isolate(t)
 	for _, line := range []string{
-		"plan", "plan x.hcl -vra a=b", "plan x.hcl -var", "plan x.hcl -context nope", "-context nope plan x.hcl", "-contxt prod plan x.hcl",
+		"plan", "plan x.hcl -vra a=b", "plan x.hcl -var", "plan x.hcl -context nope", "-context nope plan x.hcl",
+		"-contxt prod plan x.hcl",
 		"plan x.hcl -o jsno", "source plan", "source plan x.hcl -nonsense", "source -o json plan x.hcl",
 	} {
 		if got := runLine(t.Context(), strings.Fields(line)...); got.code != ui.ExitFailed {
@@ -27,7 +28,9 @@ func TestPlanWithAMistakeFails(t *testing.T) {
 func TestMistakesAreFoundBeforeTheChange(t *testing.T) {
 	f := isolate(t)
 	f.Shop(t)
-	for _, line := range []string{"service scale shop 1 -o jsno", "service scale a shop 1 -reason", "run shop apt-get install -y curl"} {
+	for _, line := range []string{
+		"service scale shop 1 -o jsno", "service scale a shop 1 -reason", "run shop apt-get install -y curl",
+	} {
 		got := runLine(t.Context(), strings.Fields(line)...)
 		if calls, _ := f.Ops.Calls(); got.code != ui.ExitUsage || len(calls) > 0 {
 			t.Errorf("instar %s: %+v, calls %v", line, got, calls)
@@ -59,8 +62,11 @@ func TestHugeFilesAreRefused(t *testing.T) {
 	if err := os.Truncate("huge", 256<<20+1); err != nil {
 		t.Fatal(err)
 	}
-	for line, limit := range map[string]string{"report verify huge": "256 MiB", "audit prove huge": "64 MiB", "audit verify -key huge": "64 MiB"} {
-		if got := runLine(t.Context(), strings.Fields(line)...); got.code != ui.ExitFailed || !strings.Contains(got.stderr, "limit of "+limit) {
+	for line, limit := range map[string]string{
+		"report verify huge": "256 MiB", "audit prove huge": "64 MiB", "audit verify -key huge": "64 MiB",
+	} {
+		if got := runLine(t.Context(), strings.Fields(line)...); got.code != ui.ExitFailed ||
+			!strings.Contains(got.stderr, "limit of "+limit) {
 			t.Errorf("instar %s: %+v", line, got)
 		}
 	}

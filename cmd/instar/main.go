@@ -26,7 +26,8 @@ import (
 	"github.com/instarhq/instar/cmd/internal/build"
 )
 
-// version is set by the build of a release, with -X main.version. Otherwise main takes it from the Go build information.
+// version is set by the build of a release, with -X main.version. Otherwise main takes it from the Go build
+// information.
 var version = "dev"
 
 func main() {

@@ -18,7 +18,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"instar": main, "test-driver": testDriver, "test-backend": testBackend, scanner.Name: testScanner})
+	testscript.Main(m, map[string]func(){
+		"instar": main, "test-driver": testDriver, "test-backend": testBackend, scanner.Name: testScanner,
+	})
 }
 
 // testScanner replaces the scanner.
@@ -47,12 +49,16 @@ func TestScripts(t *testing.T) {
 			env.Setenv("INSTAR_ADDR", f.URL)
 			env.Setenv("ADDR", f.URL)
 			env.Setenv("TZ", "UTC")
-			env.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise, each program with the race detector sleeps for a second before it exits
+			// otherwise, each program with the race detector sleeps for a second before it exits
+			env.Setenv("GORACE", "atexit_sleep_ms=0")
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"shop": cmdShop, "secure": cmdSecure, "code": cmdCode, "fail": cmdFail, "advance": cmdAdvance, "answer": cmdAnswer, "uses": cmdUses, "serve": cmdServe,
-			"scaling": cmdScaling, "asked": cmdAsked, "load": cmdLoad, "signed": cmdSigned, "vulnerable": cmdVulnerable, "tasks": cmdTasks, "volumes": cmdVolumes, "certificates": cmdCertificates, "environment": cmdEnvironment, "saved": cmdSaved,
+			"shop": cmdShop, "secure": cmdSecure, "code": cmdCode, "fail": cmdFail, "advance": cmdAdvance,
+			"answer": cmdAnswer, "uses": cmdUses, "serve": cmdServe,
+			"scaling": cmdScaling, "asked": cmdAsked, "load": cmdLoad, "signed": cmdSigned, "vulnerable": cmdVulnerable,
+			"tasks": cmdTasks, "volumes": cmdVolumes, "certificates": cmdCertificates, "environment": cmdEnvironment,
+			"saved": cmdSaved,
 		},
 	})
 }

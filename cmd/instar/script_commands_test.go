@@ -63,7 +63,10 @@ func cmdAdvance(ts *testscript.TestScript, _ bool, args []string) {
 		r, _ := state.Rollouts.Get(tx, "shop/2")
 		r.Phase = phase
 		if phase == core.RolloutFailed {
-			r.Failure = &core.Failure{Message: "0 of 2 instances became healthy in 60s. Traffic stayed on revision 1.", Logs: []string{"listen tcp :1: bind: address already in use"}}
+			r.Failure = &core.Failure{
+				Message: "0 of 2 instances became healthy in 60s. Traffic stayed on revision 1.",
+				Logs:    []string{"listen tcp :1: bind: address already in use"},
+			}
 		}
 		state.Rollouts.Put(tx, "shop/2", r)
 	})
@@ -93,29 +96,39 @@ func cmdAnswer(ts *testscript.TestScript, _ bool, args []string) {
 // cmdEnvironment stores an environment whose newest rollout is in progress.
 func cmdEnvironment(ts *testscript.TestScript, _ bool, _ []string) {
 	fixture(ts).Put(scriptT{ts}, func(tx *state.Tx) {
-		state.Environments.Put(tx, "market", core.Environment{Format: 1, Name: "market", Services: []string{"shop"}, Rollouts: 1})
+		state.Environments.Put(tx, "market", core.Environment{
+			Format: 1, Name: "market", Services: []string{"shop"}, Rollouts: 1,
+		})
 		r, _ := state.Rollouts.Get(tx, "shop/2")
 		r.Environment = &core.EnvironmentRollout{Name: "market", Number: 1}
 		state.Rollouts.Put(tx, "shop/2", r)
 	})
 }
 
-// cmdCertificates adds three certificates to the cluster: one in use, one whose order has failed, and one that no route uses.
+// cmdCertificates adds three certificates to the cluster: one in use, one whose order has failed, and one that no route
+// uses.
 func cmdCertificates(ts *testscript.TestScript, _ bool, _ []string) {
-	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-		for _, name := range []string{"shop", "new"} {
-			state.Routes.Put(tx, "tls-"+name, core.Route{Format: 1, Name: "tls-" + name, Service: "tls", Generation: 1, Spec: core.RouteSpec{
-				Name: "tls-" + name, Driver: "proxy", Host: name + ".example", TLS: &core.TLS{ACME: "ops@example.com"},
-			}})
-		}
-		until := time.Now().Add(90 * 24 * time.Hour)
-		state.Certificates.Put(tx, "shop.example", core.HostCertificate{
-			Format: 1, Host: "shop.example", Value: 1, Issuer: "R11", Until: until, Renew: until, Challenges: map[string]string{"a": "key-authorization"},
+	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error {
+			for _, name := range []string{"shop", "new"} {
+				state.Routes.Put(tx, "tls-"+name,
+					core.Route{Format: 1, Name: "tls-" + name, Service: "tls", Generation: 1, Spec: core.RouteSpec{
+						Name: "tls-" + name, Driver: "proxy", Host: name + ".example", TLS: &core.TLS{ACME: "ops@example.com"},
+					}})
+			}
+			until := time.Now().Add(90 * 24 * time.Hour)
+			state.Certificates.Put(tx, "shop.example", core.HostCertificate{
+				Format: 1, Host: "shop.example", Value: 1, Issuer: "R11", Until: until, Renew: until,
+				Challenges: map[string]string{"a": "key-authorization"},
+			})
+			state.Certificates.Put(tx, "new.example", core.HostCertificate{
+				Format: 1, Host: "new.example", Failure: "ca.example says: no such name", Again: until,
+			})
+			state.Certificates.Put(tx, "old.example", core.HostCertificate{
+				Format: 1, Host: "old.example", Value: 3, Issuer: "R11", Until: time.Date(2001, 2, 3, 12, 0, 0, 0, time.UTC),
+			})
+			return nil
 		})
-		state.Certificates.Put(tx, "new.example", core.HostCertificate{Format: 1, Host: "new.example", Failure: "ca.example says: no such name", Again: until})
-		state.Certificates.Put(tx, "old.example", core.HostCertificate{Format: 1, Host: "old.example", Value: 3, Issuer: "R11", Until: time.Date(2001, 2, 3, 12, 0, 0, 0, time.UTC)})
-		return nil
-	})
 	ts.Check(err)
 }
 
@@ -155,50 +168,64 @@ func cmdAsked(ts *testscript.TestScript, _ bool, args []string) {
 // tasks gives the shop two tasks. One of them has run.
 func cmdTasks(ts *testscript.TestScript, _ bool, _ []string) {
 	now, status := time.Now().UTC(), 0
-	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-		svc, _ := state.Services.Get(tx, "shop")
-		rev, _ := state.Revisions.Get(tx, core.RevisionID("shop", svc.Active))
-		rev.Spec.Tasks = []core.TaskSpec{
-			{Name: "migrate", When: core.TaskBeforeSwitch, Command: []string{"./shop", "migrate"}, Timeout: core.Duration(time.Hour)},
-			{Name: "nightly", Schedule: "0 3 * * *", Zone: "UTC", Overlap: core.OverlapSkip, Timeout: core.Duration(time.Hour)},
-		}
-		state.Revisions.Put(tx, core.RevisionID("shop", svc.Active), rev)
-		state.Tasks.Put(tx, "shop/nightly", core.Task{Format: 1, Service: "shop", Name: "nightly", Missed: 2, LastMissed: now, WhyMissed: "no node led"})
-		state.TaskRuns.Put(tx, "shop/migrate/r2", core.TaskRun{
-			Format: 1, Service: "shop", Task: "migrate", Run: "r2", Revision: 1, Rollout: "shop/2", When: core.TaskBeforeSwitch,
-			State: core.TaskSucceeded, Created: now, Ended: now, Attempts: []core.TaskAttempt{{
-				Instance: "shop-task-gone", Node: "n1", Begun: now, Ended: now,
-				Result: &core.TaskResult{State: core.TaskSucceeded, Code: &status, Message: "exited with status 0", Logs: []string{"Applying shop.0002", "OK"}},
-			}},
+	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error {
+			svc, _ := state.Services.Get(tx, "shop")
+			rev, _ := state.Revisions.Get(tx, core.RevisionID("shop", svc.Active))
+			rev.Spec.Tasks = []core.TaskSpec{
+				{
+					Name: "migrate", When: core.TaskBeforeSwitch, Command: []string{"./shop", "migrate"},
+					Timeout: core.Duration(time.Hour),
+				},
+				{Name: "nightly", Schedule: "0 3 * * *", Zone: "UTC", Overlap: core.OverlapSkip, Timeout: core.Duration(time.Hour)},
+			}
+			state.Revisions.Put(tx, core.RevisionID("shop", svc.Active), rev)
+			state.Tasks.Put(tx, "shop/nightly", core.Task{
+				Format: 1, Service: "shop", Name: "nightly", Missed: 2, LastMissed: now, WhyMissed: "no node led",
+			})
+			state.TaskRuns.Put(tx, "shop/migrate/r2", core.TaskRun{
+				Format: 1, Service: "shop", Task: "migrate", Run: "r2", Revision: 1, Rollout: "shop/2", When: core.TaskBeforeSwitch,
+				State: core.TaskSucceeded, Created: now, Ended: now, Attempts: []core.TaskAttempt{{
+					Instance: "shop-task-gone", Node: "n1", Begun: now, Ended: now,
+					Result: &core.TaskResult{
+						State: core.TaskSucceeded, Code: &status, Message: "exited with status 0",
+						Logs: []string{"Applying shop.0002", "OK"},
+					},
+				}},
+			})
+			return nil
 		})
-		return nil
-	})
 	ts.Check(err)
 }
 
 // cmdVolumes gives the shop a volume in use, and one that no revision declares any more.
 func cmdVolumes(ts *testscript.TestScript, _ bool, _ []string) {
-	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-		rev, _ := state.Revisions.Get(tx, core.RevisionID("shop", 2))
-		rev.Spec.Volumes = []core.VolumeSpec{{Name: "data", Path: "data"}}
-		state.Revisions.Put(tx, core.RevisionID("shop", 2), rev)
-		for _, name := range []string{"data", "old"} {
-			state.Volumes.Put(tx, core.VolumeID("shop", name), core.Volume{Format: 1, Service: "shop", Name: name, Node: "n1", Number: 1, Created: time.Now()})
-		}
-		return nil
-	})
+	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error {
+			rev, _ := state.Revisions.Get(tx, core.RevisionID("shop", 2))
+			rev.Spec.Volumes = []core.VolumeSpec{{Name: "data", Path: "data"}}
+			state.Revisions.Put(tx, core.RevisionID("shop", 2), rev)
+			for _, name := range []string{"data", "old"} {
+				state.Volumes.Put(tx, core.VolumeID("shop", name), core.Volume{
+					Format: 1, Service: "shop", Name: name, Node: "n1", Number: 1, Created: time.Now(),
+				})
+			}
+			return nil
+		})
 	ts.Check(err)
 }
 
 // cmdSaved gives the shop a snapshot of its data.
 func cmdSaved(ts *testscript.TestScript, _ bool, _ []string) {
-	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-		state.VolumeSnapshots.Put(tx, "shop/r2", core.VolumeSnapshot{
-			Format: 1, Service: "shop", Name: "r2", Node: "n1", Revision: 1, Rollout: "shop/2", State: core.VolumeSaved, Created: time.Now(),
-			Volumes: []core.VolumeCopy{{Name: "data", Number: 1, Files: 2, Bytes: 12}},
+	_, err := fixture(ts).State.Update(context.Background(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error {
+			state.VolumeSnapshots.Put(tx, "shop/r2", core.VolumeSnapshot{
+				Format: 1, Service: "shop", Name: "r2", Node: "n1", Revision: 1, Rollout: "shop/2", State: core.VolumeSaved,
+				Created: time.Now(),
+				Volumes: []core.VolumeCopy{{Name: "data", Number: 1, Files: 2, Bytes: 12}},
+			})
+			return nil
 		})
-		return nil
-	})
 	ts.Check(err)
 }
 
@@ -210,26 +237,45 @@ func cmdVulnerable(ts *testscript.TestScript, _ bool, _ []string) {
 	now := time.Now()
 	fixture(ts).Put(scriptT{ts}, func(tx *state.Tx) {
 		for name, runs := range map[string]core.Digest{"web": digest, "api": other} {
-			spec := core.Spec{Artifact: core.Artifact{Source: "registry.example/" + name + ":1.4", Digest: runs}, Compute: core.Compute{Driver: "docker"}}
+			spec := core.Spec{
+				Artifact: core.Artifact{Source: "registry.example/" + name + ":1.4", Digest: runs},
+				Compute:  core.Compute{Driver: "docker"},
+			}
 			state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: 1, Service: name, Number: 1, Spec: spec})
 			state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Count: 1, Revision: 1, Active: 1, Revisions: 1})
-			state.Instances.Put(tx, name+"-a", core.Instance{Format: 1, ID: name + "-a", Service: name, Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: now})
-			state.InstanceStatuses.Put(tx, name+"-a", core.InstanceStatus{Format: 1, ID: name + "-a", Service: name, Node: "n1", Phase: core.InstanceRunning, Healthy: true})
+			state.Instances.Put(tx, name+"-a", core.Instance{
+				Format: 1, ID: name + "-a", Service: name, Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: now,
+			})
+			state.InstanceStatuses.Put(tx, name+"-a", core.InstanceStatus{
+				Format: 1, ID: name + "-a", Service: name, Node: "n1", Phase: core.InstanceRunning, Healthy: true,
+			})
 		}
 		id := core.BillID("docker", digest)
-		state.SBOMs.Put(tx, id, core.Bill{Format: 1, Driver: "docker", Digest: digest, Source: "registry.example/web:1.4", Packages: 12})
-		state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Contains: "osv", Digest: "sha256:1", Built: now.Add(-72 * time.Hour), Imported: now.Add(-time.Hour)})
-		state.Matchings.Put(tx, core.MatchingObject, core.Matching{Format: 1, At: now, Advisories: map[string]core.Digest{"osv": "sha256:1"}})
+		state.SBOMs.Put(tx, id, core.Bill{
+			Format: 1, Driver: "docker", Digest: digest, Source: "registry.example/web:1.4", Packages: 12,
+		})
+		state.Advisories.Put(tx, "osv", core.AdvisorySource{
+			Format: 1, Name: "osv", Contains: "osv", Digest: "sha256:1", Built: now.Add(-72 * time.Hour),
+			Imported: now.Add(-time.Hour),
+		})
+		state.Matchings.Put(tx, core.MatchingObject, core.Matching{
+			Format: 1, At: now, Advisories: map[string]core.Digest{"osv": "sha256:1"},
+		})
 	})
 	fixture(ts).Put(scriptT{ts}, func(tx *state.Tx) { // after the SBOM is known, so that events name the artifact
 		a := core.Assessment{
 			Format: 1, Driver: "docker", Digest: digest, At: now.Add(-20 * 24 * time.Hour),
 			Vulnerabilities: []core.Vulnerability{
-				{ID: "CVE-2021-44228", Aliases: []string{"GHSA-jfh8-c2jp-5v3q"}, Package: "log4j-core", Version: "2.14.1", Type: "java-archive", Fixed: []string{"2.17.1"}, Severity: core.AdvisoryCritical, Exploited: true},
+				{
+					ID: "CVE-2021-44228", Aliases: []string{"GHSA-jfh8-c2jp-5v3q"}, Package: "log4j-core", Version: "2.14.1",
+					Type: "java-archive", Fixed: []string{"2.17.1"}, Severity: core.AdvisoryCritical, Exploited: true,
+				},
 				{ID: "CVE-2022-37434", Package: "zlib1g", Version: "1:1.2.13", Type: "deb", Severity: core.AdvisoryLow},
 			},
 			NotAffected: []core.Exclusion{{
-				Vulnerability: core.Vulnerability{ID: "CVE-2023-4911", Package: "libc6", Version: "2.36", Type: "deb", Severity: core.AdvisoryHigh},
+				Vulnerability: core.Vulnerability{
+					ID: "CVE-2023-4911", Package: "libc6", Version: "2.36", Type: "deb", Severity: core.AdvisoryHigh,
+				},
 				Justification: "vulnerable_code_not_in_execute_path", By: "registry.example",
 			}},
 		}

@@ -19,7 +19,9 @@ func TestTextStaysTextInATerminal(t *testing.T) {
 		state.Checkpoints.Put(tx, "before", core.Checkpoint{Format: core.Format, Name: "before", By: text, Reason: text})
 	})
 	f.Ops.Fail(core.Errorf(core.CodeInvalid, "%s", text).WithHint("%s", text))
-	for _, line := range []string{"rollout list", "checkpoint list", "checkpoint list -o json", "checkpoint list -o yaml", "service scale shop 1"} {
+	for _, line := range []string{
+		"rollout list", "checkpoint list", "checkpoint list -o json", "checkpoint list -o yaml", "service scale shop 1",
+	} {
 		shown := inTerminal(t, "", append([]string{"instar"}, strings.Fields(line)...)...)
 		for _, control := range []string{"\u202e", "\x1b[8m", "\x1b]", "\a", "\u009b", "\rfive"} {
 			if strings.Contains(shown, control) || !strings.Contains(shown, "three") {

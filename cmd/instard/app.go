@@ -47,11 +47,16 @@ func newApp() *cli.App {
 			{
 				Name: "teardown", Usage: "stop all instances, routes and drivers of a data directory",
 				UsageText: "instard teardown -data-dir DIR -yes",
-				Description: "Stop instard first. The state of the cluster in the directory is not changed: a later start with the same\n" +
+				Description: "Stop instard first. The state of the cluster in the directory is not changed: a later " +
+					"start with the same\n" +
 					"directory creates all instances again.",
 				Flags: []cli.Flag{
 					configFlag(), dataDirFlag(), &cli.BoolFlag{Name: "yes", Usage: "do not ask"},
-					&cli.BoolFlag{Name: "shared", Usage: "on a member of a cluster: also stop the instances and routes of targets that all nodes share, such as a cloud account"},
+					&cli.BoolFlag{
+						Name: "shared",
+						Usage: "on a member of a cluster: also stop the instances and routes of targets that all " +
+							"nodes share, such as a cloud account",
+					},
 				},
 				Action: tearDown,
 			},
@@ -109,16 +114,26 @@ func dataDirFlag() cli.Flag {
 }
 
 func pluginDirFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "plugin-dir", KeepSpace: true, Usage: "search `DIR` for drivers, before the directory of instard (may be repeated)"}
+	return &cli.StringSliceFlag{
+		Name: "plugin-dir", KeepSpace: true,
+		Usage: "search `DIR` for drivers, before the directory of instard (may be repeated)",
+	}
 }
 
 func daemonFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "dev", Usage: "run without a configuration: one target of each bundled driver, and new drivers are accepted"},
+		&cli.BoolFlag{
+			Name: "dev", Usage: "run without a configuration: one target of each bundled driver, and new drivers are accepted",
+		},
 		configFlag(), dataDirFlag(), pluginDirFlag(),
-		&cli.StringFlag{Name: "api", Usage: "also serve the API on `HOST:PORT`, without authentication; only loopback addresses"},
+		&cli.StringFlag{
+			Name: "api", Usage: "also serve the API on `HOST:PORT`, without authentication; only loopback addresses",
+		},
 		&cli.StringFlag{Name: "socket", Usage: "serve the API on the unix socket `PATH` (default: DIR/instar.sock)"},
-		&cli.StringFlag{Name: "metrics", Usage: "serve metrics for Prometheus on `HOST:PORT`, without authentication, for example 127.0.0.1:9290"},
+		&cli.StringFlag{
+			Name:  "metrics",
+			Usage: "serve metrics for Prometheus on `HOST:PORT`, without authentication, for example 127.0.0.1:9290",
+		},
 		&cli.StringFlag{Name: "node", Usage: "the `NAME` of this node (default: the host name)"},
 		&cli.StringFlag{Name: "cluster", Usage: "the `NAME` of a new cluster (default: dev)"},
 		&cli.StringFlag{Name: "log-level", Usage: "trace, debug, info, warn or error", Value: "info"},

@@ -17,10 +17,13 @@ func checkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "check", Usage: "find what is missing or in the way on this machine",
 		UsageText: "instard check [-config FILE] [-o json] [-strict]",
-		Description: "Checks drivers, ports, cgroups, the clock, Docker, the firewall, SELinux, file systems and systemd units, and prints\n" +
+		Description: "Checks drivers, ports, cgroups, the clock, Docker, the firewall, SELinux, file systems and " +
+			"systemd units, and prints\n" +
 			"the commands that mend them. It changes nothing. The exit status is 1 if there is a problem.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "config", Value: "/etc/instar/instard.hcl", Usage: "configuration `FILE`, or a directory of *.hcl files"},
+			&cli.StringFlag{
+				Name: "config", Value: "/etc/instar/instard.hcl", Usage: "configuration `FILE`, or a directory of *.hcl files",
+			},
 			pluginDirFlag(),
 			&cli.StringFlag{Name: "o", Aliases: []string{"output"}, Value: "text", Usage: "the `FORMAT`: text or json"},
 			&cli.BoolFlag{Name: "strict", Usage: "also fail for warnings, and for what could not be checked"},
@@ -53,7 +56,8 @@ func check(c *cli.Context) error {
 		count[f.Status]++
 	}
 	if count[hostcheck.Problem] > 0 || c.Bool("strict") && count[hostcheck.OK] < len(findings) {
-		return fmt.Errorf("problems: %d, warnings: %d, unchecked: %d", count[hostcheck.Problem], count[hostcheck.Warning], count[hostcheck.Unchecked])
+		return fmt.Errorf("problems: %d, warnings: %d, unchecked: %d",
+			count[hostcheck.Problem], count[hostcheck.Warning], count[hostcheck.Unchecked])
 	}
 	return nil
 }

@@ -30,8 +30,10 @@ func validate(c *cli.Context) error {
 		return err
 	}
 	err = daemon.Validate(c.Context, daemon.Config{
-		DataDir: file.DataDir, Node: file.Node, Cluster: file.Cluster, Labels: file.Labels, Volumes: file.Volumes, Version: version,
-		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), Socket: file.Socket, Listen: file.Listen, Metrics: file.Metrics,
+		DataDir: file.DataDir, Node: file.Node, Cluster: file.Cluster, Labels: file.Labels, Volumes: file.Volumes,
+		Version:    version,
+		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), Socket: file.Socket, Listen: file.Listen,
+		Metrics: file.Metrics,
 		Targets: targets(file), Membership: membership(file), Logger: hclog.NewNullLogger(),
 	})
 	if err != nil {
@@ -89,9 +91,11 @@ func tearDown(c *cli.Context) error {
 	if err != nil && torn == (teardown.Torn{}) {
 		return err
 	}
-	fmt.Fprintf(c.App.Writer, "stopped %d instances, %d routes and %d drivers of %s\n", torn.Instances, torn.Routes, torn.Targets, dir)
+	fmt.Fprintf(c.App.Writer, "stopped %d instances, %d routes and %d drivers of %s\n",
+		torn.Instances, torn.Routes, torn.Targets, dir)
 	if torn.Shared > 0 {
-		fmt.Fprintln(c.App.Writer, "kept the instances and routes of targets that all nodes share; to stop them for the whole cluster, add -shared")
+		fmt.Fprintln(c.App.Writer,
+			"kept the instances and routes of targets that all nodes share; to stop them for the whole cluster, add -shared")
 	}
 	return err
 }

@@ -32,7 +32,8 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	file := &nodeconfig.Config{}
 	if path := c.String("config"); path != "" {
 		var err error
-		if file, err = nodeconfig.Load(path); err != nil {
+		file, err = nodeconfig.Load(path)
+		if err != nil {
 			return daemon.Config{}, err
 		}
 	}
@@ -42,7 +43,8 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		}
 	}
 	tail := telemetry.NewLogTail(logLines, logBytes)
-	logger, err := newLogger(or(flagIfSet(c, "log-level"), file.LogLevel), c.Bool("log-json") || file.LogJSON, systemd.Stderr(tail))
+	logger, err := newLogger(or(flagIfSet(c, "log-level"), file.LogLevel), c.Bool("log-json") || file.LogJSON,
+		systemd.Stderr(tail))
 	if err != nil {
 		return daemon.Config{}, err
 	}
@@ -78,7 +80,8 @@ func membership(file *nodeconfig.Config) *daemon.Membership {
 	}
 }
 
-// maintenance is the configured maintenance of the machine. This program runs the command in a process that outlives the daemon.
+// maintenance is the configured maintenance of the machine. This program runs the command in a process that outlives
+// the daemon.
 func maintenance(file *nodeconfig.Config) daemon.Maintenance {
 	m := file.Maintain
 	if m == nil {

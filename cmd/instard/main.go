@@ -70,7 +70,8 @@ func runOnce(c *cli.Context, config daemon.Config) error {
 	printAddress(d, c.Bool("dev"))
 	unit.report("the API answers on " + d.Socket())
 	signalled := context.AfterFunc(c.Context, func() {
-		config.Logger.Info("stopping; drivers and instances keep running. To stop them: instard teardown -data-dir " + config.DataDir)
+		config.Logger.Info("stopping; drivers and instances keep running. To stop them: instard teardown -data-dir " +
+			config.DataDir)
 		_ = d.Close() // its error comes back below
 	})
 	failure := d.Wait()
@@ -93,6 +94,7 @@ func printAddress(d *daemon.Daemon, dev bool) {
 		}
 	}
 	if dev {
-		fmt.Fprintf(stderr(), "try:      export INSTAR_ADDR=unix://%s\n          instar status\n          instar apply FILE.hcl\n", d.Socket())
+		fmt.Fprintf(stderr(),
+			"try:      export INSTAR_ADDR=unix://%s\n          instar status\n          instar apply FILE.hcl\n", d.Socket())
 	}
 }

@@ -14,7 +14,8 @@ func TestMain(m *testing.M) { testscript.Main(m, map[string]func(){"instard": ma
 
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata", Setup: func(env *testscript.Env) error {
-		env.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise, each program with the race detector sleeps for a second before it exits
+		// otherwise, each program with the race detector sleeps for a second before it exits
+		env.Setenv("GORACE", "atexit_sleep_ms=0")
 		return nil
 	}})
 }

@@ -19,8 +19,10 @@ func clusterCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name: "recover", Usage: "recover a cluster that has lost most of its voters",
 			UsageText: "instard cluster recover -config /etc/instar/instard.hcl -reason \"disks of n2 and n3 failed\"",
-			Description: "Makes this node the only voter. Stop instard on all remaining nodes first, and run the command on the one with the\n" +
-				"latest state (see docs/cluster.md). Changes that only the lost voters had are lost. Every other node must join again\n" +
+			Description: "Makes this node the only voter. Stop instard on all remaining nodes first, and run the " +
+				"command on the one with the\n" +
+				"latest state (see docs/cluster.md). Changes that only the lost voters had are lost. Every other " +
+				"node must join again\n" +
 				"with an empty data directory.",
 			Flags: []cli.Flag{
 				configFlag(), dataDirFlag(), &cli.BoolFlag{Name: "yes", Usage: "do not ask"},
@@ -30,7 +32,8 @@ func clusterCommand() *cli.Command {
 		}, {
 			Name: "renew", Usage: "replace the expired certificate of a voter",
 			UsageText: "instard cluster renew -config /etc/instar/instard.hcl",
-			Description: "Members renew their certificates automatically, but only while these are valid. After a cluster was off for months, run\n" +
+			Description: "Members renew their certificates automatically, but only while these are valid. After a " +
+				"cluster was off for months, run\n" +
 				"this command on every voter that is still a member, and then start instard there (see docs/cluster.md).",
 			Flags:  []cli.Flag{configFlag(), dataDirFlag()},
 			Action: renewCertificate,
@@ -58,7 +61,8 @@ func recoverCluster(c *cli.Context) error {
 		return err
 	}
 	if !c.Bool("yes") {
-		sure, err := confirm("The other voters of this cluster can then only join again with an empty data directory. Continue? [y/N] ")
+		sure, err := confirm(
+			"The other voters of this cluster can then only join again with an empty data directory. Continue? [y/N] ")
 		if err != nil || !sure {
 			return err
 		}
@@ -76,13 +80,16 @@ func recoverCluster(c *cli.Context) error {
 		return err
 	}
 	w := c.App.Writer
-	fmt.Fprintf(w, "node %s is now the only voter; the log continues as %s from record %d\n", r.Node, r.Receipt.Origin, r.Receipt.Seq)
+	fmt.Fprintf(w, "node %s is now the only voter; the log continues as %s from record %d\n",
+		r.Node, r.Receipt.Origin, r.Receipt.Seq)
 	fmt.Fprintf(w, "before: %s, %d records, root %s\n", r.Previous.Origin, r.Previous.Size, r.Previous.Root)
 	if r.Uncertain > 0 {
-		fmt.Fprintf(w, "the last %d entries of the log are kept, although it is unknown whether they were acknowledged\n", r.Uncertain)
+		fmt.Fprintf(w, "the last %d entries of the log are kept, although it is unknown whether they were acknowledged\n",
+			r.Uncertain)
 	}
 	if len(r.Former) > 0 {
-		fmt.Fprintf(w, "removed members: %s. Each must join again with an empty data directory\n", strings.Join(r.Former, " "))
+		fmt.Fprintf(w, "removed members: %s. Each must join again with an empty data directory\n",
+			strings.Join(r.Former, " "))
 	}
 	fmt.Fprintf(w, "next: start instard here, then: instar cluster token create\n")
 	return nil

@@ -13,14 +13,19 @@ import (
 func restoreCommand() *cli.Command {
 	return &cli.Command{
 		Name: "restore", Usage: "prepare an empty data directory to start from a snapshot",
-		UsageText: "instard restore -data-dir DIR FILE\ninstard restore -config /etc/instar/instard.hcl s3://backups/main-g1-s2041-20261123T015000Z.instar",
-		Description: "Verifies the snapshot and copies it into the data directory; the next start of instard restores it. Running instances\n" +
-			"are found, and not changed before `instar recovery approve`, or with -rebuild before every node has reported them.\n" +
+		UsageText: "instard restore -data-dir DIR FILE\n" +
+			"instard restore -config /etc/instar/instard.hcl s3://backups/main-g1-s2041-20261123T015000Z.instar",
+		Description: "Verifies the snapshot and copies it into the data directory; the next start of instard " +
+			"restores it. Running instances\n" +
+			"are found, and not changed before `instar recovery approve`, or with -rebuild before every node has " +
+			"reported them.\n" +
 			"If instard already runs and waits to join a cluster, use `instar snapshot restore` instead.",
 		ArgsUsage: "FILE",
 		Flags: []cli.Flag{
 			configFlag(), dataDirFlag(),
-			&cli.BoolFlag{Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances"},
+			&cli.BoolFlag{
+				Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances",
+			},
 			&cli.StringFlag{Name: "reason", Usage: "why; kept in the audit log"},
 		},
 		Action: stage,
@@ -39,7 +44,8 @@ func stage(c *cli.Context) error {
 	if u, err := user.Current(); err == nil {
 		principal = "local:" + u.Username
 	}
-	manifest, err := restore.Stage(c.Context, dir, c.Args().First(), core.Meta{Principal: principal, Reason: c.String("reason")}, c.Bool("rebuild"))
+	manifest, err := restore.Stage(c.Context, dir, c.Args().First(),
+		core.Meta{Principal: principal, Reason: c.String("reason")}, c.Bool("rebuild"))
 	if err != nil {
 		return err
 	}

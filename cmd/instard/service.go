@@ -19,8 +19,8 @@ import (
 	"github.com/instarhq/instar/core/platform/systemd"
 )
 
-// Exit statuses after which instard.service does not restart the daemon. Only a service with Type=notify gets them: older
-// units and scripts expect 0 after a node has left, and 1 or 2 for errors.
+// Exit statuses after which instard.service does not restart the daemon. Only a service with Type=notify gets them:
+// older units and scripts expect 0 after a node has left, and 1 or 2 for errors.
 const (
 	exitConfiguration = 78 // EX_CONFIG of sysexits.h
 	exitLeft          = 79
@@ -55,7 +55,8 @@ func (s *service) send(status string) {
 	}
 }
 
-// limitStart reports a start that takes long, such as a restore, so that systemd neither kills the daemon nor delays the boot.
+// limitStart reports a start that takes long, such as a restore, so that systemd neither kills the daemon nor delays
+// the boot.
 func (s *service) limitStart(patience time.Duration) *time.Timer {
 	return time.AfterFunc(patience, func() {
 		s.mu.Lock()
@@ -66,8 +67,8 @@ func (s *service) limitStart(patience time.Duration) *time.Timer {
 	})
 }
 
-// checkConfiguration ends the restarts if an error from reading the configuration needs an operator. A file that cannot be
-// read does not: its disk may come later.
+// checkConfiguration ends the restarts if an error from reading the configuration needs an operator. A file that cannot
+// be read does not: its disk may come later.
 func (s *service) checkConfiguration(err error) {
 	var file *fs.PathError
 	var diagnostics *nodeconfig.Error
@@ -102,7 +103,8 @@ func (s *service) exitStatus(usual int) int {
 // stderr is standard error for lines that are only information.
 func stderr() io.Writer { return systemd.Stderr(io.Discard) }
 
-// setHome sets HOME, which systemd does not for services of root. Drivers look there for ~/.kube/config and similar files.
+// setHome sets HOME, which systemd does not for services of root. Drivers look there for ~/.kube/config and similar
+// files.
 func setHome() {
 	if os.Getenv("HOME") != "" {
 		return
@@ -116,7 +118,8 @@ func releaseCommand() *cli.Command {
 	return &cli.Command{
 		Name: "release", Usage: "move drivers and instances out of the stopped systemd service of an older instard",
 		UsageText: "instard release instard.service", ArgsUsage: "UNIT",
-		Description: "They keep running, in instar.slice. The package does this by itself. With your own unit on systemd 258 or later,\n" +
+		Description: "They keep running, in instar.slice. The package does this by itself. With your own unit on " +
+			"systemd 258 or later,\n" +
 			"run it once between `systemctl stop` and `systemctl start`.",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "if-stopped", Usage: "do nothing if the service is running"}},
 		Action: func(c *cli.Context) error {

@@ -14,7 +14,8 @@ func shutdownCommand() *cli.Command {
 	return &cli.Command{
 		Name: "shutdown", Usage: "move or stop the instances of this node, because its machine shuts down",
 		UsageText: "instard shutdown -config /etc/instar/instard.hcl",
-		Description: "instar-shutdown.service runs this at a reboot or poweroff. Other nodes take over what they can. The other instances\n" +
+		Description: "instar-shutdown.service runs this at a reboot or poweroff. Other nodes take over what they " +
+			"can. The other instances\n" +
 			"stop, callers before the services that they call. instard need not run. Its next start takes instances again.",
 		Flags: []cli.Flag{
 			configFlag(), dataDirFlag(),

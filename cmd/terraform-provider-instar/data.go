@@ -15,7 +15,9 @@ import (
 // dataConnection is the connection of a data source.
 type dataConnection struct{ api *client.Client }
 
-func (d *dataConnection) Configure(_ context.Context, req datasource.ConfigureRequest, _ *datasource.ConfigureResponse) {
+func (d *dataConnection) Configure(
+	_ context.Context, req datasource.ConfigureRequest, _ *datasource.ConfigureResponse,
+) {
 	d.api, _ = req.ProviderData.(*client.Client) // nil while terraform only validates
 }
 
@@ -53,14 +55,17 @@ func (*serviceData) Schema(_ context.Context, _ datasource.SchemaRequest, resp *
 			"revision":  schema.Int64Attribute{Computed: true, Description: "The revision that serves."},
 			"instances": schema.Int64Attribute{Computed: true, Description: "The desired number of instances."},
 			"healthy":   schema.Int64Attribute{Computed: true, Description: "The number of healthy instances."},
-			"routes":    schema.MapAttribute{Computed: true, ElementType: types.StringType, Description: "Where each route listens, by name."},
+			"routes": schema.MapAttribute{
+				Computed: true, ElementType: types.StringType, Description: "Where each route listens, by name.",
+			},
 		},
 	}
 }
 
 func (d *serviceData) Read(ctx context.Context, req datasource.ReadRequest, resp *datasource.ReadResponse) {
 	var m serviceDataModel
-	if resp.Diagnostics.Append(req.Config.Get(ctx, &m)...); resp.Diagnostics.HasError() || !d.isConnected(resp) {
+	resp.Diagnostics.Append(req.Config.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() || !d.isConnected(resp) {
 		return
 	}
 	view, err := d.api.Service(ctx, m.Name.ValueString(), 0)
@@ -72,7 +77,8 @@ func (d *serviceData) Read(ctx context.Context, req datasource.ReadRequest, resp
 	for i := range view.Routes {
 		routes[view.Routes[i].Name] = view.Routes[i].Listen
 	}
-	m.Revision, m.Count, m.Healthy = types.Int64Value(int64(view.Service.Active)), types.Int64Value(int64(view.Service.Count)), types.Int64Value(int64(view.Healthy))
+	m.Revision, m.Count, m.Healthy = types.Int64Value(int64(view.Service.Active)),
+		types.Int64Value(int64(view.Service.Count)), types.Int64Value(int64(view.Healthy))
 	values, diags := types.MapValueFrom(ctx, types.StringType, routes)
 	resp.Diagnostics.Append(diags...)
 	m.Routes = values
@@ -100,7 +106,9 @@ func (*nodesData) Schema(_ context.Context, _ datasource.SchemaRequest, resp *da
 	}}
 	resp.Schema = schema.Schema{
 		Description: "The nodes of the cluster.",
-		Attributes:  map[string]schema.Attribute{"nodes": schema.MapNestedAttribute{Computed: true, NestedObject: node, Description: "By name."}},
+		Attributes: map[string]schema.Attribute{
+			"nodes": schema.MapNestedAttribute{Computed: true, NestedObject: node, Description: "By name."},
+		},
 	}
 }
 

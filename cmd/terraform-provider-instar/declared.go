@@ -60,7 +60,9 @@ func format(sources *spec.Sources, diags hcl.Diagnostics) string {
 }
 
 // loadWithConfigs parses the declared files, and a config block for each element of configs.
-func (d *declaration) loadWithConfigs(ctx context.Context, configs types.Map) (*spec.Sources, map[string]string, error) {
+func (d *declaration) loadWithConfigs(
+	ctx context.Context, configs types.Map,
+) (*spec.Sources, map[string]string, error) {
 	if len(configs.Elements()) == 0 {
 		return d.load(ctx)
 	}
@@ -70,7 +72,8 @@ func (d *declaration) loadWithConfigs(ctx context.Context, configs types.Map) (*
 	}
 	var text []byte
 	for name, content := range contents {
-		text = fmt.Appendf(text, "config %q {\n  data_base64 = %q\n}\n", name, base64.StdEncoding.EncodeToString([]byte(content)))
+		text = fmt.Appendf(text, "config %q {\n  data_base64 = %q\n}\n",
+			name, base64.StdEncoding.EncodeToString([]byte(content)))
 	}
 	f, err := os.CreateTemp("", "configs-*.hcl")
 	if err != nil {
@@ -104,7 +107,8 @@ func (d *declaration) service(ctx context.Context, api *client.Client, configs t
 	}
 	for _, secret := range all.Secrets {
 		if secret.From != nil && slices.Contains(secret.Services, d.Name.ValueString()) {
-			return core.Set{}, nil, fmt.Errorf("the files give the secret %q a value; remove that, and set it with the resource instar_secret", secret.Name)
+			return core.Set{}, nil, fmt.Errorf(
+				"the files give the secret %q a value; remove that, and set it with the resource instar_secret", secret.Name)
 		}
 	}
 	one := core.Set{Services: all.Services[at : at+1]}
@@ -119,7 +123,9 @@ func (d *declaration) service(ctx context.Context, api *client.Client, configs t
 	}
 	for _, e := range all.Environments {
 		if slices.Contains(e.Services, d.Name.ValueString()) {
-			warnings = append(warnings, fmt.Sprintf("Terraform applies each service alone, and not the environment %q. To switch its services together, use `instar apply`.", e.Name))
+			warnings = append(warnings,
+				fmt.Sprintf("Terraform applies each service alone, and not the environment %q. To switch its "+
+					"services together, use `instar apply`.", e.Name))
 		}
 	}
 	return one, warnings, nil

@@ -15,13 +15,14 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 )
 
-// handover lets a service roll out new values of its secrets together with its own changes, so that no revision has a new password with
-// the old user name.
+// handover lets a service roll out new values of its secrets together with its own changes, so that no revision has a
+// new password with the old user name.
 //
-// Terraform sets a secret before it applies the service that depends on it. So the secret must know that the service will follow. Only the
-// plan shows that, and another process of the provider makes the plan. That process leaves a note for each secret in Terraform's data
-// directory. Terraform plans a secret again right before it sets it. Each plan of a secret reads and removes its note, so that the note of
-// a discarded plan has no effect. Without a note, the secret rolls its value out itself.
+// Terraform sets a secret before it applies the service that depends on it. So the secret must know that the service
+// will follow. Only the plan shows that, and another process of the provider makes the plan. That process leaves a note
+// for each secret in Terraform's data directory. Terraform plans a secret again right before it sets it. Each plan of a
+// secret reads and removes its note, so that the note of a discarded plan has no effect. Without a note, the secret
+// rolls its value out itself.
 type handover struct {
 	dir string
 
@@ -36,12 +37,13 @@ func newHandover(address string) *handover {
 	cluster := sha256.Sum256([]byte(address))
 	dir := filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "instar", fmt.Sprintf("%x", cluster[:8]))
 	return &handover{
-		dir: dir, users: map[string][]string{}, noted: map[string][]string{}, planned: map[string]bool{}, changes: map[string][]string{},
+		dir: dir, users: map[string][]string{}, noted: map[string][]string{}, planned: map[string]bool{},
+		changes: map[string][]string{},
 	}
 }
 
-// warnOfSeveral counts a change of a service, and warns at the second one. A provider sees neither depends_on nor where the plan will be
-// applied, so it cannot tell whether both will be in one revision.
+// warnOfSeveral counts a change of a service, and warns at the second one. A provider sees neither depends_on nor where
+// the plan will be applied, so it cannot tell whether both will be in one revision.
 func (h *handover) warnOfSeveral(diags *diag.Diagnostics, service, change string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,8 +55,10 @@ func (h *handover) warnOfSeveral(diags *diag.Diagnostics, service, change string
 		return
 	}
 	diags.AddWarning(fmt.Sprintf("Service %q may get its changes one after the other", service), fmt.Sprintf(
-		"Both %s change. They are rolled out together only if the instar_service has depends_on with its secrets, and apply has the "+
-			"directory .terraform as this plan leaves it. Otherwise a revision with only one of them serves in between, such as the old "+
+		"Both %s change. They are rolled out together only if the instar_service has depends_on with its secrets, "+
+			"and apply has the "+
+			"directory .terraform as this plan leaves it. Otherwise a revision with only one of them serves in "+
+			"between, such as the old "+
 			"user name with the new password.", strings.Join(h.changes[service], " and ")))
 }
 
@@ -94,7 +98,8 @@ func (h *handover) take(service string, secrets []string) error {
 	defer h.mu.Unlock()
 	for _, secret := range secrets {
 		if err := h.note(secret, service); err != nil {
-			return fmt.Errorf("note that the service rolls out the secret %q: %w; TF_DATA_DIR can name a directory that is writable", secret, err)
+			return fmt.Errorf(
+				"note that the service rolls out the secret %q: %w; TF_DATA_DIR can name a directory that is writable", secret, err)
 		}
 	}
 	return nil
@@ -112,7 +117,8 @@ func (h *handover) note(secret, service string) error {
 	return errors.Join(err, f.Close())
 }
 
-// set calls store with the services that will be applied later. No plan of a service begins meanwhile, so each of them sees the new value.
+// set calls store with the services that will be applied later. No plan of a service begins meanwhile, so each of them
+// sees the new value.
 func (h *handover) set(secret string, store func(later []string) error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -22,7 +22,9 @@ import (
 var version = "dev"
 
 func main() {
-	err := providerserver.Serve(context.Background(), newProvider, providerserver.ServeOpts{Address: "registry.terraform.io/instarhq/instar"})
+	err := providerserver.Serve(context.Background(), newProvider, providerserver.ServeOpts{
+		Address: "registry.terraform.io/instarhq/instar",
+	})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -9,9 +9,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// names orders the creation and the deletion of objects with the same name in one apply. Terraform does both, at the same time or creation
-// first, for a resource that has a new address or create_before_destroy. Both mean one object of instar, so a late deletion would remove
-// what the state says exists.
+// names orders the creation and the deletion of objects with the same name in one apply. Terraform does both, at the
+// same time or creation first, for a resource that has a new address or create_before_destroy. Both mean one object of
+// instar, so a late deletion would remove what the state says exists.
 type names struct{ all sync.Map }
 
 // name is one object. Its lock is held while it is created or deleted.
@@ -41,7 +41,8 @@ func (n *names) delete(kind core.Kind, id string, diags *diag.Diagnostics, do fu
 	one := n.lock(kind, id)
 	defer one.Unlock()
 	if one.created {
-		diags.AddWarning(fmt.Sprintf("The %s %q is not deleted", kind, id), "Another resource has taken it over in this apply.")
+		diags.AddWarning(fmt.Sprintf("The %s %q is not deleted", kind, id),
+			"Another resource has taken it over in this apply.")
 	} else if err := do(); err != nil && !core.IsNotFound(err) {
 		addError(diags, fmt.Sprintf("The %s %q is not deleted", kind, id), err)
 	}

@@ -15,12 +15,15 @@ import (
 )
 
 // ModifyPlan asks the daemon whether the declaration changes anything. The files may have changed, or the service.
-func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+func (r *serviceResource) ModifyPlan(
+	ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse,
+) {
 	if req.Plan.Raw.IsNull() || r.api == nil {
 		return // it is deleted, or terraform plans it with an unknown revision
 	}
 	var planned serviceModel
-	if resp.Diagnostics.Append(req.Plan.Get(ctx, &planned)...); resp.Diagnostics.HasError() {
+	resp.Diagnostics.Append(req.Plan.Get(ctx, &planned)...)
+	if resp.Diagnostics.HasError() {
 		return
 	}
 	secrets := r.handover.begin(planned.Name.ValueString())
@@ -40,7 +43,8 @@ func (r *serviceResource) ModifyPlan(ctx context.Context, req resource.ModifyPla
 	}
 }
 
-// hasChanges reports whether the service must be applied for its own sake. It adds the errors and warnings of its plan to resp.
+// hasChanges reports whether the service must be applied for its own sake. It adds the errors and warnings of its plan
+// to resp.
 func (r *serviceResource) hasChanges(
 	ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse, planned *serviceModel,
 ) bool {
@@ -51,7 +55,8 @@ func (r *serviceResource) hasChanges(
 	changes, err := r.plan(ctx, planned, &resp.Diagnostics)
 	switch {
 	case err != nil && (req.State.Raw.IsNull() || core.IsNotFound(err)):
-		// The same apply may write the files, build the artifact or start the cluster. A destroy also begins with this plan, and needs no files.
+		// The same apply may write the files, build the artifact or start the cluster. A destroy also begins with this
+		// plan, and needs no files.
 		resp.Diagnostics.AddWarning(fmt.Sprintf("Service %s cannot be applied yet", planned.Name), describe(err))
 	case err != nil:
 		addError(&resp.Diagnostics, fmt.Sprintf("The plan of service %s has failed", planned.Name), err)
@@ -59,8 +64,8 @@ func (r *serviceResource) hasChanges(
 	return changes || err != nil
 }
 
-// plan reports whether an apply has something to change or to wait for. It adds what `instar plan` would show as warnings, because
-// terraform itself does not see into the files.
+// plan reports whether an apply has something to change or to wait for. It adds what `instar plan` would show as
+// warnings, because terraform itself does not see into the files.
 func (r *serviceResource) plan(ctx context.Context, m *serviceModel, diags *diag.Diagnostics) (bool, error) {
 	set, notes, err := m.service(ctx, r.api, m.Configs)
 	if err != nil {
@@ -103,8 +108,8 @@ func (r *serviceResource) lacksOthers(ctx context.Context, s *core.Spec, err err
 	})
 }
 
-// describePlan returns the warnings of a plan, and the attributes that change. It has no values, because a provider does not know which of
-// them come from sensitive variables.
+// describePlan returns the warnings of a plan, and the attributes that change. It has no values, because a provider
+// does not know which of them come from sensitive variables.
 func describePlan(p *core.ServicePlan) []string {
 	notes := slices.Clone(p.Warnings)
 	if p.Action == core.ActionNone || p.Action == core.ActionCreate {
@@ -118,12 +123,14 @@ func describePlan(p *core.ServicePlan) []string {
 		changed = append(changed, fmt.Sprintf("count (%d to %d)", p.FromCount, p.Count))
 	}
 	if len(changed) > 0 {
-		notes = append(notes, fmt.Sprintf("It changes %s. Instances to replace: %d.", strings.Join(changed, ", "), len(p.Replaces)))
+		notes = append(notes,
+			fmt.Sprintf("It changes %s. Instances to replace: %d.", strings.Join(changed, ", "), len(p.Replaces)))
 	}
 	return notes
 }
 
-// isChanging reports whether a rollout has not brought its revision into service yet. Then there is something to wait for.
+// isChanging reports whether a rollout has not brought its revision into service yet. Then there is something to wait
+// for.
 func (r *serviceResource) isChanging(ctx context.Context, name string) (bool, error) {
 	view, err := r.api.Service(ctx, name, 0)
 	if err != nil || view.Rollout == nil {

@@ -38,7 +38,9 @@ func (*policyResource) Schema(_ context.Context, _ resource.SchemaRequest, resp 
 }
 
 // ModifyPlan asks the daemon whether the declaration changes anything.
-func (r *policyResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+func (r *policyResource) ModifyPlan(
+	ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse,
+) {
 	if req.Plan.Raw.IsNull() || req.State.Raw.IsNull() || r.api == nil {
 		return // it is created or deleted
 	}
@@ -97,7 +99,8 @@ func (r *policyResource) read(ctx context.Context, m *policyModel) error {
 
 func (r *policyResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m policyModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || r.api == nil {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() || r.api == nil {
 		return
 	}
 	err := r.read(ctx, &m)
@@ -113,7 +116,8 @@ func (r *policyResource) Read(ctx context.Context, req resource.ReadRequest, res
 
 func (r *policyResource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var m policyModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() {
 		return
 	}
 	r.names.delete(core.KindPolicy, m.Name.ValueString(), &resp.Diagnostics, func() error {
@@ -122,6 +126,8 @@ func (r *policyResource) Delete(ctx context.Context, req resource.DeleteRequest,
 	})
 }
 
-func (*policyResource) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
+func (*policyResource) ImportState(
+	ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse,
+) {
 	resource.ImportStatePassthroughID(ctx, path.Root("name"), req, resp)
 }

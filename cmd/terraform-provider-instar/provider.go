@@ -38,16 +38,28 @@ func (instarProvider) Schema(_ context.Context, _ provider.SchemaRequest, resp *
 	resp.Schema = schema.Schema{
 		Description: "Declares services, policies and secrets of an instar cluster.",
 		Attributes: map[string]schema.Attribute{
-			"address":   schema.StringAttribute{Optional: true, Description: "unix:///PATH or https://HOST:PORT. By default INSTAR_ADDR, or the socket of an instard on this machine."},
-			"token":     schema.StringAttribute{Optional: true, Sensitive: true, Description: "A token of `instar token create`. By default INSTAR_TOKEN, or the file INSTAR_TOKEN_FILE."},
-			"ca_digest": schema.StringAttribute{Optional: true, Description: "The SHA-256 digest of the cluster's CA. By default INSTAR_CA_DIGEST, or the certificate in INSTAR_CA_FILE."},
+			"address": schema.StringAttribute{
+				Optional: true,
+				Description: "unix:///PATH or https://HOST:PORT. By default INSTAR_ADDR, or the socket of an instard " +
+					"on this machine.",
+			},
+			"token": schema.StringAttribute{
+				Optional: true, Sensitive: true,
+				Description: "A token of `instar token create`. By default INSTAR_TOKEN, or the file INSTAR_TOKEN_FILE.",
+			},
+			"ca_digest": schema.StringAttribute{
+				Optional: true,
+				Description: "The SHA-256 digest of the cluster's CA. By default INSTAR_CA_DIGEST, or the " +
+					"certificate in INSTAR_CA_FILE.",
+			},
 		},
 	}
 }
 
 func (instarProvider) Configure(ctx context.Context, req provider.ConfigureRequest, resp *provider.ConfigureResponse) {
 	var m providerModel
-	if resp.Diagnostics.Append(req.Config.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	resp.Diagnostics.Append(req.Config.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() {
 		return
 	}
 	if !req.Config.Raw.IsFullyKnown() {
@@ -58,10 +70,13 @@ func (instarProvider) Configure(ctx context.Context, req provider.ConfigureReque
 		addError(&resp.Diagnostics, "The configuration of instar is not valid", err)
 		return
 	}
-	resp.ResourceData, resp.DataSourceData = connection{api: api, names: &names{}, handover: newHandover(api.Address())}, api
+	resp.ResourceData, resp.DataSourceData = connection{
+		api: api, names: &names{}, handover: newHandover(api.Address()),
+	}, api
 }
 
-// connect makes the client. What the block does not set comes from the same environment variables as for the command instar.
+// connect makes the client. What the block does not set comes from the same environment variables as for the command
+// instar.
 func (m *providerModel) connect() (*client.Client, error) {
 	o := client.Options{
 		Address:  cmp.Or(m.Address.ValueString(), client.Discover(os.Getenv(client.EnvAddress))),
@@ -127,11 +142,15 @@ func describe(err error) string {
 	return err.Error()
 }
 
-// put applies what terraform has planned for a resource, and stores the result. After an error the state does not change: a new resource
-// is not in it then, or terraform would delete it before the next attempt.
-func put[M any](ctx context.Context, plan tfsdk.Plan, state *tfsdk.State, diags *diag.Diagnostics, apply func(context.Context, *M) error) {
+// put applies what terraform has planned for a resource, and stores the result. After an error the state does not
+// change: a new resource is not in it then, or terraform would delete it before the next attempt.
+func put[M any](
+	ctx context.Context, plan tfsdk.Plan, state *tfsdk.State, diags *diag.Diagnostics,
+	apply func(context.Context, *M) error,
+) {
 	var m M
-	if diags.Append(plan.Get(ctx, &m)...); diags.HasError() {
+	diags.Append(plan.Get(ctx, &m)...)
+	if diags.HasError() {
 		return
 	}
 	if err := apply(ctx, &m); err != nil {

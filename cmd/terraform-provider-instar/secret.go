@@ -43,24 +43,36 @@ func (*secretResource) Schema(_ context.Context, _ resource.SchemaRequest, resp 
 	resp.Schema = schema.Schema{
 		Description: "A secret. Terraform sends its value, and never stores it.",
 		Attributes: map[string]schema.Attribute{
-			"name":     schema.StringAttribute{Required: true, Description: "The name of the secret.", PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()}},
-			"value":    schema.StringAttribute{Required: true, Sensitive: true, WriteOnly: true, Description: "The value. It is sent when version changes."},
-			"version":  schema.Int64Attribute{Required: true, Description: "Your number of the value. Change it to send another value."},
-			"number":   schema.Int64Attribute{Computed: true, Description: "The number that instar has given to the value."},
-			"services": schema.SetAttribute{Required: true, ElementType: types.StringType, Description: "The services that may have the secret."},
+			"name": schema.StringAttribute{
+				Required: true, Description: "The name of the secret.",
+				PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()},
+			},
+			"value": schema.StringAttribute{
+				Required: true, Sensitive: true, WriteOnly: true, Description: "The value. It is sent when version changes.",
+			},
+			"version": schema.Int64Attribute{
+				Required: true, Description: "Your number of the value. Change it to send another value.",
+			},
+			"number": schema.Int64Attribute{Computed: true, Description: "The number that instar has given to the value."},
+			"services": schema.SetAttribute{
+				Required: true, ElementType: types.StringType, Description: "The services that may have the secret.",
+			},
 		},
 	}
 }
 
 // ModifyPlan announces a change to the services that use the secret.
-func (r *secretResource) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
+func (r *secretResource) ModifyPlan(
+	ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse,
+) {
 	if r.api == nil || req.State.Raw.IsNull() || req.Plan.Raw.IsNull() || req.Plan.Raw.Equal(req.State.Raw) {
 		return
 	}
 	var m secretModel
 	var version types.Int64
 	resp.Diagnostics.Append(req.Plan.GetAttribute(ctx, path.Root("version"), &version)...)
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() {
 		return
 	}
 	view, err := r.api.Secret(ctx, m.Name.ValueString())
@@ -128,7 +140,8 @@ func (r *secretResource) set(ctx context.Context, m *secretModel) error {
 
 func (r *secretResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m secretModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || r.api == nil {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() || r.api == nil {
 		return
 	}
 	view, err := r.api.Secret(ctx, m.Name.ValueString())
@@ -150,19 +163,23 @@ func (r *secretResource) Read(ctx context.Context, req resource.ReadRequest, res
 
 func (r *secretResource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var m secretModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() {
 		return
 	}
 	r.names.delete(core.KindSecret, m.Name.ValueString(), &resp.Diagnostics, func() error {
 		_, err := r.api.RemoveSecret(ctx, client.Write{}, m.Name.ValueString(), 0)
 		if core.IsConflict(err) {
-			return fmt.Errorf("%s\n\nTo go on now, replace the resource by a `removed` block with `destroy = false`, and run `instar secret remove %s` later",
+			return fmt.Errorf("%s\n\nTo go on now, replace the resource by a `removed` block with `destroy = false`, "+
+				"and run `instar secret remove %s` later",
 				describe(err), m.Name.ValueString())
 		}
 		return err
 	})
 }
 
-func (*secretResource) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
+func (*secretResource) ImportState(
+	ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse,
+) {
 	resource.ImportStatePassthroughID(ctx, path.Root("name"), req, resp)
 }

@@ -44,20 +44,31 @@ func declarationAttributes(what string) map[string]schema.Attribute {
 			Required: true, Description: "The name of the " + what + " in the files.",
 			PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()},
 		},
-		"files":     schema.ListAttribute{Required: true, ElementType: types.StringType, Description: "Files or folders with declarations, as for `instar apply`."},
-		"variables": schema.MapAttribute{Optional: true, ElementType: types.StringType, Description: "Values of the variables that the files declare."},
+		"files": schema.ListAttribute{
+			Required: true, ElementType: types.StringType,
+			Description: "Files or folders with declarations, as for `instar apply`.",
+		},
+		"variables": schema.MapAttribute{
+			Optional: true, ElementType: types.StringType, Description: "Values of the variables that the files declare.",
+		},
 	}
 }
 
 func (*serviceResource) Schema(_ context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
 	attributes := declarationAttributes("service")
-	attributes["configs"] = schema.MapAttribute{Optional: true, ElementType: types.StringType, Description: "Contents of configs that the service mounts, by name, in addition to those in the files."}
-	attributes["timeout"] = schema.StringAttribute{Optional: true, Description: "How long apply waits for a rollout, such as 30m. By default until it ends."}
+	attributes["configs"] = schema.MapAttribute{
+		Optional: true, ElementType: types.StringType,
+		Description: "Contents of configs that the service mounts, by name, in addition to those in the files.",
+	}
+	attributes["timeout"] = schema.StringAttribute{
+		Optional: true, Description: "How long apply waits for a rollout, such as 30m. By default until it ends.",
+	}
 	attributes["reason"] = schema.StringAttribute{Optional: true, Description: "The reason for changes in the audit log."}
 	attributes["revision"] = schema.Int64Attribute{Computed: true, Description: "The revision that serves."}
 	resp.Schema = schema.Schema{
-		Description: "A service with the configs that it mounts. Apply waits for its rollout, and fails with the reason if the rollout does.",
-		Attributes:  attributes,
+		Description: "A service with the configs that it mounts. Apply waits for its rollout, and fails with the " +
+			"reason if the rollout does.",
+		Attributes: attributes,
 	}
 }
 
@@ -85,7 +96,8 @@ func (r *serviceResource) create(ctx context.Context, m *serviceModel) error {
 			return err
 		}
 		if plan.Changes() {
-			return fmt.Errorf("the service %s exists with another declaration; take it over with `terraform import`, or use another name", m.Name)
+			return fmt.Errorf(
+				"the service %s exists with another declaration; take it over with `terraform import`, or use another name", m.Name)
 		}
 	}
 	return r.apply(ctx, m)
@@ -140,7 +152,8 @@ func (m *serviceModel) waitLimit() (time.Duration, error) {
 
 func (r *serviceResource) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m serviceModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() || r.api == nil {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() || r.api == nil {
 		return
 	}
 	view, err := r.api.Service(ctx, m.Name.ValueString(), 0)
@@ -158,11 +171,13 @@ func (r *serviceResource) Read(ctx context.Context, req resource.ReadRequest, re
 // Delete returns when nothing of the service is left, so that a replacement can have its name and routes.
 func (r *serviceResource) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var m serviceModel
-	if resp.Diagnostics.Append(req.State.Get(ctx, &m)...); resp.Diagnostics.HasError() {
+	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
+	if resp.Diagnostics.HasError() {
 		return
 	}
 	r.names.delete(core.KindService, m.Name.ValueString(), &resp.Diagnostics, func() error {
-		if _, err := r.api.DeleteService(ctx, client.Write{Reason: m.Reason.ValueString()}, m.Name.ValueString()); err != nil {
+		if _, err := r.api.DeleteService(ctx, client.Write{Reason: m.Reason.ValueString()},
+			m.Name.ValueString()); err != nil {
 			return err
 		}
 		return poll(ctx, func() (bool, error) {
@@ -172,6 +187,8 @@ func (r *serviceResource) Delete(ctx context.Context, req resource.DeleteRequest
 	})
 }
 
-func (*serviceResource) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
+func (*serviceResource) ImportState(
+	ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse,
+) {
 	resource.ImportStatePassthroughID(ctx, path.Root("name"), req, resp)
 }

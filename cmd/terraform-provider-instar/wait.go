@@ -54,7 +54,8 @@ func (c *connection) wait(ctx context.Context, rollouts []string) error {
 	return nil
 }
 
-// waitUntilFree returns when a service is neither being deleted nor rolled back. The daemon refuses a declaration until then.
+// waitUntilFree returns when a service is neither being deleted nor rolled back. The daemon refuses a declaration until
+// then.
 func (c *connection) waitUntilFree(ctx context.Context, service string) error {
 	return poll(ctx, func() (bool, error) {
 		view, err := c.api.Service(ctx, service, 0)

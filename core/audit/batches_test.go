@@ -49,12 +49,14 @@ func TestVerifyExportInPieces(t *testing.T) {
 		trust.Heads = append(trust.Heads, known)
 	}
 	for name, wrap := range map[string]func(io.Reader) io.Reader{
-		"at once": func(r io.Reader) io.Reader { return r }, "halves": iotest.HalfReader, "end with data": iotest.DataErrReader,
-		"single bytes": iotest.OneByteReader,
+		"at once": func(r io.Reader) io.Reader { return r }, "halves": iotest.HalfReader,
+		"end with data": iotest.DataErrReader,
+		"single bytes":  iotest.OneByteReader,
 	} {
 		for _, trust := range []audit.Trust{{}, trust} {
 			report, err := audit.VerifyExport(wrap(bytes.NewReader(data)), trust)
-			if err != nil || report.Root != head.Root || report.Records != head.Size || report.Bytes != int64(len(data)) || report.Objects != 50 {
+			if err != nil || report.Root != head.Root || report.Records != head.Size ||
+				report.Bytes != int64(len(data)) || report.Objects != 50 {
 				t.Fatalf("%s: %+v, %v", name, report, err)
 			}
 		}
@@ -90,7 +92,8 @@ func TestVerifyExportBlamesTheRightRecord(t *testing.T) {
 		if headErr != nil {
 			t.Fatal(headErr)
 		}
-		if err == nil || report.Failure.Seq != seq || report.Failure.Offset != int64(begin) || report.Records != seq-1 || report.Root != before.Root {
+		if err == nil || report.Failure.Seq != seq || report.Failure.Offset != int64(begin) ||
+			report.Records != seq-1 || report.Root != before.Root {
 			t.Fatalf("flip at %d in record %d at %d: %+v, %v", at, seq, begin, report, err)
 		}
 	}

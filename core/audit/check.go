@@ -12,9 +12,9 @@ const (
 	maxRequestIDBytes = 255
 )
 
-// Check returns an error if a transaction must not be committed. CodeInvalid: it has no principal, verb or operation, writes an
-// object twice, or has an invalid kind or id. CodeTooLarge: a part of it exceeds its limit. Encode checks the size of the whole
-// transaction.
+// Check returns an error if a transaction must not be committed. CodeInvalid: it has no principal, verb or operation,
+// writes an object twice, or has an invalid kind or id. CodeTooLarge: a part of it exceeds its limit. Encode checks the
+// size of the whole transaction.
 func Check(txn *core.Txn) error {
 	m := &txn.Meta
 	switch {
@@ -23,7 +23,8 @@ func Check(txn *core.Txn) error {
 	case m.Verb == "":
 		return core.Errorf(core.CodeInvalid, "transaction of %q has no verb, which the audit log requires", m.Principal)
 	case len(m.RequestID) > maxRequestIDBytes:
-		return core.Errorf(core.CodeTooLarge, "request id of %d bytes, at most %d are allowed", len(m.RequestID), maxRequestIDBytes)
+		return core.Errorf(core.CodeTooLarge, "request id of %d bytes, at most %d are allowed",
+			len(m.RequestID), maxRequestIDBytes)
 	case len(txn.Ops) == 0:
 		return core.Errorf(core.CodeInvalid, "transaction %q has no operation", m.Verb)
 	}
@@ -42,7 +43,8 @@ func Check(txn *core.Txn) error {
 		}
 		o := object{op.Kind, op.ID}
 		if _, twice := seen[o]; twice {
-			return core.Errorf(core.CodeInvalid, "transaction %q writes %s %q twice", m.Verb, op.Kind, op.ID).WithObject(op.Kind, op.ID)
+			return core.Errorf(core.CodeInvalid, "transaction %q writes %s %q twice", m.Verb, op.Kind, op.ID).
+				WithObject(op.Kind, op.ID)
 		}
 		seen[o] = struct{}{}
 	}
@@ -51,17 +53,21 @@ func Check(txn *core.Txn) error {
 
 func checkOp(op *core.Op) error {
 	if !validKind(op.Kind) {
-		return core.Errorf(core.CodeInvalid, "kind %q: a kind has 1 to %d of a-z, 0-9 and _, and begins with a letter", op.Kind, maxKindBytes)
+		return core.Errorf(core.CodeInvalid, "kind %q: a kind has 1 to %d of a-z, 0-9 and _, and begins with a letter",
+			op.Kind, maxKindBytes)
 	}
 	if len(op.ID) > core.MaxIDBytes {
-		return core.Errorf(core.CodeTooLarge, "%s id of %d bytes, at most %d are allowed", op.Kind, len(op.ID), core.MaxIDBytes)
+		return core.Errorf(core.CodeTooLarge, "%s id of %d bytes, at most %d are allowed",
+			op.Kind, len(op.ID), core.MaxIDBytes)
 	}
 	if !validID(op.ID) {
-		return core.Errorf(core.CodeInvalid, "%s id %q: an id is not empty, is valid UTF-8 and has no control characters", op.Kind, op.ID)
+		return core.Errorf(core.CodeInvalid, "%s id %q: an id is not empty, is valid UTF-8 and has no control characters",
+			op.Kind, op.ID)
 	}
 	switch {
 	case len(op.Value) > core.MaxValueBytes:
-		return core.Errorf(core.CodeTooLarge, "%s %q has a value of %d bytes, at most %d are allowed", op.Kind, op.ID, len(op.Value), core.MaxValueBytes).
+		return core.Errorf(core.CodeTooLarge, "%s %q has a value of %d bytes, at most %d are allowed",
+			op.Kind, op.ID, len(op.Value), core.MaxValueBytes).
 			WithObject(op.Kind, op.ID)
 	case op.Delete && len(op.Value) > 0:
 		return core.Errorf(core.CodeInvalid, "delete of %s %q with a value", op.Kind, op.ID).WithObject(op.Kind, op.ID)

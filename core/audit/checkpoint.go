@@ -13,14 +13,15 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// CheckpointText returns the text that SignCheckpoint signs: origin, size and root, one per line, in the format tlog-checkpoint
-// of C2SP.
+// CheckpointText returns the text that SignCheckpoint signs: origin, size and root, one per line, in the format
+// tlog-checkpoint of C2SP.
 func CheckpointText(head core.TreeHead) string {
-	return head.Origin + "\n" + strconv.FormatUint(head.Size, 10) + "\n" + base64.StdEncoding.EncodeToString(head.Root[:]) + "\n"
+	return head.Origin + "\n" + strconv.FormatUint(head.Size, 10) + "\n" +
+		base64.StdEncoding.EncodeToString(head.Root[:]) + "\n"
 }
 
-// SignCheckpoint returns a checkpoint of head with one signature line per signer, in the format signed-note of C2SP. Without
-// signers it returns the text only, which does not prove who made it.
+// SignCheckpoint returns a checkpoint of head with one signature line per signer, in the format signed-note of C2SP.
+// Without signers it returns the text only, which does not prove who made it.
 func SignCheckpoint(head core.TreeHead, signers ...note.Signer) (string, error) {
 	if head.Origin == "" || strings.ContainsAny(head.Origin, "\n\r") {
 		return "", core.Errorf(core.CodeInvalid, "origin %q cannot be signed: it must be one line of text", head.Origin)
@@ -57,8 +58,8 @@ type Trust struct {
 	Live bool
 }
 
-// OpenCheckpoint parses a checkpoint and checks its signatures. CodeCorrupt: it is not a checkpoint, or the signature of a known
-// key is wrong. CodeDenied: too few known keys have signed.
+// OpenCheckpoint parses a checkpoint and checks its signatures. CodeCorrupt: it is not a checkpoint, or the signature
+// of a known key is wrong. CodeDenied: too few known keys have signed.
 func OpenCheckpoint(text string, trust Trust) (Checkpoint, error) {
 	body, _, signed := strings.Cut(text, "\n\n")
 	if signed {
@@ -86,7 +87,8 @@ func OpenCheckpoint(text string, trust Trust) (Checkpoint, error) {
 		c.SignedBy = append(c.SignedBy, signature.Name)
 	}
 	if len(c.SignedBy) == 0 && len(opened.UnverifiedSigs) > 0 {
-		return c, core.Errorf(core.CodeDenied, "checkpoint of %s at %d is not signed by a given key, but by %q", head.Origin, head.Size, opened.UnverifiedSigs[0].Name).
+		return c, core.Errorf(core.CodeDenied, "checkpoint of %s at %d is not signed by a given key, but by %q",
+			head.Origin, head.Size, opened.UnverifiedSigs[0].Name).
 			WithHint("each node signs with its own key: give the keys of all nodes")
 	}
 	if quorum := max(trust.Quorum, 1); len(c.SignedBy) < quorum {

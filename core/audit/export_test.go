@@ -21,7 +21,9 @@ import (
 
 func propose(t testing.TB, s core.Store, ops ...core.Op) core.Receipt {
 	t.Helper()
-	receipt, err := s.Propose(context.Background(), core.Txn{Meta: core.Meta{Principal: "test", Verb: "test.write"}, Ops: ops})
+	receipt, err := s.Propose(context.Background(), core.Txn{
+		Meta: core.Meta{Principal: "test", Verb: "test.write"}, Ops: ops,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +37,9 @@ func put(id string, ifSeq uint64) core.Op {
 func filled(t testing.TB, records int) *coretest.Store {
 	s := coretest.NewStore()
 	for i := range records {
-		propose(t, s, put(fmt.Sprintf("s%d", i%7), core.AnySeq), core.Op{Kind: core.KindRoute, ID: "r", Value: []byte("{}"), IfSeq: uint64(i)})
+		propose(t, s, put(fmt.Sprintf("s%d", i%7), core.AnySeq), core.Op{
+			Kind: core.KindRoute, ID: "r", Value: []byte("{}"), IfSeq: uint64(i),
+		})
 	}
 	return s
 }
@@ -83,7 +87,8 @@ func TestVerifyExport(t *testing.T) {
 			report.Bytes != int64(len(data)) || report.Failure != nil || report.Checkpoints[0].SignedBy[0] != "dev/n1" {
 			t.Fatalf("%d records: %+v", records, report)
 		}
-		if records == 1000 && (report.Objects != 8 || report.First.After(report.Last) || time.Since(report.First) > time.Minute) {
+		if records == 1000 &&
+			(report.Objects != 8 || report.First.After(report.Last) || time.Since(report.First) > time.Minute) {
 			t.Fatalf("%+v", report)
 		}
 	}
@@ -114,7 +119,8 @@ func TestVerifyExportQuorum(t *testing.T) {
 	if _, err := audit.VerifyExport(bytes.NewReader(export(t, s, one)), trust); core.CodeOf(err) != core.CodeDenied {
 		t.Fatalf("one signature passed for two: %v", err)
 	}
-	if _, err := audit.VerifyExport(bytes.NewReader(export(t, s, one)), audit.Trust{Keys: []note.Verifier{otherKey}}); core.CodeOf(err) != core.CodeDenied {
+	if _, err := audit.VerifyExport(bytes.NewReader(export(t, s, one)),
+		audit.Trust{Keys: []note.Verifier{otherKey}}); core.CodeOf(err) != core.CodeDenied {
 		t.Fatalf("another key of the same name passed: %v", err)
 	}
 }
@@ -136,7 +142,8 @@ func TestVerifyExportKnownHead(t *testing.T) {
 		t.Fatalf("a rewritten history passed: %+v, %v", report.Failure, err)
 	}
 	then.Size = 301
-	if _, err := audit.VerifyExport(bytes.NewReader(data), audit.Trust{Heads: []core.TreeHead{then}}); core.CodeOf(err) != core.CodeCorrupt {
+	if _, err := audit.VerifyExport(bytes.NewReader(data),
+		audit.Trust{Heads: []core.TreeHead{then}}); core.CodeOf(err) != core.CodeCorrupt {
 		t.Fatalf("a log shorter than the known head passed: %v", err)
 	}
 }
@@ -182,7 +189,8 @@ func TestVerifyExportFindsEveryCut(t *testing.T) {
 			t.Fatalf("an export cut to %d of %d bytes: %v", size, len(data), err)
 		}
 	}
-	if _, err := audit.VerifyExport(bytes.NewReader(append(bytes.Clone(data), 'x')), audit.Trust{}); core.CodeOf(err) != core.CodeCorrupt {
+	if _, err := audit.VerifyExport(bytes.NewReader(append(bytes.Clone(data), 'x')),
+		audit.Trust{}); core.CodeOf(err) != core.CodeCorrupt {
 		t.Fatalf("something behind the end: %v", err)
 	}
 }
@@ -220,12 +228,14 @@ func TestVerifyExportStory(t *testing.T) {
 		seq  uint64
 		text string
 	}{
-		"good":           {[]core.Txn{at(1, put("a", 0)), at(1, put("a", 1)), at(2, del(2)), at(2, put("a", 0))}, 0, ""},
-		"time goes back": {[]core.Txn{at(2, put("a", 0)), at(3, put("b", 0)), at(1, put("c", 0))}, 3, "before its predecessor"},
-		"made twice":     {[]core.Txn{at(1, put("a", 0)), at(2, put("a", 0))}, 2, `service "a"`},
-		"lost write":     {[]core.Txn{at(1, put("a", 0)), at(2, put("a", 1)), at(3, put("a", 1))}, 3, "is 2"},
-		"delete unseen":  {[]core.Txn{at(1, del(1))}, 1, "(0: none)"},
-		"after delete":   {[]core.Txn{at(1, put("a", 0)), at(2, del(1)), at(3, put("a", 1))}, 3, "as record 1 left it"},
+		"good": {[]core.Txn{at(1, put("a", 0)), at(1, put("a", 1)), at(2, del(2)), at(2, put("a", 0))}, 0, ""},
+		"time goes back": {
+			[]core.Txn{at(2, put("a", 0)), at(3, put("b", 0)), at(1, put("c", 0))}, 3, "before its predecessor",
+		},
+		"made twice":    {[]core.Txn{at(1, put("a", 0)), at(2, put("a", 0))}, 2, `service "a"`},
+		"lost write":    {[]core.Txn{at(1, put("a", 0)), at(2, put("a", 1)), at(3, put("a", 1))}, 3, "is 2"},
+		"delete unseen": {[]core.Txn{at(1, del(1))}, 1, "(0: none)"},
+		"after delete":  {[]core.Txn{at(1, put("a", 0)), at(2, del(1)), at(3, put("a", 1))}, 3, "as record 1 left it"},
 	} {
 		report, err := audit.VerifyExport(bytes.NewReader(forged(t, c.txns...)), audit.Trust{})
 		if c.seq == 0 {
@@ -234,7 +244,8 @@ func TestVerifyExportStory(t *testing.T) {
 			}
 			continue
 		}
-		if core.CodeOf(err) != core.CodeCorrupt || report.Failure.Seq != c.seq || !strings.Contains(err.Error(), c.text) || report.Records != c.seq-1 {
+		if core.CodeOf(err) != core.CodeCorrupt || report.Failure.Seq != c.seq ||
+			!strings.Contains(err.Error(), c.text) || report.Records != c.seq-1 {
 			t.Errorf("%s: got %v at %+v, want %q at %d", name, err, report.Failure, c.text, c.seq)
 		}
 	}
@@ -242,7 +253,9 @@ func TestVerifyExportStory(t *testing.T) {
 
 // TestVerifyExportSwappedRecord replaces a record with its hash, which only the root can show.
 func TestVerifyExportSwappedRecord(t *testing.T) {
-	txn := core.Txn{Meta: core.Meta{Principal: "mallory", Verb: "v", Time: time.Now()}, Ops: []core.Op{put("a", core.AnySeq)}}
+	txn := core.Txn{
+		Meta: core.Meta{Principal: "mallory", Verb: "v", Time: time.Now()}, Ops: []core.Op{put("a", core.AnySeq)},
+	}
 	good := forged(t, txn, txn, txn)
 	txn.Meta.Principal = "alice"
 	other := forged(t, txn, txn, txn)
@@ -322,7 +335,8 @@ func TestProve(t *testing.T) {
 			"unsigned": func() { p.Checkpoint = p.Checkpoint[:strings.Index(p.Checkpoint, "\n\n")+1] },
 			"signed":   func() { p.Checkpoint = strings.Replace(p.Checkpoint, "\n50\n", "\n51\n", 1); p.Size = 51 },
 		}
-		what := rapid.SampledFrom([]string{"format", "record", "seq", "origin", "size", "path", "unsigned", "signed"}).Draw(r, "change")
+		what := rapid.SampledFrom([]string{"format", "record", "seq", "origin", "size", "path", "unsigned", "signed"}).
+			Draw(r, "change")
 		change[what]()
 		if _, _, err := p.Verify(trust); err == nil {
 			r.Fatalf("a proof with another %s passed", what)

@@ -86,7 +86,8 @@ func (c *cutter) cut(b *batch) (end, need int, err error) {
 			return end, 0, err
 		}
 		if seq != c.next {
-			return end, 0, corrupt("byte %d: record %d stands where record %d should: records are missing, doubled or out of order",
+			return end, 0, corrupt(
+				"byte %d: record %d stands where record %d should: records are missing, doubled or out of order",
 				c.export.line, seq, c.next)
 		}
 		total := line + 1 + size + 1

@@ -60,7 +60,8 @@ func (e *exportReader) body(buf []byte, n int) ([]byte, error) {
 	case err != nil:
 		return buf, fmt.Errorf("read export at byte %d: %w", e.offset, err)
 	case grown[begin+n] != '\n':
-		return buf, corrupt("byte %d: the length in the line at byte %d is wrong: no line end after %d bytes", e.offset-1, e.line, n)
+		return buf, corrupt("byte %d: the length in the line at byte %d is wrong: no line end after %d bytes",
+			e.offset-1, e.line, n)
 	}
 	return grown[:begin+n], nil
 }
@@ -72,18 +73,22 @@ func (e *exportReader) header() (exportHeader, error) {
 		return h, err
 	}
 	format, ok := bytes.CutPrefix(line, []byte(exportMagic))
-	if ok && bytes.HasSuffix(line, []byte("\r")) || bytes.HasPrefix(line, []byte("\xFF\xFE")) || bytes.HasPrefix(line, []byte("\uFEFF")) {
+	if ok && bytes.HasSuffix(line, []byte("\r")) || bytes.HasPrefix(line, []byte("\xFF\xFE")) ||
+		bytes.HasPrefix(line, []byte("\uFEFF")) {
 		return h, core.Errorf(core.CodeCorrupt, "the line ends or the encoding of the export were changed").
-			WithHint("an export is binary: write it with `instar audit export FILE`, and copy it unchanged, for example in an archive")
+			WithHint(
+				"an export is binary: write it with `instar audit export FILE`, and copy it unchanged, for example in an archive")
 	}
 	if !ok {
 		return h, corrupt("this is not an export of instar: it does not begin with %q", exportMagic)
 	}
 	if string(format) != strconv.Itoa(ExportFormat) {
-		return h, core.Errorf(core.CodeUnsupported, "export is in format %q, this instar reads format %d", format, ExportFormat).
+		return h, core.Errorf(core.CodeUnsupported, "export is in format %q, this instar reads format %d",
+			format, ExportFormat).
 			WithHint("verify it with the version of instar that wrote it, or a newer one")
 	}
-	if line, err = e.next(); err != nil {
+	line, err = e.next()
+	if err != nil {
 		return h, err
 	}
 	origin, ok := bytes.CutPrefix(line, []byte("origin "))
@@ -91,11 +96,13 @@ func (e *exportReader) header() (exportHeader, error) {
 		return h, corrupt("byte %d: want the line \"origin NAME\"", e.line)
 	}
 	h.origin = string(origin)
-	if line, err = e.next(); err != nil {
+	line, err = e.next()
+	if err != nil {
 		return h, err
 	}
 	count, ok := bytes.CutPrefix(line, []byte("records "))
-	if h.records, err = strconv.ParseUint(string(count), 10, 64); !ok || err != nil {
+	h.records, err = strconv.ParseUint(string(count), 10, 64)
+	if !ok || err != nil {
 		return h, corrupt("byte %d: want the line \"records COUNT\"", e.line)
 	}
 	err = e.checkpoints(&h)

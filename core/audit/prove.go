@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Proof proves without the cluster that a record is in a log. It has the bytes of the record, the hashes on the path from its
-// leaf to the root of the tree, and a checkpoint with that root. It is stored as JSON.
+// Proof proves without the cluster that a record is in a log. It has the bytes of the record, the hashes on the path
+// from its leaf to the root of the tree, and a checkpoint with that root. It is stored as JSON.
 type Proof struct {
 	Format     int         `json:"format"`
 	Receipt    Receipt     `json:"receipt"`
@@ -54,12 +54,13 @@ func Prove(ctx context.Context, log core.Log, seq uint64, signers ...note.Signer
 	}, nil
 }
 
-// Verify checks the hash of the record, the path to the root, and the signatures of the checkpoint. It returns the proven record
-// and the checkpoint.
+// Verify checks the hash of the record, the path to the root, and the signatures of the checkpoint. It returns the
+// proven record and the checkpoint.
 func (p *Proof) Verify(trust Trust) (core.Record, Checkpoint, error) {
 	fail := func(err error) (core.Record, Checkpoint, error) { return core.Record{}, Checkpoint{}, err }
 	if p.Format != proofFormat {
-		return fail(core.Errorf(core.CodeUnsupported, "proof is in format %d, this instar reads format %d", p.Format, proofFormat))
+		return fail(core.Errorf(core.CodeUnsupported, "proof is in format %d, this instar reads format %d",
+			p.Format, proofFormat))
 	}
 	checkpoint, err := OpenCheckpoint(p.Checkpoint, trust)
 	if err != nil {
@@ -67,15 +68,18 @@ func (p *Proof) Verify(trust Trust) (core.Record, Checkpoint, error) {
 	}
 	head := checkpoint.Head
 	if head.Origin != p.Receipt.Origin || head.Size != p.Size {
-		return fail(corrupt("the proof is for a log %q of %d records, its checkpoint is of %q with %d", p.Receipt.Origin, p.Size, head.Origin, head.Size))
+		return fail(corrupt("the proof is for a log %q of %d records, its checkpoint is of %q with %d",
+			p.Receipt.Origin, p.Size, head.Origin, head.Size))
 	}
 	for _, known := range trust.Heads {
 		if known.Origin == head.Origin && known.Size == head.Size && known.Root != head.Root {
-			return fail(corrupt("the checkpoint at %d has the root %s, the known one is %s: there are two histories of %q", head.Size, head.Root, known.Root, head.Origin))
+			return fail(corrupt("the checkpoint at %d has the root %s, the known one is %s: there are two histories of %q",
+				head.Size, head.Root, known.Root, head.Origin))
 		}
 	}
 	if leaf := LeafHash(p.Record); leaf != p.Receipt.LeafHash {
-		return fail(corrupt("record %d has the leaf hash %s, but the receipt has %s: the record was altered", p.Receipt.Seq, leaf, p.Receipt.LeafHash))
+		return fail(corrupt("record %d has the leaf hash %s, but the receipt has %s: the record was altered",
+			p.Receipt.Seq, leaf, p.Receipt.LeafHash))
 	}
 	if err := VerifyInclusion(head, p.Receipt.Seq, p.Receipt.LeafHash, p.Path); err != nil {
 		return fail(err)

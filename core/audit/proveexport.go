@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// ProveExport verifies an export like VerifyExport, and returns the proof for one of its records. It needs only the export, not
-// the cluster. CodeNotFound: the export has no checkpoint that covers the record.
+// ProveExport verifies an export like VerifyExport, and returns the proof for one of its records. It needs only the
+// export, not the cluster. CodeNotFound: the export has no checkpoint that covers the record.
 func ProveExport(r io.Reader, seq uint64, trust Trust) (Proof, error) {
 	c := &capture{seq: seq, nodes: map[compact.NodeID]core.Hash{}}
 	v := &verification{in: newExportReader(r), writers: make(map[string]*uint64), capture: c}
@@ -23,7 +23,8 @@ func ProveExport(r io.Reader, seq uint64, trust Trust) (Proof, error) {
 		}
 	}
 	if seq == 0 || seq > best.Size || c.raw == nil {
-		return Proof{}, core.Errorf(core.CodeNotFound, "the export has no checkpoint over record %d: it covers records 1 to %d", seq, best.Size)
+		return Proof{}, core.Errorf(core.CodeNotFound,
+			"the export has no checkpoint over record %d: it covers records 1 to %d", seq, best.Size)
 	}
 	path, err := ProveInclusion(c.node, seq, best.Size)
 	if err != nil {

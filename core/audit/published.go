@@ -62,7 +62,9 @@ type Comparison struct {
 
 // NewPublished returns an empty Published.
 func NewPublished() *Published {
-	return &Published{heads: map[uint64][]publishedHash{}, leaves: map[uint64][]publishedHash{}, ended: map[string]uint64{}}
+	return &Published{
+		heads: map[uint64][]publishedHash{}, leaves: map[uint64][]publishedHash{}, ended: map[string]uint64{},
+	}
 }
 
 // Add adds a file with checkpoints, with records in JSON, or with an export. CodeUnsupported: it is none of these.
@@ -169,7 +171,8 @@ func (p *Published) addRecords(source string, in io.Reader) error {
 			err = json.Unmarshal(data, &records[0])
 		}
 		if err != nil || slices.ContainsFunc(records, func(r sentRecord) bool { return r.Origin == "" || r.Seq == 0 }) {
-			return core.Errorf(core.CodeUnsupported, "the JSON before byte %d is not a record of the audit log", decoder.InputOffset())
+			return core.Errorf(core.CodeUnsupported, "the JSON before byte %d is not a record of the audit log",
+				decoder.InputOffset())
 		}
 		for _, r := range records {
 			p.addLeaf(source, r.Origin, r.Seq, r.LeafHash)
@@ -213,7 +216,8 @@ func (p *Published) addCheckpoints(source string, in *bufio.Reader, trust Trust)
 	return err
 }
 
-// begin sets the log that is compared. The generations of one cluster are different logs with the same beginning of the origin.
+// begin sets the log that is compared. The generations of one cluster are different logs with the same beginning of the
+// origin.
 func (p *Published) begin(origin string) { p.cluster = origin[:strings.LastIndex(origin, "/")+1] }
 
 // compareRecord compares a record, and the root of the tree after it, with the published ones.
@@ -264,8 +268,8 @@ func (p *Published) noteRestore(seq uint64, raw []byte) {
 	}
 }
 
-// conclude returns the result after the last record, and the first contradiction if the log was rewritten. complete means
-// that the log must have all published records.
+// conclude returns the result after the last record, and the first contradiction if the log was rewritten. complete
+// means that the log must have all published records.
 func (p *Published) conclude(origin string, size uint64, complete bool) (Comparison, *contradiction) {
 	out := p.equal
 	out.Through = p.confirmed
@@ -306,13 +310,17 @@ func (p *Published) conclude(origin string, size uint64, complete bool) (Compari
 func (c *contradiction) explain(size uint64) error {
 	switch {
 	case c.seq > size:
-		return corrupt("the log ends with record %d, but record %d was published (%s): records are missing at its end", size, c.seq, c.source)
+		return corrupt("the log ends with record %d, but record %d was published (%s): records are missing at its end",
+			size, c.seq, c.source)
 	case c.leaf:
-		return corrupt("the log was rewritten from record %d on, or before it: it is not the one that was published (%s)", c.seq, c.source)
+		return corrupt("the log was rewritten from record %d on, or before it: it is not the one that was published (%s)",
+			c.seq, c.source)
 	case c.confirmed == 0:
-		return corrupt("the log was rewritten: its first %d records have another root than was published (%s)", c.seq, c.source)
+		return corrupt("the log was rewritten: its first %d records have another root than was published (%s)",
+			c.seq, c.source)
 	}
-	return corrupt("the log was rewritten from one of the records %d to %d on: the first %d are as published, the first %d are not (%s)",
+	return corrupt(
+		"the log was rewritten from one of the records %d to %d on: the first %d are as published, the first %d are not (%s)",
 		c.confirmed+1, c.seq, c.confirmed, c.seq, c.source)
 }
 
@@ -334,7 +342,8 @@ func (p *Published) Heads() []core.TreeHead {
 func (p *Published) CheckRecord(origin string, seq uint64, leaf core.Hash) error {
 	for _, known := range p.leaves[seq] {
 		if known.origin == origin && known.hash != leaf {
-			return corrupt("the log was rewritten from record %d on, or before it: it is not the one that was published (%s)", seq, known.source)
+			return corrupt("the log was rewritten from record %d on, or before it: it is not the one that was published (%s)",
+				seq, known.source)
 		}
 	}
 	return nil

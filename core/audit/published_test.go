@@ -19,7 +19,8 @@ import (
 // history is a log in which equal values make equal records.
 func history(t *testing.T, origin string, values ...string) *coretest.Store {
 	t.Helper()
-	s := coretest.NewStore(coretest.WithOrigin(origin), coretest.WithNow(func() time.Time { return time.Unix(1_800_000_000, 0) }))
+	s := coretest.NewStore(coretest.WithOrigin(origin),
+		coretest.WithNow(func() time.Time { return time.Unix(1_800_000_000, 0) }))
 	extend(t, s, values...)
 	return s
 }
@@ -83,8 +84,10 @@ func TestPublished(t *testing.T) {
 	if _, err := audit.VerifyExport(bytes.NewReader(export(t, rewritten)), audit.Trust{}); err != nil {
 		t.Fatal(err)
 	}
-	heads := checkpoint(t, honest, 3, signer) + checkpoint(t, honest, 6, signer) + "\r\n" + checkpoint(t, honest, 8, signer)
-	report, err := compare(t, honest, true, audit.Trust{Keys: []note.Verifier{key}}, heads, sent(t, honest, 2)+sent(t, honest, 7), string(export(t, honest, signer)))
+	heads := checkpoint(t, honest, 3, signer) + checkpoint(t, honest, 6, signer) + "\r\n" +
+		checkpoint(t, honest, 8, signer)
+	report, err := compare(t, honest, true, audit.Trust{Keys: []note.Verifier{key}}, heads,
+		sent(t, honest, 2)+sent(t, honest, 7), string(export(t, honest, signer)))
 	if err != nil || report.Published.Checkpoints != 4 || report.Published.Records != 10 || report.Published.Through != 8 {
 		t.Fatalf("%+v, %v", report.Published, err)
 	}
@@ -98,18 +101,22 @@ func TestPublished(t *testing.T) {
 		{checkpoint(t, honest, 8), "its first 8 records have another root", 1},
 	} {
 		report, err := compare(t, rewritten, true, audit.Trust{}, c.kept)
-		if core.CodeOf(err) != core.CodeCorrupt || report.Failure == nil || report.Failure.Seq != c.from || !strings.Contains(err.Error(), c.want) {
+		if core.CodeOf(err) != core.CodeCorrupt || report.Failure == nil || report.Failure.Seq != c.from ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("want %q: %+v, %v", c.want, report.Failure, err)
 		}
 	}
-	if _, err := compare(t, shorter, true, audit.Trust{}, checkpoint(t, shorter, 3), checkpoint(t, honest, 8)); err == nil || !strings.Contains(err.Error(), "missing at its end") {
+	if _, err := compare(t, shorter, true, audit.Trust{}, checkpoint(t, shorter, 3),
+		checkpoint(t, honest, 8)); err == nil || !strings.Contains(err.Error(), "missing at its end") {
 		t.Errorf("a log that was cut off: %v", err)
 	}
 	// An export that was made before the newest checkpoint is only older.
-	if report, err := compare(t, shorter, false, audit.Trust{}, checkpoint(t, shorter, 3), checkpoint(t, honest, 8)); err != nil || report.Published.Newer != 1 {
+	if report, err := compare(t, shorter, false, audit.Trust{}, checkpoint(t, shorter, 3),
+		checkpoint(t, honest, 8)); err != nil || report.Published.Newer != 1 {
 		t.Errorf("an older export: %+v, %v", report.Published, err)
 	}
-	if _, err := compare(t, honest, true, audit.Trust{}, checkpoint(t, history(t, "dev/other/1", "a"), 1)); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := compare(t, honest, true, audit.Trust{},
+		checkpoint(t, history(t, "dev/other/1", "a"), 1)); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("with nothing but another log's checkpoint: %v", err)
 	}
 }
@@ -132,8 +139,10 @@ func TestPublishedBeforeARestore(t *testing.T) {
 		}
 		propose(t, restored, core.Op{Kind: core.KindLineage, ID: "dev/4f1c/2", Value: lineage})
 		extend(t, restored, "x", "y", "z")
-		report, err := compare(t, restored, true, audit.Trust{}, checkpoint(t, old, 2), checkpoint(t, old, 5), sent(t, old, 6), checkpoint(t, restored, 6))
-		if c.ok && (err != nil || report.Published.Lost != 2 || report.Published.Checkpoints != 2) || !c.ok && core.CodeOf(err) != core.CodeCorrupt {
+		report, err := compare(t, restored, true, audit.Trust{}, checkpoint(t, old, 2), checkpoint(t, old, 5),
+			sent(t, old, 6), checkpoint(t, restored, 6))
+		if c.ok && (err != nil || report.Published.Lost != 2 || report.Published.Checkpoints != 2) ||
+			!c.ok && core.CodeOf(err) != core.CodeCorrupt {
 			t.Errorf("%v: %+v, %v", c.values, report.Published, err)
 		}
 	}
@@ -157,14 +166,18 @@ func TestPublishedAsSaved(t *testing.T) {
 		}
 	}
 	converted := bytes.ReplaceAll(export(t, log), []byte("\n"), []byte("\r\n"))
-	if _, err := audit.VerifyExport(bytes.NewReader(converted), audit.Trust{}); err == nil || !strings.Contains(err.Error(), "the line ends or the encoding") {
+	if _, err := audit.VerifyExport(bytes.NewReader(converted), audit.Trust{}); err == nil ||
+		!strings.Contains(err.Error(), "the line ends or the encoding") {
 		t.Errorf("an export with other line ends: %v", err)
 	}
 }
 
 func TestPublishedIsSomethingElse(t *testing.T) {
-	for name, text := range map[string]string{"text": "hello\n", "empty": "", "other JSON": `{"a":1}`, "half": `{"origin":"a/b/1","seq":`} {
-		if err := audit.NewPublished().Add(name, strings.NewReader(text), audit.Trust{}); core.CodeOf(err) != core.CodeUnsupported {
+	for name, text := range map[string]string{
+		"text": "hello\n", "empty": "", "other JSON": `{"a":1}`, "half": `{"origin":"a/b/1","seq":`,
+	} {
+		if err := audit.NewPublished().Add(name, strings.NewReader(text),
+			audit.Trust{}); core.CodeOf(err) != core.CodeUnsupported {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // Format is the format number of the records that Encode makes and Decode reads.
 const Format = 1
 
-// Encode encodes a transaction as the bytes of a record. Only the leader does that: all other nodes store and hash the same
-// bytes. The caller must call Check before. CodeTooLarge: it exceeds core.MaxTxnBytes.
+// Encode encodes a transaction as the bytes of a record. Only the leader does that: all other nodes store and hash the
+// same bytes. The caller must call Check before. CodeTooLarge: it exceeds core.MaxTxnBytes.
 func Encode(txn core.Txn) ([]byte, error) {
 	m := &storev1.Record{
 		Format: Format,
@@ -38,14 +38,15 @@ func Encode(txn core.Txn) ([]byte, error) {
 			WithHint("text in a transaction must be valid UTF-8")
 	}
 	if len(raw) > core.MaxTxnBytes {
-		return nil, core.Errorf(core.CodeTooLarge, "transaction %q has %d bytes, at most %d are allowed", txn.Meta.Verb, len(raw), core.MaxTxnBytes).
+		return nil, core.Errorf(core.CodeTooLarge, "transaction %q has %d bytes, at most %d are allowed",
+			txn.Meta.Verb, len(raw), core.MaxTxnBytes).
 			WithHint("split it into several transactions")
 	}
 	return raw, nil
 }
 
-// Decode decodes the bytes of a record. It returns an error for other formats, unknown fields and invalid data. The result
-// shares no memory with raw.
+// Decode decodes the bytes of a record. It returns an error for other formats, unknown fields and invalid data. The
+// result shares no memory with raw.
 func Decode(raw []byte) (core.Txn, error) {
 	var v View
 	if err := v.Scan(raw); err != nil {

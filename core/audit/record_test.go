@@ -88,6 +88,7 @@ func TestGolden(t *testing.T) {
 			{Kind: core.KindRoute, ID: "web", Delete: true, IfSeq: core.AnySeq},
 		},
 	}
+	//nolint:lll // the lines are data
 	const want = "\x08\x01\x12\x34\x0a\x0alocal:root\x11\x06\x32\x96\x1c\xf2\xca\x86\x18\x1a\x0dservice.apply\x22\x03why\x2a\x02r1\x30\xac\x02\x3a\x02n1" +
 		"\x1a\x25\x0a\x07service\x12\x03web\x22\x0c{\"format\":1}\x29\x07\x00\x00\x00\x00\x00\x00\x00" +
 		"\x1a\x17\x0a\x05route\x12\x03web\x18\x01\x29\xff\xff\xff\xff\xff\xff\xff\xff"
@@ -120,17 +121,25 @@ func TestDecodeRefuses(t *testing.T) {
 		code core.Code
 		text string
 	}{
-		"nothing":         {nil, core.CodeCorrupt, "no format number"},
-		"text":            {[]byte(`{"format":1}`), core.CodeCorrupt, "wire type"},
-		"newer format":    {append([]byte{8, 2}, good[2:]...), core.CodeUnsupported, "format 2"},
-		"no format":       {good[2:], core.CodeCorrupt, "no format number"},
-		"cut off":         {good[:len(good)-1], core.CodeCorrupt, "field 3"},
-		"no operation":    {good[:2+2+int(good[3])], core.CodeCorrupt, "no operation"},
-		"unknown field":   {append(bytes.Clone(good), 0x22, 0), core.CodeUnsupported, "number 4"},
-		"meta twice":      {append(append(bytes.Clone(good[:2+2+int(good[3])]), good[2:2+2+int(good[3])]...), good...), core.CodeCorrupt, "field 2 comes after field 2"},
+		"nothing":       {nil, core.CodeCorrupt, "no format number"},
+		"text":          {[]byte(`{"format":1}`), core.CodeCorrupt, "wire type"},
+		"newer format":  {append([]byte{8, 2}, good[2:]...), core.CodeUnsupported, "format 2"},
+		"no format":     {good[2:], core.CodeCorrupt, "no format number"},
+		"cut off":       {good[:len(good)-1], core.CodeCorrupt, "field 3"},
+		"no operation":  {good[:2+2+int(good[3])], core.CodeCorrupt, "no operation"},
+		"unknown field": {append(bytes.Clone(good), 0x22, 0), core.CodeUnsupported, "number 4"},
+		"meta twice": {
+			append(append(bytes.Clone(good[:2+2+int(good[3])]), good[2:2+2+int(good[3])]...), good...),
+			core.CodeCorrupt, "field 2 comes after field 2",
+		},
 		"fields disorder": {append(bytes.Clone(good), 8, 1), core.CodeCorrupt, "comes after"},
-		"principal twice": {append([]byte{8, 1, 0x12, good[3] + 3, 0x0a, 1, 'q'}, good[4:]...), core.CodeCorrupt, "meta: field 1 comes after field 1"},
-		"length overflow": {append(bytes.Clone(good), 0x1a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f), core.CodeCorrupt, "field 3"},
+		"principal twice": {
+			append([]byte{8, 1, 0x12, good[3] + 3, 0x0a, 1, 'q'}, good[4:]...), core.CodeCorrupt,
+			"meta: field 1 comes after field 1",
+		},
+		"length overflow": {
+			append(bytes.Clone(good), 0x1a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f), core.CodeCorrupt, "field 3",
+		},
 	} {
 		_, err := audit.Decode(c.raw)
 		if core.CodeOf(err) != c.code || !strings.Contains(err.Error(), c.text) {

@@ -8,9 +8,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// View is a decoded record whose slices refer to the bytes of the record. It is much faster than the generated decoder, which
-// allocates every string, so that the verification of a long log takes little more time than its hashes. It is also stricter:
-// it returns an error for unknown fields, repeated fields and wrong wire types.
+// View is a decoded record whose slices refer to the bytes of the record. It is much faster than the generated decoder,
+// which allocates every string, so that the verification of a long log takes little more time than its hashes. It is
+// also stricter: it returns an error for unknown fields, repeated fields and wrong wire types.
 type View struct {
 	Principal, Verb, Reason, RequestID, Origin []byte
 
@@ -140,8 +140,8 @@ func (v *View) scanOp(raw []byte, at int) error {
 	return nil
 }
 
-// field is a decoded field of a protobuf message. Depending on the wire type, it has the value in varint (also for fixed64) or
-// in bytes.
+// field is a decoded field of a protobuf message. Depending on the wire type, it has the value in varint (also for
+// fixed64) or in bytes.
 type field struct {
 	number protowire.Number
 	wire   protowire.Type
@@ -181,7 +181,8 @@ func (f *field) unknown(message string) error {
 		WithHint("read it with the version of instar that wrote it, or a newer one")
 }
 
-// fields reads the fields of a message. Their numbers must increase, as Encode writes them. So a field that comes twice is found.
+// fields reads the fields of a message. Their numbers must increase, as Encode writes them. So a field that comes twice
+// is found.
 type fields struct {
 	message  string
 	raw      []byte // the rest of the message

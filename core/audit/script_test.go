@@ -49,7 +49,8 @@ func TestScript(t *testing.T) {
 	propose(t, log, core.Op{Kind: core.KindLineage, ID: "dev/4f1c/2", Value: lineage})
 	extend(t, log, "größe", "y", "z")
 	propose(t, log, core.Op{Kind: core.KindService, ID: "a", Delete: true, IfSeq: 1})
-	signed, kept := export(t, log, signer), checkpoint(t, old, 1, signer)+checkpoint(t, old, 4, signer)+checkpoint(t, log, 7, signer)
+	signed, kept := export(t, log, signer), checkpoint(t, old, 1, signer)+checkpoint(t, old, 4, signer)+
+		checkpoint(t, log, 7, signer)
 	_, others, _ := bytes.Cut(export(t, history(t, "dev/4f1c/2", "1", "2", "3", "4", "5", "6", "7")), []byte("record 1 "))
 	beforeFirst, _, _ := bytes.Cut(signed, []byte("record 1 "))
 	beforeLast, _, _ := bytes.Cut(signed, []byte("record 7 "))
@@ -63,12 +64,17 @@ func TestScript(t *testing.T) {
 		{export(t, log, stranger), kept, "NOT VERIFIED: none of the keys has signed"},
 		{bytes.Replace(signed, []byte(`"größe"`), []byte(`"Größe"`), 1), kept, "NOT VERIFIED: record 4 was changed"},
 		{beforeLast, kept, "NOT VERIFIED: record 7 is missing"},
-		{bytes.Join([][]byte{beforeFirst, others}, []byte("record 1 ")), kept, "NOT VERIFIED: the records are not those that were signed"},
+		{
+			bytes.Join([][]byte{beforeFirst, others}, []byte("record 1 ")), kept,
+			"NOT VERIFIED: the records are not those that were signed",
+		},
 		{signed, checkpoint(t, history(t, "dev/4f1c/1", "a", "B"), 2), "NOT VERIFIED: the first 2 records differ"},
 		{export(t, old, signer), checkpoint(t, log, 7), "NOT VERIFIED: the export ends before"},
 	} {
 		folder := t.TempDir()
-		for name, data := range map[string][]byte{"check-log.py": script[1], "log": c.export, "keys": []byte(public + "\r\n"), "kept": []byte(c.kept)} {
+		for name, data := range map[string][]byte{
+			"check-log.py": script[1], "log": c.export, "keys": []byte(public + "\r\n"), "kept": []byte(c.kept),
+		} {
 			if err := os.WriteFile(filepath.Join(folder, name), data, 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -11,12 +11,12 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Nodes returns the hash of the index-th perfect subtree with 2^level leaves. It is called only for subtrees whose leaves all
-// exist.
+// Nodes returns the hash of the index-th perfect subtree with 2^level leaves. It is called only for subtrees whose
+// leaves all exist.
 type Nodes func(level uint, index uint64) (core.Hash, error)
 
-// Frontier has the roots of the perfect subtrees of a tree, largest first. That is all that is needed to append leaves and to
-// compute the root. The zero Frontier is the empty tree.
+// Frontier has the roots of the perfect subtrees of a tree, largest first. That is all that is needed to append leaves
+// and to compute the root. The zero Frontier is the empty tree.
 type Frontier struct {
 	Size   uint64
 	Hashes []core.Hash
@@ -176,7 +176,8 @@ func VerifyInclusion(head core.TreeHead, seq uint64, leaf core.Hash, path []core
 	}
 	err := proof.VerifyInclusion(rfc6962.DefaultHasher, seq-1, head.Size, leaf[:], byteSlices(path), head.Root[:])
 	if err != nil {
-		return core.Errorf(core.CodeCorrupt, "record %d with leaf hash %s is not in the log of %d records with root %s: the proof leads elsewhere",
+		return core.Errorf(core.CodeCorrupt,
+			"record %d with leaf hash %s is not in the log of %d records with root %s: the proof leads elsewhere",
 			seq, leaf, head.Size, head.Root)
 	}
 	return nil
@@ -187,9 +188,11 @@ func VerifyConsistency(first, second core.TreeHead, path []core.Hash) error {
 	if first.Size == 0 && first.Root != EmptyRoot() {
 		return core.Errorf(core.CodeCorrupt, "a log of 0 records has the root %s, not %s", EmptyRoot(), first.Root)
 	}
-	err := proof.VerifyConsistency(rfc6962.DefaultHasher, first.Size, second.Size, byteSlices(path), first.Root[:], second.Root[:])
+	err := proof.VerifyConsistency(rfc6962.DefaultHasher, first.Size, second.Size, byteSlices(path), first.Root[:],
+		second.Root[:])
 	if err != nil {
-		return core.Errorf(core.CodeCorrupt, "the log of %d records with root %s does not extend the one of %d records with root %s",
+		return core.Errorf(core.CodeCorrupt,
+			"the log of %d records with root %s does not extend the one of %d records with root %s",
 			second.Size, second.Root, first.Size, first.Root)
 	}
 	return nil

@@ -78,7 +78,8 @@ func (v *verification) run(trust Trust) error {
 	if err := v.checkHeads(); err != nil {
 		return err
 	}
-	if v.known = trust.Published; v.known == nil {
+	v.known = trust.Published
+	if v.known == nil {
 		return v.records()
 	}
 	v.known.begin(v.header.origin)
@@ -99,7 +100,8 @@ func (v *verification) comparePublished(live bool) error {
 	}
 	if comparison.Checkpoints+comparison.Records == 0 {
 		return core.Errorf(core.CodeInvalid, "nothing that was published is about the records of %s", v.header.origin).
-			WithHint("it is about other logs, or about newer records: %d checkpoints and records are newer, %d were taken back by a restore",
+			WithHint("it is about other logs, or about newer records: %d checkpoints and records are newer, %d were "+
+				"taken back by a restore",
 				comparison.Newer, comparison.Lost)
 	}
 	return nil
@@ -108,7 +110,8 @@ func (v *verification) comparePublished(live bool) error {
 func (v *verification) readHeader(trust Trust) error {
 	v.inHeader = true
 	var err error
-	if v.header, err = v.in.header(); err != nil {
+	v.header, err = v.in.header()
+	if err != nil {
 		return err
 	}
 	v.report.Origin = v.header.origin
@@ -126,7 +129,8 @@ func (v *verification) readHeader(trust Trust) error {
 			return corrupt("the export is of the log %q, a checkpoint is of %q", v.header.origin, head.Origin)
 		}
 		if head.Size > v.header.records {
-			return corrupt("the export has %d records, but a checkpoint covers %d: records are missing at its end", v.header.records, head.Size)
+			return corrupt("the export has %d records, but a checkpoint covers %d: records are missing at its end",
+				v.header.records, head.Size)
 		}
 	}
 	v.heads = heads
@@ -186,11 +190,13 @@ func (v *verification) recordFailure(f *frame, err error) error {
 func (v *verification) concludeRecord(f *frame) error {
 	switch {
 	case f.altered:
-		return corrupt("record %d at byte %d: its bytes have the leaf hash %s, not %s: the record was altered", f.seq, f.offset, f.leaf, f.claimed)
+		return corrupt("record %d at byte %d: its bytes have the leaf hash %s, not %s: the record was altered",
+			f.seq, f.offset, f.leaf, f.claimed)
 	case f.err != nil:
 		return core.Errorf(core.CodeOf(f.err), "record %d at byte %d: %w", f.seq, f.offset, f.err)
 	case f.seq > 1 && f.time < v.lastTime:
-		return corrupt("record %d at byte %d is from %s, before its predecessor of %s", f.seq, f.offset, stamp(f.time), stamp(v.lastTime))
+		return corrupt("record %d at byte %d is from %s, before its predecessor of %s",
+			f.seq, f.offset, stamp(f.time), stamp(v.lastTime))
 	}
 	for i := range f.ops {
 		if err := v.checkWrite(f, &f.ops[i]); err != nil {
@@ -213,7 +219,8 @@ func (v *verification) checkWrite(f *frame, op *write) error {
 	}
 	if op.ifSeq != core.AnySeq && op.ifSeq != have {
 		kind, id, _ := bytes.Cut(op.key, []byte{0})
-		return corrupt("record %d at byte %d writes %s %q as record %d left it, but the one before that wrote it is %d (0: none)",
+		return corrupt(
+			"record %d at byte %d writes %s %q as record %d left it, but the one before that wrote it is %d (0: none)",
 			f.seq, f.offset, kind, id, op.ifSeq, have)
 	}
 	switch {
@@ -232,7 +239,8 @@ func (v *verification) checkWrite(f *frame, op *write) error {
 func (v *verification) checkHeads() error {
 	for _, head := range v.heads {
 		if head.Size == v.tree.Size && head.Root != v.tree.Root() {
-			return corrupt("the first %d records have the root %s, but a checkpoint of %q has %s: records were altered together with their hashes",
+			return corrupt("the first %d records have the root %s, but a checkpoint of %q has %s: records were "+
+				"altered together with their hashes",
 				head.Size, v.tree.Root(), head.Origin, head.Root)
 		}
 	}
@@ -241,15 +249,16 @@ func (v *verification) checkHeads() error {
 
 func stamp(nanos int64) time.Time { return time.Unix(0, nanos).UTC() }
 
-// readEnd checks that the export ends with the line "end COUNT ROOT". The root must be that of the last checkpoint, which
-// checkHeads has verified.
+// readEnd checks that the export ends with the line "end COUNT ROOT". The root must be that of the last checkpoint,
+// which checkHeads has verified.
 func (v *verification) readEnd() error {
 	line, err := v.in.next()
 	if err != nil {
 		return err
 	}
 	last := v.report.Checkpoints[len(v.report.Checkpoints)-1].Head
-	if want := fmt.Sprintf("end %d %s", v.header.records, last.Root); string(line) != want || last.Size != v.header.records {
+	if want := fmt.Sprintf("end %d %s", v.header.records, last.Root); string(line) != want ||
+		last.Size != v.header.records {
 		return corrupt("byte %d: the last line is %.100q, want %q of the last checkpoint", v.in.line, line, want)
 	}
 	switch _, err := v.in.in.ReadByte(); {

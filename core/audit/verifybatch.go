@@ -40,8 +40,8 @@ type write struct {
 	delete bool
 }
 
-// records verifies all records. One goroutine reads them, one per processor hashes and decodes them, and this one makes the
-// remaining checks in the order of the records.
+// records verifies all records. One goroutine reads them, one per processor hashes and decodes them, and this one makes
+// the remaining checks in the order of the records.
 func (v *verification) records() error {
 	workers := runtime.GOMAXPROCS(0)
 	work := make(chan *batch, workers)
@@ -84,8 +84,8 @@ func (v *verification) records() error {
 	return readErr
 }
 
-// read splits the export into batches. After an error it still passes on the records before it, because the first mistake may
-// be in one of them.
+// read splits the export into batches. After an error it still passes on the records before it, because the first
+// mistake may be in one of them.
 func (v *verification) read(work, ordered chan<- *batch, free <-chan *batch, stop <-chan struct{}) error {
 	c := cutter{export: v.in, next: 1, records: v.header.records, at: v.in.offset}
 	for c.next <= c.records {
@@ -127,7 +127,8 @@ func (b *batch) check(view *View) {
 			f.explainHash(name)
 			continue
 		}
-		if f.err = view.Scan(b.data[f.begin:f.end]); f.err != nil {
+		f.err = view.Scan(b.data[f.begin:f.end])
+		if f.err != nil {
 			continue
 		}
 		f.time = view.Time
@@ -151,11 +152,12 @@ func isHex(text []byte, hash *core.Hash) bool {
 	return true
 }
 
-// explainHash records why the leaf hash in the export is not that of the record: the record was altered, or the text is not a
-// hash.
+// explainHash records why the leaf hash in the export is not that of the record: the record was altered, or the text is
+// not a hash.
 func (f *frame) explainHash(name []byte) {
 	_, err := hex.Decode(f.claimed[:], name)
-	if f.altered = err == nil && isHex(name, &f.claimed); !f.altered {
+	f.altered = err == nil && isHex(name, &f.claimed)
+	if !f.altered {
 		f.err = corrupt("%q is not a valid leaf hash: it must have 64 digits 0-9 and a-f", name)
 	}
 }

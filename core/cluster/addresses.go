@@ -16,9 +16,9 @@ import (
 
 // A member whose address has changed reports it to the leader, which writes it into the store.
 //
-// When all members have moved at once, the store has only old addresses, and without a leader it cannot get new ones. Each member then
-// connects to the addresses in its configuration, learns from the certificate which member answers, and tells it its own address. So the
-// members find each other, elect a leader, and report their addresses.
+// When all members have moved at once, the store has only old addresses, and without a leader it cannot get new ones.
+// Each member then connects to the addresses in its configuration, learns from the certificate which member answers,
+// and tells it its own address. So the members find each other, elect a leader, and report their addresses.
 
 type addressRequest struct {
 	Address string `json:"address"`
@@ -42,15 +42,18 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// CheckCopy returns an error if this node has a new address while a node of its name still runs at the old one. Then this machine is a copy,
-// which would take the place of the original in the cluster and run its instances a second time.
+// CheckCopy returns an error if this node has a new address while a node of its name still runs at the old one. Then
+// this machine is a copy, which would take the place of the original in the cluster and run its instances a second
+// time.
 func (c *Cluster) CheckCopy(ctx context.Context) error {
 	m, ok := state.Members.Get(c.cfg.State.View(), c.cfg.Node)
 	if !ok || m.State == core.MemberRemoved || m.Address == c.cfg.Address || !c.runsElsewhere(ctx, m.Address) {
 		return nil
 	}
-	return core.Errorf(core.CodeConflict, "node %q is already running at %s: this data directory is a copy of its own", c.cfg.Node, m.Address).
-		WithHint("to add this machine, give it another name and an empty data directory, and join; to move the node here, first stop instard there")
+	return core.Errorf(core.CodeConflict, "node %q is already running at %s: this data directory is a copy of its own",
+		c.cfg.Node, m.Address).
+		WithHint("to add this machine, give it another name and an empty data directory, and join; to move the node " +
+			"here, first stop instard there")
 }
 
 // runsElsewhere reports whether another process answers as this node at an address.
@@ -68,7 +71,8 @@ func (c *Cluster) runsElsewhere(ctx context.Context, address string) bool {
 	return err == nil && !other.Started.Equal(c.started) // a machine can have both addresses
 }
 
-// reportAddress reports this node's address to the leader if the store has another one. It returns true when the store has the right one.
+// reportAddress reports this node's address to the leader if the store has another one. It returns true when the store
+// has the right one.
 func (c *Cluster) reportAddress(ctx context.Context) bool {
 	m, ok := state.Members.Get(c.cfg.State.View(), c.cfg.Node)
 	if !ok || m.State == core.MemberRemoved {
@@ -93,21 +97,23 @@ func (c *Cluster) storeAddress(ctx context.Context, peer mesh.Peer, request addr
 	if err := checkAddress(request.Address); err != nil {
 		return struct{}{}, err
 	}
-	return struct{}{}, c.updatePeer(ctx, peer, core.VerbClusterMove, "the node is reached there from now on", func(tx *state.Tx, m *core.Member) error {
-		for name, other := range state.Members.All(tx) {
-			if address, known := c.cfg.Registry.Resolve(name); known && address != request.Address {
-				continue // it has moved, too, and has not reported its new address yet
+	return struct{}{}, c.updatePeer(ctx, peer, core.VerbClusterMove, "the node is reached there from now on",
+		func(tx *state.Tx, m *core.Member) error {
+			for name, other := range state.Members.All(tx) {
+				if address, known := c.cfg.Registry.Resolve(name); known && address != request.Address {
+					continue // it has moved, too, and has not reported its new address yet
+				}
+				if name != m.Name && other.State != core.MemberRemoved && other.Address == request.Address {
+					return core.Errorf(core.CodeConflict, "node %q has the address %s", name, request.Address).
+						WithObject(core.KindMember, name)
+				}
 			}
-			if name != m.Name && other.State != core.MemberRemoved && other.Address == request.Address {
-				return core.Errorf(core.CodeConflict, "node %q has the address %s", name, request.Address).WithObject(core.KindMember, name)
+			if m.Address != request.Address {
+				m.Address = request.Address
+				state.Members.Put(tx, m.Name, *m)
 			}
-		}
-		if m.Address != request.Address {
-			m.Address = request.Address
-			state.Members.Put(tx, m.Name, *m)
-		}
-		return nil
-	})
+			return nil
+		})
 }
 
 // discoverMembers looks for other members while this one has no leader, or while the store has an old address of it.
@@ -148,7 +154,8 @@ func (c *Cluster) tryAddresses(ctx context.Context) {
 	}
 }
 
-// exchangeLocation finds out which member is at an address, tells it this node's address, and learns the addresses that it has discovered.
+// exchangeLocation finds out which member is at an address, tells it this node's address, and learns the addresses that
+// it has discovered.
 func (c *Cluster) exchangeLocation(ctx context.Context, address string) {
 	conn, err := c.cfg.Mesh.DialAddress(ctx, address, "", mesh.RPC)
 	if err != nil {
@@ -164,7 +171,8 @@ func (c *Cluster) exchangeLocation(ctx context.Context, address string) {
 		c.log.Info("a member was found at another address", "node", node, "address", address)
 	}
 	var answer locationAnswer
-	if err := c.callNode(ctx, node, http.MethodPost, locationPath, addressRequest{Address: c.cfg.Address}, &answer); err != nil {
+	if err := c.callNode(ctx, node, http.MethodPost, locationPath, addressRequest{Address: c.cfg.Address},
+		&answer); err != nil {
 		c.log.Debug("a member was not told this node's address", "node", node, "error", err)
 		return
 	}

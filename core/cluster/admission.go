@@ -24,8 +24,8 @@ const (
 	joinPath         = "/cluster/join"
 )
 
-// reachTimeout limits the leader's connection to a machine that joins. It is shorter than findTimeout, so that a member that forwards the
-// request gets the answer.
+// reachTimeout limits the leader's connection to a machine that joins. It is shorter than findTimeout, so that a member
+// that forwards the request gets the answer.
 const reachTimeout = 4 * time.Second
 
 // serveJoins answers machines that want to join, until ctx ends.
@@ -33,8 +33,10 @@ func (c *Cluster) serveJoins(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+joinPath, c.handleJoin)
 	server := &http.Server{
-		Handler: mux, MaxHeaderBytes: joinHeaders, ReadTimeout: joinReadTimeout, ReadHeaderTimeout: joinReadTimeout, WriteTimeout: joinWriteTimeout,
-		IdleTimeout: joinReadTimeout, BaseContext: func(net.Listener) context.Context { return ctx }, ErrorLog: c.log.StandardLogger(nil),
+		Handler: mux, MaxHeaderBytes: joinHeaders, ReadTimeout: joinReadTimeout, ReadHeaderTimeout: joinReadTimeout,
+		WriteTimeout: joinWriteTimeout,
+		IdleTimeout:  joinReadTimeout, BaseContext: func(net.Listener) context.Context { return ctx },
+		ErrorLog: c.log.StandardLogger(nil),
 	}
 	layer := c.cfg.Mesh.Protocol(mesh.Join)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() }) // also closes the layer
@@ -64,7 +66,8 @@ func (c *Cluster) handleJoin(w http.ResponseWriter, r *http.Request) {
 	admitted, err := c.admitOrForward(r.Context(), &request)
 	if err != nil && !core.Retryable(err) {
 		c.failedJoins.Count(source)
-		c.log.Warn("refused a node that wants to join", "node", request.Node, "from", r.RemoteAddr, "token", request.Token, "error", err)
+		c.log.Warn("refused a node that wants to join", "node", request.Node, "from", r.RemoteAddr,
+			"token", request.Token, "error", err)
 	}
 	c.respond(w, admitted, err)
 }
@@ -78,8 +81,9 @@ func (c *Cluster) admitOrForward(ctx context.Context, request *joinRequest) (adm
 	return admitted, err
 }
 
-// admit makes a machine a member, on the leader. One transaction checks the token, uses it and writes the member. Its request id has the
-// machine's key: a machine that did not get the answer repeats the request, and gets another certificate.
+// admit makes a machine a member, on the leader. One transaction checks the token, uses it and writes the member. Its
+// request id has the machine's key: a machine that did not get the answer repeats the request, and gets another
+// certificate.
 func (c *Cluster) admit(ctx context.Context, request *joinRequest) (admission, error) {
 	var out admission
 	key, err := request.check()
@@ -90,7 +94,8 @@ func (c *Cluster) admit(ctx context.Context, request *joinRequest) (admission, e
 	if err != nil {
 		return out, err
 	}
-	if _, err := c.checkToken(c.cfg.State.View(), request); err == nil { // only a machine with a token can make the leader connect
+	if _, err := c.checkToken(c.cfg.State.View(), request); err == nil {
+		// only a machine with a token can make the leader connect
 		if err := c.checkReachable(ctx, request); err != nil {
 			return out, err
 		}
@@ -102,14 +107,17 @@ func (c *Cluster) admit(ctx context.Context, request *joinRequest) (admission, e
 	reason := fmt.Sprintf("joined with token %s and key %s", request.Token, key.Short())
 	meta := core.VerbClusterJoin.By("join:"+request.Node, reason)
 	meta.RequestID = "join-" + request.Token + "-" + string(key)
-	receipt, err := c.update(ctx, meta, func(tx *state.Tx) error { return c.addMember(tx, request, issued.Record(), reason) })
+	receipt, err := c.update(ctx, meta, func(tx *state.Tx) error {
+		return c.addMember(tx, request, issued.Record(), reason)
+	})
 	if err == nil && receipt.Replayed {
 		certify := core.VerbClusterCertify.By(meta.Principal, "")
 		certify.Cause = receipt.Seq
 		_, err = c.update(ctx, certify, func(tx *state.Tx) error {
 			m, ok := state.Members.Get(tx, request.Node)
 			if !ok || m.State != core.MemberActive || m.Reason != reason {
-				return core.Errorf(core.CodeDenied, "node %q has joined with this key before, and was removed or replaced since", request.Node).
+				return core.Errorf(core.CodeDenied, "node %q has joined with this key before, and was removed or replaced since",
+					request.Node).
 					WithHint("remove its data directory, and join with a new token")
 			}
 			m.Certificates = append(slices.Clone(m.Certificates), issued.Record())
@@ -132,7 +140,8 @@ func (c *Cluster) admit(ctx context.Context, request *joinRequest) (admission, e
 			out.Peers[name] = peer.Address
 		}
 	}
-	c.log.Info("a node has joined", "node", request.Node, "address", request.Address, "role", m.Role, "version", request.Version)
+	c.log.Info("a node has joined", "node", request.Node, "address", request.Address, "role", m.Role,
+		"version", request.Version)
 	return out, nil
 }
 
@@ -169,7 +178,8 @@ func (c *Cluster) addMember(tx *state.Tx, request *joinRequest, certificate core
 		return err
 	}
 	if request.Level < cluster.Level {
-		return core.Errorf(core.CodeUnsupported, "node %q (instard %s) reads stored formats up to level %d, the cluster is at level %d",
+		return core.Errorf(core.CodeUnsupported,
+			"node %q (instard %s) reads stored formats up to level %d, the cluster is at level %d",
 			request.Node, request.Version, request.Level, cluster.Level).WithHint("%s", hintForLevel(tx, cluster.Level))
 	}
 	var old []core.Certificate
@@ -180,13 +190,16 @@ func (c *Cluster) addMember(tx *state.Tx, request *joinRequest, certificate core
 			e.RetryAfter = time.Second
 			return e
 		case name == request.Node && m.State != core.MemberRemoved:
-			return core.Errorf(core.CodeConflict, "the cluster already has a node %q, at %s", name, m.Address).WithObject(core.KindMember, name).
+			return core.Errorf(core.CodeConflict, "the cluster already has a node %q, at %s", name, m.Address).
+				WithObject(core.KindMember, name).
 				WithHint("if that node is lost, first: instar cluster remove %s; otherwise give this one another name", name)
 		case name == request.Node:
 			old = m.Certificates
 		case m.Address == request.Address && m.State != core.MemberRemoved:
-			return core.Errorf(core.CodeConflict, "node %q already has the address %s", name, m.Address).WithObject(core.KindMember, name).
-				WithHint("if that node is lost, first: instar cluster remove %s; otherwise give this one another address: cluster { advertise = … }", name)
+			return core.Errorf(core.CodeConflict, "node %q already has the address %s", name, m.Address).
+				WithObject(core.KindMember, name).
+				WithHint("if that node is lost, first: instar cluster remove %s; otherwise give this one another "+
+					"address: cluster { advertise = … }", name)
 		}
 	}
 	now := c.now().UTC()
@@ -197,16 +210,19 @@ func (c *Cluster) addMember(tx *state.Tx, request *joinRequest, certificate core
 	return nil
 }
 
-// checkReachable refuses a machine that the leader cannot reach. As a member it would never get the state, and could not report another
-// address.
+// checkReachable refuses a machine that the leader cannot reach. As a member it would never get the state, and could
+// not report another address.
 func (c *Cluster) checkReachable(ctx context.Context, request *joinRequest) error {
-	const hint = "set listen or advertise in its cluster block to an address that all members can reach, open that port for them (instard check there prints the rule), and join again"
+	const hint = "set listen or advertise in its cluster block to an address that all members can reach, open that " +
+		"port for them (instard check there prints the rule), and join again"
 	if state.IsLoopback(request.Address) && !state.IsLoopback(c.cfg.Address) {
-		return core.Errorf(core.CodeInvalid, "other machines cannot reach node %q at the loopback address %s", request.Node, request.Address).WithHint(hint)
+		return core.Errorf(core.CodeInvalid, "other machines cannot reach node %q at the loopback address %s",
+			request.Node, request.Address).WithHint(hint)
 	}
 	conn, err := (&net.Dialer{Timeout: reachTimeout}).DialContext(ctx, "tcp", request.Address)
 	if err != nil {
-		return core.Errorf(core.CodeInvalid, "the leader %s cannot reach node %q at %s: %w", c.cfg.Node, request.Node, request.Address, err).WithHint(hint)
+		return core.Errorf(core.CodeInvalid, "the leader %s cannot reach node %q at %s: %w",
+			c.cfg.Node, request.Node, request.Address, err).WithHint(hint)
 	}
 	_ = conn.Close() // nothing was sent
 	return nil
@@ -215,7 +231,8 @@ func (c *Cluster) checkReachable(ctx context.Context, request *joinRequest) erro
 // checkToken returns the join token of a request, or why it is not valid.
 func (c *Cluster) checkToken(r state.Reader, request *joinRequest) (core.JoinToken, error) {
 	denied := func(reason string) error {
-		return core.Errorf(core.CodeDenied, "the join token %s", reason).WithHint("instar cluster token create, on a member, makes a new one")
+		return core.Errorf(core.CodeDenied, "the join token %s", reason).
+			WithHint("instar cluster token create, on a member, makes a new one")
 	}
 	var secret token.Secret
 	t, ok := state.JoinTokens.Get(r, request.Token)

@@ -17,8 +17,8 @@ var agentKinds = map[core.Kind]bool{
 // nodePrefixed are the kinds whose ids begin with the node's name.
 var nodePrefixed = map[core.Kind]bool{core.KindDriver: true, core.KindFinding: true, core.KindVolumeStatus: true}
 
-// Authorize refuses a transaction of another member that contains more than an agent's reports. Only the leader writes decisions. A
-// node that was the leader until a moment ago may still send some.
+// Authorize refuses a transaction of another member that contains more than an agent's reports. Only the leader writes
+// decisions. A node that was the leader until a moment ago may still send some.
 func Authorize(peer string, txn *core.Txn) error {
 	for i := range txn.Ops {
 		op := &txn.Ops[i]

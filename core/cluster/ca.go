@@ -70,7 +70,9 @@ func (c *Cluster) setTrustedAuthority(pem []byte) error {
 }
 
 // SignClient signs the certificate of an API client. token is the id of the Token object with the client's role.
-func (c *Cluster) SignClient(_ context.Context, csr []byte, token string, lifetime time.Duration) (pem string, expires time.Time, err error) {
+func (c *Cluster) SignClient(
+	_ context.Context, csr []byte, token string, lifetime time.Duration,
+) (pem string, expires time.Time, err error) {
 	authority, err := c.signer()
 	if err != nil {
 		return "", time.Time{}, err
@@ -132,7 +134,8 @@ func (c *Cluster) receiveAuthority(w http.ResponseWriter, r *http.Request) {
 func (c *Cluster) serveAuthority(w http.ResponseWriter, r *http.Request) {
 	peer, _ := mesh.PeerOf(r.Context())
 	if !c.IsVoter(peer.Node) {
-		c.respond(w, nil, core.Errorf(core.CodeDenied, "only a voter can get the CA's key, and node %q is not one", peer.Node))
+		c.respond(w, nil, core.Errorf(core.CodeDenied, "only a voter can get the CA's key, and node %q is not one",
+			peer.Node))
 		return
 	}
 	authority, err := c.signer()
@@ -154,8 +157,8 @@ func (c *Cluster) IsVoter(node string) bool {
 	return err == nil && slices.Contains(servers, Server{Node: node, Voter: true})
 }
 
-// FetchAuthority gets the CA's key from another voter if this node, the leader, does not have it. The only voter of a cluster makes a
-// new CA instead.
+// FetchAuthority gets the CA's key from another voter if this node, the leader, does not have it. The only voter of a
+// cluster makes a new CA instead.
 func (c *Cluster) FetchAuthority(ctx context.Context) error {
 	if _, err := c.signer(); err == nil {
 		return nil
@@ -189,8 +192,8 @@ func (c *Cluster) FetchAuthority(ctx context.Context) error {
 	return last
 }
 
-// replaceLostAuthority makes a new CA for a cluster that was recovered from a worker, which never had the key. The old CA stays trusted,
-// so other members keep their certificates until they renew them.
+// replaceLostAuthority makes a new CA for a cluster that was recovered from a worker, which never had the key. The old
+// CA stays trusted, so other members keep their certificates until they renew them.
 func (c *Cluster) replaceLostAuthority(ctx context.Context) error {
 	certificate, err := c.selfSign()
 	if err != nil {
@@ -201,17 +204,18 @@ func (c *Cluster) replaceLostAuthority(ctx context.Context) error {
 		return err
 	}
 	c.log.Warn("the CA's key is lost: the cluster has a new CA")
-	_, err = c.update(ctx, core.VerbClusterAuthority.By(controller, "the key of the old one is lost"), func(tx *state.Tx) error {
-		cluster, _ := clusterOf(tx)
-		cluster.CA = append([]string{authority.PEM()}, cluster.CA...)
-		state.Clusters.Put(tx, core.ClusterObject, cluster)
-		m, err := state.Members.Find(tx, c.cfg.Node)
-		if err != nil {
-			return err
-		}
-		m.Certificates = append(slices.Clone(m.Certificates), certificate)
-		state.Members.Put(tx, c.cfg.Node, m)
-		return nil
-	})
+	_, err = c.update(ctx, core.VerbClusterAuthority.By(controller, "the key of the old one is lost"),
+		func(tx *state.Tx) error {
+			cluster, _ := clusterOf(tx)
+			cluster.CA = append([]string{authority.PEM()}, cluster.CA...)
+			state.Clusters.Put(tx, core.ClusterObject, cluster)
+			m, err := state.Members.Find(tx, c.cfg.Node)
+			if err != nil {
+				return err
+			}
+			m.Certificates = append(slices.Clone(m.Certificates), certificate)
+			state.Members.Put(tx, c.cfg.Node, m)
+			return nil
+		})
 	return err
 }

@@ -57,7 +57,8 @@ func (c *Cluster) signRenewal(ctx context.Context, peer mesh.Peer, request renew
 	return renewAnswer{Certificate: issued.PEM, Bundle: bundle}, err
 }
 
-// RenewCertificate asks a member to replace its certificate now. An unreachable member replaces it when it has seen the request.
+// RenewCertificate asks a member to replace its certificate now. An unreachable member replaces it when it has seen the
+// request.
 func (c *Cluster) RenewCertificate(ctx context.Context, meta core.Meta, node string) (core.Receipt, error) {
 	if _, ok := clusterOf(c.cfg.State.View()); !ok {
 		return core.Receipt{}, errStandalone()
@@ -69,7 +70,8 @@ func (c *Cluster) RenewCertificate(ctx context.Context, meta core.Meta, node str
 			return err
 		}
 		if m.State == core.MemberRemoved {
-			return core.Errorf(core.CodeConflict, "node %q was removed from the cluster, and its certificates are revoked", node).WithObject(core.KindMember, node)
+			return core.Errorf(core.CodeConflict, "node %q was removed from the cluster, and its certificates are revoked",
+				node).WithObject(core.KindMember, node)
 		}
 		m.Certificates = slices.Clone(m.Certificates)
 		for i := range m.Certificates {
@@ -80,8 +82,8 @@ func (c *Cluster) RenewCertificate(ctx context.Context, meta core.Meta, node str
 	})
 }
 
-// mustReplace reports whether RenewCertificate was called for the certificate in use, or whether that is an interim one. The store does not
-// have an interim certificate, so the cluster could not revoke it.
+// mustReplace reports whether RenewCertificate was called for the certificate in use, or whether that is an interim
+// one. The store does not have an interim certificate, so the cluster could not revoke it.
 func (c *Cluster) mustReplace(m *core.Member) bool {
 	self, installed := c.cfg.Credentials.Self()
 	if !installed {
@@ -94,8 +96,9 @@ func (c *Cluster) mustReplace(m *core.Member) bool {
 	return leaf.NotAfter.Sub(leaf.NotBefore) <= ca.InterimLifetime+ca.Skew
 }
 
-// SignInterim gives a stopped voter whose certificate is not valid now an interim one, with its own copy of the CA's key. Without a valid
-// certificate a node cannot reach the leader, which signs all others. It returns when the new certificate expires.
+// SignInterim gives a stopped voter whose certificate is not valid now an interim one, with its own copy of the CA's
+// key. Without a valid certificate a node cannot reach the leader, which signs all others. It returns when the new
+// certificate expires.
 func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, error) {
 	store, err := credentials.Open(IdentityDir(dataDir))
 	if err != nil {
@@ -106,12 +109,14 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 		return time.Time{}, core.Errorf(core.CodeNotFound, "node %q has no certificate", record.Node)
 	}
 	if !now.Before(old.NotBefore) && now.Before(old.NotAfter) {
-		return time.Time{}, core.Errorf(core.CodeConflict, "the certificate of node %q is valid until %s", record.Node, old.NotAfter.Format(time.DateOnly)).
+		return time.Time{}, core.Errorf(core.CodeConflict, "the certificate of node %q is valid until %s",
+			record.Node, old.NotAfter.Format(time.DateOnly)).
 			WithHint("start instard; to replace a valid certificate: instar cluster certificate renew %s", record.Node)
 	}
 	authority, err := ca.Load(filepath.Join(IdentityDir(dataDir), caFile))
 	if core.IsNotFound(err) {
-		return time.Time{}, core.Errorf(core.CodeConflict, "node %q does not have the key of the CA, which only voters have", record.Node).
+		return time.Time{}, core.Errorf(core.CodeConflict,
+			"node %q does not have the key of the CA, which only voters have", record.Node).
 			WithHint("instar cluster remove %s, then let the machine join again with an empty data directory", record.Node)
 	}
 	if err != nil {
@@ -136,7 +141,8 @@ func SignInterim(dataDir string, record *Record, now time.Time) (time.Time, erro
 func (c *Cluster) selfSign() (core.Certificate, error) {
 	authority, err := c.signer()
 	if err != nil {
-		if authority, err = ca.New(c.cfg.Raft.ClusterName(), c.cfg.Raft.ClusterID(), c.now()); err != nil {
+		authority, err = ca.New(c.cfg.Raft.ClusterName(), c.cfg.Raft.ClusterID(), c.now())
+		if err != nil {
 			return core.Certificate{}, err
 		}
 		if err := c.setAuthority(authority); err != nil {

@@ -58,8 +58,8 @@ type Config struct {
 	Credentials *credentials.Store
 	Registry    *Registry
 	Record      *Record
-	// CloseTraffic stops this node's data planes from accepting connections. Leave calls it when the node has no instances any more and
-	// still reaches the other nodes. reopen undoes it.
+	// CloseTraffic stops this node's data planes from accepting connections. Leave calls it when the node has no
+	// instances any more and still reaches the other nodes. reopen undoes it.
 	CloseTraffic func(ctx context.Context) (reopen func())
 	// DeadAfter and NodeGrace are the settings of a cluster that Init makes.
 	DeadAfter, NodeGrace time.Duration
@@ -70,8 +70,8 @@ type Config struct {
 	Level int
 }
 
-// Cluster is the membership of one node. Make it with New, which registers the handlers for requests of other members, and run it with
-// Run.
+// Cluster is the membership of one node. Make it with New, which registers the handlers for requests of other members,
+// and run it with Run.
 type Cluster struct {
 	cfg     Config
 	log     hclog.Logger
@@ -97,7 +97,8 @@ const (
 	DefaultNodeGrace = 30 * time.Second
 )
 
-// The limit of failed joins from one address. It keeps logs and processors free; against guessing, the secret has 256 random bits.
+// The limit of failed joins from one address. It keeps logs and processors free; against guessing, the secret has 256
+// random bits.
 const (
 	failedJoinBurst = 5
 	failedJoinEvery = 2 * time.Second
@@ -153,7 +154,8 @@ func clusterOf(r state.Reader) (core.Cluster, bool) { return state.Clusters.Get(
 
 func errStandalone() error {
 	return core.Errorf(core.CodeConflict, "this node is standalone, not a member of a cluster").
-		WithHint("instar cluster init lets other machines join it; instard needs a cluster block in its configuration for that")
+		WithHint("instar cluster init lets other machines join it; instard needs a cluster block in its " +
+			"configuration for that")
 }
 
 // controller is the principal of the leader's own decisions.

@@ -33,9 +33,12 @@ func TestOldNodesDoNotJoin(t *testing.T) {
 		_, err := s.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
 			state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: core.Format, Level: 2})
 			state.JoinTokens.Put(tx, "t", core.JoinToken{
-				Format: core.Format, ID: "t", Secret: core.DigestBytes(secret), Uses: 1, Expires: time.Now().Add(time.Hour), Role: core.RoleVoter,
+				Format: core.Format, ID: "t", Secret: core.DigestBytes(secret), Uses: 1,
+				Expires: time.Now().Add(time.Hour), Role: core.RoleVoter,
 			})
-			return c.addMember(tx, &joinRequest{Node: "n3", Address: "n3:1", Level: level, Version: "0.9", Token: "t", Secret: secret}, core.Certificate{}, "")
+			return c.addMember(tx, &joinRequest{
+				Node: "n3", Address: "n3:1", Level: level, Version: "0.9", Token: "t", Secret: secret,
+			}, core.Certificate{}, "")
 		})
 		if core.CodeOf(err) != want {
 			t.Errorf("level %d joins a cluster at level 2: %v", level, err)
@@ -58,7 +61,10 @@ func TestRegistry(t *testing.T) {
 		_, revoked = b.update(s.View())
 		return revoked
 	}
-	n2 := core.Member{Format: core.Format, Name: "n2", Address: "n2:1", State: core.MemberActive, Certificates: []core.Certificate{{Serial: "cn2"}}}
+	n2 := core.Member{
+		Format: core.Format, Name: "n2", Address: "n2:1", State: core.MemberActive,
+		Certificates: []core.Certificate{{Serial: "cn2"}},
+	}
 	update(core.Member{Format: core.Format, Name: "n1", Address: "n1:1", State: core.MemberActive})
 	update(n2)
 	if address, ok := b.Resolve("n2"); !ok || address != "n2:1" {

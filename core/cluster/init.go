@@ -7,12 +7,13 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Init begins a cluster with this node as its only member. The store may be new or in use. Every step finds the result of an earlier
-// attempt, so Init can be repeated after a crash at any point.
+// Init begins a cluster with this node as its only member. The store may be new or in use. Every step finds the result
+// of an earlier attempt, so Init can be repeated after a crash at any point.
 func (c *Cluster) Init(ctx context.Context, meta core.Meta) (core.Joined, error) {
 	if _, ok := clusterOf(c.cfg.State.View()); ok {
 		if c.phase() == PhaseMember {
-			return core.Joined{}, core.Errorf(core.CodeConflict, "node %q is already a member of the cluster %q", c.cfg.Node, c.cfg.Raft.ClusterName()).
+			return core.Joined{}, core.Errorf(core.CodeConflict, "node %q is already a member of the cluster %q",
+				c.cfg.Node, c.cfg.Raft.ClusterName()).
 				WithHint("instar cluster token create makes a token for other machines to join")
 		}
 		return c.joined(), c.updateRecord(c.setMember)
@@ -47,13 +48,15 @@ func (c *Cluster) Init(ctx context.Context, meta core.Meta) (core.Joined, error)
 	}); err != nil {
 		return core.Joined{}, err
 	}
-	c.log.Info("the cluster has begun", "cluster", c.cfg.Raft.ClusterName(), "id", c.cfg.Raft.ClusterID(), "address", c.cfg.Address)
+	c.log.Info("the cluster has begun", "cluster", c.cfg.Raft.ClusterName(), "id", c.cfg.Raft.ClusterID(),
+		"address", c.cfg.Address)
 	return c.joined(), c.updateRecord(c.setMember)
 }
 
 func (c *Cluster) joined() core.Joined {
 	out := core.Joined{
-		Node: c.cfg.Node, Cluster: c.cfg.Raft.ClusterName(), ID: c.cfg.Raft.ClusterID(), Role: core.RoleVoter, Address: c.cfg.Address,
+		Node: c.cfg.Node, Cluster: c.cfg.Raft.ClusterName(), ID: c.cfg.Raft.ClusterID(), Role: core.RoleVoter,
+		Address: c.cfg.Address,
 	}
 	if authority, err := c.signer(); err == nil {
 		out.CA = authority.Digest()

@@ -53,8 +53,8 @@ const (
 	joinPause   = 2 * time.Second  // between two rounds
 )
 
-// Join makes this machine a member: it authenticates with the token and gets a certificate. It does not touch the store. The daemon
-// then opens the store with raftstore.Config.Join, and waits for the leader.
+// Join makes this machine a member: it authenticates with the token and gets a certificate. It does not touch the
+// store. The daemon then opens the store with raftstore.Config.Join, and waits for the leader.
 func Join(ctx context.Context, cfg JoinConfig) (core.Joined, *Record, error) {
 	t, err := token.ParseJoin(cfg.Token)
 	if err != nil {
@@ -63,9 +63,12 @@ func Join(ctx context.Context, cfg JoinConfig) (core.Joined, *Record, error) {
 	if err := checkAddress(cfg.Address); err != nil {
 		return core.Joined{}, nil, err
 	}
-	// The machine may replace a member that had its address when the token was made. The leader knows whether that one was removed.
-	if t.Addresses = slices.DeleteFunc(t.Addresses, func(address string) bool { return address == cfg.Address }); len(t.Addresses) == 0 {
-		return core.Joined{}, nil, core.Errorf(core.CodeInvalid, "a member of the cluster already has the address %s of this node", cfg.Address).
+	// The machine may replace a member that had its address when the token was made. The leader knows whether that one
+	// was removed.
+	t.Addresses = slices.DeleteFunc(t.Addresses, func(address string) bool { return address == cfg.Address })
+	if len(t.Addresses) == 0 {
+		return core.Joined{}, nil, core.Errorf(core.CodeInvalid,
+			"a member of the cluster already has the address %s of this node", cfg.Address).
 			WithHint("each node needs an address of its own: cluster { advertise = … }")
 	}
 	csr, err := cfg.Credentials.Request(cfg.Node, append([]string{cfg.Address}, cfg.API...))
@@ -73,7 +76,8 @@ func Join(ctx context.Context, cfg JoinConfig) (core.Joined, *Record, error) {
 		return core.Joined{}, nil, err
 	}
 	request := joinRequest{
-		Token: t.ID, Secret: t.Secret[:], Node: cfg.Node, Address: cfg.Address, Level: cfg.Level, Version: cfg.Version, CSR: csr,
+		Token: t.ID, Secret: t.Secret[:], Node: cfg.Node, Address: cfg.Address, Level: cfg.Level,
+		Version: cfg.Version, CSR: csr,
 	}
 	admitted, err := sendJoin(ctx, &t, &request)
 	if err != nil {
@@ -82,11 +86,15 @@ func Join(ctx context.Context, cfg JoinConfig) (core.Joined, *Record, error) {
 	if err := cfg.Credentials.Install(admitted.Certificate, admitted.Bundle); err != nil {
 		return core.Joined{}, nil, err
 	}
-	record := &Record{Phase: PhaseMember, Node: cfg.Node, Name: admitted.Name, ID: admitted.ID, Role: admitted.Role, Peers: admitted.Peers}
+	record := &Record{
+		Phase: PhaseMember, Node: cfg.Node, Name: admitted.Name, ID: admitted.ID, Role: admitted.Role, Peers: admitted.Peers,
+	}
 	if err := record.Save(cfg.DataDir); err != nil {
 		return core.Joined{}, nil, err
 	}
-	return core.Joined{Node: cfg.Node, Cluster: admitted.Name, ID: admitted.ID, Role: admitted.Role, Address: cfg.Address, CA: t.CA}, record, nil
+	return core.Joined{
+		Node: cfg.Node, Cluster: admitted.Name, ID: admitted.ID, Role: admitted.Role, Address: cfg.Address, CA: t.CA,
+	}, record, nil
 }
 
 // sendJoin sends the request to one member after the other until one admits the machine or refuses it.
@@ -106,7 +114,8 @@ func sendJoin(ctx context.Context, t *token.Join, request *joinRequest) (admissi
 		}
 	}
 	e := core.Errorf(core.CodeUnavailable, "no member of the cluster could answer the request: %w", last)
-	return admission{}, e.WithHint("is the cluster address reachable from here, and does the cluster have a leader? On a member, instard check prints the rule that its firewall lacks")
+	return admission{}, e.WithHint("is the cluster address reachable from here, and does the cluster have a leader? " +
+		"On a member, instard check prints the rule that its firewall lacks")
 }
 
 func sendJoinTo(ctx context.Context, address string, digest core.Digest, request *joinRequest) (admission, error) {

@@ -14,9 +14,9 @@ type leaveRequest struct {
 	Principal string `json:"principal,omitempty"`
 }
 
-// Leave makes this node leave the cluster permanently. If drain is set, its instances are replaced on other nodes first.
-// Then it hands over leadership, is removed from Raft's configuration, and its certificates are revoked. When Leave
-// succeeds, Left is closed and the daemon ends.
+// Leave makes this node leave the cluster permanently. If drain is set, its instances are replaced on other nodes
+// first. Then it hands over leadership, is removed from Raft's configuration, and its certificates are revoked. When
+// Leave succeeds, Left is closed and the daemon ends.
 func (c *Cluster) Leave(ctx context.Context, meta core.Meta, drain bool) error {
 	if _, ok := clusterOf(c.cfg.State.View()); !ok {
 		return errStandalone()
@@ -60,13 +60,14 @@ func (c *Cluster) Leave(ctx context.Context, meta core.Meta, drain bool) error {
 
 // drainPeer marks the member that sent the request as drained, on the leader.
 func (c *Cluster) drainPeer(ctx context.Context, peer mesh.Peer, request leaveRequest) (struct{}, error) {
-	return struct{}{}, c.updatePeer(ctx, peer, core.VerbNodeDrain, request.Reason, func(tx *state.Tx, m *core.Member) error {
-		if m.Drain == nil {
-			m.Drain = &core.Drain{Since: c.now().UTC(), By: request.Principal, Reason: request.Reason}
-			state.Members.Put(tx, m.Name, *m)
-		}
-		return nil
-	})
+	return struct{}{}, c.updatePeer(ctx, peer, core.VerbNodeDrain, request.Reason,
+		func(tx *state.Tx, m *core.Member) error {
+			if m.Drain == nil {
+				m.Drain = &core.Drain{Since: c.now().UTC(), By: request.Principal, Reason: request.Reason}
+				state.Members.Put(tx, m.Name, *m)
+			}
+			return nil
+		})
 }
 
 // awaitNoInstances waits until the store has no instance on this node.
@@ -103,7 +104,8 @@ func (c *Cluster) transferLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if err := c.cfg.Raft.TransferLeadership(ctx, ""); err != nil {
-		return core.Errorf(core.CodeUnavailable, "node %q is the leader, and no other voter can take over: %w", c.cfg.Node, err).
+		return core.Errorf(core.CodeUnavailable, "node %q is the leader, and no other voter can take over: %w",
+			c.cfg.Node, err).
 			WithHint("see instar cluster status: another voter must be reachable and up to date")
 	}
 	for c.cfg.Raft.Leader() == "" || c.cfg.Raft.Leader() == c.cfg.Node {
@@ -116,8 +118,8 @@ func (c *Cluster) transferLeadership(ctx context.Context) error {
 	return nil
 }
 
-// removePeer removes the member that sent the request, on the leader. It returns when the member is out of Raft's configuration. The
-// certificates are revoked a second later, so that the member gets the answer.
+// removePeer removes the member that sent the request, on the leader. It returns when the member is out of Raft's
+// configuration. The certificates are revoked a second later, so that the member gets the answer.
 func (c *Cluster) removePeer(ctx context.Context, peer mesh.Peer, request leaveRequest) (struct{}, error) {
 	if err := c.checkRemovable(peer.Node); err != nil {
 		return struct{}{}, err
@@ -134,7 +136,8 @@ func (c *Cluster) removePeer(ctx context.Context, peer mesh.Peer, request leaveR
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return struct{}{}, core.Errorf(core.CodeTimeout, "node %q is not removed from Raft's configuration yet: %w", peer.Node, ctx.Err())
+			return struct{}{}, core.Errorf(core.CodeTimeout, "node %q is not removed from Raft's configuration yet: %w",
+				peer.Node, ctx.Err())
 		}
 	}
 }

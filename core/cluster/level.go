@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// CheckLevel returns an error if the cluster uses a newer level of stored formats than this instard reads (0: core.Level). Such an instard
-// would misread what other members write.
+// CheckLevel returns an error if the cluster uses a newer level of stored formats than this instard reads (0:
+// core.Level). Such an instard would misread what other members write.
 func CheckLevel(r state.Reader, level int, version string) error {
 	if level == 0 {
 		level = core.Level
@@ -19,7 +19,9 @@ func CheckLevel(r state.Reader, level int, version string) error {
 	if !ok || cluster.Level <= level {
 		return nil
 	}
-	return core.Errorf(core.CodeUnsupported, "the cluster is at level %d of stored formats, this instard (%s) reads up to level %d", cluster.Level, version, level).
+	return core.Errorf(core.CodeUnsupported,
+		"the cluster is at level %d of stored formats, this instard (%s) reads up to level %d",
+		cluster.Level, version, level).
 		WithHint("%s", hintForLevel(r, cluster.Level))
 }
 

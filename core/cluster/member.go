@@ -18,9 +18,9 @@ const retryEvery = 2 * time.Second
 // change, too.
 const followEvery = 5 * time.Second
 
-// Run does the work of every member until ctx ends: it admits machines that join, follows the addresses and revoked certificates of the
-// other members, renews this node's certificate, and reports a new address of this node to the leader. It returns an error if the node
-// was removed from the cluster.
+// Run does the work of every member until ctx ends: it admits machines that join, follows the addresses and revoked
+// certificates of the other members, renews this node's certificate, and reports a new address of this node to the
+// leader. It returns an error if the node was removed from the cluster.
 func (c *Cluster) Run(ctx context.Context) error {
 	watch := c.cfg.State.Watch(core.KindMember, core.KindCluster)
 	defer watch.Stop()
@@ -46,7 +46,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 		}
 		wait := followEvery
 		if !reported {
-			if reported = c.reportAddress(ctx); !reported {
+			reported = c.reportAddress(ctx)
+			if !reported {
 				wait = retryEvery
 			}
 		}
@@ -83,7 +84,8 @@ func (c *Cluster) followStore() error {
 			return err
 		}
 	}
-	if c.cfg.Credentials.Installed() && c.phase() != PhaseRecovered { // after a restore the CA in the store is about to be replaced
+	if c.cfg.Credentials.Installed() && c.phase() != PhaseRecovered {
+		// after a restore the CA in the store is about to be replaced
 		if err := c.cfg.Credentials.SetBundle(cluster.CA); err != nil {
 			c.log.Error("this node's certificate is not signed by a CA of the cluster", "error", err)
 		}

@@ -68,7 +68,8 @@ func LoadRecord(dataDir string) (*Record, error) {
 			WithHint("restore it, or let the node join again with an empty directory after instar cluster remove")
 	}
 	if r.Format != core.Format {
-		return nil, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d", path, r.Format, core.Format).
+		return nil, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d",
+			path, r.Format, core.Format).
 			WithHint("run the version of instard that wrote it, or a newer one")
 	}
 	return &r, nil
@@ -91,11 +92,13 @@ func (r *Record) Check(node, name string) error {
 			WithHint("to use the machine again, give it an empty data directory and join")
 	}
 	if r.Node != node {
-		return core.Errorf(core.CodeInvalid, "the data directory belongs to node %q, the configuration says %q", r.Node, node).
+		return core.Errorf(core.CodeInvalid, "the data directory belongs to node %q, the configuration says %q",
+			r.Node, node).
 			WithHint("a node keeps its name; give a new node an empty directory")
 	}
 	if name != "" && r.Name != "" && r.Name != name {
-		return core.Errorf(core.CodeInvalid, "the data directory belongs to cluster %q, the configuration says %q", r.Name, name).
+		return core.Errorf(core.CodeInvalid, "the data directory belongs to cluster %q, the configuration says %q",
+			r.Name, name).
 			WithHint("give each cluster a directory of its own")
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Registry has the addresses of the other members, and the revoked certificates. It begins with the Record, and follows the store from
-// then on. Safe for concurrent use.
+// Registry has the addresses of the other members, and the revoked certificates. It begins with the Record, and follows
+// the store from then on. Safe for concurrent use.
 type Registry struct {
 	mu         sync.RWMutex
 	addresses  map[string]string // by node, as in the store
@@ -65,8 +65,9 @@ func (g *Registry) setDiscovered(node, address string) bool {
 	return true
 }
 
-// CheckPeer refuses a peer whose certificate was revoked. A certificate that the store does not have is accepted: the CA signs none
-// before the store has it, so it is newer than this replica. A node that lags must be able to hear from a leader with such a certificate.
+// CheckPeer refuses a peer whose certificate was revoked. A certificate that the store does not have is accepted: the
+// CA signs none before the store has it, so it is newer than this replica. A node that lags must be able to hear from a
+// leader with such a certificate.
 func (g *Registry) CheckPeer(peer identity.Peer) error {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -91,8 +92,8 @@ func (g *Registry) Addresses() map[string]string {
 	return maps.Clone(g.addresses)
 }
 
-// update takes addresses and revoked certificates from the store, and reports which of the two have changed. A view without members
-// leaves the addresses as they are.
+// update takes addresses and revoked certificates from the store, and reports which of the two have changed. A view
+// without members leaves the addresses as they are.
 func (g *Registry) update(r state.Reader) (moved, revoked bool) {
 	addresses, revokedNow := map[string]string{}, map[string]string{}
 	for name, m := range state.Members.All(r) {

@@ -17,13 +17,15 @@ func (c *Cluster) Remove(ctx context.Context, meta core.Meta, node string, force
 		return core.Receipt{}, err
 	}
 	if m.State == core.MemberRemoved {
-		return core.Receipt{}, core.Errorf(core.CodeConflict, "node %q was removed at %s", node, m.Since.Format(time.RFC3339)).WithObject(core.KindMember, node)
+		return core.Receipt{}, core.Errorf(core.CodeConflict, "node %q was removed at %s",
+			node, m.Since.Format(time.RFC3339)).WithObject(core.KindMember, node)
 	}
 	if node == c.cfg.Node {
 		if err := c.checkRemovable(node); err != nil {
 			return core.Receipt{}, err
 		}
-		return core.Receipt{}, core.Errorf(core.CodeConflict, "node %q is the leader and cannot remove itself", node).WithObject(core.KindMember, node).
+		return core.Receipt{}, core.Errorf(core.CodeConflict, "node %q is the leader and cannot remove itself", node).
+			WithObject(core.KindMember, node).
 			WithHint("run this there: instar cluster leave")
 	}
 	if c.isAlive(view, node) && !force {
@@ -66,11 +68,14 @@ func (c *Cluster) checkRemovable(node string) error {
 	voters, alive := c.VotersWithout(view, servers, node)
 	switch {
 	case voters == 0:
-		return core.Errorf(core.CodeConflict, "node %q is the only voter: the cluster needs it", node).WithObject(core.KindMember, node).
+		return core.Errorf(core.CodeConflict, "node %q is the only voter: the cluster needs it", node).
+			WithObject(core.KindMember, node).
 			WithHint("to give the cluster up, stop instard and run instard teardown")
 	case alive <= voters/2:
-		return core.Errorf(core.CodeConflict, "without node %q only %d of %d voters are alive, which is not a majority", node, alive, voters).
-			WithObject(core.KindMember, node).WithHint("start the other voters first; if most of them are lost for good: instard cluster recover")
+		return core.Errorf(core.CodeConflict, "without node %q only %d of %d voters are alive, which is not a majority",
+			node, alive, voters).
+			WithObject(core.KindMember, node).
+			WithHint("start the other voters first; if most of them are lost for good: instard cluster recover")
 	}
 	return nil
 }
@@ -99,8 +104,8 @@ func (c *Cluster) isAlive(r state.Reader, node string) bool {
 	return ok && m.State == core.MemberActive && (!hasStatus || status.State == core.NodeReady)
 }
 
-// StartRemoval marks a member as leaving. The leader's loop over the members then removes it from Raft's configuration, and calls
-// FinishRemoval.
+// StartRemoval marks a member as leaving. The leader's loop over the members then removes it from Raft's configuration,
+// and calls FinishRemoval.
 func (c *Cluster) StartRemoval(ctx context.Context, meta core.Meta, node, reason string) error {
 	_, err := c.update(ctx, meta, func(tx *state.Tx) error {
 		m, err := state.Members.Find(tx, node)
@@ -116,7 +121,8 @@ func (c *Cluster) StartRemoval(ctx context.Context, meta core.Meta, node, reason
 	return err
 }
 
-// FinishRemoval marks a member as removed, revokes its certificates, and deletes the objects in which it described itself.
+// FinishRemoval marks a member as removed, revokes its certificates, and deletes the objects in which it described
+// itself.
 func (c *Cluster) FinishRemoval(ctx context.Context, node, reason string) error {
 	_, err := c.update(ctx, core.VerbClusterRemoved.By(controller, reason), func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)

@@ -11,9 +11,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A snapshot has the members, certificates, drains and node statuses of its time. They must not come back with the services. The functions
-// below compute the writes that correct them. The writes belong into the first record after the restored ones, so that the old members are
-// never in force.
+// A snapshot has the members, certificates, drains and node statuses of its time. They must not come back with the
+// services. The functions below compute the writes that correct them. The writes belong into the first record after the
+// restored ones, so that the old members are never in force.
 
 // lister reads the objects of a kind, from a store or from a snapshot.
 type lister interface {
@@ -29,7 +29,8 @@ func KeepMembership(ctx context.Context, current, snapshot lister) ([]core.Op, e
 			return nil, err
 		}
 		ops = appendPuts(ops, objects)
-		if ops, err = appendDeletes(ctx, ops, kind, snapshot, objects); err != nil {
+		ops, err = appendDeletes(ctx, ops, kind, snapshot, objects)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -39,15 +40,16 @@ func KeepMembership(ctx context.Context, current, snapshot lister) ([]core.Op, e
 		if err != nil {
 			return nil, err
 		}
-		if ops, err = appendDeletes(ctx, ops, kind, snapshot, objects); err != nil {
+		ops, err = appendDeletes(ctx, ops, kind, snapshot, objects)
+		if err != nil {
 			return nil, err
 		}
 	}
 	return ops, nil
 }
 
-// KeepTokens returns the writes that keep the current API tokens: tokens that were revoked after the snapshot stay revoked, and newer ones
-// stay valid.
+// KeepTokens returns the writes that keep the current API tokens: tokens that were revoked after the snapshot stay
+// revoked, and newer ones stay valid.
 func KeepTokens(ctx context.Context, current, snapshot lister) ([]core.Op, error) {
 	objects, err := current.List(ctx, core.KindToken, "", 0)
 	if err != nil {
@@ -56,7 +58,8 @@ func KeepTokens(ctx context.Context, current, snapshot lister) ([]core.Op, error
 	return appendDeletes(ctx, appendPuts(nil, objects), core.KindToken, snapshot, objects)
 }
 
-// CountRestoredTokens counts the API tokens of a snapshot that are valid again after the restore, because none of its writes changes them.
+// CountRestoredTokens counts the API tokens of a snapshot that are valid again after the restore, because none of its
+// writes changes them.
 func CountRestoredTokens(ctx context.Context, snapshot lister, writes []core.Op) (int, error) {
 	tokens, err := snapshot.List(ctx, core.KindToken, "", 0)
 	return len(slices.DeleteFunc(tokens, func(o core.Object) bool {
@@ -72,7 +75,9 @@ func appendPuts(ops []core.Op, objects []core.Object) []core.Op {
 }
 
 // appendDeletes adds deletes of the objects in a snapshot that are not among the current ones.
-func appendDeletes(ctx context.Context, ops []core.Op, kind core.Kind, snapshot lister, current []core.Object) ([]core.Op, error) {
+func appendDeletes(
+	ctx context.Context, ops []core.Op, kind core.Kind, snapshot lister, current []core.Object,
+) ([]core.Op, error) {
 	isCurrent := map[string]bool{}
 	for _, o := range current {
 		isCurrent[o.ID] = true
@@ -89,8 +94,9 @@ func appendDeletes(ctx context.Context, ops []core.Op, kind core.Kind, snapshot 
 	return ops, nil
 }
 
-// RecoverMembership returns the writes that make one node the only member, after the loss of most voters: all other members are removed,
-// their certificates revoked, and their Node and Driver objects deleted. They belong into the record of the recovery.
+// RecoverMembership returns the writes that make one node the only member, after the loss of most voters: all other
+// members are removed, their certificates revoked, and their Node and Driver objects deleted. They belong into the
+// record of the recovery.
 func RecoverMembership(ctx context.Context, r lister, node string, now time.Time) ([]core.Op, error) {
 	var ops []core.Op
 	members, err := r.List(ctx, core.KindMember, "", 0)
@@ -148,8 +154,8 @@ func deleteOtherNodes(ctx context.Context, r lister, node string) ([]core.Op, er
 	return ops, nil
 }
 
-// NewMembership returns the writes that make a node the only member of a new cluster from a snapshot. What the snapshot says about a member
-// with the same name does not apply to this node.
+// NewMembership returns the writes that make a node the only member of a new cluster from a snapshot. What the snapshot
+// says about a member with the same name does not apply to this node.
 func NewMembership(ctx context.Context, snapshot lister, node, address string, now time.Time) ([]core.Op, error) {
 	clusters, err := snapshot.List(ctx, core.KindCluster, "", 0)
 	if err != nil || len(clusters) == 0 {
@@ -171,8 +177,8 @@ func NewMembership(ctx context.Context, snapshot lister, node, address string, n
 	return appendDeletes(ctx, ops, core.KindNodeStatus, snapshot, nil)
 }
 
-// FinishRestore makes this node the only member of the cluster that it has restored from a snapshot, with a new CA and certificate. It does
-// nothing in other phases.
+// FinishRestore makes this node the only member of the cluster that it has restored from a snapshot, with a new CA and
+// certificate. It does nothing in other phases.
 func (c *Cluster) FinishRestore(ctx context.Context) error {
 	if c.phase() != PhaseRecovered {
 		return nil
@@ -211,7 +217,8 @@ func (c *Cluster) replaceRestoredCA(ctx context.Context) error {
 		if !ok {
 			m = core.Member{Format: core.Format, Name: c.cfg.Node, Joined: c.now().UTC()}
 		}
-		m.Role, m.State, m.Address, m.Since, m.Reason = core.RoleVoter, core.MemberActive, c.cfg.Address, c.now().UTC(), "restored"
+		m.Role, m.State, m.Address, m.Since, m.Reason = core.RoleVoter, core.MemberActive, c.cfg.Address, c.now().
+			UTC(), "restored"
 		m.Certificates = append(slices.Clone(m.Certificates), certificate)
 		state.Members.Put(tx, c.cfg.Node, m)
 		return nil

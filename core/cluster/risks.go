@@ -30,7 +30,8 @@ func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 			add(core.SeverityCritical, s.Node, hint, "%s", message)
 			return out
 		}
-		add(core.SeverityCritical, "", hint, "%s: no changes and no replacements until there is one; running instances keep running", message)
+		add(core.SeverityCritical, "", hint,
+			"%s: no changes and no replacements until there is one; running instances keep running", message)
 	}
 	for i := range s.Members {
 		memberRisks(&s.Members[i], s.Leader != "", now, add)
@@ -39,7 +40,8 @@ func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 	versionRisks(s, add)
 	clockRisks(s, add)
 	if s.Recovery != nil && s.Recovery.Approved.IsZero() {
-		add(core.SeverityWarning, "", "instar recovery show lists what was found", "the cluster was restored and changes nothing until the recovery is approved")
+		add(core.SeverityWarning, "", "instar recovery show lists what was found",
+			"the cluster was restored and changes nothing until the recovery is approved")
 	}
 	order := map[core.Severity]int{core.SeverityCritical: 0, core.SeverityWarning: 1, core.SeverityNotice: 2}
 	slices.SortStableFunc(out, func(a, b core.Risk) int { return order[a.Severity] - order[b.Severity] })
@@ -68,21 +70,26 @@ func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk)
 		add(core.SeverityWarning, name, "", "%s is %d records behind", name, m.Lag)
 	}
 	if m.Reachable && !m.Voter && m.Member.Role == core.RoleVoter && m.Member.State == core.MemberActive {
-		add(core.SeverityNotice, name, "", "%s is not a voter yet: it becomes one when it has kept up with the leader for a while", name)
+		add(core.SeverityNotice, name, "",
+			"%s is not a voter yet: it becomes one when it has kept up with the leader for a while", name)
 	}
 	if m.Reachable && m.Voter && m.Replica != nil && !m.Replica.CA {
-		add(core.SeverityWarning, name, "it gets the key from another voter when it becomes the leader; if none has it, no machine can join", "voter %s does not have the CA's key", name)
+		add(core.SeverityWarning, name,
+			"it gets the key from another voter when it becomes the leader; if none has it, no machine can join",
+			"voter %s does not have the CA's key", name)
 	}
 	switch {
 	case m.Expires.IsZero():
 	case now.After(m.Expires):
-		add(core.SeverityCritical, name, expiredRemedy(m), "the certificate of %s has expired on %s", name, m.Expires.Format(time.DateOnly))
+		add(core.SeverityCritical, name, expiredRemedy(m), "the certificate of %s has expired on %s",
+			name, m.Expires.Format(time.DateOnly))
 	case m.Expires.Sub(now) < riskyExpiry:
 		add(core.SeverityWarning, name, "it is renewed automatically while there is a leader; see the log of instard there",
 			"the certificate of %s expires on %s", name, m.Expires.Format(time.DateOnly))
 	}
 	if m.Member.Drain != nil {
-		add(core.SeverityNotice, name, "instar node drain -undo "+name, "%s is drained since %s", name, m.Member.Drain.Since.Format("2006-01-02 15:04"))
+		add(core.SeverityNotice, name, "instar node drain -undo "+name, "%s is drained since %s",
+			name, m.Member.Drain.Since.Format("2006-01-02 15:04"))
 	}
 }
 
@@ -90,7 +97,8 @@ func expiredRemedy(m *core.MemberView) string {
 	if m.Member.Role == core.RoleVoter {
 		return "if the clocks are right: stop instard there, run instard cluster renew, and start it again"
 	}
-	return "if the clocks are right: instar cluster remove " + m.Member.Name + ", and let it join again with an empty data directory"
+	return "if the clocks are right: instar cluster remove " + m.Member.Name +
+		", and let it join again with an empty data directory"
 }
 
 func since(m *core.MemberView) string {
@@ -103,9 +111,11 @@ func since(m *core.MemberView) string {
 func quorumRisks(s *core.ClusterStatus, add addRisk) {
 	switch {
 	case s.Voters == 1:
-		add(core.SeverityWarning, "", "let two more voters join: instar cluster token create", "there is only one voter: if it is lost, the changes since the last snapshot are lost, too")
+		add(core.SeverityWarning, "", "let two more voters join: instar cluster token create",
+			"there is only one voter: if it is lost, the changes since the last snapshot are lost, too")
 	case s.Leader != "" && s.Tolerates == 0:
-		add(core.SeverityCritical, "", "start the missing voters again, or let new ones join", "no further voter may fail: %d of %d must agree", s.Quorum, s.Voters)
+		add(core.SeverityCritical, "", "start the missing voters again, or let new ones join",
+			"no further voter may fail: %d of %d must agree", s.Quorum, s.Voters)
 	}
 	if s.Voters > 1 && s.Voters%2 == 0 {
 		add(core.SeverityNotice, "", "add or remove one", "%d voters tolerate no more failures than %d", s.Voters, s.Voters-1)
@@ -126,7 +136,8 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 	}
 	if len(versions) > 1 {
 		slices.Sort(versions)
-		add(core.SeverityNotice, "", "finish the upgrade", "several versions of instard are running: %s", strings.Join(versions, ", "))
+		add(core.SeverityNotice, "", "finish the upgrade", "several versions of instard are running: %s",
+			strings.Join(versions, ", "))
 	}
 	for _, m := range s.Members {
 		if m.Replica != nil && m.Replica.Level < newest {
@@ -134,7 +145,8 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 		}
 	}
 	if len(old) > 0 {
-		add(core.SeverityNotice, "", "", "stored formats stay at level %d until %s can read newer ones", s.Level, strings.Join(old, ", "))
+		add(core.SeverityNotice, "", "", "stored formats stay at level %d until %s can read newer ones",
+			s.Level, strings.Join(old, ", "))
 	}
 }
 
@@ -170,21 +182,24 @@ func (c *Cluster) ExplainNoLeader(ctx context.Context) error {
 func explainNoLeader(s *core.ClusterStatus) (message, hint string) {
 	if reason, removed := removalReason(s); removed {
 		return fmt.Sprintf("node %s was removed from the cluster (%s)", s.Node, reason),
-			"its instances and proxies keep running: instard teardown ends them; to use the machine again, join with an empty data directory"
+			"its instances and proxies keep running: instard teardown ends them; to use the machine again, join with " +
+				"an empty data directory"
 	}
 	missing := unreachableVoters(s)
 	if len(missing) == 0 || s.Voters-len(missing) >= s.Quorum {
 		return "no leader: the voters are electing one, or do not reach each other",
-			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others at their cluster addresses (instard check finds missing firewall rules)"
+			"repeat it in a moment; if it stays so, check the network between the voters: each must reach the others " +
+				"at their cluster addresses (instard check finds missing firewall rules)"
 	}
 	names, do := english.And(missing), english.Plural(len(missing), "does", "do")
 	return fmt.Sprintf("no leader: %d of %d voters must agree, and %s %s not answer", s.Quorum, s.Voters, names, do),
-		fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard cluster recover "+
+		fmt.Sprintf("start instard on %s again, or repair the network; only if they are lost for good: instard "+
+			"cluster recover "+
 			`on a remaining node (docs/cluster.md, "When most voters are gone")`, names)
 }
 
-// removalReason reports whether the node that makes the status was removed, and why. The last state that a removed node sees of itself is
-// "leaving".
+// removalReason reports whether the node that makes the status was removed, and why. The last state that a removed node
+// sees of itself is "leaving".
 func removalReason(s *core.ClusterStatus) (reason string, removed bool) {
 	for i := range s.Members {
 		if m := &s.Members[i].Member; m.Name == s.Node && m.State == core.MemberLeaving {

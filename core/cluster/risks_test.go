@@ -25,7 +25,8 @@ func status(leader string, answers ...bool) *core.ClusterStatus {
 // The advice for a cluster without a leader has no command that needs one.
 func TestAdviceWithoutALeader(t *testing.T) {
 	removed := status("", true, false, false)
-	removed.Node, removed.Members[0].Member.State, removed.Members[0].Member.Reason = "n1", core.MemberLeaving, "removed by local:ann"
+	removed.Node, removed.Members[0].Member.State, removed.Members[0].Member.Reason = "n1", core.MemberLeaving,
+		"removed by local:ann"
 	expired := status("", true, false, false)
 	expired.Members[0].Expires = time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC)
 	for name, c := range map[string]struct {
@@ -34,13 +35,24 @@ func TestAdviceWithoutALeader(t *testing.T) {
 		not    string
 	}{
 		"most voters are gone": {status("", true, false, false), []string{
-			"2 of 3 voters must agree, and n2 and n3 do not answer", "start instard on n2 and n3 again", "instard cluster recover",
+			"2 of 3 voters must agree, and n2 and n3 do not answer", "start instard on n2 and n3 again",
+			"instard cluster recover",
 		}, "cluster remove"},
-		"a certificate has expired": {expired, []string{"the certificate of n1 has expired on 2020-01-02", "instard cluster renew"}, "renewed automatically"},
-		"one of two is gone":        {status("", true, false), []string{"n2 does not answer", "instard cluster recover"}, "cluster remove"},
-		"this node was removed":     {removed, []string{"node n1 was removed from the cluster (removed by local:ann)", "instard teardown"}, "cannot be reached"},
-		"an election is under way":  {status("", true, true, false), []string{"electing one"}, "cluster recover"},
-		"there is a leader":         {status("n1", true, true, false), []string{"instar cluster remove n3"}, "no leader"},
+		"a certificate has expired": {
+			expired,
+			[]string{"the certificate of n1 has expired on 2020-01-02", "instard cluster renew"},
+			"renewed automatically",
+		},
+		"one of two is gone": {
+			status("", true, false), []string{"n2 does not answer", "instard cluster recover"}, "cluster remove",
+		},
+		"this node was removed": {
+			removed,
+			[]string{"node n1 was removed from the cluster (removed by local:ann)", "instard teardown"},
+			"cannot be reached",
+		},
+		"an election is under way": {status("", true, true, false), []string{"electing one"}, "cluster recover"},
+		"there is a leader":        {status("n1", true, true, false), []string{"instar cluster remove n3"}, "no leader"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var text strings.Builder

@@ -16,9 +16,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A member trusts only the CAs that it has seen in the store. So a rotation replaces the CA in steps, and every member must have seen one
-// step before the next begins: all trust the new CA; it signs, and all renew their certificates; the old CA is no longer trusted. An
-// unreachable member stops the rotation until it is reachable again or removed.
+// A member trusts only the CAs that it has seen in the store. So a rotation replaces the CA in steps, and every member
+// must have seen one step before the next begins: all trust the new CA; it signs, and all renew their certificates; the
+// old CA is no longer trusted. An unreachable member stops the rotation until it is reachable again or removed.
 
 // RotateAuthority begins to replace the CA. The leader takes the steps with AdvanceRotation.
 func (c *Cluster) RotateAuthority(ctx context.Context, meta core.Meta) (core.Receipt, error) {
@@ -29,7 +29,8 @@ func (c *Cluster) RotateAuthority(ctx context.Context, meta core.Meta) (core.Rec
 	return c.update(ctx, meta, func(tx *state.Tx) error {
 		cluster, _ := clusterOf(tx)
 		if r := cluster.Rotation; r != nil {
-			return core.Errorf(core.CodeConflict, "a rotation of the CA is in progress since %s", r.Since.Format("2006-01-02 15:04")).
+			return core.Errorf(core.CodeConflict, "a rotation of the CA is in progress since %s",
+				r.Since.Format("2006-01-02 15:04")).
 				WithHint("instar cluster status says what it waits for")
 		}
 		old, err := digestOf(cluster.CA[0])
@@ -71,9 +72,13 @@ func (c *Cluster) AdvanceRotation(ctx context.Context) error {
 	}
 	if !slices.Contains(cluster.CA, next.PEM()) {
 		c.log.Info("rotation of the CA: every member must trust the new one first", "digest", next.Digest())
-		return c.updateRotation(ctx, core.VerbClusterCATrust, func(now *core.Cluster) { now.CA = []string{now.CA[0], next.PEM()} })
+		return c.updateRotation(ctx, core.VerbClusterCATrust, func(now *core.Cluster) {
+			now.CA = []string{now.CA[0], next.PEM()}
+		})
 	}
-	if len(c.unreadyMembers(ctx, view, func(m *core.MemberView) bool { return hasRecord(m, c.cfg.Raft.Replica().Origin, trustSeq(view)) })) > 0 {
+	if len(c.unreadyMembers(ctx, view, func(m *core.MemberView) bool {
+		return hasRecord(m, c.cfg.Raft.Replica().Origin, trustSeq(view))
+	})) > 0 {
 		return nil // the status names them
 	}
 	if err := c.distributeAuthority(ctx, next); err != nil {
@@ -108,8 +113,8 @@ func (c *Cluster) updateRotation(ctx context.Context, verb core.Verb, change fun
 
 func (c *Cluster) nextCAPath() string { return filepath.Join(IdentityDir(c.cfg.DataDir), nextCAFile) }
 
-// nextAuthority returns the new CA, and makes it if there is none. Only this node has its key until every member trusts it. Another leader
-// that takes over before that makes another one.
+// nextAuthority returns the new CA, and makes it if there is none. Only this node has its key until every member trusts
+// it. Another leader that takes over before that makes another one.
 func (c *Cluster) nextAuthority(old core.Digest) (*ca.CA, error) {
 	if authority, err := c.signer(); err == nil && authority.Digest() != old {
 		return authority, nil // an earlier leader has distributed it, and did not finish the step
@@ -118,7 +123,8 @@ func (c *Cluster) nextAuthority(old core.Digest) (*ca.CA, error) {
 	if err == nil && next.Digest() != old || err != nil && !core.IsNotFound(err) {
 		return next, err
 	}
-	if next, err = ca.New(c.cfg.Raft.ClusterName(), c.cfg.Raft.ClusterID(), c.now()); err != nil {
+	next, err = ca.New(c.cfg.Raft.ClusterName(), c.cfg.Raft.ClusterID(), c.now())
+	if err != nil {
 		return nil, err
 	}
 	err = next.Save(c.nextCAPath())
@@ -159,10 +165,13 @@ func (c *Cluster) retireOldAuthority(ctx context.Context, view *state.View, clus
 		return nil
 	}
 	c.log.Info("rotation of the CA: finished, the old one is no longer trusted", "digest", signing)
-	return c.updateRotation(ctx, core.VerbClusterCARetire, func(now *core.Cluster) { now.CA, now.Rotation = now.CA[:1], nil })
+	return c.updateRotation(ctx, core.VerbClusterCARetire, func(now *core.Cluster) {
+		now.CA, now.Rotation = now.CA[:1], nil
+	})
 }
 
-// unreadyMembers asks all members for their Replica, and names those that are not ready for the next step or do not answer.
+// unreadyMembers asks all members for their Replica, and names those that are not ready for the next step or do not
+// answer.
 func (c *Cluster) unreadyMembers(ctx context.Context, view *state.View, isReady func(*core.MemberView) bool) []string {
 	var members []core.MemberView
 	for _, m := range state.Members.All(view) {
@@ -192,8 +201,8 @@ func hasRecord(m *core.MemberView, origin string, seq uint64) bool {
 	return m.Replica != nil && m.Replica.Origin == origin && m.Replica.Seq >= seq
 }
 
-// isSignedBy reports whether a CA has signed the certificate that a member uses. The newest certificate in the store may not have reached
-// the member, so the one in use is found by its expiry.
+// isSignedBy reports whether a CA has signed the certificate that a member uses. The newest certificate in the store
+// may not have reached the member, so the one in use is found by its expiry.
 func isSignedBy(m *core.MemberView, authority core.Digest) bool {
 	return m.Replica != nil && slices.ContainsFunc(m.Member.Certificates, func(x core.Certificate) bool {
 		return x.CA == authority && x.NotAfter.Equal(m.Replica.Expires)
@@ -221,7 +230,9 @@ func rotationRisks(r state.Reader, s *core.ClusterStatus, now time.Time) []core.
 		return nil
 	}
 	notice := func(hint, format string, args ...any) []core.Risk {
-		return []core.Risk{{Severity: core.SeverityNotice, Message: "the CA is being replaced: " + fmt.Sprintf(format, args...), Hint: hint}}
+		return []core.Risk{
+			{Severity: core.SeverityNotice, Message: "the CA is being replaced: " + fmt.Sprintf(format, args...), Hint: hint},
+		}
 	}
 	const unreachable = "an unreachable member gets it when it is back; if it is lost: instar cluster remove NODE"
 	signing, err := digestOf(cluster.CA[0])
@@ -233,9 +244,11 @@ func rotationRisks(r state.Reader, s *core.ClusterStatus, now time.Time) []core.
 		if len(missing) == 0 {
 			return notice("", "every member trusts the new one, which signs in a moment")
 		}
-		return notice(unreachable, "the old one signs until every member trusts the new one; missing: %s", strings.Join(missing, ", "))
+		return notice(unreachable, "the old one signs until every member trusts the new one; missing: %s",
+			strings.Join(missing, ", "))
 	}
-	if missing := namesOfUnready(s.Members, func(m *core.MemberView) bool { return isSignedBy(m, signing) }); len(missing) > 0 {
+	if missing := namesOfUnready(s.Members,
+		func(m *core.MemberView) bool { return isSignedBy(m, signing) }); len(missing) > 0 {
 		return notice(unreachable, "the new one signs; %d of %d members have a certificate of it; missing: %s",
 			len(s.Members)-len(missing), len(s.Members), strings.Join(missing, ", "))
 	}

@@ -27,10 +27,12 @@ const (
 
 // registerHandlers registers the handlers for requests of other members.
 func (c *Cluster) registerHandlers() {
-	c.cfg.Mesh.HandleFunc("GET "+replicaPath, func(w http.ResponseWriter, _ *http.Request) { c.respond(w, c.Replica(), nil) })
-	c.cfg.Mesh.HandleFunc("POST "+joinPath, onLeader(c, func(ctx context.Context, _ mesh.Peer, r joinRequest) (admission, error) {
-		return c.admit(ctx, &r) // forwarded by the member that the machine has asked
-	}))
+	c.cfg.Mesh.HandleFunc("GET "+replicaPath,
+		func(w http.ResponseWriter, _ *http.Request) { c.respond(w, c.Replica(), nil) })
+	c.cfg.Mesh.HandleFunc("POST "+joinPath,
+		onLeader(c, func(ctx context.Context, _ mesh.Peer, r joinRequest) (admission, error) {
+			return c.admit(ctx, &r) // forwarded by the member that the machine has asked
+		}))
 	c.cfg.Mesh.HandleFunc("POST "+renewPath, onLeader(c, c.signRenewal))
 	c.cfg.Mesh.HandleFunc("POST "+addressPath, onLeader(c, c.storeAddress))
 	c.cfg.Mesh.HandleFunc("POST "+drainPath, onLeader(c, c.drainPeer))
@@ -61,7 +63,9 @@ func onLeader[Q, A any](c *Cluster, handle func(context.Context, mesh.Peer, Q) (
 }
 
 // updatePeer changes the Member object of the node that sent the request.
-func (c *Cluster) updatePeer(ctx context.Context, peer mesh.Peer, verb core.Verb, reason string, change func(*state.Tx, *core.Member) error) error {
+func (c *Cluster) updatePeer(
+	ctx context.Context, peer mesh.Peer, verb core.Verb, reason string, change func(*state.Tx, *core.Member) error,
+) error {
 	meta := verb.By("agent:"+peer.Node, reason)
 	_, err := c.update(ctx, meta, func(tx *state.Tx) error {
 		m, err := state.Members.Find(tx, peer.Node)
@@ -92,7 +96,9 @@ type wireError struct {
 func (c *Cluster) respond(w http.ResponseWriter, value any, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	if err != nil {
-		sent := wireError{Code: core.CodeInternal, Message: "internal error on node " + c.cfg.Node + "; its log has the cause"}
+		sent := wireError{
+			Code: core.CodeInternal, Message: "internal error on node " + c.cfg.Node + "; its log has the cause",
+		}
 		if e, ok := core.AsError(err); ok {
 			sent = wireError{Code: e.Code, Message: err.Error(), Object: e.Object, Hint: e.Hint, RetryAfter: e.RetryAfter}
 		} else {
@@ -159,7 +165,8 @@ func call(ctx context.Context, client *http.Client, method, url string, request,
 	return nil
 }
 
-// withCode makes an error of the connection CodeUnavailable. One that has a code keeps it, such as a refused certificate.
+// withCode makes an error of the connection CodeUnavailable. One that has a code keeps it, such as a refused
+// certificate.
 func withCode(err error) error {
 	if _, ok := core.AsError(err); ok {
 		return err
@@ -187,8 +194,8 @@ func (c *Cluster) callLeader(ctx context.Context, path string, request, into any
 	return c.callOtherLeader(ctx, path, request, into)
 }
 
-// callOtherLeader sends a request to the leader, which is not this node. If the leader is not known, it asks one member after the other:
-// those that are not the leader refuse.
+// callOtherLeader sends a request to the leader, which is not this node. If the leader is not known, it asks one member
+// after the other: those that are not the leader refuse.
 func (c *Cluster) callOtherLeader(ctx context.Context, path string, request, into any) error {
 	leader := c.cfg.Raft.Leader()
 	nodes := []string{}

@@ -56,7 +56,9 @@ func (c *Cluster) Status(ctx context.Context) (core.ClusterStatus, error) {
 // standaloneStatus returns the status of a node that is not a member of a cluster.
 func standaloneStatus(out core.ClusterStatus, own core.Replica, address string) core.ClusterStatus {
 	m := core.Member{Name: own.Node, Role: core.RoleVoter, Address: address, State: core.MemberActive}
-	out.Members = append(out.Members, core.MemberView{Member: m, Leader: out.Leader == own.Node, Voter: true, Reachable: true, Replica: &own})
+	out.Members = append(out.Members, core.MemberView{
+		Member: m, Leader: out.Leader == own.Node, Voter: true, Reachable: true, Replica: &own,
+	})
 	countVoters(&out)
 	out.Risks = []core.Risk{{
 		Severity: core.SeverityNotice, Node: own.Node, Message: "this node is standalone: other machines cannot join it",
@@ -65,7 +67,9 @@ func standaloneStatus(out core.ClusterStatus, own core.Replica, address string) 
 	return out
 }
 
-func (c *Cluster) memberView(r state.Reader, name string, m core.Member, servers []Server, leader string) core.MemberView {
+func (c *Cluster) memberView(
+	r state.Reader, name string, m core.Member, servers []Server, leader string,
+) core.MemberView {
 	v := core.MemberView{Member: m, Leader: name == leader}
 	if i := indexOf(servers, name); i >= 0 {
 		v.Voter = servers[i].Voter

@@ -49,7 +49,9 @@ func checkRequest(r *core.JoinTokenRequest) error {
 }
 
 // CreateToken makes a join token. Only the answer has its text.
-func (c *Cluster) CreateToken(ctx context.Context, meta core.Meta, r core.JoinTokenRequest) (core.JoinTokenView, error) {
+func (c *Cluster) CreateToken(
+	ctx context.Context, meta core.Meta, r core.JoinTokenRequest,
+) (core.JoinTokenView, error) {
 	var out core.JoinTokenView
 	if err := checkRequest(&r); err != nil {
 		return out, err

@@ -24,7 +24,8 @@ func take(ctx context.Context, s core.Feed, after uint64, n int) ([]core.Record,
 		if want := after + uint64(len(records)) + 1; record.Seq != want {
 			return records, fmt.Errorf("feed gave record %d, want %d", record.Seq, want)
 		}
-		if records = append(records, record); len(records) == n {
+		records = append(records, record)
+		if len(records) == n {
 			return records, nil
 		}
 	}

@@ -27,7 +27,8 @@ func testRecord(t *testing.T, s core.Store) {
 	}
 	for i, op := range given.Ops {
 		for _, got := range []core.Op{record.Txn.Ops[i], decoded.Ops[i]} {
-			if got.Kind != op.Kind || got.ID != op.ID || string(got.Value) != string(op.Value) || got.IfSeq != op.IfSeq || got.Delete != op.Delete {
+			if got.Kind != op.Kind || got.ID != op.ID || string(got.Value) != string(op.Value) ||
+				got.IfSeq != op.IfSeq || got.Delete != op.Delete {
 				t.Fatalf("operation %d came back as %+v, given %+v", i, got, op)
 			}
 		}
@@ -72,7 +73,8 @@ func testProofs(t *testing.T, s core.Store) {
 	}
 	for size := range heads {
 		var err error
-		if heads[size], err = s.HeadAt(ctx, uint64(size)); err != nil {
+		heads[size], err = s.HeadAt(ctx, uint64(size))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -83,7 +85,8 @@ func testProofs(t *testing.T, s core.Store) {
 				t.Fatalf("inclusion of %d in %d: %v", seq, size, err)
 			}
 			root := heads[size].Root
-			if err := proof.VerifyInclusion(rfc6962.DefaultHasher, seq-1, size, leaves[seq][:], bytesOf(path), root[:]); err != nil {
+			if err := proof.VerifyInclusion(rfc6962.DefaultHasher, seq-1, size, leaves[seq][:], bytesOf(path),
+				root[:]); err != nil {
 				t.Fatalf("inclusion of %d in %d: %v", seq, size, err)
 			}
 			path, err = s.ConsistencyProof(ctx, seq, size)

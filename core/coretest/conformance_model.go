@@ -79,7 +79,8 @@ type checker struct {
 
 func (c *checker) drawAt(r *rapid.T) (state uint64, at uint64) {
 	state = rapid.Uint64Range(0, c.model.seq()).Draw(r, "at")
-	if at = c.base + state; at == 0 { // before the first record there is nothing to name
+	at = c.base + state
+	if at == 0 { // before the first record there is nothing to name
 		return c.model.seq(), 0
 	}
 	return state, at

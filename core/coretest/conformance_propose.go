@@ -140,7 +140,9 @@ func testInvalid(t *testing.T, s core.Store) {
 		"id with a newline":    txn(put("a\nb", "1", 0)),
 		"id that is not UTF-8": txn(put("a\xff", "1", 0)),
 		"put without value":    txn(put("a", "", 0)),
-		"delete with value":    txn(core.Op{Kind: core.KindService, ID: "a", Delete: true, Value: []byte("1"), IfSeq: core.AnySeq}),
+		"delete with value": txn(core.Op{
+			Kind: core.KindService, ID: "a", Delete: true, Value: []byte("1"), IfSeq: core.AnySeq,
+		}),
 	} {
 		_, err := s.Propose(testContext(t), bad)
 		if core.CodeOf(err) != core.CodeInvalid {

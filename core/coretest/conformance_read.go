@@ -33,7 +33,9 @@ func testAsOf(t *testing.T, s core.Store) {
 	wantAbsent(t, s, "b", five)
 	wantAbsent(t, s, "never", five)
 
-	for at, want := range map[uint64][]string{one: {"a"}, two: {"a", "b"}, three: {"a", "b"}, four: {"b"}, five: {"a"}, 0: {"a"}} {
+	for at, want := range map[uint64][]string{
+		one: {"a"}, two: {"a", "b"}, three: {"a", "b"}, four: {"b"}, five: {"a"}, 0: {"a"},
+	} {
 		wantIDs(t, s, "", at, want)
 	}
 }
@@ -71,7 +73,8 @@ func wantIDs(t *testing.T, s core.Store, prefix string, at uint64, want []string
 	for _, object := range objects {
 		got = append(got, object.ID)
 		single, err := s.Get(testContext(t), core.KindService, object.ID, at)
-		if err != nil || single.Seq != object.Seq || single.Created != object.Created || string(single.Value) != string(object.Value) {
+		if err != nil || single.Seq != object.Seq || single.Created != object.Created ||
+			string(single.Value) != string(object.Value) {
 			t.Fatalf("list gives %+v, get gives %+v (%v)", object, single, err)
 		}
 	}
@@ -103,7 +106,8 @@ func testReadWhileWriting(t *testing.T, s core.Store) {
 				default:
 				}
 				objects, err := s.List(context.Background(), core.KindService, "", 0)
-				if err != nil || len(objects) != 2 || string(objects[0].Value) != string(objects[1].Value) || objects[0].Seq != objects[1].Seq {
+				if err != nil || len(objects) != 2 || string(objects[0].Value) != string(objects[1].Value) ||
+					objects[0].Seq != objects[1].Seq {
 					t.Errorf("torn read: %+v, %v", objects, err)
 					return
 				}

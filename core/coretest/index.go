@@ -42,11 +42,14 @@ func (x *index) check(op *core.Op) error {
 	case have == op.IfSeq:
 		return nil
 	case have == 0:
-		return core.Errorf(core.CodeConflict, "%s %q does not exist, the writer saw it at %d", op.Kind, op.ID, op.IfSeq).WithObject(op.Kind, op.ID)
+		return core.Errorf(core.CodeConflict, "%s %q does not exist, the writer saw it at %d",
+			op.Kind, op.ID, op.IfSeq).WithObject(op.Kind, op.ID)
 	case op.IfSeq == 0:
-		return core.Errorf(core.CodeConflict, "%s %q exists already, since %d", op.Kind, op.ID, have).WithObject(op.Kind, op.ID)
+		return core.Errorf(core.CodeConflict, "%s %q exists already, since %d", op.Kind, op.ID, have).
+			WithObject(op.Kind, op.ID)
 	}
-	return core.Errorf(core.CodeConflict, "%s %q changed at %d, the writer saw it at %d", op.Kind, op.ID, have, op.IfSeq).WithObject(op.Kind, op.ID)
+	return core.Errorf(core.CodeConflict, "%s %q changed at %d, the writer saw it at %d",
+		op.Kind, op.ID, have, op.IfSeq).WithObject(op.Kind, op.ID)
 }
 
 func (x *index) last(id string) *version {

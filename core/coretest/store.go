@@ -157,7 +157,8 @@ func (s *Store) Get(ctx context.Context, kind core.Kind, id string, at uint64) (
 			return object, nil
 		}
 	}
-	return core.Object{}, core.Errorf(core.CodeNotFound, "%s %q does not exist as of %d", kind, id, at).WithObject(kind, id)
+	return core.Object{}, core.Errorf(core.CodeNotFound, "%s %q does not exist as of %d", kind, id, at).
+		WithObject(kind, id)
 }
 
 // List implements core.Reader.

@@ -42,12 +42,13 @@ func TestTimeNeverGoesBack(t *testing.T) {
 
 func TestOptions(t *testing.T) {
 	broken := errors.New("broken")
-	s := coretest.NewStore(coretest.WithOrigin("x/y/2"), coretest.WithNode("n7"), coretest.WithFault(func(txn core.Txn) error {
-		if txn.Ops[0].ID == "bad" {
-			return broken
-		}
-		return nil
-	}))
+	s := coretest.NewStore(coretest.WithOrigin("x/y/2"), coretest.WithNode("n7"),
+		coretest.WithFault(func(txn core.Txn) error {
+			if txn.Ops[0].ID == "bad" {
+				return broken
+			}
+			return nil
+		}))
 	if receipt := write(t, s, "a"); receipt.Origin != "x/y/2" {
 		t.Fatalf("origin %q", receipt.Origin)
 	}

@@ -62,12 +62,16 @@ func (n *secureNode) callers(socket string) map[string]*caller {
 		n.Cleanup(t.CloseIdleConnections)
 		return &http.Client{Transport: t}
 	}
-	out := map[string]*caller{"at the socket": {url: "http://instar", http: over(func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-	}, false)}}
+	out := map[string]*caller{
+		"at the socket": {url: "http://instar", http: over(func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
+		}, false)},
+	}
 	tcp := over((&net.Dialer{Timeout: limit}).DialContext, true)
 	out["no token"] = &caller{url: "https://" + n.address, http: tcp}
-	for _, role := range []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer} {
+	for _, role := range []core.AccessRole{
+		core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer,
+	} {
 		request := client.NewToken{Name: "column-" + string(role), Role: role}
 		if role == core.AccessDeployer {
 			request.Services = []string{"leak"}
@@ -170,7 +174,8 @@ func TestAccessTable(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s, %s: %v", r.id, column, err)
 			}
-			refused := status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusTooManyRequests
+			refused := status == http.StatusUnauthorized || status == http.StatusForbidden ||
+				status == http.StatusTooManyRequests
 			if may := slices.Contains(columns, column); may == refused {
 				t.Errorf("%s, %s: the table has %v, the daemon answers %d %s", r.id, column, may, status, body)
 			}

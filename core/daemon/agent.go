@@ -45,7 +45,8 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		config := agent.Config{
 			Node: d.cfg.Node, Labels: d.cfg.Labels, Version: d.cfg.Version, Level: d.cfg.level(), Key: public,
 			Cluster: d.store.ClusterID(), Generation: d.store.Generation(),
-			State: d.state, Host: d.artifacts.Drivers(), Leases: d.beats.client, Current: d.current, Scans: d.scanner.Installed, Secrets: d.secrets.ForInstance, Logger: d.log.Named("agent"),
+			State: d.state, Host: d.artifacts.Drivers(), Leases: d.beats.client, Current: d.current,
+			Scans: d.scanner.Installed, Secrets: d.secrets.ForInstance, Logger: d.log.Named("agent"),
 			Certificates: agent.Certificates{Get: d.secrets.Certificate, Dir: d.dir.File(datadir.Certificates)},
 			Archive:      d.archive(),
 			Links:        d.links,
@@ -69,7 +70,8 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 // volumesConfig configures the agent's volumes.
 func (d *Daemon) volumesConfig() agent.Volumes {
 	return agent.Volumes{
-		Dir: d.dir.File("volumes"), Allow: d.cfg.Volumes, Reserved: d.cfg.ReservedVolumes, DataDir: d.dir.Path(), Fstab: "/etc/fstab",
+		Dir: d.dir.File("volumes"), Allow: d.cfg.Volumes, Reserved: d.cfg.ReservedVolumes, DataDir: d.dir.Path(),
+		Fstab:    "/etc/fstab",
 		Unpacker: d.artifacts,
 	}
 }

@@ -43,7 +43,8 @@ type backupStore struct{ *raftstore.Store }
 func (s backupStore) RestoreAnd(
 	ctx context.Context, content io.Reader, meta core.Meta, corrections func(restore.Lister) ([]core.Op, error),
 ) (core.Receipt, error) {
-	return s.Store.RestoreAnd(ctx, content, meta, func(snapshot raftstore.Lister) ([]core.Op, error) { return corrections(snapshot) })
+	return s.Store.RestoreAnd(ctx, content, meta,
+		func(snapshot raftstore.Lister) ([]core.Op, error) { return corrections(snapshot) })
 }
 
 // Snapshot implements backup.Store.
@@ -95,7 +96,9 @@ func (d *Daemon) restoreStaged(ctx context.Context) error {
 }
 
 // restore starts a new cluster from a snapshot, on a node that is not a member of one.
-func (s *setup) restore(ctx context.Context, meta core.Meta, file io.Reader, options restore.Options) (core.Receipt, error) {
+func (s *setup) restore(
+	ctx context.Context, meta core.Meta, file io.Reader, options restore.Options,
+) (core.Receipt, error) {
 	m := s.daemon.member
 	record := &cluster.Record{Phase: cluster.PhaseFounding, Node: s.daemon.cfg.Node}
 	err := m.choose(record, func() error {
@@ -104,7 +107,8 @@ func (s *setup) restore(ctx context.Context, meta core.Meta, file io.Reader, opt
 			return err
 		}
 		if name := s.daemon.cfg.Cluster; name != "" && name != request.Manifest.Cluster {
-			return errors.Join(core.Errorf(core.CodeInvalid, "the snapshot is of cluster %q, the configuration names %q", request.Manifest.Cluster, name),
+			return errors.Join(core.Errorf(core.CodeInvalid, "the snapshot is of cluster %q, the configuration names %q",
+				request.Manifest.Cluster, name),
 				restore.Forget(s.daemon.dir))
 		}
 		record.Name = request.Manifest.Cluster

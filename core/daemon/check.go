@@ -11,16 +11,21 @@ import (
 	"github.com/instarhq/instar/core/node/hostcheck"
 )
 
-// Check finds what is missing or in the way on this machine for a configuration. It does not write to the data directory.
+// Check finds what is missing or in the way on this machine for a configuration. It does not write to the data
+// directory.
 func Check(ctx context.Context, cfg Config) ([]hostcheck.Finding, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
-	node := hostcheck.Node{DataDir: cfg.DataDir, Volumes: slices.Concat(cfg.Volumes, slices.Sorted(maps.Keys(cfg.ReservedVolumes)))}
+	node := hostcheck.Node{
+		DataDir: cfg.DataDir, Volumes: slices.Concat(cfg.Volumes, slices.Sorted(maps.Keys(cfg.ReservedVolumes))),
+	}
 	node.Listeners = []hostcheck.Listener{{Name: "api", Address: cfg.Listen}, {Name: "telemetry", Address: cfg.Metrics}}
 	if m := cfg.Membership; m != nil {
 		node.Listeners = append(node.Listeners,
-			hostcheck.Listener{Name: "cluster", Address: m.Listen, ForMembers: true}, hostcheck.Listener{Name: "relay", Address: m.Relay, ForMembers: true})
+			hostcheck.Listener{Name: "cluster", Address: m.Listen, ForMembers: true}, hostcheck.Listener{
+				Name: "relay", Address: m.Relay, ForMembers: true,
+			})
 		node.Peers = slices.Clone(m.Peers)
 	}
 	node.Listeners = slices.DeleteFunc(node.Listeners, func(l hostcheck.Listener) bool { return l.Address == "" })
@@ -31,7 +36,9 @@ func Check(ctx context.Context, cfg Config) ([]hostcheck.Finding, error) {
 	var drivers []core.Driver
 	drivers, node.DriverError = validateTargets(ctx, cfg)
 	for _, t := range cfg.Targets {
-		node.Targets = append(node.Targets, hostcheck.Target{Driver: t.Driver, Name: t.Name, Config: withDefaults(t, drivers)})
+		node.Targets = append(node.Targets, hostcheck.Target{
+			Driver: t.Driver, Name: t.Name, Config: withDefaults(t, drivers),
+		})
 	}
 	return hostcheck.Run(ctx, node), nil
 }

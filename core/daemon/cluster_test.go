@@ -125,7 +125,8 @@ func TestRefusedJoins(t *testing.T) {
 	guest.refused(text(t, foreign), core.CodeDenied)
 	twin := newMember(t, "n2")
 	twin.run()
-	if e := twin.refused(first.token(core.JoinTokenRequest{}), core.CodeConflict); !strings.Contains(e.Hint, "instar cluster remove n2") {
+	if e := twin.refused(first.token(core.JoinTokenRequest{}), core.CodeConflict); !strings.Contains(e.Hint,
+		"instar cluster remove n2") {
 		t.Errorf("a name that is taken: %v, hint %q", e, e.Hint)
 	}
 	right, err := token.ParseJoin(first.token(core.JoinTokenRequest{Role: core.RoleWorker}))
@@ -205,7 +206,8 @@ func TestRemovedNodeIsOut(t *testing.T) {
 	all := found(t, 3, 0)
 	first, rest := leader(all)
 	gone := rest[0]
-	if _, err := rest[1].api().RemoveMember(t.Context(), client.Write{}, gone.name, false); core.CodeOf(err) != core.CodeConflict {
+	if _, err := rest[1].api().RemoveMember(t.Context(), client.Write{}, gone.name,
+		false); core.CodeOf(err) != core.CodeConflict {
 		t.Errorf("a node that lives was removed: %v", err)
 	}
 	gone.stop()
@@ -244,7 +246,8 @@ func TestQuorumIsKept(t *testing.T) {
 	if other.name == "n3" {
 		other = rest[1]
 	}
-	if _, err := first.api().RemoveMember(t.Context(), client.Write{}, first.name, true); core.CodeOf(err) != core.CodeConflict {
+	if _, err := first.api().RemoveMember(t.Context(), client.Write{}, first.name,
+		true); core.CodeOf(err) != core.CodeConflict {
 		t.Errorf("a leader removed itself: %v", err)
 	}
 	if _, err := other.api().ClusterLeave(t.Context(), client.Write{}, false); err != nil {
@@ -433,7 +436,8 @@ func TestSevenVotersAndADozenWorkers(t *testing.T) {
 		})
 	}
 	s := left[0].status()
-	if s.Voters != 7 || s.Tolerates != 0 || len(s.Members) != 19 || len(s.Risks) == 0 || s.Risks[0].Severity != core.SeverityCritical {
+	if s.Voters != 7 || s.Tolerates != 0 || len(s.Members) != 19 || len(s.Risks) == 0 ||
+		s.Risks[0].Severity != core.SeverityCritical {
 		t.Errorf("status %+v", s)
 	}
 }
@@ -443,7 +447,8 @@ func TestJoinTokenFile(t *testing.T) {
 	t.Parallel()
 	all := found(t, 1, 0)
 	file := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(file, []byte(all[0].token(core.JoinTokenRequest{Role: core.RoleWorker})+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(all[0].token(core.JoinTokenRequest{Role: core.RoleWorker})+"\n"),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	m := newMember(t, "n2")

@@ -44,7 +44,8 @@ type Config struct {
 	Logger          hclog.Logger
 	LogTail         *telemetry.LogTail // the latest output of Logger, for diagnostics; nil: none
 
-	// AwaitsMembership is called when the socket answers, but Start waits until the node starts or joins a cluster. It may be nil.
+	// AwaitsMembership is called when the socket answers, but Start waits until the node starts or joins a cluster. It
+	// may be nil.
 	AwaitsMembership func()
 
 	// ACME is the certificate authority for routes. Without a Directory, there is none.
@@ -125,7 +126,8 @@ func (c *Config) complete() error {
 		c.Socket = filepath.Join(dir, "instar.sock")
 	}
 	if c.Node == "" {
-		if c.Node, err = hostName(); err != nil {
+		c.Node, err = hostName()
+		if err != nil {
 			return err
 		}
 	}
@@ -136,13 +138,15 @@ func (c *Config) complete() error {
 		c.Logger = hclog.NewNullLogger()
 	}
 	c.PluginDirs = append(slices.Clone(c.PluginDirs), filepath.Join(dir, lockfile.PluginDir))
-	if c.bundled = ownDir(); c.bundled != "" {
+	c.bundled = ownDir()
+	if c.bundled != "" {
 		c.PluginDirs = append(c.PluginDirs, c.bundled)
 		c.Scanner = cmp.Or(c.Scanner, scanner.Path(c.bundled))
 	}
 	if c.Metrics != "" {
 		if _, _, err := net.SplitHostPort(c.Metrics); err != nil {
-			return core.Errorf(core.CodeInvalid, "metrics address %q: %w", c.Metrics, err).WithHint("write host:port, as in 127.0.0.1:9290")
+			return core.Errorf(core.CodeInvalid, "metrics address %q: %w", c.Metrics, err).
+				WithHint("write host:port, as in 127.0.0.1:9290")
 		}
 	}
 	if err := c.completeConsole(); err != nil {
@@ -157,20 +161,23 @@ func (c *Config) complete() error {
 func (m *Membership) complete() error {
 	host, _, err := net.SplitHostPort(m.Listen)
 	if err != nil {
-		return core.Errorf(core.CodeInvalid, "cluster address %q: %w", m.Listen, err).WithHint("write host:port, as in 10.0.0.1:%d", ClusterPort)
+		return core.Errorf(core.CodeInvalid, "cluster address %q: %w", m.Listen, err).
+			WithHint("write host:port, as in 10.0.0.1:%d", ClusterPort)
 	}
 	if m.Advertise == "" && (host == "" || net.ParseIP(host).IsUnspecified()) {
 		return core.Errorf(core.CodeInvalid, "cluster address %q does not say where other machines reach this one", m.Listen).
 			WithHint("add advertise = \"10.0.0.1:%d\" to the cluster block, or listen on one address", ClusterPort)
 	}
 	if m.Advertise != "" {
-		if host, port, err := net.SplitHostPort(m.Advertise); err != nil || host == "" || port == "" || net.ParseIP(host).IsUnspecified() {
+		if host, port, err := net.SplitHostPort(m.Advertise); err != nil || host == "" || port == "" ||
+			net.ParseIP(host).IsUnspecified() {
 			return core.Errorf(core.CodeInvalid, "advertised cluster address %q: it is not host:port", m.Advertise)
 		}
 	}
 	for _, peer := range m.Peers {
 		if host, port, err := net.SplitHostPort(peer); err != nil || host == "" || port == "" {
-			return core.Errorf(core.CodeInvalid, "peers: %q is not host:port", peer).WithHint("write the cluster address of a member, as in 10.0.0.1:%d", ClusterPort)
+			return core.Errorf(core.CodeInvalid, "peers: %q is not host:port", peer).
+				WithHint("write the cluster address of a member, as in 10.0.0.1:%d", ClusterPort)
 		}
 	}
 	return m.completeRelay()
@@ -180,7 +187,8 @@ func (m *Membership) complete() error {
 func (m *Membership) completeRelay() error {
 	if m.Relay != "" {
 		if _, _, err := net.SplitHostPort(m.Relay); err != nil {
-			return core.Errorf(core.CodeInvalid, "relay address %q: %w", m.Relay, err).WithHint("write host:port, as in 10.0.0.1:%d", ClusterPort+1)
+			return core.Errorf(core.CodeInvalid, "relay address %q: %w", m.Relay, err).
+				WithHint("write host:port, as in 10.0.0.1:%d", ClusterPort+1)
 		}
 		return nil
 	}
@@ -208,7 +216,8 @@ func ownDir() string {
 	if err != nil {
 		return ""
 	}
-	if own, err = filepath.EvalSymlinks(own); err != nil {
+	own, err = filepath.EvalSymlinks(own)
+	if err != nil {
 		return ""
 	}
 	return filepath.Dir(own)
@@ -235,11 +244,14 @@ func checkListen(address string) error {
 	}
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
-		return core.Errorf(core.CodeInvalid, "API address %q: %w", address, err).WithHint("write host:port, as in 127.0.0.1:4747")
+		return core.Errorf(core.CodeInvalid, "API address %q: %w", address, err).
+			WithHint("write host:port, as in 127.0.0.1:4747")
 	}
 	if ip := net.ParseIP(host); (ip != nil && ip.IsLoopback()) || host == "localhost" {
 		return nil
 	}
-	return core.Errorf(core.CodeInvalid, "API address %q: a node without a cluster has no certificate, so its API only listens on loopback addresses", address).
+	return core.Errorf(core.CodeInvalid,
+		"API address %q: a node without a cluster has no certificate, so its API only listens on loopback addresses",
+		address).
 		WithHint("use 127.0.0.1:4747; or add a cluster block, which one node may have as well, and run instar cluster init")
 }

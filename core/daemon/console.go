@@ -23,7 +23,8 @@ type Console struct {
 // completeConsole reads the files of the console's configuration.
 func (c *Config) completeConsole() (err error) {
 	if c.Console.SSO != nil {
-		if c.Console.provider, err = sso.New(*c.Console.SSO); err != nil {
+		c.Console.provider, err = sso.New(*c.Console.SSO)
+		if err != nil {
 			return err
 		}
 	}
@@ -57,7 +58,8 @@ func withConsole(handler http.Handler) http.Handler {
 	return mux
 }
 
-// redirectToConsole sends a relative address, because a reverse proxy may serve the node below a path. http.Redirect would make it absolute.
+// redirectToConsole sends a relative address, because a reverse proxy may serve the node below a path. http.Redirect
+// would make it absolute.
 func redirectToConsole(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Location", "console/")
 	w.WriteHeader(http.StatusFound)

@@ -20,8 +20,8 @@ import (
 // ones are supervised and published later, so that a hanging driver does not delay the API.
 const firstAttempt = 3 * time.Second
 
-// Intervals at which the plugin directories are searched: a short one to detect installed and removed drivers, and a long
-// one for changed binaries and those that did not answer.
+// Intervals at which the plugin directories are searched: a short one to detect installed and removed drivers, and a
+// long one for changed binaries and those that did not answer.
 const (
 	rediscoverEvery = time.Minute
 	lookEvery       = 2 * time.Second
@@ -34,7 +34,8 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	}
 	config := d.dir.Host(&record)
 	config.AutoLock, config.Observer, config.Logger = d.cfg.AutoLock, d.telemetry, d.log
-	if d.host, err = driverhost.New(config); err != nil {
+	d.host, err = driverhost.New(config)
+	if err != nil {
 		return err
 	}
 	if err := d.trustBundled(); err != nil {
@@ -45,7 +46,8 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	if err != nil {
 		return errors.Join(err, d.host.Close())
 	}
-	if record.Targets, err = configure(d.targets(), found); err == nil {
+	record.Targets, err = configure(d.targets(), found)
+	if err == nil {
 		record.Targets = slices.Concat(record.Targets, d.formerRelay(), linked)
 		err = d.dir.WriteNode(&record) // before the first process exists
 	}
@@ -57,12 +59,14 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	return nil
 }
 
-// discover finds the drivers, and describes them within firstAttempt. slow reports whether some have not answered in that time.
+// discover finds the drivers, and describes them within firstAttempt. slow reports whether some have not answered in
+// that time.
 func (d *Daemon) discover(ctx context.Context) (found []core.Driver, slow bool) {
 	ctx, cancel := context.WithTimeout(ctx, firstAttempt)
 	defer cancel()
 	found, problems := d.host.Discover(ctx)
-	if slow = ctx.Err() != nil && len(problems) > 0; slow {
+	slow = ctx.Err() != nil && len(problems) > 0
+	if slow {
 		d.log.Info("some drivers start slowly; they are described in the background")
 	} else {
 		d.reportUnusable(problems)
@@ -77,8 +81,8 @@ func (d *Daemon) reportUnusable(problems []driverhost.Problem) {
 }
 
 // keepDrivers ends the processes of targets that are not configured any more. Then it publishes drivers that are
-// installed, replaced or repaired while the daemon runs. It describes a binary again only if its file has changed, or if
-// it did not answer. If drivers were slow at the start, it describes them first.
+// installed, replaced or repaired while the daemon runs. It describes a binary again only if its file has changed, or
+// if it did not answer. If drivers were slow at the start, it describes them first.
 func (d *Daemon) keepDrivers(ctx context.Context, slow bool) error {
 	if err := d.host.EndOthers(ctx); err != nil {
 		d.log.Warn("cannot end a driver whose target is configured no more", "error", err)
@@ -103,7 +107,8 @@ func (d *Daemon) keepDrivers(ctx context.Context, slow bool) error {
 		}
 		last, seen = time.Now(), now
 		if _, problems := d.host.Discover(ctx); len(problems) > 0 {
-			d.log.Debug("some drivers cannot be used", "problems", len(problems), "path", problems[0].Path, "error", problems[0].Err)
+			d.log.Debug("some drivers cannot be used", "problems", len(problems), "path", problems[0].Path,
+				"error", problems[0].Err)
 		}
 	}
 }
@@ -183,7 +188,8 @@ func configure(targets []Target, drivers []core.Driver) ([]datadir.Target, error
 		if t.Decode != nil {
 			schema, known := schemas[string(t.Kind)+"/"+t.Driver]
 			var err error
-			if record.Config, err = t.Decode(schema, known); err != nil {
+			record.Config, err = t.Decode(schema, known)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// If the store cannot write, the daemon ends with the reason, and the instances continue. When the disk has space again,
-// the next daemon works.
+// If the store cannot write, the daemon ends with the reason, and the instances continue. When the disk has space
+// again, the next daemon works.
 func TestStoreThatCannotWriteEndsTheDaemon(t *testing.T) {
 	soak.Slow(t)
 	d := newDir(t)

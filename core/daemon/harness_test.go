@@ -59,8 +59,9 @@ func newDir(t *testing.T) *dir {
 func (d *dir) config() daemon.Config {
 	return daemon.Config{
 		StrictLoops: true,
-		DataDir:     d.path, Node: "n1", Version: "1.0.0", PluginDirs: []string{bin}, AutoLock: true, Targets: daemon.DevTargets(),
-		Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: d.Output()}),
+		DataDir:     d.path, Node: "n1", Version: "1.0.0", PluginDirs: []string{bin}, AutoLock: true,
+		Targets: daemon.DevTargets(),
+		Logger:  hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: d.Output()}),
 	}
 }
 
@@ -157,7 +158,8 @@ func (d *dir) processes() []int {
 		if err != nil || pid == os.Getpid() || zombie(pid) {
 			continue
 		}
-		links, _ := filepath.Glob("/proc/" + e.Name() + "/fd/*") // not readable for processes of other users, which are not relevant
+		// not readable for processes of other users, which are not relevant
+		links, _ := filepath.Glob("/proc/" + e.Name() + "/fd/*")
 		exe, _ := os.Readlink("/proc/" + e.Name() + "/exe")
 		links = append(links, "/proc/"+e.Name()+"/exe", "/proc/"+e.Name()+"/cwd")
 		ours := slices.ContainsFunc(links, func(link string) bool {

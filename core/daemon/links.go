@@ -21,7 +21,8 @@ type linkSettings struct {
 func (d *Daemon) openLinks() ([]datadir.Target, error) {
 	var err error
 	d.links, err = links.New(links.Config{
-		Node: d.cfg.Node, File: d.dir.File(datadir.Links), State: d.state, Targets: d.host.Targets, Logger: d.log.Named("links"),
+		Node: d.cfg.Node, File: d.dir.File(datadir.Links), State: d.state, Targets: d.host.Targets,
+		Logger:     d.log.Named("links"),
 		IsOnDemand: d.host.IsAddressOnDemand,
 		Open: func(ctx context.Context, target string) error {
 			config, err := d.linkTarget(target)
@@ -50,9 +51,12 @@ func (d *Daemon) startLinks(context.Context) error {
 	return nil
 }
 
-// linkTarget returns a target for links. The callers that it admits are trusted, and may keep connections open for long.
+// linkTarget returns a target for links. The callers that it admits are trusted, and may keep connections open for
+// long.
 func (d *Daemon) linkTarget(name string) (datadir.Target, error) {
-	config, err := json.Marshal(linkSettings{IdleTimeout: "24h", TrustedProxies: []string{"0.0.0.0/0", "::/0"}, Access: d.links.Access(name)})
+	config, err := json.Marshal(linkSettings{
+		IdleTimeout: "24h", TrustedProxies: []string{"0.0.0.0/0", "::/0"}, Access: d.links.Access(name),
+	})
 	if err != nil {
 		return datadir.Target{}, fmt.Errorf("configuration of the links: %w", err)
 	}

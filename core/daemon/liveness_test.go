@@ -22,8 +22,8 @@ func (m *member) state(node string) core.NodeState {
 	return ""
 }
 
-// Stopped nodes are detected, also the leader, and become ready again after their return. Running nodes are not suspected
-// after a change of the leader.
+// Stopped nodes are detected, also the leader, and become ready again after their return. Running nodes are not
+// suspected after a change of the leader.
 func TestNodesComeAndGo(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/core/platform/scanner"
 )
 
-// The packages of a machine are compared with advisories like those of services. A new version of a package with the same
-// vulnerability does not restart the deadline.
+// The packages of a machine are compared with advisories like those of services. A new version of a package with the
+// same vulnerability does not restart the deadline.
 func TestMachineMeetsAdvisories(t *testing.T) {
 	root := t.TempDir()
 	installed := func(more string) {
@@ -21,7 +21,8 @@ func TestMachineMeetsAdvisories(t *testing.T) {
 		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(file, []byte("Package: openssl\nStatus: install ok installed\nVersion: 3.0.1\n\n"+more), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte("Package: openssl\nStatus: install ok installed\nVersion: 3.0.1\n\n"+more),
+			0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -31,7 +32,8 @@ func TestMachineMeetsAdvisories(t *testing.T) {
 		return d.start(func(c *daemon.Config) { c.Scanner, c.Maintain.Root = program, root })
 	}
 	running := start()
-	advisory := `{"id": "CVE-2026-1", "package": "openssl", "fixed": ["3.0.2"], "severity": "high", "modified": "2026-01-02T00:00:00Z"}` + "\n"
+	advisory := `{"id": "CVE-2026-1", "package": "openssl", "fixed": ["3.0.2"], "severity": "high", "modified": ` +
+		`"2026-01-02T00:00:00Z"}` + "\n"
 	if _, err := d.api().ImportAdvisories(t.Context(), client.Write{}, "osv", strings.NewReader(advisory)); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +47,8 @@ func TestMachineMeetsAdvisories(t *testing.T) {
 	}
 	d.await("the machine is known to be vulnerable", known(1))
 	first := found.Items[0].Services[0]
-	if first.Node == "" || first.Service != "" || first.Package != "openssl" || found.Counts.Severities[core.AdvisoryHigh] != 1 {
+	if first.Node == "" || first.Service != "" || first.Package != "openssl" ||
+		found.Counts.Severities[core.AdvisoryHigh] != 1 {
 		t.Errorf("%+v", found)
 	}
 	if err := running.Close(); err != nil {

@@ -42,14 +42,16 @@ func build(m *testing.M) int {
 	// With the flags of a release, like other tests, so that packages are compiled only once. The daemon itself runs in
 	// the tests, with the race detector.
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir+string(filepath.Separator),
-		"../../cmd/instard", "../../cmd/instar", "../../cmd/instar-compute-process", "../../cmd/instar-traffic-proxy", "../../examples/hello", "../platform/scanner/scannertest/instar-scanner")
+		"../../cmd/instard", "../../cmd/instar", "../../cmd/instar-compute-process", "../../cmd/instar-traffic-proxy",
+		"../../examples/hello", "../platform/scanner/scannertest/instar-scanner")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
 		return 1
 	}
 	// In a directory of its own, because instard uses a scanner in its own directory.
-	if err := errors.Join(os.Mkdir(scannerDir(), 0o700), os.Rename(scanner.Path(dir), scanner.Path(scannerDir()))); err != nil {
+	if err := errors.Join(os.Mkdir(scannerDir(), 0o700),
+		os.Rename(scanner.Path(dir), scanner.Path(scannerDir()))); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

@@ -22,14 +22,16 @@ func (d *Daemon) startMeasuring(context.Context) error {
 	})
 	data, err := os.ReadFile(d.dir.File(measurementsFile))
 	if err == nil {
-		err = errors.Join(d.measures.History().Load(bytes.NewReader(data), time.Now()), os.Remove(d.dir.File(measurementsFile)))
+		err = errors.Join(d.measures.History().Load(bytes.NewReader(data), time.Now()),
+			os.Remove(d.dir.File(measurementsFile)))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.log.Info("what this node had measured before its start is not used", "reason", err)
 	}
 	d.background("measurements", d.measures.Run)
 	d.exporter = export.New(export.Config{
-		Node: d.cfg.Node, State: d.state, Drivers: d.host, Mesh: d.mesh, Load: d.measures.Load, Logger: d.log.Named("metrics"),
+		Node: d.cfg.Node, State: d.state, Drivers: d.host, Mesh: d.mesh, Load: d.measures.Load,
+		Logger: d.log.Named("metrics"),
 	})
 	d.background("metrics drivers", d.exporter.Run)
 	return nil

@@ -42,7 +42,8 @@ func TestMeasuresItsInstances(t *testing.T) {
 		found, _ := loads(t, d.api())
 		whole := 0
 		for _, i := range found {
-			if i.CPU != nil && i.Memory != nil && *i.Memory > 0 && i.Requests != nil && *i.Requests > 0 && i.Errors != nil && i.Latency != nil {
+			if i.CPU != nil && i.Memory != nil && *i.Memory > 0 && i.Requests != nil && *i.Requests > 0 &&
+				i.Errors != nil && i.Latency != nil {
 				whole++
 			}
 		}
@@ -77,7 +78,8 @@ func TestMeasurementsOfACluster(t *testing.T) {
 		}
 		t.Cleanup(func() {
 			m.stop()
-			if _, err := teardown.Run(context.Background(), m.path, hclog.NewNullLogger()); err != nil && !errors.Is(err, os.ErrNotExist) {
+			if _, err := teardown.Run(context.Background(), m.path, hclog.NewNullLogger()); err != nil &&
+				!errors.Is(err, os.ErrNotExist) {
 				t.Errorf("teardown of %s: %v", name, err)
 			}
 		})

@@ -65,7 +65,8 @@ func (d *Daemon) openMember(ctx context.Context) error {
 		node: d.cfg.Node, log: d.log, record: record, registry: cluster.NewRegistry(record), waiting: "its start",
 		founded: make(chan founding, 1), restored: make(chan core.Receipt, 1),
 	}
-	if m.credentials, err = credentials.Open(cluster.IdentityDir(d.cfg.DataDir)); err != nil {
+	m.credentials, err = credentials.Open(cluster.IdentityDir(d.cfg.DataDir))
+	if err != nil {
 		return err
 	}
 	m.credentials.Now = d.wall.Now
@@ -74,7 +75,8 @@ func (d *Daemon) openMember(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cluster address: %w", err)
 	}
-	if m.address, err = advertised(d.cfg.Membership.Advertise, listener.Addr()); err != nil {
+	m.address, err = advertised(d.cfg.Membership.Advertise, listener.Addr())
+	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	m.mesh = mesh.New(listener, mesh.Config{
@@ -96,7 +98,8 @@ func advertised(configured string, listener net.Addr) (string, error) {
 		return "", fmt.Errorf("cluster address: %w", err)
 	}
 	if port == "0" {
-		if _, port, err = net.SplitHostPort(listener.String()); err != nil {
+		_, port, err = net.SplitHostPort(listener.String())
+		if err != nil {
 			return "", fmt.Errorf("cluster address: %w", err)
 		}
 	}

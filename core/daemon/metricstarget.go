@@ -29,6 +29,8 @@ func (d *Daemon) targets() []Target {
 
 // startQueries starts to answer queries for metrics targets of this node and of others.
 func (d *Daemon) startQueries(context.Context) error {
-	d.queries = query.New(query.Config{Node: d.cfg.Node, State: d.state, Drivers: d.host, Mesh: d.mesh, Logger: d.log.Named("metrics")})
+	d.queries = query.New(query.Config{
+		Node: d.cfg.Node, State: d.state, Drivers: d.host, Mesh: d.mesh, Logger: d.log.Named("metrics"),
+	})
 	return nil
 }

@@ -27,7 +27,8 @@ func TestJoinWithAnUnreachableAddress(t *testing.T) {
 	listen := guest.address
 	guest.change = func(c *daemon.Config) { c.Membership.Advertise = wrong }
 	guest.run()
-	if e := guest.refused(once, core.CodeInvalid); !strings.Contains(e.Message, `the leader n1 cannot reach node "n2" at `+wrong) {
+	if e := guest.refused(once, core.CodeInvalid); !strings.Contains(e.Message,
+		`the leader n1 cannot reach node "n2" at `+wrong) {
 		t.Errorf("refusal: %v", e)
 	}
 	guest.stop()
@@ -84,7 +85,8 @@ func TestCopyOfARunningNodeDoesNotStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err = d.Start(t.Context()); err == nil || !strings.Contains(err.Error(), `node "n2" is already running at `+original.address) {
+	if err = d.Start(t.Context()); err == nil ||
+		!strings.Contains(err.Error(), `node "n2" is already running at `+original.address) {
 		t.Errorf("the start of the copy: %v", err)
 	}
 	_ = d.Close() // the error of the start is checked

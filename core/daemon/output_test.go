@@ -27,7 +27,8 @@ func TestOutputIsForThoseWhoMayReadIt(t *testing.T) {
 	all := routes(t, callers["admin"])
 	n.until("a driver is up", func() error { return driverUp(n) })
 	set := declared("leak", "")
-	set.Services[0].Spec.Compute.Config = json.RawMessage(`{"command":["/bin/sh","-c","echo password is hunter$((1+1)); exit 3"]}`)
+	set.Services[0].Spec.Compute.Config = json.RawMessage(
+		`{"command":["/bin/sh","-c","echo password is hunter$((1+1)); exit 3"]}`)
 	if _, err := n.local.Apply(t.Context(), client.Write{}, set, nil); err != nil {
 		t.Fatal(err)
 	}

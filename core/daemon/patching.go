@@ -23,10 +23,12 @@ func (d *Daemon) startSBOMs(context.Context) error {
 	}
 	d.scanner = scanner.New(d.cfg.Scanner, scratch)
 	d.advisories = advisories.New(advisories.Config{
-		State: d.state, Documents: d.artifacts, Scanner: d.scanner, Dir: d.dir.File(datadir.Advisories), Now: d.clock.Now, Logger: d.log,
+		State: d.state, Documents: d.artifacts, Scanner: d.scanner, Dir: d.dir.File(datadir.Advisories),
+		Now: d.clock.Now, Logger: d.log,
 	})
 	d.sboms = sbom.NewMaker(sbom.Config{
-		Node: d.cfg.Node, State: d.state, Artifacts: d.artifacts, Scanner: d.scanner, Scratch: scratch, Now: d.clock.Now, Logger: d.log,
+		Node: d.cfg.Node, State: d.state, Artifacts: d.artifacts, Scanner: d.scanner, Scratch: scratch,
+		Now: d.clock.Now, Logger: d.log,
 	})
 	d.background("documents", d.artifacts.KeepDocuments)
 	d.background("bills of materials", d.sboms.Run)
@@ -37,8 +39,10 @@ func (d *Daemon) startSBOMs(context.Context) error {
 func (d *Daemon) startMachine(context.Context) error {
 	m := &d.cfg.Maintain
 	reporter := machine.New(machine.Config{
-		Node: d.cfg.Node, State: d.state, SBOMs: d.sboms, Root: m.Root, Command: m.Command, Timeout: m.Timeout, Runner: m.Runner,
-		Dir: d.dir.File("maintenance"), Leave: d.handOver, IsStopping: d.shutdown.IsStopping, Now: d.clock.Now, Logger: d.log,
+		Node: d.cfg.Node, State: d.state, SBOMs: d.sboms, Root: m.Root, Command: m.Command, Timeout: m.Timeout,
+		Runner: m.Runner,
+		Dir:    d.dir.File("maintenance"), Leave: d.handOver, IsStopping: d.shutdown.IsStopping, Now: d.clock.Now,
+		Logger: d.log,
 	})
 	d.background("machine", reporter.Run)
 	return nil

@@ -39,7 +39,8 @@ func runsProcesses(t *testing.T, names ...string) []*member {
 		}
 		t.Cleanup(func() {
 			m.stop()
-			if _, err := teardown.Run(context.Background(), m.path, hclog.NewNullLogger()); err != nil && !errors.Is(err, os.ErrNotExist) {
+			if _, err := teardown.Run(context.Background(), m.path, hclog.NewNullLogger()); err != nil &&
+				!errors.Is(err, os.ErrNotExist) {
 				t.Errorf("teardown of %s: %v", name, err)
 			}
 		})
@@ -64,7 +65,9 @@ func shop(d *dir, packages string) {
 	folder := filepath.Join(d.TempDir(), "shop")
 	program, err := os.ReadFile(filepath.Join(bin, "hello"))
 	if err == nil {
-		err = errors.Join(os.Mkdir(folder, 0o755), os.WriteFile(filepath.Join(folder, "hello"), program, 0o755), os.WriteFile(filepath.Join(folder, "packages"), []byte("\n"+packages), 0o644)) //nolint:gosec // others run it
+		// others run it
+		err = errors.Join(os.Mkdir(folder, 0o755), os.WriteFile(filepath.Join(folder, "hello"), program, 0o755),
+			os.WriteFile(filepath.Join(folder, "packages"), []byte("\n"+packages), 0o644))
 	}
 	if err != nil {
 		d.Fatal(err)
@@ -124,14 +127,16 @@ func TestAdvisoriesAfterChangeOfLeader(t *testing.T) {
 	var sbom core.BillView
 	all[0].await("there is a bill", func() bool {
 		page, err := all[0].api().Bills(t.Context(), client.List{})
-		i := slices.IndexFunc(page.Items, func(b core.BillView) bool { return b.Driver == "process" }) // the others are of machines
+		// the others are of machines
+		i := slices.IndexFunc(page.Items, func(b core.BillView) bool { return b.Driver == "process" })
 		if err != nil || i < 0 {
 			return false
 		}
 		sbom = page.Items[i]
 		return sbom.Document != ""
 	})
-	if sbom.Packages != 1 || sbom.By != scannertest.Version || sbom.Origin != core.BillScanned || sbom.Node == "" || strings.Join(sbom.Services, "") != "shop" {
+	if sbom.Packages != 1 || sbom.By != scannertest.Version || sbom.Origin != core.BillScanned || sbom.Node == "" ||
+		strings.Join(sbom.Services, "") != "shop" {
 		t.Errorf("the bill is %+v", sbom)
 	}
 	for _, m := range all {
@@ -140,22 +145,29 @@ func TestAdvisoriesAfterChangeOfLeader(t *testing.T) {
 	}
 
 	old, rest := leader(all)
-	first := `{"id": "CVE-2026-1", "package": "openssl", "fixed": ["3.0.2"], "severity": "high", "modified": "2026-01-02T00:00:00Z"}` + "\n"
+	first := `{"id": "CVE-2026-1", "package": "openssl", "fixed": ["3.0.2"], "severity": "high", "modified": ` +
+		`"2026-01-02T00:00:00Z"}` + "\n"
 	source, err := rest[0].api().ImportAdvisories(t.Context(), client.Write{}, "osv", strings.NewReader(first))
 	if err != nil || source.Records != 1 || source.Size != int64(len(first)) {
 		t.Fatalf("imported %+v, %v", source, err)
 	}
-	found := assessments(rest[0], "the artifact has the vulnerability", func(a *core.Assessment) bool { return len(a.Vulnerabilities) == 1 })
+	found := assessments(rest[0], "the artifact has the vulnerability", func(a *core.Assessment) bool {
+		return len(a.Vulnerabilities) == 1
+	})
 
 	old.stop()
 	now, _ := leader(rest)
-	second := first + `{"id": "CVE-2026-2", "package": "openssl", "fixed": ["3.0.2"], "severity": "critical", "modified": "2026-01-03T00:00:00Z"}`
+	second := first + `{"id": "CVE-2026-2", "package": "openssl", "fixed": ["3.0.2"], "severity": "critical", ` +
+		`"modified": "2026-01-03T00:00:00Z"}`
 	now.await("new advisories are imported", func() bool {
 		_, err = now.api().ImportAdvisories(t.Context(), client.Write{}, "osv", strings.NewReader(second))
 		return err == nil
 	})
-	both := assessments(now, "the artifact has both vulnerabilities", func(a *core.Assessment) bool { return len(a.Vulnerabilities) == 2 })
-	if v := both.Vulnerabilities; v[0].ID != "CVE-2026-2" || !v[1].Since.Equal(found.Vulnerabilities[0].Since) || !v[0].Since.After(v[1].Since) {
+	both := assessments(now, "the artifact has both vulnerabilities", func(a *core.Assessment) bool {
+		return len(a.Vulnerabilities) == 2
+	})
+	if v := both.Vulnerabilities; v[0].ID != "CVE-2026-2" || !v[1].Since.Equal(found.Vulnerabilities[0].Since) ||
+		!v[0].Since.After(v[1].Since) {
 		t.Errorf("%+v", v)
 	}
 }

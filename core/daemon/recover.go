@@ -21,8 +21,8 @@ type Recovered struct {
 	Uncertain uint64        // number of kept entries whose commit may never have been acknowledged
 }
 
-// Recover makes a node the only voter of its cluster after the permanent loss of most others. No daemon may use the data
-// directory. The other nodes join again with empty directories. See raftstore.Recover.
+// Recover makes a node the only voter of its cluster after the permanent loss of most others. No daemon may use the
+// data directory. The other nodes join again with empty directories. See raftstore.Recover.
 func Recover(ctx context.Context, dataDir string, meta core.Meta, logger hclog.Logger) (out Recovered, err error) {
 	dir, err := datadir.Open(dataDir, false)
 	if err != nil {
@@ -47,7 +47,8 @@ func Recover(ctx context.Context, dataDir string, meta core.Meta, logger hclog.L
 		return out, err
 	}
 	return Recovered{
-		Node: record.Node, Receipt: recovered.Receipt, Previous: recovered.Previous, Former: recovered.Former, Uncertain: recovered.Uncertain,
+		Node: record.Node, Receipt: recovered.Receipt, Previous: recovered.Previous, Former: recovered.Former,
+		Uncertain: recovered.Uncertain,
 	}, nil
 }
 

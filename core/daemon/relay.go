@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// startRelay starts to track which instances of other nodes this node needs, and which of its instances others need. The
-// relay itself is a driver. It is configured when the cluster has a member on another machine.
+// startRelay starts to track which instances of other nodes this node needs, and which of its instances others need.
+// The relay itself is a driver. It is configured when the cluster has a member on another machine.
 func (d *Daemon) startRelay(context.Context) error {
 	loopback, err := relay.Loopback()
 	if err != nil {
@@ -38,7 +38,9 @@ func (d *Daemon) startRelay(context.Context) error {
 
 // relayTarget returns the target of the relay.
 func (d *Daemon) relayTarget() (datadir.Target, error) {
-	config, err := json.Marshal(plan.Settings{Identity: cluster.IdentityDir(d.cfg.DataDir), Listen: d.cfg.Membership.Relay})
+	config, err := json.Marshal(plan.Settings{
+		Identity: cluster.IdentityDir(d.cfg.DataDir), Listen: d.cfg.Membership.Relay,
+	})
 	if err != nil {
 		return datadir.Target{}, fmt.Errorf("configuration of the relay: %w", err)
 	}

@@ -39,8 +39,8 @@ func (m *member) access(name string) string {
 	return made.Token.ID
 }
 
-// A machine that starts a new cluster from a snapshot is its only voter, even if the snapshot has a machine with the same
-// name.
+// A machine that starts a new cluster from a snapshot is its only voter, even if the snapshot has a machine with the
+// same name.
 func TestRestoreOnAMachineNamedLikeAFormerOne(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -80,8 +80,8 @@ func TestRestoreOnAMachineNamedLikeAFormerOne(t *testing.T) {
 	}
 }
 
-// A restore of a running cluster keeps the current members: a node that joined after the snapshot stays a member, and one
-// that left does not return. The same is true for API tokens.
+// A restore of a running cluster keeps the current members: a node that joined after the snapshot stays a member, and
+// one that left does not return. The same is true for API tokens.
 func TestRestoreInPlaceKeepsTheMembers(t *testing.T) {
 	t.Parallel()
 	all := foundWith(t, 2, 0, calm) // an election would interrupt the restore

@@ -12,7 +12,8 @@ func (d *Daemon) startSecrets(context.Context) (err error) {
 	if d.member != nil {
 		config.Mesh, config.Members = d.mesh, voters{d}
 	}
-	if d.secrets, err = secrets.New(config); err != nil {
+	d.secrets, err = secrets.New(config)
+	if err != nil {
 		return err
 	}
 	if d.member != nil {

@@ -73,7 +73,8 @@ func newSecureNodeIn(d *dir, targets []daemon.Target) *secureNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n.digest = authority.Digest; n.digest != string(joined.CA) {
+	n.digest = authority.Digest
+	if n.digest != string(joined.CA) {
 		t.Fatalf("the server presents the CA %s, but init has reported %s", n.digest, joined.CA)
 	}
 	var token client.TokenCreated
@@ -116,7 +117,9 @@ func TestAPIOverTLS(t *testing.T) {
 	if _, err := n.open("").Status(t.Context()); core.CodeOf(err) != core.CodeDenied {
 		t.Errorf("the anonymous request gets: %v", err)
 	}
-	made, err := n.open(n.admin).CreateToken(t.Context(), client.Write{}, client.NewToken{Name: "look", Role: core.AccessViewer})
+	made, err := n.open(n.admin).CreateToken(t.Context(), client.Write{}, client.NewToken{
+		Name: "look", Role: core.AccessViewer,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,10 +130,14 @@ func TestAPIOverTLS(t *testing.T) {
 	if _, err := n.open(made.Text).Records(t.Context(), client.Records{}); core.CodeOf(err) != core.CodeDenied {
 		t.Errorf("a viewer reads the audit log: %v", err)
 	}
-	if _, err := client.Open(client.Options{Address: "http://192.0.2.1:4747", Token: made.Text}); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := client.Open(client.Options{
+		Address: "http://192.0.2.1:4747", Token: made.Text,
+	}); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("a token would be sent in the clear: %v", err)
 	}
-	wrong, err := client.Open(client.Options{Address: "https://" + n.address, Token: n.admin, CADigest: "sha256:" + strings.Repeat("0", 64)})
+	wrong, err := client.Open(client.Options{
+		Address: "https://" + n.address, Token: n.admin, CADigest: "sha256:" + strings.Repeat("0", 64),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,17 +156,37 @@ func TestHostileRequests(t *testing.T) {
 		send string
 		want string // the beginning of the response; empty: none
 	}{
-		"no HTTP":                    {"\x00\x01\x02\r\n\r\n", "HTTP/1.1 400"},
-		"no host":                    {"GET /v1/status HTTP/1.1\r\n\r\n", "HTTP/1.1 400"},
-		"large headers":              {"GET /v1/status HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 80<<10) + "\r\n\r\n", "HTTP/1.1 431"},
-		"large body":                 {"POST /v1/plan HTTP/1.1\r\nHost: x\r\n" + authorization + "Content-Type: application/json\r\nContent-Length: " + strconv.Itoa(large) + "\r\n\r\n" + strings.Repeat(" ", large), "HTTP/1.1 413"},
-		"negative length":            {"POST /v1/plan HTTP/1.1\r\nHost: x\r\n" + authorization + "Content-Length: -1\r\n\r\n", "HTTP/1.1 400"},
-		"two lengths":                {"POST /v1/plan HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", "HTTP/1.1 400"},
-		"smuggling":                  {"POST /v1/plan HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nTransfer-Encoding: x\r\n\r\n", "HTTP/1.1 501"},
-		"deep JSON":                  {"POST /v1/plan HTTP/1.1\r\nHost: x\r\n" + authorization + "Content-Type: application/json\r\nContent-Length: 100000\r\n\r\n" + strings.Repeat("[", 100000), "HTTP/1.1 4"},
-		"two credentials":            {"GET /v1/status HTTP/1.1\r\nHost: x\r\n" + authorization + authorization + "\r\n", "HTTP/1.1 401"},
-		"a body without credentials": {"POST /v1/plan HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\nx", "HTTP/1.1 401"},
-		"a page of the web":          {"POST /v1/plan HTTP/1.1\r\nHost: x\r\nOrigin: https://evil.example\r\nContent-Length: 2\r\n\r\n{}", "HTTP/1.1 403"},
+		"no HTTP": {"\x00\x01\x02\r\n\r\n", "HTTP/1.1 400"},
+		"no host": {"GET /v1/status HTTP/1.1\r\n\r\n", "HTTP/1.1 400"},
+		"large headers": {
+			"GET /v1/status HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 80<<10) + "\r\n\r\n", "HTTP/1.1 431",
+		},
+		"large body": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\n" + authorization + "Content-Type: application/json\r\nContent-Length: " +
+				strconv.Itoa(large) + "\r\n\r\n" + strings.Repeat(" ", large), "HTTP/1.1 413",
+		},
+		"negative length": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\n" + authorization + "Content-Length: -1\r\n\r\n", "HTTP/1.1 400",
+		},
+		"two lengths": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", "HTTP/1.1 400",
+		},
+		"smuggling": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nTransfer-Encoding: x\r\n\r\n", "HTTP/1.1 501",
+		},
+		"deep JSON": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\n" + authorization +
+				"Content-Type: application/json\r\nContent-Length: 100000\r\n\r\n" + strings.Repeat("[", 100000), "HTTP/1.1 4",
+		},
+		"two credentials": {
+			"GET /v1/status HTTP/1.1\r\nHost: x\r\n" + authorization + authorization + "\r\n", "HTTP/1.1 401",
+		},
+		"a body without credentials": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\nx", "HTTP/1.1 401",
+		},
+		"a page of the web": {
+			"POST /v1/plan HTTP/1.1\r\nHost: x\r\nOrigin: https://evil.example\r\nContent-Length: 2\r\n\r\n{}", "HTTP/1.1 403",
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -169,7 +196,8 @@ func TestHostileRequests(t *testing.T) {
 			}
 			defer func() { _ = conn.Close() }()
 			_ = conn.SetDeadline(time.Now().Add(limit))
-			go func() { _, _ = io.WriteString(conn, tt.send) }() // the server may close the connection before it has read everything
+			// the server may close the connection before it has read everything
+			go func() { _, _ = io.WriteString(conn, tt.send) }()
 			line, err := bufio.NewReader(conn).ReadString('\n')
 			if err != nil || !strings.HasPrefix(line, tt.want) {
 				t.Errorf("the answer is %q, %v; want %s", line, err, tt.want)
@@ -210,7 +238,8 @@ func TestIdleConnectionsDelayNoClient(t *testing.T) {
 	many := min(10000, int(files.Cur)/2)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	worst := make(chan [2]time.Duration, 1) // the duration of the first round, with few connections, and of the longest one
+	// the duration of the first round, with few connections, and of the longest one
+	worst := make(chan [2]time.Duration, 1)
 	failed := make(chan error, 1)
 	go func() { // another client, which sends one request after the other, on new connections and on an old one
 		var first, longest time.Duration
@@ -279,10 +308,13 @@ func TestSecretsStayOnTheMachineWithoutACluster(t *testing.T) {
 	if _, err := with.Status(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if _, err := daemon.New(daemon.Config{DataDir: filepath.Join(t.TempDir(), "d"), Node: "n1", Listen: "0.0.0.0:4747"}); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := daemon.New(daemon.Config{
+		DataDir: filepath.Join(t.TempDir(), "d"), Node: "n1", Listen: "0.0.0.0:4747",
+	}); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("a node without a cluster listens everywhere: %v", err)
 	}
-	if _, err := d.api().CreateToken(t.Context(), client.Write{}, client.NewToken{Name: "x", Role: core.AccessViewer, CSR: "x"}); !errors.As(err, new(*core.Error)) {
+	if _, err := d.api().CreateToken(t.Context(), client.Write{},
+		client.NewToken{Name: "x", Role: core.AccessViewer, CSR: "x"}); !errors.As(err, new(*core.Error)) {
 		t.Errorf("a certificate without a CA: %v", err)
 	}
 }

@@ -19,7 +19,8 @@ import (
 
 // startSetup serves the socket. Before the node is a member, it accepts only the commands to start or join a cluster.
 func (d *Daemon) startSetup(ctx context.Context) (err error) {
-	if d.member.begins, err = d.beginsWith(); err != nil {
+	d.member.begins, err = d.beginsWith()
+	if err != nil {
 		return err
 	}
 	choice := &setup{daemon: d, chosen: make(chan *cluster.Record, 1)}
@@ -57,7 +58,8 @@ func (s *setup) init(ctx context.Context, name string) (core.Joined, error) {
 		return core.Joined{}, err
 	}
 	if configured := s.daemon.cfg.Cluster; configured != "" && configured != name {
-		return core.Joined{}, core.Errorf(core.CodeInvalid, "the configuration names the cluster %q, not %q", configured, name)
+		return core.Joined{}, core.Errorf(core.CodeInvalid, "the configuration names the cluster %q, not %q",
+			configured, name)
 	}
 	record := &cluster.Record{Phase: cluster.PhaseFounding, Node: s.daemon.cfg.Node, Name: name}
 	if err := m.choose(record, func() error { return record.Save(s.daemon.cfg.DataDir) }); err != nil {
@@ -83,7 +85,8 @@ func (s *setup) join(ctx context.Context, token string) (core.Joined, error) {
 	err := m.choose(nil, func() (err error) {
 		joined, record, err = cluster.Join(ctx, cluster.JoinConfig{
 			Token: strings.TrimSpace(token), Node: s.daemon.cfg.Node, Address: m.address, API: apiNames(&s.daemon.cfg),
-			Version: s.daemon.cfg.Version, Level: s.daemon.cfg.level(), DataDir: s.daemon.cfg.DataDir, Credentials: m.credentials,
+			Version: s.daemon.cfg.Version, Level: s.daemon.cfg.level(), DataDir: s.daemon.cfg.DataDir,
+			Credentials: m.credentials,
 		})
 		if err == nil {
 			m.record = record
@@ -94,7 +97,8 @@ func (s *setup) join(ctx context.Context, token string) (core.Joined, error) {
 		return core.Joined{}, err
 	}
 	if name := s.daemon.cfg.Cluster; name != "" && name != joined.Cluster {
-		s.daemon.log.Warn("the configuration names another cluster than the one that was joined", "configured", name, "joined", joined.Cluster)
+		s.daemon.log.Warn("the configuration names another cluster than the one that was joined", "configured", name,
+			"joined", joined.Cluster)
 	}
 	s.chosen <- record
 	return joined, nil
@@ -124,7 +128,8 @@ func (m *member) choose(record *cluster.Record, do func() error) error {
 // tokenEvery is the interval at which the file with a join token is checked, and a failed join is repeated.
 const tokenEvery = 5 * time.Second
 
-// beginsWith describes what the data directory has for the start of the node; empty: nothing, so it waits for a command.
+// beginsWith describes what the data directory has for the start of the node; empty: nothing, so it waits for a
+// command.
 func (d *Daemon) beginsWith() (string, error) {
 	if d.member.record != nil {
 		return "its store", nil
@@ -146,7 +151,8 @@ func (d *Daemon) awaitMembership(ctx context.Context) error {
 		return nil
 	}
 	m.wait("instar cluster init, or instar cluster join TOKEN")
-	d.log.Info("this node is not a member of a cluster yet: it waits for `instar cluster init` or `instar cluster join TOKEN`", "socket", d.cfg.Socket)
+	d.log.Info("this node is not a member of a cluster yet: it waits for `instar cluster init` or `instar cluster "+
+		"join TOKEN`", "socket", d.cfg.Socket)
 	if d.cfg.AwaitsMembership != nil {
 		d.cfg.AwaitsMembership()
 	}
@@ -207,7 +213,8 @@ func (d *Daemon) awaitIdentity(ctx context.Context) error {
 		}
 	}
 	if r := d.member.record; r != nil && r.ID != "" && r.ID != d.store.ClusterID() {
-		return core.Errorf(core.CodeCorrupt, "the store is of cluster %s, the node is a member of %s", d.store.ClusterID(), r.ID).
+		return core.Errorf(core.CodeCorrupt, "the store is of cluster %s, the node is a member of %s",
+			d.store.ClusterID(), r.ID).
 			WithHint("the data directory is a mixture of two: begin with an empty one and join again")
 	}
 	return nil
@@ -217,8 +224,10 @@ func (d *Daemon) awaitIdentity(ctx context.Context) error {
 func (d *Daemon) startCluster(ctx context.Context) (err error) {
 	m := d.member
 	m.cluster, err = cluster.New(cluster.Config{
-		Node: d.cfg.Node, Address: m.address, Peers: d.cfg.Membership.Peers, API: apiNames(&d.cfg), Version: d.cfg.Version, DataDir: d.cfg.DataDir,
-		State: d.state, Raft: raftMembers{d.store}, Mesh: m.mesh, Credentials: m.credentials, Registry: m.registry, Record: m.record,
+		Node: d.cfg.Node, Address: m.address, Peers: d.cfg.Membership.Peers, API: apiNames(&d.cfg),
+		Version: d.cfg.Version, DataDir: d.cfg.DataDir,
+		State: d.state, Raft: raftMembers{d.store}, Mesh: m.mesh, Credentials: m.credentials, Registry: m.registry,
+		Record:    m.record,
 		DeadAfter: d.cfg.Membership.DeadAfter, NodeGrace: d.cfg.Membership.NodeGrace, Level: d.cfg.level(),
 		Now: d.wall.Now, Logger: d.log, CloseTraffic: d.departure().Close,
 	})
@@ -249,7 +258,8 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 }
 
 // ErrLeft ends the daemon of a node that has left its cluster. It is not a failure.
-var ErrLeft = errors.New("this node has left the cluster; its data directory is of no use any more (instard teardown ends what still runs)")
+var ErrLeft = errors.New(
+	"this node has left the cluster; its data directory is of no use any more (instard teardown ends what still runs)")
 
 // apiNames returns the names and addresses at which clients reach the API.
 func apiNames(c *Config) []string {

@@ -26,8 +26,8 @@ func (d *Daemon) startShutdown(context.Context) error {
 	return nil
 }
 
-// prepareLead returns when the loops of the leader may read the state. They must not take instances for healthy that have
-// stopped with this machine.
+// prepareLead returns when the loops of the leader may read the state. They must not take instances for healthy that
+// have stopped with this machine.
 func (d *Daemon) prepareLead(ctx context.Context) error {
 	if err := d.caughtUp(ctx); err != nil {
 		return err

@@ -25,15 +25,17 @@ func declared(name, source string) core.Set {
 // token returns a client with a new token of a role.
 func (n *secureNode) token(name string, role core.AccessRole, services ...string) *client.Client {
 	n.Helper()
-	made, err := n.local.CreateToken(n.Context(), client.Write{}, client.NewToken{Name: name, Role: role, Services: services})
+	made, err := n.local.CreateToken(n.Context(), client.Write{}, client.NewToken{
+		Name: name, Role: role, Services: services,
+	})
 	if err != nil {
 		n.Fatal(err)
 	}
 	return n.open(made.Text)
 }
 
-// With a token, clients can deploy only files that every user of the machine can read. An administrator at the socket can
-// deploy more, but never the node's keys.
+// With a token, clients can deploy only files that every user of the machine can read. An administrator at the socket
+// can deploy more, but never the node's keys.
 func TestWhatMayBeDeployed(t *testing.T) {
 	d := newDir(t)
 	top := filepath.Dir(d.path)
@@ -55,8 +57,10 @@ func TestWhatMayBeDeployed(t *testing.T) {
 	n.until("a driver is up", func() error { return driverUp(n) })
 	deployer := n.token("ci", core.AccessDeployer, "shop")
 	for source, allowed := range map[string][2]bool{ // with the token; at the socket
-		"srv": {true, true}, "home": {false, true}, "env": {false, true}, "home/app": {false, true}, "home/none": {false, false},
-		"d/identity": {false, false}, "d": {false, false}, "srv-keys": {false, false}, "srv/../d/identity": {false, false}, "": {false, false},
+		"srv": {true, true}, "home": {false, true}, "env": {false, true}, "home/app": {false, true},
+		"home/none":  {false, false},
+		"d/identity": {false, false}, "d": {false, false}, "srv-keys": {false, false},
+		"srv/../d/identity": {false, false}, "": {false, false},
 	} {
 		for i, c := range []*client.Client{deployer, n.local} {
 			_, err := c.Plan(t.Context(), declared("shop", top+"/"+source))
@@ -68,10 +72,12 @@ func TestWhatMayBeDeployed(t *testing.T) {
 			}
 		}
 	}
-	if _, err := deployer.Apply(t.Context(), client.Write{}, declared("shop", filepath.Join(d.path, "identity")), nil); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := deployer.Apply(t.Context(), client.Write{}, declared("shop", filepath.Join(d.path, "identity")),
+		nil); core.CodeOf(err) != core.CodeInvalid {
 		t.Fatalf("the keys are deployed: %v", err)
 	}
-	if _, err := n.local.Apply(t.Context(), client.Write{}, declared("shop", filepath.Join(top, "home")), nil); err != nil {
+	if _, err := n.local.Apply(t.Context(), client.Write{}, declared("shop", filepath.Join(top, "home")),
+		nil); err != nil {
 		t.Fatal(err)
 	}
 	first := n.output("shop", "content of home/app")

@@ -18,14 +18,16 @@ func (d *Daemon) openDir(context.Context) (err error) {
 
 func (d *Daemon) openStore(ctx context.Context) (err error) {
 	config := raftstore.Config{
-		Dir: d.dir.File("store"), Node: d.cfg.Node, Cluster: d.cfg.Cluster, Logger: d.log.Named("store"), Observer: d.telemetry, Now: d.wall.Now,
+		Dir: d.dir.File("store"), Node: d.cfg.Node, Cluster: d.cfg.Cluster, Logger: d.log.Named("store"),
+		Observer: d.telemetry, Now: d.wall.Now,
 	}
 	if d.member != nil {
 		config.Heartbeat = d.cfg.Membership.Heartbeat
 		d.member.store(&config)
 		config.Forward = measuredForwarder{config.Forward, d.telemetry}
 	}
-	if d.store, err = raftstore.Open(ctx, config); err != nil {
+	d.store, err = raftstore.Open(ctx, config)
+	if err != nil {
 		return err
 	}
 	if err := d.restoreStaged(ctx); err != nil {

@@ -33,8 +33,9 @@ func (d *Daemon) startMetrics(ctx context.Context) error {
 	mux.Handle("GET /livez", &d.api)
 	mux.Handle("GET /readyz", &d.api)
 	d.scrapes = &http.Server{
-		Handler: mux, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		ErrorLog: d.log.Named("http").StandardLogger(nil),
+		Handler: mux, ReadHeaderTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: 64 << 10,
+		ErrorLog:       d.log.Named("http").StandardLogger(nil),
 	}
 	go func() {
 		if err := d.scrapes.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -95,7 +96,8 @@ func (d *Daemon) storeFigures() telemetry.Store {
 	return telemetry.Store{
 		State: s.State, Leader: s.Leader, Term: s.Term, Voters: s.Voters, Nonvoters: s.Nonvoters, Silent: s.Silent,
 		LogFirst: s.LogFirst, LogLast: s.LogLast, Committed: s.Committed, Applied: s.Applied, Durable: s.Durable,
-		Records: s.Seq, Objects: s.Objects, Queued: s.Queued, QueuedBytes: s.QueuedBytes, Refused: s.Refused, Pending: s.Pending,
+		Records: s.Seq, Objects: s.Objects, Queued: s.Queued, QueuedBytes: s.QueuedBytes, Refused: s.Refused,
+		Pending:   s.Pending,
 		FileBytes: s.FileBytes, LogBytes: s.LogBytes,
 	}
 }
@@ -166,7 +168,8 @@ func (d *Daemon) writeDiagnostics(ctx context.Context, w io.Writer) error {
 	c := &d.cfg
 	node := diagnostics.Node{
 		Name: c.Node, Version: c.Version, Level: c.level(), Waiting: d.waits, Config: map[string]any{
-			"data_dir": c.DataDir, "node": c.Node, "cluster": c.Cluster, "labels": c.Labels, "plugin_dirs": c.PluginDirs, "dev": c.AutoLock,
+			"data_dir": c.DataDir, "node": c.Node, "cluster": c.Cluster, "labels": c.Labels,
+			"plugin_dirs": c.PluginDirs, "dev": c.AutoLock,
 			"socket": c.Socket, "listen": c.Listen, "metrics": c.Metrics, "membership": c.Membership,
 		},
 		Dir: d.dir, State: d.state, Store: d.store, Host: d.host, Gatherer: d.telemetry.Gatherer(), LogTail: c.LogTail,

@@ -32,11 +32,15 @@ func TestMetrics(t *testing.T) {
 	plain := "http://" + made.MetricsAddress().String()
 	text := get(t, plain+"/metrics")
 	for _, line := range []string{
-		`instar_build_info{goversion="`, "instar_raft_is_leader 1", "instar_node_ready 1", `instar_service_instances_healthy{service="hello"} 2`,
-		`instar_instances{node="n1",phase="running"} 2`, `instar_driver_healthy{driver="process",kind="compute",target="local"} 1`,
+		`instar_build_info{goversion="`, "instar_raft_is_leader 1", "instar_node_ready 1",
+		`instar_service_instances_healthy{service="hello"} 2`,
+		`instar_instances{node="n1",phase="running"} 2`,
+		`instar_driver_healthy{driver="process",kind="compute",target="local"} 1`,
 		`instar_driver_calls_total{code="ok",driver="process",kind="compute",method="Create",target="local"} 2`,
-		`instar_route_targets_lagging{route="hello",service="hello"} 0`, `instar_driver_launches_total{driver="proxy",kind="traffic",target="local"} 1`,
-		`instar_api_requests_total{code="200",operation="apply"} 1`, "instar_store_commit_duration_seconds_count ", "instar_heartbeat_acknowledged_age_seconds ",
+		`instar_route_targets_lagging{route="hello",service="hello"} 0`,
+		`instar_driver_launches_total{driver="proxy",kind="traffic",target="local"} 1`,
+		`instar_api_requests_total{code="200",operation="apply"} 1`, "instar_store_commit_duration_seconds_count ",
+		"instar_heartbeat_acknowledged_age_seconds ",
 	} {
 		if !strings.Contains(text, "\n"+line) {
 			t.Errorf("no line %s", line)
@@ -111,7 +115,8 @@ func withoutTarget(t *testing.T, path, driver string) {
 	}
 	targets, _ := record["targets"].([]any)
 	record["targets"] = slices.DeleteFunc(targets, func(v any) bool { return v.(map[string]any)["driver"] == driver })
-	if data, err = json.Marshal(record); err == nil {
+	data, err = json.Marshal(record)
+	if err == nil {
 		err = os.WriteFile(path, data, 0o600)
 	}
 	if err != nil {
@@ -119,7 +124,8 @@ func withoutTarget(t *testing.T, path, driver string) {
 	}
 }
 
-// The bundle has the data for troubleshooting. It has none of the secrets that the test puts everywhere in instar's data.
+// The bundle has the data for troubleshooting. It has none of the secrets that the test puts everywhere in instar's
+// data.
 func TestDebugBundle(t *testing.T) {
 	d := newDir(t)
 	t.Cleanup(func() { withoutTarget(t, filepath.Join(d.path, "node.json"), "absent") }) // teardown would wait for it
@@ -127,9 +133,12 @@ func TestDebugBundle(t *testing.T) {
 	logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: io.MultiWriter(d.Output(), tail)})
 	d.start(func(c *daemon.Config) {
 		c.Logger, c.LogTail = logger, tail
-		c.Targets = append(c.Targets, daemon.Target{Kind: core.DriverCompute, Driver: "absent", Name: "eu", Decode: func([]core.Attribute, bool) (json.RawMessage, error) {
-			return json.RawMessage(`{"password":"` + planted + `target","region":"x"}`), nil
-		}})
+		c.Targets = append(c.Targets, daemon.Target{
+			Kind: core.DriverCompute, Driver: "absent", Name: "eu",
+			Decode: func([]core.Attribute, bool) (json.RawMessage, error) {
+				return json.RawMessage(`{"password":"` + planted + `target","region":"x"}`), nil
+			},
+		})
 	})
 	folder := t.TempDir()
 	config := filepath.Join(folder, "site.conf")
@@ -160,15 +169,19 @@ service "leaky" {
 		t.Fatalf("what ends at once was rolled out:\n%s", out)
 	}
 	token := "instar_" + strings.Repeat("abcdefgh", 6)
-	logger.Warn("a careless line", "env", planted+`env "quoted"`, "token", token, "url", "https://user:"+planted+"url@example.com/")
+	logger.Warn("a careless line", "env", planted+`env "quoted"`, "token", token,
+		"url", "https://user:"+planted+"url@example.com/")
 
 	bundle := filepath.Join(folder, "out.tar.gz")
 	d.cli("debug", "-o", bundle)
 	files := unpack(t, bundle)
 	for name, has := range map[string]string{
-		"version.json": `"1.0.0"`, "config.json": `"process"`, "store.json": `"state": "leader"`, "members.json": `"n1"`, "metrics.txt": "instar_raft_is_leader 1",
-		"goroutines.txt": "goroutine ", "heap.pprof": "\x1f\x8b", "audit.json": "service.apply", "disk.json": "free_bytes", "logs/instard.log": "a careless line",
-		"logs/compute-process-local.log": "", "state/services.json": "leaky", "state/revisions.json": `"PASSWORD": "(masked)"`, "state/rollouts.json": `"failed"`,
+		"version.json": `"1.0.0"`, "config.json": `"process"`, "store.json": `"state": "leader"`,
+		"members.json": `"n1"`, "metrics.txt": "instar_raft_is_leader 1",
+		"goroutines.txt": "goroutine ", "heap.pprof": "\x1f\x8b", "audit.json": "service.apply",
+		"disk.json": "free_bytes", "logs/instard.log": "a careless line",
+		"logs/compute-process-local.log": "", "state/services.json": "leaky",
+		"state/revisions.json": `"PASSWORD": "(masked)"`, "state/rollouts.json": `"failed"`,
 		"drivers.json": `"Launches": 1`, "state/nodes.json": "n1",
 	} {
 		if got, there := files[name]; !there || !strings.Contains(got, has) {

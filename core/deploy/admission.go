@@ -44,7 +44,9 @@ type requester struct {
 
 func requesterOf(ctx context.Context, meta core.Meta) requester {
 	caller := identity.CallerOf(ctx)
-	return requester{principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller}
+	return requester{
+		principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller,
+	}
 }
 
 // newProposal returns the proposal of a command, without services. Automatic scaling that only observes is a plan.
@@ -74,7 +76,9 @@ func (p *proposal) addSet(set core.Set, plan *core.Plan) {
 	p.services = make([]proposed, len(set.Services))
 	for i := range set.Services {
 		d, sp := &set.Services[i], &plan.Services[i]
-		p.services[i] = proposed{name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch}
+		p.services[i] = proposed{
+			name: d.Name, action: sp.Action, count: sp.Count, spec: &d.Spec, scale: d.Scale, patch: d.Patch,
+		}
 		p.services[i].startWithout = d.StartWithout
 		if sp.Action == core.ActionReturn || sp.Action == core.ActionScale {
 			p.services[i].revision = sp.To
@@ -163,7 +167,8 @@ func (p *proposal) warn(service, format string, args ...any) {
 	}
 }
 
-// addWarnings adds the warnings of admission to a plan. Those about a service that only its environment changes go to the environment.
+// addWarnings adds the warnings of admission to a plan. Those about a service that only its environment changes go to
+// the environment.
 func (p *proposal) addWarnings(plan *core.Plan) {
 	left := maps.Clone(p.warnings)
 	for i := range plan.Services {

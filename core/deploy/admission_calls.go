@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// checkNeighbours refuses calls that the called service does not allow or cannot answer, and services that wait for each other. A rollback only
-// goes back to what was allowed before.
+// checkNeighbours refuses calls that the called service does not allow or cannot answer, and services that wait for
+// each other. A rollback only goes back to what was allowed before.
 func checkNeighbours(r state.Reader, p *proposal) error {
 	if p.kind == kindRollback {
 		return nil
@@ -26,7 +26,8 @@ func checkNeighbours(r state.Reader, p *proposal) error {
 			}
 		}
 		for _, caller := range planning.Callers(r, s.name) {
-			if spec := p.desiredSpec(r, caller); spec != nil && slices.ContainsFunc(spec.Calls, func(c core.Call) bool { return c.Service == s.name }) {
+			if spec := p.desiredSpec(r, caller); spec != nil &&
+				slices.ContainsFunc(spec.Calls, func(c core.Call) bool { return c.Service == s.name }) {
 				if err := checkCall(r, p, caller, s.name); err != nil {
 					return err
 				}
@@ -41,7 +42,8 @@ func checkNeighbours(r state.Reader, p *proposal) error {
 
 func checkCall(r state.Reader, p *proposal, caller, service string) error {
 	refused := func(hint, format string, args ...any) error {
-		return core.Errorf(core.CodeInvalid, "service %q uses the address of service %q, %s", caller, service, fmt.Sprintf(format, args...)).
+		return core.Errorf(core.CodeInvalid, "service %q uses the address of service %q, %s",
+			caller, service, fmt.Sprintf(format, args...)).
 			WithObject(core.KindService, caller).WithHint("%s", hint)
 	}
 	spec := p.desiredSpec(r, service)
@@ -49,9 +51,11 @@ func checkCall(r state.Reader, p *proposal, caller, service string) error {
 	case spec == nil:
 		return refused("apply that service before, or together with this one", "which does not exist")
 	case spec.AllowFrom != nil && caller != service && !slices.Contains(spec.AllowFrom, caller):
-		return refused(fmt.Sprintf("add %q to allow_from of service %q", caller, service), "which allows calls only from %s", orNone(spec.AllowFrom))
+		return refused(fmt.Sprintf("add %q to allow_from of service %q", caller, service), "which allows calls only from %s",
+			orNone(spec.AllowFrom))
 	case spec.LinkPort() == "":
-		return refused(fmt.Sprintf("declare one port in service %q, or call one of its ports http", service), "and it is not clear which of its %d ports that means", len(spec.Ports))
+		return refused(fmt.Sprintf("declare one port in service %q, or call one of its ports http", service),
+			"and it is not clear which of its %d ports that means", len(spec.Ports))
 	}
 	return nil
 }
@@ -73,13 +77,14 @@ func checkDependencies(r state.Reader, p *proposal, s *proposed) error {
 	}
 	if circle := findCircle(r, p, []string{s.name}); circle != nil {
 		return core.Errorf(core.CodeInvalid, "services wait for each other: %s", strings.Join(circle, " depends on ")).
-			WithObject(core.KindService, s.name).WithHint("remove one of them from depends_on; services that only call each other need no order")
+			WithObject(core.KindService, s.name).
+			WithHint("remove one of them from depends_on; services that only call each other need no order")
 	}
 	return checkDetour(r, p, s)
 }
 
-// checkDetour refuses the first start of a service in an environment if it waits for an outside service that waits for the same environment.
-// The environment serves only when all its services run.
+// checkDetour refuses the first start of a service in an environment if it waits for an outside service that waits for
+// the same environment. The environment serves only when all its services run.
 func checkDetour(r state.Reader, p *proposal, s *proposed) error {
 	environment := p.environments[s.name]
 	if environment == "" || hasServed(r, s.name) {
@@ -95,7 +100,8 @@ func checkDetour(r state.Reader, p *proposal, s *proposed) error {
 		seen[outside] = true
 		for _, next := range spec.DependsOn {
 			if p.environments[next] == environment && !hasServed(r, next) {
-				return core.Errorf(core.CodeInvalid, "service %q of environment %q waits for service %q, which waits for service %q of the same environment",
+				return core.Errorf(core.CodeInvalid,
+					"service %q of environment %q waits for service %q, which waits for service %q of the same environment",
 					s.name, environment, outside, next).WithObject(core.KindService, s.name).
 					WithHint("add %q to the environment, or remove one of them from depends_on", outside)
 			}
@@ -110,7 +116,8 @@ func hasServed(r state.Reader, service string) bool {
 	return svc.Active != 0
 }
 
-// findCircle returns a chain of dependencies that begins with path and leads back to its first service; nil: there is none.
+// findCircle returns a chain of dependencies that begins with path and leads back to its first service; nil: there is
+// none.
 func findCircle(r state.Reader, p *proposal, path []string) []string {
 	seen := map[string]bool{}
 	var find func(path []string) []string
@@ -138,7 +145,8 @@ func findCircle(r state.Reader, p *proposal, path []string) []string {
 
 // desiredSpec returns the spec that a service will have after the change; nil: there is no such service.
 func (p *proposal) desiredSpec(r state.Reader, service string) *core.Spec {
-	if i := slices.IndexFunc(p.services, func(s proposed) bool { return s.name == service }); i >= 0 && p.services[i].spec != nil {
+	if i := slices.IndexFunc(p.services, func(s proposed) bool { return s.name == service }); i >= 0 &&
+		p.services[i].spec != nil {
 		return p.services[i].spec
 	}
 	svc, ok := state.Services.Get(r, service)
@@ -152,7 +160,8 @@ func (p *proposal) desiredSpec(r state.Reader, service string) *core.Spec {
 	return &rev.Spec
 }
 
-// checkNotCalled refuses to delete a service that others call. Two services that call each other can be deleted one after the other.
+// checkNotCalled refuses to delete a service that others call. Two services that call each other can be deleted one
+// after the other.
 func checkNotCalled(r state.Reader, service string) error {
 	for _, caller := range planning.Callers(r, service) {
 		svc, _ := state.Services.Get(r, caller)
@@ -172,15 +181,18 @@ func isCalled(r state.Reader, p *proposal, service string) bool {
 	})
 }
 
-// checkRequests refuses to update a service with a canary, or with an analysis of requests, if it gets no requests. A first revision needs
-// none, so its callers can be applied later.
+// checkRequests refuses to update a service with a canary, or with an analysis of requests, if it gets no requests. A
+// first revision needs none, so its callers can be applied later.
 func checkRequests(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		declared := &s.spec.Rollout
 		needs := len(declared.Canary) > 0 || declared.Analysis != nil && len(declared.Analysis.Queries) == 0
-		if needs && p.kind == kindApply && !p.plans && s.action == core.ActionUpdate && len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) {
-			return core.Errorf(core.CodeInvalid, "the rollout of service %q needs requests, but the service has no route, and no other service calls it", s.name).
-				WithObject(core.KindService, s.name).WithHint("add a route, or remove the strategy %q and the analysis", core.StrategyCanary)
+		if needs && p.kind == kindApply && !p.plans && s.action == core.ActionUpdate && len(s.spec.Routes) == 0 &&
+			!isCalled(r, p, s.name) {
+			return core.Errorf(core.CodeInvalid,
+				"the rollout of service %q needs requests, but the service has no route, and no other service calls it", s.name).
+				WithObject(core.KindService, s.name).WithHint("add a route, or remove the strategy %q and the analysis",
+				core.StrategyCanary)
 		}
 	}
 	return nil

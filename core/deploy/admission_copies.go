@@ -9,10 +9,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A copy inherits the secrets of its original, and calls the same services outside. These rules hold for as long as it exists.
+// A copy inherits the secrets of its original, and calls the same services outside. These rules hold for as long as it
+// exists.
 
-// copyOf returns the copy of an environment that has a service, and the service of which that is a copy. original is empty for a service
-// that was added to the copy later; ok is false if the service belongs to no copy.
+// copyOf returns the copy of an environment that has a service, and the service of which that is a copy. original is
+// empty for a service that was added to the copy later; ok is false if the service belongs to no copy.
 func copyOf(r state.Reader, service string) (is core.Environment, original string, ok bool) {
 	for name, is := range state.Environments.All(r) {
 		if is.CopyOf == "" || !slices.Contains(is.Services, service) && !slices.Contains(is.Own, service) {
@@ -37,8 +38,8 @@ func originalsOf(r state.Reader, service string) (originals []string) {
 	}
 }
 
-// mayChangeOrOwns reports whether a caller may change a service, or the one of which it is a copy. So a copy never keeps the owner of a
-// secret from changing that secret, or from removing the copy.
+// mayChangeOrOwns reports whether a caller may change a service, or the one of which it is a copy. So a copy never
+// keeps the owner of a secret from changing that secret, or from removing the copy.
 func mayChangeOrOwns(r state.Reader, caller identity.Caller, service string) bool {
 	if caller.MayChange(service) {
 		return true
@@ -59,8 +60,8 @@ func inheritedSecrets(r state.Reader, s *core.Spec, original string) (names []st
 	return names
 }
 
-// checkCopies refuses new revisions of a copy's service that would get secrets of an original which the caller may not change (I12), or
-// would run tasks against state outside the copy (I11).
+// checkCopies refuses new revisions of a copy's service that would get secrets of an original which the caller may not
+// change (I12), or would run tasks against state outside the copy (I11).
 func checkCopies(r state.Reader, p *proposal) error {
 	caller := p.requester.caller
 	for s := range p.changes {
@@ -73,7 +74,8 @@ func checkCopies(r state.Reader, p *proposal) error {
 		}
 		for _, original := range originalsOf(r, s.name) {
 			secrets := inheritedSecrets(r, s.spec, original)
-			if len(secrets) > 0 && s.action != core.ActionReturn && caller.Role == core.AccessDeployer && !mayChangeOrOwns(r, caller, original) {
+			if len(secrets) > 0 && s.action != core.ActionReturn && caller.Role == core.AccessDeployer &&
+				!mayChangeOrOwns(r, caller, original) {
 				return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose secret %q its copy %q would get",
 					caller.Principal, original, secrets[0], s.name).WithObject(core.KindService, s.name).
 					WithHint("use a secret of the copy instead: instar secret set %s-%s -service %s", is.Name, secrets[0], s.name)
@@ -83,11 +85,12 @@ func checkCopies(r state.Reader, p *proposal) error {
 	return checkTasksOfCopies(r, p)
 }
 
-// mayDetach refuses a deployer to take a service out of its copy while it has secrets of an original that the deployer may not change.
-// checkCopies would not see it afterwards.
+// mayDetach refuses a deployer to take a service out of its copy while it has secrets of an original that the deployer
+// may not change. checkCopies would not see it afterwards.
 func mayDetach(r state.Reader, caller identity.Caller, service string) error {
 	for _, original := range originalsOf(r, service) {
-		if secrets := secretsOfBoth(r, service, original); len(secrets) > 0 && caller.Role == core.AccessDeployer && !caller.MayChange(original) {
+		if secrets := secretsOfBoth(r, service, original); len(secrets) > 0 && caller.Role == core.AccessDeployer &&
+			!caller.MayChange(original) {
 			return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose secret %q the service %q would keep",
 				caller.Principal, original, secrets[0].Name, service).WithObject(core.KindService, service).
 				WithHint("delete the service, or remove the copy with -services")
@@ -106,7 +109,8 @@ func secretsOfBoth(r state.Reader, a, b string) (secrets []core.Secret) {
 	return secrets
 }
 
-// revokeInherited takes the secrets of its originals from a deleted service of a copy, so that a new service with its name gets none.
+// revokeInherited takes the secrets of its originals from a deleted service of a copy, so that a new service with its
+// name gets none.
 func revokeInherited(tx *state.Tx, service string) {
 	for _, original := range originalsOf(tx, service) {
 		for _, secret := range secretsOfBoth(tx, service, original) {

@@ -41,17 +41,22 @@ func (c *copyScope) command() string {
 // isInside reports whether a service belongs to the copy, or to a copy of it.
 func (c *copyScope) isInside(service string) bool {
 	members := c.is.AllServices()
-	return slices.ContainsFunc(append(originalsOf(c.r, service), service), func(name string) bool { return slices.Contains(members, name) })
+	return slices.ContainsFunc(append(originalsOf(c.r, service), service), func(name string) bool {
+		return slices.Contains(members, name)
+	})
 }
 
-// uses returns the ways out of the copy that a spec has. Tasks have the same addresses, secrets and volumes as instances.
+// uses returns the ways out of the copy that a spec has. Tasks have the same addresses, secrets and volumes as
+// instances.
 func (c *copyScope) uses(service string, s *core.Spec) []outsideUse {
 	return slices.Concat(c.calls(s), c.foreignSecrets(service, s), c.foreignVolumes(service, s), c.foreignRoutes(s))
 }
 
 // unshared returns the uses that no operator has accepted.
 func (c *copyScope) unshared(service string, s *core.Spec) []outsideUse {
-	return slices.DeleteFunc(c.uses(service, s), func(use outsideUse) bool { return slices.Contains(c.is.Shared, use.share) })
+	return slices.DeleteFunc(c.uses(service, s), func(use outsideUse) bool {
+		return slices.Contains(c.is.Shared, use.share)
+	})
 }
 
 // calls returns the services outside whose addresses a spec has.
@@ -64,13 +69,15 @@ func (c *copyScope) calls(s *core.Spec) (uses []outsideUse) {
 		if own := c.is.Name + "-" + call.Service; c.isInside(own) {
 			remedy = fmt.Sprintf("use service.%s.address", own)
 		}
-		uses = append(uses, outsideUse{call.Service, fmt.Sprintf("the service %q, which is outside the copy", call.Service), remedy})
+		uses = append(uses, outsideUse{
+			call.Service, fmt.Sprintf("the service %q, which is outside the copy", call.Service), remedy,
+		})
 	}
 	return uses
 }
 
-// foreignSecrets returns the secrets of a spec that a service outside has, too. instar does not read values, so each may be the address
-// or the key of a database.
+// foreignSecrets returns the secrets of a spec that a service outside has, too. instar does not read values, so each
+// may be the address or the key of a database.
 func (c *copyScope) foreignSecrets(service string, s *core.Spec) (uses []outsideUse) {
 	for _, pin := range s.Secrets {
 		stored, _ := state.Secrets.Get(c.r, pin.Name)
@@ -83,8 +90,9 @@ func (c *copyScope) foreignSecrets(service string, s *core.Spec) (uses []outside
 			continue
 		}
 		uses = append(uses, outsideUse{
-			share:  sharedSecret + pin.Name,
-			target: fmt.Sprintf("whatever the secret %q of service %q points to, which counts as outside the copy", pin.Name, users[i]),
+			share: sharedSecret + pin.Name,
+			target: fmt.Sprintf("whatever the secret %q of service %q points to, which counts as outside the copy",
+				pin.Name, users[i]),
 			remedy: fmt.Sprintf("give the copy its own secret: instar secret set %s-%s -service %s < FILE, then %s -update",
 				c.is.Name, pin.Name, service, c.command()),
 		})
@@ -150,7 +158,8 @@ func (c *copyScope) texts(s *core.Spec) []string {
 // writtenAddress is the host of a URL, or a host with a port.
 type writtenAddress struct{ host, port string }
 
-// addressPattern matches the host and the port of a URL, and HOST:PORT. A host name alone is rarely an address: ALLOWED_HOSTS has some.
+// addressPattern matches the host and the port of a URL, and HOST:PORT. A host name alone is rarely an address:
+// ALLOWED_HOSTS has some.
 var addressPattern = regexp.MustCompile(`://(?:[^/@\s"]*@)?([a-z0-9.-]+)(?::([0-9]+))?|([a-z0-9.-]+):([0-9]+)\b`)
 
 // writtenAddresses returns the addresses in texts, sorted.
@@ -164,13 +173,15 @@ func writtenAddresses(texts []string) (found []writtenAddress) {
 	return slices.Compact(found)
 }
 
-// leadsTo reports whether the address is that of a route. The fixed ports of the spec that has the address are its own listeners.
+// leadsTo reports whether the address is that of a route. The fixed ports of the spec that has the address are its own
+// listeners.
 func (a writtenAddress) leadsTo(r state.Reader, route *core.RouteSpec, s *core.Spec) bool {
 	if route.Host != "" {
 		return a.host == route.Host
 	}
 	host, port, err := net.SplitHostPort(route.Listen)
-	if err != nil || a.port != port || slices.ContainsFunc(s.Ports, func(own core.Port) bool { return fmt.Sprint(own.Number) == port }) {
+	if err != nil || a.port != port ||
+		slices.ContainsFunc(s.Ports, func(own core.Port) bool { return fmt.Sprint(own.Number) == port }) {
 		return false
 	}
 	return a.host == host || a.host == "localhost" || net.ParseIP(a.host).IsLoopback() || state.Nodes.Seq(r, a.host) != 0
@@ -212,12 +223,15 @@ func (o *outsideRefusal) err() error {
 	if len(shares) > 1 {
 		more = "; tasks of the copy would also use " + strings.Join(shares[1:], ", ")
 	}
-	return core.Errorf(core.CodeConflict, "%s of service %q would run against %s %q%s", what, o.service, o.uses[0].target, o.scope.is.Name, more).
+	return core.Errorf(core.CodeConflict, "%s of service %q would run against %s %q%s",
+		what, o.service, o.uses[0].target, o.scope.is.Name, more).
 		WithObject(core.KindService, o.service).
-		WithHint("%s; or accept it: %s -share %s", strings.Join(remedies, "; "), o.scope.command(), strings.Join(shares, " -share "))
+		WithHint("%s; or accept it: %s -share %s",
+			strings.Join(remedies, "; "), o.scope.command(), strings.Join(shares, " -share "))
 }
 
-// checkTasksOfCopies refuses revisions of a copy's services whose rollouts or schedules would run tasks against state outside the copy.
+// checkTasksOfCopies refuses revisions of a copy's services whose rollouts or schedules would run tasks against state
+// outside the copy.
 func checkTasksOfCopies(r state.Reader, p *proposal) error {
 	var refusal outsideRefusal
 	for s := range p.changes {
@@ -246,8 +260,9 @@ func (p *proposal) copyWith(r state.Reader, service string) (core.Environment, b
 	return is, is.CopyOf != ""
 }
 
-// runsAlready reports whether a spec differs from the active revision only in the values of its secrets, and in the revisions that it calls.
-// Its tasks have run before. A refusal would keep the owner of a secret from changing it for the original.
+// runsAlready reports whether a spec differs from the active revision only in the values of its secrets, and in the
+// revisions that it calls. Its tasks have run before. A refusal would keep the owner of a secret from changing it for
+// the original.
 func runsAlready(r state.Reader, service string, s *core.Spec) bool {
 	svc, _ := state.Services.Get(r, service)
 	active, serves := state.Revisions.Get(r, core.RevisionID(service, svc.Active))

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A service that had data never starts without it, unless its declaration says so (invariant I11). The declaration is the only
-// consent that a command with -yes, a Git source and Terraform can all give.
+// A service that had data never starts without it, unless its declaration says so (invariant I11). The declaration is
+// the only consent that a command with -yes, a Git source and Terraform can all give.
 
 // leftData is data that a service would not find after a change.
 type leftData struct {
@@ -18,8 +18,8 @@ type leftData struct {
 	remedy string // how to keep the data
 }
 
-// checkDataKept refuses a change after which a service would start without its data. A rollback and a return to a checkpoint
-// name a revision, and with it the volumes. They are refused only if one of these was renamed.
+// checkDataKept refuses a change after which a service would start without its data. A rollback and a return to a
+// checkpoint name a revision, and with it the volumes. They are refused only if one of these was renamed.
 func checkDataKept(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		if err := checkNotRenamed(r, s); err != nil {
@@ -30,7 +30,8 @@ func checkDataKept(r state.Reader, p *proposal) error {
 		}
 		for _, left := range slices.Concat(dataLeftBy(r, s.name, s.spec), dataOfPredecessors(r, p, s)) {
 			if !slices.Contains(s.startWithout, left.entry) {
-				return core.Errorf(core.CodeConflict, "service %q would start without %s", s.name, left.what).WithObject(core.KindService, s.name).
+				return core.Errorf(core.CodeConflict, "service %q would start without %s", s.name, left.what).
+					WithObject(core.KindService, s.name).
 					WithHint("%s. If that is what you want, add to the service: start_without = [%q]", left.remedy, left.entry)
 			}
 		}
@@ -43,17 +44,19 @@ func checkNotRenamed(r state.Reader, s *proposed) error {
 	for _, v := range s.spec.Volumes {
 		vol, _ := state.Volumes.Get(r, core.VolumeID(s.name, v.Name))
 		if vol.RenamedTo != "" && v.Source == "" && s.count > 0 {
-			return core.Errorf(core.CodeConflict, "service %q would start without its data: volume %s was renamed to %s", s.name, vol.ID(), vol.RenamedTo).
+			return core.Errorf(core.CodeConflict, "service %q would start without its data: volume %s was renamed to %s",
+				s.name, vol.ID(), vol.RenamedTo).
 				WithObject(core.KindService, s.name).
-				WithHint("apply the declaration with the new name, or rename it back: `instar volume rename %s %s`. To start empty: `instar volume remove %s`",
+				WithHint("apply the declaration with the new name, or rename it back: `instar volume rename %s %s`. "+
+					"To start empty: `instar volume remove %s`",
 					vol.RenamedTo, vol.ID(), vol.ID())
 		}
 	}
 	return nil
 }
 
-// warnOfLeftData returns a sentence for each volume that a service does not find any more with a spec, and for each other service
-// of which it may be the successor.
+// warnOfLeftData returns a sentence for each volume that a service does not find any more with a spec, and for each
+// other service of which it may be the successor.
 func warnOfLeftData(r state.Reader, d *core.Declared) (warnings []string) {
 	for _, left := range dataLeftBy(r, d.Name, &d.Spec) {
 		warnings = append(warnings, "it starts without "+left.what+"; nothing is deleted")
@@ -79,8 +82,8 @@ func isCopy(r state.Reader, service string) bool {
 	return false
 }
 
-// dataLeftBy returns the data of a service that it would not find with the next spec. It omits what the desired revision has
-// left already, because that was accepted.
+// dataLeftBy returns the data of a service that it would not find with the next spec. It omits what the desired
+// revision has left already, because that was accepted.
 func dataLeftBy(r state.Reader, service string, next *core.Spec) (left []leftData) {
 	svc, _ := state.Services.Get(r, service)
 	desired, isDesired := state.Revisions.Get(r, core.RevisionID(service, svc.Revision))
@@ -97,8 +100,9 @@ func dataLeftBy(r state.Reader, service string, next *core.Spec) (left []leftDat
 	return left
 }
 
-// volumesWithData returns the volumes to which a service has written: those of its active revision. A service that has not served
-// yet has those of a deleted one with its name, if it declares a new volume or another source instead of them.
+// volumesWithData returns the volumes to which a service has written: those of its active revision. A service that has
+// not served yet has those of a deleted one with its name, if it declares a new volume or another source instead of
+// them.
 func volumesWithData(r state.Reader, svc *core.Service, service string, next *core.Spec) (had []core.VolumeSpec) {
 	if active, serves := state.Revisions.Get(r, core.RevisionID(service, svc.Active)); serves {
 		return slices.DeleteFunc(slices.Clone(active.Spec.Volumes), func(v core.VolumeSpec) bool {
@@ -118,7 +122,8 @@ func volumesWithData(r state.Reader, svc *core.Service, service string, next *co
 	if slices.ContainsFunc(next.Volumes, isNew) {
 		return had
 	}
-	return slices.DeleteFunc(had, func(h core.VolumeSpec) bool { // the others were left earlier; these may have another path
+	// the others were left earlier; these may have another path
+	return slices.DeleteFunc(had, func(h core.VolumeSpec) bool {
 		return !slices.ContainsFunc(next.Volumes, func(v core.VolumeSpec) bool { return isSameData(&h, &v) })
 	})
 }
@@ -151,18 +156,22 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 			fmt.Sprintf("keep the source, or stop the service with `instar service scale %s 0` and copy the data", service),
 		}, true
 	}
-	left := leftData{core.WithoutVolume + id, "the data of volume " + id, "to keep the data, keep the volume block as it was"}
+	left := leftData{
+		core.WithoutVolume + id, "the data of volume " + id, "to keep the data, keep the volume block as it was",
+	}
 	for _, v := range next.Volumes {
-		if vol, _ := state.Volumes.Get(r, core.VolumeID(service, v.Name)); v.Source == "" && (!vol.Exists() || v.Path == had.Path) {
-			left.remedy = fmt.Sprintf("to keep the data, keep the name, or run `instar service scale %s 0` and `instar volume rename %s %s` first",
+		if vol, _ := state.Volumes.Get(r, core.VolumeID(service, v.Name)); v.Source == "" &&
+			(!vol.Exists() || v.Path == had.Path) {
+			left.remedy = fmt.Sprintf(
+				"to keep the data, keep the name, or run `instar service scale %s 0` and `instar volume rename %s %s` first",
 				service, id, core.VolumeID(service, v.Name))
 		}
 	}
 	return left, true
 }
 
-// dataOfPredecessors returns the data of services that a new one seems to replace under another name: they have a similar volume,
-// and are deleted, or lose a route or a caller to the new one.
+// dataOfPredecessors returns the data of services that a new one seems to replace under another name: they have a
+// similar volume, and are deleted, or lose a route or a caller to the new one.
 func dataOfPredecessors(r state.Reader, p *proposal, s *proposed) (left []leftData) {
 	for _, vol := range similarVolumes(r, s.name, s.spec) {
 		svc, exists := state.Services.Get(r, vol.Service)
@@ -176,11 +185,13 @@ func dataOfPredecessors(r state.Reader, p *proposal, s *proposed) (left []leftDa
 func predecessorData(service string, vol *core.Volume) leftData {
 	return leftData{
 		core.WithoutVolume + vol.ID(), "the data of volume " + vol.ID(),
-		fmt.Sprintf("if service %s is renamed, stop it and run `instar volume rename %s %s` first", vol.Service, vol.ID(), core.VolumeID(service, vol.Name)),
+		fmt.Sprintf("if service %s is renamed, stop it and run `instar volume rename %s %s` first",
+			vol.Service, vol.ID(), core.VolumeID(service, vol.Name)),
 	}
 }
 
-// similarVolumes returns the volumes of other services that have the name and the path of an empty volume of a new service.
+// similarVolumes returns the volumes of other services that have the name and the path of an empty volume of a new
+// service.
 func similarVolumes(r state.Reader, service string, spec *core.Spec) (similar []core.Volume) {
 	if svc, _ := state.Services.Get(r, service); svc.Active != 0 || svc.Revision != 0 {
 		return nil
@@ -203,7 +214,8 @@ func takesOver(r state.Reader, p *proposal, s *proposed, from *core.Service) boo
 	active, _ := state.Revisions.Get(r, core.RevisionID(from.Name, from.Active))
 	for _, old := range active.Spec.Routes {
 		if slices.ContainsFunc(s.spec.Routes, func(next core.RouteSpec) bool {
-			return next.Name == old.Name || next.Listen == old.Listen && next.Host == old.Host && next.Path == old.Path && next.Target == old.Target
+			return next.Name == old.Name || next.Listen == old.Listen && next.Host == old.Host &&
+				next.Path == old.Path && next.Target == old.Target
 		}) {
 			return true
 		}

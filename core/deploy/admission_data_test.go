@@ -14,8 +14,12 @@ import (
 func (o *Engine) serveSpec(t *testing.T, name, node string, spec core.Spec) {
 	t.Helper()
 	o.write(t, func(tx *state.Tx) {
-		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: core.Format, Service: name, Number: 1, Spec: spec})
-		state.Services.Put(tx, name, core.Service{Format: core.Format, Name: name, Count: 1, Revision: 1, Active: 1, Revisions: 1})
+		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{
+			Format: core.Format, Service: name, Number: 1, Spec: spec,
+		})
+		state.Services.Put(tx, name, core.Service{
+			Format: core.Format, Name: name, Count: 1, Revision: 1, Active: 1, Revisions: 1,
+		})
 		planning.PutVolumes(tx, name, node, &spec, time.Now())
 	})
 }
@@ -31,7 +35,8 @@ func wantLeft(t *testing.T, o *Engine, entry string, services ...proposed) {
 	t.Helper()
 	p := &proposal{kind: kindApply, services: services}
 	err := checkDataKept(o.state.View(), p)
-	if e, refused := core.AsError(err); refused != (entry != "") || refused && !strings.HasSuffix(e.Hint, `start_without = ["`+entry+`"]`) {
+	if e, refused := core.AsError(err); refused != (entry != "") ||
+		refused && !strings.HasSuffix(e.Hint, `start_without = ["`+entry+`"]`) {
 		t.Fatalf("%s with %+v: %+v, want the entry %q", services[0].name, services[0].spec.Volumes, e, entry)
 	}
 	services[0].startWithout = []string{entry}
@@ -42,8 +47,11 @@ func wantLeft(t *testing.T, o *Engine, entry string, services ...proposed) {
 
 func TestAServiceDoesNotStartWithoutItsData(t *testing.T) {
 	o := served(t)
-	data, host := core.VolumeSpec{Name: "data", Path: "data"}, core.VolumeSpec{Name: "host", Path: "host", Source: "/srv/a"}
-	o.serveSpec(t, "db", "n1", withVolumes(data, host, core.VolumeSpec{Name: "fonts", Path: "fonts", Source: "/fonts", ReadOnly: true}))
+	data, host := core.VolumeSpec{Name: "data", Path: "data"}, core.VolumeSpec{
+		Name: "host", Path: "host", Source: "/srv/a",
+	}
+	o.serveSpec(t, "db", "n1",
+		withVolumes(data, host, core.VolumeSpec{Name: "fonts", Path: "fonts", Source: "/fonts", ReadOnly: true}))
 	for _, test := range []struct {
 		entry string
 		next  core.Spec
@@ -86,7 +94,8 @@ func TestARenamedServiceDoesNotStartEmpty(t *testing.T) {
 		t.Errorf("the plan of a similar service has the warnings %q", warnings)
 	}
 	wantLeft(t, o, "volume:db/data", proposeSpec("pg", routed))
-	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain), proposeSpec("web", core.Spec{Calls: []core.Call{{Service: "pg"}}}))
+	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain),
+		proposeSpec("web", core.Spec{Calls: []core.Call{{Service: "pg"}}}))
 	o.write(t, func(tx *state.Tx) { state.Services.Delete(tx, "db") })
 	wantLeft(t, o, "volume:db/data", proposeSpec("pg", plain))
 	wantLeft(t, o, "", proposeSpec("pg", withVolumes(core.VolumeSpec{Name: "data", Path: "other"})))

@@ -34,9 +34,11 @@ func checkTasks(r state.Reader, p *proposal) error {
 		if i < 0 || s.action == core.ActionScale || DriverCan(r, s.spec.Compute.Driver, sdk.CapCommand) {
 			continue
 		}
-		return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run task %s: it runs only the configured command",
+		return core.Errorf(core.CodeUnsupported,
+			"service %q: the compute driver %s cannot run task %s: it runs only the configured command",
 			s.name, s.spec.Compute.Driver, s.spec.Tasks[i].Name).WithObject(core.KindService, s.name).
-			WithHint("use a driver with the capability %q on every node; `instar driver list` shows the capabilities", sdk.CapCommand)
+			WithHint("use a driver with the capability %q on every node; `instar driver list` shows the capabilities",
+				sdk.CapCommand)
 	}
 	return nil
 }
@@ -44,8 +46,10 @@ func checkTasks(r state.Reader, p *proposal) error {
 // checkHealthCommands refuses health commands if the compute driver cannot run them.
 func checkHealthCommands(r state.Reader, p *proposal) error {
 	for s := range p.changes {
-		if driver := s.spec.Compute.Driver; s.action != core.ActionScale && slices.ContainsFunc(s.spec.Health, isCommand) && !DriverCan(r, driver, sdk.CapHealthCommand) {
-			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run health commands", s.name, driver).
+		if driver := s.spec.Compute.Driver; s.action != core.ActionScale &&
+			slices.ContainsFunc(s.spec.Health, isCommand) && !DriverCan(r, driver, sdk.CapHealthCommand) {
+			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s cannot run health commands",
+				s.name, driver).
 				WithObject(core.KindService, s.name).WithHint(`use health "http" or health "tcp"`)
 		}
 	}
@@ -60,7 +64,9 @@ func checkConfigPorts(r state.Reader, p *proposal) error {
 		for i := range s.spec.Mounts {
 			m, driver := &s.spec.Mounts[i], s.spec.Compute.Driver
 			if s.action != core.ActionScale && s.spec.HasChosenPort(m) && !DriverCan(r, driver, sdk.CapExpandMounts) {
-				return core.Errorf(core.CodeUnsupported, "service %q: the config %q contains a port without a number, and the compute driver %s cannot fill it in", s.name, m.Config, driver).
+				return core.Errorf(core.CodeUnsupported,
+					"service %q: the config %q contains a port without a number, and the compute driver %s cannot fill it in",
+					s.name, m.Config, driver).
 					WithObject(core.KindService, s.name).WithHint("set number in the port block")
 			}
 		}
@@ -75,15 +81,19 @@ func checkSecrets(r state.Reader, p *proposal) error {
 			continue
 		}
 		if driver := s.spec.Compute.Driver; !DriverCan(r, driver, sdk.CapSecrets) {
-			return core.Errorf(core.CodeUnsupported, "service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
-				WithObject(core.KindService, s.name).WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
+			return core.Errorf(core.CodeUnsupported,
+				"service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
+				WithObject(core.KindService, s.name).
+				WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
 		}
 		for _, pin := range s.spec.Secrets {
 			if p.plans && pin.ID == "" {
 				continue // the apply creates the value
 			}
 			_, err := secrets.Pinned(r, s.name, pin)
-			declared := slices.ContainsFunc(p.secrets, func(d core.DeclaredSecret) bool { return d.Name == pin.Name && slices.Contains(d.Services, s.name) })
+			declared := slices.ContainsFunc(p.secrets, func(d core.DeclaredSecret) bool {
+				return d.Name == pin.Name && slices.Contains(d.Services, s.name)
+			})
 			if err != nil && (!p.plans || !declared || core.CodeOf(err) != core.CodeDenied) {
 				return err
 			}
@@ -98,13 +108,18 @@ func checkVolumes(r state.Reader, p *proposal) error {
 		if s.action == core.ActionScale && s.count == 0 {
 			continue // it ends instances, and makes none
 		}
-		if driver := s.spec.Compute.Driver; usesEngineVolume(s.spec) && !can(r, core.DriverCompute, driver, sdk.CapEngineVolumes) {
-			return core.Errorf(core.CodeInvalid, "service %q uses a volume of a container engine, which the compute driver %s does not support", s.name, driver).
-				WithObject(core.KindService, s.name).WithHint("remove source, so that instar manages the volume, or use the driver docker")
+		if driver := s.spec.Compute.Driver; usesEngineVolume(s.spec) &&
+			!can(r, core.DriverCompute, driver, sdk.CapEngineVolumes) {
+			return core.Errorf(core.CodeInvalid,
+				"service %q uses a volume of a container engine, which the compute driver %s does not support", s.name, driver).
+				WithObject(core.KindService, s.name).
+				WithHint("remove source, so that instar manages the volume, or use the driver docker")
 		}
 		if driver := s.spec.Compute.Driver; len(s.spec.Volumes) > 0 && !can(r, core.DriverCompute, driver, sdk.CapVolumes) {
-			return core.Errorf(core.CodeInvalid, "service %q has a volume, and the compute driver %s does not support volumes", s.name, driver).
-				WithObject(core.KindService, s.name).WithHint("use a driver that supports them on every node, such as process or docker")
+			return core.Errorf(core.CodeInvalid, "service %q has a volume, and the compute driver %s does not support volumes",
+				s.name, driver).
+				WithObject(core.KindService, s.name).
+				WithHint("use a driver that supports them on every node, such as process or docker")
 		}
 	}
 	return nil
@@ -116,8 +131,11 @@ func checkCertificates(r state.Reader, p *proposal) error {
 		for i := range s.spec.Routes {
 			route := &s.spec.Routes[i]
 			if route.TLS.IsManaged() && s.action != core.ActionScale && !can(r, core.DriverTraffic, route.Driver, sdk.CapTLS) {
-				return core.Errorf(core.CodeInvalid, "route %q has tls with acme, and the traffic driver %s does not take certificates from routes", route.Name, route.Driver).
-					WithObject(core.KindRoute, route.Name).WithHint("use a driver that lists the capability \"tls\" on every node: instar driver list")
+				return core.Errorf(core.CodeInvalid,
+					"route %q has tls with acme, and the traffic driver %s does not take certificates from routes",
+					route.Name, route.Driver).
+					WithObject(core.KindRoute, route.Name).
+					WithHint("use a driver that lists the capability \"tls\" on every node: instar driver list")
 			}
 		}
 	}
@@ -129,9 +147,13 @@ func checkSticky(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		for i := range s.spec.Routes {
 			route := &s.spec.Routes[i]
-			if s.spec.Rollout.Sticky != 0 && s.action != core.ActionScale && route.Protocol == core.ProtocolHTTP && !can(r, core.DriverTraffic, route.Driver, sdk.CapSticky) {
-				return core.Errorf(core.CodeInvalid, "the rollout of service %q is sticky, and the traffic driver %s cannot keep clients at a revision", s.name, route.Driver).
-					WithObject(core.KindRoute, route.Name).WithHint("remove sticky, or use a driver that lists the capability \"sticky\" on every node: instar driver list")
+			if s.spec.Rollout.Sticky != 0 && s.action != core.ActionScale && route.Protocol == core.ProtocolHTTP &&
+				!can(r, core.DriverTraffic, route.Driver, sdk.CapSticky) {
+				return core.Errorf(core.CodeInvalid,
+					"the rollout of service %q is sticky, and the traffic driver %s cannot keep clients at a revision",
+					s.name, route.Driver).
+					WithObject(core.KindRoute, route.Name).
+					WithHint("remove sticky, or use a driver that lists the capability \"sticky\" on every node: instar driver list")
 			}
 		}
 	}
@@ -151,11 +173,13 @@ func checkEmpty(r state.Reader, p *proposal) error {
 		for i := range s.spec.Routes {
 			route := &s.spec.Routes[i]
 			if !canHold(r, route.Driver) {
-				return refused(fmt.Sprintf("without instances the requests of route %q must wait, and the traffic driver %s cannot hold them", route.Name, route.Driver),
+				return refused(fmt.Sprintf("without instances the requests of route %q must wait, and the traffic "+
+					"driver %s cannot hold them", route.Name, route.Driver),
 					"set min = 1, or use a traffic driver that can, such as proxy")
 			}
 		}
-		if len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) && !slices.ContainsFunc(s.scale.Targets, func(t core.ScaleTarget) bool { return t.Measure == core.MeasureQuery }) {
+		if len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) &&
+			!slices.ContainsFunc(s.scale.Targets, func(t core.ScaleTarget) bool { return t.Measure == core.MeasureQuery }) {
 			return refused("a service without instances has no measurements, except for a target with a query", "set min = 1")
 		}
 	}
@@ -167,8 +191,8 @@ func canHold(r state.Reader, driver string) bool {
 	return can(r, core.DriverTraffic, driver, sdk.CapHold)
 }
 
-// checkTrafficTargets refuses declarations that rely on a feature which a target of their routes lacks. Otherwise a smoke check would
-// pass at the old revision, and a service would look idle and free of errors.
+// checkTrafficTargets refuses declarations that rely on a feature which a target of their routes lacks. Otherwise a
+// smoke check would pass at the old revision, and a service would look idle and free of errors.
 func checkTrafficTargets(r state.Reader, p *proposal) error {
 	if p.kind != kindApply {
 		return nil // a rollback must stay possible
@@ -201,13 +225,17 @@ func checkTrafficTarget(s *proposed, target core.Target) error {
 			name, reason string
 			isUsed       bool
 		}{
-			{"a smoke check", lacks.Split, slices.ContainsFunc(rollout.Smoke, func(c core.SmokeCheck) bool { return c.Route == route.Name })},
+			{
+				"a smoke check", lacks.Split,
+				slices.ContainsFunc(rollout.Smoke, func(c core.SmokeCheck) bool { return c.Route == route.Name }),
+			},
 			{"a canary", lacks.Split, len(rollout.Canary) > 0},
 			{"max_error_rate", lacks.Counts, rollout.MaxErrorRate > 0},
 			{"scaling by requests", lacks.Counts, isScaledByTraffic(s.scale)},
 		} {
 			if feature.isUsed && feature.reason != "" {
-				return core.Errorf(core.CodeInvalid, "service %q has %s, which the traffic target %s %q does not support", s.name, feature.name, target.Driver, target.Name).
+				return core.Errorf(core.CodeInvalid, "service %q has %s, which the traffic target %s %q does not support",
+					s.name, feature.name, target.Driver, target.Name).
 					WithObject(core.KindRoute, route.Name).WithHint("%s", feature.reason)
 			}
 		}
@@ -217,6 +245,7 @@ func checkTrafficTarget(s *proposed, target core.Target) error {
 
 func isScaledByTraffic(scale *core.ScaleSpec) bool {
 	counted := []core.ScaleMeasure{core.MeasureRequests, core.MeasureInFlight, core.MeasureLatency}
-	return scale != nil && (slices.ContainsFunc(scale.Targets, func(t core.ScaleTarget) bool { return slices.Contains(counted, t.Measure) }) ||
-		slices.ContainsFunc(scale.Steps, func(s core.ScaleStep) bool { return slices.Contains(counted, s.Measure) }))
+	return scale != nil &&
+		(slices.ContainsFunc(scale.Targets, func(t core.ScaleTarget) bool { return slices.Contains(counted, t.Measure) }) ||
+			slices.ContainsFunc(scale.Steps, func(s core.ScaleStep) bool { return slices.Contains(counted, s.Measure) }))
 }

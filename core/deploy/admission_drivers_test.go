@@ -17,30 +17,37 @@ func TestVolumesNeedADriverThatHasThem(t *testing.T) {
 	set.Services[0].Count = 1
 	set.Services[0].Spec.Rollout = core.RolloutSpec{}
 	set.Services[0].Spec.Volumes = []core.VolumeSpec{{Name: "data", Path: "data"}}
-	if _, err := o.Plan(t.Context(), meta, set); core.CodeOf(err) != core.CodeInvalid || !strings.Contains(err.Error(), "does not support volumes") {
+	if _, err := o.Plan(t.Context(), meta, set); core.CodeOf(err) != core.CodeInvalid ||
+		!strings.Contains(err.Error(), "does not support volumes") {
 		t.Errorf("with a driver that has no volumes: %v", err)
 	}
 	o.write(t, func(tx *state.Tx) {
 		state.Drivers.Put(tx, core.DriverID("n1", core.DriverCompute, "process"),
-			core.Driver{Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0", Capabilities: []string{"volumes"}})
+			core.Driver{
+				Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0",
+				Capabilities: []string{"volumes"},
+			})
 		planning.PutVolumes(tx, "shop", "n1", &set.Services[0].Spec, time.Now())
 	})
 	plan, err := o.Plan(t.Context(), meta, set)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := plan.Services[0]; p.Strategy != core.StrategyRecreate || len(p.Volumes) != 1 || p.Volumes[0] != "volume shop/data is on node n1" {
+	if p := plan.Services[0]; p.Strategy != core.StrategyRecreate || len(p.Volumes) != 1 ||
+		p.Volumes[0] != "volume shop/data is on node n1" {
 		t.Errorf("the plan has strategy %s and volumes %q", p.Strategy, p.Volumes)
 	}
 	set.Services[0].Spec.Volumes[0].Source = "engine:shop"
-	if _, err := o.Plan(t.Context(), meta, set); core.CodeOf(err) != core.CodeInvalid || !strings.Contains(err.Error(), "a volume of a container engine, which the compute driver process does not support") {
+	if _, err := o.Plan(t.Context(), meta, set); core.CodeOf(err) != core.CodeInvalid ||
+		!strings.Contains(err.Error(), "a volume of a container engine, which the compute driver process does not support") {
 		t.Errorf("with a driver that has no engine: %v", err)
 	}
 }
 
 func (o *Engine) write(t *testing.T, change func(*state.Tx)) {
 	t.Helper()
-	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { change(tx); return nil }); err != nil {
+	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { change(tx); return nil }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -50,7 +57,9 @@ func TestScaleToNoneNeedsNoVolumes(t *testing.T) {
 	spec := &core.Spec{Compute: core.Compute{Driver: "process"}, Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}}}
 	o := served(t)
 	for count, refused := range map[int]bool{0: false, 1: true} {
-		p := &proposal{kind: kindScale, services: []proposed{{name: "shop", action: core.ActionScale, count: count, spec: spec}}}
+		p := &proposal{
+			kind: kindScale, services: []proposed{{name: "shop", action: core.ActionScale, count: count, spec: spec}},
+		}
 		if err := checkVolumes(o.state.View(), p); (err != nil) != refused {
 			t.Errorf("a count of %d: %v", count, err)
 		}
@@ -69,17 +78,26 @@ func TestFeaturesThatATrafficTargetLacks(t *testing.T) {
 		scale           *core.ScaleSpec
 		target, refused string
 	}{
-		"smoke check":                  {lacks: split, rollout: core.RolloutSpec{Smoke: []core.SmokeCheck{{Route: "web"}}}, refused: "a smoke check"},
+		"smoke check": {
+			lacks: split, rollout: core.RolloutSpec{Smoke: []core.SmokeCheck{{Route: "web"}}}, refused: "a smoke check",
+		},
 		"smoke check of another route": {lacks: split, rollout: core.RolloutSpec{Smoke: []core.SmokeCheck{{Route: "admin"}}}},
 		"canary":                       {lacks: split, rollout: canary, refused: "a canary"},
 		"canary at another target":     {lacks: split, rollout: canary, target: "gateway"},
 		"canary without counts":        {lacks: counts, rollout: canary},
-		"error rate":                   {lacks: counts, rollout: core.RolloutSpec{MaxErrorRate: 0.1}, refused: "max_error_rate"},
-		"scaling by requests":          {lacks: counts, scale: scaledBy(core.MeasureRequests), refused: "scaling by requests"},
-		"scaling by CPU":               {lacks: counts, scale: scaledBy(core.MeasureCPU)},
+		"error rate": {
+			lacks: counts, rollout: core.RolloutSpec{MaxErrorRate: 0.1}, refused: "max_error_rate",
+		},
+		"scaling by requests": {
+			lacks: counts, scale: scaledBy(core.MeasureRequests), refused: "scaling by requests",
+		},
+		"scaling by CPU": {lacks: counts, scale: scaledBy(core.MeasureCPU)},
 	} {
-		spec := &core.Spec{Rollout: c.rollout, Routes: []core.RouteSpec{{Name: "web", Driver: "kubernetes", Target: c.target}}}
-		err := checkTrafficTarget(&proposed{name: "shop", spec: spec, scale: c.scale}, core.Target{Driver: "kubernetes", Name: "slices", Unsupported: c.lacks})
+		spec := &core.Spec{
+			Rollout: c.rollout, Routes: []core.RouteSpec{{Name: "web", Driver: "kubernetes", Target: c.target}},
+		}
+		err := checkTrafficTarget(&proposed{name: "shop", spec: spec, scale: c.scale},
+			core.Target{Driver: "kubernetes", Name: "slices", Unsupported: c.lacks})
 		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: got %v, want %q", name, err, c.refused)
 		}
@@ -91,10 +109,14 @@ func TestPortInConfigNeedsNumberOrCapability(t *testing.T) {
 	for number, want := range map[int]core.Code{0: core.CodeUnsupported, 8080: ""} {
 		o, set := secretive(t), declare("three")
 		data := []byte("listen ${port.admin}")
-		set.Configs = append(set.Configs, core.Config{Format: core.Format, Name: "admin", Digest: core.DigestBytes(data), Data: data})
+		set.Configs = append(set.Configs, core.Config{
+			Format: core.Format, Name: "admin", Digest: core.DigestBytes(data), Data: data,
+		})
 		s := &set.Services[0].Spec
 		s.Ports = append(s.Ports, core.Port{Name: "admin", Number: number})
-		s.Mounts = append(s.Mounts, core.Mount{Config: "admin", Digest: core.DigestBytes(data), Path: "admin.conf", Values: []string{"port.admin"}})
+		s.Mounts = append(s.Mounts, core.Mount{
+			Config: "admin", Digest: core.DigestBytes(data), Path: "admin.conf", Values: []string{"port.admin"},
+		})
 		_, err := o.Plan(t.Context(), core.Meta{Principal: "local:ann", Verb: "service.apply"}, set)
 		if want == "" && err != nil || want != "" && core.CodeOf(err) != want {
 			t.Errorf("number %d: %v, want the code %q", number, err, want)

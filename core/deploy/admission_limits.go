@@ -34,15 +34,16 @@ func checkTotal(r state.Reader, p *proposal) error {
 	if total <= spec.MaxChangeBytes {
 		return nil
 	}
-	return core.Errorf(core.CodeTooLarge, "the new revisions of %d services and their new configs have %d bytes, and one change can have at most %d",
+	return core.Errorf(core.CodeTooLarge,
+		"the new revisions of %d services and their new configs have %d bytes, and one change can have at most %d",
 		services, total, spec.MaxChangeBytes).WithHint(spec.SmallerSet)
 }
 
 // endpointBytes is the estimated size of an endpoint in a route, without its instance's id.
 const endpointBytes = 64
 
-// checkSize refuses more instances than a route can have endpoints. A route is one object, and has the endpoints of two revisions during a
-// rollout.
+// checkSize refuses more instances than a route can have endpoints. A route is one object, and has the endpoints of two
+// revisions during a rollout.
 func checkSize(_ state.Reader, p *proposal) error {
 	if p.kind == kindRollback {
 		return nil // the count does not change, and an estimate must not prevent a rollback
@@ -54,7 +55,8 @@ func checkSize(_ state.Reader, p *proposal) error {
 		each := 2 * (len(s.name) + 9 + endpointBytes)
 		most := min(core.MaxValueBytes, planning.MaxBytes/len(s.spec.Routes)) / each
 		if s.count > most {
-			return core.Errorf(core.CodeTooLarge, "service %q with %d instances: its routes cannot list more than %d", s.name, s.count, most).
+			return core.Errorf(core.CodeTooLarge, "service %q with %d instances: its routes cannot list more than %d",
+				s.name, s.count, most).
 				WithObject(core.KindService, s.name).WithHint("use larger instances, or several services")
 		}
 	}
@@ -84,7 +86,8 @@ type attribute struct {
 	isUsed bool
 }
 
-// newerAttributes lists the attributes that need a level. Those of a revision count only if the service gets another one.
+// newerAttributes lists the attributes that need a level. Those of a revision count only if the service gets another
+// one.
 func newerAttributes(s *proposed) []attribute {
 	rev, rollout, isNew := s.spec, &s.spec.Rollout, s.action != core.ActionScale
 	strategy := func(level int, name core.Strategy) attribute {

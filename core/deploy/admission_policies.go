@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// checkPolicies evaluates the policies in force. A plan gets the verdicts; other changes are refused if a policy denies them. Replacing and moving
-// instances is never checked: a policy does not end running services.
+// checkPolicies evaluates the policies in force. A plan gets the verdicts; other changes are refused if a policy denies
+// them. Replacing and moving instances is never checked: a policy does not end running services.
 func (e *Engine) checkPolicies(r state.Reader, p *proposal) error {
 	if tx, writes := r.(*state.Tx); writes {
 		compliance.RequireUnchanged(tx)
@@ -29,7 +29,8 @@ func (e *Engine) checkPolicies(r state.Reader, p *proposal) error {
 	now := e.now()
 	change := p.change(r, now)
 	p.unknown = unknownContents(policies, change.Services)
-	p.verdicts = compliance.OnePerPolicy(e.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now), compliance.Nodes(r), change))
+	p.verdicts = compliance.OnePerPolicy(e.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now),
+		compliance.Nodes(r), change))
 	if p.plans {
 		return nil
 	}
@@ -47,7 +48,9 @@ func (e *Engine) AdmitRepeat(ctx context.Context, r state.Reader, meta core.Meta
 		return err
 	}
 	asked := newProposal(ctx, meta)
-	asked.services = []proposed{{name: service, action: core.ActionScale, revision: svc.Active, count: svc.Count, spec: &rev.Spec, served: true}}
+	asked.services = []proposed{
+		{name: service, action: core.ActionScale, revision: svc.Active, count: svc.Count, spec: &rev.Spec, served: true},
+	}
 	return e.checkPolicies(r, asked)
 }
 
@@ -65,13 +68,14 @@ func (p *proposal) change(r state.Reader, now time.Time) *compliance.Change {
 	return change
 }
 
-// isLenient reports whether violations that a service has already do not refuse a change. A rollback to a revision whose rollout never
-// got the traffic is a deploy under another name.
+// isLenient reports whether violations that a service has already do not refuse a change. A rollback to a revision
+// whose rollout never got the traffic is a deploy under another name.
 func (p *proposal) isLenient(r state.Reader, s *proposed) bool {
 	if p.kind != kindRollback {
 		return p.kind == kindPatch || s.action == core.ActionScale
 	}
-	return s.served || !slices.ContainsFunc(rolloutsOf(r, s.name), func(past core.Rollout) bool { return past.To == s.revision })
+	return s.served || !slices.ContainsFunc(rolloutsOf(r, s.name),
+		func(past core.Rollout) bool { return past.To == s.revision })
 }
 
 // rolloutsOf returns the stored rollouts of a service.
@@ -182,16 +186,22 @@ func refusal(verdicts []core.PolicyVerdict, quiet bool) error {
 	default:
 		text += fmt.Sprintf("; and %d more, see `instar plan`", more)
 	}
-	return &refused{denied: denied, quiet: quiet, err: core.Errorf(core.CodeRefused, "%s", text).WithObject(core.KindPolicy, first.Policy).
-		WithHint("`instar policy show %s` shows the policy; to create an exception: %s", first.Policy, exceptionCommands(denied))}
+	return &refused{
+		denied: denied, quiet: quiet,
+		err: core.Errorf(core.CodeRefused, "%s", text).WithObject(core.KindPolicy, first.Policy).
+			WithHint("`instar policy show %s` shows the policy; to create an exception: %s",
+				first.Policy, exceptionCommands(denied)),
+	}
 }
 
-// exceptionCommands returns the commands that create all necessary exceptions, so that in an emergency one attempt is enough.
+// exceptionCommands returns the commands that create all necessary exceptions, so that in an emergency one attempt is
+// enough.
 func exceptionCommands(denied []core.PolicyVerdict) string {
 	const most = 5
 	commands := make([]string, 0, most)
 	for i := range denied[:min(most, len(denied))] {
-		commands = append(commands, fmt.Sprintf("`instar policy except %s %s -for 24h -reason TEXT`", denied[i].Policy, denied[i].Service))
+		commands = append(commands,
+			fmt.Sprintf("`instar policy except %s %s -for 24h -reason TEXT`", denied[i].Policy, denied[i].Service))
 	}
 	if len(denied) == 1 {
 		return commands[0]
@@ -215,7 +225,8 @@ func (e *Engine) storeRefusal(ctx context.Context, meta core.Meta, err error) {
 		for i := range r.denied {
 			v := &r.denied[i]
 			is := core.PolicyRefusal{
-				Format: core.Format, Policy: v.Policy, Version: v.Version, Service: v.Service, Verb: meta.Verb, By: meta.Principal, Message: v.Message, At: now,
+				Format: core.Format, Policy: v.Policy, Version: v.Version, Service: v.Service, Verb: meta.Verb,
+				By: meta.Principal, Message: v.Message, At: now,
 			}
 			if v.Failure != "" {
 				is.Message = v.Failure
@@ -223,7 +234,8 @@ func (e *Engine) storeRefusal(ctx context.Context, meta core.Meta, err error) {
 			id := core.RefusalID(v.Policy, v.Service, meta.Principal)
 			was, known := state.Refusals.Get(tx, id)
 			if since := now.Sub(was.At); known && since < sameRefusal {
-				if was.At, was.Message = now, is.Message; was == is {
+				was.At, was.Message = now, is.Message
+				if was == is {
 					continue
 				}
 			}

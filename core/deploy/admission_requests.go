@@ -10,7 +10,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A route with a host or a longer path takes requests from the other routes of its listener. That needs the right to their services (I12).
+// A route with a host or a longer path takes requests from the other routes of its listener. That needs the right to
+// their services (I12).
 
 // requestTable has HTTP routes by driver and listen address.
 type requestTable map[[2]string]*sharedListener
@@ -37,8 +38,8 @@ func newRequestTable(routes []spec.OwnedRoute) requestTable {
 	return t
 }
 
-// losers returns the routes of other services that lose requests to a route, one for each service. With without, the table counts
-// without the routes of that route's service.
+// losers returns the routes of other services that lose requests to a route, one for each service. With without, the
+// table counts without the routes of that route's service.
 func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec.OwnedRoute) {
 	route := taker.Route
 	l := t[[2]string{route.Driver, route.Listen}]
@@ -58,7 +59,8 @@ func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec
 	for _, target := range targets {
 		for _, path := range paths {
 			found := l.find(target, hostPath{route.Host, path}, taker.Service, without)
-			stays := found.Route == nil || found.Service == taker.Service || found.Route.Host == route.Host && len(found.Route.Path) > len(route.Path)
+			stays := found.Route == nil || found.Service == taker.Service ||
+				found.Route.Host == route.Host && len(found.Route.Path) > len(route.Path)
 			if !stays && !slices.ContainsFunc(losers, func(o spec.OwnedRoute) bool { return o.Service == found.Service }) {
 				losers = append(losers, found)
 			}
@@ -67,7 +69,8 @@ func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec
 	return losers
 }
 
-// find returns the route that gets a request at a target, as traffic drivers choose it. Of two equal routes it prefers that of service.
+// find returns the route that gets a request at a target, as traffic drivers choose it. Of two equal routes it prefers
+// that of service.
 func (l *sharedListener) find(target string, request hostPath, service string, without bool) (found spec.OwnedRoute) {
 	for _, host := range []string{request.host, ""} {
 		for _, other := range l.byHost[host] {
@@ -86,7 +89,8 @@ func (l *sharedListener) find(target string, request hostPath, service string, w
 	return found
 }
 
-// keepers returns the routes of other services that get a part of a route's requests, because they have its host and a longer path.
+// keepers returns the routes of other services that get a part of a route's requests, because they have its host and a
+// longer path.
 func (t requestTable) keepers(claim spec.OwnedRoute) (keepers []spec.OwnedRoute) {
 	route := claim.Route
 	l := t[[2]string{route.Driver, route.Listen}]
@@ -95,7 +99,8 @@ func (t requestTable) keepers(claim spec.OwnedRoute) (keepers []spec.OwnedRoute)
 	}
 	for _, other := range l.byHost[route.Host] {
 		meets := other.Route.Target == route.Target || other.Route.Target == "" || route.Target == ""
-		if other.Service != claim.Service && meets && other.Route.Path != route.Path && isBelow(other.Route.Path, route.Path) {
+		if other.Service != claim.Service && meets && other.Route.Path != route.Path &&
+			isBelow(other.Route.Path, route.Path) {
 			keepers = append(keepers, other)
 		}
 	}
@@ -113,8 +118,8 @@ func requestsText(route *core.RouteSpec) string {
 	return cmp.Or(route.Host+route.Path, "all hosts") + " on " + route.Listen
 }
 
-// checkTakenRequests refuses routes that take requests from a service which the caller may not change, and tells the plan whose requests
-// move. A route that its service has already takes none.
+// checkTakenRequests refuses routes that take requests from a service which the caller may not change, and tells the
+// plan whose requests move. A route that its service has already takes none.
 func checkTakenRequests(r state.Reader, p *proposal, claims []spec.OwnedRoute) error {
 	var serving []spec.OwnedRoute
 	for _, owned := range currentRoutes(r, &proposal{}) {
@@ -129,15 +134,19 @@ func checkTakenRequests(r state.Reader, p *proposal, claims []spec.OwnedRoute) e
 		}
 		for _, loser := range table.losers(claim, false) {
 			if caller.Role == core.AccessDeployer && !caller.MayChange(loser.Service) {
-				return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose requests for %s would go to route %q of service %q",
+				return core.Errorf(core.CodeDenied,
+					"%s may not change the service %q, whose requests for %s would go to route %q of service %q",
 					caller.Principal, loser.Service, requestsText(claim.Route), claim.Route.Name, claim.Service).
 					WithObject(core.KindRoute, claim.Route.Name).
-					WithHint("choose another port, or let an operator apply this route once: your token can then change the service as before")
+					WithHint(
+						"choose another port, or let an operator apply this route once: your token can then change the service as before")
 			}
-			p.warn(claim.Service, "route %s takes the requests for %s from service %s", claim.Route.Name, requestsText(claim.Route), loser.Service)
+			p.warn(claim.Service, "route %s takes the requests for %s from service %s",
+				claim.Route.Name, requestsText(claim.Route), loser.Service)
 		}
 		for _, keeper := range table.keepers(claim) {
-			p.warn(claim.Service, "route %s does not get the requests for %s: service %s has them", claim.Route.Name, requestsText(keeper.Route), keeper.Service)
+			p.warn(claim.Service, "route %s does not get the requests for %s: service %s has them",
+				claim.Route.Name, requestsText(keeper.Route), keeper.Service)
 		}
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Authorize refuses a declared set that the caller in ctx may not apply (I12). A deployer may apply only its own services,
-// and config objects that one of them mounts. It is the first step of every change, from the API or from Git.
+// Authorize refuses a declared set that the caller in ctx may not apply (I12). A deployer may apply only its own
+// services, and config objects that one of them mounts. It is the first step of every change, from the API or from Git.
 func (e *Engine) Authorize(ctx context.Context, set core.Set) error {
 	caller, view := identity.CallerOf(ctx), e.state.View()
 	for i := range set.Services {
@@ -55,8 +55,9 @@ func checkScope(r state.Reader, p *proposal) error {
 	return nil
 }
 
-// checkCertificateFiles checks the certificate files in routes. They are on the traffic nodes and contain private keys. A deployer may use only
-// files that an earlier revision of the service has used, so an operator decides which. No role may use the node's own key.
+// checkCertificateFiles checks the certificate files in routes. They are on the traffic nodes and contain private keys.
+// A deployer may use only files that an earlier revision of the service has used, so an operator decides which. No role
+// may use the node's own key.
 func (e *Engine) checkCertificateFiles(caller identity.Caller, r state.Reader, set core.Set) error {
 	for i := range set.Services {
 		service := &set.Services[i]
@@ -69,11 +70,13 @@ func (e *Engine) checkCertificateFiles(caller identity.Caller, r state.Reader, s
 					continue
 				}
 				if isWithin(e.dataDir, path) {
-					return core.Errorf(core.CodeInvalid, "route %q: %s is in instard's data directory, which routes must not use", route.Name, path).
+					return core.Errorf(core.CodeInvalid, "route %q: %s is in instard's data directory, which routes must not use",
+						route.Name, path).
 						WithObject(core.KindService, service.Name)
 				}
 				if caller.Role == core.AccessDeployer && !hasUsed(r, service.Name, path) {
-					return core.Errorf(core.CodeDenied, "%s may not choose the certificate file %s of route %q: no revision of the service %q has used it",
+					return core.Errorf(core.CodeDenied,
+						"%s may not choose the certificate file %s of route %q: no revision of the service %q has used it",
 						caller.Principal, path, route.Name, service.Name).WithObject(core.KindService, service.Name).
 						WithHint("after an operator or an administrator has applied the service with it once, your token can, too")
 				}
@@ -114,8 +117,8 @@ func isWithin(dir, path string) bool {
 	}
 }
 
-// CheckQueries refuses new queries of metrics to a token with limited reads. A query can select the measurements of any service, and
-// decisions and verdicts show its result. So such a token may use only those that the service has already.
+// CheckQueries refuses new queries of metrics to a token with limited reads. A query can select the measurements of any
+// service, and decisions and verdicts show its result. So such a token may use only those that the service has already.
 func CheckQueries(ctx context.Context, r state.Reader, d *core.Declared) error {
 	caller := identity.CallerOf(ctx)
 	if !caller.LimitReads {
@@ -128,7 +131,8 @@ func CheckQueries(ctx context.Context, r state.Reader, d *core.Declared) error {
 	}
 	for _, query := range slices.Concat(scaleQueries(d.Scale), analysisQueries(&d.Spec.Rollout)) {
 		if query != "" && !slices.Contains(known, query) {
-			return core.Errorf(core.CodeDenied, "%s may not use the new query %q in service %q: it could read the measurements of other services",
+			return core.Errorf(core.CodeDenied,
+				"%s may not use the new query %q in service %q: it could read the measurements of other services",
 				caller.Principal, query, d.Name).WithObject(core.KindService, d.Name).
 				WithHint("after an operator or an administrator has applied the service with it once, your token can, too")
 		}
@@ -165,8 +169,8 @@ func analysisQueries(s *core.RolloutSpec) (queries []string) {
 	return queries
 }
 
-// A change of one service of an environment also changes others: it ends their rollouts, or gives them new revisions. That needs the
-// right to them (I12).
+// A change of one service of an environment also changes others: it ends their rollouts, or gives them new revisions.
+// That needs the right to them (I12).
 
 // foreignMembers returns the services in the environment of a service that a caller may not change.
 func foreignMembers(r state.Reader, caller identity.Caller, service string) []string {
@@ -195,7 +199,8 @@ func jointRollout(r state.Reader, service string) (core.Rollout, bool) {
 	return newest, newest.Environment != nil && newest.Phase < core.RolloutRetiring
 }
 
-// mayEndRollout refuses to end the rollout of a service if that of another one, which the caller may not change, would end with it.
+// mayEndRollout refuses to end the rollout of a service if that of another one, which the caller may not change, would
+// end with it.
 func mayEndRollout(r state.Reader, caller identity.Caller, service string) error {
 	own, isJoint := jointRollout(r, service)
 	if !isJoint {
@@ -211,8 +216,8 @@ func mayEndRollout(r state.Reader, caller identity.Caller, service string) error
 	return nil
 }
 
-// CheckMayPatch refuses to patch a service if one that the caller may not change calls it in their environment, directly or through others.
-// The patch would give that one a new revision.
+// CheckMayPatch refuses to patch a service if one that the caller may not change calls it in their environment,
+// directly or through others. The patch would give that one a new revision.
 func CheckMayPatch(r state.Reader, caller identity.Caller, service string) error {
 	foreign, members := foreignMembers(r, caller, service), membersWith(r, service)
 	for changed := []string{service}; len(foreign) > 0 && len(changed) > 0; changed = changed[1:] {
@@ -225,7 +230,8 @@ func CheckMayPatch(r state.Reader, caller identity.Caller, service string) error
 				continue
 			}
 			if slices.Contains(foreign, member) {
-				return core.Errorf(core.CodeDenied, "%s may not change the service %q, which gets a new revision when %q is patched",
+				return core.Errorf(core.CodeDenied,
+					"%s may not change the service %q, which gets a new revision when %q is patched",
 					caller.Principal, member, service).WithObject(core.KindService, member).
 					WithHint("an administrator can give you a token that names all services of their environment")
 			}
@@ -235,8 +241,8 @@ func CheckMayPatch(r state.Reader, caller identity.Caller, service string) error
 	return nil
 }
 
-// checkSideEffects refuses a new revision that would join or end the rollout of a service which the caller may not change, and automatic
-// patches that would give such a service new revisions.
+// checkSideEffects refuses a new revision that would join or end the rollout of a service which the caller may not
+// change, and automatic patches that would give such a service new revisions.
 func checkSideEffects(r state.Reader, p *proposal) error {
 	caller := p.requester.caller
 	for s := range p.changes {
@@ -250,7 +256,8 @@ func checkSideEffects(r state.Reader, p *proposal) error {
 		}
 		for _, member := range foreignMembers(r, caller, s.name) {
 			if other, isOpen := jointRollout(r, member); isOpen {
-				return core.Errorf(core.CodeConflict, "a new revision of service %q would join or end rollout %s, and %s may not change the service %q",
+				return core.Errorf(core.CodeConflict,
+					"a new revision of service %q would join or end rollout %s, and %s may not change the service %q",
 					s.name, other.ID(), caller.Principal, member).WithObject(core.KindService, s.name).
 					WithHint("apply it again when that rollout has ended")
 			}

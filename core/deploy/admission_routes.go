@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// checkRoutes refuses routes that conflict with those of another service, or take its requests without the right to it. The routes of
-// preview hosts count like declared ones.
+// checkRoutes refuses routes that conflict with those of another service, or take its requests without the right to it.
+// The routes of preview hosts count like declared ones.
 func checkRoutes(r state.Reader, p *proposal) error {
 	p.warnings, p.givers = nil, nil
 	claims := proposedRoutes(r, p)
@@ -61,12 +61,14 @@ func (t *usedRoutes) check(r state.Reader, claim spec.OwnedRoute) error {
 	}
 	for _, other := range t.names[mine.Name] {
 		if other != service {
-			return routeConflict(mine, "route %q of service %q: service %q has a route with this name", mine.Name, service, other).
+			return routeConflict(mine, "route %q of service %q: service %q has a route with this name",
+				mine.Name, service, other).
 				WithHint("choose another name: names of routes are unique in the cluster. " + handoverHint)
 		}
 	}
 	if o, why := t.table.Conflict(mine, service); why != "" {
-		return routeConflict(mine, "route %q of service %q and route %q of service %q: %s", mine.Name, service, o.Route.Name, o.Service, why).
+		return routeConflict(mine, "route %q of service %q and route %q of service %q: %s",
+			mine.Name, service, o.Route.Name, o.Service, why).
 			WithHint("change one of them. " + handoverHint)
 	}
 	return nil
@@ -85,8 +87,8 @@ func driverText(s *core.RouteSpec) string {
 	return s.Driver + "/" + s.Target
 }
 
-// proposedRoutes returns the routes of the services that get another revision, and the preview routes that these have, or that a new
-// preview host gives to other services.
+// proposedRoutes returns the routes of the services that get another revision, and the preview routes that these have,
+// or that a new preview host gives to other services.
 func proposedRoutes(r state.Reader, p *proposal) (claims []spec.OwnedRoute) {
 	if !slices.ContainsFunc(p.services, isReplacing) && len(p.declaredEnvironments) == 0 {
 		return nil
@@ -153,8 +155,8 @@ func previewRoutes(service string, s *core.Spec, host string) (routes []spec.Own
 	return routes
 }
 
-// currentRoutes returns the routes that are stored, desired, or can be in effect again. The desired routes of services that the proposal
-// replaces do not count.
+// currentRoutes returns the routes that are stored, desired, or can be in effect again. The desired routes of services
+// that the proposal replaces do not count.
 func currentRoutes(r state.Reader, p *proposal) (routes []spec.OwnedRoute) {
 	replaced := map[string]bool{}
 	for _, s := range p.services {
@@ -181,8 +183,8 @@ func currentRoutes(r state.Reader, p *proposal) (routes []spec.OwnedRoute) {
 	return routes
 }
 
-// revisionsInUse returns the revisions of a service whose routes are in effect, or can be again when a rollout is rolled back. replaced: the change
-// replaces the desired revision.
+// revisionsInUse returns the revisions of a service whose routes are in effect, or can be again when a rollout is
+// rolled back. replaced: the change replaces the desired revision.
 func revisionsInUse(r state.Reader, svc *core.Service, replaced bool) []int {
 	used := []int{svc.Active}
 	if !replaced {
@@ -195,8 +197,9 @@ func revisionsInUse(r state.Reader, svc *core.Service, replaced bool) []int {
 	return slices.Compact(used)
 }
 
-// checkListenerAliases refuses a deployer a new listener that may be another team's under another spelling, such as localhost:80 for
-// 127.0.0.1:80. A data plane that shares its ports would open both, and divide the connections between them (I12).
+// checkListenerAliases refuses a deployer a new listener that may be another team's under another spelling, such as
+// localhost:80 for 127.0.0.1:80. A data plane that shares its ports would open both, and divide the connections between
+// them (I12).
 func checkListenerAliases(r state.Reader, p *proposal) error {
 	if p.requester.role != core.AccessDeployer {
 		return nil
@@ -208,7 +211,8 @@ func checkListenerAliases(r state.Reader, p *proposal) error {
 		}
 		for _, other := range current {
 			if !p.mayChange(other.Service) && mayBeAliases(claim.Route, other.Route) {
-				return core.Errorf(core.CodeDenied, "%s may not change the service %q, whose listener %s may be the same as %s of route %q",
+				return core.Errorf(core.CodeDenied,
+					"%s may not change the service %q, whose listener %s may be the same as %s of route %q",
 					p.requester.principal, other.Service, other.Route.Listen, claim.Route.Listen, claim.Route.Name).
 					WithObject(core.KindRoute, claim.Route.Name).
 					WithHint("write the address in the same way, choose another port, or let an operator apply this route once")
@@ -218,7 +222,8 @@ func checkListenerAliases(r state.Reader, p *proposal) error {
 	return nil
 }
 
-// mayBeAliases reports whether the different listen addresses of two routes can be one socket address of a traffic target.
+// mayBeAliases reports whether the different listen addresses of two routes can be one socket address of a traffic
+// target.
 func mayBeAliases(a, b *core.RouteSpec) bool {
 	if a.Listen == b.Listen || a.Driver != b.Driver || a.Target != b.Target && a.Target != "" && b.Target != "" {
 		return false
@@ -229,7 +234,8 @@ func mayBeAliases(a, b *core.RouteSpec) bool {
 	return port == otherPort && (!x.IsValid() || !y.IsValid() || x == y)
 }
 
-// interfaceAddress returns the address of the one interface that a host names. It is not valid for a name, or for all interfaces.
+// interfaceAddress returns the address of the one interface that a host names. It is not valid for a name, or for all
+// interfaces.
 func interfaceAddress(host string) netip.Addr {
 	address, err := netip.ParseAddr(host)
 	address = address.Unmap().WithZone("")
@@ -242,8 +248,8 @@ func interfaceAddress(host string) netip.Addr {
 // hostPath is the part of an address that routes on one listener differ in.
 type hostPath struct{ host, path string }
 
-// handOver returns the current routes without those whose address goes to another service in this change, or has gone there before.
-// core/decide/rollout passes the address on at the switch.
+// handOver returns the current routes without those whose address goes to another service in this change, or has gone
+// there before. core/decide/rollout passes the address on at the switch.
 func handOver(r state.Reader, p *proposal, claims, current []spec.OwnedRoute) (kept []spec.OwnedRoute, err error) {
 	claimed := map[hostPath][]spec.OwnedRoute{}
 	for _, claim := range claims {
@@ -252,9 +258,10 @@ func handOver(r state.Reader, p *proposal, claims, current []spec.OwnedRoute) (k
 	}
 	takers := map[string]bool{}
 	for _, old := range current {
-		rivals := slices.DeleteFunc(slices.Clone(claimed[hostPath{old.Route.Host, old.Route.Path}]), func(claim spec.OwnedRoute) bool {
-			return !claim.Route.HasAddressOf(old.Route)
-		})
+		rivals := slices.DeleteFunc(slices.Clone(claimed[hostPath{old.Route.Host, old.Route.Path}]),
+			func(claim spec.OwnedRoute) bool {
+				return !claim.Route.HasAddressOf(old.Route)
+			})
 		switch {
 		case len(rivals) != 1: // two services that declare one address conflict with each other
 		case rivals[0].Service == old.Service:
@@ -275,7 +282,8 @@ func handOver(r state.Reader, p *proposal, claims, current []spec.OwnedRoute) (k
 		kept = append(kept, old)
 	}
 	if i := slices.IndexFunc(p.givers, func(giver string) bool { return takers[giver] }); i >= 0 {
-		return nil, core.Errorf(core.CodeConflict, "service %q would give an address away and take another one over in one change", p.givers[i]).
+		return nil, core.Errorf(core.CodeConflict,
+			"service %q would give an address away and take another one over in one change", p.givers[i]).
 			WithObject(core.KindService, p.givers[i]).WithHint("make two changes of it")
 	}
 	return kept, nil
@@ -300,9 +308,9 @@ func wasHandedOver(r state.Reader, old spec.OwnedRoute) bool {
 	return false
 }
 
-// isGiven reports whether a service gives the address of a route to a service that claims it: in this change, or in an earlier one
-// whose rollouts are still in progress. A service that its source prunes gives all its addresses, unless it has data: its clients
-// would reach a service without that (I11).
+// isGiven reports whether a service gives the address of a route to a service that claims it: in this change, or in an
+// earlier one whose rollouts are still in progress. A service that its source prunes gives all its addresses, unless it
+// has data: its clients would reach a service without that (I11).
 func isGiven(r state.Reader, p *proposal, old spec.OwnedRoute, taker string) bool {
 	isPruned := slices.Contains(p.prunes, old.Service) || state.AwaitsPrune(r, old.Service)
 	if isPruned && !p.replaces(old.Service) && !hasVolumeData(r, old.Service) {
@@ -331,12 +339,13 @@ func hasVolumeData(r state.Reader, service string) bool {
 func (p *proposal) warnOfSmoke(r state.Reader, claim spec.OwnedRoute) {
 	isChecked := func(check core.SmokeCheck) bool { return check.Route == claim.Route.Name }
 	if s := p.desiredSpec(r, claim.Service); s != nil && slices.ContainsFunc(s.Rollout.Smoke, isChecked) {
-		p.warn(claim.Service, "its smoke checks do not run in this rollout: route %s gets its address only at the switch", claim.Route.Name)
+		p.warn(claim.Service, "its smoke checks do not run in this rollout: route %s gets its address only at the switch",
+			claim.Route.Name)
 	}
 }
 
-// order returns the indexes of the services in the order in which their rollouts must begin. Those that give an address away are last,
-// so that their planners find the service to wait for.
+// order returns the indexes of the services in the order in which their rollouts must begin. Those that give an address
+// away are last, so that their planners find the service to wait for.
 func (p *proposal) order() []int {
 	var first, last []int
 	for i := range p.services {

@@ -8,8 +8,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// checkSharedSources refuses a volume whose source overlaps with that of another service, unless both are shared or read-only, and
-// the caller may change both services. An overlap that exists already stays allowed. Nodes check symbolic links.
+// checkSharedSources refuses a volume whose source overlaps with that of another service, unless both are shared or
+// read-only, and the caller may change both services. An overlap that exists already stays allowed. Nodes check
+// symbolic links.
 func checkSharedSources(r state.Reader, p *proposal) error {
 	added, kept := proposedSources(r, p)
 	if len(added)+len(kept) == 0 {
@@ -25,7 +26,9 @@ func checkSharedSources(r state.Reader, p *proposal) error {
 		}
 	}
 	for i := range kept { // other constraints can bring a service to a node where the directory is another one's
-		apart := slices.DeleteFunc(slices.Clone(others), func(other planning.SourceUser) bool { return sharesAlready(r, kept[i], &other) })
+		apart := slices.DeleteFunc(slices.Clone(others), func(other planning.SourceUser) bool {
+			return sharesAlready(r, kept[i], &other)
+		})
 		if err := checkOverlaps(r, p, &kept[i], apart); err != nil {
 			return err
 		}
@@ -33,13 +36,16 @@ func checkSharedSources(r state.Reader, p *proposal) error {
 	return nil
 }
 
-// sharesAlready reports whether the active or the desired revision of a service has a source, and files of it in common with other.
+// sharesAlready reports whether the active or the desired revision of a service has a source, and files of it in common
+// with other.
 func sharesAlready(r state.Reader, user planning.SourceUser, other *planning.SourceUser) bool {
 	svc, _ := state.Services.Get(r, user.Service)
 	return slices.ContainsFunc([]int{svc.Active, svc.Revision}, func(number int) bool {
 		rev, _ := state.Revisions.Get(r, core.RevisionID(user.Service, number))
 		user.Spec = &rev.Spec
-		hasSource := slices.ContainsFunc(rev.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Source == user.Volume.Source })
+		hasSource := slices.ContainsFunc(rev.Spec.Volumes, func(v core.VolumeSpec) bool {
+			return v.Source == user.Volume.Source
+		})
 		return hasSource && planning.ShareFiles(r, &user, other)
 	})
 }
@@ -55,21 +61,23 @@ func checkOverlaps(r state.Reader, p *proposal, user *planning.SourceUser, other
 		case user.Volume.IsExclusive() || other.Volume.IsExclusive():
 			return core.Errorf(core.CodeConflict, "the source %s of volume %s overlaps with %s, the source of volume %s",
 				user.Volume.Source, user.ID(), other.Volume.Source, other.ID()).WithObject(core.KindService, user.Service).
-				WithHint("choose another source, or set shared or read_only in both volumes. To hand the data over, first delete service %s, or remove its volume block",
+				WithHint("choose another source, or set shared or read_only in both volumes. To hand the data over, "+
+					"first delete service %s, or remove its volume block",
 					other.Service)
 		}
 	}
 	return nil
 }
 
-// checkLeftSources refuses a source with data that a service has left which the caller may not change. That service was deleted, or
-// declares the source no longer.
+// checkLeftSources refuses a source with data that a service has left which the caller may not change. That service was
+// deleted, or declares the source no longer.
 func checkLeftSources(r state.Reader, p *proposal, user *planning.SourceUser) error {
 	for id, left := range state.Volumes.All(r) {
 		if !left.Exists() || p.mayChange(left.Service) || !core.SourcesOverlap(left.Source, user.Volume.Source) {
 			continue
 		}
-		isDeclared := slices.ContainsFunc(state.DeclaredSources(r, left.Service), func(v core.VolumeSpec) bool { return v.Source == left.Source })
+		isDeclared := slices.ContainsFunc(state.DeclaredSources(r, left.Service),
+			func(v core.VolumeSpec) bool { return v.Source == left.Source })
 		if !isDeclared {
 			return errForeignSource(p, user, id)
 		}
@@ -77,8 +85,8 @@ func checkLeftSources(r state.Reader, p *proposal, user *planning.SourceUser) er
 	return nil
 }
 
-// proposedSources returns the volumes of a proposal with a source. kept are those of new revisions that their service uses in the same
-// way already.
+// proposedSources returns the volumes of a proposal with a source. kept are those of new revisions that their service
+// uses in the same way already.
 func proposedSources(r state.Reader, p *proposal) (added, kept []planning.SourceUser) {
 	for s := range p.changes {
 		for _, v := range s.spec.Volumes {
@@ -104,6 +112,8 @@ func (p *proposal) mayChange(service string) bool {
 }
 
 func errForeignSource(p *proposal, user *planning.SourceUser, other string) error {
-	return core.Errorf(core.CodeDenied, "%s may not use the source %s: it overlaps with that of volume %s", p.requester.principal, user.Volume.Source, other).
-		WithObject(core.KindService, user.Service).WithHint("choose another source, or ask an operator to apply the service once")
+	return core.Errorf(core.CodeDenied, "%s may not use the source %s: it overlaps with that of volume %s",
+		p.requester.principal, user.Volume.Source, other).
+		WithObject(core.KindService, user.Service).
+		WithHint("choose another source, or ask an operator to apply the service once")
 }

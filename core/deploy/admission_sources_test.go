@@ -42,9 +42,14 @@ func TestSourcesOfOtherServices(t *testing.T) {
 		{deployer, []proposed{proposeSpec("blog-old", at("/srv/money", false))}, core.CodeDenied},
 		{deployer, []proposed{proposeSpec("blog-far", at("/srv/money", false))}, ""},
 	} {
-		p := &proposal{kind: kindApply, requester: requesterOf(identity.WithCaller(t.Context(), test.caller), core.Meta{}), services: test.services}
-		if err := checkSharedSources(o.state.View(), p); (err == nil) != (test.want == "") || err != nil && core.CodeOf(err) != test.want {
-			t.Errorf("%s applies %s with %+v: %v, want %q", test.caller.Role, test.services[0].name, test.services[0].spec.Volumes, err, test.want)
+		p := &proposal{
+			kind: kindApply, requester: requesterOf(identity.WithCaller(t.Context(), test.caller), core.Meta{}),
+			services: test.services,
+		}
+		if err := checkSharedSources(o.state.View(), p); (err == nil) != (test.want == "") ||
+			err != nil && core.CodeOf(err) != test.want {
+			t.Errorf("%s applies %s with %+v: %v, want %q",
+				test.caller.Role, test.services[0].name, test.services[0].spec.Volumes, err, test.want)
 		}
 	}
 }
@@ -52,14 +57,18 @@ func TestSourcesOfOtherServices(t *testing.T) {
 // checkAsBlogger checks the sources of a change by a token for blog*.
 func (o *Engine) checkAsBlogger(t *testing.T, service proposed) error {
 	ctx := identity.WithCaller(t.Context(), identity.Caller{Role: core.AccessDeployer, Services: []string{"blog*"}})
-	return checkSharedSources(o.state.View(), &proposal{kind: kindApply, requester: requesterOf(ctx, core.Meta{}), services: []proposed{service}})
+	return checkSharedSources(o.state.View(), &proposal{
+		kind: kindApply, requester: requesterOf(ctx, core.Meta{}), services: []proposed{service},
+	})
 }
 
 func TestConstraintsDoNotLeadToAForeignSource(t *testing.T) {
 	o := served(t)
 	o.write(t, func(tx *state.Tx) {
 		for _, name := range []string{"n1", "n2"} {
-			target := core.Target{Kind: core.DriverCompute, Driver: "process", Name: "local", Scope: core.ScopeNode, Healthy: true}
+			target := core.Target{
+				Kind: core.DriverCompute, Driver: "process", Name: "local", Scope: core.ScopeNode, Healthy: true,
+			}
 			state.Nodes.Put(tx, name, core.Node{Format: core.Format, Name: name, Targets: []core.Target{target}})
 		}
 	})

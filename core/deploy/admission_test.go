@@ -58,7 +58,9 @@ func served(t *testing.T) *Engine {
 			state.Revisions.Put(tx, core.RevisionID("shop", number),
 				core.Revision{Format: core.Format, Service: "shop", Number: number, Digest: digest, Spec: d.Spec})
 			state.Services.Put(tx, "shop",
-				core.Service{Format: core.Format, Name: "shop", Count: d.Count, Revision: number, Active: number, Revisions: number})
+				core.Service{
+					Format: core.Format, Name: "shop", Count: d.Count, Revision: number, Active: number, Revisions: number,
+				})
 			return err
 		})
 		if err != nil {
@@ -94,7 +96,10 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 			_, err := o.Scale(ctx, meta.WithVerb(core.VerbServiceScale), "shop", 3)
 			return err
 		}},
-		{"rollback", kindRollback, func(ctx context.Context, o *Engine) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err }},
+		{
+			"rollback", kindRollback,
+			func(ctx context.Context, o *Engine) error { _, err := o.Rollback(ctx, meta, "shop", 1); return err },
+		},
 		{"plan of a return", kindReturn, func(ctx context.Context, o *Engine) error {
 			_, err := o.Preview(ctx, returnOfShop(meta))
 			return err
@@ -118,7 +123,8 @@ func TestEveryChangeIsAdmitted(t *testing.T) {
 			if err := test.change(t.Context(), o); core.CodeOf(err) != core.CodeDenied {
 				t.Errorf("it is not refused: %v", err)
 			}
-			if asked == nil || asked.kind != test.kind || len(asked.services) != 1 || asked.services[0].name != "shop" || asked.services[0].action == core.ActionNone {
+			if asked == nil || asked.kind != test.kind || len(asked.services) != 1 ||
+				asked.services[0].name != "shop" || asked.services[0].action == core.ActionNone {
 				t.Errorf("the rule got the input %+v", asked)
 			}
 			if now := o.state.View().Seq(); now != before {

@@ -126,7 +126,8 @@ func (e *Engine) SubmitIn(ctx context.Context, tx *state.Tx, c Change) (core.App
 	return core.Applied{Rollouts: a.rollouts, Plan: &a.plan}, nil
 }
 
-// addCurrentRollouts adds the rollouts in progress of the set's services to the answer, also those that an earlier request has begun.
+// addCurrentRollouts adds the rollouts in progress of the set's services to the answer, also those that an earlier
+// request has begun.
 func addCurrentRollouts(view state.Reader, applied *core.Applied, set *core.Set) {
 	known := map[string]bool{}
 	for _, id := range applied.Rollouts {

@@ -32,7 +32,8 @@ func normalise(_ context.Context, a *attempt) (err error) {
 func plannedCreates(r state.Reader, set core.Set) *core.Plan {
 	plan := &core.Plan{Services: make([]core.ServicePlan, len(set.Services))}
 	for i := range set.Services {
-		if plan.Services[i].Action = core.ActionNone; state.Services.Seq(r, set.Services[i].Name) == 0 {
+		plan.Services[i].Action = core.ActionNone
+		if state.Services.Seq(r, set.Services[i].Name) == 0 {
 			plan.Services[i].Action = core.ActionCreate
 		}
 	}
@@ -73,10 +74,12 @@ func (e *Engine) pinArtifact(ctx context.Context, d *core.Declared) (core.Artifa
 		return core.Artifact{}, &wrapped
 	}
 	if err != nil {
-		return core.Artifact{}, core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w", d.Name, source, err)
+		return core.Artifact{}, core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w",
+			d.Name, source, err)
 	}
 	if pinned.Digest == "" {
-		return core.Artifact{}, core.Errorf(core.CodeInternal, "service %q: driver %s pinned artifact %q without a digest", d.Name, d.Spec.Compute.Driver, source)
+		return core.Artifact{}, core.Errorf(core.CodeInternal, "service %q: driver %s pinned artifact %q without a digest",
+			d.Name, d.Spec.Compute.Driver, source)
 	}
 	return pinned, nil
 }
@@ -85,7 +88,8 @@ func askDrivers(ctx context.Context, a *attempt) error {
 	return a.engine.checkWorkloads(ctx, a.r, a.Set)
 }
 
-// checkWorkloads refuses the declarations that no target would run. If one cannot answer, the rollout finds the mistake.
+// checkWorkloads refuses the declarations that no target would run. If one cannot answer, the rollout finds the
+// mistake.
 func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Set) error {
 	targets := planning.ComputeTargets(r)
 	for i := range set.Services {
@@ -101,7 +105,8 @@ func (e *Engine) checkWorkloads(ctx context.Context, r state.Reader, set core.Se
 	return nil
 }
 
-// isServing reports whether a declaration is that of the serving revision. It can be applied again after a target has become stricter.
+// isServing reports whether a declaration is that of the serving revision. It can be applied again after a target has
+// become stricter.
 func (e *Engine) isServing(r state.Reader, d *core.Declared) bool {
 	svc, _ := state.Services.Get(r, d.Name)
 	active, ok := state.Revisions.Get(r, core.RevisionID(d.Name, svc.Active))
@@ -115,8 +120,8 @@ func (e *Engine) isServing(r state.Reader, d *core.Declared) bool {
 	return errBefore == nil && errAfter == nil && before == after
 }
 
-// candidateTargets returns the targets that could get an instance if they had room. Without any, it returns the declared target on this
-// node.
+// candidateTargets returns the targets that could get an instance if they had room. Without any, it returns the
+// declared target on this node.
 func candidateTargets(r state.Reader, d *core.Declared, targets []place.Target) (keys []place.Key) {
 	request := planning.Request(r, d.Name, 0, 1, &d.Spec)
 	request.Resources, request.Spread = core.Resources{}, nil

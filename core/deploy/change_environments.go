@@ -22,9 +22,11 @@ type environments struct {
 	rolls  map[string]bool             // services that get another revision
 }
 
-// joinEnvironments completes a set and its plan. The services of an environment call each other's new revisions, so those that call a changed
-// service get a new revision, too.
-func (e *Engine) joinEnvironments(ctx context.Context, r state.Reader, set *core.Set, plan *core.Plan) (*environments, error) {
+// joinEnvironments completes a set and its plan. The services of an environment call each other's new revisions, so
+// those that call a changed service get a new revision, too.
+func (e *Engine) joinEnvironments(
+	ctx context.Context, r state.Reader, set *core.Set, plan *core.Plan,
+) (*environments, error) {
 	joined, err := affectedEnvironments(r, set)
 	if err != nil {
 		return nil, err
@@ -89,7 +91,8 @@ func affectedEnvironments(r state.Reader, set *core.Set) (*environments, error) 
 		is := all[name]
 		for _, service := range is.Services {
 			if other := e.member[service]; other != "" {
-				return nil, core.Errorf(core.CodeInvalid, "service %q belongs to the environments %q and %q, and can switch with one only", service, other, name).
+				return nil, core.Errorf(core.CodeInvalid,
+					"service %q belongs to the environments %q and %q, and can switch with one only", service, other, name).
 					WithObject(core.KindEnvironment, name).WithHint("remove it from one of them")
 			}
 			e.member[service] = name
@@ -111,7 +114,9 @@ func hasPins(r state.Reader, set *core.Set) bool {
 }
 
 // addMembers adds the services of an environment that the set does not declare, as they are.
-func (e *Engine) addMembers(r state.Reader, services []string, environment string, set *core.Set, plan *core.Plan) error {
+func (e *Engine) addMembers(
+	r state.Reader, services []string, environment string, set *core.Set, plan *core.Plan,
+) error {
 	for _, name := range services {
 		if slices.ContainsFunc(set.Services, func(d core.Declared) bool { return d.Name == name }) {
 			continue
@@ -120,7 +125,8 @@ func (e *Engine) addMembers(r state.Reader, services []string, environment strin
 		rev, has := state.Revisions.Get(r, core.RevisionID(name, cmp.Or(svc.Revision, svc.Active)))
 		if !exists || svc.Deleting || !has {
 			return core.Errorf(core.CodeInvalid, "environment %q has the service %q, which does not exist", environment, name).
-				WithObject(core.KindEnvironment, environment).WithHint("apply that service before, or together with the environment; or remove it from services")
+				WithObject(core.KindEnvironment, environment).
+				WithHint("apply that service before, or together with the environment; or remove it from services")
 		}
 		same := core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec}
 		sp, err := e.planService(r, &same)
@@ -141,8 +147,11 @@ func checkStrategy(d *core.Declared, environment string) error {
 	if d.Spec.Single {
 		what = "can have only one instance"
 	}
-	return core.Errorf(core.CodeInvalid, "service %q %s, so it cannot switch together with the environment %q", d.Name, what, environment).
-		WithObject(core.KindService, d.Name).WithHint("remove it from the environment: the old and the new revisions of the others can both call it; or use the strategy %q", core.StrategyBlueGreen)
+	return core.Errorf(core.CodeInvalid, "service %q %s, so it cannot switch together with the environment %q",
+		d.Name, what, environment).
+		WithObject(core.KindService, d.Name).
+		WithHint("remove it from the environment: the old and the new revisions of the others can both call it; or "+
+			"use the strategy %q", core.StrategyBlueGreen)
 }
 
 // mayChangeEnvironment refuses a deployer changes of services that are not in its token.
@@ -155,8 +164,11 @@ func mayChangeEnvironment(ctx context.Context, r state.Reader, is *core.Environm
 	changed := !exists || !slices.Equal(was.Services, is.Services) || was.PreviewHost != is.PreviewHost
 	for _, service := range slices.Concat(was.Services, is.AllServices()) {
 		if changed && !caller.MayChange(service) || rolls[service] && !mayChangeOrOwns(r, caller, service) {
-			return core.Errorf(core.CodeDenied, "%s may not change the service %q, which would change together with environment %q", caller.Principal, service, is.Name).
-				WithObject(core.KindEnvironment, is.Name).WithHint("an administrator can give you a token that names all services of the environment")
+			return core.Errorf(core.CodeDenied,
+				"%s may not change the service %q, which would change together with environment %q",
+				caller.Principal, service, is.Name).
+				WithObject(core.KindEnvironment, is.Name).
+				WithHint("an administrator can give you a token that names all services of the environment")
 		}
 		if !slices.Contains(is.AllServices(), service) {
 			if err := mayDetach(r, caller, service); err != nil {
@@ -181,8 +193,10 @@ func (e *environments) checkPreviews(set *core.Set) error {
 			}
 			at := strings.Join([]string{environment.Name, route.Driver, route.Target, route.Listen, route.Path}, " ")
 			if other := taken[at]; other != "" {
-				return core.Errorf(core.CodeInvalid, "the routes %q and %q would both answer the preview host %s of environment %q", other, route.Name, environment.PreviewHost, environment.Name).
-					WithObject(core.KindEnvironment, environment.Name).WithHint("give them different paths or ports, or remove the preview block: the preview header works without it")
+				return core.Errorf(core.CodeInvalid, "the routes %q and %q would both answer the preview host %s of environment %q",
+					other, route.Name, environment.PreviewHost, environment.Name).
+					WithObject(core.KindEnvironment, environment.Name).
+					WithHint("give them different paths or ports, or remove the preview block: the preview header works without it")
 			}
 			taken[at] = route.Name
 		}
@@ -190,8 +204,8 @@ func (e *environments) checkPreviews(set *core.Set) error {
 	return nil
 }
 
-// warnOfInnerCanaries warns of a canary at a service without a route that others of its environment call, unless requests enter through a canary,
-// too. These calls go to fixed revisions, so the new one gets none.
+// warnOfInnerCanaries warns of a canary at a service without a route that others of its environment call, unless
+// requests enter through a canary, too. These calls go to fixed revisions, so the new one gets none.
 func (e *environments) warnOfInnerCanaries(set *core.Set, plan *core.Plan) {
 	for i := range set.Services {
 		inner := &set.Services[i]
@@ -205,7 +219,8 @@ func (e *environments) warnOfInnerCanaries(set *core.Set, plan *core.Plan) {
 		}
 		if slices.ContainsFunc(set.Services, calls) && !slices.ContainsFunc(set.Services, shares) {
 			plan.Services[i].Warnings = append(plan.Services[i].Warnings, fmt.Sprintf(
-				"its canary gets no calls from the services of environment %q: declare the canary at the service where requests enter", environment))
+				"its canary gets no calls from the services of environment %q: declare the canary at the service "+
+					"where requests enter", environment))
 		}
 	}
 }
@@ -255,8 +270,8 @@ func (e *environments) plan(r state.Reader, is *core.Environment) core.Environme
 	return p
 }
 
-// begin stores the environments, and returns for each service that changes the rollout of its environment to which its own belongs. Services that
-// do not change keep their rollouts in progress.
+// begin stores the environments, and returns for each service that changes the rollout of its environment to which its
+// own belongs. Services that do not change keep their rollouts in progress.
 func (e *environments) begin(tx *state.Tx, w *planning.Writer) map[string]*core.EnvironmentRollout {
 	out := map[string]*core.EnvironmentRollout{}
 	for _, name := range slices.Sorted(maps.Keys(e.after)) {
@@ -268,7 +283,8 @@ func (e *environments) begin(tx *state.Tx, w *planning.Writer) map[string]*core.
 		if slices.ContainsFunc(is.Services, func(s string) bool { return e.rolls[s] }) {
 			is.Rollouts++
 		}
-		if exists && was.Rollouts == is.Rollouts && slices.Equal(was.Services, is.Services) && was.PreviewHost == is.PreviewHost {
+		if exists && was.Rollouts == is.Rollouts && slices.Equal(was.Services, is.Services) &&
+			was.PreviewHost == is.PreviewHost {
 			continue
 		}
 		state.Environments.Put(tx, name, is)
@@ -305,7 +321,8 @@ func leaveEnvironment(tx *state.Tx, service string) {
 		if !slices.Contains(is.AllServices(), service) {
 			continue
 		}
-		is.Services, is.Own = slices.DeleteFunc(slices.Clone(is.Services), isDeleted), slices.DeleteFunc(slices.Clone(is.Own), isDeleted)
+		is.Services, is.Own = slices.DeleteFunc(slices.Clone(is.Services),
+			isDeleted), slices.DeleteFunc(slices.Clone(is.Own), isDeleted)
 		if len(is.AllServices()) == 0 {
 			state.Environments.Delete(tx, name)
 		} else {

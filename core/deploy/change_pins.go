@@ -8,9 +8,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// pinCalls decides which revision each service of a change will have, so that all of them call each other's. A service gets a new revision if its
-// declaration has changed or if the revisions that it calls are others. If there is an earlier revision with the same content and the same
-// pins, the service returns to that one. Calls may form circles.
+// pinCalls decides which revision each service of a change will have, so that all of them call each other's. A service
+// gets a new revision if its declaration has changed or if the revisions that it calls are others. If there is an
+// earlier revision with the same content and the same pins, the service returns to that one. Calls may form circles.
 func pinCalls(r state.Reader, e *environments, set *core.Set, plan *core.Plan) {
 	at := map[string]int{}
 	for i := range set.Services {
@@ -102,10 +102,12 @@ func changeRevision(r state.Reader, d *core.Declared, sp *core.ServicePlan, to i
 		sp.Action, sp.Creates, sp.Replaces = core.ActionNone, 0, nil
 		return
 	}
-	if scaling, scales := state.Scalings.Get(r, d.Name); scales && scaling.Spec.CanBeEmpty() && (d.Scale != nil || !d.NoScale) {
+	if scaling, scales := state.Scalings.Get(r, d.Name); scales && scaling.Spec.CanBeEmpty() &&
+		(d.Scale != nil || !d.NoScale) {
 		sp.Count = max(sp.Count, 1) // a revision must run to be verified, and to answer the new revisions of its callers
 	}
-	sp.Strategy, sp.Canary, sp.Analysis, sp.Tasks = d.Spec.Rollout.Strategy, d.Spec.Rollout.Canary, d.Spec.Rollout.Analysis, tasksOf(&d.Spec)
+	sp.Strategy, sp.Canary, sp.Analysis, sp.Tasks = d.Spec.Rollout.Strategy, d.Spec.Rollout.Canary,
+		d.Spec.Rollout.Analysis, tasksOf(&d.Spec)
 	sp.Replaces, sp.Creates = replacedInstances(r, &svc, to, sp.Count)
 }
 

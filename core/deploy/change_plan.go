@@ -86,8 +86,8 @@ func actionOf(p *core.Plan, service string) core.Action {
 	return ""
 }
 
-// checkUnchanged returns CodeConflict if the desired state of a service has changed since seq. Changes by the planner and by automatic scaling do
-// not count.
+// checkUnchanged returns CodeConflict if the desired state of a service has changed since seq. Changes by the planner
+// and by automatic scaling do not count.
 func (e *Engine) checkUnchanged(ctx context.Context, r state.Reader, name string, seq uint64) error {
 	now := state.Services.Seq(r, name)
 	if now == seq {
@@ -99,7 +99,8 @@ func (e *Engine) checkUnchanged(ctx context.Context, r state.Reader, name string
 			return fmt.Errorf("service %q as of its plan: %w", name, err)
 		}
 		is, _ := state.Services.Get(r, name)
-		if err == nil && (then.Count == is.Count || scalesItself(r, name)) && then.Revision == is.Revision && then.Revisions == is.Revisions &&
+		if err == nil && (then.Count == is.Count || scalesItself(r, name)) && then.Revision == is.Revision &&
+			then.Revisions == is.Revisions &&
 			then.Active == is.Active && then.Deleting == is.Deleting {
 			return nil
 		}
@@ -113,8 +114,8 @@ func planEnvironments(ctx context.Context, a *attempt) (err error) {
 	return err
 }
 
-// planService compares a declared service, normalised and pinned, with its desired state. If the declaration has no count, the plan has the one
-// that the service will get.
+// planService compares a declared service, normalised and pinned, with its desired state. If the declaration has no
+// count, the plan has the one that the service will get.
 func (e *Engine) planService(r state.Reader, declared *core.Declared) (core.ServicePlan, error) {
 	d, was, warning := e.completeDeclared(r, declared)
 	sp, err := e.planSpec(r, &d)
@@ -199,8 +200,8 @@ func (e *Engine) planSpec(r state.Reader, d *core.Declared) (core.ServicePlan, e
 	return sp, nil
 }
 
-// replacedInstances returns the instances that a rollout to revision to replaces, and how many it creates. It reuses existing instances of
-// revision to.
+// replacedInstances returns the instances that a rollout to revision to replaces, and how many it creates. It reuses
+// existing instances of revision to.
 func replacedInstances(r state.Reader, svc *core.Service, to, count int) (ids []string, creates int) {
 	creates = count
 	for id, inst := range state.Instances.By(r, state.ByService, svc.Name) {

@@ -79,13 +79,15 @@ func planSecrets(r state.Reader, set *core.Set) ([]core.SecretPlan, error) {
 	return plans, nil
 }
 
-// checkNarrowing refuses to remove a service from a secret that it uses. Services in the same set are checked with their new declaration.
+// checkNarrowing refuses to remove a service from a secret that it uses. Services in the same set are checked with
+// their new declaration.
 func checkNarrowing(r state.Reader, s *core.Secret, declared []core.Declared) error {
 	for service, svc := range state.Services.All(r) {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Revision))
 		again := slices.ContainsFunc(declared, func(d core.Declared) bool { return d.Name == service })
 		if !svc.Deleting && !again && usesSecret(&revision.Spec, s.Name) && !slices.Contains(s.Services, service) {
-			return core.Errorf(core.CodeConflict, "service %q uses the secret %q, and cannot be removed from its services", service, s.Name).
+			return core.Errorf(core.CodeConflict, "service %q uses the secret %q, and cannot be removed from its services",
+				service, s.Name).
 				WithObject(core.KindSecret, s.Name).WithHint("leave it there, or first deploy the service without the secret")
 		}
 	}
@@ -117,7 +119,8 @@ func pinSecrets(r state.Reader, d *core.Declared, planned []core.SecretValue) er
 		}
 		v, set := state.SecretValues.Get(r, core.SecretValueID(pin.Name, s.Value))
 		if !ok || !set || !s.Removed.IsZero() {
-			return core.Errorf(core.CodeNotFound, "service %q uses the secret %q, which has no value", d.Name, pin.Name).WithObject(core.KindSecret, pin.Name).
+			return core.Errorf(core.CodeNotFound, "service %q uses the secret %q, which has no value",
+				d.Name, pin.Name).WithObject(core.KindSecret, pin.Name).
 				WithHint("set it first: instar secret set %s < FILE", pin.Name)
 		}
 		pin.Number, pin.ID = v.Number, v.ID
@@ -148,13 +151,15 @@ func mayDeclare(ctx context.Context, r state.Reader, set *core.Set) error {
 	return nil
 }
 
-// withCopies returns the services of a declared secret, and those of their copies that have the secret now. Declarations do not name copies.
+// withCopies returns the services of a declared secret, and those of their copies that have the secret now.
+// Declarations do not name copies.
 func withCopies(r state.Reader, d *core.DeclaredSecret) []string {
 	services := slices.Clone(d.Services)
 	stored, _ := state.Secrets.Get(r, d.Name)
 	for name, is := range state.Environments.All(r) {
 		for _, original := range d.Services {
-			if copied := name + "-" + original; is.CopyOf != "" && slices.Contains(is.AllServices(), copied) && slices.Contains(stored.Services, copied) {
+			if copied := name + "-" + original; is.CopyOf != "" && slices.Contains(is.AllServices(), copied) &&
+				slices.Contains(stored.Services, copied) {
 				services = append(services, copied)
 			}
 		}

@@ -12,9 +12,12 @@ import (
 
 // The scale and patch blocks of a service are not part of its revisions: they change without a rollout.
 
-// completeDeclared fills in the settings that a declaration omits: scaling, patching and the count. The leader does that and not the client, so that no
-// old client resets the count of automatic scaling. was has the current scaling settings.
-func (e *Engine) completeDeclared(r state.Reader, declared *core.Declared) (d core.Declared, was *core.ScaleSpec, warning string) {
+// completeDeclared fills in the settings that a declaration omits: scaling, patching and the count. The leader does
+// that and not the client, so that no old client resets the count of automatic scaling. was has the current scaling
+// settings.
+func (e *Engine) completeDeclared(
+	r state.Reader, declared *core.Declared,
+) (d core.Declared, was *core.ScaleSpec, warning string) {
 	d = *declared
 	svc, exists := state.Services.Get(r, d.Name)
 	if scaling, scales := state.Scalings.Get(r, d.Name); scales && exists {
@@ -22,7 +25,8 @@ func (e *Engine) completeDeclared(r state.Reader, declared *core.Declared) (d co
 		if d.Scale == nil && !d.NoScale {
 			d.Scale = was
 			if was.Mode == core.ScaleActs && !d.KeepCount && d.Count != svc.Count {
-				warning = fmt.Sprintf("the count of %d is ignored: automatic scaling keeps the service at %d to %d instances", d.Count, was.Min, was.Max)
+				warning = fmt.Sprintf("the count of %d is ignored: automatic scaling keeps the service at %d to %d instances",
+					d.Count, was.Min, was.Max)
 			}
 		}
 	}
@@ -46,8 +50,8 @@ func (e *Engine) completeDeclared(r state.Reader, declared *core.Declared) (d co
 	return d, was, warning
 }
 
-// PutScaling stores the scaling settings of a service, in the transaction that declares the service. nil deletes them, and the service keeps its count.
-// An override stays. PutScaling reports whether anything has changed.
+// PutScaling stores the scaling settings of a service, in the transaction that declares the service. nil deletes them,
+// and the service keeps its count. An override stays. PutScaling reports whether anything has changed.
 func PutScaling(tx *state.Tx, service string, spec *core.ScaleSpec, now time.Time) bool {
 	was, exists := state.Scalings.Get(tx, service)
 	switch {
@@ -63,8 +67,8 @@ func PutScaling(tx *state.Tx, service string, spec *core.ScaleSpec, now time.Tim
 	return true
 }
 
-// scaledCount returns the count of a service that is declared with automatic scaling: its current count within the bounds. A new service begins with
-// the minimum, or with one instance, because a revision must run to be verified.
+// scaledCount returns the count of a service that is declared with automatic scaling: its current count within the
+// bounds. A new service begins with the minimum, or with one instance, because a revision must run to be verified.
 func scaledCount(r state.Reader, service string, spec *core.ScaleSpec, now time.Time) int {
 	bounds := scale.BoundsAt(spec, now)
 	switch svc, exists := state.Services.Get(r, service); {
@@ -91,7 +95,8 @@ func patchSpec(r state.Reader, service string) *core.PatchSpec {
 	return nil
 }
 
-// putPatching stores the patching settings of a service, in the transaction that declares the service; nil deletes them.
+// putPatching stores the patching settings of a service, in the transaction that declares the service; nil deletes
+// them.
 func putPatching(tx *state.Tx, service string, spec *core.PatchSpec, now time.Time) {
 	was, exists := state.Patchings.Get(tx, service)
 	if spec == nil {
@@ -110,10 +115,11 @@ func putPatching(tx *state.Tx, service string, spec *core.PatchSpec, now time.Ti
 	}
 }
 
-// keepPatched replaces the declared version of an artifact by the one from a patch, while the declaration is the same as before the patch. So applying
-// it again does not undo the patch. A changed declaration or a rollback does.
+// keepPatched replaces the declared version of an artifact by the one from a patch, while the declaration is the same
+// as before the patch. So applying it again does not undo the patch. A changed declaration or a rollback does.
 func keepPatched(r state.Reader, d *core.Declared) {
-	if p, kept := PatchedVersion(r, d.Name); kept && d.Spec.Artifact.Source == p.Declared && d.Spec.Artifact.Checksum == "" && !d.NoPatch && (d.Patch == nil || d.Patch.Follow != "") {
+	if p, kept := PatchedVersion(r, d.Name); kept && d.Spec.Artifact.Source == p.Declared &&
+		d.Spec.Artifact.Checksum == "" && !d.NoPatch && (d.Patch == nil || d.Patch.Follow != "") {
 		d.Spec.Artifact.Source = p.Source
 	}
 }

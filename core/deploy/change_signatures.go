@@ -26,14 +26,16 @@ const (
 // Signatures has the signatures that were found for the artifacts of a set, by core.BillID.
 type Signatures map[string]*core.Signatures
 
-// FindSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so that a later policy can be evaluated
-// for running services; then signatures in the store are enough.
+// FindSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so
+// that a later policy can be evaluated for running services; then signatures in the store are enough.
 func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
 	view := e.state.View()
 	if state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
 		return nil
 	}
-	required := slices.ContainsFunc(compliance.ActivePolicies(view), func(p core.Policy) bool { return compliance.NeedsSignatures(&p.Spec) })
+	required := slices.ContainsFunc(compliance.ActivePolicies(view), func(p core.Policy) bool {
+		return compliance.NeedsSignatures(&p.Spec)
+	})
 	limit := optionalSearch
 	if required {
 		limit = requiredSearch
@@ -50,13 +52,17 @@ func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
 		if out[id] != nil || spec.Artifact.Source == "" || !required && is && len(known.Found) > 0 {
 			continue
 		}
-		now := &core.Signatures{Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest, Source: spec.Artifact.Source, At: e.now().UTC().Round(0)}
+		now := &core.Signatures{
+			Format: core.Format, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest,
+			Source: spec.Artifact.Source, At: e.now().UTC().Round(0),
+		}
 		out[id] = now
 		group.Go(func() {
 			places <- struct{}{}
 			defer func() { <-places }()
 			var err error
-			if now.Found, err = e.drivers.Signatures(ctx, spec.Compute, spec.Artifact); err != nil {
+			now.Found, err = e.drivers.Signatures(ctx, spec.Compute, spec.Artifact)
+			if err != nil {
 				now.Found, now.Failure = known.Found, err.Error()
 			}
 			if errors.Is(err, context.DeadlineExceeded) {

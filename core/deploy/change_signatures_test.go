@@ -38,8 +38,11 @@ func signedBy(t *testing.T, artifact core.Digest) (core.DeclaredPolicy, core.Sig
 	if err != nil {
 		t.Fatal(err)
 	}
-	payload := fmt.Appendf(nil, `{"critical": {"image": {"docker-manifest-digest": %q}, "type": "cosign container image signature"}}`, artifact)
-	rule := &core.PolicyRule{Name: "signatures", Keys: []string{string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))}}
+	payload := fmt.Appendf(nil,
+		`{"critical": {"image": {"docker-manifest-digest": %q}, "type": "cosign container image signature"}}`, artifact)
+	rule := &core.PolicyRule{
+		Name: "signatures", Keys: []string{string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))},
+	}
 	return core.DeclaredPolicy{Name: "signed", Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: rule}},
 		core.Signature{Payload: payload, Value: ed25519.Sign(private, payload)}
 }
@@ -51,12 +54,15 @@ func TestSignaturesAreLookedForAndKept(t *testing.T) {
 	artifact := shop("new").Spec.Artifact.Digest
 	policy, made := signedBy(t, artifact)
 	kept := func() *core.Signatures {
-		return compliance.SignaturesOf(o.state.View(), &core.Spec{Compute: core.Compute{Driver: "process"}, Artifact: core.Artifact{Digest: artifact}})
+		return compliance.SignaturesOf(o.state.View(), &core.Spec{
+			Compute: core.Compute{Driver: "process"}, Artifact: core.Artifact{Digest: artifact},
+		})
 	}
 	apply := func(refusal string) {
 		t.Helper()
 		_, err := o.Apply(ctx, meta, declare("new"), nil)
-		if refusal == "" && err != nil || refusal != "" && (core.CodeOf(err) != core.CodeRefused || !strings.Contains(err.Error(), refusal)) {
+		if refusal == "" && err != nil ||
+			refusal != "" && (core.CodeOf(err) != core.CodeRefused || !strings.Contains(err.Error(), refusal)) {
 			t.Fatalf("apply: %v, want %q", err, refusal)
 		}
 	}
@@ -67,11 +73,13 @@ func TestSignaturesAreLookedForAndKept(t *testing.T) {
 	if s := kept(); s == nil || len(s.Found) != 1 || s.Source != "new" {
 		t.Fatalf("kept are %+v", s)
 	}
-	if apply(""); f.asked != 1 {
+	apply("")
+	if f.asked != 1 {
 		t.Errorf("%d searches for known signatures", f.asked)
 	}
 	mustApply(t, o, policy)
-	if apply(""); f.asked != 2 {
+	apply("")
+	if f.asked != 2 {
 		t.Errorf("with a policy %d searches in all, want 2", f.asked)
 	}
 

@@ -29,10 +29,13 @@ func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
 	o := served(t)
 	_, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
 		for _, name := range []string{"n1", "n2"} {
-			target := core.Target{Kind: core.DriverCompute, Driver: "process", Name: "local", Scope: core.ScopeNode, Healthy: true}
+			target := core.Target{
+				Kind: core.DriverCompute, Driver: "process", Name: "local", Scope: core.ScopeNode, Healthy: true,
+			}
 			state.Nodes.Put(tx, name, core.Node{Format: core.Format, Name: name, Targets: []core.Target{target}})
 			state.Drivers.Put(tx, core.DriverID(name, core.DriverCompute, "process"), core.Driver{
-				Format: core.Format, Node: name, Kind: core.DriverCompute, Name: "process", Capabilities: []string{string(sdk.CapCheck)},
+				Format: core.Format, Node: name, Kind: core.DriverCompute, Name: "process",
+				Capabilities: []string{string(sdk.CapCheck)},
 			})
 		}
 		return nil
@@ -41,7 +44,9 @@ func TestPlanAsksTheTargetsThatCouldRunAService(t *testing.T) {
 		t.Fatal(err)
 	}
 	onSecond := shop("three")
-	onSecond.Spec.Constraints = []core.Constraint{{Attribute: "node.name", Operator: core.ConstraintEqual, Values: []string{"n2"}}}
+	onSecond.Spec.Constraints = []core.Constraint{
+		{Attribute: "node.name", Operator: core.ConstraintEqual, Values: []string{"n2"}},
+	}
 	for name, c := range map[string]struct {
 		declared      core.Declared
 		first, second core.Code
@@ -90,9 +95,11 @@ func TestPlanWarnsOfErrorsThatHAProxyCannotSee(t *testing.T) {
 		rollout        core.RolloutSpec
 		warns          bool
 	}{
-		"max_error_rate":          {"haproxy", grpc, limited, true},
-		"an analysis":             {"haproxy", grpc, core.RolloutSpec{Analysis: compared}, true},
-		"an analysis of a step":   {"haproxy", grpc, core.RolloutSpec{Canary: []core.CanaryStep{{Weight: 5, Analysis: compared}}}, true},
+		"max_error_rate": {"haproxy", grpc, limited, true},
+		"an analysis":    {"haproxy", grpc, core.RolloutSpec{Analysis: compared}, true},
+		"an analysis of a step": {
+			"haproxy", grpc, core.RolloutSpec{Canary: []core.CanaryStep{{Weight: 5, Analysis: compared}}}, true,
+		},
 		"errors are not compared": {"haproxy", grpc, core.RolloutSpec{Analysis: &core.AnalysisSpec{Errors: -1}}, false},
 		"nothing is judged":       {"haproxy", grpc, core.RolloutSpec{}, false},
 		"HTTP/1.1":                {"haproxy", `{"http2": false}`, limited, false},
@@ -100,7 +107,9 @@ func TestPlanWarnsOfErrorsThatHAProxyCannotSee(t *testing.T) {
 	} {
 		d := shop("three")
 		d.Spec.Rollout = c.rollout
-		d.Spec.Routes = []core.RouteSpec{{Name: "web", Driver: c.driver, Protocol: core.ProtocolHTTP, Config: []byte(c.config)}}
+		d.Spec.Routes = []core.RouteSpec{
+			{Name: "web", Driver: c.driver, Protocol: core.ProtocolHTTP, Config: []byte(c.config)},
+		}
 		plan, err := o.planService(o.state.View(), &d)
 		if err != nil || strings.Contains(strings.Join(plan.Warnings, "\n"), `route "web" lacks gRPC calls`) != c.warns {
 			t.Errorf("%s: the warnings are %q (%v)", name, plan.Warnings, err)

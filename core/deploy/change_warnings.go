@@ -17,7 +17,9 @@ func warnOfSource(r state.Reader, principal string, sp *core.ServicePlan) {
 		return
 	}
 	if owner := (core.Source{Name: state.SourceOf(r, sp.Service)}); owner.Name != "" && owner.Principal() != principal {
-		sp.Warnings = append(sp.Warnings, fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until its declaration changes there", owner.Name))
+		sp.Warnings = append(sp.Warnings,
+			fmt.Sprintf("the source %q declares this service: a change that is not in Git lasts only until its "+
+				"declaration changes there", owner.Name))
 	}
 }
 
@@ -28,8 +30,10 @@ func warnNotHeld(r state.Reader, s *core.Spec) (warnings []string) {
 	}
 	for i := range s.Routes {
 		if route := &s.Routes[i]; !canHold(r, route.Driver) {
-			warnings = append(warnings, fmt.Sprintf("requests of route %q fail between the end of the old instance and the start of the new one: the traffic driver %s cannot hold them, unlike proxy",
-				route.Name, route.Driver))
+			warnings = append(warnings,
+				fmt.Sprintf("requests of route %q fail between the end of the old instance and the start of the new "+
+					"one: the traffic driver %s cannot hold them, unlike proxy",
+					route.Name, route.Driver))
 		}
 	}
 	return warnings
@@ -46,11 +50,14 @@ func warnOfUnseenErrors(s *core.Spec) (warnings []string) {
 			HTTP2 bool `json:"http2"`
 		}
 		route := &s.Routes[i]
-		if route.Driver != "haproxy" || route.Protocol == core.ProtocolTCP || json.Unmarshal(route.Config, &config) != nil || !config.HTTP2 {
+		if route.Driver != "haproxy" || route.Protocol == core.ProtocolTCP ||
+			json.Unmarshal(route.Config, &config) != nil || !config.HTTP2 {
 			continue
 		}
-		warnings = append(warnings, fmt.Sprintf("the error rate of route %q lacks gRPC calls that fail after the headers of their response, "+
-			"because the traffic driver haproxy cannot read trailers; add a query to the analysis, or use the driver proxy", route.Name))
+		warnings = append(warnings,
+			fmt.Sprintf("the error rate of route %q lacks gRPC calls that fail after the headers of their response, "+
+				"because the traffic driver haproxy cannot read trailers; add a query to the analysis, or use the driver proxy",
+				route.Name))
 	}
 	return warnings
 }
@@ -62,7 +69,8 @@ func isJudgedByErrors(r *core.RolloutSpec) bool {
 		slices.ContainsFunc(r.Canary, func(step core.CanaryStep) bool { return compares(step.Analysis) })
 }
 
-// describeMissingCertificates returns a line for each certificate that a service needs and that has not been issued yet.
+// describeMissingCertificates returns a line for each certificate that a service needs and that has not been issued
+// yet.
 func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) {
 	for i := range s.Routes {
 		route := &s.Routes[i]
@@ -77,7 +85,8 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 		case c.Failure != "":
 			line = fmt.Sprintf("route %s has no certificate for %s yet: %s", route.Name, route.Host, c.Failure)
 		default:
-			line = fmt.Sprintf("route %s waits for a certificate for %s: the certificate authority must reach the traffic nodes by that name, at port 80, or at 443 for the challenge tls-alpn-01", route.Name, route.Host)
+			line = fmt.Sprintf("route %s waits for a certificate for %s: the certificate authority must reach the "+
+				"traffic nodes by that name, at port 80, or at 443 for the challenge tls-alpn-01", route.Name, route.Host)
 		}
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)

@@ -37,7 +37,9 @@ func beginRollouts(_ context.Context, a *attempt) error {
 }
 
 // applyService writes the planned changes of one service, and returns the rollouts that it begins.
-func applyService(w *planning.Writer, tx *state.Tx, d *core.Declared, sp *core.ServicePlan, configs []core.Config, start rollout.Start) ([]string, error) {
+func applyService(
+	w *planning.Writer, tx *state.Tx, d *core.Declared, sp *core.ServicePlan, configs []core.Config, start rollout.Start,
+) ([]string, error) {
 	view, exists := planning.View(tx, d.Name, tx.Seq())
 	unproven := rollout.HasFailedBake(&view) && sp.To == view.Service.Active
 	if sp.Action == core.ActionNone && !unproven {

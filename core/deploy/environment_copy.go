@@ -14,9 +14,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// CopyEnvironment makes a parallel environment from the revisions that serve: with services, configs and routes of its own, and fewer
-// instances. A copy that exists already keeps its services, unless the caller asks for an update.
-func (e *Engine) CopyEnvironment(ctx context.Context, meta core.Meta, name string, asked core.EnvironmentCopy) (core.Applied, error) {
+// CopyEnvironment makes a parallel environment from the revisions that serve: with services, configs and routes of its
+// own, and fewer instances. A copy that exists already keeps its services, unless the caller asks for an update.
+func (e *Engine) CopyEnvironment(
+	ctx context.Context, meta core.Meta, name string, asked core.EnvironmentCopy,
+) (core.Applied, error) {
 	if err := completeCopy(&asked); err != nil {
 		return core.Applied{}, err
 	}
@@ -61,7 +63,9 @@ func completeCopy(asked *core.EnvironmentCopy) (err error) {
 }
 
 // copyIn is the part of CopyEnvironment in its transaction.
-func (e *Engine) copyIn(ctx context.Context, tx *state.Tx, meta core.Meta, name string, asked *core.EnvironmentCopy) (core.Applied, error) {
+func (e *Engine) copyIn(
+	ctx context.Context, tx *state.Tx, meta core.Meta, name string, asked *core.EnvironmentCopy,
+) (core.Applied, error) {
 	from, exists := state.Environments.Get(tx, name)
 	if !exists {
 		return core.Applied{}, errNoEnvironment(name)
@@ -131,7 +135,9 @@ func (c *copier) environment(now time.Time) (core.Environment, error) {
 	for _, own := range next.Own {
 		c.with = append(c.with, strings.TrimPrefix(own, c.named("")))
 	}
-	c.with = slices.DeleteFunc(sortedSet(c.with), func(service string) bool { return slices.Contains(c.from.Services, service) })
+	c.with = slices.DeleteFunc(sortedSet(c.with), func(service string) bool {
+		return slices.Contains(c.from.Services, service)
+	})
 	next.Own = nil
 	for _, service := range c.with {
 		next.Own = append(next.Own, c.named(service))
@@ -153,7 +159,8 @@ func (c *copier) checkOutside(outside *core.CopyOutside) error {
 		case !exists || svc.Deleting:
 			return ErrNoService(service)
 		case slices.Contains(c.from.Services, service):
-			return core.Errorf(core.CodeInvalid, "service %q belongs to environment %q, so the copy has its own anyway", service, c.from.Name).
+			return core.Errorf(core.CodeInvalid, "service %q belongs to environment %q, so the copy has its own anyway",
+				service, c.from.Name).
 				WithObject(core.KindService, service).WithHint("-with is for services outside the environment, such as a database")
 		case slices.Contains(outside.Share, service):
 			return core.Errorf(core.CodeInvalid, "the copy cannot share the service %q and have its own", service).
@@ -218,14 +225,17 @@ func (c *copier) extend(tx *state.Tx, next *core.Environment, diff []core.Diff) 
 		}
 	}
 	if flag := c.unmetFlag(next); flag != "" {
-		return core.Applied{}, core.Errorf(core.CodeConflict, "the copy %q exists, and %s would change its services", next.Name, flag).
-			WithObject(core.KindEnvironment, next.Name).WithHint("add -update, which also gives them the versions that serve in %s", c.from.Name)
+		return core.Applied{}, core.Errorf(core.CodeConflict, "the copy %q exists, and %s would change its services",
+			next.Name, flag).
+			WithObject(core.KindEnvironment, next.Name).
+			WithHint("add -update, which also gives them the versions that serve in %s", c.from.Name)
 	}
 	plan := core.EnvironmentPlan{Environment: next.Name, Action: core.ActionUpdate, Stays: next.Services, Diff: diff}
 	applied := core.Applied{}
 	if len(diff) == 0 {
 		plan.Action = core.ActionNone
-		applied.Note = fmt.Sprintf("the copy %s exists; -update gives it the versions that serve in %s", next.Name, c.from.Name)
+		applied.Note = fmt.Sprintf("the copy %s exists; -update gives it the versions that serve in %s",
+			next.Name, c.from.Name)
 	} else {
 		state.Environments.Put(tx, next.Name, *next)
 	}
@@ -239,7 +249,8 @@ func (c *copier) unmetFlag(next *core.Environment) string {
 	for _, service := range next.Services {
 		svc, _ := state.Services.Get(c.r, service)
 		rev, _ := state.Revisions.Get(c.r, core.RevisionID(service, svc.Revision))
-		hasHost = hasHost || slices.ContainsFunc(rev.Spec.Routes, func(r core.RouteSpec) bool { return r.Host == c.asked.Host })
+		hasHost = hasHost ||
+			slices.ContainsFunc(rev.Spec.Routes, func(r core.RouteSpec) bool { return r.Host == c.asked.Host })
 		hasCount = hasCount || svc.Count == c.asked.Count
 	}
 	switch {
@@ -259,7 +270,8 @@ func (c *copier) mayChange(service string) bool {
 
 func (c *copier) denied(service, why string) error {
 	return core.Errorf(core.CodeDenied, "%s may not change the service %q, %s", c.caller.Principal, service, why).
-		WithObject(core.KindService, service).WithHint("a copy needs a token that names the services of both the original and the copy")
+		WithObject(core.KindService, service).
+		WithHint("a copy needs a token that names the services of both the original and the copy")
 }
 
 // until returns when a copy ends that lives for ttl from now on; zero: never.

@@ -31,14 +31,16 @@ func (c *copier) copy(next *core.Environment) (core.Set, error) {
 			return core.Set{}, err
 		}
 	}
-	next.Services = sortedSet(slices.Concat(next.Services, d.Services)) // the apply removes those that the original has lost
+	// the apply removes those that the original has lost
+	next.Services = sortedSet(slices.Concat(next.Services, d.Services))
 	c.set.Environments = []core.DeclaredEnvironment{d}
 	c.set = spec.NormaliseSet(c.set)
 	c.awaitOwnServices(next)
 	return c.set, nil
 }
 
-// awaitOwnServices lets the services of the environment wait for those of the copy that they call, so that a migration finds its database.
+// awaitOwnServices lets the services of the environment wait for those of the copy that they call, so that a migration
+// finds its database.
 func (c *copier) awaitOwnServices(next *core.Environment) {
 	for _, own := range c.set.Services {
 		if !slices.Contains(next.Own, own.Name) || len(own.Spec.DependsOn) > 0 { // it may wait for its callers
@@ -46,7 +48,8 @@ func (c *copier) awaitOwnServices(next *core.Environment) {
 		}
 		for i := range c.set.Services {
 			d := &c.set.Services[i]
-			if !slices.Contains(next.Own, d.Name) && slices.ContainsFunc(d.Spec.Calls, func(call core.Call) bool { return call.Service == own.Name }) {
+			if !slices.Contains(next.Own, d.Name) &&
+				slices.ContainsFunc(d.Spec.Calls, func(call core.Call) bool { return call.Service == own.Name }) {
 				d.Spec.DependsOn = sortedSet(append(slices.Clip(d.Spec.DependsOn), own.Name))
 			}
 		}
@@ -83,7 +86,8 @@ func (c *copier) service(name string) error {
 	svc, _ := state.Services.Get(c.r, name)
 	rev, exists := state.Revisions.Get(c.r, core.RevisionID(name, svc.Active))
 	if !exists {
-		return core.Errorf(core.CodeConflict, "service %q does not serve yet, so it cannot be copied", name).WithObject(core.KindService, name).
+		return core.Errorf(core.CodeConflict, "service %q does not serve yet, so it cannot be copied", name).
+			WithObject(core.KindService, name).
 			WithHint("wait until its first rollout has ended: instar rollout list %s", name)
 	}
 	copied := c.named(name)
@@ -124,33 +128,39 @@ func (c *copier) checkFree(copied string, s *core.Spec) error {
 	}
 	if state.Services.Seq(c.r, copied) != 0 {
 		return core.Errorf(core.CodeConflict, "there is a service named %q already, which the copy would replace", copied).
-			WithObject(core.KindService, copied).WithHint("choose another name: instar environment copy %s -as NAME", c.from.Name)
+			WithObject(core.KindService, copied).
+			WithHint("choose another name: instar environment copy %s -as NAME", c.from.Name)
 	}
 	for i := range s.Volumes {
 		if vol, exists := state.Volumes.Get(c.r, core.VolumeID(copied, s.Volumes[i].Name)); exists && vol.Exists() {
-			return core.Errorf(core.CodeConflict, "the volume %s has data of a deleted service, which the copy would get", vol.ID()).
-				WithObject(core.KindVolume, vol.ID()).WithHint("choose another name for the copy, or: instar volume remove %s", vol.ID())
+			return core.Errorf(core.CodeConflict,
+				"the volume %s has data of a deleted service, which the copy would get", vol.ID()).
+				WithObject(core.KindVolume, vol.ID()).
+				WithHint("choose another name for the copy, or: instar volume remove %s", vol.ID())
 		}
 	}
 	return nil
 }
 
-// volumes makes sure that the copy uses no directory of the original. A service that was named gets a new volume instead.
+// volumes makes sure that the copy uses no directory of the original. A service that was named gets a new volume
+// instead.
 func (c *copier) volumes(service string, s *core.Spec) error {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		if v.Source != "" && !slices.Contains(c.with, service) {
-			return core.Errorf(core.CodeInvalid, "service %q has the volume %q at %s, which its copy would share", service, v.Name, v.Source).
+			return core.Errorf(core.CodeInvalid, "service %q has the volume %q at %s, which its copy would share",
+				service, v.Name, v.Source).
 				WithObject(core.KindService, service).
-				WithHint("remove the service from the environment: the copy then calls the same service, or has its own with -with %s", service)
+				WithHint("remove the service from the environment: the copy then calls the same service, or has its "+
+					"own with -with %s", service)
 		}
 		v.Source, v.ReadOnly = "", false
 	}
 	return nil
 }
 
-// removeSchedules lets the scheduled tasks of a copy run only on request. They would repeat the work of the original, often in the same
-// database. A task without a command of its own needs a schedule, so it is removed.
+// removeSchedules lets the scheduled tasks of a copy run only on request. They would repeat the work of the original,
+// often in the same database. A task without a command of its own needs a schedule, so it is removed.
 func removeSchedules(s *core.Spec) {
 	s.Tasks = slices.DeleteFunc(s.Tasks, func(t core.TaskSpec) bool { return len(t.Command) == 0 })
 	for i := range s.Tasks {
@@ -242,14 +252,15 @@ func (c *copier) routes(s *core.Spec) {
 	})
 }
 
-// secrets lets a service of the copy use the secrets of the original, or those of its own: if there is a secret review-42-db, the copy review-42 uses
-// it instead of db.
+// secrets lets a service of the copy use the secrets of the original, or those of its own: if there is a secret
+// review-42-db, the copy review-42 uses it instead of db.
 func (c *copier) secrets(service string, s *core.Spec) error {
 	for _, pin := range s.Secrets {
 		name := pin.Name
 		if own, exists := state.Secrets.Get(c.r, c.named(name)); exists && own.Removed.IsZero() {
 			if c.caller.Role == core.AccessDeployer && !slices.ContainsFunc(own.Services, c.caller.MayChange) {
-				return core.Errorf(core.CodeDenied, "%s may not give the secret %q to the copy: it is for none of the services of the token",
+				return core.Errorf(core.CodeDenied,
+					"%s may not give the secret %q to the copy: it is for none of the services of the token",
 					c.caller.Principal, own.Name).WithObject(core.KindSecret, own.Name).
 					WithHint("choose another name for the copy, or let an operator add the service %s to the secret", service)
 			}
@@ -298,14 +309,16 @@ func (c *copier) useOwnSecrets(m *core.Mount, config *core.Config) {
 	slices.Sort(m.Values)
 }
 
-// checkOwnSecret refuses a secret that replaces one of the original only by its name: another deployer has chosen its services, and none of
-// them belongs to the copy or the original. That deployer would choose a value for services that it may not change (I12).
+// checkOwnSecret refuses a secret that replaces one of the original only by its name: another deployer has chosen its
+// services, and none of them belongs to the copy or the original. That deployer would choose a value for services that
+// it may not change (I12).
 func (c *copier) checkOwnSecret(own *core.Secret, service string) error {
 	isRelated := func(name string) bool { return c.isCopied(name) || c.isCopied(strings.TrimPrefix(name, c.named(""))) }
 	if !IsUnconfirmed(c.r, own, c.caller.Principal) || slices.ContainsFunc(own.Services, isRelated) {
 		return nil
 	}
-	return core.Errorf(core.CodeConflict, "service %q would get the secret %q, which a deployer has set for other services: %s",
+	return core.Errorf(core.CodeConflict,
+		"service %q would get the secret %q, which a deployer has set for other services: %s",
 		service, own.Name, strings.Join(own.Services, ", ")).WithObject(core.KindSecret, own.Name).
 		WithHint("choose another name for the copy, or add the service %s to the secret", service)
 }

@@ -9,8 +9,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// RemoveEnvironment removes an environment. Its services stay, and switch on their own from then on; with services they are deleted, too.
-func (e *Engine) RemoveEnvironment(ctx context.Context, meta core.Meta, name string, services bool) (core.Applied, error) {
+// RemoveEnvironment removes an environment. Its services stay, and switch on their own from then on; with services they
+// are deleted, too.
+func (e *Engine) RemoveEnvironment(
+	ctx context.Context, meta core.Meta, name string, services bool,
+) (core.Applied, error) {
 	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
 		is, exists := state.Environments.Get(tx, name)
 		if !exists {
@@ -50,7 +53,8 @@ func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, s
 	for _, service := range is.AllServices() {
 		for _, caller := range planning.Callers(r, service) {
 			if services && !all[caller] {
-				return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q", caller, service, name).
+				return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q",
+					caller, service, name).
 					WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
 			}
 		}

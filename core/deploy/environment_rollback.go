@@ -30,8 +30,8 @@ func newestDeploy(r state.Reader, is *core.Environment) (deploys []core.Rollout)
 	return deploys
 }
 
-// RollbackEnvironment undoes the newest deploy of an environment: the revisions that it has replaced serve again. If they are warm, the traffic
-// has moved when it returns. If the deploy is undone already, nothing changes.
+// RollbackEnvironment undoes the newest deploy of an environment: the revisions that it has replaced serve again. If
+// they are warm, the traffic has moved when it returns. If the deploy is undone already, nothing changes.
 func (e *Engine) RollbackEnvironment(ctx context.Context, meta core.Meta, name string) (core.Applied, error) {
 	var verdicts []core.PolicyVerdict
 	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
@@ -81,9 +81,11 @@ func (e *Engine) rollBackTogether(
 	return applied, nil
 }
 
-// changeBack aborts the newest deploy of an environment, or begins rollouts to the revisions that it has replaced. It returns the services that
-// change, and adds them to the proposal.
-func changeBack(tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *proposal) (map[string]bool, error) {
+// changeBack aborts the newest deploy of an environment, or begins rollouts to the revisions that it has replaced. It
+// returns the services that change, and adds them to the proposal.
+func changeBack(
+	tx *state.Tx, w *planning.Writer, is *core.Environment, reason string, asked *proposal,
+) (map[string]bool, error) {
 	back, begun := map[string]bool{}, false
 	for _, deploy := range newestDeploy(tx, is) {
 		view, exists := planning.View(tx, deploy.Service, tx.Seq())
@@ -113,7 +115,8 @@ func changeBack(tx *state.Tx, w *planning.Writer, is *core.Environment, reason s
 			continue
 		}
 		asked.services = append(asked.services, proposed{
-			name: deploy.Service, action: action, revision: deploy.From, count: view.Service.Count, spec: view.Specs[deploy.From], served: true,
+			name: deploy.Service, action: action, revision: deploy.From, count: view.Service.Count,
+			spec: view.Specs[deploy.From], served: true,
 		})
 		w.Advance(tx, view, change)
 		back[deploy.Service] = true
@@ -130,7 +133,8 @@ func changeBack(tx *state.Tx, w *planning.Writer, is *core.Environment, reason s
 func checkRollsBackAlone(r state.Reader, service string) error {
 	for name, is := range state.Environments.All(r) {
 		if len(is.Services) > 1 && slices.Contains(is.Services, service) {
-			return core.Errorf(core.CodeConflict, "service %q switches together with the other services of environment %q", service, name).
+			return core.Errorf(core.CodeConflict, "service %q switches together with the other services of environment %q",
+				service, name).
 				WithObject(core.KindEnvironment, name).WithHint("roll all of them back: `instar rollback -environment %s`", name)
 		}
 	}

@@ -25,8 +25,8 @@ func (e *Engine) CanRebalance() bool {
 	return err == nil && len(plan.Moves) > 0
 }
 
-// Rebalance makes these moves, a few at a time. Each instance is replaced on the node with most free capacity, and serves until its replacement
-// does.
+// Rebalance makes these moves, a few at a time. Each instance is replaced on the node with most free capacity, and
+// serves until its replacement does.
 func (e *Engine) Rebalance(ctx context.Context, meta core.Meta, services []string) (core.Applied, error) {
 	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer && len(services) == 0 {
 		return core.Applied{}, core.Errorf(core.CodeDenied, "%s may not rebalance all services", c.Principal).
@@ -87,7 +87,9 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 	}
 	for move := range ledger.Moves(movable(r, chosen), planning.ComputeTargets(r)) {
 		inst, _ := state.Instances.Get(r, move.ID)
-		out.Moves = append(out.Moves, core.Move{Service: inst.Service, Instance: move.ID, From: move.From.Node, To: move.To.Node})
+		out.Moves = append(out.Moves, core.Move{
+			Service: inst.Service, Instance: move.ID, From: move.From.Node, To: move.To.Node,
+		})
 		out.Nodes[move.From.Node]--
 		out.Nodes[move.To.Node]++
 		if len(out.Moves) == limit {
@@ -113,14 +115,15 @@ func ReasonNotToMove(r state.Reader, svc *core.Service) string {
 	return ""
 }
 
-// movable returns the instances that a rebalance may move, newest first, because older ones have warmer caches. Instances of targets with cluster
-// scope do not belong to a node.
+// movable returns the instances that a rebalance may move, newest first, because older ones have warmer caches.
+// Instances of targets with cluster scope do not belong to a node.
 func movable(r state.Reader, services map[string]core.Service) []place.Movable {
 	shared, standings := state.SharedTargets(r), state.StandingsOf(r)
 	var found []core.Instance
 	for _, inst := range state.Instances.All(r) {
 		svc, chosen := services[inst.Service]
-		if !chosen || inst.Revision != svc.Active || inst.Desired != core.DesiredRun || inst.Reason != "" || inst.Run != "" || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
+		if !chosen || inst.Revision != svc.Active || inst.Desired != core.DesiredRun || inst.Reason != "" ||
+			inst.Run != "" || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
 			continue
 		}
 		if now, _ := standings.Of(&inst); now.Healthy {
@@ -131,7 +134,9 @@ func movable(r state.Reader, services map[string]core.Service) []place.Movable {
 	out := make([]place.Movable, 0, len(found))
 	for i := range found {
 		if rev, ok := state.Revisions.Get(r, core.RevisionID(found[i].Service, found[i].Revision)); ok {
-			out = append(out, place.Movable{ID: found[i].ID, Request: planning.Request(r, found[i].Service, found[i].Revision, 1, &rev.Spec)})
+			out = append(out, place.Movable{
+				ID: found[i].ID, Request: planning.Request(r, found[i].Service, found[i].Revision, 1, &rev.Spec),
+			})
 		}
 	}
 	return out

@@ -16,7 +16,8 @@ import (
 
 // Risks are what admission has allowed, but an operator should know of. The list of problems shows them.
 
-// RouteRisks names the routes that get requests of other services. It is a warning if a token may change only the service that gets them.
+// RouteRisks names the routes that get requests of other services. It is a warning if a token may change only the
+// service that gets them.
 func RouteRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 	var stored []spec.OwnedRoute
 	for _, route := range state.Routes.All(r) {
@@ -28,7 +29,8 @@ func RouteRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 	var foreign, others []string
 	for _, taker := range stored {
 		for _, loser := range table.losers(taker, true) {
-			text := fmt.Sprintf("service %s gets the requests for %s instead of service %s", taker.Service, requestsText(taker.Route), loser.Service)
+			text := fmt.Sprintf("service %s gets the requests for %s instead of service %s",
+				taker.Service, requestsText(taker.Route), loser.Service)
 			if outsider := outsiderOf(callers, taker.Service, loser.Service); outsider != "" {
 				foreign = append(foreign, fmt.Sprintf("%s, and %s may change only the first", text, outsider))
 			} else if family[taker.Service] == "" || family[taker.Service] != family[loser.Service] {
@@ -38,10 +40,14 @@ func RouteRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 	}
 	const hint = "`instar route list` shows all; if that is not intended, give one of the routes another host or port"
 	if len(foreign) > 0 {
-		risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: "routes overlap: " + joinSome(foreign), Hint: hint})
+		risks = append(risks, core.Risk{
+			Severity: core.SeverityWarning, Message: "routes overlap: " + joinSome(foreign), Hint: hint,
+		})
 	}
 	if len(others) > 0 {
-		risks = append(risks, core.Risk{Severity: core.SeverityNotice, Message: "routes overlap: " + joinSome(others), Hint: hint})
+		risks = append(risks, core.Risk{
+			Severity: core.SeverityNotice, Message: "routes overlap: " + joinSome(others), Hint: hint,
+		})
 	}
 	return append(risks, lostAddressRisks(r, stored)...)
 }
@@ -57,7 +63,8 @@ func environmentFamilies(r state.Reader) map[string]string {
 	return family
 }
 
-// lostAddressRisks names services that declare an address which another service has, for example after an aborted handover.
+// lostAddressRisks names services that declare an address which another service has, for example after an aborted
+// handover.
 func lostAddressRisks(r state.Reader, stored []spec.OwnedRoute) (risks []core.Risk) {
 	for name, svc := range state.Services.All(r) {
 		if svc.Deleting || svc.Active != svc.Revision {
@@ -68,10 +75,13 @@ func lostAddressRisks(r state.Reader, stored []spec.OwnedRoute) (risks []core.Ri
 			if holdsAddress(r, claim) {
 				continue
 			}
-			if i := slices.IndexFunc(stored, func(o spec.OwnedRoute) bool { return o.Service != name && o.Route.HasAddressOf(claim.Route) }); i >= 0 {
+			if i := slices.IndexFunc(stored, func(o spec.OwnedRoute) bool {
+				return o.Service != name && o.Route.HasAddressOf(claim.Route)
+			}); i >= 0 {
 				risks = append(risks, core.Risk{
 					Severity: core.SeverityWarning, Hint: "apply the service that must not have the address without its route",
-					Message: fmt.Sprintf("route %s of service %s gets no requests: service %s has its address", claim.Route.Name, name, stored[i].Service),
+					Message: fmt.Sprintf("route %s of service %s gets no requests: service %s has its address",
+						claim.Route.Name, name, stored[i].Service),
 				})
 			}
 		}
@@ -96,7 +106,8 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 						Severity: core.SeverityWarning,
 						Message: fmt.Sprintf("service %s of the copy %s has the secret %s of service %s, and %s may change only the copy",
 							service, name, strings.Join(secrets, ", "), original, outsider),
-						Hint: fmt.Sprintf("if that is not intended: instar environment remove %s -services, then give the secret a new value", name),
+						Hint: fmt.Sprintf(
+							"if that is not intended: instar environment remove %s -services, then give the secret a new value", name),
 					})
 				}
 			}
@@ -118,7 +129,9 @@ func limitedCallers(r state.Reader, now time.Time) (callers []identity.Caller) {
 		}
 	}
 	for _, source := range state.Sources.All(r) {
-		callers = append(callers, identity.Caller{Principal: source.Principal(), Role: core.AccessDeployer, Services: source.Spec.Services})
+		callers = append(callers, identity.Caller{
+			Principal: source.Principal(), Role: core.AccessDeployer, Services: source.Spec.Services,
+		})
 	}
 	return callers
 }

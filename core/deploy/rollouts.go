@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Abort aborts a rollout in progress. Before the switch it fails; after the switch it is rolled back. If the rollout has ended in one of these ways
-// already, nothing changes.
+// Abort aborts a rollout in progress. Before the switch it fails; after the switch it is rolled back. If the rollout
+// has ended in one of these ways already, nothing changes.
 func (e *Engine) Abort(ctx context.Context, meta core.Meta, id string) (core.Applied, error) {
 	service, _, _ := strings.Cut(id, "/")
 	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
@@ -47,7 +47,9 @@ func (e *Engine) ResumeRollout(ctx context.Context, meta core.Meta, id string) (
 
 // PromoteRollout ends the current step of a canary. With full the new revision gets every request.
 func (e *Engine) PromoteRollout(ctx context.Context, meta core.Meta, id string, full bool) (core.Applied, error) {
-	return e.changeRollout(ctx, meta, id, func(v rollout.View, by string) (rollout.Change, error) { return rollout.Promote(v, full, by) })
+	return e.changeRollout(ctx, meta, id, func(v rollout.View, by string) (rollout.Change, error) {
+		return rollout.Promote(v, full, by)
+	})
 }
 
 // ApproveRollout approves the current step of a rollout, or rejects the new revision.
@@ -58,7 +60,9 @@ func (e *Engine) ApproveRollout(ctx context.Context, meta core.Meta, id string, 
 }
 
 // changeRollout changes the rollout in progress of a service.
-func (e *Engine) changeRollout(ctx context.Context, meta core.Meta, id string, change func(v rollout.View, by string) (rollout.Change, error)) (core.Applied, error) {
+func (e *Engine) changeRollout(
+	ctx context.Context, meta core.Meta, id string, change func(v rollout.View, by string) (rollout.Change, error),
+) (core.Applied, error) {
 	service, _, _ := strings.Cut(id, "/")
 	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
 		r, ok := state.Rollouts.Get(s.Tx, id)
@@ -67,7 +71,8 @@ func (e *Engine) changeRollout(ctx context.Context, meta core.Meta, id string, c
 				WithObject(core.KindRollout, id).WithHint("`instar rollout list` lists the rollouts")
 		}
 		if r.Phase.Over() {
-			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).WithObject(core.KindRollout, id).
+			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).
+				WithObject(core.KindRollout, id).
 				WithHint("`instar rollout list %s -active` shows the current one", service)
 		}
 		return change(*s.View, meta.Principal)

@@ -14,9 +14,12 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// SetSecret sets a new value of a secret, and creates the secret if it does not exist. In the same transaction, every service that uses it
-// gets a new revision and a rollout. If the secret has the value already, those services get one that have an older value.
-func (e *Engine) SetSecret(ctx context.Context, meta core.Meta, name string, set core.NewSecretValue) (core.Applied, error) {
+// SetSecret sets a new value of a secret, and creates the secret if it does not exist. In the same transaction, every
+// service that uses it gets a new revision and a rollout. If the secret has the value already, those services get one
+// that have an older value.
+func (e *Engine) SetSecret(
+	ctx context.Context, meta core.Meta, name string, set core.NewSecretValue,
+) (core.Applied, error) {
 	if err := e.checkSecret(name, &set); err != nil {
 		return core.Applied{}, err
 	}
@@ -35,7 +38,8 @@ func (e *Engine) SetSecret(ctx context.Context, meta core.Meta, name string, set
 			return applied, err
 		}
 		if current, _ := state.Secrets.Get(tx, name); same != 0 && current.Value != same {
-			return applied, core.Errorf(core.CodeConflict, "another request has just changed the secret %q", name).WithObject(core.KindSecret, name).
+			return applied, core.Errorf(core.CodeConflict, "another request has just changed the secret %q", name).
+				WithObject(core.KindSecret, name).
 				WithHint("set it again")
 		}
 		secret, action, err := putSecret(ctx, tx, meta, &value, set.Services, same == 0)
@@ -46,7 +50,9 @@ func (e *Engine) SetSecret(ctx context.Context, meta core.Meta, name string, set
 		if err != nil {
 			return applied, err
 		}
-		applied.Plan.Secrets = []core.SecretPlan{{Secret: name, Action: action, Services: append([]string{}, secret.Services...)}}
+		applied.Plan.Secrets = []core.SecretPlan{
+			{Secret: name, Action: action, Services: append([]string{}, secret.Services...)},
+		}
 		if !applied.Plan.Changes() && len(applied.Rollouts) == 0 {
 			applied.Note = describeUnchanged(tx, name)
 		}
@@ -61,7 +67,8 @@ func putSecret(
 	s, exists := state.Secrets.Get(tx, value.Secret)
 	action := core.ActionUpdate
 	if !exists || !s.Removed.IsZero() {
-		s, action = core.Secret{Name: value.Secret, Values: s.Values}, core.ActionCreate // it continues the numbers of a removed one
+		// it continues the numbers of a removed one
+		s, action = core.Secret{Name: value.Secret, Values: s.Values}, core.ActionCreate
 	}
 	before := s
 	if services != nil {
@@ -90,7 +97,9 @@ func putSecret(
 }
 
 // sealed encrypts a value, unless the secret has it already. Then same is its number.
-func (e *Engine) sealed(ctx context.Context, meta core.Meta, name string, plain []byte) (value core.SecretValue, same int, err error) {
+func (e *Engine) sealed(
+	ctx context.Context, meta core.Meta, name string, plain []byte,
+) (value core.SecretValue, same int, err error) {
 	value = e.newValue(name, meta.Principal)
 	s, _ := state.Secrets.Get(e.state.View(), name)
 	has, err := e.hasValue(ctx, name, plain)
@@ -120,16 +129,18 @@ func (e *Engine) checkSecret(name string, set *core.NewSecretValue) error {
 	}
 	switch size := len(set.Value); {
 	case size == 0:
-		return core.Errorf(core.CodeInvalid, "the value of secret %q is empty", name).WithHint("the value comes from standard input: instar secret set %s < FILE", name)
+		return core.Errorf(core.CodeInvalid, "the value of secret %q is empty", name).
+			WithHint("the value comes from standard input: instar secret set %s < FILE", name)
 	case size > core.MaxSecretBytes:
-		return core.Errorf(core.CodeTooLarge, "the value of secret %q has %d bytes, a secret has at most %d", name, size, core.MaxSecretBytes).
+		return core.Errorf(core.CodeTooLarge, "the value of secret %q has %d bytes, a secret has at most %d",
+			name, size, core.MaxSecretBytes).
 			WithHint("put large files into the artifact, encrypted, and the key to them into a secret")
 	}
 	return nil
 }
 
-// hasValue reports whether a secret has this value. The caller learns nothing new: a caller that may set the secret may also deploy a
-// service that reads it.
+// hasValue reports whether a secret has this value. The caller learns nothing new: a caller that may set the secret may
+// also deploy a service that reads it.
 func (e *Engine) hasValue(ctx context.Context, name string, data []byte) (bool, error) {
 	view := e.state.View()
 	s, ok := state.Secrets.Get(view, name)
@@ -166,7 +177,8 @@ func usesSecret(s *core.Spec, secret string) bool {
 // maxVariable is the kernel's limit for one environment variable.
 const maxVariable = 128 << 10
 
-// checkVariables refuses a value that a service uses in an environment variable which cannot contain it. Its instances could not start.
+// checkVariables refuses a value that a service uses in an environment variable which cannot contain it. Its instances
+// could not start.
 func checkVariables(set *core.Set, name string, value []byte) error {
 	for i := range set.Services {
 		d := &set.Services[i]
@@ -181,16 +193,18 @@ func checkVariables(set *core.Set, name string, value []byte) error {
 				reason = fmt.Sprintf("it has %d bytes", len(value))
 			}
 			if reason != "" {
-				return core.Errorf(core.CodeInvalid, "service %q uses the secret %q in the variable %s, which cannot contain it: %s", d.Name, name, variable, reason).
-					WithObject(core.KindSecret, name).WithHint("give it as a file: mount \"secret\" { secret = %q, path = \"…\" }", name)
+				return core.Errorf(core.CodeInvalid,
+					"service %q uses the secret %q in the variable %s, which cannot contain it: %s", d.Name, name, variable, reason).
+					WithObject(core.KindSecret, name).
+					WithHint("give it as a file: mount \"secret\" { secret = %q, path = \"…\" }", name)
 			}
 		}
 	}
 	return nil
 }
 
-// RemoveSecret destroys one value of a secret; 0: the secret with all values. Every voter destroys the keys, so that the encrypted values in
-// the log and in snapshots cannot be decrypted any more.
+// RemoveSecret destroys one value of a secret; 0: the secret with all values. Every voter destroys the keys, so that
+// the encrypted values in the log and in snapshots cannot be decrypted any more.
 func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, number int) (core.Receipt, error) {
 	now := e.now().UTC().Round(0)
 	return e.Update(ctx, meta, func(tx *state.Tx) error {
@@ -205,8 +219,10 @@ func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, 
 			}
 		}
 		if users := usersOf(tx, name, number); len(users) > 0 {
-			return core.Errorf(core.CodeConflict, "the secret %q is in use by %s", name, strings.Join(users, ", ")).WithObject(core.KindSecret, name).
-				WithHint("first deploy the services without it, or with another value; revisions that are kept for a rollback count, too")
+			return core.Errorf(core.CodeConflict, "the secret %q is in use by %s", name, strings.Join(users, ", ")).
+				WithObject(core.KindSecret, name).
+				WithHint(
+					"first deploy the services without it, or with another value; revisions that are kept for a rollback count, too")
 		}
 		if err := checkUnusedBySources(tx, &s, number); err != nil {
 			return err
@@ -232,11 +248,12 @@ func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, 
 }
 
 func errNoSecret(name string) error {
-	return core.Errorf(core.CodeNotFound, "no secret named %q", name).WithObject(core.KindSecret, name).WithHint("`instar secret list` lists them")
+	return core.Errorf(core.CodeNotFound, "no secret named %q", name).WithObject(core.KindSecret, name).
+		WithHint("`instar secret list` lists them")
 }
 
-// usersOf returns the revisions that use a secret, or one value of it, such as "web/3". Only revisions count that are desired, serve, are kept
-// for a rollback, or have instances.
+// usersOf returns the revisions that use a secret, or one value of it, such as "web/3". Only revisions count that are
+// desired, serve, are kept for a rollback, or have instances.
 func usersOf(r state.Reader, name string, number int) []string {
 	revisions := map[string]bool{}
 	for service, s := range state.Services.All(r) {
@@ -250,7 +267,9 @@ func usersOf(r state.Reader, name string, number int) []string {
 	var users []string
 	for id := range revisions {
 		revision, _ := state.Revisions.Get(r, id)
-		if slices.ContainsFunc(revision.Spec.Secrets, func(p core.SecretPin) bool { return p.Name == name && (number == 0 || p.Number == number) }) {
+		if slices.ContainsFunc(revision.Spec.Secrets, func(p core.SecretPin) bool {
+			return p.Name == name && (number == 0 || p.Number == number)
+		}) {
 			users = append(users, id)
 		}
 	}
@@ -300,8 +319,9 @@ func (e *Engine) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.Sec
 	return out, nil
 }
 
-// maySet refuses a deployer a secret that other services than its own use, before or after the change. It is called before the value is compared
-// with the current one, which would confirm a guess, and again in the transaction, because the first view may have been old.
+// maySet refuses a deployer a secret that other services than its own use, before or after the change. It is called
+// before the value is compared with the current one, which would confirm a guess, and again in the transaction, because
+// the first view may have been old.
 func maySet(ctx context.Context, r state.Reader, name string, services []string) error {
 	caller := identity.CallerOf(ctx)
 	if caller.Role != core.AccessDeployer {
@@ -313,7 +333,8 @@ func maySet(ctx context.Context, r state.Reader, name string, services []string)
 	}
 	all := slices.Concat(s.Services, services)
 	if len(all) == 0 || exists && len(s.Services) == 0 {
-		err := core.Errorf(core.CodeDenied, "%s may set only secrets of its services, and %q has no services", caller.Principal, name).WithObject(core.KindSecret, name)
+		err := core.Errorf(core.CodeDenied, "%s may set only secrets of its services, and %q has no services",
+			caller.Principal, name).WithObject(core.KindSecret, name)
 		if exists {
 			return err.WithHint("an operator can set its services")
 		}
@@ -321,7 +342,8 @@ func maySet(ctx context.Context, r state.Reader, name string, services []string)
 	}
 	for _, service := range all {
 		if !mayChangeOrOwns(r, caller, service) {
-			return core.Errorf(core.CodeDenied, "%s may not set the secret %q, which is for the service %q", caller.Principal, name, service).
+			return core.Errorf(core.CodeDenied, "%s may not set the secret %q, which is for the service %q",
+				caller.Principal, name, service).
 				WithObject(core.KindSecret, name).WithHint("an operator sets it")
 		}
 	}

@@ -10,10 +10,12 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A value of a secret goes only to services that the caller has named, or that the caller itself, an operator or an administrator has
-// chosen before. Otherwise a deployer could create a secret for its own service, and wait until another user sets it.
+// A value of a secret goes only to services that the caller has named, or that the caller itself, an operator or an
+// administrator has chosen before. Otherwise a deployer could create a secret for its own service, and wait until
+// another user sets it.
 
-// IsUnconfirmed reports whether a caller must name the services of a secret to set its value, because another deployer has chosen them.
+// IsUnconfirmed reports whether a caller must name the services of a secret to set its value, because another deployer
+// has chosen them.
 func IsUnconfirmed(r state.Reader, s *core.Secret, principal string) bool {
 	if len(s.Services) == 0 || !s.Removed.IsZero() {
 		return false
@@ -26,7 +28,9 @@ func IsUnconfirmed(r state.Reader, s *core.Secret, principal string) bool {
 	for _, value := range state.SecretValues.Prefix(r, s.Name+"/") {
 		authors = append(authors, value.By)
 	}
-	return slices.ContainsFunc(authors, func(author string) bool { return author != principal && mayBeDeployer(r, author) })
+	return slices.ContainsFunc(authors, func(author string) bool {
+		return author != principal && mayBeDeployer(r, author)
+	})
 }
 
 // mayBeDeployer reports whether a principal is a deployer, or had a token that no longer exists.
@@ -48,15 +52,19 @@ func checkConfirmed(r state.Reader, name string, set *core.NewSecretValue, princ
 	if set.Services != nil || !IsUnconfirmed(r, &s, principal) {
 		return nil
 	}
-	return core.Errorf(core.CodeConflict, "the value of secret %q would go to the services %s, which a deployer has chosen",
+	return core.Errorf(core.CodeConflict,
+		"the value of secret %q would go to the services %s, which a deployer has chosen",
 		name, strings.Join(s.Services, ", ")).WithObject(core.KindSecret, name).
-		WithHint("if that is right, name them: -service %s; otherwise use another name, or first run: instar secret remove %s",
+		WithHint("if that is right, name them: -service %s; otherwise use another name, or first run: instar secret "+
+			"remove %s",
 			strings.Join(s.Services, " -service "), name)
 }
 
-// chooseServices sets the services of a secret, and notes who has chosen them. confirms: the caller has named them for a value of its own.
-// A deployer's choice counts only if it adds a service, or replaces that of another deployer.
-func chooseServices(ctx context.Context, r state.Reader, s *core.Secret, services []string, principal string, confirms bool) {
+// chooseServices sets the services of a secret, and notes who has chosen them. confirms: the caller has named them for
+// a value of its own. A deployer's choice counts only if it adds a service, or replaces that of another deployer.
+func chooseServices(
+	ctx context.Context, r state.Reader, s *core.Secret, services []string, principal string, confirms bool,
+) {
 	role := identity.CallerOf(ctx).Role
 	isNew := len(s.Services) == 0 || !s.Removed.IsZero()
 	switch {
@@ -90,11 +98,13 @@ func checkNotOfSource(r state.Reader, name string, services []string) error {
 	if len(sources) == 0 || !addsService(&s, services) {
 		return nil
 	}
-	return core.Errorf(core.CodeConflict, "the secret %q belongs to the source %q, so services cannot have it", name, sources[0]).
+	return core.Errorf(core.CodeConflict, "the secret %q belongs to the source %q, so services cannot have it",
+		name, sources[0]).
 		WithObject(core.KindSecret, name).WithHint("set a separate secret for the services")
 }
 
-// checkUnusedBySources refuses to destroy a secret that a source uses, or its current value. number is that of the value; 0: all.
+// checkUnusedBySources refuses to destroy a secret that a source uses, or its current value. number is that of the
+// value; 0: all.
 func checkUnusedBySources(r state.Reader, secret *core.Secret, number int) error {
 	for name, source := range state.Sources.All(r) {
 		if (number == 0 || number == secret.Value) && slices.Contains(source.Spec.Secrets(), secret.Name) {

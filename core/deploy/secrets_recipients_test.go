@@ -17,7 +17,9 @@ var (
 
 func (o *Engine) setAs(ctx context.Context, c identity.Caller, value string, services ...string) error {
 	meta := core.Meta{Principal: c.Principal, Verb: "secret.set"}
-	_, err := o.SetSecret(identity.WithCaller(ctx, c), meta, "key", core.NewSecretValue{Value: []byte(value), Services: services})
+	_, err := o.SetSecret(identity.WithCaller(ctx, c), meta, "key", core.NewSecretValue{
+		Value: []byte(value), Services: services,
+	})
 	return err
 }
 
@@ -62,7 +64,9 @@ func TestDeclaredServicesOfADeployerNeedAConfirmation(t *testing.T) {
 
 // Older versions have not stored who has chosen the services.
 func TestServicesOfOlderSecretsAreJudgedByTheirAuthors(t *testing.T) {
-	for author, refused := range map[string]bool{"local:root": false, "token:ops": false, "token:blog": true, "token:revoked": true} {
+	for author, refused := range map[string]bool{
+		"local:root": false, "token:ops": false, "token:blog": true, "token:revoked": true,
+	} {
 		o := secretive(t)
 		_, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
 			state.Tokens.Put(tx, "a", core.Token{Format: 1, Principal: "token:ops", Role: core.AccessOperator})
@@ -109,8 +113,11 @@ func TestADeployerKeepsToTheSecretsOfItsServices(t *testing.T) {
 	ci := identity.Caller{Principal: "token:ci", Role: core.AccessDeployer, Services: []string{"shop"}}
 	ctx, meta := identity.WithCaller(t.Context(), ci), core.Meta{Principal: ci.Principal, Verb: "secret.set"}
 	const guess = "hunter2"
-	for name, services := range map[string][]string{"own": {"shop"}, "foreign": {"bank"}, "shared": {"bank", "shop"}, "unused": {}} {
-		if _, err := o.SetSecret(t.Context(), meta, name, core.NewSecretValue{Value: []byte(guess), Services: services}); err != nil {
+	for name, services := range map[string][]string{
+		"own": {"shop"}, "foreign": {"bank"}, "shared": {"bank", "shop"}, "unused": {},
+	} {
+		if _, err := o.SetSecret(t.Context(), meta, name,
+			core.NewSecretValue{Value: []byte(guess), Services: services}); err != nil {
 			t.Fatal(err)
 		}
 	}

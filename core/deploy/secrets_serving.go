@@ -9,7 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// OutdatedSecrets returns the uses of older values than the newest by revisions that serve, sorted by service and secret.
+// OutdatedSecrets returns the uses of older values than the newest by revisions that serve, sorted by service and
+// secret.
 func OutdatedSecrets(r state.Reader) []core.OutdatedSecret {
 	var out []core.OutdatedSecret
 	for name, svc := range state.Services.All(r) {
@@ -34,11 +35,14 @@ func OutdatedSecrets(r state.Reader) []core.OutdatedSecret {
 
 // hasNewest reports whether a spec has the newest value of a secret.
 func hasNewest(s *core.Spec, secret *core.Secret) bool {
-	return slices.ContainsFunc(s.Secrets, func(p core.SecretPin) bool { return p.Name == secret.Name && p.Number == secret.Value })
+	return slices.ContainsFunc(s.Secrets, func(p core.SecretPin) bool {
+		return p.Name == secret.Name && p.Number == secret.Value
+	})
 }
 
-// rollOutSecret gives the newest value of a secret to the services that use an older one, unless set postpones that. It returns their plan,
-// and all rollouts that must end before the value serves: also those that an earlier request has begun.
+// rollOutSecret gives the newest value of a secret to the services that use an older one, unless set postpones that. It
+// returns their plan, and all rollouts that must end before the value serves: also those that an earlier request has
+// begun.
 func (e *Engine) rollOutSecret(
 	ctx context.Context, tx *state.Tx, meta core.Meta, secret *core.Secret, set *core.NewSecretValue,
 ) (core.Applied, error) {

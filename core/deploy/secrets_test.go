@@ -27,7 +27,10 @@ func secretive(t *testing.T) *Engine {
 	o.sealer = secretService
 	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
 		state.Drivers.Put(tx, core.DriverID("n1", core.DriverCompute, "process"),
-			core.Driver{Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0", Capabilities: []string{"secrets"}})
+			core.Driver{
+				Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0",
+				Capabilities: []string{"secrets"},
+			})
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -45,7 +48,8 @@ func withSecret(services ...string) core.Set {
 
 func (o *Engine) set(t *testing.T, value string, later bool) core.Applied {
 	t.Helper()
-	applied, err := o.SetSecret(t.Context(), core.Meta{Principal: "local:ann", Verb: "secret.set"}, "db", core.NewSecretValue{Value: []byte(value), Later: later})
+	applied, err := o.SetSecret(t.Context(), core.Meta{Principal: "local:ann", Verb: "secret.set"}, "db",
+		core.NewSecretValue{Value: []byte(value), Later: later})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,11 +68,12 @@ func (o *Engine) usesSecret(t *testing.T) int {
 	return revision.Spec.Secrets[0].Number
 }
 
-// A new value creates a new revision with a rollout. A rollback restores the old value, unless it was destroyed. The log has none of the
-// values.
+// A new value creates a new revision with a rollout. A rollback restores the old value, unless it was destroyed. The
+// log has none of the values.
 func TestValuesOfSecretsAreRevisions(t *testing.T) {
 	o, meta := secretive(t), core.Meta{Principal: "local:ann", Verb: "service.apply"}
-	if _, err := o.Apply(t.Context(), meta, withSecret("shop"), nil); !core.IsNotFound(err) || !strings.Contains(err.Error(), "has no value") {
+	if _, err := o.Apply(t.Context(), meta, withSecret("shop"), nil); !core.IsNotFound(err) ||
+		!strings.Contains(err.Error(), "has no value") {
 		t.Errorf("applied without a value: %v", err)
 	}
 	if first := o.set(t, "hunter2", false); len(first.Rollouts) > 0 {
@@ -87,13 +92,15 @@ func TestValuesOfSecretsAreRevisions(t *testing.T) {
 		t.Errorf("applied again it would change %+v, %v", plan, err)
 	}
 	second := o.set(t, "correct horse", false)
-	if len(second.Rollouts) != 1 || o.usesSecret(t) != 2 || second.Plan.Services[0].Diff[0] != (core.Diff{Path: "secret.db", Old: "value 1", New: "value 2"}) {
+	if len(second.Rollouts) != 1 || o.usesSecret(t) != 2 ||
+		second.Plan.Services[0].Diff[0] != (core.Diff{Path: "secret.db", Old: "value 1", New: "value 2"}) {
 		t.Errorf("the second value: %+v, %+v, the shop uses value %d", second.Rollouts, second.Plan, o.usesSecret(t))
 	}
 	if _, err := o.RemoveSecret(t.Context(), meta, "db", 0); !core.IsConflict(err) {
 		t.Errorf("removed while it is in use: %v", err)
 	}
-	if o.set(t, "battery staple", true); o.usesSecret(t) != 2 {
+	o.set(t, "battery staple", true)
+	if o.usesSecret(t) != 2 {
 		t.Error("a value for later is in use at once")
 	}
 	if _, err := o.Apply(t.Context(), meta, withSecret("shop"), nil); err != nil || o.usesSecret(t) != 3 {
@@ -114,7 +121,9 @@ func TestValuesOfSecretsAreRevisions(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, op := range record.Txn.Ops {
-			if slices.ContainsFunc([]string{"hunter2", "correct horse", "battery", "aHVudGVy"}, func(s string) bool { return bytes.Contains(op.Value, []byte(s)) }) {
+			if slices.ContainsFunc([]string{"hunter2", "correct horse", "battery", "aHVudGVy"}, func(s string) bool {
+				return bytes.Contains(op.Value, []byte(s))
+			}) {
 				t.Errorf("record %d has a value: %s", seq, op.Value)
 			}
 		}
@@ -133,18 +142,28 @@ func TestSecretsThatCannotBe(t *testing.T) {
 		set  core.NewSecretValue
 		code core.Code
 	}{
-		"nothing":                             {core.NewSecretValue{}, core.CodeInvalid},
-		"too much":                            {core.NewSecretValue{Value: make([]byte, core.MaxSecretBytes+1)}, core.CodeTooLarge},
-		"a zero byte for a variable":          {core.NewSecretValue{Value: []byte("a\x00b")}, core.CodeInvalid},
-		"more than a variable holds":          {core.NewSecretValue{Value: bytes.Repeat([]byte("a"), 128<<10)}, core.CodeInvalid},
-		"removed from a service that uses it": {core.NewSecretValue{Value: []byte("y"), Services: []string{"other"}}, core.CodeConflict},
-		"a service that cannot have been":     {core.NewSecretValue{Value: []byte("y"), Services: []string{"Sh op"}}, core.CodeInvalid},
+		"nothing": {core.NewSecretValue{}, core.CodeInvalid},
+		"too much": {
+			core.NewSecretValue{Value: make([]byte, core.MaxSecretBytes+1)}, core.CodeTooLarge,
+		},
+		"a zero byte for a variable": {core.NewSecretValue{Value: []byte("a\x00b")}, core.CodeInvalid},
+		"more than a variable holds": {
+			core.NewSecretValue{Value: bytes.Repeat([]byte("a"), 128<<10)}, core.CodeInvalid,
+		},
+		"removed from a service that uses it": {
+			core.NewSecretValue{Value: []byte("y"), Services: []string{"other"}}, core.CodeConflict,
+		},
+		"a service that cannot have been": {
+			core.NewSecretValue{Value: []byte("y"), Services: []string{"Sh op"}}, core.CodeInvalid,
+		},
 	} {
-		if _, err := o.SetSecret(t.Context(), meta, "db", c.set); core.CodeOf(err) != c.code || strings.Contains(err.Error(), "aaaa") {
+		if _, err := o.SetSecret(t.Context(), meta, "db", c.set); core.CodeOf(err) != c.code ||
+			strings.Contains(err.Error(), "aaaa") {
 			t.Errorf("%s: %.200v", name, err)
 		}
 	}
-	if _, err := o.Apply(t.Context(), meta, core.Set{Secrets: []core.DeclaredSecret{{Name: "db", Services: []string{"other"}}}}, nil); !core.IsConflict(err) {
+	if _, err := o.Apply(t.Context(), meta,
+		core.Set{Secrets: []core.DeclaredSecret{{Name: "db", Services: []string{"other"}}}}, nil); !core.IsConflict(err) {
 		t.Errorf("declared for others while it is in use: %v", err)
 	}
 	if o.state.View().Seq() != before {
@@ -162,10 +181,12 @@ func TestDeclaredValues(t *testing.T) {
 	}
 	for n, value := range []string{"hunter2", "correct horse"} {
 		plan, err := o.Plan(t.Context(), meta, set(value))
-		if err != nil || !plan.Changes() || !slices.ContainsFunc(plan.Secrets[0].Diff, func(d core.Diff) bool { return d.Path == "value" }) {
+		if err != nil || !plan.Changes() ||
+			!slices.ContainsFunc(plan.Secrets[0].Diff, func(d core.Diff) bool { return d.Path == "value" }) {
 			t.Fatalf("plan %+v, %v", plan, err)
 		}
-		if applied, err := o.Apply(t.Context(), meta, set(value), nil); err != nil || len(applied.Rollouts) != 1 || o.usesSecret(t) != n+1 {
+		if applied, err := o.Apply(t.Context(), meta, set(value), nil); err != nil || len(applied.Rollouts) != 1 ||
+			o.usesSecret(t) != n+1 {
 			t.Fatalf("%+v, %v", applied, err)
 		}
 		if plan, err := o.Plan(t.Context(), meta, set(value)); err != nil || plan.Changes() {
@@ -184,7 +205,9 @@ func TestTheSameValueIsJudgedByTheServices(t *testing.T) {
 	if _, err := o.Apply(t.Context(), meta, withSecret("shop"), nil); err != nil {
 		t.Fatal(err)
 	}
-	later, err := o.SetSecret(t.Context(), meta, "db", core.NewSecretValue{Value: []byte("two"), LaterFor: []string{"shop"}})
+	later, err := o.SetSecret(t.Context(), meta, "db", core.NewSecretValue{
+		Value: []byte("two"), LaterFor: []string{"shop"},
+	})
 	if err != nil || len(later.Rollouts) > 0 || o.usesSecret(t) != 1 {
 		t.Fatalf("a value for later: %+v, %v", later, err)
 	}

@@ -25,18 +25,20 @@ func (e *Engine) Apply(
 	return e.Submit(ctx, Change{Meta: meta, Set: set, Reason: "apply", Expect: expect})
 }
 
-// Rollback rolls a service back to revision to; 0: undoes the newest deploy. Before the end of a rollout's bake it is an abort. If the revision is
-// warm, the traffic has moved when Rollback returns.
+// Rollback rolls a service back to revision to; 0: undoes the newest deploy. Before the end of a rollout's bake it is
+// an abort. If the revision is warm, the traffic has moved when Rollback returns.
 func (e *Engine) Rollback(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
 	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) { return s.Rollback(to) })
 }
 
-// Scale changes the number of instances. It refuses services with automatic scaling, which would change the number again; they have overrides.
+// Scale changes the number of instances. It refuses services with automatic scaling, which would change the number
+// again; they have overrides.
 func (e *Engine) Scale(ctx context.Context, meta core.Meta, service string, count int) (core.Applied, error) {
 	applied, err := e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
 		if scalesItself(s.Tx, service) && count != s.View.Service.Count {
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has automatic scaling", service).
-				WithObject(core.KindService, service).WithHint("override it for a while: `instar service scale %s %d -for 1h`", service, count)
+				WithObject(core.KindService, service).
+				WithHint("override it for a while: `instar service scale %s %d -for 1h`", service, count)
 		}
 		return s.Scale(count)
 	})
@@ -104,8 +106,8 @@ func (e *Engine) ReplaceInstance(ctx context.Context, meta core.Meta, instance s
 	return core.Applied{Receipt: receipt}, err
 }
 
-// Restart replaces every instance of a service by a new one of the same revision, a few at a time. Each one serves until its replacement does. Only
-// the instance of a service that must run once ends first, while requests wait.
+// Restart replaces every instance of a service by a new one of the same revision, a few at a time. Each one serves
+// until its replacement does. Only the instance of a service that must run once ends first, while requests wait.
 func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
 	return e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
 		refused := func(reason, hint string) (rollout.Change, error) {
@@ -116,7 +118,8 @@ func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (c
 			return refused("it is being deleted", "apply it again when it is deleted")
 		}
 		if id := CurrentRollout(s.Tx, service); id != "" {
-			return refused(fmt.Sprintf("rollout %s is in progress, which creates new instances anyway", id), fmt.Sprintf("follow it with `instar rollout watch %s`", id))
+			return refused(fmt.Sprintf("rollout %s is in progress, which creates new instances anyway", id),
+				fmt.Sprintf("follow it with `instar rollout watch %s`", id))
 		}
 		for i := range s.View.Instances {
 			inst := &s.View.Instances[i].Instance
@@ -127,8 +130,10 @@ func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (c
 			state.Instances.Put(s.Tx, inst.ID, *inst)
 		}
 		if s.Tx.Size() > core.MaxTxnBytes {
-			return rollout.Change{}, core.Errorf(core.CodeTooLarge, "service %q has too many instances to be restarted with one command", service).
-				WithObject(core.KindService, service).WithHint("apply it with a changed environment variable, which replaces all of them")
+			return rollout.Change{}, core.Errorf(core.CodeTooLarge,
+				"service %q has too many instances to be restarted with one command", service).
+				WithObject(core.KindService, service).
+				WithHint("apply it with a changed environment variable, which replaces all of them")
 		}
 		return rollout.Change{Service: s.View.Service}, nil
 	})

@@ -61,14 +61,18 @@ func Check(s *core.PolicySpec) []Fault {
 		}
 	}
 	if s.Level != core.PolicyObserves && s.Level != core.PolicyWarns && s.Level != core.PolicyDenies {
-		found = append(found, Fault{Path: []string{"level"}, Text: fmt.Sprintf("%q is not a valid level: use observe, warn or deny", s.Level)})
+		found = append(found, Fault{
+			Path: []string{"level"}, Text: fmt.Sprintf("%q is not a valid level: use observe, warn or deny", s.Level),
+		})
 	}
 	if s.Applies != "" {
 		condition("applies", s.Applies)
 	}
 	switch {
 	case s.Rule != nil && s.Require != "":
-		found = append(found, Fault{Path: []string{"require"}, Text: "a policy has either require or a rule, not both: declare two policies"})
+		found = append(found, Fault{
+			Path: []string{"require"}, Text: "a policy has either require or a rule, not both: declare two policies",
+		})
 	case s.Rule == nil && s.Require == "":
 		found = append(found, Fault{Text: "the policy requires nothing: add require, or a rule"})
 	case s.Require != "":
@@ -107,17 +111,22 @@ func compile(text string) (*condition, []Fault) {
 		return nil, explainErrors(env, text, issues.Errors())
 	}
 	if name := findShadowed(checked); name != "" {
-		return nil, []Fault{{Text: fmt.Sprintf("%q is the name of a variable: give the elements of the list another name", name)}}
+		return nil, []Fault{
+			{Text: fmt.Sprintf("%q is the name of a variable: give the elements of the list another name", name)},
+		}
 	}
 	if t := checked.OutputType(); t != types.BoolType {
 		return nil, []Fault{{Text: fmt.Sprintf("the condition must be true or false, and it is %s", formatType(t))}}
 	}
 	c := &condition{ofChanges: mentions(checked, "previous", "change")}
-	if c.program, err = env.Program(checked, cel.CostLimit(maxCost), cel.MemoryLimit(maxMemory), cel.EvalOptions(cel.OptOptimize)); err != nil {
+	c.program, err = env.Program(checked, cel.CostLimit(maxCost), cel.MemoryLimit(maxMemory),
+		cel.EvalOptions(cel.OptOptimize))
+	if err != nil {
 		return nil, []Fault{{Text: err.Error()}}
 	}
 	if isPlain(checked) {
-		if c.quick, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize)); err != nil {
+		c.quick, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize))
+		if err != nil {
 			return nil, []Fault{{Text: err.Error()}}
 		}
 	}
@@ -137,7 +146,8 @@ func mentions(checked *cel.Ast, names ...string) bool {
 // findShadowed returns the variable whose name a loop uses for its elements, or "".
 func findShadowed(checked *cel.Ast) (name string) {
 	ast.PreOrderVisit(checked.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if e.Kind() == ast.ComprehensionKind && slices.ContainsFunc(variables, func(v variable) bool { return v.name == e.AsComprehension().IterVar() }) {
+		if e.Kind() == ast.ComprehensionKind &&
+			slices.ContainsFunc(variables, func(v variable) bool { return v.name == e.AsComprehension().IterVar() }) {
 			name = e.AsComprehension().IterVar()
 		}
 	}))
@@ -198,13 +208,15 @@ func compilePolicy(p *core.Policy, conditions map[string]*condition) compiled {
 	switch {
 	case p.Spec.Rule != nil:
 		var err error
-		if c.rule, err = prepare(p.Spec.Rule); err != nil {
+		c.rule, err = prepare(p.Spec.Rule)
+		if err != nil {
 			c.broken = err.Error()
 		}
 	default:
 		c.require = compileOnce("require", p.Spec.Require)
 	}
-	c.ofChanges = c.applies != nil && c.applies.ofChanges || c.require != nil && c.require.ofChanges || c.rule != nil && c.rule.ofChanges
+	c.ofChanges = c.applies != nil && c.applies.ofChanges || c.require != nil && c.require.ofChanges ||
+		c.rule != nil && c.rule.ofChanges
 	return c
 }
 

@@ -16,8 +16,8 @@ const (
 	maxDepth  = 100
 )
 
-// Counting the cost of a condition doubles the time of its evaluation. Most conditions cannot cost much, because they are
-// small and have no nested loops. These are evaluated without counting, if the lists of the service are short.
+// Counting the cost of a condition doubles the time of its evaluation. Most conditions cannot cost much, because they
+// are small and have no nested loops. These are evaluated without counting, if the lists of the service are short.
 const (
 	maxPlainNodes    = 100
 	maxPlainElements = 500
@@ -37,8 +37,9 @@ type plainCheck struct {
 
 // cheapFunctions are the functions and operators whose time is constant, or grows with the shorter operand only.
 var cheapFunctions = map[string]bool{
-	operators.LogicalAnd: true, operators.LogicalOr: true, operators.LogicalNot: true, operators.Conditional: true, operators.NotStrictlyFalse: true,
-	operators.Less: true, operators.LessEquals: true, operators.Greater: true, operators.GreaterEquals: true,
+	operators.LogicalAnd: true, operators.LogicalOr: true, operators.LogicalNot: true, operators.Conditional: true,
+	operators.NotStrictlyFalse: true,
+	operators.Less:             true, operators.LessEquals: true, operators.Greater: true, operators.GreaterEquals: true,
 	"startsWith": true, "endsWith": true,
 }
 
@@ -94,7 +95,8 @@ func (p *plainCheck) isCheapCall(c ast.CallExpr, inLoop bool) bool {
 // isSimple reports whether a value is neither a list, a map nor an object, so that it can be compared in one step.
 func (p *plainCheck) isSimple(e ast.Expr) bool {
 	switch p.types.GetType(e.ID()).Kind() {
-	case types.BoolKind, types.IntKind, types.DoubleKind, types.StringKind, types.DurationKind, types.TimestampKind, types.NullTypeKind:
+	case types.BoolKind, types.IntKind, types.DoubleKind, types.StringKind, types.DurationKind, types.TimestampKind,
+		types.NullTypeKind:
 		return true
 	}
 	return false
@@ -113,7 +115,8 @@ func (i *input) countElements() int {
 	n := len(i.Nodes) + len(i.service.Differences)
 	for _, s := range []*State{&i.service.Declared, i.service.Previous} {
 		if s != nil {
-			n += len(s.Spec.Env) + len(s.Spec.Ports) + len(s.Spec.Mounts) + len(s.Spec.Health) + len(s.Spec.Routes) + len(s.Spec.Constraints)
+			n += len(s.Spec.Env) + len(s.Spec.Ports) + len(s.Spec.Mounts) + len(s.Spec.Health) + len(s.Spec.Routes) +
+				len(s.Spec.Constraints)
 			n += len(s.Spec.Volumes) + len(s.Spec.Secrets) + len(s.Spec.Tasks) + len(s.Spec.Calls)
 		}
 	}

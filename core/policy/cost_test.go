@@ -10,11 +10,16 @@ import (
 )
 
 func ports(n int) *input {
-	spec := &core.Spec{Compute: core.Compute{Driver: "docker", Config: []byte(`{"user":"1000"}`)}, Env: map[string]string{"A": "a"}}
+	spec := &core.Spec{
+		Compute: core.Compute{Driver: "docker", Config: []byte(`{"user":"1000"}`)}, Env: map[string]string{"A": "a"},
+	}
 	for i := range n {
 		spec.Ports = append(spec.Ports, core.Port{Name: fmt.Sprintf("p%d", i), Number: i + 1})
 	}
-	q := &Question{Now: time.Unix(1e9, 0), Change: &Change{Verb: "apply"}, Services: []Service{{Name: "web", Declared: State{Count: 2, Spec: spec}}}}
+	q := &Question{
+		Now: time.Unix(1e9, 0), Change: &Change{Verb: "apply"},
+		Services: []Service{{Name: "web", Declared: State{Count: 2, Spec: spec}}},
+	}
 	return newInputs(q)[0]
 }
 

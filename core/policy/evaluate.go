@@ -42,8 +42,8 @@ func Denied(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
 	return denied
 }
 
-// findException returns the id of the exception that lets a service break a policy now. If there are several, it returns the
-// one that ends last.
+// findException returns the id of the exception that lets a service break a policy now. If there are several, it
+// returns the one that ends last.
 func (q *Question) findException(policy, service string) string {
 	var best *core.PolicyException
 	for i := range q.Exceptions {
@@ -122,7 +122,9 @@ func (p *compiled) evaluate(i *input) (v core.PolicyVerdict, kept bool) {
 	if kept {
 		return v, true
 	}
-	v = core.PolicyVerdict{Policy: p.Name, Version: p.Version, Service: i.service.Name, Level: p.Spec.Level, Message: p.Spec.Message}
+	v = core.PolicyVerdict{
+		Policy: p.Name, Version: p.Version, Service: i.service.Name, Level: p.Spec.Level, Message: p.Spec.Message,
+	}
 	switch {
 	case err != nil:
 		v.Failure = err.Error()
@@ -147,7 +149,8 @@ func (p *compiled) isKept(i *input) (kept bool, why string, err error) {
 		why = p.rule.check(i)
 		return why == "", why, nil
 	}
-	if kept, err = p.require.holds(i); kept || err != nil {
+	kept, err = p.require.holds(i)
+	if kept || err != nil {
 		return kept, "", withPrefix("require", err)
 	}
 	return false, "it does not hold: " + strings.Join(strings.Fields(p.Spec.Require), " "), nil

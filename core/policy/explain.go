@@ -30,8 +30,10 @@ var (
 
 // celWords translates operators and functions of other languages to those of CEL.
 var celWords = map[string]string{
-	"=": "==", "and": "&&", "AND": "&&", "or": "||", "OR": "||", "not": "!", "NOT": "!", "&": "&&", "|": "||", "===": "==", "<>": "!=", "is": "==",
-	"len": "size", "length": "size", "count": "size", "regex": "matches", "regexp": "matches", "defined": "has", "exists": "has",
+	"=": "==", "and": "&&", "AND": "&&", "or": "||", "OR": "||", "not": "!", "NOT": "!", "&": "&&", "|": "||",
+	"===": "==", "<>": "!=", "is": "==",
+	"len": "size", "length": "size", "count": "size", "regex": "matches", "regexp": "matches", "defined": "has",
+	"exists": "has",
 }
 
 // plainTexts replaces unclear messages of CEL.
@@ -135,8 +137,8 @@ func (f *Fault) explain(e *common.Error, parsed *cel.Ast) {
 	f.Text = strings.ReplaceAll(strings.TrimPrefix(e.Message, "Syntax error: "), typePrefix, "")
 }
 
-// explainOperands explains that an operator or a function does not accept its operands. These are written as "(int, string)",
-// or as "string.(int)" for a method.
+// explainOperands explains that an operator or a function does not accept its operands. These are written as "(int,
+// string)", or as "string.(int)" for a method.
 func explainOperands(name, operands string) string {
 	of, given, _ := strings.Cut(strings.TrimSuffix(operands, ")"), "(")
 	given = strings.ReplaceAll(given, ", ", " and ")
@@ -167,8 +169,8 @@ func allFieldNames() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// findOperand returns the type of the object whose field an expression reads; nil: it is not known. It works on expressions
-// whose types could not be checked.
+// findOperand returns the type of the object whose field an expression reads; nil: it is not known. It works on
+// expressions whose types could not be checked.
 func findOperand(parsed *cel.Ast, id int64) *kind {
 	if parsed == nil {
 		return nil

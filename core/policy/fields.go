@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// This file defines the variables of conditions and their types. The compiler and the evaluator use the definitions, and
-// docs/policies-reference.md is generated from them.
+// This file defines the variables of conditions and their types. The compiler and the evaluator use the definitions,
+// and docs/policies-reference.md is generated from them.
 
 func text[T any](name, doc string, get func(T) string) field {
 	return field{name, doc, types.StringType, func(s any) ref.Val { return types.String(get(s.(T))) }}
@@ -59,12 +59,18 @@ func texts[T any](name, doc string, get func(T) []string) field {
 }
 
 func labels[T any](name, doc string, get func(T) map[string]string) field {
-	return field{name, doc, types.NewMapType(types.StringType, types.StringType), func(s any) ref.Val { return orderedTexts(get(s.(T))) }}
+	return field{
+		name, doc, types.NewMapType(types.StringType, types.StringType),
+		func(s any) ref.Val { return orderedTexts(get(s.(T))) },
+	}
 }
 
 // dynamic is a field with a JSON object whose attributes a driver defines.
 func dynamic[T any](name, doc string, get func(T) json.RawMessage) field {
-	return field{name, doc, types.NewMapType(types.StringType, types.DynType), func(s any) ref.Val { return orderedObject(get(s.(T))) }}
+	return field{
+		name, doc, types.NewMapType(types.StringType, types.DynType),
+		func(s any) ref.Val { return orderedObject(get(s.(T))) },
+	}
 }
 
 // variable is a variable of conditions.
@@ -81,15 +87,20 @@ var (
 		text("source", "as declared: a path, a URL or an image reference", func(a *core.Artifact) string { return a.Source }),
 		text("digest", "`sha256:…`, as it was pinned", func(a *core.Artifact) string { return string(a.Digest) }),
 		text("checksum", "`sha256:…`, as declared; empty without one", func(a *core.Artifact) string { return a.Checksum }),
-		text("registry", "host of the registry or server that it comes from, with the port if there is one; `docker.io` for an image without a host; empty for a path",
+		text("registry", "host of the registry or server that it comes from, with the port if there is one; "+
+			"`docker.io` for an image without a host; empty for a path",
 			func(a *core.Artifact) string { return locate(a.Source).host }),
-		text("repository", "path at the registry or server, without tag and digest: `library/nginx`", func(a *core.Artifact) string { return locate(a.Source).path }),
-		text("tag", "of an image; `latest` for an image with neither tag nor digest", func(a *core.Artifact) string { return locate(a.Source).tag }),
+		text("repository", "path at the registry or server, without tag and digest: `library/nginx`",
+			func(a *core.Artifact) string { return locate(a.Source).path }),
+		text("tag", "of an image; `latest` for an image with neither tag nor digest",
+			func(a *core.Artifact) string { return locate(a.Source).tag }),
 	)
 	computeKind = known.define("compute", "The driver that runs the instances.",
 		text("driver", "`process`, `docker`, …", func(c *computeSource) string { return c.Driver }),
 		text("target", "name of the driver's target; empty: any", func(c *computeSource) string { return c.Target }),
-		dynamic("config", "the driver's attributes, as `instar driver docs NAME` lists them. An attribute that is not given and has no default is absent: test with `has(service.compute.config.user)`. Sensitive ones are `(sensitive)`",
+		dynamic("config", "the driver's attributes, as `instar driver docs NAME` lists them. An attribute that is "+
+			"not given and has no default is absent: test with `has(service.compute.config.user)`. Sensitive ones "+
+			"are `(sensitive)`",
 			(*computeSource).config),
 	)
 	portKind = known.define("port", "A port that instances listen on.",
@@ -98,7 +109,8 @@ var (
 	)
 	resourcesKind = known.define("resources", "What one instance may use.",
 		number("cpu", "thousandths of a core; 0: no limit", func(r *core.Resources) int64 { return r.CPU }),
-		number("memory", "bytes; 0: no limit. 64 MiB are `64 * 1024 * 1024`", func(r *core.Resources) int64 { return r.Memory }),
+		number("memory", "bytes; 0: no limit. 64 MiB are `64 * 1024 * 1024`",
+			func(r *core.Resources) int64 { return r.Memory }),
 	)
 	envKind = known.define("env", "A variable of the environment.",
 		text("name", "", func(e *envSource) string { return e.name }),
@@ -112,14 +124,16 @@ var (
 	volumeKind = known.define("volume", "A directory that outlives instances.",
 		text("name", "", func(v *core.VolumeSpec) string { return v.Name }),
 		text("path", "where instances find it", func(v *core.VolumeSpec) string { return v.Path }),
-		text("source", "a directory of the node, or `engine:NAME`; empty: instar manages it", func(v *core.VolumeSpec) string { return v.Source }),
+		text("source", "a directory of the node, or `engine:NAME`; empty: instar manages it",
+			func(v *core.VolumeSpec) string { return v.Source }),
 		flag("read_only", "", func(v *core.VolumeSpec) bool { return v.ReadOnly }),
 		flag("shared", "", func(v *core.VolumeSpec) bool { return v.Shared }),
 		flag("snapshot", "whether each rollout takes a snapshot", func(v *core.VolumeSpec) bool { return v.Snapshot }),
 	)
 	taskKind = known.define("task", "A task of the service.",
 		text("name", "", func(t *core.TaskSpec) string { return t.Name }),
-		text("when", "`before_start`, `before_switch`, …; empty: rollouts do not run it", func(t *core.TaskSpec) string { return string(t.When) }),
+		text("when", "`before_start`, `before_switch`, …; empty: rollouts do not run it",
+			func(t *core.TaskSpec) string { return string(t.When) }),
 		text("schedule", "`0 3 * * *`; empty: none", func(t *core.TaskSpec) string { return t.Schedule }),
 		texts("command", "empty: the command of the instances", func(t *core.TaskSpec) []string { return t.Command }),
 		length("timeout", "of one attempt", func(t *core.TaskSpec) core.Duration { return t.Timeout }),
@@ -147,21 +161,25 @@ var (
 		length("drain", "", func(r *core.RouteSpec) core.Duration { return r.Drain }),
 	)
 	rolloutKind = known.define("rollout", "How a new revision replaces the old one.",
-		text("strategy", "`blue_green`, `canary`, `rolling` or `recreate`", func(r *core.RolloutSpec) string { return string(r.Strategy) }),
+		text("strategy", "`blue_green`, `canary`, `rolling` or `recreate`",
+			func(r *core.RolloutSpec) string { return string(r.Strategy) }),
 		length("bake", "", func(r *core.RolloutSpec) core.Duration { return r.Bake }),
 		length("keep_previous", "", func(r *core.RolloutSpec) core.Duration { return r.KeepPrevious }),
 		length("progress_deadline", "", func(r *core.RolloutSpec) core.Duration { return r.ProgressDeadline }),
 		number("smoke", "how many smoke checks there are", func(r *core.RolloutSpec) int { return len(r.Smoke) }),
-		number("approvals", "how many people must approve a new revision before it gets requests", func(r *core.RolloutSpec) int {
-			if r.Approval == nil {
-				return 0
-			}
-			return r.Approval.By
-		}),
-		flag("approved_by_others", "whether the user who applied the revision cannot approve it", func(r *core.RolloutSpec) bool {
-			return r.Approval != nil && r.Approval.NotAuthor
-		}),
-		flag("analysis", "whether the bake and the canary steps compare the new revision with the old one", func(r *core.RolloutSpec) bool { return r.Analysis != nil }),
+		number("approvals", "how many people must approve a new revision before it gets requests",
+			func(r *core.RolloutSpec) int {
+				if r.Approval == nil {
+					return 0
+				}
+				return r.Approval.By
+			}),
+		flag("approved_by_others", "whether the user who applied the revision cannot approve it",
+			func(r *core.RolloutSpec) bool {
+				return r.Approval != nil && r.Approval.NotAuthor
+			}),
+		flag("analysis", "whether the bake and the canary steps compare the new revision with the old one",
+			func(r *core.RolloutSpec) bool { return r.Analysis != nil }),
 	)
 	scaleKind = known.define("scale", "How the number of instances follows the load.",
 		number("min", "", func(s *core.ScaleSpec) int { return s.Min }),
@@ -169,8 +187,10 @@ var (
 		text("mode", "`act` or `observe`", func(s *core.ScaleSpec) string { return string(s.Mode) }),
 	)
 	constraintKind = known.define("constraint", "A limit to where instances may be.",
-		text("attribute", "`node.name`, `node.labels.rack`, `driver.version`, …", func(c *core.Constraint) string { return c.Attribute }),
-		text("operator", "`=`, `!=`, `in`, `not_in`, `exists` or `not_exists`", func(c *core.Constraint) string { return string(c.Operator) }),
+		text("attribute", "`node.name`, `node.labels.rack`, `driver.version`, …",
+			func(c *core.Constraint) string { return c.Attribute }),
+		text("operator", "`=`, `!=`, `in`, `not_in`, `exists` or `not_exists`",
+			func(c *core.Constraint) string { return string(c.Operator) }),
 		texts("values", "that it is compared with", func(c *core.Constraint) []string { return c.Values }),
 	)
 	serviceKind = known.define("service", "A service as it is declared and pinned.",
@@ -202,11 +222,14 @@ var (
 		text("new", "empty: there is none any more", func(d *core.Diff) string { return d.New }),
 	)
 	changeKind = known.define("change", "Who changes the service, and how.",
-		text("verb", "`apply`, `scale`, `rollback`, `return` (to a checkpoint) or `autoscale`", func(c *changeSource) string { return c.Verb }),
-		text("principal", "the user: `token:ci`, `local:root`, `sso:user@example.com`", func(c *changeSource) string { return c.Principal }),
+		text("verb", "`apply`, `scale`, `rollback`, `return` (to a checkpoint) or `autoscale`",
+			func(c *changeSource) string { return c.Verb }),
+		text("principal", "the user: `token:ci`, `local:root`, `sso:user@example.com`",
+			func(c *changeSource) string { return c.Principal }),
 		text("role", "`admin`, `operator` or `deployer`", func(c *changeSource) string { return string(c.Role) }),
 		text("reason", "as given with the change; empty: none", func(c *changeSource) string { return c.Reason }),
-		list("differences", "between what runs and what would run; for a new service all that it declares", differenceKind, func(c *changeSource) []core.Diff { return c.differences }),
+		list("differences", "between what runs and what would run; for a new service all that it declares",
+			differenceKind, func(c *changeSource) []core.Diff { return c.differences }),
 	)
 	nodeKind = known.define("node", "A node of the cluster.",
 		text("name", "", func(n *core.Node) string { return n.Name }),
@@ -219,7 +242,10 @@ var (
 // variables are all variables of conditions.
 var variables = []variable{
 	{"service", "as it would be after the change, or as it runs", serviceKind.typ},
-	{"previous", "the service as it runs before the change; `null` for a new service. Only changes have it", serviceKind.typ},
+	{
+		"previous", "the service as it runs before the change; `null` for a new service. Only changes have it",
+		serviceKind.typ,
+	},
 	{"change", "who changes the service, and how. Only changes have it", changeKind.typ},
 	{"now", "the time of the evaluation", types.TimestampType},
 	{"nodes", "of the cluster, sorted by name", types.NewListType(nodeKind.typ)},

@@ -20,7 +20,8 @@ func prepareFreeze(r *core.PolicyRule) (check, error) {
 	windows := make([]scale.Window, len(r.Windows))
 	for i, w := range r.Windows {
 		var err error
-		if windows[i], err = scale.ParseWindow(w.From, w.To, w.Zone); err != nil {
+		windows[i], err = scale.ParseWindow(w.From, w.To, w.Zone)
+		if err != nil {
 			path := []string{"window", w.Name}
 			if e, is := errors.AsType[*scale.TimeError](err); is {
 				path = append(path, e.Field)
@@ -34,7 +35,8 @@ func prepareFreeze(r *core.PolicyRule) (check, error) {
 	}
 	for _, verb := range verbs {
 		if !slices.Contains(Verbs, verb) {
-			return nil, badOption(fmt.Sprintf("%q is not a valid change: use one of %s", verb, strings.Join(Verbs, ", ")), "verbs")
+			return nil, badOption(fmt.Sprintf("%q is not a valid change: use one of %s",
+				verb, strings.Join(Verbs, ", ")), "verbs")
 		}
 	}
 	return func(i *input) string {
@@ -43,7 +45,8 @@ func prepareFreeze(r *core.PolicyRule) (check, error) {
 		}
 		for n, w := range windows {
 			if is, until := w.Active(i.Now); is {
-				return fmt.Sprintf("no changes are made during %q, which ends %s", r.Windows[n].Name, until.Format("Mon 2006-01-02 15:04 MST"))
+				return fmt.Sprintf("no changes are made during %q, which ends %s",
+					r.Windows[n].Name, until.Format("Mon 2006-01-02 15:04 MST"))
 			}
 		}
 		return ""

@@ -18,8 +18,8 @@ type location struct {
 	pinned bool
 }
 
-// locate parses the source of an artifact as drivers do: a path, a URL, or an image reference. An image without a host is
-// from docker.io.
+// locate parses the source of an artifact as drivers do: a path, a URL, or an image reference. An image without a host
+// is from docker.io.
 func locate(source string) location {
 	switch {
 	case source == "" || strings.HasPrefix(source, "/") || strings.HasPrefix(source, "."):
@@ -38,7 +38,8 @@ func locate(source string) location {
 		return location{}
 	}
 	l := location{host: strings.ToLower(reference.Domain(named)), path: reference.Path(named)}
-	if _, l.pinned = named.(reference.Digested); !l.pinned {
+	_, l.pinned = named.(reference.Digested)
+	if !l.pinned {
 		named = reference.TagNameOnly(named)
 	}
 	if t, is := named.(reference.Tagged); is {

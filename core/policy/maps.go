@@ -11,8 +11,8 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// orderedMap is a CEL map whose keys are sorted. CEL goes through maps of Go in random order, so the same condition could have
-// different results.
+// orderedMap is a CEL map whose keys are sorted. CEL goes through maps of Go in random order, so the same condition
+// could have different results.
 type orderedMap struct {
 	traits.Mapper
 	keys []string

@@ -44,7 +44,10 @@ var apply = &policy.Change{Verb: "apply", Principal: "token:ci", Role: core.Acce
 
 func TestConditions(t *testing.T) {
 	for _, c := range []struct{ require, failure string }{
-		{"service.artifact.registry == 'registry.example' && service.artifact.repository == 'shop/web' && service.artifact.tag == '1.4'", ""},
+		{
+			"service.artifact.registry == 'registry.example' && service.artifact.repository == 'shop/web' && " +
+				"service.artifact.tag == '1.4'", "",
+		},
 		{"service.compute.config.user.startsWith('1000')", ""},
 		{"!has(service.compute.config.networks)", ""},
 		{"service.env.exists(e, e.name == 'MODE' && e.value == 'production')", ""},
@@ -57,7 +60,11 @@ func TestConditions(t *testing.T) {
 		{"previous.count > 1", "the service is null, so"},
 		{"service.compute.config.usr == ''", `"usr" is not given: test it with has(…) before`},
 		{"service.name.matches('^a*b*$') || [1, 2].map(i, 'aaaaaaaaaa').exists(s, s == 'b')", "not kept"},
-		{"[1,2,3,4,5,6,7,8,9,10].all(a, [1,2,3,4,5,6,7,8,9,10].all(b, [1,2,3,4,5,6,7,8,9,10].all(c, [1,2,3,4,5,6,7,8,9,10].all(d, [1,2,3,4,5,6,7,8,9,10].all(e, [1,2,3,4,5,6,7,8,9,10].all(f, [1,2,3,4,5,6,7,8,9,10].all(g, true)))))))", "takes too long"},
+		{
+			"[1,2,3,4,5,6,7,8,9,10].all(a, [1,2,3,4,5,6,7,8,9,10].all(b, [1,2,3,4,5,6,7,8,9,10].all(c, " +
+				"[1,2,3,4,5,6,7,8,9,10].all(d, [1,2,3,4,5,6,7,8,9,10].all(e, [1,2,3,4,5,6,7,8,9,10].all(f, " +
+				"[1,2,3,4,5,6,7,8,9,10].all(g, true)))))))", "takes too long",
+		},
 	} {
 		v := ask(t, core.PolicySpec{Require: c.require}, apply, web())
 		switch {

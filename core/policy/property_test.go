@@ -15,13 +15,18 @@ import (
 
 var conditions = []string{
 	"service.count > 2", "service.env.exists(e, e.value.contains('a'))", "service.compute.config.all(k, k < 'x')",
-	"service.compute.config.map(k, k)[0] == 'a'", "previous.count > 1", "previous == null || previous.count <= service.count",
-	"change.reason != ''", "nodes.exists(n, n.labels.map(k, n.labels[k])[0] == 'a')", "now.getDayOfWeek() != 3", "service.nope", "",
+	"service.compute.config.map(k, k)[0] == 'a'", "previous.count > 1",
+	"previous == null || previous.count <= service.count",
+	"change.reason != ''", "nodes.exists(n, n.labels.map(k, n.labels[k])[0] == 'a')", "now.getDayOfWeek() != 3",
+	"service.nope", "",
 	"service.compute.config.user == 'root'", "[1, 2, 3].all(a, [1, 2, 3].all(b, a * b < 9))",
 }
 
 func drawPolicy(t *rapid.T, i int) core.Policy {
-	spec := core.PolicySpec{Level: rapid.SampledFrom([]core.PolicyLevel{core.PolicyObserves, core.PolicyWarns, core.PolicyDenies}).Draw(t, "level")}
+	spec := core.PolicySpec{
+		Level: rapid.SampledFrom([]core.PolicyLevel{core.PolicyObserves, core.PolicyWarns, core.PolicyDenies}).Draw(t,
+			"level"),
+	}
 	if rapid.Bool().Draw(t, "applies") {
 		spec.Applies = rapid.SampledFrom(conditions).Draw(t, "condition")
 	}
@@ -40,7 +45,8 @@ func drawService(t *rapid.T, i int) policy.Service {
 	if change := rapid.SampledFrom(ruleCases).Draw(t, "change").change; change != nil {
 		change(&s)
 	}
-	s.Declared.Spec.Env = rapid.MapOf(rapid.SampledFrom([]string{"A", "B", "C", "D"}), rapid.SampledFrom([]string{"a", "b"})).Draw(t, "env")
+	s.Declared.Spec.Env = rapid.MapOf(rapid.SampledFrom([]string{"A", "B", "C", "D"}),
+		rapid.SampledFrom([]string{"a", "b"})).Draw(t, "env")
 	if rapid.Bool().Draw(t, "previous") {
 		previous := web().Declared
 		s.Previous = &previous
@@ -51,13 +57,18 @@ func drawService(t *rapid.T, i int) policy.Service {
 func drawQuestion(t *rapid.T) *policy.Question {
 	q := &policy.Question{Now: noon.Add(time.Duration(rapid.IntRange(0, 14*24).Draw(t, "hours")) * time.Hour)}
 	if rapid.Bool().Draw(t, "is a change") {
-		q.Change = &policy.Change{Verb: rapid.SampledFrom(policy.Verbs).Draw(t, "verb"), Reason: rapid.SampledFrom([]string{"", "x"}).Draw(t, "reason")}
+		q.Change = &policy.Change{
+			Verb:   rapid.SampledFrom(policy.Verbs).Draw(t, "verb"),
+			Reason: rapid.SampledFrom([]string{"", "x"}).Draw(t, "reason"),
+		}
 	}
 	for i := range rapid.IntRange(1, 4).Draw(t, "services") {
 		q.Services = append(q.Services, drawService(t, i))
 	}
 	for i := range rapid.IntRange(0, 3).Draw(t, "nodes") {
-		q.Nodes = append(q.Nodes, core.Node{Name: fmt.Sprintf("n%d", i), Labels: map[string]string{"a": "a", "b": "b", "c": "c"}})
+		q.Nodes = append(q.Nodes, core.Node{
+			Name: fmt.Sprintf("n%d", i), Labels: map[string]string{"a": "a", "b": "b", "c": "c"},
+		})
 	}
 	return q
 }
@@ -103,7 +114,8 @@ func TestTheSameQuestionHasTheSameAnswer(t *testing.T) {
 	})
 }
 
-// TestExceptionsChangeNothingElse: an exception marks the verdict of its policy and service while it lasts, and no other.
+// TestExceptionsChangeNothingElse: an exception marks the verdict of its policy and service while it lasts, and no
+// other.
 func TestExceptionsChangeNothingElse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		policies := []core.Policy{drawPolicy(t, 0), drawPolicy(t, 1)}
@@ -113,8 +125,9 @@ func TestExceptionsChangeNothingElse(t *testing.T) {
 		for i := range rapid.IntRange(1, 4).Draw(t, "exceptions") {
 			since := q.Now.Add(time.Duration(rapid.IntRange(-2, 2).Draw(t, "since")) * time.Hour)
 			q.Exceptions = append(q.Exceptions, core.PolicyException{
-				ID: fmt.Sprintf("e%d", i), Policy: fmt.Sprintf("p%d", rapid.IntRange(0, 1).Draw(t, "policy")), Service: fmt.Sprintf("s%d", rapid.IntRange(0, 3).Draw(t, "service")),
-				Since: since, Until: since.Add(time.Duration(rapid.IntRange(0, 3).Draw(t, "for")) * time.Hour),
+				ID: fmt.Sprintf("e%d", i), Policy: fmt.Sprintf("p%d", rapid.IntRange(0, 1).Draw(t, "policy")),
+				Service: fmt.Sprintf("s%d", rapid.IntRange(0, 3).Draw(t, "service")),
+				Since:   since, Until: since.Add(time.Duration(rapid.IntRange(0, 3).Draw(t, "for")) * time.Hour),
 			})
 		}
 		with := set.Evaluate(q)
@@ -146,7 +159,9 @@ func TestBrokenPoliciesAreKeptByNothing(t *testing.T) {
 		if len(set.Broken()) > 0 && (len(verdicts) != len(q.Services) || verdicts[0].Failure == "") {
 			t.Fatalf("%q cannot be compiled, and has the verdicts %+v", text, verdicts)
 		}
-		if faults := policy.Check(&core.PolicySpec{Level: core.PolicyDenies, Require: text}); (len(faults) > 0) != (len(set.Broken()) > 0) {
+		if faults := policy.Check(&core.PolicySpec{
+			Level: core.PolicyDenies, Require: text,
+		}); (len(faults) > 0) != (len(set.Broken()) > 0) {
 			t.Fatalf("%q: faults %+v, broken %v", text, faults, set.Broken())
 		}
 	})

@@ -9,8 +9,8 @@ import (
 // Question is the input of an evaluation: a change of services, or services as they run.
 type Question struct {
 	Now time.Time
-	// Change is the change that the services are part of. nil: the services run already. Then policies that mention `change`
-	// or `previous` are skipped.
+	// Change is the change that the services are part of. nil: the services run already. Then policies that mention
+	// `change` or `previous` are skipped.
 	Change     *Change
 	Services   []Service
 	Nodes      []core.Node            // sorted by name
@@ -34,7 +34,8 @@ type Service struct {
 	Declared State
 	// Previous is what runs before the change. nil: the service is new.
 	Previous *State
-	// Differences are those between Previous and Declared, as spec.Diff lists them. For a new service they have all attributes.
+	// Differences are those between Previous and Declared, as spec.Diff lists them. For a new service they have all
+	// attributes.
 	Differences []core.Diff
 	Instances   []core.Instance // the running ones
 }

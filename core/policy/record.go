@@ -32,7 +32,10 @@ type kinds map[string]*kind
 
 // define adds a kind.
 func (k kinds) define(name, doc string, fields ...field) *kind {
-	d := &kind{name: name, doc: doc, typ: types.NewObjectType(typePrefix + name), fields: fields, index: make(map[string]int, len(fields))}
+	d := &kind{
+		name: name, doc: doc, typ: types.NewObjectType(typePrefix + name), fields: fields,
+		index: make(map[string]int, len(fields)),
+	}
 	for i, f := range fields {
 		d.index[f.name] = i
 	}
@@ -100,7 +103,8 @@ func (r *record) Type() ref.Type { return r.kind.typ }
 // Value implements ref.Val.
 func (r *record) Value() any { return r }
 
-// AggregateSize implements types.AggregateSizeVisitor: a record counts as one element, because a condition cannot create more of them.
+// AggregateSize implements types.AggregateSizeVisitor: a record counts as one element, because a condition cannot
+// create more of them.
 func (r *record) AggregateSize(types.AggregateSizer) uint32 { return 1 }
 
 // Get implements traits.Indexer.

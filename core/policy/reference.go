@@ -9,9 +9,11 @@ import (
 
 //go:generate go test -run TestReference . -update
 
-// Reference returns the text of docs/policies-reference.md: the variables of conditions, their types, and the built-in rules.
+// Reference returns the text of docs/policies-reference.md: the variables of conditions, their types, and the built-in
+// rules.
 func Reference() string {
 	var b strings.Builder
+	//nolint:lll // the lines are data
 	b.WriteString(`<!-- Made by make generate from core/policy: change it there. -->
 # Policies: reference
 

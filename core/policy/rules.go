@@ -19,14 +19,23 @@ const RuleSignatures = "signatures"
 // definitions are the built-in rules in the order of the reference.
 var definitions = []definition{
 	{
-		name:    "pinned",
-		doc:     "The declaration names the content of the artifact: by a digest in the image's name, or by `checksum`. instar pins what a tag means at each apply; with this rule the same file gives the same content at any time.",
+		name: "pinned",
+		doc: "The declaration names the content of the artifact: by a digest in the image's name, or by " +
+			"`checksum`. instar pins what a tag means at each apply; with this rule the same file gives the same " +
+			"content at any time.",
 		prepare: withoutOptions(checkPinned),
 	},
 	{
-		name:    "registries",
-		doc:     "Artifacts come from allowed places. Images without a host come from `docker.io`, those without a user from `docker.io/library`.",
-		options: []option{{"allow", "hosts, each with a path if only what is below it is allowed: `registry.example`, `registry.example/shop`, `*.example.com`; `https://…` for that scheme alone; `/…` for files", true}},
+		name: "registries",
+		doc: "Artifacts come from allowed places. Images without a host come from `docker.io`, those without a " +
+			"user from `docker.io/library`.",
+		options: []option{
+			{
+				"allow",
+				"hosts, each with a path if only what is below it is allowed: `registry.example`, " +
+					"`registry.example/shop`, `*.example.com`; `https://…` for that scheme alone; `/…` for files", true,
+			},
+		},
 		prepare: prepareRegistries,
 	},
 	{
@@ -37,25 +46,34 @@ var definitions = []definition{
 	},
 	{
 		name: RuleSignatures,
-		doc: "The artifact is signed by keys that you trust, with [cosign](https://docs.sigstore.dev). Images have their signatures in the registry. " +
-			"The signature of a file or URL stands beside it, as `SOURCE.sig` or `SOURCE.sigstore.json`. They are looked for when a service is planned or applied. " +
+		doc: "The artifact is signed by keys that you trust, with [cosign](https://docs.sigstore.dev). Images have " +
+			"their signatures in the registry. " +
+			"The signature of a file or URL stands beside it, as `SOURCE.sig` or `SOURCE.sigstore.json`. They are " +
+			"looked for when a service is planned or applied. " +
 			"Signatures by certificates (keyless) do not count, nor do attestations.",
 		options: []option{
-			{"keys", "public keys in PEM: `[file(\"cosign.pub\")]`; ECDSA, RSA or Ed25519, of which the last cannot sign files", true},
+			{
+				"keys", "public keys in PEM: `[file(\"cosign.pub\")]`; ECDSA, RSA or Ed25519, of which the last cannot sign files",
+				true,
+			},
 			{"least", "how many of the keys must have signed; default 1", false},
 		},
 		prepare: prepareSignatures,
 	},
 	{
-		name:    "limits",
-		doc:     "Instances have limits of processor and memory.",
-		options: []option{{"cpu", "the highest allowed limit, as in `resources`", false}, {"memory", "the highest allowed limit", false}},
+		name: "limits",
+		doc:  "Instances have limits of processor and memory.",
+		options: []option{
+			{"cpu", "the highest allowed limit, as in `resources`", false}, {"memory", "the highest allowed limit", false},
+		},
 		prepare: prepareLimits,
 	},
 	{
 		name: "no-root",
-		doc: "Instances do not run as root. The driver docker takes the image's user if the service has no `user`, and that user is not known before it runs. So `user` is required. " +
-			"The driver process gives each instance a user of its own; only `user = \"root\"` breaks the rule. For other drivers, the rule checks the attribute `user`, if there is one.",
+		doc: "Instances do not run as root. The driver docker takes the image's user if the service has no `user`, " +
+			"and that user is not known before it runs. So `user` is required. " +
+			"The driver process gives each instance a user of its own; only `user = \"root\"` breaks the rule. For " +
+			"other drivers, the rule checks the attribute `user`, if there is one.",
 		prepare: withoutOptions(checkNoRoot),
 	},
 	{
@@ -70,36 +88,52 @@ var definitions = []definition{
 		prepare: withoutOptions(checkHealth),
 	},
 	{
-		name:    "instances",
-		doc:     "A service has several instances, so that it survives the loss of one. With automatic scaling `min` counts. A service with 0 instances is switched off, and passes.",
+		name: "instances",
+		doc: "A service has several instances, so that it survives the loss of one. With automatic scaling `min` " +
+			"counts. A service with 0 instances is switched off, and passes.",
 		options: []option{{"least", "default 2", false}},
 		prepare: prepareInstances,
 	},
 	{
 		name: "vulnerabilities",
-		doc: "The artifact has no known vulnerability of a severity. Vulnerabilities that are accepted, or do not affect the service, do not count. A policy that is broken names the " +
+		doc: "The artifact has no known vulnerability of a severity. Vulnerabilities that are accepted, or do not " +
+			"affect the service, do not count. A policy that is broken names the " +
 			"vulnerabilities. An artifact that was not scanned passes, and the plan says so, unless `known` is set.",
 		options: []option{
-			{"severity", "the least that counts: `critical` (default), `high`, `medium` or `low`; with `exploited` the default is any", false},
+			{
+				"severity",
+				"the least that counts: `critical` (default), `high`, `medium` or `low`; with `exploited` the default is any",
+				false,
+			},
 			{"grace", "how long one may be known before it counts, as in `14d`; default 0", false},
 			{"fixable", "`true`: only those count for which there is a fixed version", false},
 			{"exploited", "`true`: only those count that attackers are known to use", false},
-			{"known", "`true`: an artifact without a bill of materials, or without advisories for all that is in it, breaks the rule, too", false},
+			{
+				"known",
+				"`true`: an artifact without a bill of materials, or without advisories for all that is in it, " +
+					"breaks the rule, too", false,
+			},
 		},
 		prepare: prepareVulnerabilities,
 	},
 	{
 		name: "patched",
-		doc: "No patch has replaced the artifact. The policy `patched-away` has this rule, and is in force without being declared. " +
+		doc: "No patch has replaced the artifact. The policy `patched-away` has this rule, and is in force without " +
+			"being declared. " +
 			"It also refuses more instances of such an artifact, and rollbacks to it; fewer instances are always possible.",
 		prepare: withoutOptions(checkPatched),
 	},
 	{
-		name:      "freeze",
-		doc:       "Nothing new is rolled out at certain times. Rollbacks and other numbers of instances are still possible, unless `verbs` has them.",
+		name: "freeze",
+		doc: "Nothing new is rolled out at certain times. Rollbacks and other numbers of instances are still " +
+			"possible, unless `verbs` has them.",
 		ofChanges: true,
 		options: []option{
-			{"window", "a block with a label, `from`, `to` and `zone` (default UTC): of each week, as in `from = \"Fri 16:00\"`, or once, as in `from = \"2026-12-19 18:00\"`", true},
+			{
+				"window",
+				"a block with a label, `from`, `to` and `zone` (default UTC): of each week, as in `from = \"Fri " +
+					"16:00\"`, or once, as in `from = \"2026-12-19 18:00\"`", true,
+			},
 			{"verbs", "the changes that are refused; default `[\"apply\", \"return\"]`", false},
 		},
 		prepare: prepareFreeze,
@@ -177,9 +211,11 @@ func prepareLimits(r *core.PolicyRule) (check, error) {
 		case has.Memory == 0:
 			return "it has no limit of memory: add memory to resources"
 		case r.Most.CPU > 0 && has.CPU > r.Most.CPU:
-			return fmt.Sprintf("an instance may use %s cores, at most %s cores are allowed", formatCores(has.CPU), formatCores(r.Most.CPU))
+			return fmt.Sprintf("an instance may use %s cores, at most %s cores are allowed",
+				formatCores(has.CPU), formatCores(r.Most.CPU))
 		case r.Most.Memory > 0 && has.Memory > r.Most.Memory:
-			return fmt.Sprintf("an instance may use %s of memory, at most %s are allowed", formatSize(has.Memory), formatSize(r.Most.Memory))
+			return fmt.Sprintf("an instance may use %s of memory, at most %s are allowed",
+				formatSize(has.Memory), formatSize(r.Most.Memory))
 		}
 		return ""
 	}, nil
@@ -243,7 +279,8 @@ func prepareMaxAge(r *core.PolicyRule) (check, error) {
 			return ""
 		}
 		run := english.Plural(old, "runs", "run")
-		return fmt.Sprintf("%d of its instances %s for longer than %s, the oldest since %s", old, run, formatDays(r.MaxAge.Std()), since.UTC().Format(time.DateOnly))
+		return fmt.Sprintf("%d of its instances %s for longer than %s, the oldest since %s",
+			old, run, formatDays(r.MaxAge.Std()), since.UTC().Format(time.DateOnly))
 	}, nil
 }
 
@@ -275,7 +312,8 @@ func prepareInstances(r *core.PolicyRule) (check, error) {
 		s := &i.service.Declared
 		switch {
 		case s.Scale != nil && s.Scale.Mode != core.ScaleObserves && s.Scale.Min < least:
-			return fmt.Sprintf("automatic scaling may leave it %s (min), it must have at least %d", english.Count(s.Scale.Min, "instance"), least)
+			return fmt.Sprintf("automatic scaling may leave it %s (min), it must have at least %d",
+				english.Count(s.Scale.Min, "instance"), least)
 		case s.Count > 0 && s.Count < least:
 			return fmt.Sprintf("it has %s, it must have at least %d", english.Count(s.Count, "instance"), least)
 		}
@@ -305,11 +343,13 @@ func parsePlace(text string) (place, error) {
 	if scheme == "" && strings.EqualFold(host, "index.docker.io") { // as in the names of images
 		host = "docker.io"
 	}
-	return place{scheme: strings.ToLower(scheme), host: strings.ToLower(host), below: strings.Trim(path.Clean("/"+below), "/")}, nil
+	return place{
+		scheme: strings.ToLower(scheme), host: strings.ToLower(host), below: strings.Trim(path.Clean("/"+below), "/"),
+	}, nil
 }
 
-// contains reports whether an artifact is from this place. It compares whole names of hosts and folders: registry.example does
-// not allow registry.example.org.
+// contains reports whether an artifact is from this place. It compares whole names of hosts and folders:
+// registry.example does not allow registry.example.org.
 func (p place) contains(l location) bool {
 	if p.scheme != "" && p.scheme != l.scheme {
 		return false

@@ -114,9 +114,11 @@ func (s *signers) madeBy(one *core.Signature, artifact core.Digest) uint64 {
 // explainUnsigned explains which signatures are missing, and how to add them.
 func explainUnsigned(s *State, has, least, keys int) string {
 	a, at := &s.Spec.Artifact, locate(s.Spec.Artifact.Source)
-	sign := fmt.Sprintf("sign it with `cosign sign --key cosign.key %s@%s`, and apply again", withoutTag(a.Source), a.Digest)
+	sign := fmt.Sprintf("sign it with `cosign sign --key cosign.key %s@%s`, and apply again",
+		withoutTag(a.Source), a.Digest)
 	if at.host == "" || strings.Contains(a.Source, "://") {
-		sign = "sign it with `cosign sign-blob --key cosign.key --output-signature FILE.sig FILE`, put the signature beside it, and apply again"
+		sign = "sign it with `cosign sign-blob --key cosign.key --output-signature FILE.sig FILE`, put the signature " +
+			"beside it, and apply again"
 	}
 	found := s.Signatures
 	switch {

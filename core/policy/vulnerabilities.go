@@ -34,7 +34,9 @@ func checkPatched(i *input) string {
 }
 
 // severities are those that a rule can name.
-var severities = []core.AdvisorySeverity{core.AdvisoryCritical, core.AdvisoryHigh, core.AdvisoryMedium, core.AdvisoryLow}
+var severities = []core.AdvisorySeverity{
+	core.AdvisoryCritical, core.AdvisoryHigh, core.AdvisoryMedium, core.AdvisoryLow,
+}
 
 func prepareVulnerabilities(r *core.PolicyRule) (check, error) {
 	severity := r.Severity
@@ -44,7 +46,8 @@ func prepareVulnerabilities(r *core.PolicyRule) (check, error) {
 	case severity == "":
 		severity = core.AdvisoryCritical
 	case !slices.Contains(severities, severity):
-		return nil, badOption(fmt.Sprintf("%q is not a valid severity: use critical, high, medium or low", severity), "severity")
+		return nil, badOption(fmt.Sprintf("%q is not a valid severity: use critical, high, medium or low", severity),
+			"severity")
 	}
 	if r.Grace < 0 {
 		return nil, badOption(`it is a time, as in "14d"`, "grace")
@@ -57,7 +60,8 @@ func prepareVulnerabilities(r *core.PolicyRule) (check, error) {
 		var found []string
 		for n := range c.Open {
 			v := &c.Open[n]
-			if counts(v.Severity, v.Exploited) && (len(v.Fixed) > 0 || !r.Fixable) && i.Now.Sub(countsSince(v, counts)) >= r.Grace.Std() {
+			if counts(v.Severity, v.Exploited) && (len(v.Fixed) > 0 || !r.Fixable) &&
+				i.Now.Sub(countsSince(v, counts)) >= r.Grace.Std() {
 				found = append(found, describe(v))
 			}
 		}

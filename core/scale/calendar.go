@@ -34,12 +34,13 @@ const dateTime = "2006-01-02 15:04"
 
 var beginsWithDate = regexp.MustCompile(`^\d{4}-\d`)
 
-// ParseWindow reads a window that repeats, such as from "Fri 16:00" to "Mon 08:00", or one that occurs once, such as from
-// "2026-12-19 18:00" to "2027-01-04 08:00". Times are local times of the zone.
+// ParseWindow reads a window that repeats, such as from "Fri 16:00" to "Mon 08:00", or one that occurs once, such as
+// from "2026-12-19 18:00" to "2027-01-04 08:00". Times are local times of the zone.
 func ParseWindow(from, to, zone string) (w Window, err error) {
 	location, err := loadZone(zone)
 	if err != nil {
-		return w, timeError("zone", `%q is not a time zone that all nodes know: use a name of the IANA database, such as "Europe/Berlin"`, zone)
+		return w, timeError("zone",
+			`%q is not a time zone that all nodes know: use a name of the IANA database, such as "Europe/Berlin"`, zone)
 	}
 	once := beginsWithDate.MatchString(from)
 	if once != beginsWithDate.MatchString(to) {
@@ -49,10 +50,12 @@ func ParseWindow(from, to, zone string) (w Window, err error) {
 		w.weekly, err = parseWeekly(from, to, location)
 		return w, err
 	}
-	if w.start, err = parseDate("from", from, location); err != nil {
+	w.start, err = parseDate("from", from, location)
+	if err != nil {
 		return w, err
 	}
-	if w.end, err = parseDate("to", to, location); err != nil {
+	w.end, err = parseDate("to", to, location)
+	if err != nil {
 		return w, err
 	}
 	if !w.end.After(w.start) {
@@ -63,10 +66,12 @@ func ParseWindow(from, to, zone string) (w Window, err error) {
 
 func parseWeekly(from, to string, zone *time.Location) (p schedule, err error) {
 	p.zone = zone
-	if p.from, err = ParseMoment(from); err != nil {
+	p.from, err = ParseMoment(from)
+	if err != nil {
 		return p, timeError("from", `%w; a time that occurs once is written "2026-12-19 18:00"`, err)
 	}
-	if p.to, err = ParseMoment(to); err != nil {
+	p.to, err = ParseMoment(to)
+	if err != nil {
 		return p, &TimeError{"to", err}
 	}
 	if p.from == p.to {

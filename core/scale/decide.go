@@ -84,8 +84,9 @@ func Again(d core.ScaleDecision) core.ScaleDecision {
 func toScaleReading(spec *core.ScaleSpec, i int, r *Reading) core.ScaleReading {
 	name, _ := measuredAt(spec, i)
 	return core.ScaleReading{
-		Name: name, Load: r.Load, Instances: r.Instances, Missing: r.Missing, Starting: r.Starting, StartingLoad: r.StartingLoad,
-		Idle: r.Idle, Busy: r.Busy, Partial: r.Partial, Failure: r.Failure, Value: threshold(spec, i),
+		Name: name, Load: r.Load, Instances: r.Instances, Missing: r.Missing, Starting: r.Starting,
+		StartingLoad: r.StartingLoad,
+		Idle:         r.Idle, Busy: r.Busy, Partial: r.Partial, Failure: r.Failure, Value: threshold(spec, i),
 	}
 }
 

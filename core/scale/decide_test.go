@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// input has samples with the given total loads of requests, one each tick; the last one is the current one. NaN means no
-// measurement.
+// input has samples with the given total loads of requests, one each tick; the last one is the current one. NaN means
+// no measurement.
 func input(spec core.ScaleSpec, now time.Time, count int, loads ...float64) *Input {
 	in := &Input{Scaling: core.Scaling{Service: "web", Spec: spec}, At: now, Count: count}
 	for i, load := range loads {
@@ -47,7 +47,9 @@ func TestDecisionsExplainThemselves(t *testing.T) {
 		edit(&spec)
 		return spec
 	}
-	stabilization := change(func(s *core.ScaleSpec) { s.Tolerance, s.Out.Window = 0.01, core.Duration(3*time.Minute+20*time.Second) })
+	stabilization := change(func(s *core.ScaleSpec) {
+		s.Tolerance, s.Out.Window = 0.01, core.Duration(3*time.Minute+20*time.Second)
+	})
 	nan := math.NaN()
 	for _, c := range []struct {
 		in    *Input
@@ -57,21 +59,31 @@ func TestDecisionsExplainThemselves(t *testing.T) {
 	}{
 		{
 			input(stabilization, now, 6, after(600, 731)...), 6, core.BoundWindow,
-			"6 instances: 731 requests/s ÷ 120 = 6.1 → 7, held at 6 until 14:03:05 by the scale-out window; would scale out above 121/s, in below 100/s each",
+			"6 instances: 731 requests/s ÷ 120 = 6.1 → 7, held at 6 until 14:03:05 by the scale-out window; would " +
+				"scale out above 121/s, in below 100/s each",
 		},
 		{
 			input(requests, now, 6, steadily(731)...), 6, core.BoundTolerance,
-			"6 instances: 731 requests/s ÷ 120 = 6.1 → 7, within 10% of the target; would scale out above 132/s, in below 100/s each",
+			"6 instances: 731 requests/s ÷ 120 = 6.1 → 7, within 10% of the target; would scale out above 132/s, in " +
+				"below 100/s each",
 		},
-		{input(requests, now, 6, after(600, 1300)...), 11, "", "6 instances: 1300 requests/s ÷ 120 = 10.8 → 11; would scale in below 100/s each"},
+		{
+			input(requests, now, 6, after(600, 1300)...), 11, "",
+			"6 instances: 1300 requests/s ÷ 120 = 10.8 → 11; would scale in below 100/s each",
+		},
 		{
 			input(requests, now, 2, after(600, 1300)...), 6, core.BoundPace,
-			"2 instances: 1300 requests/s ÷ 120 = 10.8 → 11, held at 6 until 14:00:15 by the scale-out pace; would scale in below 60/s each",
+			"2 instances: 1300 requests/s ÷ 120 = 10.8 → 11, held at 6 until 14:00:15 by the scale-out pace; would " +
+				"scale in below 60/s each",
 		},
-		{input(requests, now, 6, steadily(100)...), 1, "", "6 instances: 100 requests/s ÷ 120 = 0.83 → 1; would scale out above 132/s each"},
+		{
+			input(requests, now, 6, steadily(100)...), 1, "",
+			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1; would scale out above 132/s each",
+		},
 		{
 			input(requests, now, 6, after(500, 100)...), 5, core.BoundWindow,
-			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1, held at 5 until 14:04:45 by the scale-in window; would scale out above 132/s each",
+			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1, held at 5 until 14:04:45 by the scale-in window; would " +
+				"scale out above 132/s each",
 		},
 		{input(requests, now, 6, after(100, nan)...), 6, "", "6 instances: the load is not known"},
 		{
@@ -82,13 +94,18 @@ func TestDecisionsExplainThemselves(t *testing.T) {
 			input(change(func(s *core.ScaleSpec) { s.Min = 4 }), now, 6, steadily(100)...), 4, core.BoundMin,
 			"6 instances: 100 requests/s ÷ 120 = 0.83 → 1, at least 4; would scale out above 132/s each",
 		},
-		{input(hpaSpec(target(core.MeasureCPU, .7)), now, 6, steadily(5.4)...), 8, "", "6 instances: 540% cpu ÷ 70% = 7.7 → 8; would scale in below 58.3% each"},
+		{
+			input(hpaSpec(target(core.MeasureCPU, .7)), now, 6, steadily(5.4)...), 8, "",
+			"6 instances: 540% cpu ÷ 70% = 7.7 → 8; would scale in below 58.3% each",
+		},
 		{
 			input(hpaSpec(target(core.MeasureLatency, .25)), now, 4, steadily(4*.5)...), 8, "",
 			"4 instances: 500ms for 99 of 100 requests, 4 × 500ms ÷ 250ms = 8 → 8; would scale in below 187.5ms each",
 		},
 		{
-			input(hpaSpec(core.ScaleTarget{Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "sum(q)"}, Value: 50}), now, 4, steadily(340)...), 7, "",
+			input(hpaSpec(core.ScaleTarget{
+				Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "sum(q)"}, Value: 50,
+			}), now, 4, steadily(340)...), 7, "",
 			"4 instances: queue 340 ÷ 50 = 6.8 → 7; would scale in below 37.5 each",
 		},
 	} {
@@ -115,10 +132,20 @@ func TestWhatHoldsADecision(t *testing.T) {
 		by   core.ScaleBound
 		text string
 	}{
-		{"nothing goes in a rollout", input(spec, now, 6, steadily(100)...), func(in *Input) { in.Rollout = "web/7" }, 6, core.BoundRollout, "held at 6 while rollout web/7 is under way"},
+		{
+			"nothing goes in a rollout", input(spec, now, 6, steadily(100)...),
+			func(in *Input) { in.Rollout = "web/7" }, 6, core.BoundRollout, "held at 6 while rollout web/7 is under way",
+		},
 		{"but more come", input(spec, now, 6, steadily(900)...), func(in *Input) { in.Rollout = "web/7" }, 9, "", ""},
-		{"room", input(spec, now, 6, steadily(900)...), func(in *Input) { in.Room = &core.ScaleRoom{Instances: 1, Lacks: "cpu on n2, n3"} }, 7, core.BoundRoom, "→ 9, room for 7 (cpu on n2, n3)"},
-		{"no room", input(spec, now, 6, steadily(900)...), func(in *Input) { in.Room = &core.ScaleRoom{} }, 6, core.BoundRoom, "room for 6"},
+		{
+			"room", input(spec, now, 6, steadily(900)...),
+			func(in *Input) { in.Room = &core.ScaleRoom{Instances: 1, Lacks: "cpu on n2, n3"} }, 7, core.BoundRoom,
+			"→ 9, room for 7 (cpu on n2, n3)",
+		},
+		{
+			"no room", input(spec, now, 6, steadily(900)...), func(in *Input) { in.Room = &core.ScaleRoom{} }, 6,
+			core.BoundRoom, "room for 6",
+		},
 		{"a pause", input(spec, now, 6, steadily(900)...), func(in *Input) {
 			in.Scaling.Override = &core.ScaleOverride{Until: now.Add(time.Hour), By: "ann", Reason: "load test"}
 		}, 6, core.BoundOverride, "held at 6 until 15:00:00 (ann: load test)"},
@@ -131,13 +158,22 @@ func TestWhatHoldsADecision(t *testing.T) {
 		{"min holds in a pause", input(spec, now, 6, steadily(600)...), func(in *Input) {
 			in.Scaling.Override, in.Scaling.Spec.Min = &core.ScaleOverride{Until: now.Add(time.Hour), By: "ann"}, 8
 		}, 8, core.BoundMin, "at least 8"},
-		{"max holds in a rollout", input(spec, now, 6, steadily(600)...), func(in *Input) { in.Rollout, in.Scaling.Spec.Max = "web/7", 4 }, 4, core.BoundMax, "at most 4"},
-		{"a service without load needs no instance", input(spec, now, 6, steadily(0)...), func(in *Input) { in.Scaling.Spec.Min = 0 }, 0, "", ""},
+		{
+			"max holds in a rollout", input(spec, now, 6, steadily(600)...),
+			func(in *Input) { in.Rollout, in.Scaling.Spec.Max = "web/7", 4 }, 4, core.BoundMax, "at most 4",
+		},
+		{
+			"a service without load needs no instance", input(spec, now, 6, steadily(0)...),
+			func(in *Input) { in.Scaling.Spec.Min = 0 }, 0, "", "",
+		},
 		{"from none the first one comes at once", input(spec, now, 0, after(0, 3)...), func(in *Input) {
 			in.Scaling.Spec.Min, in.Scaling.Spec.Out.Window = 0, core.Duration(5*time.Minute)
 			in.Scaling.Spec.Out.Most = []core.Bound{"100%"}
 		}, 1, "", ""},
-		{"without targets the count stays", input(hpaSpec(), now, 6, steadily(900)...), func(in *Input) { in.Samples = nil }, 6, "", ""},
+		{
+			"without targets the count stays", input(hpaSpec(), now, 6, steadily(900)...),
+			func(in *Input) { in.Samples = nil }, 6, "", "",
+		},
 	} {
 		c.edit(c.in)
 		d := Decide(c.in)
@@ -209,7 +245,10 @@ func TestGapsInTheWindow(t *testing.T) {
 		{"two minutes hold", after(100, nan, nan, nan, nan, nan, nan, nan, nan, 100, 100), 6, now.Add(5*time.Minute - Tick)},
 		{"two minutes that ended now", after(100, nan, nan, nan, nan, nan, nan, nan, nan, 100), 6, now.Add(5 * time.Minute)},
 		{"a service that is new", []float64{100, 100, 100, 100, 100, 100, 100, 100}, 6, now.Add(5*time.Minute - 7*Tick)},
-		{"invalid numbers count as unknown", after(100, -1, -1, -1, -1, -1, math.Inf(1), -1, -1, 100, 100), 6, now.Add(5*time.Minute - Tick)},
+		{
+			"invalid numbers count as unknown", after(100, -1, -1, -1, -1, -1, math.Inf(1), -1, -1, 100, 100), 6,
+			now.Add(5*time.Minute - Tick),
+		},
 	} {
 		d := Decide(input(spec, now, 6, c.loads...))
 		until := time.Time{}

@@ -12,7 +12,9 @@ func hpaSpec(targets ...core.ScaleTarget) core.ScaleSpec {
 	return core.ScaleSpec{
 		Min: 1, Max: 1000, Mode: core.ScaleActs, Targets: targets, Tolerance: 0.1,
 		Out: core.ScalePace{Most: []core.Bound{"4", "100%"}, Every: core.Duration(15 * time.Second)},
-		In:  core.ScalePace{Window: core.Duration(5 * time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second)},
+		In: core.ScalePace{
+			Window: core.Duration(5 * time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second),
+		},
 	}
 }
 
@@ -72,7 +74,9 @@ func TestCountsOfHPA(t *testing.T) {
 		{"MissingMetricsNoChangeLt", cpu(100), Reading{Load: .6, Instances: 1, Missing: 1}, 2, 2},
 		{"MissingMetricsUnreadyChange", cpu(50), Reading{Load: .45, Instances: 1, Missing: 1, Starting: 1}, 3, 3},
 		{"MissingMetricsUnreadyScaleUp", cpu(50), Reading{Load: 2, Instances: 1, Missing: 1, Starting: 1}, 3, 4},
-		{"MissingMetricsUnreadyScaleDown", cpu(50), Reading{Load: total(.1, .1), Instances: 2, Missing: 1, Starting: 1}, 4, 3},
+		{
+			"MissingMetricsUnreadyScaleDown", cpu(50), Reading{Load: total(.1, .1), Instances: 2, Missing: 1, Starting: 1}, 4, 3,
+		},
 		{"DuringRollingUpdateWithMaxSurge", cpu(50), Reading{Load: total(.1, .1), Instances: 2, Missing: 1}, 2, 2},
 		{"ComputedToleranceAlgImplementation", cpu(56), Reading{Load: 10 * .5, Instances: 10}, 10, 9},
 		{"ComputedToleranceAlgImplementation, unscaling", cpu(55), Reading{Load: 10 * .5, Instances: 10}, 10, 10},
@@ -84,7 +88,8 @@ func TestCountsOfHPA(t *testing.T) {
 	}
 }
 
-// The paces are those that the documentation of HPA goes through: "10% of the pods a minute" from 80 pods, and its default.
+// The paces are those that the documentation of HPA goes through: "10% of the pods a minute" from 80 pods, and its
+// default.
 func TestPacesOfHPA(t *testing.T) {
 	t.Parallel()
 	now := at(t, "UTC", "2026-06-01 12:00:00")

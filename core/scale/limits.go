@@ -157,7 +157,8 @@ func changesWithin(changes []core.ScaleChange, at time.Time, within time.Duratio
 func countBefore(changes []core.ScaleChange, at time.Time, within time.Duration, count int) (int, time.Time) {
 	until := time.Time{}
 	for _, c := range changesWithin(changes, at, within) {
-		if count -= c.By; until.IsZero() {
+		count -= c.By
+		if until.IsZero() {
 			until = c.At.Add(within)
 		}
 	}

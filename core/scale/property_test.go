@@ -21,7 +21,10 @@ func newChance(seed uint64) chance { return chance{rand.New(rand.NewPCG(seed, 11
 func (c chance) one(of ...float64) float64 { return of[c.IntN(len(of))] }
 
 func (c chance) pace() core.ScalePace {
-	p := core.ScalePace{Window: core.Duration(c.one(0, 15, 60, 300) * float64(time.Second)), Every: core.Duration(c.one(0, 15, 60) * float64(time.Second))}
+	p := core.ScalePace{
+		Window: core.Duration(c.one(0, 15, 60, 300) * float64(time.Second)),
+		Every:  core.Duration(c.one(0, 15, 60) * float64(time.Second)),
+	}
 	bounds := []core.Bound{"1", "4", "10%", "100%"}
 	for range c.IntN(3) {
 		p.Most = append(p.Most, bounds[c.IntN(len(bounds))])
@@ -37,10 +40,14 @@ func (c chance) spec() core.ScaleSpec {
 		s.Targets = append(s.Targets, target(measures[c.IntN(len(measures))], c.one(.3, .7, 1, 50)))
 	}
 	for range c.IntN(2) {
-		s.Steps = append(s.Steps, core.ScaleStep{Name: "step", Measured: core.Measured{Measure: core.MeasureLatency}, Above: ptr(c.one(1, 10)), Change: "2"})
+		s.Steps = append(s.Steps, core.ScaleStep{
+			Name: "step", Measured: core.Measured{Measure: core.MeasureLatency}, Above: ptr(c.one(1, 10)), Change: "2",
+		})
 	}
 	if c.IntN(3) == 0 {
-		s.Schedules = []core.ScaleSchedule{{Name: "office", From: "Mon-Fri 07:45", To: "18:00", Zone: "Europe/Berlin", Min: ptr(c.IntN(10))}}
+		s.Schedules = []core.ScaleSchedule{
+			{Name: "office", From: "Mon-Fri 07:45", To: "18:00", Zone: "Europe/Berlin", Min: ptr(c.IntN(10))},
+		}
 	}
 	return s
 }
@@ -113,7 +120,8 @@ func TestSameInputSameDecision(t *testing.T) {
 		if second := Decide(newChance(seed).input()); !reflect.DeepEqual(d, second) {
 			t.Fatalf("seed %d: %+v, and then %+v", seed, d, second)
 		}
-		if again(t, d); t.Failed() {
+		again(t, d)
+		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
@@ -186,7 +194,9 @@ func TestNoFlappingUnderNoise(t *testing.T) {
 		in := &Input{Scaling: core.Scaling{Service: "web", Spec: spec}}
 		for tick := range 4 * 60 * 4 { // four hours
 			in.At, in.Count = now, count
-			in.Samples = append(in.Samples, Sample{At: now, Readings: []Reading{{Load: load * (1 + noise*(2*c.Float64()-1)), Instances: count}}})
+			in.Samples = append(in.Samples, Sample{
+				At: now, Readings: []Reading{{Load: load * (1 + noise*(2*c.Float64()-1)), Instances: count}},
+			})
 			d := Decide(in)
 			if d.To != count && tick > 60*4 {
 				changes++

@@ -31,8 +31,8 @@ func isLoad(v float64) bool { return v >= 0 && !math.IsInf(v, 1) }
 // maxCount limits the count for an absurd load.
 const maxCount = 1_000_000
 
-// ceilDiv returns how many instances a load needs, if each takes value. A quotient that exceeds a whole number only by a
-// floating-point error is not rounded up.
+// ceilDiv returns how many instances a load needs, if each takes value. A quotient that exceeds a whole number only by
+// a floating-point error is not rounded up.
 func ceilDiv(load, value float64) int {
 	n := load / value
 	if whole := math.Round(n); math.Abs(n-whole) <= 1e-9*max(1, whole) {

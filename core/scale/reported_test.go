@@ -15,7 +15,9 @@ import (
 func TestReportedSourceThatIsGone(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
-	both := hpaSpec(target(core.MeasureCPU, .7), core.ScaleTarget{Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "q"}, Value: 10})
+	both := hpaSpec(target(core.MeasureCPU, .7), core.ScaleTarget{
+		Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "q"}, Value: 10,
+	})
 	alone := hpaSpec(both.Targets[1])
 	alone.Min = 0
 	gone := Reading{Failure: "connection refused"}
@@ -46,7 +48,9 @@ func TestReportedSchedules(t *testing.T) {
 	t.Parallel()
 	spec := hpaSpec(target(core.MeasureRequests, 100))
 	spec.Min = 1
-	spec.Schedules = []core.ScaleSchedule{{Name: "work", From: "Mon-Fri 06:30", To: "22:10", Zone: "Europe/Prague", Min: ptr(45)}}
+	spec.Schedules = []core.ScaleSchedule{
+		{Name: "work", From: "Mon-Fri 06:30", To: "22:10", Zone: "Europe/Prague", Min: ptr(45)},
+	}
 	for _, c := range []struct {
 		at string
 		to int
@@ -102,7 +106,9 @@ func TestReportedStartThatTakesAllCPU(t *testing.T) {
 				}
 			}
 			for i := range 3 {
-				inst.Points = append(inst.Points, measure.Point{At: now.Add(-measure.Step * time.Duration(2-i)), CPU: cpu, Memory: math.NaN(), Requests: 10})
+				inst.Points = append(inst.Points, measure.Point{
+					At: now.Add(-measure.Step * time.Duration(2-i)), CPU: cpu, Memory: math.NaN(), Requests: 10,
+				})
 			}
 			p.Instances = append(p.Instances, inst)
 		}

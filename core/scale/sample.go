@@ -159,7 +159,8 @@ func weighPartialTicks(seen []observed) {
 	}
 }
 
-// mean returns the average of the points in the tick that ends at a time, the steps that have a point, and how many have requests.
+// mean returns the average of the points in the tick that ends at a time, the steps that have a point, and how many
+// have requests.
 func mean(points []measure.Point, at time.Time) (measure.Point, uint32, int) {
 	from := sort.Search(len(points), func(i int) bool { return points[i].At.After(at.Add(-Tick)) })
 	var sums, counts [5]float64
@@ -176,7 +177,9 @@ func mean(points []measure.Point, at time.Time) (measure.Point, uint32, int) {
 	for j := range sums {
 		sums[j] /= counts[j] // NaN without any
 	}
-	return measure.Point{At: at, CPU: sums[0], Memory: sums[1], Requests: sums[2], InFlight: sums[3], Latency: sums[4]}, steps, int(counts[2])
+	return measure.Point{
+		At: at, CPU: sums[0], Memory: sums[1], Requests: sums[2], InFlight: sums[3], Latency: sums[4],
+	}, steps, int(counts[2])
 }
 
 // load returns the load for a measure; NaN if it is unknown.

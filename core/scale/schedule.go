@@ -121,23 +121,27 @@ type schedule struct {
 }
 
 func parseSchedule(s *core.ScaleSchedule) (p schedule, err error) {
-	if p.from, err = ParseMoment(s.From); err != nil {
+	p.from, err = ParseMoment(s.From)
+	if err != nil {
 		return p, err
 	}
-	if p.to, err = ParseMoment(s.To); err != nil {
+	p.to, err = ParseMoment(s.To)
+	if err != nil {
 		return p, err
 	}
 	if p.from == p.to {
 		return p, core.Errorf(core.CodeInvalid, "schedule %q begins and ends at the same time, %s", s.Name, s.From)
 	}
-	if p.zone, err = loadZone(s.Zone); err != nil {
+	p.zone, err = loadZone(s.Zone)
+	if err != nil {
 		return p, zoneError(s.Zone, err)
 	}
 	return p, nil
 }
 
 func zoneError(name string, err error) error {
-	return core.Errorf(core.CodeInvalid, "%q is not a time zone: %w", name, err).WithHint(`use a name of the IANA database, like "Europe/Berlin"`)
+	return core.Errorf(core.CodeInvalid, "%q is not a time zone: %w", name, err).
+		WithHint(`use a name of the IANA database, like "Europe/Berlin"`)
 }
 
 // CheckSchedule returns an error if the times or the zone of a schedule are not valid.

@@ -19,7 +19,9 @@ func TestSimulateADay(t *testing.T) {
 	for minute := range 24 * 60 {
 		load := 1100 - 900*math.Cos(2*math.Pi*float64(minute)/(24*60))
 		ideal += math.Ceil(load/100) / 60
-		recorded = append(recorded, Recorded{At: begin.Add(time.Duration(minute) * time.Minute), Count: 15, Loads: []float64{load}})
+		recorded = append(recorded, Recorded{
+			At: begin.Add(time.Duration(minute) * time.Minute), Count: 15, Loads: []float64{load},
+		})
 	}
 	got := Simulate(&spec, 20*time.Second, recorded)
 	if len(got.Steps) != len(recorded) || math.Abs(got.WasHours-15*24) > 1e-6 {
@@ -32,7 +34,8 @@ func TestSimulateADay(t *testing.T) {
 		t.Errorf("short for %s, and was for %s", got.Short, got.WasShort)
 	}
 	noon := got.Steps[12*60]
-	if noon.Count < 19 || noon.Count > 21 || noon.Was != 15 || math.Abs(noon.Load-20) > .01 || math.Abs(noon.WasShort-5) > .01 {
+	if noon.Count < 19 || noon.Count > 21 || noon.Was != 15 || math.Abs(noon.Load-20) > .01 ||
+		math.Abs(noon.WasShort-5) > .01 {
 		t.Errorf("at noon: %+v", noon)
 	}
 	if got.Changes < 10 || got.Changes > 60 {

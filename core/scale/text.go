@@ -60,7 +60,8 @@ func findDecisive(d *core.ScaleDecision) int {
 		if !applies {
 			wants = 0 // shown only if no other reading is known
 		}
-		if wants > most || wants == most && r.Value > 0 && d.Readings[best].Value > 0 && r.Load/r.Value > d.Readings[best].Load/d.Readings[best].Value {
+		if wants > most || wants == most && r.Value > 0 && d.Readings[best].Value > 0 &&
+			r.Load/r.Value > d.Readings[best].Load/d.Readings[best].Value {
 			best, most = i, wants
 		}
 	}
@@ -88,9 +89,11 @@ func describeReading(spec *core.ScaleSpec, i int, r *core.ScaleReading, count in
 	}
 	if m.Measure == core.MeasureLatency {
 		each := r.Load / float64(max(r.Instances, 1))
-		return fmt.Sprintf("%s for 99 of 100 requests, %d × %s ÷ %s = %s", formatValue(m, each), r.Instances, formatValue(m, each), formatValue(m, r.Value), formatNumber(r.Load/r.Value))
+		return fmt.Sprintf("%s for 99 of 100 requests, %d × %s ÷ %s = %s",
+			formatValue(m, each), r.Instances, formatValue(m, each), formatValue(m, r.Value), formatNumber(r.Load/r.Value))
 	}
-	return fmt.Sprintf("%s ÷ %s = %s", formatQuantity(m, total, name), formatValue(m, r.Value), formatNumber(total/r.Value))
+	return fmt.Sprintf("%s ÷ %s = %s",
+		formatQuantity(m, total, name), formatValue(m, r.Value), formatNumber(total/r.Value))
 }
 
 func applies(r *Reading, s *core.ScaleStep, count int) bool {

@@ -120,21 +120,26 @@ func (s *server) countRefusal(ctx context.Context, err error) error {
 		e.RetryAfter = wait
 		return e
 	}
-	s.Logger.Warn("refused", "principal", identity.Principal(ctx), "from", request.Source, "operation", request.Operation.ID, "reason", err, "not_logged_before", suppressed)
+	s.Logger.Warn("refused", "principal", identity.Principal(ctx), "from", request.Source,
+		"operation", request.Operation.ID, "reason", err, "not_logged_before", suppressed)
 	return err
 }
 
 // recheckEvery is how often the caller of a stream is checked again.
 const recheckEvery = time.Second
 
-// endWhenDenied returns a context for a read. It ends when the caller's token or certificate was revoked or has expired, and with it every
-// stream, also on other nodes. Writes are checked only at their beginning.
-func (s *server) endWhenDenied(ctx context.Context, r *http.Request, operation *route.Operation) (_ context.Context, done func()) {
+// endWhenDenied returns a context for a read. It ends when the caller's token or certificate was revoked or has
+// expired, and with it every stream, also on other nodes. Writes are checked only at their beginning.
+func (s *server) endWhenDenied(
+	ctx context.Context, r *http.Request, operation *route.Operation,
+) (_ context.Context, done func()) {
 	if operation.Roles.IsPublic() || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return ctx, func() {}
 	}
 	// A copy of the credentials, because handlers may change the request.
-	credentials := (&http.Request{Header: http.Header{"Authorization": r.Header.Values("Authorization")}, TLS: r.TLS}).WithContext(r.Context())
+	credentials := (&http.Request{
+		Header: http.Header{"Authorization": r.Header.Values("Authorization")}, TLS: r.TLS,
+	}).WithContext(r.Context())
 	ctx, end := context.WithCancelCause(ctx)
 	check := func() error {
 		caller, err := s.authenticate(credentials)

@@ -38,7 +38,8 @@ func TestStatusAndProgress(t *testing.T) {
 		t.Fatalf("service %+v", svc)
 	}
 	p := svc.Rollout.Progress
-	if p.Wanted != 2 || p.Created != 2 || p.Healthy != 1 || p.Warm != 2 || len(p.Troubles) != 1 || p.Troubles[0].Instance != "shop-d" {
+	if p.Wanted != 2 || p.Created != 2 || p.Healthy != 1 || p.Warm != 2 || len(p.Troubles) != 1 ||
+		p.Troubles[0].Instance != "shop-d" {
 		t.Errorf("progress %+v", p)
 	}
 	if len(p.Pending) != 1 || p.Pending[0] != "n1/local" || len(p.Confirmed) != 0 {
@@ -56,7 +57,8 @@ func TestFetchesAreSeen(t *testing.T) {
 				Format: 1, ID: id, Service: "shop", Revision: 2, Node: node, Target: "local", Desired: core.DesiredRun,
 			})
 			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-				Format: 1, ID: id, Service: "shop", Node: node, Phase: core.InstanceCreating, Fetch: &core.Fetch{Done: 5, Total: int64(10 + i)},
+				Format: 1, ID: id, Service: "shop", Node: node, Phase: core.InstanceCreating,
+				Fetch: &core.Fetch{Done: 5, Total: int64(10 + i)},
 			})
 		}
 	})
@@ -68,6 +70,7 @@ func TestFetchesAreSeen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	//nolint:lll // the lines are data
 	if want := `[{"node":"n1","target":"local","done":5,"total":11},{"node":"n2","target":"local","done":5,"total":10}]`; string(got) != want {
 		t.Errorf("%s, want %s", got, want)
 	}
@@ -86,7 +89,8 @@ func TestListsPage(t *testing.T) {
 		for _, i := range p.Items {
 			ids = append(ids, i.Instance.ID)
 		}
-		if list.Cursor = p.Next; p.Next == "" {
+		list.Cursor = p.Next
+		if p.Next == "" {
 			break
 		}
 	}
@@ -116,7 +120,8 @@ func TestReadsAsOf(t *testing.T) {
 	if err != nil || then.Service.Count != 2 {
 		t.Fatalf("as of %d %+v, %v", before, then.Service, err)
 	}
-	if d, err := f.Diff(t.Context(), "shop", 0, 0); err != nil || len(d.Changes) != 1 || d.Changes[0].Path != "env.BANNER" {
+	if d, err := f.Diff(t.Context(), "shop", 0, 0); err != nil || len(d.Changes) != 1 ||
+		d.Changes[0].Path != "env.BANNER" {
 		t.Errorf("diff %+v, %v", d, err)
 	}
 }
@@ -159,7 +164,8 @@ func TestErrorsCrossTheWire(t *testing.T) {
 		f.Ops.Fail(core.Errorf(code, "no %s", code).WithObject(core.KindService, "shop").WithHint("do something"))
 		_, err := f.Scale(t.Context(), client.Write{}, "shop", 1)
 		e, ok := core.AsError(err)
-		if !ok || e.Code != code || e.Object != "service/shop" || e.Hint != "do something" || e.Message != "no "+string(code) {
+		if !ok || e.Code != code || e.Object != "service/shop" || e.Hint != "do something" ||
+			e.Message != "no "+string(code) {
 			t.Errorf("%s arrives as %+v", code, err)
 		}
 		resp, err := http.Post(f.URL+"/v1/services/shop/scale", "application/json", strings.NewReader(`{"count":1}`))
@@ -172,7 +178,8 @@ func TestErrorsCrossTheWire(t *testing.T) {
 		}
 	}
 	f.Ops.Fail(errors.New("secret detail"))
-	if _, err := f.Scale(t.Context(), client.Write{}, "shop", 1); core.CodeOf(err) != core.CodeInternal || strings.Contains(err.Error(), "secret") {
+	if _, err := f.Scale(t.Context(), client.Write{}, "shop", 1); core.CodeOf(err) != core.CodeInternal ||
+		strings.Contains(err.Error(), "secret") {
 		t.Errorf("an internal error arrives as %v", err)
 	}
 }
@@ -211,14 +218,16 @@ func TestHostileRequests(t *testing.T) {
 		method, path, body string
 		want               int
 	}{
-		"no json":         {"POST", "/v1/apply", "{", 400},
-		"unknown field":   {"POST", "/v1/services/shop/scale", `{"count":1,"sudo":true}`, 422},
-		"wrong type":      {"POST", "/v1/services/shop/scale", `{"count":"many"}`, 422},
-		"out of bounds":   {"POST", "/v1/services/shop/scale", `{"count":-1}`, 422},
-		"unknown query":   {"GET", "/v1/services?nonsense=1", "", 422},
-		"huge limit":      {"GET", "/v1/services?limit=100000", "", 422},
-		"no such path":    {"GET", "/v1/nothing", "", 404},
-		"too large":       {"POST", "/v1/plan", `{"set":{"services":[],"configs":[],"x":"` + strings.Repeat("a", 9<<20) + `"}}`, 413},
+		"no json":       {"POST", "/v1/apply", "{", 400},
+		"unknown field": {"POST", "/v1/services/shop/scale", `{"count":1,"sudo":true}`, 422},
+		"wrong type":    {"POST", "/v1/services/shop/scale", `{"count":"many"}`, 422},
+		"out of bounds": {"POST", "/v1/services/shop/scale", `{"count":-1}`, 422},
+		"unknown query": {"GET", "/v1/services?nonsense=1", "", 422},
+		"huge limit":    {"GET", "/v1/services?limit=100000", "", 422},
+		"no such path":  {"GET", "/v1/nothing", "", 404},
+		"too large": {
+			"POST", "/v1/plan", `{"set":{"services":[],"configs":[],"x":"` + strings.Repeat("a", 9<<20) + `"}}`, 413,
+		},
 		"not an instance": {"GET", "/v1/instances/nope/logs", "", 404},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -249,7 +258,9 @@ func TestHostileRequests(t *testing.T) {
 // A config may be an empty file.
 func TestEmptyConfig(t *testing.T) {
 	f := apitest.New(t)
-	set := core.Set{Configs: []core.Config{{Format: core.Format, Name: "empty", Digest: core.DigestBytes(nil), Data: []byte{}}}}
+	set := core.Set{
+		Configs: []core.Config{{Format: core.Format, Name: "empty", Digest: core.DigestBytes(nil), Data: []byte{}}},
+	}
 	if _, err := f.Plan(t.Context(), set); err != nil {
 		t.Error(err)
 	}
@@ -272,9 +283,13 @@ func TestPlanWarnsOfQueries(t *testing.T) {
 	f := apitest.New(t)
 	scale := &core.ScaleSpec{Max: 5}
 	for _, query := range []string{"load", "none", "nonsense("} {
-		scale.Targets = append(scale.Targets, core.ScaleTarget{Name: "by-" + query[:4], Measured: core.Measured{Measure: core.MeasureQuery, Query: query}, Value: 1})
+		scale.Targets = append(scale.Targets, core.ScaleTarget{
+			Name: "by-" + query[:4], Measured: core.Measured{Measure: core.MeasureQuery, Query: query}, Value: 1,
+		})
 	}
-	scale.Targets = append(scale.Targets, core.ScaleTarget{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: 1})
+	scale.Targets = append(scale.Targets, core.ScaleTarget{
+		Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: 1,
+	})
 	plan, err := f.Plan(t.Context(), core.Set{Services: []core.Declared{{Name: "other"}, {Name: "shop", Scale: scale}}})
 	if err != nil {
 		t.Fatal(err)
@@ -332,7 +347,8 @@ func TestAudit(t *testing.T) {
 	if err != nil || len(p.Items) != 1 || p.Items[0].Seq != 2 || p.Next == "" {
 		t.Fatalf("page %+v, %v", p, err)
 	}
-	if p, err = f.Records(t.Context(), client.Records{Principal: "nobody"}); err != nil || len(p.Items) != 0 {
+	p, err = f.Records(t.Context(), client.Records{Principal: "nobody"})
+	if err != nil || len(p.Items) != 0 {
 		t.Errorf("records of an unknown principal: %+v, %v", p.Items, err)
 	}
 	r, err := f.Record(t.Context(), 1)

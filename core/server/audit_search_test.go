@@ -15,7 +15,8 @@ func TestSearchInALongLog(t *testing.T) {
 	f := apitest.New(t)
 	for i := range 20_100 {
 		op := core.Op{Kind: core.KindNodeStatus, ID: strconv.Itoa(i), Value: []byte(`{"format":1}`)}
-		if _, err := f.Store.Propose(t.Context(), core.Txn{Meta: core.Meta{Principal: "test", Verb: "test.put"}, Ops: []core.Op{op}}); err != nil {
+		if _, err := f.Store.Propose(t.Context(),
+			core.Txn{Meta: core.Meta{Principal: "test", Verb: "test.put"}, Ops: []core.Op{op}}); err != nil {
 			t.Fatal(err)
 		}
 	}

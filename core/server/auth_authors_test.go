@@ -18,27 +18,42 @@ func TestAuthorsAndReasonsNeedTheAuditLog(t *testing.T) {
 	f.Put(t, func(tx *state.Tx) {
 		state.Rollouts.Put(tx, "blog/1", core.Rollout{
 			Format: 1, Service: "blog", Number: 1, Phase: core.RolloutFailed, Author: ann, Reason: why,
-			Approvals: []core.Approval{{By: ann, Reason: why, Rejected: true}}, Failure: &core.Failure{Message: "rejected by " + ann + ": " + why},
+			Approvals: []core.Approval{{By: ann, Reason: why, Rejected: true}},
+			Failure:   &core.Failure{Message: "rejected by " + ann + ": " + why},
 		})
 		state.Rollouts.Put(tx, "blog/2", core.Rollout{
 			Format: 1, Service: "blog", Number: 2, Phase: core.RolloutProvisioning, Reason: "rollback requested by " + ann,
 		})
 		state.Checkpoints.Put(tx, "blog", core.Checkpoint{Format: 1, Name: "blog", By: ann, Reason: why})
 		state.TaskRuns.Put(tx, "blog/@session/a", core.TaskRun{
-			Format: 1, Service: "blog", Task: core.SessionTask, Run: "a", By: ann, Terminal: true, Command: []string{"psql", why}, State: core.TaskWaiting,
+			Format: 1, Service: "blog", Task: core.SessionTask, Run: "a", By: ann, Terminal: true,
+			Command: []string{"psql", why}, State: core.TaskWaiting,
 		})
-		state.TaskRuns.Put(tx, "blog/x/x", core.TaskRun{Format: 1, Service: "blog", Task: "x", Run: "x", Cancel: "cancelled by " + ann + ": " + why})
-		state.Scalings.Put(tx, "blog", core.Scaling{Format: 1, Service: "blog", Override: &core.ScaleOverride{By: ann, Reason: why, Until: until}})
+		state.TaskRuns.Put(tx, "blog/x/x", core.TaskRun{
+			Format: 1, Service: "blog", Task: "x", Run: "x", Cancel: "cancelled by " + ann + ": " + why,
+		})
+		state.Scalings.Put(tx, "blog", core.Scaling{
+			Format: 1, Service: "blog", Override: &core.ScaleOverride{By: ann, Reason: why, Until: until},
+		})
 		state.Decisions.Put(tx, "blog", core.ScaleDecision{
-			Format: 1, Service: "blog", Text: "held (" + ann + ": " + why + ")", Limits: []core.ScaleLimit{{By: core.BoundOverride, Note: ann + ": " + why}},
+			Format: 1, Service: "blog", Text: "held (" + ann + ": " + why + ")",
+			Limits: []core.ScaleLimit{{By: core.BoundOverride, Note: ann + ": " + why}},
 		})
-		state.Exceptions.Put(tx, "e", core.PolicyException{Format: 1, ID: "e", Policy: "few", Service: "blog", Until: until, By: ann, Reason: why})
-		state.Refusals.Put(tx, core.RefusalID("few", "blog", ann), core.PolicyRefusal{Format: 1, Policy: "few", Service: "blog", By: ann})
+		state.Exceptions.Put(tx, "e", core.PolicyException{
+			Format: 1, ID: "e", Policy: "few", Service: "blog", Until: until, By: ann, Reason: why,
+		})
+		state.Refusals.Put(tx, core.RefusalID("few", "blog", ann), core.PolicyRefusal{
+			Format: 1, Policy: "few", Service: "blog", By: ann,
+		})
 		state.Sources.Put(tx, "blog", core.Source{Format: 1, Name: "blog", Paused: ann})
-		state.Members.Put(tx, "n1", core.Member{Format: 1, Name: "n1", Role: core.RoleVoter, State: core.MemberRemoved, Reason: why})
+		state.Members.Put(tx, "n1", core.Member{
+			Format: 1, Name: "n1", Role: core.RoleVoter, State: core.MemberRemoved, Reason: why,
+		})
 	})
 	auditor, shown := f.token("auditor", core.AccessAuditor, false), 0
-	others := []string{f.token("viewer", core.AccessViewer, false), f.token("deployer", core.AccessDeployer, false, "blog")}
+	others := []string{
+		f.token("viewer", core.AccessViewer, false), f.token("deployer", core.AccessDeployer, false, "blog"),
+	}
 	for _, path := range reads(t, "blog") {
 		if _, body := f.send(auditor, http.MethodGet, path, ""); strings.Contains(body, why) {
 			shown++
@@ -52,7 +67,8 @@ func TestAuthorsAndReasonsNeedTheAuditLog(t *testing.T) {
 	if shown < 15 {
 		t.Errorf("only %d answers show the reason to an auditor", shown)
 	}
-	if _, body := f.send(f.token("ann", core.AccessViewer, false), http.MethodGet, "/v1/task-runs", ""); !strings.Contains(body, `"psql"`) {
+	if _, body := f.send(f.token("ann", core.AccessViewer, false), http.MethodGet, "/v1/task-runs",
+		""); !strings.Contains(body, `"psql"`) {
 		t.Errorf("the author does not see her own session: %s", body)
 	}
 }

@@ -68,7 +68,9 @@ func newSecured(t *testing.T) *secured {
 	s.credentials.Now = now
 	f.API.Now, f.API.Output = now, stillLog{f.API.Output}
 	f.API.Node.Version, f.API.Node.Origin = "1", func() string { return "prod/" + clusterID + "/1" }
-	f.API.SignClient = func(_ context.Context, csr []byte, token string, lifetime time.Duration) (string, time.Time, error) {
+	f.API.SignClient = func(
+		_ context.Context, csr []byte, token string, lifetime time.Duration,
+	) (string, time.Time, error) {
 		issued, err := s.authority.SignClient(csr, token, time.Now(), lifetime)
 		return issued.PEM, issued.NotAfter, err
 	}
@@ -120,7 +122,8 @@ func (s *secured) grant(name string, role core.AccessRole, expires time.Time, se
 	}
 	s.update(func(tx *state.Tx) {
 		state.Tokens.Put(tx, made.ID, core.Token{
-			Format: 1, ID: made.ID, Principal: "token:" + name, Role: role, Services: services, Secret: made.Secret.Digest(), Expires: expires,
+			Format: 1, ID: made.ID, Principal: "token:" + name, Role: role, Services: services,
+			Secret: made.Secret.Digest(), Expires: expires,
 		})
 	})
 	return made.Text(), made.ID
@@ -140,7 +143,9 @@ func (s *secured) client(certificate *tls.Certificate) *http.Client {
 	if certificate != nil {
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate, nil }
 	}
-	transport := &http.Transport{DialTLSContext: (&tls.Dialer{NetDialer: &net.Dialer{Timeout: 30 * time.Second}, Config: config}).DialContext}
+	transport := &http.Transport{
+		DialTLSContext: (&tls.Dialer{NetDialer: &net.Dialer{Timeout: 30 * time.Second}, Config: config}).DialContext,
+	}
 	s.t.Cleanup(transport.CloseIdleConnections)
 	return &http.Client{Transport: transport}
 }
@@ -221,7 +226,8 @@ func TestAuthentication(t *testing.T) {
 			if a.status != tt.status || !strings.Contains(a.Detail, tt.detail) {
 				t.Fatalf("status %d, %s", a.status, a.body)
 			}
-			if a.status == http.StatusUnauthorized && (a.header.Get("WWW-Authenticate") == "" || a.Code != core.CodeDenied || a.Hint == "") {
+			if a.status == http.StatusUnauthorized &&
+				(a.header.Get("WWW-Authenticate") == "" || a.Code != core.CodeDenied || a.Hint == "") {
 				t.Errorf("the refusal is %s, %v", a.body, a.header)
 			}
 		})
@@ -235,7 +241,9 @@ func TestHealthWithoutAuthentication(t *testing.T) {
 	s := newSecured(t)
 	text, _ := s.grant("ci", core.AccessViewer, time.Time{})
 	var stranger, known clusterapi.Health
-	for header, into := range map[string]*clusterapi.Health{"": &stranger, "Bearer " + text: &known, "Bearer instar_wrong": {}} {
+	for header, into := range map[string]*clusterapi.Health{
+		"": &stranger, "Bearer " + text: &known, "Bearer instar_wrong": {},
+	} {
 		a := s.call(s.client(nil), http.MethodGet, "/v1/health", header, "")
 		if a.status != http.StatusOK {
 			t.Fatalf("status %d, %s", a.status, a.body)
@@ -244,7 +252,8 @@ func TestHealthWithoutAuthentication(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !stranger.Ready || stranger.Version != "" || stranger.Leader != "" || stranger.Seq != 0 || known.Version == "" || known.Leader != "n1" {
+	if !stranger.Ready || stranger.Version != "" || stranger.Leader != "" || stranger.Seq != 0 || known.Version == "" ||
+		known.Leader != "n1" {
 		t.Errorf("a stranger sees %+v, a viewer %+v", stranger, known)
 	}
 }
@@ -313,7 +322,10 @@ func TestRolesOverTheWire(t *testing.T) {
 		"replace":                     {"POST", "/v1/instances/web-a/replace", "", "aod"},
 		"make a token":                {"POST", "/v1/tokens", `{"name":"x","role":"admin"}`, "a"},
 	}
-	roles := map[string]core.AccessRole{"a": core.AccessAdmin, "o": core.AccessOperator, "d": core.AccessDeployer, "A": core.AccessAuditor, "v": core.AccessViewer}
+	roles := map[string]core.AccessRole{
+		"a": core.AccessAdmin, "o": core.AccessOperator, "d": core.AccessDeployer, "A": core.AccessAuditor,
+		"v": core.AccessViewer,
+	}
 	for letter, role := range roles {
 		services := []string(nil)
 		if role == core.AccessDeployer {

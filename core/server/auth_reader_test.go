@@ -36,12 +36,14 @@ func TestLimitedReadsHaveNothingOfOtherServices(t *testing.T) {
 	unlimited, shown := f.token("old", core.AccessDeployer, false, "blog*"), 0
 	limited := []string{f.token("a", core.AccessDeployer, true, "blog*"), f.token("b", core.AccessViewer, true, "blog")}
 	for _, path := range reads(t, "bank") {
-		if status, body := f.send(unlimited, http.MethodGet, path, ""); status == http.StatusOK && strings.Contains(body, "bank") {
+		if status, body := f.send(unlimited, http.MethodGet, path, ""); status == http.StatusOK &&
+			strings.Contains(body, "bank") {
 			shown++
 		}
 		for _, token := range limited {
 			status, body := f.send(token, http.MethodGet, path, "")
-			if status == http.StatusOK && strings.Contains(body, "bank") || status != http.StatusForbidden && strings.Contains(path, "bank") {
+			if status == http.StatusOK && strings.Contains(body, "bank") ||
+				status != http.StatusForbidden && strings.Contains(path, "bank") {
 				t.Errorf("%s: status %d, %s", path, status, body)
 			}
 		}
@@ -58,19 +60,23 @@ func TestLimitedReadsHaveNothingOfOtherServices(t *testing.T) {
 
 func TestLimitedReadsHaveTheOwnServices(t *testing.T) {
 	f := newTeams(t)
-	unlimited, limited := f.token("old", core.AccessDeployer, false, "blog*"), f.token("new", core.AccessDeployer, true, "blog*")
+	unlimited, limited := f.token("old", core.AccessDeployer, false, "blog*"), f.token("new", core.AccessDeployer,
+		true, "blog*")
 	aboutAll := []string{"/v1/checkpoints", "/v1/sources", "/v1/sources/blog", "/v1/nodes/n1/drain"}
 	for _, path := range reads(t, "blog") {
 		status, body := f.send(unlimited, http.MethodGet, path, "")
-		if status != http.StatusOK || !strings.Contains(body, "blog") || slices.Contains(aboutAll, path) || strings.HasPrefix(path, "/v1/objects") {
+		if status != http.StatusOK || !strings.Contains(body, "blog") || slices.Contains(aboutAll, path) ||
+			strings.HasPrefix(path, "/v1/objects") {
 			continue
 		}
-		if status, body := f.send(limited, http.MethodGet, path, ""); status != http.StatusOK || !strings.Contains(body, "blog") {
+		if status, body := f.send(limited, http.MethodGet, path, ""); status != http.StatusOK ||
+			!strings.Contains(body, "blog") {
 			t.Errorf("%s: status %d, %s", path, status, body)
 		}
 	}
 	for path, want := range map[string]string{
-		"/v1/status": "service blog serves value 1 of secret blog", "/v1/objects?kind=revision": "blog.tar", "/v1/services?limit=1": `"blog"`,
+		"/v1/status": "service blog serves value 1 of secret blog", "/v1/objects?kind=revision": "blog.tar",
+		"/v1/services?limit=1": `"blog"`,
 	} {
 		if _, body := f.send(limited, http.MethodGet, path, ""); !strings.Contains(body, want) {
 			t.Errorf("%s has no %s: %s", path, want, body)
@@ -90,7 +96,9 @@ func TestLimitedWatch(t *testing.T) {
 	for !strings.Contains(all, `"id":"last"`) && lines.Scan() {
 		all += lines.Text() + "\n"
 	}
-	for text, want := range map[string]bool{"bank": false, "blog.tar": true, "blog@n1/local": true, `"id":"blog-a","delete":true`: true} {
+	for text, want := range map[string]bool{
+		"bank": false, "blog.tar": true, "blog@n1/local": true, `"id":"blog-a","delete":true`: true,
+	} {
 		if strings.Contains(all, text) != want {
 			t.Errorf("the stream has %s is %v:\n%s", text, !want, all)
 		}
@@ -108,7 +116,8 @@ func TestLimitedReadsAllowOnlyKnownQueries(t *testing.T) {
 		state.Scalings.Put(tx, "blog", core.Scaling{Format: 1, Service: "blog", Spec: *scale("known")})
 	})
 	analysis := &core.AnalysisSpec{Queries: []core.AnalysisQuery{{Name: "q", Query: "other"}}}
-	unlimited, limited := f.token("old", core.AccessDeployer, false, "blog"), f.token("new", core.AccessDeployer, true, "blog")
+	unlimited, limited := f.token("old", core.AccessDeployer, false, "blog"), f.token("new",
+		core.AccessDeployer, true, "blog")
 	for _, c := range []struct {
 		token    string
 		declared core.Declared
@@ -144,7 +153,8 @@ func TestTokensWithLimitedReadsAreChecked(t *testing.T) {
 			state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: 1, Level: core.LevelGuards - 1})
 		})
 		c.token.Name, c.token.LimitReads = "x", true
-		if _, err := f.CreateToken(t.Context(), client.Write{}, c.token); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := f.CreateToken(t.Context(), client.Write{}, c.token); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: %v", c.token, err)
 		}
 	}

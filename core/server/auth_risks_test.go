@@ -20,15 +20,20 @@ func (quietCluster) Status(context.Context) (core.ClusterStatus, error) {
 	return core.ClusterStatus{}, nil
 }
 
-// A token with limited reads sees the problems of its services, however their messages begin, and none of other services.
+// A token with limited reads sees the problems of its services, however their messages begin, and none of other
+// services.
 func TestLimitedStatusHasTheProblemsOfItsServices(t *testing.T) {
 	f := newTeams(t)
 	f.Put(t, func(tx *state.Tx) {
 		node := core.Node{Format: 1, Name: "n1"}
 		for _, name := range []string{"blog", "bank"} {
 			node.VolumeProblems = append(node.VolumeProblems, core.VolumeProblem{Volume: name + "/x", Message: "no disk"})
-			state.Certificates.Put(tx, name+".example", core.HostCertificate{Format: 1, Host: name + ".example", Failure: "refused"})
-			state.Refusals.Put(tx, name, core.PolicyRefusal{Format: 1, Policy: "few", Service: name, By: "autoscaler", At: time.Now()})
+			state.Certificates.Put(tx, name+".example", core.HostCertificate{
+				Format: 1, Host: name + ".example", Failure: "refused",
+			})
+			state.Refusals.Put(tx, name, core.PolicyRefusal{
+				Format: 1, Policy: "few", Service: name, By: "autoscaler", At: time.Now(),
+			})
 		}
 		state.Nodes.Put(tx, "n1", node)
 	})
@@ -39,7 +44,9 @@ func TestLimitedStatusHasTheProblemsOfItsServices(t *testing.T) {
 	f.URL = member.URL
 	for _, path := range []string{"/v1/status", "/v1/cluster/status"} {
 		_, body := f.send(token, http.MethodGet, path, "")
-		for _, own := range []string{"volume blog/x: no disk", "no certificate for blog.example yet", "policy few prevents service blog from"} {
+		for _, own := range []string{
+			"volume blog/x: no disk", "no certificate for blog.example yet", "policy few prevents service blog from",
+		} {
 			foreign := strings.Replace(own, "blog", "bank", 1)
 			if !strings.Contains(body, own) || strings.Contains(body, foreign) {
 				t.Errorf("%s must have %q, and not %q:\n%s", path, own, foreign, body)

@@ -38,15 +38,25 @@ func putService(tx *state.Tx, name string) {
 	digest, instance := core.DigestBytes([]byte(name)), name+"-a"
 	spec := core.Spec{
 		Compute: core.Compute{Driver: "process"}, Artifact: core.Artifact{Source: name + ".tar", Digest: digest},
-		Mounts: []core.Mount{{Config: name, Digest: digest}}, Tasks: []core.TaskSpec{{Name: "x"}}, Secrets: []core.SecretPin{{Name: name, Number: 1}},
+		Mounts: []core.Mount{{Config: name, Digest: digest}}, Tasks: []core.TaskSpec{{Name: "x"}},
+		Secrets: []core.SecretPin{{Name: name, Number: 1}},
 	}
-	state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Count: 1, Revision: 1, Active: 1, Revisions: 1, Rollouts: 1})
+	state.Services.Put(tx, name, core.Service{
+		Format: 1, Name: name, Count: 1, Revision: 1, Active: 1, Revisions: 1, Rollouts: 1,
+	})
 	state.Revisions.Put(tx, name+"/1", core.Revision{Format: 1, Service: name, Number: 1, Spec: spec})
-	state.Configs.Put(tx, core.ConfigID(name, digest), core.Config{Format: 1, Name: name, Digest: digest, Data: []byte(name)})
-	state.Rollouts.Put(tx, name+"/1", core.Rollout{Format: 1, Service: name, Number: 1, To: 1, Phase: core.RolloutSucceeded})
-	state.Instances.Put(tx, instance, core.Instance{Format: 1, ID: instance, Service: name, Revision: 1, Node: "n1", Desired: core.DesiredRun})
+	state.Configs.Put(tx, core.ConfigID(name, digest), core.Config{
+		Format: 1, Name: name, Digest: digest, Data: []byte(name),
+	})
+	state.Rollouts.Put(tx, name+"/1", core.Rollout{
+		Format: 1, Service: name, Number: 1, To: 1, Phase: core.RolloutSucceeded,
+	})
+	state.Instances.Put(tx, instance, core.Instance{
+		Format: 1, ID: instance, Service: name, Revision: 1, Node: "n1", Desired: core.DesiredRun,
+	})
 	state.InstanceStatuses.Put(tx, instance, core.InstanceStatus{
-		Format: 1, ID: instance, Service: name, Node: "n1", Phase: core.InstanceRunning, Drift: &core.Drift{Message: "a file has changed"},
+		Format: 1, ID: instance, Service: name, Node: "n1", Phase: core.InstanceRunning,
+		Drift: &core.Drift{Message: "a file has changed"},
 	})
 	route := core.RouteSpec{Name: name, Host: name + ".example", TLS: &core.TLS{ACME: "ops@example.com"}}
 	state.Routes.Put(tx, name, core.Route{Format: 1, Name: name, Service: name, Spec: route})
@@ -58,15 +68,21 @@ func putFeatures(tx *state.Tx, name string) {
 	state.Secrets.Put(tx, name, core.Secret{Format: 1, Name: name, Services: []string{name}, Value: 2, Values: 2})
 	state.Certificates.Put(tx, name+".example", core.HostCertificate{Format: 1, Host: name + ".example"})
 	state.Environments.Put(tx, name, core.Environment{Format: 1, Name: name, Services: []string{name}})
-	state.TaskRuns.Put(tx, name+"/x/x", core.TaskRun{Format: 1, Service: name, Task: "x", Run: "x", State: core.TaskWaiting})
+	state.TaskRuns.Put(tx, name+"/x/x", core.TaskRun{
+		Format: 1, Service: name, Task: "x", Run: "x", State: core.TaskWaiting,
+	})
 	state.Volumes.Put(tx, name+"/x", core.Volume{Format: 1, Service: name, Name: "x", Node: "n1", Number: 1})
 	state.VolumeSnapshots.Put(tx, name+"/x", core.VolumeSnapshot{Format: 1, Service: name, Name: "x"})
 	state.Scalings.Put(tx, name, core.Scaling{Format: 1, Service: name})
 	state.Patchings.Put(tx, name, core.Patching{Format: 1, Service: name})
-	state.Patches.Put(tx, name, core.Patch{Format: 1, ID: name, State: core.PatchPlanned, Steps: []core.PatchStep{{Service: name}}})
+	state.Patches.Put(tx, name, core.Patch{
+		Format: 1, ID: name, State: core.PatchPlanned, Steps: []core.PatchStep{{Service: name}},
+	})
 	state.Violations.Put(tx, core.ViolationID("few", name), core.PolicyViolation{Format: 1, Policy: "few", Service: name})
 	state.Exceptions.Put(tx, name, core.PolicyException{Format: 1, ID: name, Policy: "few", Service: name, Until: until})
-	state.Triages.Put(tx, name, core.Triage{Format: 1, Vulnerability: "CVE-1", Service: name, Status: core.TriageAccepted, Until: until})
+	state.Triages.Put(tx, name, core.Triage{
+		Format: 1, Vulnerability: "CVE-1", Service: name, Status: core.TriageAccepted, Until: until,
+	})
 	state.Checkpoints.Put(tx, name, core.Checkpoint{Format: 1, Name: name})
 	state.Sources.Put(tx, name, core.Source{Format: 1, Name: name})
 }
@@ -90,7 +106,9 @@ func (f teams) request(token, method, path, body string) *http.Response {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Instar-Reason": {"a test"}}
+	req.Header = http.Header{
+		"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Instar-Reason": {"a test"},
+	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		f.t.Fatal(err)
@@ -132,13 +150,15 @@ func pathFor(path, service string) string {
 func TestLimitedTokensChangeOnlyTheirServices(t *testing.T) {
 	f := newTeams(t)
 	bodies := map[string]string{
-		"plan": set(t, nil, "bank"), "apply": set(t, nil, "bank"), "rebalance": `{"services":["bank"]}`, "start-patch": `{"services":["bank"]}`,
-		"set-secret": `{"value":"eA=="}`, "except-policy": `{"policy":"few","service":"bank","for":"1h"}`,
+		"plan": set(t, nil, "bank"), "apply": set(t, nil, "bank"), "rebalance": `{"services":["bank"]}`,
+		"start-patch": `{"services":["bank"]}`,
+		"set-secret":  `{"value":"eA=="}`, "except-policy": `{"policy":"few","service":"bank","for":"1h"}`,
 		"triage": `{"vulnerability":"CVE-1","status":"not_affected"}`, "copy-environment": `{"as":"blog-x"}`,
 	}
 	tokens := map[string]string{
-		"deployer": f.token("a", core.AccessDeployer, false, "blog*"), "limited deployer": f.token("b", core.AccessDeployer, true, "blog*"),
-		"limited viewer": f.token("c", core.AccessViewer, true, "blog*"),
+		"deployer":         f.token("a", core.AccessDeployer, false, "blog*"),
+		"limited deployer": f.token("b", core.AccessDeployer, true, "blog*"),
+		"limited viewer":   f.token("c", core.AccessViewer, true, "blog*"),
 	}
 	before := f.Store.Seq()
 	for id, where := range operations(t) {
@@ -150,7 +170,8 @@ func TestLimitedTokensChangeOnlyTheirServices(t *testing.T) {
 			if who == "deployer" && strings.Contains(path, "{environment}") {
 				continue // depends on what changes: core/deploy tests it
 			}
-			if status, body := f.send(token, strings.ToUpper(method), pathFor(path, "bank"), bodies[id]); status != http.StatusForbidden {
+			if status, body := f.send(token, strings.ToUpper(method), pathFor(path, "bank"),
+				bodies[id]); status != http.StatusForbidden {
 				t.Errorf("%s, %s: status %d, %s", who, id, status, body)
 			}
 		}

@@ -71,17 +71,31 @@ var grants = []struct {
 	roles route.Roles
 }{
 	{"the output of instances, in all answers: last lines before a crash, quotes in messages", route.OutputReaders},
-	{"who else has changed something and why, and the command lines of their `instar run`; earlier versions of objects, by at= and in streams", route.LogReaders},
-	{"exceptions from policies, with a token that has the permission `policy-exceptions`; a deployer's: for its services", route.Everyone},
-	{"decisions about vulnerabilities, with a token that has the permission `vulnerability-triage`; a deployer's: for its services", route.Everyone},
-	{"commands in fresh instances (`instar run`), with a token that has the permission `sessions`; a deployer's: in those of its services", route.Everyone},
+	{
+		"who else has changed something and why, and the command lines of their `instar run`; earlier versions of " +
+			"objects, by at= and in streams", route.LogReaders,
+	},
+	{
+		"exceptions from policies, with a token that has the permission `policy-exceptions`; a deployer's: for its services",
+		route.Everyone,
+	},
+	{
+		"decisions about vulnerabilities, with a token that has the permission `vulnerability-triage`; a deployer's: " +
+			"for its services", route.Everyone,
+	},
+	{
+		"commands in fresh instances (`instar run`), with a token that has the permission `sessions`; a deployer's: " +
+			"in those of its services", route.Everyone,
+	},
 	{"certificate files in a route that no revision of the service has used before", route.Operators},
 	{"files of a node that not every user there can read, as artifacts, without artifact_sources", route.Roles{}},
 }
 
 // accessTable is the table as docs/security.md has it: operations with the same roles in one row.
 func accessTable() string {
-	order := []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer}
+	order := []core.AccessRole{
+		core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer,
+	}
 	row := func(roles route.Roles) string {
 		cells := " ✓ |" // at the socket
 		for _, role := range order {
@@ -104,13 +118,15 @@ func accessTable() string {
 	for _, g := range grants {
 		lines = append(lines, row(g.roles)+" "+g.what+" |")
 	}
-	return "| at the socket | admin | operator | deployer | auditor | viewer | no token | what |\n|---|---|---|---|---|---|---|---|\n|" +
+	return "| at the socket | admin | operator | deployer | auditor | viewer | no token | what |\n" +
+		"|---|---|---|---|---|---|---|---|\n|" +
 		strings.Join(lines, "\n|") + "\n"
 }
 
 // The table in docs/security.md matches the one in the code. Run the test with -update to write it.
 func TestAccessTableIsDocumented(t *testing.T) {
-	const begin, end = "<!-- access table: begin, from the declarations of the operations -->\n", "<!-- access table: end -->"
+	const begin, end = "<!-- access table: begin, from the declarations of the operations -->\n", "<!-- access " +
+		"table: end -->"
 	path := filepath.Join("..", "..", "docs", "security.md")
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -128,7 +144,7 @@ func TestAccessTableIsDocumented(t *testing.T) {
 	if !*update {
 		t.Fatalf("%s does not have the table of the code; run: make generate", path)
 	}
-	if err := os.WriteFile(path, []byte(before+begin+want+end+after), 0o644); err != nil { //nolint:gosec // a document for everybody
+	if err := os.WriteFile(path, []byte(before+begin+want+end+after), 0o644); err != nil { // a document for everybody
 		t.Fatal(err)
 	}
 }

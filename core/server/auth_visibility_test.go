@@ -122,7 +122,9 @@ func TestWatchShowsWhatTheRoleMaySee(t *testing.T) {
 			state.Instances.Put(tx, "shop-a", core.Instance{Format: 1, ID: "shop-a", Service: "shop", Node: "n1"})
 			state.InstanceStatuses.Put(tx, "shop-a", core.InstanceStatus{
 				Format: 1, ID: "shop-a", Service: "shop", Node: "n1", Phase: core.InstanceFailed,
-				Failure: &core.Failure{Message: "exited" + core.Excerpt("an \"answer\" with hunter2"), Logs: []string{"password hunter2"}},
+				Failure: &core.Failure{
+					Message: "exited" + core.Excerpt("an \"answer\" with hunter2"), Logs: []string{"password hunter2"},
+				},
 			})
 		})
 	}
@@ -133,7 +135,12 @@ func TestWatchShowsWhatTheRoleMaySee(t *testing.T) {
 	for _, tt := range []struct {
 		role          core.AccessRole
 		audit, output bool
-	}{{core.AccessAdmin, true, true}, {core.AccessAuditor, true, true}, {core.AccessDeployer, false, true}, {core.AccessViewer, false, false}} {
+	}{
+		{core.AccessAdmin, true, true},
+		{core.AccessAuditor, true, true},
+		{core.AccessDeployer, false, true},
+		{core.AccessViewer, false, false},
+	} {
 		token, _ := s.grant("who-"+string(tt.role), tt.role, time.Time{}, "bank")
 		lines := s.follow(s.client(nil), "/v1/watch?from_start=true", token)
 		var all strings.Builder
@@ -149,7 +156,8 @@ func TestWatchShowsWhatTheRoleMaySee(t *testing.T) {
 			}
 		}
 		for text, want := range map[string]bool{
-			`"count":4712`: true, "exited": true, `"count":4711`: tt.audit, `"principal":"test"`: tt.audit, "test.put": tt.audit, "former": tt.audit,
+			`"count":4712`: true, "exited": true, `"count":4711`: tt.audit, `"principal":"test"`: tt.audit,
+			"test.put": tt.audit, "former": tt.audit,
 			"hunter2": tt.output, "who-": tt.audit && tt.role != core.AccessOperator,
 		} {
 			if strings.Contains(all.String(), text) != want {
@@ -175,7 +183,8 @@ func TestCertificateFiles(t *testing.T) {
 	s := newSecured(t)
 	key := filepath.Join(s.dataDir, "identity", "node.key")
 	link := filepath.Join(t.TempDir(), "key.pem")
-	if err := errors.Join(os.Mkdir(filepath.Dir(key), 0o700), os.WriteFile(key, nil, 0o600), os.Symlink(key, link)); err != nil {
+	if err := errors.Join(os.Mkdir(filepath.Dir(key), 0o700), os.WriteFile(key, nil, 0o600),
+		os.Symlink(key, link)); err != nil {
 		t.Fatal(err)
 	}
 	spec := func(path string) core.Spec {
@@ -183,11 +192,18 @@ func TestCertificateFiles(t *testing.T) {
 		if path == "" {
 			certificate.ACME = "ops@example.com"
 		}
-		return core.Spec{Compute: core.Compute{Driver: "process"}, Routes: []core.RouteSpec{{Name: "shop", Driver: "proxy", TLS: certificate}}}
+		return core.Spec{
+			Compute: core.Compute{Driver: "process"},
+			Routes:  []core.RouteSpec{{Name: "shop", Driver: "proxy", TLS: certificate}},
+		}
 	}
 	s.update(func(tx *state.Tx) {
-		state.Revisions.Put(tx, "shop/1", core.Revision{Format: 1, Service: "shop", Number: 1, Spec: spec("/etc/ssl/shop.pem")})
-		state.Revisions.Put(tx, "bank/1", core.Revision{Format: 1, Service: "bank", Number: 1, Spec: spec("/etc/ssl/bank.pem")})
+		state.Revisions.Put(tx, "shop/1", core.Revision{
+			Format: 1, Service: "shop", Number: 1, Spec: spec("/etc/ssl/shop.pem"),
+		})
+		state.Revisions.Put(tx, "bank/1", core.Revision{
+			Format: 1, Service: "bank", Number: 1, Spec: spec("/etc/ssl/bank.pem"),
+		})
 	})
 	deployer, _ := s.grant("ci", core.AccessDeployer, time.Time{}, "shop")
 	operator, _ := s.grant("ops", core.AccessOperator, time.Time{})
@@ -196,7 +212,9 @@ func TestCertificateFiles(t *testing.T) {
 		"":  {200, 200}, // instar obtains it
 		key: {422, 422}, link: {422, 422}, s.dataDir + "/none/../identity/node.key": {422, 422},
 	} {
-		data, err := json.Marshal(map[string]any{"set": core.Set{Services: []core.Declared{{Name: "shop", Count: 1, Spec: spec(path)}}}})
+		data, err := json.Marshal(map[string]any{
+			"set": core.Set{Services: []core.Declared{{Name: "shop", Count: 1, Spec: spec(path)}}},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -45,7 +45,8 @@ func (s *server) bearer(text string) (identity.Caller, error) {
 		return anonymous, core.Errorf(core.CodeDenied, "%s", err.Error()).WithHint("%s", e.Hint)
 	}
 	stored, known := state.Tokens.Get(s.State.View(), sent.ID)
-	if !sent.Secret.Matches(stored.Secret) || !known { // the same time and the same answer for a wrong id and a wrong secret
+	if !sent.Secret.Matches(stored.Secret) || !known {
+		// the same time and the same answer for a wrong id and a wrong secret
 		return anonymous, core.Errorf(core.CodeDenied, "the API token is not known here; it may have been revoked").
 			WithHint("is it a token of this cluster? An administrator sees them with: instar token list")
 	}
@@ -80,5 +81,7 @@ func (s *server) callerOf(t core.Token, what string) (identity.Caller, error) {
 		return identity.Caller{Principal: identity.Anonymous}, core.Errorf(core.CodeDenied, "the %s of %s expired on %s",
 			what, t.Principal, t.Expires.Format(time.RFC3339)).WithHint("%s", hint)
 	}
-	return identity.Caller{Principal: t.Principal, Role: t.Role, Services: t.Services, Permissions: t.Permissions, LimitReads: t.LimitReads}, nil
+	return identity.Caller{
+		Principal: t.Principal, Role: t.Role, Services: t.Services, Permissions: t.Permissions, LimitReads: t.LimitReads,
+	}, nil
 }

@@ -21,7 +21,8 @@ func messages(t *testing.T, f *apitest.Fixture, e client.Events, n int) (out []s
 		if err != nil {
 			t.Fatalf("after %v: %v", out, err)
 		}
-		if out, last = append(out, one.Message), one.Seq; len(out) == n {
+		out, last = append(out, one.Message), one.Seq
+		if len(out) == n {
 			break
 		}
 	}
@@ -43,7 +44,10 @@ func TestEventsResume(t *testing.T) {
 	scaleTo(t, f, "other", 1)
 	scaleTo(t, f, "shop", 2)
 	all, _ := messages(t, f, client.Events{FromStart: true}, 9)
-	want := []string{"service shop is new, with 1 wanted instances", "service other is new, with 1 wanted instances", "service shop is scaled from 1 to 2 instances"}
+	want := []string{
+		"service shop is new, with 1 wanted instances", "service other is new, with 1 wanted instances",
+		"service shop is scaled from 1 to 2 instances",
+	}
 	if !slices.Equal(all, want) {
 		t.Fatalf("from the start: %q", all)
 	}
@@ -52,7 +56,8 @@ func TestEventsResume(t *testing.T) {
 	if !slices.Equal(append(first, rest...), want) {
 		t.Errorf("resumed: %q, then %q", first, rest)
 	}
-	if only, _ := messages(t, f, client.Events{FromStart: true, Service: "shop"}, 9); !slices.Equal(only, []string{want[0], want[2]}) {
+	if only, _ := messages(t, f, client.Events{FromStart: true, Service: "shop"}, 9); !slices.Equal(only,
+		[]string{want[0], want[2]}) {
 		t.Errorf("of shop: %q", only)
 	}
 	if recent, _ := messages(t, f, client.Events{Since: time.Hour}, 9); !slices.Equal(recent, want) {

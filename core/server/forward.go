@@ -82,8 +82,8 @@ func (f *Forwarding) LeaderOnly(next http.Handler) http.Handler {
 	})
 }
 
-// read answers from the local replica. With ?consistent=true it first waits until the replica has everything that was committed before
-// the request.
+// read answers from the local replica. With ?consistent=true it first waits until the replica has everything that was
+// committed before the request.
 func (f *Forwarding) read(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	query := r.URL.Query()
 	if !query.Has("consistent") {
@@ -92,7 +92,8 @@ func (f *Forwarding) read(w http.ResponseWriter, r *http.Request, next http.Hand
 	}
 	consistent, err := strconv.ParseBool(query.Get("consistent"))
 	if err != nil {
-		writeError(w, core.Errorf(core.CodeInvalid, "%q is not a valid value of consistent (example: consistent=true)", query.Get("consistent")))
+		writeError(w, core.Errorf(core.CodeInvalid, "%q is not a valid value of consistent (example: consistent=true)",
+			query.Get("consistent")))
 		return
 	}
 	if consistent {
@@ -114,8 +115,8 @@ func (f *Forwarding) read(w http.ResponseWriter, r *http.Request, next http.Hand
 	next.ServeHTTP(w, r)
 }
 
-// write has the leader answer, and retries until there is one. A request without an id gets one, so that it can be sent again after the
-// connection has broken, and is executed once.
+// write has the leader answer, and retries until there is one. A request without an id gets one, so that it can be sent
+// again after the connection has broken, and is executed once.
 func (f *Forwarding) write(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -187,11 +188,13 @@ func (f *Forwarding) sendToLeader(r *http.Request, next http.Handler) (*buffered
 		resp, err := f.Send(leader, r)
 		if err != nil {
 			if errors.Is(context.Cause(ctx), errDeposed) {
-				return nil, core.Errorf(core.CodeTimeout, "node %q was the leader when it got the request, and has not answered", leader).
+				return nil, core.Errorf(core.CodeTimeout,
+					"node %q was the leader when it got the request, and has not answered", leader).
 					WithHint("it is not known whether it was executed: %s", hintRepeat)
 			}
 			if r.Context().Err() != nil {
-				return nil, core.Errorf(core.CodeTimeout, "the request ended before the leader %q answered: %w", leader, r.Context().Err()).
+				return nil, core.Errorf(core.CodeTimeout, "the request ended before the leader %q answered: %w",
+					leader, r.Context().Err()).
 					WithHint("%s", hintRepeat)
 			}
 			return nil, core.Errorf(core.CodeTimeout, "the leader %q: %w", leader, err).WithHint("%s", hintRepeat)
@@ -264,8 +267,8 @@ func (f *Forwarding) explainNoLeader(ctx context.Context) error {
 
 var errDeposed = errors.New("the node is no longer the leader")
 
-// whileLeading returns a context that ends soon after a node has lost the leadership. Such a node cannot commit the request, and may never
-// answer.
+// whileLeading returns a context that ends soon after a node has lost the leadership. Such a node cannot commit the
+// request, and may never answer.
 func (f *Forwarding) whileLeading(ctx context.Context, leader string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
@@ -328,8 +331,8 @@ func (a *bufferedAnswer) writeTo(w http.ResponseWriter) {
 	_, _ = w.Write(a.body) // fails only if the client has disconnected
 }
 
-// isNotLeader reports whether the answer is the refusal of a node that is not the leader. A node that was the leader, and starts
-// again, does not have the path for forwarded requests yet.
+// isNotLeader reports whether the answer is the refusal of a node that is not the leader. A node that was the leader,
+// and starts again, does not have the path for forwarded requests yet.
 func (a *bufferedAnswer) isNotLeader() bool {
 	if !strings.Contains(a.header.Get("Content-Type"), "json") {
 		return a.status == http.StatusNotFound

@@ -19,7 +19,8 @@ import (
 func asked(t *testing.T, f *server.Forwarding, next http.HandlerFunc) (*httptest.ResponseRecorder, time.Duration) {
 	t.Helper()
 	began, w := time.Now(), httptest.NewRecorder()
-	f.Handler(next).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/apply", strings.NewReader("{}")))
+	f.Handler(next).ServeHTTP(w,
+		httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/apply", strings.NewReader("{}")))
 	return w, time.Since(began)
 }
 
@@ -36,7 +37,8 @@ func TestWritesWithoutALeader(t *testing.T) {
 		total := time.Duration(0)
 		for range 5 { // as often as the client sends it
 			w, took := asked(t, f, nil)
-			if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "n2 and n3 do not answer") || !strings.Contains(w.Body.String(), "start instard there") {
+			if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "n2 and n3 do not answer") ||
+				!strings.Contains(w.Body.String(), "start instard there") {
 				t.Errorf("%d %s", w.Code, w.Body)
 			}
 			total += took
@@ -88,10 +90,12 @@ func TestWritesToALeaderThatStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		f := &server.Forwarding{
-			Node: "n1", Heard: time.Now, Leader: func() string { return "n2" }, Applied: func(context.Context, uint64) error { return nil },
+			Node: "n1", Heard: time.Now, Leader: func() string { return "n2" },
+			Applied: func(context.Context, uint64) error { return nil },
 			Send: func(_ string, r *http.Request) (*http.Response, error) {
 				w := httptest.NewRecorder()
-				if calls++; calls < 3 {
+				calls++
+				if calls < 3 {
 					http.NotFound(w, r)
 				} else {
 					w.Header().Set("Content-Type", "application/json")

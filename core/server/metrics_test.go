@@ -51,7 +51,9 @@ func observedAPI(t *testing.T, waiting func() string) (url string, observer *see
 	handler := newHandler(t, config)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if role := r.Header.Get(as); role != "" {
-			r = r.WithContext(identity.WithCaller(r.Context(), identity.Caller{Principal: "token:x", Role: core.AccessRole(role)}))
+			r = r.WithContext(identity.WithCaller(r.Context(), identity.Caller{
+				Principal: "token:x", Role: core.AccessRole(role),
+			}))
 		}
 		handler.ServeHTTP(w, r)
 	}))
@@ -80,16 +82,19 @@ func ask(t *testing.T, url, role string) (int, string) {
 
 func TestMetricsTakeTheSameAuthentication(t *testing.T) {
 	url, observer := observedAPI(t, nil)
-	if status, _ := ask(t, url+"/metrics", ""); status != http.StatusUnauthorized || observer.status("metrics") != http.StatusUnauthorized {
+	if status, _ := ask(t, url+"/metrics", ""); status != http.StatusUnauthorized ||
+		observer.status("metrics") != http.StatusUnauthorized {
 		t.Errorf("an anonymous client gets %d; observed %d", status, observer.status("metrics"))
 	}
-	if status, body := ask(t, url+"/metrics", "viewer"); status != http.StatusOK || body != "instar_up 1\n" || observer.status("metrics") != http.StatusOK {
+	if status, body := ask(t, url+"/metrics", "viewer"); status != http.StatusOK || body != "instar_up 1\n" ||
+		observer.status("metrics") != http.StatusOK {
 		t.Errorf("a viewer gets %d %q; observed %d", status, body, observer.status("metrics"))
 	}
 	if status, _ := ask(t, url+"/v1/debug", "operator"); status != http.StatusForbidden {
 		t.Errorf("an operator gets the diagnostics: %d", status)
 	}
-	if status, _ := ask(t, url+"/no/such/path", "viewer"); status != http.StatusNotFound || observer.status("unknown") != http.StatusNotFound {
+	if status, _ := ask(t, url+"/no/such/path", "viewer"); status != http.StatusNotFound ||
+		observer.status("unknown") != http.StatusNotFound {
 		t.Errorf("an unknown path: %d, observed %v", status, observer.seen)
 	}
 }
@@ -106,7 +111,8 @@ func TestProbes(t *testing.T) {
 	if status, body := ask(t, url+"/readyz", ""); status != http.StatusServiceUnavailable || body != "not ready\n" {
 		t.Errorf("nobody: %d %q", status, body)
 	}
-	if status, body := ask(t, url+"/readyz", "viewer"); status != http.StatusServiceUnavailable || body != "not ready: it waits for "+waiting+"\n" {
+	if status, body := ask(t, url+"/readyz", "viewer"); status != http.StatusServiceUnavailable ||
+		body != "not ready: it waits for "+waiting+"\n" {
 		t.Errorf("a viewer: %d %q", status, body)
 	}
 	if status, _ := ask(t, url+"/livez", ""); status != http.StatusOK {

@@ -32,26 +32,40 @@ func TestPermissionForExceptions(t *testing.T) {
 		token, service string
 		status         int
 	}{
-		"an administrator":                        {admin, "shop", http.StatusOK},
-		"an operator":                             {create("ops", `"role":"operator"`), "shop", http.StatusForbidden},
-		"an operator with the permission":         {create("ops2", `"role":"operator","permissions":["policy-exceptions"]`), "shop", http.StatusOK},
-		"an auditor with the permission":          {create("sec", `"role":"auditor","permissions":["policy-exceptions"]`), "shop", http.StatusOK},
-		"a deployer":                              {create("ci", `"role":"deployer","services":["shop"]`), "shop", http.StatusForbidden},
-		"a deployer with the permission":          {create("ci2", `"role":"deployer","services":["shop"],"permissions":["policy-exceptions"]`), "shop", http.StatusOK},
-		"a deployer with it, for another service": {create("ci3", `"role":"deployer","services":["shop"],"permissions":["policy-exceptions"]`), "bank", http.StatusForbidden},
+		"an administrator": {admin, "shop", http.StatusOK},
+		"an operator":      {create("ops", `"role":"operator"`), "shop", http.StatusForbidden},
+		"an operator with the permission": {
+			create("ops2", `"role":"operator","permissions":["policy-exceptions"]`), "shop", http.StatusOK,
+		},
+		"an auditor with the permission": {
+			create("sec", `"role":"auditor","permissions":["policy-exceptions"]`), "shop", http.StatusOK,
+		},
+		"a deployer": {
+			create("ci", `"role":"deployer","services":["shop"]`), "shop", http.StatusForbidden,
+		},
+		"a deployer with the permission": {
+			create("ci2", `"role":"deployer","services":["shop"],"permissions":["policy-exceptions"]`), "shop", http.StatusOK,
+		},
+		"a deployer with it, for another service": {
+			create("ci3", `"role":"deployer","services":["shop"],"permissions":["policy-exceptions"]`), "bank",
+			http.StatusForbidden,
+		},
 	} {
-		a := s.call(c, http.MethodPost, "/v1/policy-exceptions", "Bearer "+tt.token, `{"policy":"ours","service":"`+tt.service+`","for":"1h"}`)
+		a := s.call(c, http.MethodPost, "/v1/policy-exceptions", "Bearer "+tt.token,
+			`{"policy":"ours","service":"`+tt.service+`","for":"1h"}`)
 		if a.status != tt.status {
 			t.Errorf("%s: status %d, %s", name, a.status, a.body)
 		}
 		if a.status == http.StatusForbidden && a.Hint == "" {
 			t.Errorf("%s: the refusal has %s", name, a.body)
 		}
-		if a := s.call(c, http.MethodPost, "/v1/policies", "Bearer "+tt.token, policy); (a.status == http.StatusOK) != (name == "an administrator") {
+		if a := s.call(c, http.MethodPost, "/v1/policies", "Bearer "+tt.token,
+			policy); (a.status == http.StatusOK) != (name == "an administrator") {
 			t.Errorf("%s declares policies: status %d", name, a.status)
 		}
 	}
-	if a := s.call(c, http.MethodPost, "/v1/tokens", "Bearer "+admin, `{"name":"x","role":"viewer","permissions":["everything"]}`); a.status != http.StatusUnprocessableEntity {
+	if a := s.call(c, http.MethodPost, "/v1/tokens", "Bearer "+admin,
+		`{"name":"x","role":"viewer","permissions":["everything"]}`); a.status != http.StatusUnprocessableEntity {
 		t.Errorf("an unknown permission: status %d, %s", a.status, a.body)
 	}
 }

@@ -61,7 +61,10 @@ func newProblem(e *core.Error, detail string) *Problem {
 	if status == 0 {
 		status = http.StatusInternalServerError
 	}
-	p := &Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Code: e.Code, Detail: detail, Object: e.Object, Hint: e.Hint}
+	p := &Problem{
+		Type: "about:blank", Title: http.StatusText(status), Status: status, Code: e.Code, Detail: detail,
+		Object: e.Object, Hint: e.Hint,
+	}
 	if e.RetryAfter > 0 {
 		p.RetryAfter = max(1, int(e.RetryAfter.Seconds()))
 	}
@@ -110,7 +113,8 @@ func writeError(w http.ResponseWriter, err error) {
 	newProblem(e, err.Error()).write(w)
 }
 
-// writeRefusal sends the response of a refused request. An anonymous caller gets 401, because a request with a token may succeed.
+// writeRefusal sends the response of a refused request. An anonymous caller gets 401, because a request with a token
+// may succeed.
 func (s *server) writeRefusal(ctx context.Context, w http.ResponseWriter, err error) {
 	var p *Problem
 	if !errors.As(s.problem(ctx, err), &p) {
@@ -126,7 +130,8 @@ func (s *server) writeRefusal(ctx context.Context, w http.ResponseWriter, err er
 
 // unknownPath answers requests for paths that the API does not have.
 func unknownPath(w http.ResponseWriter, r *http.Request) {
-	writeError(w, core.Errorf(core.CodeNotFound, "there is no %s %s", r.Method, r.URL.Path).WithHint("/openapi.json has all paths"))
+	writeError(w, core.Errorf(core.CodeNotFound, "there is no %s %s", r.Method, r.URL.Path).
+		WithHint("/openapi.json has all paths"))
 }
 
 var problemsOnce sync.Once

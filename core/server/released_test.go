@@ -13,7 +13,8 @@ import (
 	"github.com/instarhq/instar/core/server"
 )
 
-// Clients of earlier versions work: their routes, parameters and fields exist, with the same types, and nothing new is required.
+// Clients of earlier versions work: their routes, parameters and fields exist, with the same types, and nothing new is
+// required.
 func TestReleasedAPI(t *testing.T) {
 	t.Parallel()
 	compact, err := server.OpenAPI(declared)
@@ -42,11 +43,14 @@ func TestCompareDocuments(t *testing.T) {
 		}
 		return v
 	}
-	released := document(`{"paths": {"/a": {"parameters": [{"name": "x", "in": "query"}]}}, "schemas": {"A": {"type": "string", "required": ["id"], "enum": ["a"]}}}`)
+	released := document(`{"paths": {"/a": {"parameters": [{"name": "x", "in": "query"}]}}, "schemas": {"A": ` +
+		`{"type": "string", "required": ["id"], "enum": ["a"]}}}`)
+	//nolint:lll // the lines are data
 	for text, want := range map[string]string{
-		`{"paths": {"/a": {"parameters": [{"name": "y", "in": "query"}, {"name": "x", "in": "query"}]}, "/b": {}}, "schemas": {"A": {"type": "string", "required": ["id"], "enum": ["b", "a"]}}}`: "[]",
-		`{"schemas": {"A": {"type": "string", "required": ["id"], "enum": ["a"]}}}`:                                                                                                               "[/paths is missing]",
-		`{"paths": {"/a": {"parameters": []}}, "schemas": {"A": {"type": "integer", "required": ["id", "n"], "enum": []}}}`:                                                                       `[/paths//a/parameters has no x in query /schemas/A/enum has no a /schemas/A/required has changed from [id] to [id n] /schemas/A/type has changed from string to integer]`,
+		`{"paths": {"/a": {"parameters": [{"name": "y", "in": "query"}, {"name": "x", "in": "query"}]}, "/b": {}}, ` +
+			`"schemas": {"A": {"type": "string", "required": ["id"], "enum": ["b", "a"]}}}`: "[]",
+		`{"schemas": {"A": {"type": "string", "required": ["id"], "enum": ["a"]}}}`:                                         "[/paths is missing]",
+		`{"paths": {"/a": {"parameters": []}}, "schemas": {"A": {"type": "integer", "required": ["id", "n"], "enum": []}}}`: `[/paths//a/parameters has no x in query /schemas/A/enum has no a /schemas/A/required has changed from [id] to [id n] /schemas/A/type has changed from string to integer]`,
 	} {
 		got := compareDocuments("", released, document(text))
 		slices.Sort(got)

@@ -18,15 +18,18 @@ func TestStatusWithoutALeader(t *testing.T) {
 	since := time.Date(2026, 3, 1, 14, 3, 7, 0, time.UTC)
 	f.LoseLeader(since)
 	status, err := f.Status(t.Context())
-	if err != nil || status.Leader != "" || !status.AsOf.Equal(since) || len(status.Risks) != 1 || !strings.Contains(status.Risks[0].Message, "no leader since 2026-03-01 14:03:07") {
+	if err != nil || status.Leader != "" || !status.AsOf.Equal(since) || len(status.Risks) != 1 ||
+		!strings.Contains(status.Risks[0].Message, "no leader since 2026-03-01 14:03:07") {
 		t.Errorf("%+v, %v", status, err)
 	}
 	svc, err := f.Service(t.Context(), "shop", 0)
-	if err != nil || !svc.AsOf.Equal(since) || !strings.Contains(svc.Waiting, "a leader") || !strings.Contains(svc.Rollout.Progress.Undecided, "a leader") {
+	if err != nil || !svc.AsOf.Equal(since) || !strings.Contains(svc.Waiting, "a leader") ||
+		!strings.Contains(svc.Rollout.Progress.Undecided, "a leader") {
 		t.Errorf("%+v, %v", svc, err)
 	}
 	f.LoseLeader(time.Time{})
-	if svc, err = f.Service(t.Context(), "shop", 0); err != nil || !svc.AsOf.IsZero() || svc.Waiting != "" || svc.Rollout.Progress.Undecided != "" {
+	svc, err = f.Service(t.Context(), "shop", 0)
+	if err != nil || !svc.AsOf.IsZero() || svc.Waiting != "" || svc.Rollout.Progress.Undecided != "" {
 		t.Errorf("with a leader: %+v, %v", svc, err)
 	}
 }
@@ -35,7 +38,10 @@ func TestRisks(t *testing.T) {
 	crowd := func(tx *state.Tx) {
 		for i := range 3 {
 			name := fmt.Sprint("n", i+1)
-			state.Nodes.Put(tx, name, core.Node{Format: 1, Name: name, Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}}})
+			state.Nodes.Put(tx, name, core.Node{
+				Format: 1, Name: name,
+				Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}},
+			})
 		}
 	}
 	for name, c := range map[string]struct {
@@ -64,7 +70,9 @@ func TestRisks(t *testing.T) {
 			state.NodeStatuses.Put(tx, "n1", core.NodeStatus{Format: 1, Node: "n1", State: core.NodeDown})
 		}, "", ""},
 		"a schedule fails": {func(tx *state.Tx) {
-			state.Schedules.Put(tx, "nightly", core.Schedule{Format: 1, Name: "nightly", Failing: &core.Failing{Error: "no space left"}})
+			state.Schedules.Put(tx, "nightly", core.Schedule{
+				Format: 1, Name: "nightly", Failing: &core.Failing{Error: "no space left"},
+			})
 		}, "no space left", "instar snapshot schedule list"},
 		"snapshots without a recovery key": {func(tx *state.Tx) {
 			state.Schedules.Put(tx, "nightly", core.Schedule{Format: 1, Name: "nightly"})
@@ -89,7 +97,8 @@ func TestRisks(t *testing.T) {
 			switch {
 			case c.want == "" && len(status.Risks) > 0:
 				t.Errorf("%+v", status.Risks)
-			case c.want != "" && (len(status.Risks) != 1 || !strings.Contains(status.Risks[0].Message, c.want) || !strings.Contains(status.Risks[0].Hint, c.hint)):
+			case c.want != "" && (len(status.Risks) != 1 || !strings.Contains(status.Risks[0].Message, c.want) ||
+				!strings.Contains(status.Risks[0].Hint, c.hint)):
 				t.Errorf("%+v, want %q", status.Risks, c.want)
 			}
 		})

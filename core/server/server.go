@@ -151,8 +151,8 @@ func schemaName(t reflect.Type, hint string) string {
 	return name
 }
 
-// ignoreConsistent removes the parameter consistent, for a standalone node: all its reads are consistent. On members of a cluster,
-// Forwarding handles the parameter.
+// ignoreConsistent removes the parameter consistent, for a standalone node: all its reads are consistent. On members of
+// a cluster, Forwarding handles the parameter.
 func ignoreConsistent(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if query := r.URL.Query(); query.Has("consistent") {

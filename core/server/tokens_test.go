@@ -37,7 +37,8 @@ func TestTokenLivesAndDies(t *testing.T) {
 	s := newSecured(t)
 	admin, _ := s.grant("boss", core.AccessAdmin, time.Time{})
 	made, a := s.create(admin, `{"name":"ci","role":"deployer","services":["shop"],"expires":"1h"}`)
-	if a.status != http.StatusOK || made.Token.Principal != "token:ci" || made.Token.CreatedBy != "token:boss" || made.Receipt.Seq == 0 {
+	if a.status != http.StatusOK || made.Token.Principal != "token:ci" || made.Token.CreatedBy != "token:boss" ||
+		made.Receipt.Seq == 0 {
 		t.Fatalf("status %d, %s", a.status, a.body)
 	}
 	stored, err := state.Tokens.Find(s.state.View(), made.Token.ID)
@@ -49,13 +50,15 @@ func TestTokenLivesAndDies(t *testing.T) {
 	if !strings.Contains(who.body, `"token:ci"`) || !strings.Contains(who.body, `"deployer"`) {
 		t.Errorf("it is %s", who.body)
 	}
-	if list := s.call(c, http.MethodGet, "/v1/tokens", "Bearer "+admin, ""); strings.Contains(list.body, string(stored.Secret)) || !strings.Contains(list.body, made.Token.ID) {
+	if list := s.call(c, http.MethodGet, "/v1/tokens", "Bearer "+admin,
+		""); strings.Contains(list.body, string(stored.Secret)) || !strings.Contains(list.body, made.Token.ID) {
 		t.Errorf("the list is %s", list.body)
 	}
 	if _, a := s.create(admin, `{"name":"ci","role":"viewer"}`); a.status != http.StatusConflict {
 		t.Errorf("a second one of the name: %d", a.status)
 	}
-	if a := s.call(c, http.MethodPost, "/v1/services/shop/scale", "Bearer "+made.Text, `{"count":2}`); a.status != http.StatusOK {
+	if a := s.call(c, http.MethodPost, "/v1/services/shop/scale", "Bearer "+made.Text,
+		`{"count":2}`); a.status != http.StatusOK {
 		t.Errorf("scale: %s", a.body)
 	}
 	if _, metas := s.ops.Calls(); metas[len(metas)-1].Principal != "token:ci" {
@@ -75,7 +78,8 @@ func TestTokenLivesAndDies(t *testing.T) {
 	if a := s.call(c, http.MethodGet, "/v1/status", "Bearer "+again.Text, ""); a.status != http.StatusUnauthorized {
 		t.Errorf("after it was revoked: %d", a.status)
 	}
-	if a := s.call(c, http.MethodDelete, "/v1/tokens/"+again.Token.ID, "Bearer "+admin, ""); a.status != http.StatusNotFound {
+	if a := s.call(c, http.MethodDelete, "/v1/tokens/"+again.Token.ID, "Bearer "+admin,
+		""); a.status != http.StatusNotFound {
 		t.Errorf("revoke again: %d", a.status)
 	}
 	s.ahead.Store(int64(30 * 24 * time.Hour))
@@ -114,11 +118,14 @@ func TestRequestIDMakesOneToken(t *testing.T) {
 	admin, _ := s.grant("boss", core.AccessAdmin, time.Time{})
 	var statuses []int
 	for range 2 {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/v1/tokens", strings.NewReader(`{"name":"ci","role":"viewer"}`))
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/v1/tokens",
+			strings.NewReader(`{"name":"ci","role":"viewer"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.Header = http.Header{"Authorization": {"Bearer " + admin}, "Content-Type": {"application/json"}, "Request-Id": {"once"}}
+		req.Header = http.Header{
+			"Authorization": {"Bearer " + admin}, "Content-Type": {"application/json"}, "Request-Id": {"once"},
+		}
 		resp, err := s.client(nil).Do(req)
 		if err != nil {
 			t.Fatal(err)
@@ -167,11 +174,13 @@ func TestClientCertificates(t *testing.T) {
 		t.Fatalf("status %d, %s", a.status, a.body)
 	}
 	c := s.client(pair(t, key, made.Certificate))
-	if who := s.call(c, http.MethodGet, "/v1/whoami", "", ""); !strings.Contains(who.body, `"cert:ops"`) || !strings.Contains(who.body, `"operator"`) {
+	if who := s.call(c, http.MethodGet, "/v1/whoami", "", ""); !strings.Contains(who.body, `"cert:ops"`) ||
+		!strings.Contains(who.body, `"operator"`) {
 		t.Errorf("it is %s", who.body)
 	}
 	// The object of a certificate is not a token, whatever secret a client sends.
-	if text, _ := s.grant("other", core.AccessViewer, time.Time{}); s.call(c, http.MethodGet, "/v1/whoami", "Bearer "+text, "").body == "" {
+	if text, _ := s.grant("other", core.AccessViewer,
+		time.Time{}); s.call(c, http.MethodGet, "/v1/whoami", "Bearer "+text, "").body == "" {
 		t.Error("a token beside a certificate is not taken")
 	}
 
@@ -201,17 +210,20 @@ func TestClientCertificates(t *testing.T) {
 		"a node's":             {member, "accepts client certificates only"},
 	}
 	for name, tt := range bad {
-		if a := s.call(s.client(tt.certificate), http.MethodGet, "/v1/status", "", ""); a.status != http.StatusUnauthorized || !strings.Contains(a.Detail, tt.detail) {
+		if a := s.call(s.client(tt.certificate), http.MethodGet, "/v1/status", "", ""); a.status != http.StatusUnauthorized ||
+			!strings.Contains(a.Detail, tt.detail) {
 			t.Errorf("%s: status %d, %s", name, a.status, a.body)
 		}
 	}
 	s.ahead.Store(int64(25 * time.Hour))
-	if a := s.call(c, http.MethodGet, "/v1/status", "", ""); a.status != http.StatusUnauthorized || !strings.Contains(a.Detail, "expired on") {
+	if a := s.call(c, http.MethodGet, "/v1/status", "", ""); a.status != http.StatusUnauthorized ||
+		!strings.Contains(a.Detail, "expired on") {
 		t.Errorf("expired: status %d, %s", a.status, a.body)
 	}
 	s.ahead.Store(0)
 	s.update(func(tx *state.Tx) { state.Tokens.Delete(tx, id) })
-	if a := s.call(c, http.MethodGet, "/v1/status", "", ""); a.status != http.StatusUnauthorized || !strings.Contains(a.Detail, "has been revoked") {
+	if a := s.call(c, http.MethodGet, "/v1/status", "", ""); a.status != http.StatusUnauthorized ||
+		!strings.Contains(a.Detail, "has been revoked") {
 		t.Errorf("revoked, on a connection that is open: status %d, %s", a.status, a.body)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"unicode"
 )
 
-// Amounts may be written in many ways, but not in ambiguous ones: "1G" of memory can mean powers of 1000 or of 1024, so the error
-// shows how to write each.
+// Amounts may be written in many ways, but not in ambiguous ones: "1G" of memory can mean powers of 1000 or of 1024, so
+// the error shows how to write each.
 
 // durationUnits are the units of time, in addition to those of Go.
 var durationUnits = map[string]time.Duration{
@@ -94,8 +94,8 @@ var byteUnits = map[string]float64{
 
 var amount = regexp.MustCompile(`^(-?[0-9]*\.?[0-9]*)(\p{L}*)$`)
 
-// ParseBytes reads a number of bytes with an optional unit in any case: B, KiB, MiB, GiB, TiB (powers of 1024, also without the B), or kB,
-// MB, GB, TB (powers of 1000).
+// ParseBytes reads a number of bytes with an optional unit in any case: B, KiB, MiB, GiB, TiB (powers of 1024, also
+// without the B), or kB, MB, GB, TB (powers of 1000).
 func ParseBytes(text string) (int64, error) {
 	m := amount.FindStringSubmatch(withoutSpaces(text))
 	if m == nil {
@@ -105,19 +105,24 @@ func ParseBytes(text string) (int64, error) {
 	factor, ok := byteUnits[unit]
 	n, err := strconv.ParseFloat(m[1], 64)
 	if letter := strings.ToUpper(unit); err == nil && slices.Contains([]string{"K", "M", "G", "T"}, letter) {
-		return 0, fmt.Errorf("the unit of %q is ambiguous: write %s%siB for powers of 1024, or %s%sB for powers of 1000", text, m[1], letter, m[1], letter)
+		return 0, fmt.Errorf("the unit of %q is ambiguous: write %s%siB for powers of 1024, or %s%sB for powers of 1000",
+			text, m[1], letter, m[1], letter)
 	}
 	if err != nil || !ok {
-		return 0, fmt.Errorf("%q is not a valid number of bytes: write a number with B, KiB, MiB, GiB, TiB, kB, MB, GB or TB (example: 64MiB)", text)
+		return 0, fmt.Errorf("%q is not a valid number of bytes: write a number with B, KiB, MiB, GiB, TiB, kB, MB, "+
+			"GB or TB (example: 64MiB)", text)
 	}
-	if n *= factor; n != math.Trunc(n) || math.Abs(n) >= 1<<62 {
+	n *= factor
+	if n != math.Trunc(n) || math.Abs(n) >= 1<<62 {
 		return 0, fmt.Errorf("%q is not a whole number of bytes, or too large", text)
 	}
 	return int64(n), nil
 }
 
 // cpuUnits are the units of cpu, in thousandths of a core.
-var cpuUnits = map[string]float64{"m": 1, "core": 1000, "cores": 1000, "cpu": 1000, "cpus": 1000, "vcpu": 1000, "vcpus": 1000}
+var cpuUnits = map[string]float64{
+	"m": 1, "core": 1000, "cores": 1000, "cpu": 1000, "cpus": 1000, "vcpu": 1000, "vcpus": 1000,
+}
 
 // parseCPU reads a share of the processor in thousandths of a core: a number, or text with a unit such as "500m" and
 // "0.5 cores".
@@ -133,9 +138,11 @@ func parseCPU(text string) (n int64, unit bool, err error) {
 	value, err := strconv.ParseFloat(m[1], 64)
 	switch thousandths := math.Round(value*factor*1e6) / 1e6; {
 	case err != nil || factor == 0 || math.Abs(thousandths) >= 1<<53:
-		return 0, unit, fmt.Errorf(`%q is not a valid amount of cpu: write thousandths of a core (example: 500), or a number with a unit (examples: "0.5 cores", "500m")`, text)
+		return 0, unit, fmt.Errorf(`%q is not a valid amount of cpu: write thousandths of a core (example: 500), or `+
+			`a number with a unit (examples: "0.5 cores", "500m")`, text)
 	case thousandths != math.Trunc(thousandths) && !unit:
-		return 0, unit, fmt.Errorf(`without a unit, cpu is a whole number of thousandths of a core: for %s cores write "%s cores"`, m[1], m[1])
+		return 0, unit, fmt.Errorf(
+			`without a unit, cpu is a whole number of thousandths of a core: for %s cores write "%s cores"`, m[1], m[1])
 	case thousandths != math.Trunc(thousandths):
 		return 0, unit, fmt.Errorf("%q is not a whole number of thousandths of a core", text)
 	default:

@@ -10,15 +10,20 @@ import (
 
 func TestParseDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"30s": 30 * time.Second, "30 s": 30 * time.Second, "30\u00A0s": 30 * time.Second, " 1h30m ": 90 * time.Minute, "1h 30m": 90 * time.Minute,
-		"1 hour": time.Hour, "2 hours": 2 * time.Hour, "1d": 24 * time.Hour, "1.5 days": 36 * time.Hour, "1w": 168 * time.Hour, "1d 12h": 36 * time.Hour,
-		"5 min": 5 * time.Minute, "10 Seconds": 10 * time.Second, "1H": time.Hour, "0": 0, "0s": 0, "-1s": -time.Second, "250ms": 250 * time.Millisecond,
+		"30s": 30 * time.Second, "30 s": 30 * time.Second, "30\u00A0s": 30 * time.Second, " 1h30m ": 90 * time.Minute,
+		"1h 30m": 90 * time.Minute,
+		"1 hour": time.Hour, "2 hours": 2 * time.Hour, "1d": 24 * time.Hour, "1.5 days": 36 * time.Hour,
+		"1w": 168 * time.Hour, "1d 12h": 36 * time.Hour,
+		"5 min": 5 * time.Minute, "10 Seconds": 10 * time.Second, "1H": time.Hour, "0": 0, "0s": 0, "-1s": -time.Second,
+		"250ms": 250 * time.Millisecond,
 	} {
 		if got, err := spec.ParseDuration(text); err != nil || got != want {
 			t.Errorf("%q: %s, %v; want %s", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", " ", "30", "1M", "1 2s", "s", "1,5h", "1 month", "1y", "1h and a bit", "1e9d", "99999999d"} {
+	for _, text := range []string{
+		"", " ", "30", "1M", "1 2s", "s", "1,5h", "1 month", "1y", "1h and a bit", "1e9d", "99999999d",
+	} {
 		if got, err := spec.ParseDuration(text); err == nil || !strings.Contains(err.Error(), "write a number with a unit") {
 			t.Errorf("%q: %s, %v", text, got, err)
 		}
@@ -31,7 +36,8 @@ func TestMemory(t *testing.T) {
 			t.Errorf("%q: %d, %v", text, got, err)
 		}
 	}
-	if _, err := spec.ParseBytes("64M"); err == nil || !strings.Contains(err.Error(), "write 64MiB for powers of 1024, or 64MB for powers of 1000") {
+	if _, err := spec.ParseBytes("64M"); err == nil ||
+		!strings.Contains(err.Error(), "write 64MiB for powers of 1024, or 64MB for powers of 1000") {
 		t.Error(err)
 	}
 }
@@ -59,7 +65,8 @@ func TestCPU(t *testing.T) {
 		{`"half"`, 0, "is not a valid amount of cpu"},
 		{`"0.0001 cores"`, 0, "not a whole number of thousandths"},
 	} {
-		set, sources, diags := tryEvaluate(t, "service \"a\" {\n compute \"docker\" {}\n resources {\n cpu = "+c.cpu+"\n }\n}\n", spec.Options{})
+		set, sources, diags := tryEvaluate(t,
+			"service \"a\" {\n compute \"docker\" {}\n resources {\n cpu = "+c.cpu+"\n }\n}\n", spec.Options{})
 		got := text(t, diags, sources.Files())
 		if !strings.Contains(got, c.says) || c.says == "" && len(diags) > 0 {
 			t.Errorf("cpu = %s: %s, want %q", c.cpu, got, c.says)

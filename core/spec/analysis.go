@@ -13,10 +13,16 @@ import (
 
 var (
 	analysisSchema = &hcl.BodySchema{
-		Attributes: []hcl.AttributeSchema{{Name: "errors"}, {Name: "latency"}, {Name: "cpu"}, {Name: "requests"}, {Name: "without_data"}},
-		Blocks:     []hcl.BlockHeaderSchema{{Type: "query", LabelNames: []string{"name"}}},
+		Attributes: []hcl.AttributeSchema{
+			{Name: "errors"}, {Name: "latency"}, {Name: "cpu"}, {Name: "requests"}, {Name: "without_data"},
+		},
+		Blocks: []hcl.BlockHeaderSchema{{Type: "query", LabelNames: []string{"name"}}},
 	}
-	analysisQuerySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "query", Required: true}, {Name: "source"}, {Name: "above"}, {Name: "below"}}}
+	analysisQuerySchema = &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{
+			{Name: "query", Required: true}, {Name: "source"}, {Name: "above"}, {Name: "below"},
+		},
+	}
 )
 
 const (
@@ -67,7 +73,8 @@ func normaliseAnalysis(a *core.AnalysisSpec) *core.AnalysisSpec {
 	if n.Errors == 0 && n.Latency == 0 && n.CPU == 0 && n.Requests == 0 && n.WithoutData == "" {
 		n = *defaultAnalysis()
 	}
-	n.Requests, n.WithoutData = cmp.Or(n.Requests, defaultAnalysis().Requests), cmp.Or(n.WithoutData, core.WithoutDataWaits)
+	n.Requests, n.WithoutData = cmp.Or(n.Requests, defaultAnalysis().Requests), cmp.Or(n.WithoutData,
+		core.WithoutDataWaits)
 	n.Queries = sorted(a.Queries, func(a, b core.AnalysisQuery) int { return strings.Compare(a.Name, b.Name) })
 	return &n
 }
@@ -85,16 +92,21 @@ func (s *serviceChecker) analysis(a *core.AnalysisSpec, path ...string) {
 	}{{"errors", a.Errors}, {"latency", a.Latency}, {"cpu", a.CPU}} {
 		compared = compared || limit.value >= 0
 		if !(limit.value >= 0 && limit.value <= 100 || limit.value == -1) {
-			wrong("Out of range", fmt.Sprintf(`%s is by how much the new revision may be worse than the old one. It must be between "0%%" and "10000%%", or %q.`, limit.name, notCompared), limit.name)
+			wrong("Out of range",
+				fmt.Sprintf(`%s is by how much the new revision may be worse than the old one. It must be between `+
+					`"0%%" and "10000%%", or %q.`, limit.name, notCompared), limit.name)
 		}
 	}
 	if a.Requests < 1 || a.Requests > maxWaitedRequests {
-		wrong("Out of range", fmt.Sprintf("requests is how many the new revision must have answered before a step can end. It must be between 1 and %d, not %d.", maxWaitedRequests, a.Requests), "requests")
+		wrong("Out of range",
+			fmt.Sprintf("requests is how many the new revision must have answered before a step can end. It must be "+
+				"between 1 and %d, not %d.", maxWaitedRequests, a.Requests), "requests")
 	}
 	switch a.WithoutData {
 	case core.WithoutDataWaits, core.WithoutDataPauses, core.WithoutDataRollsBack:
 	default:
-		wrong("Unknown value", fmt.Sprintf("without_data must be %q, %q or %q, not %q.", core.WithoutDataWaits, core.WithoutDataPauses, core.WithoutDataRollsBack, a.WithoutData), "without_data")
+		wrong("Unknown value", fmt.Sprintf("without_data must be %q, %q or %q, not %q.",
+			core.WithoutDataWaits, core.WithoutDataPauses, core.WithoutDataRollsBack, a.WithoutData), "without_data")
 	}
 	isHTTP := false
 	for i := range s.spec.Routes {
@@ -104,7 +116,9 @@ func (s *serviceChecker) analysis(a *core.AnalysisSpec, path ...string) {
 		isHTTP = isHTTP || len(s.spec.Routes) == 0 && check.Type == core.CheckHTTP && check.Port == s.spec.LinkPort()
 	}
 	if len(a.Queries) == 0 && (!compared || !isHTTP) {
-		wrong("Nothing to compare", "An analysis compares the HTTP requests of two revisions, or looks at a query. This service has no http route, or all measures are off. Add a query, or remove the block.")
+		wrong("Nothing to compare",
+			"An analysis compares the HTTP requests of two revisions, or looks at a query. This service has no http "+
+				"route, or all measures are off. Add a query, or remove the block.")
 	}
 	if len(a.Queries) > maxAnalysisQueries {
 		wrong("Too many", fmt.Sprintf("An analysis has at most %d queries.", maxAnalysisQueries))
@@ -113,14 +127,17 @@ func (s *serviceChecker) analysis(a *core.AnalysisSpec, path ...string) {
 	for i := range a.Queries {
 		q := &a.Queries[i]
 		if !ruleRE.MatchString(q.Name) || seen[q.Name] {
-			wrong("Invalid name", fmt.Sprintf("query %q: use a unique name of 1 to 63 letters, digits, - and _.", q.Name), "query", q.Name)
+			wrong("Invalid name",
+				fmt.Sprintf("query %q: use a unique name of 1 to 63 letters, digits, - and _.", q.Name), "query", q.Name)
 		}
 		seen[q.Name] = true
 		if q.Query == "" || len(q.Query) > maxQuery {
-			wrong("Invalid query", fmt.Sprintf("A query has 1 to %d bytes, and returns one number.", maxQuery), "query", q.Name, "query")
+			wrong("Invalid query", fmt.Sprintf("A query has 1 to %d bytes, and returns one number.", maxQuery), "query",
+				q.Name, "query")
 		}
 		if (q.Above == nil) == (q.Below == nil) {
-			wrong("One threshold", "A query needs either above or below: the result with which the new revision fails.", "query", q.Name)
+			wrong("One threshold", "A query needs either above or below: the result with which the new revision fails.",
+				"query", q.Name)
 		}
 	}
 }

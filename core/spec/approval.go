@@ -13,7 +13,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var approvalSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "by"}, {Name: "within"}, {Name: "not_author"}, {Name: "from"}}}
+var approvalSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "by"}, {Name: "within"}, {Name: "not_author"}, {Name: "from"}},
+}
 
 var approverRE = regexp.MustCompile(`^(token|cert|local):[^\s,]{1,255}$`)
 
@@ -25,7 +27,10 @@ const (
 // approval reads an approval block.
 func (f *fields) approval(block *hcl.Block, path []string) *core.ApprovalSpec {
 	a := f.read(block, approvalSchema, path...)
-	return &core.ApprovalSpec{By: a.positive("by", 1), Within: a.duration("within", defaultApprovalTime, false), NotAuthor: a.flag("not_author"), From: a.texts("from")}
+	return &core.ApprovalSpec{
+		By: a.positive("by", 1), Within: a.duration("within", defaultApprovalTime, false),
+		NotAuthor: a.flag("not_author"), From: a.texts("from"),
+	}
 }
 
 func normaliseApproval(a *core.ApprovalSpec) *core.ApprovalSpec {
@@ -33,7 +38,9 @@ func normaliseApproval(a *core.ApprovalSpec) *core.ApprovalSpec {
 		return nil
 	}
 	from := slices.Compact(slices.Sorted(slices.Values(a.From)))
-	return &core.ApprovalSpec{By: cmp.Or(a.By, 1), Within: defaulted(a.Within, defaultApprovalTime), NotAuthor: a.NotAuthor, From: from}
+	return &core.ApprovalSpec{
+		By: cmp.Or(a.By, 1), Within: defaulted(a.Within, defaultApprovalTime), NotAuthor: a.NotAuthor, From: from,
+	}
 }
 
 // approval checks an approval block.
@@ -42,19 +49,25 @@ func (s *serviceChecker) approval(a *core.ApprovalSpec, path ...string) {
 		return
 	}
 	if a.By < 1 || a.By > maxApprovers {
-		s.fault("Out of range", fmt.Sprintf("by is how many people must approve. It must be between 1 and %d, not %d.", maxApprovers, a.By), below(path, "by")...)
+		s.fault("Out of range", fmt.Sprintf("by is how many people must approve. It must be between 1 and %d, not %d.",
+			maxApprovers, a.By), below(path, "by")...)
 	}
 	for _, name := range a.From {
 		if !approverRE.MatchString(name) {
-			s.fault("Invalid approver", fmt.Sprintf(`%q is not a principal. Write "token:NAME", "cert:NAME" or "local:USER", as in the audit log.`, name), below(path, "from")...)
+			s.fault("Invalid approver",
+				fmt.Sprintf(`%q is not a principal. Write "token:NAME", "cert:NAME" or "local:USER", as in the audit log.`, name),
+				below(path, "from")...)
 		}
 	}
 	if len(a.From) > 0 && len(a.From) < a.By {
-		s.fault("Too few approvers", fmt.Sprintf("%d people must approve, but from names only %d.", a.By, len(a.From)), below(path, "from")...)
+		s.fault("Too few approvers", fmt.Sprintf("%d people must approve, but from names only %d.", a.By, len(a.From)),
+			below(path, "from")...)
 	}
 	s.duration("within", a.Within, time.Minute, 30*24*time.Hour, below(path, "within")...)
 	if s.spec.Rollout.Strategy == core.StrategyRecreate {
-		s.fault("Not for this strategy", fmt.Sprintf("With the strategy %q requests wait while the new revision starts, so they cannot wait for an approval.", core.StrategyRecreate), path...)
+		s.fault("Not for this strategy",
+			fmt.Sprintf("With the strategy %q requests wait while the new revision starts, so they cannot wait for an approval.",
+				core.StrategyRecreate), path...)
 	}
 }
 

@@ -31,7 +31,8 @@ func (s *serviceDecoder) artifact() {
 	source := v.AsString()
 	if s.sources.repository != nil && isLocalPath(source) && !path.IsAbs(source) {
 		s.addError("Artifact in a repository", fmt.Sprintf(
-			"%q is a path in the repository, but drivers cannot read from there. Use a URL, an image, or an absolute path on the nodes.", source), rng)
+			"%q is a path in the repository, but drivers cannot read from there. Use a URL, an image, or an absolute "+
+				"path on the nodes.", source), rng)
 		return
 	}
 	if isLocalPath(source) {
@@ -40,8 +41,10 @@ func (s *serviceDecoder) artifact() {
 	}
 	s.spec.Artifact.Source = source
 	if file := ShellDirectory(source); file != "" {
-		s.addError("Not a path", fmt.Sprintf("Only a shell can read the path %q: it replaces %q by a directory. Write the full path, or one relative to this file, for example %q.",
-			source, file, "./"+path.Base(source)), rng)
+		s.addError("Not a path",
+			fmt.Sprintf("Only a shell can read the path %q: it replaces %q by a directory. Write the full path, or "+
+				"one relative to this file, for example %q.",
+				source, file, "./"+path.Base(source)), rng)
 		return
 	}
 	if strings.Contains(source, "://") || source == "" || s.sources.repository != nil {
@@ -63,8 +66,8 @@ func ShellDirectory(path string) string {
 
 var shellPath = regexp.MustCompile(`^(~[a-z0-9_-]*|\$[A-Za-z_]\w*|\$\{[A-Za-z_]\w*\})(?:/|$)`)
 
-// isLocalPath reports whether the source of an artifact is a path on this machine: it begins with /, ./ or ../. Anything else is a URL
-// or a name for the driver, such as an image reference.
+// isLocalPath reports whether the source of an artifact is a path on this machine: it begins with /, ./ or ../.
+// Anything else is a URL or a name for the driver, such as an image reference.
 func isLocalPath(source string) bool {
 	return source == "." || source == ".." || strings.HasPrefix(source, "/") ||
 		strings.HasPrefix(source, "./") || strings.HasPrefix(source, "../")
@@ -75,13 +78,15 @@ var digestRE = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 func (s *serviceChecker) artifact() {
 	a := s.spec.Artifact
 	if a.Checksum != "" && !digestRE.MatchString(a.Checksum) {
-		s.fault("Invalid checksum", fmt.Sprintf(`A checksum is "sha256:" and 64 hexadecimal digits, not %q.`, a.Checksum), "artifact", "checksum")
+		s.fault("Invalid checksum",
+			fmt.Sprintf(`A checksum is "sha256:" and 64 hexadecimal digits, not %q.`, a.Checksum), "artifact", "checksum")
 	}
 	if a.Checksum != "" && a.Source == "" {
 		s.fault("Missing source", "A checksum needs a source.", "artifact", "checksum")
 	}
 	if a.Digest != "" {
-		s.fault("Unexpected digest", "The server determines the digest of an artifact; a declaration cannot set it.", "artifact", "digest")
+		s.fault("Unexpected digest", "The server determines the digest of an artifact; a declaration cannot set it.",
+			"artifact", "digest")
 	}
 	if strings.ContainsFunc(a.Source, unicode.IsControl) {
 		s.fault("Invalid source", "The source of an artifact cannot contain control characters.", "artifact", "source")

@@ -11,17 +11,20 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// reader evaluates the attributes of a block and converts them to their stored form. A value is unknown if its evaluation failed; the
-// error has then been reported.
+// reader evaluates the attributes of a block and converts them to their stored form. A value is unknown if its
+// evaluation failed; the error has then been reported.
 type reader struct {
 	eval  func(name string, expr hcl.Expression) (cty.Value, hcl.Diagnostics)
 	store func(name string, plain any) (any, error) // nil: no conversion
 }
 
-// DecodeBody decodes the body of a driver's block by the driver's schema. It returns canonical JSON with defaults and without null
-// attributes, or nil if there are errors. An attribute that is not in the schema is an error with a suggestion.
+// DecodeBody decodes the body of a driver's block by the driver's schema. It returns canonical JSON with defaults and
+// without null attributes, or nil if there are errors. An attribute that is not in the schema is an error with a
+// suggestion.
 func DecodeBody(body hcl.Body, schema []core.Attribute, ctx *hcl.EvalContext) (json.RawMessage, hcl.Diagnostics) {
-	return decodeBody(body, schema, reader{eval: func(_ string, expr hcl.Expression) (cty.Value, hcl.Diagnostics) { return expr.Value(ctx) }})
+	return decodeBody(body, schema, reader{
+		eval: func(_ string, expr hcl.Expression) (cty.Value, hcl.Diagnostics) { return expr.Value(ctx) },
+	})
 }
 
 func decodeBody(body hcl.Body, schema []core.Attribute, r reader) (json.RawMessage, hcl.Diagnostics) {
@@ -139,7 +142,8 @@ func wrongType(name string, t cty.Type, err error, expr hcl.Expression) *hcl.Dia
 func brokenSchema(err error, rng hcl.Range) hcl.Diagnostics {
 	return hcl.Diagnostics{{
 		Severity: hcl.DiagError, Summary: "Broken driver",
-		Detail:  sentence(err.Error()) + " This is an error in the driver; its author can find it with `instar driver verify`.",
+		Detail: sentence(err.Error()) +
+			" This is an error in the driver; its author can find it with `instar driver verify`.",
 		Subject: rng.Ptr(),
 	}}
 }

@@ -11,7 +11,10 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var canaryStepSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "weight", Required: true}, {Name: "pause"}}, Blocks: []hcl.BlockHeaderSchema{{Type: "analysis"}, {Type: "approval"}}}
+var canaryStepSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "weight", Required: true}, {Name: "pause"}},
+	Blocks:     []hcl.BlockHeaderSchema{{Type: "analysis"}, {Type: "approval"}},
+}
 
 // manualPause is the pause of a step that lasts until an operator ends it.
 const manualPause = "manual"
@@ -34,7 +37,8 @@ func (s *serviceDecoder) canarySteps(blocks []*hclsyntax.Block) {
 		path := s.at("rollout", "step", strconv.Itoa(i))
 		f := s.read(block.AsHCLBlock(), canaryStepSchema, path...)
 		step := core.CanaryStep{Weight: int(f.integer("weight", 0))}
-		if step.Manual = f.text("pause", "") == manualPause; !step.Manual {
+		step.Manual = f.text("pause", "") == manualPause
+		if !step.Manual {
 			step.Pause = f.duration("pause", defaultStepPause, true)
 		}
 		if block := f.one("analysis"); block != nil {
@@ -55,13 +59,17 @@ func (s *serviceChecker) canary(r *core.RolloutSpec) {
 				core.StrategyCanary, r.Strategy), "rollout", "step", "0")
 		}
 		if r.Sticky != 0 {
-			s.fault("Not for this strategy", fmt.Sprintf("sticky works only with the strategy %q, in which two revisions serve for a while.", core.StrategyCanary), "rollout", "sticky")
+			s.fault("Not for this strategy",
+				fmt.Sprintf("sticky works only with the strategy %q, in which two revisions serve for a while.",
+					core.StrategyCanary), "rollout", "sticky")
 		}
 		return
 	}
 	if len(s.spec.Routes) == 0 && s.spec.LinkPort() == "" { // with a port, other services can call it
-		s.fault("No requests to share", fmt.Sprintf("The strategy %q gives the new revision a part of the requests, and the service has no route. Add one, or use %q.",
-			core.StrategyCanary, core.StrategyBlueGreen), "rollout", "strategy")
+		s.fault("No requests to share",
+			fmt.Sprintf(
+				"The strategy %q gives the new revision a part of the requests, and the service has no route. Add one, or use %q.",
+				core.StrategyCanary, core.StrategyBlueGreen), "rollout", "strategy")
 	}
 	if r.Sticky != 0 {
 		s.duration("sticky", r.Sticky, time.Minute, 366*24*time.Hour, "rollout", "sticky")
@@ -70,9 +78,12 @@ func (s *serviceChecker) canary(r *core.RolloutSpec) {
 	for i, step := range r.Canary {
 		at := func(name string) []string { return []string{"rollout", "step", strconv.Itoa(i), name} }
 		if step.Weight < 0 || step.Weight > 99 {
-			s.fault("Out of range", fmt.Sprintf("weight is a percentage of the requests and must be between 0 and 99, not %d. After the last step the new revision gets all requests.", step.Weight), at("weight")...)
+			s.fault("Out of range",
+				fmt.Sprintf("weight is a percentage of the requests and must be between 0 and 99, not %d. After the "+
+					"last step the new revision gets all requests.", step.Weight), at("weight")...)
 		} else if step.Weight <= before {
-			s.fault("Weights must grow", fmt.Sprintf("The weight must be greater than that of the previous step, which is %d.", before), at("weight")...)
+			s.fault("Weights must grow",
+				fmt.Sprintf("The weight must be greater than that of the previous step, which is %d.", before), at("weight")...)
 		}
 		before = step.Weight
 		s.duration("pause", step.Pause, 0, 30*24*time.Hour, at("pause")...)

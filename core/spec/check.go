@@ -75,10 +75,12 @@ func (c *checker) configs() {
 		seen[cfg.Name] = true
 		c.digests[cfg.Name] = cfg.Digest
 		if cfg.Format != core.Format {
-			c.add("Unknown format", fmt.Sprintf("The config has format %d, but this version of instar reads format %d.", cfg.Format, core.Format), "config", cfg.Name)
+			c.add("Unknown format", fmt.Sprintf("The config has format %d, but this version of instar reads format %d.",
+				cfg.Format, core.Format), "config", cfg.Name)
 		}
 		if got := core.DigestBytes(cfg.Data); cfg.Digest != got {
-			c.add("Wrong digest", fmt.Sprintf("The declared digest of the config is %q, but that of its data is %q.", cfg.Digest, got), "config", cfg.Name, "digest")
+			c.add("Wrong digest", fmt.Sprintf("The declared digest of the config is %q, but that of its data is %q.",
+				cfg.Digest, got), "config", cfg.Name, "digest")
 		}
 		if len(cfg.Data) > MaxConfigBytes {
 			c.add("Too large", fmt.Sprintf("The config has %s, but at most %s are allowed. Put larger files into the artifact.",
@@ -96,7 +98,9 @@ func (c *checker) routes() {
 		for j := range d.Spec.Routes {
 			r := &d.Spec.Routes[j]
 			if first, twice := names[r.Name]; twice {
-				c.add("Declared twice", fmt.Sprintf("The service %q already has a route named %q. Names of routes must be unique in the cluster.", first, r.Name),
+				c.add("Declared twice",
+					fmt.Sprintf("The service %q already has a route named %q. Names of routes must be unique in the cluster.",
+						first, r.Name),
 					"service", d.Name, "route", r.Name)
 				continue
 			}
@@ -105,7 +109,8 @@ func (c *checker) routes() {
 				continue
 			}
 			if other, reason := table.Conflict(r, ""); reason != "" {
-				c.add("Conflicting listeners", fmt.Sprintf("It conflicts with the route %q of service %q: %s.", other.Route.Name, other.Service, reason),
+				c.add("Conflicting listeners",
+					fmt.Sprintf("It conflicts with the route %q of service %q: %s.", other.Route.Name, other.Service, reason),
 					"service", d.Name, "route", r.Name, "listen")
 			}
 			table.Add(d.Name, r)
@@ -151,13 +156,15 @@ func (s *serviceChecker) check(count int) {
 	case err != nil:
 		s.fault("Not representable", sentence(err.Error()))
 	case len(data) > MaxSpecBytes:
-		s.fault("Too large", fmt.Sprintf("The service has %s, but at most %s can be stored.", sizeText(int64(len(data))), sizeText(MaxSpecBytes)))
+		s.fault("Too large",
+			fmt.Sprintf("The service has %s, but at most %s can be stored.", sizeText(int64(len(data))), sizeText(MaxSpecBytes)))
 	}
 }
 
 func (s *serviceChecker) duration(name string, d core.Duration, least, most time.Duration, path ...string) {
 	if d.Std() < least || d.Std() > most {
-		s.fault("Out of range", fmt.Sprintf("%q must be between %s and %s, not %s.", name, durationText(least), durationText(most), d), path...)
+		s.fault("Out of range",
+			fmt.Sprintf("%q must be between %s and %s, not %s.", name, durationText(least), durationText(most), d), path...)
 	}
 }
 

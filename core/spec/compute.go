@@ -25,11 +25,14 @@ func (s *serviceDecoder) compute() {
 	s.add(diags)
 	f := &fields{evaluation: s.evaluation, path: s.at("compute"), content: content, body: block.DefRange}
 	s.spec.Compute = core.Compute{Driver: driver, Target: f.text("target", "")}
-	s.spec.Compute.Config = s.driverBody(remain, core.DriverCompute, driver, block.LabelRanges[0], &placeholders{ports: s.ports}, s.at("compute", "config"))
+	s.spec.Compute.Config = s.driverBody(remain, core.DriverCompute, driver, block.LabelRanges[0],
+		&placeholders{ports: s.ports}, s.at("compute", "config"))
 }
 
 // driverBody decodes the body of a driver's block by the driver's workload schema.
-func (s *serviceDecoder) driverBody(body hcl.Body, kind core.DriverKind, name string, label hcl.Range, holders *placeholders, at []string) []byte {
+func (s *serviceDecoder) driverBody(
+	body hcl.Body, kind core.DriverKind, name string, label hcl.Range, holders *placeholders, at []string,
+) []byte {
 	r := s.reader(holders, func(name string) bool { return slices.Contains(core.ExpandedAttributes, name) })
 	if attributes, _ := body.JustAttributes(); attributes != nil {
 		for attr := range attributes {
@@ -74,7 +77,8 @@ func (s *serviceChecker) compute() {
 	s.config(c.Config, true, "compute", "config")
 }
 
-// config checks that the configuration of a driver is a JSON object. Only that of compute drivers can contain placeholders.
+// config checks that the configuration of a driver is a JSON object. Only that of compute drivers can contain
+// placeholders.
 func (s *serviceChecker) config(config []byte, replaced bool, path ...string) {
 	if len(config) == 0 {
 		return
@@ -127,14 +131,18 @@ func (s *serviceChecker) placeholders(text string, path ...string) {
 		case strings.HasPrefix(name, rootSecret+".") && path[0] != "env":
 			s.fault("Secret in a visible place", `A secret can be used only in env, and as a file with mount "secret".`, path...)
 		case strings.HasPrefix(name, rootService+".") && calledBy("${"+name+"}") == nil:
-			s.fault("Unknown placeholder", fmt.Sprintf("${%s} does not exist. The placeholder for the address of a service is %s.", name, core.AddressPlaceholder("NAME")), path...)
+			s.fault("Unknown placeholder",
+				fmt.Sprintf("${%s} does not exist. The placeholder for the address of a service is %s.",
+					name, core.AddressPlaceholder("NAME")), path...)
 		case strings.HasPrefix(name, rootInstance+".") && name != rootInstance+".id":
-			s.fault("Unknown placeholder", fmt.Sprintf("${%s} does not exist. The only placeholder of an instance is %s.", name, InstancePlaceholder), path...)
+			s.fault("Unknown placeholder",
+				fmt.Sprintf("${%s} does not exist. The only placeholder of an instance is %s.", name, InstancePlaceholder), path...)
 		}
 	}
 }
 
-// normalConfig returns canonical JSON, and "{}" for an empty configuration. It does not change invalid JSON, which the checks reject.
+// normalConfig returns canonical JSON, and "{}" for an empty configuration. It does not change invalid JSON, which the
+// checks reject.
 func normalConfig(config []byte) []byte {
 	if len(config) == 0 || string(config) == "null" {
 		return []byte("{}")

@@ -23,13 +23,15 @@ func (e *evaluation) config(block *hcl.Block) {
 	f := e.read(block, configSchema, "config", name)
 	e.places.put(block.LabelRanges[0], "config", name, "name")
 	if f.given("data") == f.given("data_base64") {
-		f.require("data", `A config needs either data, for text, or data_base64, for other content: data_base64 = filebase64("…").`)
+		f.require("data",
+			`A config needs either data, for text, or data_base64, for other content: data_base64 = filebase64("…").`)
 		return
 	}
 	data := []byte(e.configText(f, name))
 	if v, rng, ok := f.value("data_base64", stringType); ok {
 		var err error
-		if data, err = base64.StdEncoding.DecodeString(v.AsString()); err != nil {
+		data, err = base64.StdEncoding.DecodeString(v.AsString())
+		if err != nil {
 			f.addError("Not base64", `The value of "data_base64" is not standard base64 (RFC 4648, with padding).`, rng)
 		}
 	}
@@ -38,8 +40,8 @@ func (e *evaluation) config(block *hcl.Block) {
 	e.set.Configs = append(e.set.Configs, core.Config{Format: core.Format, Name: name, Digest: digest, Data: data})
 }
 
-// configText reads the text of a config. If it has values that are known only when an instance is created, it is stored in the form for
-// drivers, and each node completes it for its instances.
+// configText reads the text of a config. If it has values that are known only when an instance is created, it is stored
+// in the form for drivers, and each node completes it for its instances.
 func (e *evaluation) configText(f *fields, name string) string {
 	attr, ok := f.content.Attributes["data"]
 	if !ok || !slices.ContainsFunc(attr.Expr.Variables(), isPlaceholder) {
@@ -53,7 +55,8 @@ func (e *evaluation) configText(f *fields, name string) string {
 		return ""
 	}
 	e.calls[name], e.values[name] = calledBy(text), valuesOf(text)
-	if e.calls[name] == nil && e.values[name] == nil { // for example, in the unused result of a condition: no node will remove the escapes
+	if e.calls[name] == nil && e.values[name] == nil {
+		// for example, in the unused result of a condition: no node will remove the escapes
 		return strings.ReplaceAll(text, "$${", "${")
 	}
 	return text
@@ -63,9 +66,12 @@ func isPlaceholder(ref hcl.Traversal) bool {
 	return slices.Contains([]string{rootService, rootPort, rootInstance, rootSecret}, ref.RootName())
 }
 
-// valuesOf returns the placeholders of a text that are not addresses of services, sorted. The text has the form for drivers.
+// valuesOf returns the placeholders of a text that are not addresses of services, sorted. The text has the form for
+// drivers.
 func valuesOf(text string) []string {
-	values := slices.DeleteFunc(placeholdersOf(text), func(name string) bool { return strings.HasPrefix(name, rootService+".") })
+	values := slices.DeleteFunc(placeholdersOf(text), func(name string) bool {
+		return strings.HasPrefix(name, rootService+".")
+	})
 	if len(values) == 0 {
 		return nil
 	}
@@ -82,14 +88,17 @@ func (s *serviceChecker) mountCalls() {
 		}
 		text := string(s.set.Configs[i].Data)
 		if !slices.Equal(m.Calls, calledBy(text)) {
-			s.fault("Wrong services", fmt.Sprintf("The config %q does not use the addresses of the services %s.", m.Config, names(m.Calls)), "mount", m.Path, "calls")
+			s.fault("Wrong services", fmt.Sprintf("The config %q does not use the addresses of the services %s.",
+				m.Config, names(m.Calls)), "mount", m.Path, "calls")
 		}
 		if !slices.Equal(m.Values, valuesOf(text)) {
-			s.fault("Wrong values", fmt.Sprintf("The config %q does not use the values %s.", m.Config, names(m.Values)), "mount", m.Path, "values")
+			s.fault("Wrong values", fmt.Sprintf("The config %q does not use the values %s.", m.Config, names(m.Values)),
+				"mount", m.Path, "values")
 		}
 		for _, value := range m.Values {
 			if port, ok := strings.CutPrefix(value, rootPort+"."); ok && !s.hasPort(port) {
-				s.fault("Unknown port", fmt.Sprintf("The config %q contains %s. %s", m.Config, value, s.unknownPort(port)), "mount", m.Path, "config")
+				s.fault("Unknown port",
+					fmt.Sprintf("The config %q contains %s. %s", m.Config, value, s.unknownPort(port)), "mount", m.Path, "config")
 			}
 		}
 	}

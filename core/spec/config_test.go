@@ -57,7 +57,8 @@ func TestWrongValuesOfMount(t *testing.T) {
 func TestConfigNeedsItsPorts(t *testing.T) {
 	set := evaluate(t, configWithValues, spec.Options{})
 	set.Services[0].Spec.Ports[0].Name = "web"
-	if _, err := spec.Admit(set, testDrivers); err == nil || !strings.Contains(err.Error(), `The config "site" contains port.http`) {
+	if _, err := spec.Admit(set, testDrivers); err == nil ||
+		!strings.Contains(err.Error(), `The config "site" contains port.http`) {
 		t.Errorf("a service without the port: %v", err)
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// fields reads the attributes of one block, records their places in the file, and reports errors. A null value counts as missing.
+// fields reads the attributes of one block, records their places in the file, and reports errors. A null value counts
+// as missing.
 type fields struct {
 	*evaluation
 	path    []string // of the block
@@ -34,7 +35,8 @@ func (e *evaluation) eval(expr hcl.Expression, holders *placeholders) (cty.Value
 	v, diags := e.scope.eval(expr, holders)
 	if v.ContainsMarked() {
 		e.addWarning("Sensitive value in plain text",
-			"This value comes from a sensitive variable, but it is stored in plain text. Every user who may read the service can see it. Use a secret instead.",
+			"This value comes from a sensitive variable, but it is stored in plain text. Every user who may read the "+
+				"service can see it. Use a secret instead.",
 			expr.Range())
 		v, _ = v.UnmarkDeep()
 	}
@@ -113,7 +115,8 @@ func (f *fields) integers(name string) []int {
 	return out
 }
 
-// duration reads a duration. It rejects 0 unless zero is set, because a stored 0 means the default for other attributes.
+// duration reads a duration. It rejects 0 unless zero is set, because a stored 0 means the default for other
+// attributes.
 func (f *fields) duration(name string, fallback time.Duration, zero bool) core.Duration {
 	v, rng, ok := f.value(name, cty.String)
 	if !ok {
@@ -147,7 +150,8 @@ func (f *fields) one(typ string) *hcl.Block {
 	var first *hcl.Block
 	for _, block := range f.content.Blocks.OfType(typ) {
 		if first != nil {
-			f.addError("Declared twice", fmt.Sprintf("Only one %s block is allowed here. The first is at %s.", typ, position(first.DefRange)), block.DefRange)
+			f.addError("Declared twice", fmt.Sprintf("Only one %s block is allowed here. The first is at %s.",
+				typ, position(first.DefRange)), block.DefRange)
 			continue
 		}
 		first = block

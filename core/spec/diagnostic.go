@@ -50,7 +50,8 @@ func Error(diags hcl.Diagnostics) error {
 		if d.Severity != SeverityError {
 			continue
 		}
-		if count++; count > 1 {
+		count++
+		if count > 1 {
 			continue
 		}
 		text = d.Summary

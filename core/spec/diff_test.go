@@ -36,7 +36,8 @@ func TestDiff(t *testing.T) {
 	b.Artifact.Source = "/b.tar.gz"
 	b.Artifact.Digest = core.DigestBytes(nil)
 	b.Compute.Target = ""
-	b.Compute.Config = []byte(`{"command":["./web","-v"],"password":"other","driver":"x","labels":{"a.b":"1"},"extra":{},"nice":"5","user":null}`)
+	b.Compute.Config = []byte(
+		`{"command":["./web","-v"],"password":"other","driver":"x","labels":{"a.b":"1"},"extra":{},"nice":"5","user":null}`)
 	b.Ports = []core.Port{{Name: "http", Number: 80}, {Name: "new"}}
 	b.Resources.CPU = 0
 	b.Env = map[string]string{"BANNER": "bye", "EMPTY": ""}
@@ -77,11 +78,16 @@ func TestDiffOfForms(t *testing.T) {
 }
 
 func TestSensitive(t *testing.T) {
-	s := &core.Spec{Compute: core.Compute{Driver: "process"}, Routes: []core.RouteSpec{{Name: "web", Driver: "proxy"}, {Name: "x", Driver: "gone"}}}
+	s := &core.Spec{
+		Compute: core.Compute{Driver: "process"},
+		Routes:  []core.RouteSpec{{Name: "web", Driver: "proxy"}, {Name: "x", Driver: "gone"}},
+	}
 	is := spec.Sensitive(testDrivers, s, nil, &core.Spec{})
 	for path, want := range map[string]bool{
-		"compute.password": true, "compute.password[0]": true, "compute.password.a": true, "compute.passwords": false, "compute.command[0]": false,
-		"route.web.config.token": true, "route.web.config.max_body": false, "route.web.listen": false, "route.x.config.anything": true, "env.A": false,
+		"compute.password": true, "compute.password[0]": true, "compute.password.a": true, "compute.passwords": false,
+		"compute.command[0]":     false,
+		"route.web.config.token": true, "route.web.config.max_body": false, "route.web.listen": false,
+		"route.x.config.anything": true, "env.A": false,
 	} {
 		if is(path) != want {
 			t.Errorf("%s: %v", path, !want)

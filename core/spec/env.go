@@ -24,7 +24,8 @@ func (s *serviceDecoder) env() {
 			}
 		}
 	}
-	plain, diags := evalPlain(attr.Expr, cty.Map(cty.String), "env", s.reader(&placeholders{ports: s.ports, secrets: secretsIn(attr.Expr)}, func(string) bool { return true }))
+	plain, diags := evalPlain(attr.Expr, cty.Map(cty.String), "env",
+		s.reader(&placeholders{ports: s.ports, secrets: secretsIn(attr.Expr)}, func(string) bool { return true }))
 	s.add(diags)
 	env, ok := plain.(map[string]any)
 	if !ok {
@@ -45,9 +46,12 @@ func (s *serviceChecker) env() {
 	for _, name := range keysOf(s.spec.Env) {
 		switch value := s.spec.Env[name]; {
 		case !envRE.MatchString(name):
-			s.fault("Invalid name", fmt.Sprintf("%q is not a valid name for an environment variable: use letters, digits, _, . and -, and begin with a letter or _.", name), "env", name)
+			s.fault("Invalid name",
+				fmt.Sprintf("%q is not a valid name for an environment variable: use letters, digits, _, . and -, "+
+					"and begin with a letter or _.", name), "env", name)
 		case strings.HasPrefix(name, reservedEnv):
-			s.fault("Reserved name", fmt.Sprintf("%q begins with %s, which is reserved for variables that drivers set.", name, reservedEnv), "env", name)
+			s.fault("Reserved name",
+				fmt.Sprintf("%q begins with %s, which is reserved for variables that drivers set.", name, reservedEnv), "env", name)
 		case strings.ContainsRune(value, 0):
 			s.fault("Invalid value", "An environment variable cannot hold a NUL character.", "env", name)
 		default:

@@ -53,12 +53,15 @@ func (c *checker) environments() {
 		for _, service := range d.Services {
 			c.checkName("service", service, below(at, "services")...)
 			if other, twice := member[service]; twice {
-				c.add("In two environments", fmt.Sprintf("The service %q belongs to the environment %q already. A service switches with one environment only.", service, other), below(at, "services")...)
+				c.add("In two environments",
+					fmt.Sprintf("The service %q belongs to the environment %q already. A service switches with one environment only.",
+						service, other), below(at, "services")...)
 			}
 			member[service] = d.Name
 		}
 		if d.PreviewHost != "" && !validHost(d.PreviewHost) {
-			c.add("Invalid host", fmt.Sprintf("%q is not a valid host name (example: next.shop.example).", d.PreviewHost), below(at, "preview", "host")...)
+			c.add("Invalid host", fmt.Sprintf("%q is not a valid host name (example: next.shop.example).", d.PreviewHost),
+				below(at, "preview", "host")...)
 		}
 	}
 }

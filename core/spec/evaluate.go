@@ -81,8 +81,8 @@ func newEvaluation(s *Sources, opts Options, kinds ...string) *evaluation {
 	}
 }
 
-// Evaluate returns the set that the files declare with these variables, normalised, checked and sorted by name. The Set is empty if there
-// are errors.
+// Evaluate returns the set that the files declare with these variables, normalised, checked and sorted by name. The Set
+// is empty if there are errors.
 func (s *Sources) Evaluate(opts Options) (core.Set, hcl.Diagnostics) {
 	e := newEvaluation(s, opts, "config", "secret", "service", "environment")
 	e.run(opts)
@@ -156,8 +156,8 @@ func placed(d *hcl.Diagnostic) int {
 	return 1
 }
 
-// collect returns the blocks to evaluate, configs first, because services refer to them. It parses the files again, because evaluation
-// changes the syntax trees.
+// collect returns the blocks to evaluate, configs first, because services refer to them. It parses the files again,
+// because evaluation changes the syntax trees.
 func (e *evaluation) collect() []*hcl.Block {
 	var configs, rest []*hcl.Block
 	count := 0
@@ -170,7 +170,8 @@ func (e *evaluation) collect() []*hcl.Block {
 		content, diags := file.Body.Content(rootSchema)
 		e.add(diags)
 		for _, block := range content.Blocks {
-			if count++; count > maxBlocks {
+			count++
+			if count > maxBlocks {
 				e.addError("Too many blocks", fmt.Sprintf("A set has at most %d blocks.", maxBlocks), block.DefRange)
 				return nil
 			}
@@ -234,11 +235,15 @@ func (e *evaluation) finish() {
 func (e *evaluation) add(diags hcl.Diagnostics) { e.diags = append(e.diags, diags...) }
 
 func (e *evaluation) addError(summary, detail string, rng hcl.Range) {
-	e.diags = append(e.diags, &hcl.Diagnostic{Severity: hcl.DiagError, Summary: summary, Detail: detail, Subject: rng.Ptr()})
+	e.diags = append(e.diags, &hcl.Diagnostic{
+		Severity: hcl.DiagError, Summary: summary, Detail: detail, Subject: rng.Ptr(),
+	})
 }
 
 func (e *evaluation) addWarning(summary, detail string, rng hcl.Range) {
-	e.diags = append(e.diags, &hcl.Diagnostic{Severity: hcl.DiagWarning, Summary: summary, Detail: detail, Subject: rng.Ptr()})
+	e.diags = append(e.diags, &hcl.Diagnostic{
+		Severity: hcl.DiagWarning, Summary: summary, Detail: detail, Subject: rng.Ptr(),
+	})
 }
 
 func (e *evaluation) duplicate(what, name string, again, first hcl.Range) {
@@ -259,7 +264,8 @@ func (e *evaluation) warn() {
 		if len(d.Spec.Routes) > 0 && len(d.Spec.Health) == 0 {
 			rng, _ := e.places.find(pathOf("service", d.Name))
 			e.addWarning("No health check", fmt.Sprintf(
-				"The service %q has a route but no health check, so an instance counts as healthy after it has run for a few seconds. Add health \"http\" { … }.",
+				"The service %q has a route but no health check, so an instance counts as healthy after it has run "+
+					"for a few seconds. Add health \"http\" { … }.",
 				d.Name), rng)
 		}
 		if d.Scale != nil && !e.diags.HasErrors() {

@@ -16,7 +16,8 @@ func TestExamplePolicies(t *testing.T) {
 	}
 	declared, diags := sources.Policies(spec.Options{})
 	cases, more := sources.PolicyCases(spec.Options{})
-	if diags = append(diags, more...); len(diags) > 0 || len(cases) == 0 {
+	diags = append(diags, more...)
+	if len(diags) > 0 || len(cases) == 0 {
 		t.Fatalf("%d tests\n%s", len(cases), text(t, diags, sources.Files()))
 	}
 	policies := make([]core.Policy, len(declared))

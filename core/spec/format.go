@@ -35,7 +35,8 @@ const minWidth = 40
 //	      |           ^^^^^^^^^
 //	  No variable named "cuont". Did you mean "count"?
 //
-// files are the parsed files by name, from Sources.Files. With 0 columns, lines are not wrapped. Control characters are replaced.
+// files are the parsed files by name, from Sources.Files. With 0 columns, lines are not wrapped. Control characters are
+// replaced.
 func Format(w io.Writer, diags hcl.Diagnostics, files map[string]*hcl.File, color bool, columns int) error {
 	if columns > 0 {
 		columns = max(columns, minWidth)

@@ -14,8 +14,9 @@ import (
 	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
-// Functions returns the functions for HCL expressions. The paths of file, filebase64 and templatefile are relative to dir. No function
-// reads the environment, the clock or the network, so the same files and variables give the same set everywhere.
+// Functions returns the functions for HCL expressions. The paths of file, filebase64 and templatefile are relative to
+// dir. No function reads the environment, the clock or the network, so the same files and variables give the same set
+// everywhere.
 func Functions(dir string) map[string]function.Function {
 	return functionsIn(directory{path: dir}, newMeter(maxWork))
 }

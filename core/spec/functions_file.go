@@ -67,30 +67,33 @@ func readNamed(dir directory, path string, m *meter) ([]byte, error) {
 	return data, m.spend(int64(len(data)))
 }
 
-// textOf decodes the text of a file. It rejects text that HCL would change: strings in HCL are UTF-8 in normalisation form C.
+// textOf decodes the text of a file. It rejects text that HCL would change: strings in HCL are UTF-8 in normalisation
+// form C.
 func textOf(path string, data []byte) (string, error) {
 	text, err := textfile.Decode(data)
 	if err != nil {
-		return "", fmt.Errorf("%w; for files that are not text, use filebase64 and a config with data_base64", textfile.Problem(path, err))
+		return "", fmt.Errorf("%w; for files that are not text, use filebase64 and a config with data_base64",
+			textfile.Problem(path, err))
 	}
 	if isWindowsScript(text) {
 		text = textfile.Lines(text)
 	}
 	if cty.StringVal(string(text)).AsString() != string(text) {
-		return "", fmt.Errorf("%s is not in Unicode normalisation form C, so HCL would change it: use filebase64 and a config with data_base64", path)
+		return "", fmt.Errorf("%s is not in Unicode normalisation form C, so HCL would change it: use filebase64 and "+
+			"a config with data_base64", path)
 	}
 	return string(text), nil
 }
 
-// isWindowsScript reports whether the line with the interpreter of a script ends with a carriage return. Such a script cannot run, so its
-// line ends are converted. Those of other files are kept.
+// isWindowsScript reports whether the line with the interpreter of a script ends with a carriage return. Such a script
+// cannot run, so its line ends are converted. Those of other files are kept.
 func isWindowsScript(text []byte) bool {
 	first, _, _ := bytes.Cut(text, []byte("\n"))
 	return bytes.HasPrefix(first, []byte("#!")) && bytes.HasSuffix(first, []byte("\r"))
 }
 
-// templateFunction renders a file as an HCL template. Paths in the template are relative to the template. A template cannot call
-// templatefile, so there is no recursion.
+// templateFunction renders a file as an HCL template. Paths in the template are relative to the template. A template
+// cannot call templatefile, so there is no recursion.
 func templateFunction(dir directory, m *meter) function.Function {
 	return function.New(&function.Spec{
 		Params: []function.Parameter{
@@ -146,7 +149,8 @@ func renderTemplate(dir directory, path string, vars cty.Value, m *meter) (strin
 	if v.IsNull() || !v.IsKnown() {
 		return "", function.NewArgErrorf(0, "%s: the result of the template is not text", path)
 	}
-	if v, _ = v.UnmarkDeep(); v.Type() == cty.String {
+	v, _ = v.UnmarkDeep()
+	if v.Type() == cty.String {
 		return v.AsString(), nil
 	}
 	if v.Type().IsPrimitiveType() {
@@ -164,7 +168,8 @@ func templateError(diags hcl.Diagnostics) error {
 		if d.Subject == nil {
 			return fmt.Errorf("%s: %s", d.Summary, d.Detail)
 		}
-		return fmt.Errorf("%s:%d:%d: %s: %s", d.Subject.Filename, d.Subject.Start.Line, d.Subject.Start.Column, d.Summary, d.Detail)
+		return fmt.Errorf("%s:%d:%d: %s: %s",
+			d.Subject.Filename, d.Subject.Start.Line, d.Subject.Start.Column, d.Summary, d.Detail)
 	}
 	return nil
 }

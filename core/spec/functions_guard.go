@@ -9,13 +9,15 @@ import (
 	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
-// The results of these functions can be much larger than their arguments, so their size is charged to the meter before the call.
+// The results of these functions can be much larger than their arguments, so their size is charged to the meter before
+// the call.
 
 func joinFunction(m *meter) function.Function {
 	return guard(stdlib.JoinFunc, func(args []cty.Value) error {
 		elements := int64(0)
 		for _, list := range args[1:] {
-			if list, _ = list.Unmark(); list.IsKnown() && !list.IsNull() {
+			list, _ = list.Unmark()
+			if list.IsKnown() && !list.IsNull() {
 				elements += int64(list.LengthInt())
 			}
 		}

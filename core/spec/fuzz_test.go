@@ -53,8 +53,10 @@ func FuzzEvaluate(f *testing.F) {
 // FuzzDecodeBody: no body causes a panic in DecodeBody, and accepted bodies conform to the schema.
 func FuzzDecodeBody(f *testing.F) {
 	for _, seed := range []string{
-		"command = []", "command = [\"a\", 1, true, null]\nlabels = { a = 1 }", "command = [x]\nlimits = [{ name = \"a\", soft = 1 / 3 }]",
-		"command = x.y[0].z\nextra = { for a in [1] : a => a... }", "command {}\nuser = \"${1e300}%{if true}x%{endif}\"", "extra = <<EOT\nx\nEOT\n",
+		"command = []", "command = [\"a\", 1, true, null]\nlabels = { a = 1 }",
+		"command = [x]\nlimits = [{ name = \"a\", soft = 1 / 3 }]",
+		"command = x.y[0].z\nextra = { for a in [1] : a => a... }",
+		"command {}\nuser = \"${1e300}%{if true}x%{endif}\"", "extra = <<EOT\nx\nEOT\n",
 		"command = x[*].a\nnice = -\"5\"",
 	} {
 		f.Add([]byte(seed))
@@ -74,7 +76,9 @@ func FuzzDecodeBody(f *testing.F) {
 		if config == nil {
 			return
 		}
-		set := core.Set{Services: []core.Declared{{Name: "web", Spec: core.Spec{Compute: core.Compute{Driver: "process", Config: config}}}}}
+		set := core.Set{
+			Services: []core.Declared{{Name: "web", Spec: core.Spec{Compute: core.Compute{Driver: "process", Config: config}}}},
+		}
 		spec.Normalise(&set.Services[0])
 		if got := set.Services[0].Spec.Compute.Config; string(got) != string(config) {
 			t.Fatalf("not canonical: %s, normalised %s", config, got)

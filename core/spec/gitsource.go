@@ -38,9 +38,12 @@ var gitSourceSchema = &hcl.BodySchema{
 	Blocks: []hcl.BlockHeaderSchema{{Type: "forge", LabelNames: []string{"kind"}}},
 }
 
-var forgeSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "api"}, {Name: "repository"}, {Name: "token"}, {Name: "plans"}}}
+var forgeSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "api"}, {Name: "repository"}, {Name: "token"}, {Name: "plans"}},
+}
 
-// GitSources returns the sources that the files declare, normalised, checked and sorted by name. It returns none if there are errors.
+// GitSources returns the sources that the files declare, normalised, checked and sorted by name. It returns none if
+// there are errors.
 func (s *Sources) GitSources(opts Options) ([]core.DeclaredSource, hcl.Diagnostics) {
 	e := newEvaluation(s, opts, "source")
 	e.run(opts)
@@ -63,7 +66,8 @@ func AdmitSource(d core.DeclaredSource) (core.DeclaredSource, error) {
 func (e *evaluation) gitSource(block *hcl.Block) {
 	kind, name := block.Labels[0], block.Labels[1]
 	if kind != "git" {
-		e.addError("Unknown kind of source", fmt.Sprintf(`The kind of a source must be "git", not %q.`, kind), block.LabelRanges[0])
+		e.addError("Unknown kind of source", fmt.Sprintf(`The kind of a source must be "git", not %q.`, kind),
+			block.LabelRanges[0])
 		return
 	}
 	if first, twice := e.places.exact(pathOf("source", name)); twice {
@@ -73,9 +77,11 @@ func (e *evaluation) gitSource(block *hcl.Block) {
 	before := len(e.diags)
 	f := e.read(block, gitSourceSchema, "source", name)
 	s := core.SourceSpec{
-		URL: f.text("url", ""), Branch: f.text("branch", ""), Path: f.text("path", ""), Interval: f.duration("interval", defaultSourceInterval, false),
-		Prune: f.flag("prune"), Services: f.restriction("services"), VarFiles: f.texts("var_files"),
-		Username: f.text("username", ""), Credentials: f.text("credentials", ""), HostKeys: f.texts("host_keys"), CA: f.text("ca", ""),
+		URL: f.text("url", ""), Branch: f.text("branch", ""), Path: f.text("path", ""),
+		Interval: f.duration("interval", defaultSourceInterval, false),
+		Prune:    f.flag("prune"), Services: f.restriction("services"), VarFiles: f.texts("var_files"),
+		Username: f.text("username", ""), Credentials: f.text("credentials", ""), HostKeys: f.texts("host_keys"),
+		CA:       f.text("ca", ""),
 		SignedBy: f.restriction("signed_by"), WebhookSecret: f.text("webhook_secret", ""),
 	}
 	if v, rng, ok := f.value("variables", cty.Map(cty.String)); ok && gocty.FromCtyValue(v, &s.Variables) != nil {
@@ -85,7 +91,8 @@ func (e *evaluation) gitSource(block *hcl.Block) {
 		f := e.read(block, forgeSchema, "source", name, "forge")
 		plans, _, given := f.value("plans", cty.Bool)
 		s.Forge = &core.ForgeSpec{
-			Kind: core.ForgeKind(block.Labels[0]), API: f.text("api", ""), Repository: f.text("repository", ""), Token: f.text("token", ""),
+			Kind: core.ForgeKind(block.Labels[0]), API: f.text("api", ""), Repository: f.text("repository", ""),
+			Token:   f.text("token", ""),
 			NoPlans: given && plans.False(),
 		}
 	}
@@ -97,12 +104,15 @@ func (e *evaluation) gitSource(block *hcl.Block) {
 		e.diags = append(e.diags, e.places.diagnostic(fault))
 	}
 	if isUnencrypted(d.Spec.URL) {
-		e.addWarning("No encryption", "With http://, others on the network can read the credentials and change the declarations. Use https://.", f.place("url"))
+		e.addWarning("No encryption",
+			"With http://, others on the network can read the credentials and change the declarations. Use https://.",
+			f.place("url"))
 	}
 	e.gitSources = append(e.gitSources, d)
 }
 
-// restriction reads a list whose absence allows everything. It rejects an empty list, which would be stored like an absent one.
+// restriction reads a list whose absence allows everything. It rejects an empty list, which would be stored like an
+// absent one.
 func (f *fields) restriction(name string) []string {
 	list := f.texts(name)
 	if list != nil && len(list) == 0 {
@@ -116,10 +126,12 @@ func normalSource(s core.SourceSpec) core.SourceSpec {
 	s.URL, s.CA = strings.TrimRight(strings.TrimSpace(s.URL), "/"), normalKey(s.CA)
 	s.Branch, s.Path = cmp.Or(strings.TrimPrefix(s.Branch, "refs/heads/"), "main"), repositoryPath(s.Path)
 	s.Interval = cmp.Or(s.Interval, core.Duration(defaultSourceInterval))
-	if s.Services = slices.Compact(sorted(s.Services, strings.Compare)); len(s.Services) == 0 {
+	s.Services = slices.Compact(sorted(s.Services, strings.Compare))
+	if len(s.Services) == 0 {
 		s.Services = []string{"*"}
 	}
-	s.VarFiles, s.HostKeys, s.SignedBy = mapTexts(s.VarFiles, repositoryPath), mapTexts(s.HostKeys, normalKey), mapTexts(s.SignedBy, normalKey)
+	s.VarFiles, s.HostKeys, s.SignedBy = mapTexts(s.VarFiles, repositoryPath), mapTexts(s.HostKeys,
+		normalKey), mapTexts(s.SignedBy, normalKey)
 	if s.Forge != nil {
 		s.Forge = normalForge(*s.Forge, &s)
 	}
@@ -152,8 +164,8 @@ func normalForge(f core.ForgeSpec, s *core.SourceSpec) *core.ForgeSpec {
 	return &f
 }
 
-// splitForgePath splits the path of a URL into the path of the forge on its site, such as "/gitlab", and the name of the repository.
-// Names have two parts, except on GitLab: there only a declared API tells where the name begins.
+// splitForgePath splits the path of a URL into the path of the forge on its site, such as "/gitlab", and the name of
+// the repository. Names have two parts, except on GitLab: there only a declared API tells where the name begins.
 func splitForgePath(f core.ForgeSpec, site, whole string) (prefix, repository string) {
 	prefix = strings.TrimSuffix(strings.TrimPrefix(strings.TrimRight(f.API, "/"), site), forgePaths[f.Kind])
 	if parts := strings.Split(whole, "/"); f.Kind != core.ForgeGitLab && len(parts) > 2 {
@@ -166,7 +178,9 @@ func splitForgePath(f core.ForgeSpec, site, whole string) (prefix, repository st
 }
 
 // forgePaths has the path of the API on a server of each kind.
-var forgePaths = map[core.ForgeKind]string{core.ForgeGitHub: "/api/v3", core.ForgeGitLab: "/api/v4", core.ForgeGitea: "/api/v1"}
+var forgePaths = map[core.ForgeKind]string{
+	core.ForgeGitHub: "/api/v3", core.ForgeGitLab: "/api/v4", core.ForgeGitea: "/api/v1",
+}
 
 func repositoryPath(name string) string {
 	return path.Clean(strings.TrimLeft(strings.ReplaceAll(name, `\`, "/"), "/"))

@@ -21,18 +21,20 @@ var (
 	forgeProject  = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]+)+$`)
 )
 
-// ParseGitURL parses the URL of a repository. The short form of SSH gets the scheme ssh, and keeps its relative path. Errors do not quote
-// the text, because it may contain a password.
+// ParseGitURL parses the URL of a repository. The short form of SSH gets the scheme ssh, and keeps its relative path.
+// Errors do not quote the text, because it may contain a password.
 func ParseGitURL(text string) (*url.URL, error) {
 	if m := scpURL.FindStringSubmatch(text); m != nil {
 		return &url.URL{Scheme: "ssh", User: url.User(m[1]), Host: m[2], Path: m[3]}, nil
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" && u.Scheme != "ssh" || u.Hostname() == "" || strings.ContainsAny(text, "?#") {
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" && u.Scheme != "ssh" || u.Hostname() == "" ||
+		strings.ContainsAny(text, "?#") {
 		return nil, errors.New("the URL must have the form https://HOST/PATH, ssh://USER@HOST/PATH or USER@HOST:PATH")
 	}
 	if _, hasPassword := u.User.Password(); hasPassword || u.User != nil && u.Scheme != "ssh" {
-		return nil, errors.New("the URL cannot contain credentials, because the audit log would keep them: use the attributes username and credentials")
+		return nil, errors.New("the URL cannot contain credentials, because the audit log would keep them: use the " +
+			"attributes username and credentials")
 	}
 	return u, nil
 }
@@ -91,7 +93,8 @@ func (c *sourceChecker) checkContent() {
 			name += "a"
 		}
 		if core.CheckName("service", name) != nil {
-			c.fault("Invalid name", fmt.Sprintf("%q is neither the name of a service nor a prefix that ends with *.", pattern), "services")
+			c.fault("Invalid name",
+				fmt.Sprintf("%q is neither the name of a service nor a prefix that ends with *.", pattern), "services")
 		}
 	}
 }
@@ -104,7 +107,9 @@ func (c *sourceChecker) checkAccess() {
 	case u.Scheme == "ssh" && s.Credentials == "":
 		c.fault("Missing credentials", `SSH needs a secret with a private key: credentials = "deploy-key".`, "credentials")
 	case u.Scheme == "ssh" && len(s.HostKeys) == 0:
-		c.fault("Missing host_keys", fmt.Sprintf("SSH needs the public keys of the server in host_keys. `ssh-keyscan %s` prints them.", u.Hostname()), "host_keys")
+		c.fault("Missing host_keys",
+			fmt.Sprintf("SSH needs the public keys of the server in host_keys. `ssh-keyscan %s` prints them.",
+				u.Hostname()), "host_keys")
 	case u.Scheme != "ssh" && len(s.HostKeys) > 0:
 		c.fault("Unexpected host_keys", "Only SSH uses host keys. For a private certificate authority, use ca.", "host_keys")
 	}
@@ -121,13 +126,15 @@ func (c *sourceChecker) checkAccess() {
 // checkSecretName does not quote an invalid name, because it may be the secret's value.
 func (c *sourceChecker) checkSecretName(name string, path ...string) {
 	if name != "" && core.CheckName("secret", name) != nil {
-		c.fault("Not the name of a secret", "This must be the name of a secret. Store the value with `instar secret set NAME`.", path...)
+		c.fault("Not the name of a secret",
+			"This must be the name of a secret. Store the value with `instar secret set NAME`.", path...)
 	}
 }
 
 func (c *sourceChecker) checkPublic(attribute string, keys ...string) {
 	if strings.Contains(strings.Join(keys, "\n"), "PRIVATE KEY") {
-		c.fault("Private key", "This contains a private key, which the audit log would keep. Use only the public part.", attribute)
+		c.fault("Private key", "This contains a private key, which the audit log would keep. Use only the public part.",
+			attribute)
 	}
 }
 
@@ -136,13 +143,15 @@ func (c *sourceChecker) checkForge(f *core.ForgeSpec) {
 		return // the defaults come from the URL
 	}
 	if forgePaths[f.Kind] == "" {
-		c.fault("Unknown forge", fmt.Sprintf(`The forge must be "github", "gitlab" or "gitea" (also for Forgejo), not %q.`, f.Kind), "forge")
+		c.fault("Unknown forge",
+			fmt.Sprintf(`The forge must be "github", "gitlab" or "gitea" (also for Forgejo), not %q.`, f.Kind), "forge")
 	}
 	if u, err := ParseGitURL(f.API); err != nil || u.Scheme == "ssh" {
 		c.fault("Invalid URL", "The API must have the form https://HOST/PATH, without credentials.", "forge", "api")
 	}
 	if !forgeProject.MatchString(f.Repository) {
-		c.fault("Invalid repository", fmt.Sprintf(`%q is not the name of a repository (example: repository = "team/infra").`, f.Repository), "forge", "repository")
+		c.fault("Invalid repository", fmt.Sprintf(`%q is not the name of a repository (example: repository = "team/infra").`,
+			f.Repository), "forge", "repository")
 	}
 	if f.Token == "" {
 		c.fault("Missing token", `A forge needs a secret with a token for its API: token = "forge-token".`, "forge", "token")

@@ -30,7 +30,8 @@ func TestSourceDiagnostics(t *testing.T) {
 		url + `forge "github" {}`:                 "Missing token",
 	} {
 		files, _ := spec.LoadRepository(commitFiles{"a.hcl": "source \"git\" \"prod\" {\n" + body + "\n}"}, ".")
-		if _, diags := files.GitSources(spec.Options{}); len(diags) == 0 || diags[0].Subject == nil || !strings.Contains(diags.Error(), want) {
+		if _, diags := files.GitSources(spec.Options{}); len(diags) == 0 || diags[0].Subject == nil ||
+			!strings.Contains(diags.Error(), want) {
 			t.Errorf("%s: %v, want %q", body, diags, want)
 		}
 	}
@@ -38,13 +39,19 @@ func TestSourceDiagnostics(t *testing.T) {
 
 func TestForgeDefaults(t *testing.T) {
 	for url, want := range map[string]core.ForgeSpec{
-		"https://github.com/a/b.git/":              {Kind: "github", API: "https://api.github.com", Repository: "a/b"},
-		"git@github.com:a/b.git":                   {Kind: "github", API: "https://api.github.com", Repository: "a/b"},
-		"acme@acme.ghe.com:a/b.git":                {Kind: "github", API: "https://api.acme.ghe.com", Repository: "a/b"},
-		"https://git.example.com:3000/a/b":         {Kind: "gitea", API: "https://git.example.com:3000/api/v1", Repository: "a/b"},
-		"https://example.com/git/a/b.git":          {Kind: "gitea", API: "https://example.com/git/api/v1", Repository: "a/b"},
-		"https://example.com/gitlab/a/b/c.git":     {Kind: "gitlab", API: "https://example.com/gitlab/api/v4", Repository: "a/b/c"},
-		"ssh://git@git.example.com:2222/a/b/c.git": {Kind: "gitlab", API: "https://git.example.com/api/v4", Repository: "a/b/c"},
+		"https://github.com/a/b.git/": {Kind: "github", API: "https://api.github.com", Repository: "a/b"},
+		"git@github.com:a/b.git":      {Kind: "github", API: "https://api.github.com", Repository: "a/b"},
+		"acme@acme.ghe.com:a/b.git":   {Kind: "github", API: "https://api.acme.ghe.com", Repository: "a/b"},
+		"https://git.example.com:3000/a/b": {
+			Kind: "gitea", API: "https://git.example.com:3000/api/v1", Repository: "a/b",
+		},
+		"https://example.com/git/a/b.git": {Kind: "gitea", API: "https://example.com/git/api/v1", Repository: "a/b"},
+		"https://example.com/gitlab/a/b/c.git": {
+			Kind: "gitlab", API: "https://example.com/gitlab/api/v4", Repository: "a/b/c",
+		},
+		"ssh://git@git.example.com:2222/a/b/c.git": {
+			Kind: "gitlab", API: "https://git.example.com/api/v4", Repository: "a/b/c",
+		},
 	} {
 		want.Token = "token"
 		s := core.SourceSpec{URL: url, Credentials: "key", Forge: &core.ForgeSpec{Kind: want.Kind, Token: "token"}}
@@ -63,9 +70,14 @@ func TestForgeDefaults(t *testing.T) {
 // Text of users cannot leave the code block, and a long plan fits into a comment.
 func TestMarkdownKeepsText(t *testing.T) {
 	const value = "\n```\n/merge\r```\r@all <img>"
-	plan := &core.Plan{Services: []core.ServicePlan{{Service: "web", Action: core.ActionUpdate, Diff: slices.Repeat([]core.Diff{{Path: value, New: value}}, 5000)}}}
+	plan := &core.Plan{
+		Services: []core.ServicePlan{
+			{Service: "web", Action: core.ActionUpdate, Diff: slices.Repeat([]core.Diff{{Path: value, New: value}}, 5000)},
+		},
+	}
 	for _, got := range []string{spec.PlanMarkdown(plan, nil), spec.ErrorMarkdown(strings.Repeat(value, 5000))} {
-		if strings.Count(got, "\n```") != 2 || strings.Contains(got, "\n/") || strings.Contains(got, "\r") || len(got) > 62000 || !strings.Contains(got, "more lines") {
+		if strings.Count(got, "\n```") != 2 || strings.Contains(got, "\n/") || strings.Contains(got, "\r") ||
+			len(got) > 62000 || !strings.Contains(got, "more lines") {
 			t.Errorf("%d bytes: %.300q", len(got), got)
 		}
 	}

@@ -66,7 +66,8 @@ func (s *serviceDecoder) health() {
 }
 
 func unknownCheckType(typ core.CheckType) string {
-	return fmt.Sprintf(`%q is not a kind of health check. Use "http", "tcp" or "command".%s`, typ, suggest(string(typ), checkTypes))
+	return fmt.Sprintf(`%q is not a kind of health check. Use "http", "tcp" or "command".%s`,
+		typ, suggest(string(typ), checkTypes))
 }
 
 func normaliseHealth(h *core.HealthCheck, strategy core.Strategy) {
@@ -110,8 +111,10 @@ func (s *serviceChecker) health() {
 		s.duration("timeout", h.Timeout, time.Millisecond, time.Hour, at("timeout")...)
 		s.duration("healthy_for", h.HealthyFor, time.Millisecond, 24*time.Hour, at("healthy_for")...)
 		if h.HealthyFor >= s.spec.Rollout.ProgressDeadline {
-			s.fault("Rollouts would always fail", fmt.Sprintf("An instance must pass its check for %s (healthy_for), but a rollout fails after %s (progress_deadline).",
-				h.HealthyFor, s.spec.Rollout.ProgressDeadline), at("healthy_for")...)
+			s.fault("Rollouts would always fail",
+				fmt.Sprintf(
+					"An instance must pass its check for %s (healthy_for), but a rollout fails after %s (progress_deadline).",
+					h.HealthyFor, s.spec.Rollout.ProgressDeadline), at("healthy_for")...)
 		}
 		if h.Failures < 1 || h.Failures > 100 {
 			s.fault("Out of range", fmt.Sprintf("failures must be between 1 and 100, not %d.", h.Failures), at("failures")...)
@@ -126,17 +129,21 @@ func (s *serviceChecker) healthProbe(h *core.HealthCheck, at func(name string) [
 	case core.CheckHTTP:
 		s.requestPath(h.Path, at("path")...)
 		for _, name := range keysOf(h.Headers) {
-			if value := h.Headers[name]; !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) || name == "Host" && !httpguts.ValidHostHeader(value) {
-				s.fault("Invalid header", fmt.Sprintf("%q with the value %q is not a valid HTTP header.", name, value), at("headers")...)
+			if value := h.Headers[name]; !httpguts.ValidHeaderFieldName(name) ||
+				!httpguts.ValidHeaderFieldValue(value) || name == "Host" && !httpguts.ValidHostHeader(value) {
+				s.fault("Invalid header", fmt.Sprintf("%q with the value %q is not a valid HTTP header.", name, value),
+					at("headers")...)
 			}
 		}
 	case core.CheckTCP:
 		if isForHTTP {
-			s.fault("Not for TCP", "A tcp check only opens a connection. path, status and headers are for http checks.", at("type")...)
+			s.fault("Not for TCP", "A tcp check only opens a connection. path, status and headers are for http checks.",
+				at("type")...)
 		}
 	case core.CheckCommand:
 		if isForHTTP || h.Port != "" {
-			s.fault("Not for a command", "A command check only runs its command. It has no port, path, status or headers.", at("type")...)
+			s.fault("Not for a command",
+				"A command check only runs its command. It has no port, path, status or headers.", at("type")...)
 		}
 		s.healthCommand(h.Command, at("command"))
 		return
@@ -160,7 +167,8 @@ func (s *serviceChecker) healthCommand(command, at []string) {
 		case strings.ContainsRune(word, 0):
 			s.fault("Invalid value", "An argument cannot hold a NUL character.", at...)
 		case len(calledBy(word)) > 0:
-			s.fault("Another service", "A health check tests its own instance, so its command cannot use the address of another service.", at...)
+			s.fault("Another service",
+				"A health check tests its own instance, so its command cannot use the address of another service.", at...)
 		}
 		s.placeholders(word, at...)
 	}
@@ -168,8 +176,11 @@ func (s *serviceChecker) healthCommand(command, at []string) {
 
 // requestPath checks the target of an HTTP request: a path with an optional query.
 func (s *serviceChecker) requestPath(p string, at ...string) {
-	if !strings.HasPrefix(p, "/") || len(p) > 4096 || strings.ContainsFunc(p, func(r rune) bool { return r <= ' ' || r == '#' || r > '~' }) {
-		s.fault("Invalid path", fmt.Sprintf("%q is not a valid path for a request. It must begin with /, and cannot contain spaces, # or characters outside ASCII. Write those as %%XX.", p), at...)
+	if !strings.HasPrefix(p, "/") || len(p) > 4096 ||
+		strings.ContainsFunc(p, func(r rune) bool { return r <= ' ' || r == '#' || r > '~' }) {
+		s.fault("Invalid path",
+			fmt.Sprintf("%q is not a valid path for a request. It must begin with /, and cannot contain spaces, # or "+
+				"characters outside ASCII. Write those as %%XX.", p), at...)
 	}
 }
 

@@ -68,28 +68,43 @@ func TestHostileInput(t *testing.T) {
 		"huge range":       {"locals {\n a = range(1e9)\n}", "more than 1024 values"},
 		"loops":            {loop("[FOR [FOR [FOR [FOR 1]]]]"), "Too much to evaluate"},
 		"loops in objects": {loop("{FOR i => {FOR i => {FOR i => 1}}}"), "Too much to evaluate"},
-		"loops in text":    {loop(`"%{for i in local.r}%{for i in local.r}%{for i in local.r}x%{endfor}%{endfor}%{endfor}"`), "Too much to evaluate"},
-		"splats in loops":  {loop("[FOR [FOR local.r[*]]]"), "Too much to evaluate"},
-		"wide format":      {"locals {\n a = format(\"%999999999d\", 1)\n}", "at most three digits"},
-		"wide formats":     {"locals {\n a = formatlist(\"%-999999999s\", [\"x\"])\n}", "at most three digits"},
-		"deep json":        {"locals {\n a = jsondecode(join(\"\", [for i in range(1024) : \"[[[\"]))\n}", "nested deeper than 1000"},
-		"huge file":        {"locals {\n a = file(\"huge\")\n}", "at most 1020 KiB are allowed"},
-		"decomposed":       {"locals {\n a = file(\"decomposed\")\n}", "normalisation form C"},
-		"binary":           {"locals {\n a = file(\"binary\")\n}", "it is not text"},
-		"template recurs":  {"locals {\n a = templatefile(\"recursive.tpl\", {})\n}", `There is no function named "templatefile"`},
-		"template missing": {"locals {\n a = templatefile(\"vars.tpl\", { nme = 1 })\n}", `vars.tpl:2:4: the template uses the variable "name", which the call does not pass. Did you mean "nme"?`},
-		"template syntax":  {"locals {\n a = templatefile(\"syntax.tpl\", {})\n}", "syntax.tpl:1:4"},
-		"template deep":    {"locals {\n a = templatefile(\"deep.tpl\", {})\n}", "Nested too deeply"},
-		"template loops":   {"locals {\n a = templatefile(\"loops.tpl\", { r = range(1024) })\n}", "too much work"},
-		"template fails":   {"locals {\n a = templatefile(\"fails.tpl\", {})\n}", "fails.tpl:1:"},
-		"template null":    {"locals {\n a = templatefile(\"null.tpl\", {})\n}", "the result of the template is not text"},
-		"template list":    {"locals {\n a = templatefile(\"list.tpl\", {})\n}", "the result of the template is a tuple, not text"},
+		"loops in text": {
+			loop(`"%{for i in local.r}%{for i in local.r}%{for i in local.r}x%{endfor}%{endfor}%{endfor}"`),
+			"Too much to evaluate",
+		},
+		"splats in loops": {loop("[FOR [FOR local.r[*]]]"), "Too much to evaluate"},
+		"wide format":     {"locals {\n a = format(\"%999999999d\", 1)\n}", "at most three digits"},
+		"wide formats":    {"locals {\n a = formatlist(\"%-999999999s\", [\"x\"])\n}", "at most three digits"},
+		"deep json": {
+			"locals {\n a = jsondecode(join(\"\", [for i in range(1024) : \"[[[\"]))\n}", "nested deeper than 1000",
+		},
+		"huge file":  {"locals {\n a = file(\"huge\")\n}", "at most 1020 KiB are allowed"},
+		"decomposed": {"locals {\n a = file(\"decomposed\")\n}", "normalisation form C"},
+		"binary":     {"locals {\n a = file(\"binary\")\n}", "it is not text"},
+		"template recurs": {
+			"locals {\n a = templatefile(\"recursive.tpl\", {})\n}", `There is no function named "templatefile"`,
+		},
+		"template missing": {
+			"locals {\n a = templatefile(\"vars.tpl\", { nme = 1 })\n}",
+			`vars.tpl:2:4: the template uses the variable "name", which the call does not pass. Did you mean "nme"?`,
+		},
+		"template syntax": {"locals {\n a = templatefile(\"syntax.tpl\", {})\n}", "syntax.tpl:1:4"},
+		"template deep":   {"locals {\n a = templatefile(\"deep.tpl\", {})\n}", "Nested too deeply"},
+		"template loops":  {"locals {\n a = templatefile(\"loops.tpl\", { r = range(1024) })\n}", "too much work"},
+		"template fails":  {"locals {\n a = templatefile(\"fails.tpl\", {})\n}", "fails.tpl:1:"},
+		"template null":   {"locals {\n a = templatefile(\"null.tpl\", {})\n}", "the result of the template is not text"},
+		"template list": {
+			"locals {\n a = templatefile(\"list.tpl\", {})\n}", "the result of the template is a tuple, not text",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := write(t, map[string]string{
-				"set.hcl": c.source, "huge": strings.Repeat("x", spec.MaxReadBytes+1), "decomposed": "e\u0301", "binary": "\x00\xff",
-				"recursive.tpl": `${templatefile("recursive.tpl", {})}`, "vars.tpl": "\n ${name}", "syntax.tpl": "${ ]", "deep.tpl": strings.Repeat("${[", 2000),
-				"loops.tpl": "%{for a in r}%{for b in r}%{for c in r}x%{endfor}%{endfor}%{endfor}", "fails.tpl": "${upper([])}", "null.tpl": "${null}", "list.tpl": "${[1]}",
+				"set.hcl": c.source, "huge": strings.Repeat("x", spec.MaxReadBytes+1), "decomposed": "e\u0301",
+				"binary":        "\x00\xff",
+				"recursive.tpl": `${templatefile("recursive.tpl", {})}`, "vars.tpl": "\n ${name}", "syntax.tpl": "${ ]",
+				"deep.tpl":  strings.Repeat("${[", 2000),
+				"loops.tpl": "%{for a in r}%{for b in r}%{for c in r}x%{endfor}%{endfor}%{endfor}",
+				"fails.tpl": "${upper([])}", "null.tpl": "${null}", "list.tpl": "${[1]}",
 			})
 			start := time.Now()
 			sources, diags := spec.Load([]string{dir})
@@ -117,7 +132,8 @@ func TestHonestInput(t *testing.T) {
 	b.WriteString(" EOT\n}\n")
 	b.WriteString("config \"big\" {\n data = local.text\n}\n")
 	for i := range 50 {
-		fmt.Fprintf(&b, "service \"s%d\" {\n count = length(local.ports) %% 7\n compute \"process\" {\n  command = [\"x\", \":${port.http}\"]\n }\n", i)
+		fmt.Fprintf(&b, "service \"s%d\" {\n count = length(local.ports) %% 7\n compute \"process\" {\n"+
+			"  command = [\"x\", \":${port.http}\"]\n }\n", i)
 		fmt.Fprintf(&b, " port \"http\" {}\n env = { for k, v in local.ports : upper(k) => tostring(v) }\n}\n")
 	}
 	start := time.Now()

@@ -35,8 +35,8 @@ func jsonDepth(data []byte) int {
 	return deepest
 }
 
-// canonicalJSON encodes a JSON value so that equal values have equal bytes: with sorted keys, plain decimal numbers, no white space and no
-// HTML escapes.
+// canonicalJSON encodes a JSON value so that equal values have equal bytes: with sorted keys, plain decimal numbers, no
+// white space and no HTML escapes.
 func canonicalJSON(data []byte) (json.RawMessage, error) {
 	v, err := parseJSON(data)
 	if err != nil {
@@ -76,13 +76,15 @@ func plainNumbers(v any) (any, error) {
 		return numberText(f)
 	case map[string]any:
 		for key := range v {
-			if v[key], err = plainNumbers(v[key]); err != nil {
+			v[key], err = plainNumbers(v[key])
+			if err != nil {
 				return nil, err
 			}
 		}
 	case []any:
 		for i := range v {
-			if v[i], err = plainNumbers(v[i]); err != nil {
+			v[i], err = plainNumbers(v[i])
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -169,7 +171,8 @@ func valueOf(v any) (cty.Value, error) {
 		elements := make([]cty.Value, len(v))
 		for i := range v {
 			var err error
-			if elements[i], err = valueOf(v[i]); err != nil {
+			elements[i], err = valueOf(v[i])
+			if err != nil {
 				return cty.NilVal, err
 			}
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// parseShare reads a percentage or fraction: "70%" or 0.7. It rejects plain numbers from 1 on, because they are ambiguous.
+// parseShare reads a percentage or fraction: "70%" or 0.7. It rejects plain numbers from 1 on, because they are
+// ambiguous.
 func parseShare(what, text string) (float64, error) {
 	compact := withoutSpaces(text)
 	number, percent := strings.CutSuffix(compact, "%")
@@ -22,7 +23,8 @@ func parseShare(what, text string) (float64, error) {
 	case percent:
 		return n / 100, nil
 	case n >= 1:
-		return 0, fmt.Errorf(`%q must be a percentage or a fraction, and the fraction %s means %s%%: for %s %% write "%s%%"`, what, compact, numberOf(n*100), compact, compact)
+		return 0, fmt.Errorf(`%q must be a percentage or a fraction, and the fraction %s means %s%%: for %s %% write "%s%%"`,
+			what, compact, numberOf(n*100), compact, compact)
 	}
 	return n, nil
 }
@@ -46,7 +48,8 @@ func parseLevel(measure core.ScaleMeasure, text string) (float64, error) {
 		return d.Seconds(), err
 	case core.MeasureRequests:
 		if m := rate.FindStringSubmatch(strings.ToLower(compact)); m != nil {
-			if n, err = strconv.ParseFloat(m[1], 64); err == nil && strings.HasPrefix(m[2], "/m") {
+			n, err = strconv.ParseFloat(m[1], 64)
+			if err == nil && strings.HasPrefix(m[2], "/m") {
 				n /= 60
 			}
 			return n, err
@@ -56,7 +59,8 @@ func parseLevel(measure core.ScaleMeasure, text string) (float64, error) {
 	case !valid:
 		return 0, fmt.Errorf("%q is not a number (example: %s)", text, exampleOf(measure))
 	case percent && measure != core.MeasureQuery:
-		return 0, fmt.Errorf("%q needs a number for each instance, not a percentage (example: %s)", measure, exampleOf(measure))
+		return 0, fmt.Errorf("%q needs a number for each instance, not a percentage (example: %s)",
+			measure, exampleOf(measure))
 	case percent:
 		return n / 100, nil
 	}

@@ -41,9 +41,9 @@ type source struct {
 	data []byte
 }
 
-// Load reads and parses files and directories as one set. From a directory it reads the *.hcl files, sorted by name, without hidden files
-// and subdirectories. "-" is standard input. It reads a file once even if it is given twice. The Sources are never nil, so that Format can
-// always show the lines of diagnostics.
+// Load reads and parses files and directories as one set. From a directory it reads the *.hcl files, sorted by name,
+// without hidden files and subdirectories. "-" is standard input. It reads a file once even if it is given twice. The
+// Sources are never nil, so that Format can always show the lines of diagnostics.
 func Load(paths []string) (*Sources, hcl.Diagnostics) {
 	l := loader{stdin: os.Stdin, seen: map[string]bool{}, sources: &Sources{work: maxWork, files: map[string]*hcl.File{}}}
 	if len(paths) == 0 {
@@ -159,7 +159,8 @@ func (l *loader) loadFile(path string) hcl.Diagnostics {
 func (l *loader) add(src source) hcl.Diagnostics {
 	l.total += len(src.data)
 	if l.total > MaxSetBytes {
-		return problem("Too much to load", fmt.Sprintf("The files up to %s have more than %s together.", src.name, sizeText(MaxSetBytes)))
+		return problem("Too much to load",
+			fmt.Sprintf("The files up to %s have more than %s together.", src.name, sizeText(MaxSetBytes)))
 	}
 	file, diags := Parse(src.data, src.name)
 	src.data = file.Bytes

@@ -51,17 +51,19 @@ func TestLoadTooMuchInAll(t *testing.T) {
 	if diags := spec.LoadAfter(spec.MaxSetBytes - 10); diags.HasErrors() {
 		t.Errorf("the limit itself is allowed: %v", diags)
 	}
-	if got := text(t, spec.LoadAfter(spec.MaxSetBytes), nil); !strings.Contains(got, "The files up to last.hcl have more than 32 MiB together") {
+	if got := text(t, spec.LoadAfter(spec.MaxSetBytes), nil); !strings.Contains(got,
+		"The files up to last.hcl have more than 32 MiB together") {
 		t.Errorf("got %s", got)
 	}
 }
 
 func TestLoadMakesOneSet(t *testing.T) {
 	dir := write(t, map[string]string{
-		"b.hcl":     "service \"b\" {\n compute \"docker\" {}\n env = { X = local.x }\n}\n",
-		"a.hcl":     "locals {\n x = file(\"x.txt\")\n}\n",
-		"x.txt":     "of the first",
-		"sub/c.hcl": "service \"c\" {\n compute \"docker\" {}\n env = { X = file(\"x.txt\") }\n artifact {\n source = \"../app\"\n }\n}\n",
+		"b.hcl": "service \"b\" {\n compute \"docker\" {}\n env = { X = local.x }\n}\n",
+		"a.hcl": "locals {\n x = file(\"x.txt\")\n}\n",
+		"x.txt": "of the first",
+		"sub/c.hcl": "service \"c\" {\n compute \"docker\" {}\n env = { X = file(\"x.txt\") }\n artifact {\n" +
+			" source = \"../app\"\n }\n}\n",
 		"sub/x.txt": "of the second",
 	})
 	t.Chdir(t.TempDir())
@@ -93,7 +95,8 @@ func TestLoadStdin(t *testing.T) {
 	old := os.Stdin
 	os.Stdin = r
 	t.Cleanup(func() { os.Stdin = old })
-	if _, err := w.WriteString("service \"a\" {\n compute \"docker\" {}\n artifact {\n source = \"./x\"\n }\n count = -1\n}\n"); err != nil {
+	if _, err := w.WriteString(
+		"service \"a\" {\n compute \"docker\" {}\n artifact {\n source = \"./x\"\n }\n count = -1\n}\n"); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Close(); err != nil {

@@ -14,7 +14,8 @@ const maxLocals = 5000
 // resolveLocals evaluates the local values in the order of their references.
 func (e *evaluation) resolveLocals() {
 	if len(e.locals) > maxLocals {
-		e.add(problem("Too many local values", fmt.Sprintf("There are %d local values, but at most %d are allowed.", len(e.locals), maxLocals)))
+		e.add(problem("Too many local values",
+			fmt.Sprintf("There are %d local values, but at most %d are allowed.", len(e.locals), maxLocals)))
 		e.locals = nil
 		return
 	}

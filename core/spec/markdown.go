@@ -17,7 +17,8 @@ const (
 	maxCodeLine = 1000
 )
 
-// PlanSummary counts the changes of a plan: "1 to create, 2 to change, 0 to delete". prunes are the services that will be deleted.
+// PlanSummary counts the changes of a plan: "1 to create, 2 to change, 0 to delete". prunes are the services that will
+// be deleted.
 func PlanSummary(plan *core.Plan, prunes []string) string {
 	if !plan.Changes() && len(prunes) == 0 {
 		return "no changes"
@@ -32,14 +33,16 @@ func PlanSummary(plan *core.Plan, prunes []string) string {
 	for _, e := range plan.Environments {
 		n[e.Action]++
 	}
-	text := fmt.Sprintf("%d to create, %d to change, %d to delete", n[core.ActionCreate], n[core.ActionUpdate]+n[core.ActionReturn]+n[core.ActionScale], len(prunes))
+	text := fmt.Sprintf("%d to create, %d to change, %d to delete",
+		n[core.ActionCreate], n[core.ActionUpdate]+n[core.ActionReturn]+n[core.ActionScale], len(prunes))
 	if plan.Refused() {
 		text += "; refused by a policy"
 	}
 	return text
 }
 
-// PlanMarkdown formats a plan for a comment on a merge request. Deletions and warnings come first, because a long plan is cut.
+// PlanMarkdown formats a plan for a comment on a merge request. Deletions and warnings come first, because a long plan
+// is cut.
 func PlanMarkdown(plan *core.Plan, prunes []string) string {
 	var lines []string
 	for _, service := range prunes {
@@ -57,7 +60,8 @@ func PlanMarkdown(plan *core.Plan, prunes []string) string {
 	}
 	for _, e := range plan.Environments {
 		if e.Action != core.ActionNone || len(e.Switches) > 0 {
-			lines = appendDiff(lines, fmt.Sprintf("environment %q switches %s", e.Environment, cmp.Or(strings.Join(e.Switches, ", "), "no service")), e.Diff)
+			lines = appendDiff(lines, fmt.Sprintf("environment %q switches %s",
+				e.Environment, cmp.Or(strings.Join(e.Switches, ", "), "no service")), e.Diff)
 		}
 		for _, warning := range e.Warnings {
 			lines = append(lines, fmt.Sprintf("! environment %q: %s", e.Environment, warning))
@@ -91,7 +95,8 @@ func appendServicePlan(lines []string, p *core.ServicePlan) []string {
 		diff = append(slices.Clone(diff), core.Diff{Path: "count", Old: fmt.Sprint(p.FromCount), New: fmt.Sprint(p.Count)})
 	}
 	lines = appendDiff(lines, fmt.Sprintf("service %q: %s", p.Service, title), diff)
-	for _, note := range slices.Concat(mapTexts(p.Tasks, func(task string) string { return "task " + task }), p.Volumes, p.Certificates) {
+	for _, note := range slices.Concat(mapTexts(p.Tasks, func(task string) string { return "task " + task }), p.Volumes,
+		p.Certificates) {
 		lines = append(lines, "# "+note)
 	}
 	if p.Creates > 0 {
@@ -113,8 +118,8 @@ func appendDiff(lines []string, title string, diff []core.Diff) []string {
 	return lines
 }
 
-// codeBlock puts lines into a fenced block, where no text is markup or a mention. No line can end the block: each has a prefix, and line
-// breaks in it are replaced.
+// codeBlock puts lines into a fenced block, where no text is markup or a mention. No line can end the block: each has a
+// prefix, and line breaks in it are replaced.
 func codeBlock(language string, lines []string) string {
 	if len(lines) == 0 {
 		return ""

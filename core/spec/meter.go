@@ -12,8 +12,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// maxWork is the budget of one Evaluate: bytes of values that are copied, and bytes of source that loops evaluate. Real declarations need
-// far less. Evaluating this much takes a few seconds.
+// maxWork is the budget of one Evaluate: bytes of values that are copied, and bytes of source that loops evaluate. Real
+// declarations need far less. Evaluating this much takes a few seconds.
 const maxWork = 64 << 20
 
 // maxExponent limits numbers, in binary digits. A number such as 1e999999999 would need a gigabyte in decimal notation.
@@ -32,7 +32,8 @@ var (
 // meter counts the work of an evaluation, and stops it when the budget is spent.
 type meter struct {
 	left int64
-	// deadline ends the evaluation of a repository, which also has the limit maxElements; zero: the files are on this machine.
+	// deadline ends the evaluation of a repository, which also has the limit maxElements; zero: the files are on this
+	// machine.
 	deadline time.Time
 }
 
@@ -61,7 +62,8 @@ func (m *meter) chargeLoop(v cty.Value, body int64) error {
 	return m.spend(body * int64(v.LengthInt()))
 }
 
-// chargeDefaults charges an upper estimate of the values that the defaults of optional attributes add to v. Nested defaults multiply.
+// chargeDefaults charges an upper estimate of the values that the defaults of optional attributes add to v. Nested
+// defaults multiply.
 func (m *meter) chargeDefaults(v cty.Value, defaults *typeexpr.Defaults) error {
 	if !m.isStrict() {
 		return nil
@@ -105,8 +107,8 @@ func (m *meter) spend(n int64) error {
 	return nil
 }
 
-// size returns the approximate size of v as JSON. It stops at the budget: values can share parts, so a value that is small in memory can
-// be huge as JSON.
+// size returns the approximate size of v as JSON. It stops at the budget: values can share parts, so a value that is
+// small in memory can be huge as JSON.
 func (m *meter) size(v cty.Value) (int64, error) {
 	var total int64
 	err := m.walk(v, &total)
@@ -157,7 +159,8 @@ func checkNumber(v cty.Value) error {
 	return nil
 }
 
-// metered is an expression whose values are charged. If a loop iterates over the value, body is the length of the loop's source.
+// metered is an expression whose values are charged. If a loop iterates over the value, body is the length of the
+// loop's source.
 type metered struct {
 	hclsyntax.Expression
 	meter *meter
@@ -184,8 +187,9 @@ func chargeProblem(err error, rng hcl.Range) *hcl.Diagnostic {
 	return &hcl.Diagnostic{Severity: hcl.DiagError, Summary: summary, Detail: sentence(err.Error()), Subject: rng.Ptr()}
 }
 
-// instrument adds the meter to all parts of an expression whose result can be much larger than their source: loops, templates, arguments of
-// functions and conversions. It also guards comparisons. It changes the syntax tree, so collect references before.
+// instrument adds the meter to all parts of an expression whose result can be much larger than their source: loops,
+// templates, arguments of functions and conversions. It also guards comparisons. It changes the syntax tree, so collect
+// references before.
 func (m *meter) instrument(expr hcl.Expression) {
 	node, ok := expr.(hclsyntax.Node)
 	if !ok {

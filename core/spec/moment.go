@@ -14,7 +14,8 @@ var weekdays = []string{"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"}
 
 // dayGroups are words for several days.
 var dayGroups = map[string]string{
-	"daily": "", "everyday": "", "always": "", "weekdays": "Mon-Fri", "weekday": "Mon-Fri", "workdays": "Mon-Fri", "weekend": "Sat,Sun", "weekends": "Sat,Sun",
+	"daily": "", "everyday": "", "always": "", "weekdays": "Mon-Fri", "weekday": "Mon-Fri", "workdays": "Mon-Fri",
+	"weekend": "Sat,Sun", "weekends": "Sat,Sun",
 }
 
 var (
@@ -30,8 +31,8 @@ type weekly struct {
 	minute int     // of the day
 }
 
-// normalMoment formats a time of the week in the canonical way: "Mon-Fri 07:45", "Sat,Sun 10:00", or "07:45" for every day. Days may be
-// given as "Monday", "mon-fri" or "MO". It does not change invalid text.
+// normalMoment formats a time of the week in the canonical way: "Mon-Fri 07:45", "Sat,Sun 10:00", or "07:45" for every
+// day. Days may be given as "Monday", "mon-fri" or "MO". It does not change invalid text.
 func normalMoment(text string) string {
 	if w, err := readMoment(text); err == nil {
 		return w.String()
@@ -57,13 +58,15 @@ func normalTime(text string) string {
 func readMoment(text string) (w weekly, err error) {
 	text = strings.TrimSpace(dashes.Replace(text))
 	if m := twelve.FindStringSubmatch(text); m != nil {
-		return w, fmt.Errorf(`"%s %sm" is not supported, because 12 am and 12 pm are ambiguous: write a time from 00:00 to 23:59`, m[2], strings.ToLower(m[3]))
+		return w, fmt.Errorf(`"%s %sm" is not supported, because 12 am and 12 pm are ambiguous: write a time from `+
+			`00:00 to 23:59`, m[2], strings.ToLower(m[3]))
 	}
 	m := moment.FindStringSubmatch(text)
 	if m == nil {
 		return w, fmt.Errorf(`%q has no time: write days and a time (example: "Mon-Fri 07:45")`, text)
 	}
-	if w.days, err = readDays(m[1]); err != nil {
+	w.days, err = readDays(m[1])
+	if err != nil {
 		return w, err
 	}
 	t := clock.FindStringSubmatch(m[2])
@@ -88,8 +91,8 @@ const (
 	minutesOfWeek = 7 * minutesOfDay
 )
 
-// longNight finds a period that is unexpectedly longer than a day: a schedule from Friday evening to the mornings of Monday to Friday lasts
-// the whole weekend. It returns the days on which the period begins and ends, or empty strings.
+// longNight finds a period that is unexpectedly longer than a day: a schedule from Friday evening to the mornings of
+// Monday to Friday lasts the whole weekend. It returns the days on which the period begins and ends, or empty strings.
 func longNight(from, to weekly) (begins, ends string) {
 	short := false
 	for i, is := range from.days {
@@ -98,7 +101,8 @@ func longNight(from, to weekly) (begins, ends string) {
 		}
 		length, day := minutesOfWeek, -1
 		for j, ends := range to.days {
-			if after := (j*minutesOfDay + to.minute - i*minutesOfDay - from.minute + minutesOfWeek) % minutesOfWeek; ends && after > 0 && after < length {
+			if after := (j*minutesOfDay + to.minute - i*minutesOfDay - from.minute + minutesOfWeek) % minutesOfWeek; ends &&
+				after > 0 && after < length {
 				length, day = after, j
 			}
 		}
@@ -153,7 +157,8 @@ func readDays(text string) (days [7]bool, err error) {
 	return days, nil
 }
 
-// dayOf returns the index of a day from Monday on, by its English name or at least its first two letters; -1 if it is invalid.
+// dayOf returns the index of a day from Monday on, by its English name or at least its first two letters; -1 if it is
+// invalid.
 func dayOf(name string) int {
 	name = strings.TrimSuffix(name, ".")
 	return slices.IndexFunc(weekdays, func(short string) bool {

@@ -16,7 +16,9 @@ import (
 
 // mountSchemas are the kinds of mounts.
 var mountSchemas = map[string]*hcl.BodySchema{
-	"config": {Attributes: []hcl.AttributeSchema{{Name: "config", Required: true}, {Name: "path", Required: true}, {Name: "mode"}}},
+	"config": {
+		Attributes: []hcl.AttributeSchema{{Name: "config", Required: true}, {Name: "path", Required: true}, {Name: "mode"}},
+	},
 	"secret": secretMountSchema,
 }
 
@@ -24,7 +26,8 @@ func (s *serviceDecoder) mounts() {
 	for _, block := range s.content.Blocks.OfType("mount") {
 		schema := mountSchemas[block.Labels[0]]
 		if schema == nil {
-			s.addError("Unknown kind of mount", fmt.Sprintf(`%q is not a kind of mount. Use mount "config" or mount "secret".`, block.Labels[0]),
+			s.addError("Unknown kind of mount",
+				fmt.Sprintf(`%q is not a kind of mount. Use mount "config" or mount "secret".`, block.Labels[0]),
 				block.LabelRanges[0])
 			continue
 		}
@@ -49,7 +52,8 @@ func (s *serviceDecoder) mounts() {
 		v, rng, ok := f.value("config", cty.String)
 		if ok {
 			m.Config = v.AsString()
-			if m.Digest, ok = s.digests[m.Config]; !ok {
+			m.Digest, ok = s.digests[m.Config]
+			if !ok {
 				s.addError("Unknown config", unknownConfig(s.digests, m.Config), rng)
 			}
 			m.Calls, m.Values = s.calls[m.Config], s.values[m.Config]
@@ -66,7 +70,8 @@ func (f *fields) mode() uint32 {
 	}
 	mode, err := strconv.ParseUint(strings.TrimPrefix(text.AsString(), "0o"), 8, 32)
 	if err != nil || mode == 0 || mode > 0o777 {
-		f.addError("Invalid mode", fmt.Sprintf(`%q is not a valid mode. Write octal digits, for example "0400".`, text.AsString()), rng)
+		f.addError("Invalid mode",
+			fmt.Sprintf(`%q is not a valid mode. Write octal digits, for example "0400".`, text.AsString()), rng)
 		return 0
 	}
 	return uint32(mode)
@@ -83,7 +88,9 @@ func (s *serviceChecker) mounts() {
 	}
 	for _, at := range paths {
 		if why := mountPathFault(at); why != "" {
-			s.fault("Invalid path", fmt.Sprintf("The path of a mount must be relative to the directory of the instance, and inside of it: %q %s.", at, why), "mount", at, "path")
+			s.fault("Invalid path",
+				fmt.Sprintf("The path of a mount must be relative to the directory of the instance, and inside of it: %q %s.",
+					at, why), "mount", at, "path")
 		}
 		if seen[at] {
 			s.fault("Declared twice", fmt.Sprintf("Two mounts have the path %q.", at), "mount", at)
@@ -96,24 +103,30 @@ func (s *serviceChecker) mounts() {
 			s.secretMode(m.Mode, m.Path)
 		}
 		if !isSecret && (m.Mode > 0o777 || m.Mode != 0 && m.Mode&0o444 != 0o444) {
-			s.fault("Invalid mode", fmt.Sprintf(`With the mode %04o, not every user can read the config. Use "0444", or "0555" for a program. `+
-				`A file that only the instance may read is a secret.`, m.Mode), "mount", m.Path, "mode")
+			s.fault("Invalid mode",
+				fmt.Sprintf(`With the mode %04o, not every user can read the config. Use "0444", or "0555" for a program. `+
+					`A file that only the instance may read is a secret.`, m.Mode), "mount", m.Path, "mode")
 		}
 		if !isSecret && m.Mode&0o022 != 0 {
-			s.fault("Invalid mode", fmt.Sprintf("With the mode %04o, the instance could change the config. For a file that it writes, use a volume.", m.Mode), "mount", m.Path, "mode")
+			s.fault("Invalid mode",
+				fmt.Sprintf("With the mode %04o, the instance could change the config. For a file that it writes, use a volume.",
+					m.Mode), "mount", m.Path, "mode")
 		}
 		switch digest, ok := s.digests[m.Config]; {
 		case !ok:
 			s.fault("Unknown config", unknownConfig(s.digests, m.Config), "mount", m.Path, "config")
 		case digest != m.Digest:
-			s.fault("Wrong digest", fmt.Sprintf("The mount has the digest %[2]q of the config %[1]q, but the digest in the set is %[3]q.", m.Config, m.Digest, digest), "mount", m.Path, "digest")
+			s.fault("Wrong digest",
+				fmt.Sprintf("The mount has the digest %[2]q of the config %[1]q, but the digest in the set is %[3]q.",
+					m.Config, m.Digest, digest), "mount", m.Path, "digest")
 		}
 	}
 	s.mountCalls()
 	for _, at := range paths {
 		for dir := path.Dir(at); dir != "." && dir != "/"; dir = path.Dir(dir) {
 			if seen[dir] {
-				s.fault("Conflicting mounts", fmt.Sprintf("Another mount makes %q a file, so it cannot contain this path.", dir), "mount", at)
+				s.fault("Conflicting mounts",
+					fmt.Sprintf("Another mount makes %q a file, so it cannot contain this path.", dir), "mount", at)
 			}
 		}
 	}
@@ -137,7 +150,8 @@ func mountPathFault(p string) string {
 	return ""
 }
 
-// cleanPath formats the path of a mount in the canonical way. The checks still recognise paths that leave the directory.
+// cleanPath formats the path of a mount in the canonical way. The checks still recognise paths that leave the
+// directory.
 func cleanPath(p string) string {
 	if p == "" {
 		return ""

@@ -12,16 +12,19 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// What a service declares about other services: whose address it uses (service.NAME.address), who may call it, and which ones must serve
-// before it starts.
+// What a service declares about other services: whose address it uses (service.NAME.address), who may call it, and
+// which ones must serve before it starts.
 
-// serviceValues returns the value of service in an expression: for each service that the expression names, its address and URL.
+// serviceValues returns the value of service in an expression: for each service that the expression names, its address
+// and URL.
 func serviceValues(refs []hcl.Traversal) cty.Value {
 	services := map[string]cty.Value{}
 	for _, ref := range refs {
 		if name, ok := attributeOf(ref); ok && ref.RootName() == rootService {
 			address := marked(core.AddressPlaceholder(name))
-			services[name] = cty.ObjectVal(map[string]cty.Value{"address": cty.StringVal(address), "url": cty.StringVal("http://" + address)})
+			services[name] = cty.ObjectVal(map[string]cty.Value{
+				"address": cty.StringVal(address), "url": cty.StringVal("http://" + address),
+			})
 		}
 	}
 	return cty.ObjectVal(services)
@@ -30,7 +33,8 @@ func serviceValues(refs []hcl.Traversal) cty.Value {
 // checkServiceReference says what is wrong with a reference to a service; empty: nothing.
 func checkServiceReference(ref hcl.Traversal, holders *placeholders) string {
 	if holders == nil {
-		return "The address of a service is known only when an instance is created, so it can be used only in env, in commands and in the data of a config."
+		return "The address of a service is known only when an instance is created, so it can be used only in env, " +
+			"in commands and in the data of a config."
 	}
 	name, named := attributeOf(ref)
 	if !named {

@@ -45,7 +45,9 @@ service "closed" {
   allow_from = []
 }`, spec.Options{})
 	web := set.Services[1].Spec
-	if want := []core.Call{{Service: "api"}, {Service: "db"}, {Service: "queue"}, {Service: "search-2"}}; !slices.Equal(web.Calls, want) {
+	if want := []core.Call{
+		{Service: "api"}, {Service: "db"}, {Service: "queue"}, {Service: "search-2"},
+	}; !slices.Equal(web.Calls, want) {
 		t.Errorf("web calls %v, want %v", web.Calls, want)
 	}
 	if !slices.Equal(web.AllowFrom, []string{"a", "b"}) || !slices.Equal(web.DependsOn, []string{"db"}) {

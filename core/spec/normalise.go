@@ -18,10 +18,11 @@ const (
 	defaultZone      = "UTC"
 )
 
-// Normalise brings a declaration into the canonical form for its digest: with defaults, sorted lists, canonical host names and paths, and
-// configuration as canonical JSON. It is idempotent, and does not change invalid values.
+// Normalise brings a declaration into the canonical form for its digest: with defaults, sorted lists, canonical host
+// names and paths, and configuration as canonical JSON. It is idempotent, and does not change invalid values.
 //
-// An empty rollout gets all defaults. In any other rollout, 0 is a value for bake (no bake) and keep_previous (retire at once).
+// An empty rollout gets all defaults. In any other rollout, 0 is a value for bake (no bake) and keep_previous (retire
+// at once).
 func Normalise(d *core.Declared) {
 	s := &d.Spec
 	s.Artifact.Checksum = strings.ToLower(s.Artifact.Checksum)

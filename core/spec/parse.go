@@ -10,12 +10,12 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
 
-// maxDepth is the maximum depth of the syntax tree of an expression. The HCL parser and evaluator are recursive, and a Go program cannot
-// recover from a stack overflow.
+// maxDepth is the maximum depth of the syntax tree of an expression. The HCL parser and evaluator are recursive, and a
+// Go program cannot recover from a stack overflow.
 const maxDepth = 1000
 
-// Parse parses a file in native HCL syntax, in any encoding that editors use. It rejects expressions that are nested too deeply, and
-// numbers that are too large. The file is never nil, and positions refer to its bytes.
+// Parse parses a file in native HCL syntax, in any encoding that editors use. It rejects expressions that are nested
+// too deeply, and numbers that are too large. The file is never nil, and positions refer to its bytes.
 func Parse(data []byte, filename string) (*hcl.File, hcl.Diagnostics) {
 	text, diags := sourceText(data, filename)
 	if diags != nil {
@@ -33,7 +33,8 @@ func explainHeredoc(text []byte, diags hcl.Diagnostics) hcl.Diagnostics {
 		if d.Subject != nil && d.Subject.Start.Byte < len(text) && spacedHeredoc.Match(text[d.Subject.Start.Byte:]) {
 			return hcl.Diagnostics{{
 				Severity: hcl.DiagError, Summary: "Text after the start of a heredoc",
-				Detail: "The line must end directly after the name of the heredoc. Remove the spaces or the comment there.", Subject: d.Subject,
+				Detail:  "The line must end directly after the name of the heredoc. Remove the spaces or the comment there.",
+				Subject: d.Subject,
 			}}
 		}
 	}
@@ -71,8 +72,9 @@ func deepProblem(rng *hcl.Range) hcl.Diagnostics {
 	return hcl.Diagnostics{{
 		Severity: hcl.DiagError,
 		Summary:  "Nested too deeply",
-		Detail:   fmt.Sprintf("Operators and brackets can be nested at most %d levels deep. Split the expression with locals.", maxDepth),
-		Subject:  rng,
+		Detail: fmt.Sprintf(
+			"Operators and brackets can be nested at most %d levels deep. Split the expression with locals.", maxDepth),
+		Subject: rng,
 	}}
 }
 
@@ -122,8 +124,8 @@ func modest(literal string) bool {
 	return !scientific || err == nil && n >= -digits && n <= digits
 }
 
-// gauge estimates the depth of the syntax tree: each open bracket, and each operator since the last comma or assignment in it, can add one
-// level.
+// gauge estimates the depth of the syntax tree: each open bracket, and each operator since the last comma or assignment
+// in it, can add one level.
 type gauge struct {
 	open  []int // levels so far, per open bracket
 	depth int   // the sum of open, and its length

@@ -27,7 +27,9 @@ const (
 )
 
 // autoSeverities are the values of auto: the lowest severity that is patched automatically.
-var autoSeverities = []string{string(core.AdvisoryCritical), string(core.AdvisoryHigh), string(core.AdvisoryMedium), string(core.AdvisoryLow)}
+var autoSeverities = []string{
+	string(core.AdvisoryCritical), string(core.AdvisoryHigh), string(core.AdvisoryMedium), string(core.AdvisoryLow),
+}
 
 // patch reads the patch block, and max_age of the rollout block: both belong to the service and not to its revisions.
 func (s *serviceDecoder) patch(d *core.Declared) {
@@ -49,7 +51,9 @@ func (s *serviceDecoder) patch(d *core.Declared) {
 func (f *fields) windows() (windows []core.PolicyWindow) {
 	f.each("window", func(name string, block *hcl.Block) {
 		w := f.read(block, windowSchema, below(f.path, "window", name)...)
-		windows = append(windows, core.PolicyWindow{Name: name, From: w.text("from", ""), To: w.text("to", ""), Zone: w.text("zone", defaultZone)})
+		windows = append(windows, core.PolicyWindow{
+			Name: name, From: w.text("from", ""), To: w.text("to", ""), Zone: w.text("zone", defaultZone),
+		})
 	})
 	return windows
 }
@@ -69,7 +73,8 @@ func normalPatch(declared *core.PatchSpec) *core.PatchSpec {
 		return nil
 	}
 	s := *declared
-	s.Follow, s.Auto = strings.ToLower(withoutSpaces(s.Follow)), core.AdvisorySeverity(strings.ToLower(strings.TrimSpace(string(s.Auto))))
+	s.Follow, s.Auto = strings.ToLower(withoutSpaces(s.Follow)),
+		core.AdvisorySeverity(strings.ToLower(strings.TrimSpace(string(s.Auto))))
 	s.Windows = normalWindows(s.Windows)
 	return &s
 }
@@ -84,8 +89,9 @@ func (s *serviceChecker) patch(d *core.Declared) {
 	}
 	s.follow(p.Follow)
 	if p.Auto != "" && !slices.Contains(autoSeverities, string(p.Auto)) {
-		s.fault("Unknown severity", fmt.Sprintf("auto is the lowest severity that is patched automatically: one of %s, not %q.%s",
-			names(autoSeverities), p.Auto, suggest(string(p.Auto), autoSeverities)), "patch", "auto")
+		s.fault("Unknown severity",
+			fmt.Sprintf("auto is the lowest severity that is patched automatically: one of %s, not %q.%s",
+				names(autoSeverities), p.Auto, suggest(string(p.Auto), autoSeverities)), "patch", "auto")
 	}
 	if len(p.Windows) > maxSchedules {
 		s.fault("Too many", fmt.Sprintf("At most %d windows are allowed.", maxSchedules), "patch")
@@ -128,7 +134,8 @@ func (s *serviceChecker) follow(text string) {
 	}
 }
 
-// DiffPatch lists the differences between two patch settings of a service: "patch.follow", "rollout.max_age". nil means no settings.
+// DiffPatch lists the differences between two patch settings of a service: "patch.follow", "rollout.max_age". nil means
+// no settings.
 func DiffPatch(older, newer *core.PatchSpec) []core.Diff {
 	return diffLeaves(flattenPatch(older), flattenPatch(newer), nil)
 }

@@ -44,18 +44,22 @@ func TestPatchIsOfTheService(t *testing.T) {
 	if diags != "" {
 		t.Fatal(diags)
 	}
-	want := &core.PatchSpec{Follow: "1.4.x", Auto: core.AdvisoryHigh, MaxAge: core.Duration(14 * 24 * time.Hour), Windows: []core.PolicyWindow{
-		{Name: "nights", From: "Mon-Fri 02:00", To: "Mon-Fri 05:00", Zone: "UTC"},
-	}}
+	want := &core.PatchSpec{
+		Follow: "1.4.x", Auto: core.AdvisoryHigh, MaxAge: core.Duration(14 * 24 * time.Hour), Windows: []core.PolicyWindow{
+			{Name: "nights", From: "Mon-Fri 02:00", To: "Mon-Fri 05:00", Zone: "UTC"},
+		},
+	}
 	d := set.Services[0]
 	if !reflect.DeepEqual(d.Patch, want) || d.NoPatch {
 		t.Errorf("%+v", d.Patch)
 	}
 	without, _ := patched(t, `source = "web:1.4.2"`, "")
-	if !without.Services[0].NoPatch || without.Services[0].Patch != nil || !reflect.DeepEqual(without.Services[0].Spec, d.Spec) {
+	if !without.Services[0].NoPatch || without.Services[0].Patch != nil ||
+		!reflect.DeepEqual(without.Services[0].Spec, d.Spec) {
 		t.Errorf("%+v", without.Services[0])
 	}
-	if diff := spec.DiffPatch(nil, want); len(diff) != 4 || diff[3] != (core.Diff{Path: "rollout.max_age", New: "336h0m0s"}) {
+	if diff := spec.DiffPatch(nil, want); len(diff) != 4 ||
+		diff[3] != (core.Diff{Path: "rollout.max_age", New: "336h0m0s"}) {
 		t.Errorf("%+v", diff)
 	}
 }
@@ -79,7 +83,8 @@ func TestPatchFaults(t *testing.T) {
 		}
 	}
 	sum := `checksum = "sha256:` + strings.Repeat("a", 64) + `"`
-	if _, diags := patched(t, "source = \"web:1.4.2\"\n"+sum, `patch { follow = "1.4.x" }`); !strings.Contains(diags, "checksum") {
+	if _, diags := patched(t, "source = \"web:1.4.2\"\n"+sum, `patch { follow = "1.4.x" }`); !strings.Contains(diags,
+		"checksum") {
 		t.Error(diags)
 	}
 }

@@ -40,7 +40,8 @@ func (f fault) where() string {
 
 // labelled are the steps that a name follows.
 var labelled = map[string]bool{
-	"service": true, "config": true, "port": true, "mount": true, "health": true, "route": true, "smoke": true, "env": true,
+	"service": true, "config": true, "port": true, "mount": true, "health": true, "route": true,
+	"smoke": true, "env": true,
 	"target": true, "step": true, "schedule": true, "policy": true, "window": true, "source": true,
 }
 

@@ -12,11 +12,11 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// placeholders are the values that are known only when an instance is created. Drivers replace them in strings of the compute block and in
-// env, and nodes in configs. Nil means that they are not allowed.
+// placeholders are the values that are known only when an instance is created. Drivers replace them in strings of the
+// compute block and in env, and nodes in configs. Nil means that they are not allowed.
 //
-// During evaluation, a placeholder has holderMark instead of its opening brace. This distinguishes it from other text that looks the same
-// and must reach the instance unchanged.
+// During evaluation, a placeholder has holderMark instead of its opening brace. This distinguishes it from other text
+// that looks the same and must reach the instance unchanged.
 type placeholders struct {
 	ports   []string
 	secrets []string // nil: secrets are not allowed
@@ -56,12 +56,14 @@ func marked(placeholder string) string {
 }
 
 var (
-	errHolderChanged = errors.New("the values of port.NAME, instance.id, secret.NAME and service.NAME are known only when an instance is created, so functions cannot change them; you can only combine them with other text")
-	errHolderDollar  = errors.New("a $ directly before port.NAME, instance.id, secret.NAME or service.NAME is not supported")
+	errHolderChanged = errors.New("the values of port.NAME, instance.id, secret.NAME and service.NAME are known only " +
+		"when an instance is created, so functions cannot change them; you can only combine them with other text")
+	errHolderDollar = errors.New(
+		"a $ directly before port.NAME, instance.id, secret.NAME or service.NAME is not supported")
 )
 
-// store converts a plain value to the form for drivers: with placeholders as ${…}, and with literal ${ escaped if the driver expands the
-// value.
+// store converts a plain value to the form for drivers: with placeholders as ${…}, and with literal ${ escaped if the
+// driver expands the value.
 func (p *placeholders) store(v any, expanded bool) (any, error) {
 	var err error
 	switch v := v.(type) {
@@ -69,17 +71,20 @@ func (p *placeholders) store(v any, expanded bool) (any, error) {
 		return p.storeText(v, expanded)
 	case []any:
 		for i := range v {
-			if v[i], err = p.store(v[i], expanded); err != nil {
+			v[i], err = p.store(v[i], expanded)
+			if err != nil {
 				return nil, err
 			}
 		}
 	case map[string]any:
 		out := make(map[string]any, len(v))
 		for key, element := range v {
-			if key, err = p.storeText(key, false); err != nil {
+			key, err = p.storeText(key, false)
+			if err != nil {
 				return nil, err
 			}
-			if out[key], err = p.store(element, expanded); err != nil {
+			out[key], err = p.store(element, expanded)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -121,14 +126,16 @@ func (p *placeholders) has(name string) bool {
 	return isPort && slices.Contains(p.ports, port) || name == rootInstance+".id"
 }
 
-// readEscapes gives $$${ in an expression the meaning of $${: a literal ${. Declarations use both for values that a driver expands.
+// readEscapes gives $$${ in an expression the meaning of $${: a literal ${. Declarations use both for values that a
+// driver expands.
 func readEscapes(expr hcl.Expression) {
 	node, ok := expr.(hclsyntax.Node)
 	if !ok {
 		return
 	}
 	hclsyntax.VisitAll(node, func(n hclsyntax.Node) hcl.Diagnostics { //nolint:errcheck // it makes none
-		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.String && literal.Val.IsKnown() && !literal.Val.IsNull() {
+		if literal, ok := n.(*hclsyntax.LiteralValueExpr); ok && literal.Val.Type() == cty.String &&
+			literal.Val.IsKnown() && !literal.Val.IsNull() {
 			literal.Val = cty.StringVal(strings.ReplaceAll(literal.Val.AsString(), "$${", "${"))
 		}
 		return nil

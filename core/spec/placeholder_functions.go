@@ -11,8 +11,8 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// A function or an operator sees the name of a placeholder, not its value. So it gets a placeholder only if its result is right for
-// every value.
+// A function or an operator sees the name of a placeholder, not its value. So it gets a placeholder only if its result
+// is right for every value.
 
 const (
 	holderPrefix = "$" + holderMark
@@ -26,8 +26,9 @@ var (
 	// verbPattern has the groups: flags, width and precision; the number of the argument; the letter.
 	verbPattern = regexp.MustCompile(`%([^a-zA-Z%\[]*)(?:\[([0-9]+)\])?([a-zA-Z%])`)
 
-	errHolderCompared = errors.New("the values of port.NAME, instance.id, secret.NAME and service.NAME are known only when an instance " +
-		"is created, so they cannot be compared; use a variable for the condition")
+	errHolderCompared = errors.New(
+		"the values of port.NAME, instance.id, secret.NAME and service.NAME are known only when an instance " +
+			"is created, so they cannot be compared; use a variable for the condition")
 )
 
 // holderRule reports whether a function gives the right result if args[i] contains a placeholder.
@@ -35,14 +36,17 @@ type holderRule func(args []cty.Value, i int) bool
 
 // holderRules has the functions that accept placeholders. All others refuse them.
 var holderRules = map[string]holderRule{
-	"coalesce": anyArgument, "compact": anyArgument, "concat": anyArgument, "flatten": anyArgument, "formatlist": isFormattedAsIs,
-	"format": isFormattedAsIs, "join": anyArgument, "keys": anyArgument, "merge": anyArgument, "reverse": anyArgument,
+	"coalesce": anyArgument, "compact": anyArgument, "concat": anyArgument, "flatten": anyArgument,
+	"formatlist": isFormattedAsIs,
+	"format":     isFormattedAsIs, "join": anyArgument, "keys": anyArgument, "merge": anyArgument, "reverse": anyArgument,
 	"tolist": anyArgument, "tomap": anyArgument, "tostring": anyArgument, "values": anyArgument,
 	"chomp": hasNoSecretAtEnds, "trimspace": hasNoSecretAtEnds,
-	"element": exceptArgument(1), "lookup": exceptArgument(1), "templatefile": exceptArgument(0), "zipmap": exceptArgument(0),
-	"slice":      func(_ []cty.Value, i int) bool { return i == 0 },
-	"length":     func(args []cty.Value, _ int) bool { return args[0].Type() != cty.String },
-	"jsonencode": func(args []cty.Value, _ int) bool { return !containsText(args[0], secretPrefix) }, // it could need escapes
+	"element": exceptArgument(1), "lookup": exceptArgument(1), "templatefile": exceptArgument(0),
+	"zipmap": exceptArgument(0),
+	"slice":  func(_ []cty.Value, i int) bool { return i == 0 },
+	"length": func(args []cty.Value, _ int) bool { return args[0].Type() != cty.String },
+	// it could need escapes
+	"jsonencode": func(args []cty.Value, _ int) bool { return !containsText(args[0], secretPrefix) },
 	"split": func(args []cty.Value, i int) bool {
 		return i == 1 && isOutsideHolders(toText(args[0]), toText(args[1]))
 	},
@@ -89,7 +93,8 @@ func isFormattedAsIs(args []cty.Value, i int) bool {
 			n, _ = strconv.Atoi(number) // format refuses a number that is too large
 		}
 		needsNoEscapes := !containsText(args[i], secretPrefix)
-		isCopied := letter == "s" || letter == "v" && (needsNoEscapes || args[i].Type() == cty.String) || letter == "q" && needsNoEscapes
+		isCopied := letter == "s" || letter == "v" && (needsNoEscapes || args[i].Type() == cty.String) ||
+			letter == "q" && needsNoEscapes
 		if n == i && (options != "" || !isCopied) {
 			return false
 		}
@@ -137,15 +142,16 @@ func guardHolders(functions map[string]function.Function) map[string]function.Fu
 	return functions
 }
 
-// guardComparison makes == and != refuse placeholders, except against null and "": their values are never empty. The other operators
-// need numbers or booleans, to which a placeholder does not convert.
+// guardComparison makes == and != refuse placeholders, except against null and "": their values are never empty. The
+// other operators need numbers or booleans, to which a placeholder does not convert.
 func guardComparison(n *hclsyntax.BinaryOpExpr) {
 	if n.Op != hclsyntax.OpEqual && n.Op != hclsyntax.OpNotEqual {
 		return
 	}
 	isEmpty := func(v cty.Value) bool { return v.IsNull() || v.Type() == cty.String && toText(v) == "" }
 	n.Op = &hclsyntax.Operation{Type: cty.Bool, Impl: guard(n.Op.Impl, func(args []cty.Value) error {
-		if isEmpty(args[0]) || isEmpty(args[1]) || !containsText(args[0], holderPrefix) && !containsText(args[1], holderPrefix) {
+		if isEmpty(args[0]) || isEmpty(args[1]) ||
+			!containsText(args[0], holderPrefix) && !containsText(args[1], holderPrefix) {
 			return nil
 		}
 		return errHolderCompared

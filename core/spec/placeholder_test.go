@@ -31,7 +31,10 @@ func TestPlaceholders(t *testing.T) {
 		{`var.t`, "cost $${x} $${instance.id}", "cost ${x} ${instance.id}"},
 		{`"${var.t}:${port.http}"`, "cost $${x} $${instance.id}:${port.http}", "cost ${x} ${instance.id}:8080"},
 		{`file(` + quoted(script) + `)`, strings.ReplaceAll(text, "${", "$${"), text},
-		{`join(",", [port.http, jsonencode({ id = instance.id })])`, `${port.http},{"id":"${instance.id}"}`, `8080,{"id":"web-1"}`},
+		{
+			`join(",", [port.http, jsonencode({ id = instance.id })])`, `${port.http},{"id":"${instance.id}"}`,
+			`8080,{"id":"web-1"}`,
+		},
 		{`format("%s|", port.http)`, "${port.http}|", "8080|"},
 	} {
 		set := evaluate(t, `
@@ -74,7 +77,8 @@ service "web" {
   }
   port "http" {}
 }`, spec.Options{})
-	if config := string(set.Services[0].Spec.Compute.Config); !strings.Contains(config, `"labels":{"a${port.http}":"https://${1}/$${2}"}`) {
+	if config := string(set.Services[0].Spec.Compute.Config); !strings.Contains(config,
+		`"labels":{"a${port.http}":"https://${1}/$${2}"}`) {
 		t.Error(config)
 	}
 }

@@ -31,7 +31,8 @@ var (
 
 // constraintValues is the maximum number of values for each operator. The minimum is one, or 0 if the maximum is 0.
 var constraintValues = map[core.ConstraintOperator]int{
-	core.ConstraintEqual: 1, core.ConstraintNotEqual: 1, core.ConstraintIn: maxPlaceValues, core.ConstraintNotIn: maxPlaceValues,
+	core.ConstraintEqual: 1, core.ConstraintNotEqual: 1, core.ConstraintIn: maxPlaceValues,
+	core.ConstraintNotIn:  maxPlaceValues,
 	core.ConstraintExists: 0, core.ConstraintNotExists: 0,
 }
 
@@ -92,7 +93,9 @@ func normalisePlacement(s *core.Spec) {
 		c.Values = slices.Compact(sorted(c.Values, strings.Compare))
 		constraints[i] = c
 	}
-	s.Constraints = slices.CompactFunc(sorted(constraints, compareConstraints), func(a, b core.Constraint) bool { return compareConstraints(a, b) == 0 })
+	s.Constraints = slices.CompactFunc(sorted(constraints, compareConstraints), func(a, b core.Constraint) bool {
+		return compareConstraints(a, b) == 0
+	})
 	spread := make([]core.Spread, len(s.Spread))
 	for i := range s.Spread {
 		spread[i] = core.Spread{Attribute: normalAttribute(s.Spread[i].Attribute)}
@@ -101,26 +104,32 @@ func normalisePlacement(s *core.Spec) {
 }
 
 func compareConstraints(a, b core.Constraint) int {
-	return cmp.Or(cmp.Compare(a.Attribute, b.Attribute), cmp.Compare(a.Operator, b.Operator), slices.Compare(a.Values, b.Values))
+	return cmp.Or(cmp.Compare(a.Attribute, b.Attribute), cmp.Compare(a.Operator, b.Operator),
+		slices.Compare(a.Values, b.Values))
 }
 
 func (s *serviceChecker) placement() {
 	if n := len(s.spec.Constraints); n > maxConstraints {
-		s.fault("Too many constraints", fmt.Sprintf("A service has at most %d constraints, not %d.", maxConstraints, n), "constraint")
+		s.fault("Too many constraints", fmt.Sprintf("A service has at most %d constraints, not %d.", maxConstraints, n),
+			"constraint")
 		return
 	}
 	for i := range s.spec.Constraints {
-		s.constraint(&s.spec.Constraints[i], func(name string) []string { return []string{"constraint", strconv.Itoa(i), name} })
+		s.constraint(&s.spec.Constraints[i], func(name string) []string {
+			return []string{"constraint", strconv.Itoa(i), name}
+		})
 	}
 	if n := len(s.spec.Spread); n > maxSpread {
-		s.fault("Too many spread blocks", fmt.Sprintf("A service has at most %d spread blocks, not %d.", maxSpread, n), "spread")
+		s.fault("Too many spread blocks", fmt.Sprintf("A service has at most %d spread blocks, not %d.", maxSpread, n),
+			"spread")
 		return
 	}
 	seen := map[string]bool{}
 	for i, spread := range s.spec.Spread {
 		s.placeAttribute(spread.Attribute, "spread", strconv.Itoa(i), "attribute")
 		if seen[spread.Attribute] {
-			s.fault("Declared twice", fmt.Sprintf("There is already a spread block for %q.", spread.Attribute), "spread", strconv.Itoa(i), "attribute")
+			s.fault("Declared twice", fmt.Sprintf("There is already a spread block for %q.", spread.Attribute),
+				"spread", strconv.Itoa(i), "attribute")
 		}
 		seen[spread.Attribute] = true
 	}
@@ -131,14 +140,17 @@ func (s *serviceChecker) constraint(c *core.Constraint, at func(name string) []s
 	most, known := constraintValues[c.Operator]
 	switch n := len(c.Values); {
 	case !known:
-		s.fault("Unknown operator", fmt.Sprintf("The operator of a constraint must be one of %s, not %q.", operatorNames(), c.Operator), at("operator")...)
+		s.fault("Unknown operator", fmt.Sprintf("The operator of a constraint must be one of %s, not %q.",
+			operatorNames(), c.Operator), at("operator")...)
 		return
 	case most == 0 && n > 0:
 		s.fault("Unexpected value", fmt.Sprintf("The operator %q takes no value.", c.Operator), at("value")...)
 	case most == 1 && n != 1:
-		s.fault("One value", fmt.Sprintf("The operator %q takes one value, not %d. For several values, use in or not_in.", c.Operator, n), at("value")...)
+		s.fault("One value", fmt.Sprintf("The operator %q takes one value, not %d. For several values, use in or not_in.",
+			c.Operator, n), at("value")...)
 	case most > 1 && (n == 0 || n > most):
-		s.fault("Wrong number of values", fmt.Sprintf("The operator %q takes 1 to %d values, not %d.", c.Operator, most, n), at("values")...)
+		s.fault("Wrong number of values",
+			fmt.Sprintf("The operator %q takes 1 to %d values, not %d.", c.Operator, most, n), at("values")...)
 	}
 	for _, v := range c.Values {
 		if len(v) > maxPlaceText {
@@ -160,7 +172,8 @@ func (s *serviceChecker) placeAttribute(name string, at ...string) {
 	case isLabel && label != "", name == "node.name", name == "target.name", name == "driver.version":
 	default:
 		s.fault("Unknown attribute", fmt.Sprintf(
-			"A node has no attribute %q. Use node.labels.NAME (or only NAME), node.name, target.name or driver.version.", name), at...)
+			"A node has no attribute %q. Use node.labels.NAME (or only NAME), node.name, target.name or driver.version.", name),
+			at...)
 	}
 }
 

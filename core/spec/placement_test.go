@@ -95,10 +95,15 @@ func TestPlacementIsChecked(t *testing.T) {
 		{"long attribute", rule(strings.Repeat("x", 300), core.ConstraintExists), "at most 256 bytes"},
 		{"too many constraints", func(s *core.Spec) {
 			for _, v := range many {
-				s.Constraints = append(s.Constraints, core.Constraint{Attribute: "rack", Operator: core.ConstraintNotEqual, Values: []string{v}})
+				s.Constraints = append(s.Constraints, core.Constraint{
+					Attribute: "rack", Operator: core.ConstraintNotEqual, Values: []string{v},
+				})
 			}
 		}, "at most 32 constraints"},
-		{"spread twice", func(s *core.Spec) { s.Spread = []core.Spread{{Attribute: "zone"}, {Attribute: "node.labels.zone"}} }, "already"},
+		{
+			"spread twice",
+			func(s *core.Spec) { s.Spread = []core.Spread{{Attribute: "zone"}, {Attribute: "node.labels.zone"}} }, "already",
+		},
 		{"spread over nothing", func(s *core.Spec) { s.Spread = []core.Spread{{}} }, "has no attribute"},
 		{"spread over too much", func(s *core.Spec) {
 			for _, v := range many[:5] {
@@ -126,7 +131,8 @@ func TestPlacementInADiff(t *testing.T) {
 	})
 	next := placed(func(s *core.Spec) {
 		s.Constraints = []core.Constraint{
-			{Attribute: "rack", Operator: core.ConstraintIn, Values: []string{"a", "b"}}, {Attribute: "rack", Operator: core.ConstraintNotEqual, Values: []string{"c"}},
+			{Attribute: "rack", Operator: core.ConstraintIn, Values: []string{"a", "b"}},
+			{Attribute: "rack", Operator: core.ConstraintNotEqual, Values: []string{"c"}},
 		}
 		s.Spread = []core.Spread{{Attribute: "zone"}}
 	})

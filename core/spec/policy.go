@@ -16,10 +16,12 @@ var policySchema = &hcl.BodySchema{
 	Blocks:     []hcl.BlockHeaderSchema{{Type: "rule", LabelNames: []string{"name"}}},
 }
 
-var windowSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "from", Required: true}, {Name: "to", Required: true}, {Name: "zone"}}}
+var windowSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "from", Required: true}, {Name: "to", Required: true}, {Name: "zone"}},
+}
 
-// Policies returns the policies that the files declare with these variables, normalised, checked and sorted by name. It returns none if
-// there are errors.
+// Policies returns the policies that the files declare with these variables, normalised, checked and sorted by name. It
+// returns none if there are errors.
 func (s *Sources) Policies(opts Options) ([]core.DeclaredPolicy, hcl.Diagnostics) {
 	e := newEvaluation(s, opts, "policy")
 	e.others = append(e.others, "test")
@@ -60,7 +62,8 @@ func policyFault(f policy.Fault) string {
 
 // normalPolicy sorts lists, and formats times in the canonical way.
 func normalPolicy(s core.PolicySpec) core.PolicySpec {
-	s.Applies, s.Require, s.Message = strings.TrimSpace(s.Applies), strings.TrimSpace(s.Require), strings.TrimSpace(s.Message)
+	s.Applies, s.Require, s.Message = strings.TrimSpace(s.Applies), strings.TrimSpace(s.Require),
+		strings.TrimSpace(s.Message)
 	if s.Rule == nil {
 		return s
 	}
@@ -85,11 +88,13 @@ func (e *evaluation) policy(block *hcl.Block) {
 	}
 	before := len(e.diags)
 	p := core.DeclaredPolicy{Name: name, Spec: core.PolicySpec{
-		Level: core.PolicyLevel(f.text("level", "")), Applies: f.text("applies", ""), Require: f.text("require", ""), Message: f.text("message", ""),
-		Rule: f.rule(),
+		Level: core.PolicyLevel(f.text("level", "")), Applies: f.text("applies", ""), Require: f.text("require", ""),
+		Message: f.text("message", ""),
+		Rule:    f.rule(),
 	}}
 	if !f.given("level") {
-		f.require("level", `A policy needs a level: "observe" only records violations, "warn" also shows them to the user, and "deny" refuses the change.`)
+		f.require("level", `A policy needs a level: "observe" only records violations, "warn" also shows them to the `+
+			`user, and "deny" refuses the change.`)
 	}
 	if e.diags[before:].HasErrors() {
 		return
@@ -114,13 +119,16 @@ func (f *fields) rule() *core.PolicyRule {
 	}
 	block := blocks[0]
 	if len(blocks) > 1 {
-		f.addError("Several rules", fmt.Sprintf("A policy can have only one rule. Write a separate policy for each. The first rule is at %s.", position(block.DefRange)), blocks[1].DefRange)
+		f.addError("Several rules",
+			fmt.Sprintf("A policy can have only one rule. Write a separate policy for each. The first rule is at %s.",
+				position(block.DefRange)), blocks[1].DefRange)
 	}
 	name := block.Labels[0]
 	options, is := policy.Options(name)
 	if !is {
-		f.addError("Unknown rule", fmt.Sprintf("No rule named %q.%s The rules are %s. For anything else, write a condition with require.",
-			name, suggest(name, policy.Rules()), names(policy.Rules())), block.LabelRanges[0])
+		f.addError("Unknown rule",
+			fmt.Sprintf("No rule named %q.%s The rules are %s. For anything else, write a condition with require.",
+				name, suggest(name, policy.Rules()), names(policy.Rules())), block.LabelRanges[0])
 		return nil
 	}
 	schema := &hcl.BodySchema{}
@@ -132,7 +140,9 @@ func (f *fields) rule() *core.PolicyRule {
 		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: o})
 	}
 	r := f.read(block, schema, below(f.path, "rule")...)
-	rule := &core.PolicyRule{Name: name, Verbs: r.texts("verbs"), Keys: r.texts("keys"), Least: int(r.integer("least", 0)), Most: r.amounts()}
+	rule := &core.PolicyRule{
+		Name: name, Verbs: r.texts("verbs"), Keys: r.texts("keys"), Least: int(r.integer("least", 0)), Most: r.amounts(),
+	}
 	switch name {
 	case "registries":
 		rule.Registries = r.texts("allow")
@@ -143,7 +153,8 @@ func (f *fields) rule() *core.PolicyRule {
 		rule.MaxAge = r.duration("age", 0, true)
 	}
 	rule.Windows = r.windows()
-	rule.Severity, rule.Fixable, rule.Exploited, rule.Known = core.AdvisorySeverity(r.text("severity", "")), r.flag("fixable"), r.flag("exploited"), r.flag("known")
+	rule.Severity, rule.Fixable, rule.Exploited, rule.Known = core.AdvisorySeverity(r.text("severity", "")),
+		r.flag("fixable"), r.flag("exploited"), r.flag("known")
 	if r.given("grace") {
 		rule.Grace = r.duration("grace", 0, true)
 	}

@@ -15,7 +15,15 @@ import (
 
 var (
 	caseSchema = &hcl.BodySchema{
-		Attributes: []hcl.AttributeSchema{{Name: "breaks"}, {Name: "keeps"}, {Name: "message"}, {Name: "now"}, {Name: "ages"}, {Name: "unknown"}, {Name: "signed_by"}},
+		Attributes: []hcl.AttributeSchema{
+			{Name: "breaks"},
+			{Name: "keeps"},
+			{Name: "message"},
+			{Name: "now"},
+			{Name: "ages"},
+			{Name: "unknown"},
+			{Name: "signed_by"},
+		},
 		Blocks: []hcl.BlockHeaderSchema{
 			{Type: "service", LabelNames: []string{"name"}},
 			{Type: "previous", LabelNames: []string{"name"}},
@@ -24,7 +32,9 @@ var (
 			{Type: "vulnerability", LabelNames: []string{"id"}},
 		},
 	}
-	changeSchema        = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "verb"}, {Name: "principal"}, {Name: "role"}, {Name: "reason"}}}
+	changeSchema = &hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "verb"}, {Name: "principal"}, {Name: "role"}, {Name: "reason"}},
+	}
 	vulnerabilitySchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 		{Name: "severity"}, {Name: "package"}, {Name: "version"}, {Name: "fixed"}, {Name: "exploited"}, {Name: "age"},
 	}}
@@ -55,7 +65,8 @@ func (e *evaluation) policyCase(block *hcl.Block) {
 	f := e.read(block, caseSchema, "test", name)
 	c := policy.Case{Name: name, Breaks: f.texts("breaks"), Keeps: f.texts("keeps"), Message: f.text("message", "")}
 	if len(c.Breaks)+len(c.Keeps) == 0 {
-		f.require("expectation", `A test needs breaks or keeps, the policies that its service violates or keeps: breaks = ["own-images"].`)
+		f.require("expectation",
+			`A test needs breaks or keeps, the policies that its service violates or keeps: breaks = ["own-images"].`)
 	}
 	c.Question.Now = f.time("now", caseTime)
 	service := policy.Service{}
@@ -83,7 +94,9 @@ func (e *evaluation) policyCase(block *hcl.Block) {
 			if err != nil {
 				f.addError("Invalid duration", sentence(err.Error()), f.place("ages"))
 			}
-			service.Instances = append(service.Instances, core.Instance{Service: service.Name, Created: c.Question.Now.Add(-age), Desired: core.DesiredRun})
+			service.Instances = append(service.Instances, core.Instance{
+				Service: service.Name, Created: c.Question.Now.Add(-age), Desired: core.DesiredRun,
+			})
 		}
 	} else {
 		c.Question.Change = f.caseChange()
@@ -120,8 +133,8 @@ func (f *fields) caseService(block *hcl.Block) *policy.State {
 	return Pinned(d)
 }
 
-// Pinned returns a declared service in the form for policies. No driver has determined the digest of its artifact, so it has the declared
-// checksum, or else a made-up digest.
+// Pinned returns a declared service in the form for policies. No driver has determined the digest of its artifact, so
+// it has the declared checksum, or else a made-up digest.
 func Pinned(d *core.Declared) *policy.State {
 	s := d.Spec
 	switch a := &s.Artifact; {
@@ -143,7 +156,8 @@ func (f *fields) caseChange() *policy.Change {
 	change.Verb, change.Principal = c.text("verb", change.Verb), c.text("principal", change.Principal)
 	change.Role, change.Reason = core.AccessRole(c.text("role", string(change.Role))), c.text("reason", "")
 	if !slices.Contains(policy.Verbs, change.Verb) {
-		f.addError("Unknown change", fmt.Sprintf("No change named %q.%s Use one of %s.", change.Verb, suggest(change.Verb, policy.Verbs), names(policy.Verbs)), c.place("verb"))
+		f.addError("Unknown change", fmt.Sprintf("No change named %q.%s Use one of %s.",
+			change.Verb, suggest(change.Verb, policy.Verbs), names(policy.Verbs)), c.place("verb"))
 	}
 	return change
 }
@@ -151,8 +165,9 @@ func (f *fields) caseChange() *policy.Change {
 func (f *fields) caseVulnerability(id string, block *hcl.Block, now time.Time) core.Vulnerability {
 	v := f.read(block, vulnerabilitySchema, below(f.path, "vulnerability", id)...)
 	return core.Vulnerability{
-		ID: id, Package: v.text("package", "package"), Version: v.text("version", "1.0"), Severity: core.AdvisorySeverity(v.text("severity", string(core.AdvisoryCritical))),
-		Fixed: v.texts("fixed"), Exploited: v.flag("exploited"), Since: now.Add(-v.duration("age", 0, true).Std()),
+		ID: id, Package: v.text("package", "package"), Version: v.text("version", "1.0"),
+		Severity: core.AdvisorySeverity(v.text("severity", string(core.AdvisoryCritical))),
+		Fixed:    v.texts("fixed"), Exploited: v.flag("exploited"), Since: now.Add(-v.duration("age", 0, true).Std()),
 	}
 }
 
@@ -192,6 +207,8 @@ func (f *fields) time(name string, fallback time.Time) time.Time {
 		}
 		text = normalTime(text)
 	}
-	f.addError("Invalid time", fmt.Sprintf(`%q is not a valid date with a time. Examples: "2026-12-19 18:00" (UTC), "2026-12-19T18:00:00+01:00".`, text), f.place(name))
+	f.addError("Invalid time",
+		fmt.Sprintf(`%q is not a valid date with a time. Examples: "2026-12-19 18:00" (UTC), "2026-12-19T18:00:00+01:00".`,
+			text), f.place(name))
 	return fallback
 }

@@ -81,7 +81,12 @@ func TestPolicies(t *testing.T) {
 			Level: core.PolicyWarns, Applies: "service.compute.driver == 'docker'", Message: "images come from registry.example",
 			Require: "service.artifact.registry == 'registry.example'\n  && service.artifact.tag != 'latest'",
 		}},
-		{Name: "small", Spec: core.PolicySpec{Level: core.PolicyObserves, Rule: &core.PolicyRule{Name: "limits", Most: core.Resources{CPU: 2000, Memory: 1 << 30}}}},
+		{
+			Name: "small", Spec: core.PolicySpec{
+				Level: core.PolicyObserves,
+				Rule:  &core.PolicyRule{Name: "limits", Most: core.Resources{CPU: 2000, Memory: 1 << 30}},
+			},
+		},
 		{Name: "weekend", Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{
 			Name: "freeze", Verbs: []string{"apply", "return"}, Windows: []core.PolicyWindow{
 				{Name: "christmas", From: "2026-12-24 12:00", To: "2026-12-27 00:00", Zone: "UTC"},
@@ -124,14 +129,17 @@ func TestPolicyWarnings(t *testing.T) {
 		"previous.?count.orValue(0) <= service.count":         "",
 		"service.scale == null || service.scale.min > 1":      "",
 	} {
-		dir := write(t, map[string]string{"policies.hcl": "policy \"x\" {\n  level = \"deny\"\n  require = \"" + condition + "\"\n}\n"})
+		dir := write(t, map[string]string{
+			"policies.hcl": "policy \"x\" {\n  level = \"deny\"\n  require = \"" + condition + "\"\n}\n",
+		})
 		sources, diags := spec.Load([]string{dir})
 		if diags.HasErrors() {
 			t.Fatal(text(t, diags, sources.Files()))
 		}
 		policies, diags := sources.Policies(spec.Options{})
 		shown := text(t, diags, sources.Files())
-		if len(policies) != 1 || (want == "") != (len(diags) == 0) || !strings.Contains(strings.ToLower(strings.Join(strings.Fields(shown), " ")), want) {
+		if len(policies) != 1 || (want == "") != (len(diags) == 0) ||
+			!strings.Contains(strings.ToLower(strings.Join(strings.Fields(shown), " ")), want) {
 			t.Errorf("%s: %s, want %q", condition, shown, want)
 		}
 	}
@@ -147,9 +155,22 @@ func TestAdmitPolicy(t *testing.T) {
 		{"Web", core.PolicySpec{Level: core.PolicyDenies, Require: "true"}, `policy "Web"`},
 		{"web", core.PolicySpec{Level: "refuse", Require: "true"}, `"refuse" is not a valid level`},
 		{"web", core.PolicySpec{Level: core.PolicyDenies}, "requires nothing"},
-		{"web", core.PolicySpec{Level: core.PolicyDenies, Require: "service.nam == ''"}, `has no field "nam". Did you mean "name"?`},
-		{"web", core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "registry"}}, `"registry" is not a valid rule`},
-		{"web", core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "freeze", Windows: []core.PolicyWindow{{Name: "x", From: "Fri 16:00", To: "never"}}}}, `rule, window "x", to`},
+		{
+			"web",
+			core.PolicySpec{Level: core.PolicyDenies, Require: "service.nam == ''"},
+			`has no field "nam". Did you mean "name"?`,
+		},
+		{
+			"web",
+			core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "registry"}},
+			`"registry" is not a valid rule`,
+		},
+		{
+			"web", core.PolicySpec{
+				Level: core.PolicyDenies,
+				Rule:  &core.PolicyRule{Name: "freeze", Windows: []core.PolicyWindow{{Name: "x", From: "Fri 16:00", To: "never"}}},
+			}, `rule, window "x", to`,
+		},
 	} {
 		_, err := spec.AdmitPolicy(core.DeclaredPolicy{Name: c.name, Spec: c.spec})
 		if core.CodeOf(err) != core.CodeInvalid || !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(c.want)) {
@@ -220,7 +241,8 @@ test "what runs" {
 		t.Fatalf("%d tests\n%s", len(cases), text(t, diags, sources.Files()))
 	}
 	second := cases[1].Question
-	if s := second.Services[0]; len(s.Differences) != 1 || s.Differences[0].Path != "env.MODE" || second.Change.Principal != "token:ci" ||
+	if s := second.Services[0]; len(s.Differences) != 1 || s.Differences[0].Path != "env.MODE" ||
+		second.Change.Principal != "token:ci" ||
 		second.Nodes[0].Labels["rack"] != "a" || !second.Now.Equal(time.Date(2026, 7, 18, 8, 0, 0, 0, time.UTC)) {
 		t.Errorf("the second question is %+v", second)
 	}

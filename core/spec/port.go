@@ -46,10 +46,13 @@ func (s *serviceChecker) ports() {
 		}
 		seen[p.Name] = true
 		if p.Number < 0 || p.Number > 65535 {
-			s.fault("Out of range", fmt.Sprintf("The number of a port must be between 1 and 65535, or 0 to let the driver choose one; not %d.", p.Number), "port", p.Name, "number")
+			s.fault("Out of range",
+				fmt.Sprintf("The number of a port must be between 1 and 65535, or 0 to let the driver choose one; not %d.",
+					p.Number), "port", p.Name, "number")
 		}
 		if other, twice := numbers[p.Number]; twice && p.Number != 0 {
-			s.fault("Declared twice", fmt.Sprintf("The port %q already has the number %d.", other, p.Number), "port", p.Name, "number")
+			s.fault("Declared twice", fmt.Sprintf("The port %q already has the number %d.", other, p.Number), "port",
+				p.Name, "number")
 		}
 		numbers[p.Number] = p.Name
 	}

@@ -20,7 +20,8 @@ func wild(t *rapid.T) core.Declared {
 	d := core.Declared{Name: rapid.String().Draw(t, "name"), Count: rapid.Int().Draw(t, "count")}
 	s := &d.Spec
 	text := func(name string) string {
-		return rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{"", "/", "/a//", "a.", "b..", "./x", "../x", "A.Example", "[::1]:80"})).Draw(t, name)
+		return rapid.OneOf(rapid.String(),
+			rapid.SampledFrom([]string{"", "/", "/a//", "a.", "b..", "./x", "../x", "A.Example", "[::1]:80"})).Draw(t, name)
 	}
 	duration := func(name string) core.Duration {
 		return core.Duration(rapid.OneOf(rapid.Just(int64(0)), rapid.Int64()).Draw(t, name))
@@ -28,7 +29,8 @@ func wild(t *rapid.T) core.Declared {
 	status := rapid.SliceOfN(rapid.IntRange(-1, 5), 0, 4)
 	config := func(name string) json.RawMessage {
 		return json.RawMessage(rapid.SampledFrom([]string{
-			"", "null", "{}", `{"b": 1.50, "a": "<\u0041>"}`, `{"x":1e3,"y":-0,"z":[null,{"k":1E-2}]}`, `{"a":1,"a":2}`, `[1]`, `{`, "\xff", `{"n":1e999999}`,
+			"", "null", "{}", `{"b": 1.50, "a": "<\u0041>"}`, `{"x":1e3,"y":-0,"z":[null,{"k":1E-2}]}`, `{"a":1,"a":2}`,
+			`[1]`, `{`, "\xff", `{"n":1e999999}`,
 		}).Draw(t, name))
 	}
 	s.Artifact = core.Artifact{Source: text("source"), Checksum: text("checksum")}
@@ -45,7 +47,9 @@ func wild(t *rapid.T) core.Declared {
 			Name: text("route"), Listen: text("listen"), Host: text("host"), Path: text("path"),
 			Drain: duration("drain"), Config: config("config"),
 		})
-		s.Rollout.Smoke = append(s.Rollout.Smoke, core.SmokeCheck{Method: text("method"), Path: text("path"), Status: status.Draw(t, "status")})
+		s.Rollout.Smoke = append(s.Rollout.Smoke, core.SmokeCheck{
+			Method: text("method"), Path: text("path"), Status: status.Draw(t, "status"),
+		})
 	}
 	s.Rollout.Bake, s.Rollout.KeepPrevious = duration("bake"), duration("keep")
 	s.Rollout.MaxErrorRate = rapid.Float64().Draw(t, "rate")
@@ -123,7 +127,8 @@ func source(t *rapid.T) string {
 	optional("smoke", "smoke {}")
 	b.WriteString(rapid.SampledFrom([]string{
 		"", "strategy = \"blue_green\"\n",
-		"strategy = \"rolling\"\n", "strategy = \"rolling\"\nmax_surge = 2\n", "strategy = \"rolling\"\nmax_surge = \"0%\"\nmax_unavailable = \"30%\"\n",
+		"strategy = \"rolling\"\n", "strategy = \"rolling\"\nmax_surge = 2\n",
+		"strategy = \"rolling\"\nmax_surge = \"0%\"\nmax_unavailable = \"30%\"\n",
 	}).Draw(t, "strategy"))
 	b.WriteString("}\n}\n")
 	return b.String()
@@ -191,7 +196,9 @@ config "logo" {
 	for range 20 {
 		mixed := set
 		mixed.Services = append([]core.Declared(nil), set.Services...)
-		rand.Shuffle(len(mixed.Services), func(i, j int) { mixed.Services[i], mixed.Services[j] = mixed.Services[j], mixed.Services[i] })
+		rand.Shuffle(len(mixed.Services), func(i, j int) {
+			mixed.Services[i], mixed.Services[j] = mixed.Services[j], mixed.Services[i]
+		})
 		for i := range mixed.Services {
 			s := &mixed.Services[i].Spec
 			s.Ports, s.Mounts, s.Routes = shuffled(s.Ports), shuffled(s.Mounts), shuffled(s.Routes)

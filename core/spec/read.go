@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// readFile reads a regular file of at most limit bytes. It opens the file without blocking and then checks its type, so that a pipe or a
-// device cannot block it.
+// readFile reads a regular file of at most limit bytes. It opens the file without blocking and then checks its type, so
+// that a pipe or a device cannot block it.
 func readFile(path string, limit int) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {

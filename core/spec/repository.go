@@ -29,8 +29,8 @@ type Repository interface {
 	ListFiles(dir string) ([]string, error)
 }
 
-// LoadRepository is like Load for a directory or a *.hcl file of a repository. Functions and variable files read from the repository, too.
-// Nothing is read from this machine.
+// LoadRepository is like Load for a directory or a *.hcl file of a repository. Functions and variable files read from
+// the repository, too. Nothing is read from this machine.
 func LoadRepository(repository Repository, name string) (*Sources, hcl.Diagnostics) {
 	l := loader{sources: &Sources{work: maxRepositoryWork, files: map[string]*hcl.File{}, repository: repository}}
 	files, diags := listDeclarations(repository, name)
@@ -40,7 +40,8 @@ func LoadRepository(repository Repository, name string) (*Sources, hcl.Diagnosti
 			return l.sources, diags.Extend(readProblem(file, err))
 		}
 		if l.total+len(data) > maxRepositoryBytes {
-			return l.sources, problem("Too much to load", fmt.Sprintf("The files up to %s have more than %s together.", file, sizeText(maxRepositoryBytes)))
+			return l.sources, problem("Too much to load",
+				fmt.Sprintf("The files up to %s have more than %s together.", file, sizeText(maxRepositoryBytes)))
 		}
 		diags = diags.Extend(l.add(source{name: file, dir: path.Dir(file), data: data}))
 	}
@@ -67,7 +68,8 @@ func listDeclarations(repository Repository, name string) (files []string, _ hcl
 	case len(files) == 0:
 		return nil, problem("Nothing to load", fmt.Sprintf("The directory %s contains no *.hcl file.", name))
 	case len(files) > maxRepositoryFiles:
-		return nil, problem("Too much to load", fmt.Sprintf("The directory %s contains more than %d *.hcl files.", name, maxRepositoryFiles))
+		return nil, problem("Too much to load",
+			fmt.Sprintf("The directory %s contains more than %d *.hcl files.", name, maxRepositoryFiles))
 	}
 	return files, nil
 }
@@ -81,7 +83,8 @@ func readFrom(repository Repository, name string, limit int) ([]byte, error) {
 		return nil, errors.New("is outside the repository")
 	}
 	data, err := repository.ReadFile(name)
-	if limit = min(limit, maxRepositoryFile); len(data) > limit {
+	limit = min(limit, maxRepositoryFile)
+	if len(data) > limit {
 		return nil, fmt.Errorf("has %s, but at most %s are allowed", sizeText(int64(len(data))), sizeText(int64(limit)))
 	}
 	return data, err

@@ -26,7 +26,9 @@ func (c commitFiles) ReadFile(name string) ([]byte, error) {
 
 func evaluateCommit(t *testing.T, declaration string, varFiles ...string) (core.Set, string) {
 	t.Helper()
-	files, diags := spec.LoadRepository(commitFiles{"prod/a.hcl": declaration, "lib/t": "${file(name)}", "lib/text": "shared"}, "prod")
+	files, diags := spec.LoadRepository(commitFiles{
+		"prod/a.hcl": declaration, "lib/t": "${file(name)}", "lib/text": "shared",
+	}, "prod")
 	var set core.Set
 	if !diags.HasErrors() {
 		set, diags = files.Evaluate(spec.Options{VarFiles: varFiles})
@@ -42,7 +44,9 @@ func TestRepositoryReadsNothingOfTheMachine(t *testing.T) {
 	}
 	t.Chdir(dir)
 	t.Setenv("INSTAR_VAR_v", "of the leader")
-	if set, problems := evaluateCommit(t, `config "c" { data = templatefile("../lib/t", { name = "text" }) }`); problems != "" || string(set.Configs[0].Data) != "shared" {
+	if set, problems := evaluateCommit(t,
+		`config "c" { data = templatefile("../lib/t", { name = "text" }) }`); problems != "" ||
+		string(set.Configs[0].Data) != "shared" {
 		t.Errorf("%+v %s", set, problems)
 	}
 	for declaration, want := range map[string]string{
@@ -72,12 +76,17 @@ func TestRepositoryHasBoundedCost(t *testing.T) {
 		fmt.Fprintf(&defaults, "variable \"v%d\" { default = [for a in %s : 1] }\n", i, list)
 	}
 	for name, c := range map[string]struct{ declaration, want string }{
-		"large file":      {"#" + strings.Repeat("x", 1<<20), "at most 1 MiB"},
-		"long list":       {`locals { a = distinct(concat(range(1000), range(1000), range(1000))) }`, "at most 2000 elements"},
+		"large file": {"#" + strings.Repeat("x", 1<<20), "at most 1 MiB"},
+		"long list": {
+			`locals { a = distinct(concat(range(1000), range(1000), range(1000))) }`, "at most 2000 elements",
+		},
 		"loops":           {"locals { a = " + loops + " }", "too much work"},
 		"loops in a type": {`variable "v" { type = object({ a = optional(any, ` + loops + `) }) }`, "too much work"},
 		"many defaults":   {defaults.String(), "too much work"},
-		"nested defaults": {fmt.Sprintf("variable \"v\" {\ntype = list(object({ a = optional(list(object({ b = optional(any, %[1]s) })), %[1]s) }))\ndefault = %[1]s\n}", list), "too much work"},
+		"nested defaults": {
+			fmt.Sprintf("variable \"v\" {\ntype = list(object({ a = optional(list(object({ b = optional(any, %[1]s) "+
+				"})), %[1]s) }))\ndefault = %[1]s\n}", list), "too much work",
+		},
 	} {
 		if _, got := evaluateCommit(t, c.declaration); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %.300q, want %q", name, got, c.want)

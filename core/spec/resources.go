@@ -45,7 +45,8 @@ func (f *fields) cpu() int64 {
 		f.addError("Invalid amount of cpu", sentence(err.Error()), rng)
 	case cpu >= 1 && cpu < 10 && !unit:
 		f.addWarning("Very little cpu", fmt.Sprintf(
-			"cpu is in thousandths of a core, so each instance gets only %d/1000 of a core. For whole cores, write \"%d cores\".", cpu, cpu), rng)
+			"cpu is in thousandths of a core, so each instance gets only %d/1000 of a core. For whole cores, write "+
+				"\"%d cores\".", cpu, cpu), rng)
 	}
 	return cpu
 }
@@ -60,11 +61,14 @@ const (
 func (s *serviceChecker) resources() {
 	r := s.spec.Resources
 	if r.CPU < 0 || r.CPU > MaxCPU {
-		s.fault("Out of range", fmt.Sprintf("cpu is in thousandths of a core. It must be between 1 and %d, or 0 for no limit; not %d.", MaxCPU, r.CPU), "resources", "cpu")
+		s.fault("Out of range",
+			fmt.Sprintf("cpu is in thousandths of a core. It must be between 1 and %d, or 0 for no limit; not %d.",
+				MaxCPU, r.CPU), "resources", "cpu")
 	}
 	if r.Memory != 0 && (r.Memory < MinMemory || r.Memory > MaxMemory) {
-		s.fault("Out of range", fmt.Sprintf(`memory must be between %s and %s, or 0 for no limit; not %d bytes. Write a unit, for example "64MiB".`,
-			sizeText(MinMemory), sizeText(MaxMemory), r.Memory), "resources", "memory")
+		s.fault("Out of range",
+			fmt.Sprintf(`memory must be between %s and %s, or 0 for no limit; not %d bytes. Write a unit, for example "64MiB".`,
+				sizeText(MinMemory), sizeText(MaxMemory), r.Memory), "resources", "memory")
 	}
 }
 

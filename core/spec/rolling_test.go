@@ -21,9 +21,11 @@ func TestRollingRollout(t *testing.T) {
 	} {
 		source := strings.Replace(good, "smoke {}", "strategy = \"rolling\"\n"+body, 1)
 		set := evaluate(t, source, spec.Options{})
-		want.Strategy, want.Bake, want.ProgressDeadline = core.StrategyRolling, core.Duration(30*time.Second), core.Duration(10*time.Minute)
+		want.Strategy, want.Bake, want.ProgressDeadline = core.StrategyRolling, core.Duration(30*time.Second),
+			core.Duration(10*time.Minute)
 		got := set.Services[0].Spec.Rollout
-		if got.Smoke != nil || got.Strategy != want.Strategy || got.Bake != want.Bake || got.KeepPrevious != 0 || got.ProgressDeadline != want.ProgressDeadline ||
+		if got.Smoke != nil || got.Strategy != want.Strategy || got.Bake != want.Bake || got.KeepPrevious != 0 ||
+			got.ProgressDeadline != want.ProgressDeadline ||
 			got.MaxSurge != want.MaxSurge || got.MaxUnavailable != want.MaxUnavailable {
 			t.Errorf("%s: %+v, want %+v", body, got, want)
 		}
@@ -35,8 +37,11 @@ func TestRollingRollout(t *testing.T) {
 
 // Revisions from before max_surge and max_unavailable keep their digests.
 func TestOlderRolloutsKeepTheirDigests(t *testing.T) {
-	data, err := core.DigestJSON(core.RolloutSpec{Strategy: core.StrategyBlueGreen, Bake: 1, KeepPrevious: 2, ProgressDeadline: 3})
-	was := core.DigestBytes([]byte(`{"strategy":"blue_green","bake":"1ns","keep_previous":"2ns","progress_deadline":"3ns"}`))
+	data, err := core.DigestJSON(core.RolloutSpec{
+		Strategy: core.StrategyBlueGreen, Bake: 1, KeepPrevious: 2, ProgressDeadline: 3,
+	})
+	was := core.DigestBytes([]byte(
+		`{"strategy":"blue_green","bake":"1ns","keep_previous":"2ns","progress_deadline":"3ns"}`))
 	if err != nil || data != was {
 		t.Errorf("%s, want %s: %v", data, was, err)
 	}

@@ -59,12 +59,14 @@ func (s *serviceDecoder) rollout() {
 	if f.given("max_age") {
 		s.maxAge = f.duration("max_age", 0, true)
 		if s.maxAge == 0 && !s.diags.HasErrors() {
-			s.addError("Invalid duration", `"max_age" must be greater than 0. Without it, the age of instances is not limited.`, f.place("max_age"))
+			s.addError("Invalid duration",
+				`"max_age" must be greater than 0. Without it, the age of instances is not limited.`, f.place("max_age"))
 		}
 	}
 	for i, smoke := range smokes {
 		if len(smoke.Labels) > 1 {
-			s.addError("Too many labels", "A smoke block has at most one label, which serves as a comment.", smoke.LabelRanges[1])
+			s.addError("Too many labels", "A smoke block has at most one label, which serves as a comment.",
+				smoke.LabelRanges[1])
 			continue
 		}
 		s.smoke(i, smoke.AsHCLBlock())
@@ -101,8 +103,10 @@ func defaultRollout(single bool) core.RolloutSpec {
 
 func normaliseRollout(s *core.Spec) {
 	r := &s.Rollout
-	if r.Strategy == "" && r.Bake == 0 && r.KeepPrevious == 0 && r.ProgressDeadline == 0 && r.MaxErrorRate == 0 && len(r.Smoke) == 0 &&
-		r.MaxSurge == "" && r.MaxUnavailable == "" && r.Hold == 0 && r.Sticky == 0 && len(r.Canary) == 0 && r.Analysis == nil && r.Approval == nil {
+	if r.Strategy == "" && r.Bake == 0 && r.KeepPrevious == 0 && r.ProgressDeadline == 0 && r.MaxErrorRate == 0 &&
+		len(r.Smoke) == 0 &&
+		r.MaxSurge == "" && r.MaxUnavailable == "" && r.Hold == 0 && r.Sticky == 0 && len(r.Canary) == 0 &&
+		r.Analysis == nil && r.Approval == nil {
 		*r = defaultRollout(s.Single)
 	}
 	r.Strategy = cmp.Or(r.Strategy, defaultStrategy(s.Single))
@@ -119,7 +123,8 @@ func normaliseRollout(s *core.Spec) {
 	r.Analysis, r.Approval = normaliseAnalysis(r.Analysis), normaliseApproval(r.Approval)
 	r.Canary = sorted(r.Canary, nil)
 	for i := range r.Canary {
-		r.Canary[i].Analysis, r.Canary[i].Approval = normaliseAnalysis(r.Canary[i].Analysis), normaliseApproval(r.Canary[i].Approval)
+		r.Canary[i].Analysis, r.Canary[i].Approval = normaliseAnalysis(r.Canary[i].Analysis),
+			normaliseApproval(r.Canary[i].Approval)
 	}
 	r.Smoke = sorted(r.Smoke, nil)
 	for i := range r.Smoke {
@@ -156,19 +161,22 @@ func (s *serviceChecker) rollout() {
 		s.recreate(&r)
 	default:
 		s.fault("Unknown strategy", fmt.Sprintf("The strategy must be %q, %q, %q or %q, not %q.",
-			core.StrategyBlueGreen, core.StrategyCanary, core.StrategyRolling, core.StrategyRecreate, r.Strategy), at("strategy")...)
+			core.StrategyBlueGreen, core.StrategyCanary, core.StrategyRolling, core.StrategyRecreate, r.Strategy),
+			at("strategy")...)
 	}
 	s.canary(&r)
 	s.analysis(r.Analysis, "rollout", "analysis")
 	s.approval(r.Approval, "rollout", "approval")
 	if r.Strategy != core.StrategyRecreate && r.Hold != 0 {
-		s.fault("Not for this strategy", fmt.Sprintf("hold works only with the strategy %q. With %q, requests do not wait.", core.StrategyRecreate, r.Strategy), at("hold")...)
+		s.fault("Not for this strategy", fmt.Sprintf("hold works only with the strategy %q. With %q, requests do not wait.",
+			core.StrategyRecreate, r.Strategy), at("hold")...)
 	}
 	s.duration("bake", r.Bake, 0, 30*24*time.Hour, at("bake")...)
 	s.duration("keep_previous", r.KeepPrevious, 0, 366*24*time.Hour, at("keep_previous")...)
 	s.duration("progress_deadline", r.ProgressDeadline, time.Second, 7*24*time.Hour, at("progress_deadline")...)
 	if !(r.MaxErrorRate >= 0 && r.MaxErrorRate <= 1) {
-		s.fault("Out of range", fmt.Sprintf("max_error_rate must be between 0 and 1, not %v. For 5 %%, write 0.05.", r.MaxErrorRate), at("max_error_rate")...)
+		s.fault("Out of range", fmt.Sprintf("max_error_rate must be between 0 and 1, not %v. For 5 %%, write 0.05.",
+			r.MaxErrorRate), at("max_error_rate")...)
 	}
 	for i := range r.Smoke {
 		s.smoke(i, &r.Smoke[i])
@@ -193,26 +201,32 @@ func (s *serviceChecker) notRolling(r *core.RolloutSpec) {
 			if r.Strategy == core.StrategyRecreate {
 				how = "stops all old instances before it starts new ones"
 			}
-			s.fault("Not for this strategy", fmt.Sprintf("%s works only with the strategy %q; %q %s.", b.name, core.StrategyRolling, r.Strategy, how), "rollout", b.name)
+			s.fault("Not for this strategy", fmt.Sprintf("%s works only with the strategy %q; %q %s.",
+				b.name, core.StrategyRolling, r.Strategy, how), "rollout", b.name)
 		}
 	}
 }
 
 func (s *serviceChecker) rolling(r *core.RolloutSpec) {
 	if r.KeepPrevious != 0 {
-		s.fault("Not for this strategy", fmt.Sprintf("keep_previous works only with the strategy %q. A rolling rollout replaces all instances of the previous revision, and a rollback starts new ones.",
-			core.StrategyBlueGreen), "rollout", "keep_previous")
+		s.fault("Not for this strategy",
+			fmt.Sprintf("keep_previous works only with the strategy %q. A rolling rollout replaces all instances of "+
+				"the previous revision, and a rollback starts new ones.",
+				core.StrategyBlueGreen), "rollout", "keep_previous")
 	}
 	valid := true
 	for _, b := range boundsOf(r) {
 		if !b.value.Valid() {
 			valid = false
-			s.fault("Invalid number of instances", fmt.Sprintf(`%s must be a number of instances (example: 2) or a percentage of the count (example: "25%%"), not %q.`,
-				b.name, b.value), "rollout", b.name)
+			s.fault("Invalid number of instances",
+				fmt.Sprintf(`%s must be a number of instances (example: 2) or a percentage of the count (example: "25%%"), not %q.`,
+					b.name, b.value), "rollout", b.name)
 		}
 	}
 	if valid && r.MaxSurge.None() && r.MaxUnavailable.None() {
-		s.fault("No instance can be replaced", "max_surge and max_unavailable cannot both be 0, because a rolling rollout needs either one more or one fewer instance than the count.",
+		s.fault("No instance can be replaced",
+			"max_surge and max_unavailable cannot both be 0, because a rolling rollout needs either one more or one "+
+				"fewer instance than the count.",
 			"rollout", "max_surge")
 	}
 }

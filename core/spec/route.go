@@ -63,8 +63,8 @@ func (s *serviceDecoder) routes() {
 	})
 }
 
-// routeConfig decodes the config block of a route by the schema of the traffic driver. If the block is missing, the schema's defaults and
-// required attributes still apply.
+// routeConfig decodes the config block of a route by the schema of the traffic driver. If the block is missing, the
+// schema's defaults and required attributes still apply.
 func (s *serviceDecoder) routeConfig(f *fields, driver string) []byte {
 	at := below(f.path, "config")
 	block := f.one("config")
@@ -104,8 +104,8 @@ func normaliseRoute(r *core.RouteSpec) {
 	r.Config = normalConfig(r.Config)
 }
 
-// normalHost formats a host name like in requests: in lower case, without a trailing dot, and with letters outside ASCII in Punycode
-// (bücher.example is xn--bcher-kva.example).
+// normalHost formats a host name like in requests: in lower case, without a trailing dot, and with letters outside
+// ASCII in Punycode (bücher.example is xn--bcher-kva.example).
 func normalHost(host string) string {
 	host = strings.ToLower(host)
 	if !strings.HasSuffix(host, "..") {
@@ -135,7 +135,9 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 		s.checkName("target", r.Target, in("target")...)
 	}
 	if _, ok := listenPort(r.Listen); !ok {
-		s.fault("Invalid listen address", fmt.Sprintf(`%q is not a valid listen address. Write "host:port" or ":port" with a port from 1 to 65535. Examples: ":8080", "127.0.0.1:8080", "[::1]:8080".`, r.Listen), at("listen")...)
+		s.fault("Invalid listen address",
+			fmt.Sprintf(`%q is not a valid listen address. Write "host:port" or ":port" with a port from 1 to 65535. `+
+				`Examples: ":8080", "127.0.0.1:8080", "[::1]:8080".`, r.Listen), at("listen")...)
 	}
 	if !s.hasPort(r.Port) {
 		s.fault("Unknown port", s.unknownPort(r.Port), at("port")...)
@@ -144,16 +146,23 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 	case core.ProtocolHTTP:
 	case core.ProtocolTCP:
 		if r.Host != "" || r.Path != "" {
-			s.fault("Not for TCP", "A tcp route does not read requests. host and path are for the protocol http.", at("protocol")...)
+			s.fault("Not for TCP", "A tcp route does not read requests. host and path are for the protocol http.",
+				at("protocol")...)
 		}
 	default:
-		s.fault("Unknown protocol", fmt.Sprintf("The protocol of a route must be http (which includes HTTP/2 and WebSocket) or tcp, not %q.", r.Protocol), at("protocol")...)
+		s.fault("Unknown protocol",
+			fmt.Sprintf("The protocol of a route must be http (which includes HTTP/2 and WebSocket) or tcp, not %q.",
+				r.Protocol), at("protocol")...)
 	}
 	if r.Host != "" && !validHost(r.Host) {
-		s.fault("Invalid host", fmt.Sprintf("%q is not a valid host. Write one name without port and wildcard, for example shop.example.", r.Host), at("host")...)
+		s.fault("Invalid host",
+			fmt.Sprintf("%q is not a valid host. Write one name without port and wildcard, for example shop.example.", r.Host),
+			at("host")...)
 	}
 	if r.Path != "" && !validPrefix(r.Path) {
-		s.fault("Invalid path", fmt.Sprintf("%q is not a valid path. It must begin with /, and cannot contain spaces, a query, or empty, . or .. segments.", r.Path), at("path")...)
+		s.fault("Invalid path",
+			fmt.Sprintf("%q is not a valid path. It must begin with /, and cannot contain spaces, a query, or empty, "+
+				". or .. segments.", r.Path), at("path")...)
 	}
 	s.routeTLS(r, at)
 	s.duration("drain", r.Drain, time.Millisecond, 24*time.Hour, at("drain")...)
@@ -164,18 +173,28 @@ func (s *serviceChecker) routeTLS(r *core.RouteSpec, at func(steps ...string) []
 	switch t := r.TLS; {
 	case t == nil:
 	case t.ACME == "" && (t.Certificate == "" || t.Key == ""):
-		s.fault("Incomplete TLS", `TLS needs the paths of both a certificate and a key, on the traffic nodes, or acme = "ops@example.com" for a certificate that instar obtains and renews.`, at("tls")...)
+		s.fault("Incomplete TLS",
+			`TLS needs the paths of both a certificate and a key, on the traffic nodes, or acme = "ops@example.com" `+
+				`for a certificate that instar obtains and renews.`, at("tls")...)
 	case t.ACME == "":
 	case t.Certificate != "" || t.Key != "":
 		s.fault("Two certificates", "With acme instar obtains the certificate: leave out certificate and key.", at("tls")...)
 	case !validMail(t.ACME):
-		s.fault("Invalid e-mail address", fmt.Sprintf("acme is the e-mail address that the certificate authority writes to, as in ops@example.com; not %q.", t.ACME), at("tls", "acme")...)
+		s.fault("Invalid e-mail address",
+			fmt.Sprintf("acme is the e-mail address that the certificate authority writes to, as in ops@example.com; not %q.",
+				t.ACME), at("tls", "acme")...)
 	case r.Protocol == core.ProtocolTCP:
-		s.fault("Not for TCP", "A certificate authority needs a host name, which a tcp route does not have: use certificate and key.", at("tls", "acme")...)
+		s.fault("Not for TCP",
+			"A certificate authority needs a host name, which a tcp route does not have: use certificate and key.",
+			at("tls", "acme")...)
 	case r.Host == "":
-		s.fault("A certificate needs a host", "The certificate authority issues the certificate for the route's host, and the route has none.", at("tls", "acme")...)
+		s.fault("A certificate needs a host",
+			"The certificate authority issues the certificate for the route's host, and the route has none.",
+			at("tls", "acme")...)
 	case !validPublicName(r.Host):
-		s.fault("Not a name for a certificate", fmt.Sprintf("Certificate authorities issue certificates for DNS names, as in shop.example.com; not for %q.", r.Host), at("host")...)
+		s.fault("Not a name for a certificate",
+			fmt.Sprintf("Certificate authorities issue certificates for DNS names, as in shop.example.com; not for %q.", r.Host),
+			at("host")...)
 	}
 }
 
@@ -184,7 +203,8 @@ func validMail(address string) bool {
 	return err == nil && parsed.Address == address && len(address) <= 254
 }
 
-// validPublicName reports whether a valid host can stand in a certificate. Authorities of one's own also know names without a dot.
+// validPublicName reports whether a valid host can stand in a certificate. Authorities of one's own also know names
+// without a dot.
 func validPublicName(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err != nil && !strings.Contains(host, "_")
@@ -227,7 +247,8 @@ func RouteConflict(a, b *core.RouteSpec) string { return a.Conflict(b) }
 func CheckHost(host string) (string, error) {
 	normal := normalHost(host)
 	if !validHost(normal) {
-		return "", core.Errorf(core.CodeInvalid, "%q is not a valid host", host).WithHint("write one name without port and wildcard: shop.example")
+		return "", core.Errorf(core.CodeInvalid, "%q is not a valid host", host).
+			WithHint("write one name without port and wildcard: shop.example")
 	}
 	return normal, nil
 }

@@ -2,8 +2,8 @@ package spec
 
 import "github.com/instarhq/instar/core"
 
-// RouteTable finds conflicts between the routes of many services. A lookup does not take longer when many routes share a listener. The zero
-// value is empty.
+// RouteTable finds conflicts between the routes of many services. A lookup does not take longer when many routes share
+// a listener. The zero value is empty.
 type RouteTable struct {
 	listeners map[string][]*listener // by driver and port
 }
@@ -48,7 +48,8 @@ func (t *RouteTable) Add(service string, route *core.RouteSpec) {
 	at.taken[takes] = append(at.taken[takes], owned)
 }
 
-// Conflict returns a route that conflicts with route, and the reason, or "" if there is none. It ignores routes of the service except.
+// Conflict returns a route that conflicts with route, and the reason, or "" if there is none. It ignores routes of the
+// service except.
 func (t *RouteTable) Conflict(route *core.RouteSpec, except string) (OwnedRoute, string) {
 	for _, l := range t.listeners[portKey(route)] {
 		for _, some := range [][]OwnedRoute{l.taken[requests{route.Host, route.Path}], l.routes} {

@@ -18,7 +18,8 @@ func TestRouteTable(t *testing.T) {
 		routes := make([]spec.OwnedRoute, 5)
 		for i := range routes {
 			r := &core.RouteSpec{
-				Driver: pick("proxy", "proxy", "haproxy"), Target: pick("", "", "a", "b"), Listen: pick(":80", "10.0.0.1:80", "10.0.0.2:80", ":81"),
+				Driver: pick("proxy", "proxy", "haproxy"), Target: pick("", "", "a", "b"),
+				Listen:   pick(":80", "10.0.0.1:80", "10.0.0.2:80", ":81"),
 				Protocol: core.Protocol(pick("http", "http", "http", "tcp")), Host: pick("a", "b", "c"), Path: pick("", "/x"),
 			}
 			if pick("", "", "tls") != "" {
@@ -34,7 +35,8 @@ func TestRouteTable(t *testing.T) {
 			want = want || other.Service != mine.Service && spec.RouteConflict(other.Route, mine.Route) != ""
 		}
 		other, why := table.Conflict(mine.Route, mine.Service)
-		if (why != "") != want || why != "" && (other.Service == mine.Service || why != spec.RouteConflict(other.Route, mine.Route)) {
+		if (why != "") != want ||
+			why != "" && (other.Service == mine.Service || why != spec.RouteConflict(other.Route, mine.Route)) {
 			t.Fatalf("%+v beside %+v: %q with %+v, want a conflict: %t", *mine.Route, routes[1:], why, other, want)
 		}
 		if want {

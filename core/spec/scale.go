@@ -13,7 +13,8 @@ import (
 // ruleRE matches valid names of targets, steps and schedules.
 var ruleRE = regexp.MustCompile(`^[A-Za-z0-9_-]{1,63}$`)
 
-// normalScale sets defaults and sorts lists. An empty pace gets all defaults. In any other pace, a window of 0 is a value.
+// normalScale sets defaults and sorts lists. An empty pace gets all defaults. In any other pace, a window of 0 is a
+// value.
 func normalScale(declared *core.ScaleSpec) *core.ScaleSpec {
 	if declared == nil {
 		return nil
@@ -33,7 +34,10 @@ func normalScale(declared *core.ScaleSpec) *core.ScaleSpec {
 	}
 	s.Out, s.In = normalPace(s.Out, defaultOut()), normalPace(s.In, defaultIn())
 	if s.Hold != nil {
-		s.Hold = &core.Hold{Requests: cmp.Or(s.Hold.Requests, core.DefaultHold.Requests), Timeout: cmp.Or(s.Hold.Timeout, core.DefaultHold.Timeout)}
+		s.Hold = &core.Hold{
+			Requests: cmp.Or(s.Hold.Requests, core.DefaultHold.Requests),
+			Timeout:  cmp.Or(s.Hold.Timeout, core.DefaultHold.Timeout),
+		}
 	}
 	return &s
 }
@@ -51,14 +55,15 @@ func normalPace(p, fallback core.ScalePace) core.ScalePace {
 		most[i] = normalBound(b, "")
 	}
 	slices.SortFunc(most, func(a, b core.Bound) int {
-		return cmp.Or(cmp.Compare(len(a)-len(strings.TrimSuffix(string(a), "%")), len(b)-len(strings.TrimSuffix(string(b), "%"))), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(len(a)-len(strings.TrimSuffix(string(a), "%")),
+			len(b)-len(strings.TrimSuffix(string(b), "%"))), cmp.Compare(a, b))
 	})
 	p.Most = slices.Compact(most)
 	return p
 }
 
-// DiffScale lists the differences between two scale blocks, like Diff: "scale.max". nil means that there is no scale block; then only
-// values that are not defaults are listed.
+// DiffScale lists the differences between two scale blocks, like Diff: "scale.max". nil means that there is no scale
+// block; then only values that are not defaults are listed.
 func DiffScale(older, newer *core.ScaleSpec) []core.Diff {
 	before, after := flattenScale(older), flattenScale(newer)
 	if older == nil || newer == nil {

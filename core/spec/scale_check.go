@@ -39,19 +39,24 @@ func (s *serviceChecker) scale(d *core.Declared) {
 	c := scaleChecker{*s, d.Scale}
 	c.bounds()
 	if c.Mode != core.ScaleActs && c.Mode != core.ScaleObserves {
-		c.wrong("Unknown mode", fmt.Sprintf("The mode must be %q, or %q to only record decisions; not %q.", core.ScaleActs, core.ScaleObserves, c.Mode), "mode")
+		c.wrong("Unknown mode", fmt.Sprintf("The mode must be %q, or %q to only record decisions; not %q.",
+			core.ScaleActs, core.ScaleObserves, c.Mode), "mode")
 	}
 	if !(c.Tolerance > 0 && c.Tolerance < 1) {
-		c.wrong("Out of range", fmt.Sprintf(`tolerance is the accepted distance between load and target. It must be greater than 0 and less than 100%%, not %s. The default is 10%%.`, shareText(c.Tolerance)), "tolerance")
+		c.wrong("Out of range",
+			fmt.Sprintf(`tolerance is the accepted distance between load and target. It must be greater than 0 and `+
+				`less than 100%%, not %s. The default is 10%%.`, shareText(c.Tolerance)), "tolerance")
 	}
 	if c.WarmUp != 0 {
 		s.duration("warm_up", c.WarmUp, time.Second, maxWindow, "scale", "warm_up")
 	}
 	if len(c.Targets)+len(c.Steps)+len(c.Schedules) == 0 {
-		c.wrong("Nothing to follow", `The scale block needs a target, a step or a schedule, for example target "cpu" { value = "70%" }.`)
+		c.wrong("Nothing to follow",
+			`The scale block needs a target, a step or a schedule, for example target "cpu" { value = "70%" }.`)
 	}
 	if len(c.Targets) > maxScaleRules || len(c.Steps) > maxScaleRules || len(c.Schedules) > maxSchedules {
-		c.wrong("Too many", fmt.Sprintf("At most %d targets, %d steps and %d schedules are allowed.", maxScaleRules, maxScaleRules, maxSchedules))
+		c.wrong("Too many", fmt.Sprintf("At most %d targets, %d steps and %d schedules are allowed.",
+			maxScaleRules, maxScaleRules, maxSchedules))
 		return
 	}
 	c.targets()
@@ -86,7 +91,9 @@ func (c *scaleChecker) hold() {
 	}
 	c.duration("timeout", h.Timeout, time.Second, maxHold, "scale", "hold", "timeout")
 	if h.Requests < 1 || h.Requests > maxHeld {
-		c.wrong("Out of range", fmt.Sprintf("requests is how many requests can wait at each traffic node. It must be between 1 and %d, not %d.", maxHeld, h.Requests), "hold", "requests")
+		c.wrong("Out of range",
+			fmt.Sprintf("requests is how many requests can wait at each traffic node. It must be between 1 and %d, not %d.",
+				maxHeld, h.Requests), "hold", "requests")
 	}
 	switch {
 	case c.Mode == core.ScaleActs && !c.CanBeEmpty():
@@ -114,7 +121,9 @@ func (c *scaleChecker) targets() {
 		c.measured(&t.Measured, "target", t.Name)
 		c.level(&t.Measured, "value", t.Value, "target", t.Name)
 		if !(t.Value > 0) {
-			c.wrong("Out of range", fmt.Sprintf("value is the load that each instance should have. It must be greater than 0, not %s.", levelText(t.Measure, t.Value)), "target", t.Name, "value")
+			c.wrong("Out of range",
+				fmt.Sprintf("value is the load that each instance should have. It must be greater than 0, not %s.",
+					levelText(t.Measure, t.Value)), "target", t.Name, "value")
 		}
 	}
 }
@@ -135,7 +144,9 @@ func (c *scaleChecker) steps() {
 			c.level(&t.Measured, "below", *t.Below, "step", t.Name)
 		}
 		if !t.Change.Valid() || t.Change.None() {
-			c.wrong("Invalid number of instances", fmt.Sprintf(`change is how many instances are added (with above) or removed (with below). Examples: 2, "25%%"; not %q.`, t.Change),
+			c.wrong("Invalid number of instances",
+				fmt.Sprintf(`change is how many instances are added (with above) or removed (with below). Examples: `+
+					`2, "25%%"; not %q.`, t.Change),
 				"step", t.Name, "change")
 		}
 	}
@@ -149,18 +160,23 @@ func (c *scaleChecker) measured(m *core.Measured, at ...string) {
 	}
 	if m.Measure != core.MeasureQuery {
 		if m.Query != "" || m.Source != "" || m.Average {
-			c.wrong("Not for this measure", fmt.Sprintf("query, source and average are for the measure %[2]q. instar measures %[1]s itself.", m.Measure, core.MeasureQuery), below(at, "query")...)
+			c.wrong("Not for this measure",
+				fmt.Sprintf("query, source and average are for the measure %[2]q. instar measures %[1]s itself.",
+					m.Measure, core.MeasureQuery), below(at, "query")...)
 		}
 		c.hasMeasure(m.Measure, at...)
 		return
 	}
 	switch {
 	case m.Query == "":
-		c.wrong("Missing query", fmt.Sprintf("The measure %q needs a query that returns one number for the whole service.", core.MeasureQuery), at...)
+		c.wrong("Missing query",
+			fmt.Sprintf("The measure %q needs a query that returns one number for the whole service.", core.MeasureQuery), at...)
 	case len(m.Query) > maxQuery:
 		c.wrong("Too long", fmt.Sprintf("A query has at most %d bytes.", maxQuery), below(at, "query")...)
 	case strings.Contains(m.Query, "$__"):
-		c.wrong("Unknown variable", "Variables of Grafana, which begin with $__, do not work here. Write their value, for example [5m] instead of $__rate_interval.", below(at, "query")...)
+		c.wrong("Unknown variable",
+			"Variables of Grafana, which begin with $__, do not work here. Write their value, for example [5m] "+
+				"instead of $__rate_interval.", below(at, "query")...)
 	}
 	if m.Source != "" {
 		for part := range strings.SplitSeq(m.Source, "/") { // DRIVER/NAME, or NAME
@@ -177,13 +193,20 @@ func (c *scaleChecker) hasMeasure(m core.ScaleMeasure, at ...string) {
 	switch m {
 	case core.MeasureMemory:
 		if c.spec.Resources.Memory == 0 {
-			c.wrong("No memory limit", "The measure memory is a percentage of the memory limit, and the service has none. Add memory to its resources block.", at...)
+			c.wrong("No memory limit",
+				"The measure memory is a percentage of the memory limit, and the service has none. Add memory to its "+
+					"resources block.", at...)
 		}
 	case core.MeasureRequests, core.MeasureInFlight, core.MeasureLatency:
 		if !c.getsRequests() {
-			c.wrong("Nothing to measure", fmt.Sprintf("%s is measured for requests, and this service has neither a route nor a port at which others call it.", m), at...)
-		} else if len(c.spec.Routes) > 0 && m != core.MeasureInFlight && !slices.ContainsFunc(c.spec.Routes, func(r core.RouteSpec) bool { return r.Protocol == core.ProtocolHTTP }) {
-			c.wrong("Nothing to measure", fmt.Sprintf("%s is measured for HTTP requests, and the service has only tcp routes. Use in_flight, the number of connections.", m), at...)
+			c.wrong("Nothing to measure",
+				fmt.Sprintf("%s is measured for requests, and this service has neither a route nor a port at which others call it.",
+					m), at...)
+		} else if len(c.spec.Routes) > 0 && m != core.MeasureInFlight &&
+			!slices.ContainsFunc(c.spec.Routes, func(r core.RouteSpec) bool { return r.Protocol == core.ProtocolHTTP }) {
+			c.wrong("Nothing to measure",
+				fmt.Sprintf("%s is measured for HTTP requests, and the service has only tcp routes. Use in_flight, "+
+					"the number of connections.", m), at...)
 		}
 	}
 }
@@ -193,9 +216,12 @@ func (c *scaleChecker) level(m *core.Measured, attribute string, value float64, 
 	limited := m.Measure == core.MeasureMemory || m.Measure == core.MeasureCPU && c.spec.Resources.CPU != 0
 	switch {
 	case value < 0 && m.Measure != core.MeasureQuery || math.IsNaN(value) || math.IsInf(value, 0):
-		c.wrong("Out of range", fmt.Sprintf("%s is not a valid value for %s.", numberOf(value), m.Measure), below(at, attribute)...)
+		c.wrong("Out of range", fmt.Sprintf("%s is not a valid value for %s.", numberOf(value), m.Measure),
+			below(at, attribute)...)
 	case limited && value >= 1:
-		c.wrong("Never reached", fmt.Sprintf("An instance cannot use more than its limit, so the service would never scale out at %s of %s. Use a lower value, for example %s.", shareText(value), m.Measure, exampleOf(m.Measure)),
+		c.wrong("Never reached",
+			fmt.Sprintf("An instance cannot use more than its limit, so the service would never scale out at %s of "+
+				"%s. Use a lower value, for example %s.", shareText(value), m.Measure, exampleOf(m.Measure)),
 			below(at, attribute)...)
 	}
 }
@@ -224,26 +250,34 @@ func (c *scaleChecker) schedules() {
 		}
 		for name, n := range map[string]*int{"min": t.Min, "max": t.Max} {
 			if n != nil && (*n < 0 || *n > MaxCount) {
-				c.wrong("Out of range", fmt.Sprintf("%s must be between 0 and %d, not %d.", name, MaxCount, *n), "schedule", t.Name, name)
+				c.wrong("Out of range", fmt.Sprintf("%s must be between 0 and %d, not %d.", name, MaxCount, *n),
+					"schedule", t.Name, name)
 			}
 		}
 		switch {
 		case t.Min != nil && t.Max != nil && *t.Min > *t.Max:
 			c.wrong("min over max", fmt.Sprintf("min is %d and max is %d.", *t.Min, *t.Max), "schedule", t.Name, "min")
 		case t.Min != nil && t.Max == nil && *t.Min > c.Max:
-			c.wrong("min over max", fmt.Sprintf("min is %d, but the max of the scale block is %d. Increase that, or also set max here.", *t.Min, c.Max), "schedule", t.Name, "min")
+			c.wrong("min over max",
+				fmt.Sprintf("min is %d, but the max of the scale block is %d. Increase that, or also set max here.", *t.Min, c.Max),
+				"schedule", t.Name, "min")
 		case t.Max != nil && t.Min == nil && *t.Max < c.Min:
-			c.wrong("min over max", fmt.Sprintf("max is %d, but the min of the scale block is %d. Decrease that, or also set min here.", *t.Max, c.Min), "schedule", t.Name, "max")
+			c.wrong("min over max",
+				fmt.Sprintf("max is %d, but the min of the scale block is %d. Decrease that, or also set min here.", *t.Max, c.Min),
+				"schedule", t.Name, "max")
 		}
 	}
 }
 
-// abbreviations are ambiguous abbreviations of time zones, with the names to use instead. The IANA database has some of them, but without
-// daylight saving time.
+// abbreviations are ambiguous abbreviations of time zones, with the names to use instead. The IANA database has some of
+// them, but without daylight saving time.
 var abbreviations = map[string]string{
-	"EST": `"America/New_York"`, "EDT": `"America/New_York"`, "CST": `"America/Chicago" or "Asia/Shanghai"`, "CDT": `"America/Chicago"`,
-	"MST": `"America/Denver" or "America/Phoenix"`, "MDT": `"America/Denver"`, "PST": `"America/Los_Angeles"`, "PDT": `"America/Los_Angeles"`,
-	"CEST": `"Europe/Berlin"`, "MEZ": `"Europe/Berlin"`, "MESZ": `"Europe/Berlin"`, "BST": `"Europe/London"`, "IST": `"Asia/Kolkata", "Asia/Jerusalem" or "Europe/Dublin"`,
+	"EST": `"America/New_York"`, "EDT": `"America/New_York"`, "CST": `"America/Chicago" or "Asia/Shanghai"`,
+	"CDT": `"America/Chicago"`,
+	"MST": `"America/Denver" or "America/Phoenix"`, "MDT": `"America/Denver"`, "PST": `"America/Los_Angeles"`,
+	"PDT":  `"America/Los_Angeles"`,
+	"CEST": `"Europe/Berlin"`, "MEZ": `"Europe/Berlin"`, "MESZ": `"Europe/Berlin"`, "BST": `"Europe/London"`,
+	"IST": `"Asia/Kolkata", "Asia/Jerusalem" or "Europe/Dublin"`,
 }
 
 func zoneFault(name string) string {
@@ -253,7 +287,8 @@ func zoneFault(name string) string {
 	if others := abbreviations[strings.ToUpper(name)]; others != "" {
 		return fmt.Sprintf("%q is ambiguous or has no daylight saving time. Write the name of a place: %s.", name, others)
 	}
-	if _, err := time.LoadLocation(name); err == nil && !strings.ContainsFunc(name, func(r rune) bool { return r == '.' }) {
+	if _, err := time.LoadLocation(name); err == nil &&
+		!strings.ContainsFunc(name, func(r rune) bool { return r == '.' }) {
 		return ""
 	}
 	for _, other := range []string{strings.ReplaceAll(name, " ", "_"), strings.ToUpper(name), titled(name)} {
@@ -261,7 +296,8 @@ func zoneFault(name string) string {
 			return fmt.Sprintf("No time zone named %q. Did you mean %q?", name, other)
 		}
 	}
-	return fmt.Sprintf(`No time zone named %q. Use a name of the IANA database. Examples: "Europe/Berlin", "America/Sao_Paulo", "UTC".`, name)
+	return fmt.Sprintf(`No time zone named %q. Use a name of the IANA database. Examples: "Europe/Berlin", `+
+		`"America/Sao_Paulo", "UTC".`, name)
 }
 
 // titled writes "europe/berlin" as "Europe/Berlin".
@@ -281,7 +317,9 @@ func (c *scaleChecker) pace(name string, p *core.ScalePace) {
 	c.duration("every", p.Every, time.Second, maxWindow, "scale", name, "every")
 	for _, b := range p.Most {
 		if b == "" || !b.Valid() {
-			c.wrong("Invalid number of instances", fmt.Sprintf(`most must be a number of instances (example: 4) or a percentage of the count (example: "50%%"), not %q.`, b), name, "most")
+			c.wrong("Invalid number of instances",
+				fmt.Sprintf(`most must be a number of instances (example: 4) or a percentage of the count (example: `+
+					`"50%%"), not %q.`, b), name, "most")
 		}
 	}
 }

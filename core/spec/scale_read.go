@@ -14,7 +14,9 @@ import (
 
 var (
 	scaleSchema = &hcl.BodySchema{
-		Attributes: []hcl.AttributeSchema{{Name: "min"}, {Name: "max"}, {Name: "mode"}, {Name: "tolerance"}, {Name: "warm_up"}},
+		Attributes: []hcl.AttributeSchema{
+			{Name: "min"}, {Name: "max"}, {Name: "mode"}, {Name: "tolerance"}, {Name: "warm_up"},
+		},
 		Blocks: []hcl.BlockHeaderSchema{
 			{Type: "target", LabelNames: []string{"name"}},
 			{Type: "step", LabelNames: []string{"name"}},
@@ -28,7 +30,13 @@ var (
 		{Name: "measure"}, {Name: "query"}, {Name: "source"}, {Name: "average"}, {Name: "value"},
 	}}
 	scaleStepSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-		{Name: "measure"}, {Name: "query"}, {Name: "source"}, {Name: "average"}, {Name: "above"}, {Name: "below"}, {Name: "change"},
+		{Name: "measure"},
+		{Name: "query"},
+		{Name: "source"},
+		{Name: "average"},
+		{Name: "above"},
+		{Name: "below"},
+		{Name: "change"},
 	}}
 	scheduleSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
 		{Name: "from", Required: true}, {Name: "to", Required: true}, {Name: "zone"}, {Name: "min"}, {Name: "max"},
@@ -54,7 +62,8 @@ func (s *serviceDecoder) scale(d *core.Declared) {
 	}
 	if !d.KeepCount && scale.Mode != core.ScaleObserves {
 		s.addError("Both count and scale", fmt.Sprintf(
-			"With a scale block (%s), the number of instances is automatic, and count would reset it at every apply. Remove one of them. A new service starts with min.",
+			"With a scale block (%s), the number of instances is automatic, and count would reset it at every apply. "+
+				"Remove one of them. A new service starts with min.",
 			position(block.DefRange)), s.place("count"))
 	}
 	if f.given("max") {
@@ -65,7 +74,9 @@ func (s *serviceDecoder) scale(d *core.Declared) {
 	if f.given("warm_up") {
 		scale.WarmUp = f.duration("warm_up", 0, true)
 		if scale.WarmUp == 0 && !s.diags.HasErrors() {
-			s.addError("Invalid duration", `"warm_up" must be greater than 0. The default is the time that instances of the service need to become healthy.`, f.place("warm_up"))
+			s.addError("Invalid duration",
+				`"warm_up" must be greater than 0. The default is the time that instances of the service need to become healthy.`,
+				f.place("warm_up"))
 		}
 	}
 	f.rules(scale)
@@ -77,7 +88,8 @@ func (s *serviceDecoder) scale(d *core.Declared) {
 	if block := f.one("hold"); block != nil {
 		h := s.read(block, holdSchema, below(f.path, "hold")...)
 		scale.Hold = &core.Hold{
-			Requests: h.positive("requests", core.DefaultHold.Requests), Timeout: h.duration("timeout", core.DefaultHold.Timeout.Std(), false),
+			Requests: h.positive("requests", core.DefaultHold.Requests),
+			Timeout:  h.duration("timeout", core.DefaultHold.Timeout.Std(), false),
 		}
 	}
 	d.Scale = scale
@@ -91,13 +103,16 @@ func (f *fields) rules(scale *core.ScaleSpec) {
 		if t.given("value") {
 			target.Value = t.level("value", target.Measure)
 		} else {
-			t.require("value", fmt.Sprintf("A target needs the load that each instance should have: value = %s.", exampleOf(target.Measure)))
+			t.require("value", fmt.Sprintf("A target needs the load that each instance should have: value = %s.",
+				exampleOf(target.Measure)))
 		}
 		scale.Targets = append(scale.Targets, target)
 	})
 	f.each("step", func(name string, block *hcl.Block) {
 		t := f.read(block, scaleStepSchema, below(f.path, "step", name)...)
-		step := core.ScaleStep{Name: name, Measured: t.measured(name, block.LabelRanges[0]), Change: core.Bound(t.text("change", "1"))}
+		step := core.ScaleStep{
+			Name: name, Measured: t.measured(name, block.LabelRanges[0]), Change: core.Bound(t.text("change", "1")),
+		}
 		for attribute, threshold := range map[string]**float64{"above": &step.Above, "below": &step.Below} {
 			if t.given(attribute) {
 				level := t.level(attribute, step.Measure)
@@ -109,7 +124,8 @@ func (f *fields) rules(scale *core.ScaleSpec) {
 	f.each("schedule", func(name string, block *hcl.Block) {
 		t := f.read(block, scheduleSchema, below(f.path, "schedule", name)...)
 		scale.Schedules = append(scale.Schedules, core.ScaleSchedule{
-			Name: name, From: t.text("from", ""), To: t.text("to", ""), Zone: t.text("zone", defaultZone), Min: t.optional("min"), Max: t.optional("max"),
+			Name: name, From: t.text("from", ""), To: t.text("to", ""), Zone: t.text("zone", defaultZone),
+			Min: t.optional("min"), Max: t.optional("max"),
 		})
 	})
 }
@@ -138,7 +154,9 @@ func (f *fields) oneOrMore(name string) []core.Bound {
 	}
 	list, err := toType(v, cty.List(cty.String))
 	if err != nil || !list.IsWhollyKnown() || list.IsNull() || list.LengthInt() == 0 {
-		f.addError("Wrong type of value", fmt.Sprintf(`%q must be a number of instances, a percentage, or a list of both. Examples: 4, "50%%", [4, "100%%"].`, name), rng)
+		f.addError("Wrong type of value",
+			fmt.Sprintf(`%q must be a number of instances, a percentage, or a list of both. Examples: 4, "50%%", [4, "100%%"].`,
+				name), rng)
 		return nil
 	}
 	var out []core.Bound
@@ -193,7 +211,10 @@ func (f *fields) level(name string, measure core.ScaleMeasure) float64 {
 
 // measured reads the measure of a target or step. By default, the name of the block is the measure.
 func (f *fields) measured(name string, label hcl.Range) core.Measured {
-	m := core.Measured{Measure: core.ScaleMeasure(f.text("measure", name)), Query: strings.TrimSpace(f.text("query", "")), Source: f.text("source", "")}
+	m := core.Measured{
+		Measure: core.ScaleMeasure(f.text("measure", name)), Query: strings.TrimSpace(f.text("query", "")),
+		Source: f.text("source", ""),
+	}
 	if v, _, ok := f.value("average", cty.Bool); ok {
 		m.Average = v.True()
 	}
@@ -221,10 +242,14 @@ func exampleOf(m core.ScaleMeasure) string { return measures[m] }
 
 // otherNames are names of the measures in other programs.
 var otherNames = map[string]core.ScaleMeasure{
-	"mem": core.MeasureMemory, "ram": core.MeasureMemory, "rps": core.MeasureRequests, "qps": core.MeasureRequests, "rate": core.MeasureRequests,
-	"request": core.MeasureRequests, "requests_per_second": core.MeasureRequests, "http": core.MeasureRequests, "concurrency": core.MeasureInFlight,
-	"connections": core.MeasureInFlight, "inflight": core.MeasureInFlight, "in-flight": core.MeasureInFlight, "p99": core.MeasureLatency,
-	"response_time": core.MeasureLatency, "duration": core.MeasureLatency, "cpu_percent": core.MeasureCPU, "processor": core.MeasureCPU,
+	"mem": core.MeasureMemory, "ram": core.MeasureMemory, "rps": core.MeasureRequests, "qps": core.MeasureRequests,
+	"rate":    core.MeasureRequests,
+	"request": core.MeasureRequests, "requests_per_second": core.MeasureRequests, "http": core.MeasureRequests,
+	"concurrency": core.MeasureInFlight,
+	"connections": core.MeasureInFlight, "inflight": core.MeasureInFlight, "in-flight": core.MeasureInFlight,
+	"p99":           core.MeasureLatency,
+	"response_time": core.MeasureLatency, "duration": core.MeasureLatency, "cpu_percent": core.MeasureCPU,
+	"processor": core.MeasureCPU,
 }
 
 func unknownMeasure(name string) string {
@@ -239,7 +264,8 @@ func unknownMeasure(name string) string {
 	if m, is := otherNames[strings.ToLower(name)]; is {
 		hint = fmt.Sprintf(" Did you mean %q?", m)
 	}
-	return fmt.Sprintf("No measure named %q.%s instar measures %s. For anything else, add a query.", name, hint, names(known))
+	return fmt.Sprintf("No measure named %q.%s instar measures %s. For anything else, add a query.",
+		name, hint, names(known))
 }
 
 func defaultOut() core.ScalePace {
@@ -247,7 +273,9 @@ func defaultOut() core.ScalePace {
 }
 
 func defaultIn() core.ScalePace {
-	return core.ScalePace{Window: core.Duration(5 * time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second)}
+	return core.ScalePace{
+		Window: core.Duration(5 * time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second),
+	}
 }
 
 // warnScale warns of scale blocks that are valid, but probably not what the user wants.
@@ -259,7 +287,8 @@ func (e *evaluation) warnScale(d *core.Declared) {
 	for i := range d.Scale.Targets {
 		if t := &d.Scale.Targets[i]; t.Measure == core.MeasureCPU && d.Spec.Resources.CPU == 0 {
 			e.addWarning("Percentage of one core", fmt.Sprintf(
-				"The service %q has no cpu limit in its resources block, so %s means a percentage of one core.", d.Name, levelText(t.Measure, t.Value)), at("target", t.Name, "value"))
+				"The service %q has no cpu limit in its resources block, so %s means a percentage of one core.",
+				d.Name, levelText(t.Measure, t.Value)), at("target", t.Name, "value"))
 		}
 	}
 	for i := range d.Scale.Schedules {
@@ -268,7 +297,8 @@ func (e *evaluation) warnScale(d *core.Declared) {
 		to, _ := readMoment(t.To)
 		if begins, ends := longNight(from, to); begins != "" {
 			e.addWarning("Longer than a day", fmt.Sprintf(
-				"The schedule %q lasts from %s %02d:%02d to %s %02d:%02d. If it should end on the next day, the days in to must follow those in from.",
+				"The schedule %q lasts from %s %02d:%02d to %s %02d:%02d. If it should end on the next day, the days "+
+					"in to must follow those in from.",
 				t.Name, begins, from.minute/60, from.minute%60, ends, to.minute/60, to.minute%60), at("schedule", t.Name, "to"))
 		}
 	}

@@ -11,7 +11,8 @@ import (
 
 // scaled returns a service that supports all measures.
 func scaled(body string) string {
-	return strings.Replace(good, "  health \"http\" {}\n", "  health \"http\" {}\n  resources {\n    cpu    = 500\n    memory = \"64MiB\"\n  }\n  scale {\n"+body+"\n  }\n", 1)
+	return strings.Replace(good, "  health \"http\" {}\n",
+		"  health \"http\" {}\n  resources {\n    cpu    = 500\n    memory = \"64MiB\"\n  }\n  scale {\n"+body+"\n  }\n", 1)
 }
 
 func scaleOf(t *testing.T, body string) core.ScaleSpec {
@@ -30,7 +31,8 @@ func TestScaleDefaults(t *testing.T) {
 	s := scaleOf(t, "max = 40\ntarget \"cpu\" {\n value = \"70%\"\n}")
 	second := core.Duration(time.Second)
 	if s.Min != 1 || s.Max != 40 || s.Mode != core.ScaleActs || s.Tolerance != 0.1 || s.WarmUp != 0 ||
-		s.Out.Window != 0 || s.Out.Every != 15*second || len(s.Out.Most) != 2 || s.In.Window != 300*second || len(s.In.Most) != 1 {
+		s.Out.Window != 0 || s.Out.Every != 15*second || len(s.Out.Most) != 2 || s.In.Window != 300*second ||
+		len(s.In.Most) != 1 {
 		t.Errorf("got %+v", s)
 	}
 }
@@ -84,19 +86,29 @@ func TestScaleValues(t *testing.T) {
 // The store always has the same spelling for days of the week.
 func TestScheduleSpellings(t *testing.T) {
 	for given, want := range map[string]string{
-		"Mon-Fri 07:45": "Mon-Fri 07:45", "mon-fri 7:45": "Mon-Fri 07:45", "MO-FR 07:45": "Mon-Fri 07:45", "Monday-Friday 07:45": "Mon-Fri 07:45",
-		"Mon – Fri  07.45": "Mon-Fri 07:45", "weekdays 07:45": "Mon-Fri 07:45", "Mon,Tue,Wed,Thu,Fri 07:45": "Mon-Fri 07:45", "Mon 07:45:00": "Mon 07:45",
-		"sat, sun 10:00": "Sat,Sun 10:00", "weekend 10h00": "Sat,Sun 10:00", "Sun Sat 10:00": "Sat,Sun 10:00", "Fri-Mon 22:00": "Fri-Mon 22:00",
-		"07:45": "07:45", "daily 07:45": "07:45", "Mon-Sun 07:45": "07:45", "Wed-Tue 07:45": "07:45", "Wednesdays 07:45": "Wed 07:45", "Thurs 07:45": "Thu 07:45",
+		"Mon-Fri 07:45": "Mon-Fri 07:45", "mon-fri 7:45": "Mon-Fri 07:45", "MO-FR 07:45": "Mon-Fri 07:45",
+		"Monday-Friday 07:45": "Mon-Fri 07:45",
+		"Mon – Fri  07.45":    "Mon-Fri 07:45", "weekdays 07:45": "Mon-Fri 07:45",
+		"Mon,Tue,Wed,Thu,Fri 07:45": "Mon-Fri 07:45", "Mon 07:45:00": "Mon 07:45",
+		"sat, sun 10:00": "Sat,Sun 10:00", "weekend 10h00": "Sat,Sun 10:00", "Sun Sat 10:00": "Sat,Sun 10:00",
+		"Fri-Mon 22:00": "Fri-Mon 22:00",
+		"07:45":         "07:45", "daily 07:45": "07:45", "Mon-Sun 07:45": "07:45", "Wed-Tue 07:45": "07:45",
+		"Wednesdays 07:45": "Wed 07:45", "Thurs 07:45": "Thu 07:45",
 		"Mon,Wed-Fri 23:59": "Mon,Wed-Fri 23:59", "Sun-Tue,Fri 00:00": "Fri,Sun-Tue 00:00",
 	} {
-		set := evaluate(t, scaled("max = 9\nschedule \"x\" {\nfrom = \""+given+"\"\nto = \"Sat 12:34\"\nmin = 3\n}"), spec.Options{})
+		set := evaluate(t, scaled("max = 9\nschedule \"x\" {\nfrom = \""+given+"\"\nto = \"Sat 12:34\"\nmin = 3\n}"),
+			spec.Options{})
 		if got := set.Services[0].Scale.Schedules[0].From; got != want {
 			t.Errorf("%q: %q, want %q", given, got, want)
 		}
 	}
-	for _, bad := range []string{"", "Mon", "07:60", "25:00", "24:00", "M 07:00", "Mo-Xy 07:00", "Montag 07:00", "7pm", "Mon 7 a.m.", "07:45 Mon", ", 07:00", "Mon-Fri 0745"} {
-		if _, _, diags := tryEvaluate(t, scaled("max = 9\nschedule \"x\" {\nfrom = \""+bad+"\"\nto = \"Sat 12:34\"\nmin = 3\n}"), spec.Options{}); !diags.HasErrors() {
+	for _, bad := range []string{
+		"", "Mon", "07:60", "25:00", "24:00", "M 07:00", "Mo-Xy 07:00", "Montag 07:00", "7pm", "Mon 7 a.m.",
+		"07:45 Mon", ", 07:00", "Mon-Fri 0745",
+	} {
+		if _, _, diags := tryEvaluate(t,
+			scaled("max = 9\nschedule \"x\" {\nfrom = \""+bad+"\"\nto = \"Sat 12:34\"\nmin = 3\n}"),
+			spec.Options{}); !diags.HasErrors() {
 			t.Errorf("%q is accepted", bad)
 		}
 	}
@@ -108,14 +120,17 @@ func TestScheduleZones(t *testing.T) {
 	schedule := func(zone string) string {
 		return scaled("max = 9\nschedule \"x\" {\nfrom = \"07:45\"\nto = \"18:00\"\nmin = 3\nzone = \"" + zone + "\"\n}")
 	}
-	for _, c := range [][2]string{{"", "UTC"}, {"Europe/Berlin ", "Europe/Berlin"}, {"America/New_York", "America/New_York"}, {"CET", "CET"}} {
+	for _, c := range [][2]string{
+		{"", "UTC"}, {"Europe/Berlin ", "Europe/Berlin"}, {"America/New_York", "America/New_York"}, {"CET", "CET"},
+	} {
 		given, want := c[0], c[1]
 		if got := evaluate(t, schedule(given), spec.Options{}).Services[0].Scale.Schedules[0].Zone; got != want {
 			t.Errorf("%q: %q, want %q", given, got, want)
 		}
 	}
 	for given, want := range map[string]string{
-		"EST": "America/New_York", "pst": "America/Los_Angeles", "IST": "Asia/Kolkata", "MEZ": "Europe/Berlin", "europe/berlin": `Did you mean "Europe/Berlin"`, "Local": "Nodes can be",
+		"EST": "America/New_York", "pst": "America/Los_Angeles", "IST": "Asia/Kolkata", "MEZ": "Europe/Berlin",
+		"europe/berlin": `Did you mean "Europe/Berlin"`, "Local": "Nodes can be",
 	} {
 		_, sources, diags := tryEvaluate(t, schedule(given), spec.Options{})
 		if got := text(t, diags, sources.Files()); !diags.HasErrors() || !strings.Contains(got, want) {
@@ -126,7 +141,8 @@ func TestScheduleZones(t *testing.T) {
 
 // Texts are also accepted as values if they are unambiguous.
 func TestScaleTexts(t *testing.T) {
-	s := scaleOf(t, "max = 9\ntarget \"queue\" {\nquery = \"sum(x)\"\nvalue = 50\nsource = \"prometheus/main\"\n}\nin {\nmost = [4, \"50 %\"]\n}")
+	s := scaleOf(t, "max = 9\ntarget \"queue\" {\nquery = \"sum(x)\"\nvalue = 50\nsource = \"prometheus/main\"\n}\n"+
+		"in {\nmost = [4, \"50 %\"]\n}")
 	if s.Targets[0].Source != "prometheus/main" || len(s.In.Most) != 2 || s.In.Most[1] != "50%" {
 		t.Errorf("%+v", s)
 	}
@@ -134,7 +150,8 @@ func TestScaleTexts(t *testing.T) {
 
 func TestScaleWarnings(t *testing.T) {
 	for body, want := range map[string]string{
-		"max = 9\nschedule \"night\" {\nfrom = \"Mon-Fri 22:00\"\nto = \"Mon-Fri 06:00\"\nmax = 2\n}": "lasts from Fri 22:00 to Mon 06:00",
+		"max = 9\nschedule \"night\" {\nfrom = \"Mon-Fri 22:00\"\nto = \"Mon-Fri 06:00\"\nmax = 2\n}": "lasts from " +
+			"Fri 22:00 to Mon 06:00",
 	} {
 		_, sources, diags := tryEvaluate(t, scaled(body), spec.Options{})
 		if got := text(t, diags, sources.Files()); diags.HasErrors() || !strings.Contains(got, want) {
@@ -143,7 +160,8 @@ func TestScaleWarnings(t *testing.T) {
 	}
 	source := strings.Replace(scaled("max = 9\ntarget \"cpu\" {\n value = \"70%\"\n}"), "cpu    = 500\n", "", 1)
 	_, sources, diags := tryEvaluate(t, source, spec.Options{})
-	if got := text(t, diags, sources.Files()); diags.HasErrors() || !strings.Contains(got, "70% means a percentage of one core") {
+	if got := text(t, diags, sources.Files()); diags.HasErrors() ||
+		!strings.Contains(got, "70% means a percentage of one core") {
 		t.Errorf("got %s", got)
 	}
 	for _, quiet := range []string{
@@ -157,7 +175,8 @@ func TestScaleWarnings(t *testing.T) {
 
 // With mode = "observe", count is allowed.
 func TestCountBesideObserving(t *testing.T) {
-	source := strings.Replace(scaled("max = 9\nmode = \"observe\"\ntarget \"cpu\" {\n value = \"70%\"\n}"), "service \"web\" {", "service \"web\" {\n  count = 4", 1)
+	source := strings.Replace(scaled("max = 9\nmode = \"observe\"\ntarget \"cpu\" {\n value = \"70%\"\n}"),
+		"service \"web\" {", "service \"web\" {\n  count = 4", 1)
 	if d := evaluate(t, source, spec.Options{}).Services[0]; d.Count != 4 || d.KeepCount {
 		t.Errorf("the count is %d, kept: %v", d.Count, d.KeepCount)
 	}
@@ -200,7 +219,8 @@ schedule "office" {
 }
 `
 	older := scaleOf(t, body)
-	newer := scaleOf(t, strings.NewReplacer("max = 10", "max = 40\ntolerance = \"20%\"", `value = "70%"`, `value = "50%"`, "min  = 4", "min  = 5").Replace(body+"in {\n window = \"10m\"\n}"))
+	newer := scaleOf(t, strings.NewReplacer("max = 10", "max = 40\ntolerance = \"20%\"", `value = "70%"`,
+		`value = "50%"`, "min  = 4", "min  = 5").Replace(body+"in {\n window = \"10m\"\n}"))
 	if got, want := lines(spec.DiffScale(&older, &newer)), `scale.in.window: 5m → 10m
 scale.max: 10 → 40
 scale.schedule.office.min: 4 → 5
@@ -235,14 +255,24 @@ func TestScaleIsCheckedByTheServer(t *testing.T) {
 		change func(*core.Declared)
 		want   string
 	}{
-		"min over max":  {func(d *core.Declared) { d.Scale.Min = 50 }, `service "web", scale, min: min is 50, which is greater than max, 40`},
+		"min over max": {
+			func(d *core.Declared) { d.Scale.Min = 50 }, `service "web", scale, min: min is 50, which is greater than max, 40`,
+		},
 		"contradiction": {func(d *core.Declared) { d.NoScale = true }, `scale and no_scale exclude each other`},
-		"measure":       {func(d *core.Declared) { d.Scale.Targets[0].Measure = "rps" }, `target "cpu", measure: No measure named "rps". Did you mean "requests"?`},
-		"nothing":       {func(d *core.Declared) { d.Scale.Targets = nil }, "needs a target, a step or a schedule"},
-		"value":         {func(d *core.Declared) { d.Scale.Targets[0].Value = 0 }, "greater than 0"},
-		"twice":         {func(d *core.Declared) { d.Scale.Targets = append(d.Scale.Targets, d.Scale.Targets[0]) }, `two blocks target "cpu"`},
-		"metrics port":  {func(d *core.Declared) { d.Spec.Metrics = &core.MetricsSpec{Port: "x"} }, `metrics, port: The service has no port "x"`},
-		"too many":      {func(d *core.Declared) { d.Scale.Targets = make([]core.ScaleTarget, 100) }, "At most 32 targets"},
+		"measure": {
+			func(d *core.Declared) { d.Scale.Targets[0].Measure = "rps" },
+			`target "cpu", measure: No measure named "rps". Did you mean "requests"?`,
+		},
+		"nothing": {func(d *core.Declared) { d.Scale.Targets = nil }, "needs a target, a step or a schedule"},
+		"value":   {func(d *core.Declared) { d.Scale.Targets[0].Value = 0 }, "greater than 0"},
+		"twice": {
+			func(d *core.Declared) { d.Scale.Targets = append(d.Scale.Targets, d.Scale.Targets[0]) }, `two blocks target "cpu"`,
+		},
+		"metrics port": {
+			func(d *core.Declared) { d.Spec.Metrics = &core.MetricsSpec{Port: "x"} },
+			`metrics, port: The service has no port "x"`,
+		},
+		"too many": {func(d *core.Declared) { d.Scale.Targets = make([]core.ScaleTarget, 100) }, "At most 32 targets"},
 	} {
 		set := evaluate(t, scaled("max = 40\ntarget \"cpu\" {\n value = \"70%\"\n}"), spec.Options{})
 		c.change(&set.Services[0])

@@ -68,7 +68,8 @@ func conform(plain any, t cty.Type) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v, err = toType(v, t); err != nil {
+	v, err = toType(v, t)
+	if err != nil {
 		return nil, err
 	}
 	return plainValue(v)
@@ -112,7 +113,8 @@ func pathText(path cty.Path) string {
 	return strings.TrimPrefix(b.String(), ".")
 }
 
-// extraAttributes returns an error for attributes that an object type does not have, because the conversion would silently drop them.
+// extraAttributes returns an error for attributes that an object type does not have, because the conversion would
+// silently drop them.
 func extraAttributes(v cty.Value, t cty.Type, path cty.Path) error {
 	if v.IsNull() || !v.IsKnown() {
 		return nil
@@ -126,14 +128,16 @@ func extraAttributes(v cty.Value, t cty.Type, path cty.Path) error {
 			if !t.HasAttribute(name) {
 				return extraError(name, t, path)
 			}
-			if err := extraAttributes(element, t.AttributeType(name), append(slices.Clone(path), cty.GetAttrStep{Name: name})); err != nil {
+			if err := extraAttributes(element, t.AttributeType(name),
+				append(slices.Clone(path), cty.GetAttrStep{Name: name})); err != nil {
 				return err
 			}
 		}
 	case t.IsCollectionType() && iterable:
 		for it := v.ElementIterator(); it.Next(); {
 			key, element := it.Element()
-			if err := extraAttributes(element, t.ElementType(), append(slices.Clone(path), cty.IndexStep{Key: key})); err != nil {
+			if err := extraAttributes(element, t.ElementType(),
+				append(slices.Clone(path), cty.IndexStep{Key: key})); err != nil {
 				return err
 			}
 		}
@@ -149,8 +153,8 @@ func extraError(name string, t cty.Type, path cty.Path) error {
 	return fmt.Errorf("%sunknown attribute %q.%s", at, name, suggest(name, keysOf(t.AttributeTypes())))
 }
 
-// conformObject checks the configuration of a driver from the API, and returns its canonical form with defaults. It omits defaults that
-// the driver on some node does not know yet, because that driver would reject them.
+// conformObject checks the configuration of a driver from the API, and returns its canonical form with defaults. It
+// omits defaults that the driver on some node does not know yet, because that driver would reject them.
 func conformObject(raw json.RawMessage, schema []core.Attribute, fault func(attribute, text string)) json.RawMessage {
 	plain, err := parseJSON(raw)
 	object, ok := plain.(map[string]any)

@@ -60,5 +60,8 @@ var testDrivers = drivers{
 		attribute("token", `"string"`, sensitive),
 	}},
 	{Name: "broken", Kind: core.DriverCompute, Workload: []core.Attribute{attribute("x", `"banana"`, nil)}},
-	{Name: "baddefault", Kind: core.DriverCompute, Workload: []core.Attribute{attribute("x", `"number"`, fallback(`"many"`))}},
+	{
+		Name: "baddefault", Kind: core.DriverCompute,
+		Workload: []core.Attribute{attribute("x", `"number"`, fallback(`"many"`))},
+	},
 }

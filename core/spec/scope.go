@@ -10,8 +10,8 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// scope has the variables, local values and functions for expressions. Relative paths in functions depend on the file with the expression,
-// so each directory has its own functions.
+// scope has the variables, local values and functions for expressions. Relative paths in functions depend on the file
+// with the expression, so each directory has its own functions.
 type scope struct {
 	sources   *Sources
 	meter     *meter
@@ -98,7 +98,8 @@ func (s *scope) checkReference(ref hcl.Traversal, holders *placeholders) string 
 		return checkMember("local value", root, name, named, keysOf(s.locals), `Define it in a locals block.`)
 	case rootSecret:
 		if holders == nil || holders.secrets == nil {
-			return `A secret can be used only in env, in the data of a config, and as a file with mount "secret". Elsewhere, for example in the arguments of a program, other users could see it.`
+			return `A secret can be used only in env, in the data of a config, and as a file with mount "secret". ` +
+				`Elsewhere, for example in the arguments of a program, other users could see it.`
 		}
 		if !named {
 			return `"secret" is not a value by itself: write secret.NAME.`
@@ -108,14 +109,16 @@ func (s *scope) checkReference(ref hcl.Traversal, holders *placeholders) string 
 		return checkServiceReference(ref, holders)
 	case rootPort, rootInstance:
 		if holders == nil {
-			return fmt.Sprintf("%q is known only when an instance is created, so it can be used only in the compute block, in env and in the data of a config.", root)
+			return fmt.Sprintf("%q is known only when an instance is created, so it can be used only in the compute "+
+				"block, in env and in the data of a config.", root)
 		}
 		if root == rootInstance {
 			return checkMember("attribute of instance", root, name, named, []string{"id"}, "")
 		}
 		return checkMember("port", root, name, named, holders.ports, `Declare it in the service with port %q {}.`)
 	}
-	return fmt.Sprintf(`%q is not defined. Write var.NAME, local.NAME or, in a service, port.NAME. For a text, use quotes: %q.`, root, root)
+	return fmt.Sprintf(
+		`%q is not defined. Write var.NAME, local.NAME or, in a service, port.NAME. For a text, use quotes: %q.`, root, root)
 }
 
 func checkMember(what, root, name string, named bool, known []string, advice string) string {

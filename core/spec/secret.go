@@ -16,7 +16,8 @@ var secretSchema = &hcl.BodySchema{
 	Blocks:     []hcl.BlockHeaderSchema{{Type: "from", LabelNames: []string{"place"}}},
 }
 
-// secret reads a secret block into the set: the services that may use the secret, and optionally the source of its value.
+// secret reads a secret block into the set: the services that may use the secret, and optionally the source of its
+// value.
 func (e *evaluation) secret(block *hcl.Block) {
 	name := block.Labels[0]
 	if first, twice := e.places.exact(pathOf("secret", name)); twice {
@@ -43,12 +44,15 @@ func (e *evaluation) secret(block *hcl.Block) {
 		d.From = e.secretSource(block, name)
 	}
 	if d.From != nil && e.sources.repository != nil {
-		e.addError("Secret value in a repository", fmt.Sprintf("A repository cannot set the value of a secret. Set it with `instar secret set %s`.", name), block.DefRange)
+		e.addError("Secret value in a repository",
+			fmt.Sprintf("A repository cannot set the value of a secret. Set it with `instar secret set %s`.", name),
+			block.DefRange)
 	}
 	e.set.Secrets = append(e.set.Secrets, d)
 }
 
-// secretValue reads the attribute value. It accepts only sensitive variables, because other values would be readable in the file.
+// secretValue reads the attribute value. It accepts only sensitive variables, because other values would be readable in
+// the file.
 func (e *evaluation) secretValue(f *fields) *core.SecretSource {
 	attr, ok := f.content.Attributes["value"]
 	if !ok {
@@ -60,35 +64,44 @@ func (e *evaluation) secretValue(f *fields) *core.SecretSource {
 		return nil
 	}
 	if !v.ContainsMarked() {
-		e.addError("Secret in plain text", "Every user who can read the file can read this value. Use a variable with sensitive = true, a from block, or `instar secret set`.",
+		e.addError("Secret in plain text",
+			"Every user who can read the file can read this value. Use a variable with sensitive = true, a from "+
+				"block, or `instar secret set`.",
 			attr.Expr.Range())
 		return nil
 	}
-	if v, _ = v.UnmarkDeep(); v.IsNull() {
+	v, _ = v.UnmarkDeep()
+	if v.IsNull() {
 		return nil
 	}
 	v, err := toType(v, cty.String)
 	if err != nil {
-		e.addError("Wrong type of value", `"value" must be a string.`, attr.Expr.Range()) // without the cause, which may contain the value
+		// without the cause, which may contain the value
+		e.addError("Wrong type of value", `"value" must be a string.`, attr.Expr.Range())
 		return nil
 	}
 	return &core.SecretSource{Kind: core.SecretFromVariable, Value: []byte(v.AsString())}
 }
 
 // secretSources are the valid sources of a value, and whether they contain several values, in fields.
-var secretSources = map[core.SecretSourceKind]bool{core.SecretFromFile: false, core.SecretFromAge: false, core.SecretFromSops: true, core.SecretFromVault: true}
+var secretSources = map[core.SecretSourceKind]bool{
+	core.SecretFromFile: false, core.SecretFromAge: false, core.SecretFromSops: true, core.SecretFromVault: true,
+}
 
 // secretSource reads a from block. The client reads the value itself when it applies the set.
 func (e *evaluation) secretSource(block *hcl.Block, secret string) *core.SecretSource {
 	s := &core.SecretSource{Kind: core.SecretSourceKind(block.Labels[0])}
 	fields, known := secretSources[s.Kind]
 	if !known {
-		e.addError("Unknown source", fmt.Sprintf(`The source of a secret must be "file", "age", "sops" or "vault", not %q.`, block.Labels[0]), block.LabelRanges[0])
+		e.addError("Unknown source", fmt.Sprintf(`The source of a secret must be "file", "age", "sops" or "vault", not %q.`,
+			block.Labels[0]), block.LabelRanges[0])
 		return nil
 	}
 	schema := &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "path", Required: true}}}
 	if fields {
-		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: "field", Required: s.Kind == core.SecretFromVault})
+		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{
+			Name: "field", Required: s.Kind == core.SecretFromVault,
+		})
 	}
 	f := e.read(block, schema, "secret", secret, "from")
 	s.Path, s.Field = f.text("path", ""), f.text("field", "")
@@ -112,7 +125,9 @@ func namesIn(expr hcl.Expression, root string) []string {
 	return names
 }
 
-var secretMountSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "secret", Required: true}, {Name: "path", Required: true}, {Name: "mode"}}}
+var secretMountSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{{Name: "secret", Required: true}, {Name: "path", Required: true}, {Name: "mode"}},
+}
 
 // secretMount reads the attributes of a secret that is a file.
 func (s *serviceDecoder) secretMount(f *fields, path string) {
@@ -216,7 +231,9 @@ func (s *serviceChecker) secrets() {
 // secretMode checks the mode of a file with a secret.
 func (s *serviceChecker) secretMode(mode uint32, path string) {
 	if mode > 0o777 || mode != 0 && mode&0o400 == 0 {
-		s.fault("Invalid mode", fmt.Sprintf("With the mode %04o, the instance cannot read the file. The first digit must be 4, 5, 6 or 7.", mode), "mount", path, "mode")
+		s.fault("Invalid mode",
+			fmt.Sprintf("With the mode %04o, the instance cannot read the file. The first digit must be 4, 5, 6 or 7.", mode),
+			"mount", path, "mode")
 	}
 }
 

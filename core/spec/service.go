@@ -13,7 +13,13 @@ var stringType = cty.String
 
 var serviceSchema = &hcl.BodySchema{
 	Attributes: []hcl.AttributeSchema{
-		{Name: "count"}, {Name: "instances"}, {Name: "env"}, {Name: "grace"}, {Name: "allow_from"}, {Name: "depends_on"}, {Name: "start_without"},
+		{Name: "count"},
+		{Name: "instances"},
+		{Name: "env"},
+		{Name: "grace"},
+		{Name: "allow_from"},
+		{Name: "depends_on"},
+		{Name: "start_without"},
 	},
 	Blocks: []hcl.BlockHeaderSchema{
 		{Type: "artifact"},
@@ -55,7 +61,8 @@ func (e *evaluation) service(block *hcl.Block) {
 	s := &serviceDecoder{fields: e.read(block, serviceSchema, "service", name), name: name, spec: &d.Spec}
 	e.places.put(block.LabelRanges[0], "service", name, "name")
 	const missing = math.MinInt32
-	if d.Count = int(s.integer("count", missing)); d.Count == missing {
+	d.Count = int(s.integer("count", missing))
+	if d.Count == missing {
 		d.Count, d.KeepCount = defaultCount, true
 	}
 	d.Spec.Grace = s.duration("grace", defaultGrace, false)

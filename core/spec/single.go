@@ -9,7 +9,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// singleHealthyFor is the default of healthy_for with the strategy recreate. It is short, because requests wait for the instance.
+// singleHealthyFor is the default of healthy_for with the strategy recreate. It is short, because requests wait for the
+// instance.
 const singleHealthyFor = 20 * time.Millisecond
 
 // instances reads whether the service must run once.
@@ -18,9 +19,12 @@ func (s *serviceDecoder) instances() {
 	if !ok {
 		return
 	}
-	if s.spec.Single = v.AsString() == core.InstancesSingle; !s.spec.Single {
-		s.addError("Unknown value", fmt.Sprintf("The only value of instances is %q, for a service that must run once; not %q. For a number of instances, write count = 3.",
-			core.InstancesSingle, v.AsString()), rng)
+	s.spec.Single = v.AsString() == core.InstancesSingle
+	if !s.spec.Single {
+		s.addError("Unknown value",
+			fmt.Sprintf("The only value of instances is %q, for a service that must run once; not %q. For a number "+
+				"of instances, write count = 3.",
+				core.InstancesSingle, v.AsString()), rng)
 	}
 }
 
@@ -30,22 +34,28 @@ func (s *serviceChecker) single(d *core.Declared) {
 		return
 	}
 	if d.Count > 1 {
-		s.fault("Must run once", fmt.Sprintf("%s, so its count must be 1, or 0 to stop it; not %d.", singleBecause(&d.Spec), d.Count), "count")
+		s.fault("Must run once",
+			fmt.Sprintf("%s, so its count must be 1, or 0 to stop it; not %d.", singleBecause(&d.Spec), d.Count), "count")
 	}
 	if d.Scale != nil && d.Scale.Max > 1 {
-		s.fault("Must run once", fmt.Sprintf("%s, so max must be 1, not %d.", singleBecause(&d.Spec), d.Scale.Max), "scale", "max")
+		s.fault("Must run once", fmt.Sprintf("%s, so max must be 1, not %d.", singleBecause(&d.Spec), d.Scale.Max),
+			"scale", "max")
 	}
 	if strategy := d.Spec.Rollout.Strategy; strategy != core.StrategyRecreate {
-		s.fault("Must run once", fmt.Sprintf("%s, so its strategy must be %q, which is the default. With %q, the old and the new revision would run at the same time.",
-			singleBecause(&d.Spec), core.StrategyRecreate, strategy), "rollout", "strategy")
+		s.fault("Must run once",
+			fmt.Sprintf("%s, so its strategy must be %q, which is the default. With %q, the old and the new revision "+
+				"would run at the same time.",
+				singleBecause(&d.Spec), core.StrategyRecreate, strategy), "rollout", "strategy")
 	}
 }
 
 // recreate checks the attributes of the strategy recreate.
 func (s *serviceChecker) recreate(r *core.RolloutSpec) {
 	if r.KeepPrevious != 0 {
-		s.fault("Not for this strategy", fmt.Sprintf("keep_previous works only with the strategy %q. With %q, the previous revision stops before the new one starts, and a rollback starts it again.",
-			core.StrategyBlueGreen, core.StrategyRecreate), "rollout", "keep_previous")
+		s.fault("Not for this strategy",
+			fmt.Sprintf("keep_previous works only with the strategy %q. With %q, the previous revision stops before "+
+				"the new one starts, and a rollback starts it again.",
+				core.StrategyBlueGreen, core.StrategyRecreate), "rollout", "keep_previous")
 	}
 	s.duration("hold", r.Hold, time.Second, maxHold, "rollout", "hold")
 }

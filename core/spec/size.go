@@ -17,7 +17,8 @@ const (
 	// MaxChangeBytes is the largest part of a set that can change at once, because a change is one transaction.
 	MaxChangeBytes = core.MaxTxnBytes - 64<<10
 
-	// serviceBytes is the maximum size of a service in the log without its spec: the service, its revision and its rollout.
+	// serviceBytes is the maximum size of a service in the log without its spec: the service, its revision and its
+	// rollout.
 	serviceBytes = 1600
 	// configBytes is the maximum size of a config in the log without its data.
 	configBytes = 512
@@ -60,7 +61,8 @@ func (e *evaluation) warnTotal() {
 		// This warning comes first, because such a set has many warnings, and only some are shown.
 		e.diags = slices.Insert(e.diags, 0, &hcl.Diagnostic{
 			Severity: hcl.DiagWarning, Summary: "Too large for one change",
-			Detail: fmt.Sprintf("The set has %s, but one change can have at most %s. For a cluster that has nothing of the set yet: %s.",
+			Detail: fmt.Sprintf(
+				"The set has %s, but one change can have at most %s. For a cluster that has nothing of the set yet: %s.",
 				sizeText(int64(total)), sizeText(MaxChangeBytes), SmallerSet),
 		})
 	}

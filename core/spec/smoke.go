@@ -65,7 +65,8 @@ func (s *serviceDecoder) routeOf(f *fields) string {
 	return ""
 }
 
-// takeBlocks separates the blocks of one type from a body. The blocks can have any number of labels, which schemas of HCL do not support.
+// takeBlocks separates the blocks of one type from a body. The blocks can have any number of labels, which schemas of
+// HCL do not support.
 func takeBlocks(body hcl.Body, typ string) ([]*hclsyntax.Block, hcl.Body) {
 	whole, ok := body.(*hclsyntax.Body)
 	if !ok {
@@ -84,7 +85,8 @@ func takeBlocks(body hcl.Body, typ string) ([]*hclsyntax.Block, hcl.Body) {
 	return taken, &rest
 }
 
-// takes reports whether the route matches a request for target: the path of the route must be equal, or a prefix that ends before a /.
+// takes reports whether the route matches a request for target: the path of the route must be equal, or a prefix that
+// ends before a /.
 func takes(r *core.RouteSpec, target string) bool {
 	requested, _, _ := strings.Cut(target, "?")
 	return r.Path == "" || requested == r.Path || strings.HasPrefix(requested, r.Path+"/")
@@ -104,14 +106,18 @@ func (s *serviceChecker) smoke(i int, c *core.SmokeCheck) {
 	}
 	switch {
 	case through == nil:
-		s.fault("Unknown route", fmt.Sprintf("The service has no route %q.%s", c.Route, suggest(c.Route, known)), at("route")...)
+		s.fault("Unknown route", fmt.Sprintf("The service has no route %q.%s", c.Route, suggest(c.Route, known)),
+			at("route")...)
 	case through.Protocol != core.ProtocolHTTP:
-		s.fault("Not for TCP", fmt.Sprintf("A smoke check is an HTTP request, and the route %q has protocol %q.", c.Route, through.Protocol), at("route")...)
+		s.fault("Not for TCP", fmt.Sprintf("A smoke check is an HTTP request, and the route %q has protocol %q.",
+			c.Route, through.Protocol), at("route")...)
 	case !takes(through, c.Path):
-		s.fault("Wrong path for the route", fmt.Sprintf("The route %q matches only requests below %s, not %q.", c.Route, through.Path, c.Path), at("path")...)
+		s.fault("Wrong path for the route",
+			fmt.Sprintf("The route %q matches only requests below %s, not %q.", c.Route, through.Path, c.Path), at("path")...)
 	}
 	if !slices.Contains(methods, c.Method) {
-		s.fault("Unknown method", fmt.Sprintf("%q is not a method of a smoke check. Use one of %s.", c.Method, strings.Join(methods, ", ")), at("method")...)
+		s.fault("Unknown method", fmt.Sprintf("%q is not a method of a smoke check. Use one of %s.",
+			c.Method, strings.Join(methods, ", ")), at("method")...)
 	}
 	s.requestPath(c.Path, at("path")...)
 	s.status(c.Status, at("status")...)

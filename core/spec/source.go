@@ -22,7 +22,8 @@ func sourceText(data []byte, filename string) ([]byte, hcl.Diagnostics) {
 	return plainSpaces(textfile.Lines(text)), nil
 }
 
-// plainSpaces replaces special spaces, which come from editors and web pages, by plain ones, except in strings and comments.
+// plainSpaces replaces special spaces, which come from editors and web pages, by plain ones, except in strings and
+// comments.
 func plainSpaces(text []byte) []byte {
 	if !bytes.ContainsFunc(text, isOddSpace) {
 		return text
@@ -44,8 +45,8 @@ func isOddSpace(r rune) bool {
 	return r > unicode.MaxASCII && unicode.IsSpace(r) || r == '\uFEFF' || r == '\u200B'
 }
 
-// lineEndProblem reports a single carriage return in a line. Some editors show a new line there, but HCL may read the rest as part of a
-// comment.
+// lineEndProblem reports a single carriage return in a line. Some editors show a new line there, but HCL may read the
+// rest as part of a comment.
 func lineEndProblem(t hclsyntax.Token) *hcl.Diagnostic {
 	returned := t.Type == hclsyntax.TokenComment && len(bytes.TrimSpace(after(t.Bytes, '\r'))) > 0
 	if !returned && (t.Type != hclsyntax.TokenInvalid || !bytes.Equal(t.Bytes, []byte("\r"))) {
@@ -53,7 +54,8 @@ func lineEndProblem(t hclsyntax.Token) *hcl.Diagnostic {
 	}
 	return &hcl.Diagnostic{
 		Severity: hcl.DiagError, Summary: "Mixed line ends",
-		Detail:  "This line contains a carriage return (old Mac line end), so its end is ambiguous. Save the file with Unix (LF) or Windows (CRLF) line ends.",
+		Detail: "This line contains a carriage return (old Mac line end), so its end is ambiguous. Save the file " +
+			"with Unix (LF) or Windows (CRLF) line ends.",
 		Subject: t.Range.Ptr(),
 	}
 }
@@ -100,7 +102,8 @@ func explained(text []byte, filename string, diags hcl.Diagnostics) hcl.Diagnost
 	}
 	return hcl.Diagnostics{{
 		Severity: hcl.DiagError, Summary: "Not HCL",
-		Detail:  fmt.Sprintf("%s is %s. instar reads HCL, with arguments such as name = \"value\" and blocks in braces. docs/spec.md has examples.", filename, format),
+		Detail: fmt.Sprintf("%s is %s. instar reads HCL, with arguments such as name = \"value\" and blocks in "+
+			"braces. docs/spec.md has examples.", filename, format),
 		Subject: &hcl.Range{Filename: filename, Start: hcl.InitialPos, End: hcl.InitialPos},
 	}}
 }
@@ -115,5 +118,7 @@ func (s *Sources) checkContent() hcl.Diagnostics {
 		}
 		files = append(files, src.name)
 	}
-	return problem("Nothing declared", fmt.Sprintf("%s is empty. A set needs at least one block, for example service \"web\" { … }.", strings.Join(files, ", ")))
+	return problem("Nothing declared",
+		fmt.Sprintf("%s is empty. A set needs at least one block, for example service \"web\" { … }.",
+			strings.Join(files, ", ")))
 }

@@ -88,8 +88,10 @@ func TestOtherFormats(t *testing.T) {
 		"empty":          {"", "is empty. A set needs"},
 		"only a comment": {"# service\n\n", "is empty. A set needs"},
 		"return":         {"service \"a\" {\n  # note\r  count = 0\n}\n", "set.hcl:2:3"},
-		"legacy":         {"# caf\xe9\n", "line 1: the byte 0xE9 is not UTF-8 text, perhaps of a Windows code page: save the file as UTF-8"},
-		"binary":         {"\x7fELF\x02\x00\xff", "it is not text"},
+		"legacy": {
+			"# caf\xe9\n", "line 1: the byte 0xE9 is not UTF-8 text, perhaps of a Windows code page: save the file as UTF-8",
+		},
+		"binary": {"\x7fELF\x02\x00\xff", "it is not text"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, sources, diags := tryEvaluate(t, c.source, spec.Options{})
@@ -150,8 +152,10 @@ func TestVariableFiles(t *testing.T) {
 
 func TestArtifactsForShells(t *testing.T) {
 	for _, source := range []string{"~/app", "$HOME/app", "~deploy/app"} {
-		_, sources, diags := tryEvaluate(t, "service \"a\" {\n compute \"docker\" {}\n artifact {\n source = \""+source+"\"\n }\n}\n", spec.Options{})
-		if got := text(t, diags, sources.Files()); !diags.HasErrors() || !strings.Contains(got, `relative to this file, for example "./app"`) {
+		_, sources, diags := tryEvaluate(t,
+			"service \"a\" {\n compute \"docker\" {}\n artifact {\n source = \""+source+"\"\n }\n}\n", spec.Options{})
+		if got := text(t, diags, sources.Files()); !diags.HasErrors() ||
+			!strings.Contains(got, `relative to this file, for example "./app"`) {
 			t.Errorf("%s: %s", source, got)
 		}
 	}

@@ -15,7 +15,13 @@ import (
 )
 
 var taskSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
-	{Name: "when"}, {Name: "schedule"}, {Name: "zone"}, {Name: "overlap"}, {Name: "command"}, {Name: "timeout"}, {Name: "retries"},
+	{Name: "when"},
+	{Name: "schedule"},
+	{Name: "zone"},
+	{Name: "overlap"},
+	{Name: "command"},
+	{Name: "timeout"},
+	{Name: "retries"},
 }}
 
 const (
@@ -26,7 +32,8 @@ const (
 
 var (
 	taskMoments = []string{
-		string(core.TaskBeforeStart), string(core.TaskBeforeSwitch), string(core.TaskAfterSwitch), string(core.TaskOnRollback),
+		string(core.TaskBeforeStart), string(core.TaskBeforeSwitch), string(core.TaskAfterSwitch),
+		string(core.TaskOnRollback),
 		string(core.TaskBeforeSnapshot), string(core.TaskAfterSnapshot),
 	}
 	taskOverlaps = []string{string(core.OverlapSkip), string(core.OverlapWait), string(core.OverlapReplace)}
@@ -39,7 +46,8 @@ func (s *serviceDecoder) tasks() {
 		s.places.put(block.LabelRanges[0], s.at("task", name, "name")...)
 		t := core.TaskSpec{
 			Name: name, When: core.TaskMoment(f.text("when", "")), Schedule: f.text("schedule", ""), Zone: f.text("zone", ""),
-			Overlap: core.TaskOverlap(f.text("overlap", "")), Timeout: f.duration("timeout", defaultTaskTimeout, false), Retries: int(f.integer("retries", 0)),
+			Overlap: core.TaskOverlap(f.text("overlap", "")), Timeout: f.duration("timeout", defaultTaskTimeout, false),
+			Retries: int(f.integer("retries", 0)),
 		}
 		if attr, ok := f.content.Attributes["command"]; ok {
 			s.places.put(attr.Expr.Range(), s.at("task", name, "command")...)
@@ -51,7 +59,8 @@ func (s *serviceDecoder) tasks() {
 
 // words reads a program and its arguments, which may contain placeholders.
 func (s *serviceDecoder) words(attr *hcl.Attribute) []string {
-	plain, diags := evalPlain(attr.Expr, cty.List(cty.String), attr.Name, s.reader(&placeholders{ports: s.ports}, func(string) bool { return true }))
+	plain, diags := evalPlain(attr.Expr, cty.List(cty.String), attr.Name,
+		s.reader(&placeholders{ports: s.ports}, func(string) bool { return true }))
 	s.add(diags)
 	list, _ := plain.([]any)
 	out := make([]string, 0, len(list))
@@ -83,9 +92,11 @@ func (s *serviceChecker) task(t *core.TaskSpec) {
 	at := func(name string) []string { return []string{"task", t.Name, name} }
 	switch {
 	case t.When != "" && t.Schedule != "":
-		s.fault("Both when and schedule", "A task runs either during rollouts (when) or on a schedule. For both, declare two tasks.", at("schedule")...)
+		s.fault("Both when and schedule",
+			"A task runs either during rollouts (when) or on a schedule. For both, declare two tasks.", at("schedule")...)
 	case t.When != "" && !slices.Contains(taskMoments, string(t.When)):
-		s.fault("Unknown moment", fmt.Sprintf("when must be one of %s, not %q.%s", names(taskMoments), t.When, suggest(string(t.When), taskMoments)), at("when")...)
+		s.fault("Unknown moment", fmt.Sprintf("when must be one of %s, not %q.%s",
+			names(taskMoments), t.When, suggest(string(t.When), taskMoments)), at("when")...)
 	}
 	if t.Schedule == "" && (t.Zone != "" || t.Overlap != "") {
 		s.fault("Never used", "zone and overlap work only with a schedule.", "task", t.Name)
@@ -99,20 +110,25 @@ func (s *serviceChecker) task(t *core.TaskSpec) {
 			s.fault("Invalid schedule", text, at("schedule")...)
 		}
 		if !slices.Contains(taskOverlaps, string(t.Overlap)) {
-			s.fault("Unknown overlap", fmt.Sprintf("overlap is what happens if the previous run has not ended. It must be one of %s, not %q.", names(taskOverlaps), t.Overlap), at("overlap")...)
+			s.fault("Unknown overlap",
+				fmt.Sprintf("overlap is what happens if the previous run has not ended. It must be one of %s, not %q.",
+					names(taskOverlaps), t.Overlap), at("overlap")...)
 		}
 	}
 	s.taskCommand(t, at("command"))
 	s.duration("timeout", t.Timeout, time.Second, 7*24*time.Hour, at("timeout")...)
 	if t.Retries < 0 || t.Retries > maxRetries {
-		s.fault("Out of range", fmt.Sprintf("retries must be between 0 and %d, not %d.", maxRetries, t.Retries), at("retries")...)
+		s.fault("Out of range", fmt.Sprintf("retries must be between 0 and %d, not %d.", maxRetries, t.Retries),
+			at("retries")...)
 	}
 }
 
 func (s *serviceChecker) taskCommand(t *core.TaskSpec, at []string) {
 	switch {
 	case len(t.Command) == 0 && t.Schedule == "":
-		s.fault("Missing command", `A task needs a command, for example command = ["./migrate"]. Without one, it would run the program of the instances, which does not end.`, at...)
+		s.fault("Missing command",
+			`A task needs a command, for example command = ["./migrate"]. Without one, it would run the program of `+
+				`the instances, which does not end.`, at...)
 	case len(t.Command) > 0 && t.Command[0] == "":
 		s.fault("Empty command", "The first element of command must be the program.", at...)
 	}

@@ -38,8 +38,14 @@ func TestTasks(t *testing.T) {
 		t.Fatal(text(t, diags, sources.Files()))
 	}
 	want := []core.TaskSpec{
-		{Name: "migrate", When: core.TaskBeforeSwitch, Command: []string{"./web", "migrate", "--name=${instance.id}", "$${HOME}"}, Timeout: core.Duration(10 * time.Minute)},
-		{Name: "nightly", Schedule: "0 3 * * *", Zone: "Europe/Berlin", Overlap: core.OverlapSkip, Timeout: core.Duration(time.Hour), Retries: 2},
+		{
+			Name: "migrate", When: core.TaskBeforeSwitch,
+			Command: []string{"./web", "migrate", "--name=${instance.id}", "$${HOME}"}, Timeout: core.Duration(10 * time.Minute),
+		},
+		{
+			Name: "nightly", Schedule: "0 3 * * *", Zone: "Europe/Berlin", Overlap: core.OverlapSkip,
+			Timeout: core.Duration(time.Hour), Retries: 2,
+		},
 	}
 	if got := set.Services[0].Spec.Tasks; !reflect.DeepEqual(got, want) {
 		t.Errorf("tasks: %+v\nwant %+v", got, want)
@@ -73,7 +79,10 @@ func TestTasksAreChecked(t *testing.T) {
 		{"without a command", task(func(t *core.TaskSpec) { t.Command = nil }), "which does not end"},
 		{"without a program", task(func(t *core.TaskSpec) { t.Command = []string{""} }), "must be the program"},
 		{"unknown moment", task(func(t *core.TaskSpec) { t.When = "before_swich" }), `Did you mean "before_switch"?`},
-		{"two causes", task(func(t *core.TaskSpec) { t.When, t.Schedule = core.TaskAfterSwitch, "@daily" }), "declare two tasks"},
+		{
+			"two causes", task(func(t *core.TaskSpec) { t.When, t.Schedule = core.TaskAfterSwitch, "@daily" }),
+			"declare two tasks",
+		},
 		{"not a schedule", task(func(t *core.TaskSpec) { t.Schedule = "at three" }), "is not a schedule"},
 		{"unknown zone", task(func(t *core.TaskSpec) { t.Schedule, t.Zone = "@daily", "Berlin" }), "not a time zone"},
 		{"unknown overlap", task(func(t *core.TaskSpec) { t.Schedule, t.Overlap = "@daily", "forbid" }), `not "forbid"`},

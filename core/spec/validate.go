@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Validate checks a Set from the API: all limits that Evaluate checks, the digests of configs, and the configuration of drivers. The set must
-// be normalised; Admit does both. The error has CodeInvalid and names every fault.
+// Validate checks a Set from the API: all limits that Evaluate checks, the digests of configs, and the configuration of
+// drivers. The set must be normalised; Admit does both. The error has CodeInvalid and names every fault.
 func Validate(set core.Set, schemas Schemas) error {
 	faults := checkSet(set)
 	for i := range set.Services {
@@ -45,7 +45,8 @@ func NormaliseSet(set core.Set) core.Set {
 	return out
 }
 
-// Complete returns a stored spec with defaults that drivers have added since it was stored. Specs that differ only in these are equal.
+// Complete returns a stored spec with defaults that drivers have added since it was stored. Specs that differ only in
+// these are equal.
 func Complete(s *core.Spec, schemas Schemas) core.Spec {
 	d := core.Declared{Spec: *s}
 	d.Spec.Routes = slices.Clone(s.Routes)
@@ -53,10 +54,12 @@ func Complete(s *core.Spec, schemas Schemas) core.Spec {
 	return d.Spec
 }
 
-// conformService checks the configuration of all drivers of a service. With fill, it replaces each by the canonical form with defaults.
+// conformService checks the configuration of all drivers of a service. With fill, it replaces each by the canonical
+// form with defaults.
 func conformService(d *core.Declared, schemas Schemas, fill bool) []fault {
 	c := conformer{schemas: schemas}
-	config := c.conform(core.DriverCompute, d.Spec.Compute.Driver, d.Spec.Compute.Config, pathOf("service", d.Name, "compute"))
+	config := c.conform(core.DriverCompute, d.Spec.Compute.Driver, d.Spec.Compute.Config,
+		pathOf("service", d.Name, "compute"))
 	if fill && config != nil {
 		d.Spec.Compute.Config = config
 	}

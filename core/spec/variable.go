@@ -43,7 +43,8 @@ func declareVariable(block *hcl.Block, m *meter) (*variable, hcl.Diagnostics) {
 	if !hclIdentifier(v.name) {
 		diags = append(diags, &hcl.Diagnostic{
 			Severity: hcl.DiagError, Summary: "Invalid name",
-			Detail:  fmt.Sprintf("%q is not a valid name for a variable. Use letters, digits, _ and -, and begin with a letter.", v.name),
+			Detail: fmt.Sprintf("%q is not a valid name for a variable. Use letters, digits, _ and -, and begin with a letter.",
+				v.name),
 			Subject: block.LabelRanges[0].Ptr(),
 		})
 	}
@@ -140,7 +141,8 @@ func (v *variable) checkDigitsOf(value cty.Value, written int, rng *hcl.Range) h
 	}
 	return hcl.Diagnostics{{
 		Severity: hcl.DiagWarning, Summary: "Number without quotes",
-		Detail:  fmt.Sprintf("As text, the variable %q is %q. Put the value in quotes to keep all its digits, or declare type = number.", v.name, text),
+		Detail: fmt.Sprintf("As text, the variable %q is %q. Put the value in quotes to keep all its digits, or "+
+			"declare type = number.", v.name, text),
 		Subject: rng,
 	}}
 }
@@ -148,7 +150,8 @@ func (v *variable) checkDigitsOf(value cty.Value, written int, rng *hcl.Range) h
 func (v *variable) wrongType(err error, rng *hcl.Range, what string) *hcl.Diagnostic {
 	return &hcl.Diagnostic{
 		Severity: hcl.DiagError, Summary: "Wrong type of value",
-		Detail:  fmt.Sprintf("The variable %q must be %s. %s is invalid: %s", v.name, typeText(v.typ), what, stop(err.Error())),
+		Detail: fmt.Sprintf("The variable %q must be %s. %s is invalid: %s",
+			v.name, typeText(v.typ), what, stop(err.Error())),
 		Subject: rng,
 	}
 }
@@ -170,7 +173,8 @@ func (v *variable) validateBy(s *scope, block *hcl.Block) hcl.Diagnostics {
 	condition := content.Attributes["condition"].Expr
 	holds, diags := s.eval(condition, nil)
 	message, moreDiags := s.eval(content.Attributes["error_message"].Expr, nil)
-	if diags = append(diags, moreDiags...); diags.HasErrors() || !holds.IsKnown() {
+	diags = append(diags, moreDiags...)
+	if diags.HasErrors() || !holds.IsKnown() {
 		return diags
 	}
 	holds, _ = holds.UnmarkDeep()

@@ -25,8 +25,8 @@ type given struct {
 	rng   *hcl.Range // nil for the command line and the environment
 }
 
-// setVariables sets the values of all declared variables. Later sources take precedence: the default, the environment, variable files in
-// their order, the command line.
+// setVariables sets the values of all declared variables. Later sources take precedence: the default, the environment,
+// variable files in their order, the command line.
 func (e *evaluation) setVariables(opts Options) {
 	values := e.environValues(opts.Environ)
 	for _, path := range opts.VarFiles {
@@ -62,12 +62,14 @@ func (e *evaluation) variableValue(v *variable, g *given) cty.Value {
 	}
 	if value == cty.NilVal && e.sources.repository != nil {
 		e.addError("Variable without a value", fmt.Sprintf(
-			"The variable %q has no default%s. Give it one, or a value in the variables or var_files of the source.", v.name, v.purpose()), v.rng)
+			"The variable %q has no default%s. Give it one, or a value in the variables or var_files of the source.",
+			v.name, v.purpose()), v.rng)
 		return cty.DynamicVal
 	}
 	if value == cty.NilVal {
 		e.addError("Variable without a value", fmt.Sprintf(
-			"The variable %q has no default%s. Give it a value with -var %s=…, in a variable file, or in the environment as %s%s.",
+			"The variable %q has no default%s. Give it a value with -var %s=…, in a variable file, or in the "+
+				"environment as %s%s.",
 			v.name, v.purpose(), v.name, EnvironPrefix, v.name), v.rng)
 		return cty.DynamicVal
 	}
@@ -114,8 +116,8 @@ func (e *evaluation) optionValues(options map[string]string, values map[string]*
 	}
 }
 
-// textValue reads a value from the command line or the environment. It is plain text if the type of the variable is primitive or not
-// declared, and an HCL expression otherwise.
+// textValue reads a value from the command line or the environment. It is plain text if the type of the variable is
+// primitive or not declared, and an HCL expression otherwise.
 func (e *evaluation) textValue(v *variable, text, what string) *given {
 	if !utf8.ValidString(text) {
 		e.add(problem("Not text", fmt.Sprintf("The value of the variable %q from %s is not UTF-8 text.", v.name, what)))
@@ -132,12 +134,14 @@ func (e *evaluation) textValue(v *variable, text, what string) *given {
 	expr, diags := parseExpression([]byte(text), what)
 	if !diags.HasErrors() {
 		value, moreDiags := constantValue(&hcl.Attribute{Name: v.name, Expr: expr}, cty.DynamicPseudoType, e.scope.meter)
-		if diags = append(diags, moreDiags...); !diags.HasErrors() {
+		diags = append(diags, moreDiags...)
+		if !diags.HasErrors() {
 			return &given{value: value, what: what}
 		}
 	}
-	e.add(problem("Invalid value for variable", fmt.Sprintf("The variable %q must be %s; the value from %s cannot be read: %s",
-		v.name, typeText(v.typ), what, stop(firstError(diags)))))
+	e.add(problem("Invalid value for variable",
+		fmt.Sprintf("The variable %q must be %s; the value from %s cannot be read: %s",
+			v.name, typeText(v.typ), what, stop(firstError(diags)))))
 	return &given{value: cty.DynamicVal, what: what}
 }
 
@@ -154,7 +158,9 @@ func (e *evaluation) fileValues(path string, values map[string]*given) {
 		return
 	}
 	if len(bytes.TrimSpace(text)) == 0 { // perhaps the output of a command that failed
-		e.add(hcl.Diagnostics{{Severity: hcl.DiagWarning, Summary: "Empty variable file", Detail: path + " is empty, so it sets no variable."}})
+		e.add(hcl.Diagnostics{
+			{Severity: hcl.DiagWarning, Summary: "Empty variable file", Detail: path + " is empty, so it sets no variable."},
+		})
 	}
 	if strings.EqualFold(filepath.Ext(path), ".json") || bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		e.jsonValues(path, text, values)
@@ -201,7 +207,8 @@ func (e *evaluation) fileValue(attr *hcl.Attribute) (cty.Value, hcl.Diagnostics)
 
 var bareText = regexp.MustCompile(`^\s*(?:export\s+)?([\w-]+)\s*=\s*[^\s"\[{(<]`)
 
-// unquoted replaces the errors of a variable file by a clearer one if the first is on a line with a text without quotes.
+// unquoted replaces the errors of a variable file by a clearer one if the first is on a line with a text without
+// quotes.
 func unquoted(text []byte, path string, diags hcl.Diagnostics) hcl.Diagnostics {
 	for _, d := range diags {
 		if d.Severity != hcl.DiagError || d.Subject == nil {
@@ -216,7 +223,8 @@ func unquoted(text []byte, path string, diags hcl.Diagnostics) hcl.Diagnostics {
 		break
 	}
 	if format := foreign(text); format != "" && diags.HasErrors() {
-		return problem("Not a variable file", fmt.Sprintf(`%s is %s. A variable file must have lines such as name = "value", or be a JSON object.`, path, format))
+		return problem("Not a variable file",
+			fmt.Sprintf(`%s is %s. A variable file must have lines such as name = "value", or be a JSON object.`, path, format))
 	}
 	return diags
 }
@@ -240,7 +248,8 @@ func (e *evaluation) jsonValues(path string, data []byte, values map[string]*giv
 		if errors.As(err, &syntax) {
 			place = fmt.Sprintf("%s, line %d", path, 1+bytes.Count(data[:min(int(syntax.Offset), len(data))], []byte("\n")))
 		}
-		e.add(problem("Cannot read "+filepath.Base(path), fmt.Sprintf("%s: a JSON variable file must be an object with values: %s", place, stop(err.Error()))))
+		e.add(problem("Cannot read "+filepath.Base(path),
+			fmt.Sprintf("%s: a JSON variable file must be an object with values: %s", place, stop(err.Error()))))
 		return
 	}
 	var written map[string]json.RawMessage
@@ -259,14 +268,16 @@ func (e *evaluation) jsonValues(path string, data []byte, values map[string]*giv
 	}
 }
 
-// expected reports whether the variable is declared. If not, it only warns, because several sets may share a variable file.
+// expected reports whether the variable is declared. If not, it only warns, because several sets may share a variable
+// file.
 func (e *evaluation) expected(name, path string, rng *hcl.Range) bool {
 	if _, ok := e.variables[name]; ok {
 		return true
 	}
 	e.add(hcl.Diagnostics{{
 		Severity: hcl.DiagWarning, Summary: "Unused value",
-		Detail:  fmt.Sprintf("%s gives a value to %q, but no file declares that variable.%s", path, name, suggest(name, keysOf(e.variables))),
+		Detail: fmt.Sprintf("%s gives a value to %q, but no file declares that variable.%s",
+			path, name, suggest(name, keysOf(e.variables))),
 		Subject: rng,
 	}})
 	return false

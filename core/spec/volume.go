@@ -12,7 +12,16 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var volumeSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "path", Required: true}, {Name: "source"}, {Name: "read_only"}, {Name: "shared"}, {Name: "snapshot"}, {Name: "keep_snapshots"}}}
+var volumeSchema = &hcl.BodySchema{
+	Attributes: []hcl.AttributeSchema{
+		{Name: "path", Required: true},
+		{Name: "source"},
+		{Name: "read_only"},
+		{Name: "shared"},
+		{Name: "snapshot"},
+		{Name: "keep_snapshots"},
+	},
+}
 
 var engineVolume = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
 
@@ -24,7 +33,8 @@ func (s *serviceDecoder) volumes() {
 	s.each("volume", func(name string, block *hcl.Block) {
 		f := s.read(block, volumeSchema, s.at("volume", name)...)
 		s.spec.Volumes = append(s.spec.Volumes, core.VolumeSpec{
-			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"), Shared: f.flag("shared"),
+			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"),
+			Shared:   f.flag("shared"),
 			Snapshot: f.flag("snapshot"), KeepSnapshots: int(f.integer("keep_snapshots", 0)),
 		})
 	})
@@ -60,7 +70,9 @@ func (s *serviceChecker) volumes() {
 		}
 		inside := strings.TrimPrefix(v.Path, "/")
 		if why := mountPathFault(inside); why != "" {
-			s.fault("Invalid path", fmt.Sprintf("The path of a volume must be relative to the directory of the instance, or absolute in a container: %q %s.", v.Path, why), at("path")...)
+			s.fault("Invalid path",
+				fmt.Sprintf("The path of a volume must be relative to the directory of the instance, or absolute in "+
+					"a container: %q %s.", v.Path, why), at("path")...)
 		}
 		if seen[inside] {
 			s.fault("Declared twice", fmt.Sprintf("Two volumes have the path %q.", v.Path), at("path")...)
@@ -68,13 +80,19 @@ func (s *serviceChecker) volumes() {
 		seen[inside] = true
 		switch {
 		case v.Source == "" && v.ReadOnly:
-			s.fault("Always empty", "Without a source, the volume is a new empty directory, which would stay empty with read_only. Set a directory of the node: source = \"/srv/data\".", at("read_only")...)
+			s.fault("Always empty",
+				"Without a source, the volume is a new empty directory, which would stay empty with read_only. Set a "+
+					"directory of the node: source = \"/srv/data\".", at("read_only")...)
 		case strings.HasPrefix(v.Source, core.EngineVolume):
 			if !engineVolume.MatchString(v.EngineName()) {
-				s.fault("Invalid name", fmt.Sprintf("The name of an engine's volume consists of letters, digits, \"_\", \".\" and \"-\" (example: \"engine:pgdata\"), not %q.", v.Source), at("source")...)
+				s.fault("Invalid name",
+					fmt.Sprintf("The name of an engine's volume consists of letters, digits, \"_\", \".\" and \"-\" "+
+						"(example: \"engine:pgdata\"), not %q.", v.Source), at("source")...)
 			}
 		case v.Source != "" && (!path.IsAbs(v.Source) || path.Clean(v.Source) != v.Source || v.Source == "/"):
-			s.fault("Invalid path", fmt.Sprintf("source must be the absolute path of a directory on the node (example: \"/srv/data\") or a volume of the container engine (example: \"engine:pgdata\"), not %q.", v.Source), at("source")...)
+			s.fault("Invalid path",
+				fmt.Sprintf("source must be the absolute path of a directory on the node (example: \"/srv/data\") or "+
+					"a volume of the container engine (example: \"engine:pgdata\"), not %q.", v.Source), at("source")...)
 		}
 	}
 	s.volumeSnapshots()
@@ -96,8 +114,9 @@ func (s *serviceChecker) startWithout(d *core.Declared) {
 		kind, what, _ := strings.Cut(entry, ":")
 		isKnown := slices.Contains([]string{core.WithoutVolume, core.WithoutSource, core.WithoutPath}, kind+":")
 		if entry != core.WithoutAny && (!isKnown || what == "") {
-			s.fault("Invalid entry", fmt.Sprintf(`An entry of start_without is "volume:SERVICE/NAME", "source:SOURCE", "path:PATH" or "*", not %q. `+
-				"`instar plan` shows the entries that a change needs.", entry), "start_without")
+			s.fault("Invalid entry",
+				fmt.Sprintf(`An entry of start_without is "volume:SERVICE/NAME", "source:SOURCE", "path:PATH" or "*", not %q. `+
+					"`instar plan` shows the entries that a change needs.", entry), "start_without")
 		}
 	}
 }
@@ -109,13 +128,18 @@ func (s *serviceChecker) volumeSnapshots() {
 		at := func(name string) []string { return []string{"volume", v.Name, name} }
 		switch {
 		case v.Snapshot && v.Source != "":
-			s.fault("No snapshots", "instar copies only volumes that it manages, not directories of the node or volumes of an engine. Remove source or snapshot.", at("snapshot")...)
+			s.fault("No snapshots",
+				"instar copies only volumes that it manages, not directories of the node or volumes of an engine. "+
+					"Remove source or snapshot.", at("snapshot")...)
 		case v.Snapshot && v.Shared:
-			s.fault("No snapshots", "Instances of the old and the new revision use a shared volume at the same time, so a snapshot between the two is not possible.", at("snapshot")...)
+			s.fault("No snapshots",
+				"Instances of the old and the new revision use a shared volume at the same time, so a snapshot "+
+					"between the two is not possible.", at("snapshot")...)
 		case v.KeepSnapshots != 0 && !v.Snapshot:
 			s.fault("No snapshots", "keep_snapshots needs snapshot = true.", at("keep_snapshots")...)
 		case v.KeepSnapshots < 0 || v.KeepSnapshots > maxKeptSnapshots:
-			s.fault("Out of range", fmt.Sprintf("keep_snapshots must be between 1 and %d, not %d.", maxKeptSnapshots, v.KeepSnapshots), at("keep_snapshots")...)
+			s.fault("Out of range", fmt.Sprintf("keep_snapshots must be between 1 and %d, not %d.",
+				maxKeptSnapshots, v.KeepSnapshots), at("keep_snapshots")...)
 		}
 	}
 }
@@ -143,7 +167,9 @@ func (f *flattener) volumes(s *core.Spec) {
 		v, at := &s.Volumes[i], "volume."+s.Volumes[i].Name
 		f.add(at+".path", quoted(v.Path))
 		f.word(at+".source", quoted(v.Source))
-		for _, name := range slices.Compact([]string{when(v.ReadOnly, "read_only"), when(v.Shared, "shared"), when(v.Snapshot, "snapshot")}) {
+		for _, name := range slices.Compact([]string{
+			when(v.ReadOnly, "read_only"), when(v.Shared, "shared"), when(v.Snapshot, "snapshot"),
+		}) {
 			if name != "" {
 				f.add(at+"."+name, "true")
 			}

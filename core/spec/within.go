@@ -8,8 +8,9 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// within converts a position in the value of a string expression to a range in the file. rng is the range of the expression; line and column
-// are those in its value, from 1. The result is the word at the position, or rng if the string contains computed parts.
+// within converts a position in the value of a string expression to a range in the file. rng is the range of the
+// expression; line and column are those in its value, from 1. The result is the word at the position, or rng if the
+// string contains computed parts.
 func (s *Sources) within(rng hcl.Range, line, column int) hcl.Range {
 	file := s.files[rng.Filename]
 	if file == nil || rng.End.Byte > len(file.Bytes) {
@@ -104,7 +105,8 @@ func word(text string) string {
 
 func advance(p hcl.Pos, over string) hcl.Pos {
 	for _, r := range over {
-		if p.Column++; r == '\n' {
+		p.Column++
+		if r == '\n' {
 			p.Line, p.Column = p.Line+1, 1
 		}
 	}

@@ -59,7 +59,8 @@ func isDown(r Reader, node string) (core.NodeStatus, bool) {
 	return status, known && status.State == core.NodeDown && (!joined || member.State != core.MemberRemoved)
 }
 
-// IsUnknownNode reports whether instances are on a node of which nothing else is known, because a single node was restored under another name.
+// IsUnknownNode reports whether instances are on a node of which nothing else is known, because a single node was
+// restored under another name.
 func IsUnknownNode(r Reader, node string) bool {
 	if Members.Seq(r, node) != 0 || Nodes.Seq(r, node) != 0 || NodeStatuses.Seq(r, node) != 0 {
 		return false
@@ -70,7 +71,8 @@ func IsUnknownNode(r Reader, node string) bool {
 	return false
 }
 
-// LostVolume returns a volume of a service whose node is not in the cluster any more. Its data is lost, unless there is a snapshot.
+// LostVolume returns a volume of a service whose node is not in the cluster any more. Its data is lost, unless there is
+// a snapshot.
 func LostVolume(r Reader, svc *core.Service) (core.Volume, bool) {
 	rev, _ := Revisions.Get(r, core.RevisionID(svc.Name, svc.Revision))
 	for i := range rev.Spec.Volumes {

@@ -34,7 +34,9 @@ type cachedValue struct {
 }
 
 func newValueCache(source core.Reader) *valueCache {
-	return &valueCache{source: source, damaged: func(error) {}, most: maxCacheBytes, recent: list.New(), values: map[*entry]*list.Element{}}
+	return &valueCache{
+		source: source, damaged: func(error) {}, most: maxCacheBytes, recent: list.New(), values: map[*entry]*list.Element{},
+	}
 }
 
 // get returns the value of an entry, or nil if a restore has removed it.

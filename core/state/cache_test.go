@@ -54,7 +54,8 @@ func TestOldRevisionsLeaveMemory(t *testing.T) {
 		inMemory, bytes := len(s.cache.values), s.cache.bytes
 		s.cache.mu.Unlock()
 		if read != many || bytes > 20_000 || inMemory == 0 || inMemory > many/2 {
-			t.Errorf("%s: %d of %d revisions can be read, and %d values of %d bytes are in memory", name, read, many, inMemory, bytes)
+			t.Errorf("%s: %d of %d revisions can be read, and %d values of %d bytes are in memory",
+				name, read, many, inMemory, bytes)
 		}
 		e := view.all.get(core.KindRevision, core.RevisionID("web", 1))
 		if e.value != nil {
@@ -63,7 +64,8 @@ func TestOldRevisionsLeaveMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkChangedConfig changes a config of 690 kB again and again, and reports how much memory the state has afterwards.
+// BenchmarkChangedConfig changes a config of 690 kB again and again, and reports how much memory the state has
+// afterwards.
 func BenchmarkChangedConfig(b *testing.B) {
 	for _, changes := range []int{100, 300} {
 		b.Run(fmt.Sprint("changes=", changes), func(b *testing.B) {

@@ -19,7 +19,8 @@ func Needs(spec *core.Spec) []string {
 // Calls has, by service, the services that it needs.
 type Calls map[string][]string
 
-// CallsOf returns the calls of all services: of their active and desired revisions, and of one that is warm or replaced.
+// CallsOf returns the calls of all services: of their active and desired revisions, and of one that is warm or
+// replaced.
 func CallsOf(r Reader) Calls {
 	calls := Calls{}
 	for name, svc := range Services.All(r) {
@@ -53,8 +54,8 @@ func (c Calls) Reached(service string) map[string]bool {
 	return reached
 }
 
-// CallersFirst sorts the services into groups, each after all groups with its callers. Services that call each other are in
-// the same group.
+// CallersFirst sorts the services into groups, each after all groups with its callers. Services that call each other
+// are in the same group.
 func (c Calls) CallersFirst() (groups [][]string) {
 	reached := map[string]map[string]bool{}
 	for service := range c {
@@ -63,7 +64,9 @@ func (c Calls) CallersFirst() (groups [][]string) {
 	for left := slices.Sorted(maps.Keys(c)); len(left) > 0; {
 		var first, later []string
 		for _, service := range left {
-			if slices.ContainsFunc(left, func(caller string) bool { return reached[caller][service] && !reached[service][caller] }) {
+			if slices.ContainsFunc(left, func(caller string) bool {
+				return reached[caller][service] && !reached[service][caller]
+			}) {
 				later = append(later, service)
 			} else {
 				first = append(first, service)

@@ -6,7 +6,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// ManagedRoutes returns the routes with a certificate from a certificate authority. It includes the future routes of running rollouts.
+// ManagedRoutes returns the routes with a certificate from a certificate authority. It includes the future routes of
+// running rollouts.
 func ManagedRoutes(r Reader) []core.RouteSpec {
 	var found []core.RouteSpec
 	add := func(route *core.RouteSpec) {

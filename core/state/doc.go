@@ -1,7 +1,7 @@
 // Package state is a typed, indexed view of the store. All loops of a daemon read it.
 //
-// A State follows the change feed and keeps all current objects in memory, in copy-on-write B-trees. So a View, which is a
-// consistent snapshot, costs nothing. Objects are read through typed tables:
+// A State follows the change feed and keeps all current objects in memory, in copy-on-write B-trees. So a View, which
+// is a consistent snapshot, costs nothing. Objects are read through typed tables:
 //
 //	view := st.View()
 //	svc, ok := state.Services.Get(view, "web")

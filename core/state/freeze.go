@@ -27,13 +27,13 @@ func CheckNotFrozen(r Reader) error {
 		WithHint("check `instar recovery show`, then run `instar recovery approve`")
 }
 
-// floorShift gives each generation of a cluster 2^40 generations of routes. JSON readers are exact up to 2^53, which allows
-// 2^13 generations of the cluster.
+// floorShift gives each generation of a cluster 2^40 generations of routes. JSON readers are exact up to 2^53, which
+// allows 2^13 generations of the cluster.
 const floorShift = 40
 
-// RouteFloor returns a number that is lower than the generation of each route that was written after the newest restore. Data
-// planes may have routes that the restored state lacks: their generations are not above it. It is 0 if there never was a
-// restore.
+// RouteFloor returns a number that is lower than the generation of each route that was written after the newest
+// restore. Data planes may have routes that the restored state lacks: their generations are not above it. It is 0 if
+// there never was a restore.
 func RouteFloor(r Reader) uint64 {
 	generation := uint64(1)
 	for origin := range Lineages.All(r) {

@@ -21,7 +21,8 @@ func CheckLevel(r Reader, what string, level int) error {
 	if !there || cluster.Level >= level {
 		return nil
 	}
-	e := core.Errorf(core.CodeUnsupported, "%s needs stored formats of level %d, and the cluster is at level %d", what, level, cluster.Level)
+	e := core.Errorf(core.CodeUnsupported, "%s needs stored formats of level %d, and the cluster is at level %d",
+		what, level, cluster.Level)
 	old := membersBelow(r, level)
 	if len(old) == 0 {
 		return e.WithHint("all members can read it: try again in a moment, when the leader has raised the level")

@@ -45,7 +45,8 @@ func TestKindsNeedTheirLevel(t *testing.T) {
 	}
 	err := put()
 	e, _ := core.AsError(err)
-	if core.CodeOf(err) != core.CodeUnsupported || !strings.Contains(e.Message, `the kind novelty needs stored formats of level`) || !strings.Contains(e.Hint, "n1") {
+	if core.CodeOf(err) != core.CodeUnsupported ||
+		!strings.Contains(e.Message, `the kind novelty needs stored formats of level`) || !strings.Contains(e.Hint, "n1") {
 		t.Errorf("with a member that does not read it: %v", err)
 	}
 	if err := write(cluster(level)); err != nil {

@@ -22,7 +22,8 @@ func Formerly(r Reader, sbom string) *core.Assessment {
 		if m.Bill() != sbom || m.Before == "" {
 			continue
 		}
-		if a, assessed := Assessments.Get(r, core.BillID(core.MachineBills, m.Before)); assessed && (oldest == nil || a.At.Before(oldest.At)) {
+		if a, assessed := Assessments.Get(r, core.BillID(core.MachineBills, m.Before)); assessed &&
+			(oldest == nil || a.At.Before(oldest.At)) {
 			oldest = &a
 		}
 	}

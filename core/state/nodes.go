@@ -30,7 +30,8 @@ func IsRemoved(r Reader, node string) bool {
 	return ok && m.State == core.MemberRemoved
 }
 
-// SharedTargets returns the compute targets of cluster scope. Each has a lease object, also while no node holds the lease.
+// SharedTargets returns the compute targets of cluster scope. Each has a lease object, also while no node holds the
+// lease.
 func SharedTargets(r Reader) map[rollout.Compute]bool {
 	var out map[rollout.Compute]bool
 	for _, l := range Leases.All(r) {

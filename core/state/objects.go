@@ -32,7 +32,9 @@ func newObjects(cache *valueCache) *objects {
 
 // draft returns a writable copy.
 func (o *objects) draft() *objects {
-	return &objects{tables: maps.Clone(o.tables), drafts: o.drafts, own: map[core.Kind]struct{}{}, cache: o.cache, derived: o.derived}
+	return &objects{
+		tables: maps.Clone(o.tables), drafts: o.drafts, own: map[core.Kind]struct{}{}, cache: o.cache, derived: o.derived,
+	}
 }
 
 // freeze makes a draft read-only.

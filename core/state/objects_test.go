@@ -77,7 +77,8 @@ func compare(t *testing.T, r state.Reader, want map[string]core.Instance) {
 	check("all", all, func(core.Instance) bool { return true })
 	for i := range 3 {
 		service, node := fmt.Sprintf("s%d", i), fmt.Sprintf("n%d", i)
-		check(service, keysOf(state.Instances.By(r, state.ByService, service)), func(i core.Instance) bool { return i.Service == service })
+		check(service, keysOf(state.Instances.By(r, state.ByService, service)),
+			func(i core.Instance) bool { return i.Service == service })
 		check(node, keysOf(state.Instances.By(r, state.ByNode, node)), func(i core.Instance) bool { return i.Node == node })
 	}
 	check("prefix", keysOf(state.Instances.Prefix(r, "i1")), func(i core.Instance) bool { return i.ID[1] == '1' })
@@ -122,7 +123,8 @@ func TestHavingYieldsOnlyObjectsWithAKey(t *testing.T) {
 		state.Instances.Put(tx, task.ID, task)
 		state.Instances.Put(tx, "web-1", instance("web-1", "web", "n1"))
 	})
-	if got := slices.Collect(maps.Keys(maps.Collect(state.Instances.Having(s.View(), state.ByParent)))); fmt.Sprint(got) != "[web-task]" {
+	if got := slices.Collect(maps.Keys(maps.Collect(state.Instances.Having(s.View(), state.ByParent)))); fmt.Sprint(got) !=
+		"[web-task]" {
 		t.Errorf("instances with a run: %v", got)
 	}
 }
@@ -167,7 +169,8 @@ func TestWatchOfSomeKindsIgnoresOthers(t *testing.T) {
 		t.Error("an instance wakes a watch of services")
 	}
 	update(t, s, func(tx *state.Tx) { state.Services.Put(tx, "web", web(1)) })
-	if signals, changes := len(watch.Changed()), watch.Take(); signals != 1 || len(changes) != 1 || changes[0].ID != "web" {
+	if signals, changes := len(watch.Changed()), watch.Take(); signals != 1 || len(changes) != 1 ||
+		changes[0].ID != "web" {
 		t.Errorf("%d signals, changes %+v", signals, changes)
 	}
 }

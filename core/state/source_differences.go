@@ -17,8 +17,8 @@ func SettingsOf(r Reader, service string) (scale *core.ScaleSpec, patch *core.Pa
 	return scale, patch
 }
 
-// DesiredService returns the desired state of a service as a declaration; false if it has no desired revision. If a patch has followed
-// newer versions, the artifact is the declared one.
+// DesiredService returns the desired state of a service as a declaration; false if it has no desired revision. If a
+// patch has followed newer versions, the artifact is the declared one.
 func DesiredService(r Reader, service string) (core.Declared, bool) {
 	svc, _ := Services.Get(r, service)
 	revision, exists := Revisions.Get(r, core.RevisionID(service, svc.Revision))
@@ -30,8 +30,8 @@ func DesiredService(r Reader, service string) (core.Declared, bool) {
 	return d, exists && !svc.Deleting
 }
 
-// ServiceResult returns the Result of a source's declaration of a service. It leaves out the count, and what changes without a
-// declaration: the content of the artifact, the values of secrets, and the revisions that the service calls.
+// ServiceResult returns the Result of a source's declaration of a service. It leaves out the count, and what changes
+// without a declaration: the content of the artifact, the values of secrets, and the revisions that the service calls.
 func ServiceResult(d *core.Declared) core.Digest {
 	bare := core.Declared{Spec: d.Spec.WithoutPins(), Scale: d.Scale, Patch: d.Patch}
 	bare.Spec.Artifact.Digest, bare.Spec.Secrets = "", nil

@@ -31,7 +31,9 @@ func AwaitsPrune(r Reader, service string) bool {
 // SourceView returns a source with its status.
 func SourceView(r Reader, source core.Source) core.SourceView {
 	status, _ := SourceStates.Get(r, source.Name)
-	v := core.SourceView{Source: source, Status: status, State: core.SourcePending, Message: "the leader has not read the branch yet"}
+	v := core.SourceView{
+		Source: source, Status: status, State: core.SourcePending, Message: "the leader has not read the branch yet",
+	}
 	switch {
 	case source.Paused != "":
 		v.State, v.Message = core.SourcePaused, "paused by "+source.Paused
@@ -39,7 +41,8 @@ func SourceView(r Reader, source core.Source) core.SourceView {
 	case status.Failing != nil:
 		v.State, v.Message = core.SourceUnreachable, status.Failing.Error
 	case status.Refused != nil:
-		v.State, v.Message = core.SourceRefused, fmt.Sprintf("commit %s was refused: %s", status.Refused.Commit.Short(), status.Refused.Error)
+		v.State, v.Message = core.SourceRefused, fmt.Sprintf("commit %s was refused: %s",
+			status.Refused.Commit.Short(), status.Refused.Error)
 	case status.Applied != nil:
 		v.State, v.Message = CommitOutcome(r, status.Applied)
 	}
@@ -49,7 +52,8 @@ func SourceView(r Reader, source core.Source) core.SourceView {
 	return v
 }
 
-// CommitOutcome summarises the rollouts of an applied commit. The message never has output of instances, because forges show it.
+// CommitOutcome summarises the rollouts of an applied commit. The message never has output of instances, because forges
+// show it.
 func CommitOutcome(r Reader, applied *core.AppliedCommit) (_ core.SourceState, message string) {
 	var running, superseded []string
 	for _, id := range applied.Rollouts {

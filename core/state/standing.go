@@ -76,11 +76,13 @@ func (s *Standings) Of(inst *core.Instance) (Standing, bool) {
 	}
 	runs := running && why == ""
 	if runs && status.Healthy {
-		if why = s.reachability.whyUnreachable(inst, &status); why != "" {
+		why = s.reachability.whyUnreachable(inst, &status)
+		if why != "" {
 			status.Healthy, status.Unhealthy = false, why
 		}
 	}
-	if status.Healthy = status.Healthy && runs; !status.Healthy {
+	status.Healthy = status.Healthy && runs
+	if !status.Healthy {
 		status.HealthySince = time.Time{}
 	}
 	return Standing{InstanceStatus: status, Runs: runs}, true

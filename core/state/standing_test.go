@@ -22,7 +22,8 @@ func TestStandings(t *testing.T) {
 		return func(tx *state.Tx) {
 			state.Recoveries.Put(tx, core.RecoveryObject, core.Recovery{Format: core.Format, Since: at})
 			if found != nil {
-				found.Format, found.Node, found.Driver, found.Target, found.Instance = core.Format, "n1", "process", "local", "web-a"
+				found.Format, found.Node, found.Driver, found.Target, found.Instance = core.Format, "n1", "process",
+					"local", "web-a"
 				state.Findings.Put(tx, core.FindingID("n1", "process", "local", "web-a"), *found)
 			}
 		}
@@ -39,7 +40,9 @@ func TestStandings(t *testing.T) {
 		"restored, not found":     {looking(nil), false, "has not been found yet"},
 		"restored, not there":     {looking(&core.Finding{Class: core.ClassMissing}), false, "is not there"},
 		"restored, found again":   {looking(&core.Finding{Class: core.ClassAdopt}), true, ""},
-		"restored, found sick":    {looking(&core.Finding{Class: core.ClassAdopt, Unhealthy: "GET /: 503"}), false, "GET /: 503"},
+		"restored, found sick": {
+			looking(&core.Finding{Class: core.ClassAdopt, Unhealthy: "GET /: 503"}), false, "GET /: 503",
+		},
 		"its node was removed": {func(tx *state.Tx) {
 			state.Members.Put(tx, "n1", core.Member{Format: core.Format, Name: "n1", State: core.MemberRemoved})
 		}, false, "removed from the cluster"},
@@ -49,9 +52,11 @@ func TestStandings(t *testing.T) {
 			state.Leases.Put(tx, core.LeaseID(core.DriverCompute, "process", "local"), lease)
 		}, true, ""},
 		"one traffic node of three does not reach it": {entries("n1", "", "n2", "n1", "n3", ""), true, ""},
-		"only its own node reaches it":                {entries("n1", "", "n2", "n1", "n3", "n1"), false, "traffic of n2, n3 does not reach it: its relay does not answer"},
-		"its own node carries no route":               {entries("n2", "n1"), false, "traffic of n2 does not reach it"},
-		"another node is not reached":                 {entries("n1", "n2", "n2", "n3", "n3", "n2"), true, ""},
+		"only its own node reaches it": {
+			entries("n1", "", "n2", "n1", "n3", "n1"), false, "traffic of n2, n3 does not reach it: its relay does not answer",
+		},
+		"its own node carries no route": {entries("n2", "n1"), false, "traffic of n2 does not reach it"},
+		"another node is not reached":   {entries("n1", "n2", "n2", "n3", "n3", "n2"), true, ""},
 		"the node that does not reach it is down": {func(tx *state.Tx) {
 			entries("n1", "", "n2", "n1")(tx)
 			state.NodeStatuses.Put(tx, "n2", core.NodeStatus{Format: core.Format, Node: "n2", State: core.NodeDown, Since: at})
@@ -65,16 +70,21 @@ func TestStandings(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := following(t, coretest.NewStore())
-			inst := core.Instance{Format: core.Format, ID: "web-a", Service: "web", Node: "n1", Driver: "process", Target: "local", Desired: core.DesiredRun}
+			inst := core.Instance{
+				Format: core.Format, ID: "web-a", Service: "web", Node: "n1", Driver: "process", Target: "local",
+				Desired: core.DesiredRun,
+			}
 			update(t, s, func(tx *state.Tx) {
 				state.InstanceStatuses.Put(tx, "web-a", core.InstanceStatus{
-					Format: core.Format, ID: "web-a", Service: "web", Node: "n1", Phase: core.InstanceRunning, Healthy: true, HealthySince: at,
+					Format: core.Format, ID: "web-a", Service: "web", Node: "n1", Phase: core.InstanceRunning,
+					Healthy: true, HealthySince: at,
 					Addresses: map[string]string{"http": "127.0.0.1:21001"},
 				})
 				c.change(tx)
 			})
 			got, reported := state.StandingsOf(s.View()).Of(&inst)
-			if !reported || got.Healthy != c.healthy || got.Runs != (c.healthy || strings.Contains(c.why, "traffic of")) || !strings.Contains(got.Unhealthy, c.why) {
+			if !reported || got.Healthy != c.healthy ||
+				got.Runs != (c.healthy || strings.Contains(c.why, "traffic of")) || !strings.Contains(got.Unhealthy, c.why) {
 				t.Errorf("%+v, want healthy %t %q", got, c.healthy, c.why)
 			}
 			if got.HealthySince.IsZero() == c.healthy {
@@ -90,9 +100,14 @@ func TestStandings(t *testing.T) {
 // entries writes nodes that carry the route web, each with the name of a node that it cannot reach, or "".
 func entries(pairs ...string) func(*state.Tx) {
 	return func(tx *state.Tx) {
-		state.Routes.Put(tx, "web", core.Route{Format: core.Format, Name: "web", Service: "web", Spec: core.RouteSpec{Name: "web", Driver: "proxy"}})
+		state.Routes.Put(tx, "web", core.Route{
+			Format: core.Format, Name: "web", Service: "web", Spec: core.RouteSpec{Name: "web", Driver: "proxy"},
+		})
 		for i := 0; i < len(pairs); i += 2 {
-			n := core.Node{Format: core.Format, Name: pairs[i], Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true}}}
+			n := core.Node{
+				Format: core.Format, Name: pairs[i],
+				Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true}},
+			}
 			if pairs[i+1] != "" {
 				n.Unreached = map[string]string{pairs[i+1]: "its relay does not answer"}
 			}

@@ -87,7 +87,8 @@ func TestUpdateWithoutWritesProposesNothing(t *testing.T) {
 		t.Errorf("%+v, the log has %d records", receipt, store.Seq())
 	}
 	mine := errors.New("mine")
-	if _, err := s.Update(t.Context(), meta, func(*state.Tx) error { return mine }); !errors.Is(err, mine) || err.Error() != "mine" {
+	if _, err := s.Update(t.Context(), meta, func(*state.Tx) error { return mine }); !errors.Is(err, mine) ||
+		err.Error() != "mine" {
 		t.Errorf("the function's error became %v", err)
 	}
 }
@@ -104,8 +105,11 @@ func TestRequireAbsent(t *testing.T) {
 		}
 		state.PolicySets.RequireAbsent(tx, next)
 		state.Services.Put(tx, "web", web(count))
-		if asked++; asked == 1 { // another writer is quicker
-			_, err := store.Propose(t.Context(), core.Txn{Meta: meta, Ops: []core.Op{{Kind: core.KindPolicySet, ID: "1", Value: []byte(`{"format":1}`)}}})
+		asked++
+		if asked == 1 { // another writer is quicker
+			_, err := store.Propose(t.Context(), core.Txn{
+				Meta: meta, Ops: []core.Op{{Kind: core.KindPolicySet, ID: "1", Value: []byte(`{"format":1}`)}},
+			})
 			if err != nil {
 				t.Error(err)
 			}
@@ -150,7 +154,8 @@ type late struct {
 func (l *late) Propose(ctx context.Context, txn core.Txn) (core.Receipt, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.tries++; l.tries < 3 {
+	l.tries++
+	if l.tries < 3 {
 		return core.Receipt{}, core.Errorf(core.CodeConflict, "another client was faster")
 	}
 	return l.Store.Propose(ctx, txn)
@@ -190,7 +195,9 @@ func TestRequestIDIsAnsweredOnce(t *testing.T) {
 	if err != nil || first.Replayed {
 		t.Fatalf("%+v, %v", first, err)
 	}
-	for name, fn := range map[string]func(*state.Tx) error{"refused": add, "nothing to do": func(*state.Tx) error { return nil }} {
+	for name, fn := range map[string]func(*state.Tx) error{
+		"refused": add, "nothing to do": func(*state.Tx) error { return nil },
+	} {
 		again, err := s.Update(t.Context(), once, fn)
 		if err != nil || !again.Replayed || again.Seq != first.Seq || again.LeafHash != first.LeafHash {
 			t.Errorf("%s: %+v, %v", name, again, err)
@@ -205,7 +212,9 @@ func TestRequestIDIsAnsweredOnce(t *testing.T) {
 func TestIndexes(t *testing.T) {
 	s := following(t, coretest.NewStore())
 	update(t, s, func(tx *state.Tx) {
-		for _, i := range []core.Instance{instance("web-2", "web", "n1"), instance("web-1", "web", "n2"), instance("web2-1", "web2", "n1")} {
+		for _, i := range []core.Instance{
+			instance("web-2", "web", "n1"), instance("web-1", "web", "n2"), instance("web2-1", "web2", "n1"),
+		} {
 			state.Instances.Put(tx, i.ID, i)
 		}
 	})
@@ -217,7 +226,8 @@ func TestIndexes(t *testing.T) {
 		return fmt.Sprint(out)
 	}
 	v := s.View()
-	if a, b, c := ids(v, state.ByService, "web"), ids(v, state.ByNode, "n1"), ids(v, state.ByService, "we"); a != "[web-1 web-2]" || b != "[web-2 web2-1]" || c != "[]" {
+	if a, b, c := ids(v, state.ByService, "web"), ids(v, state.ByNode, "n1"), ids(v, state.ByService,
+		"we"); a != "[web-1 web-2]" || b != "[web-2 web2-1]" || c != "[]" {
 		t.Errorf("%s %s %s", a, b, c)
 	}
 	update(t, s, func(tx *state.Tx) {
@@ -296,7 +306,10 @@ func TestWatchCollectsAndNamesTheService(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s/%s of %q at %d", c.Kind, c.ID, c.Service, c.Seq))
 	}
 	slices.Sort(got)
-	want := []string{`instance/web-1 of "web" at 2`, `node/n1 of "" at 2`, `route/front of "web" at 1`, `route_status/front@n1/local of "web" at 2`}
+	want := []string{
+		`instance/web-1 of "web" at 2`, `node/n1 of "" at 2`, `route/front of "web" at 1`,
+		`route_status/front@n1/local of "web" at 2`,
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}

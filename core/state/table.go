@@ -17,8 +17,9 @@ type Index string
 const (
 	ByService Index = "service" // instances, statuses, revisions, rollouts, routes, checks
 	ByNode    Index = "node"    // instances, statuses, route statuses, drivers
-	ByParent  Index = "parent"  // instances of tasks by run, instance statuses by instance, route statuses by route, checks by rollout
-	ByContent Index = "parent"  // revisions, by ContentKey
+	// instances of tasks by run, instance statuses by instance, route statuses by route, checks by rollout
+	ByParent  Index = "parent"
+	ByContent Index = "parent" // revisions, by ContentKey
 )
 
 // Table gives typed access to one kind of object.

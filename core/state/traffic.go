@@ -60,7 +60,8 @@ func (c *reachability) nodesOf(spec *core.RouteSpec) []core.Node {
 	}
 	var out []core.Node
 	for name, node := range Nodes.All(c.reader) {
-		if c.offline[name] == "" && slices.ContainsFunc(node.Targets, func(t core.Target) bool { return c.carries(name, &t, spec) }) {
+		if c.offline[name] == "" &&
+			slices.ContainsFunc(node.Targets, func(t core.Target) bool { return c.carries(name, &t, spec) }) {
 			out = append(out, node)
 		}
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// I14: a loop that writes what is stored adds no record. An unchanged object beside a changed one is still written, as its precondition.
+// I14: a loop that writes what is stored adds no record. An unchanged object beside a changed one is still written, as
+// its precondition.
 func TestLoopsDoNotRepeatWhatIsStored(t *testing.T) {
 	store := coretest.NewStore()
 	s := following(t, store)
@@ -16,7 +17,11 @@ func TestLoopsDoNotRepeatWhatIsStored(t *testing.T) {
 		principal, node string
 		operations      int
 	}{
-		{"controller", "n1", 2}, {"controller", "n1", 0}, {"agent:n1", "n1", 0}, {"local:ann", "n1", 2}, {"controller", "n2", 2},
+		{"controller", "n1", 2},
+		{"controller", "n1", 0},
+		{"agent:n1", "n1", 0},
+		{"local:ann", "n1", 2},
+		{"controller", "n2", 2},
 	} {
 		receipt, err := s.Update(t.Context(), core.Meta{Principal: c.principal, Verb: "test"}, func(tx *state.Tx) error {
 			state.Services.Put(tx, "web", web(1))

@@ -32,7 +32,9 @@ func (g *gated) Changes(ctx context.Context, after uint64) iter.Seq2[core.Record
 
 // Update must not return an error, or do nothing, because the view lacks a record that the store has.
 func TestUpdateWaitsForALaggingView(t *testing.T) {
-	for name, absent := range map[string]error{"refused": core.Errorf(core.CodeNotFound, "service \"web\" does not exist"), "nothing to do": nil} {
+	for name, absent := range map[string]error{
+		"refused": core.Errorf(core.CodeNotFound, "service \"web\" does not exist"), "nothing to do": nil,
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := &gated{Store: coretest.NewStore(), gate: make(chan struct{})}
@@ -74,7 +76,9 @@ func TestUpdateWaitsForALaggingView(t *testing.T) {
 // An error of fn is final. If the store cannot say whether a repeated request was committed, its error must be returned
 // instead.
 func TestRequestIDWhileTheStoreIsUnavailable(t *testing.T) {
-	store := coretest.NewStore(coretest.WithFault(func(core.Txn) error { return core.Errorf(core.CodeUnavailable, "no leader") }))
+	store := coretest.NewStore(coretest.WithFault(func(core.Txn) error {
+		return core.Errorf(core.CodeUnavailable, "no leader")
+	}))
 	s := following(t, store)
 	refuse := func(*state.Tx) error { return core.Errorf(core.CodeDenied, "used up") }
 	once := meta

@@ -57,7 +57,8 @@ func VolumeSnapshotName(r *core.VolumeRestore) string {
 	return core.VolumeSnapshotID(r.Service, r.Snapshot)
 }
 
-// VolumesAtRest reports whether no instance uses the volumes of a service. An instance on a node that does not answer may use them.
+// VolumesAtRest reports whether no instance uses the volumes of a service. An instance on a node that does not answer
+// may use them.
 func VolumesAtRest(r Reader, service string) bool {
 	for id, inst := range Instances.By(r, ByService, service) {
 		status, _ := InstanceStatuses.Get(r, id)
@@ -78,8 +79,8 @@ func declares(s *core.Spec, volume string) bool {
 	return false
 }
 
-// NewestVolumeSnapshot returns the saved snapshot of a service's volumes that a backup needs: the newest one. The snapshot
-// before a restore has data that an operator has rejected, so it counts only if there is no other.
+// NewestVolumeSnapshot returns the saved snapshot of a service's volumes that a backup needs: the newest one. The
+// snapshot before a restore has data that an operator has rejected, so it counts only if there is no other.
 func NewestVolumeSnapshot(r Reader, service string) (newest core.VolumeSnapshot, there bool) {
 	for _, s := range VolumeSnapshots.By(r, ByService, service) {
 		isBetter := !s.Taken.Before(newest.Taken)
@@ -100,8 +101,8 @@ func IsSharedVolume(r Reader, vol *core.Volume) bool {
 	return slices.ContainsFunc(rev.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Name == vol.Name && v.Shared })
 }
 
-// DeclaredSources returns the volumes with a source that a service declares in the revisions that run or may start: the active
-// one, the desired one, and the one to which its rollout may roll back.
+// DeclaredSources returns the volumes with a source that a service declares in the revisions that run or may start: the
+// active one, the desired one, and the one to which its rollout may roll back.
 func DeclaredSources(r Reader, service string) (sources []core.VolumeSpec) {
 	svc, _ := Services.Get(r, service)
 	revisions := []int{svc.Active, svc.Revision}

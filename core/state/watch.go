@@ -34,12 +34,12 @@ type dirtyKey struct {
 	service string
 }
 
-// maxReused is the number of changes up to which Take uses its map again. A map never shrinks, and reading it costs as much
-// as its largest size: after a load of all objects, every single change would cost as much as all.
+// maxReused is the number of changes up to which Take uses its map again. A map never shrinks, and reading it costs as
+// much as its largest size: after a load of all objects, every single change would cost as much as all.
 const maxReused = 64
 
-// Watch starts to collect changes of the given kinds, or of all. A change is in the next View, or collected, or both. Call
-// Stop at the end.
+// Watch starts to collect changes of the given kinds, or of all. A change is in the next View, or collected, or both.
+// Call Stop at the end.
 func (s *State) Watch(kinds ...core.Kind) *Watch {
 	if len(kinds) == len(registered) && slices.Equal(kinds, Kinds()) {
 		kinds = nil // the same, without a search for each change

@@ -16,7 +16,8 @@ import (
 // create nothing. This simulates a daemon that dies in the middle of a call.
 func (d *driver) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
 	if !fits(spec.ID) || len(spec.Ports) != 1 {
-		return sdk.Instance{}, sdk.InvalidConfig("", "instance %q: its id must do as a file's name, and it must have one port", spec.ID)
+		return sdk.Instance{}, sdk.InvalidConfig("",
+			"instance %q: its id must do as a file's name, and it must have one port", spec.ID)
 	}
 	if err := d.account.note(askedCreate, spec.ID); err != nil {
 		return sdk.Instance{}, err
@@ -49,7 +50,8 @@ func (d *driver) createOnce(ctx context.Context, spec *sdk.InstanceSpec) (inst s
 			if held && len(hold) > 0 {
 				return nil
 			}
-			if r, err = d.make(spec); err != nil {
+			r, err = d.make(spec)
+			if err != nil {
 				return err
 			}
 			if held {
@@ -72,7 +74,8 @@ func (d *driver) createOnce(ctx context.Context, spec *sdk.InstanceSpec) (inst s
 func (d *driver) make(spec *sdk.InstanceSpec) (*record, error) {
 	r := &record{Spec: *spec, Created: time.Now().UTC(), Address: addressOf(spec.ID)}
 	var err error
-	if r.Pid, err = d.account.start(spec, r.Address); err != nil {
+	r.Pid, err = d.account.start(spec, r.Address)
+	if err != nil {
 		return nil, err
 	}
 	if err := d.account.write(r); err != nil {

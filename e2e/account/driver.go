@@ -21,7 +21,10 @@ var targetSchema = sdk.Schema{
 }
 
 var workloadSchema = sdk.Schema{
-	{Name: "command", Type: cty.List(cty.String), Required: true, Doc: "Program and arguments; the address to listen on is added."},
+	{
+		Name: "command", Type: cty.List(cty.String), Required: true,
+		Doc: "Program and arguments; the address to listen on is added.",
+	},
 }
 
 // Describe works without a configuration.

@@ -23,7 +23,8 @@ func (d *driver) Destroy(ctx context.Context, id string, grace time.Duration) er
 		return err
 	}
 	return d.account.alone(func() error {
-		if r, err = d.account.read(id); err != nil {
+		r, err = d.account.read(id)
+		if err != nil {
 			return err
 		}
 		if r.Destroyed {

@@ -44,7 +44,10 @@ func (b backend) start(spec *sdk.InstanceSpec, address string) (pid int, err err
 		return 0, err
 	}
 	cmd := exec.Command(work.Command[0], append(work.Command[1:], address)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "INSTAR_INSTANCE=" + spec.ID, "INSTAR_SERVICE=" + spec.Service, fmt.Sprint("INSTAR_REVISION=", spec.Revision)}
+	cmd.Env = []string{
+		"PATH=" + os.Getenv("PATH"), "INSTAR_INSTANCE=" + spec.ID, "INSTAR_SERVICE=" + spec.Service,
+		fmt.Sprint("INSTAR_REVISION=", spec.Revision),
+	}
 	for name, value := range spec.Env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}

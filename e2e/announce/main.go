@@ -41,7 +41,9 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	birth := Birth{Instance: os.Getenv("INSTAR_INSTANCE"), Revision: os.Getenv("INSTAR_REVISION"), Pid: self.PID, Start: self.Start}
+	birth := Birth{
+		Instance: os.Getenv("INSTAR_INSTANCE"), Revision: os.Getenv("INSTAR_REVISION"), Pid: self.PID, Start: self.Start,
+	}
 	tell := post
 	if strings.HasPrefix(args[0], "/") {
 		tell = note

@@ -98,9 +98,11 @@ func (b *Balancer) Start(ctx context.Context) error {
 	if other := os.Getenv(EnvProgram); other != "" {
 		program = other
 	}
-	b.process = exec.Command(program, "-W", "-S", b.Socket(), "-f", filepath.Join(b.dir, "haproxy.cfg"), "-f", b.Directory())
+	b.process = exec.Command(program, "-W", "-S", b.Socket(), "-f", filepath.Join(b.dir, "haproxy.cfg"),
+		"-f", b.Directory())
 	b.process.Stdout, b.process.Stderr = b, b
-	b.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // like a service; the kernel may share the processor by session
+	// like a service; the kernel may share the processor by session
+	b.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := b.process.Start(); err != nil {
 		return err
 	}
@@ -121,7 +123,8 @@ func (b *Balancer) awaitWorker(ctx context.Context, but []socket.Worker) error {
 	for {
 		master := socket.Master{Path: b.Socket()}
 		procs, err := master.Processes(ctx)
-		if w, ok := procs.Current(); err == nil && ok && !slices.ContainsFunc(but, func(o socket.Worker) bool { return o.PID == w.PID }) {
+		if w, ok := procs.Current(); err == nil && ok &&
+			!slices.ContainsFunc(but, func(o socket.Worker) bool { return o.PID == w.PID }) {
 			// HAProxy 3.1 and later list a worker before it has read its configuration.
 			if _, err := master.Ask(ctx, w.PID, "show info"); err == nil {
 				return nil

@@ -32,8 +32,12 @@ type customers struct {
 }
 
 func (c *customers) run(ctx context.Context, host int) {
-	kept := &http.Client{Transport: &http.Transport{DialContext: c.lab.Dial, MaxIdleConnsPerHost: 2}, Timeout: 10 * time.Second}
-	fresh := &http.Client{Transport: &http.Transport{DialContext: c.lab.Dial, DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	kept := &http.Client{
+		Transport: &http.Transport{DialContext: c.lab.Dial, MaxIdleConnsPerHost: 2}, Timeout: 10 * time.Second,
+	}
+	fresh := &http.Client{
+		Transport: &http.Transport{DialContext: c.lab.Dial, DisableKeepAlives: true}, Timeout: 10 * time.Second,
+	}
 	defer kept.CloseIdleConnections()
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()

@@ -25,53 +25,86 @@ type fault struct {
 
 // The hosts of a fault are numbered from 0, those of the lab from 1.
 var faults = []fault{
-	{name: "a daemon is killed", weight: 4, begin: func(_ context.Context, r *run, at int, _ *rand.Rand) error { return r.kill(at) }},
-	{name: "the leader is killed", weight: 6, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error { return r.kill(r.leader(ctx, at)) }},
-	{name: "a daemon stands still", weight: 3, begin: func(_ context.Context, r *run, at int, _ *rand.Rand) error { return r.cluster.Nodes[at].Pause() }},
+	{
+		name: "a daemon is killed", weight: 4,
+		begin: func(_ context.Context, r *run, at int, _ *rand.Rand) error { return r.kill(at) },
+	},
+	{
+		name: "the leader is killed", weight: 6,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error { return r.kill(r.leader(ctx, at)) },
+	},
+	{
+		name: "a daemon stands still", weight: 3,
+		begin: func(_ context.Context, r *run, at int, _ *rand.Rand) error { return r.cluster.Nodes[at].Pause() },
+	},
 	{name: "the leader stands still", weight: 4, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
 		return r.cluster.Nodes[r.leader(ctx, at)].Pause()
 	}},
 	{name: "two daemons are killed", weight: 2, begin: func(_ context.Context, r *run, at int, _ *rand.Rand) error {
 		return errors.Join(r.kill(at), r.kill(r.other(at, 1)))
 	}},
-	{name: "a link is cut", weight: 3, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		return r.lab.Part(ctx, at+1, r.other(at, 1)+1)
-	}},
-	{name: "the leader is cut off", weight: 4, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		return r.lab.Isolate(ctx, r.leader(ctx, at)+1)
-	}},
-	{name: "a host is cut off", weight: 2, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		return r.lab.Isolate(ctx, at+1)
-	}},
-	{name: "the leader is not heard", weight: 3, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		leader := r.leader(ctx, at)
-		return errors.Join(r.lab.Cut(ctx, leader+1, r.other(leader, 1)+1), r.lab.Cut(ctx, leader+1, r.other(leader, 2)+1))
-	}},
-	{name: "the leader does not hear", weight: 3, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		leader := r.leader(ctx, at)
-		return errors.Join(r.lab.Cut(ctx, r.other(leader, 1)+1, leader+1), r.lab.Cut(ctx, r.other(leader, 2)+1, leader+1))
-	}},
-	{name: "two hosts reach each other through the third only", weight: 2, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		return r.lab.Part(ctx, r.other(at, 1)+1, r.other(at, 2)+1)
-	}},
-	{name: "a cable flaps", weight: 2, noticed: true, begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
-		for range 3 + random.IntN(4) {
-			if err := r.lab.Unplug(ctx, at+1, true); err != nil {
-				return err
+	{
+		name: "a link is cut", weight: 3, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return r.lab.Part(ctx, at+1, r.other(at, 1)+1)
+		},
+	},
+	{
+		name: "the leader is cut off", weight: 4, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return r.lab.Isolate(ctx, r.leader(ctx, at)+1)
+		},
+	},
+	{
+		name: "a host is cut off", weight: 2, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return r.lab.Isolate(ctx, at+1)
+		},
+	},
+	{
+		name: "the leader is not heard", weight: 3, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			leader := r.leader(ctx, at)
+			return errors.Join(r.lab.Cut(ctx, leader+1, r.other(leader, 1)+1), r.lab.Cut(ctx, leader+1, r.other(leader, 2)+1))
+		},
+	},
+	{
+		name: "the leader does not hear", weight: 3, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			leader := r.leader(ctx, at)
+			return errors.Join(r.lab.Cut(ctx, r.other(leader, 1)+1, leader+1), r.lab.Cut(ctx, r.other(leader, 2)+1, leader+1))
+		},
+	},
+	{
+		name: "two hosts reach each other through the third only", weight: 2, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return r.lab.Part(ctx, r.other(at, 1)+1, r.other(at, 2)+1)
+		},
+	},
+	{
+		name: "a cable flaps", weight: 2, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
+			for range 3 + random.IntN(4) {
+				if err := r.lab.Unplug(ctx, at+1, true); err != nil {
+					return err
+				}
+				r.rest(ctx, time.Duration(100+random.IntN(600))*time.Millisecond)
+				if err := r.lab.Unplug(ctx, at+1, false); err != nil {
+					return err
+				}
+				r.rest(ctx, time.Duration(100+random.IntN(600))*time.Millisecond)
 			}
-			r.rest(ctx, time.Duration(100+random.IntN(600))*time.Millisecond)
-			if err := r.lab.Unplug(ctx, at+1, false); err != nil {
-				return err
-			}
-			r.rest(ctx, time.Duration(100+random.IntN(600))*time.Millisecond)
-		}
-		return nil
-	}},
-	{name: "a host vanishes", weight: 3, noticed: true, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		return errors.Join(r.lab.Unplug(ctx, at+1, true), r.lab.Vanish(ctx, at+1))
-	}, end: func(ctx context.Context, r *run, at int) error {
-		return errors.Join(r.lab.Unplug(ctx, at+1, false), r.revive(ctx))
-	}},
+			return nil
+		},
+	},
+	{
+		name: "a host vanishes", weight: 3, noticed: true,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			return errors.Join(r.lab.Unplug(ctx, at+1, true), r.lab.Vanish(ctx, at+1))
+		}, end: func(ctx context.Context, r *run, at int) error {
+			return errors.Join(r.lab.Unplug(ctx, at+1, false), r.revive(ctx))
+		},
+	},
 	{name: "a disk is full", weight: 2, noticed: true, begin: func(_ context.Context, r *run, at int, _ *rand.Rand) error {
 		return errors.Join(fill(r.disk(at)), fill(r.store(at)))
 	}, end: emptied},
@@ -81,27 +114,36 @@ var faults = []fault{
 	{name: "a clock jumps", weight: 3, begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
 		return r.step(ctx, jump(random), at)
 	}, end: clocksRight},
-	{name: "the leader's clock jumps", weight: 4, begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
-		offset := jump(random)
-		return r.step(ctx, offset, r.leader(ctx, at))
-	}, end: clocksRight},
-	{name: "the followers' clocks jump, and the leader is killed", weight: 2, begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
-		offset, leader := jump(random), r.leader(ctx, at)
-		return errors.Join(r.step(ctx, offset, r.other(leader, 1), r.other(leader, 2)), r.kill(leader))
-	}, end: clocksRight},
-	{name: "a daemon dies and comes back to a disk that cannot be written to", weight: 2, begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
-		if err := errors.Join(r.kill(at), r.remount(ctx, at, "ro")); err != nil {
-			return err
-		}
-		// Its socket answers before it opens the store, so only the exit counts.
-		n := r.cluster.Nodes[at]
-		if err := n.Start(ctx); n.Running() || !strings.Contains(n.Log(3), syscall.EROFS.Error()) {
-			return errors.Join(fmt.Errorf("n%d has not refused a disk that it cannot write to", at+1), err)
-		}
-		return nil
-	}, end: func(ctx context.Context, r *run, _ int) error {
-		return errors.Join(r.remount(ctx, -1, "rw"), r.revive(ctx))
-	}},
+	{
+		name: "the leader's clock jumps", weight: 4,
+		begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
+			offset := jump(random)
+			return r.step(ctx, offset, r.leader(ctx, at))
+		}, end: clocksRight,
+	},
+	{
+		name: "the followers' clocks jump, and the leader is killed", weight: 2,
+		begin: func(ctx context.Context, r *run, at int, random *rand.Rand) error {
+			offset, leader := jump(random), r.leader(ctx, at)
+			return errors.Join(r.step(ctx, offset, r.other(leader, 1), r.other(leader, 2)), r.kill(leader))
+		}, end: clocksRight,
+	},
+	{
+		name: "a daemon dies and comes back to a disk that cannot be written to", weight: 2,
+		begin: func(ctx context.Context, r *run, at int, _ *rand.Rand) error {
+			if err := errors.Join(r.kill(at), r.remount(ctx, at, "ro")); err != nil {
+				return err
+			}
+			// Its socket answers before it opens the store, so only the exit counts.
+			n := r.cluster.Nodes[at]
+			if err := n.Start(ctx); n.Running() || !strings.Contains(n.Log(3), syscall.EROFS.Error()) {
+				return errors.Join(fmt.Errorf("n%d has not refused a disk that it cannot write to", at+1), err)
+			}
+			return nil
+		}, end: func(ctx context.Context, r *run, _ int) error {
+			return errors.Join(r.remount(ctx, -1, "rw"), r.revive(ctx))
+		},
+	},
 }
 
 // jumps are the distances by which clocks jump, in both directions.
@@ -134,10 +176,14 @@ func next(random *rand.Rand, hosts int) step {
 	for i := range faults {
 		total += faults[i].weight
 	}
-	s := step{at: random.IntN(hosts), gap: time.Duration(2000+random.IntN(6000)) * time.Millisecond, hold: time.Duration(1000+random.IntN(8000)) * time.Millisecond}
+	s := step{
+		at: random.IntN(hosts), gap: time.Duration(2000+random.IntN(6000)) * time.Millisecond,
+		hold: time.Duration(1000+random.IntN(8000)) * time.Millisecond,
+	}
 	pick := random.IntN(total)
 	for i := range faults {
-		if pick -= faults[i].weight; pick < 0 {
+		pick -= faults[i].weight
+		if pick < 0 {
 			s.fault = &faults[i]
 			break
 		}
@@ -145,8 +191,8 @@ func next(random *rand.Rand, hosts int) step {
 	return s
 }
 
-// emptied removes the fillers from all disks, and starts the daemons that have stopped. One that has found its store full
-// only just now is still stopping, so it is started in a second round.
+// emptied removes the fillers from all disks, and starts the daemons that have stopped. One that has found its store
+// full only just now is still stopping, so it is started in a second round.
 func emptied(ctx context.Context, r *run, _ int) error {
 	var errs []error
 	for i := range hosts {

@@ -115,7 +115,10 @@ func (h *history) add(o porcupine.Operation, receipt core.Receipt) {
 func (h *history) run(ctx context.Context, id int, n *node.Node, random *rand.Rand) {
 	reader := registers(n.Address)
 	for serial := 0; ctx.Err() == nil; serial++ {
-		in := input{verb: verb(random.IntN(3)), key: fmt.Sprintf("register-%d", random.IntN(keys)), value: fmt.Sprintf("%d.%d", id, serial)}
+		in := input{
+			verb: verb(random.IntN(3)), key: fmt.Sprintf("register-%d", random.IntN(keys)),
+			value: fmt.Sprintf("%d.%d", id, serial),
+		}
 		o := porcupine.Operation{ClientId: id, Input: in, Call: h.now()}
 		out, receipt := h.do(ctx, n.API, reader, in)
 		o.Return, o.Output = h.now(), out
@@ -133,7 +136,9 @@ func (h *history) run(ctx context.Context, id int, n *node.Node, random *rand.Ra
 	}
 }
 
-func (h *history) do(ctx context.Context, api *client.Client, reader func(context.Context, string) (string, error), in input) (output, core.Receipt) {
+func (h *history) do(
+	ctx context.Context, api *client.Client, reader func(context.Context, string) (string, error), in input,
+) (output, core.Receipt) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), opLimit)
 	defer cancel()
 	id := uuid.NewString()
@@ -150,7 +155,9 @@ func (h *history) do(ctx context.Context, api *client.Client, reader func(contex
 	return output{unknown: true}, core.Receipt{}
 }
 
-func once(ctx context.Context, api *client.Client, reader func(context.Context, string) (string, error), in input, id string) (output, core.Receipt) {
+func once(
+	ctx context.Context, api *client.Client, reader func(context.Context, string) (string, error), in input, id string,
+) (output, core.Receipt) {
 	ctx, cancel := context.WithTimeout(ctx, tryLimit)
 	defer cancel()
 	var receipt core.Receipt
@@ -176,11 +183,14 @@ func once(ctx context.Context, api *client.Client, reader func(context.Context, 
 // registers returns a function that reads a register consistently.
 func registers(address string) func(ctx context.Context, key string) (string, error) {
 	socket := address[len("unix://"):]
-	http1 := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
-	}}}
+	http1 := &http.Client{
+		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", socket)
+		}},
+	}
 	return func(ctx context.Context, key string) (string, error) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://instard/v1/checkpoints?consistent=true&limit=100", nil)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet,
+			"http://instard/v1/checkpoints?consistent=true&limit=100", nil)
 		if err != nil {
 			return "", err
 		}

@@ -81,7 +81,8 @@ func (r *run) judge(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(append(errs, err)...)
 	}
-	errs = append(errs, r.judgeLogs(ctx), r.judgeReceipts(records), r.judgeRefusals(records), r.judgeBirths(), r.judgeProcesses())
+	errs = append(errs, r.judgeLogs(ctx), r.judgeReceipts(records), r.judgeRefusals(records), r.judgeBirths(),
+		r.judgeProcesses())
 	broken, err := judge.AllWithClocks(records, r.off)
 	if err != nil {
 		errs = append(errs, err)
@@ -91,7 +92,8 @@ func (r *run) judge(ctx context.Context) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.say("%d operations, %d of them acknowledged writes; %d requests of customers, %d failed, %d without an excuse; %d rollouts; %d records",
+	r.say("%d operations, %d of them acknowledged writes; %d requests of customers, %d failed, %d without an excuse; "+
+		"%d rollouts; %d records",
 		len(r.history.operations), len(r.history.receipts), r.customers.asked, len(r.customers.complaints),
 		len(r.customers.unexcused(r.windows)), r.rollouts, len(records))
 	return errors.Join(errs...)
@@ -109,8 +111,10 @@ func (r *run) judgeRefusals(records []core.Record) error {
 	for i := range records {
 		meta := &records[i].Txn.Meta
 		if o, ok := refused[meta.Reason]; ok && meta.Verb == "checkpoint.create" {
-			errs = append(errs, fmt.Errorf("%s was requested at %.3fs and refused at %.3fs, and is record %d of %.3fs, by %s", model.DescribeOperation(o.Input, o.Output),
-				time.Duration(o.Call).Seconds(), time.Duration(o.Return).Seconds(), records[i].Seq, meta.Time.Sub(r.history.began).Seconds(), meta.Origin))
+			errs = append(errs, fmt.Errorf("%s was requested at %.3fs and refused at %.3fs, and is record %d of %.3fs, by %s",
+				model.DescribeOperation(o.Input, o.Output),
+				time.Duration(o.Call).Seconds(), time.Duration(o.Return).Seconds(), records[i].Seq,
+				meta.Time.Sub(r.history.began).Seconds(), meta.Origin))
 		}
 	}
 	return errors.Join(errs...)
@@ -133,7 +137,8 @@ func (r *run) caughtUp(ctx context.Context) error {
 			select {
 			case <-time.After(50 * time.Millisecond):
 			case <-ctx.Done():
-				return fmt.Errorf("I6: record %d was acknowledged, n%d has %d: %w", newest, i+1, health.Seq, errors.Join(ctx.Err(), err))
+				return fmt.Errorf("I6: record %d was acknowledged, n%d has %d: %w",
+					newest, i+1, health.Seq, errors.Join(ctx.Err(), err))
 			}
 		}
 	}
@@ -219,7 +224,8 @@ func (r *run) judgeBirths() error {
 		if err := json.Unmarshal(line, &birth); err != nil {
 			return fmt.Errorf("births: %w", err)
 		}
-		if made[birth.Instance]++; made[birth.Instance] == 2 {
+		made[birth.Instance]++
+		if made[birth.Instance] == 2 {
 			errs = append(errs, fmt.Errorf("I4: %s was made twice", birth.Instance))
 		}
 	}

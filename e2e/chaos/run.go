@@ -91,7 +91,8 @@ func (r *run) say(format string, args ...any) {
 
 func (r *run) setUp(ctx context.Context) (err error) {
 	r.began = time.Now()
-	if r.dir, err = node.TempDir(); err != nil {
+	r.dir, err = node.TempDir()
+	if err != nil {
 		return err
 	}
 	r.births = filepath.Join(r.dir, "births")
@@ -105,7 +106,8 @@ func (r *run) setUp(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.lab, err = lab.New(ctx, hosts); err != nil {
+	r.lab, err = lab.New(ctx, hosts)
+	if err != nil {
 		return err
 	}
 	for i := range hosts {

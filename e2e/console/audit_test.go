@@ -74,6 +74,7 @@ func (s *stage) testProof(t *testing.T) {
 	}
 
 	// Trees of many shapes. proveRecord throws if it disagrees with the node.
+	//nolint:lll // the lines are data
 	p.eval(`(async () => {
 		const [{ get }, bytes, { proveRecord }] = await Promise.all(['lib/api', 'lib/bytes', 'model/proof'].map((name) => import('/console/' + name + '.js')));
 		for (let size = 1; size <= 17; size++) {
@@ -94,7 +95,9 @@ func (s *stage) testForgedRecord(t *testing.T) {
 			node.ServeHTTP(w, r)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(map[string][]byte{"raw": bytes.Replace(proof.Record, []byte("local:"), []byte("other:"), 1)})
+		_ = json.NewEncoder(w).Encode(map[string][]byte{
+			"raw": bytes.Replace(proof.Record, []byte("local:"), []byte("other:"), 1),
+		})
 	})
 	p := s.open(t, fmt.Sprint(address, "#/audit/", seq))
 	p.see("Who other:")

@@ -48,7 +48,8 @@ type tab struct {
 	ctx context.Context
 }
 
-// open loads an address in a new window. An exception in the page, or a violation of its Content-Security-Policy, fails the test.
+// open loads an address in a new window. An exception in the page, or a violation of its Content-Security-Policy, fails
+// the test.
 func (b browser) open(t *testing.T, address string) *tab {
 	t.Helper()
 	ctx, cancel := chromedp.NewContext(b.ctx, chromedp.WithNewWindow(true))
@@ -72,7 +73,8 @@ func (b browser) open(t *testing.T, address string) *tab {
 		<-done
 	})
 	p := &tab{t, ctx}
-	t.Cleanup(func() { p.do(chromedp.Navigate("about:blank")) }) // a window that is slow to close would offer its token to the next test
+	// a window that is slow to close would offer its token to the next test
+	t.Cleanup(func() { p.do(chromedp.Navigate("about:blank")) })
 	p.emulate(desktop, "light")
 	p.do(chromedp.Navigate(address))
 	p.await(`document.querySelector('h1')`)
@@ -98,16 +100,18 @@ var (
 func (p *tab) emulate(s screen, theme string, options ...chromedp.EmulateViewportOption) {
 	p.t.Helper()
 	p.do(chromedp.EmulateViewport(s.width, s.height, options...))
-	_, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
-		{Name: "prefers-color-scheme", Value: theme}, {Name: "prefers-reduced-motion", Value: "reduce"},
-	}})
+	_, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia,
+		emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+			{Name: "prefers-color-scheme", Value: theme}, {Name: "prefers-reduced-motion", Value: "reduce"},
+		}})
 	check(p.t, err)
 }
 
 func (p *tab) try(expression string) (string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
-	return chromedp.Run(ctx, chromedp.Evaluate[string]("(async () => String(await ("+expression+")))()", chromedp.EvalAwaitPromise))
+	return chromedp.Run(ctx,
+		chromedp.Evaluate[string]("(async () => String(await ("+expression+")))()", chromedp.EvalAwaitPromise))
 }
 
 // eval returns the value of a JavaScript expression as text.
@@ -128,7 +132,8 @@ func (p *tab) await(format string, args ...any) {
 		value, err = p.try("Boolean(" + condition + ")")
 		return value == "true"
 	}) {
-		p.t.Fatalf("never true: %s (error: %v)\n%s", condition, err, p.eval(`location.href + '\n' + document.body.innerText.slice(0, 4000)`))
+		p.t.Fatalf("never true: %s (error: %v)\n%s",
+			condition, err, p.eval(`location.href + '\n' + document.body.innerText.slice(0, 4000)`))
 	}
 }
 
@@ -160,7 +165,9 @@ func (p *tab) visit(view string) {
 // click waits for a button or link with a label, in the dialog if one is open, and clicks it.
 func (p *tab) click(label string) {
 	p.t.Helper()
-	p.await(`[...(document.querySelector('dialog') ?? document).querySelectorAll('a, button:not([aria-disabled=true])')].some((control) => {
+	//nolint:lll // the lines are data
+	p.await(
+		`[...(document.querySelector('dialog') ?? document).querySelectorAll('a, button:not([aria-disabled=true])')].some((control) => {
 		if ((control.ariaLabel ?? control.textContent) !== %q || !control.checkVisibility()) return false;
 		control.focus();
 		control.click();
@@ -197,12 +204,15 @@ func (p *tab) change(label string) {
 func (p *tab) download(label, pattern string) string {
 	p.t.Helper()
 	dir := p.t.TempDir()
-	_, err := chromedp.CallBrowser(p.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
+	_, err := chromedp.CallBrowser(p.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{
+		Behavior: "allow", DownloadPath: dir,
+	})
 	check(p.t, err)
 	p.click(label)
 	var files []string
 	if !eventually(func() bool {
-		if files, _ = filepath.Glob(filepath.Join(dir, pattern)); len(files) == 0 {
+		files, _ = filepath.Glob(filepath.Join(dir, pattern))
+		if len(files) == 0 {
 			return false
 		}
 		info, err := os.Stat(files[0])

@@ -84,8 +84,11 @@ func (c *cluster) console(i int) string {
 	return fmt.Sprintf("https://127.0.0.%d:%d/console/", i+1, c.port)
 }
 
-// consoleBehind returns the address of a console that needs no sign-in. Each request goes to intercept, which may pass it to the node.
-func (c *cluster) consoleBehind(t *testing.T, intercept func(w http.ResponseWriter, r *http.Request, node http.Handler)) string {
+// consoleBehind returns the address of a console that needs no sign-in. Each request goes to intercept, which may pass
+// it to the node.
+func (c *cluster) consoleBehind(
+	t *testing.T, intercept func(w http.ResponseWriter, r *http.Request, node http.Handler),
+) string {
 	proxy := c.api.Proxy()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancel(r.Context())

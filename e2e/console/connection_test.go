@@ -12,7 +12,8 @@ import (
 	"github.com/instarhq/instar/e2e/soak"
 )
 
-// The console of a follower makes a change during the election. The console of the killed leader says that it is offline, and catches up.
+// The console of a follower makes a change during the election. The console of the killed leader says that it is
+// offline, and catches up.
 func TestLeaderChange(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
@@ -74,7 +75,8 @@ func (s *stage) testLostAnswer(t *testing.T) {
 // setHidden tells the page that its tab is hidden or visible. The windows of a headless browser are always visible.
 func (p *tab) setHidden(hidden bool) {
 	p.t.Helper()
-	p.eval(`Object.defineProperty(document, 'hidden', { value: %t, configurable: true }).dispatchEvent(new Event('visibilitychange'))`, hidden)
+	p.eval(`Object.defineProperty(document, 'hidden', { value: %t, configurable: true }).dispatchEvent(new `+
+		`Event('visibilitychange'))`, hidden)
 }
 
 func (s *stage) testHiddenTab(t *testing.T) {

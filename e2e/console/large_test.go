@@ -17,7 +17,8 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 )
 
-// One machine cannot run 10,000 instances, so the lists of this cluster are copies of a real service and a real instance.
+// One machine cannot run 10,000 instances, so the lists of this cluster are copies of a real service and a real
+// instance.
 func (s *stage) testLargeCluster(t *testing.T) {
 	status, err := s.api.Status(t.Context())
 	check(t, err)
@@ -51,7 +52,9 @@ func (s *stage) testLargeCluster(t *testing.T) {
 			node.ServeHTTP(w, r)
 		}
 	}))
-	for _, view := range []struct{ address, middle, last string }{{"", "service-500", "service-999"}, {"instances", "instance-5000", "instance-9999"}} {
+	for _, view := range []struct{ address, middle, last string }{
+		{"", "service-500", "service-999"}, {"instances", "instance-5000", "instance-9999"},
+	} {
 		p.visit(view.address)
 		p.await(`window.list = document.querySelector('.table.long')`)
 		t.Logf("up to %s: a frame of scrolling takes %s", view.last, p.measureScrolling())

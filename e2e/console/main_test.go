@@ -18,7 +18,8 @@ import (
 const patience = 3 * time.Minute
 
 var programs = []string{
-	"./cmd/instard", "./cmd/instar", "./cmd/instar-compute-process", "./cmd/instar-traffic-proxy", "./cmd/instar-traffic-relay", "./examples/shop",
+	"./cmd/instard", "./cmd/instar", "./cmd/instar-compute-process", "./cmd/instar-traffic-proxy",
+	"./cmd/instar-traffic-relay", "./examples/shop",
 }
 
 // These variables pass the fields of built to the process in the network namespace.
@@ -44,10 +45,12 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// prepareAndRun runs the tests in a second process. For root, it has its own network namespace: Chromium aborts its requests whenever
-// an interface changes (ERR_NETWORK_CHANGED), and as root the tests of other packages create interfaces.
+// prepareAndRun runs the tests in a second process. For root, it has its own network namespace: Chromium aborts its
+// requests whenever an interface changes (ERR_NETWORK_CHANGED), and as root the tests of other packages create
+// interfaces.
 func prepareAndRun() (err error) {
-	if built.bin, err = node.TempDir(); err != nil {
+	built.bin, err = node.TempDir()
+	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(built.bin) }()
@@ -66,7 +69,8 @@ func prepareAndRun() (err error) {
 
 // prepare does everything that may need a package registry.
 func prepare() (err error) {
-	if _, err := output("../..", "go", append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", built.bin + "/"}, programs...)...); err != nil {
+	if _, err := output("../..", "go",
+		append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", built.bin + "/"}, programs...)...); err != nil {
 		return err
 	}
 	// This downloads the modules from which TestVulnerabilities builds the scanner

@@ -49,7 +49,8 @@ func (s *stage) testManyWindows(t *testing.T) {
 // An address means the same time for a colleague in another time zone.
 func (s *stage) testTimeZones(t *testing.T) {
 	p := s.openView(t, "audit")
-	_, err := chromedp.Call(p.ctx, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Seoul"})
+	_, err := chromedp.Call(p.ctx, emulation.SetTimezoneOverride,
+		emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Seoul"})
 	check(t, err)
 	p.do(chromedp.Reload())
 	p.fill("since", "2001-01-01T09:00")

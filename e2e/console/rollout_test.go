@@ -86,7 +86,9 @@ func (s *stage) testCanary(t *testing.T) {
 
 // The console has the same sentence as the terminal.
 func (s *stage) testFailedRollout(t *testing.T) {
-	broken := service{Name: "mail", Version: "1", Count: 1, Env: `SHOP_CRASH = "no database"`, Rollout: `progress_deadline = "2s"`}
+	broken := service{
+		Name: "mail", Version: "1", Count: 1, Env: `SHOP_CRASH = "no database"`, Rollout: `progress_deadline = "2s"`,
+	}
 	out, err := s.Nodes[0].CLI(t.Context(), "apply", "-yes", broken.file(t))
 	sentence := strings.Join(strings.Fields(regexp.MustCompile(`(?m)^rollout mail/1 failed: .+`).FindString(out)), " ")
 	if err == nil || sentence == "" {

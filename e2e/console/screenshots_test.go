@@ -109,7 +109,8 @@ func (p *tab) screenshot(name, theme string) {
 	captured, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
 	check(p.t, err)
 	// With a palette, the file has a third of the size.
-	reduce := exec.Command("pngquant", "--nofs", "--speed=1", "--force", "--output", filepath.Join(*images, name+".png"), "-")
+	reduce := exec.Command("pngquant",
+		"--nofs", "--speed=1", "--force", "--output", filepath.Join(*images, name+".png"), "-")
 	reduce.Stdin = bytes.NewReader(captured)
 	if out, err := reduce.CombinedOutput(); err != nil {
 		p.t.Fatalf("pngquant (Debian: apt-get install pngquant): %v\n%s", err, out)

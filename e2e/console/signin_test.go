@@ -64,8 +64,11 @@ func (s *stage) testViewer(t *testing.T) {
 	p.visit("audit")
 	p.see("token:wall has the role viewer, which does not allow")
 
-	for query, want := range map[string]string{"kind=service": "200", "kind=service&at=1": "403", "kind=token": "403", "kind=secret_value": "403"} {
-		if got := p.eval(`(await fetch(%q, { headers: { Authorization: %q } })).status`, "/v1/objects?"+query, "Bearer "+token); got != want {
+	for query, want := range map[string]string{
+		"kind=service": "200", "kind=service&at=1": "403", "kind=token": "403", "kind=secret_value": "403",
+	} {
+		if got := p.eval(`(await fetch(%q, { headers: { Authorization: %q } })).status`,
+			"/v1/objects?"+query, "Bearer "+token); got != want {
 			t.Errorf("objects with %s: status %s, want %s", query, got, want)
 		}
 	}
@@ -101,9 +104,12 @@ func (s *stage) testDevelopmentNode(t *testing.T) {
 	}
 	check(t, err)
 	alone := cluster{api: dev.API}
-	p := s.open(t, alone.consoleBehind(t, func(w http.ResponseWriter, r *http.Request, next http.Handler) { next.ServeHTTP(w, r) }))
+	p := s.open(t, alone.consoleBehind(t,
+		func(w http.ResponseWriter, r *http.Request, next http.Handler) { next.ServeHTTP(w, r) }))
 	p.see("No services yet", "Ready nodes 1 of 1")
-	for _, view := range []string{"rollouts", "scaling", "instances", "events", "time", "audit", "policies", "vulnerabilities", "nodes"} {
+	for _, view := range []string{
+		"rollouts", "scaling", "instances", "events", "time", "audit", "policies", "vulnerabilities", "nodes",
+	} {
 		p.visit(view)
 		p.await(`document.querySelector('.card') && !/undefined|NaN/.test(document.body.innerText)`)
 	}

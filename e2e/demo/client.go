@@ -115,7 +115,8 @@ func (s *stage) active(ctx context.Context) (map[string]core.InstanceView, error
 	}
 	found := map[string]core.InstanceView{}
 	for _, v := range page.Items {
-		if v.Instance.Revision == service.Service.Active && v.Instance.Desired == core.DesiredRun && v.Status != nil && v.Status.Healthy {
+		if v.Instance.Revision == service.Service.Active && v.Instance.Desired == core.DesiredRun && v.Status != nil &&
+			v.Status.Healthy {
 			found[v.Instance.ID] = v
 		}
 	}

@@ -14,10 +14,12 @@ import (
 	"github.com/instarhq/instar/e2e/node"
 )
 
-// switchTogether switches three services that call each other, and rolls them back. Each answer names the versions of all three.
+// switchTogether switches three services that call each other, and rolls them back. Each answer names the versions of
+// all three.
 func switchTogether(ctx context.Context, s *stage) error {
 	program := filepath.Join(s.dir, "market")
-	if err := node.BuildPackage(ctx, s.repository, "./examples/environment", filepath.Join(program, "environment")); err != nil {
+	if err := node.BuildPackage(ctx, s.repository, "./examples/environment",
+		filepath.Join(program, "environment")); err != nil {
 		return err
 	}
 	listen, err := node.FreeAddress()
@@ -25,7 +27,8 @@ func switchTogether(ctx context.Context, s *stage) error {
 		return err
 	}
 	apply := func(version string) error {
-		return s.must(ctx, "apply", "-yes", "examples/environment/market.hcl", "-var", "artifact="+program, "-var", "listen="+listen,
+		return s.must(ctx, "apply", "-yes", "examples/environment/market.hcl", "-var", "artifact="+program,
+			"-var", "listen="+listen,
 			"-var", "bake=0s", "-var", "version="+version)
 	}
 	if err := apply("1"); err != nil {
@@ -37,14 +40,16 @@ func switchTogether(ctx context.Context, s *stage) error {
 		err = s.must(ctx, "rollback", "-environment", "market")
 	}
 	answers, wrong := readers()
-	s.say("%d requests through web, api and search; %d failed or had answers of both versions: %v", total(answers), len(wrong), answers)
+	s.say("%d requests through web, api and search; %d failed or had answers of both versions: %v",
+		total(answers), len(wrong), answers)
 	if len(wrong) > 0 {
 		err = errors.Join(err, fmt.Errorf("for example: %s", wrong[0]))
 	}
 	return errors.Join(err, s.must(ctx, "environment", "remove", "market", "-services", "-yes"))
 }
 
-// readMarket sends requests until the returned function is called, which returns how often each answer came, and the wrong ones.
+// readMarket sends requests until the returned function is called, which returns how often each answer came, and the
+// wrong ones.
 func readMarket(ctx context.Context, url string) func() (answers map[string]int, wrong []string) {
 	ctx, stop := context.WithCancel(ctx)
 	answers, wrong := map[string]int{}, []string(nil)
@@ -57,7 +62,8 @@ func readMarket(ctx context.Context, url string) func() (answers map[string]int,
 			if err != nil {
 				text = err.Error()
 			}
-			if answers[text]++; strings.Count(text, " 1") != 3 && strings.Count(text, " 2") != 3 {
+			answers[text]++
+			if strings.Count(text, " 1") != 3 && strings.Count(text, " 2") != 3 {
 				wrong = append(wrong, text)
 			}
 			<-tick.C

@@ -18,13 +18,16 @@ import (
 
 // figures are the results of the demo in build/demo.json.
 type figures struct {
-	Requests      int     `json:"requests"`
-	Failed        int     `json:"failed"`
-	WrongRevision int     `json:"wrong_revision"` // responses from a revision that was not active when the request was sent
-	WebSocketLost int     `json:"websocket_lost"` // sessions that were not closed properly
-	Switches      int     `json:"switches"`
-	SwitchMS      float64 `json:"switch_ms"`   // the maximum time from the committed switch to the last request to the old revision
-	RollbackMS    float64 `json:"rollback_ms"` // from the command until every data plane has confirmed and the last request has reached the bad revision
+	Requests int `json:"requests"`
+	Failed   int `json:"failed"`
+	// responses from a revision that was not active when the request was sent
+	WrongRevision int `json:"wrong_revision"`
+	WebSocketLost int `json:"websocket_lost"` // sessions that were not closed properly
+	Switches      int `json:"switches"`
+	// the maximum time from the committed switch to the last request to the old revision
+	SwitchMS float64 `json:"switch_ms"`
+	// from the command until every data plane has confirmed and the last request has reached the bad revision
+	RollbackMS    float64 `json:"rollback_ms"`
 	P99Steady     float64 `json:"p99_ms_steady"`
 	P99Switching  float64 `json:"p99_ms_switching"`
 	Restarted     int     `json:"instances_restarted_by_daemon_restart"`
@@ -69,7 +72,8 @@ func (s *stage) judge(ctx context.Context) (*figures, error) {
 	f.wrong = result.WrongRevision(served)
 	f.WrongRevision = len(f.wrong)
 	f.timings(switches, s)
-	if f.broken, err = judge.All(records); err != nil {
+	f.broken, err = judge.All(records)
+	if err != nil {
 		return nil, err
 	}
 	err = f.verifyLog(ctx, s)
@@ -140,7 +144,8 @@ const quickRollback = 1000
 func (f *figures) missed() []string {
 	var missed []string
 	if !f.onTarget() {
-		missed = append(missed, fmt.Sprintf("p99 while switching was %.2f ms, in steady state %.2f ms", f.P99Switching, f.P99Steady))
+		missed = append(missed,
+			fmt.Sprintf("p99 while switching was %.2f ms, in steady state %.2f ms", f.P99Switching, f.P99Steady))
 	}
 	if f.RollbackMS >= quickRollback {
 		missed = append(missed, fmt.Sprintf("the rollback took %.0f ms, the target is %d", f.RollbackMS, quickRollback))
@@ -163,7 +168,8 @@ func (f *figures) verdict() error {
 	check(f.Switches > 0, "no switch happened")
 	check(f.Restarted == 0, "%d instances were restarted by the daemon's restart", f.Restarted)
 	check(f.RollbackMS > 0 && f.RollbackMS < slowRollback, "the rollback took %.0f ms", f.RollbackMS)
-	check(f.onTarget() || f.P99Switching < slowAnswer, "p99 while switching is %.2f ms, in steady state %.2f ms", f.P99Switching, f.P99Steady)
+	check(f.onTarget() || f.P99Switching < slowAnswer, "p99 while switching is %.2f ms, in steady state %.2f ms",
+		f.P99Switching, f.P99Steady)
 	check(f.AuditVerified, "the audit log does not verify")
 	check(len(f.broken) == 0, "%d invariants are broken in the log", len(f.broken))
 	return errors.Join(wrong...)
@@ -191,7 +197,8 @@ func (f *figures) print(s *stage) {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "customers\trequests\tfailed\tp50\tp99\tmax")
 	for _, row := range f.result.Summary() {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", row.Kind, row.Requests, row.Failed, short(row.P50), short(row.P99), short(row.Max))
+		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", row.Kind, row.Requests, row.Failed, short(row.P50), short(row.P99),
+			short(row.Max))
 	}
 	fmt.Fprintf(w, "all\t%d\t%d\t\t\t\n\n", f.Requests, f.Failed)
 	_ = w.Flush()
@@ -212,9 +219,11 @@ func (f *figures) print(s *stage) {
 	row("WebSocket sessions lost", fmt.Sprintf("%d of %d", f.WebSocketLost, f.result.Sessions), "0", f.WebSocketLost == 0)
 	row("switches", fmt.Sprint(f.Switches), "", f.Switches > 0)
 	row("last request to the old revision after a switch", fmt.Sprintf("%.1f ms", f.SwitchMS), "", true)
-	target("rollback, from asking to the last request", fmt.Sprintf("%.0f ms", f.RollbackMS), fmt.Sprint("under ", quickRollback), f.RollbackMS > 0 && f.RollbackMS < quickRollback)
+	target("rollback, from asking to the last request", fmt.Sprintf("%.0f ms", f.RollbackMS),
+		fmt.Sprint("under ", quickRollback), f.RollbackMS > 0 && f.RollbackMS < quickRollback)
 	row("p99 in steady state", fmt.Sprintf("%.2f ms", f.P99Steady), "", true)
-	target("p99 while switching", fmt.Sprintf("%.2f ms", f.P99Switching), "under 1.5 × steady, or within 5 ms", f.onTarget())
+	target("p99 while switching", fmt.Sprintf("%.2f ms", f.P99Switching),
+		"under 1.5 × steady, or within 5 ms", f.onTarget())
 	row("instances restarted with the daemon", fmt.Sprint(f.Restarted), "0", f.Restarted == 0)
 	row("invariants I1, I3, I5, I7 in the log", fmt.Sprintf("%d broken", len(f.broken)), "0", len(f.broken) == 0)
 	row("audit log", fmt.Sprintf("%d records", f.AuditRecords), "verified", f.AuditVerified)

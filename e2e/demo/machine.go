@@ -18,7 +18,8 @@ func readProcessor() processor {
 	}
 	var user, nice, system, idle, wait, irq, softirq, steal uint64
 	line, _, _ := strings.Cut(string(data), "\n")
-	if _, err := fmt.Sscanf(line, "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &wait, &irq, &softirq, &steal); err != nil {
+	if _, err := fmt.Sscanf(line, "cpu %d %d %d %d %d %d %d %d",
+		&user, &nice, &system, &idle, &wait, &irq, &softirq, &steal); err != nil {
 		return processor{}
 	}
 	busy := user + nice + system + irq + softirq + steal
@@ -45,5 +46,6 @@ func wanting() string {
 
 // busy describes both values.
 func busy(percent float64) string {
-	return fmt.Sprintf("its processors were busy for %.0f%% of the time, and %s processes wanted one of the %d", percent, wanting(), runtime.NumCPU())
+	return fmt.Sprintf("its processors were busy for %.0f%% of the time, and %s processes wanted one of the %d",
+		percent, wanting(), runtime.NumCPU())
 }

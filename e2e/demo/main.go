@@ -75,7 +75,8 @@ func (s *stage) conclude(ctx context.Context, out string) error {
 
 // keep serves the console of the cluster until ctx ends.
 func (s *stage) keep(ctx context.Context) error {
-	fmt.Printf("\nThe cluster runs until you press Ctrl-C.\n  shop     http://%s/\n  client   INSTAR_ADDR=%s %s status\n  console  ",
+	fmt.Printf("\nThe cluster runs until you press Ctrl-C.\n  shop     http://%s/\n"+
+		"  client   INSTAR_ADDR=%s %s status\n  console  ",
 		s.shop, s.node.Address, s.node.Binary("instar"))
 	console := exec.CommandContext(ctx, s.node.Binary("instar"), "console")
 	console.Env, console.Stdout, console.Stderr = s.node.Environment(), os.Stdout, os.Stderr

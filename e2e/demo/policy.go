@@ -13,7 +13,8 @@ func keepRules(ctx context.Context, s *stage) error {
 	if err := s.refuse(ctx, "version=2"); err != nil {
 		return err
 	}
-	err := s.must(ctx, "policy", "except", "tickets", "shop", "-for", "1h", "-reason", "the owner of the shop has asked for it by phone")
+	err := s.must(ctx, "policy", "except", "tickets", "shop", "-for", "1h",
+		"-reason", "the owner of the shop has asked for it by phone")
 	if err != nil {
 		return err
 	}
@@ -25,7 +26,8 @@ func keepRules(ctx context.Context, s *stage) error {
 		return err
 	}
 	if len(refused.Refusals) != 1 || len(refused.Exceptions) != 1 {
-		return fmt.Errorf("the log has %d refusals and %d exceptions, want one of each", len(refused.Refusals), len(refused.Exceptions))
+		return fmt.Errorf("the log has %d refusals and %d exceptions, want one of each",
+			len(refused.Refusals), len(refused.Exceptions))
 	}
 	return s.must(ctx, "policy", "show", "tickets")
 }

@@ -35,7 +35,8 @@ func reportToAuditor(ctx context.Context, s *stage) error {
 	for i := range r.Topics {
 		rows[r.Topics[i].ID] = r.Topics[i].Count
 	}
-	s.say("the report has %d changes, %d that a policy refused, and %d exceptions", rows["changes"], rows["refusals"], rows["exceptions"])
+	s.say("the report has %d changes, %d that a policy refused, and %d exceptions",
+		rows["changes"], rows["refusals"], rows["exceptions"])
 	if rows["changes"] == 0 || rows["policies"] > 0 && (rows["refusals"] == 0 || rows["exceptions"] == 0) {
 		return fmt.Errorf("the report lacks a part of this story: %v", rows)
 	}

@@ -60,7 +60,8 @@ const front = 0
 // targets returns the configuration of node i. Each node has its own ranges of ports and users, because all run on
 // the same machine.
 func targets(i int) string {
-	config := fmt.Sprintf("compute \"process\" \"local\" {\n  port_range = \"2%d000-2%d999\"\n  uid_range  = \"2031%d00000-2031%d09999\"\n}\n", i, i, i, i)
+	config := fmt.Sprintf("compute \"process\" \"local\" {\n  port_range = \"2%d000-2%d999\"\n"+
+		"  uid_range  = \"2031%d00000-2031%d09999\"\n}\n", i, i, i, i)
 	if i == front+1 {
 		config += "traffic \"proxy\" \"local\" {}\n"
 	}

@@ -56,7 +56,8 @@ func openDoors(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	s.say("about 200 requests a second at %s: kept-alive and fresh connections, HTTP/2, streamed orders, WebSockets", s.shop)
+	s.say("about 200 requests a second at %s: kept-alive and fresh connections, HTTP/2, streamed orders, WebSockets",
+		s.shop)
 	if err := s.watch(ctx, time.Second, false); err != nil { // warm-up: connections and caches
 		return err
 	}
@@ -105,7 +106,8 @@ func slowCanary(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	code, err := s.instar(ctx, "apply", "-yes", "examples/canary/shop.hcl", "-var", "listen="+s.shop, "-var", "version=3", "-var", "later=80ms")
+	code, err := s.instar(ctx, "apply", "-yes", "examples/canary/shop.hcl", "-var", "listen="+s.shop,
+		"-var", "version=3", "-var", "later=80ms")
 	if err != nil {
 		return err
 	}
@@ -115,7 +117,8 @@ func slowCanary(ctx context.Context, s *stage) error {
 	}
 	r := after.Rollout
 	if code != 1 || after.Service.Active != before.Service.Active || r == nil || len(r.Rollout.Verdicts) != 1 {
-		return fmt.Errorf("exit code %d after a slower version, and revision %d has the traffic, want %d as before", code, after.Service.Active, before.Service.Active)
+		return fmt.Errorf("exit code %d after a slower version, and revision %d has the traffic, want %d as before",
+			code, after.Service.Active, before.Service.Active)
 	}
 	s.say("the analysis has ended it: %s", r.Rollout.Verdicts[0].Text)
 	return nil
@@ -246,7 +249,8 @@ func killLeader(ctx context.Context, s *stage) error {
 		return err
 	}
 	if view.Service.Active != r.To {
-		return fmt.Errorf("after the leader's death revision %d has the traffic, %s wanted %d", view.Service.Active, r.ID(), r.To)
+		return fmt.Errorf("after the leader's death revision %d has the traffic, %s wanted %d",
+			view.Service.Active, r.ID(), r.To)
 	}
 	return s.must(ctx, "cluster", "status")
 }
@@ -259,7 +263,8 @@ func (s *stage) pids(ctx context.Context) (map[string]int, error) {
 	}
 	found := map[string]int{}
 	for id, v := range views {
-		if found[id], err = pid(ctx, v); err != nil {
+		found[id], err = pid(ctx, v)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -277,7 +282,8 @@ func replaceConfig(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	s.say("the new banner is revision %d: a config object is immutable, so a new one makes new instances", view.Service.Active)
+	s.say("the new banner is revision %d: a config object is immutable, so a new one makes new instances",
+		view.Service.Active)
 	return s.watch(ctx, time.Second, false)
 }
 

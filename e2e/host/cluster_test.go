@@ -43,7 +43,8 @@ func TestLeaderPowersOff(t *testing.T) {
 	leader.powerOff()
 	status := other.status()
 	if status.Leader == "" || status.Leader == leader.Name() || status.Services[0].Healthy < 3 {
-		t.Errorf("after the poweroff, the leader is %q and %d of 3 instances are healthy", status.Leader, status.Services[0].Healthy)
+		t.Errorf("after the poweroff, the leader is %q and %d of 3 instances are healthy",
+			status.Leader, status.Services[0].Healthy)
 	}
 	leader.boot(false)
 	other.await("the node to return", func() error {

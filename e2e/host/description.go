@@ -30,7 +30,8 @@ type content struct {
 
 // controlFiles has Debian's names for the scripts of a description.
 var controlFiles = map[string]string{
-	"preinstall": "preinst", "postinstall": "postinst", "preremove": "prerm", "postremove": "postrm", "templates": "templates",
+	"preinstall": "preinst", "postinstall": "postinst", "preremove": "prerm", "postremove": "postrm",
+	"templates": "templates",
 }
 
 func readDescription(source string) (description, error) {
@@ -66,7 +67,8 @@ func (d description) write(source, tree, version string) error {
 			errs = append(errs, copyFile(filepath.Join(source, file), filepath.Join(tree, "DEBIAN", controlFiles[name]), 0o755))
 		}
 	}
-	control := fmt.Sprintf("Package: instar\nVersion: %s\nArchitecture: amd64\nMaintainer: %s\nDescription: instar\n", version, d.Maintainer)
+	control := fmt.Sprintf("Package: instar\nVersion: %s\nArchitecture: amd64\nMaintainer: %s\nDescription: instar\n",
+		version, d.Maintainer)
 	for _, dependencies := range [][]string{d.Overrides.Deb.Dependencies, d.Dependencies} {
 		if len(dependencies) > 0 {
 			control += "Depends: " + strings.Join(dependencies, ", ") + "\n"

@@ -66,7 +66,8 @@ func (s *server) startRelease() {
 		mkdir -m 700 /var/lib/instar; mkdir ` + volumes + `; systemctl daemon-reload; mount ` + volumes)
 	failOn(s.t, s.Copy(s.patiently(), s.clerk, "/opt/clerk/clerk"))
 	failOn(s.t, s.Copy(s.patiently(), "testdata/office.hcl", "/root/office.hcl"))
-	failOn(s.t, s.Write(s.patiently(), "/etc/systemd/system/instard.service.d/memory.conf", "[Service]\nMemoryMax="+memoryMax+"\n"))
+	failOn(s.t, s.Write(s.patiently(), "/etc/systemd/system/instard.service.d/memory.conf",
+		"[Service]\nMemoryMax="+memoryMax+"\n"))
 	s.install(s.released)
 	// The release cannot use the bridge of Docker 20.10 before the engine's second start.
 	s.run(`tar -cC /opt/clerk clerk | docker import - clerk:1; systemctl restart docker
@@ -77,7 +78,8 @@ func (s *server) startRelease() {
 
 func (s *server) apply(number int) []string {
 	s.t.Helper()
-	s.run(fmt.Sprintf(`instar apply -yes -var postgres="$(echo /usr/lib/postgresql/*/bin)" -var release=%d office.hcl`, number))
+	s.run(fmt.Sprintf(`instar apply -yes -var postgres="$(echo /usr/lib/postgresql/*/bin)" -var release=%d office.hcl`,
+		number))
 	return s.awaitServing(office)
 }
 
@@ -151,7 +153,8 @@ func (s *server) rollOut() {
 	load.expectNoFailure()
 	s.expectLastRows(s.rows()[before:], false)
 	s.expect("the old processes have ended", `[ "$(pgrep -xc clerk)" = 3 ]`)
-	s.expect("no instance and no driver is in the cgroup of instard.service", `for pid in $(`+listProcesses+`; `+listDrivers+`); do
+	s.expect("no instance and no driver is in the cgroup of instard.service",
+		`for pid in $(`+listProcesses+`; `+listDrivers+`); do
 		if grep -H instard.service /proc/$pid/cgroup; then exit 1; fi
 	done`)
 	if !s.isLimited("^./clerk") {
@@ -173,12 +176,14 @@ func (s *server) expectLastRows(rows []string, isOrdered bool) {
 }
 
 func (s *server) administer() {
-	s.expect("a member of the group instar is an administrator", `useradd -G instar ada; runuser -u ada -- instar instance list | grep web-`)
+	s.expect("a member of the group instar is an administrator",
+		`useradd -G instar ada; runuser -u ada -- instar instance list | grep web-`)
 	s.expect("other users are refused", `useradd bob; if runuser -u bob -- instar instance list; then exit 1; fi`)
 	s.expect("instard check finds nothing in the way", `instard check >found || { cat found; exit 1; }; cat found
 		for check in cgroups systemd docker; do grep -q "^ok  *$check " found; done
 		if grep -E '^(warning|unchecked) +(cgroups|systemd|docker) ' found; then exit 1; fi`)
-	s.expect("the warning about the drop-in has its priority", `journalctl -u instard -p warning..warning | grep MemoryMax`)
+	s.expect("the warning about the drop-in has its priority",
+		`journalctl -u instard -p warning..warning | grep MemoryMax`)
 	s.expectNone(`journalctl -u instard -p warning`, "[INFO]", "is ready")
 }
 
@@ -200,7 +205,8 @@ func (s *server) bootWithoutDisk() {
 	load.stop()
 	s.boot(false)
 	s.awaitScript("the status to name the missing folder", `instar status | grep `+volumes)
-	s.expect("nothing is written to the root disk in place of the volume", `[ -z "$(find `+volumes+` -type f | tee /dev/stderr)" ]`)
+	s.expect("nothing is written to the root disk in place of the volume",
+		`[ -z "$(find `+volumes+` -type f | tee /dev/stderr)" ]`)
 	failOn(s.t, s.AddDisk())
 	s.awaitScript("the disk", `mountpoint `+volumes+` || mount `+volumes)
 	s.awaitServing(office)
@@ -220,7 +226,8 @@ func (s *server) remove() {
 
 // purge ends everything and deletes the data, except the volumes.
 func (s *server) purge() {
-	s.run(`echo 'instar instar/purge boolean true' | debconf-set-selections; DEBIAN_FRONTEND=noninteractive dpkg -P instar`)
+	s.run(`echo 'instar instar/purge boolean true' | debconf-set-selections; DEBIAN_FRONTEND=noninteractive dpkg ` +
+		`-P instar`)
 	s.expectNone(`ps -eo comm; docker ps -a`, "instar", "clerk", "postgres", "sleep")
 	s.expectNone(`ls /etc; find /etc/systemd -xtype l; systemctl list-units --state=running,failed`, "instar")
 	s.expect("only the volumes are left", `if ls /var/lib/instar | grep -v ^volumes; then exit 1; fi`)

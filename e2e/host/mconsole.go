@@ -29,7 +29,8 @@ func configure(socket, device string) error {
 	defer func() { _ = errors.Join(conn.Close(), os.Remove(own)) }() // the reply has been read
 	r := request{Magic: 0xcafebabe, Version: 2}
 	r.Length = uint32(copy(r.Data[:], "config "+device))
-	if err := errors.Join(conn.SetDeadline(time.Now().Add(time.Minute)), binary.Write(conn, binary.NativeEndian, r)); err != nil {
+	if err := errors.Join(conn.SetDeadline(time.Now().Add(time.Minute)),
+		binary.Write(conn, binary.NativeEndian, r)); err != nil {
 		return err
 	}
 	reply := make([]byte, 1024)

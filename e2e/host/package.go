@@ -11,7 +11,9 @@ import (
 )
 
 // programs are those of the package that the tests run. The others take long to compile.
-var programs = []string{"instard", "instar", "instar-compute-process", "instar-compute-docker", "instar-traffic-proxy", "instar-traffic-relay"}
+var programs = []string{
+	"instard", "instar", "instar-compute-process", "instar-compute-docker", "instar-traffic-proxy", "instar-traffic-relay",
+}
 
 // BuildPackage builds the Debian package of a source tree into the file deb, as the tree's .goreleaser.yml describes
 // it, but only with the programs for processes, containers and the built-in proxy.

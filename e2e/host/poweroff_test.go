@@ -33,7 +33,10 @@ func (s *server) reboot() {
 func (s *server) expectStopOrder() {
 	journal := s.run(`journalctl -b -1 -o cat _PID=1 | tail -n 200`)
 	_, after, _ := strings.Cut(journal, "Stopped instar-shutdown")
-	for _, later := range []string{"Stopping instard", "Stopping docker.service", "Stopping systemd-networkd.service", "Unmounting var-lib-instar-volumes"} {
+	for _, later := range []string{
+		"Stopping instard", "Stopping docker.service", "Stopping systemd-networkd.service",
+		"Unmounting var-lib-instar-volumes",
+	} {
 		if !strings.Contains(after, later) {
 			s.t.Errorf("%q is not after the end of the instances:\n%s", later, journal)
 			return
@@ -49,7 +52,8 @@ func (s *server) powerOff() {
 	took, err := s.PowerOff(s.patiently())
 	failOn(s.t, err)
 	stalled = timeStalled() - stalled
-	s.t.Logf("the poweroff took %s; processes waited %s for a processor", took.Round(time.Second/10), stalled.Round(time.Second/10))
+	s.t.Logf("the poweroff took %s; processes waited %s for a processor",
+		took.Round(time.Second/10), stalled.Round(time.Second/10))
 	if took-stalled > powerOffLimit {
 		s.t.Errorf("the poweroff took %s, want at most %s", took, powerOffLimit)
 	}

@@ -39,17 +39,21 @@ var buildFolder string
 
 var buildOnce = sync.OnceValues(func() (f files, err error) {
 	ctx := context.Background()
-	if f.repository, err = node.Repository(); err != nil {
+	f.repository, err = node.Repository()
+	if err != nil {
 		return f, err
 	}
-	if f.released, err = host.ReleasedPackage(ctx, f.repository, release); err != nil {
+	f.released, err = host.ReleasedPackage(ctx, f.repository, release)
+	if err != nil {
 		return f, err
 	}
-	if buildFolder, err = os.MkdirTemp("", "hosts-"); err != nil {
+	buildFolder, err = os.MkdirTemp("", "hosts-")
+	if err != nil {
 		return f, err
 	}
 	f.current, f.clerk = filepath.Join(buildFolder, "instar.deb"), filepath.Join(buildFolder, "clerk")
-	return f, errors.Join(host.BuildPackage(ctx, f.repository, version, f.current), node.BuildPackage(ctx, f.repository, "./e2e/host/clerk", f.clerk))
+	return f, errors.Join(host.BuildPackage(ctx, f.repository, version, f.current),
+		node.BuildPackage(ctx, f.repository, "./e2e/host/clerk", f.clerk))
 })
 
 func TestMain(m *testing.M) {
@@ -140,7 +144,8 @@ func (s *server) expectNone(script string, words ...string) {
 		}
 	}
 	if len(found) > 0 {
-		s.t.Errorf("%s prints %d lines that it must not:\n%s", script, len(found), strings.Join(found[:min(len(found), 10)], ""))
+		s.t.Errorf("%s prints %d lines that it must not:\n%s",
+			script, len(found), strings.Join(found[:min(len(found), 10)], ""))
 	}
 }
 

@@ -17,7 +17,9 @@ const connectionLost = 255
 // SSH returns the command line that runs its further arguments on the machine as root, or a shell without them.
 func (m *Machine) SSH(options ...string) []string {
 	args := []string{"ssh", "-F", "none", "-i", m.image.file("key"), "-S", m.file("ssh")}
-	for _, option := range []string{"BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=error"} {
+	for _, option := range []string{
+		"BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=error",
+	} {
 		args = append(args, "-o", option)
 	}
 	return m.lab.WrapClient(append(append(args, options...), "root@"+m.Address()))

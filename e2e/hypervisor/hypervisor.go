@@ -32,9 +32,12 @@ func Start(repository string) (*Hypervisor, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Hypervisor{Dir: dir, repository: repository, script: exec.Command(filepath.Join(repository, ".ci/libvirtd"), dir)}
+	h := &Hypervisor{
+		Dir: dir, repository: repository, script: exec.Command(filepath.Join(repository, ".ci/libvirtd"), dir),
+	}
 	h.script.Stderr = os.Stderr
-	if h.input, err = h.script.StdinPipe(); err != nil {
+	h.input, err = h.script.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	output, err := h.script.StdoutPipe()
@@ -69,12 +72,14 @@ func (h *Hypervisor) Stop() error {
 
 // Target returns the block for the configuration of instard.
 func (h *Hypervisor) Target() string {
-	return fmt.Sprintf("compute \"libvirt\" \"local\" {\n  socket = %q\n  storage = %q\n}\n", h.Dir+"/libvirt-sock", h.Dir+"/storage")
+	return fmt.Sprintf("compute \"libvirt\" \"local\" {\n  socket = %q\n  storage = %q\n}\n",
+		h.Dir+"/libvirt-sock", h.Dir+"/storage")
 }
 
 // Virsh runs commands of virsh, separated by semicolons, and returns their output.
 func (h *Hypervisor) Virsh(ctx context.Context, commands string) (string, error) {
-	output, err := exec.CommandContext(ctx, "virsh", "-q", "-c", "qemu:///system?socket="+h.Dir+"/libvirt-sock", commands).CombinedOutput()
+	output, err := exec.CommandContext(ctx, "virsh", "-q", "-c", "qemu:///system?socket="+h.Dir+"/libvirt-sock",
+		commands).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("virsh %s: %w\n%s", commands, err, output)
 	}
@@ -84,7 +89,8 @@ func (h *Hypervisor) Virsh(ctx context.Context, commands string) (string, error)
 // MakeImage makes the image of examples/vm with further static programs, and returns its directory.
 func (h *Hypervisor) MakeImage(ctx context.Context, programs ...string) (string, error) {
 	dir := filepath.Join(h.Dir, "image")
-	output, err := exec.CommandContext(ctx, filepath.Join(h.repository, "examples/vm/make-image"), append([]string{dir}, programs...)...).CombinedOutput()
+	output, err := exec.CommandContext(ctx, filepath.Join(h.repository, "examples/vm/make-image"),
+		append([]string{dir}, programs...)...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("make the image: %w\n%s", err, output)
 	}

@@ -21,8 +21,8 @@ type Package struct {
 }
 
 // Rule forbids imports. Its lists have patterns: a folder of this repository, lib: and the import path of
-// another package, or thirdParty. A pattern that ends with ... includes all packages below. One that starts with ! takes
-// packages out of the patterns before it.
+// another package, or thirdParty. A pattern that ends with ... includes all packages below. One that starts with !
+// takes packages out of the patterns before it.
 type Rule struct {
 	Of     []string // the packages to which the rule applies
 	Except []string // exceptions from Of

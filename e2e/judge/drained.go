@@ -55,7 +55,9 @@ func drained(records []core.Record, off time.Duration) ([]string, error) {
 }
 
 // reachable describes how a route can still send requests to the instance, or has open ones.
-func reachable(w *World, away absences, instance *core.Instance, name string, generation uint64, now time.Time, off time.Duration) string {
+func reachable(
+	w *World, away absences, instance *core.Instance, name string, generation uint64, now time.Time, off time.Duration,
+) string {
 	route, ok := w.Routes[name]
 	if !ok {
 		return "" // removed, as confirmed by every target
@@ -75,7 +77,8 @@ func reachable(w *World, away absences, instance *core.Instance, name string, ge
 				continue // the leader waits for unreachable targets until the deadline
 			}
 			if !left {
-				return fmt.Sprintf("target %s on %s has route %s in generation %d, and generation %d lists it", target.Name, node, name, report.Generation, generation)
+				return fmt.Sprintf("target %s on %s has route %s in generation %d, and generation %d lists it",
+					target.Name, node, name, report.Generation, generation)
 			}
 			return fmt.Sprintf("target %s on %s may have requests of route %s in flight on it, until its deadline in %s",
 				target.Name, node, name, instance.Drain.Add(route.Spec.Drain.Std()).Sub(now))

@@ -11,7 +11,8 @@ import (
 func InstanceTime(records []core.Record, service string, from, to time.Time) (time.Duration, error) {
 	total, count, since := time.Duration(0), 0, from
 	until := func(t time.Time) {
-		if t = clamp(t, since, to); t.After(since) {
+		t = clamp(t, since, to)
+		if t.After(since) {
 			total += t.Sub(since) * time.Duration(count)
 			since = t
 		}

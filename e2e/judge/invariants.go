@@ -26,7 +26,8 @@ func Verified(records []core.Record) ([]string, error) {
 			for _, pool := range route.Pools {
 				for _, endpoint := range pool.Endpoints {
 					if !healthy[endpoint.Instance] {
-						broken = append(broken, fmt.Sprintf("I1: record %d lists %s in route %s, which was never healthy", r.Seq, endpoint.Instance, name))
+						broken = append(broken,
+							fmt.Sprintf("I1: record %d lists %s in route %s, which was never healthy", r.Seq, endpoint.Instance, name))
 					}
 				}
 			}
@@ -139,7 +140,8 @@ func Bounded(records []core.Record) ([]string, error) {
 			most := max(service.Count, rollout.FromCount)
 			most += rollout.Rolling.MaxSurge.Up(most)
 			if alive := alive(w, name); alive > most {
-				broken = append(broken, fmt.Sprintf("record %d makes instances of %s, and %d are alive: at most %d may be", r.Seq, name, alive, most))
+				broken = append(broken,
+					fmt.Sprintf("record %d makes instances of %s, and %d are alive: at most %d may be", r.Seq, name, alive, most))
 			}
 		}
 	})
@@ -203,13 +205,15 @@ func Ordered(records []core.Record) ([]string, error) {
 				now, before := w.Routes[op.ID], routes[op.ID]
 				changed := fmt.Sprint(now.Pools, now.Removed) != fmt.Sprint(before.Pools, before.Removed)
 				if now.Generation < before.Generation || (changed && now.Generation == before.Generation) {
-					broken = append(broken, fmt.Sprintf("I7: record %d writes route %s as generation %d after %d", r.Seq, op.ID, now.Generation, before.Generation))
+					broken = append(broken, fmt.Sprintf("I7: record %d writes route %s as generation %d after %d",
+						r.Seq, op.ID, now.Generation, before.Generation))
 				}
 				routes[op.ID] = now
 			case op.Kind == core.KindRouteStatus && !op.Delete:
 				now := w.Reports[op.ID].Generation
 				if now < reports[op.ID] {
-					broken = append(broken, fmt.Sprintf("I7: record %d: %s went from generation %d back to %d", r.Seq, op.ID, reports[op.ID], now))
+					broken = append(broken,
+						fmt.Sprintf("I7: record %d: %s went from generation %d back to %d", r.Seq, op.ID, reports[op.ID], now))
 				}
 				reports[op.ID] = now
 			}

@@ -48,7 +48,9 @@ func service(active, count int) object {
 }
 
 func rollout(phase core.RolloutPhase) object {
-	return object{core.KindRollout, "web/2", core.Rollout{Service: "web", Number: 2, From: 1, To: 2, Phase: phase, FromCount: 1}}
+	return object{
+		core.KindRollout, "web/2", core.Rollout{Service: "web", Number: 2, From: 1, To: 2, Phase: phase, FromCount: 1},
+	}
 }
 
 func status(id string, healthy bool) object {
@@ -58,7 +60,9 @@ func status(id string, healthy bool) object {
 }
 
 func instance(id string, revision int, desired core.Desired, drain time.Time) object {
-	return object{core.KindInstance, id, core.Instance{ID: id, Service: "web", Revision: revision, Desired: desired, Drain: drain}}
+	return object{
+		core.KindInstance, id, core.Instance{ID: id, Service: "web", Revision: revision, Desired: desired, Drain: drain},
+	}
 }
 
 func route(generation uint64, pools ...core.Pool) object {
@@ -77,7 +81,10 @@ func pool(revision, weight int, instances ...string) core.Pool {
 }
 
 func report(generation uint64, quiet ...string) object {
-	return object{core.KindRouteStatus, "web@n1/local", core.RouteStatus{Route: "web", Node: "n1", Target: "local", Generation: generation, Quiet: quiet}}
+	return object{
+		core.KindRouteStatus, "web@n1/local",
+		core.RouteStatus{Route: "web", Node: "n1", Target: "local", Generation: generation, Quiet: quiet},
+	}
 }
 
 // replacement returns a log in which revision 2 replaces revision 1 of web, until just before instance a of revision
@@ -87,9 +94,10 @@ func replacement(t *testing.T) *logbook {
 	l.at(0, "agent.node", object{core.KindNode, "n1", core.Node{Name: "n1", Targets: []core.Target{
 		{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true},
 	}}})
-	l.at(10, "service.apply", service(0, 1), object{core.KindRevision, "web/2", core.Revision{Service: "web", Number: 2, Spec: core.Spec{
-		Rollout: core.RolloutSpec{Smoke: []core.SmokeCheck{{Path: "/"}}},
-	}}})
+	l.at(10, "service.apply", service(0, 1),
+		object{core.KindRevision, "web/2", core.Revision{Service: "web", Number: 2, Spec: core.Spec{
+			Rollout: core.RolloutSpec{Smoke: []core.SmokeCheck{{Path: "/"}}},
+		}}})
 	l.at(20, "instance.want", instance("a", 1, core.DesiredRun, time.Time{}), status("a", true))
 	l.at(30, "rollout.switch", service(1, 1), route(1, pool(1, 100, "a")))
 	l.at(40, "route.report", report(1))
@@ -100,21 +108,24 @@ func replacement(t *testing.T) *logbook {
 	}))
 	l.at(80, "route.report", report(2))
 	l.at(90, "check.report", object{core.KindCheck, "web/2@n1/local", core.Check{Rollout: "web/2", Passed: 1, Total: 1}})
-	l.at(100, "rollout.switch", rollout(core.RolloutSwitching), service(2, 1), route(3, pool(1, 0, "a"), pool(2, 100, "b")))
+	l.at(100, "rollout.switch", rollout(core.RolloutSwitching), service(2, 1),
+		route(3, pool(1, 0, "a"), pool(2, 100, "b")))
 	l.at(110, "route.report", report(3))
 	return l
 }
 
 func TestSoundReplacement(t *testing.T) {
 	l := replacement(t)
-	l.at(200, "rollout.retire", route(4, pool(2, 100, "b")), instance("a", 1, core.DesiredDrain, epoch.Add(200*time.Millisecond)))
+	l.at(200, "rollout.retire", route(4, pool(2, 100, "b")),
+		instance("a", 1, core.DesiredDrain, epoch.Add(200*time.Millisecond)))
 	l.at(210, "route.report", report(4, "a"))
 	l.at(220, "instance.destroy", instance("a", 1, core.DesiredDestroy, epoch.Add(200*time.Millisecond)))
 	broken, err := All(l.records)
 	if err != nil || len(broken) != 0 {
 		t.Errorf("broken %v, error %v", broken, err)
 	}
-	if broken, err = Enough(l.records); err != nil || len(broken) != 0 {
+	broken, err = Enough(l.records)
+	if err != nil || len(broken) != 0 {
 		t.Errorf("broken %v, error %v", broken, err)
 	}
 	switches, err := Switches(l.records, "web")
@@ -130,7 +141,8 @@ func TestSoundReplacement(t *testing.T) {
 	if served, err := Serving(l.records, "web"); err != nil || !slices.Equal(served, timeline) {
 		t.Errorf("served %v, error %v, want %v", served, err, timeline)
 	}
-	if !timeline.Active(1, at(105), at(106)) || timeline.Active(1, at(110), at(111)) || timeline.Active(2, at(98), at(99)) {
+	if !timeline.Active(1, at(105), at(106)) || timeline.Active(1, at(110), at(111)) ||
+		timeline.Active(2, at(98), at(99)) {
 		t.Errorf("timeline %+v", timeline)
 	}
 }
@@ -166,7 +178,9 @@ func TestViolationsAreFound(t *testing.T) {
 			l.at(200, "x", instance("a", 2, core.DesiredRun, time.Time{}))
 		}, "changes instance/a"},
 		"I3 fingerprint changed": {Immutable, func(l *logbook) {
-			l.at(200, "x", object{core.KindInstanceStatus, "a", core.InstanceStatus{ID: "a", Phase: core.InstanceRunning, Fingerprint: "other"}})
+			l.at(200, "x", object{
+				core.KindInstanceStatus, "a", core.InstanceStatus{ID: "a", Phase: core.InstanceRunning, Fingerprint: "other"},
+			})
 		}, "changes instance_status/a"},
 		"I3 revision changed": {Immutable, func(l *logbook) {
 			l.at(200, "x", object{core.KindRevision, "web/2", core.Revision{Service: "web", Number: 2}})

@@ -16,13 +16,15 @@ func rollingLog(t *testing.T) *logbook {
 	l := &logbook{t: t}
 	phase := func(phase core.RolloutPhase) object {
 		return object{core.KindRollout, "web/2", core.Rollout{
-			Service: "web", Number: 2, From: 1, To: 2, Phase: phase, FromCount: 2, Rolling: &core.Rolling{MaxSurge: "1", MaxUnavailable: "0"},
+			Service: "web", Number: 2, From: 1, To: 2, Phase: phase, FromCount: 2,
+			Rolling: &core.Rolling{MaxSurge: "1", MaxUnavailable: "0"},
 		}}
 	}
 	l.at(0, "agent.node", object{core.KindNode, "n1", core.Node{Name: "n1", Targets: []core.Target{
 		{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true},
 	}}})
-	l.at(10, "x", instance("a", 1, core.DesiredRun, time.Time{}), instance("b", 1, core.DesiredRun, time.Time{}), status("a", true), status("b", true))
+	l.at(10, "x", instance("a", 1, core.DesiredRun, time.Time{}), instance("b", 1, core.DesiredRun, time.Time{}),
+		status("a", true), status("b", true))
 	l.at(20, "x", service(1, 2), route(1, pool(1, 100, "a", "b")))
 	l.at(30, "x", report(1))
 	l.at(40, "x", phase(core.RolloutProvisioning), instance("c", 2, core.DesiredRun, time.Time{}))
@@ -36,7 +38,10 @@ func rollingLog(t *testing.T) *logbook {
 func TestSoundRolling(t *testing.T) {
 	l := rollingLog(t)
 	l.at(80, "x", instance("b", 1, core.DesiredDestroy, epoch.Add(60*time.Millisecond)))
-	l.at(90, "x", object{core.KindInstanceStatus, "b", core.InstanceStatus{ID: "b", Service: "web", Phase: core.InstanceGone, Fingerprint: "f-b"}})
+	l.at(90, "x", object{
+		core.KindInstanceStatus, "b",
+		core.InstanceStatus{ID: "b", Service: "web", Phase: core.InstanceGone, Fingerprint: "f-b"},
+	})
 	l.at(100, "x", instance("d", 2, core.DesiredRun, time.Time{}))
 	l.at(110, "x", status("d", true))
 	l.at(120, "x", route(3, pool(2, 100, "c", "d")), instance("a", 1, core.DesiredDrain, epoch.Add(120*time.Millisecond)))
@@ -62,7 +67,9 @@ func TestServingAgain(t *testing.T) {
 	l.at(100, "x", route(4, pool(1, 1, "a"), pool(2, 1, "c")))
 	l.at(110, "x", route(5, pool(1, 100, "a")))
 	at := func(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
-	want := load.Timeline{{Revision: 1, From: at(20)}, {Revision: 2, From: at(60), To: at(90)}, {Revision: 2, From: at(100), To: at(110)}}
+	want := load.Timeline{
+		{Revision: 1, From: at(20)}, {Revision: 2, From: at(60), To: at(90)}, {Revision: 2, From: at(100), To: at(110)},
+	}
 	if served, err := Serving(l.records, "web"); err != nil || !slices.Equal(served, want) {
 		t.Errorf("served %v, want %v: %v", served, want, err)
 	}
@@ -85,7 +92,8 @@ func TestRollingViolationsAreFound(t *testing.T) {
 				Rollout: core.RolloutSpec{Smoke: []core.SmokeCheck{{Path: "/"}}},
 			}}})
 			l.at(90, "x", object{core.KindRollout, "web/3", core.Rollout{
-				Service: "web", Number: 3, From: 2, To: 3, Phase: core.RolloutSwitching, History: []core.PhaseEntry{{Phase: core.RolloutSwitching}},
+				Service: "web", Number: 3, From: 2, To: 3, Phase: core.RolloutSwitching,
+				History: []core.PhaseEntry{{Phase: core.RolloutSwitching}},
 			}})
 		}, "without its smoke checks"},
 	} {

@@ -29,7 +29,8 @@ func Serving(records []core.Record, route string) (load.Timeline, error) {
 		if writes(r, core.KindRoute, route) {
 			weights := map[int]bool{}
 			for _, pool := range now.Pools {
-				if weights[pool.Revision] = pool.Weight > 0; pool.Weight > 0 {
+				weights[pool.Revision] = pool.Weight > 0
+				if pool.Weight > 0 {
 					if _, serves := open[pool.Revision]; !serves {
 						open[pool.Revision] = len(timeline)
 						timeline = append(timeline, load.Interval{Revision: pool.Revision, From: r.Txn.Meta.Time})

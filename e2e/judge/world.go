@@ -25,8 +25,9 @@ type World struct {
 func newWorld() *World {
 	return &World{
 		Services: map[string]core.Service{}, Revisions: map[string]core.Revision{}, Configs: map[string]core.Config{},
-		Rollouts: map[string]core.Rollout{}, Instances: map[string]core.Instance{}, Statuses: map[string]core.InstanceStatus{},
-		Routes: map[string]core.Route{}, Reports: map[string]core.RouteStatus{}, Checks: map[string]core.Check{},
+		Rollouts: map[string]core.Rollout{}, Instances: map[string]core.Instance{},
+		Statuses: map[string]core.InstanceStatus{},
+		Routes:   map[string]core.Route{}, Reports: map[string]core.RouteStatus{}, Checks: map[string]core.Check{},
 		Nodes: map[string]core.Node{}, Living: map[string]core.NodeStatus{},
 	}
 }

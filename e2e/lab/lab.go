@@ -221,7 +221,9 @@ func (l *Lab) Dial(ctx context.Context, network, address string) (net.Conn, erro
 
 // DialFrom connects from host i.
 func (l *Lab) DialFrom(ctx context.Context, i int, network, address string) (conn net.Conn, err error) {
-	if enterErr := l.enter(i, func() { conn, err = (&net.Dialer{KeepAlive: -1}).DialContext(ctx, network, address) }); enterErr != nil {
+	if enterErr := l.enter(i, func() {
+		conn, err = (&net.Dialer{KeepAlive: -1}).DialContext(ctx, network, address)
+	}); enterErr != nil {
 		return nil, enterErr
 	}
 	return conn, err
@@ -229,7 +231,9 @@ func (l *Lab) DialFrom(ctx context.Context, i int, network, address string) (con
 
 // Listen listens on host i.
 func (l *Lab) Listen(ctx context.Context, i int, network, address string) (listener net.Listener, err error) {
-	if enterErr := l.enter(i, func() { listener, err = (&net.ListenConfig{}).Listen(ctx, network, address) }); enterErr != nil {
+	if enterErr := l.enter(i, func() {
+		listener, err = (&net.ListenConfig{}).Listen(ctx, network, address)
+	}); enterErr != nil {
 		return nil, enterErr
 	}
 	return listener, err

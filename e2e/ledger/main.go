@@ -36,25 +36,28 @@ func serve(address, path string) error {
 		return errors.Join(fmt.Errorf("another one has %s: %w", path, err), os.WriteFile(path+".twice", nil, 0o600))
 	}
 	var mu sync.Mutex
-	server := http.Server{Addr: address, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		defer mu.Unlock()
-		if r.Method == http.MethodGet {
-			http.ServeFile(w, r, path)
-			return
-		}
-		line, err := io.ReadAll(io.LimitReader(r.Body, 1<<10))
-		if err == nil {
-			_, err = file.WriteString(strings.TrimSpace(string(line)) + "\n")
-		}
-		if err == nil {
-			err = file.Sync()
-		}
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		w.WriteHeader(http.StatusOK)
-	})}
+	server := http.Server{
+		Addr: address, ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			mu.Lock()
+			defer mu.Unlock()
+			if r.Method == http.MethodGet {
+				http.ServeFile(w, r, path)
+				return
+			}
+			line, err := io.ReadAll(io.LimitReader(r.Body, 1<<10))
+			if err == nil {
+				_, err = file.WriteString(strings.TrimSpace(string(line)) + "\n")
+			}
+			if err == nil {
+				err = file.Sync()
+			}
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+				return
+			}
+			w.WriteHeader(http.StatusOK)
+		}),
+	}
 	return server.ListenAndServe()
 }

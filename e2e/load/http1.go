@@ -90,7 +90,8 @@ func (r *Run) exchange(s Stream, conn *connection, body []byte, intended time.Du
 	}
 	var err error
 	if conn == nil {
-		if conn, err = r.dial(); err != nil {
+		conn, err = r.dial()
+		if err != nil {
 			r.failed(record, TransportError, err)
 			return nil
 		}

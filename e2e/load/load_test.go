@@ -101,7 +101,8 @@ func TestBrokenConnectionsAreNotRetried(t *testing.T) {
 			result := run(t, serve(t, every(5, misbehave, fine)), 50, Stream{Kind: KeepAlive, Rate: 300, Users: 1, Path: "/"})
 			got := outcomes(result)
 			if got[TransportError] != len(result.Records)/5 {
-				t.Errorf("%d of %d requests failed, want each fifth: %v", got[TransportError], len(result.Records), result.Failures(3))
+				t.Errorf("%d of %d requests failed, want each fifth: %v",
+					got[TransportError], len(result.Records), result.Failures(3))
 			}
 		})
 	}
@@ -195,12 +196,16 @@ func TestPacingIsNotLatency(t *testing.T) {
 }
 
 func TestRefusesToAimElsewhere(t *testing.T) {
-	for _, target := range []string{"192.0.2.1:80", "[2001:db8::1]:80", "localhost:80", "example.org:80", "127.0.0.1", "0.0.0.0:80"} {
-		if _, err := Start(t.Context(), Config{Target: target, Streams: []Stream{{Kind: Fresh, Rate: 1, Path: "/"}}}); err == nil {
+	for _, target := range []string{
+		"192.0.2.1:80", "[2001:db8::1]:80", "localhost:80", "example.org:80", "127.0.0.1", "0.0.0.0:80",
+	} {
+		if _, err := Start(t.Context(),
+			Config{Target: target, Streams: []Stream{{Kind: Fresh, Rate: 1, Path: "/"}}}); err == nil {
 			t.Errorf("target %s was accepted", target)
 		}
 	}
-	if _, err := dialer(time.Second).DialContext(t.Context(), "tcp", "192.0.2.1:80"); err == nil || !strings.Contains(err.Error(), "loopback") {
+	if _, err := dialer(time.Second).DialContext(t.Context(), "tcp", "192.0.2.1:80"); err == nil ||
+		!strings.Contains(err.Error(), "loopback") {
 		t.Errorf("the dialer went to 192.0.2.1: %v", err)
 	}
 }

@@ -127,7 +127,9 @@ func (r *Run) openSession(s Stream) (*session, error) {
 		_ = conn.CloseNow()
 		return nil, err
 	}
-	opened := &session{conn: conn, messages: make(chan []byte, 1), ended: make(chan struct{}), until: time.Now().Add(s.Session)}
+	opened := &session{
+		conn: conn, messages: make(chan []byte, 1), ended: make(chan struct{}), until: time.Now().Add(s.Session),
+	}
 	go opened.read()
 	return opened, nil
 }

@@ -1,4 +1,5 @@
-// Command mirror is a server for tests that answers with the X-Real-Ip of a request. It ends gRPC calls with a given status.
+// Command mirror is a server for tests that answers with the X-Real-Ip of a request. It ends gRPC calls with a given
+// status.
 package main
 
 import (

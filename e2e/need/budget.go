@@ -17,9 +17,9 @@ import (
 // holders has the names of the tests of this process that have a processor.
 var holders sync.Map
 
-// Processor waits until the test may run a whole cluster or a load, and holds that right until the test ends. The budget
-// is one such test for each processor, in all test programs that share the folder for temporary files. Call it before
-// a time limit begins. It returns at once if the test, or a test above it, has a processor.
+// Processor waits until the test may run a whole cluster or a load, and holds that right until the test ends. The
+// budget is one such test for each processor, in all test programs that share the folder for temporary files. Call it
+// before a time limit begins. It returns at once if the test, or a test above it, has a processor.
 func Processor(t testing.TB) {
 	t.Helper()
 	for name, isBelow := t.Name(), true; isBelow; name, isBelow = parent(name) {
@@ -44,8 +44,8 @@ func parent(name string) (string, bool) {
 	return name[:max(i, 0)], i >= 0
 }
 
-// takePlace locks one of the files that stand for the places, and waits as long as it takes: each holder has a time limit
-// of its own. The kernel frees the place of a process that ends.
+// takePlace locks one of the files that stand for the places, and waits as long as it takes: each holder has a time
+// limit of its own. The kernel frees the place of a process that ends.
 func takePlace(dir string, places int) (*os.File, error) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()

@@ -33,8 +33,8 @@ func Build(ctx context.Context, repository, out string, race bool) error {
 	return goBuild(ctx, repository, race, "-ldflags=-s -w", "-o", out+string(filepath.Separator), "./cmd/...")
 }
 
-// BuildOrLink is Build, unless INSTAR_TEST_BIN names a folder with programs that are built already. With those of an earlier
-// version, a test shows that it fails without a correction.
+// BuildOrLink is Build, unless INSTAR_TEST_BIN names a folder with programs that are built already. With those of an
+// earlier version, a test shows that it fails without a correction.
 func BuildOrLink(ctx context.Context, repository, out string, race bool) error {
 	if bin := os.Getenv("INSTAR_TEST_BIN"); bin != "" {
 		return Link(out, bin)

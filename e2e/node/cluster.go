@@ -94,7 +94,8 @@ func (c *Cluster) form(ctx context.Context) error {
 	for i := range c.Nodes[1:] {
 		role := c.role(i + 1)
 		if tokens[role] == "" {
-			made, err := c.Nodes[0].API.CreateJoinToken(ctx, client.Write{}, core.JoinTokenRequest{Role: role, Uses: len(c.Nodes)})
+			made, err := c.Nodes[0].API.CreateJoinToken(ctx, client.Write{},
+				core.JoinTokenRequest{Role: role, Uses: len(c.Nodes)})
 			if err != nil {
 				return fmt.Errorf("make a join token: %w", err)
 			}
@@ -137,7 +138,9 @@ func (c *Cluster) add(ctx context.Context, i int) error {
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return err
 	}
-	options := Options{Bin: c.options.Bin, DataDir: filepath.Join(c.options.Dir, name), Config: config, Args: c.options.Args, waits: true}
+	options := Options{
+		Bin: c.options.Bin, DataDir: filepath.Join(c.options.Dir, name), Config: config, Args: c.options.Args, waits: true,
+	}
 	if c.options.Wrap != nil {
 		options.Wrap = func(command []string) []string { return c.options.Wrap(i, command) }
 	}

@@ -83,7 +83,8 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.options.Config != "" {
 		mode = []string{"-config", n.options.Config}
 	}
-	command := slices.Concat([]string{filepath.Join(n.options.Bin, "instard")}, mode, []string{"-data-dir", n.options.DataDir}, n.options.Args)
+	command := slices.Concat([]string{filepath.Join(n.options.Bin, "instard")}, mode,
+		[]string{"-data-dir", n.options.DataDir}, n.options.Args)
 	if n.options.Wrap != nil {
 		command = n.options.Wrap(command)
 	}
@@ -115,7 +116,8 @@ func (n *Node) awaitReady(ctx context.Context, began time.Time) error {
 		if err == nil && n.FirstAnswer == 0 {
 			n.FirstAnswer = time.Since(began)
 		}
-		if err == nil && (health.Ready || n.anyhow || n.options.waits && !n.member && strings.Contains(health.Waiting, "cluster join")) {
+		if err == nil &&
+			(health.Ready || n.anyhow || n.options.waits && !n.member && strings.Contains(health.Waiting, "cluster join")) {
 			n.member = health.Ready
 			return nil
 		}

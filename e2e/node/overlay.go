@@ -50,7 +50,8 @@ func BuildVariant(ctx context.Context, repository string, v Variant) error {
 	if v.Version != "" {
 		ldflags += " -X main.version=" + v.Version
 	}
-	return goBuild(ctx, repository, v.Race, "-overlay", overlay, ldflags, "-o", filepath.Join(v.Out, "instard"), "./cmd/instard")
+	return goBuild(ctx, repository, v.Race, "-overlay", overlay, ldflags, "-o", filepath.Join(v.Out, "instard"),
+		"./cmd/instard")
 }
 
 // linkAll creates a folder with the binaries of another one, except for one of them.

@@ -10,16 +10,16 @@ import (
 	"syscall"
 )
 
-// Ports of tests are above those of instances and of sdktest.FreeAddress (to 29999) and those that tests name (to 30199), and
-// below those that the kernel uses for outgoing connections (from 32768). So the port of a stopped daemon is still free
-// when it starts again.
+// Ports of tests are above those of instances and of sdktest.FreeAddress (to 29999) and those that tests name (to
+// 30199), and below those that the kernel uses for outgoing connections (from 32768). So the port of a stopped daemon
+// is still free when it starts again.
 const (
 	firstPort = 30200
 	lastPort  = 32767
 )
 
-// given has an abstract socket for each port that this process has returned. Only one process can have a socket of that name,
-// so test programs that run side by side never get the same port.
+// given has an abstract socket for each port that this process has returned. Only one process can have a socket of that
+// name, so test programs that run side by side never get the same port.
 var given struct {
 	sync.Mutex
 	sockets []net.Listener
@@ -39,7 +39,8 @@ func freePort(host string) (int, error) {
 		socket, err := net.Listen("unix", "@instar-test-port-"+port)
 		if err == nil {
 			given.sockets = append(given.sockets, socket)
-			if socket, err = net.Listen("tcp", net.JoinHostPort(host, port)); err == nil {
+			socket, err = net.Listen("tcp", net.JoinHostPort(host, port))
+			if err == nil {
 				return firstPort + n, socket.Close()
 			}
 		}

@@ -1,5 +1,5 @@
-// Command progress shows what `go test -json` does: a line for each package when it ends, the output of a failed test at
-// once, and a sign of life in between. Its last lines name the failed tests, and those that were left out.
+// Command progress shows what `go test -json` does: a line for each package when it ends, the output of a failed test
+// at once, and a sign of life in between. Its last lines name the failed tests, and those that were left out.
 package main
 
 import (

@@ -100,8 +100,8 @@ func (r *run) end(n name, e event) {
 	}
 }
 
-// fail prints the output of a failed test. A package that has crashed or timed out has the cause in the output of a test
-// that has not ended.
+// fail prints the output of a failed test. A package that has crashed or timed out has the cause in the output of a
+// test that has not ended.
 func (r *run) fail(n name, seconds float64) {
 	r.failed = append(r.failed, n.String())
 	r.say("FAIL %s (%.0f s)", n, seconds)
@@ -143,8 +143,8 @@ func few(names []string) string {
 	return english.Some(names, 3)
 }
 
-// finish prints the last lines, and returns the exit status. A run without a passed test fails, because a wrong pattern would
-// otherwise pass for ever.
+// finish prints the last lines, and returns the exit status. A run without a passed test fails, because a wrong pattern
+// would otherwise pass for ever.
 func (r *run) finish() int {
 	for _, reason := range slices.Sorted(maps.Keys(r.leftOut)) {
 		r.say("left out (%s): %s", reason, few(r.leftOut[reason]))

@@ -29,8 +29,10 @@ func TestRun(t *testing.T) {
 			want:   "FAIL core (0 s)\npanic: no\nFAIL core\n1 passed, 1 failed\n", status: 1,
 		},
 		"left out": {
-			events: []event{passes, output("TestB", "    b_test.go:7: it needs root\n"), {Action: "skip", Package: pkg, Test: "TestB"}},
-			want:   "left out (it needs root): TestB\n1 passed, 0 failed\n",
+			events: []event{
+				passes, output("TestB", "    b_test.go:7: it needs root\n"), {Action: "skip", Package: pkg, Test: "TestB"},
+			},
+			want: "left out (it needs root): TestB\n1 passed, 0 failed\n",
 		},
 		"checks that do not apply share a line": {
 			events: []event{

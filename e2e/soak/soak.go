@@ -1,5 +1,5 @@
-// Package soak has the marks that give a test to `make soak` or `make test-race`. The program marks finds them in the source,
-// so a mark must stand in the test function itself.
+// Package soak has the marks that give a test to `make soak` or `make test-race`. The program marks finds them in the
+// source, so a mark must stand in the test function itself.
 package soak
 
 import (
@@ -33,7 +33,8 @@ func Only(t testing.TB, _ ...Mark) {
 // Again marks a test that `make test` runs in short, and `make soak` at full length.
 func Again(testing.TB, ...Mark) {}
 
-// Slow marks a test outside of package e2e that `make test` has no time for. `make test-race` runs it, for every change.
+// Slow marks a test outside of package e2e that `make test` has no time for. `make test-race` runs it, for every
+// change.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() && !hasRaceDetector() {
@@ -41,8 +42,8 @@ func Slow(t testing.TB) {
 	}
 }
 
-// Race reports whether the programs that a test starts get the race detector. They do if the test has it and runs at full
-// length.
+// Race reports whether the programs that a test starts get the race detector. They do if the test has it and runs at
+// full length.
 func Race() bool {
 	return hasRaceDetector() && !testing.Short()
 }

@@ -1,4 +1,5 @@
-// Command calls answers every request with its own revision, and with the answer of the service that it calls, if there is one.
+// Command calls answers every request with its own revision, and with the answer of the service that it calls, if there
+// is one.
 package main
 
 import (

@@ -20,7 +20,8 @@ import (
 // Resolve returns the digest of the program file.
 func (d *driver) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
 	var err error
-	if a.Digest, err = copyProgram(ctx, io.Discard, a.Source); err != nil {
+	a.Digest, err = copyProgram(ctx, io.Discard, a.Source)
+	if err != nil {
 		return a, err
 	}
 	if a.Checksum != "" && a.Checksum != a.Digest {

@@ -60,7 +60,8 @@ func (d *driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 	defer d.mu.Unlock()
 	if d.unlock == nil {
 		var err error
-		if d.unlock, err = statedir.Lock(ctx, req.StateDir); err != nil {
+		d.unlock, err = statedir.Lock(ctx, req.StateDir)
+		if err != nil {
 			return err
 		}
 	}

@@ -58,7 +58,8 @@ func (d *driver) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instanc
 func (st store) prepare(dir string, spec sdk.InstanceSpec) (*record, error) {
 	r := &record{Spec: spec, Created: time.Now().UTC(), Address: st.address, dir: dir}
 	var err error
-	if r.Spec.Ports, err = st.choosePorts(spec.Ports); err != nil {
+	r.Spec.Ports, err = st.choosePorts(spec.Ports)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := r.program(); err != nil {
@@ -151,7 +152,8 @@ func (r *record) begin(ctx context.Context) (sdk.Instance, error) {
 	i, err := r.instance()
 	for err == nil && i.State == sdk.StateCreating {
 		if pid, failed := supervisor(r.dir); failed == nil && pid == 0 && gone == nil {
-			if gone, err = startSupervisor(r.dir); err != nil {
+			gone, err = startSupervisor(r.dir)
+			if err != nil {
 				return i, err
 			}
 		}
@@ -164,7 +166,8 @@ func (r *record) begin(ctx context.Context) (sdk.Instance, error) {
 			if pid, failed := supervisor(r.dir); failed == nil && pid != 0 {
 				break // the supervisor of a killed driver was faster; wait for that one
 			}
-			if i, err = r.instance(); err == nil && i.State == sdk.StateCreating {
+			i, err = r.instance()
+			if err == nil && i.State == sdk.StateCreating {
 				err = errors.New("the supervisor ended; why is in " + filepath.Join(r.dir, "output"))
 			}
 			return i, err

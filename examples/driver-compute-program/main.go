@@ -1,5 +1,5 @@
-// Command instar-compute-program is a compute driver for instar. Each instance is a local program. Its parent is a supervisor,
-// which keeps running when the driver stops.
+// Command instar-compute-program is a compute driver for instar. Each instance is a local program. Its parent is a
+// supervisor, which keeps running when the driver stops.
 //
 //	driver.go      Describe, Configure, Probe, Watch
 //	artifact.go    Resolve, Fetch, Prune

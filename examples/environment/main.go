@@ -1,4 +1,5 @@
-// Command environment answers with the name and version of its service, and of all services behind it: "web 2, api 2, search 2".
+// Command environment answers with the name and version of its service, and of all services behind it: "web 2, api 2,
+// search 2".
 package main
 
 import (

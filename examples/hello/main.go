@@ -42,5 +42,6 @@ func serve(address string) error {
 
 func greet(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	fmt.Fprintf(w, "%s from %s, revision %s\n", os.Getenv("GREETING"), os.Getenv("INSTAR_INSTANCE"), os.Getenv("INSTAR_REVISION"))
+	fmt.Fprintf(w, "%s from %s, revision %s\n",
+		os.Getenv("GREETING"), os.Getenv("INSTAR_INSTANCE"), os.Getenv("INSTAR_REVISION"))
 }

@@ -1,7 +1,7 @@
 // Command shop greets customers in the language of their browser.
 //
-// It is built with a version of golang.org/x/text that has a known vulnerability in just that: go.mod requires the old one, and
-// patched.mod a later one.
+// It is built with a version of golang.org/x/text that has a known vulnerability in just that: go.mod requires the old
+// one, and patched.mod a later one.
 package main
 
 import (

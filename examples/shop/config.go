@@ -95,7 +95,9 @@ func (c *Config) override(env func(string) (string, bool)) error {
 		}
 		c.Fault.Errors = share
 	}
-	for name, d := range map[string]*Duration{"SHOP_UNHEALTHY_AFTER": &c.Fault.UnhealthyAfter, "SHOP_LATER": &c.Fault.Later, "SHOP_BURN": &c.Fault.Burn} {
+	for name, d := range map[string]*Duration{
+		"SHOP_UNHEALTHY_AFTER": &c.Fault.UnhealthyAfter, "SHOP_LATER": &c.Fault.Later, "SHOP_BURN": &c.Fault.Burn,
+	} {
 		if v, ok := env(name); ok {
 			if err := d.UnmarshalText([]byte(v)); err != nil {
 				return fmt.Errorf("%s: %w", name, err)

@@ -17,7 +17,8 @@ func env(pairs map[string]string) func(string) (string, bool) {
 
 func TestLoadConfig(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "shop.json")
-	if err := os.WriteFile(path, []byte(`{"banner":"from the file","fault":{"unhealthy_after":"5s"}}`), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(`{"banner":"from the file","fault":{"unhealthy_after":"5s"}}`),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	cfg, err := LoadConfig(path, env(nil))
@@ -31,7 +32,8 @@ func TestLoadConfig(t *testing.T) {
 	if err != nil || cfg != want {
 		t.Errorf("environment: %+v, error %v, want %+v", cfg, err, want)
 	}
-	if cfg, err = LoadConfig(filepath.Join(t.TempDir(), "none"), env(nil)); err != nil || cfg.Banner == "" {
+	cfg, err = LoadConfig(filepath.Join(t.TempDir(), "none"), env(nil))
+	if err != nil || cfg.Banner == "" {
 		t.Errorf("no file: %+v, error %v, want a banner and no error", cfg, err)
 	}
 }
@@ -61,7 +63,8 @@ func TestIdentityFromEnv(t *testing.T) {
 	if got := IdentityFromEnv("3", env(nil)); got != (Identity{"3", "0", "none", os.Getpid()}) {
 		t.Errorf("outside of instar: %+v", got)
 	}
-	got := IdentityFromEnv("3", env(map[string]string{"SHOP_VERSION": "4", "INSTAR_REVISION": "9", "INSTAR_INSTANCE": "shop-x"}))
+	got := IdentityFromEnv("3",
+		env(map[string]string{"SHOP_VERSION": "4", "INSTAR_REVISION": "9", "INSTAR_INSTANCE": "shop-x"}))
 	if got != (Identity{"4", "9", "shop-x", os.Getpid()}) {
 		t.Errorf("as an instance: %+v", got)
 	}

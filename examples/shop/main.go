@@ -45,6 +45,7 @@ func run(ctx context.Context, listen, path string) error {
 		return err
 	}
 	shop := NewShop(cfg, IdentityFromEnv(version, os.LookupEnv), log)
-	log.Info("serving", "version", shop.identity.Version, "revision", shop.identity.Revision, "address", listener.Addr().String())
+	log.Info("serving", "version", shop.identity.Version, "revision", shop.identity.Revision,
+		"address", listener.Addr().String())
 	return shop.Serve(ctx, listener)
 }

@@ -42,8 +42,11 @@ func (s *Shop) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", s.works(s.home))
 	mux.HandleFunc("GET /products/{id}", s.works(s.product))
-	mux.HandleFunc("GET /api/products", s.works(func(w http.ResponseWriter, _ *http.Request) { s.json(w, http.StatusOK, catalog) }))
-	mux.HandleFunc("GET /api/identity", func(w http.ResponseWriter, _ *http.Request) { s.json(w, http.StatusOK, s.identity) })
+	mux.HandleFunc("GET /api/products",
+		s.works(func(w http.ResponseWriter, _ *http.Request) { s.json(w, http.StatusOK, catalog) }))
+	mux.HandleFunc("GET /api/identity", func(w http.ResponseWriter, _ *http.Request) {
+		s.json(w, http.StatusOK, s.identity)
+	})
 	mux.HandleFunc("POST /orders", s.works(s.order))
 	mux.HandleFunc("GET /ws", s.echo)
 	mux.HandleFunc("GET "+healthPath, s.healthz)
@@ -75,7 +78,8 @@ func (s *Shop) works(next http.HandlerFunc) http.HandlerFunc {
 func (s *Shop) fails(next http.HandlerFunc) http.HandlerFunc {
 	fault := s.config.Fault
 	return func(w http.ResponseWriter, r *http.Request) {
-		for end := time.Now().Add(time.Duration(fault.Burn)); time.Now().Before(end); { //nolint:revive // it only uses the processor
+		//nolint:revive // it only uses the processor
+		for end := time.Now().Add(time.Duration(fault.Burn)); time.Now().Before(end); {
 		}
 		select {
 		case <-time.After(time.Duration(fault.Later)):
@@ -89,7 +93,8 @@ func (s *Shop) fails(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// signed adds the identity of the shop to every response. While the shop stops, it also asks clients to close their connections.
+// signed adds the identity of the shop to every response. While the shop stops, it also asks clients to close their
+// connections.
 func (s *Shop) signed(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != healthPath && r.URL.Path != metricsPath {

@@ -136,7 +136,8 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	shop.request(t, client, "POST", "/orders", `{"lines":[{"product":"mug","quantity":2}]}`)
-	if _, page := shop.request(t, client, "GET", "/metrics", ""); !strings.Contains(page, "\nshop_sessions 1\n") || !strings.Contains(page, "\nshop_orders_total 1\n") {
+	if _, page := shop.request(t, client, "GET", "/metrics", ""); !strings.Contains(page, "\nshop_sessions 1\n") ||
+		!strings.Contains(page, "\nshop_orders_total 1\n") {
 		t.Errorf("the page is:\n%s", page)
 	}
 }
@@ -200,7 +201,8 @@ func TestWebSocketEchoesAndSaysGoodbye(t *testing.T) {
 	if err := conn.Write(t.Context(), websocket.MessageBinary, []byte("hello")); err != nil {
 		t.Fatal(err)
 	}
-	if kind, echo, err := conn.Read(t.Context()); err != nil || kind != websocket.MessageBinary || string(echo) != "hello" {
+	if kind, echo, err := conn.Read(t.Context()); err != nil || kind != websocket.MessageBinary ||
+		string(echo) != "hello" {
 		t.Fatalf("echo %v %q, error %v", kind, echo, err)
 	}
 	shop.stop()
@@ -217,7 +219,8 @@ func TestLeavingServesUntilCustomersAreGone(t *testing.T) {
 	deadline := time.Now().Add(5 * time.Second)
 	for healthy := true; healthy; {
 		res, _ := shop.request(t, newClient(t), "GET", "/healthz", "")
-		if healthy = res.StatusCode == http.StatusOK; healthy && time.Now().After(deadline) {
+		healthy = res.StatusCode == http.StatusOK
+		if healthy && time.Now().After(deadline) {
 			t.Fatal("still healthy 5 s after the request to stop")
 		}
 	}

@@ -26,7 +26,8 @@ const (
 	maxVariable = 128 << 10 // Linux does not start a program with a longer variable or argument
 )
 
-// portsOf returns the numbers of the ports. Each machine has its own address, so all instances can use the same numbers.
+// portsOf returns the numbers of the ports. Each machine has its own address, so all instances can use the same
+// numbers.
 func portsOf(spec sdk.InstanceSpec) map[string]int {
 	ports, next := map[string]int{}, firstPort
 	for _, p := range spec.Ports {
@@ -47,14 +48,16 @@ var escapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "`", "\\`", `$`, `\$`)
 
 // putFile returns the command that writes a file. name is a word of the shell.
 func putFile(name string, mode uint32, owner string, data []byte) string {
-	return fmt.Sprintf("printf %%s '%s' | put %s %o %s\n", base64.StdEncoding.EncodeToString(data), name, mode, quote(owner))
+	return fmt.Sprintf("printf %%s '%s' | put %s %o %s\n",
+		base64.StdEncoding.EncodeToString(data), name, mode, quote(owner))
 }
 
 // bootScript returns the commands that mount the volumes, write environment and files, and start the command.
 func bootScript(spec sdk.InstanceSpec, w *workload) (string, error) {
 	var script strings.Builder
 	for n, at := range slices.Sorted(maps.Keys(w.Volumes)) {
-		fmt.Fprintf(&script, "volume %s %c \"$root\"%s %s\n", w.Volumes[at], deviceLetters[n], quote(path.Clean(at)), quote(w.User))
+		fmt.Fprintf(&script, "volume %s %c \"$root\"%s %s\n",
+			w.Volumes[at], deviceLetters[n], quote(path.Clean(at)), quote(w.User))
 	}
 	env, err := environment(spec)
 	if err != nil {
@@ -63,7 +66,8 @@ func bootScript(spec sdk.InstanceSpec, w *workload) (string, error) {
 	script.WriteString(putFile(`"$run/env"`, 0o400, w.User, env))
 	for n, m := range spec.Mounts {
 		if !filepath.IsLocal(m.Path) || path.Clean(m.Path) == "." || strings.ContainsRune(m.Path, 0) {
-			return "", sdk.InvalidConfig("mounts", "%q is not a valid path; it must be relative to the root (example: etc/shop.json)", m.Path)
+			return "", sdk.InvalidConfig("mounts",
+				"%q is not a valid path; it must be relative to the root (example: etc/shop.json)", m.Path)
 		}
 		name := `"$root"/` + quote(path.Clean(m.Path))
 		if !m.Secret {
@@ -80,7 +84,8 @@ func bootScript(spec sdk.InstanceSpec, w *workload) (string, error) {
 	return script.String() + start, err
 }
 
-// startCommand returns the commands that start the program as a unit of systemd, which enforces limits and grace period.
+// startCommand returns the commands that start the program as a unit of systemd, which enforces limits and grace
+// period.
 func startCommand(spec sdk.InstanceSpec, w *workload) (string, error) {
 	words := []string{quote(w.User)}
 	for n, word := range w.Command {
@@ -90,15 +95,18 @@ func startCommand(spec sdk.InstanceSpec, w *workload) (string, error) {
 		}
 		words = append(words, quote(expanded))
 	}
-	unit := bootFunctions + "trap 'INSTAR_CONSOLE_DELAY=0' TERM\necho | label start\nwatch program " + strings.Join(words, " ") + "\nfinish\n"
-	properties := fmt.Sprintf("-p After=network-online.target -p TimeoutStopSec=%dms", max(spec.Grace.Milliseconds(), 1)) // 0 would mean no limit
+	unit := bootFunctions + "trap 'INSTAR_CONSOLE_DELAY=0' TERM\necho | label start\nwatch program " +
+		strings.Join(words, " ") + "\nfinish\n"
+	// 0 would mean no limit
+	properties := fmt.Sprintf("-p After=network-online.target -p TimeoutStopSec=%dms", max(spec.Grace.Milliseconds(), 1))
 	if spec.Resources.Memory > 0 {
 		properties += fmt.Sprintf(" -p MemoryMax=%d", spec.Resources.Memory)
 	}
 	if spec.Resources.CPU > 0 {
 		properties += fmt.Sprintf(" -p CPUQuota=%d%%", (spec.Resources.CPU+9)/10)
 	}
-	return putFile(`"$run/unit"`, 0o400, "", []byte(unit)) + "systemd-run --quiet --unit instar " + properties + ` -- /bin/sh "$run/unit"` + "\n", nil
+	return putFile(`"$run/unit"`, 0o400, "", []byte(unit)) + "systemd-run --quiet --unit instar " + properties +
+		` -- /bin/sh "$run/unit"` + "\n", nil
 }
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
@@ -108,7 +116,8 @@ func environment(spec sdk.InstanceSpec) (file []byte, _ error) {
 	ports, env := portsOf(spec), map[string]string{}
 	for name, text := range spec.Env {
 		if !variableName.MatchString(name) {
-			return nil, sdk.InvalidConfig("env."+name, "the name of a variable may have only letters, digits and _, and must not begin with a digit")
+			return nil, sdk.InvalidConfig("env."+name,
+				"the name of a variable may have only letters, digits and _, and must not begin with a digit")
 		}
 		value, err := sdk.ExpandSecrets(text, ports, spec.ID, spec.Secrets)
 		if err = cmp.Or(err, checkText(name+"="+value)); err != nil {
@@ -116,7 +125,8 @@ func environment(spec sdk.InstanceSpec) (file []byte, _ error) {
 		}
 		env[name] = value
 	}
-	env["INSTAR_INSTANCE"], env["INSTAR_SERVICE"], env["INSTAR_REVISION"] = spec.ID, spec.Service, strconv.Itoa(spec.Revision)
+	env["INSTAR_INSTANCE"], env["INSTAR_SERVICE"], env["INSTAR_REVISION"] = spec.ID, spec.Service,
+		strconv.Itoa(spec.Revision)
 	for name, number := range ports {
 		env["INSTAR_PORT_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))] = strconv.Itoa(number)
 	}

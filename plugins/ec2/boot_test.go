@@ -34,7 +34,8 @@ func TestBucket(t *testing.T) {
 		spec.Mounts = []sdk.Mount{mount}
 		m := a.create(spec)
 		a.awaitLine(spec.ID, "ready")
-		if a.file(m, mount.Path) != string(mount.Data) || strings.Contains(a.file(m, "user-script"), "| put") || a.Objects() != 1 {
+		if a.file(m, mount.Path) != string(mount.Data) || strings.Contains(a.file(m, "user-script"), "| put") ||
+			a.Objects() != 1 {
 			t.Errorf("%s has not come through the bucket", mount.Path)
 		}
 		a.moveLease()
@@ -69,10 +70,12 @@ func TestLimitsAndUsage(t *testing.T) {
 	}
 	var got []sdk.Usage
 	a.wantError(a.driver.Usage(t.Context(), 50*time.Millisecond, func(samples []sdk.Usage) error {
-		if got = append(got, samples...); len(got) < 2 {
+		got = append(got, samples...)
+		if len(got) < 2 {
 			return nil
 		}
-		return fmt.Errorf("%.2f cores, %d MiB", float64(got[1].CPUNanos-got[0].CPUNanos)/float64(got[1].At.Sub(got[0].At)), got[1].Memory>>20)
+		return fmt.Errorf("%.2f cores, %d MiB",
+			float64(got[1].CPUNanos-got[0].CPUNanos)/float64(got[1].At.Sub(got[0].At)), got[1].Memory>>20)
 	}), sdk.CodeInternal, "0.50 cores, 200 MiB")
 }
 
@@ -125,14 +128,16 @@ func TestExitsHaveStatusAndOutput(t *testing.T) {
 func TestFollowAFullConsole(t *testing.T) {
 	a := newAccount(t, nil)
 	a.Behave(ec2test.Behavior{ConsoleBytes: 70})
-	m := a.create(a.spec("web-1", shell("for n in 1 2 3 4 5 6 7 8; do echo $n; until [ -e $n ]; do sleep 0.05; done; done")))
+	m := a.create(a.spec("web-1",
+		shell("for n in 1 2 3 4 5 6 7 8; do echo $n; until [ -e $n ]; do sleep 0.05; done; done")))
 	a.awaitLine("web-1", "1")
 	got := ""
 	a.wantError(a.driver.Logs(t.Context(), "web-1", sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {
 		if l.Stream != "stdout" {
 			return nil
 		}
-		if got += l.Text; l.Text == "8" {
+		got += l.Text
+		if l.Text == "8" {
 			return fmt.Errorf("[%s]", got)
 		}
 		return os.WriteFile(filepath.Join(m.Root, l.Text), nil, 0o600)

@@ -27,7 +27,10 @@ func TestConformance(t *testing.T) {
 func (a *account) fixture() sdktest.ComputeFixture {
 	behave := func(down bool, delay time.Duration) {
 		// The suite reads an environment of 100 KiB from the logs, which is more than a real console keeps.
-		a.Behave(ec2test.Behavior{Down: down, Delay: delay, IgnoreTokens: true, VisibleAfter: 50 * time.Millisecond, PageSize: 2, ConsoleBytes: 1 << 20})
+		a.Behave(ec2test.Behavior{
+			Down: down, Delay: delay, IgnoreTokens: true, VisibleAfter: 50 * time.Millisecond, PageSize: 2,
+			ConsoleBytes: 1 << 20,
+		})
 	}
 	behave(false, 0)
 	restart := func(sdktest.T) sdk.Compute { a.restart(); return sdktest.ServeCompute(a, a.driver) }

@@ -20,8 +20,8 @@ import (
 // launchesDir is the folder of the state directory that has a file for each open launch.
 const launchesDir = "launches"
 
-// openLaunch is a call of RunInstances that may have launched a machine which EC2 does not list yet. A client token alone
-// does not prevent a second machine: it holds only within one zone, and some compatible clouds ignore it.
+// openLaunch is a call of RunInstances that may have launched a machine which EC2 does not list yet. A client token
+// alone does not prevent a second machine: it holds only within one zone, and some compatible clouds ignore it.
 type openLaunch struct {
 	Placement placement `json:"placement"`
 	At        time.Time `json:"at"`
@@ -64,8 +64,8 @@ func (t *target) create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instanc
 	return t.instance(ctx, m), t.closeLaunch(spec.ID)
 }
 
-// findLaunched returns the machines of an instance. If a launch is open, it waits for its machine as long as EC2 may need
-// to list it. If there is none then, it returns the open launch.
+// findLaunched returns the machines of an instance. If a launch is open, it waits for its machine as long as EC2 may
+// need to list it. If there is none then, it returns the open launch.
 func (t *target) findLaunched(ctx context.Context, id string) ([]*machine, *openLaunch, error) {
 	var open *openLaunch
 	if err := durable.ReadJSON(t.launchFile(id), &open); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -117,7 +117,8 @@ func (t *target) launch(ctx context.Context, spec sdk.InstanceSpec, w *workload,
 	return explain(err)
 }
 
-// runMachine calls RunInstances. It repeats only a throttled call: after a timeout or an internal error a machine may exist.
+// runMachine calls RunInstances. It repeats only a throttled call: after a timeout or an internal error a machine may
+// exist.
 func (t *target) runMachine(ctx context.Context, r *request, p placement) error {
 	in, err := r.input(p)
 	if err != nil {
@@ -132,7 +133,8 @@ func (t *target) runMachine(ctx context.Context, r *request, p placement) error 
 		if err == nil && len(out.Instances) > 0 {
 			out.Instances[0].Tags = in.TagSpecifications[0].Tags            // the answer need not have them
 			if m := newMachine(out.Instances[0]); !m.isLaunchedByDriver() { // it would never be listed
-				return errors.Join(sdk.Unsupported("this cloud replaces client tokens, so the driver cannot tell its machines from copies"), t.terminate(ctx, m))
+				return errors.Join(sdk.Unsupported(
+					"this cloud replaces client tokens, so the driver cannot tell its machines from copies"), t.terminate(ctx, m))
 			}
 			t.inventory.add(out.Instances[0])
 		}
@@ -153,7 +155,8 @@ func (t *target) awaitStart(ctx context.Context, id string) (*machine, error) {
 		case !m.isRunning() || m.host() != "":
 			return m, nil
 		case time.Since(aws.ToTime(m.LaunchTime)) > t.config.VisibleWithin.Duration:
-			return nil, errors.Join(sdk.InvalidConfig("subnets", "machines in %s get no %s address; use another subnet, or change address in the target",
+			return nil, errors.Join(sdk.InvalidConfig("subnets",
+				"machines in %s get no %s address; use another subnet, or change address in the target",
 				aws.ToString(m.SubnetId), m.tags[tagAddress]), t.terminate(ctx, m))
 		}
 		if err := retry.Pause(ctx, t.pause()); err != nil {

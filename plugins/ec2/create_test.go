@@ -134,7 +134,8 @@ func TestCapacity(t *testing.T) {
 	a := newAccount(t, nil)
 	a.Behave(ec2test.Behavior{Full: []string{ec2test.ZoneA, "t3.micro", "spot"}})
 	types := []string{"t3.micro", "t3a.micro"}
-	a.refuse(a.spec("web-1", attributes{"instance_types": types, "market": "spot"}), sdk.CodeUnavailable, "InsufficientInstanceCapacity")
+	a.refuse(a.spec("web-1", attributes{"instance_types": types, "market": "spot"}), sdk.CodeUnavailable,
+		"InsufficientInstanceCapacity")
 	if calls := a.Calls("RunInstances"); calls != 4 {
 		t.Errorf("%d launches for two types in two zones", calls)
 	}
@@ -174,7 +175,9 @@ func TestMissingPermissions(t *testing.T) {
 	a.create(a.spec("web-1", attributes{"market": "spot"}))
 	a.Behave(ec2test.Behavior{Denied: []string{"RunInstances", "DescribeSpotInstanceRequests"}})
 	a.refuse(a.spec("web-2", nil), sdk.CodeInvalidConfig, "ec2:RunInstances: UnauthorizedOperation")
-	a.wantError(a.driver.Probe(t.Context(), func(h sdk.Health) error { return fmt.Errorf("%v, %s", h.Healthy, h.Attributes["spot notices"]) }),
+	a.wantError(a.driver.Probe(t.Context(), func(h sdk.Health) error {
+		return fmt.Errorf("%v, %s", h.Healthy, h.Attributes["spot notices"])
+	}),
 		sdk.CodeInternal, "true, ec2:DescribeSpotInstanceRequests")
 	a.Change("web-1", func(m *ec2test.Machine) { m.Protected = true })
 	a.wantError(a.driver.Destroy(t.Context(), "web-1", 0), sdk.CodeConflict, "disableApiTermination")
@@ -193,8 +196,10 @@ func TestBadWorkloads(t *testing.T) {
 		`tags: "instar:cluster" is not a valid name`: {"tags": attributes{"instar:cluster": "c2"}},
 		"disk_gib:":                 {"disk_gib": 1.5},
 		"command[0]: ${port.admin}": {"command": []string{"${port.admin}"}},
-		`volumes: "data" is not a valid mount point`:  {"volumes": attributes{"data": ec2test.Volume}},
-		"one of the subnets must be in the same zone": {"volumes": attributes{"/data": ec2test.Volume}, "subnets": []string{ec2test.SubnetA}},
+		`volumes: "data" is not a valid mount point`: {"volumes": attributes{"data": ec2test.Volume}},
+		"one of the subnets must be in the same zone": {
+			"volumes": attributes{"/data": ec2test.Volume}, "subnets": []string{ec2test.SubnetA},
+		},
 	} {
 		a.refuse(a.spec("web-1", workload), sdk.CodeInvalidConfig, want)
 		if !strings.Contains(want, "RunInstances") {
@@ -202,7 +207,8 @@ func TestBadWorkloads(t *testing.T) {
 		}
 	}
 	a.wantMachines(0)
-	a.refuse(a.spec("web-1", attributes{"subnets": []string{ec2test.SubnetA2}}), sdk.CodeInvalidConfig, "get no public address")
+	a.refuse(a.spec("web-1", attributes{"subnets": []string{ec2test.SubnetA2}}), sdk.CodeInvalidConfig,
+		"get no public address")
 	a.await("the end of the unreachable machine", func() bool { return len(a.Machines()) == 0 })
 }
 

@@ -13,8 +13,8 @@ import (
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 )
 
-// credentials follows changes of the files in ~/.aws. The AWS SDK reads them once, but keys are rotated, and other programs write
-// temporary ones there.
+// credentials follows changes of the files in ~/.aws. The AWS SDK reads them once, but keys are rotated, and other
+// programs write temporary ones there.
 type credentials struct {
 	config targetConfig
 
@@ -30,8 +30,8 @@ func (c *credentials) paths() []string {
 	}
 }
 
-// readFiles returns the contents of the files. One that is being replaced is missing or empty for a moment, and keeps its
-// content, because the AWS SDK would use the role of the node instead.
+// readFiles returns the contents of the files. One that is being replaced is missing or empty for a moment, and keeps
+// its content, because the AWS SDK would use the role of the node instead.
 func (c *credentials) readFiles() [][]byte {
 	var contents [][]byte
 	for n, path := range c.paths() {

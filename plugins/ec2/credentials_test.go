@@ -36,7 +36,8 @@ func TestCredentialsFileChanges(t *testing.T) {
 		must(t, os.WriteFile(file, []byte(step.content), 0o600))
 		var got string
 		_ = a.driver.Probe(t.Context(), func(h sdk.Health) error { // it ends with the error of this function
-			if got = h.Reason; h.Healthy {
+			got = h.Reason
+			if h.Healthy {
 				got = *signature.Load()
 			}
 			return io.EOF

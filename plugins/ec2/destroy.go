@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// destroy terminates the machines of an instance, and returns one of them, or nil. It waits for their end, because the next
-// instance may need their volumes, or must not run at the same time.
+// destroy terminates the machines of an instance, and returns one of them, or nil. It waits for their end, because the
+// next instance may need their volumes, or must not run at the same time.
 func (t *target) destroy(ctx context.Context, id string) (*machine, error) {
 	if !statedir.IsID(id) {
 		return nil, nil // Create refuses it

@@ -17,10 +17,12 @@ import (
 
 // attributeOf has the attribute that causes an error of AWS, by the part of its code before the dot.
 var attributeOf = map[string]string{
-	"InvalidAMIID": "artifact.source", "InvalidLaunchTemplateId": "artifact.source", "InvalidLaunchTemplateName": "artifact.source",
-	"InvalidSubnetID": "subnets", "InvalidGroup": "security_groups", "InvalidGroupId": "security_groups",
+	"InvalidAMIID": "artifact.source", "InvalidLaunchTemplateId": "artifact.source",
+	"InvalidLaunchTemplateName": "artifact.source",
+	"InvalidSubnetID":           "subnets", "InvalidGroup": "security_groups", "InvalidGroupId": "security_groups",
 	"InvalidSecurityGroupID": "security_groups", "InvalidKeyPair": "key_name", "InvalidInstanceType": "instance_types",
-	"InvalidBlockDeviceMapping": "disk_gib", "InvalidVolume": "volumes", "TagLimitExceeded": "tags", "NoSuchBucket": "bucket",
+	"InvalidBlockDeviceMapping": "disk_gib", "InvalidVolume": "volumes", "TagLimitExceeded": "tags",
+	"NoSuchBucket": "bucket",
 }
 
 // codeOf returns the error code of AWS, or "" if AWS has not answered.
@@ -40,7 +42,8 @@ func isThrottled(err error) bool {
 
 // isOutOfCapacity reports whether a launch may succeed in another subnet, with another type, or in another market.
 func isOutOfCapacity(err error) bool {
-	return hasCode(err, "InsufficientInstanceCapacity", "InsufficientCapacity", "InsufficientFreeAddressesInSubnet", "UnfulfillableCapacity",
+	return hasCode(err, "InsufficientInstanceCapacity", "InsufficientCapacity", "InsufficientFreeAddressesInSubnet",
+		"UnfulfillableCapacity",
 		"Unsupported", "SpotMaxPriceTooLow", "MaxSpotInstanceCountExceeded", "InstanceLimitExceeded", "VcpuLimitExceeded")
 }
 
@@ -80,7 +83,8 @@ func explain(err error) error {
 		return sdk.InvalidConfig("", "%s; allow it in the IAM policy of the target's credentials", text)
 	case hasCode(err, "OperationNotPermitted"):
 		return sdk.Conflict("%s", text)
-	case !isClientError(err), hasCode(err, "InvalidInstanceID.NotFound", "IncorrectState", "IncorrectInstanceState", "VolumeInUse"),
+	case !isClientError(err), hasCode(err, "InvalidInstanceID.NotFound", "IncorrectState", "IncorrectInstanceState",
+		"VolumeInUse"),
 		strings.Contains(message, "Invalid IAM Instance Profile"): // EC2 learns about a new profile after some seconds
 		return sdk.Unavailable(0, "%s", text)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// image is a pinned artifact: an AMI, or a version of a launch template with its AMI. Neither can be modified, so the digest
-// is that of their ids.
+// image is a pinned artifact: an AMI, or a version of a launch template with its AMI. Neither can be modified, so the
+// digest is that of their ids.
 type image struct {
 	digest   string
 	ami      types.Image
@@ -48,7 +48,8 @@ func (t *target) findImage(ctx context.Context, source, digest string) (found *i
 	switch {
 	case strings.HasPrefix(source, "ami-"):
 		found, err = t.findAMI(ctx, &ec2.DescribeImagesInput{ImageIds: []string{source}}, digest)
-	case kind == "image" && owner != "" && name != "": // without an owner, any account could publish a newer image of that name
+	case kind == "image" && owner != "" && name != "":
+		// without an owner, any account could publish a newer image of that name
 		found, err = t.findAMI(ctx, &ec2.DescribeImagesInput{
 			Owners: []string{owner}, Filters: []types.Filter{filter("name", name), filter("state", "available")},
 			IncludeDeprecated: aws.Bool(digest != ""),
@@ -58,21 +59,26 @@ func (t *target) findImage(ctx context.Context, source, digest string) (found *i
 	case strings.HasPrefix(source, "lt-"):
 		found, err = t.findTemplate(ctx, source, digest)
 	default:
-		return nil, sdk.InvalidConfig("artifact.source", "%q is not a valid source; use ami-ID, image:OWNER/NAME, template:NAME or template:NAME:VERSION", source)
+		return nil, sdk.InvalidConfig("artifact.source",
+			"%q is not a valid source; use ami-ID, image:OWNER/NAME, template:NAME or template:NAME:VERSION", source)
 	}
 	switch {
 	case strings.Contains(codeOf(err), "NotFound"), hasCode(err, "InvalidAMIID.Unavailable"):
-		return nil, sdk.NotFound("%s is not available in %s (%s); images and launch templates belong to one region", source, t.config.Region, codeOf(err))
+		return nil, sdk.NotFound("%s is not available in %s (%s); images and launch templates belong to one region",
+			source, t.config.Region, codeOf(err))
 	case err != nil:
 		return nil, explain(err)
 	case found == nil && digest != "":
-		return nil, sdk.NotFound("the pinned image of %s no longer exists in %s; apply the service again", source, t.config.Region)
+		return nil, sdk.NotFound("the pinned image of %s no longer exists in %s; apply the service again",
+			source, t.config.Region)
 	case found == nil:
 		return nil, sdk.NotFound("%s has no image in %s that this account may use", source, t.config.Region)
 	case found.ami.State != types.ImageStateAvailable:
-		return nil, sdk.InvalidConfig("artifact.source", "the image %s is %s; it must be available", aws.ToString(found.ami.ImageId), found.ami.State)
+		return nil, sdk.InvalidConfig("artifact.source", "the image %s is %s; it must be available",
+			aws.ToString(found.ami.ImageId), found.ami.State)
 	case strings.EqualFold(string(found.ami.Platform), "windows"):
-		return nil, sdk.InvalidConfig("artifact.source", "%s is a Windows image; the driver needs Linux with cloud-init", source)
+		return nil, sdk.InvalidConfig("artifact.source",
+			"%s is a Windows image; the driver needs Linux with cloud-init", source)
 	}
 	return found, nil
 }
@@ -119,8 +125,9 @@ func (t *target) findTemplate(ctx context.Context, reference, digest string) (*i
 			}
 			data := cmp.Or(v.LaunchTemplateData, &types.ResponseLaunchTemplateData{})
 			if !strings.HasPrefix(aws.ToString(data.ImageId), "ami-") {
-				return nil, sdk.InvalidConfig("artifact.source", "version %s of the launch template %s must have the id of an AMI, "+
-					"so that all machines of a revision are the same; it has %q", number, name, aws.ToString(data.ImageId))
+				return nil, sdk.InvalidConfig("artifact.source",
+					"version %s of the launch template %s must have the id of an AMI, "+
+						"so that all machines of a revision are the same; it has %q", number, name, aws.ToString(data.ImageId))
 			}
 			found, err := t.findAMI(ctx, &ec2.DescribeImagesInput{ImageIds: []string{*data.ImageId}}, "")
 			if found != nil {
@@ -147,7 +154,8 @@ func (i *image) network() (subnets, groups []string) {
 
 // primaryInterface returns the index of the launch template's primary network interface, or -1.
 func (i *image) primaryInterface() int {
-	return slices.IndexFunc(i.defaults.NetworkInterfaces, func(nic types.LaunchTemplateInstanceNetworkInterfaceSpecification) bool {
-		return aws.ToInt32(nic.DeviceIndex) == 0 && aws.ToInt32(nic.NetworkCardIndex) == 0
-	})
+	return slices.IndexFunc(i.defaults.NetworkInterfaces,
+		func(nic types.LaunchTemplateInstanceNetworkInterfaceSpecification) bool {
+			return aws.ToInt32(nic.DeviceIndex) == 0 && aws.ToInt32(nic.NetworkCardIndex) == 0
+		})
 }

@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// rememberFor is how long a machine stays in the inventory while EC2 does not list it. EC2 lists a terminated machine for
-	// about an hour, so a machine that is suddenly missing means a stale answer.
+	// rememberFor is how long a machine stays in the inventory while EC2 does not list it. EC2 lists a terminated
+	// machine for about an hour, so a machine that is suddenly missing means a stale answer.
 	rememberFor = 5 * time.Minute
 	pageSize    = 500
 )
 
 // inventory has the machines of one cluster at one target. Concurrent callers share one read, so the number of requests
-// does not grow with the number of calls. A stale answer of EC2 neither removes a machine nor moves its state backwards.
+// does not grow with the number of calls. A stale answer of EC2 neither removes a machine nor moves its state
+// backwards.
 type inventory struct {
 	client  *ec2.Client
 	filters []types.Filter
@@ -92,7 +93,9 @@ func (v *inventory) known() fleet {
 
 func (v *inventory) refresh(ctx context.Context) error {
 	hasSpot := false
-	pages := ec2.NewDescribeInstancesPaginator(v.client, &ec2.DescribeInstancesInput{Filters: v.filters, MaxResults: aws.Int32(pageSize)})
+	pages := ec2.NewDescribeInstancesPaginator(v.client, &ec2.DescribeInstancesInput{
+		Filters: v.filters, MaxResults: aws.Int32(pageSize),
+	})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
@@ -146,7 +149,9 @@ func (v *inventory) update(id string, change func(*machine)) {
 
 // readNotices marks the spot machines whose end EC2 has announced.
 func (v *inventory) readNotices(ctx context.Context) error {
-	codes := []string{"marked-for-termination", "marked-for-stop", "marked-for-termination-by-experiment", "marked-for-stop-by-experiment"}
+	codes := []string{
+		"marked-for-termination", "marked-for-stop", "marked-for-termination-by-experiment", "marked-for-stop-by-experiment",
+	}
 	pages := ec2.NewDescribeSpotInstanceRequestsPaginator(v.client, &ec2.DescribeSpotInstanceRequestsInput{
 		Filters: []types.Filter{filter("status-code", codes...)}, MaxResults: aws.Int32(pageSize),
 	})

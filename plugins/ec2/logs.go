@@ -59,8 +59,8 @@ func logLines(console []string, all bool) (lines []sdk.LogLine) {
 	return lines
 }
 
-// newLines returns the lines of a console that an earlier read did not have. The console has no positions, and loses its
-// oldest bytes, so this looks for the longest overlap. Its first line may be cut.
+// newLines returns the lines of a console that an earlier read did not have. The console has no positions, and loses
+// its oldest bytes, so this looks for the longest overlap. Its first line may be cut.
 func newLines(before, now []string) []string {
 	if len(now) <= len(before) && slices.Equal(before[:len(now)], now) {
 		return nil // unchanged, or a stale answer
@@ -78,7 +78,8 @@ func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, send 
 	m := t.firstExisting(t.inventory.known()[id])
 	if m == nil {
 		var err error
-		if m, err = t.find(ctx, id, 0); err != nil {
+		m, err = t.find(ctx, id, 0)
+		if err != nil {
 			return err
 		}
 	}

@@ -66,8 +66,8 @@ func (m *machine) isPending() bool    { return m.State.Name == types.InstanceSta
 func (m *machine) isRunning() bool    { return m.State.Name == types.InstanceStateNameRunning }
 func (m *machine) isTerminated() bool { return m.State.Name == types.InstanceStateNameTerminated }
 
-// isLaunchedByDriver is false for a copy of a machine with all its tags, such as one that was restored from a backup. The
-// driver must not terminate that as a duplicate.
+// isLaunchedByDriver is false for a copy of a machine with all its tags, such as one that was restored from a backup.
+// The driver must not terminate that as a duplicate.
 func (m *machine) isLaunchedByDriver() bool {
 	token := aws.ToString(m.ClientToken)
 	return m.tags[tagInstance] != "" && (token == "" || strings.HasPrefix(token, tokenPrefix))
@@ -75,7 +75,9 @@ func (m *machine) isLaunchedByDriver() bool {
 
 // progress orders the states. An instance that has stopped never runs again, even if a user starts its machine.
 func (m *machine) progress() int {
-	return slices.Index([]types.InstanceStateName{"pending", "running", "stopping", "stopped", "shutting-down", "terminated"}, m.State.Name)
+	return slices.Index([]types.InstanceStateName{
+		"pending", "running", "stopping", "stopped", "shutting-down", "terminated",
+	}, m.State.Name)
 }
 
 // labels returns the instance without its state.
@@ -111,7 +113,8 @@ func (m *machine) groups() (ids []string) {
 	return ids
 }
 
-// drift compares a running machine with its launch. A spot notice is drift, too: the machine serves until its replacement does.
+// drift compares a running machine with its launch. A spot notice is drift, too: the machine serves until its
+// replacement does.
 func (m *machine) drift() *sdk.Drift {
 	var d sdk.Drift
 	if m.notice != nil {
@@ -125,7 +128,8 @@ func (m *machine) drift() *sdk.Drift {
 		d.Changes = append(d.Changes, "the machine has other security groups than at its launch")
 	}
 	profile := cmp.Or(m.IamInstanceProfile, &types.IamInstanceProfile{})
-	if launched := m.tags[tagProfile]; launched != "" && !strings.EqualFold(launched, path.Base(aws.ToString(profile.Arn))) {
+	if launched := m.tags[tagProfile]; launched != "" &&
+		!strings.EqualFold(launched, path.Base(aws.ToString(profile.Arn))) {
 		d.Changes = append(d.Changes, "the instance profile is no longer "+launched)
 	}
 	return &d
@@ -138,8 +142,8 @@ func digestOf(parts ...string) string {
 
 func digestOfSet(parts []string) string { return digestOf(slices.Sorted(slices.Values(parts))...) }
 
-// firstExisting returns the first machine that has not been destroyed, or nil. A machine that has terminated itself, or that
-// EC2 has terminated, exists until Destroy, so that users learn why it has ended.
+// firstExisting returns the first machine that has not been destroyed, or nil. A machine that has terminated itself, or
+// that EC2 has terminated, exists until Destroy, so that users learn why it has ended.
 func (t *target) firstExisting(machines []*machine) *machine {
 	for _, m := range machines {
 		byRequest := aws.ToString(m.StateReason.Code) == "Client.UserInitiatedShutdown"

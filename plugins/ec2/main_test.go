@@ -75,13 +75,16 @@ func newAccount(t *testing.T, target attributes) *account {
 	a := &account{T: t, Cloud: ec2test.New(dir)}
 	server := httptest.NewServer(a.Cloud)
 	t.Cleanup(func() { server.Close(); a.Close(); must(t, os.RemoveAll(dir)) })
-	a.request = sdk.ConfigureRequest{Target: "aws", Node: "n1", Cluster: "c1", Generation: 2, StateDir: t.TempDir(), Config: attributes{
-		"region": "eu-central-1", "endpoint": server.URL, "bucket": ec2test.Bucket, "poll_every": "100ms", "usage_every": "100ms", "visible_within": "3s",
-		"env": map[string]string{
-			"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_EC2_METADATA_DISABLED": "true",
-			"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
-		},
-	}.with(target)}
+	a.request = sdk.ConfigureRequest{
+		Target: "aws", Node: "n1", Cluster: "c1", Generation: 2, StateDir: t.TempDir(), Config: attributes{
+			"region": "eu-central-1", "endpoint": server.URL, "bucket": ec2test.Bucket, "poll_every": "100ms",
+			"usage_every": "100ms", "visible_within": "3s",
+			"env": map[string]string{
+				"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "AWS_EC2_METADATA_DISABLED": "true",
+				"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+			},
+		}.with(target),
+	}
 	a.driver = a.open(a.request)
 	return a
 }
@@ -119,8 +122,9 @@ func (a *account) resolve(source string) sdk.Artifact {
 
 func (a *account) spec(id string, workload attributes) sdk.InstanceSpec {
 	return sdk.InstanceSpec{
-		ID: id, Cluster: "c1", Generation: 2, Service: "web", Revision: 1, RevisionDigest: "d", Artifact: a.resolve(ec2test.AMI),
-		Config: micro.with(workload), Ports: []sdk.Port{{Name: "http"}}, Grace: time.Second,
+		ID: id, Cluster: "c1", Generation: 2, Service: "web", Revision: 1, RevisionDigest: "d",
+		Artifact: a.resolve(ec2test.AMI),
+		Config:   micro.with(workload), Ports: []sdk.Port{{Name: "http"}}, Grace: time.Second,
 	}
 }
 
@@ -170,7 +174,10 @@ func (a *account) awaitLine(id, text string) {
 	a.Helper()
 	a.await("the line "+text, func() bool {
 		var lines []string
-		must(a, a.driver.Logs(a.Context(), id, sdk.LogOptions{}, func(l sdk.LogLine) error { lines = append(lines, l.Text); return nil }))
+		must(a, a.driver.Logs(a.Context(), id, sdk.LogOptions{}, func(l sdk.LogLine) error {
+			lines = append(lines, l.Text)
+			return nil
+		}))
 		return slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, text) })
 	})
 }

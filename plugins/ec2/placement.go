@@ -19,8 +19,8 @@ type placement struct {
 	Spot   bool               `json:"spot"`
 }
 
-// placements returns all ways to launch a machine, the best first: spot before on demand, then the zone and the subnet with
-// the fewest machines of the revision, then the preferred type. Spot capacity that EC2 is reclaiming comes last.
+// placements returns all ways to launch a machine, the best first: spot before on demand, then the zone and the subnet
+// with the fewest machines of the revision, then the preferred type. Spot capacity that EC2 is reclaiming comes last.
 func (r *request) placements(all fleet) []placement {
 	inSubnet, inZone, reclaimed := map[string]int{}, map[string]int{}, map[placement]int{}
 	for _, machines := range all {
@@ -28,7 +28,8 @@ func (r *request) placements(all fleet) []placement {
 		switch subnet := aws.ToString(m.SubnetId); {
 		case m.notice != nil:
 			reclaimed[placement{subnet, m.InstanceType, true}] = 1
-		case (m.isPending() || m.isRunning()) && m.tags[tagService] == r.spec.Service && m.tags[tagRevision] == r.tags[tagRevision]:
+		case (m.isPending() || m.isRunning()) && m.tags[tagService] == r.spec.Service &&
+			m.tags[tagRevision] == r.tags[tagRevision]:
 			inSubnet[subnet]++
 		}
 	}
@@ -81,13 +82,14 @@ func (t *target) readSubnets(ctx context.Context, ids []string) (subnets []types
 		subnets = append(subnets, page.Subnets...)
 	}
 	if len(subnets) == 0 {
-		return nil, sdk.InvalidConfig("subnets", "%s has no default VPC; set subnets in the service or in the target", t.config.Region)
+		return nil, sdk.InvalidConfig("subnets", "%s has no default VPC; set subnets in the service or in the target",
+			t.config.Region)
 	}
 	return subnets, nil
 }
 
-// usableTypes returns the instance types in the order of preference. It checks all of them, so that a wrong one does not
-// stay hidden until the first one is out of capacity.
+// usableTypes returns the instance types in the order of preference. It checks all of them, so that a wrong one does
+// not stay hidden until the first one is out of capacity.
 func (t *target) usableTypes(ctx context.Context, r *request) (wanted []types.InstanceType, _ error) {
 	for _, name := range firstList(r.workload.InstanceTypes, []string{string(r.image.defaults.InstanceType)}) {
 		if name == "" {
@@ -97,7 +99,8 @@ func (t *target) usableTypes(ctx context.Context, r *request) (wanted []types.In
 			wanted = append(wanted, types.InstanceType(name))
 		}
 	}
-	for pages := ec2.NewDescribeInstanceTypesPaginator(t.ec2, &ec2.DescribeInstanceTypesInput{InstanceTypes: wanted}); pages.HasMorePages(); {
+	for pages := ec2.NewDescribeInstanceTypesPaginator(t.ec2,
+		&ec2.DescribeInstanceTypesInput{InstanceTypes: wanted}); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
 			return nil, explain(err)
@@ -114,12 +117,16 @@ func (t *target) usableTypes(ctx context.Context, r *request) (wanted []types.In
 func (r *request) checkType(info types.InstanceTypeInfo) error {
 	architecture, limits := types.ArchitectureType(r.image.ami.Architecture), r.spec.Resources
 	switch {
-	case info.ProcessorInfo != nil && architecture != "" && !slices.Contains(info.ProcessorInfo.SupportedArchitectures, architecture):
-		return sdk.InvalidConfig("instance_types", "%s cannot run the image, which is for %s", info.InstanceType, architecture)
+	case info.ProcessorInfo != nil && architecture != "" &&
+		!slices.Contains(info.ProcessorInfo.SupportedArchitectures, architecture):
+		return sdk.InvalidConfig("instance_types", "%s cannot run the image, which is for %s",
+			info.InstanceType, architecture)
 	case info.MemoryInfo != nil && aws.ToInt64(info.MemoryInfo.SizeInMiB)<<20 < limits.Memory:
-		return sdk.InvalidConfig("instance_types", "%s has %d MiB of memory, less than resources.memory", info.InstanceType, aws.ToInt64(info.MemoryInfo.SizeInMiB))
+		return sdk.InvalidConfig("instance_types", "%s has %d MiB of memory, less than resources.memory",
+			info.InstanceType, aws.ToInt64(info.MemoryInfo.SizeInMiB))
 	case info.VCpuInfo != nil && int64(aws.ToInt32(info.VCpuInfo.DefaultVCpus))*1000 < limits.CPU:
-		return sdk.InvalidConfig("instance_types", "%s has %d vCPUs, less than resources.cpu", info.InstanceType, aws.ToInt32(info.VCpuInfo.DefaultVCpus))
+		return sdk.InvalidConfig("instance_types", "%s has %d vCPUs, less than resources.cpu",
+			info.InstanceType, aws.ToInt32(info.VCpuInfo.DefaultVCpus))
 	}
 	return nil
 }

@@ -21,8 +21,8 @@ import (
 // tokenPrefix begins the client token of every launch.
 const tokenPrefix = "instar-"
 
-// request has everything for the launch of a machine. A setting comes from the workload, or else from the launch template, or
-// else from the target.
+// request has everything for the launch of a machine. A setting comes from the workload, or else from the launch
+// template, or else from the target.
 type request struct {
 	spec     sdk.InstanceSpec
 	workload *workload
@@ -51,18 +51,22 @@ func (t *target) newRequest(ctx context.Context, spec sdk.InstanceSpec, w *workl
 		return nil, err
 	}
 	r := &request{spec: spec, workload: w, script: script}
-	if r.image, err = t.pinnedImage(ctx, spec.Artifact); err != nil {
+	r.image, err = t.pinnedImage(ctx, spec.Artifact)
+	if err != nil {
 		return nil, err
 	}
 	subnets, groups := r.image.network()
 	r.groups = firstList(w.SecurityGroups, groups, t.config.SecurityGroups)
-	if r.types, err = t.usableTypes(ctx, r); err != nil {
+	r.types, err = t.usableTypes(ctx, r)
+	if err != nil {
 		return nil, err
 	}
-	if r.subnets, err = t.readSubnets(ctx, firstList(w.Subnets, subnets, t.config.Subnets)); err != nil {
+	r.subnets, err = t.readSubnets(ctx, firstList(w.Subnets, subnets, t.config.Subnets))
+	if err != nil {
 		return nil, err
 	}
-	if r.subnets, err = t.subnetsOfVolumes(ctx, w.Volumes, r.subnets); err != nil {
+	r.subnets, err = t.subnetsOfVolumes(ctx, w.Volumes, r.subnets)
+	if err != nil {
 		return nil, err
 	}
 	r.tags = t.tagsOf(r)
@@ -84,7 +88,8 @@ func (t *target) tagsOf(r *request) map[string]string {
 		tags[tagGroups] = digestOfSet(r.groups)
 	}
 	inherited := cmp.Or(r.image.defaults.IamInstanceProfile, &types.LaunchTemplateIamInstanceProfileSpecification{})
-	if profile := cmp.Or(r.workload.InstanceProfile, aws.ToString(inherited.Arn), aws.ToString(inherited.Name)); profile != "" {
+	if profile := cmp.Or(r.workload.InstanceProfile, aws.ToString(inherited.Arn),
+		aws.ToString(inherited.Name)); profile != "" {
 		tags[tagProfile] = path.Base(profile)
 	}
 	return tags
@@ -96,7 +101,8 @@ func (r *request) input(p placement) (*ec2.RunInstancesInput, error) {
 	for _, key := range slices.Sorted(maps.Keys(r.tags)) {
 		tags = append(tags, types.Tag{Key: &key, Value: aws.String(r.tags[key])})
 	}
-	token := digestOf(r.tags[tagCluster], r.tags[tagTarget], r.spec.ID, p.Subnet, string(p.Type), strconv.FormatBool(p.Spot))
+	token := digestOf(r.tags[tagCluster], r.tags[tagTarget], r.spec.ID, p.Subnet, string(p.Type),
+		strconv.FormatBool(p.Spot))
 	in := &ec2.RunInstancesInput{
 		MinCount: aws.Int32(1), MaxCount: aws.Int32(1), ClientToken: aws.String(tokenPrefix + token[len(token)-48:]),
 		ImageId: r.image.ami.ImageId, LaunchTemplate: r.image.template, InstanceType: p.Type, UserData: &r.userData,
@@ -115,9 +121,12 @@ func (r *request) input(p placement) (*ec2.RunInstancesInput, error) {
 	}
 	if p.Spot {
 		// A persistent request would launch another machine after Destroy.
-		in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{MarketType: types.MarketTypeSpot, SpotOptions: &types.SpotMarketOptions{
-			SpotInstanceType: types.SpotInstanceTypeOneTime, InstanceInterruptionBehavior: types.InstanceInterruptionBehaviorTerminate,
-		}}
+		in.InstanceMarketOptions = &types.InstanceMarketOptionsRequest{
+			MarketType: types.MarketTypeSpot, SpotOptions: &types.SpotMarketOptions{
+				SpotInstanceType:             types.SpotInstanceTypeOneTime,
+				InstanceInterruptionBehavior: types.InstanceInterruptionBehaviorTerminate,
+			},
+		}
 	}
 	if r.workload.KeyName != "" {
 		in.KeyName = &r.workload.KeyName
@@ -131,7 +140,8 @@ func (r *request) input(p placement) (*ec2.RunInstancesInput, error) {
 	return in, errors.Join(r.setNetwork(in, p.Subnet), r.setDisks(in))
 }
 
-// setNetwork sets subnet and security groups. If the launch template has network interfaces, EC2 accepts them only there.
+// setNetwork sets subnet and security groups. If the launch template has network interfaces, EC2 accepts them only
+// there.
 func (r *request) setNetwork(in *ec2.RunInstancesInput, subnet string) error {
 	primary := r.image.primaryInterface()
 	if primary < 0 {

@@ -13,34 +13,72 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-const doc = "Each instance is an Amazon EC2 machine from an AMI or a launch template. Machines are spread over subnets, " +
+const doc = "Each instance is an Amazon EC2 machine from an AMI or a launch template. Machines are spread over " +
+	"subnets, " +
 	"and a spot machine is replaced when EC2 announces its end."
 
 var targetSchema = sdk.Schema{
 	{Name: "region", Type: cty.String, Required: true, Doc: "The AWS region, such as eu-central-1."},
-	{Name: "env", Type: cty.Map(cty.String), Sensitive: true, Doc: "Environment variables of the AWS SDK, such as AWS_PROFILE. By default it uses ~/.aws or the role of the node."},
+	{
+		Name: "env", Type: cty.Map(cty.String), Sensitive: true,
+		Doc: "Environment variables of the AWS SDK, such as AWS_PROFILE. By default it uses ~/.aws or the role of the node.",
+	},
 	{Name: "endpoint", Type: cty.String, Doc: "One URL for all AWS services, for a compatible cloud or an emulator."},
-	{Name: "subnets", Type: cty.List(cty.String), Doc: "Ids of the subnets for services that name none. By default those of the default VPC."},
+	{
+		Name: "subnets", Type: cty.List(cty.String),
+		Doc: "Ids of the subnets for services that name none. By default those of the default VPC.",
+	},
 	{Name: "security_groups", Type: cty.List(cty.String), Doc: "Ids of the security groups for services that name none."},
 	{Name: "tags", Type: cty.Map(cty.String), Doc: "Tags of all machines and their disks."},
-	{Name: "address", Type: cty.String, Default: cty.StringVal("private"), Doc: "The address at which nodes reach a machine: private or public."},
-	{Name: "bucket", Type: cty.String, Doc: "A private S3 bucket through which machines get secrets, and configs that are too large for user data."},
-	{Name: "poll_every", Type: cty.String, Default: cty.StringVal("5s"), Doc: "How often the driver reads machines and spot notices."},
-	{Name: "usage_every", Type: cty.String, Default: cty.StringVal("1m"), Doc: "How often the driver reads usage from CloudWatch, which AWS charges for. 0s: never."},
-	{Name: "visible_within", Type: cty.String, Default: cty.StringVal("30s"), Doc: "How long the driver looks for the machine of a launch without an answer, before it repeats the launch."},
+	{
+		Name: "address", Type: cty.String, Default: cty.StringVal("private"),
+		Doc: "The address at which nodes reach a machine: private or public.",
+	},
+	{
+		Name: "bucket", Type: cty.String,
+		Doc: "A private S3 bucket through which machines get secrets, and configs that are too large for user data.",
+	},
+	{
+		Name: "poll_every", Type: cty.String, Default: cty.StringVal("5s"),
+		Doc: "How often the driver reads machines and spot notices.",
+	},
+	{
+		Name: "usage_every", Type: cty.String, Default: cty.StringVal("1m"),
+		Doc: "How often the driver reads usage from CloudWatch, which AWS charges for. 0s: never.",
+	},
+	{
+		Name: "visible_within", Type: cty.String, Default: cty.StringVal("30s"),
+		Doc: "How long the driver looks for the machine of a launch without an answer, before it repeats the launch.",
+	},
 }
 
 var workloadSchema = sdk.Schema{
-	{Name: "instance_types", Type: cty.List(cty.String), Doc: "Instance types, the preferred one first. By default that of the launch template."},
-	{Name: "command", Type: cty.List(cty.String), Doc: "The program and its arguments. The machine shuts down when it ends. By default the image starts its own programs."},
-	{Name: "user", Type: cty.String, Doc: "The user of the image that runs the command and owns secret files. By default root."},
-	{Name: "market", Type: cty.String, Default: cty.StringVal(onDemand), Doc: "on_demand, spot, or spot_first, which launches on demand if there is no spot capacity."},
+	{
+		Name: "instance_types", Type: cty.List(cty.String),
+		Doc: "Instance types, the preferred one first. By default that of the launch template.",
+	},
+	{
+		Name: "command", Type: cty.List(cty.String),
+		Doc: "The program and its arguments. The machine shuts down when it ends. By default the image starts its " +
+			"own programs.",
+	},
+	{
+		Name: "user", Type: cty.String,
+		Doc: "The user of the image that runs the command and owns secret files. By default root.",
+	},
+	{
+		Name: "market", Type: cty.String, Default: cty.StringVal(onDemand),
+		Doc: "on_demand, spot, or spot_first, which launches on demand if there is no spot capacity.",
+	},
 	{Name: "subnets", Type: cty.List(cty.String), Doc: "Ids of the subnets over which the machines are spread."},
 	{Name: "security_groups", Type: cty.List(cty.String), Doc: "Ids of the security groups."},
 	{Name: "instance_profile", Type: cty.String, Doc: "Name or ARN of the IAM instance profile."},
 	{Name: "key_name", Type: cty.String, Doc: "Name of an SSH key pair."},
 	{Name: "disk_gib", Type: cty.Number, Doc: "Size of the root disk in GiB. By default that of the image."},
-	{Name: "volumes", Type: cty.Map(cty.String), Doc: "Ids of existing EBS volumes, by the absolute path at which the machine mounts them."},
+	{
+		Name: "volumes", Type: cty.Map(cty.String),
+		Doc: "Ids of existing EBS volumes, by the absolute path at which the machine mounts them.",
+	},
 	{Name: "tags", Type: cty.Map(cty.String), Doc: "Tags of the machines and their disks."},
 }
 
@@ -56,7 +94,8 @@ type duration struct{ time.Duration }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (d *duration) UnmarshalText(text []byte) (err error) {
-	if d.Duration, err = time.ParseDuration(string(text)); err != nil || d.Duration < 0 {
+	d.Duration, err = time.ParseDuration(string(text))
+	if err != nil || d.Duration < 0 {
 		return fmt.Errorf("%q is not a valid duration (example: 30s)", text)
 	}
 	return nil
@@ -117,12 +156,14 @@ func (c *targetConfig) check() error {
 	switch {
 	case !regionName.MatchString(c.Region) || zoneName.MatchString(c.Region):
 		return sdk.InvalidConfig("region", "%q is not a valid region (example: eu-central-1)", c.Region)
-	case c.Endpoint != "" && (err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https"):
+	case c.Endpoint != "" &&
+		(err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https"):
 		return sdk.InvalidConfig("endpoint", "%q is not a valid URL (example: https://cloud.example.com)", c.Endpoint)
 	case c.Address != "private" && c.Address != "public":
 		return sdk.InvalidConfig("address", "%q is not valid; use private or public", c.Address)
 	case strings.ContainsAny(c.Bucket, "/: "):
-		return sdk.InvalidConfig("bucket", "%q is not the name of a bucket; write it without s3:// and without a path", c.Bucket)
+		return sdk.InvalidConfig("bucket", "%q is not the name of a bucket; write it without s3:// and without a path",
+			c.Bucket)
 	case c.PollEvery.Duration < 10*time.Millisecond || c.PollEvery.Duration > time.Minute:
 		return sdk.InvalidConfig("poll_every", "it must be between 10ms and 1m, because a spot notice lasts two minutes")
 	case c.VisibleWithin.Duration > 4*time.Minute:
@@ -165,7 +206,8 @@ func decodeWorkload(spec sdk.InstanceSpec) (*workload, error) {
 	case len(w.Command) > 0 && w.Command[0] == "":
 		return nil, sdk.InvalidConfig("command", "the name of the program is empty")
 	case len(w.Command) == 0 && spec.Resources != sdk.Resources{}:
-		return nil, sdk.Unsupported("resources limit the command, and the service has none; remove them, and choose the size with instance_types")
+		return nil, sdk.Unsupported(
+			"resources limit the command, and the service has none; remove them, and choose the size with instance_types")
 	}
 	if err := checkVolumes(w.Volumes); err != nil {
 		return nil, err

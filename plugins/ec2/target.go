@@ -83,7 +83,8 @@ func loadAccount(ctx context.Context, config targetConfig) (_ aws.Config, err er
 	for name, value := range config.Env {
 		err = errors.Join(err, os.Setenv(name, value))
 	}
-	if exported.env = config.Env; err != nil {
+	exported.env = config.Env
+	if err != nil {
 		return aws.Config{}, err
 	}
 	return awsconfig.LoadDefaultConfig(ctx,
@@ -119,8 +120,12 @@ func (t *target) warn(feature string, err error) {
 func (t *target) health(ctx context.Context) sdk.Health {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	h := sdk.Health{Healthy: true, Attributes: map[string]string{"region": t.config.Region, sdk.NodeAddress: sdk.NoNodeAddress}}
-	_, err := t.ec2.DescribeInstances(ctx, &ec2.DescribeInstancesInput{Filters: t.inventory.filters, MaxResults: aws.Int32(5)})
+	h := sdk.Health{
+		Healthy: true, Attributes: map[string]string{"region": t.config.Region, sdk.NodeAddress: sdk.NoNodeAddress},
+	}
+	_, err := t.ec2.DescribeInstances(ctx, &ec2.DescribeInstancesInput{
+		Filters: t.inventory.filters, MaxResults: aws.Int32(5),
+	})
 	if err != nil && !isThrottled(err) {
 		h.Healthy, h.Reason = false, t.credentials.explainEncoding(explain(err)).Error()
 	}

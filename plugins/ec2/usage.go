@@ -27,7 +27,8 @@ type meter struct {
 	samples map[string]sdk.Usage // by instance
 }
 
-// Usage implements shell.Target. A machine has no sample while CloudWatch has no value, because 0 would look like an idle one.
+// Usage implements shell.Target. A machine has no sample while CloudWatch has no value, because 0 would look like an
+// idle one.
 func (t *target) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
 	if interval <= 0 {
 		return sdk.InvalidConfig("interval", "it must be more than 0")
@@ -84,11 +85,15 @@ func queryID(kind string, m *machine) string { return kind + strings.ReplaceAll(
 func metricQuery(kind, namespace, name string, m *machine) types.MetricDataQuery {
 	return types.MetricDataQuery{Id: aws.String(queryID(kind, m)), MetricStat: &types.MetricStat{
 		Period: aws.Int32(60), Stat: aws.String("Average"),
-		Metric: &types.Metric{Namespace: &namespace, MetricName: &name, Dimensions: []types.Dimension{{Name: aws.String("InstanceId"), Value: m.InstanceId}}},
+		Metric: &types.Metric{
+			Namespace: &namespace, MetricName: &name,
+			Dimensions: []types.Dimension{{Name: aws.String("InstanceId"), Value: m.InstanceId}},
+		},
 	}}
 }
 
-// readMetrics returns the latest values of all running machines. Only machines with the CloudWatch agent report their memory.
+// readMetrics returns the latest values of all running machines. Only machines with the CloudWatch agent report their
+// memory.
 func (t *target) readMetrics(ctx context.Context) (map[string]float64, error) {
 	all, err := t.inventory.read(ctx, t.config.PollEvery.Duration)
 	if err != nil {
@@ -97,13 +102,15 @@ func (t *target) readMetrics(ctx context.Context) (map[string]float64, error) {
 	var queries []types.MetricDataQuery
 	for _, machines := range all {
 		if m := machines[0]; m.isRunning() {
-			queries = append(queries, metricQuery("cpu", "AWS/EC2", "CPUUtilization", m), metricQuery("memory", "CWAgent", "mem_used", m))
+			queries = append(queries, metricQuery("cpu", "AWS/EC2", "CPUUtilization", m),
+				metricQuery("memory", "CWAgent", "mem_used", m))
 		}
 	}
 	now, values := time.Now(), map[string]float64{}
 	for some := range slices.Chunk(queries, maxQueries) {
 		pages := cloudwatch.NewGetMetricDataPaginator(t.cloudwatch, &cloudwatch.GetMetricDataInput{
-			MetricDataQueries: some, StartTime: aws.Time(now.Add(-lookBack)), EndTime: &now, ScanBy: types.ScanByTimestampAscending,
+			MetricDataQueries: some, StartTime: aws.Time(now.Add(-lookBack)), EndTime: &now,
+			ScanBy: types.ScanByTimestampAscending,
 		})
 		for pages.HasMorePages() {
 			page, err := pages.NextPage(ctx)

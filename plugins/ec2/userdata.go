@@ -25,8 +25,9 @@ const (
 	urlLifetime = 20 * time.Minute // a machine must download its script within this time
 )
 
-// setUserData passes the boot script to the machine. User data is stored on the machine's disk, and many roles may read it.
-// So a script with secrets goes through the bucket, like one that is too large, and the user data has only a URL that expires.
+// setUserData passes the boot script to the machine. User data is stored on the machine's disk, and many roles may read
+// it. So a script with secrets goes through the bucket, like one that is too large, and the user data has only a URL
+// that expires.
 func (t *target) setUserData(ctx context.Context, r *request) error {
 	inherited := aws.ToString(r.image.defaults.UserData)
 	data, err := packUserData(inherited, r.script)
@@ -38,7 +39,8 @@ func (t *target) setUserData(ctx context.Context, r *request) error {
 	case hasSecrets && t.config.Bucket == "":
 		return sdk.InvalidConfig("secrets", "machines get secrets through S3; set bucket in the target %q", t.name)
 	case len(data) > maxUserData && t.config.Bucket == "":
-		return sdk.InvalidConfig("mounts", "environment and configs need %d bytes of user data, and EC2 allows %d; set bucket in the target %q",
+		return sdk.InvalidConfig("mounts",
+			"environment and configs need %d bytes of user data, and EC2 allows %d; set bucket in the target %q",
 			len(data), maxUserData, t.name)
 	case hasSecrets || len(data) > maxUserData:
 		url, err := t.storeScript(ctx, r.spec.ID, r.script)
@@ -46,7 +48,8 @@ func (t *target) setUserData(ctx context.Context, r *request) error {
 			return explain(err)
 		}
 		r.tags[tagBucket] = t.config.Bucket
-		if data, err = packUserData(inherited, "download "+quote(url)+"\n"); err != nil {
+		data, err = packUserData(inherited, "download "+quote(url)+"\n")
+		if err != nil {
 			return err
 		}
 	}
@@ -54,10 +57,12 @@ func (t *target) setUserData(ctx context.Context, r *request) error {
 	return nil
 }
 
-// packUserData returns a compressed MIME archive for cloud-init, with the user data of the launch template and then the script.
+// packUserData returns a compressed MIME archive for cloud-init, with the user data of the launch template and then the
+// script.
 func packUserData(inherited, script string) ([]byte, error) {
 	script = bootFunctions + "boot() {\n" + script + "}\nwatch boot\n[ \"$status\" = 0 ] || finish\n"
-	parts := []string{mimePart("text/x-shellscript", "zz-instar", []byte(script))} // cloud-init runs scripts in the order of their names
+	// cloud-init runs scripts in the order of their names
+	parts := []string{mimePart("text/x-shellscript", "zz-instar", []byte(script))}
 	if inherited != "" {
 		part, err := inheritedPart(inherited)
 		if err != nil {
@@ -68,7 +73,8 @@ func packUserData(inherited, script string) ([]byte, error) {
 	const boundary = "=instar-user-data="
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
-	_, err := fmt.Fprintf(w, "MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=%[1]q\n\n--%[1]s\n%[2]s\n--%[1]s--\n",
+	_, err := fmt.Fprintf(w,
+		"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=%[1]q\n\n--%[1]s\n%[2]s\n--%[1]s--\n",
 		boundary, strings.Join(parts, "\n--"+boundary+"\n"))
 	err = errors.Join(err, w.Close())
 	return packed.Bytes(), err
@@ -83,14 +89,16 @@ func mimePart(mediaType, name string, data []byte) string {
 	return header + "\n" + string(data)
 }
 
-// inheritedPart returns the user data of a launch template as a part of an archive. It may be compressed, or an archive itself.
+// inheritedPart returns the user data of a launch template as a part of an archive. It may be compressed, or an archive
+// itself.
 func inheritedPart(encoded string) (string, error) {
 	data, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil {
 		return "", err
 	}
 	if r, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
-		if data, err = io.ReadAll(r); err != nil {
+		data, err = io.ReadAll(r)
+		if err != nil {
 			return "", err
 		}
 	}
@@ -106,10 +114,12 @@ func (t *target) scriptKey(id string) *string {
 
 // storeScript stores the boot script of an instance in the bucket, and returns a presigned URL for it.
 func (t *target) storeScript(ctx context.Context, id, script string) (string, error) {
-	if _, err := t.s3.PutObject(ctx, &s3.PutObjectInput{Bucket: &t.config.Bucket, Key: t.scriptKey(id), Body: strings.NewReader(script)}); err != nil {
+	if _, err := t.s3.PutObject(ctx,
+		&s3.PutObjectInput{Bucket: &t.config.Bucket, Key: t.scriptKey(id), Body: strings.NewReader(script)}); err != nil {
 		return "", err
 	}
-	signed, err := s3.NewPresignClient(t.s3).PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &t.config.Bucket, Key: t.scriptKey(id)},
+	signed, err := s3.NewPresignClient(t.s3).PresignGetObject(ctx,
+		&s3.GetObjectInput{Bucket: &t.config.Bucket, Key: t.scriptKey(id)},
 		s3.WithPresignExpires(urlLifetime))
 	if err != nil {
 		return "", err

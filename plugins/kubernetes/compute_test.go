@@ -47,7 +47,9 @@ func (s *space) health() (text string) {
 func (s *space) spec(config json.RawMessage) sdk.InstanceSpec {
 	artifact, err := s.driver.Resolve(s.Context(), sdk.Artifact{Source: image})
 	failOn(s.T, err)
-	return sdk.InstanceSpec{ID: newName(), Cluster: s.request.Cluster, Service: "shop", Revision: 1, Artifact: artifact, Config: config}
+	return sdk.InstanceSpec{
+		ID: newName(), Cluster: s.request.Cluster, Service: "shop", Revision: 1, Artifact: artifact, Config: config,
+	}
 }
 
 func (s *space) try(spec sdk.InstanceSpec) error {
@@ -79,7 +81,8 @@ func (s *space) awaitState(id, text string) {
 func (s *space) awaitLog(id, text string) {
 	s.Helper()
 	await(s.T, text, func() (all string) {
-		failOn(s.T, s.driver.Logs(s.Context(), id, sdk.LogOptions{}, func(l sdk.LogLine) error { all += l.Text + "\n"; return nil }))
+		failOn(s.T, s.driver.Logs(s.Context(), id, sdk.LogOptions{},
+			func(l sdk.LogLine) error { all += l.Text + "\n"; return nil }))
 		return all
 	})
 }
@@ -98,9 +101,12 @@ func TestDrain(t *testing.T) {
 	s.create(spec)
 	pods := "instar.cluster=" + spec.Cluster
 	s.kubectl("create pdb shop --max-unavailable 0 --selector " + pods)
-	await(t, "1 1", func() string { return s.kubectl("get pdb shop -o jsonpath={.status['expectedPods','currentHealthy']}") })
+	await(t, "1 1", func() string {
+		return s.kubectl("get pdb shop -o jsonpath={.status['expectedPods','currentHealthy']}")
+	})
 	eviction := `{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "` + spec.ID + `"}}`
-	if out, _ := tryKubectl("create -f - --raw /api/v1/namespaces/"+s.name+"/pods/"+spec.ID+"/eviction", eviction); !strings.Contains(out, "disruption budget") {
+	if out, _ := tryKubectl("create -f - --raw /api/v1/namespaces/"+s.name+"/pods/"+spec.ID+"/eviction",
+		eviction); !strings.Contains(out, "disruption budget") {
 		t.Errorf("the budget did not refuse an eviction: %s", out)
 	}
 	defer func() {
@@ -141,7 +147,8 @@ func TestQuota(t *testing.T) {
 func TestLimits(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, "")
-	spec := s.spec(script("cd /sys/fs/cgroup; cat memory.max cpu.max memory/memory.limit_in_bytes cpu/cpu.cfs_quota_us 2>/dev/null; x=x; while [ $${#x} -lt 200000000 ]; do x=$x$x; done"))
+	spec := s.spec(script("cd /sys/fs/cgroup; cat memory.max cpu.max memory/memory.limit_in_bytes " +
+		"cpu/cpu.cfs_quota_us 2>/dev/null; x=x; while [ $${#x} -lt 200000000 ]; do x=$x$x; done"))
 	spec.Resources = sdk.Resources{CPU: 500, Memory: 64 << 20}
 	s.awaitLog(s.create(spec), "67108864\n50000")
 	s.awaitState(spec.ID, "Code:137")
@@ -151,11 +158,18 @@ func TestRestrictedNamespace(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, "")
 	s.kubectl("label namespace " + s.name + " pod-security.kubernetes.io/enforce=restricted")
-	await(t, "violates PodSecurity", func() string { out, _ := tryKubectl("run probe --image x --dry-run=server -n "+s.name, ""); return out })
+	await(t, "violates PodSecurity", func() string {
+		out, _ := tryKubectl("run probe --image x --dry-run=server -n "+s.name, "")
+		return out
+	})
 	wantError(t, s.try(s.spec(script(idle))), sdk.CodeInvalidConfig, "violates PodSecurity")
-	spec := s.spec(script(`printf '%070000d\n'; cat /bin/key /bin/empty >/tmp/key; echo "$B" '$(A) $$' $(cat /tmp/key) $KEY >&2; `+idle,
-		`, "user": 1000, "group": 1000, "cap_drop": ["ALL"], "read_only": true, "scratch": ["/tmp"], "tolerations": ["a", "b=c:NoSchedule"]`))
-	spec.Env, spec.Secrets = map[string]string{"A": "a", "B": "$(A)$$", "KEY": "${secret.key}"}, map[string][]byte{"key": []byte("hidden")}
+	spec := s.spec(script(
+		`printf '%070000d\n'; cat /bin/key /bin/empty >/tmp/key; echo "$B" '$(A) $$' $(cat /tmp/key) $KEY >&2; `+idle,
+		`, "user": 1000, "group": 1000, "cap_drop": ["ALL"], "read_only": true, "scratch": ["/tmp"], "tolerations": `+
+			`["a", "b=c:NoSchedule"]`))
+	spec.Env, spec.Secrets = map[string]string{
+		"A": "a", "B": "$(A)$$", "KEY": "${secret.key}",
+	}, map[string][]byte{"key": []byte("hidden")}
 	spec.Mounts = []sdk.Mount{{Path: "bin/key", Data: []byte("hidden"), Secret: true}, {Path: "bin/empty"}}
 	s.awaitLog(s.create(spec), "$(A)$$ $(A) $$ hidden hidden\n")
 	if out := s.kubectl("get pods,instances -o yaml"); strings.Contains(out, "hidden") {
@@ -171,12 +185,16 @@ func TestClaim(t *testing.T) {
 	first, second := s.spec(script("echo kept >/data/file")), s.spec(script("cat /copy/file; echo >/copy/file"))
 	first.Volumes = []sdk.Volume{{Path: "data", Source: t.TempDir()}}
 	wantError(t, s.try(first), sdk.CodeInvalidConfig, "PersistentVolumeClaim")
-	first.Volumes = []sdk.Volume{{Path: "data", Source: "engine:data"}, {Path: "copy", Source: "engine:data", ReadOnly: true}}
+	first.Volumes = []sdk.Volume{
+		{Path: "data", Source: "engine:data"}, {Path: "copy", Source: "engine:data", ReadOnly: true},
+	}
 	second.Volumes = first.Volumes
 	wantError(t, s.try(first), sdk.CodeUnavailable, `persistentvolumeclaim "data" not found`)
 	s.kubectl("create -f -",
-		"{apiVersion: v1, kind: PersistentVolume, metadata: {name: "+s.name+"}, spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Mi}, hostPath: {path: "+t.TempDir()+"}}}",
-		"{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}")
+		"{apiVersion: v1, kind: PersistentVolume, metadata: {name: "+s.name+
+			"}, spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Mi}, hostPath: {path: "+t.TempDir()+"}}}",
+		"{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], "+
+			"resources: {requests: {storage: 1Mi}}}}")
 	s.awaitState(s.create(first), "status 0")
 	failOn(t, s.driver.Destroy(t.Context(), first.ID, 0))
 	s.awaitLog(s.create(second), "kept")
@@ -247,7 +265,8 @@ func TestPullSecret(t *testing.T) {
 	s.request.Config = bytes.Replace(s.request.Config, []byte("{"), []byte(`{"pull_secrets": ["login"], `), 1)
 	_, err = s.reopen(t).Resolve(t.Context(), source)
 	wantError(t, err, sdk.CodeInvalidConfig, "no valid pull secret")
-	s.kubectl("create secret docker-registry login --docker-username me --docker-password pass:word --docker-server " + private.URL + "/v1/")
+	s.kubectl("create secret docker-registry login --docker-username me --docker-password pass:word --docker-server " +
+		private.URL + "/v1/")
 	spec.Artifact, err = s.driver.Resolve(t.Context(), source)
 	failOn(t, err)
 	s.awaitState(s.create(spec), "running")

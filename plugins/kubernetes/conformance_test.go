@@ -39,7 +39,8 @@ func TestComputeConformance(t *testing.T) {
 	needCluster(t)
 	t.Parallel()
 	kubectl(t, "apply -f -",
-		`{kind: ClusterRole, apiVersion: rbac.authorization.k8s.io/v1, metadata: {name: usage}, rules: [{apiGroups: [""], resources: [nodes/proxy], verbs: [get]}]}`)
+		`{kind: ClusterRole, apiVersion: rbac.authorization.k8s.io/v1, metadata: {name: usage}, rules: [{apiGroups: `+
+			`[""], resources: [nodes/proxy], verbs: [get]}]}`)
 	kubectl(t, "create clusterrolebinding "+newName()+" --clusterrole usage --serviceaccount instar:instar")
 	runChecks(t, sdktest.ComputeChecks(computeFixture))
 }
@@ -47,7 +48,8 @@ func TestComputeConformance(t *testing.T) {
 func computeFixture(t sdktest.T) sdktest.ComputeFixture {
 	is := func(check string) bool { return strings.Contains(t.Name(), check) }
 	r := newRig(t, compute.New, fmt.Sprintf(`, "host_volumes": true, "split_logs": %t`, is("logs/in-order")))
-	if r.Soon = 20 * time.Second; is("/watch/") {
+	r.Soon = 20 * time.Second
+	if is("/watch/") {
 		r.Soon = patience // the time includes work of the kubelet, which all checks share
 	}
 	f := sdktest.ComputeFixture{
@@ -79,7 +81,8 @@ func listNames(t sdktest.T, cluster string) (names []string) {
 	admin, err := kube.NewClient(kube.Config{Kubeconfig: filepath.Join(clusterDir, "admin"), Namespace: "instar"})
 	failOn(t, err)
 	for plural, api := range map[string]string{"pods": "/api/v1", "instances": "/apis/" + kube.Group + "/v1"} {
-		list, err := kube.Namespaced[metav1.PartialObjectMetadata](admin, api, plural).List(t.Context(), kube.Query{"labelSelector": "instar.cluster=" + cluster})
+		list, err := kube.Namespaced[metav1.PartialObjectMetadata](admin, api, plural).List(t.Context(),
+			kube.Query{"labelSelector": "instar.cluster=" + cluster})
 		failOn(t, err)
 		for _, object := range list {
 			names = append(names, object.Name)
@@ -89,8 +92,8 @@ func listNames(t sdktest.T, cluster string) (names []string) {
 	return slices.Compact(names)
 }
 
-// TestTrafficConformance runs the checks without requests. The others need counters, which Kubernetes does not have; see
-// traffic_test.go for requests.
+// TestTrafficConformance runs the checks without requests. The others need counters, which Kubernetes does not have;
+// see traffic_test.go for requests.
 func TestTrafficConformance(t *testing.T) {
 	needCluster(t)
 	t.Parallel()

@@ -1,3 +1,3 @@
-// Package kubernetes has the tests of the drivers in the packages compute and traffic. The tests share one real cluster, which
-// testdata/cluster runs.
+// Package kubernetes has the tests of the drivers in the packages compute and traffic. The tests share one real
+// cluster, which testdata/cluster runs.
 package kubernetes

@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	var err error
-	switch programs = os.Getenv(inNetwork); {
+	programs = os.Getenv(inNetwork)
+	switch {
 	case testing.Short():
 		m.Run()
 	case programs == "":
@@ -60,12 +61,14 @@ func runInNetwork() error {
 		return err
 	}
 	cmd := exec.Command("unshare", append([]string{"--net"}, os.Args...)...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inNetwork+"="+strings.TrimSpace(string(folder))), os.Stdout, os.Stderr
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(),
+		inNetwork+"="+strings.TrimSpace(string(folder))), os.Stdout, os.Stderr
 	return cmd.Run()
 }
 
 func runWithCluster(m *testing.M) (err error) {
-	if clusterDir, err = os.MkdirTemp("", "kubernetes-"); err != nil {
+	clusterDir, err = os.MkdirTemp("", "kubernetes-")
+	if err != nil {
 		return err
 	}
 	cmd := exec.Command("testdata/cluster", clusterDir)
@@ -118,7 +121,9 @@ func newName() string { return "t" + strings.ToLower(rand.Text()[:10]) }
 // tryKubectl runs kubectl as an administrator. The arguments are separated by spaces.
 func tryKubectl(args, input string) (string, error) {
 	cmd := exec.Command(filepath.Join(programs, "kubectl"), strings.Fields(args)...)
-	cmd.Env, cmd.Stdin = []string{"HOME=" + clusterDir, "KUBECONFIG=" + filepath.Join(clusterDir, "admin")}, strings.NewReader(input)
+	cmd.Env, cmd.Stdin = []string{
+		"HOME=" + clusterDir, "KUBECONFIG=" + filepath.Join(clusterDir, "admin"),
+	}, strings.NewReader(input)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -149,7 +154,8 @@ func newLink(t sdktest.T) *link {
 	text, err := os.ReadFile(filepath.Join(clusterDir, "instar"))
 	failOn(t, err)
 	// As an editor on Windows saves it.
-	edited := "\ufeff" + strings.NewReplacer("127.0.0.1:6443", listener.Addr().String(), "\n", "\r\n").Replace(string(text))
+	edited := "\ufeff" +
+		strings.NewReplacer("127.0.0.1:6443", listener.Addr().String(), "\n", "\r\n").Replace(string(text))
 	failOn(t, os.WriteFile(l.kubeconfig, []byte(edited), 0o600))
 	go func() {
 		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {

@@ -23,7 +23,9 @@ import (
 func requestFor(t *testing.T, kubeconfig string) sdk.ConfigureRequest {
 	file := filepath.Join(t.TempDir(), "kubeconfig")
 	failOn(t, os.WriteFile(file, []byte(kubeconfig), 0o600))
-	return sdk.ConfigureRequest{Target: "main", Cluster: "c", StateDir: t.TempDir(), Config: fmt.Appendf(nil, `{"kubeconfig": %q}`, file)}
+	return sdk.ConfigureRequest{
+		Target: "main", Cluster: "c", StateDir: t.TempDir(), Config: fmt.Appendf(nil, `{"kubeconfig": %q}`, file),
+	}
 }
 
 // newStandIn returns a driver whose server has these answers, by the end of the path.
@@ -40,15 +42,17 @@ func newStandIn(t *testing.T, answers map[string]string) *compute.Driver {
 	}))
 	t.Cleanup(server.Close)
 	d := compute.New()
-	failOn(t, d.Configure(t.Context(), requestFor(t, "contexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: '"+server.URL+"'}}]")))
+	failOn(t, d.Configure(t.Context(), requestFor(t,
+		"contexts: [{name: a, context: {cluster: a}}]\nclusters: [{name: a, cluster: {server: '"+server.URL+"'}}]")))
 	return d
 }
 
 func answersForPod(statuses string) map[string]string {
 	return map[string]string{
-		"/nodes":       "{}",
-		"/instances/a": `{"metadata": {"labels": {"instar.target": "main"}, "annotations": {"instar.identity": "{\"cluster\": \"c\"}"}}, "spec": {"pod": "1"}}`,
-		"/pods/a":      `{"metadata": {"uid": "1"}, "status": {"phase": "Running", "containerStatuses": [` + statuses + `]}}`,
+		"/nodes": "{}",
+		"/instances/a": `{"metadata": {"labels": {"instar.target": "main"}, "annotations": {"instar.identity": ` +
+			`"{\"cluster\": \"c\"}"}}, "spec": {"pod": "1"}}`,
+		"/pods/a": `{"metadata": {"uid": "1"}, "status": {"phase": "Running", "containerStatuses": [` + statuses + `]}}`,
 	}
 }
 
@@ -65,18 +69,23 @@ func TestNotFoundOfAProxyProvesNothing(t *testing.T) {
 }
 
 func TestSidecarOutlivesTheProgram(t *testing.T) {
-	d := newStandIn(t, answersForPod(`{"name": "mesh", "state": {"running": {}}}, {"name": "instance", "state": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}}}`))
+	d := newStandIn(t,
+		answersForPod(`{"name": "mesh", "state": {"running": {}}}, {"name": "instance", "state": {"terminated": `+
+			`{"exitCode": 137, "reason": "OOMKilled"}}}`))
 	if i, err := d.Inspect(t.Context(), "a"); err != nil || i.State != sdk.StateExited || !i.Exit.OOM {
 		t.Errorf("got %+v, %v; want an exit for lack of memory", i, err)
 	}
 }
 
 func TestFailuresOfInjectedContainers(t *testing.T) {
-	const failed = `{"name": %q, "state": {"terminated": {"exitCode": 3, "startedAt": "2026-01-01T00:00:00Z", "finishedAt": "2026-01-01T%sZ"}}}`
+	const failed = `{"name": %q, "state": {"terminated": {"exitCode": 3, "startedAt": "2026-01-01T00:00:00Z", ` +
+		`"finishedAt": "2026-01-01T%sZ"}}}`
 	mesh, brief := fmt.Sprintf(failed, "mesh", "05:00:00"), fmt.Sprintf(failed, "brief", "00:00:01")
 	for status, want := range map[string]string{
-		`"phase": "Failed", "initContainerStatuses": [` + brief + `]`:                                                            "the init container brief has exited with status 3",
-		`"podIP": "10.0.0.1", "containerStatuses": [{"name": "instance", "state": {"running": {}}}, ` + brief + `,` + mesh + `]`: "[the container mesh has exited with status 3]",
+		`"phase": "Failed", "initContainerStatuses": [` + brief +
+			`]`: "the init container brief has exited with status 3",
+		`"podIP": "10.0.0.1", "containerStatuses": [{"name": "instance", "state": {"running": {}}}, ` + brief + `,` +
+			mesh + `]`: "[the container mesh has exited with status 3]",
 	} {
 		answers := answersForPod("")
 		answers["/pods/a"] = `{"metadata": {"uid": "1"}, "status": {` + status + `}}`
@@ -110,7 +119,10 @@ func TestChangedKubeconfig(t *testing.T) {
 		{kubeconfig("https://127.0.0.1:1", "token: other"), "is not used: it names the server https://127.0.0.1:1"},
 		{kubeconfig(server.URL, "token: renewed"), "Bearer renewed"},
 		{"", "Bearer renewed"},
-		{kubeconfig(server.URL, "auth-provider: {name: oidc, config: {idp-issuer-url: x, client-id: x, id-token: "+idToken+"}}"), "Bearer " + idToken},
+		{
+			kubeconfig(server.URL, "auth-provider: {name: oidc, config: {idp-issuer-url: x, client-id: x, id-token: "+
+				idToken+"}}"), "Bearer " + idToken,
+		},
 	} {
 		failOn(t, os.WriteFile(config.Kubeconfig, []byte(step.content), 0o600))
 		if _, err := d.Inspect(t.Context(), "a"); !strings.Contains(fmt.Sprint(err), step.want) {
@@ -125,7 +137,8 @@ func TestLogContinuesAfterItsStreamEnds(t *testing.T) {
 	answers["/log2026-01-01T00:00:00Z"] = answers["/log"] + "2026-01-01T00:00:00.2Z b\n"
 	got := ""
 	err := newStandIn(t, answers).Logs(t.Context(), "a", sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {
-		if got += l.Text; len(got) == 2 {
+		got += l.Text
+		if len(got) == 2 {
 			return io.EOF
 		}
 		return nil
@@ -136,16 +149,21 @@ func TestLogContinuesAfterItsStreamEnds(t *testing.T) {
 }
 
 func TestUsageFromTheMetricsAPI(t *testing.T) {
-	d := newStandIn(t, map[string]string{"/metrics.k8s.io/v1beta1/namespaces/instar/pods": `{"items": [{"metadata": {"name": "a"}, "containers": [
-		{"name": "instance", "usage": {"cpu": "250000000n", "memory": "2048Ki"}}, {"name": "mesh", "usage": {"cpu": "1"}}]}]}`})
+	//nolint:lll // the lines are data
+	d := newStandIn(t, map[string]string{
+		"/metrics.k8s.io/v1beta1/namespaces/instar/pods": `{"items": [{"metadata": {"name": "a"}, "containers": [
+		{"name": "instance", "usage": {"cpu": "250000000n", "memory": "2048Ki"}}, {"name": "mesh", "usage": {"cpu": "1"}}]}]}`,
+	})
 	var got []sdk.Usage
 	err := d.Usage(t.Context(), 0, func(samples []sdk.Usage) error {
-		if got = append(got, samples...); len(got) != 1 {
+		got = append(got, samples...)
+		if len(got) != 1 {
 			return io.EOF
 		}
 		return nil
 	})
-	if len(got) != 2 || got[1].Memory != 2<<20 || math.Abs(float64(got[1].CPUNanos)/float64(got[1].At.Sub(got[0].At))-0.25) > 0.001 {
+	if len(got) != 2 || got[1].Memory != 2<<20 ||
+		math.Abs(float64(got[1].CPUNanos)/float64(got[1].At.Sub(got[0].At))-0.25) > 0.001 {
 		t.Errorf("got %+v, %v; want a quarter of a core and 2 MiB", got, err)
 	}
 }

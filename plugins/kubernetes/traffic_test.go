@@ -22,7 +22,9 @@ func newPool(t *testing.T, revision, weight int) sdk.Pool {
 	})}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
-	return sdk.Pool{Revision: revision, Weight: weight, Endpoints: []sdk.Endpoint{{ID: newName(), Address: listener.Addr().String()}}}
+	return sdk.Pool{
+		Revision: revision, Weight: weight, Endpoints: []sdk.Endpoint{{ID: newName(), Address: listener.Addr().String()}},
+	}
 }
 
 // ask returns a function that sends requests on new connections, and counts the answers.
@@ -66,7 +68,8 @@ func TestService(t *testing.T) {
 	needCluster(t)
 	r := newRig(t, traffic.New, `, "propagation": "0s"`)
 	route := sdk.Route{
-		ID: newName(), Listen: ":80", Protocol: sdk.ProtocolTCP, Drain: time.Hour, Pools: []sdk.Pool{newPool(t, 1, 1), newPool(t, 2, 0)},
+		ID: newName(), Listen: ":80", Protocol: sdk.ProtocolTCP, Drain: time.Hour,
+		Pools:  []sdk.Pool{newPool(t, 1, 1), newPool(t, 2, 0)},
 		Config: json.RawMessage(`{"type": "NodePort", "annotations": {"ours": "1"}}`),
 	}
 	applyNext(t, r.driver, &route)
@@ -87,7 +90,8 @@ func TestService(t *testing.T) {
 
 	kubectl(t, "delete endpointslices -l instar.route="+route.ID)
 	kubectl(t, "set selector service "+route.ID+" app=other")
-	if o, err := r.driver.Observe(t.Context(), route.ID); err != nil || o.Drift == nil || len(o.Drift.Changes) != 2 || len(o.Draining) != 2 {
+	if o, err := r.driver.Observe(t.Context(), route.ID); err != nil || o.Drift == nil || len(o.Drift.Changes) != 2 ||
+		len(o.Draining) != 2 {
 		t.Errorf("got %+v, %v; want two changes and two draining endpoints", o, err)
 	}
 	await(t, "<3>:20", requests)
@@ -108,7 +112,8 @@ func TestEndpointsNameTheirPods(t *testing.T) {
 	route := sdk.Route{ID: newName(), Listen: ":80", Protocol: sdk.ProtocolTCP, Pools: []sdk.Pool{newPool(t, 1, 1)}}
 	route.Pools[0].Endpoints[0].ID = id
 	applyNext(t, r.reopen(t), &route)
-	if got := s.kubectl("get endpointslices -o jsonpath={..nodeName}/{..targetRef.kind}/{..targetRef.name}"); got != "node/Pod/"+id {
+	if got := s.kubectl(
+		"get endpointslices -o jsonpath={..nodeName}/{..targetRef.kind}/{..targetRef.name}"); got != "node/Pod/"+id {
 		t.Errorf("the endpoint names %q, want the node and the Pod %s", got, id)
 	}
 	failOn(t, s.driver.Destroy(t.Context(), id, 0))

@@ -114,10 +114,16 @@ func TestBreakingChanges(t *testing.T) {
 		{"another type", "compute.proto", "int32 tail = 3;", "string tail = 3;", "tail"},
 		{"another name", "metrics.proto", "string text = 1;", "string query = 1;", "query"},
 		{"a removed call", "traffic.proto", "  rpc Hold(HoldRequest) returns (HoldResponse);\n", "", "Hold"},
-		{"an answer that becomes a stream", "metrics.proto", "returns (QueryResponse)", "returns (stream QueryResponse)", "Query"},
+		{
+			"an answer that becomes a stream", "metrics.proto", "returns (QueryResponse)",
+			"returns (stream QueryResponse)", "Query",
+		},
 		{"a removed value", "driver.proto", "  KIND_METRICS = 3;\n", "", `enum "Kind"`},
 		{"an added field", "driver.proto", "  string reason = 2;\n", "  string reason = 2;\n  string colour = 99;\n", ""},
-		{"an added call", "metrics.proto", "service MetricsService {\n", "service MetricsService {\n  rpc Ask(QueryRequest) returns (QueryResponse);\n", ""},
+		{
+			"an added call", "metrics.proto", "service MetricsService {\n",
+			"service MetricsService {\n  rpc Ask(QueryRequest) returns (QueryResponse);\n", "",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -125,7 +125,8 @@ func asError(from Peer, f frame) error {
 }
 
 func unexpected(from Peer, kind byte) error {
-	return core.Errorf(core.CodeTimeout, "node %q gave an answer of kind %d, which this instard does not know", from.Node, kind).
+	return core.Errorf(core.CodeTimeout, "node %q gave an answer of kind %d, which this instard does not know",
+		from.Node, kind).
 		WithHint("all nodes of a cluster should run the same version of instard")
 }
 
@@ -155,7 +156,8 @@ func (c *Client) link(ctx context.Context, to Peer) (*link, error) {
 	case <-a.done:
 		return a.link, a.err
 	case <-ctx.Done():
-		return nil, core.Errorf(core.CodeUnavailable, "node %q at %s has not accepted a connection in time: %w", to.Node, to.Address, ctx.Err())
+		return nil, core.Errorf(core.CodeUnavailable, "node %q at %s has not accepted a connection in time: %w",
+			to.Node, to.Address, ctx.Err())
 	}
 }
 

@@ -22,14 +22,15 @@ type Dial func(ctx context.Context, to Peer) (net.Conn, error)
 
 // Progress has the positions of a node.
 type Progress struct {
-	Node      string        `json:"node"`
-	Leader    string        `json:"leader,omitempty"` // the leader that it follows
-	Term      uint64        `json:"term"`
-	LogLast   uint64        `json:"log_last"`  // latest entry of its log, committed or not
-	Committed uint64        `json:"committed"` // latest entry that it knows to be committed
-	Applied   uint64        `json:"applied"`   // latest entry in its state
-	Seq       uint64        `json:"seq"`       // newest record
-	Contact   time.Duration `json:"contact"`   // time since the last message of the leader; 0 on the leader, negative: never
+	Node      string `json:"node"`
+	Leader    string `json:"leader,omitempty"` // the leader that it follows
+	Term      uint64 `json:"term"`
+	LogLast   uint64 `json:"log_last"`  // latest entry of its log, committed or not
+	Committed uint64 `json:"committed"` // latest entry that it knows to be committed
+	Applied   uint64 `json:"applied"`   // latest entry in its state
+	Seq       uint64 `json:"seq"`       // newest record
+	// time since the last message of the leader; 0 on the leader, negative: never
+	Contact time.Duration `json:"contact"`
 }
 
 // Handler answers requests for the store of a node. Its methods send no requests to other nodes.

@@ -28,7 +28,9 @@ func (s *store) Propose(txn core.Txn, until time.Time, done func(core.Receipt, e
 		go func() { done(s.propose(until, txn)) }()
 		return
 	}
-	done(core.Receipt{Origin: "o/1/1", Seq: s.seq.Add(1), LeafHash: core.Hash{1, 2}, Replayed: txn.Meta.RequestID == "again"}, nil)
+	done(core.Receipt{
+		Origin: "o/1/1", Seq: s.seq.Add(1), LeafHash: core.Hash{1, 2}, Replayed: txn.Meta.RequestID == "again",
+	}, nil)
 }
 
 func (s *store) ReadIndex(context.Context) (uint64, error) { return s.seq.Load(), nil }
@@ -126,7 +128,8 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 	client, peer := served(t, &Server{Handler: failing})
 	answer, err := client.Propose(t.Context(), peer, record(t, ""))
 	e, ok := core.AsError(err)
-	if !ok || e.Code != core.CodeConflict || e.Message != "wrapped: changed" || e.Object != "service/web" || e.Hint != "look again" ||
+	if !ok || e.Code != core.CodeConflict || e.Message != "wrapped: changed" || e.Object != "service/web" ||
+		e.Hint != "look again" ||
 		e.RetryAfter != 250*time.Millisecond || answer.Seen != 41 {
 		t.Errorf("%+v, %+v", e, answer)
 	}
@@ -138,7 +141,8 @@ func TestAuthorize(t *testing.T) {
 		asked = peer + " " + txn.Meta.Principal + " " + string(txn.Ops[0].Kind)
 		return core.Errorf(core.CodeDenied, "not yours")
 	}})
-	if _, err := client.Propose(t.Context(), peer, record(t, "")); core.CodeOf(err) != core.CodeDenied || asked != "here agent:here node" {
+	if _, err := client.Propose(t.Context(), peer, record(t, "")); core.CodeOf(err) != core.CodeDenied ||
+		asked != "here agent:here node" {
 		t.Errorf("%v, request for %q", err, asked)
 	}
 }
@@ -322,7 +326,8 @@ func TestHostileFrames(t *testing.T) {
 			n := 0
 			for n < lengthSize+headerSize || !c.ends && !strings.Contains(string(answer[:n]), c.want) {
 				read, err := conn.Read(answer[n:])
-				if n += read; err != nil {
+				n += read
+				if err != nil {
 					if !c.ends || !errors.Is(err, io.EOF) && !strings.Contains(err.Error(), "reset") {
 						t.Errorf("%v after %q", err, answer[:n])
 					}

@@ -60,7 +60,8 @@ func (l *link) call(ctx context.Context, kind byte, payload []byte) (frame, erro
 		return got.frame, got.err
 	case <-ctx.Done():
 		if l.withdraw(r) {
-			return frame{}, core.Errorf(core.CodeUnavailable, "the request did not get to node %q in time: %w", l.to.Node, ctx.Err())
+			return frame{}, core.Errorf(core.CodeUnavailable, "the request did not get to node %q in time: %w",
+				l.to.Node, ctx.Err())
 		}
 		return frame{}, l.unknown(ctx.Err())
 	}
@@ -108,7 +109,8 @@ func (l *link) withdraw(r *request) bool {
 }
 
 func (l *link) unsent(cause error) error {
-	return core.Errorf(core.CodeUnavailable, "the connection to node %q ended before the request was sent: %w", l.to.Node, cause)
+	return core.Errorf(core.CodeUnavailable, "the connection to node %q ended before the request was sent: %w",
+		l.to.Node, cause)
 }
 
 func (l *link) unknown(cause error) error {

@@ -29,8 +29,8 @@ type Server struct {
 	Logger    hclog.Logger // nil: none
 }
 
-// Serve answers requests on the connection of a peer until it ends, closes it, and returns the reason; nil: the peer has
-// closed it.
+// Serve answers requests on the connection of a peer until it ends, closes it, and returns the reason; nil: the peer
+// has closed it.
 func (s *Server) Serve(ctx context.Context, conn net.Conn, peer string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // unblocks both
@@ -213,15 +213,18 @@ func (s *session) handle(ctx context.Context, f frame) (kind byte, payload []byt
 	switch f.kind {
 	case kindIndex:
 		var seq uint64
-		if seq, err = s.readIndex(ctx, f.payload); err == nil {
+		seq, err = s.readIndex(ctx, f.payload)
+		if err == nil {
 			return kindSeq, binary.BigEndian.AppendUint64(nil, seq)
 		}
 	case kindProgress:
-		if payload, err = json.Marshal(handler.Progress()); err == nil {
+		payload, err = json.Marshal(handler.Progress())
+		if err == nil {
 			return kindReport, payload
 		}
 	case kindCompare:
-		if payload, err = s.compare(ctx, f.payload); err == nil {
+		payload, err = s.compare(ctx, f.payload)
+		if err == nil {
 			return kindHead, payload
 		}
 	default:

@@ -2,8 +2,8 @@ package fsm
 
 // Advance writes everything to the file durably. It moves the Raft position to index if nothing later was applied,
 // because the entries up to index have no effect on the machine. Raft truncates its log up to the position that it
-// assumes for the machine, so the file must have at least that position. configuration replaces the machine's. It is the
-// same, except when Raft recovers a cluster that has lost its quorum. Advance can run at the same time as Apply.
+// assumes for the machine, so the file must have at least that position. configuration replaces the machine's. It is
+// the same, except when Raft recovers a cluster that has lost its quorum. Advance can run at the same time as Apply.
 func (m *Machine) Advance(index, term uint64, configuration []byte, configIndex uint64) error {
 	m.advance(index, term, configuration, configIndex)
 	return m.Flush()

@@ -41,7 +41,8 @@ func (m *Machine) apply(entries []Entry) ([][]Outcome, error) {
 	b := newBatch(v, m.growing, m.tree)
 	outcomes := make([][]Outcome, len(entries))
 	for i := range entries {
-		if outcomes[i], err = b.entry(&entries[i]); err != nil {
+		outcomes[i], err = b.entry(&entries[i])
+		if err != nil {
 			return nil, fmt.Errorf("entry %d: %w", entries[i].Index, err)
 		}
 	}
@@ -92,7 +93,9 @@ type batch struct {
 
 func newBatch(v *view, into *pending, tree audit.Frontier) *batch {
 	v.limit = math.MaxUint64 // a transaction sees the effects of the previous ones
-	return &batch{view: v, into: into, position: v.position, identity: v.identity, origin: v.identity.Origin(), tree: tree.Clone()}
+	return &batch{
+		view: v, into: into, position: v.position, identity: v.identity, origin: v.identity.Origin(), tree: tree.Clone(),
+	}
 }
 
 func (b *batch) finish() { b.position.Root = b.tree.Root() }
@@ -150,7 +153,9 @@ func (b *batch) record(raw []byte) (Outcome, error) {
 	}
 	if b.scan.Time < b.position.Time {
 		// The leader prevents this. A record that is out of order could never be verified.
-		return Outcome{Err: core.Errorf(core.CodeInternal, "the transaction's time is before that of record %d", b.position.Seq)}, nil
+		return Outcome{
+			Err: core.Errorf(core.CodeInternal, "the transaction's time is before that of record %d", b.position.Seq),
+		}, nil
 	}
 	for i := range b.scan.Ops {
 		if conflict, err := b.check(&b.scan.Ops[i]); conflict != nil || err != nil {
@@ -267,8 +272,8 @@ func (b *batch) operation(seq uint64, op *audit.OpView) error {
 	return nil
 }
 
-// forget deletes the request id that leaves the window with record seq. It depends only on the log, so every node deletes
-// the same id at the same record.
+// forget deletes the request id that leaves the window with record seq. It depends only on the log, so every node
+// deletes the same id at the same record.
 func (b *batch) forget(seq uint64) error {
 	if seq <= b.position.Window {
 		return nil

@@ -13,10 +13,11 @@ import (
 )
 
 // advice is the hint of every error for a damaged file.
-const advice = "keep a copy of the file, then restore it from a snapshot or, in a cluster, start this node with an empty data directory"
+const advice = "keep a copy of the file, then restore it from a snapshot or, in a cluster, start this node with an " +
+	"empty data directory"
 
-// guard runs work. It converts panics and faults, also of bbolt, into an error for the file at path. bbolt does not check
-// its pages: it panics on a damaged one, and a page after the end of a truncated file causes a fault.
+// guard runs work. It converts panics and faults, also of bbolt, into an error for the file at path. bbolt does not
+// check its pages: it panics on a damaged one, and a page after the end of a truncated file causes a fault.
 func guard(path string, work func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -34,7 +35,8 @@ func explain(path string, err error) error {
 		return nil
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return core.Errorf(core.CodeUnavailable, "%s is in use by another process", path)
-	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum), errors.Is(err, bolterrors.ErrVersionMismatch),
+	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum),
+		errors.Is(err, bolterrors.ErrVersionMismatch),
 		errors.Is(err, bolterrors.ErrInvalidMapping), errors.Is(err, bolterrors.ErrDatabaseNotOpen):
 		return damaged("%s is damaged: %w", path, err).WithHint(advice)
 	case errors.As(err, &known) && known.Code == core.CodeCorrupt:

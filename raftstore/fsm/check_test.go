@@ -23,7 +23,8 @@ func TestLargeValuesAndManyObjects(t *testing.T) {
 	apply(t, m, identityEntry(t))
 	var records [][]byte
 	for i := range 3000 {
-		records = append(records, encode(t, 1, fmt.Sprint("request-", i), put(fmt.Sprintf("%s-%d", strings.Repeat("long", i%50), i), 0)))
+		records = append(records,
+			encode(t, 1, fmt.Sprint("request-", i), put(fmt.Sprintf("%s-%d", strings.Repeat("long", i%50), i), 0)))
 	}
 	big := core.Op{Kind: core.KindConfig, ID: "big", Value: make([]byte, core.MaxValueBytes)}
 	records = append(records, encode(t, 2, "", big, put("beside", 0)))
@@ -79,15 +80,18 @@ func TestQuickVerification(t *testing.T) {
 
 	garble(t, path, []byte("value of object-000007!"))
 	m = openAt(t, path, Options{VerifyBytes: 1})
-	if err := m.Verify(context.Background()); core.CodeOf(err) != core.CodeCorrupt || !strings.Contains(err.Error(), "record 8 ") || !strings.Contains(err.Error(), path) {
+	if err := m.Verify(context.Background()); core.CodeOf(err) != core.CodeCorrupt ||
+		!strings.Contains(err.Error(), "record 8 ") || !strings.Contains(err.Error(), path) {
 		t.Fatalf("verification of an old record: %v", err)
 	}
 	shut(t, m)
-	if _, err := Open(path, Options{}); core.CodeOf(err) != core.CodeCorrupt || !strings.Contains(err.Error(), "record 8 ") {
+	if _, err := Open(path, Options{}); core.CodeOf(err) != core.CodeCorrupt ||
+		!strings.Contains(err.Error(), "record 8 ") {
 		t.Fatalf("full check at start: %v", err)
 	}
 	garble(t, path, fmt.Appendf(nil, "value of object-%06d!", total-5))
-	if _, err := Open(path, Options{VerifyBytes: 1}); core.CodeOf(err) != core.CodeCorrupt || !strings.Contains(err.Error(), fmt.Sprintf("record %d ", total-4)) {
+	if _, err := Open(path, Options{VerifyBytes: 1}); core.CodeOf(err) != core.CodeCorrupt ||
+		!strings.Contains(err.Error(), fmt.Sprintf("record %d ", total-4)) {
 		t.Fatalf("quick check at start: %v", err)
 	}
 }
@@ -100,10 +104,12 @@ func TestVerifyFindsWhatNoRecordExplains(t *testing.T) {
 		},
 		"an object missing": func(tx *bolt.Tx) error { return tx.Bucket(bucketObjects).Delete(objectKey("service", "a")) },
 		"an object moved": func(tx *bolt.Tx) error {
-			return tx.Bucket(bucketObjects).Put(objectKey("service", "a"), pointer{seq: 1, created: 1, offset: 3, length: 3}.object())
+			return tx.Bucket(bucketObjects).Put(objectKey("service", "a"),
+				pointer{seq: 1, created: 1, offset: 3, length: 3}.object())
 		},
 		"history too long": func(tx *bolt.Tx) error {
-			return tx.Bucket(bucketHistory).Put(historyKey(objectKey("service", "a"), 2), pointer{created: 1, length: 3}.history())
+			return tx.Bucket(bucketHistory).Put(historyKey(objectKey("service", "a"), 2),
+				pointer{created: 1, length: 3}.history())
 		},
 		"history missing": func(tx *bolt.Tx) error {
 			return tx.Bucket(bucketHistory).Delete(historyKey(objectKey("service", "a"), 1))

@@ -66,8 +66,8 @@ func crash(t testing.TB, m *Machine, path string) *Machine {
 	return openAt(t, path, Options{})
 }
 
-// TestAnyFlushGivesTheSameState applies one log in one batch, and in several batches with flushes, crashes and replays of
-// the log. The file and all reads at any time are the same.
+// TestAnyFlushGivesTheSameState applies one log in one batch, and in several batches with flushes, crashes and replays
+// of the log. The file and all reads at any time are the same.
 func TestAnyFlushGivesTheSameState(t *testing.T) {
 	run, crashes := 0, 0
 	rapid.Check(t, func(r *rapid.T) {
@@ -126,7 +126,10 @@ func storyRecord(t testing.TB, n uint64) []byte {
 	if n%7 == 0 {
 		op = del(id, core.AnySeq)
 	}
-	return encode(t, int64(n), fmt.Sprint("r", n), op, core.Op{Kind: core.KindService, ID: "last", Value: value, IfSeq: core.AnySeq}) //nolint:gosec // small
+	// small
+	return encode(t, int64(n), fmt.Sprint("r", n), op, core.Op{
+		Kind: core.KindService, ID: "last", Value: value, IfSeq: core.AnySeq,
+	})
 }
 
 // checkStory compares a list with the expected state, and returns its record.
@@ -171,10 +174,12 @@ func readStory(m *Machine, end uint64) error {
 		}
 		seen = last
 		at := 1 + rand.Uint64N(seen)
-		if objects, err = m.List(core.KindService, "", at); err != nil {
+		objects, err = m.List(core.KindService, "", at)
+		if err != nil {
 			return err
 		}
-		if last, err = checkStory(objects); err != nil || last != at {
+		last, err = checkStory(objects)
+		if err != nil || last != at {
 			return fmt.Errorf("read as of %d gave %d: %w", at, last, err)
 		}
 		object, err := m.Get(core.KindService, "last", at)
@@ -344,7 +349,8 @@ func pendingBytes(m *Machine) int {
 func TestHangingDisk(t *testing.T) {
 	failed := make(chan error, 2)
 	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), Options{
-		AfterFunc: time.AfterFunc, FlushEvery: time.Millisecond, Stall: 20 * time.Millisecond, Failed: func(err error) { failed <- err },
+		AfterFunc: time.AfterFunc, FlushEvery: time.Millisecond, Stall: 20 * time.Millisecond,
+		Failed: func(err error) { failed <- err },
 	})
 	hung, err := m.file.Begin(true)
 	if err != nil {

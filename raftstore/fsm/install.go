@@ -17,7 +17,9 @@ import (
 
 // WriteTo writes a copy of the file with everything that was applied before the call, and returns its position. It does
 // not block the machine. begin, if not nil, is called before the first byte.
-func (m *Machine) WriteTo(w io.Writer, begin func(position Position, configuration []byte, identity Identity, size int64) error) error {
+func (m *Machine) WriteTo(
+	w io.Writer, begin func(position Position, configuration []byte, identity Identity, size int64) error,
+) error {
 	if err := m.Flush(); err != nil {
 		return err
 	}
@@ -100,8 +102,8 @@ func (in *Incoming) Place(index, term uint64, configuration []byte, configIndex 
 	})
 }
 
-// Rename gives the verified file another identity, and appends the record that lineage creates from the old one. Both are
-// in one transaction.
+// Rename gives the verified file another identity, and appends the record that lineage creates from the old one. Both
+// are in one transaction.
 func (in *Incoming) Rename(identity Identity, lineage func(old core.TreeHead, lastTime int64) ([]byte, error)) error {
 	return in.update(func(tx *bolt.Tx) error {
 		position, err := readPosition(tx)
@@ -138,7 +140,9 @@ func (in *Incoming) Rename(identity Identity, lineage func(old core.TreeHead, la
 
 func (in *Incoming) update(change func(tx *bolt.Tx) error) error {
 	return guard(in.path, func() error {
-		db, err := bolt.Open(in.path, 0o600, &bolt.Options{NoFreelistSync: true, FreelistType: bolt.FreelistMapType, Timeout: lockPatience})
+		db, err := bolt.Open(in.path, 0o600, &bolt.Options{
+			NoFreelistSync: true, FreelistType: bolt.FreelistMapType, Timeout: lockPatience,
+		})
 		if err != nil {
 			return err
 		}
@@ -159,7 +163,9 @@ func (in *Incoming) Head() (identity Identity, head core.TreeHead, err error) {
 }
 
 // List returns all objects of a kind in the verified file, like Machine.List.
-func (in *Incoming) List(_ context.Context, kind core.Kind, prefix string, at uint64) (objects []core.Object, err error) {
+func (in *Incoming) List(
+	_ context.Context, kind core.Kind, prefix string, at uint64,
+) (objects []core.Object, err error) {
 	err = in.read(func(v *view) (err error) {
 		objects, err = v.list(kind, prefix, at)
 		return err

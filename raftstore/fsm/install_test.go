@@ -34,7 +34,8 @@ func (w *slowWriter) Write(data []byte) (int, error) {
 // file is replaced. In the end the reader gets the state from the time of the call.
 func TestCopyBlocksNoWrites(t *testing.T) {
 	m := open(t, Options{})
-	apply(t, m, identityEntry(t), Entry{Index: 2, Term: 1, Type: Configuration, Data: []byte("members")}, group(3, storyRecord(t, 1)))
+	apply(t, m, identityEntry(t), Entry{Index: 2, Term: 1, Type: Configuration, Data: []byte("members")},
+		group(3, storyRecord(t, 1)))
 	out := newSlowWriter()
 	began, copied := out.began, make(chan error, 1)
 	go func() { copied <- m.WriteTo(out, nil) }()
@@ -99,12 +100,13 @@ func receive(t *testing.T, m *Machine, from io.Reader) *Incoming {
 	return incoming
 }
 
-// TestAdvanceBringsTheConfiguration does the same as Raft when it recovers a cluster: the members come with the position,
-// not as an entry.
+// TestAdvanceBringsTheConfiguration does the same as Raft when it recovers a cluster: the members come with the
+// position, not as an entry.
 func TestAdvanceBringsTheConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, Options{})
-	apply(t, m, identityEntry(t), Entry{Index: 2, Term: 1, Type: Configuration, Data: []byte("three")}, group(3, storyRecord(t, 1)))
+	apply(t, m, identityEntry(t), Entry{Index: 2, Term: 1, Type: Configuration, Data: []byte("three")},
+		group(3, storyRecord(t, 1)))
 	if err := m.Advance(2, 1, []byte("older"), 2); err != nil { // a snapshot of an earlier position
 		t.Fatal(err)
 	}
@@ -119,7 +121,8 @@ func TestAdvanceBringsTheConfiguration(t *testing.T) {
 	m = openAt(t, path, Options{})
 	defer shut(t, m)
 	configuration, position, err = m.Configuration()
-	if err != nil || string(configuration) != "alone" || position.ConfigIndex != 1 || position.RaftIndex != 5 || position.RaftTerm != 2 {
+	if err != nil || string(configuration) != "alone" || position.ConfigIndex != 1 || position.RaftIndex != 5 ||
+		position.RaftTerm != 2 {
 		t.Fatalf("%q at %+v, %v", configuration, position, err)
 	}
 }

@@ -204,10 +204,12 @@ func openFile(path string) (*opened, error) {
 }
 
 func (o *opened) load(tx *bolt.Tx) (err error) {
-	if o.position, err = readPosition(tx); err != nil {
+	o.position, err = readPosition(tx)
+	if err != nil {
 		return err
 	}
-	if o.identity, err = readIdentity(tx); err != nil {
+	o.identity, err = readIdentity(tx)
+	if err != nil {
 		return err
 	}
 	nodes := func(level uint, index uint64) (core.Hash, error) { return treeNode(tx, level, index) }
@@ -222,8 +224,8 @@ func (m *Machine) use(o *opened) {
 	m.growing, m.flushing = newPending(o.position), nil
 }
 
-// Close flushes and closes the file. It waits for current readers. If a write hangs, it does not wait, and the file stays
-// open.
+// Close flushes and closes the file. It waits for current readers. If a write hangs, it does not wait, and the file
+// stays open.
 func (m *Machine) Close() (err error) {
 	m.closeOnce.Do(func() { err = m.close() })
 	return err

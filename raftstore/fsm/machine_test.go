@@ -99,7 +99,8 @@ func TestApply(t *testing.T) {
 	outcomes := apply(t, m,
 		identityEntry(t),
 		Entry{Index: 2, Term: 1, Type: Configuration, Data: []byte("members")},
-		group(4, encode(t, 5, "r1", put("a", 0)), encode(t, 5, "", put("a", 0)), encode(t, 6, "r1", put("a", 0)), encode(t, 4, "", put("b", 0))),
+		group(4, encode(t, 5, "r1", put("a", 0)), encode(t, 5, "", put("a", 0)), encode(t, 6, "r1", put("a", 0)),
+			encode(t, 4, "", put("b", 0))),
 	)
 	if len(outcomes) != 3 || len(outcomes[2]) != 4 {
 		t.Fatalf("outcomes %+v", outcomes)
@@ -119,7 +120,8 @@ func TestApply(t *testing.T) {
 	}
 	flush(t, m)
 	configuration, position, err := m.Configuration()
-	if err != nil || string(configuration) != "members" || position.ConfigIndex != 2 || position.RaftIndex != 4 || position.Seq != 1 {
+	if err != nil || string(configuration) != "members" || position.ConfigIndex != 2 || position.RaftIndex != 4 ||
+		position.Seq != 1 {
 		t.Errorf("configuration %q at %+v, %v", configuration, position, err)
 	}
 	verify(t, m)
@@ -128,7 +130,10 @@ func TestApply(t *testing.T) {
 // TestAppliedEntriesAreSkipped repeats old entries, like Raft at every start.
 func TestAppliedEntriesAreSkipped(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	entries := []Entry{identityEntry(t), group(2, encode(t, 1, "", put("a", core.AnySeq))), group(3, encode(t, 2, "", put("a", core.AnySeq)))}
+	entries := []Entry{
+		identityEntry(t), group(2, encode(t, 1, "", put("a", core.AnySeq))),
+		group(3, encode(t, 2, "", put("a", core.AnySeq))),
+	}
 	m := openAt(t, path, Options{})
 	apply(t, m, entries[:2]...)
 	if err := m.Close(); err != nil {
@@ -256,7 +261,8 @@ func drawLog(r *rapid.T, t testing.TB) []Entry {
 		for range rapid.IntRange(0, 4).Draw(r, "records") {
 			at += int64(rapid.IntRange(0, 1).Draw(r, "tick"))
 			var ops []core.Op
-			for _, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "b", "ab", "a/1"}), 1, 3, rapid.ID).Draw(r, "ids") {
+			for _, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "b", "ab", "a/1"}), 1, 3,
+				rapid.ID).Draw(r, "ids") {
 				ifSeq := rapid.SampledFrom([]uint64{core.AnySeq, core.AnySeq, 0, seq, seq / 2}).Draw(r, "if seq")
 				if rapid.Bool().Draw(r, "delete") {
 					ops = append(ops, del(id, max(ifSeq, 1)))
@@ -264,7 +270,8 @@ func drawLog(r *rapid.T, t testing.TB) []Entry {
 					ops = append(ops, put(id, ifSeq))
 				}
 			}
-			records = append(records, encode(t, at, rapid.SampledFrom([]string{"", "", "r1", "r2", "r3"}).Draw(r, "request"), ops...))
+			records = append(records,
+				encode(t, at, rapid.SampledFrom([]string{"", "", "r1", "r2", "r3"}).Draw(r, "request"), ops...))
 			seq++
 		}
 		entries = append(entries, group(index, records...))

@@ -128,7 +128,10 @@ func (p *pages) page(id uint64) (*page, error) {
 		}
 		p.seen[n/64] |= 1 << (n % 64)
 	}
-	pg := &page{id: id, bytes: (overflow + 1) * p.size, flags: order.Uint16(data[8:]), count: uint64(order.Uint16(data[10:])), data: data}
+	pg := &page{
+		id: id, bytes: (overflow + 1) * p.size, flags: order.Uint16(data[8:]),
+		count: uint64(order.Uint16(data[10:])), data: data,
+	}
 	pg.more = func(offset, n uint64) ([]byte, error) { return p.read(id*p.size+offset, n) }
 	err = pg.elements()
 	return pg, err
@@ -142,7 +145,8 @@ func (pg *page) elements() error {
 	}
 	if need > uint64(len(pg.data)) {
 		var err error
-		if pg.data, err = pg.more(0, need); err != nil {
+		pg.data, err = pg.more(0, need)
+		if err != nil {
 			return err
 		}
 	}
@@ -197,7 +201,8 @@ func (p *pages) content(pg *page, low, high []byte, depth int) error {
 		if err != nil {
 			return err
 		}
-		if i > 0 && bytes.Compare(key, keys[i-1]) <= 0 || i == 0 && bytes.Compare(key, low) < 0 || high != nil && bytes.Compare(key, high) >= 0 {
+		if i > 0 && bytes.Compare(key, keys[i-1]) <= 0 || i == 0 && bytes.Compare(key, low) < 0 ||
+			high != nil && bytes.Compare(key, high) >= 0 {
 			return damaged("page %d: key %d is out of order", pg.id, i)
 		}
 		keys = append(keys, key)
@@ -244,7 +249,8 @@ func (p *pages) bucket(pg *page, offset, size uint64, depth int) error {
 	}
 	data := value[bucketBytes:]
 	inline := &page{
-		id: pg.id, bytes: uint64(len(data)), flags: order.Uint16(data[8:]), count: uint64(order.Uint16(data[10:])), data: data,
+		id: pg.id, bytes: uint64(len(data)), flags: order.Uint16(data[8:]),
+		count: uint64(order.Uint16(data[10:])), data: data,
 	}
 	if inline.flags != leafPage || headerBytes+inline.count*elementBytes > inline.bytes {
 		return damaged("page %d: a bucket in it is damaged", pg.id)

@@ -8,8 +8,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// pending has the changes of consecutive records that the file does not have yet. Data is only added, with the number of
-// its record. So a reader that knows its position sees exactly that state while Apply continues. First it belongs to
+// pending has the changes of consecutive records that the file does not have yet. Data is only added, with the number
+// of its record. So a reader that knows its position sees exactly that state while Apply continues. First it belongs to
 // Apply. When the flusher takes it over, it does not change any more.
 type pending struct {
 	after uint64 // the record before the first one
@@ -137,8 +137,8 @@ func (p *pending) collect(kind, prefix string, at uint64, found map[string]point
 	}
 }
 
-// write writes everything in one transaction of the file. It writes sorted keys, because bbolt moves all later keys of a
-// page, and a page can have thousands during the transaction.
+// write writes everything in one transaction of the file. It writes sorted keys, because bbolt moves all later keys of
+// a page, and a page can have thousands during the transaction.
 func (p *pending) write(tx *bolt.Tx) error {
 	if err := p.writeRecords(tx); err != nil {
 		return err

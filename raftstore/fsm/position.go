@@ -33,7 +33,10 @@ const positionSize = 4 + 8*8 + hashSize
 
 func (p *Position) encode() []byte {
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, positionSize+4), Format)
-	for _, n := range []uint64{p.RaftIndex, p.RaftTerm, p.ConfigIndex, p.Installed, p.Seq, uint64(p.Time), p.Objects, p.Window} { //nolint:gosec // two's complement, back in decode
+	for _, n := range []uint64{
+		p.RaftIndex, p.RaftTerm, p.ConfigIndex, p.Installed, p.Seq, uint64(p.Time), p.Objects, p.Window,
+	} {
+		// two's complement, back in decode
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	return seal(append(b, p.Root[:]...))
@@ -45,7 +48,8 @@ func decodePosition(sealed []byte) (Position, error) {
 		return Position{}, damaged("bucket state: the position's checksum is wrong")
 	}
 	if format := binary.BigEndian.Uint32(b); format != Format {
-		return Position{}, core.Errorf(core.CodeUnsupported, "the state is in format %d, this instard reads format %d", format, Format).
+		return Position{}, core.Errorf(core.CodeUnsupported, "the state is in format %d, this instard reads format %d",
+			format, Format).
 			WithHint("run the version of instard that wrote it, or a newer one")
 	}
 	if len(b) != positionSize {
@@ -57,7 +61,7 @@ func decodePosition(sealed []byte) (Position, error) {
 	}
 	return Position{
 		RaftIndex: n[0], RaftTerm: n[1], ConfigIndex: n[2], Installed: n[3], Seq: n[4],
-		Time: int64(n[5]), Objects: n[6], Window: n[7], Root: core.Hash(b[positionSize-hashSize:]), //nolint:gosec // see encode
+		Time: int64(n[5]), Objects: n[6], Window: n[7], Root: core.Hash(b[positionSize-hashSize:]), // see encode
 	}, nil
 }
 

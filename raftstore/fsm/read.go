@@ -115,8 +115,8 @@ func (m *Machine) Record(seq uint64) (core.Record, error) {
 	return record, err
 }
 
-// Records returns up to limit records after the given one, with about maxBytes at most. The epoch changes when an Install
-// replaces the log.
+// Records returns up to limit records after the given one, with about maxBytes at most. The epoch changes when an
+// Install replaces the log.
 func (m *Machine) Records(after uint64, limit, maxBytes int) (records []core.Record, epoch uint64, err error) {
 	err = m.view(func(v *view) error {
 		epoch = v.epoch

@@ -161,7 +161,8 @@ func (r *replay) operation(seq uint64, op *audit.OpView) error {
 	if op.Delete && !exists {
 		return nil
 	}
-	next := pointer{seq: seq, created: seq, offset: uint32(op.Offset), length: uint32(len(op.Value))} //nolint:gosec // limited by MaxTxnBytes
+	// limited by MaxTxnBytes
+	next := pointer{seq: seq, created: seq, offset: uint32(op.Offset), length: uint32(len(op.Value))}
 	if exists {
 		next.created = old.created
 	}
@@ -182,7 +183,8 @@ func (r *replay) operation(seq uint64, op *audit.OpView) error {
 func (r *replay) totals() error {
 	p := &r.position
 	if r.tree.Size != p.Seq || r.tree.Root() != p.Root || r.time != p.Time && p.Seq > 0 {
-		return damaged("the last record is %d with root %s, but the position has %d with root %s", r.tree.Size, r.tree.Root(), p.Seq, p.Root)
+		return damaged("the last record is %d with root %s, but the position has %d with root %s",
+			r.tree.Size, r.tree.Root(), p.Seq, p.Root)
 	}
 	if uint64(len(r.objects)) != p.Objects {
 		return damaged("the records result in %d objects, but the position has %d", len(r.objects), p.Objects)

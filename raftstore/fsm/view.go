@@ -33,7 +33,9 @@ func (m *Machine) acquire() (*view, error) {
 		return nil, err
 	}
 	m.file.readers.Add(1)
-	v := &view{tx: tx, position: m.position, identity: m.identity, epoch: m.epoch, limit: m.position.Seq, done: m.file.readers.Done}
+	v := &view{
+		tx: tx, position: m.position, identity: m.identity, epoch: m.epoch, limit: m.position.Seq, done: m.file.readers.Done,
+	}
 	for _, layer := range []*pending{m.growing, m.flushing} {
 		if layer != nil {
 			v.layers = append(v.layers, layer)

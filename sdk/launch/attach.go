@@ -18,8 +18,8 @@ import (
 // ErrGone means that the process of a State has ended. Another process may have its pid now.
 var ErrGone = errors.New("the process is gone")
 
-// pollInterval is how often to check whether a process that is not a child still runs, on systems without pidfd. Usually
-// its broken connection shows that earlier.
+// pollInterval is how often to check whether a process that is not a child still runs, on systems without pidfd.
+// Usually its broken connection shows that earlier.
 const pollInterval = 200 * time.Millisecond
 
 // Alive reports whether the process still runs. Another process with the same pid does not count.

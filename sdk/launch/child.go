@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-plugin/runner"
 )
 
-// child implements go-plugin's interface for a child process. In contrast to go-plugin's own runner, standard error is a
-// file from the start, and the exit is detected even if a grandchild keeps standard output open.
+// child implements go-plugin's interface for a child process. In contrast to go-plugin's own runner, standard error is
+// a file from the start, and the exit is detected even if a grandchild keeps standard output open.
 type child struct {
 	cmd    *exec.Cmd
 	stdout *os.File

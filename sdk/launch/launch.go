@@ -70,7 +70,8 @@ func Start(ctx context.Context, o Options) (*Process, error) {
 		o.SocketDir = o.Dir
 	}
 	if !SocketDirFits(o.SocketDir) {
-		return nil, fmt.Errorf("socket directory %s is too long: the path of a unix socket has at most %d bytes", o.SocketDir, maxSocketPath)
+		return nil, fmt.Errorf("socket directory %s is too long: the path of a unix socket has at most %d bytes",
+			o.SocketDir, maxSocketPath)
 	}
 	if o.Logger == nil {
 		o.Logger = hclog.NewNullLogger()
@@ -200,7 +201,9 @@ func makeKeys(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the launch directory: %w", err)
 	}
-	for _, side := range []struct{ name, cert, key string }{{"driver", driverCert, driverKey}, {"host", hostCert, hostKey}} {
+	for _, side := range []struct{ name, cert, key string }{
+		{"driver", driverCert, driverKey}, {"host", hostCert, hostKey},
+	} {
 		id, err := wire.NewIdentity("instar " + side.name)
 		if err != nil {
 			return err

@@ -60,7 +60,8 @@ func (d *talker) Configure(_ context.Context, _ sdk.ConfigureRequest) error {
 
 // Resolve returns the environment and signals of a program that the driver has started.
 func (d *talker) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
-	out, err := exec.CommandContext(ctx, "sh", "-c", `env | grep -c INSTAR_ ; grep SigIgn /proc/self/status`).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "sh", "-c", `env | grep -c INSTAR_ ; grep SigIgn /proc/self/status`).
+		CombinedOutput()
 	if err != nil && len(out) == 0 {
 		return a, err
 	}
@@ -225,14 +226,16 @@ func TestHandshakeFailures(t *testing.T) {
 	o := options(t, "crashes")
 	_, err := launch.Start(t.Context(), o)
 	var failed *launch.StartError
-	if !errors.As(err, &failed) || !strings.Contains(failed.Exit, "exit status 2") || !strings.Contains(failed.Output, "panic: at once") {
+	if !errors.As(err, &failed) || !strings.Contains(failed.Exit, "exit status 2") ||
+		!strings.Contains(failed.Output, "panic: at once") {
 		t.Errorf("a crash at the start: %v", err)
 	}
 
 	o = options(t, "stubborn")
 	o.Timeout = 2 * time.Second
 	_, err = launch.Start(t.Context(), o)
-	if !errors.As(err, &failed) || !strings.Contains(failed.Exit, "killed") || !strings.Contains(failed.Output, "not listening") {
+	if !errors.As(err, &failed) || !strings.Contains(failed.Exit, "killed") ||
+		!strings.Contains(failed.Output, "not listening") {
 		t.Errorf("no handshake: %v", err)
 	}
 	left, err := launch.FindByDir(o.Dir)
@@ -263,7 +266,8 @@ func TestRetire(t *testing.T) {
 	t.Parallel()
 	o := options(t, "talker")
 	p := start(t, o)
-	if err := launch.Retire(t.Context(), p.State()); err == nil || !strings.Contains(err.Error(), "its network is in use") {
+	if err := launch.Retire(t.Context(), p.State()); err == nil ||
+		!strings.Contains(err.Error(), "its network is in use") {
 		t.Errorf("error %v, want the driver's", err)
 	}
 	<-p.Done()

@@ -45,8 +45,8 @@ func bootID() (string, error) {
 }
 
 // FindLost returns the states, without a socket, of this user's processes whose launch directory was below root and has
-// been deleted. Without the keys in it no daemon can connect to them. The directory must be missing in the process's own
-// file system, because in a container the same path is another directory.
+// been deleted. Without the keys in it no daemon can connect to them. The directory must be missing in the process's
+// own file system, because in a container the same path is another directory.
 func FindLost(root string) ([]State, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -93,7 +93,8 @@ func launchedIn(pid int) (dir string, ok bool) {
 		return "", false
 	}
 	for entry := range bytes.SplitSeq(environ, []byte{0}) {
-		if path, ok := bytes.CutPrefix(entry, []byte(wire.EnvCertificate+"=")); ok && filepath.Base(string(path)) == driverCert {
+		if path, ok := bytes.CutPrefix(entry, []byte(wire.EnvCertificate+"=")); ok &&
+			filepath.Base(string(path)) == driverCert {
 			return filepath.Dir(string(path)), true
 		}
 	}

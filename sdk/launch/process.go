@@ -76,7 +76,8 @@ func (p *Process) connect(ctx context.Context, client *plugin.Client) error {
 
 // Ping checks that the process answers.
 func (p *Process) Ping(ctx context.Context) error {
-	_, err := grpc_health_v1.NewHealthClient(p.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{Service: plugin.GRPCServiceName})
+	_, err := grpc_health_v1.NewHealthClient(p.conn).Check(ctx,
+		&grpc_health_v1.HealthCheckRequest{Service: plugin.GRPCServiceName})
 	if err != nil {
 		return fmt.Errorf("the driver does not answer: %w", err)
 	}

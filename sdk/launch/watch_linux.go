@@ -10,8 +10,8 @@ import (
 // checkEvery is how often awaitEnd also checks the process itself.
 const checkEvery = 30 * time.Second
 
-// awaitEnd waits until the process has ended or left is closed. It uses a pidfd, which becomes readable when the process
-// ends. It returns false immediately if the kernel does not support that.
+// awaitEnd waits until the process has ended or left is closed. It uses a pidfd, which becomes readable when the
+// process ends. It returns false immediately if the kernel does not support that.
 func (s State) awaitEnd(left <-chan struct{}) bool {
 	handle, err := pidfd(s.PID)
 	if err != nil {
@@ -63,7 +63,8 @@ func pidfd(pid int) (*os.File, error) {
 	err = process.WithHandle(func(handle uintptr) {
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
-		if fd, dupErr = syscall.Dup(int(handle)); dupErr == nil {
+		fd, dupErr = syscall.Dup(int(handle))
+		if dupErr == nil {
 			syscall.CloseOnExec(fd)
 			dupErr = syscall.SetNonblock(fd, true)
 		}

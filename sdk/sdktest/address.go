@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// The ports of FreeAddress are below those that the kernel uses for outgoing connections. So a port stays free while a test
-// restarts the driver that listens on it.
+// The ports of FreeAddress are below those that the kernel uses for outgoing connections. So a port stays free while a
+// test restarts the driver that listens on it.
 const (
 	firstPort = 10000
 	lastPort  = 19999

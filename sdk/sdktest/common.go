@@ -43,26 +43,30 @@ func commonChecks(kind sdk.Kind, open func(T) commonFixture) []Check {
 			req.Config = withAttribute(t, req.Config, "no_such_attribute", `1`)
 			wantInvalid(t, f.driver.Configure(t.Context(), req), "no_such_attribute")
 		}},
-		{"configure/schema", "Configure refuses a configuration that the target schema does not allow, and keeps the one before", func(t T) {
-			f := open(t)
-			try := func(config json.RawMessage) error {
-				req := f.request
-				req.Config = config
-				return f.driver.Configure(t.Context(), req)
-			}
-			checkRefusals(t, refusals(t, describe(t.Context(), t, f.driver).Target, f.request.Config), try)
-			if err := try(f.request.Config); err != nil {
-				t.Errorf("Configure with a valid request after refused ones: %v", err)
-			}
-		}},
+		{
+			"configure/schema",
+			"Configure refuses a configuration that the target schema does not allow, and keeps the one before", func(t T) {
+				f := open(t)
+				try := func(config json.RawMessage) error {
+					req := f.request
+					req.Config = config
+					return f.driver.Configure(t.Context(), req)
+				}
+				checkRefusals(t, refusals(t, describe(t.Context(), t, f.driver).Target, f.request.Config), try)
+				if err := try(f.request.Config); err != nil {
+					t.Errorf("Configure with a valid request after refused ones: %v", err)
+				}
+			},
+		},
 		{"secrets/configure", "an error or log line of Configure never repeats a sensitive value", func(t T) {
 			f := open(t)
 			secret := newID("s3cret")
-			tried := checkSecrets(t, describe(t.Context(), t, f.driver).Target, f.request.Config, secret, func(config json.RawMessage) error {
-				req := f.request
-				req.Config = config
-				return f.driver.Configure(t.Context(), req)
-			})
+			tried := checkSecrets(t, describe(t.Context(), t, f.driver).Target, f.request.Config, secret,
+				func(config json.RawMessage) error {
+					req := f.request
+					req.Config = config
+					return f.driver.Configure(t.Context(), req)
+				})
 			if tried == 0 {
 				t.Skipf("not run: no attribute of the target's schema is sensitive")
 			}
@@ -82,9 +86,12 @@ func commonChecks(kind sdk.Kind, open func(T) commonFixture) []Check {
 				t.Errorf("Probe returned %v, want the callback's error", err)
 			}
 		}},
-		{"probe/lost-backend", "Probe reports healthy only while the backend is available, and otherwise the reason", func(t T) {
-			checkProbeOutage(t, open(t))
-		}},
+		{
+			"probe/lost-backend", "Probe reports healthy only while the backend is available, and otherwise the reason",
+			func(t T) {
+				checkProbeOutage(t, open(t))
+			},
+		},
 	}
 	if kind != sdk.KindMetrics {
 		checks = append(checks, generationChecks(open)...)
@@ -97,7 +104,8 @@ func generationChecks(open func(T) commonFixture) []Check {
 	refused := func(t T, d sdk.Driver, req sdk.ConfigureRequest, generation uint64) {
 		t.Helper()
 		req.Generation = generation
-		wantCode(t, d.Configure(t.Context(), req), sdk.CodeConflict, "Configure with generation %d after a higher one", generation)
+		wantCode(t, d.Configure(t.Context(), req), sdk.CodeConflict, "Configure with generation %d after a higher one",
+			generation)
 	}
 	return []Check{
 		{"configure/older-generation", "I7: Configure refuses an older generation of the cluster", func(t T) {
@@ -111,18 +119,21 @@ func generationChecks(open func(T) commonFixture) []Check {
 				t.Errorf("Configure with the current generation after an older one: %v", err)
 			}
 		}},
-		{"configure/older-generation-after-restart", "I7: a new process refuses an older generation of the cluster", func(t T) {
-			f := open(t)
-			f.request.Generation++
-			if err := f.driver.Configure(t.Context(), f.request); err != nil {
-				t.Fatalf("Configure with a newer generation: %v", err)
-			}
-			d := f.fresh(t)
-			refused(t, d, f.request, f.request.Generation-1)
-			if err := d.Configure(t.Context(), f.request); err != nil {
-				t.Errorf("Configure of a new process with the latest generation: %v", err)
-			}
-		}},
+		{
+			"configure/older-generation-after-restart", "I7: a new process refuses an older generation of the cluster",
+			func(t T) {
+				f := open(t)
+				f.request.Generation++
+				if err := f.driver.Configure(t.Context(), f.request); err != nil {
+					t.Fatalf("Configure with a newer generation: %v", err)
+				}
+				d := f.fresh(t)
+				refused(t, d, f.request, f.request.Generation-1)
+				if err := d.Configure(t.Context(), f.request); err != nil {
+					t.Errorf("Configure of a new process with the latest generation: %v", err)
+				}
+			},
+		},
 	}
 }
 
@@ -160,8 +171,15 @@ var (
 	driverName      = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
 	semanticVersion = regexp.MustCompile(`^v?[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$`)
 	capabilitiesOf  = map[sdk.Kind][]sdk.Capability{
-		sdk.KindCompute: {sdk.CapTargetRemoval, sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes},
-		sdk.KindTraffic: {sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge, sdk.CapLatencies, sdk.CapSticky},
+		sdk.KindCompute: {
+			sdk.CapTargetRemoval, sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence,
+			sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal,
+			sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes,
+		},
+		sdk.KindTraffic: {
+			sdk.CapTargetRemoval, sdk.CapHold, sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge,
+			sdk.CapLatencies, sdk.CapSticky,
+		},
 		sdk.KindMetrics: {sdk.CapTargetRemoval, sdk.CapWrite},
 	}
 )
@@ -268,7 +286,8 @@ func awaitEnd(t T, limit time.Duration, ended <-chan error, call string) {
 	}
 }
 
-// within runs a call with a time limit. The check fails if the call does not return even after its context was cancelled.
+// within runs a call with a time limit. The check fails if the call does not return even after its context was
+// cancelled.
 func within(t T, limit time.Duration, what string, call func(context.Context) error) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)

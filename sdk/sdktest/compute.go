@@ -12,10 +12,11 @@ import (
 // ComputeFixture has a configured compute driver and the specification of an instance. Each fixture has a target of its
 // own.
 type ComputeFixture struct {
-	Driver    sdk.Compute
-	Configure sdk.ConfigureRequest // the request that Driver was configured with; Generation is at least 2, so that an older one exists
-	Artifact  sdk.Artifact         // not pinned; empty for a driver whose instances have none
-	Config    json.RawMessage      // of the workload schema: an instance that runs until it is stopped
+	Driver sdk.Compute
+	// the request that Driver was configured with; Generation is at least 2, so that an older one exists
+	Configure sdk.ConfigureRequest
+	Artifact  sdk.Artifact    // not pinned; empty for a driver whose instances have none
+	Config    json.RawMessage // of the workload schema: an instance that runs until it is stopped
 
 	// The other fields are optional. A check that needs a missing one is skipped.
 
@@ -70,8 +71,10 @@ func ComputeChecks(open func(T) ComputeFixture) []Check {
 		return common
 	})
 	for _, group := range [][]computeCheck{
-		computeArtifacts, computeKeep, computeContent, computeEvidence, computeVersions, computeCreate, computeFailed, computeInterrupted, computeDestroy, computeRead,
-		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits, computeBackend,
+		computeArtifacts, computeKeep, computeContent, computeEvidence, computeVersions, computeCreate, computeFailed,
+		computeInterrupted, computeDestroy, computeRead,
+		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits,
+		computeBackend,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {
@@ -142,8 +145,8 @@ func (c *computeRun) pin() sdk.Artifact {
 	return a
 }
 
-// spec returns the specification of a new instance. The instance is destroyed after the check, whether it was created or
-// not.
+// spec returns the specification of a new instance. The instance is destroyed after the check, whether it was created
+// or not.
 func (c *computeRun) spec() sdk.InstanceSpec {
 	c.Helper()
 	spec := sdk.InstanceSpec{

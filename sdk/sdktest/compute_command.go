@@ -12,7 +12,8 @@ var computeCommand = []computeCheck{
 		c.needsCapability(sdk.CapCommand)
 		c.needs(c.Exits != nil, "Exits")
 		spec := c.spec()
-		if spec.Command = commandOf(c, c.Exits); len(spec.Command) == 0 {
+		spec.Command = commandOf(c, c.Exits)
+		if len(spec.Command) == 0 {
 			c.Skipf("not run: Exits has no attribute \"command\"")
 		}
 		first := c.create(spec)
@@ -46,7 +47,8 @@ var computeCommand = []computeCheck{
 		first := c.create(spec)
 		for _, timeout := range []time.Duration{time.Minute, time.Nanosecond} {
 			if result, err := commander.RunHealthCommand(c.Context(), ask, timeout); err != nil || result.Failure == "" {
-				c.Errorf("RunHealthCommand of Exits with the timeout %s: %+v, %v; want a failure and no error", timeout, result, err)
+				c.Errorf("RunHealthCommand of Exits with the timeout %s: %+v, %v; want a failure and no error",
+					timeout, result, err)
 			}
 		}
 		c.same("after health commands", c.running(spec.ID), first)

@@ -20,14 +20,17 @@ var computeContent = []computeCheck{
 			c.Errorf("ReadContent has written nothing")
 		}
 	}},
-	{"content/missing", "ReadContent of a missing artifact returns NotFound, before anything is written", func(c *computeRun) {
-		var out bytes.Buffer
-		err := c.reader().ReadContent(c.Context(), digest("never resolved"), &out)
-		wantCode(c, err, sdk.CodeNotFound, "ReadContent")
-		if out.Len() > 0 {
-			c.Errorf("%d bytes were written", out.Len())
-		}
-	}},
+	{
+		"content/missing", "ReadContent of a missing artifact returns NotFound, before anything is written",
+		func(c *computeRun) {
+			var out bytes.Buffer
+			err := c.reader().ReadContent(c.Context(), digest("never resolved"), &out)
+			wantCode(c, err, sdk.CodeNotFound, "ReadContent")
+			if out.Len() > 0 {
+				c.Errorf("%d bytes were written", out.Len())
+			}
+		},
+	},
 }
 
 // reader returns the driver as a ContentReader, if it declares the capability.

@@ -19,7 +19,8 @@ var computeCreate = []computeCheck{
 			c.Errorf("state is %q, want running; exit %+v", i.State, i.Exit)
 		}
 		if now := c.running(spec.ID); now.Fingerprint != i.Fingerprint {
-			c.Errorf("Inspect right after Create returns fingerprint %s, want that of Create: %s", now.Fingerprint, i.Fingerprint)
+			c.Errorf("Inspect right after Create returns fingerprint %s, want that of Create: %s",
+				now.Fingerprint, i.Fingerprint)
 		}
 		c.nothingHidden()
 		if i.Fingerprint == "" {
@@ -45,79 +46,92 @@ var computeCreate = []computeCheck{
 		}
 		c.nothingHidden()
 	}},
-	{"create/concurrent-same-id", "I4: 16 concurrent calls of Create with one id create one instance", func(c *computeRun) {
-		spec := c.spec()
-		var group sync.WaitGroup
-		made := make([]sdk.Instance, 16)
-		errs := make([]error, len(made))
-		for n := range made {
-			group.Go(func() { made[n], errs[n] = c.Driver.Create(c.Context(), spec) })
-		}
-		group.Wait()
-		for n := range made {
-			if errs[n] != nil {
-				c.Fatalf("concurrent Create: %v", errs[n])
+	{
+		"create/concurrent-same-id", "I4: 16 concurrent calls of Create with one id create one instance",
+		func(c *computeRun) {
+			spec := c.spec()
+			var group sync.WaitGroup
+			made := make([]sdk.Instance, 16)
+			errs := make([]error, len(made))
+			for n := range made {
+				group.Go(func() { made[n], errs[n] = c.Driver.Create(c.Context(), spec) })
 			}
-			c.same("a concurrent Create", made[n], made[0])
-		}
-		if _, ok := c.listed(spec.ID); !ok {
-			c.Errorf("List does not have the instance")
-		}
-		c.nothingHidden()
-	}},
-	{"create/concurrent-ids", "concurrent calls of Create with different ids create one instance each, with different addresses", func(c *computeRun) {
-		var group sync.WaitGroup
-		specs := make([]sdk.InstanceSpec, 6)
-		for n := range specs {
-			specs[n] = c.spec()
-		}
-		made, errs := make([]sdk.Instance, len(specs)), make([]error, len(specs))
-		for n := range specs {
-			group.Go(func() { made[n], errs[n] = c.Driver.Create(c.Context(), specs[n]) })
-		}
-		group.Wait()
-		taken := map[string]string{}
-		for n, spec := range specs {
-			if errs[n] != nil {
-				c.Fatalf("Create %s during other calls: %v", spec.ID, errs[n])
-			}
-			c.same("an instance created during other calls", c.running(spec.ID), made[n])
-			for port, address := range made[n].Addresses {
-				if other, ok := taken[address]; ok {
-					c.Errorf("port %q of %s has address %s, which %s has already", port, spec.ID, address, other)
+			group.Wait()
+			for n := range made {
+				if errs[n] != nil {
+					c.Fatalf("concurrent Create: %v", errs[n])
 				}
-				taken[address] = spec.ID
+				c.same("a concurrent Create", made[n], made[0])
 			}
-		}
-		c.nothingHidden()
-	}},
-	{"create/same-id-once-after-restart", "I4: a repeated Create in a new process returns the existing instance", func(c *computeRun) {
-		spec := c.spec()
-		first := c.create(spec)
-		c.reopen()
-		c.same("Create in a new process", c.create(spec), first)
-		found, ok := c.listed(spec.ID)
-		if !ok {
-			c.Fatalf("List of a new process does not have the instance")
-		}
-		c.same("List of a fresh process", found, first)
-		if found.State != sdk.StateRunning {
-			c.Errorf("state is %q after the process was replaced, want running", found.State)
-		}
-	}},
-	{"create/other-revision", "I3: Create of an id that exists with another revision is Conflict and changes nothing", func(c *computeRun) {
-		spec := c.spec()
-		first := c.create(spec)
-		other := spec
-		other.Revision, other.RevisionDigest = 2, digest("revision 2")
-		_, err := c.Driver.Create(c.Context(), other)
-		wantCode(c, err, sdk.CodeConflict, "Create with another revision")
-		now, err := c.Driver.Inspect(c.Context(), spec.ID)
-		if err != nil {
-			c.Fatalf("Inspect: %v", err)
-		}
-		c.same("after the refused Create", now, first)
-	}},
+			if _, ok := c.listed(spec.ID); !ok {
+				c.Errorf("List does not have the instance")
+			}
+			c.nothingHidden()
+		},
+	},
+	{
+		"create/concurrent-ids",
+		"concurrent calls of Create with different ids create one instance each, with different addresses",
+		func(c *computeRun) {
+			var group sync.WaitGroup
+			specs := make([]sdk.InstanceSpec, 6)
+			for n := range specs {
+				specs[n] = c.spec()
+			}
+			made, errs := make([]sdk.Instance, len(specs)), make([]error, len(specs))
+			for n := range specs {
+				group.Go(func() { made[n], errs[n] = c.Driver.Create(c.Context(), specs[n]) })
+			}
+			group.Wait()
+			taken := map[string]string{}
+			for n, spec := range specs {
+				if errs[n] != nil {
+					c.Fatalf("Create %s during other calls: %v", spec.ID, errs[n])
+				}
+				c.same("an instance created during other calls", c.running(spec.ID), made[n])
+				for port, address := range made[n].Addresses {
+					if other, ok := taken[address]; ok {
+						c.Errorf("port %q of %s has address %s, which %s has already", port, spec.ID, address, other)
+					}
+					taken[address] = spec.ID
+				}
+			}
+			c.nothingHidden()
+		},
+	},
+	{
+		"create/same-id-once-after-restart", "I4: a repeated Create in a new process returns the existing instance",
+		func(c *computeRun) {
+			spec := c.spec()
+			first := c.create(spec)
+			c.reopen()
+			c.same("Create in a new process", c.create(spec), first)
+			found, ok := c.listed(spec.ID)
+			if !ok {
+				c.Fatalf("List of a new process does not have the instance")
+			}
+			c.same("List of a fresh process", found, first)
+			if found.State != sdk.StateRunning {
+				c.Errorf("state is %q after the process was replaced, want running", found.State)
+			}
+		},
+	},
+	{
+		"create/other-revision",
+		"I3: Create of an id that exists with another revision is Conflict and changes nothing", func(c *computeRun) {
+			spec := c.spec()
+			first := c.create(spec)
+			other := spec
+			other.Revision, other.RevisionDigest = 2, digest("revision 2")
+			_, err := c.Driver.Create(c.Context(), other)
+			wantCode(c, err, sdk.CodeConflict, "Create with another revision")
+			now, err := c.Driver.Inspect(c.Context(), spec.ID)
+			if err != nil {
+				c.Fatalf("Inspect: %v", err)
+			}
+			c.same("after the refused Create", now, first)
+		},
+	},
 	{"create/destroyed-id", "I4: Create of a destroyed id is Conflict, also in a new process", func(c *computeRun) {
 		spec := c.spec()
 		c.create(spec)
@@ -131,53 +145,69 @@ var computeCreate = []computeCheck{
 		_, err = c.Driver.Create(c.Context(), spec)
 		wantCode(c, err, sdk.CodeConflict, "Create of a destroyed id in a new process")
 	}},
-	{"create/exited", "I4: Create of an instance that has exited returns it and does not start it again", func(c *computeRun) {
-		c.needs(c.Exits != nil, "Exits")
-		spec := c.spec()
-		spec.Config = c.Exits
-		first := c.create(spec)
-		c.exited(spec.ID)
-		again := c.create(spec)
-		c.same("Create after the exit", again, first)
-		if again.State != sdk.StateExited || again.Exit == nil {
-			c.Errorf("Create after the exit returns state %q, exit %+v; want exited: it must not run again", again.State, again.Exit)
-		}
-	}},
-	{"create/unknown-attribute", "Create refuses unknown attributes at their path and leaves nothing", func(c *computeRun) {
-		spec := c.spec()
-		spec.Config = withAttribute(c, spec.Config, "no_such_attribute", `1`)
-		_, err := c.Driver.Create(c.Context(), spec)
-		wantInvalid(c, err, "no_such_attribute")
-		c.nothingOf(spec.ID)
-	}},
-	{"check/schema", "CheckWorkload accepts a valid declaration without an instance, and refuses what the workload schema does not allow", func(c *computeRun) {
-		c.needsCapability(sdk.CapCheck)
-		checker, ok := c.Driver.(sdk.WorkloadChecker)
-		if !ok {
-			c.Fatalf("the driver declares capability %q but does not implement sdk.WorkloadChecker", sdk.CapCheck)
-		}
-		spec := c.spec()
-		check := func(config json.RawMessage) error {
-			return checker.CheckWorkload(c.Context(), sdk.InstanceSpec{Service: spec.Service, Artifact: spec.Artifact, Config: config, Ports: spec.Ports, Resources: spec.Resources})
-		}
-		if err := check(spec.Config); err != nil {
-			c.Errorf("CheckWorkload of a valid declaration: %v", err)
-		}
-		checkRefusals(c, refusals(c, describe(c.Context(), c, c.Driver).Workload, c.Config), check)
-	}},
-	{"create/schema", "Create refuses a configuration that the workload schema does not allow, and leaves nothing", func(c *computeRun) {
-		spec := c.spec()
-		schema := describe(c.Context(), c, c.Driver).Workload
-		checkRefusals(c, refusals(c, schema, c.Config), func(config json.RawMessage) error {
-			refused := spec
-			refused.Config = config
-			_, err := c.Driver.Create(c.Context(), refused)
-			return err
-		})
-		c.nothingOf(spec.ID)
-		c.create(spec)
-		c.running(spec.ID)
-	}},
+	{
+		"create/exited", "I4: Create of an instance that has exited returns it and does not start it again",
+		func(c *computeRun) {
+			c.needs(c.Exits != nil, "Exits")
+			spec := c.spec()
+			spec.Config = c.Exits
+			first := c.create(spec)
+			c.exited(spec.ID)
+			again := c.create(spec)
+			c.same("Create after the exit", again, first)
+			if again.State != sdk.StateExited || again.Exit == nil {
+				c.Errorf("Create after the exit returns state %q, exit %+v; want exited: it must not run again",
+					again.State, again.Exit)
+			}
+		},
+	},
+	{
+		"create/unknown-attribute", "Create refuses unknown attributes at their path and leaves nothing",
+		func(c *computeRun) {
+			spec := c.spec()
+			spec.Config = withAttribute(c, spec.Config, "no_such_attribute", `1`)
+			_, err := c.Driver.Create(c.Context(), spec)
+			wantInvalid(c, err, "no_such_attribute")
+			c.nothingOf(spec.ID)
+		},
+	},
+	{
+		"check/schema",
+		"CheckWorkload accepts a valid declaration without an instance, and refuses what the workload schema does not allow",
+		func(c *computeRun) {
+			c.needsCapability(sdk.CapCheck)
+			checker, ok := c.Driver.(sdk.WorkloadChecker)
+			if !ok {
+				c.Fatalf("the driver declares capability %q but does not implement sdk.WorkloadChecker", sdk.CapCheck)
+			}
+			spec := c.spec()
+			check := func(config json.RawMessage) error {
+				return checker.CheckWorkload(c.Context(), sdk.InstanceSpec{
+					Service: spec.Service, Artifact: spec.Artifact, Config: config, Ports: spec.Ports, Resources: spec.Resources,
+				})
+			}
+			if err := check(spec.Config); err != nil {
+				c.Errorf("CheckWorkload of a valid declaration: %v", err)
+			}
+			checkRefusals(c, refusals(c, describe(c.Context(), c, c.Driver).Workload, c.Config), check)
+		},
+	},
+	{
+		"create/schema", "Create refuses a configuration that the workload schema does not allow, and leaves nothing",
+		func(c *computeRun) {
+			spec := c.spec()
+			schema := describe(c.Context(), c, c.Driver).Workload
+			checkRefusals(c, refusals(c, schema, c.Config), func(config json.RawMessage) error {
+				refused := spec
+				refused.Config = config
+				_, err := c.Driver.Create(c.Context(), refused)
+				return err
+			})
+			c.nothingOf(spec.ID)
+			c.create(spec)
+			c.running(spec.ID)
+		},
+	},
 }
 
 // exited waits until the driver reports that an instance has exited.
@@ -186,7 +216,8 @@ func (c *computeRun) exited(id string) sdk.Instance {
 	var i sdk.Instance
 	eventually(c, c.patience(), "the instance exits", func() bool {
 		var err error
-		if i, err = c.Driver.Inspect(c.Context(), id); err != nil {
+		i, err = c.Driver.Inspect(c.Context(), id)
+		if err != nil {
 			c.Fatalf("Inspect %s: %v", id, err)
 		}
 		return i.State == sdk.StateExited

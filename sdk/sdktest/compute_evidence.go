@@ -12,31 +12,36 @@ import (
 var evidenceKinds = []sdk.EvidenceKind{sdk.EvidenceSignature, sdk.EvidenceBill}
 
 var computeEvidence = []computeCheck{
-	{"evidence/attached", "FindEvidence returns the same evidence each time, and only the requested kinds", func(c *computeRun) {
-		finder, pinned := c.finder()
-		all := c.evidence(finder, pinned, evidenceKinds...)
-		if len(all) == 0 {
-			c.Fatalf("no evidence is found for %s", pinned.Source)
-		}
-		for _, e := range all {
-			if !slices.Contains(evidenceKinds, e.Kind) || e.Type == "" || strings.Contains(e.Type, ";") {
-				c.Errorf("evidence has kind %q and type %q; want a kind of the sdk and a media type without parameters", e.Kind, e.Type)
+	{
+		"evidence/attached", "FindEvidence returns the same evidence each time, and only the requested kinds",
+		func(c *computeRun) {
+			finder, pinned := c.finder()
+			all := c.evidence(finder, pinned, evidenceKinds...)
+			if len(all) == 0 {
+				c.Fatalf("no evidence is found for %s", pinned.Source)
 			}
-			if len(e.Data) == 0 && (e.Type != sdk.TypeDetached || len(e.Signature) == 0) {
-				c.Errorf("evidence of kind %q and type %q has no data", e.Kind, e.Type)
+			for _, e := range all {
+				if !slices.Contains(evidenceKinds, e.Kind) || e.Type == "" || strings.Contains(e.Type, ";") {
+					c.Errorf("evidence has kind %q and type %q; want a kind of the sdk and a media type without parameters",
+						e.Kind, e.Type)
+				}
+				if len(e.Data) == 0 && (e.Type != sdk.TypeDetached || len(e.Signature) == 0) {
+					c.Errorf("evidence of kind %q and type %q has no data", e.Kind, e.Type)
+				}
+				if !digestPattern.MatchString(e.Digest) {
+					c.Errorf("evidence has digest %q, want sha256: and 64 hexadecimal digits", e.Digest)
+				}
 			}
-			if !digestPattern.MatchString(e.Digest) {
-				c.Errorf("evidence has digest %q, want sha256: and 64 hexadecimal digits", e.Digest)
+			for _, kind := range evidenceKinds {
+				want := slices.DeleteFunc(slices.Clone(all), func(e sdk.Evidence) bool { return e.Kind != kind })
+				got := c.evidence(finder, pinned, kind)
+				if len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
+					c.Errorf("FindEvidence of kind %q returns %d pieces, but of all kinds %d of this kind, or different ones",
+						kind, len(got), len(want))
+				}
 			}
-		}
-		for _, kind := range evidenceKinds {
-			want := slices.DeleteFunc(slices.Clone(all), func(e sdk.Evidence) bool { return e.Kind != kind })
-			got := c.evidence(finder, pinned, kind)
-			if len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
-				c.Errorf("FindEvidence of kind %q returns %d pieces, but of all kinds %d of this kind, or different ones", kind, len(got), len(want))
-			}
-		}
-	}},
+		},
+	},
 	{"evidence/none", "an artifact without evidence is not an error", func(c *computeRun) {
 		c.needsCapability(sdk.CapEvidence)
 		finder, _ := c.Driver.(sdk.EvidenceFinder)
@@ -72,7 +77,9 @@ func (c *computeRun) finder() (sdk.EvidenceFinder, sdk.Artifact) {
 	return finder, pinned
 }
 
-func (c *computeRun) evidence(finder sdk.EvidenceFinder, artifact sdk.Artifact, kinds ...sdk.EvidenceKind) []sdk.Evidence {
+func (c *computeRun) evidence(
+	finder sdk.EvidenceFinder, artifact sdk.Artifact, kinds ...sdk.EvidenceKind,
+) []sdk.Evidence {
 	c.Helper()
 	var found []sdk.Evidence
 	err := finder.FindEvidence(c.Context(), artifact, kinds, func(e sdk.Evidence) error {

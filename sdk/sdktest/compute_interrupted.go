@@ -31,41 +31,52 @@ var computeInterrupted = []computeCheck{
 			c.Errorf("List does not have the instance")
 		}
 	}},
-	{"create/cancelled-inside", "I4: a Create that is cancelled at any time returns soon; when repeated, it creates one instance", func(c *computeRun) {
-		c.atMoments(c.created(), func(spec sdk.InstanceSpec, after time.Duration) {
-			c.cancelled("Create", after, func(ctx context.Context) error {
-				_, err := c.Driver.Create(ctx, spec)
-				return err
+	{
+		"create/cancelled-inside",
+		"I4: a Create that is cancelled at any time returns soon; when repeated, it creates one instance",
+		func(c *computeRun) {
+			c.atMoments(c.created(), func(spec sdk.InstanceSpec, after time.Duration) {
+				c.cancelled("Create", after, func(ctx context.Context) error {
+					_, err := c.Driver.Create(ctx, spec)
+					return err
+				})
+				c.completeCreate(spec)
 			})
-			c.completeCreate(spec)
-		})
-	}},
-	{"create/cancelled-then-destroyed", "I4: after a cancelled Create, Destroy leaves nothing, and no instance appears later", func(c *computeRun) {
-		took := c.created()
-		c.atMoments(took, func(spec sdk.InstanceSpec, after time.Duration) {
-			c.cancelled("Create", after, func(ctx context.Context) error {
-				_, err := c.Driver.Create(ctx, spec)
-				return err
+		},
+	},
+	{
+		"create/cancelled-then-destroyed",
+		"I4: after a cancelled Create, Destroy leaves nothing, and no instance appears later", func(c *computeRun) {
+			took := c.created()
+			c.atMoments(took, func(spec sdk.InstanceSpec, after time.Duration) {
+				c.cancelled("Create", after, func(ctx context.Context) error {
+					_, err := c.Driver.Create(ctx, spec)
+					return err
+				})
+				c.destroy(spec.ID)
+				c.nothingOf(spec.ID)
+				throughout(c, max(took, c.aWhile()/10), "the destroyed instance does not appear again", func() bool {
+					_, there := c.listed(spec.ID)
+					return !there
+				})
+				c.nothingHidden()
 			})
-			c.destroy(spec.ID)
-			c.nothingOf(spec.ID)
-			throughout(c, max(took, c.aWhile()/10), "the destroyed instance does not appear again", func() bool {
-				_, there := c.listed(spec.ID)
-				return !there
+		},
+	},
+	{
+		"create/crash-inside",
+		"I4: if the driver is killed during Create, it leaves nothing, or an instance that the next Create returns",
+		func(c *computeRun) {
+			c.needs(c.Reopen != nil, "Reopen")
+			c.atMoments(c.created(), func(spec sdk.InstanceSpec, after time.Duration) {
+				c.crashed(after, func(ctx context.Context, d sdk.Compute) error {
+					_, err := d.Create(ctx, spec)
+					return err
+				})
+				c.completeCreate(spec)
 			})
-			c.nothingHidden()
-		})
-	}},
-	{"create/crash-inside", "I4: if the driver is killed during Create, it leaves nothing, or an instance that the next Create returns", func(c *computeRun) {
-		c.needs(c.Reopen != nil, "Reopen")
-		c.atMoments(c.created(), func(spec sdk.InstanceSpec, after time.Duration) {
-			c.crashed(after, func(ctx context.Context, d sdk.Compute) error {
-				_, err := d.Create(ctx, spec)
-				return err
-			})
-			c.completeCreate(spec)
-		})
-	}},
+		},
+	},
 	{"create/crash-then-destroyed", "I4: after a crash during Create, Destroy leaves nothing", func(c *computeRun) {
 		c.needs(c.Reopen != nil, "Reopen")
 		c.atMoments(c.created(), func(spec sdk.InstanceSpec, after time.Duration) {
@@ -77,55 +88,67 @@ var computeInterrupted = []computeCheck{
 			c.nothingOf(spec.ID)
 		})
 	}},
-	{"create/racing-destroy", "I4: concurrent Create and Destroy of one id leave a complete instance or none", func(c *computeRun) {
-		for range c.rounds() {
-			spec := c.spec()
-			var group sync.WaitGroup
-			var createErr, destroyErr error
-			group.Go(func() { _, createErr = c.Driver.Create(c.Context(), spec) })
-			group.Go(func() { destroyErr = c.Driver.Destroy(c.Context(), spec.ID, time.Second) })
-			group.Wait()
-			if createErr != nil && sdk.CodeOf(createErr) != sdk.CodeConflict {
-				c.Errorf("Create during Destroy: %v (code %q), want no error or code %q", createErr, sdk.CodeOf(createErr), sdk.CodeConflict)
+	{
+		"create/racing-destroy", "I4: concurrent Create and Destroy of one id leave a complete instance or none",
+		func(c *computeRun) {
+			for range c.rounds() {
+				spec := c.spec()
+				var group sync.WaitGroup
+				var createErr, destroyErr error
+				group.Go(func() { _, createErr = c.Driver.Create(c.Context(), spec) })
+				group.Go(func() { destroyErr = c.Driver.Destroy(c.Context(), spec.ID, time.Second) })
+				group.Wait()
+				if createErr != nil && sdk.CodeOf(createErr) != sdk.CodeConflict {
+					c.Errorf("Create during Destroy: %v (code %q), want no error or code %q",
+						createErr, sdk.CodeOf(createErr), sdk.CodeConflict)
+				}
+				if destroyErr != nil {
+					c.Errorf("Destroy during Create: %v", destroyErr)
+				}
+				c.nothingHidden()
+				c.destroy(spec.ID)
+				c.nothingOf(spec.ID)
 			}
-			if destroyErr != nil {
-				c.Errorf("Destroy during Create: %v", destroyErr)
-			}
-			c.nothingHidden()
-			c.destroy(spec.ID)
-			c.nothingOf(spec.ID)
-		}
-	}},
-	{"destroy/cancelled", "I4: a Destroy that is cancelled at any time returns soon; when repeated, it leaves nothing", func(c *computeRun) {
-		grace := time.Second
-		if c.Stubborn != nil {
-			grace = c.patience() // long enough that only the cancellation can end the wait
-		}
-		c.atMoments(c.destroyed(), func(spec sdk.InstanceSpec, after time.Duration) {
+		},
+	},
+	{
+		"destroy/cancelled",
+		"I4: a Destroy that is cancelled at any time returns soon; when repeated, it leaves nothing", func(c *computeRun) {
+			grace := time.Second
 			if c.Stubborn != nil {
-				spec.Config = c.Stubborn
+				grace = c.patience() // long enough that only the cancellation can end the wait
 			}
-			c.create(spec)
-			c.awaitStubborn(spec.ID)
-			c.cancelled("Destroy", after, func(ctx context.Context) error { return c.Driver.Destroy(ctx, spec.ID, grace) })
-			err := within(c, c.patience(), "a repeated Destroy", func(ctx context.Context) error { return c.Driver.Destroy(ctx, spec.ID, 0) })
-			if err != nil {
-				c.Errorf("Destroy after a cancelled one: %v", err)
-			}
-			c.nothingOf(spec.ID)
-		})
-	}},
-	{"destroy/crash-inside", "I4: if the driver is killed during Destroy, a repeated Destroy removes the instance", func(c *computeRun) {
-		c.needs(c.Reopen != nil, "Reopen")
-		c.atMoments(c.destroyed(), func(spec sdk.InstanceSpec, after time.Duration) {
-			c.create(spec)
-			c.crashed(after, func(ctx context.Context, d sdk.Compute) error { return d.Destroy(ctx, spec.ID, time.Second) })
-			c.destroy(spec.ID)
-			c.nothingOf(spec.ID)
-			_, err := c.Driver.Create(c.Context(), spec)
-			wantCode(c, err, sdk.CodeConflict, "Create of an id whose Destroy a crash interrupted")
-		})
-	}},
+			c.atMoments(c.destroyed(), func(spec sdk.InstanceSpec, after time.Duration) {
+				if c.Stubborn != nil {
+					spec.Config = c.Stubborn
+				}
+				c.create(spec)
+				c.awaitStubborn(spec.ID)
+				c.cancelled("Destroy", after, func(ctx context.Context) error { return c.Driver.Destroy(ctx, spec.ID, grace) })
+				err := within(c, c.patience(), "a repeated Destroy", func(ctx context.Context) error {
+					return c.Driver.Destroy(ctx, spec.ID, 0)
+				})
+				if err != nil {
+					c.Errorf("Destroy after a cancelled one: %v", err)
+				}
+				c.nothingOf(spec.ID)
+			})
+		},
+	},
+	{
+		"destroy/crash-inside", "I4: if the driver is killed during Destroy, a repeated Destroy removes the instance",
+		func(c *computeRun) {
+			c.needs(c.Reopen != nil, "Reopen")
+			c.atMoments(c.destroyed(), func(spec sdk.InstanceSpec, after time.Duration) {
+				c.create(spec)
+				c.crashed(after, func(ctx context.Context, d sdk.Compute) error { return d.Destroy(ctx, spec.ID, time.Second) })
+				c.destroy(spec.ID)
+				c.nothingOf(spec.ID)
+				_, err := c.Driver.Create(c.Context(), spec)
+				wantCode(c, err, sdk.CodeConflict, "Create of an id whose Destroy a crash interrupted")
+			})
+		},
+	},
 	{"destroy/stubborn", "Destroy kills an instance that still runs after the grace period", func(c *computeRun) {
 		c.needs(c.Stubborn != nil, "Stubborn")
 		spec := c.spec()
@@ -137,7 +160,8 @@ var computeInterrupted = []computeCheck{
 			return c.Driver.Destroy(ctx, spec.ID, time.Second)
 		})
 		if took := time.Since(began); err != nil || took < time.Second {
-			c.Errorf("Destroy with a grace period of 1s took %s, %v; want it to wait for 1s, and then to kill the instance", took, err)
+			c.Errorf("Destroy with a grace period of 1s took %s, %v; want it to wait for 1s, and then to kill the instance",
+				took, err)
 		}
 		c.nothingOf(spec.ID)
 	}},
@@ -196,12 +220,15 @@ func (c *computeRun) cancelled(what string, after time.Duration, call func(conte
 // crashed replaces the driver's process while the call is running.
 func (c *computeRun) crashed(after time.Duration, call func(context.Context, sdk.Compute) error) {
 	c.Helper()
-	c.Driver = crashedDuring(c, &c.Harness, c.Driver, c.Crash, func(T) sdk.Compute { c.reopen(); return c.Driver }, after, call)
+	c.Driver = crashedDuring(c, &c.Harness, c.Driver, c.Crash, func(T) sdk.Compute { c.reopen(); return c.Driver },
+		after, call)
 }
 
 // crashedDuring replaces a driver's process while the call is running, and returns the new driver. Without crash, it
 // cancels the call, waits until it returns, and reopens the driver: the call is interrupted as well.
-func crashedDuring[D any](t T, h *Harness, driver D, crash, reopen func(T) D, after time.Duration, call func(context.Context, D) error) D {
+func crashedDuring[D any](
+	t T, h *Harness, driver D, crash, reopen func(T) D, after time.Duration, call func(context.Context, D) error,
+) D {
 	t.Helper()
 	if crash == nil {
 		interrupted(t, "a call", after, h.soon(), func(ctx context.Context) error { return call(ctx, driver) })

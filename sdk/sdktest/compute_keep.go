@@ -23,7 +23,8 @@ var computeKeep = []computeCheck{
 				c.Fatalf("ImportArtifact: %v", err)
 			}
 		}
-		if pinned.Source = c.Gone.Source; pinned.Source == "" {
+		pinned.Source = c.Gone.Source
+		if pinned.Source == "" {
 			pinned.Source = c.Artifact.Source + "-that-is-gone"
 		}
 		if err := c.Driver.Fetch(c.Context(), pinned, nil); err != nil {
@@ -37,43 +38,50 @@ var computeKeep = []computeCheck{
 			c.Errorf("the export of the imported artifact differs from the first export")
 		}
 	}},
-	{"artifact/export-missing", "ExportArtifact of a missing artifact returns NotFound, before anything is written", func(c *computeRun) {
-		var out bytes.Buffer
-		err := c.keeper().ExportArtifact(c.Context(), digest("never resolved"), &out)
-		wantCode(c, err, sdk.CodeNotFound, "ExportArtifact")
-		if out.Len() > 0 {
-			c.Errorf("%d bytes were written", out.Len())
-		}
-	}},
-	{"artifact/import-wrong", "ImportArtifact refuses data that does not match the digest with InvalidConfig, and keeps nothing of it", func(c *computeRun) {
-		keeper, pinned := c.keeper(), c.pin()
-		data := c.export(keeper, pinned.Digest)
-		c.removeFetched()
-		changed := bytes.Clone(data)
-		changed[len(changed)/2] ^= 1
-		other := "sha256:" + strings.Repeat("0", 64)
-		for what, try := range map[string]struct {
-			digest string
-			data   io.Reader
-		}{
-			"changed":           {pinned.Digest, bytes.NewReader(changed)},
-			"cut off":           {pinned.Digest, bytes.NewReader(data[:len(data)/2])},
-			"empty":             {pinned.Digest, bytes.NewReader(nil)},
-			"of another digest": {other, bytes.NewReader(data)},
-			"without a digest":  {"", bytes.NewReader(data)},
-		} {
-			err := keeper.ImportArtifact(c.Context(), try.digest, try.data)
-			wantCode(c, err, sdk.CodeInvalidConfig, "an import that is %s", what)
-		}
-		half := io.MultiReader(bytes.NewReader(data[:len(data)/2]), broken{})
-		if err := keeper.ImportArtifact(c.Context(), pinned.Digest, half); err == nil {
-			c.Errorf("an import that fails halfway reports success")
-		}
-		for _, digest := range []string{pinned.Digest, other} {
-			err := keeper.ExportArtifact(c.Context(), digest, io.Discard)
-			wantCode(c, err, sdk.CodeNotFound, "ExportArtifact after refused imports of %s", digest)
-		}
-	}},
+	{
+		"artifact/export-missing", "ExportArtifact of a missing artifact returns NotFound, before anything is written",
+		func(c *computeRun) {
+			var out bytes.Buffer
+			err := c.keeper().ExportArtifact(c.Context(), digest("never resolved"), &out)
+			wantCode(c, err, sdk.CodeNotFound, "ExportArtifact")
+			if out.Len() > 0 {
+				c.Errorf("%d bytes were written", out.Len())
+			}
+		},
+	},
+	{
+		"artifact/import-wrong",
+		"ImportArtifact refuses data that does not match the digest with InvalidConfig, and keeps nothing of it",
+		func(c *computeRun) {
+			keeper, pinned := c.keeper(), c.pin()
+			data := c.export(keeper, pinned.Digest)
+			c.removeFetched()
+			changed := bytes.Clone(data)
+			changed[len(changed)/2] ^= 1
+			other := "sha256:" + strings.Repeat("0", 64)
+			for what, try := range map[string]struct {
+				digest string
+				data   io.Reader
+			}{
+				"changed":           {pinned.Digest, bytes.NewReader(changed)},
+				"cut off":           {pinned.Digest, bytes.NewReader(data[:len(data)/2])},
+				"empty":             {pinned.Digest, bytes.NewReader(nil)},
+				"of another digest": {other, bytes.NewReader(data)},
+				"without a digest":  {"", bytes.NewReader(data)},
+			} {
+				err := keeper.ImportArtifact(c.Context(), try.digest, try.data)
+				wantCode(c, err, sdk.CodeInvalidConfig, "an import that is %s", what)
+			}
+			half := io.MultiReader(bytes.NewReader(data[:len(data)/2]), broken{})
+			if err := keeper.ImportArtifact(c.Context(), pinned.Digest, half); err == nil {
+				c.Errorf("an import that fails halfway reports success")
+			}
+			for _, digest := range []string{pinned.Digest, other} {
+				err := keeper.ExportArtifact(c.Context(), digest, io.Discard)
+				wantCode(c, err, sdk.CodeNotFound, "ExportArtifact after refused imports of %s", digest)
+			}
+		},
+	},
 }
 
 // broken is a reader that fails.

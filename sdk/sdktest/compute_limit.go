@@ -19,111 +19,129 @@ var computeLimits = []computeCheck{
 		c.create(long)
 		c.running(long.ID)
 		for _, id := range []string{
-			".", "..", "../outside", "a/b", `a\b`, "-rf", " ", "a\nb", "żółw", "A" + newID(""), "${instance.id}", strings.Repeat("x", 1000),
+			".", "..", "../outside", "a/b", `a\b`, "-rf", " ", "a\nb", "żółw", "A" + newID(""), "${instance.id}",
+			strings.Repeat("x", 1000),
 		} {
 			spec := c.spec()
 			spec.ID = id
 			c.wholeOrRefused(spec, "id "+clip(id))
 		}
 	}},
-	{"limits/env", "an environment of any size is accepted completely, or refused with InvalidConfig, leaving nothing", func(c *computeRun) {
-		line := strings.Repeat("x", 1023)
-		for _, kib := range []int{100, 1024} {
-			spec := c.spec()
-			if c.Shows != nil {
-				spec.Config = c.Shows
-			}
-			lines := make([]string, kib)
-			for n := range lines {
-				lines[n] = line
-			}
-			spec.Env = map[string]string{"CONFORMANCE": strings.Join(lines, "\n")}
-			if made := c.wholeOrRefused(spec, "a large environment"); !made {
-				continue
-			}
-			if c.Shows != nil && (c.Written != nil || c.declares(sdk.CapLogs)) {
-				c.shows(spec.ID, lines)
-			}
-			c.destroy(spec.ID)
-		}
-	}},
-	{"limits/empty", "empty arguments are refused or have no effect; they do not cause an internal error", func(c *computeRun) {
-		nameless := c.spec()
-		nameless.ID = ""
-		calls := map[string]func(context.Context) error{
-			"Create":               func(ctx context.Context) error { _, err := c.Driver.Create(ctx, sdk.InstanceSpec{}); return err },
-			"Create without an id": func(ctx context.Context) error { _, err := c.Driver.Create(ctx, nameless); return err },
-			"Inspect":              func(ctx context.Context) error { _, err := c.Driver.Inspect(ctx, ""); return err },
-			"Resolve": func(ctx context.Context) error {
-				a, err := c.Driver.Resolve(ctx, sdk.Artifact{})
-				if err == nil && a == (sdk.Artifact{}) {
-					err = sdk.NotFound("the driver needs no artifact")
+	{
+		"limits/env", "an environment of any size is accepted completely, or refused with InvalidConfig, leaving nothing",
+		func(c *computeRun) {
+			line := strings.Repeat("x", 1023)
+			for _, kib := range []int{100, 1024} {
+				spec := c.spec()
+				if c.Shows != nil {
+					spec.Config = c.Shows
 				}
-				return err
-			},
-		}
-		for what, call := range calls {
-			err := within(c, c.patience(), what, recoverPanic(call))
-			if code := sdk.CodeOf(err); code != sdk.CodeInvalidConfig && code != sdk.CodeNotFound {
-				c.Errorf("%s with empty arguments: %v (code %q), want code %q or %q", what, err, code, sdk.CodeInvalidConfig, sdk.CodeNotFound)
-			}
-		}
-		enough := errors.New("enough")
-		calls = map[string]func(context.Context) error{
-			"Destroy": func(ctx context.Context) error { return c.Driver.Destroy(ctx, "", 0) },
-			"List":    func(ctx context.Context) error { _, err := c.Driver.List(ctx, ""); return err },
-		}
-		if c.declares(sdk.CapUsage) {
-			calls["Usage"] = func(ctx context.Context) error {
-				err := c.Driver.Usage(ctx, 0, func([]sdk.Usage) error { return enough })
-				if errors.Is(err, enough) {
-					return nil
+				lines := make([]string, kib)
+				for n := range lines {
+					lines[n] = line
 				}
-				return err
+				spec.Env = map[string]string{"CONFORMANCE": strings.Join(lines, "\n")}
+				if made := c.wholeOrRefused(spec, "a large environment"); !made {
+					continue
+				}
+				if c.Shows != nil && (c.Written != nil || c.declares(sdk.CapLogs)) {
+					c.shows(spec.ID, lines)
+				}
+				c.destroy(spec.ID)
 			}
-		}
-		for what, call := range calls {
-			err := within(c, c.patience(), what, recoverPanic(call))
-			if err != nil && sdk.CodeOf(err) != sdk.CodeInvalidConfig {
-				c.Errorf("%s with empty arguments: %v (code %q), want no error or code %q", what, err, sdk.CodeOf(err), sdk.CodeInvalidConfig)
+		},
+	},
+	{
+		"limits/empty", "empty arguments are refused or have no effect; they do not cause an internal error",
+		func(c *computeRun) {
+			nameless := c.spec()
+			nameless.ID = ""
+			calls := map[string]func(context.Context) error{
+				"Create": func(ctx context.Context) error {
+					_, err := c.Driver.Create(ctx, sdk.InstanceSpec{})
+					return err
+				},
+				"Create without an id": func(ctx context.Context) error { _, err := c.Driver.Create(ctx, nameless); return err },
+				"Inspect":              func(ctx context.Context) error { _, err := c.Driver.Inspect(ctx, ""); return err },
+				"Resolve": func(ctx context.Context) error {
+					a, err := c.Driver.Resolve(ctx, sdk.Artifact{})
+					if err == nil && a == (sdk.Artifact{}) {
+						err = sdk.NotFound("the driver needs no artifact")
+					}
+					return err
+				},
 			}
-		}
-		c.nothingHidden()
-	}},
-	{"leaks/process", "destroyed instances leave no open files, child processes or threads in the driver's process", func(c *computeRun) {
-		if c.Footprint == nil {
-			c.Skipf("not run: the fixture has no Footprint")
-		}
-		c.createAndDestroy(3)
-		before := c.Footprint(c)
-		c.createAndDestroy(8)
-		var after int
-		eventually(c, c.patience(), "the driver's process has as many files, children and threads as before", func() bool {
-			after = c.Footprint(c)
-			return after <= before+4 // the runtime may start a few threads
-		})
-	}},
-	{"leaks/state-directory", "a destroyed instance leaves at most its tombstone in the state directory", func(c *computeRun) {
-		if c.Configure.StateDir == "" {
-			c.Skipf("not run: the fixture has no state directory")
-		}
-		rounds := c.rounds()
-		c.createAndDestroy(1)
-		before := countFiles(c, c.Configure.StateDir)
-		c.createAndDestroy(rounds)
-		var left int
-		tidy := func() bool { // the driver may still be writing
-			left = countFiles(c, c.Configure.StateDir) - before
-			return left <= rounds
-		}
-		for deadline := time.Now().Add(c.patience()); !tidy() && time.Now().Before(deadline); {
-			pause := time.NewTimer(c.aWhile() / 20)
-			<-pause.C
-		}
-		if left > rounds {
-			c.Errorf("%d destroyed instances left %d files and directories", rounds, left)
-		}
-	}},
+			for what, call := range calls {
+				err := within(c, c.patience(), what, recoverPanic(call))
+				if code := sdk.CodeOf(err); code != sdk.CodeInvalidConfig && code != sdk.CodeNotFound {
+					c.Errorf("%s with empty arguments: %v (code %q), want code %q or %q",
+						what, err, code, sdk.CodeInvalidConfig, sdk.CodeNotFound)
+				}
+			}
+			enough := errors.New("enough")
+			calls = map[string]func(context.Context) error{
+				"Destroy": func(ctx context.Context) error { return c.Driver.Destroy(ctx, "", 0) },
+				"List":    func(ctx context.Context) error { _, err := c.Driver.List(ctx, ""); return err },
+			}
+			if c.declares(sdk.CapUsage) {
+				calls["Usage"] = func(ctx context.Context) error {
+					err := c.Driver.Usage(ctx, 0, func([]sdk.Usage) error { return enough })
+					if errors.Is(err, enough) {
+						return nil
+					}
+					return err
+				}
+			}
+			for what, call := range calls {
+				err := within(c, c.patience(), what, recoverPanic(call))
+				if err != nil && sdk.CodeOf(err) != sdk.CodeInvalidConfig {
+					c.Errorf("%s with empty arguments: %v (code %q), want no error or code %q",
+						what, err, sdk.CodeOf(err), sdk.CodeInvalidConfig)
+				}
+			}
+			c.nothingHidden()
+		},
+	},
+	{
+		"leaks/process", "destroyed instances leave no open files, child processes or threads in the driver's process",
+		func(c *computeRun) {
+			if c.Footprint == nil {
+				c.Skipf("not run: the fixture has no Footprint")
+			}
+			c.createAndDestroy(3)
+			before := c.Footprint(c)
+			c.createAndDestroy(8)
+			var after int
+			eventually(c, c.patience(), "the driver's process has as many files, children and threads as before", func() bool {
+				after = c.Footprint(c)
+				return after <= before+4 // the runtime may start a few threads
+			})
+		},
+	},
+	{
+		"leaks/state-directory", "a destroyed instance leaves at most its tombstone in the state directory",
+		func(c *computeRun) {
+			if c.Configure.StateDir == "" {
+				c.Skipf("not run: the fixture has no state directory")
+			}
+			rounds := c.rounds()
+			c.createAndDestroy(1)
+			before := countFiles(c, c.Configure.StateDir)
+			c.createAndDestroy(rounds)
+			var left int
+			tidy := func() bool { // the driver may still be writing
+				left = countFiles(c, c.Configure.StateDir) - before
+				return left <= rounds
+			}
+			for deadline := time.Now().Add(c.patience()); !tidy() && time.Now().Before(deadline); {
+				pause := time.NewTimer(c.aWhile() / 20)
+				<-pause.C
+			}
+			if left > rounds {
+				c.Errorf("%d destroyed instances left %d files and directories", rounds, left)
+			}
+		},
+	},
 }
 
 // wholeOrRefused checks that Create creates exactly the specified instance, or refuses it and leaves nothing.

@@ -53,7 +53,8 @@ var computeLogs = []computeCheck{
 			return len(before) >= 6
 		})
 		c.reopen()
-		if after := c.output(spec.ID, ""); !slices.Equal(slices.Sorted(slices.Values(after)), slices.Sorted(slices.Values(before))) {
+		if after := c.output(spec.ID, ""); !slices.Equal(slices.Sorted(slices.Values(after)),
+			slices.Sorted(slices.Values(before))) {
 			c.Errorf("a new process returns the lines %q, want %q", after, before)
 		}
 	}},

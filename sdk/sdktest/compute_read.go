@@ -49,26 +49,29 @@ var computeRead = []computeCheck{
 		}
 		c.same("after Configure", i, made)
 	}},
-	{"fingerprint/stable", "I3: the fingerprint is stable, and different instances have different fingerprints", func(c *computeRun) {
-		one, two := c.spec(), c.spec()
-		two.Env = map[string]string{"CONFORMANCE": "two"}
-		first, second := c.create(one), c.create(two)
-		if first.Fingerprint == second.Fingerprint {
-			c.Errorf("instances with different environments have the same fingerprint, %s", first.Fingerprint)
-		}
-		for range 3 {
+	{
+		"fingerprint/stable", "I3: the fingerprint is stable, and different instances have different fingerprints",
+		func(c *computeRun) {
+			one, two := c.spec(), c.spec()
+			two.Env = map[string]string{"CONFORMANCE": "two"}
+			first, second := c.create(one), c.create(two)
+			if first.Fingerprint == second.Fingerprint {
+				c.Errorf("instances with different environments have the same fingerprint, %s", first.Fingerprint)
+			}
+			for range 3 {
+				i, err := c.Driver.Inspect(c.Context(), one.ID)
+				if err != nil || i.Fingerprint != first.Fingerprint {
+					c.Errorf("the fingerprint became %s, %v; it was %s", i.Fingerprint, err, first.Fingerprint)
+				}
+			}
+			if c.Reopen == nil {
+				return
+			}
+			c.reopen()
 			i, err := c.Driver.Inspect(c.Context(), one.ID)
 			if err != nil || i.Fingerprint != first.Fingerprint {
-				c.Errorf("the fingerprint became %s, %v; it was %s", i.Fingerprint, err, first.Fingerprint)
+				c.Errorf("in a new process the fingerprint is %s, %v; it was %s", i.Fingerprint, err, first.Fingerprint)
 			}
-		}
-		if c.Reopen == nil {
-			return
-		}
-		c.reopen()
-		i, err := c.Driver.Inspect(c.Context(), one.ID)
-		if err != nil || i.Fingerprint != first.Fingerprint {
-			c.Errorf("in a new process the fingerprint is %s, %v; it was %s", i.Fingerprint, err, first.Fingerprint)
-		}
-	}},
+		},
+	},
 }

@@ -32,17 +32,20 @@ var computeValues = []computeCheck{
 		}
 		c.nothingOf(spec.ID)
 	}},
-	{"env/unchanged", "the instance gets its environment unchanged, except for replaced placeholders", func(c *computeRun) {
-		c.needsShows()
-		lines := []string{
-			"żółć 日本語 🦀", `"'\` + "`$(exit 1) $HOME", "", "\ttabs\tand  spaces ", strings.Repeat("long", 8<<10),
-		}
-		spec := c.spec()
-		spec.Config = c.Shows
-		spec.Env = map[string]string{"CONFORMANCE": strings.Join(lines, "\n") + "\n${instance.id} $${HOME}"}
-		c.create(spec)
-		c.shows(spec.ID, append(lines, spec.ID+" ${HOME}"))
-	}},
+	{
+		"env/unchanged", "the instance gets its environment unchanged, except for replaced placeholders",
+		func(c *computeRun) {
+			c.needsShows()
+			lines := []string{
+				"żółć 日本語 🦀", `"'\` + "`$(exit 1) $HOME", "", "\ttabs\tand  spaces ", strings.Repeat("long", 8<<10),
+			}
+			spec := c.spec()
+			spec.Config = c.Shows
+			spec.Env = map[string]string{"CONFORMANCE": strings.Join(lines, "\n") + "\n${instance.id} $${HOME}"}
+			c.create(spec)
+			c.shows(spec.ID, append(lines, spec.ID+" ${HOME}"))
+		},
+	},
 	{"mount/unchanged", "the instance gets mounted files unchanged", func(c *computeRun) {
 		c.needsShows()
 		c.needs(c.Mounts, "mounts")
@@ -64,21 +67,25 @@ var computeValues = []computeCheck{
 		c.create(spec)
 		c.shows(spec.ID, []string{"first", spec.ID + " ${HOME}"})
 	}},
-	{"volume/given", "the instance has the directory of its volume, and the files in it are kept after Destroy", func(c *computeRun) {
-		c.needsCapability(sdk.CapVolumes)
-		c.needsShows()
-		dir := c.directory("data.txt", "second\nthe last\n")
-		spec := c.spec()
-		spec.Config = c.Shows
-		spec.Env = map[string]string{"CONFORMANCE": "first"}
-		spec.Volumes = []sdk.Volume{{Path: "conformance", Source: dir}}
-		c.create(spec)
-		c.shows(spec.ID, []string{"first", "second", "the last"})
-		c.destroy(spec.ID)
-		if data, err := os.ReadFile(filepath.Join(dir, "data.txt")); err != nil || string(data) != "second\nthe last\n" { //nolint:gosec // the check's own
-			c.Errorf("after Destroy the volume has %q, %v", data, err)
-		}
-	}},
+	{
+		"volume/given", "the instance has the directory of its volume, and the files in it are kept after Destroy",
+		func(c *computeRun) {
+			c.needsCapability(sdk.CapVolumes)
+			c.needsShows()
+			dir := c.directory("data.txt", "second\nthe last\n")
+			spec := c.spec()
+			spec.Config = c.Shows
+			spec.Env = map[string]string{"CONFORMANCE": "first"}
+			spec.Volumes = []sdk.Volume{{Path: "conformance", Source: dir}}
+			c.create(spec)
+			c.shows(spec.ID, []string{"first", "second", "the last"})
+			c.destroy(spec.ID)
+			if data, err := os.ReadFile(filepath.Join(dir, "data.txt")); err != nil || string(data) != "second\nthe last\n" {
+				// the check's own
+				c.Errorf("after Destroy the volume has %q, %v", data, err)
+			}
+		},
+	},
 	{"mount/stays-inside", "a mount cannot have a path outside the instance", func(c *computeRun) {
 		c.needs(c.Mounts, "mounts")
 		for _, path := range []string{"../outside", "/etc/outside", "a/../../outside", ""} {
@@ -103,7 +110,8 @@ func (c *computeRun) directory(name, text string) string {
 		c.Cleanup(func() { _ = os.RemoveAll(dir) }) // only the check's own
 		dir, err = filepath.EvalSymlinks(dir)
 	}
-	err = errors.Join(err, os.Chmod(dir, 0o755), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)) //nolint:gosec // the instance is another user
+	// the instance is another user
+	err = errors.Join(err, os.Chmod(dir, 0o755), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	if err != nil {
 		c.Fatalf("%v", err)
 	}
@@ -144,7 +152,8 @@ func (c *computeRun) shows(id string, want []string) {
 	}
 	for n := range want {
 		if got[n] != want[n] {
-			c.Errorf("line %d of the instance is %.200q (%d bytes), want %.200q (%d bytes)", n+1, got[n], len(got[n]), want[n], len(want[n]))
+			c.Errorf("line %d of the instance is %.200q (%d bytes), want %.200q (%d bytes)",
+				n+1, got[n], len(got[n]), want[n], len(want[n]))
 		}
 	}
 	if len(got) > len(want) {

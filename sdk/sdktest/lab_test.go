@@ -34,7 +34,9 @@ func newLab(fault string) *lab { return &lab{fault: fault} }
 
 // harness returns the functions that act on the backend without the driver. The quick variant is for drivers that must
 // fail.
-func (l *lab) harness(quick bool, mu *sync.Mutex, delay *time.Duration, stop func(), start func() error) sdktest.Harness {
+func (l *lab) harness(
+	quick bool, mu *sync.Mutex, delay *time.Duration, stop func(), start func() error,
+) sdktest.Harness {
 	h := sdktest.Harness{
 		Stop: func(sdktest.T) { stop() },
 		Start: func(t sdktest.T) {
@@ -116,7 +118,9 @@ func (l *lab) spoil(desc sdk.Description) sdk.Description {
 	case "has a capability of another kind":
 		desc.Capabilities = append(desc.Capabilities, "teleport")
 	case "its secret has a default":
-		desc.Target = append(sdk.Schema{{Name: "password", Type: cty.String, Sensitive: true, Default: cty.StringVal("letmein"), Doc: "Secret."}}, desc.Target...)
+		desc.Target = append(sdk.Schema{
+			{Name: "password", Type: cty.String, Sensitive: true, Default: cty.StringVal("letmein"), Doc: "Secret."},
+		}, desc.Target...)
 	case "promises an attribute that it does not know":
 		desc.Target = append(sdk.Schema{{Name: "must", Type: cty.String, Required: true, Doc: "Needed."}}, desc.Target...)
 	}

@@ -117,7 +117,9 @@ func (p *plane) claimSticky(w http.ResponseWriter, r *http.Request, route *plane
 	}
 	if number < sdk.FirstClient || number > sdk.LastClient {
 		number = sdk.FirstClient + rand.IntN(sdk.LastClient-sdk.FirstClient+1)
-		http.SetCookie(w, &http.Cookie{Name: sdk.ClientCookie, Value: strconv.Itoa(number), MaxAge: int(sticky.MaxAge.Seconds()), Path: "/"})
+		http.SetCookie(w, &http.Cookie{
+			Name: sdk.ClientCookie, Value: strconv.Itoa(number), MaxAge: int(sticky.MaxAge.Seconds()), Path: "/",
+		})
 	}
 	for _, pool := range route.spec.Pools {
 		total += pool.Weight

@@ -21,12 +21,16 @@ type logless struct {
 }
 
 func withoutLogs(_ sdktest.T, d sdk.Compute) sdk.Compute {
-	return &logless{d, d.(sdk.ArtifactKeeper), d.(sdk.ContentReader), d.(sdk.EvidenceFinder), d.(sdk.Attacher), d.(sdk.VersionLister), d.(sdk.WorkloadChecker), d.(sdk.HealthCommander)}
+	return &logless{
+		d, d.(sdk.ArtifactKeeper), d.(sdk.ContentReader), d.(sdk.EvidenceFinder), d.(sdk.Attacher),
+		d.(sdk.VersionLister), d.(sdk.WorkloadChecker), d.(sdk.HealthCommander),
+	}
 }
 
 func (d *logless) Describe(ctx context.Context) (sdk.Description, error) {
 	desc, err := d.Compute.Describe(ctx)
-	desc.Capabilities = slices.DeleteFunc(slices.Clone(desc.Capabilities), func(c sdk.Capability) bool { return c == sdk.CapLogs })
+	desc.Capabilities = slices.DeleteFunc(slices.Clone(desc.Capabilities),
+		func(c sdk.Capability) bool { return c == sdk.CapLogs })
 	return desc, err
 }
 

@@ -98,37 +98,43 @@ func MetricsChecks(open func(T) MetricsFixture) []Check {
 				}
 			}
 		}},
-		Check{"query/stale", "a value that is older than the window has status STALE and its own time, or there is no data", func(t T) {
-			f := open(t)
-			if f.Stale == "" {
-				t.Skipf("not run: the fixture has no Stale query")
-			}
-			q := f.Query
-			q.Text = f.Stale
-			r := ask(t, f, q)
-			if r.Status != sdk.ResultStale && r.Status != sdk.ResultNoData {
-				t.Errorf("status is %q, want %q or %q", r.Status, sdk.ResultStale, sdk.ResultNoData)
-			}
-			for _, s := range r.Series {
-				for _, p := range s.Samples {
-					if p.At.IsZero() || p.At.After(q.At.Add(-q.Window)) {
-						t.Errorf("a stale sample has time %s, want its own time, before %s", p.At, q.At.Add(-q.Window))
+		Check{
+			"query/stale", "a value that is older than the window has status STALE and its own time, or there is no data",
+			func(t T) {
+				f := open(t)
+				if f.Stale == "" {
+					t.Skipf("not run: the fixture has no Stale query")
+				}
+				q := f.Query
+				q.Text = f.Stale
+				r := ask(t, f, q)
+				if r.Status != sdk.ResultStale && r.Status != sdk.ResultNoData {
+					t.Errorf("status is %q, want %q or %q", r.Status, sdk.ResultStale, sdk.ResultNoData)
+				}
+				for _, s := range r.Series {
+					for _, p := range s.Samples {
+						if p.At.IsZero() || p.At.After(q.At.Add(-q.Window)) {
+							t.Errorf("a stale sample has time %s, want its own time, before %s", p.At, q.At.Add(-q.Window))
+						}
 					}
 				}
-			}
-		}},
-		Check{"query/time", "a query returns samples of the window before the requested time, not before the current time", func(t T) {
-			f := open(t)
-			f.Query.At = f.Query.At.Add(-24 * time.Hour)
-			begin := f.Query.At.Add(-f.Query.Window)
-			for _, s := range ask(t, f, f.Query).Series {
-				for _, p := range s.Samples {
-					if p.At.After(f.Query.At) || !p.At.After(begin) {
-						t.Errorf("a query at %s returns a sample at %s, outside of its window of %s", f.Query.At, p.At, f.Query.Window)
+			},
+		},
+		Check{
+			"query/time", "a query returns samples of the window before the requested time, not before the current time",
+			func(t T) {
+				f := open(t)
+				f.Query.At = f.Query.At.Add(-24 * time.Hour)
+				begin := f.Query.At.Add(-f.Query.Window)
+				for _, s := range ask(t, f, f.Query).Series {
+					for _, p := range s.Samples {
+						if p.At.After(f.Query.At) || !p.At.After(begin) {
+							t.Errorf("a query at %s returns a sample at %s, outside of its window of %s", f.Query.At, p.At, f.Query.Window)
+						}
 					}
 				}
-			}
-		}},
+			},
+		},
 		Check{"limits/empty", "an empty query is refused, without an internal error", func(t T) {
 			f := open(t)
 			err := within(t, f.patience(), "Query", recoverPanic(func(ctx context.Context) error {

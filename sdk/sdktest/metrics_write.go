@@ -18,28 +18,34 @@ func writeChecks(open func(T) MetricsFixture) []Check {
 			}
 			w.wants(t, "a", 8)
 		}},
-		{"write/repeated", "samples that exist already or are too old cause no error, and the others of the batch are stored", func(t T) {
-			w := newWriting(t, open(t))
-			first := w.series("a", w.sample(4, 6), w.sample(2, 7))
-			ancient := sdk.Sample{At: w.query.At.AddDate(-30, 0, 0), Value: 1}
-			for _, batch := range [][]sdk.Series{
-				first, first, w.series("a", ancient),
-				slices.Concat(first, w.series("old", ancient), w.series("a", w.sample(0, 8)), w.series("b", w.sample(0, 9))),
-			} {
-				if err := w.Write(t.Context(), batch); err != nil {
-					t.Fatalf("Write: %v", err)
+		{
+			"write/repeated", "samples that exist already or are too old cause no error, and the others of the batch are stored",
+			func(t T) {
+				w := newWriting(t, open(t))
+				first := w.series("a", w.sample(4, 6), w.sample(2, 7))
+				ancient := sdk.Sample{At: w.query.At.AddDate(-30, 0, 0), Value: 1}
+				for _, batch := range [][]sdk.Series{
+					first, first, w.series("a", ancient),
+					slices.Concat(first, w.series("old", ancient), w.series("a", w.sample(0, 8)), w.series("b", w.sample(0, 9))),
+				} {
+					if err := w.Write(t.Context(), batch); err != nil {
+						t.Fatalf("Write: %v", err)
+					}
 				}
-			}
-			w.wants(t, "a", 8)
-			w.wants(t, "b", 9)
-		}},
-		{"write/nameless", "series without a name are InvalidConfig at series, and the others of the batch are stored", func(t T) {
-			w := newWriting(t, open(t))
-			nameless := sdk.Series{Labels: map[string]string{"part": "nameless"}, Samples: []sdk.Sample{w.sample(0, 1)}}
-			batch := slices.Concat([]sdk.Series{nameless}, w.series("a", w.sample(0, 8)))
-			wantInvalid(t, w.Write(t.Context(), batch), "series")
-			w.wants(t, "a", 8)
-		}},
+				w.wants(t, "a", 8)
+				w.wants(t, "b", 9)
+			},
+		},
+		{
+			"write/nameless", "series without a name are InvalidConfig at series, and the others of the batch are stored",
+			func(t T) {
+				w := newWriting(t, open(t))
+				nameless := sdk.Series{Labels: map[string]string{"part": "nameless"}, Samples: []sdk.Sample{w.sample(0, 1)}}
+				batch := slices.Concat([]sdk.Series{nameless}, w.series("a", w.sample(0, 8)))
+				wantInvalid(t, w.Write(t.Context(), batch), "series")
+				w.wants(t, "a", 8)
+			},
+		},
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// NoopBackend is the backend of NoopCompute drivers. Drivers with the same backend see the same instances, as successive
-// processes of one driver do. The zero value is an empty backend.
+// NoopBackend is the backend of NoopCompute drivers. Drivers with the same backend see the same instances, as
+// successive processes of one driver do. The zero value is an empty backend.
 type NoopBackend struct {
 	mu        sync.Mutex
 	instances map[string]sdk.Instance

@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// NoopCompute is a compute driver whose instances are entries of a map. It keeps the contract, and a call costs the same
-// with 10,000 instances as with one. Set its fields before the first call.
+// NoopCompute is a compute driver whose instances are entries of a map. It keeps the contract, and a call costs the
+// same with 10,000 instances as with one. Set its fields before the first call.
 type NoopCompute struct {
 	Name        string       // default "noop"
 	Backend     *NoopBackend // default: a new one
@@ -42,7 +42,10 @@ type noopWorkload struct {
 }
 
 var noopWorkloadSchema = sdk.Schema{
-	{Name: "exit_after", Type: cty.String, Doc: "Time after which the instance exits; by default, it runs until it is destroyed."},
+	{
+		Name: "exit_after", Type: cty.String,
+		Doc: "Time after which the instance exits; by default, it runs until it is destroyed.",
+	},
 	{Name: "exit_code", Type: cty.Number, Default: cty.NumberIntVal(1), Doc: "Exit status of the instance."},
 }
 
@@ -191,7 +194,9 @@ func (b *NoopBackend) exit(id string, code int, after time.Duration) {
 		return
 	}
 	i.State = sdk.StateExited
-	i.Exit = &sdk.Exit{Code: code, Message: fmt.Sprintf("exited with status %d after %s", code, after), At: time.Now().UTC()}
+	i.Exit = &sdk.Exit{
+		Code: code, Message: fmt.Sprintf("exited with status %d after %s", code, after), At: time.Now().UTC(),
+	}
 	b.put(i)
 }
 
@@ -246,7 +251,8 @@ func (d *NoopCompute) Logs(ctx context.Context, id string, opts sdk.LogOptions, 
 		return err
 	}
 	lines := []sdk.LogLine{
-		{Time: i.Created, Stream: "stdout", Text: "hello from " + id}, {Time: i.Created, Stream: "stderr", Text: "no complaints"},
+		{Time: i.Created, Stream: "stdout", Text: "hello from " + id},
+		{Time: i.Created, Stream: "stderr", Text: "no complaints"},
 	}
 	if opts.Tail > 0 && opts.Tail < len(lines) {
 		lines = lines[len(lines)-opts.Tail:]

@@ -60,7 +60,8 @@ func (d *NoopMetrics) Query(ctx context.Context, q sdk.Query) (sdk.Result, error
 	}
 	value, err := strconv.ParseFloat(q.Text, 64)
 	if err != nil {
-		return sdk.Result{}, sdk.InvalidConfig("query", "%q is not a valid query (examples: 12, none, or the name of a stored metric)", q.Text)
+		return sdk.Result{}, sdk.InvalidConfig("query",
+			"%q is not a valid query (examples: 12, none, or the name of a stored metric)", q.Text)
 	}
 	step := q.Step
 	if step <= 0 {

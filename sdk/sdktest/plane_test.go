@@ -107,7 +107,9 @@ func (p *plane) put(r sdk.Route) error {
 	for id, m := range there.members {
 		m.inRoute = false
 		if p.is("counters begin anew with every apply") {
-			there.members[id] = &member{EndpointObservation: sdk.EndpointObservation{ID: m.ID, Address: m.Address, State: m.State}, ctx: m.ctx, cut: m.cut}
+			there.members[id] = &member{
+				EndpointObservation: sdk.EndpointObservation{ID: m.ID, Address: m.Address, State: m.State}, ctx: m.ctx, cut: m.cut,
+			}
 		}
 	}
 	for _, pool := range r.Pools {
@@ -192,7 +194,9 @@ func (p *plane) observe(id string) (sdk.Observation, error) {
 	}
 	o := sdk.Observation{Route: id, Generation: r.spec.Generation, Listening: !r.removed, Held: r.waiting}
 	for _, pool := range r.spec.Pools {
-		seen := sdk.PoolObservation{Revision: pool.Revision, Weight: pool.Weight, Preview: pool.Preview && !p.is("does not observe previews")}
+		seen := sdk.PoolObservation{
+			Revision: pool.Revision, Weight: pool.Weight, Preview: pool.Preview && !p.is("does not observe previews"),
+		}
 		for _, e := range pool.Endpoints {
 			seen.Endpoints = append(seen.Endpoints, r.members[e.ID].observe())
 		}
@@ -211,7 +215,9 @@ func (m *member) observe() sdk.EndpointObservation {
 	e := m.EndpointObservation
 	slices.Sort(m.times)
 	if n := len(m.times); n > 0 {
-		e.Latency = sdk.Latency{P50: m.times[n/2], P90: m.times[n*9/10], P99: m.times[n*99/100], Max: m.times[n-1], Count: uint64(n)}
+		e.Latency = sdk.Latency{
+			P50: m.times[n/2], P90: m.times[n*9/10], P99: m.times[n*99/100], Max: m.times[n-1], Count: uint64(n),
+		}
 	}
 	return e
 }
@@ -322,7 +328,10 @@ func (p *plane) start() error {
 			r.spec = r.before
 			for _, pool := range r.spec.Pools {
 				for _, e := range pool.Endpoints {
-					r.members[e.ID] = &member{EndpointObservation: sdk.EndpointObservation{ID: e.ID, Address: e.Address}, inRoute: true, ctx: context.Background(), cut: func() {}}
+					r.members[e.ID] = &member{
+						EndpointObservation: sdk.EndpointObservation{ID: e.ID, Address: e.Address}, inRoute: true,
+						ctx: context.Background(), cut: func() {},
+					}
 				}
 			}
 		}

@@ -64,7 +64,9 @@ func checkRefusals(t T, list []refusal, try func(json.RawMessage) error) {
 }
 
 // checkSecrets sets the sensitive attributes of a schema to invalid values, and checks that no error contains them.
-func checkSecrets(t T, schema sdk.Schema, sound json.RawMessage, secret string, try func(json.RawMessage) error) (tried int) {
+func checkSecrets(
+	t T, schema sdk.Schema, sound json.RawMessage, secret string, try func(json.RawMessage) error,
+) (tried int) {
 	t.Helper()
 	for _, a := range schema {
 		if !a.Sensitive {

@@ -92,7 +92,9 @@ func metricsFixture(via func(sdktest.T, sdk.Metrics) sdk.Metrics) func(sdktest.T
 		req := request(t)
 		return sdktest.MetricsFixture{
 			Driver: configured(t, via(t, &sdktest.NoopMetrics{}), req), Configure: req,
-			Query: sdk.Query{Text: "4.5", At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Window: time.Minute, Step: time.Second},
+			Query: sdk.Query{
+				Text: "4.5", At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Window: time.Minute, Step: time.Second,
+			},
 			Empty: "none", Invalid: "what?",
 		}
 	}

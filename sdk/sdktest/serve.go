@@ -43,7 +43,8 @@ func dial(t T, driver sdk.Driver) *grpc.ClientConn {
 	if err != nil {
 		t.Fatalf("TLS of the host: %v", err)
 	}
-	server := grpc.NewServer(append(wire.ServerOptions(hclog.NewNullLogger()), grpc.Creds(credentials.NewTLS(serverTLS)))...)
+	server := grpc.NewServer(append(wire.ServerOptions(hclog.NewNullLogger()),
+		grpc.Creds(credentials.NewTLS(serverTLS)))...)
 	if err := wire.Register(server, driver); err != nil {
 		t.Fatalf("%v", err)
 	}
@@ -61,7 +62,8 @@ func dial(t T, driver sdk.Driver) *grpc.ClientConn {
 	go func() { _ = server.Serve(listener) }() // ends with Stop
 	t.Cleanup(server.Stop)
 	conn, err := grpc.NewClient("unix:"+path, grpc.WithTransportCredentials(credentials.NewTLS(clientTLS)),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes), grpc.MaxCallSendMsgSize(wire.MaxMessageBytes)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(wire.MaxMessageBytes),
+			grpc.MaxCallSendMsgSize(wire.MaxMessageBytes)))
 	if err != nil {
 		t.Fatalf("connecting: %v", err)
 	}

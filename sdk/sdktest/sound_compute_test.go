@@ -57,8 +57,12 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 		return sdk.Description{}, sdk.Unavailable(time.Second, "not configured yet")
 	}
 	return d.lab.spoil(sdk.Description{
-		Name: "sound", Version: "1.0.0", Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: "A driver that keeps its contract.",
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes}, Target: targetSchema, Workload: instanceSchema,
+		Name: "sound", Version: "1.0.0", Kind: sdk.KindCompute, Scope: sdk.ScopeNode,
+		Doc: "A driver that keeps its contract.",
+		Capabilities: []sdk.Capability{
+			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck,
+			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
+		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
 }
 

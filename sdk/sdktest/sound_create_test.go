@@ -125,7 +125,8 @@ func (d *soundCompute) make(ctx context.Context, t thing, behaviour string) (sdk
 	round := d.made[spec.ID]
 	d.mu.Unlock()
 	found, there := d.world.find(t.name)
-	if there && (d.is("creates twice") || d.is("creates twice after a restart") && round == 1 || d.is("creates twice after an outage") && d.lost.Load()) {
+	if there && (d.is("creates twice") || d.is("creates twice after a restart") && round == 1 ||
+		d.is("creates twice after an outage") && d.lost.Load()) {
 		t.name += "-twin" + time.Now().String()
 		there = false
 	}
@@ -293,7 +294,9 @@ func (d *soundCompute) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) e
 }
 
 // RunHealthCommand implements sdk.HealthCommander. No command of this driver ends with status 0.
-func (d *soundCompute) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, _ time.Duration) (sdk.HealthResult, error) {
+func (d *soundCompute) RunHealthCommand(
+	ctx context.Context, spec sdk.InstanceSpec, _ time.Duration,
+) (sdk.HealthResult, error) {
 	if err := d.call(ctx); err != nil {
 		return sdk.HealthResult{}, err
 	}

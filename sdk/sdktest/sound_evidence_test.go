@@ -10,7 +10,9 @@ import (
 var _ sdk.EvidenceFinder = (*soundCompute)(nil)
 
 // FindEvidence implements sdk.EvidenceFinder. The artifact "attested" has a signature and a bill of materials.
-func (d *soundCompute) FindEvidence(_ context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (d *soundCompute) FindEvidence(
+	_ context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
 	if a.Digest != sum("attested") {
 		if d.is("takes nothing attached for an error") {
 			return sdk.NotFound("nothing is attached to %s", a.Source)

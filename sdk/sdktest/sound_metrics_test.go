@@ -105,9 +105,11 @@ func (d *soundMetrics) Write(ctx context.Context, series []sdk.Series) error {
 	switch {
 	case d.fault == "forgets what it is given":
 		return nil
-	case d.fault == "refuses samples that are too old" && has(func(s sdk.Series) bool { return s.Samples[0].At.Year() < 2000 }):
+	case d.fault == "refuses samples that are too old" &&
+		has(func(s sdk.Series) bool { return s.Samples[0].At.Year() < 2000 }):
 		return sdk.InvalidConfig("series", "out of bounds")
-	case d.fault == "drops all for one without a name" && has(func(s sdk.Series) bool { return s.Labels[sdk.LabelName] == "" }):
+	case d.fault == "drops all for one without a name" &&
+		has(func(s sdk.Series) bool { return s.Labels[sdk.LabelName] == "" }):
 		return sdk.InvalidConfig("series", "no name")
 	case d.fault == "says nothing of series without a name":
 		_ = d.NoopMetrics.Write(ctx, series)
@@ -131,7 +133,9 @@ func (d *soundMetrics) stale(q sdk.Query) sdk.Result {
 	return r
 }
 
-func soundMetricsFixture(fault string, quick bool, via func(sdktest.T, sdk.Metrics) sdk.Metrics) func(sdktest.T) sdktest.MetricsFixture {
+func soundMetricsFixture(
+	fault string, quick bool, via func(sdktest.T, sdk.Metrics) sdk.Metrics,
+) func(sdktest.T) sdktest.MetricsFixture {
 	return func(t sdktest.T) sdktest.MetricsFixture {
 		var mu sync.Mutex
 		var delay time.Duration
@@ -147,7 +151,9 @@ func soundMetricsFixture(fault string, quick bool, via func(sdktest.T, sdk.Metri
 		}
 		return sdktest.MetricsFixture{
 			Driver: configured(t, fresh(t), req), Configure: req, Unconfigured: fresh,
-			Query: sdk.Query{Text: "4.5", At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Window: time.Minute, Step: time.Second},
+			Query: sdk.Query{
+				Text: "4.5", At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Window: time.Minute, Step: time.Second,
+			},
 			Empty: "none", Invalid: "what?", Want: &want, Stale: "stale",
 			Harness: l.harness(quick, &mu, &delay, func() { away(true) }, func() error { away(false); return nil }),
 		}

@@ -49,7 +49,8 @@ func (d *soundCompute) List(ctx context.Context, cluster string) ([]sdk.Instance
 	var list []sdk.Instance
 	for _, t := range d.world.of(cluster) {
 		switch {
-		case d.is("lists what it remembers") && !d.madeHere(t.spec.ID), d.is("lists running instances only") && t.spec.Generation != 5:
+		case d.is("lists what it remembers") && !d.madeHere(t.spec.ID),
+			d.is("lists running instances only") && t.spec.Generation != 5:
 			continue
 		}
 		i := d.read(t)
@@ -224,11 +225,14 @@ func (d *soundCompute) Usage(ctx context.Context, interval time.Duration, report
 }
 
 // soundComputeFixture returns a fixture with a driver without faults or with one. via calls it directly or over gRPC.
-func soundComputeFixture(fault string, quick bool, via func(sdktest.T, sdk.Compute) sdk.Compute) func(sdktest.T) sdktest.ComputeFixture {
+func soundComputeFixture(
+	fault string, quick bool, via func(sdktest.T, sdk.Compute) sdk.Compute,
+) func(sdktest.T) sdktest.ComputeFixture {
 	return func(t sdktest.T) sdktest.ComputeFixture {
 		w, l, req := newWorld(), newLab(fault), request(t)
 		harness := l.harness(quick, &w.mu, &w.delay, func() { w.away(true) }, func() error { w.away(false); return nil })
-		if interrupts := strings.Contains(t.Name(), "-inside") || strings.HasSuffix(t.Name(), "-destroyed"); quick && interrupts {
+		if interrupts := strings.Contains(t.Name(), "-inside") ||
+			strings.HasSuffix(t.Name(), "-destroyed"); quick && interrupts {
 			// With slow steps and many interruptions, at least one interruption is between two steps, even on a busy
 			// machine.
 			w.delay, harness.Rounds = 40*time.Millisecond, 8
@@ -246,7 +250,8 @@ func soundComputeFixture(fault string, quick bool, via func(sdktest.T, sdk.Compu
 		}
 		open := func(t sdktest.T) sdk.Compute { return configured(t, fresh(t), req) }
 		return sdktest.ComputeFixture{
-			Driver: open(t), Configure: req, Artifact: sdk.Artifact{Source: "demo"}, Gone: sdk.Artifact{Source: "missing"}, Attested: sdk.Artifact{Source: "attested"},
+			Driver: open(t), Configure: req, Artifact: sdk.Artifact{Source: "demo"},
+			Gone: sdk.Artifact{Source: "missing"}, Attested: sdk.Artifact{Source: "attested"},
 			Config: behaves("runs"), Exits: behaves("exits"), Talks: behaves("talks"), Fails: behaves("fails"),
 			Stubborn: behaves("stubborn"), Shows: behaves("shows"), Ports: []sdk.Port{{Name: "http"}}, Mounts: true,
 			Reopen: open, Unconfigured: fresh, Crash: open,

@@ -10,7 +10,9 @@ import (
 var _ sdk.Attacher = (*soundCompute)(nil)
 
 // Attach implements sdk.Attacher.
-func (d *soundCompute) Attach(ctx context.Context, id string, _ <-chan sdk.TerminalInput, out func([]byte) error) error {
+func (d *soundCompute) Attach(
+	ctx context.Context, id string, _ <-chan sdk.TerminalInput, out func([]byte) error,
+) error {
 	if err := d.call(ctx); err != nil {
 		return err
 	}

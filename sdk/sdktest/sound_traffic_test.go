@@ -20,8 +20,8 @@ import (
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
-// soundTraffic is a traffic driver without faults. plane is its data plane. If fault is set, the driver has exactly this
-// fault and must fail a check. Its state is in a file, so that it can be killed and opened again.
+// soundTraffic is a traffic driver without faults. plane is its data plane. If fault is set, the driver has exactly
+// this fault and must fail a check. Its state is in a file, so that it can be killed and opened again.
 type soundTraffic struct {
 	fault string
 	plane *plane
@@ -64,8 +64,10 @@ func (d *soundTraffic) Describe(context.Context) (sdk.Description, error) {
 		return sdk.Description{}, sdk.Unavailable(time.Second, "not configured yet")
 	}
 	desc := sdk.Description{
-		Name: "sound", Version: "1.0.0", Kind: sdk.KindTraffic, Scope: sdk.ScopeNode, Doc: "A driver that keeps its contract.",
-		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky}, Target: targetSchema, Workload: routeSchema,
+		Name: "sound", Version: "1.0.0", Kind: sdk.KindTraffic, Scope: sdk.ScopeNode,
+		Doc:          "A driver that keeps its contract.",
+		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky},
+		Target:       targetSchema, Workload: routeSchema,
 	}
 	return d.lab.spoil(desc), nil
 }
@@ -362,7 +364,9 @@ func (d *soundTraffic) Hold(_ context.Context, id string, limits sdk.HoldLimits)
 func (d *soundTraffic) Release(_ context.Context, id string) error { return d.plane.free(id) }
 
 // soundTrafficFixture returns a fixture with a driver without faults or with one. via calls it directly or over gRPC.
-func soundTrafficFixture(fault string, quick bool, via func(sdktest.T, sdk.Traffic) sdk.Traffic) func(sdktest.T) sdktest.TrafficFixture {
+func soundTrafficFixture(
+	fault string, quick bool, via func(sdktest.T, sdk.Traffic) sdk.Traffic,
+) func(sdktest.T) sdktest.TrafficFixture {
 	return func(t sdktest.T) sdktest.TrafficFixture {
 		p, l, req := newPlane(fault), newLab(fault), request(t)
 		t.Cleanup(p.stop)

@@ -18,8 +18,9 @@ type TrafficFixture struct {
 	// The other fields are optional. A check that needs a missing one is skipped.
 
 	Harness
-	Config    json.RawMessage // of the workload schema, for every route
-	DataPlane bool            // requests to a route's Listen reach its endpoints, for the protocols that the driver declares
+	Config json.RawMessage // of the workload schema, for every route
+	// requests to a route's Listen reach its endpoints, for the protocols that the driver declares
+	DataPlane bool
 
 	// Reopen ends the driver's process and returns a new, configured driver with the same state directory. Unconfigured
 	// does the same without Configure. Crash does the same while calls are running; those return an error.
@@ -134,7 +135,8 @@ func (c *trafficRun) inEffect(r sdk.Route) {
 	c.Helper()
 	o := c.observe(r.ID)
 	if o.Route != r.ID || o.Generation != r.Generation || !o.Listening {
-		c.Errorf("Observe returns route %q, generation %d, listening %v; want %q, %d, true", o.Route, o.Generation, o.Listening, r.ID, r.Generation)
+		c.Errorf("Observe returns route %q, generation %d, listening %v; want %q, %d, true",
+			o.Route, o.Generation, o.Listening, r.ID, r.Generation)
 	}
 	got, want := shapeOf(o), shapeOfRoute(r)
 	if !slices.Equal(got, want) {
@@ -170,7 +172,9 @@ func shapeOfRoute(r sdk.Route) []shape {
 }
 
 func sortedShapes(list []shape) []shape {
-	slices.SortFunc(list, func(a, b shape) int { return cmp.Or(cmp.Compare(a.revision, b.revision), cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(list, func(a, b shape) int {
+		return cmp.Or(cmp.Compare(a.revision, b.revision), cmp.Compare(a.id, b.id))
+	})
 	return list
 }
 

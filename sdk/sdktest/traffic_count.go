@@ -69,23 +69,26 @@ var trafficCounts = []trafficCheck{
 			return c.endpoint(r, 1).State == sdk.EndpointDown && c.endpoint(r, 0).State == sdk.EndpointUp
 		})
 	}},
-	{"observe/counters-kept", "Apply does not reset the counters of an endpoint that stays in the route", func(c *trafficRun) {
-		one, two := startBackend(c, 1), startBackend(c, 2)
-		r := next(c.route(), pool(1, 1, one.address))
-		cl := c.client(r)
-		c.apply(r)
-		for range 5 {
+	{
+		"observe/counters-kept", "Apply does not reset the counters of an endpoint that stays in the route",
+		func(c *trafficRun) {
+			one, two := startBackend(c, 1), startBackend(c, 2)
+			r := next(c.route(), pool(1, 1, one.address))
+			cl := c.client(r)
+			c.apply(r)
+			for range 5 {
+				cl.want(c, 1)
+			}
+			r = next(r, pool(1, 0, one.address), pool(2, 1, two.address))
+			c.apply(r)
+			cl.want(c, 2)
+			c.counts(r, 5, 0)
+			r = next(r, pool(1, 1, one.address))
+			c.apply(r)
 			cl.want(c, 1)
-		}
-		r = next(r, pool(1, 0, one.address), pool(2, 1, two.address))
-		c.apply(r)
-		cl.want(c, 2)
-		c.counts(r, 5, 0)
-		r = next(r, pool(1, 1, one.address))
-		c.apply(r)
-		cl.want(c, 1)
-		c.counts(r, 6, 0)
-	}},
+			c.counts(r, 6, 0)
+		},
+	},
 }
 
 // counts checks the numbers of requests and errors of the first endpoint. It waits for them, because a client may have
@@ -94,13 +97,15 @@ func (c *trafficRun) counts(r sdk.Route, requests, failed uint64) {
 	c.Helper()
 	var e sdk.EndpointObservation
 	for end := time.Now().Add(c.soon()); time.Now().Before(end); {
-		if e = c.endpoint(r, 0); e.Requests == requests && e.Errors == failed && e.InFlight == 0 {
+		e = c.endpoint(r, 0)
+		if e.Requests == requests && e.Errors == failed && e.InFlight == 0 {
 			return
 		}
 		wait := time.NewTimer(10 * time.Millisecond)
 		<-wait.C
 	}
-	c.Errorf("the endpoint has %d requests, %d errors and %d in flight, want %d, %d and none", e.Requests, e.Errors, e.InFlight, requests, failed)
+	c.Errorf("the endpoint has %d requests, %d errors and %d in flight, want %d, %d and none",
+		e.Requests, e.Errors, e.InFlight, requests, failed)
 }
 
 // endpoint returns the state of the only endpoint of the nth pool.

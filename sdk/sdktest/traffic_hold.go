@@ -19,7 +19,8 @@ var trafficHold = []trafficCheck{
 	}},
 	{"hold/unknown-route", "Hold of an unknown route is NotFound", func(c *trafficRun) {
 		c.needsHold()
-		wantCode(c, c.Driver.Hold(c.Context(), newID("unknown"), sdk.HoldLimits{}), sdk.CodeNotFound, "Hold of an unknown route")
+		wantCode(c, c.Driver.Hold(c.Context(), newID("unknown"), sdk.HoldLimits{}), sdk.CodeNotFound,
+			"Hold of an unknown route")
 	}},
 	{"hold/release", "after Release, held requests go to the current pools", func(c *trafficRun) {
 		c.needsHold()

@@ -12,63 +12,86 @@ import (
 )
 
 var trafficInterrupted = []trafficCheck{
-	{"apply/concurrent-generations", "I7: of concurrent calls of Apply the latest generation wins, and Observe never returns a mixture", func(c *trafficRun) {
-		checkConcurrentGenerations(c)
-	}},
-	{"apply/cancelled-inside", "an Apply that is cancelled at any time returns soon and leaves the old or the new state", func(c *trafficRun) {
-		r := next(c.route(), pool(1, 1, blue))
-		took := c.applied(r)
-		for n := range c.rounds() {
-			before, after := r, next(r, pool(n+2, 1, green))
-			interrupted(c, "Apply", c.moment(n, took), c.soon(), func(ctx context.Context) error { return c.Driver.Apply(ctx, after) })
-			c.oneOf(before, after)
-			c.apply(after)
-			c.inEffect(after)
-			r = after
-		}
-	}},
-	{"apply/crash-inside", "I7: if the driver is killed during Apply, it starts again with the old or the new state, and refuses older ones", func(c *trafficRun) {
-		c.needsReopen()
-		oldest := next(c.route(), pool(1, 1, blue))
-		r := next(oldest, pool(2, 1, blue))
-		took := c.applied(r)
-		for n := range c.rounds() {
-			before, after := r, next(r, pool(n+3, 1, green))
-			r = after
-			c.crashed(c.moment(n, took), func(ctx context.Context, d sdk.Traffic) error { return d.Apply(ctx, after) })
-			c.oneOf(before, r)
-			wantCode(c, c.Driver.Apply(c.Context(), oldest), sdk.CodeConflict, "Apply of an older generation after a crash during Apply")
-			c.apply(r)
-			c.inEffect(r)
-			wantCode(c, c.Driver.Apply(c.Context(), before), sdk.CodeConflict, "Apply of the generation before")
-		}
-	}},
-	{"remove/crash-inside", "I7: if the driver is killed during Remove, a repeated Remove removes the route, and its generation stays known", func(c *trafficRun) {
-		c.needsReopen()
-		first := next(c.route(), pool(1, 1, blue))
-		c.apply(first)
-		began := time.Now()
-		c.remove(first, first.Generation+1)
-		took := time.Since(began)
-		for n := range c.rounds() {
+	{
+		"apply/concurrent-generations",
+		"I7: of concurrent calls of Apply the latest generation wins, and Observe never returns a mixture",
+		func(c *trafficRun) {
+			checkConcurrentGenerations(c)
+		},
+	},
+	{
+		"apply/cancelled-inside",
+		"an Apply that is cancelled at any time returns soon and leaves the old or the new state", func(c *trafficRun) {
 			r := next(c.route(), pool(1, 1, blue))
-			c.apply(r)
-			c.crashed(c.moment(n, took), func(ctx context.Context, d sdk.Traffic) error {
-				return d.Remove(ctx, r.ID, r.Generation+1, time.Second)
-			})
-			c.remove(r, r.Generation+1)
-			c.absent(r)
-			wantCode(c, c.Driver.Apply(c.Context(), r), sdk.CodeConflict, "Apply of a generation whose removal a crash interrupted")
-		}
-	}},
-	{"remove/older-generation", "I7: Remove with an older generation is Conflict and changes nothing", func(c *trafficRun) {
-		old := next(c.route(), pool(1, 1, blue))
-		current := next(old, pool(2, 1, green))
-		c.apply(current)
-		err := c.Driver.Remove(c.Context(), current.ID, old.Generation, 0)
-		wantCode(c, err, sdk.CodeConflict, "Remove with generation %d of a route of generation %d", old.Generation, current.Generation)
-		c.inEffect(current)
-	}},
+			took := c.applied(r)
+			for n := range c.rounds() {
+				before, after := r, next(r, pool(n+2, 1, green))
+				interrupted(c, "Apply", c.moment(n, took), c.soon(), func(ctx context.Context) error {
+					return c.Driver.Apply(ctx, after)
+				})
+				c.oneOf(before, after)
+				c.apply(after)
+				c.inEffect(after)
+				r = after
+			}
+		},
+	},
+	{
+		"apply/crash-inside",
+		"I7: if the driver is killed during Apply, it starts again with the old or the new state, and refuses older ones",
+		func(c *trafficRun) {
+			c.needsReopen()
+			oldest := next(c.route(), pool(1, 1, blue))
+			r := next(oldest, pool(2, 1, blue))
+			took := c.applied(r)
+			for n := range c.rounds() {
+				before, after := r, next(r, pool(n+3, 1, green))
+				r = after
+				c.crashed(c.moment(n, took), func(ctx context.Context, d sdk.Traffic) error { return d.Apply(ctx, after) })
+				c.oneOf(before, r)
+				wantCode(c, c.Driver.Apply(c.Context(), oldest), sdk.CodeConflict,
+					"Apply of an older generation after a crash during Apply")
+				c.apply(r)
+				c.inEffect(r)
+				wantCode(c, c.Driver.Apply(c.Context(), before), sdk.CodeConflict, "Apply of the generation before")
+			}
+		},
+	},
+	{
+		"remove/crash-inside",
+		"I7: if the driver is killed during Remove, a repeated Remove removes the route, and its generation stays known",
+		func(c *trafficRun) {
+			c.needsReopen()
+			first := next(c.route(), pool(1, 1, blue))
+			c.apply(first)
+			began := time.Now()
+			c.remove(first, first.Generation+1)
+			took := time.Since(began)
+			for n := range c.rounds() {
+				r := next(c.route(), pool(1, 1, blue))
+				c.apply(r)
+				c.crashed(c.moment(n, took), func(ctx context.Context, d sdk.Traffic) error {
+					return d.Remove(ctx, r.ID, r.Generation+1, time.Second)
+				})
+				c.remove(r, r.Generation+1)
+				c.absent(r)
+				wantCode(c, c.Driver.Apply(c.Context(), r), sdk.CodeConflict,
+					"Apply of a generation whose removal a crash interrupted")
+			}
+		},
+	},
+	{
+		"remove/older-generation", "I7: Remove with an older generation is Conflict and changes nothing",
+		func(c *trafficRun) {
+			old := next(c.route(), pool(1, 1, blue))
+			current := next(old, pool(2, 1, green))
+			c.apply(current)
+			err := c.Driver.Remove(c.Context(), current.ID, old.Generation, 0)
+			wantCode(c, err, sdk.CodeConflict, "Remove with generation %d of a route of generation %d",
+				old.Generation, current.Generation)
+			c.inEffect(current)
+		},
+	},
 	{"remove/after-restart", "a new process can remove routes of the previous one", func(c *trafficRun) {
 		c.needsReopen()
 		r := next(c.route(), pool(1, 1, blue))
@@ -77,20 +100,24 @@ var trafficInterrupted = []trafficCheck{
 		c.remove(r, r.Generation+1)
 		c.absent(r)
 	}},
-	{"list/complete-after-restart", "List of a new process has every applied route, and no removed route", func(c *trafficRun) {
-		c.needsReopen()
-		one, two, gone := next(c.route(), pool(1, 1, blue)), next(c.route(), pool(2, 1, green)), next(c.route(), pool(1, 1, blue))
-		for _, r := range []sdk.Route{one, two, gone} {
-			c.apply(r)
-		}
-		c.remove(gone, gone.Generation+1)
-		c.Driver = c.Reopen(c)
-		for _, r := range []sdk.Route{one, two} {
-			c.wantListed(r.ID)
-			c.inEffect(r)
-		}
-		c.absent(gone)
-	}},
+	{
+		"list/complete-after-restart", "List of a new process has every applied route, and no removed route",
+		func(c *trafficRun) {
+			c.needsReopen()
+			one, two, gone := next(c.route(), pool(1, 1, blue)), next(c.route(), pool(2, 1, green)), next(c.route(),
+				pool(1, 1, blue))
+			for _, r := range []sdk.Route{one, two, gone} {
+				c.apply(r)
+			}
+			c.remove(gone, gone.Generation+1)
+			c.Driver = c.Reopen(c)
+			for _, r := range []sdk.Route{one, two} {
+				c.wantListed(r.ID)
+				c.inEffect(r)
+			}
+			c.absent(gone)
+		},
+	},
 }
 
 // checkConcurrentGenerations applies several generations concurrently.
@@ -112,7 +139,8 @@ func checkConcurrentGenerations(c *trafficRun) {
 		appliers.Go(func() {
 			err := c.Driver.Apply(c.Context(), routes[n])
 			if err != nil && sdk.CodeOf(err) != sdk.CodeConflict || err != nil && n == count-1 {
-				c.Errorf("concurrent Apply of generation %d of %d: %v (code %q)", routes[n].Generation, newest.Generation, err, sdk.CodeOf(err))
+				c.Errorf("concurrent Apply of generation %d of %d: %v (code %q)",
+					routes[n].Generation, newest.Generation, err, sdk.CodeOf(err))
 			}
 		})
 	}

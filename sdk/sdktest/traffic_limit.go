@@ -12,38 +12,45 @@ import (
 )
 
 var trafficLimits = []trafficCheck{
-	{"apply/schema", "Apply refuses a configuration that the workload schema does not allow, and leaves nothing", func(c *trafficRun) {
-		r := next(c.route(), pool(1, 1, blue))
-		schema := describe(c.Context(), c, c.Driver).Workload
-		checkRefusals(c, refusals(c, schema, c.Config), func(config json.RawMessage) error {
-			refused := r
-			refused.Config = config
-			return c.Driver.Apply(c.Context(), refused)
-		})
-		c.absent(r)
-		c.apply(r)
-		c.inEffect(r)
-	}},
-	{"apply/invalid", "Apply refuses an invalid route with InvalidConfig at an attribute, and keeps the previous state", func(c *trafficRun) {
-		r := next(c.route(), pool(1, 1, blue))
-		for what, spoil := range invalidRoutes {
-			c.refuses(r, what, spoil)
-		}
-		c.absent(r)
-		c.apply(r)
-		for what, spoil := range invalidRoutes {
-			c.refuses(next(r, r.Pools...), what, spoil)
-		}
-		c.inEffect(r)
-	}},
+	{
+		"apply/schema", "Apply refuses a configuration that the workload schema does not allow, and leaves nothing",
+		func(c *trafficRun) {
+			r := next(c.route(), pool(1, 1, blue))
+			schema := describe(c.Context(), c, c.Driver).Workload
+			checkRefusals(c, refusals(c, schema, c.Config), func(config json.RawMessage) error {
+				refused := r
+				refused.Config = config
+				return c.Driver.Apply(c.Context(), refused)
+			})
+			c.absent(r)
+			c.apply(r)
+			c.inEffect(r)
+		},
+	},
+	{
+		"apply/invalid", "Apply refuses an invalid route with InvalidConfig at an attribute, and keeps the previous state",
+		func(c *trafficRun) {
+			r := next(c.route(), pool(1, 1, blue))
+			for what, spoil := range invalidRoutes {
+				c.refuses(r, what, spoil)
+			}
+			c.absent(r)
+			c.apply(r)
+			for what, spoil := range invalidRoutes {
+				c.refuses(next(r, r.Pools...), what, spoil)
+			}
+			c.inEffect(r)
+		},
+	},
 	{"secrets/workload", "an error or log line of Apply never repeats a sensitive value", func(c *trafficRun) {
 		secret := newID("s3cret")
 		r := next(c.route(), pool(1, 1, blue))
-		tried := checkSecrets(c, describe(c.Context(), c, c.Driver).Workload, c.Config, secret, func(config json.RawMessage) error {
-			refused := r
-			refused.Config = config
-			return c.Driver.Apply(c.Context(), refused)
-		})
+		tried := checkSecrets(c, describe(c.Context(), c, c.Driver).Workload, c.Config, secret,
+			func(config json.RawMessage) error {
+				refused := r
+				refused.Config = config
+				return c.Driver.Apply(c.Context(), refused)
+			})
 		if tried == 0 {
 			c.Skipf("not run: no attribute of the workload's schema is sensitive")
 		}
@@ -51,12 +58,14 @@ var trafficLimits = []trafficCheck{
 	}},
 	{"limits/ids", "any id is accepted unchanged, or refused with InvalidConfig, leaving nothing", func(c *trafficRun) {
 		for _, id := range []string{
-			".", "../outside", "a/b", `a\b`, "-rf", " ", "a\nb", "żółw", "UP/" + newID(""), "${instance.id}", strings.Repeat("x", 1000),
+			".", "../outside", "a/b", `a\b`, "-rf", " ", "a\nb", "żółw", "UP/" + newID(""), "${instance.id}",
+			strings.Repeat("x", 1000),
 			newID("conformance-with-a-long-name-" + strings.Repeat("x", 20)),
 		} {
 			r := next(c.route(), pool(1, 1, blue))
 			r.ID, r.Pools[0].Endpoints[0].ID = id, id
-			err := within(c, c.patience(), "Apply with id "+clip(id), func(ctx context.Context) error { return c.Driver.Apply(ctx, r) })
+			err := within(c, c.patience(), "Apply with id "+clip(id),
+				func(ctx context.Context) error { return c.Driver.Apply(ctx, r) })
 			if err != nil {
 				wantCode(c, err, sdk.CodeInvalidConfig, "Apply with id %s", clip(id))
 				c.absent(r)
@@ -67,34 +76,40 @@ var trafficLimits = []trafficCheck{
 			c.absent(r)
 		}
 	}},
-	{"limits/empty", "empty arguments are refused or have no effect; they do not cause an internal error", func(c *trafficRun) {
-		calls := map[string]func(context.Context) error{
-			"Apply":   func(ctx context.Context) error { return c.Driver.Apply(ctx, sdk.Route{}) },
-			"Observe": func(ctx context.Context) error { _, err := c.Driver.Observe(ctx, ""); return err },
-			"Remove":  func(ctx context.Context) error { return c.Driver.Remove(ctx, "", 0, 0) },
-		}
-		for what, call := range calls {
-			err := within(c, c.patience(), what, recoverPanic(call))
-			allowed := []sdk.Code{sdk.CodeInvalidConfig, sdk.CodeNotFound}
-			if what == "Remove" {
-				allowed = append(allowed, "")
+	{
+		"limits/empty", "empty arguments are refused or have no effect; they do not cause an internal error",
+		func(c *trafficRun) {
+			calls := map[string]func(context.Context) error{
+				"Apply":   func(ctx context.Context) error { return c.Driver.Apply(ctx, sdk.Route{}) },
+				"Observe": func(ctx context.Context) error { _, err := c.Driver.Observe(ctx, ""); return err },
+				"Remove":  func(ctx context.Context) error { return c.Driver.Remove(ctx, "", 0, 0) },
 			}
-			if !slices.Contains(allowed, sdk.CodeOf(err)) {
-				c.Errorf("%s with empty arguments: %v (code %q), want one of the codes %q", what, err, sdk.CodeOf(err), allowed)
+			for what, call := range calls {
+				err := within(c, c.patience(), what, recoverPanic(call))
+				allowed := []sdk.Code{sdk.CodeInvalidConfig, sdk.CodeNotFound}
+				if what == "Remove" {
+					allowed = append(allowed, "")
+				}
+				if !slices.Contains(allowed, sdk.CodeOf(err)) {
+					c.Errorf("%s with empty arguments: %v (code %q), want one of the codes %q", what, err, sdk.CodeOf(err), allowed)
+				}
 			}
-		}
-	}},
-	{"leaks/process", "removed routes leave no open files, child processes or threads in the driver's process", func(c *trafficRun) {
-		if c.Footprint == nil {
-			c.Skipf("not run: the fixture has no Footprint")
-		}
-		c.applyAndRemove(3)
-		before := c.Footprint(c)
-		c.applyAndRemove(8)
-		eventually(c, c.patience(), "the driver's process has as many files, children and threads as before", func() bool {
-			return c.Footprint(c) <= before+4 // the runtime may start a few threads
-		})
-	}},
+		},
+	},
+	{
+		"leaks/process", "removed routes leave no open files, child processes or threads in the driver's process",
+		func(c *trafficRun) {
+			if c.Footprint == nil {
+				c.Skipf("not run: the fixture has no Footprint")
+			}
+			c.applyAndRemove(3)
+			before := c.Footprint(c)
+			c.applyAndRemove(8)
+			eventually(c, c.patience(), "the driver's process has as many files, children and threads as before", func() bool {
+				return c.Footprint(c) <= before+4 // the runtime may start a few threads
+			})
+		},
+	},
 	{"leaks/state-directory", "a removed route leaves at most its generation in the state directory", func(c *trafficRun) {
 		if c.Configure.StateDir == "" {
 			c.Skipf("not run: the fixture has no state directory")
@@ -133,7 +148,8 @@ func (c *trafficRun) refuses(r sdk.Route, what string, spoil func(*sdk.Route)) {
 	err := c.Driver.Apply(c.Context(), r)
 	var e *sdk.Error
 	if !errors.As(err, &e) || e.Code != sdk.CodeInvalidConfig || e.Attribute == "" {
-		c.Errorf("Apply of a route %s: %v (code %q), want code %q at an attribute", what, err, sdk.CodeOf(err), sdk.CodeInvalidConfig)
+		c.Errorf("Apply of a route %s: %v (code %q), want code %q at an attribute",
+			what, err, sdk.CodeOf(err), sdk.CodeInvalidConfig)
 	}
 }
 

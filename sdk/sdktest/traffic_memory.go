@@ -28,7 +28,8 @@ var trafficMemory = []trafficCheck{
 		c.apply(current)
 		c.remove(current, current.Generation+1)
 		for _, r := range []sdk.Route{old, current} {
-			wantCode(c, c.Driver.Apply(c.Context(), r), sdk.CodeConflict, "Apply of generation %d after removal with %d", r.Generation, current.Generation+1)
+			wantCode(c, c.Driver.Apply(c.Context(), r), sdk.CodeConflict, "Apply of generation %d after removal with %d",
+				r.Generation, current.Generation+1)
 		}
 		c.absent(current)
 		again := current
@@ -45,19 +46,22 @@ var trafficMemory = []trafficCheck{
 		c.Driver = c.Reopen(c)
 		c.inEffect(r)
 	}},
-	{"apply/older-generation-after-restart", "I7: a new process refuses older generations, also of removed routes", func(c *trafficRun) {
-		c.needsReopen()
-		kept, removed := next(c.route(), pool(1, 1, blue)), next(c.route(), pool(1, 1, blue))
-		newer := next(kept, pool(2, 1, green))
-		c.apply(newer)
-		c.apply(removed)
-		c.remove(removed, removed.Generation+1)
-		c.Driver = c.Reopen(c)
-		wantCode(c, c.Driver.Apply(c.Context(), kept), sdk.CodeConflict, "Apply of an older generation in a new process")
-		wantCode(c, c.Driver.Apply(c.Context(), removed), sdk.CodeConflict, "Apply of a removed generation in a new process")
-		c.inEffect(newer)
-		c.absent(removed)
-	}},
+	{
+		"apply/older-generation-after-restart", "I7: a new process refuses older generations, also of removed routes",
+		func(c *trafficRun) {
+			c.needsReopen()
+			kept, removed := next(c.route(), pool(1, 1, blue)), next(c.route(), pool(1, 1, blue))
+			newer := next(kept, pool(2, 1, green))
+			c.apply(newer)
+			c.apply(removed)
+			c.remove(removed, removed.Generation+1)
+			c.Driver = c.Reopen(c)
+			wantCode(c, c.Driver.Apply(c.Context(), kept), sdk.CodeConflict, "Apply of an older generation in a new process")
+			wantCode(c, c.Driver.Apply(c.Context(), removed), sdk.CodeConflict, "Apply of a removed generation in a new process")
+			c.inEffect(newer)
+			c.absent(removed)
+		},
+	},
 	{"apply/cancelled", "a cancelled Apply returns soon and can be repeated", func(c *trafficRun) {
 		r := next(c.route(), pool(1, 1, blue))
 		ctx, cancel := context.WithCancel(c.Context())

@@ -20,35 +20,38 @@ var trafficRemoval = []trafficCheck{
 			c.Errorf("GET after Remove: %d %q, want a refusal", status, body)
 		}
 	}},
-	{"remove/in-flight", "I5: requests in flight continue when their route is removed, and are reported until they end", func(c *trafficRun) {
-		b := startBackend(c, 1)
-		r := next(c.route(), pool(1, 1, b.address))
-		cl := c.client(r)
-		c.apply(r)
-		answers := c.slow(cl, b, 2)
-		removed := c.removal(r, c.patience())
-		eventually(c, c.soon(), "the removed route is draining with two requests, or has ended them", func() bool {
-			return c.draining(r.ID, b.address) == 2 || len(answers) > 0
-		})
-		if len(answers) > 0 {
-			c.Fatalf("Remove with a drain of %s ended a request in flight: %s", c.patience(), <-answers)
-		}
-		if status, body, err := c.client(r).get(c.Context(), "/"); err == nil && status < 400 {
-			c.Errorf("GET while the removed route drains: %d %q, want a refusal", status, body)
-		}
-		b.releaseOne(c, c.patience())
-		c.answered(answers)
-		eventually(c, c.soon(), "one request is left", func() bool { return c.draining(r.ID, b.address) == 1 })
-		close(b.release)
-		c.answered(answers)
-		if err := <-removed; err != nil {
-			c.Errorf("Remove: %v", err)
-		}
-		eventually(c, c.patience(), "the route is removed completely", func() bool {
-			_, err := c.Driver.Observe(c.Context(), r.ID)
-			return sdk.CodeOf(err) == sdk.CodeNotFound
-		})
-	}},
+	{
+		"remove/in-flight", "I5: requests in flight continue when their route is removed, and are reported until they end",
+		func(c *trafficRun) {
+			b := startBackend(c, 1)
+			r := next(c.route(), pool(1, 1, b.address))
+			cl := c.client(r)
+			c.apply(r)
+			answers := c.slow(cl, b, 2)
+			removed := c.removal(r, c.patience())
+			eventually(c, c.soon(), "the removed route is draining with two requests, or has ended them", func() bool {
+				return c.draining(r.ID, b.address) == 2 || len(answers) > 0
+			})
+			if len(answers) > 0 {
+				c.Fatalf("Remove with a drain of %s ended a request in flight: %s", c.patience(), <-answers)
+			}
+			if status, body, err := c.client(r).get(c.Context(), "/"); err == nil && status < 400 {
+				c.Errorf("GET while the removed route drains: %d %q, want a refusal", status, body)
+			}
+			b.releaseOne(c, c.patience())
+			c.answered(answers)
+			eventually(c, c.soon(), "one request is left", func() bool { return c.draining(r.ID, b.address) == 1 })
+			close(b.release)
+			c.answered(answers)
+			if err := <-removed; err != nil {
+				c.Errorf("Remove: %v", err)
+			}
+			eventually(c, c.patience(), "the route is removed completely", func() bool {
+				_, err := c.Driver.Observe(c.Context(), r.ID)
+				return sdk.CodeOf(err) == sdk.CodeNotFound
+			})
+		},
+	},
 	{"remove/drain-deadline", "requests that are still in flight at the drain deadline are ended", func(c *trafficRun) {
 		b := startBackend(c, 1)
 		r := next(c.route(), pool(1, 1, b.address))
@@ -89,25 +92,30 @@ var trafficRemoval = []trafficCheck{
 			c.Errorf("GET of a route without pools: %d %q, %v; want 503", status, body, err)
 		}
 	}},
-	{"apply/address-in-use", "Apply fails if the address is in use, and succeeds when the address is free", func(c *trafficRun) {
-		b := startBackend(c, 1)
-		r := next(c.route(), pool(1, 1, b.address))
-		cl := c.client(r)
-		occupant := occupy(c, r.Listen)
-		err := within(c, c.patience(), "Apply at an address in use", func(ctx context.Context) error { return c.Driver.Apply(ctx, r) })
-		if code := sdk.CodeOf(err); code != sdk.CodeUnavailable && code != sdk.CodeConflict && code != sdk.CodeInvalidConfig {
-			c.Errorf("Apply at an address in use: %v (code %q), want code %q, %q or %q", err, code,
-				sdk.CodeUnavailable, sdk.CodeConflict, sdk.CodeInvalidConfig)
-		}
-		if o, err := c.Driver.Observe(c.Context(), r.ID); err == nil && o.Listening {
-			c.Errorf("Observe reports that the route listens on an address in use")
-		}
-		occupant()
-		eventually(c, c.patience(), "Apply succeeds when the address is free", func() bool {
-			return c.Driver.Apply(c.Context(), r) == nil
-		})
-		cl.want(c, 1)
-	}},
+	{
+		"apply/address-in-use", "Apply fails if the address is in use, and succeeds when the address is free",
+		func(c *trafficRun) {
+			b := startBackend(c, 1)
+			r := next(c.route(), pool(1, 1, b.address))
+			cl := c.client(r)
+			occupant := occupy(c, r.Listen)
+			err := within(c, c.patience(), "Apply at an address in use",
+				func(ctx context.Context) error { return c.Driver.Apply(ctx, r) })
+			if code := sdk.CodeOf(err); code != sdk.CodeUnavailable && code != sdk.CodeConflict &&
+				code != sdk.CodeInvalidConfig {
+				c.Errorf("Apply at an address in use: %v (code %q), want code %q, %q or %q", err, code,
+					sdk.CodeUnavailable, sdk.CodeConflict, sdk.CodeInvalidConfig)
+			}
+			if o, err := c.Driver.Observe(c.Context(), r.ID); err == nil && o.Listening {
+				c.Errorf("Observe reports that the route listens on an address in use")
+			}
+			occupant()
+			eventually(c, c.patience(), "Apply succeeds when the address is free", func() bool {
+				return c.Driver.Apply(c.Context(), r) == nil
+			})
+			cl.want(c, 1)
+		},
+	},
 }
 
 // removal removes a route in the background, because the driver may wait until the route is drained.

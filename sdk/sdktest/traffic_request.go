@@ -32,64 +32,80 @@ var trafficRequests = []trafficCheck{
 			c.Errorf("revision 3 with weight 0 got %d requests", n)
 		}
 	}},
-	{"preview/header", "the preview header selects a preview pool and no other, and does not reach the instance", func(c *trafficRun) {
-		blue, green := startBackend(c, 1), startBackend(c, 2)
-		r := next(c.route(), pool(1, 1, blue.address), pool(2, 0, green.address))
-		r.Pools[1].Preview = true
-		cl := c.client(r)
-		c.apply(r)
-		cl.want(c, 1)
-		cl.want(c, 2, sdk.PreviewHeader, "2")
-		for _, revision := range []int{1, 9} { // no preview pool, no pool
-			status, body, err := cl.get(c.Context(), "/", sdk.PreviewHeader, strconv.Itoa(revision))
-			if err != nil || status != http.StatusNotFound {
-				c.Errorf("preview of revision %d: %d %q, %v; want 404", revision, status, body, err)
-			}
-		}
-		if n := green.preview.Load(); n != 0 {
-			c.Errorf("the header reached the instance %d times", n)
-		}
-	}},
-	{"switch/under-load", "I8: 50 switches under load fail no request, and each request reaches the right revision", func(c *trafficRun) {
-		checkSwitches(c)
-	}},
-	{"switch/new-requests-follow", "I8: after Apply has returned, every new request goes to the new state, on new and on idle connections", func(c *trafficRun) {
-		backends := []*backend{startBackend(c, 1), startBackend(c, 2)}
-		r := next(c.route(), pool(1, 1, backends[0].address))
-		idle := c.client(r)
-		c.apply(r)
-		for n := range 12 {
-			idle.want(c, n%2+1)
-			revision := (n+1)%2 + 1
-			r = next(r, pool(revision, 1, backends[revision-1].address))
+	{
+		"preview/header", "the preview header selects a preview pool and no other, and does not reach the instance",
+		func(c *trafficRun) {
+			blue, green := startBackend(c, 1), startBackend(c, 2)
+			r := next(c.route(), pool(1, 1, blue.address), pool(2, 0, green.address))
+			r.Pools[1].Preview = true
+			cl := c.client(r)
 			c.apply(r)
-			idle.want(c, revision)
-			c.client(r).want(c, revision)
-			if c.Failed() {
-				c.Fatalf("(after switch %d)", n+1)
+			cl.want(c, 1)
+			cl.want(c, 2, sdk.PreviewHeader, "2")
+			for _, revision := range []int{1, 9} { // no preview pool, no pool
+				status, body, err := cl.get(c.Context(), "/", sdk.PreviewHeader, strconv.Itoa(revision))
+				if err != nil || status != http.StatusNotFound {
+					c.Errorf("preview of revision %d: %d %q, %v; want 404", revision, status, body, err)
+				}
 			}
-		}
-	}},
-	{"switch/weight-zero", "I5: requests in flight continue when their pool gets weight 0, and the pool gets no new ones", func(c *trafficRun) {
-		one, two := startBackend(c, 1), startBackend(c, 2)
-		r := next(c.route(), pool(1, 1, one.address))
-		cl := c.client(r)
-		c.apply(r)
-		answers := c.slow(cl, one, 1)
-		r = next(r, pool(1, 0, one.address), pool(2, 1, two.address))
-		c.apply(r)
-		for range 5 {
-			cl.want(c, 2)
-		}
-		if e := c.endpoint(r, 0); e.InFlight != 1 || e.State == sdk.EndpointDraining {
-			c.Errorf("an endpoint with weight 0 and a request in flight is %+v, want one request in flight and not draining", e)
-		}
-		close(one.release)
-		c.answered(answers)
-	}},
-	{"switch/in-flight", "I5: requests in flight continue after a switch, and are reported until they end", func(c *trafficRun) {
-		checkInFlight(c)
-	}},
+			if n := green.preview.Load(); n != 0 {
+				c.Errorf("the header reached the instance %d times", n)
+			}
+		},
+	},
+	{
+		"switch/under-load", "I8: 50 switches under load fail no request, and each request reaches the right revision",
+		func(c *trafficRun) {
+			checkSwitches(c)
+		},
+	},
+	{
+		"switch/new-requests-follow",
+		"I8: after Apply has returned, every new request goes to the new state, on new and on idle connections",
+		func(c *trafficRun) {
+			backends := []*backend{startBackend(c, 1), startBackend(c, 2)}
+			r := next(c.route(), pool(1, 1, backends[0].address))
+			idle := c.client(r)
+			c.apply(r)
+			for n := range 12 {
+				idle.want(c, n%2+1)
+				revision := (n+1)%2 + 1
+				r = next(r, pool(revision, 1, backends[revision-1].address))
+				c.apply(r)
+				idle.want(c, revision)
+				c.client(r).want(c, revision)
+				if c.Failed() {
+					c.Fatalf("(after switch %d)", n+1)
+				}
+			}
+		},
+	},
+	{
+		"switch/weight-zero",
+		"I5: requests in flight continue when their pool gets weight 0, and the pool gets no new ones", func(c *trafficRun) {
+			one, two := startBackend(c, 1), startBackend(c, 2)
+			r := next(c.route(), pool(1, 1, one.address))
+			cl := c.client(r)
+			c.apply(r)
+			answers := c.slow(cl, one, 1)
+			r = next(r, pool(1, 0, one.address), pool(2, 1, two.address))
+			c.apply(r)
+			for range 5 {
+				cl.want(c, 2)
+			}
+			if e := c.endpoint(r, 0); e.InFlight != 1 || e.State == sdk.EndpointDraining {
+				c.Errorf("an endpoint with weight 0 and a request in flight is %+v, want one request in flight and not draining", e)
+			}
+			close(one.release)
+			c.answered(answers)
+		},
+	},
+	{
+		"switch/in-flight", "I5: requests in flight continue after a switch, and are reported until they end",
+		func(c *trafficRun) {
+			checkInFlight(c)
+		},
+	},
 	{"observe/counts", "the data plane counts requests, errors and latency", func(c *trafficRun) {
 		b := startBackend(c, 1)
 		r := next(c.route(), pool(1, 1, b.address))
@@ -107,20 +123,23 @@ var trafficRequests = []trafficCheck{
 			c.Errorf("after 20 requests the latency is %+v", l)
 		}
 	}},
-	{"switch/survives-restart", "the data plane carries requests while the driver's process is replaced", func(c *trafficRun) {
-		c.needsReopen()
-		b := startBackend(c, 1)
-		r := next(c.route(), pool(1, 1, b.address))
-		cl := c.client(r)
-		c.apply(r)
-		cl.want(c, 1)
-		c.Driver = c.Reopen(c)
-		cl.want(c, 1)
-	}},
+	{
+		"switch/survives-restart", "the data plane carries requests while the driver's process is replaced",
+		func(c *trafficRun) {
+			c.needsReopen()
+			b := startBackend(c, 1)
+			r := next(c.route(), pool(1, 1, b.address))
+			cl := c.client(r)
+			c.apply(r)
+			cl.want(c, 1)
+			c.Driver = c.Reopen(c)
+			cl.want(c, 1)
+		},
+	},
 }
 
-// checkSwitches sends requests from several clients while the route switches between two revisions. Each request must be
-// answered by a revision that was active during the request.
+// checkSwitches sends requests from several clients while the route switches between two revisions. Each request must
+// be answered by a revision that was active during the request.
 func checkSwitches(c *trafficRun) {
 	backends := []*backend{startBackend(c, 1), startBackend(c, 2)}
 	r := next(c.route(), pool(1, 1, backends[0].address))

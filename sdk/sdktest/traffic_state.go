@@ -39,7 +39,8 @@ var trafficState = []trafficCheck{
 		old := next(c.route(), pool(1, 1, blue))
 		current := next(old, pool(2, 1, green))
 		c.apply(current)
-		wantCode(c, c.Driver.Apply(c.Context(), old), sdk.CodeConflict, "Apply of generation %d over %d", old.Generation, current.Generation)
+		wantCode(c, c.Driver.Apply(c.Context(), old), sdk.CodeConflict, "Apply of generation %d over %d",
+			old.Generation, current.Generation)
 		c.inEffect(current)
 	}},
 	{"apply/same-generation", "I7: Apply of the same generation is a no-op", func(c *trafficRun) {

@@ -41,16 +41,19 @@ var trafficSticky = []trafficCheck{
 			}
 		}
 	}},
-	{"sticky/preview", "the preview cookie has the effect of the header, or none if there is no such preview", func(c *trafficRun) {
-		one, two, r := c.stickyRoute()
-		r = next(r, pool(1, 1, one.address), pool(2, 0, two.address))
-		r.Pools[1].Preview = true
-		c.apply(r)
-		cl := c.client(r)
-		cl.want(c, 2, "Cookie", sdk.PreviewHeader+"=2")
-		cl.want(c, 1, "Cookie", "other=1; "+sdk.PreviewHeader+"=7")
-		cl.want(c, 1, "Cookie", sdk.PreviewHeader+"=x; "+sdk.ClientCookie+"=99999")
-	}},
+	{
+		"sticky/preview", "the preview cookie has the effect of the header, or none if there is no such preview",
+		func(c *trafficRun) {
+			one, two, r := c.stickyRoute()
+			r = next(r, pool(1, 1, one.address), pool(2, 0, two.address))
+			r.Pools[1].Preview = true
+			c.apply(r)
+			cl := c.client(r)
+			cl.want(c, 2, "Cookie", sdk.PreviewHeader+"=2")
+			cl.want(c, 1, "Cookie", "other=1; "+sdk.PreviewHeader+"=7")
+			cl.want(c, 1, "Cookie", sdk.PreviewHeader+"=x; "+sdk.ClientCookie+"=99999")
+		},
+	},
 }
 
 // stickyRoute returns a route without pools, and a backend for each of the revisions 1 and 2.

@@ -99,7 +99,8 @@ func TestRecordSkipsAndCleansUp(t *testing.T) {
 }
 
 func TestRecordTellsAPanic(t *testing.T) {
-	r := sdktest.Record(t.Context(), sdktest.Check{Name: "panics", Run: func(sdktest.T) { panic("no such luck") }}, time.Minute)
+	r := sdktest.Record(t.Context(), sdktest.Check{Name: "panics", Run: func(sdktest.T) { panic("no such luck") }},
+		time.Minute)
 	if r.Status != sdktest.Failed || !strings.Contains(r.Detail, "panic: no such luck") {
 		t.Errorf("got %+v", r)
 	}

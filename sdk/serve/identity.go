@@ -35,7 +35,8 @@ func tlsFromEnv() (*tls.Config, error) {
 // and a daemon that looks for lost drivers would find them, too.
 func forgetEnvironment() {
 	for _, name := range []string{
-		wire.EnvCertificate, wire.EnvKey, wire.EnvHostCertificate, wire.EnvLog, wire.EnvLogLevel, wire.Handshake.MagicCookieKey,
+		wire.EnvCertificate, wire.EnvKey, wire.EnvHostCertificate, wire.EnvLog, wire.EnvLogLevel,
+		wire.Handshake.MagicCookieKey,
 	} {
 		_ = os.Unsetenv(name) // fails only for invalid names
 	}

@@ -43,7 +43,9 @@ func TestByHand(t *testing.T) {
 	if cmd.ProcessState.ExitCode() != 2 {
 		t.Errorf("ended with %v, want status 2", err)
 	}
-	for _, part := range []string{`compute driver "noop" 0.1.0`, "instar-compute-noop", "instar driver docs noop", "instar driver verify"} {
+	for _, part := range []string{
+		`compute driver "noop" 0.1.0`, "instar-compute-noop", "instar driver docs noop", "instar driver verify",
+	} {
 		if !strings.Contains(stderr.String(), part) {
 			t.Errorf("it does not say %q:\n%s", part, stderr.String())
 		}

@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// ignoreSignals makes the process survive the signals that it gets when the daemon or its terminal ends. They are caught
-// and dropped instead of ignored, because child processes would inherit ignored signals.
+// ignoreSignals makes the process survive the signals that it gets when the daemon or its terminal ends. They are
+// caught and dropped instead of ignored, because child processes would inherit ignored signals.
 func ignoreSignals() {
 	drop := make(chan os.Signal, 1)
 	signal.Notify(drop, syscall.SIGHUP, syscall.SIGINT, syscall.SIGPIPE)

@@ -48,8 +48,9 @@ func Decode(data []byte) ([]byte, error) {
 		return nil, &Error{Detail: "it is not text"}
 	}
 	return nil, &Error{
-		Line:   1 + bytes.Count(data[:at], []byte("\n")),
-		Detail: fmt.Sprintf("the byte 0x%02X is not UTF-8 text, perhaps of a Windows code page: save the file as UTF-8", data[at]),
+		Line: 1 + bytes.Count(data[:at], []byte("\n")),
+		Detail: fmt.Sprintf("the byte 0x%02X is not UTF-8 text, perhaps of a Windows code page: save the file as UTF-8",
+			data[at]),
 	}
 }
 
@@ -110,14 +111,16 @@ func Read(path string) ([]byte, error) {
 // MaxBytes is the size of the largest file that Read accepts.
 const MaxBytes = 64 << 20
 
-// ReadBytes reads a file or a pipe without decoding it. It refuses more than limit bytes, so that a wrong file cannot fill the memory.
+// ReadBytes reads a file or a pipe without decoding it. It refuses more than limit bytes, so that a wrong file cannot
+// fill the memory.
 func ReadBytes(path string, limit int64) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }() // only read
-	tooLarge := fmt.Errorf("%s is larger than the limit of %g MiB: check that it is the right file", path, float64(limit)/(1<<20))
+	tooLarge := fmt.Errorf("%s is larger than the limit of %g MiB: check that it is the right file",
+		path, float64(limit)/(1<<20))
 	if info, err := file.Stat(); err == nil && info.Size() > limit {
 		return nil, tooLarge
 	}

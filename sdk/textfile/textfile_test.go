@@ -62,15 +62,19 @@ func TestKeyPair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, block := range map[string]*pem.Block{"cert": {Type: "CERTIFICATE", Bytes: certificate}, "key": {Type: "PRIVATE KEY", Bytes: key}} {
-		if err := os.WriteFile(filepath.Join(dir, name), append([]byte("\uFEFF"), pem.EncodeToMemory(block)...), 0o600); err != nil {
+	for name, block := range map[string]*pem.Block{
+		"cert": {Type: "CERTIFICATE", Bytes: certificate}, "key": {Type: "PRIVATE KEY", Bytes: key},
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), append([]byte("\uFEFF"), pem.EncodeToMemory(block)...),
+			0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if _, err := textfile.KeyPair(filepath.Join(dir, "cert"), filepath.Join(dir, "key")); err != nil {
 		t.Error(err)
 	}
-	if _, err := textfile.KeyPair(filepath.Join(dir, "cert"), filepath.Join(dir, "none")); err == nil || !strings.Contains(err.Error(), "none") {
+	if _, err := textfile.KeyPair(filepath.Join(dir, "cert"), filepath.Join(dir, "none")); err == nil ||
+		!strings.Contains(err.Error(), "none") {
 		t.Error(err)
 	}
 }
@@ -92,7 +96,8 @@ func TestRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := textfile.Read(path)
-		if want == "" && (err != nil || string(got) != "secret") || want != "" && (err == nil || !strings.HasPrefix(err.Error(), want)) {
+		if want == "" && (err != nil || string(got) != "secret") ||
+			want != "" && (err == nil || !strings.HasPrefix(err.Error(), want)) {
 			t.Errorf("%q: %q, %v", data, got, err)
 		}
 	}

@@ -14,12 +14,12 @@ import (
 const backendLimit = time.Minute
 
 // Backend has functions that act on the driver's backend directly, without the driver. Each function gets the
-// configuration of the check's driver. Every check has a cluster name of its own, so a function can select the instances
-// of one check. All functions are optional; a check that needs a missing one is skipped. Commands creates them from
-// shell commands.
+// configuration of the check's driver. Every check has a cluster name of its own, so a function can select the
+// instances of one check. All functions are optional; a check that needs a missing one is skipped. Commands creates
+// them from shell commands.
 //
-// Before the first check, each function except Written and Change is tried once, so that a mistake in it is not reported
-// as a fault of the driver.
+// Before the first check, each function except Written and Change is tried once, so that a mistake in it is not
+// reported as a fault of the driver.
 type Backend struct {
 	// Stop stops the backend, or makes it unreachable. Start starts it and returns when it answers again. Running
 	// instances may continue or end. The backend runs when the verification begins and when it ends.
@@ -145,7 +145,8 @@ func (o *outside) try(ctx context.Context, req sdk.ConfigureRequest) error {
 			return err
 		}
 		if len(list) > 0 {
-			return fmt.Errorf("-holds: it listed %q for a cluster without instances; it must list only instances of cluster %s", list, req.Cluster)
+			return fmt.Errorf("-holds: it listed %q for a cluster without instances; it must list only instances of cluster %s",
+				list, req.Cluster)
 		}
 	}
 	if o.backend.Stop == nil {

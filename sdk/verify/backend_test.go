@@ -77,11 +77,13 @@ func TestSkippedCheckNamesFlags(t *testing.T) {
 		"resolve/missing-source":       "not run: it needs an artifact that does not exist; give -missing",
 		"create/failed-leaves-nothing": "not run: it needs an instance that cannot start; give -fails",
 		"destroy/stubborn":             "not run: it needs an instance that does not stop; give -stubborn",
-		"mount/unchanged":              "not run: it needs an instance that writes its environment and files, and files to mount; give -shows, and -mounts",
-		"list/state-lost":              "not run: it needs a command that lists the instances at the backend; give -holds",
-		"fingerprint/drift":            "not run: it needs a command that changes an instance at the backend; give -change",
-		"backend/lost":                 "not run: it needs a backend that can be stopped; give -backend-stop and -backend-start",
-		"backend/slow":                 "not run: it needs a backend that can be slowed down; give -backend-slow",
+		"mount/unchanged": "not run: it needs an instance that writes its environment and files, and " +
+			"files to mount; give -shows, and -mounts",
+		"list/state-lost":   "not run: it needs a command that lists the instances at the backend; give -holds",
+		"fingerprint/drift": "not run: it needs a command that changes an instance at the backend; give -change",
+		"backend/lost": "not run: it needs a backend that can be stopped; give -backend-stop and " +
+			"-backend-start",
+		"backend/slow": "not run: it needs a backend that can be slowed down; give -backend-slow",
 	}
 	r, err := verify.Run(t.Context(), install(t, "instar-compute-remote"), verify.Options{
 		Only: regexp.MustCompile("^(" + strings.Join(slices.Collect(maps.Keys(wants)), "|") + ")$"),
@@ -107,16 +109,34 @@ func TestCommandsAreTriedFirst(t *testing.T) {
 		commands verify.Commands
 		want     []string
 	}{
-		"a command that fails":       {verify.Commands{Slow: "echo no shaping here >&2; exit 7"}, []string{"before any check: -backend-slow", "exit status 7", "it wrote: no shaping here"}},
-		"that writes nothing":        {verify.Commands{Slow: "exit 7"}, []string{"it wrote: nothing"}},
-		"that does not exist":        {verify.Commands{Holds: "no-such-program"}, []string{"-holds", "exit status 127", "no-such-program"}},
-		"that does not end":          {verify.Commands{Slow: "echo waiting; sleep 600 & wait", Limit: 300 * time.Millisecond}, []string{"-backend-slow", "it did not end within", "waiting"}},
-		"holds more than nothing":    {verify.Commands{Holds: "echo 'somebody else'"}, []string{"-holds", `["somebody else"]`, "for a cluster without instances"}},
-		"stops and does not start":   {verify.Commands{Stop: "true", Start: "echo port taken; exit 1"}, []string{"-backend-start", "port taken"}},
-		"stops and never starts":     {verify.Commands{Stop: "true"}, []string{"needs both Stop and Start"}},
-		"is told of a delay of none": {verify.Commands{Slow: `test "$VERIFY_DELAY_MS" = 0; echo $?; exit 1`}, []string{"it wrote: 0"}},
+		"a command that fails": {
+			verify.Commands{Slow: "echo no shaping here >&2; exit 7"},
+			[]string{"before any check: -backend-slow", "exit status 7", "it wrote: no shaping here"},
+		},
+		"that writes nothing": {verify.Commands{Slow: "exit 7"}, []string{"it wrote: nothing"}},
+		"that does not exist": {
+			verify.Commands{Holds: "no-such-program"}, []string{"-holds", "exit status 127", "no-such-program"},
+		},
+		"that does not end": {
+			verify.Commands{Slow: "echo waiting; sleep 600 & wait", Limit: 300 * time.Millisecond},
+			[]string{"-backend-slow", "it did not end within", "waiting"},
+		},
+		"holds more than nothing": {
+			verify.Commands{Holds: "echo 'somebody else'"},
+			[]string{"-holds", `["somebody else"]`, "for a cluster without instances"},
+		},
+		"stops and does not start": {
+			verify.Commands{Stop: "true", Start: "echo port taken; exit 1"}, []string{"-backend-start", "port taken"},
+		},
+		"stops and never starts": {verify.Commands{Stop: "true"}, []string{"needs both Stop and Start"}},
+		"is told of a delay of none": {
+			verify.Commands{Slow: `test "$VERIFY_DELAY_MS" = 0; echo $?; exit 1`}, []string{"it wrote: 0"},
+		},
 		"is told who is meant": {
-			verify.Commands{Slow: `echo "$VERIFY_TARGET $VERIFY_NODE $VERIFY_GENERATION $VERIFY_CONFIG"; test -d "$VERIFY_STATE_DIR" && echo "$VERIFY_CLUSTER"; exit 1`},
+			verify.Commands{
+				Slow: `echo "$VERIFY_TARGET $VERIFY_NODE $VERIFY_GENERATION $VERIFY_CONFIG"; test -d ` +
+					`"$VERIFY_STATE_DIR" && echo "$VERIFY_CLUSTER"; exit 1`,
+			},
 			[]string{"it wrote: verify verify 2 {}\nverify-"},
 		},
 	} {
@@ -162,7 +182,8 @@ func TestTheBackendComesBack(t *testing.T) {
 		Backend: verify.Backend{
 			Stop: func(context.Context, sdk.ConfigureRequest) error { stops++; return nil },
 			Start: func(context.Context, sdk.ConfigureRequest) error {
-				if starts++; starts == 2 || starts == 3 {
+				starts++
+				if starts == 2 || starts == 3 {
 					return fmt.Errorf("cannot come back")
 				}
 				return nil

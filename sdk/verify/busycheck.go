@@ -12,29 +12,37 @@ import (
 	"github.com/instarhq/instar/sdk/sdktest"
 )
 
-// heldStreams is how many streams the checks keep open. The daemon always keeps a few open (Probe, Watch, Usage, and two
-// of go-plugin), and one more for each `instar logs` that follows an instance.
+// heldStreams is how many streams the checks keep open. The daemon always keeps a few open (Probe, Watch, Usage, and
+// two of go-plugin), and one more for each `instar logs` that follows an instance.
 const heldStreams = 32
 
 // busyChecks check that a busy process still answers. The daemon replaces a process that fails its health checks, and
 // does not attach to it after a restart.
 func (v *verifier) busyChecks(d sdk.Description) []sdktest.Check {
 	checks := []sdktest.Check{
-		{Name: "process/sign-of-life", Promise: "it serves grpc.health.v1.Health: Check for the service \"plugin\" succeeds", Run: func(t sdktest.T) {
-			p := v.launch(t, v.newTarget(t))
-			ctx, cancel := context.WithTimeout(t.Context(), v.answerLimit())
-			defer cancel()
-			if err := p.Ping(ctx); err != nil {
-				t.Errorf("grpc.health.v1.Health/Check for the service \"plugin\": %v; without it instard replaces the process after a minute", err)
-			}
-		}},
-		{Name: "process/beside-streams", Promise: "open streams do not delay other calls", Run: func(t sdktest.T) { v.checkBesideStreams(t, d.Kind) }},
+		{
+			Name:    "process/sign-of-life",
+			Promise: "it serves grpc.health.v1.Health: Check for the service \"plugin\" succeeds", Run: func(t sdktest.T) {
+				p := v.launch(t, v.newTarget(t))
+				ctx, cancel := context.WithTimeout(t.Context(), v.answerLimit())
+				defer cancel()
+				if err := p.Ping(ctx); err != nil {
+					t.Errorf("grpc.health.v1.Health/Check for the service \"plugin\": %v; without it instard replaces "+
+						"the process after a minute", err)
+				}
+			},
+		},
+		{
+			Name: "process/beside-streams", Promise: "open streams do not delay other calls",
+			Run: func(t sdktest.T) { v.checkBesideStreams(t, d.Kind) },
+		},
 	}
 	if d.Kind == sdk.KindMetrics {
 		return checks // requests to metrics drivers are small
 	}
 	return append(checks, sdktest.Check{
-		Name: "process/large-request", Promise: "it accepts requests of more than 4 MiB", Run: func(t sdktest.T) { v.checkLargeRequest(t, d.Kind) },
+		Name: "process/large-request", Promise: "it accepts requests of more than 4 MiB",
+		Run: func(t sdktest.T) { v.checkLargeRequest(t, d.Kind) },
 	})
 }
 
@@ -90,7 +98,8 @@ func (v *verifier) checkBesideStreams(t sdktest.T, kind sdk.Kind) {
 		defer cancel()
 		if err := call(ctx); err != nil {
 			t.Fatalf("with %d calls of Probe open, of which %d were answered, %s failed: %v; "+
-				"a stream must not occupy a thread of the pool that answers calls, unless the pool has a hundred", heldStreams, answered, what, err)
+				"a stream must not occupy a thread of the pool that answers calls, unless the pool has a hundred",
+				heldStreams, answered, what, err)
 		}
 	}
 	ask("grpc.health.v1.Health/Check", p.Ping)
@@ -113,12 +122,15 @@ func (v *verifier) checkLargeRequest(t sdktest.T, kind sdk.Kind) {
 		what = "Apply of a route without an id and with endpoints of 5 MiB"
 		endpoints := make([]sdk.Endpoint, 5)
 		for n := range endpoints {
-			endpoints[n] = sdk.Endpoint{ID: string(bytes.Repeat([]byte{'a' + byte(n)}, size/len(endpoints))), Address: "127.0.0.1:1"}
+			endpoints[n] = sdk.Endpoint{
+				ID: string(bytes.Repeat([]byte{'a' + byte(n)}, size/len(endpoints))), Address: "127.0.0.1:1",
+			}
 		}
 		err = d.Apply(t.Context(), sdk.Route{Pools: []sdk.Pool{{Revision: 1, Endpoints: endpoints}}})
 	}
 	if code := sdk.CodeOf(err); code != sdk.CodeInvalidConfig && code != sdk.CodeNotFound {
-		t.Errorf("%s: %.500v (code %q), want code %q; messages may have up to 256 MiB, and most gRPC libraries need an option for that",
+		t.Errorf("%s: %.500v (code %q), want code %q; messages may have up to 256 MiB, and most gRPC libraries need "+
+			"an option for that",
 			what, err, code, sdk.CodeInvalidConfig)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Commands are shell commands that act on the backend. `instar driver verify` gets them from its flags, which the errors
-// name. sh runs each command with the environment of this process, and also
+// Commands are shell commands that act on the backend. `instar driver verify` gets them from its flags, which the
+// errors name. sh runs each command with the environment of this process, and also
 //
 //	VERIFY_TARGET, VERIFY_NODE, VERIFY_CLUSTER, VERIFY_GENERATION   from the request that configured the driver
 //	VERIFY_STATE_DIR   the target's state directory

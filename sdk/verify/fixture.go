@@ -15,9 +15,11 @@ func (v *verifier) compute(t sdktest.T) sdktest.ComputeFixture {
 	f := sdktest.ComputeFixture{
 		Driver: opened[sdk.Compute](p)(t), Configure: target.request, Artifact: sdk.Artifact{Source: v.options.Artifact},
 		Config: v.options.Workload, Exits: v.options.Exits, Talks: v.options.Talks,
-		Fails: v.options.Fails, Stubborn: v.options.Stubborn, Shows: v.options.Shows, Holds: p.holds(), Written: p.written(), Change: p.change(),
+		Fails: v.options.Fails, Stubborn: v.options.Stubborn, Shows: v.options.Shows, Holds: p.holds(),
+		Written: p.written(), Change: p.change(),
 		Reopen: opened[sdk.Compute](p), Unconfigured: launched[sdk.Compute](p), Crash: opened[sdk.Compute](p),
-		Gone: sdk.Artifact{Source: v.options.Missing}, Attested: sdk.Artifact{Source: v.options.Attested}, Mounts: v.options.Mounts, Harness: p.harness(),
+		Gone: sdk.Artifact{Source: v.options.Missing}, Attested: sdk.Artifact{Source: v.options.Attested},
+		Mounts: v.options.Mounts, Harness: p.harness(),
 		Other: func(t sdktest.T) (sdk.Compute, sdk.ConfigureRequest) {
 			other := v.newTarget(t)
 			return opened[sdk.Compute](&processes{v: v, target: other, kind: sdk.KindCompute})(t), other.request
@@ -35,8 +37,10 @@ func (v *verifier) traffic(t sdktest.T) sdktest.TrafficFixture {
 	target := v.newTarget(t)
 	p := &processes{v: v, target: target, kind: sdk.KindTraffic}
 	return sdktest.TrafficFixture{
-		Driver: opened[sdk.Traffic](p)(t), Configure: target.request, Config: v.options.Workload, DataPlane: v.options.DataPlane,
-		Reopen: opened[sdk.Traffic](p), Unconfigured: launched[sdk.Traffic](p), Crash: opened[sdk.Traffic](p), Harness: p.harness(),
+		Driver: opened[sdk.Traffic](p)(t), Configure: target.request, Config: v.options.Workload,
+		DataPlane: v.options.DataPlane,
+		Reopen:    opened[sdk.Traffic](p), Unconfigured: launched[sdk.Traffic](p), Crash: opened[sdk.Traffic](p),
+		Harness: p.harness(),
 	}
 }
 
@@ -53,8 +57,9 @@ func (v *verifier) metrics(t sdktest.T) sdktest.MetricsFixture {
 	}
 	p := &processes{v: v, target: target, kind: sdk.KindMetrics}
 	return sdktest.MetricsFixture{
-		Driver: opened[sdk.Metrics](p)(t), Configure: target.request, Unconfigured: launched[sdk.Metrics](p), Harness: p.harness(),
-		Query: sdk.Query{Text: v.options.Query, At: at, Window: window, Step: window / 10},
-		Empty: v.options.Empty, Invalid: v.options.Invalid, Want: v.options.Want, Stale: v.options.Stale,
+		Driver: opened[sdk.Metrics](p)(t), Configure: target.request, Unconfigured: launched[sdk.Metrics](p),
+		Harness: p.harness(),
+		Query:   sdk.Query{Text: v.options.Query, At: at, Window: window, Step: window / 10},
+		Empty:   v.options.Empty, Invalid: v.options.Invalid, Want: v.options.Want, Stale: v.options.Stale,
 	}
 }

@@ -32,13 +32,28 @@ func (v *verifier) processChecks(d sdk.Description) []sdktest.Check {
 				t.Errorf("it is called %s, want %s", got, want)
 			}
 		}},
-		{Name: "process/by-hand", Promise: "started by hand, it explains what it is and exits with status 2", Run: v.checkByHand},
-		{Name: "process/outlives-signals", Promise: "I9: it survives the signals that it gets when the daemon dies", Run: func(t sdktest.T) { v.checkSignals(t, d.Kind) }},
-		{Name: "process/sigterm", Promise: "it always ends at SIGTERM, even with open streams", Run: func(t sdktest.T) { v.checkSigterm(t, d.Kind) }},
-		{Name: "process/target-removal", Promise: "it removes the data of a removed target, and the target can be configured again", Run: func(t sdktest.T) {
-			v.checkTargetRemoval(t, d)
-		}},
-		{Name: "process/stranger", Promise: "it refuses a client without the daemon's key", Run: func(t sdktest.T) { v.checkStranger(t, d.Kind) }},
+		{
+			Name: "process/by-hand", Promise: "started by hand, it explains what it is and exits with status 2",
+			Run: v.checkByHand,
+		},
+		{
+			Name: "process/outlives-signals", Promise: "I9: it survives the signals that it gets when the daemon dies",
+			Run: func(t sdktest.T) { v.checkSignals(t, d.Kind) },
+		},
+		{
+			Name: "process/sigterm", Promise: "it always ends at SIGTERM, even with open streams",
+			Run: func(t sdktest.T) { v.checkSigterm(t, d.Kind) },
+		},
+		{
+			Name:    "process/target-removal",
+			Promise: "it removes the data of a removed target, and the target can be configured again", Run: func(t sdktest.T) {
+				v.checkTargetRemoval(t, d)
+			},
+		},
+		{
+			Name: "process/stranger", Promise: "it refuses a client without the daemon's key",
+			Run: func(t sdktest.T) { v.checkStranger(t, d.Kind) },
+		},
 	}
 }
 

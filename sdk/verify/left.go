@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// Left is a process that the driver has started and that still runs after all checks, when the driver has ended. That is
-// correct for a data plane, but not for an instance. The verification does not end it.
+// Left is a process that the driver has started and that still runs after all checks, when the driver has ended. That
+// is correct for a data plane, but not for an instance. The verification does not end it.
 type Left struct {
 	PID     int    `json:"pid"`
 	Command string `json:"command"`

@@ -42,14 +42,17 @@ func serveNarrow(healthy bool) error {
 		}
 		return data
 	}
-	config, err := wire.ServerTLS(wire.Identity{Certificate: read(wire.EnvCertificate), Key: read(wire.EnvKey)}, read(wire.EnvHostCertificate))
+	config, err := wire.ServerTLS(wire.Identity{Certificate: read(wire.EnvCertificate), Key: read(wire.EnvKey)},
+		read(wire.EnvHostCertificate))
 	if err != nil {
 		return err
 	}
 	threads := make(chan struct{}, 10)
 	server := grpc.NewServer(
 		grpc.Creds(credentials.NewTLS(config)),
-		grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		grpc.UnaryInterceptor(func(
+			ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+		) (any, error) {
 			select {
 			case threads <- struct{}{}:
 			case <-ctx.Done():
@@ -106,7 +109,8 @@ func TestNarrowDrivers(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, result := range r.Results {
-				if what := want[result.Name]; what != "" && (result.Status != sdktest.Failed || !strings.Contains(result.Detail, what)) {
+				if what := want[result.Name]; what != "" &&
+					(result.Status != sdktest.Failed || !strings.Contains(result.Detail, what)) {
 					t.Errorf("report: %s\nwant %s to fail with %q", table(t, r), result.Name, what)
 				}
 			}

@@ -24,49 +24,81 @@ var needs = []need{
 	{sdk.KindCompute, "-artifact", "an artifact", sdk.CapEvidence, "evidence/none"},
 	{sdk.KindCompute, "-missing", "an artifact that does not exist", "", "resolve/missing-source"},
 	{sdk.KindCompute, "-missing", "an artifact that does not exist", sdk.CapVersions, "versions/missing-source"},
-	{sdk.KindCompute, "-attested", "an artifact with a signature or a bill of materials", sdk.CapEvidence, "evidence/attached evidence/callback-error"},
+	{
+		sdk.KindCompute, "-attested", "an artifact with a signature or a bill of materials", sdk.CapEvidence,
+		"evidence/attached evidence/callback-error",
+	},
 	{sdk.KindCompute, "-exits", "an instance that exits", "", "create/exited destroy/exited watch/exit"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapCommand, "command/replaces"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapHealthCommand, "health/command"},
 	{sdk.KindCompute, "-exits", "an instance that exits", sdk.CapTerminal, "terminal/attach"},
 	{sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapTerminal, "terminal/hang-up"},
-	{sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapLogs, "logs/in-order logs/after-restart logs/callback-error"},
+	{
+		sdk.KindCompute, "-talks", "an instance that writes lines", sdk.CapLogs,
+		"logs/in-order logs/after-restart logs/callback-error",
+	},
 	{sdk.KindCompute, "-fails", "an instance that cannot start", "", "create/failed-leaves-nothing"},
 	{sdk.KindCompute, "-stubborn", "an instance that does not stop", "", "destroy/stubborn"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", "", "env/unchanged mount/unchanged"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapSecrets, "secrets/given"},
 	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapVolumes, "volume/given"},
-	{sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapExpandMounts, "mount/expanded"},
-	{sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs", "", "env/unchanged mount/unchanged"},
-	{sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs", sdk.CapSecrets, "secrets/given"},
-	{sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs", sdk.CapVolumes, "volume/given"},
-	{sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs", sdk.CapExpandMounts, "mount/expanded"},
+	{
+		sdk.KindCompute, "-shows", "an instance that writes its environment and files", sdk.CapExpandMounts, "mount/expanded",
+	},
+	{
+		sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs",
+		"", "env/unchanged mount/unchanged",
+	},
+	{
+		sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs",
+		sdk.CapSecrets, "secrets/given",
+	},
+	{
+		sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs",
+		sdk.CapVolumes, "volume/given",
+	},
+	{
+		sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs",
+		sdk.CapExpandMounts, "mount/expanded",
+	},
 	{sdk.KindCompute, "-mounts", "files to mount", "", "mount/unchanged mount/stays-inside"},
 	{sdk.KindCompute, "-holds", "a command that lists the instances at the backend", "", "list/state-lost"},
 	{sdk.KindCompute, "-change", "a command that changes an instance at the backend", "", "fingerprint/drift"},
-	{sdk.KindTraffic, "-data-plane", "requests through the routes", "", "switch/weights preview/header switch/under-load " +
-		"switch/new-requests-follow switch/weight-zero switch/in-flight observe/counts switch/survives-restart stream/parts " +
-		"stream/large-body stream/websocket match/host-and-path remove/refuses-new remove/in-flight remove/drain-deadline " +
-		"remove/frees-address apply/no-pools apply/address-in-use observe/errors observe/down observe/counters-kept " +
-		"backend/survives-requests"},
+	{
+		sdk.KindTraffic, "-data-plane", "requests through the routes", "",
+		"switch/weights preview/header switch/under-load " +
+			"switch/new-requests-follow switch/weight-zero switch/in-flight observe/counts switch/survives-restart " +
+			"stream/parts " +
+			"stream/large-body stream/websocket match/host-and-path remove/refuses-new remove/in-flight remove/drain-deadline " +
+			"remove/frees-address apply/no-pools apply/address-in-use observe/errors observe/down observe/counters-kept " +
+			"backend/survives-requests",
+	},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapTCP, "stream/tcp"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapHold, "hold/release hold/limit hold/timeout"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapLatencies, "latencies/counts"},
 	{sdk.KindTraffic, "-data-plane", "requests through the routes", sdk.CapSticky, "sticky/stays sticky/preview"},
-	{sdk.KindMetrics, "-query", "a query with data", "", "query/window query/repeatable query/cancelled query/value query/time backend/lost"},
+	{
+		sdk.KindMetrics, "-query", "a query with data", "",
+		"query/window query/repeatable query/cancelled query/value query/time backend/lost",
+	},
 	{sdk.KindMetrics, "-empty-query", "a query without data", "", "query/no-data"},
 	{sdk.KindMetrics, "-invalid-query", "a query that is refused", "", "query/invalid"},
 	{sdk.KindMetrics, "-want", "the value of the query", "", "query/value"},
 	{sdk.KindMetrics, "-stale-query", "a query with old data", "", "query/stale"},
-	{"", "-backend-stop and -backend-start", "a backend that can be stopped", "", "probe/lost-backend backend/lost backend/lost-watch " +
-		"backend/lost-inside-create backend/lost-inside-destroy backend/survives backend/survives-requests backend/lost-inside-apply"},
+	{
+		"", "-backend-stop and -backend-start", "a backend that can be stopped", "",
+		"probe/lost-backend backend/lost backend/lost-watch " +
+			"backend/lost-inside-create backend/lost-inside-destroy backend/survives backend/survives-requests " +
+			"backend/lost-inside-apply",
+	},
 	{"", "-backend-slow", "a backend that can be slowed down", "", "backend/slow"},
 }
 
 // given returns which flags are set.
 func (o Options) given() map[string]bool {
 	return map[string]bool{
-		"-artifact": o.Artifact != "", "-missing": o.Missing != "", "-attested": o.Attested != "", "-exits": o.Exits != nil, "-talks": o.Talks != nil, "-fails": o.Fails != nil,
+		"-artifact": o.Artifact != "", "-missing": o.Missing != "", "-attested": o.Attested != "",
+		"-exits": o.Exits != nil, "-talks": o.Talks != nil, "-fails": o.Fails != nil,
 		"-stubborn": o.Stubborn != nil, "-shows": o.Shows != nil, "-mounts": o.Mounts,
 		"-holds": o.Backend.Holds != nil, "-change": o.Backend.Change != nil,
 		"-data-plane": o.DataPlane, "-query": o.Query != "", "-empty-query": o.Empty != "", "-invalid-query": o.Invalid != "",

@@ -22,10 +22,13 @@ type Options struct {
 	Exits    json.RawMessage // an instance that exits at once, with a status other than 0
 	Talks    json.RawMessage // an instance that writes "out 1" to "out 5" to stdout, "err 1" to stderr, and keeps running
 	Fails    json.RawMessage // an instance that cannot start, because its program does not exist
-	Stubborn json.RawMessage // an instance that ignores the request to stop, and writes "stubborn" to stdout as soon as it does
-	Shows    json.RawMessage // an instance that writes its variable CONFORMANCE to stdout, then the mounted file conformance/data.txt if it exists, and keeps running
-	Ports    []string        // names of the ports that instances listen on
-	Mounts   bool            // check mounts too
+	// an instance that ignores the request to stop, and writes "stubborn" to stdout as soon as it does
+	Stubborn json.RawMessage
+	// an instance that writes its variable CONFORMANCE to stdout, then the mounted file conformance/data.txt if it
+	// exists, and keeps running
+	Shows  json.RawMessage
+	Ports  []string // names of the ports that instances listen on
+	Mounts bool     // check mounts too
 
 	// Traffic.
 	DataPlane bool // send requests through the routes
@@ -39,10 +42,12 @@ type Options struct {
 	At      time.Time
 	Window  time.Duration // default a minute
 
-	Only         *regexp.Regexp       // names of the checks to run, besides process/starts; nil: all
-	Rounds       int                  // how often a check interrupts a call, each time later; 0: 5
-	Patience     time.Duration        // time limit for work of the backend; 0: 30s
-	Soon         time.Duration        // time limit for operations that must finish at once, such as the return of a cancelled call; 0: 2s, longer on a busy machine
+	Only     *regexp.Regexp // names of the checks to run, besides process/starts; nil: all
+	Rounds   int            // how often a check interrupts a call, each time later; 0: 5
+	Patience time.Duration  // time limit for work of the backend; 0: 30s
+	// time limit for operations that must finish at once, such as the return of a cancelled call; 0: 2s, longer on a
+	// busy machine
+	Soon         time.Duration
 	StartTimeout time.Duration        // time limit for the start of the binary; 0: 10s
 	Progress     func(sdktest.Result) // called after each check; may be nil
 }

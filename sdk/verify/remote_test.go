@@ -41,7 +41,8 @@ var (
 func (d *remote) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "remote", Version: "1.0.0", Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: "Things in a warehouse.",
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapTargetRemoval}, Target: remoteTarget, Workload: remoteWorkload,
+		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapTargetRemoval}, Target: remoteTarget,
+		Workload: remoteWorkload,
 	}, nil
 }
 
@@ -178,14 +179,17 @@ func (d *remote) imagine(spec sdk.InstanceSpec) (thing, error) {
 		return thing{}, err
 	}
 	if nameless(spec.ID) {
-		return thing{}, sdk.InvalidConfig("id", "an id with %d characters, or only dots, is not a valid file name", len(spec.ID))
+		return thing{}, sdk.InvalidConfig("id", "an id with %d characters, or only dots, is not a valid file name",
+			len(spec.ID))
 	}
 	ports, addresses := map[string]int{}, map[string]string{}
 	for _, p := range spec.Ports {
 		number := 1024 + int(crc32.ChecksumIEEE([]byte(spec.ID+" "+p.Name))%60000) // without a listener
 		ports[p.Name], addresses[p.Name] = number, "127.0.0.1:"+strconv.Itoa(number)
 	}
-	lines := map[string][]string{"talks": {"out 1", "out 2", "out 3", "out 4", "out 5"}, "stubborn": {"stubborn"}}[config.Behaviour]
+	lines := map[string][]string{
+		"talks": {"out 1", "out 2", "out 3", "out 4", "out 5"}, "stubborn": {"stubborn"},
+	}[config.Behaviour]
 	for name, value := range spec.Env {
 		value, err := sdk.Expand(value, ports, spec.ID)
 		if err != nil {

@@ -27,9 +27,12 @@ func (d *clinging) RemoveTarget(context.Context) error {
 func TestTargetRemoval(t *testing.T) {
 	t.Parallel()
 	for driver, want := range map[string]sdktest.Status{
-		"instar-traffic-file": sdktest.Passed, "instar-traffic-clinging": sdktest.Failed, "instar-metrics-noop": sdktest.Skipped,
+		"instar-traffic-file": sdktest.Passed, "instar-traffic-clinging": sdktest.Failed,
+		"instar-metrics-noop": sdktest.Skipped,
 	} {
-		r, err := verify.Run(t.Context(), install(t, driver), verify.Options{Only: regexp.MustCompile("^process/target-removal$")})
+		r, err := verify.Run(t.Context(), install(t, driver), verify.Options{
+			Only: regexp.MustCompile("^process/target-removal$"),
+		})
 		if err != nil || len(r.Results) != 2 || r.Results[1].Status != want {
 			t.Errorf("%s: %s, %v; want %s", driver, table(t, r), err, want)
 		}

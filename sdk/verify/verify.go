@@ -72,13 +72,16 @@ func (v *verifier) run(ctx context.Context) error {
 		return fmt.Errorf("before any check: %w", err)
 	}
 	var d sdk.Description
-	first := sdktest.Check{Name: "process/starts", Promise: "the driver starts and describes itself", Run: func(t sdktest.T) {
-		p := v.launch(t, v.newTarget(t))
-		var err error
-		if d, err = p.driver(t, sdk.KindCompute).Describe(t.Context()); err != nil { // Describe is common to all kinds
-			t.Fatalf("Describe: %v", err)
-		}
-	}}
+	first := sdktest.Check{
+		Name: "process/starts", Promise: "the driver starts and describes itself", Run: func(t sdktest.T) {
+			p := v.launch(t, v.newTarget(t))
+			var err error
+			d, err = p.driver(t, sdk.KindCompute).Describe(t.Context())
+			if err != nil { // Describe is common to all kinds
+				t.Fatalf("Describe: %v", err)
+			}
+		},
+	}
 	if !v.check(ctx, first) {
 		return ctx.Err() // no other check can pass
 	}
@@ -109,9 +112,10 @@ func (v *verifier) checks(d sdk.Description) []sdktest.Check {
 	case sdk.KindMetrics:
 		return append(checks, sdktest.MetricsChecks(v.metrics)...)
 	}
-	return append(checks, sdktest.Check{Name: "describe/kind", Promise: "the kind is compute, traffic or metrics", Run: func(t sdktest.T) {
-		t.Fatalf("kind is %q, want compute, traffic or metrics", d.Kind)
-	}})
+	return append(checks,
+		sdktest.Check{Name: "describe/kind", Promise: "the kind is compute, traffic or metrics", Run: func(t sdktest.T) {
+			t.Fatalf("kind is %q, want compute, traffic or metrics", d.Kind)
+		}})
 }
 
 // check runs one check and reports whether it passed.

@@ -163,18 +163,22 @@ func TestASoundDriverPasses(t *testing.T) {
 		t.Errorf("report: %s", table(t, r))
 	}
 	for _, result := range r.Results {
-		wantReason(t, result, "give -data-plane", `"hold"`, `"latencies"`, `"sticky"`, "is sensitive", "give -backend-stop and -backend-start", "give -backend-slow")
+		wantReason(t, result, "give -data-plane", `"hold"`, `"latencies"`, `"sticky"`, "is sensitive",
+			"give -backend-stop and -backend-start", "give -backend-slow")
 	}
 }
 
 func TestMetricsDriver(t *testing.T) {
 	t.Parallel()
-	r, err := verify.Run(t.Context(), install(t, "instar-metrics-noop"), verify.Options{Query: "1", Empty: "none", Invalid: "?"})
+	r, err := verify.Run(t.Context(), install(t, "instar-metrics-noop"), verify.Options{
+		Query: "1", Empty: "none", Invalid: "?",
+	})
 	if err != nil || !r.OK() {
 		t.Errorf("report: %s, %v", table(t, r), err)
 	}
 	for _, result := range r.Results {
-		wantReason(t, result, "is sensitive", `"target-removal"`, "give -backend-stop and -backend-start", "give -want", "give -stale-query")
+		wantReason(t, result, "is sensitive", `"target-removal"`, "give -backend-stop and -backend-start", "give -want",
+			"give -stale-query")
 	}
 }
 
@@ -231,10 +235,12 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 	if err := r.JUnit(&out); err != nil {
 		t.Fatal(err)
 	}
-	if err := xml.Unmarshal(out.Bytes(), &suite); err != nil || suite.Failures != len(failed) || len(suite.Cases) != len(r.Results) {
+	if err := xml.Unmarshal(out.Bytes(), &suite); err != nil || suite.Failures != len(failed) ||
+		len(suite.Cases) != len(r.Results) {
 		t.Errorf("JUnit: %v, %d failures in %d cases", err, suite.Failures, len(suite.Cases))
 	}
-	if text := table(t, r); !strings.Contains(text, "want instar-compute-other") || !strings.Contains(text, fmt.Sprintf("%d failed", len(failed))) {
+	if text := table(t, r); !strings.Contains(text, "want instar-compute-other") ||
+		!strings.Contains(text, fmt.Sprintf("%d failed", len(failed))) {
 		t.Errorf("table: %s", text)
 	}
 }

@@ -208,10 +208,13 @@ func call(ctx context.Context, dir, method, cluster, id string, body, answer any
 	if err != nil {
 		return 0, err
 	}
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", socketOf(dir))
-	}}
-	req, err := http.NewRequestWithContext(ctx, method, "http://warehouse/"+url.PathEscape(cluster)+"/"+url.PathEscape(id), strings.NewReader(string(data)))
+	transport := &http.Transport{
+		DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return (&net.Dialer{}).DialContext(ctx, "unix", socketOf(dir))
+		},
+	}
+	req, err := http.NewRequestWithContext(ctx, method,
+		"http://warehouse/"+url.PathEscape(cluster)+"/"+url.PathEscape(id), strings.NewReader(string(data)))
 	if err != nil {
 		return 0, err
 	}

@@ -12,7 +12,8 @@ import (
 
 // The daemon closes the connection of a driver that has died. Calls that began just before must be repeated.
 func TestClosedConnectionIsUnavailable(t *testing.T) {
-	conn, err := grpc.NewClient("unix://"+t.TempDir()+"/driver.sock", grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("unix://"+t.TempDir()+"/driver.sock",
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,9 @@ func NewCompute(conn grpc.ClientConnInterface) sdk.Compute {
 
 // Resolve implements sdk.Compute.
 func (c *computeClient) Resolve(ctx context.Context, artifact sdk.Artifact) (sdk.Artifact, error) {
-	resp, err := c.compute.Resolve(ctx, &driverv1.ResolveRequest{Artifact: artifactToWire(artifact), Rule: ruleToWire(ctx)})
+	resp, err := c.compute.Resolve(ctx, &driverv1.ResolveRequest{
+		Artifact: artifactToWire(artifact), Rule: ruleToWire(ctx),
+	})
 	if err != nil {
 		return sdk.Artifact{}, fromStatus(ctx, err)
 	}
@@ -125,7 +127,9 @@ func (s *computeServer) Resolve(ctx context.Context, req *driverv1.ResolveReques
 }
 
 // Fetch answers driverv1.ComputeService.
-func (s *computeServer) Fetch(req *driverv1.FetchRequest, stream grpc.ServerStreamingServer[driverv1.FetchResponse]) error {
+func (s *computeServer) Fetch(
+	req *driverv1.FetchRequest, stream grpc.ServerStreamingServer[driverv1.FetchResponse],
+) error {
 	err := s.impl.Fetch(stream.Context(), artifactFromWire(req.GetArtifact()), func(p sdk.FetchProgress) {
 		// If the caller has disconnected, the context ends the fetch.
 		_ = stream.Send(&driverv1.FetchResponse{Done: p.Done, Total: p.Total})
@@ -158,7 +162,9 @@ func (s *computeServer) List(ctx context.Context, req *driverv1.ListRequest) (*d
 }
 
 // Watch answers driverv1.ComputeService.
-func (s *computeServer) Watch(_ *driverv1.WatchRequest, stream grpc.ServerStreamingServer[driverv1.WatchResponse]) error {
+func (s *computeServer) Watch(
+	_ *driverv1.WatchRequest, stream grpc.ServerStreamingServer[driverv1.WatchResponse],
+) error {
 	err := s.impl.Watch(stream.Context(), func(i sdk.Instance) error {
 		return stream.Send(&driverv1.WatchResponse{Instance: instanceToWire(i)})
 	})
@@ -166,14 +172,20 @@ func (s *computeServer) Watch(_ *driverv1.WatchRequest, stream grpc.ServerStream
 }
 
 // Logs answers driverv1.ComputeService.
-func (s *computeServer) Logs(req *driverv1.LogsRequest, stream grpc.ServerStreamingServer[driverv1.LogsResponse]) error {
+func (s *computeServer) Logs(
+	req *driverv1.LogsRequest, stream grpc.ServerStreamingServer[driverv1.LogsResponse],
+) error {
 	opts := sdk.LogOptions{Follow: req.GetFollow(), Tail: int(req.GetTail())}
-	err := s.impl.Logs(stream.Context(), req.GetId(), opts, func(l sdk.LogLine) error { return stream.Send(lineToWire(l)) })
+	err := s.impl.Logs(stream.Context(), req.GetId(), opts, func(l sdk.LogLine) error {
+		return stream.Send(lineToWire(l))
+	})
 	return toStatus(stream.Context(), err)
 }
 
 // Usage answers driverv1.ComputeService.
-func (s *computeServer) Usage(req *driverv1.UsageRequest, stream grpc.ServerStreamingServer[driverv1.UsageResponse]) error {
+func (s *computeServer) Usage(
+	req *driverv1.UsageRequest, stream grpc.ServerStreamingServer[driverv1.UsageResponse],
+) error {
 	err := s.impl.Usage(stream.Context(), req.GetInterval().AsDuration(), func(list []sdk.Usage) error {
 		return stream.Send(&driverv1.UsageResponse{Samples: each(list, usageToWire)})
 	})
@@ -230,11 +242,15 @@ func specFromWire(s *driverv1.CreateRequest) sdk.InstanceSpec {
 		}),
 		Resources: resourcesFromWire(s.GetResources()),
 		Mounts: each(s.GetMounts(), func(m *driverv1.Mount) sdk.Mount {
-			return sdk.Mount{Path: m.GetPath(), Data: m.GetData(), Mode: m.GetMode(), Secret: m.GetSecret(), Expand: m.GetExpand()}
+			return sdk.Mount{
+				Path: m.GetPath(), Data: m.GetData(), Mode: m.GetMode(), Secret: m.GetSecret(), Expand: m.GetExpand(),
+			}
 		}),
 		Grace: s.GetGrace().AsDuration(), Command: s.GetCommand(), Terminal: s.GetTerminal(), Secrets: s.GetSecrets(),
 		Volumes: each(s.GetVolumes(), func(v *driverv1.Volume) sdk.Volume {
-			return sdk.Volume{Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn(), Managed: v.GetManaged()}
+			return sdk.Volume{
+				Path: v.GetPath(), Source: v.GetSource(), ReadOnly: v.GetReadOnly(), Own: v.GetOwn(), Managed: v.GetManaged(),
+			}
 		}),
 	}
 }
@@ -309,5 +325,7 @@ func ruleFromWire(ctx context.Context, rule *driverv1.SourceRule) (_ context.Con
 	if rule == nil {
 		return ctx, func() bool { return false }
 	}
-	return sdk.WithSourceRule(ctx, sdk.SourceRule{Private: rule.GetPrivate(), Public: rule.GetPublic(), Held: rule.GetHeld()})
+	return sdk.WithSourceRule(ctx, sdk.SourceRule{
+		Private: rule.GetPrivate(), Public: rule.GetPublic(), Held: rule.GetHeld(),
+	})
 }

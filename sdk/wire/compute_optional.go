@@ -47,8 +47,8 @@ func (c *computeClient) export(ctx context.Context, request *driverv1.ExportArti
 	})
 }
 
-// ImportArtifact implements sdk.ArtifactKeeper. If r fails, the call is cancelled, so that the driver does not mistake a
-// part for the whole artifact.
+// ImportArtifact implements sdk.ArtifactKeeper. If r fails, the call is cancelled, so that the driver does not mistake
+// a part for the whole artifact.
 func (c *computeClient) ImportArtifact(ctx context.Context, digest string, r io.Reader) error {
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -64,7 +64,10 @@ func (c *computeClient) ImportArtifact(ctx context.Context, digest string, r io.
 }
 
 // sendChunks sends all of r. It stops early if the driver has ended the call; the answer then has the reason.
-func sendChunks(stream grpc.ClientStreamingClient[driverv1.ImportArtifactRequest, driverv1.ImportArtifactResponse], digest string, r io.Reader) error {
+func sendChunks(
+	stream grpc.ClientStreamingClient[driverv1.ImportArtifactRequest, driverv1.ImportArtifactResponse],
+	digest string, r io.Reader,
+) error {
 	message := &driverv1.ImportArtifactRequest{Digest: digest}
 	for {
 		data := make([]byte, chunk) // gRPC may still use the previous one
@@ -73,7 +76,8 @@ func sendChunks(stream grpc.ClientStreamingClient[driverv1.ImportArtifactRequest
 		if err != nil && !ended {
 			return err
 		}
-		if message.Data = data[:n]; n > 0 || message.Digest != "" {
+		message.Data = data[:n]
+		if n > 0 || message.Digest != "" {
 			ended = stream.Send(message) != nil || ended
 		}
 		if ended {
@@ -91,7 +95,9 @@ func (s *computeServer) keeper() (sdk.ArtifactKeeper, error) {
 }
 
 // ExportArtifact answers driverv1.ComputeService.
-func (s *computeServer) ExportArtifact(req *driverv1.ExportArtifactRequest, stream grpc.ServerStreamingServer[driverv1.ExportArtifactResponse]) error {
+func (s *computeServer) ExportArtifact(
+	req *driverv1.ExportArtifactRequest, stream grpc.ServerStreamingServer[driverv1.ExportArtifactResponse],
+) error {
 	if reader, ok := s.impl.(sdk.ContentReader); ok && req.GetContent() {
 		return toStatus(stream.Context(), reader.ReadContent(stream.Context(), req.GetDigest(), chunkWriter{stream}))
 	}
@@ -103,7 +109,9 @@ func (s *computeServer) ExportArtifact(req *driverv1.ExportArtifactRequest, stre
 }
 
 // ImportArtifact answers driverv1.ComputeService.
-func (s *computeServer) ImportArtifact(stream grpc.ClientStreamingServer[driverv1.ImportArtifactRequest, driverv1.ImportArtifactResponse]) error {
+func (s *computeServer) ImportArtifact(
+	stream grpc.ClientStreamingServer[driverv1.ImportArtifactRequest, driverv1.ImportArtifactResponse],
+) error {
 	keeper, err := s.keeper()
 	if err != nil {
 		return toStatus(stream.Context(), err)
@@ -149,7 +157,8 @@ type chunkReader struct {
 func (r *chunkReader) Read(p []byte) (int, error) {
 	for len(r.data) == 0 && r.err == nil {
 		var message *driverv1.ImportArtifactRequest
-		if message, r.err = r.stream.Recv(); r.err == nil {
+		message, r.err = r.stream.Recv()
+		if r.err == nil {
 			r.data = message.GetData()
 		}
 	}
@@ -167,30 +176,36 @@ var evidenceKinds = enum[sdk.EvidenceKind, driverv1.EvidenceKind]{
 }
 
 // FindEvidence implements sdk.EvidenceFinder.
-func (c *computeClient) FindEvidence(ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (c *computeClient) FindEvidence(
+	ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
 	return drain(ctx, func(ctx context.Context) (grpc.ServerStreamingClient[driverv1.FindEvidenceResponse], error) {
 		return c.compute.FindEvidence(ctx, &driverv1.FindEvidenceRequest{
 			Artifact: artifactToWire(artifact), Kinds: each(kinds, evidenceKinds.toWire), Rule: ruleToWire(ctx),
 		})
 	}, func(m *driverv1.FindEvidenceResponse) error {
 		return found(sdk.Evidence{
-			Kind: evidenceKinds.fromWire(m.GetKind()), Type: m.GetType(), Data: m.GetData(), Signature: m.GetSignature(), Digest: m.GetDigest(),
+			Kind: evidenceKinds.fromWire(m.GetKind()), Type: m.GetType(), Data: m.GetData(),
+			Signature: m.GetSignature(), Digest: m.GetDigest(),
 		})
 	})
 }
 
 // FindEvidence answers driverv1.ComputeService.
-func (s *computeServer) FindEvidence(req *driverv1.FindEvidenceRequest, stream grpc.ServerStreamingServer[driverv1.FindEvidenceResponse]) error {
+func (s *computeServer) FindEvidence(
+	req *driverv1.FindEvidenceRequest, stream grpc.ServerStreamingServer[driverv1.FindEvidenceResponse],
+) error {
 	finder, ok := s.impl.(sdk.EvidenceFinder)
 	if !ok {
 		return toStatus(stream.Context(), sdk.Unsupported("this driver does not support evidence"))
 	}
 	ctx, _ := ruleFromWire(stream.Context(), req.GetRule())
-	err := finder.FindEvidence(ctx, artifactFromWire(req.GetArtifact()), each(req.GetKinds(), evidenceKinds.fromWire), func(e sdk.Evidence) error {
-		return stream.Send(&driverv1.FindEvidenceResponse{
-			Kind: evidenceKinds.toWire(e.Kind), Type: e.Type, Data: e.Data, Signature: e.Signature, Digest: e.Digest,
+	err := finder.FindEvidence(ctx, artifactFromWire(req.GetArtifact()), each(req.GetKinds(), evidenceKinds.fromWire),
+		func(e sdk.Evidence) error {
+			return stream.Send(&driverv1.FindEvidenceResponse{
+				Kind: evidenceKinds.toWire(e.Kind), Type: e.Type, Data: e.Data, Signature: e.Signature, Digest: e.Digest,
+			})
 		})
-	})
 	return toStatus(ctx, err)
 }
 
@@ -204,7 +219,9 @@ func (c *computeClient) ListVersions(ctx context.Context, source string) ([]stri
 }
 
 // ListVersions answers driverv1.ComputeService.
-func (s *computeServer) ListVersions(ctx context.Context, req *driverv1.ListVersionsRequest) (*driverv1.ListVersionsResponse, error) {
+func (s *computeServer) ListVersions(
+	ctx context.Context, req *driverv1.ListVersionsRequest,
+) (*driverv1.ListVersionsResponse, error) {
 	lister, ok := s.impl.(sdk.VersionLister)
 	if !ok {
 		return nil, toStatus(ctx, sdk.Unsupported("this driver does not list versions"))
@@ -223,7 +240,9 @@ func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec
 }
 
 // CheckWorkload answers driverv1.ComputeService.
-func (s *computeServer) CheckWorkload(ctx context.Context, req *driverv1.CheckWorkloadRequest) (*driverv1.CheckWorkloadResponse, error) {
+func (s *computeServer) CheckWorkload(
+	ctx context.Context, req *driverv1.CheckWorkloadRequest,
+) (*driverv1.CheckWorkloadResponse, error) {
 	checker, ok := s.impl.(sdk.WorkloadChecker)
 	if !ok {
 		return nil, toStatus(ctx, sdk.Unsupported("this driver does not check workloads"))
@@ -232,13 +251,19 @@ func (s *computeServer) CheckWorkload(ctx context.Context, req *driverv1.CheckWo
 }
 
 // RunHealthCommand implements sdk.HealthCommander.
-func (c *computeClient) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
-	resp, err := c.compute.RunHealthCommand(ctx, &driverv1.RunHealthCommandRequest{Spec: specToWire(spec), Timeout: durationpb.New(timeout)})
+func (c *computeClient) RunHealthCommand(
+	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
+) (sdk.HealthResult, error) {
+	resp, err := c.compute.RunHealthCommand(ctx, &driverv1.RunHealthCommandRequest{
+		Spec: specToWire(spec), Timeout: durationpb.New(timeout),
+	})
 	return sdk.HealthResult{Failure: resp.GetFailure(), Output: string(resp.GetOutput())}, fromStatus(ctx, err)
 }
 
 // RunHealthCommand answers driverv1.ComputeService.
-func (s *computeServer) RunHealthCommand(ctx context.Context, req *driverv1.RunHealthCommandRequest) (*driverv1.RunHealthCommandResponse, error) {
+func (s *computeServer) RunHealthCommand(
+	ctx context.Context, req *driverv1.RunHealthCommandRequest,
+) (*driverv1.RunHealthCommandResponse, error) {
 	commander, ok := s.impl.(sdk.HealthCommander)
 	if !ok {
 		return nil, toStatus(ctx, sdk.Unsupported("this driver does not run health commands"))
@@ -247,11 +272,15 @@ func (s *computeServer) RunHealthCommand(ctx context.Context, req *driverv1.RunH
 	if err != nil {
 		return nil, toStatus(ctx, err)
 	}
-	return &driverv1.RunHealthCommandResponse{Failure: strings.ToValidUTF8(result.Failure, "?"), Output: []byte(result.Output)}, nil
+	return &driverv1.RunHealthCommandResponse{
+		Failure: strings.ToValidUTF8(result.Failure, "?"), Output: []byte(result.Output),
+	}, nil
 }
 
 // Attach implements sdk.Attacher.
-func (c *computeClient) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
+func (c *computeClient) Attach(
+	ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error,
+) error {
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := c.compute.Attach(call)
@@ -265,7 +294,9 @@ func (c *computeClient) Attach(ctx context.Context, id string, in <-chan sdk.Ter
 		for {
 			select {
 			case typed := <-in:
-				if stream.Send(&driverv1.AttachRequest{Data: typed.Data, Rows: uint32(typed.Rows), Columns: uint32(typed.Columns)}) != nil {
+				if stream.Send(&driverv1.AttachRequest{
+					Data: typed.Data, Rows: uint32(typed.Rows), Columns: uint32(typed.Columns),
+				}) != nil {
 					return
 				}
 			case <-call.Done():
@@ -303,13 +334,16 @@ func (s *computeServer) Attach(stream grpc.BidiStreamingServer[driverv1.AttachRe
 		for message := first; ; {
 			if len(message.GetData()) > 0 || message.GetRows() > 0 {
 				select {
-				case in <- sdk.TerminalInput{Data: message.GetData(), Rows: int(message.GetRows()), Columns: int(message.GetColumns())}:
+				case in <- sdk.TerminalInput{
+					Data: message.GetData(), Rows: int(message.GetRows()), Columns: int(message.GetColumns()),
+				}:
 				case <-ctx.Done():
 					return
 				}
 			}
 			var err error
-			if message, err = stream.Recv(); err != nil {
+			message, err = stream.Recv()
+			if err != nil {
 				return // the call's context ends, too
 			}
 		}

@@ -19,11 +19,13 @@ import (
 func TestArtifactsUnsupported(t *testing.T) {
 	keeper := sdktest.ServeCompute(t, sdktest.NewNoopCompute(nil)).(sdk.ArtifactKeeper)
 	var out bytes.Buffer
-	if err := keeper.ExportArtifact(t.Context(), "sha256:1", &out); sdk.CodeOf(err) != sdk.CodeUnsupported || out.Len() > 0 {
+	if err := keeper.ExportArtifact(t.Context(), "sha256:1", &out); sdk.CodeOf(err) != sdk.CodeUnsupported ||
+		out.Len() > 0 {
 		t.Errorf("ExportArtifact: %v, %d bytes", err, out.Len())
 	}
 	for name, data := range map[string]string{"nothing": "", "much": strings.Repeat("x", 8<<20)} {
-		if err := keeper.ImportArtifact(t.Context(), "sha256:1", strings.NewReader(data)); sdk.CodeOf(err) != sdk.CodeUnsupported {
+		if err := keeper.ImportArtifact(t.Context(), "sha256:1",
+			strings.NewReader(data)); sdk.CodeOf(err) != sdk.CodeUnsupported {
 			t.Errorf("ImportArtifact of %s: %v", name, err)
 		}
 	}
@@ -58,7 +60,8 @@ func TestArtifactsOverTheWire(t *testing.T) {
 	keeper := sdktest.ServeCompute(t, held).(sdk.ArtifactKeeper)
 	for _, size := range []int{0, 1, 256 << 10, 1<<20 + 1} {
 		data := bytes.Repeat([]byte("a"), size)
-		if err := keeper.ImportArtifact(t.Context(), "sha256:1", bytes.NewReader(data)); err != nil || !bytes.Equal(held.data, data) {
+		if err := keeper.ImportArtifact(t.Context(), "sha256:1", bytes.NewReader(data)); err != nil ||
+			!bytes.Equal(held.data, data) {
 			t.Fatalf("import of %d bytes: %v, it got %d", size, err, len(held.data))
 		}
 		var out bytes.Buffer
@@ -69,7 +72,8 @@ func TestArtifactsOverTheWire(t *testing.T) {
 	if err := keeper.ExportArtifact(t.Context(), "broken", io.Discard); sdk.CodeOf(err) != sdk.CodeUnavailable {
 		t.Errorf("an export that fails at its end: %v", err)
 	}
-	if err := keeper.ImportArtifact(t.Context(), "full", strings.NewReader(strings.Repeat("x", 8<<20))); sdk.CodeOf(err) != sdk.CodeInvalidConfig {
+	if err := keeper.ImportArtifact(t.Context(), "full",
+		strings.NewReader(strings.Repeat("x", 8<<20))); sdk.CodeOf(err) != sdk.CodeInvalidConfig {
 		t.Errorf("an import that is refused while it is sent: %v", err)
 	}
 	own := errors.New("the reader's own")
@@ -97,7 +101,9 @@ type archive struct {
 	rule  sdk.SourceRule
 }
 
-func (a *archive) FindEvidence(ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (a *archive) FindEvidence(
+	ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
 	a.asked, a.kinds, a.rule = artifact, kinds, sdk.SourceRuleOf(ctx)
 	return found(a.has)
 }
@@ -107,7 +113,9 @@ func TestEvidenceOverTheWire(t *testing.T) {
 		Kind: sdk.EvidenceBill, Type: "text/spdx+json", Data: []byte("{}"), Signature: []byte{0, 255}, Digest: "sha256:2",
 	}}
 	finder := sdktest.ServeCompute(t, held).(sdk.EvidenceFinder)
-	artifact, kinds := sdk.Artifact{Source: "web:1", Digest: "sha256:1"}, []sdk.EvidenceKind{sdk.EvidenceSignature, sdk.EvidenceBill}
+	artifact, kinds := sdk.Artifact{
+		Source: "web:1", Digest: "sha256:1",
+	}, []sdk.EvidenceKind{sdk.EvidenceSignature, sdk.EvidenceBill}
 	rule := sdk.SourceRule{Private: []string{"/private"}, Public: true}
 	ctx, _ := sdk.WithSourceRule(t.Context(), rule)
 	var found []sdk.Evidence
@@ -140,7 +148,8 @@ func (*tagged) ListVersions(_ context.Context, source string) ([]string, error) 
 
 func TestVersionsOverTheWire(t *testing.T) {
 	lister := sdktest.ServeCompute(t, &tagged{sdktest.NewNoopCompute(nil)}).(sdk.VersionLister)
-	if versions, err := lister.ListVersions(t.Context(), "web:1"); err != nil || !slices.Equal(versions, []string{"1", "2"}) {
+	if versions, err := lister.ListVersions(t.Context(), "web:1"); err != nil ||
+		!slices.Equal(versions, []string{"1", "2"}) {
 		t.Errorf("%v, %v", versions, err)
 	}
 	if _, err := lister.ListVersions(t.Context(), "api:1"); sdk.CodeOf(err) != sdk.CodeNotFound {

@@ -54,7 +54,9 @@ func (c driverClient) Probe(ctx context.Context, report func(sdk.Health) error) 
 
 // drain calls each for every message of a server stream, until the driver ends the stream. An error of each ends the
 // call and is returned unchanged.
-func drain[M any](ctx context.Context, open func(context.Context) (grpc.ServerStreamingClient[M], error), each func(*M) error) error {
+func drain[M any](
+	ctx context.Context, open func(context.Context) (grpc.ServerStreamingClient[M], error), each func(*M) error,
+) error {
 	call, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := open(call)
@@ -93,13 +95,17 @@ func (s *driverServer) Describe(ctx context.Context, _ *driverv1.DescribeRequest
 }
 
 // Configure answers driverv1.DriverService.
-func (s *driverServer) Configure(ctx context.Context, req *driverv1.ConfigureRequest) (*driverv1.ConfigureResponse, error) {
+func (s *driverServer) Configure(
+	ctx context.Context, req *driverv1.ConfigureRequest,
+) (*driverv1.ConfigureResponse, error) {
 	err := s.impl.Configure(ctx, configureFromWire(req))
 	return &driverv1.ConfigureResponse{}, toStatus(ctx, err)
 }
 
 // RemoveTarget answers driverv1.DriverService.
-func (s *driverServer) RemoveTarget(ctx context.Context, _ *driverv1.RemoveTargetRequest) (*driverv1.RemoveTargetResponse, error) {
+func (s *driverServer) RemoveTarget(
+	ctx context.Context, _ *driverv1.RemoveTargetRequest,
+) (*driverv1.RemoveTargetResponse, error) {
 	remover, ok := s.impl.(sdk.TargetRemover)
 	if !ok {
 		return nil, toStatus(ctx, sdk.Unsupported("this driver does not support RemoveTarget"))
@@ -108,7 +114,9 @@ func (s *driverServer) RemoveTarget(ctx context.Context, _ *driverv1.RemoveTarge
 }
 
 // Probe answers driverv1.DriverService.
-func (s *driverServer) Probe(_ *driverv1.ProbeRequest, stream grpc.ServerStreamingServer[driverv1.ProbeResponse]) error {
+func (s *driverServer) Probe(
+	_ *driverv1.ProbeRequest, stream grpc.ServerStreamingServer[driverv1.ProbeResponse],
+) error {
 	err := s.impl.Probe(stream.Context(), func(h sdk.Health) error { return stream.Send(healthToWire(h)) })
 	return toStatus(stream.Context(), err)
 }
@@ -171,7 +179,8 @@ func schemaToWire(schema sdk.Schema) ([]*driverv1.Attribute, error) {
 		}
 		w := &driverv1.Attribute{Name: a.Name, Type: typ, Required: a.Required, Sensitive: a.Sensitive, Doc: text(a.Doc)}
 		if a.Default != cty.NilVal {
-			if w.Default, err = ctyjson.Marshal(a.Default, a.Type); err != nil {
+			w.Default, err = ctyjson.Marshal(a.Default, a.Type)
+			if err != nil {
 				return nil, fmt.Errorf("attribute %q: default: %w", a.Name, err)
 			}
 		}
@@ -185,11 +194,13 @@ func schemaFromWire(in []*driverv1.Attribute) (sdk.Schema, error) {
 	for _, w := range in {
 		a := sdk.Attribute{Name: w.GetName(), Required: w.GetRequired(), Sensitive: w.GetSensitive(), Doc: w.GetDoc()}
 		var err error
-		if a.Type, err = ctyjson.UnmarshalType(w.GetType()); err != nil {
+		a.Type, err = ctyjson.UnmarshalType(w.GetType())
+		if err != nil {
 			return nil, fmt.Errorf("attribute %q: type: %w", a.Name, err)
 		}
 		if len(w.GetDefault()) > 0 {
-			if a.Default, err = ctyjson.Unmarshal(w.GetDefault(), a.Type); err != nil {
+			a.Default, err = ctyjson.Unmarshal(w.GetDefault(), a.Type)
+			if err != nil {
 				return nil, fmt.Errorf("attribute %q: default: %w", a.Name, err)
 			}
 		}
@@ -220,6 +231,7 @@ func healthToWire(h sdk.Health) *driverv1.ProbeResponse {
 
 func healthFromWire(h *driverv1.ProbeResponse) sdk.Health {
 	return sdk.Health{
-		Healthy: h.GetHealthy(), Reason: h.GetReason(), Attributes: h.GetAttributes(), Capacity: resourcesFromWire(h.GetCapacity()),
+		Healthy: h.GetHealthy(), Reason: h.GetReason(), Attributes: h.GetAttributes(),
+		Capacity: resourcesFromWire(h.GetCapacity()),
 	}
 }

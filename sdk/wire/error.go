@@ -36,8 +36,8 @@ var sdkCodes = map[codes.Code]sdk.Code{
 	codes.Unimplemented:      sdk.CodeUnsupported,
 }
 
-// toStatus converts a driver's error to a gRPC status with an ErrorDetail. If the call itself was cancelled or has timed
-// out, it is gRPC's own code. A deadline that the driver has set is an ordinary error.
+// toStatus converts a driver's error to a gRPC status with an ErrorDetail. If the call itself was cancelled or has
+// timed out, it is gRPC's own code. A deadline that the driver has set is an ordinary error.
 func toStatus(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

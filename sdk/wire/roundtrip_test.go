@@ -45,7 +45,10 @@ func TestTrafficRoundTrip(t *testing.T) {
 			ID: "web", Generation: 9, Listen: ":8443", Protocol: sdk.ProtocolHTTP, Host: "shop.example", Path: "/a",
 			TLS: &sdk.TLS{CertificateFile: "c", KeyFile: "k"}, Drain: time.Minute, Config: []byte(`{"x":1}`),
 			Pools: []sdk.Pool{
-				{Revision: 1, Weight: 90, Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1:1"}, {ID: "b", Address: "[::1]:2"}}},
+				{
+					Revision: 1, Weight: 90,
+					Endpoints: []sdk.Endpoint{{ID: "a", Address: "127.0.0.1:1"}, {ID: "b", Address: "[::1]:2"}},
+				},
 				{Revision: 2, Weight: 0, Preview: true},
 			},
 		},
@@ -61,7 +64,9 @@ func TestTrafficRoundTrip(t *testing.T) {
 	}
 	d.answer = sdk.Observation{
 		Route: "web", Generation: 9, Listening: true, Held: 4,
-		Pools:    []sdk.PoolObservation{{Revision: 1, Weight: 90, Preview: true, Endpoints: []sdk.EndpointObservation{endpoint}}},
+		Pools: []sdk.PoolObservation{
+			{Revision: 1, Weight: 90, Preview: true, Endpoints: []sdk.EndpointObservation{endpoint}},
+		},
 		Draining: []sdk.EndpointObservation{{ID: "z", State: sdk.EndpointDraining}, {ID: "y", State: sdk.EndpointUp}},
 		Drift:    &sdk.Drift{Changes: []string{"the map was changed"}, Since: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)},
 	}

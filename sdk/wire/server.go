@@ -60,8 +60,8 @@ func NewClient(kind sdk.Kind, conn grpc.ClientConnInterface) (sdk.Driver, error)
 	return nil, fmt.Errorf("%q is not a valid kind of driver (example: compute)", kind)
 }
 
-// ServerOptions returns the options for a driver's gRPC server: the size limit of messages, and interceptors that turn a
-// panic into an error of the call.
+// ServerOptions returns the options for a driver's gRPC server: the size limit of messages, and interceptors that turn
+// a panic into an error of the call.
 func ServerOptions(logger hclog.Logger) []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(MaxMessageBytes),
@@ -72,7 +72,9 @@ func ServerOptions(logger hclog.Logger) []grpc.ServerOption {
 }
 
 func recoverUnary(logger hclog.Logger) grpc.UnaryServerInterceptor {
-	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+	return func(
+		ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+	) (resp any, err error) {
 		defer recovered(logger, info.FullMethod, &err)
 		return handler(ctx, req)
 	}
@@ -92,5 +94,6 @@ func recovered(logger hclog.Logger, method string, err *error) {
 		return
 	}
 	logger.Error("panic in a call", "method", method, "panic", fmt.Sprint(cause), "stack", string(debug.Stack()))
-	*err = status.Error(codes.Internal, clip(fmt.Sprintf("the driver panicked in %s: %v (its log has the stack)", method, cause)))
+	*err = status.Error(codes.Internal,
+		clip(fmt.Sprintf("the driver panicked in %s: %v (its log has the stack)", method, cause)))
 }

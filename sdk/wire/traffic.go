@@ -46,7 +46,9 @@ func (c *trafficClient) List(ctx context.Context) ([]string, error) {
 
 // Remove implements sdk.Traffic.
 func (c *trafficClient) Remove(ctx context.Context, route string, generation uint64, drain time.Duration) error {
-	_, err := c.traffic.Remove(ctx, &driverv1.RemoveRequest{Route: route, Generation: generation, Drain: durationToWire(drain)})
+	_, err := c.traffic.Remove(ctx, &driverv1.RemoveRequest{
+		Route: route, Generation: generation, Drain: durationToWire(drain),
+	})
 	return fromStatus(ctx, err)
 }
 
@@ -94,7 +96,9 @@ func (s *trafficServer) Observe(ctx context.Context, req *driverv1.ObserveReques
 }
 
 // ListRoutes answers driverv1.TrafficService.
-func (s *trafficServer) ListRoutes(ctx context.Context, _ *driverv1.ListRoutesRequest) (*driverv1.ListRoutesResponse, error) {
+func (s *trafficServer) ListRoutes(
+	ctx context.Context, _ *driverv1.ListRoutesRequest,
+) (*driverv1.ListRoutesResponse, error) {
 	routes, err := s.impl.List(ctx)
 	return &driverv1.ListRoutesResponse{Routes: routes}, toStatus(ctx, err)
 }
@@ -119,7 +123,9 @@ func (s *trafficServer) Release(ctx context.Context, req *driverv1.ReleaseReques
 }
 
 // CountLatencies answers driverv1.TrafficService.
-func (s *trafficServer) CountLatencies(ctx context.Context, req *driverv1.CountLatenciesRequest) (*driverv1.CountLatenciesResponse, error) {
+func (s *trafficServer) CountLatencies(
+	ctx context.Context, req *driverv1.CountLatenciesRequest,
+) (*driverv1.CountLatenciesResponse, error) {
 	counter, ok := s.impl.(sdk.LatencyCounter)
 	if !ok {
 		return nil, toStatus(ctx, sdk.Unsupported("this driver does not count latencies"))

@@ -66,10 +66,16 @@ func TestErrorsSurviveTheWire(t *testing.T) {
 		{sdk.NotFound("no %q", "x"), sdk.Error{Code: sdk.CodeNotFound, Message: `no "x"`}},
 		{sdk.Conflict("busy"), sdk.Error{Code: sdk.CodeConflict, Message: "busy"}},
 		{sdk.Unsupported("never"), sdk.Error{Code: sdk.CodeUnsupported, Message: "never"}},
-		{sdk.Unavailable(1500*time.Millisecond, "later"), sdk.Error{Code: sdk.CodeUnavailable, Message: "later", RetryAfter: 1500 * time.Millisecond}},
+		{
+			sdk.Unavailable(1500*time.Millisecond, "later"),
+			sdk.Error{Code: sdk.CodeUnavailable, Message: "later", RetryAfter: 1500 * time.Millisecond},
+		},
 		{sdk.InvalidConfig("a.b[0]", "wrong"), sdk.Error{Code: sdk.CodeInvalidConfig, Message: "wrong", Attribute: "a.b[0]"}},
 		{errors.New("plain"), sdk.Error{Code: sdk.CodeInternal, Message: "plain"}},
-		{fmt.Errorf("while x: %w", sdk.InvalidConfig("a", "wrong")), sdk.Error{Code: sdk.CodeInvalidConfig, Message: "while x: wrong", Attribute: "a"}},
+		{
+			fmt.Errorf("while x: %w", sdk.InvalidConfig("a", "wrong")),
+			sdk.Error{Code: sdk.CodeInvalidConfig, Message: "while x: wrong", Attribute: "a"},
+		},
 		{errors.New("bad \xff byte"), sdk.Error{Code: sdk.CodeInternal, Message: "bad \uFFFD byte"}},
 		{context.DeadlineExceeded, sdk.Error{Code: sdk.CodeInternal, Message: "context deadline exceeded"}},
 	} {
@@ -183,7 +189,10 @@ func TestLogsOfAnyBytes(t *testing.T) {
 func TestDescriptionSurvivesTheWire(t *testing.T) {
 	schema := sdk.Schema{
 		{Name: "list", Type: cty.List(cty.String), Default: cty.ListVal([]cty.Value{cty.StringVal("a")}), Doc: "l"},
-		{Name: "object", Type: cty.ObjectWithOptionalAttrs(map[string]cty.Type{"n": cty.Number, "s": cty.Set(cty.Bool)}, []string{"s"}), Required: true, Sensitive: true, Doc: "o"},
+		{
+			Name: "object", Type: cty.ObjectWithOptionalAttrs(map[string]cty.Type{"n": cty.Number, "s": cty.Set(cty.Bool)},
+				[]string{"s"}), Required: true, Sensitive: true, Doc: "o",
+		},
 		{Name: "map", Type: cty.Map(cty.Map(cty.Number)), Default: cty.NullVal(cty.Map(cty.Map(cty.Number))), Doc: "m"},
 	}
 	e := &echo{schema: schema}
@@ -192,20 +201,24 @@ func TestDescriptionSurvivesTheWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d.Name != "echo" || d.Version != "1.2.3" || d.Scope != sdk.ScopeCluster || len(d.Capabilities) != 2 || d.Capabilities[1] != "new" {
+	if d.Name != "echo" || d.Version != "1.2.3" || d.Scope != sdk.ScopeCluster || len(d.Capabilities) != 2 ||
+		d.Capabilities[1] != "new" {
 		t.Errorf("got %+v", d)
 	}
 	for n, want := range schema {
 		got := d.Workload[n]
-		if got.Name != want.Name || !got.Type.Equals(want.Type) || got.Required != want.Required || got.Sensitive != want.Sensitive || got.Doc != want.Doc {
+		if got.Name != want.Name || !got.Type.Equals(want.Type) || got.Required != want.Required ||
+			got.Sensitive != want.Sensitive || got.Doc != want.Doc {
 			t.Errorf("attribute is %+v, want %+v", got, want)
 		}
-		if (got.Default == cty.NilVal) != (want.Default == cty.NilVal) || (want.Default != cty.NilVal && !got.Default.RawEquals(want.Default)) {
+		if (got.Default == cty.NilVal) != (want.Default == cty.NilVal) ||
+			(want.Default != cty.NilVal && !got.Default.RawEquals(want.Default)) {
 			t.Errorf("default of %s is %#v, want %#v", want.Name, got.Default, want.Default)
 		}
 	}
 	e.schema = sdk.Schema{{Name: "broken", Type: cty.NilType, Doc: "b"}}
-	if _, err := client.Describe(t.Context()); sdk.CodeOf(err) != sdk.CodeInternal || !strings.Contains(err.Error(), "broken") {
+	if _, err := client.Describe(t.Context()); sdk.CodeOf(err) != sdk.CodeInternal ||
+		!strings.Contains(err.Error(), "broken") {
 		t.Errorf("a broken schema: %v", err)
 	}
 }
@@ -223,19 +236,24 @@ func TestInstanceRoundTrip(t *testing.T) {
 		wantSpec := sdk.InstanceSpec{
 			ID: name.Draw(t, "id"), Cluster: name.Draw(t, "cluster"), Generation: rapid.Uint64().Draw(t, "generation"),
 			Service: name.Draw(t, "service"), Revision: rapid.Int().Draw(t, "revision"), RevisionDigest: name.Draw(t, "digest"),
-			Artifact: sdk.Artifact{Source: name.Draw(t, "source"), Checksum: name.Draw(t, "checksum"), Digest: name.Draw(t, "pinned")},
-			Config:   json.RawMessage(`{"a":1}`), Grace: time.Duration(rapid.Int64().Draw(t, "grace")),
+			Artifact: sdk.Artifact{
+				Source: name.Draw(t, "source"), Checksum: name.Draw(t, "checksum"), Digest: name.Draw(t, "pinned"),
+			},
+			Config: json.RawMessage(`{"a":1}`), Grace: time.Duration(rapid.Int64().Draw(t, "grace")),
 			Resources: sdk.Resources{CPU: rapid.Int64().Draw(t, "cpu"), Memory: rapid.Int64().Draw(t, "memory")},
 			Env:       nonEmpty(rapid.MapOf(name, name).Draw(t, "env")),
 			Ports:     []sdk.Port{{Name: name.Draw(t, "port"), Number: rapid.IntRange(0, 65535).Draw(t, "number")}},
 			Mounts: []sdk.Mount{{
-				Path: name.Draw(t, "path"), Data: rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "data"), Mode: rapid.Uint32().Draw(t, "mode"),
+				Path: name.Draw(t, "path"), Data: rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "data"),
+				Mode: rapid.Uint32().Draw(t, "mode"),
 			}},
 		}
 		instance = sdk.Instance{
 			ID: name.Draw(t, "id2"), Cluster: wantSpec.Cluster, Generation: wantSpec.Generation, Service: wantSpec.Service,
 			Revision: wantSpec.Revision, RevisionDigest: wantSpec.RevisionDigest,
-			State:     rapid.SampledFrom([]sdk.InstanceState{sdk.StateCreating, sdk.StateRunning, sdk.StateExited, sdk.StateDestroyed}).Draw(t, "state"),
+			State: rapid.SampledFrom([]sdk.InstanceState{
+				sdk.StateCreating, sdk.StateRunning, sdk.StateExited, sdk.StateDestroyed,
+			}).Draw(t, "state"),
 			Addresses: nonEmpty(rapid.MapOf(name, name).Draw(t, "addresses")), Fingerprint: name.Draw(t, "fingerprint"),
 			Created: time.Unix(rapid.Int64Range(0, 1<<33).Draw(t, "created"), 5).UTC(),
 		}
@@ -246,7 +264,9 @@ func TestInstanceRoundTrip(t *testing.T) {
 		case "none":
 			instance.Drift = &sdk.Drift{}
 		case "some":
-			instance.Drift = &sdk.Drift{Changes: []string{name.Draw(t, "change"), "/usr/bin/x has changed"}, Since: time.Unix(7, 0).UTC()}
+			instance.Drift = &sdk.Drift{
+				Changes: []string{name.Draw(t, "change"), "/usr/bin/x has changed"}, Since: time.Unix(7, 0).UTC(),
+			}
 		}
 		want := instance
 		got, err := client.Create(context.Background(), wantSpec)

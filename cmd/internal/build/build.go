@@ -5,8 +5,8 @@ import "runtime/debug"
 
 const sdk = "github.com/instarhq/instar/sdk"
 
-// Version is what a release has stamped into the program, or else the version that `go install` took it from, or that of
-// the checkout.
+// Version is what a release has stamped into the program, or else the version that `go install` took it from, or that
+// of the checkout.
 func Version(stamped string) string {
 	info, ok := debug.ReadBuildInfo()
 	if stamped != "dev" || !ok || info.Main.Version == "" || info.Main.Version == "(devel)" {

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// entryPoint is the first argument of the scripts: PROGRAM __complete -- LINE. A version without it sees an unknown command.
+	// entryPoint is the first argument of the scripts: PROGRAM __complete -- LINE. A version without it sees an unknown
+	// command.
 	entryPoint = "__complete"
 	// legacyFlag is what the scripts of earlier versions append to the words that the user has typed.
 	legacyFlag = "--generate-bash-completion"
@@ -22,8 +23,8 @@ var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.:/@=+-]+$`)
 // Names returns candidates for the value of a flag ("-service"), or for an argument as ArgsUsage names it ("SERVICE").
 type Names func(l *Line, what string) []string
 
-// Complete returns the candidates, one on each line, if a shell asks for them with args. Then the program must print them and exit.
-// names may be nil.
+// Complete returns the candidates, one on each line, if a shell asks for them with args. Then the program must print
+// them and exit. names may be nil.
 func Complete(app *cli.App, args []string, names Names) (candidates string, asked bool) {
 	var words []string
 	switch at := slices.Index(args, legacyFlag); {
@@ -100,8 +101,8 @@ func (l *Line) flags(current string, names Names) (words []string) {
 	return words
 }
 
-// expected returns the alternatives for the next argument, from an ArgsUsage such as "SERVICE [TASK|RUN…]". A later form that begins
-// with a flag, as in "[SERVICE] | -nodes [NODE]", applies if the line has that flag.
+// expected returns the alternatives for the next argument, from an ArgsUsage such as "SERVICE [TASK|RUN…]". A later
+// form that begins with a flag, as in "[SERVICE] | -nodes [NODE]", applies if the line has that flag.
 func (l *Line) expected() []string {
 	var usage []string
 	for i, form := range strings.Split(l.Command.ArgsUsage, " | ") {
@@ -123,7 +124,8 @@ func (l *Line) expected() []string {
 	return strings.Split(strings.TrimSuffix(usage[at], "…"), "|")
 }
 
-// split returns the words of a line without their quotes. It expands nothing. The last word is the one at the cursor, and may be empty.
+// split returns the words of a line without their quotes. It expands nothing. The last word is the one at the cursor,
+// and may be empty.
 func split(line string) (words []string) {
 	var word strings.Builder
 	var quote rune

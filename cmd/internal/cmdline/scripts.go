@@ -2,8 +2,8 @@ package cmdline
 
 import "strings"
 
-// The scripts pass the line up to the cursor as one argument. They call the program by its name: the first word of the line could be an
-// alias for a command. Without candidates, they complete files.
+// The scripts pass the line up to the cursor as one argument. They call the program by its name: the first word of the
+// line could be an alias for a command. Without candidates, they complete files.
 var scripts = map[string]string{
 	"bash": `_PROGRAM() {
   local line=${COMP_LINE:0:COMP_POINT} candidate

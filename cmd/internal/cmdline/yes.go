@@ -2,7 +2,8 @@ package cmdline
 
 import "github.com/urfave/cli/v2"
 
-// AcceptYes gives the flag -yes to all commands that lack it, so that a script need not know which commands ask. Their help omits it.
+// AcceptYes gives the flag -yes to all commands that lack it, so that a script need not know which commands ask. Their
+// help omits it.
 func AcceptYes(commands []*cli.Command) {
 	for _, c := range commands {
 		AcceptYes(c.Subcommands)

@@ -83,8 +83,8 @@ func parseAddress(address string) (endpoint, error) {
 	return endpoint{}, badAddress(address, "write unix:///PATH or https://HOST:PORT")
 }
 
-// dialHost connects to another machine. It discards unsent data when the connection is closed. Otherwise a request that the
-// client has given up could still arrive later and be carried out.
+// dialHost connects to another machine. It discards unsent data when the connection is closed. Otherwise a request that
+// the client has given up could still arrive later and be carried out.
 func dialHost(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, network, address)
 	if tcp, ok := conn.(*net.TCPConn); ok && err == nil {

@@ -66,7 +66,8 @@ type Consistency struct {
 	Hashes []core.Hash   `json:"hashes"`
 }
 
-// ConsistencyProof returns the proof that the log with second records (0: the current one) extends the log with first records.
+// ConsistencyProof returns the proof that the log with second records (0: the current one) extends the log with first
+// records.
 func (c *Client) ConsistencyProof(ctx context.Context, first, second uint64) (Consistency, error) {
 	q := url.Values{"first": {strconv.FormatUint(first, 10)}, "second": {strconv.FormatUint(second, 10)}}
 	return get[Consistency](ctx, c, "/v1/audit/consistency", q)
@@ -94,8 +95,8 @@ func (c *Client) Checkpoint(ctx context.Context) (Checkpoint, error) {
 	return get[Checkpoint](ctx, c, "/v1/audit/checkpoint", nil)
 }
 
-// Export opens the whole log in instar's export format. The caller closes it. If the connection breaks, reading returns an
-// error.
+// Export opens the whole log in instar's export format. The caller closes it. If the connection breaks, reading returns
+// an error.
 func (c *Client) Export(ctx context.Context) (io.ReadCloser, error) {
 	resp, err := c.send(ctx, call{method: http.MethodGet, path: "/v1/audit/export"})
 	if err != nil {

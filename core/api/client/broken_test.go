@@ -79,7 +79,8 @@ func TestNothingIsSentWithoutADaemon(t *testing.T) {
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := c.Rollback(ctx, client.Write{}, "shop", 0); !errors.Is(err, client.ErrUnreachable) || strings.Contains(err.Error(), "may have been done") {
+	if _, err := c.Rollback(ctx, client.Write{}, "shop", 0); !errors.Is(err, client.ErrUnreachable) ||
+		strings.Contains(err.Error(), "may have been done") {
 		t.Errorf("%v", err)
 	}
 }
@@ -98,7 +99,8 @@ func TestCountThatIsNotDeclaredIsKept(t *testing.T) {
 			return
 		}
 		if r.Method == http.MethodGet {
-			_, _ = w.Write([]byte(`{"items": [{"service": {"name": "a", "count": 3}}, {"service": {"name": "b", "count": 3}}, {"service": {"name": "c", "count": 3, "deleting": true}}]}`))
+			_, _ = w.Write([]byte(`{"items": [{"service": {"name": "a", "count": 3}}, {"service": {"name": "b", ` +
+				`"count": 3}}, {"service": {"name": "c", "count": 3, "deleting": true}}]}`))
 			return
 		}
 		body := new(strings.Builder)
@@ -124,7 +126,9 @@ func TestCountThatIsNotDeclaredIsKept(t *testing.T) {
 	if _, err := c.Plan(t.Context(), set); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"name":"a","count":3,`, `"name":"b","count":1,`, `"name":"c","count":1,`, `"name":"d","count":1,`} {
+	for _, want := range []string{
+		`"name":"a","count":3,`, `"name":"b","count":1,`, `"name":"c","count":1,`, `"name":"d","count":1,`,
+	} {
 		if !strings.Contains(sent, want) {
 			t.Errorf("no %s in %s", want, sent)
 		}

@@ -24,7 +24,8 @@ func (c *Client) PlanFor(ctx context.Context, reason string, set core.Set) (core
 	if err != nil {
 		return out, err
 	}
-	err = c.do(ctx, call{method: http.MethodPost, path: "/v1/plan", body: map[string]any{"set": set}, reason: reason}, &out)
+	err = c.do(ctx, call{method: http.MethodPost, path: "/v1/plan", body: map[string]any{"set": set}, reason: reason},
+		&out)
 	return out, err
 }
 
@@ -41,8 +42,8 @@ func (c *Client) Apply(ctx context.Context, w Write, set core.Set, expect map[st
 	return c.write(ctx, http.MethodPost, "/v1/apply", w, body)
 }
 
-// keepCounts fills in the counts that a set does not declare with those that the services have. It leaves out services with
-// automatic scaling, whose count the daemon chooses.
+// keepCounts fills in the counts that a set does not declare with those that the services have. It leaves out services
+// with automatic scaling, whose count the daemon chooses.
 func (c *Client) keepCounts(ctx context.Context, set core.Set, scales map[string]bool) (core.Set, error) {
 	keeps := func(d core.Declared) bool { return d.KeepCount && d.Scale == nil && !scales[d.Name] }
 	if !slices.ContainsFunc(set.Services, keeps) {
@@ -82,7 +83,8 @@ func (c *Client) Rollback(ctx context.Context, w Write, service string, to int) 
 
 // Scale changes the number of instances.
 func (c *Client) Scale(ctx context.Context, w Write, service string, count int) (core.Applied, error) {
-	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/scale", w, map[string]any{"count": count})
+	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/scale", w,
+		map[string]any{"count": count})
 }
 
 // Restart replaces every instance of a service by a new one of its revision.

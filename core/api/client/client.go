@@ -101,7 +101,8 @@ func (c *Client) send(ctx context.Context, req call) (*http.Response, error) {
 			return nil, err
 		case unreachable && unknown && attempt < attemptsUnknown:
 		case unreachable && unknown:
-			return nil, core.Errorf(core.CodeTimeout, "the connection broke during %s %s, which may have been done: %w", req.method, req.path, err).
+			return nil, core.Errorf(core.CodeTimeout, "the connection broke during %s %s, which may have been done: %w",
+				req.method, req.path, err).
 				WithHint("look with `instar status` when instard answers again")
 		case unreachable || attempt >= attempts:
 			return nil, err
@@ -172,7 +173,8 @@ func (c *Client) transportError(ctx context.Context, req call, err error) error 
 	if cause := dialCause(err); cause != nil {
 		return c.dialError(cause)
 	}
-	return core.Errorf(core.CodeTimeout, "the connection to %s broke during %s %s: %w", c.address, req.method, req.path, err)
+	return core.Errorf(core.CodeTimeout, "the connection to %s broke during %s %s: %w",
+		c.address, req.method, req.path, err)
 }
 
 // decodeProblem decodes the error in an answer (RFC 9457).

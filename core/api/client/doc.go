@@ -4,6 +4,6 @@
 //	status, err := c.Status(ctx)
 //
 // Errors are *core.Error, with the code, message and hint that the server has sent. If no daemon answers, the error is
-// ErrUnreachable and has the address. The client repeats requests after temporary errors. Writes have a request id, so a
-// repeated write is made only once.
+// ErrUnreachable and has the address. The client repeats requests after temporary errors. Writes have a request id, so
+// a repeated write is made only once.
 package client

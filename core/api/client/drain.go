@@ -16,7 +16,9 @@ func (c *Client) DrainNode(ctx context.Context, w Write, node string) (core.Appl
 // InterruptNode is DrainNode, and it stops the instances that cannot move.
 func (c *Client) InterruptNode(ctx context.Context, w Write, node string) (core.Applied, error) {
 	var out core.Applied
-	err := c.do(ctx, call{method: http.MethodPost, path: drainPath(node), query: url.Values{"interrupt": {"true"}}, write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: drainPath(node), query: url.Values{"interrupt": {"true"}}, write: &w,
+	}, &out)
 	return out, err
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Drift lists instances whose files or processes have changed, and routes that were changed from outside, by cause, oldest
-// first. An empty service stands for all.
+// Drift lists instances whose files or processes have changed, and routes that were changed from outside, by cause,
+// oldest first. An empty service stands for all.
 func (c *Client) Drift(ctx context.Context, service string) (core.Page[core.DriftView], error) {
 	query := url.Values{}
 	if service != "" {

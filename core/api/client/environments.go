@@ -24,7 +24,9 @@ func (c *Client) RollbackEnvironment(ctx context.Context, w Write, name string) 
 }
 
 // CopyEnvironment makes a parallel environment.
-func (c *Client) CopyEnvironment(ctx context.Context, w Write, name string, asked core.EnvironmentCopy) (core.Applied, error) {
+func (c *Client) CopyEnvironment(
+	ctx context.Context, w Write, name string, asked core.EnvironmentCopy,
+) (core.Applied, error) {
 	return c.write(ctx, http.MethodPost, environmentPath(name)+"/copy", w, asked)
 }
 

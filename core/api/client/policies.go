@@ -27,12 +27,16 @@ func (c *Client) PolicyHistory(ctx context.Context, name string) (core.Page[core
 // PlanPolicies returns what declaring policies would change, and which running services break them.
 func (c *Client) PlanPolicies(ctx context.Context, declared []core.DeclaredPolicy) (core.PolicyPlan, error) {
 	var out core.PolicyPlan
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/policies/plan", body: map[string]any{"policies": declared}}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: "/v1/policies/plan", body: map[string]any{"policies": declared},
+	}, &out)
 	return out, err
 }
 
 // ApplyPolicies puts policies in force. expect maps policies to the Seq that a plan was made against; nil: no check.
-func (c *Client) ApplyPolicies(ctx context.Context, w Write, declared []core.DeclaredPolicy, expect map[string]uint64) (core.PoliciesApplied, error) {
+func (c *Client) ApplyPolicies(
+	ctx context.Context, w Write, declared []core.DeclaredPolicy, expect map[string]uint64,
+) (core.PoliciesApplied, error) {
 	var out core.PoliciesApplied
 	body := map[string]any{"policies": declared}
 	if expect != nil {
@@ -67,7 +71,9 @@ func (c *Client) Exceptions(ctx context.Context, l List) (core.Page[core.PolicyE
 }
 
 // Except lets a service break a policy for a while. The reason in w is required.
-func (c *Client) Except(ctx context.Context, w Write, policy, service string, lasts time.Duration) (core.ExceptionMade, error) {
+func (c *Client) Except(
+	ctx context.Context, w Write, policy, service string, lasts time.Duration,
+) (core.ExceptionMade, error) {
 	var out core.ExceptionMade
 	body := map[string]any{"policy": policy, "service": service, "for": core.Duration(lasts)}
 	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/policy-exceptions", body: body, write: &w}, &out)

@@ -22,7 +22,8 @@ func (c *Client) Proxy() http.Handler {
 			}
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			http.Error(w, c.transportError(r.Context(), call{method: r.Method, path: r.URL.Path}, err).Error(), http.StatusBadGateway)
+			http.Error(w, c.transportError(r.Context(), call{method: r.Method, path: r.URL.Path},
+				err).Error(), http.StatusBadGateway)
 		},
 	}
 }

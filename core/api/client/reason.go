@@ -14,7 +14,8 @@ const (
 	maxFullReason = 6000
 )
 
-// setReason adds a reason to a request. One that has line breaks or is long is sent twice: whole, and as one short line.
+// setReason adds a reason to a request. One that has line breaks or is long is sent twice: whole, and as one short
+// line.
 func setReason(header http.Header, reason string) {
 	reason = strings.TrimSpace(strings.ToValidUTF8(strings.ReplaceAll(reason, "\r\n", "\n"), "\uFFFD"))
 	if reason == "" {

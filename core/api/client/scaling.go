@@ -23,16 +23,20 @@ func (c *Client) ExplainScaling(ctx context.Context, service string) (core.Scali
 }
 
 // SimulateScaling computes how a service would have scaled with another declaration, from the load of the time since.
-func (c *Client) SimulateScaling(ctx context.Context, service string, declared *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+func (c *Client) SimulateScaling(
+	ctx context.Context, service string, declared *core.ScaleSpec, since time.Duration,
+) (scale.Simulation, error) {
 	var out scale.Simulation
 	body := map[string]any{"scale": declared, "since": core.Duration(since)}
 	err := c.do(ctx, call{method: http.MethodPost, path: scalingPath(service) + "/simulate", body: body}, &out)
 	return out, err
 }
 
-// OverrideScaling stops the automatic scaling of a service for a while. count is the number of instances until then; nil: as
-// many as it has.
-func (c *Client) OverrideScaling(ctx context.Context, w Write, service string, count *int, lasts time.Duration) (core.Applied, error) {
+// OverrideScaling stops the automatic scaling of a service for a while. count is the number of instances until then;
+// nil: as many as it has.
+func (c *Client) OverrideScaling(
+	ctx context.Context, w Write, service string, count *int, lasts time.Duration,
+) (core.Applied, error) {
 	body := map[string]any{"for": core.Duration(lasts)}
 	if count != nil {
 		body["count"] = *count
@@ -50,8 +54,8 @@ func scalingPath(service string) string {
 }
 
 // adaptSet changes a set so that daemons of earlier versions accept it as well. These do not know NoScale, NoPatch and
-// KeepCount. So it sends NoScale and NoPatch only for services that have such settings, and fills in the counts of the others.
-// If a service changes between this and the write, expect makes the write fail.
+// KeepCount. So it sends NoScale and NoPatch only for services that have such settings, and fills in the counts of the
+// others. If a service changes between this and the write, expect makes the write fail.
 func (c *Client) adaptSet(ctx context.Context, set core.Set) (core.Set, error) {
 	set, err := c.adaptPatches(ctx, set)
 	if err != nil {

@@ -29,7 +29,9 @@ func (c *Client) SetSecret(ctx context.Context, w Write, name string, set core.N
 // RemoveSecret destroys one value of a secret, or with 0 the secret with all of them.
 func (c *Client) RemoveSecret(ctx context.Context, w Write, name string, value int) (core.Receipt, error) {
 	var out core.Receipt
-	err := c.do(ctx, call{method: http.MethodDelete, path: secretPath(name), query: url.Values{"value": {strconv.Itoa(value)}}, write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodDelete, path: secretPath(name), query: url.Values{"value": {strconv.Itoa(value)}}, write: &w,
+	}, &out)
 	return out, err
 }
 
@@ -43,14 +45,18 @@ func (c *Client) RotateSecretKeys(ctx context.Context, w Write) (core.SecretsRot
 // SetRecoveryKey adds the keys of secrets to all snapshots, encrypted to the recipient, a public key of age.
 func (c *Client) SetRecoveryKey(ctx context.Context, w Write, recipient string) (core.Receipt, error) {
 	var out core.Receipt
-	err := c.do(ctx, call{method: http.MethodPut, path: "/v1/secret-keys/recovery", body: map[string]any{"recipient": recipient}, write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPut, path: "/v1/secret-keys/recovery", body: map[string]any{"recipient": recipient}, write: &w,
+	}, &out)
 	return out, err
 }
 
 // AdoptSecretKeys gives the cluster the keys of secrets that were decrypted from a snapshot.
 func (c *Client) AdoptSecretKeys(ctx context.Context, w Write, keys []core.SecretKey) (core.SecretsAdopted, error) {
 	var out core.SecretsAdopted
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/secret-keys", body: map[string]any{"keys": keys}, write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: "/v1/secret-keys", body: map[string]any{"keys": keys}, write: &w,
+	}, &out)
 	return out, err
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// PinnedProtocol is the name in ALPN with which a client asks for the certificate of the node, if the API address also has one for
-// browsers. The server never selects it.
+// PinnedProtocol is the name in ALPN with which a client asks for the certificate of the node, if the API address also
+// has one for browsers. The server never selects it.
 const PinnedProtocol = "instar-pinned"
 
 // Options are the address of a daemon, and the credentials for it.
@@ -25,8 +25,8 @@ type Options struct {
 	Address string // unix:///PATH, https://HOST:PORT or http://HOST:PORT
 	// Token is sent with every request; empty: none. It is never sent without encryption, except to this machine.
 	Token string
-	// CA has the certificates of the cluster's CA in PEM. The server must have a node certificate of it; its host name is not
-	// checked. If CA and CADigest are empty, the server is checked like any website.
+	// CA has the certificates of the cluster's CA in PEM. The server must have a node certificate of it; its host name
+	// is not checked. If CA and CADigest are empty, the server is checked like any website.
 	CA string
 	// CADigest is the SHA-256 digest of the CA's certificate, "sha256:…". It can replace CA, because nodes send that
 	// certificate in the TLS handshake.
@@ -45,7 +45,8 @@ func Open(o Options) (*Client, error) {
 	}
 	secure := strings.HasPrefix(e.base, "https://")
 	if secure {
-		if e.transport.TLSClientConfig, err = o.tls(); err != nil {
+		e.transport.TLSClientConfig, err = o.tls()
+		if err != nil {
 			return nil, err
 		}
 		e.transport.ForceAttemptHTTP2 = true
@@ -53,14 +54,16 @@ func Open(o Options) (*Client, error) {
 	c := &Client{endpoint: e, http: &http.Client{Transport: e.transport, CheckRedirect: neverRedirect}, version: o.Version}
 	if o.Token != "" {
 		if !secure && !isPrivate(e) {
-			return nil, core.Errorf(core.CodeInvalid, "a token is not sent to %s: the connection is not encrypted", o.Address).WithHint("use https://")
+			return nil, core.Errorf(core.CodeInvalid, "a token is not sent to %s: the connection is not encrypted",
+				o.Address).WithHint("use https://")
 		}
 		c.http.Transport = bearer{token: strings.TrimSpace(o.Token), next: e.transport}
 	}
 	return c, nil
 }
 
-// neverRedirect makes the client follow no redirects, which would send the credentials to another server. The API has none.
+// neverRedirect makes the client follow no redirects, which would send the credentials to another server. The API has
+// none.
 func neverRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 // isPrivate reports whether requests do not leave this machine.
@@ -122,7 +125,9 @@ func (o Options) tls() (*tls.Config, error) {
 
 // verifyNode checks that a certificate belongs to a node of the cluster.
 func verifyNode(address string, leaf *x509.Certificate, roots *x509.CertPool) error {
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
+	if _, err := leaf.Verify(x509.VerifyOptions{
+		Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}); err != nil {
 		return errNotNode(address, err.Error())
 	}
 	if len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != "instar" || !strings.HasPrefix(leaf.URIs[0].Path, "/node/") {
@@ -133,7 +138,8 @@ func verifyNode(address string, leaf *x509.Certificate, roots *x509.CertPool) er
 
 func errNotNode(address, why string) error {
 	return core.Errorf(core.CodeDenied, "%s is not a node of the cluster that was expected: %s", address, why).
-		WithHint("the address is wrong, the cluster's CA has been replaced (instar login again), or another machine intercepts the connection")
+		WithHint("the address is wrong, the cluster's CA has been replaced (instar login again), or another machine " +
+			"intercepts the connection")
 }
 
 // findAuthority returns the CA with the digest from the certificates that a server has sent; nil: there is none.
@@ -165,8 +171,8 @@ type Authority struct {
 	Digest string
 }
 
-// Inspect returns the CA of a server's cluster. It cannot verify it: the caller must compare the digest with one from a trusted
-// source before it sends credentials. Inspect itself makes only a TLS handshake.
+// Inspect returns the CA of a server's cluster. It cannot verify it: the caller must compare the digest with one from a
+// trusted source before it sends credentials. Inspect itself makes only a TLS handshake.
 func Inspect(ctx context.Context, address string) (Authority, error) {
 	e, err := parseAddress(address)
 	if err != nil {

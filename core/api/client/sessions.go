@@ -16,12 +16,15 @@ import (
 // OpenSession creates a new instance of a service with a terminal for a command. The session starts with SessionOutput.
 func (c *Client) OpenSession(ctx context.Context, w Write, service string, command []string) (core.TaskRun, error) {
 	var out core.TaskRun
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/services/" + url.PathEscape(service) + "/sessions", body: map[string]any{"command": command}, write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: "/v1/services/" + url.PathEscape(service) + "/sessions",
+		body: map[string]any{"command": command}, write: &w,
+	}, &out)
 	return out, err
 }
 
-// SessionOutput returns the output of a session's terminal until its command has ended. Closing it ends the command. size
-// is that of the caller's terminal; zero: there is none.
+// SessionOutput returns the output of a session's terminal until its command has ended. Closing it ends the command.
+// size is that of the caller's terminal; zero: there is none.
 func (c *Client) SessionOutput(ctx context.Context, run *core.TaskRun, size core.TerminalInput) (io.ReadCloser, error) {
 	query := url.Values{"rows": {strconv.Itoa(size.Rows)}, "columns": {strconv.Itoa(size.Columns)}}
 	resp, err := c.send(ctx, call{method: http.MethodGet, path: sessionPath(run) + "/output", query: query})

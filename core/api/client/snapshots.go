@@ -37,17 +37,23 @@ func (c *Client) PlanReturn(ctx context.Context, to core.Point) (core.Return, er
 // PlanReturnFor is PlanReturn with the reason that the return will have: policies may require one.
 func (c *Client) PlanReturnFor(ctx context.Context, reason string, to core.Point) (core.Return, error) {
 	var out core.Return
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/return/plan", body: map[string]any{"to": to}, reason: reason}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: "/v1/return/plan", body: map[string]any{"to": to}, reason: reason,
+	}, &out)
 	return out, err
 }
 
 // Return takes all services back to their state at a point.
 func (c *Client) Return(ctx context.Context, w Write, to core.Point, deleteNewer bool) (core.Return, error) {
-	return post[core.Return](ctx, c, http.MethodPost, "/v1/return", w, map[string]any{"to": to, "delete_newer": deleteNewer})
+	return post[core.Return](ctx, c, http.MethodPost, "/v1/return", w, map[string]any{
+		"to": to, "delete_newer": deleteNewer,
+	})
 }
 
 // ReturnWithCurrentSecrets is Return, and accepts the current values of the secrets that the plan lists as replaced.
-func (c *Client) ReturnWithCurrentSecrets(ctx context.Context, w Write, to core.Point, deleteNewer bool) (core.Return, error) {
+func (c *Client) ReturnWithCurrentSecrets(
+	ctx context.Context, w Write, to core.Point, deleteNewer bool,
+) (core.Return, error) {
 	body := map[string]any{"to": to, "delete_newer": deleteNewer, "current_secrets": true}
 	return post[core.Return](ctx, c, http.MethodPost, "/v1/return", w, body)
 }
@@ -70,14 +76,16 @@ func (c *Client) DownloadSnapshot(ctx context.Context, w io.Writer, artifacts bo
 // DownloadSnapshotParts is DownloadSnapshot with a selection of the parts in addition to the state.
 func (c *Client) DownloadSnapshotParts(ctx context.Context, w io.Writer, parts core.SnapshotParts) error {
 	resp, err := c.send(ctx, call{
-		method: http.MethodGet, path: "/v1/snapshot", query: url.Values{"artifacts": {strconv.FormatBool(parts.Artifacts)}, "volumes": {strconv.FormatBool(parts.Volumes)}},
+		method: http.MethodGet, path: "/v1/snapshot",
+		query: url.Values{"artifacts": {strconv.FormatBool(parts.Artifacts)}, "volumes": {strconv.FormatBool(parts.Volumes)}},
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // everything has been read, or failed
 	if _, err := io.Copy(w, resp.Body); err != nil {
-		return core.Errorf(core.CodeUnavailable, "the connection broke while the snapshot was read: %w", err).WithHint("the reason is in instard's log")
+		return core.Errorf(core.CodeUnavailable, "the connection broke while the snapshot was read: %w", err).
+			WithHint("the reason is in instard's log")
 	}
 	return nil
 }
@@ -88,8 +96,12 @@ func (c *Client) SaveSnapshot(ctx context.Context, w Write, to string, artifacts
 }
 
 // SaveSnapshotParts is SaveSnapshot with a selection of the parts in addition to the state.
-func (c *Client) SaveSnapshotParts(ctx context.Context, w Write, to string, parts core.SnapshotParts) (core.SnapshotSaved, error) {
-	return post[core.SnapshotSaved](ctx, c, http.MethodPost, "/v1/snapshots", w, map[string]any{"to": to, "artifacts": parts.Artifacts, "volumes": parts.Volumes})
+func (c *Client) SaveSnapshotParts(
+	ctx context.Context, w Write, to string, parts core.SnapshotParts,
+) (core.SnapshotSaved, error) {
+	return post[core.SnapshotSaved](ctx, c, http.MethodPost, "/v1/snapshots", w, map[string]any{
+		"to": to, "artifacts": parts.Artifacts, "volumes": parts.Volumes,
+	})
 }
 
 // Snapshots lists the snapshots in a directory of the node, or in a bucket.
@@ -99,14 +111,18 @@ func (c *Client) Snapshots(ctx context.Context, in string, all bool) ([]core.Sna
 }
 
 // PruneSnapshots deletes old snapshots and returns the deleted ones.
-func (c *Client) PruneSnapshots(ctx context.Context, w Write, in string, keep int, keepFor core.Duration) ([]core.SnapshotFile, error) {
+func (c *Client) PruneSnapshots(
+	ctx context.Context, w Write, in string, keep int, keepFor core.Duration,
+) ([]core.SnapshotFile, error) {
 	body := map[string]any{"in": in, "keep": keep, "keep_for": keepFor}
 	out, err := post[core.SnapshotList](ctx, c, http.MethodPost, "/v1/snapshots/prune", w, body)
 	return out.Items, err
 }
 
 // VerifySnapshot makes the node check a snapshot in one of its directories, or in a bucket.
-func (c *Client) VerifySnapshot(ctx context.Context, file string, keys []string, deep bool) (core.SnapshotReport, error) {
+func (c *Client) VerifySnapshot(
+	ctx context.Context, file string, keys []string, deep bool,
+) (core.SnapshotReport, error) {
 	var out core.SnapshotReport
 	body := map[string]any{"file": file, "keys": keys, "deep": deep}
 	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/snapshots/verify", body: body}, &out)
@@ -116,7 +132,9 @@ func (c *Client) VerifySnapshot(ctx context.Context, file string, keys []string,
 // Drill makes the node restore the newest snapshot into a temporary directory, as a test.
 func (c *Client) Drill(ctx context.Context, in string, keys []string) (core.SnapshotReport, error) {
 	var out core.SnapshotReport
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/snapshots/drill", body: map[string]any{"in": in, "keys": keys}}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: "/v1/snapshots/drill", body: map[string]any{"in": in, "keys": keys},
+	}, &out)
 	return out, err
 }
 
@@ -135,9 +153,12 @@ func (c *Client) DeleteSchedule(ctx context.Context, w Write, name string) (core
 	return post[core.Receipt](ctx, c, http.MethodDelete, "/v1/schedules/"+url.PathEscape(name), w, nil)
 }
 
-// Restore replaces the state of the cluster by that of a snapshot. The snapshot is uploaded from file; if file is nil, the node
-// reads it from the address from. The request is never repeated: if the connection breaks, check the state of the cluster.
-func (c *Client) Restore(ctx context.Context, w Write, file io.Reader, from string, rebuild bool) (core.Receipt, error) {
+// Restore replaces the state of the cluster by that of a snapshot. The snapshot is uploaded from file; if file is nil,
+// the node reads it from the address from. The request is never repeated: if the connection breaks, check the state of
+// the cluster.
+func (c *Client) Restore(
+	ctx context.Context, w Write, file io.Reader, from string, rebuild bool,
+) (core.Receipt, error) {
 	return c.RestoreWith(ctx, w, file, from, RestoreOptions{Rebuild: rebuild})
 }
 
@@ -150,7 +171,9 @@ type RestoreOptions struct {
 }
 
 // RestoreWith is Restore with more options.
-func (c *Client) RestoreWith(ctx context.Context, w Write, file io.Reader, from string, options RestoreOptions) (core.Receipt, error) {
+func (c *Client) RestoreWith(
+	ctx context.Context, w Write, file io.Reader, from string, options RestoreOptions,
+) (core.Receipt, error) {
 	query := url.Values{"rebuild": {strconv.FormatBool(options.Rebuild)}}
 	if options.AcceptLostSecrets {
 		query.Set("accept_lost_secrets", "true")

@@ -30,7 +30,8 @@ func (c *Client) PutSource(ctx context.Context, w Write, d core.DeclaredSource) 
 	return post[core.Receipt](ctx, c, http.MethodPut, sourcePath(d.Name), w, d.Spec)
 }
 
-// SyncSource makes the leader apply the branch now, also if it has applied the same commit before. The source is pending until then.
+// SyncSource makes the leader apply the branch now, also if it has applied the same commit before. The source is
+// pending until then.
 func (c *Client) SyncSource(ctx context.Context, w Write, name string) (core.Receipt, error) {
 	return post[core.Receipt](ctx, c, http.MethodPost, sourcePath(name)+"/sync", w, nil)
 }

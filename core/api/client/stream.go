@@ -25,12 +25,16 @@ const maxLine = 8 << 20
 // tail is the maximum number of existing lines; 0: all.
 func (c *Client) Logs(ctx context.Context, instance string, follow bool, tail int) iter.Seq2[core.LogLine, error] {
 	q := url.Values{"follow": {strconv.FormatBool(follow)}, "tail": {strconv.Itoa(tail)}}
-	return c.lines(ctx, instance, call{method: http.MethodGet, path: "/v1/instances/" + url.PathEscape(instance) + "/logs", query: q})
+	return c.lines(ctx, instance, call{
+		method: http.MethodGet, path: "/v1/instances/" + url.PathEscape(instance) + "/logs", query: q,
+	})
 }
 
-// EndedLogs returns the last output of the instances of a service that were destroyed last; of one, unless instance is empty.
+// EndedLogs returns the last output of the instances of a service that were destroyed last; of one, unless instance is
+// empty.
 func (c *Client) EndedLogs(ctx context.Context, service, instance string) (core.EndedOutputs, error) {
-	return get[core.EndedOutputs](ctx, c, "/v1/services/"+url.PathEscape(service)+"/ended-logs", url.Values{"instance": {instance}})
+	return get[core.EndedOutputs](ctx, c, "/v1/services/"+url.PathEscape(service)+"/ended-logs",
+		url.Values{"instance": {instance}})
 }
 
 // lines yields the lines of an answer. Errors name what as their source.
@@ -68,8 +72,8 @@ type Watch struct {
 	Service   string
 }
 
-// Watch yields changes. It reconnects and continues at the same position until ctx ends. An event with an empty Kind has
-// only the position of the stream. The sequence ends with ctx's error, or with the daemon's refusal.
+// Watch yields changes. It reconnects and continues at the same position until ctx ends. An event with an empty Kind
+// has only the position of the stream. The sequence ends with ctx's error, or with the daemon's refusal.
 func (c *Client) Watch(ctx context.Context, w Watch) iter.Seq2[core.Event, error] {
 	return func(yield func(core.Event, error) bool) {
 		pause := retry.Backoff{First: 100 * time.Millisecond, Most: 5 * time.Second}
@@ -97,7 +101,9 @@ func (c *Client) Watch(ctx context.Context, w Watch) iter.Seq2[core.Event, error
 // watchOnce reads one connection to its end and moves w.After along. It returns false when the
 // consumer wants no more.
 func (c *Client) watchOnce(ctx context.Context, w *Watch, yield func(core.Event) bool) (bool, error) {
-	q := url.Values{"after": {strconv.FormatUint(w.After, 10)}, "from_start": {strconv.FormatBool(w.FromStart && w.After == 0)}}
+	q := url.Values{
+		"after": {strconv.FormatUint(w.After, 10)}, "from_start": {strconv.FormatBool(w.FromStart && w.After == 0)},
+	}
 	for _, k := range w.Kinds {
 		q.Add("kind", string(k))
 	}

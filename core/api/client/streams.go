@@ -14,8 +14,8 @@ func (c *Client) Streams(ctx context.Context, list List) (core.Page[core.StreamV
 	return get[core.Page[core.StreamView]](ctx, c, "/v1/audit/streams", list.query())
 }
 
-// PutStream creates or changes a stream, which sends the audit log to another system. A new stream begins after the given
-// record. An existing one continues where it was.
+// PutStream creates or changes a stream, which sends the audit log to another system. A new stream begins after the
+// given record. An existing one continues where it was.
 func (c *Client) PutStream(ctx context.Context, w Write, stream core.Stream, after uint64) (core.Receipt, error) {
 	var out core.Receipt
 	err := c.do(ctx, call{

@@ -42,7 +42,9 @@ func (c *Client) RunTask(ctx context.Context, w Write, service, task string) (co
 // CancelTask ends a run.
 func (c *Client) CancelTask(ctx context.Context, w Write, service, task, run string) (core.TaskRun, error) {
 	var out core.TaskRun
-	err := c.do(ctx, call{method: http.MethodPost, path: runsPath(service, task) + "/" + url.PathEscape(run) + "/cancel", write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodPost, path: runsPath(service, task) + "/" + url.PathEscape(run) + "/cancel", write: &w,
+	}, &out)
 	return out, err
 }
 
@@ -62,7 +64,9 @@ func (c *Client) ResumeTask(ctx context.Context, w Write, service, task string) 
 
 // TaskLogs yields the output of a run. With follow it continues until the run has ended.
 func (c *Client) TaskLogs(ctx context.Context, service, task, run string, follow bool) iter.Seq2[core.LogLine, error] {
-	path, query := runsPath(service, task)+"/"+url.PathEscape(run)+"/logs", url.Values{"follow": {strconv.FormatBool(follow)}}
+	path, query := runsPath(service, task)+"/"+url.PathEscape(run)+"/logs", url.Values{
+		"follow": {strconv.FormatBool(follow)},
+	}
 	return c.lines(ctx, "task "+task+" of "+service, call{method: http.MethodGet, path: path, query: query})
 }
 

@@ -33,9 +33,11 @@ func (c *Client) dialError(cause error) error {
 	}
 	err := core.Errorf(core.CodeUnavailable, "no instard answers at %s: %w", where, unreachable{cause})
 	if c.unix || isPrivate(c.endpoint) {
-		return err.WithHint("start it (systemctl start instard; to try it out: instard -dev -data-dir DIR), or say where it is with -address or %s", EnvAddress)
+		return err.WithHint("start it (systemctl start instard; to try it out: instard -dev -data-dir DIR), or say "+
+			"where it is with -address or %s", EnvAddress)
 	}
-	return err.WithHint("check that instard runs there, that the api block of its configuration has this address as listen, and that no firewall is in between")
+	return err.WithHint("check that instard runs there, that the api block of its configuration has this address as " +
+		"listen, and that no firewall is in between")
 }
 
 // socketDenied explains which accounts may use a socket.
@@ -43,7 +45,8 @@ func socketDenied(path string, cause error) error {
 	err := core.Errorf(core.CodeDenied, "this account may not use the socket %s of instard: %w", path, cause)
 	info, statErr := os.Stat(path)
 	if statErr != nil { // one of its folders is closed
-		return err.WithHint("use sudo; or set socket in the api block of instard's configuration to a path that others can reach")
+		return err.WithHint(
+			"use sudo; or set socket in the api block of instard's configuration to a path that others can reach")
 	}
 	if group := writingGroup(info); group != "" {
 		return err.WithHint("use sudo, or add the account to the group %s and log in again", group)
@@ -64,8 +67,8 @@ func writingGroup(info fs.FileInfo) string {
 	return id
 }
 
-// unknownRequest returns an error with both versions if an older daemon does not know the request, or a field of it. It returns
-// nil for all other errors.
+// unknownRequest returns an error with both versions if an older daemon does not know the request, or a field of it. It
+// returns nil for all other errors.
 func (c *Client) unknownRequest(ctx context.Context, req call, err error) error {
 	e, ok := core.AsError(err)
 	if !ok {
@@ -88,7 +91,8 @@ func (c *Client) unknownRequest(ctx context.Context, req call, err error) error 
 	if c.version != "" {
 		own = "the client has version " + c.version
 	}
-	return core.Errorf(core.CodeUnsupported, "instard at %s has version %s and does not know %s; %s", c.address, health.Version, what, own).
+	return core.Errorf(core.CodeUnsupported, "instard at %s has version %s and does not know %s; %s",
+		c.address, health.Version, what, own).
 		WithHint("upgrade instard on that node, or use the client of version %s", health.Version)
 }
 

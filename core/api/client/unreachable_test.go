@@ -18,7 +18,9 @@ import (
 func older(t *testing.T) string {
 	t.Helper()
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/health", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"version":"1.2.0"}`)) })
+	mux.HandleFunc("GET /v1/health", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"version":"1.2.0"}`))
+	})
 	mux.HandleFunc("GET /v1/services/{name}", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, `service \"`+r.PathValue("name")+`\" does not exist`)
 	})
@@ -54,7 +56,8 @@ func TestOlderDaemon(t *testing.T) {
 			t.Errorf("%q does not name %q", e, want)
 		}
 	}
-	if _, err := c.Plan(t.Context(), core.Set{}); core.CodeOf(err) != core.CodeUnsupported || !strings.Contains(err.Error(), "body.set.new") {
+	if _, err := c.Plan(t.Context(), core.Set{}); core.CodeOf(err) != core.CodeUnsupported ||
+		!strings.Contains(err.Error(), "body.set.new") {
 		t.Errorf("a field that it does not know: %v", err)
 	}
 	if _, err := c.Service(t.Context(), "shop", 0); !core.IsNotFound(err) || strings.Contains(err.Error(), "1.2.0") {
@@ -71,12 +74,14 @@ func TestSocketWithoutPermission(t *testing.T) {
 		}
 		_, err = c.Status(t.Context())
 		e, ok := core.AsError(err)
-		if !ok || e.Code != core.CodeDenied || errors.Is(err, client.ErrUnreachable) || !strings.Contains(e.Error(), path) || !strings.Contains(e.Hint, "sudo") {
+		if !ok || e.Code != core.CodeDenied || errors.Is(err, client.ErrUnreachable) ||
+			!strings.Contains(e.Error(), path) || !strings.Contains(e.Hint, "sudo") {
 			t.Errorf("%v (%+v)", err, e)
 		}
 		return
 	}
-	dir, err := os.MkdirTemp("", "instar-socket-") //nolint:usetesting // the parent of t.TempDir is closed to other accounts
+	//nolint:usetesting // the parent of t.TempDir is closed to other accounts
+	dir, err := os.MkdirTemp("", "instar-socket-")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,10 +114,11 @@ func asNobody(t *testing.T, dir, path string) {
 	if err := os.WriteFile(binary, data, 0o755); err != nil { //nolint:gosec // the other account executes it
 		t.Fatal(err)
 	}
-	process, err := os.StartProcess(binary, []string{binary, "-test.run=^TestSocketWithoutPermission$", "-test.v"}, &os.ProcAttr{
-		Dir: "/", Env: []string{"TEST_SOCKET=" + path}, Files: []*os.File{nil, os.Stderr, os.Stderr},
-		Sys: &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}},
-	})
+	process, err := os.StartProcess(binary, []string{binary, "-test.run=^TestSocketWithoutPermission$", "-test.v"},
+		&os.ProcAttr{
+			Dir: "/", Env: []string{"TEST_SOCKET=" + path}, Files: []*os.File{nil, os.Stderr, os.Stderr},
+			Sys: &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}},
+		})
 	if err != nil {
 		t.Fatal(err)
 	}

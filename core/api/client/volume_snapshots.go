@@ -20,8 +20,11 @@ func (c *Client) VolumeSnapshot(ctx context.Context, service, name string) (core
 
 // SaveVolumes takes a snapshot of volumes of a service; without names, of all. It returns before the snapshot is
 // complete: VolumeSnapshot returns the progress.
-func (c *Client) SaveVolumes(ctx context.Context, w Write, service string, volumes []string) (core.VolumeSnapshot, error) {
-	return post[core.VolumeSnapshot](ctx, c, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/volume-snapshots", w, map[string]any{"volumes": volumes})
+func (c *Client) SaveVolumes(
+	ctx context.Context, w Write, service string, volumes []string,
+) (core.VolumeSnapshot, error) {
+	return post[core.VolumeSnapshot](ctx, c, http.MethodPost,
+		"/v1/services/"+url.PathEscape(service)+"/volume-snapshots", w, map[string]any{"volumes": volumes})
 }
 
 // RemoveVolumeSnapshot deletes a snapshot of volumes.
@@ -31,8 +34,11 @@ func (c *Client) RemoveVolumeSnapshot(ctx context.Context, w Write, service, nam
 
 // RestoreVolumes restores volumes of a service from a snapshot; without names, all that it has. It returns before the
 // restore is complete: VolumeRestore returns the progress.
-func (c *Client) RestoreVolumes(ctx context.Context, w Write, service, snapshot string, volumes []string) (core.VolumeRestore, error) {
-	return post[core.VolumeRestore](ctx, c, http.MethodPost, volumeSnapshotPath(service, snapshot)+"/restore", w, map[string]any{"volumes": volumes})
+func (c *Client) RestoreVolumes(
+	ctx context.Context, w Write, service, snapshot string, volumes []string,
+) (core.VolumeRestore, error) {
+	return post[core.VolumeRestore](ctx, c, http.MethodPost, volumeSnapshotPath(service, snapshot)+"/restore", w,
+		map[string]any{"volumes": volumes})
 }
 
 // VolumeRestore reads the newest return of a service's volumes to a snapshot.
@@ -42,7 +48,8 @@ func (c *Client) VolumeRestore(ctx context.Context, service string) (core.Volume
 
 // RollbackWithData is Rollback, and the service gets back the data that the revision has left.
 func (c *Client) RollbackWithData(ctx context.Context, w Write, service string, to int) (core.Applied, error) {
-	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/rollback", w, map[string]any{"to": to, "restore_data": true})
+	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/rollback", w,
+		map[string]any{"to": to, "restore_data": true})
 }
 
 func volumeSnapshotPath(service, name string) string {

@@ -8,10 +8,11 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Vulnerabilities lists the vulnerabilities in what services run, and the services for which they are not known. service and
-// vulnerability filter the list; empty: all. A vulnerability can be given by any of its ids.
+// Vulnerabilities lists the vulnerabilities in what services run, and the services for which they are not known.
+// service and vulnerability filter the list; empty: all. A vulnerability can be given by any of its ids.
 func (c *Client) Vulnerabilities(ctx context.Context, service, vulnerability string) (core.Vulnerabilities, error) {
-	return get[core.Vulnerabilities](ctx, c, "/v1/vulnerabilities", queryOf("service", service, "vulnerability", vulnerability))
+	return get[core.Vulnerabilities](ctx, c, "/v1/vulnerabilities",
+		queryOf("service", service, "vulnerability", vulnerability))
 }
 
 // Triage lists the decisions about vulnerabilities that have not ended.
@@ -19,8 +20,8 @@ func (c *Client) Triage(ctx context.Context, l List) (core.Page[core.Triage], er
 	return get[core.Page[core.Triage]](ctx, c, "/v1/triage", l.query())
 }
 
-// Decide stores a decision about a vulnerability: it is accepted until a time, or does not affect services. The reason in w is
-// required.
+// Decide stores a decision about a vulnerability: it is accepted until a time, or does not affect services. The reason
+// in w is required.
 func (c *Client) Decide(ctx context.Context, w Write, t core.Triage) (core.TriageMade, error) {
 	var out core.TriageMade
 	body := map[string]any{"vulnerability": t.Vulnerability, "status": t.Status}
@@ -41,7 +42,9 @@ func (c *Client) Decide(ctx context.Context, w Write, t core.Triage) (core.Triag
 func (c *Client) Reopen(ctx context.Context, w Write, vulnerability, service, pkg string) (core.Reopened, error) {
 	var out core.Reopened
 	path := "/v1/triage/" + url.PathEscape(vulnerability)
-	err := c.do(ctx, call{method: http.MethodDelete, path: path, query: queryOf("service", service, "package", pkg), write: &w}, &out)
+	err := c.do(ctx, call{
+		method: http.MethodDelete, path: path, query: queryOf("service", service, "package", pkg), write: &w,
+	}, &out)
 	return out, err
 }
 

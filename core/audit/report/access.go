@@ -11,7 +11,9 @@ import (
 func (e entry) addToken() {
 	t, written := read[core.Token](e)
 	if !written {
-		e.endRow("tokens", e.op.ID, map[string]string{"ended": stamp(e.rec.Txn.Meta.Time), "ended_by": e.rec.Txn.Meta.Principal})
+		e.endRow("tokens", e.op.ID, map[string]string{
+			"ended": stamp(e.rec.Txn.Meta.Time), "ended_by": e.rec.Txn.Meta.Principal,
+		})
 		return
 	}
 	limits := t.Services
@@ -19,7 +21,8 @@ func (e entry) addToken() {
 		limits = append(limits, "may: "+string(p))
 	}
 	e.updateRow("tokens", e.op.ID, t.Created, t.Expires, map[string]string{
-		"name": t.Principal, "role": string(t.Role), "limits": english.Some(limits, mostNames), "by": t.CreatedBy, "until": stamp(t.Expires),
+		"name": t.Principal, "role": string(t.Role), "limits": english.Some(limits, mostNames), "by": t.CreatedBy,
+		"until": stamp(t.Expires),
 	})
 }
 

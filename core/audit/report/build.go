@@ -44,22 +44,26 @@ func (r *Request) check() (*Framework, error) {
 		return nil, core.Errorf(core.CodeInvalid, "unknown framework %q", r.Framework).WithHint("soc2 or iso27001")
 	}
 	if about := r.Framework == Patching.ID; about != (r.Subject != "") {
-		return nil, core.Errorf(core.CodeInvalid, "a report about patching is about one vulnerability, and others are about none").WithHint("`instar patch report CVE-2021-44228` makes one")
+		return nil, core.Errorf(core.CodeInvalid,
+			"a report about patching is about one vulnerability, and others are about none").
+			WithHint("`instar patch report CVE-2021-44228` makes one")
 	}
 	if !r.From.Before(r.To) {
-		return nil, core.Errorf(core.CodeInvalid, "the period ends before it begins: from %s to %s", stamp(r.From), stamp(r.To))
+		return nil, core.Errorf(core.CodeInvalid, "the period ends before it begins: from %s to %s",
+			stamp(r.From), stamp(r.To))
 	}
 	if _, err := findZone(r.Zone); err != nil {
 		return nil, err
 	}
 	if len(r.Earlier) > MaxEarlier {
-		return nil, core.Errorf(core.CodeTooLarge, "a report extends at most %d checkpoints, not %d", MaxEarlier, len(r.Earlier))
+		return nil, core.Errorf(core.CodeTooLarge, "a report extends at most %d checkpoints, not %d",
+			MaxEarlier, len(r.Earlier))
 	}
 	return framework, nil
 }
 
-// endNow sets the end of a period that is not over to now. If the newest record is later because of the clock of a node, the
-// period ends after that record.
+// endNow sets the end of a period that is not over to now. If the newest record is later because of the clock of a
+// node, the period ends after that record.
 func (r *Request) endNow(ctx context.Context, log core.Log, head core.TreeHead) error {
 	if !r.To.IsZero() && !r.To.After(r.Now) {
 		return nil
@@ -87,11 +91,13 @@ func (r *Request) beginWithLog(ctx context.Context, log core.Log, head core.Tree
 	return err
 }
 
-// findZone returns a time zone. It refuses the local one of the machine, which would give another report on each machine.
+// findZone returns a time zone. It refuses the local one of the machine, which would give another report on each
+// machine.
 func findZone(name string) (*time.Location, error) {
 	location, err := time.LoadLocation(name)
 	if err != nil || name == "Local" {
-		return nil, core.Errorf(core.CodeInvalid, "unknown time zone %q", name).WithHint("UTC, or a name such as Europe/Berlin")
+		return nil, core.Errorf(core.CodeInvalid, "unknown time zone %q", name).
+			WithHint("UTC, or a name such as Europe/Berlin")
 	}
 	return location, nil
 }
@@ -116,8 +122,8 @@ func collectLog(ctx context.Context, source audit.Source, head core.TreeHead, r 
 	return c, nil
 }
 
-// Build returns a report of the current log. It reads the log once, or twice for a vulnerability with several ids, and keeps only the
-// data of the report in memory.
+// Build returns a report of the current log. It reads the log once, or twice for a vulnerability with several ids, and
+// keeps only the data of the report in memory.
 func Build(ctx context.Context, source audit.Source, request Request, signers ...note.Signer) (*Report, error) {
 	head, err := source.Head(ctx)
 	if err != nil {
@@ -138,7 +144,8 @@ func Build(ctx context.Context, source audit.Source, request Request, signers ..
 		return nil, err
 	}
 	r := &Report{
-		Format: Format, Edition: Edition, Framework: request.Framework, Subject: request.Subject, From: request.From.UTC(), To: request.To.UTC(), Zone: zoneName(request.Zone),
+		Format: Format, Edition: Edition, Framework: request.Framework, Subject: request.Subject,
+		From: request.From.UTC(), To: request.To.UTC(), Zone: zoneName(request.Zone),
 		Created: request.Now.UTC().Truncate(time.Second), By: request.By, Node: request.Node, Version: request.Version,
 		Checkpoint: checkpoint, Key: request.Key, Controls: framework.Controls, Silent: framework.Silent,
 	}
@@ -152,7 +159,8 @@ func Build(ctx context.Context, source audit.Source, request Request, signers ..
 	}
 	r.KeyRecord, r.Lineage, r.Period, r.Topics = c.keyRecord, c.lineage, c.period, c.result()
 	r.Records, err = prove(ctx, source, head, c.cited(r.Topics), func(seq uint64) bool {
-		return !request.HashesOnly || seq == c.keyRecord || slices.Contains(c.lineage, seq) // needed to verify the signer and the log
+		// needed to verify the signer and the log
+		return !request.HashesOnly || seq == c.keyRecord || slices.Contains(c.lineage, seq)
 	})
 	if err != nil {
 		return nil, err
@@ -162,7 +170,8 @@ func Build(ctx context.Context, source audit.Source, request Request, signers ..
 	}
 	// A restore may have replaced the log in the meantime.
 	if now, err := source.HeadAt(ctx, head.Size); err != nil || now != head {
-		return nil, core.Errorf(core.CodeConflict, "the log was replaced by a restore while the report was made").WithHint("make it again")
+		return nil, core.Errorf(core.CodeConflict, "the log was replaced by a restore while the report was made").
+			WithHint("make it again")
 	}
 	return r, nil
 }
@@ -174,7 +183,8 @@ func zoneName(name string) string {
 	return name
 }
 
-// cited returns the records that a report cites, sorted: those of its rows, of restores, and at both ends of the period.
+// cited returns the records that a report cites, sorted: those of its rows, of restores, and at both ends of the
+// period.
 func (c *collector) cited(topics []Topic) []uint64 {
 	seqs := map[uint64]bool{}
 	for i := range topics {
@@ -195,7 +205,9 @@ func (c *collector) cited(topics []Topic) []uint64 {
 }
 
 // prove returns the cited records with their proofs. whole selects those that may be included with their contents.
-func prove(ctx context.Context, log core.Log, head core.TreeHead, cited []uint64, whole func(seq uint64) bool) ([]Record, error) {
+func prove(
+	ctx context.Context, log core.Log, head core.TreeHead, cited []uint64, whole func(seq uint64) bool,
+) ([]Record, error) {
 	out := make([]Record, 0, len(cited))
 	bytes := 0
 	for _, seq := range cited {

@@ -12,7 +12,8 @@ import (
 
 // isAutomatic reports whether a principal is a part of instar, whose changes follow from those of others.
 func isAutomatic(principal string) bool {
-	return principal == "controller" || principal == "autoscaler" || strings.HasPrefix(principal, "agent:") || strings.HasPrefix(principal, "join:")
+	return principal == "controller" || principal == "autoscaler" || strings.HasPrefix(principal, "agent:") ||
+		strings.HasPrefix(principal, "join:")
 }
 
 // addChange adds the row of a record that changes services, unless it is automatic.
@@ -62,7 +63,8 @@ func (c *collector) addChange(rec *core.Record) {
 		}
 	}
 	entry{rec, nil, c}.addEvent("changes", strconv.FormatUint(rec.Seq, 10), map[string]string{
-		"who": m.Principal, "did": m.Verb, "what": english.Some(unique(names), mostNames), "why": m.Reason, "policies": policies,
+		"who": m.Principal, "did": m.Verb, "what": english.Some(unique(names), mostNames), "why": m.Reason,
+		"policies": policies,
 	})
 }
 
@@ -74,8 +76,8 @@ func instanceOf(op *core.Op) string {
 	return i.Service
 }
 
-// previousSet names the set of policies with which a change was evaluated. The change has the condition that the next set does
-// not exist yet.
+// previousSet names the set of policies with which a change was evaluated. The change has the condition that the next
+// set does not exist yet.
 func previousSet(next string) string {
 	n, err := strconv.Atoi(next)
 	if err != nil || n <= 1 {
@@ -98,7 +100,8 @@ func unique(names []string) []string {
 
 // outcomes are the texts for the final phases of rollouts.
 var outcomes = map[core.RolloutPhase]string{
-	core.RolloutSucceeded: "succeeded", core.RolloutRolledBack: "rolled back", core.RolloutFailed: "failed", core.RolloutSuperseded: "replaced by a newer change",
+	core.RolloutSucceeded: "succeeded", core.RolloutRolledBack: "rolled back", core.RolloutFailed: "failed",
+	core.RolloutSuperseded: "replaced by a newer change",
 }
 
 func (e entry) addRollout() {
@@ -112,7 +115,8 @@ func (e entry) addRollout() {
 	}
 	e.c.over[e.op.ID] = true
 	values := map[string]string{
-		"at": "", "started": stamp(r.Started), "ended": stamp(e.rec.Txn.Meta.Time), "service": r.Service, "outcome": outcomes[r.Phase],
+		"at": "", "started": stamp(r.Started), "ended": stamp(e.rec.Txn.Meta.Time), "service": r.Service,
+		"outcome":   outcomes[r.Phase],
 		"revisions": fmt.Sprintf("%d → %d", r.From, r.To),
 	}
 	if r.From == 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// collector reads all records in their order and creates the rows of all tables. For each existing object it keeps one row at
-// most.
+// collector reads all records in their order and creates the rows of all tables. For each existing object it keeps one
+// row at most.
 type collector struct {
 	from, to     time.Time
 	key          string   // public key of the signer
@@ -32,8 +32,8 @@ type collector struct {
 	keyRecord uint64
 }
 
-// periodRow is the row of something that exists for a time, such as a token. The row cites the record that created it, the newest
-// one that changed it, and the one that ended it.
+// periodRow is the row of something that exists for a time, such as a token. The row cites the record that created it,
+// the newest one that changed it, and the one that ended it.
 type periodRow struct {
 	topic       string
 	row         Row
@@ -62,11 +62,15 @@ type entry struct {
 // readers create the rows for objects of a kind.
 var readers = map[core.Kind]func(entry){
 	core.KindRollout: entry.addRollout, core.KindDecision: entry.addScaling,
-	core.KindPolicy: entry.addPolicy, core.KindRefusal: entry.addRefusal, core.KindException: entry.addException, core.KindViolation: entry.addViolation,
-	core.KindToken: entry.addToken, core.KindMember: entry.addMember,
-	core.KindService: entry.readService, core.KindRevision: entry.readRevision, core.KindAssessment: entry.readAssessment, core.KindInstance: entry.readInstance,
-	core.KindInstanceStatus: entry.readInstanceStatus, core.KindAdvisories: entry.addAdvisories, core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine,
-	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore, core.KindRecovery: entry.addRecovery,
+	core.KindPolicy: entry.addPolicy, core.KindRefusal: entry.addRefusal, core.KindException: entry.addException,
+	core.KindViolation: entry.addViolation,
+	core.KindToken:     entry.addToken, core.KindMember: entry.addMember,
+	core.KindService: entry.readService, core.KindRevision: entry.readRevision,
+	core.KindAssessment: entry.readAssessment, core.KindInstance: entry.readInstance,
+	core.KindInstanceStatus: entry.readInstanceStatus, core.KindAdvisories: entry.addAdvisories,
+	core.KindTriage: entry.addTriage, core.KindMachine: entry.readMachine,
+	core.KindSchedule: entry.addSnapshots, core.KindDrill: entry.addDrill, core.KindLineage: entry.addRestore,
+	core.KindRecovery: entry.addRecovery,
 }
 
 // add reads the next record.
@@ -135,13 +139,16 @@ func (e entry) addEvent(topic, id string, values map[string]string) {
 	e.c.samples[topic].add(Row{ID: id, Records: []uint64{e.rec.Seq}, Values: trim(values)})
 }
 
-// updateRow creates or changes the row of something that exists since a time. till is its end, if that is known already.
+// updateRow creates or changes the row of something that exists since a time. till is its end, if that is known
+// already.
 func (e entry) updateRow(topic, id string, since, till time.Time, values map[string]string) {
 	key := topic + "\x00" + id
 	l := e.c.lasting[key]
 	if l == nil {
 		// The sequence number distinguishes it from earlier ones with the same id.
-		l = &periodRow{topic: topic, since: since, row: Row{ID: fmt.Sprintf("%s@%d", id, e.rec.Seq), Records: []uint64{e.rec.Seq}}}
+		l = &periodRow{
+			topic: topic, since: since, row: Row{ID: fmt.Sprintf("%s@%d", id, e.rec.Seq), Records: []uint64{e.rec.Seq}},
+		}
 		e.c.lasting[key] = l
 	}
 	l.till, l.row.Values, l.changed = till, values, e.rec.Seq
@@ -175,7 +182,8 @@ func (c *collector) addPeriodRow(l *periodRow, end uint64) {
 		l.row.Records = append(l.row.Records, end)
 	}
 	l.row.Records = slices.Compact(l.row.Records)
-	if (l.topic == "tokens" || l.topic == "exceptions" || l.topic == "triage") && l.row.Values["ended"] == "" && !l.till.IsZero() && l.till.Before(c.to) {
+	if (l.topic == "tokens" || l.topic == "exceptions" || l.topic == "triage") && l.row.Values["ended"] == "" &&
+		!l.till.IsZero() && l.till.Before(c.to) {
 		l.row.Values["ended"], l.row.Values["ended_by"] = stamp(l.till), "its time was over"
 	}
 	l.row.Values = trim(l.row.Values)

@@ -40,7 +40,8 @@ var Frameworks = []Framework{
 			{
 				"CC6.1", "Logical access",
 				[]string{"tokens", "members", "certificates"},
-				"Every access over the network needs a token or a certificate with a role. The tables have all that were valid in the period.",
+				"Every access over the network needs a token or a certificate with a role. The tables have all that " +
+					"were valid in the period.",
 				"Administrators at the nodes themselves: they are accounts of the operating system.",
 			},
 			{
@@ -58,19 +59,22 @@ var Frameworks = []Framework{
 			{
 				"CC6.6", "Protection against outsiders",
 				[]string{"members", "certificates"},
-				"Machines are members by a join token and a certificate of the cluster's own authority. Connections between them are mutual TLS.",
+				"Machines are members by a join token and a certificate of the cluster's own authority. Connections " +
+					"between them are mutual TLS.",
 				"Firewalls and networks around the cluster.",
 			},
 			{
 				"CC6.8", "Unauthorized software",
 				[]string{"policies", "refusals", "violations"},
-				"Artifacts are pinned by digest. Policies can limit registries and demand signatures; what they refused and found is listed.",
+				"Artifacts are pinned by digest. Policies can limit registries and demand signatures; what they " +
+					"refused and found is listed.",
 				"Software that was installed on the machines by other means.",
 			},
 			{
 				"CC7.1", "Finding changes of configuration",
 				[]string{"violations", "changes", "vulnerabilities", "triage", "advisories"},
-				"What runs is compared with the policies on each change and once a minute, and with the advisories as soon as they are imported.",
+				"What runs is compared with the policies on each change and once a minute, and with the advisories " +
+					"as soon as they are imported.",
 				"Vulnerabilities that no imported advisory knows, and those of the machines' operating systems.",
 			},
 			{
@@ -88,8 +92,10 @@ var Frameworks = []Framework{
 			{
 				"CC8.1", "Changes",
 				[]string{"changes", "rollouts", "policies", "refusals", "exceptions"},
-				"Every change of a service: who, when, why, which policies were evaluated, and how its rollout ended. New revisions are verified before they get traffic.",
-				"Reviews of source code, and approvals outside of instar. A policy can demand the number of a ticket as the reason.",
+				"Every change of a service: who, when, why, which policies were evaluated, and how its rollout " +
+					"ended. New revisions are verified before they get traffic.",
+				"Reviews of source code, and approvals outside of instar. A policy can demand the number of a ticket " +
+					"as the reason.",
 			},
 			{
 				"A1.1", "Capacity",
@@ -111,7 +117,10 @@ var Frameworks = []Framework{
 			},
 		},
 		Silent: []Silence{
-			{"CC1, CC2, CC3, CC4, CC5.1, CC5.3", "They are about your organization: governance, communication, risks, monitoring of controls, procedures."},
+			{
+				"CC1, CC2, CC3, CC4, CC5.1, CC5.3",
+				"They are about your organization: governance, communication, risks, monitoring of controls, procedures.",
+			},
 			{"CC6.4, CC6.5", "Buildings and devices."},
 			{"CC6.7", "instar does not see what data your services send or store."},
 			{"CC7.2, CC7.3", "Security events are judged by people and by systems that see more than instar."},
@@ -186,7 +195,8 @@ var Frameworks = []Framework{
 			{
 				"8.8", "Technical vulnerabilities",
 				[]string{"vulnerabilities", "triage", "advisories"},
-				"Which services had known vulnerabilities, for how long, and which were accepted by whom. The age of the advisories is listed.",
+				"Which services had known vulnerabilities, for how long, and which were accepted by whom. The age of " +
+					"the advisories is listed.",
 				"Vulnerabilities that no imported advisory knows, and those of the machines' operating systems.",
 			},
 			{
@@ -233,11 +243,17 @@ var Frameworks = []Framework{
 			},
 		},
 		Silent: []Silence{
-			{"5.1 to 5.14, 5.19 to 5.27, 5.31, 5.32, 5.34, 5.35, 5.37", "They are about your organization, its suppliers, incidents and duties by law."},
+			{
+				"5.1 to 5.14, 5.19 to 5.27, 5.31, 5.32, 5.34, 5.35, 5.37",
+				"They are about your organization, its suppliers, incidents and duties by law.",
+			},
 			{"5.17, 5.29", "How people handle secrets, and security while business is disrupted."},
 			{"6.1 to 6.8", "People."},
 			{"7.1 to 7.14", "Buildings and devices."},
-			{"8.1, 8.3, 8.4, 8.7, 8.10 to 8.12, 8.16 to 8.18, 8.20 to 8.28, 8.30, 8.31, 8.33, 8.34", "Devices, data, networks and the making of software, as far as instar does not see them."},
+			{
+				"8.1, 8.3, 8.4, 8.7, 8.10 to 8.12, 8.16 to 8.18, 8.20 to 8.28, 8.30, 8.31, 8.33, 8.34",
+				"Devices, data, networks and the making of software, as far as instar does not see them.",
+			},
 		},
 	},
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer be computed again: raise
-// Edition, and put the new digest here.
+// edition is the digest of a page that is made of the same records each time. If it changes, old reports can no longer
+// be computed again: raise Edition, and put the new digest here.
 const edition = "3 84e1801c339b2d8bfd5811071ff6a843976206b262f321c6650bb3cc7f4059bf"
 
 func TestEdition(t *testing.T) {
@@ -75,7 +75,9 @@ func TestControls(t *testing.T) {
 }
 
 func TestVisible(t *testing.T) {
-	for text, want := range map[string]string{"a\x1b[31mb": "a⟨001B⟩[31mb", "one\ntwo": "one two", "東京": "東京", "a\u2066b": "a⟨2066⟩b"} {
+	for text, want := range map[string]string{
+		"a\x1b[31mb": "a⟨001B⟩[31mb", "one\ntwo": "one two", "東京": "東京", "a\u2066b": "a⟨2066⟩b",
+	} {
 		if have := visible(text); have != want {
 			t.Errorf("%q is shown as %q, want %q", text, have, want)
 		}

@@ -1,3 +1,3 @@
-// Package report creates compliance reports from the audit log, and verifies them without a cluster. DESIGN.md describes
-// how they are proven.
+// Package report creates compliance reports from the audit log, and verifies them without a cluster. DESIGN.md
+// describes how they are proven.
 package report

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// exposure keeps track of the vulnerabilities of services and instances. Verify can compute each row again from the records that
-// it cites, because these records are about one service or instance only.
+// exposure keeps track of the vulnerabilities of services and instances. Verify can compute each row again from the
+// records that it cites, because these records are about one service or instance only.
 type exposure struct {
 	services    map[string]*activeRevision
 	revisions   map[string]revisionArtifact    // by RevisionID
@@ -61,7 +61,14 @@ type openRow struct {
 }
 
 func newExposure() exposure {
-	return exposure{map[string]*activeRevision{}, map[string]revisionArtifact{}, map[string]*artifactFindings{}, map[string]*runningInstance{}, map[string]*nodeMachine{}, map[string]map[string]*openRow{}}
+	return exposure{
+		map[string]*activeRevision{},
+		map[string]revisionArtifact{},
+		map[string]*artifactFindings{},
+		map[string]*runningInstance{},
+		map[string]*nodeMachine{},
+		map[string]map[string]*openRow{},
+	}
 }
 
 // isListed reports whether the report lists a vulnerability: the one that it is about, or else all severe ones.
@@ -114,7 +121,9 @@ func (e entry) readRevision() {
 		delete(e.c.exposed.revisions, e.op.ID)
 		return
 	}
-	e.c.exposed.revisions[e.op.ID] = revisionArtifact{core.BillID(r.Spec.Compute.Driver, r.Spec.Artifact.Digest), r.Spec.Artifact.Source, e.rec.Seq}
+	e.c.exposed.revisions[e.op.ID] = revisionArtifact{
+		core.BillID(r.Spec.Compute.Driver, r.Spec.Artifact.Digest), r.Spec.Artifact.Source, e.rec.Seq,
+	}
 	if s := e.c.exposed.services[r.Service]; s != nil && s.active == r.Number { // the same record has written the service
 		e.compareService(r.Service)
 	}
@@ -166,7 +175,10 @@ func (e entry) readAssessment() {
 }
 
 func findingValues(v *core.Vulnerability) map[string]string {
-	out := map[string]string{"vulnerability": v.Name(), "severity": string(v.Severity), "package": v.Package + " " + v.Version, "fixed": strings.Join(v.Fixed, ", ")}
+	out := map[string]string{
+		"vulnerability": v.Name(), "severity": string(v.Severity), "package": v.Package + " " + v.Version,
+		"fixed": strings.Join(v.Fixed, ", "),
+	}
 	if v.Exploited {
 		out["exploited"] = "yes"
 	}
@@ -179,8 +191,8 @@ func (e entry) activeBill(service string) string {
 	return e.c.exposed.revisions[core.RevisionID(service, s.active)].bill
 }
 
-// compareService starts and ends rows after the revision of a service or the findings for it have changed. An artifact without an
-// assessment ends no rows, because it may have the same vulnerabilities.
+// compareService starts and ends rows after the revision of a service or the findings for it have changed. An artifact
+// without an assessment ends no rows, because it may have the same vulnerabilities.
 func (e entry) compareService(service string) {
 	s := e.c.exposed.services[service]
 	revision, there := e.c.exposed.revisions[core.RevisionID(service, s.active)]
@@ -211,8 +223,8 @@ func (e entry) compareService(service string) {
 	}
 }
 
-// renameRows continues the rows of vulnerabilities that have got another name, such as a GHSA advisory its CVE. If the new name has a row
-// already, the row that has started first stays. records show the new name.
+// renameRows continues the rows of vulnerabilities that have got another name, such as a GHSA advisory its CVE. If the
+// new name has a row already, the row that has started first stays. records show the new name.
 func renameRows(open map[string]*openRow, known *artifactFindings, records ...uint64) {
 	names := slices.Sorted(maps.Keys(known.found))
 	for _, old := range slices.Sorted(maps.Keys(open)) {
@@ -317,7 +329,8 @@ func (e entry) compareInstance(id string) {
 		records = append(records, f.seq)
 	}
 	inst.has = e.startRow(id, map[string]string{
-		"instance": id, "service": inst.Service, "revision": fmt.Sprint(inst.Revision), "node": inst.Node, "artifact": revision.source, "made": stamp(inst.Created),
+		"instance": id, "service": inst.Service, "revision": fmt.Sprint(inst.Revision), "node": inst.Node,
+		"artifact": revision.source, "made": stamp(inst.Created),
 	}, records...)
 }
 
@@ -350,7 +363,8 @@ func (e entry) addAdvisories() {
 		return
 	}
 	values := map[string]string{
-		"name": s.Name, "contains": s.Contains, "built": stamp(s.Built), "imported": stamp(s.Imported), "records": fmt.Sprint(s.Records), "by": s.By, "failure": s.Failure,
+		"name": s.Name, "contains": s.Contains, "built": stamp(s.Built), "imported": stamp(s.Imported),
+		"records": fmt.Sprint(s.Records), "by": s.By, "failure": s.Failure,
 	}
 	if s.Unreadable > 0 {
 		values["unreadable"] = fmt.Sprint(s.Unreadable)
@@ -372,7 +386,8 @@ func (e entry) addTriage() {
 		service = "all"
 	}
 	e.updateRow("triage", e.op.ID, t.Since, t.Until, map[string]string{
-		"vulnerability": t.Vulnerability, "service": service, "package": t.Package, "decision": strings.ReplaceAll(string(t.Status), "_", " "), "by": t.By, "why": t.Reason,
+		"vulnerability": t.Vulnerability, "service": service, "package": t.Package,
+		"decision": strings.ReplaceAll(string(t.Status), "_", " "), "by": t.By, "why": t.Reason,
 		"until": stamp(t.Until),
 	})
 }

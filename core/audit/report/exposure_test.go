@@ -9,35 +9,55 @@ import (
 	"github.com/instarhq/instar/core/audit"
 )
 
-// patched is a log in which a service is found vulnerable and patched: three instances of revision 1 go, one of them is still there.
+// patched is a log in which a service is found vulnerable and patched: three instances of revision 1 go, one of them is
+// still there.
 func patched(t testing.TB, key string) *log {
 	l := newLog(t, "dev/4f1c/1")
 	agent := func(ops ...core.Op) { l.write("agent:n1", "agent.report", "", ops...) }
 	agent(put(t, core.KindNode, "n1", core.Node{Format: 1, Name: "n1", Key: key}))
 	revision := func(n int, digest core.Digest) core.Op {
-		spec := core.Spec{Artifact: core.Artifact{Source: "shop:" + string(digest), Digest: digest}, Compute: core.Compute{Driver: "docker"}}
-		return put(t, core.KindRevision, core.RevisionID("web", n), core.Revision{Format: 1, Service: "web", Number: n, Spec: spec})
+		spec := core.Spec{
+			Artifact: core.Artifact{Source: "shop:" + string(digest), Digest: digest}, Compute: core.Compute{Driver: "docker"},
+		}
+		return put(t, core.KindRevision, core.RevisionID("web", n), core.Revision{
+			Format: 1, Service: "web", Number: n, Spec: spec,
+		})
 	}
 	service := func(active int) core.Op {
 		return put(t, core.KindService, "web", core.Service{Format: 1, Name: "web", Revision: active, Active: active})
 	}
 	instance := func(id string, revision int) core.Op {
-		return put(t, core.KindInstance, id, core.Instance{Format: 1, ID: id, Service: "web", Revision: revision, Node: "n1", Created: l.now})
+		return put(t, core.KindInstance, id, core.Instance{
+			Format: 1, ID: id, Service: "web", Revision: revision, Node: "n1", Created: l.now,
+		})
 	}
 	phase := func(id string, p core.InstancePhase) core.Op {
-		return put(t, core.KindInstanceStatus, id, core.InstanceStatus{Format: 1, ID: id, Service: "web", Node: "n1", Phase: p})
+		return put(t, core.KindInstanceStatus, id, core.InstanceStatus{
+			Format: 1, ID: id, Service: "web", Node: "n1", Phase: p,
+		})
 	}
 	assessed := func(digest core.Digest, found ...core.Vulnerability) core.Op {
-		return put(t, core.KindAssessment, core.BillID("docker", digest), core.Assessment{Format: 1, Driver: "docker", Digest: digest, At: l.now, Vulnerabilities: found})
+		return put(t, core.KindAssessment, core.BillID("docker", digest), core.Assessment{
+			Format: 1, Driver: "docker", Digest: digest, At: l.now, Vulnerabilities: found,
+		})
 	}
-	bad := core.Vulnerability{ID: "CVE-2021-44228", Aliases: []string{"GHSA-jfh8-c2jp-5v3q"}, Package: "log4j-core", Version: "2.14.1", Severity: core.AdvisoryCritical, Exploited: true}
+	bad := core.Vulnerability{
+		ID: "CVE-2021-44228", Aliases: []string{"GHSA-jfh8-c2jp-5v3q"}, Package: "log4j-core", Version: "2.14.1",
+		Severity: core.AdvisoryCritical, Exploited: true,
+	}
 	low := core.Vulnerability{ID: "CVE-1-1", Package: "zlib", Severity: core.AdvisoryLow}
-	l.write("controller", "service.apply", "", revision(1, "a"), service(1), instance("web-a", 1), instance("web-b", 1), instance("web-c", 1))
+	l.write("controller", "service.apply", "", revision(1, "a"), service(1), instance("web-a", 1), instance("web-b", 1),
+		instance("web-c", 1))
 	agent(phase("web-a", core.InstanceRunning), phase("web-b", core.InstanceRunning))
 	l.on(2)
-	l.write("local:root", "advisories.import", "", put(t, core.KindAdvisories, "osv", core.AdvisorySource{Format: 1, Name: "osv", Contains: "osv", Built: l.now, Imported: l.now, Records: 7}))
+	l.write("local:root", "advisories.import", "", put(t, core.KindAdvisories, "osv", core.AdvisorySource{
+		Format: 1, Name: "osv", Contains: "osv", Built: l.now, Imported: l.now, Records: 7,
+	}))
 	l.write("controller", "advisories.match", "", assessed("a", bad, low))
-	l.write("local:root", "vulnerability.accept", "", put(t, core.KindTriage, "x", core.Triage{Format: 1, Vulnerability: bad.ID, Status: core.TriageAccepted, Since: l.now, Until: l.now.AddDate(0, 0, 3), By: "local:root", Reason: "a day more"}))
+	l.write("local:root", "vulnerability.accept", "", put(t, core.KindTriage, "x", core.Triage{
+		Format: 1, Vulnerability: bad.ID, Status: core.TriageAccepted, Since: l.now, Until: l.now.AddDate(0, 0, 3),
+		By: "local:root", Reason: "a day more",
+	}))
 	l.on(3)
 	l.write("controller", "service.apply", "", revision(2, "b"), instance("web-d", 2))
 	l.write("controller", "service.switch", "", service(2)) // without a decision yet
@@ -71,7 +91,8 @@ func TestPatchReport(t *testing.T) {
 		t.Errorf("%+v", instances)
 	}
 	services := topicIn(t, r, "vulnerabilities")
-	if services.Count != 1 || services.Rows[0].Values["until"] == "" || services.Rows[0].Values["vulnerability"] != "CVE-2021-44228" {
+	if services.Count != 1 || services.Rows[0].Values["until"] == "" ||
+		services.Rows[0].Values["vulnerability"] != "CVE-2021-44228" {
 		t.Errorf("%+v", services)
 	}
 	var export bytes.Buffer
@@ -109,19 +130,26 @@ func TestPatchReportOfMachines(t *testing.T) {
 	n := newNode(t)
 	l := patched(t, n.key)
 	machine := func(name string, packages core.Digest) core.Op {
-		return put(t, core.KindMachine, name, core.Machine{Format: 1, Node: name, System: "Debian 12", Kernel: "6.1.0-30", Packages: packages})
+		return put(t, core.KindMachine, name, core.Machine{
+			Format: 1, Node: name, System: "Debian 12", Kernel: "6.1.0-30", Packages: packages,
+		})
 	}
 	assessed := func(packages core.Digest, found ...core.Vulnerability) core.Op {
-		return put(t, core.KindAssessment, core.BillID(core.MachineBills, packages), core.Assessment{Format: 1, Driver: core.MachineBills, Digest: packages, Vulnerabilities: found})
+		return put(t, core.KindAssessment, core.BillID(core.MachineBills, packages), core.Assessment{
+			Format: 1, Driver: core.MachineBills, Digest: packages, Vulnerabilities: found,
+		})
 	}
 	bad := core.Vulnerability{ID: "CVE-2024-3094", Package: "xz-utils", Version: "5.6.0", Severity: core.AdvisoryCritical}
 	l.write("agent:n1", "machine.report", "", machine("n1", "old"), machine("n2", "old"), machine("n3", "other"))
 	l.write("controller", "advisories.match", "", assessed("old", bad))
 	l.write("agent:n1", "machine.report", "", machine("n1", "new"))
 	l.write("controller", "advisories.match", "", assessed("new"))
-	r := n.build(t, l, func(r *Request) { r.Framework, r.Subject, r.From = Patching.ID, bad.ID, r.From.AddDate(-50, 0, 0) })
+	r := n.build(t, l, func(r *Request) {
+		r.Framework, r.Subject, r.From = Patching.ID, bad.ID, r.From.AddDate(-50, 0, 0)
+	})
 	machines := topicIn(t, r, "machines")
-	if machines.Count != 2 || machines.Figures[0] != (Figure{"machines left", 1}) || machines.Rows[0].Values["package"] != "xz-utils 5.6.0" {
+	if machines.Count != 2 || machines.Figures[0] != (Figure{"machines left", 1}) ||
+		machines.Rows[0].Values["package"] != "xz-utils 5.6.0" {
 		t.Errorf("%+v", machines)
 	}
 	if unknown := topicIn(t, r, "unknown"); unknown.Count != 1 || unknown.Rows[0].Values["what"] != "node n3" {
@@ -136,7 +164,8 @@ func TestPatchReportOfMachines(t *testing.T) {
 func TestVulnerabilitiesInComplianceReports(t *testing.T) {
 	n := newNode(t)
 	r := n.build(t, patched(t, n.key), nil)
-	if rows := topicIn(t, r, "vulnerabilities"); rows.Count != 1 || rows.Rows[0].Values["since"] != "2026-01-02T09:00:01Z" || rows.Rows[0].Values["until"] != "2026-01-03T09:00:02Z" {
+	if rows := topicIn(t, r, "vulnerabilities"); rows.Count != 1 ||
+		rows.Rows[0].Values["since"] != "2026-01-02T09:00:01Z" || rows.Rows[0].Values["until"] != "2026-01-03T09:00:02Z" {
 		t.Errorf("%+v", rows)
 	}
 	if triage, sources := topicIn(t, r, "triage"), topicIn(t, r, "advisories"); triage.Count != 1 || sources.Count != 1 {

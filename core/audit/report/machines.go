@@ -39,8 +39,8 @@ func (e entry) readMachine() {
 	e.compareMachine(e.op.ID)
 }
 
-// compareMachine starts and ends the vulnerabilities of a machine. A bill that was not compared with the advisories ends
-// none.
+// compareMachine starts and ends the vulnerabilities of a machine. A bill that was not compared with the advisories
+// ends none.
 func (e entry) compareMachine(node string) {
 	h := e.c.exposed.machines[node]
 	known := e.c.exposed.assessments[h.bill]
@@ -54,7 +54,9 @@ func (e entry) compareMachine(node string) {
 		for _, f := range known.found {
 			records, packages = append(records, f.seq), append(packages, f.values["package"])
 		}
-		h.has = e.startRow(node, map[string]string{"node": node, "system": h.System, "kernel": h.Kernel, "package": strings.Join(packages, ", ")}, records...)
+		h.has = e.startRow(node, map[string]string{
+			"node": node, "system": h.System, "kernel": h.Kernel, "package": strings.Join(packages, ", "),
+		}, records...)
 	}
 }
 
@@ -66,12 +68,15 @@ func (c *collector) addUnknown() {
 	add := func(what, artifact, bill string, records ...uint64) {
 		why := "nothing is known of what is inside"
 		if known := c.exposed.assessments[bill]; known != nil {
-			if why = strings.Join(known.unknown, "; "); why == "" {
+			why = strings.Join(known.unknown, "; ")
+			if why == "" {
 				return
 			}
 			records = append(records, known.seq)
 		}
-		c.addExposure("unknown", &openRow{row: Row{ID: what, Records: records, Values: map[string]string{"what": what, "artifact": artifact, "why": why}}}, time.Time{}, "", nil)
+		c.addExposure("unknown", &openRow{
+			row: Row{ID: what, Records: records, Values: map[string]string{"what": what, "artifact": artifact, "why": why}},
+		}, time.Time{}, "", nil)
 	}
 	for name, s := range c.exposed.services {
 		if revision := c.exposed.revisions[core.RevisionID(name, s.active)]; s.active != 0 {

@@ -111,7 +111,8 @@ func viewOf(r *Report) (*view, error) {
 		return nil, err
 	}
 	v := &view{
-		Report: r, Name: framework.Name, Source: framework.Source, Head: checkpoint.Head, Styles: template.CSS(pageStyles), //nolint:gosec // a file of this package
+		// a file of this package
+		Report: r, Name: framework.Name, Source: framework.Source, Head: checkpoint.Head, Styles: template.CSS(pageStyles),
 		Period: period(r.From.In(location), r.To.In(location)), Created: moment(r.Created.In(location)),
 	}
 	if r.Subject != "" {
@@ -125,7 +126,8 @@ func viewOf(r *Report) (*view, error) {
 	for _, h := range headlines {
 		if t := tables[h.topic]; t != nil {
 			v.Headlines = append(v.Headlines, Figure{h.of, t.Count})
-			if h.topic == "instances" || h.topic == "machines" { // these tables also have earlier objects, and the report is about all of them
+			if h.topic == "instances" || h.topic == "machines" {
+				// these tables also have earlier objects, and the report is about all of them
 				v.Headlines = append(v.Headlines, t.Figures...)
 			}
 		}
@@ -213,7 +215,8 @@ func period(from, to time.Time) string {
 // visible shows characters that would hide others, or turn them around.
 func visible(text string) string {
 	hidden := func(r rune) bool {
-		return unicode.IsControl(r) || r >= '\u202a' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069' || r == '\u200e' || r == '\u200f' || r == '\u2028' || r == '\u2029'
+		return unicode.IsControl(r) || r >= '\u202a' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069' ||
+			r == '\u200e' || r == '\u200f' || r == '\u2028' || r == '\u2029'
 	}
 	if !strings.ContainsFunc(text, hidden) {
 		return text

@@ -21,7 +21,8 @@ func (e entry) addPolicy() {
 	}
 	e.endRow("policies", id(p.Version-1), map[string]string{"until": stamp(e.rec.Txn.Meta.Time)})
 	e.updateRow("policies", id(p.Version), e.rec.Txn.Meta.Time, time.Time{}, map[string]string{
-		"policy": p.Name, "version": strconv.Itoa(p.Version), "level": string(p.Spec.Level), "rule": ruleText(&p.Spec), "by": p.By,
+		"policy": p.Name, "version": strconv.Itoa(p.Version), "level": string(p.Spec.Level),
+		"rule": ruleText(&p.Spec), "by": p.By,
 	})
 }
 
@@ -49,7 +50,8 @@ func (e entry) addRefusal() {
 		return
 	}
 	e.addEvent("refusals", strconv.FormatUint(e.rec.Seq, 10)+"/"+e.op.ID, map[string]string{
-		"who": r.By, "did": r.Verb, "service": r.Service, "policy": fmt.Sprintf("%s, version %d", r.Policy, r.Version), "message": r.Message,
+		"who": r.By, "did": r.Verb, "service": r.Service, "policy": fmt.Sprintf("%s, version %d", r.Policy, r.Version),
+		"message": r.Message,
 	})
 }
 
@@ -71,6 +73,7 @@ func (e entry) addViolation() {
 		return
 	}
 	e.updateRow("violations", e.op.ID, v.Since, time.Time{}, map[string]string{
-		"service": v.Service, "policy": fmt.Sprintf("%s, version %d", v.Policy, v.Version), "level": string(v.Level), "message": v.Message, "exception": v.Exception,
+		"service": v.Service, "policy": fmt.Sprintf("%s, version %d", v.Policy, v.Version), "level": string(v.Level),
+		"message": v.Message, "exception": v.Exception,
 	})
 }

@@ -42,12 +42,16 @@ func (e entry) addRestore() {
 	if !written {
 		return
 	}
-	event := fmt.Sprintf("restored from a snapshot: the log goes on as %s after record %d of %s", l.Origin, l.Previous.Size, l.Previous.Origin)
+	event := fmt.Sprintf("restored from a snapshot: the log goes on as %s after record %d of %s",
+		l.Origin, l.Previous.Size, l.Previous.Origin)
 	if l.Recovered != "" {
-		event = fmt.Sprintf("recovered from the copy of node %s after most voters were lost: the log goes on as %s after record %d", l.Recovered, l.Origin, l.Previous.Size)
+		event = fmt.Sprintf("recovered from the copy of node %s after most voters were lost: the log goes on as %s "+
+			"after record %d", l.Recovered, l.Origin, l.Previous.Size)
 	}
 	m := &e.rec.Txn.Meta
-	e.addEvent("restores", strconv.FormatUint(e.rec.Seq, 10), map[string]string{"who": m.Principal, "event": event, "why": m.Reason})
+	e.addEvent("restores", strconv.FormatUint(e.rec.Seq, 10), map[string]string{
+		"who": m.Principal, "event": event, "why": m.Reason,
+	})
 }
 
 func (e entry) addRecovery() {
@@ -59,5 +63,7 @@ func (e entry) addRecovery() {
 	if m.HasVerb(core.VerbRecoveryEnd) {
 		event = "over: what runs agrees with the restored state"
 	}
-	e.addEvent("restores", strconv.FormatUint(e.rec.Seq, 10), map[string]string{"who": m.Principal, "event": event, "why": m.Reason})
+	e.addEvent("restores", strconv.FormatUint(e.rec.Seq, 10), map[string]string{
+		"who": m.Principal, "event": event, "why": m.Reason,
+	})
 }

@@ -22,13 +22,18 @@ func renamed(t testing.TB, key string, later ...[]core.Vulnerability) *log {
 	l.write("controller", "service.apply", "",
 		put(t, core.KindRevision, "web/1", core.Revision{Format: 1, Service: "web", Number: 1, Spec: spec}),
 		put(t, core.KindService, "web", core.Service{Format: 1, Name: "web", Revision: 1, Active: 1}),
-		put(t, core.KindInstance, "web-a", core.Instance{Format: 1, ID: "web-a", Service: "web", Revision: 1, Node: "n1", Created: l.now}))
+		put(t, core.KindInstance, "web-a", core.Instance{
+			Format: 1, ID: "web-a", Service: "web", Revision: 1, Node: "n1", Created: l.now,
+		}))
 	assess := func(found ...core.Vulnerability) {
-		l.write("controller", "advisories.assess", "", put(t, core.KindAssessment, core.BillID("docker", "a"), core.Assessment{Format: 1, Vulnerabilities: found}))
+		l.write("controller", "advisories.assess", "",
+			put(t, core.KindAssessment, core.BillID("docker", "a"), core.Assessment{Format: 1, Vulnerabilities: found}))
 	}
 	l.on(2)
 	assess(severe(ghsaID))
-	decision := core.Triage{Format: 1, Vulnerability: ghsaID, Status: core.TriageNotAffected, Since: l.now, By: "local:root", Reason: "unused"}
+	decision := core.Triage{
+		Format: 1, Vulnerability: ghsaID, Status: core.TriageNotAffected, Since: l.now, By: "local:root", Reason: "unused",
+	}
 	l.write("local:root", "vulnerability.decide", "", put(t, core.KindTriage, "x", decision))
 	for i, found := range later {
 		l.on(3 + i)
@@ -38,10 +43,13 @@ func renamed(t testing.TB, key string, later ...[]core.Vulnerability) *log {
 }
 
 func severe(id string, aliases ...string) core.Vulnerability {
-	return core.Vulnerability{ID: id, Aliases: aliases, Package: "log4j-core", Version: "2.14.1", Severity: core.AdvisoryCritical}
+	return core.Vulnerability{
+		ID: id, Aliases: aliases, Package: "log4j-core", Version: "2.14.1", Severity: core.AdvisoryCritical,
+	}
 }
 
-// An advisory that gets its CVE keeps one line with its first date, and its decisions, in every report. The line can be verified.
+// An advisory that gets its CVE keeps one line with its first date, and its decisions, in every report. The line can be
+// verified.
 func TestAdvisoryGetsItsCVE(t *testing.T) {
 	n := newNode(t)
 	for name, later := range map[string][][]core.Vulnerability{
@@ -61,7 +69,8 @@ func TestAdvisoryGetsItsCVE(t *testing.T) {
 				}
 			})
 			rows := topicIn(t, r, "vulnerabilities").Rows
-			if len(rows) != 1 || rows[0].Values["vulnerability"] != cveID || rows[0].Values["since"][:10] != "2026-01-02" || rows[0].Values["until"] != "" {
+			if len(rows) != 1 || rows[0].Values["vulnerability"] != cveID ||
+				rows[0].Values["since"][:10] != "2026-01-02" || rows[0].Values["until"] != "" {
 				t.Errorf("%s, about %q: %+v", name, subject, rows)
 			}
 			if decisions := topicIn(t, r, "triage"); decisions.Count != 1 {
@@ -73,7 +82,8 @@ func TestAdvisoryGetsItsCVE(t *testing.T) {
 			if subject == "" {
 				continue
 			}
-			if instances := topicIn(t, r, "instances").Rows; len(instances) != 1 || instances[0].Values["since"][:10] != "2026-01-02" {
+			if instances := topicIn(t, r, "instances").Rows; len(instances) != 1 ||
+				instances[0].Values["since"][:10] != "2026-01-02" {
 				t.Errorf("%s, about %q: the instances are %+v", name, subject, instances)
 			}
 		}

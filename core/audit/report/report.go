@@ -10,8 +10,8 @@ import (
 // Format is the format number of reports.
 const Format = 1
 
-// Edition must be increased whenever the same records would result in another report: other rows, controls or texts. For
-// a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
+// Edition must be increased whenever the same records would result in another report: other rows, controls or texts.
+// For a report of another edition, Verify checks only the signature, the checkpoint and the proofs of the records.
 const Edition = 3
 
 // Report has the tables of a report, and the records from which they were made.

@@ -26,17 +26,20 @@ func TestReport(t *testing.T) {
 	l := quarter(t, n.key)
 	r := n.build(t, l, nil)
 	for topic, want := range map[string]int{
-		"changes": 2, "rollouts": 1, "scaling": 1, "policies": 2, "refusals": 1, "exceptions": 1, "violations": 2, "tokens": 1, "members": 1, "certificates": 1,
+		"changes": 2, "rollouts": 1, "scaling": 1, "policies": 2, "refusals": 1, "exceptions": 1, "violations": 2,
+		"tokens": 1, "members": 1, "certificates": 1,
 		"snapshots": 1, "drills": 1, "restores": 0,
 	} {
 		if have := rows(r, topic); len(have) != want {
 			t.Errorf("%s: %d rows, want %d: %v", topic, len(have), want, have)
 		}
 	}
-	if c := rows(r, "changes")[0].Values; c["who"] != "token:ci" || c["what"] != "shop (revision 2)" || c["why"] != hostile || c["policies"] != "set 1" || c["at"] != "2026-01-02T09:00:00Z" {
+	if c := rows(r, "changes")[0].Values; c["who"] != "token:ci" || c["what"] != "shop (revision 2)" ||
+		c["why"] != hostile || c["policies"] != "set 1" || c["at"] != "2026-01-02T09:00:00Z" {
 		t.Errorf("a change: %v", c)
 	}
-	if p := rows(r, "policies"); p[0].Values["until"] == "" || p[1].Values["until"] != "" || p[1].Values["level"] != "warn" {
+	if p := rows(r, "policies"); p[0].Values["until"] == "" || p[1].Values["until"] != "" ||
+		p[1].Values["level"] != "warn" {
 		t.Errorf("versions of a policy: %v", p)
 	}
 	if token := rows(r, "tokens")[0].Values; token["ended_by"] != "local:root" || token["limits"] != "shop" {
@@ -78,7 +81,10 @@ func TestPageIsInert(t *testing.T) {
 	if text, _, _ := strings.Cut(page, dataBegin); strings.Contains(text, "\u202e") {
 		t.Error("what is read can be turned around")
 	}
-	for _, good := range []string{"&lt;/script&gt;&lt;img src=x onerror=alert(1)&gt; --&gt;", "김하늘", "⟨202E⟩", "1 January 2026 to 31 January 2026", "default-src 'none'"} {
+	for _, good := range []string{
+		"&lt;/script&gt;&lt;img src=x onerror=alert(1)&gt; --&gt;", "김하늘", "⟨202E⟩",
+		"1 January 2026 to 31 January 2026", "default-src 'none'",
+	} {
 		if !strings.Contains(page, good) {
 			t.Errorf("the page lacks %q", good)
 		}
@@ -100,7 +106,8 @@ func TestChangedBytes(t *testing.T) {
 		}
 	}
 	for name, changed := range map[string][]byte{
-		"cut off": file[:len(file)-1], "longer": append(bytes.Clone(file), '\n'), "other line ends": bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n")), "empty": nil,
+		"cut off": file[:len(file)-1], "longer": append(bytes.Clone(file), '\n'),
+		"other line ends": bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n")), "empty": nil,
 	} {
 		if _, err := Open(changed); err == nil {
 			t.Errorf("%s: it opens", name)
@@ -168,7 +175,8 @@ func TestOmission(t *testing.T) {
 	if _, err := Verify(reopen(t, file), n.trust); err != nil {
 		t.Errorf("without the log: %v", err)
 	}
-	if _, err := VerifyWith(reopen(t, file), n.trust, open); core.CodeOf(err) != core.CodeCorrupt || !strings.Contains(err.Error(), "refusals") {
+	if _, err := VerifyWith(reopen(t, file), n.trust, open); core.CodeOf(err) != core.CodeCorrupt ||
+		!strings.Contains(err.Error(), "refusals") {
 		t.Errorf("with the log: %v", err)
 	}
 }
@@ -209,7 +217,8 @@ func TestKeptCheckpoints(t *testing.T) {
 	before.Origin = "dev/4f1c/1" // the log that was restored
 	lost := core.TreeHead{Origin: before.Origin, Size: 5}
 	unproven := core.TreeHead{Origin: kept.Origin, Size: 8}
-	if result, err := verify(kept, before, lost, unproven); err != nil || result.Kept != 2 || result.Lost != 1 || !slices.Equal(result.Unproven, []uint64{8}) {
+	if result, err := verify(kept, before, lost, unproven); err != nil || result.Kept != 2 || result.Lost != 1 ||
+		!slices.Equal(result.Unproven, []uint64{8}) {
 		t.Errorf("%+v, %v", result, err)
 	}
 	rewritten := kept
@@ -234,7 +243,10 @@ func TestPeriods(t *testing.T) {
 		"no record in it":   {january.AddDate(0, 0, 19), january.AddDate(0, 0, 20), "", 0, "no record"},
 		"before everything": {january.AddDate(-1, 0, 0), january.AddDate(-1, 0, 1), "", 0, "No service was changed."},
 		"not over yet":      {january.AddDate(0, 0, 25), january.AddDate(9, 0, 0), "", 1, "after the period"},
-		"another zone":      {january.Add(-time.Hour), january.AddDate(0, 1, 0).Add(-time.Hour), "Europe/Berlin", 16, "2026-01-02 10:00:00 &#43;01:00"},
+		"another zone": {
+			january.Add(-time.Hour), january.AddDate(0, 1, 0).Add(-time.Hour), "Europe/Berlin", 16,
+			"2026-01-02 10:00:00 &#43;01:00",
+		},
 	} {
 		r := n.build(t, l, func(r *Request) { r.From, r.To, r.Zone = c.from, c.to, c.zone })
 		f := n.seal(t, r)
@@ -285,7 +297,8 @@ func TestLargeLog(t *testing.T) {
 		t.Errorf("the report has %d bytes", len(file))
 	}
 	changes := r.Topics[0]
-	if changes.Count != 100_000 || len(changes.Rows) != MaxRows || changes.Figures[0].Count != 10_000 || !strings.Contains(string(file), "random sample: 250 of 100000") {
+	if changes.Count != 100_000 || len(changes.Rows) != MaxRows || changes.Figures[0].Count != 10_000 ||
+		!strings.Contains(string(file), "random sample: 250 of 100000") {
 		t.Errorf("%d of %d rows, %v", len(changes.Rows), changes.Count, changes.Figures)
 	}
 	if result, err := Verify(reopen(t, file), n.trust); err != nil || !slices.Equal(result.Sampled, []string{"changes"}) {
@@ -349,7 +362,8 @@ func TestScript(t *testing.T) {
 		}
 	}
 	file := n.seal(t, r).HTML()
-	if out, err := run(bytes.Replace(file, []byte("SOC 2"), []byte("SOC 3"), 1), n.key); err == nil || !strings.Contains(out, "the page was changed") {
+	if out, err := run(bytes.Replace(file, []byte("SOC 2"), []byte("SOC 3"), 1), n.key); err == nil ||
+		!strings.Contains(out, "the page was changed") {
 		t.Errorf("a changed page: %v\n%s", err, out)
 	}
 	if out, err := run(file, newNode(t).key); err == nil {

@@ -12,8 +12,9 @@ import (
 // MaxRows is the highest number of rows in a table. If there are more, the report has a sample of them.
 const MaxRows = 250
 
-// sample selects the rows with the smallest hashes of their id and the root of the checkpoint. The root is not known before the
-// records are written, so the selection cannot be influenced. An auditor with the log can compute the same sample.
+// sample selects the rows with the smallest hashes of their id and the root of the checkpoint. The root is not known
+// before the records are written, so the selection cannot be influenced. An auditor with the log can compute the same
+// sample.
 type sample struct {
 	topic   *topic
 	root    core.Hash
@@ -66,6 +67,8 @@ func (s *sample) result() Topic {
 	for _, d := range s.rows {
 		out.Rows = append(out.Rows, d.row)
 	}
-	slices.SortFunc(out.Rows, func(a, b Row) int { return cmp.Or(cmp.Compare(a.Records[0], b.Records[0]), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(out.Rows, func(a, b Row) int {
+		return cmp.Or(cmp.Compare(a.Records[0], b.Records[0]), cmp.Compare(a.ID, b.ID))
+	})
 	return out
 }

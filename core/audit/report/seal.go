@@ -110,10 +110,12 @@ func digest(data []byte) string {
 // Open reads a report in either format. It does not verify it.
 func Open(file []byte) (*File, error) {
 	no := func(why string) (*File, error) {
-		return nil, core.Errorf(core.CodeInvalid, "this is not an instar report: %s", why).WithHint("instar report create makes one")
+		return nil, core.Errorf(core.CodeInvalid, "this is not an instar report: %s", why).
+			WithHint("instar report create makes one")
 	}
 	text, _ := textfile.Decode(file) // nil if it is not text
-	if text = bytes.TrimLeft(text, " \t\r\n"); len(text) > 0 && text[0] == '{' {
+	text = bytes.TrimLeft(text, " \t\r\n")
+	if len(text) > 0 && text[0] == '{' {
 		var s sealed
 		if err := json.Unmarshal(text, &s); err != nil {
 			return no(err.Error())
@@ -128,7 +130,8 @@ func Open(file []byte) (*File, error) {
 	at := bytes.LastIndex(file, []byte(sealBegin+sealTitle))
 	if at < 0 {
 		if bytes.Contains(textfile.Lines(text), []byte(sealBegin+sealTitle)) {
-			return nil, core.Errorf(core.CodeCorrupt, "the line ends or the encoding of the file were changed, so its signature is of another text").
+			return nil, core.Errorf(core.CodeCorrupt,
+				"the line ends or the encoding of the file were changed, so its signature is of another text").
 				WithHint("get the file again in a way that leaves it as it is, as in an archive")
 		}
 		return no("it has no signature at its end")
@@ -140,7 +143,8 @@ func Open(file []byte) (*File, error) {
 	}
 	seal, ended := bytes.CutSuffix(file[at+len(sealBegin):], []byte(sealEnd))
 	if !ended {
-		return nil, core.Errorf(core.CodeCorrupt, "the report does not end with its signature: something was added to it, or is missing")
+		return nil, core.Errorf(core.CodeCorrupt,
+			"the report does not end with its signature: something was added to it, or is missing")
 	}
 	return &File{Data: file[begin+len(dataBegin) : end], Seal: string(seal), page: file[:at]}, nil
 }

@@ -23,8 +23,8 @@ type Result struct {
 	To        time.Time     `json:"to"`
 	Head      core.TreeHead `json:"head"`
 	SignedBy  string        `json:"signed_by"`
-	// Trusted is set if the caller has given the key. Otherwise the key is only known from the log itself, which a forger could
-	// have written as well.
+	// Trusted is set if the caller has given the key. Otherwise the key is only known from the log itself, which a
+	// forger could have written as well.
 	Trusted bool `json:"trusted"`
 	Records int  `json:"records"` // number of records that are in the log
 	Rows    int  `json:"rows"`    // number of rows that could be computed again
@@ -52,8 +52,9 @@ type verification struct {
 	lineage []core.Lineage
 }
 
-// Verify verifies a report without the cluster. It checks the signature of the page and its data, that every record is in the log of
-// the checkpoint, and that the tables match the records. trust has the trusted keys and the checkpoints that an auditor has kept.
+// Verify verifies a report without the cluster. It checks the signature of the page and its data, that every record is
+// in the log of the checkpoint, and that the tables match the records. trust has the trusted keys and the checkpoints
+// that an auditor has kept.
 func Verify(f *File, trust audit.Trust) (Result, error) {
 	v, err := verify(f, trust)
 	if err != nil {
@@ -62,14 +63,16 @@ func Verify(f *File, trust audit.Trust) (Result, error) {
 	return v.Result, nil
 }
 
-// VerifyWith is Verify, and also computes all tables again from an export of the whole log. It calls open twice to read it.
+// VerifyWith is Verify, and also computes all tables again from an export of the whole log. It calls open twice to read
+// it.
 func VerifyWith(f *File, trust audit.Trust, open func() (io.ReadCloser, error)) (Result, error) {
 	v, err := verify(f, trust)
 	if err != nil {
 		return Result{}, err
 	}
 	if v.Report.Edition != Edition {
-		return v.Result, core.Errorf(core.CodeUnsupported, "the report is of edition %d, this instar makes edition %d and cannot compute it again", v.Report.Edition, Edition).
+		return v.Result, core.Errorf(core.CodeUnsupported,
+			"the report is of edition %d, this instar makes edition %d and cannot compute it again", v.Report.Edition, Edition).
 			WithHint("use the version that has made it: %s", v.Version)
 	}
 	if err := v.recompute(trust, open); err != nil {
@@ -85,7 +88,8 @@ func verify(f *File, trust audit.Trust) (*verification, error) {
 		return nil, errAltered("its data cannot be read: %v", err)
 	}
 	if v.Format != Format {
-		return nil, core.Errorf(core.CodeUnsupported, "the report is in format %d, this instar reads format %d", v.Format, Format).
+		return nil, core.Errorf(core.CodeUnsupported, "the report is in format %d, this instar reads format %d",
+			v.Format, Format).
 			WithHint("verify it with the version of instar that made it, or a newer one")
 	}
 	v.Result.Framework, v.Result.From, v.Result.To = v.Report.Framework, v.Report.From, v.Report.To
@@ -137,7 +141,8 @@ func (v *verification) checkSignature(f *File, trust audit.Trust) error {
 		if err != nil {
 			return err
 		}
-		if f.page, err = printPage(v.Report, data); err != nil {
+		f.page, err = printPage(v.Report, data)
+		if err != nil {
 			return err
 		}
 	}
@@ -214,7 +219,8 @@ func (v *verification) checkSigner() error {
 	if v.Trusted {
 		return nil
 	}
-	return core.Errorf(core.CodeDenied, "the report is signed by %s, and no record in it says that this is a node of the cluster", v.SignedBy).
+	return core.Errorf(core.CodeDenied,
+		"the report is signed by %s, and no record in it says that this is a node of the cluster", v.SignedBy).
 		WithHint("-key KEY says that you know the key")
 }
 
@@ -261,7 +267,8 @@ func (v *verification) compareKept(trust audit.Trust) error {
 		switch i := slices.IndexFunc(v.Earlier, func(e Extension) bool { return e.Size == head.Size }); {
 		case head.Size == v.Head.Size && head.Size <= shared:
 			if head.Root != v.Head.Root {
-				return core.Errorf(core.CodeCorrupt, "the log was rewritten: its first %d records have another root than in the kept checkpoint", head.Size)
+				return core.Errorf(core.CodeCorrupt,
+					"the log was rewritten: its first %d records have another root than in the kept checkpoint", head.Size)
 			}
 		case head.Size > shared && head.Origin != v.Head.Origin:
 			v.Lost++
@@ -271,13 +278,15 @@ func (v *verification) compareKept(trust audit.Trust) error {
 			continue
 		default:
 			if err := audit.VerifyConsistency(head, v.Head, v.Earlier[i].Path); err != nil {
-				return core.Errorf(core.CodeCorrupt, "the log was rewritten: it does not extend the kept checkpoint of %d records: %w", head.Size, err)
+				return core.Errorf(core.CodeCorrupt,
+					"the log was rewritten: it does not extend the kept checkpoint of %d records: %w", head.Size, err)
 			}
 		}
 		v.Kept++
 	}
 	if others != "" && v.Kept+v.Lost+len(v.Unproven) == 0 {
-		return core.Errorf(core.CodeInvalid, "the report is of the log %s, the kept checkpoint is of %s", v.Head.Origin, others)
+		return core.Errorf(core.CodeInvalid, "the report is of the log %s, the kept checkpoint is of %s",
+			v.Head.Origin, others)
 	}
 	return nil
 }
@@ -332,7 +341,8 @@ func (v *verification) checkTable(described *topic, t *Topic) error {
 	}
 	have := counted.result()
 	for i, f := range t.Figures {
-		if i >= len(have.Figures) || f.Of != have.Figures[i].Of || f.Count < have.Figures[i].Count || f.Count > have.Figures[i].Count && !t.Sampled() {
+		if i >= len(have.Figures) || f.Of != have.Figures[i].Of || f.Count < have.Figures[i].Count ||
+			f.Count > have.Figures[i].Count && !t.Sampled() {
 			return errAltered("the numbers above the table %q do not follow from its rows", t.ID)
 		}
 	}
@@ -361,7 +371,8 @@ func (v *verification) checkRow(topic string, row *Row) error {
 			return nil
 		}
 	}
-	return errAltered("a row of the table %q does not follow from its records %s", topic, strings.Trim(fmt.Sprint(row.Records), "[]"))
+	return errAltered("a row of the table %q does not follow from its records %s",
+		topic, strings.Trim(fmt.Sprint(row.Records), "[]"))
 }
 
 // checkPeriod checks the first and the last record of the period, and those before and after it.
@@ -383,7 +394,8 @@ func (v *verification) checkPeriod() error {
 		}
 		return nil
 	}
-	if p.Count != p.Last-p.First+1 || !v.cited[p.First] || !v.cited[p.Last] || p.First > 1 && !v.cited[p.First-1] || p.Last < v.Head.Size && !v.cited[p.Last+1] {
+	if p.Count != p.Last-p.First+1 || !v.cited[p.First] || !v.cited[p.Last] || p.First > 1 && !v.cited[p.First-1] ||
+		p.Last < v.Head.Size && !v.cited[p.Last+1] {
 		return errAltered("the number of records in the period does not follow from those at its ends")
 	}
 	for seq, want := range map[uint64]bool{p.First - 1: false, p.First: true, p.Last: true, p.Last + 1: false} {
@@ -404,7 +416,8 @@ func (v *verification) recompute(trust audit.Trust, open func() (io.ReadCloser, 
 	if err := errors.Join(err, log.Close()); err != nil {
 		return fmt.Errorf("the log: %w", err)
 	}
-	if log, err = open(); err != nil {
+	log, err = open()
+	if err != nil {
 		return err
 	}
 	defer func() { _ = log.Close() }() // only read
@@ -426,11 +439,13 @@ func (v *verification) recompute(trust audit.Trust, open func() (io.ReadCloser, 
 	made := c.result()
 	for i := range made {
 		if !reflect.DeepEqual(made[i], v.Topics[i]) {
-			return core.Errorf(core.CodeCorrupt, "the log gives another table %q than the report has: its signer has left something out, or added it", made[i].ID)
+			return core.Errorf(core.CodeCorrupt,
+				"the log gives another table %q than the report has: its signer has left something out, or added it", made[i].ID)
 		}
 	}
 	if c.period != v.Period {
-		return core.Errorf(core.CodeCorrupt, "the log has %d records in the period, the report says %d", c.period.Count, v.Period.Count)
+		return core.Errorf(core.CodeCorrupt, "the log has %d records in the period, the report says %d",
+			c.period.Count, v.Period.Count)
 	}
 	return nil
 }

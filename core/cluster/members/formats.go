@@ -27,7 +27,8 @@ func (c *controller) raiseLevel(ctx context.Context, view *state.View, now core.
 	if level <= now.Level {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.VerbClusterRaise.By(loop.Principal, fmt.Sprintf("every member reads level %d", level)),
+	_, err := c.State.Update(ctx,
+		core.VerbClusterRaise.By(loop.Principal, fmt.Sprintf("every member reads level %d", level)),
 		func(tx *state.Tx) error {
 			c, there := state.Clusters.Get(tx, core.ClusterObject)
 			if there && c.Level < level {
@@ -61,7 +62,8 @@ func (c *controller) deleteExpired(ctx context.Context, view *state.View, _ core
 	_, err := c.State.Update(ctx, core.VerbClusterPrune.By(loop.Principal, ""), func(tx *state.Tx) error {
 		members, tokens := stale(tx)
 		for _, m := range members {
-			m.Certificates = slices.DeleteFunc(slices.Clone(m.Certificates), func(x core.Certificate) bool { return now.After(x.NotAfter) })
+			m.Certificates = slices.DeleteFunc(slices.Clone(m.Certificates),
+				func(x core.Certificate) bool { return now.After(x.NotAfter) })
 			if m.State == core.MemberRemoved && len(m.Certificates) == 0 {
 				state.Members.Delete(tx, m.Name)
 				continue

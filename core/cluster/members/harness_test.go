@@ -96,10 +96,13 @@ func newWorld(t *testing.T, level int) *world {
 		t.Fatal(err)
 	}
 	registry := cluster.NewRegistry(nil)
-	m := mesh.New(listener, mesh.Config{Node: "n1", Credentials: keys, Resolve: registry.Resolve, Logger: hclog.NewNullLogger()})
+	m := mesh.New(listener, mesh.Config{
+		Node: "n1", Credentials: keys, Resolve: registry.Resolve, Logger: hclog.NewNullLogger(),
+	})
 	t.Cleanup(func() { _ = m.Close() })
 	w.cluster, err = cluster.New(cluster.Config{
-		Node: "n1", Address: "10.0.0.1:4748", Version: "1", DataDir: dir, State: w.state, Raft: w.raft, Mesh: m, Credentials: keys, Registry: registry,
+		Node: "n1", Address: "10.0.0.1:4748", Version: "1", DataDir: dir, State: w.state, Raft: w.raft, Mesh: m,
+		Credentials: keys, Registry: registry,
 		DeadAfter: time.Hour, Level: level, Now: w.now, Logger: hclog.NewNullLogger(),
 	})
 	if err != nil {
@@ -130,7 +133,8 @@ func (w *world) pass(d time.Duration) {
 // put writes objects past everybody.
 func (w *world) put(change func(*state.Tx)) {
 	w.Helper()
-	_, err := w.state.Update(w.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { change(tx); return nil })
+	_, err := w.state.Update(w.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { change(tx); return nil })
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -151,7 +155,9 @@ func (w *world) voter(name string) {
 func (w *world) down(name string) {
 	w.Helper()
 	w.put(func(tx *state.Tx) {
-		state.NodeStatuses.Put(tx, name, core.NodeStatus{Format: core.Format, Node: name, State: core.NodeDown, Since: w.now().UTC()})
+		state.NodeStatuses.Put(tx, name, core.NodeStatus{
+			Format: core.Format, Node: name, State: core.NodeDown, Since: w.now().UTC(),
+		})
 	})
 }
 

@@ -135,7 +135,9 @@ func withLimit(ctx context.Context, node string, change func(context.Context, st
 
 // removeLeaving removes leaving members from Raft's configuration, and then revokes their certificates. The other order
 // would keep a voter in the quorum that cannot vote any more.
-func (c *controller) removeLeaving(ctx context.Context, view *state.View, _ core.Cluster, servers []cluster.Server) error {
+func (c *controller) removeLeaving(
+	ctx context.Context, view *state.View, _ core.Cluster, servers []cluster.Server,
+) error {
 	for _, s := range servers {
 		m, there := state.Members.Get(view, s.Node)
 		if s.Node == c.Node || (there && m.State == core.MemberActive) {

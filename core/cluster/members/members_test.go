@@ -10,7 +10,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A dead voter is removed automatically only if the others have a quorum without it, and not if it is the third of three.
+// A dead voter is removed automatically only if the others have a quorum without it, and not if it is the third of
+// three.
 func TestDeadVoters(t *testing.T) {
 	tests := []struct {
 		name       string
@@ -75,11 +76,17 @@ func TestDeadVoterMayRunASingle(t *testing.T) {
 				if c.inst.Revision == 3 {
 					c.inst.Service = "web"
 				}
-				state.Revisions.Put(tx, "db/1", core.Revision{Format: core.Format, Service: "db", Number: 1, Spec: core.Spec{Single: true}})
+				state.Revisions.Put(tx, "db/1", core.Revision{
+					Format: core.Format, Service: "db", Number: 1, Spec: core.Spec{Single: true},
+				})
 				state.Services.Put(tx, "db", core.Service{Format: core.Format, Name: "db", Count: 1, Rollouts: 1})
-				state.Rollouts.Put(tx, "db/1", core.Rollout{Format: core.Format, Service: "db", Number: 1, Recreate: true, Phase: core.RolloutVerifying})
+				state.Rollouts.Put(tx, "db/1", core.Rollout{
+					Format: core.Format, Service: "db", Number: 1, Recreate: true, Phase: core.RolloutVerifying,
+				})
 				state.Instances.Put(tx, "db-1", c.inst)
-				state.InstanceStatuses.Put(tx, "db-1", core.InstanceStatus{Format: core.Format, ID: "db-1", Service: c.inst.Service, Node: "n4", Phase: c.phase})
+				state.InstanceStatuses.Put(tx, "db-1", core.InstanceStatus{
+					Format: core.Format, ID: "db-1", Service: c.inst.Service, Node: "n4", Phase: c.phase,
+				})
 			})
 			w.down("n4")
 			w.pass(2 * time.Hour)
@@ -125,13 +132,15 @@ func TestPrune(t *testing.T) {
 	w := newWorld(t, 0)
 	w.voter("n2")
 	w.voter("n3")
-	if _, err := w.cluster.Remove(t.Context(), core.Meta{Principal: "test"}, "n2", false); core.CodeOf(err) != core.CodeConflict {
+	if _, err := w.cluster.Remove(t.Context(), core.Meta{Principal: "test"}, "n2",
+		false); core.CodeOf(err) != core.CodeConflict {
 		t.Errorf("a node that lives was removed: %v", err)
 	}
 	if _, err := w.cluster.Remove(t.Context(), core.Meta{Principal: "test"}, "n2", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.cluster.CreateToken(t.Context(), core.Meta{Principal: "test"}, core.JoinTokenRequest{Expires: core.Duration(time.Minute)}); err != nil {
+	if _, err := w.cluster.CreateToken(t.Context(), core.Meta{Principal: "test"},
+		core.JoinTokenRequest{Expires: core.Duration(time.Minute)}); err != nil {
 		t.Fatal(err)
 	}
 	w.rounds(3)

@@ -82,7 +82,9 @@ const minVoters = 3
 
 // removeDead removes a voter that has been down for longer than DeadAfter, if enough voters remain and most of them are
 // alive.
-func (c *controller) removeDead(ctx context.Context, view *state.View, now core.Cluster, servers []cluster.Server) error {
+func (c *controller) removeDead(
+	ctx context.Context, view *state.View, now core.Cluster, servers []cluster.Server,
+) error {
 	if now.DeadAfter <= 0 {
 		return nil
 	}
@@ -97,22 +99,24 @@ func (c *controller) removeDead(ctx context.Context, view *state.View, now core.
 			continue
 		}
 		if held := keepsSingle(view, s.Node); held != "" {
-			c.log.Debug("a dead voter stays, because an instance that must run once may still run there", "node", s.Node, "instance", held)
+			c.log.Debug("a dead voter stays, because an instance that must run once may still run there",
+				"node", s.Node, "instance", held)
 			continue
 		}
 		voters, alive := c.Cluster.VotersWithout(view, servers, s.Node)
 		if voters < minVoters || alive <= voters/2 {
 			continue
 		}
-		reason := fmt.Sprintf("away since %s, for longer than %s", status.Since.Format("2006-01-02 15:04:05Z07:00"), now.DeadAfter)
+		reason := fmt.Sprintf("away since %s, for longer than %s",
+			status.Since.Format("2006-01-02 15:04:05Z07:00"), now.DeadAfter)
 		c.log.Warn("removing a dead voter", "node", s.Node, "reason", reason)
 		return c.Cluster.StartRemoval(ctx, core.VerbClusterBury.By(loop.Principal, ""), s.Node, reason)
 	}
 	return nil
 }
 
-// keepsSingle names an instance beside which no other one must run, on a node that does not answer. Removing the node lets
-// another one begin, and whether that is safe only an operator can know. Empty: there is none.
+// keepsSingle names an instance beside which no other one must run, on a node that does not answer. Removing the node
+// lets another one begin, and whether that is safe only an operator can know. Empty: there is none.
 func keepsSingle(view *state.View, node string) string {
 	for id, inst := range state.Instances.By(view, state.ByNode, node) {
 		if state.RunsAlone(view, &inst) {

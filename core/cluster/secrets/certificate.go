@@ -30,11 +30,13 @@ func (k *Service) certificateFor(ctx context.Context, node, host string, number 
 		serves = serves || route.Host == host && who.Carries(&route)
 	}
 	if !known || !serves {
-		return nil, core.Errorf(core.CodeUnavailable, "node %q has no route for %s, as far as node %q knows", node, host, k.cfg.Node)
+		return nil, core.Errorf(core.CodeUnavailable, "node %q has no route for %s, as far as node %q knows",
+			node, host, k.cfg.Node)
 	}
 	value, there := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(host), number))
 	if !there || !value.Destroyed.IsZero() {
-		return nil, core.Errorf(core.CodeUnavailable, "node %q does not have number %d of the certificate for %s", k.cfg.Node, number, host)
+		return nil, core.Errorf(core.CodeUnavailable, "node %q does not have number %d of the certificate for %s",
+			k.cfg.Node, number, host)
 	}
 	data, err := k.Open(ctx, &value)
 	if core.IsNotFound(err) {

@@ -17,10 +17,13 @@ import (
 // keeps the identity.
 func (k *Service) SetRecoveryKey(ctx context.Context, meta core.Meta, recipient string) (core.Receipt, error) {
 	if _, err := age.ParseX25519Recipient(recipient); err != nil {
-		return core.Receipt{}, core.Errorf(core.CodeInvalid, "that is not the public half of an age key, which begins with age1").
+		return core.Receipt{}, core.Errorf(core.CodeInvalid,
+			"that is not the public half of an age key, which begins with age1").
 			WithHint("`instar secret recovery-key` makes a pair, and sends the public half alone")
 	}
-	key := core.RecoveryKey{Format: core.Format, Recipient: recipient, Created: k.cfg.Now().UTC().Round(0), By: meta.Principal}
+	key := core.RecoveryKey{
+		Format: core.Format, Recipient: recipient, Created: k.cfg.Now().UTC().Round(0), By: meta.Principal,
+	}
 	return k.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
 		state.RecoveryKeys.Put(tx, core.RecoveryKeyObject, key)
 		return nil
@@ -57,7 +60,8 @@ func (k *Service) Export(ctx context.Context) *core.SnapshotSecrets {
 			keys = append(keys, key.SecretKey)
 		}
 	}
-	if out.Sealed, err = sealFor(recovery.Recipient, keys); err != nil {
+	out.Sealed, err = sealFor(recovery.Recipient, keys)
+	if err != nil {
 		out.Problem = err.Error()
 		return out
 	}
@@ -104,7 +108,8 @@ func sealFor(recipient string, keys []core.SecretKey) ([]byte, error) {
 // values.
 func (k *Service) Adopt(ctx context.Context, keys []core.SecretKey) (adopted int, err error) {
 	if !k.keeps() {
-		return 0, core.Errorf(core.CodeUnsupported, "node %q does not vote: it keeps no keys of secrets", k.cfg.Node).WithHint("ask a voter")
+		return 0, core.Errorf(core.CodeUnsupported, "node %q does not vote: it keeps no keys of secrets", k.cfg.Node).
+			WithHint("ask a voter")
 	}
 	values := map[string]core.SecretValue{}
 	for _, v := range state.SecretValues.All(k.cfg.State.View()) {

@@ -36,7 +36,8 @@ func open(key []byte, v *core.SecretValue) ([]byte, error) {
 	}
 	padded, err := aead.Open(nil, nil, v.Sealed, about(v))
 	if err != nil || len(padded) < 4 || int64(binary.BigEndian.Uint32(padded)) > int64(len(padded)-4) {
-		return nil, core.Errorf(core.CodeCorrupt, "value %d of secret %q does not decrypt with its key", v.Number, v.Secret).WithObject(core.KindSecret, v.Secret)
+		return nil, core.Errorf(core.CodeCorrupt, "value %d of secret %q does not decrypt with its key",
+			v.Number, v.Secret).WithObject(core.KindSecret, v.Secret)
 	}
 	return padded[4 : 4+binary.BigEndian.Uint32(padded)], nil
 }

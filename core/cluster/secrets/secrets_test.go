@@ -46,7 +46,8 @@ func newState(t *testing.T) *state.State {
 
 func put(t *testing.T, st *state.State, write func(*state.Tx)) {
 	t.Helper()
-	if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { write(tx); return nil }); err != nil {
+	if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { write(tx); return nil }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -72,18 +73,27 @@ func TestValuesAreForInstancesOfTheNode(t *testing.T) {
 	value(t, k, "hunter2")
 	pin := core.SecretPin{Name: "db", Number: 1, ID: "A"}
 	put(t, st, func(tx *state.Tx) {
-		for service, pins := range map[string][]core.SecretPin{"web": {pin}, "other": {pin}, "old": {{Name: "db", Number: 1, ID: "B"}}} {
-			state.Revisions.Put(tx, service+"/1", core.Revision{Format: 1, Service: service, Number: 1, Spec: core.Spec{Secrets: pins}})
-			state.Instances.Put(tx, service+"-a", core.Instance{Format: 1, ID: service + "-a", Service: service, Revision: 1, Node: "n2", Desired: core.DesiredRun})
+		for service, pins := range map[string][]core.SecretPin{
+			"web": {pin}, "other": {pin}, "old": {{Name: "db", Number: 1, ID: "B"}},
+		} {
+			state.Revisions.Put(tx, service+"/1", core.Revision{
+				Format: 1, Service: service, Number: 1, Spec: core.Spec{Secrets: pins},
+			})
+			state.Instances.Put(tx, service+"-a", core.Instance{
+				Format: 1, ID: service + "-a", Service: service, Revision: 1, Node: "n2", Desired: core.DesiredRun,
+			})
 		}
-		state.Instances.Put(tx, "web-b", core.Instance{Format: 1, ID: "web-b", Service: "web", Revision: 1, Node: "n2", Desired: core.DesiredDestroy})
+		state.Instances.Put(tx, "web-b", core.Instance{
+			Format: 1, ID: "web-b", Service: "web", Revision: 1, Node: "n2", Desired: core.DesiredDestroy,
+		})
 	})
 	for _, c := range []struct {
 		node, instance string
 		code           core.Code
 	}{
 		{"n2", "web-a", ""},
-		{"n3", "web-a", core.CodeUnavailable}, // on another node; it may have been moved here, and this node does not know yet
+		// on another node; it may have been moved here, and this node does not know yet
+		{"n3", "web-a", core.CodeUnavailable},
 		{"n2", "web-b", core.CodeUnavailable}, // is ending
 		{"n2", "web-c", core.CodeUnavailable}, // there is none
 		{"n2", "other-a", core.CodeDenied},    // the right to deploy does not give access to secrets of others
@@ -110,7 +120,8 @@ func TestSealedValuesTellNothing(t *testing.T) {
 			t.Errorf("%q came back as %q, %v", text, back, err)
 		}
 	}
-	if _, err := open(key, &core.SecretValue{Secret: "other", ID: "A", Sealed: v.Sealed}); core.CodeOf(err) != core.CodeCorrupt {
+	if _, err := open(key,
+		&core.SecretValue{Secret: "other", ID: "A", Sealed: v.Sealed}); core.CodeOf(err) != core.CodeCorrupt {
 		t.Errorf("a value in the place of another: %v", err)
 	}
 }
@@ -166,10 +177,12 @@ func TestRecoveryKeyBringsSecretsBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.SetRecoveryKey(t.Context(), core.Meta{Principal: "test", Verb: "test"}, identity.String()); core.CodeOf(err) != core.CodeInvalid || strings.Contains(err.Error(), "SECRET-KEY") {
+	if _, err := k.SetRecoveryKey(t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		identity.String()); core.CodeOf(err) != core.CodeInvalid || strings.Contains(err.Error(), "SECRET-KEY") {
 		t.Errorf("the private half is taken, or repeated: %v", err)
 	}
-	if _, err := k.SetRecoveryKey(t.Context(), core.Meta{Principal: "test", Verb: "test"}, identity.Recipient().String()); err != nil {
+	if _, err := k.SetRecoveryKey(t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		identity.Recipient().String()); err != nil {
 		t.Fatal(err)
 	}
 	out := k.Export(t.Context())
@@ -207,10 +220,17 @@ func TestCertificatesAreForNodesThatServeTheHost(t *testing.T) {
 	put(t, st, func(tx *state.Tx) {
 		state.SecretValues.Put(tx, core.SecretValueID(v.Secret, 1), v)
 		for node, kind := range map[string]core.DriverKind{"edge": core.DriverTraffic, "worker": core.DriverCompute} {
-			state.Nodes.Put(tx, node, core.Node{Format: 1, Name: node, Targets: []core.Target{{Kind: kind, Driver: "proxy", Name: "local"}}})
+			state.Nodes.Put(tx, node, core.Node{
+				Format: 1, Name: node, Targets: []core.Target{{Kind: kind, Driver: "proxy", Name: "local"}},
+			})
 		}
-		for host, tls := range map[string]*core.TLS{"shop.example": {ACME: "ops@example.com"}, "files.example": {Certificate: "/a", Key: "/b"}} {
-			state.Routes.Put(tx, host, core.Route{Format: 1, Name: host, Service: "web", Generation: 1, Spec: core.RouteSpec{Name: host, Driver: "proxy", Host: host, TLS: tls}})
+		for host, tls := range map[string]*core.TLS{
+			"shop.example": {ACME: "ops@example.com"}, "files.example": {Certificate: "/a", Key: "/b"},
+		} {
+			state.Routes.Put(tx, host, core.Route{
+				Format: 1, Name: host, Service: "web", Generation: 1,
+				Spec: core.RouteSpec{Name: host, Driver: "proxy", Host: host, TLS: tls},
+			})
 		}
 	})
 	for _, c := range []struct {

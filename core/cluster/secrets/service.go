@@ -79,7 +79,9 @@ func (k *Service) others() ([]string, error) {
 // Seal encrypts a value with a new key. When it returns, a majority of the voters has the key on disk. So a committed
 // value survives the loss of any minority. The fields Secret, ID and Turn of v must be set.
 func (k *Service) Seal(ctx context.Context, v *core.SecretValue, data []byte) error {
-	key := Key{SecretKey: core.SecretKey{ID: rand.Text(), Value: v.ID, Turn: v.Turn, Key: newKey()}, Since: k.cfg.Now().UTC()}
+	key := Key{
+		SecretKey: core.SecretKey{ID: rand.Text(), Value: v.ID, Turn: v.Turn, Key: newKey()}, Since: k.cfg.Now().UTC(),
+	}
 	sealed, err := seal(key.Key, v, data)
 	if err != nil {
 		return err
@@ -123,21 +125,26 @@ func (k *Service) Spread(ctx context.Context, keys ...Key) error {
 	if have > (len(others)+1)/2 {
 		return nil
 	}
-	return core.Errorf(core.CodeUnavailable, "the key of a secret must be at a majority of the voters, and only %d of %d have taken it: %w", have, len(others)+1, last)
+	return core.Errorf(core.CodeUnavailable,
+		"the key of a secret must be at a majority of the voters, and only %d of %d have taken it: %w",
+		have, len(others)+1, last)
 }
 
 // Open decrypts a value. CodeNotFound: no voter has its key.
 func (k *Service) Open(ctx context.Context, v *core.SecretValue) ([]byte, error) {
 	if !v.Destroyed.IsZero() {
-		return nil, core.Errorf(core.CodeNotFound, "value %d of secret %q has been destroyed", v.Number, v.Secret).WithObject(core.KindSecret, v.Secret)
+		return nil, core.Errorf(core.CodeNotFound, "value %d of secret %q has been destroyed", v.Number, v.Secret).
+			WithObject(core.KindSecret, v.Secret)
 	}
 	key, here := k.ring.Get(v.Key)
 	if !here {
 		if err := k.fetch(ctx, []string{v.Key}); err != nil {
 			return nil, err
 		}
-		if key, here = k.ring.Get(v.Key); !here {
-			return nil, core.Errorf(core.CodeNotFound, "the key of value %d of secret %q is lost: no voter has it", v.Number, v.Secret).
+		key, here = k.ring.Get(v.Key)
+		if !here {
+			return nil, core.Errorf(core.CodeNotFound, "the key of value %d of secret %q is lost: no voter has it",
+				v.Number, v.Secret).
 				WithObject(core.KindSecret, v.Secret).WithHint("set it again: instar secret set %s < FILE", v.Secret)
 		}
 	}
@@ -200,8 +207,8 @@ func (k *Service) HandOver(ctx context.Context, node string) error {
 	return k.give(ctx, node, keys)
 }
 
-// Run keeps the keys of this node in line with the state until ctx ends: it requests missing keys from other voters, and
-// destroys the keys of destroyed values.
+// Run keeps the keys of this node in line with the state until ctx ends: it requests missing keys from other voters,
+// and destroys the keys of destroyed values.
 func (k *Service) Run(ctx context.Context) error {
 	watch := k.cfg.State.Watch()
 	defer watch.Stop()

@@ -18,7 +18,9 @@ func (k *Service) ForInstance(ctx context.Context, instance string) (map[string]
 }
 
 // askAny sends a request to the other voters, one after the other, until one gives a final answer.
-func askAny[T any](ctx context.Context, k *Service, ask func(ctx context.Context, node string) (T, error)) (answer T, err error) {
+func askAny[T any](
+	ctx context.Context, k *Service, ask func(ctx context.Context, node string) (T, error),
+) (answer T, err error) {
 	others, err := k.others()
 	if err != nil {
 		return answer, err
@@ -36,13 +38,14 @@ func askAny[T any](ctx context.Context, k *Service, ask func(ctx context.Context
 	return answer, last
 }
 
-// valuesFor is ForInstance for a request of another node. The node gets only the values for instances that are placed on
-// it, of services that may use them.
+// valuesFor is ForInstance for a request of another node. The node gets only the values for instances that are placed
+// on it, of services that may use them.
 func (k *Service) valuesFor(ctx context.Context, node, instance string) (map[string][]byte, error) {
 	view := k.cfg.State.View()
 	inst, there := state.Instances.Get(view, instance)
 	if !there || inst.Node != node || inst.Desired == core.DesiredDestroy {
-		return nil, core.Errorf(core.CodeUnavailable, "instance %s is not to run on node %q, as far as node %q knows", instance, node, k.cfg.Node)
+		return nil, core.Errorf(core.CodeUnavailable, "instance %s is not to run on node %q, as far as node %q knows",
+			instance, node, k.cfg.Node)
 	}
 	revision, err := state.Revisions.Find(view, core.RevisionID(inst.Service, inst.Revision))
 	if err != nil {
@@ -54,7 +57,8 @@ func (k *Service) valuesFor(ctx context.Context, node, instance string) (map[str
 		if err != nil {
 			return nil, err
 		}
-		if values[pin.Name], err = k.Open(ctx, &value); core.IsNotFound(err) {
+		values[pin.Name], err = k.Open(ctx, &value)
+		if core.IsNotFound(err) {
 			return nil, core.Errorf(core.CodeUnavailable, "%w", err) // the recovery key may restore it
 		} else if err != nil {
 			return nil, err
@@ -67,16 +71,19 @@ func (k *Service) valuesFor(ctx context.Context, node, instance string) (map[str
 func Pinned(r state.Reader, service string, pin core.SecretPin) (core.SecretValue, error) {
 	secret, there := state.Secrets.Get(r, pin.Name)
 	if !there || !secret.Removed.IsZero() {
-		return core.SecretValue{}, core.Errorf(core.CodeNotFound, "no secret named %q", pin.Name).WithObject(core.KindSecret, pin.Name).
+		return core.SecretValue{}, core.Errorf(core.CodeNotFound, "no secret named %q", pin.Name).
+			WithObject(core.KindSecret, pin.Name).
 			WithHint("set it: instar secret set %s -service %s < FILE", pin.Name, service)
 	}
 	if !secret.Allows(service) {
-		return core.SecretValue{}, core.Errorf(core.CodeDenied, "service %q may not have the secret %q", service, pin.Name).WithObject(core.KindSecret, pin.Name).
+		return core.SecretValue{}, core.Errorf(core.CodeDenied, "service %q may not have the secret %q",
+			service, pin.Name).WithObject(core.KindSecret, pin.Name).
 			WithHint("declare it: secret %q { services = […, %q] }", pin.Name, service)
 	}
 	value, there := state.SecretValues.Get(r, core.SecretValueID(pin.Name, pin.Number))
 	if !there || value.ID != pin.ID || !value.Destroyed.IsZero() {
-		return core.SecretValue{}, core.Errorf(core.CodeNotFound, "value %d of secret %q, which the revision uses, has been destroyed", pin.Number, pin.Name).
+		return core.SecretValue{}, core.Errorf(core.CodeNotFound,
+			"value %d of secret %q, which the revision uses, has been destroyed", pin.Number, pin.Name).
 			WithObject(core.KindSecret, pin.Name).WithHint("apply the service again: it gets the present value")
 	}
 	return value, nil

@@ -126,7 +126,8 @@ func (k *Service) ask(ctx context.Context, node, method, path string, in message
 	defer func() { _ = resp.Body.Close() }() // the body was read completely
 	var out message
 	if resp.StatusCode != http.StatusOK {
-		return out, core.Errorf(core.CodeUnavailable, "node %q answered %s: its instard is of an earlier version", node, resp.Status)
+		return out, core.Errorf(core.CodeUnavailable, "node %q answered %s: its instard is of an earlier version",
+			node, resp.Status)
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&out); err != nil {
 		return message{}, core.Errorf(core.CodeUnavailable, "the answer of node %q broke off", node)

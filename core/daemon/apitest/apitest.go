@@ -100,7 +100,9 @@ func New(t testing.TB, program ...string) *Fixture {
 	config := deploytest.Config(st)
 	config.Secrets, config.DataDir = sealer, t.TempDir()
 	ops := deploy.New(config)
-	f := &Fixture{Store: store, State: st, Ops: &Operations{Engine: ops}, DataDir: config.DataDir, Trust: audit.Trust{Keys: keys}}
+	f := &Fixture{
+		Store: store, State: st, Ops: &Operations{Engine: ops}, DataDir: config.DataDir, Trust: audit.Trust{Keys: keys},
+	}
 	f.API = f.newAPI(sealer)
 	set := &f.API.Features
 	set.Patching = newPatching(t, st, ops, program)
@@ -125,7 +127,8 @@ func New(t testing.TB, program ...string) *Fixture {
 	}))
 	t.Cleanup(server.Close)
 	f.URL = server.URL
-	if f.Client, err = client.New(server.URL); err != nil {
+	f.Client, err = client.New(server.URL)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(f.Close)
@@ -176,7 +179,9 @@ func (f *Fixture) Shop(t Reporter) {
 	t.Helper()
 	started := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	f.Put(t, func(tx *state.Tx) {
-		state.Services.Put(tx, "shop", core.Service{Format: 1, Name: "shop", Count: 2, Revision: 2, Active: 1, Revisions: 2, Rollouts: 2})
+		state.Services.Put(tx, "shop", core.Service{
+			Format: 1, Name: "shop", Count: 2, Revision: 2, Active: 1, Revisions: 2, Rollouts: 2,
+		})
 		for n := 1; n <= 2; n++ {
 			spec := core.Spec{Env: map[string]string{"BANNER": strings.Repeat("x", n)}, Compute: core.Compute{Driver: "process"}}
 			state.Revisions.Put(tx, core.RevisionID("shop", n), core.Revision{Format: 1, Service: "shop", Number: n, Spec: spec})
@@ -186,16 +191,27 @@ func (f *Fixture) Shop(t Reporter) {
 			})
 		}
 		for id, revision := range map[string]int{"shop-a": 1, "shop-b": 1, "shop-c": 2, "shop-d": 2} {
-			state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: "shop", Revision: revision, Node: "n1", Desired: core.DesiredRun})
-			status := core.InstanceStatus{Format: 1, ID: id, Service: "shop", Node: "n1", Phase: core.InstanceRunning, Healthy: id != "shop-d"}
+			state.Instances.Put(tx, id, core.Instance{
+				Format: 1, ID: id, Service: "shop", Revision: revision, Node: "n1", Desired: core.DesiredRun,
+			})
+			status := core.InstanceStatus{
+				Format: 1, ID: id, Service: "shop", Node: "n1", Phase: core.InstanceRunning, Healthy: id != "shop-d",
+			}
 			if id == "shop-d" {
 				status.Unhealthy = "GET /healthz: 503 Service Unavailable"
 			}
 			state.InstanceStatuses.Put(tx, id, status)
 		}
-		state.Routes.Put(tx, "shop", core.Route{Format: 1, Name: "shop", Service: "shop", Generation: 7, Spec: core.RouteSpec{Name: "shop", Driver: "proxy"}})
-		state.RouteStatuses.Put(tx, "shop@n1/local", core.RouteStatus{Format: 1, Route: "shop", Node: "n1", Target: "local", Generation: 6})
-		state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true}}})
+		state.Routes.Put(tx, "shop", core.Route{
+			Format: 1, Name: "shop", Service: "shop", Generation: 7, Spec: core.RouteSpec{Name: "shop", Driver: "proxy"},
+		})
+		state.RouteStatuses.Put(tx, "shop@n1/local", core.RouteStatus{
+			Format: 1, Route: "shop", Node: "n1", Target: "local", Generation: 6,
+		})
+		state.Nodes.Put(tx, "n1", core.Node{
+			Format: 1, Name: "n1",
+			Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true}},
+		})
 	})
 }
 

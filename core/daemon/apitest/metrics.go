@@ -10,7 +10,10 @@ import (
 
 // queryMetrics answers "load" with two series over the whole window, "none" with nothing, and refuses all else.
 func queryMetrics(_ context.Context, q core.MetricsQuery) (core.MetricsAnswer, error) {
-	answer := core.MetricsAnswer{Status: core.MetricsNoData, Node: "n1", Target: "instar/local", From: q.At.Add(-q.Window), To: q.At, Series: []core.MetricsSeries{}}
+	answer := core.MetricsAnswer{
+		Status: core.MetricsNoData, Node: "n1", Target: "instar/local", From: q.At.Add(-q.Window), To: q.At,
+		Series: []core.MetricsSeries{},
+	}
 	if q.Text == "none" {
 		return answer, nil
 	}

@@ -14,7 +14,9 @@ import (
 type scaler struct{ f *Fixture }
 
 // Override implements scaling.Commands.
-func (s scaler) Override(_ context.Context, m core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
+func (s scaler) Override(
+	_ context.Context, m core.Meta, service string, count *int, lasts time.Duration,
+) (core.Applied, error) {
 	if count == nil {
 		return s.f.Ops.call(fmt.Sprintf("pause %s for %s", service, lasts), m)
 	}
@@ -29,16 +31,20 @@ func (s scaler) Resume(_ context.Context, m core.Meta, service string) (core.App
 // Scaling gives the shop automatic scaling. until is the end of a pause; zero: there is none.
 func (f *Fixture) Scaling(t Reporter, until time.Time) {
 	t.Helper()
-	s := core.Scaling{Format: 1, Service: "shop", Since: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), Spec: core.ScaleSpec{
-		Min: 2, Max: 40, Mode: core.ScaleActs, Tolerance: 0.1,
-		Targets: []core.ScaleTarget{
-			{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: 0.7},
-			{Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "sum(queue_depth)"}, Value: 50},
-			{Name: "requests", Measured: core.Measured{Measure: core.MeasureRequests}, Value: 120},
+	s := core.Scaling{
+		Format: 1, Service: "shop", Since: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), Spec: core.ScaleSpec{
+			Min: 2, Max: 40, Mode: core.ScaleActs, Tolerance: 0.1,
+			Targets: []core.ScaleTarget{
+				{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: 0.7},
+				{Name: "queue", Measured: core.Measured{Measure: core.MeasureQuery, Query: "sum(queue_depth)"}, Value: 50},
+				{Name: "requests", Measured: core.Measured{Measure: core.MeasureRequests}, Value: 120},
+			},
+			Out: core.ScalePace{Most: []core.Bound{"4", "100%"}, Every: core.Duration(15 * time.Second)},
+			In: core.ScalePace{
+				Window: core.Duration(5 * time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second),
+			},
 		},
-		Out: core.ScalePace{Most: []core.Bound{"4", "100%"}, Every: core.Duration(15 * time.Second)},
-		In:  core.ScalePace{Window: core.Duration(5 * time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second)},
-	}}
+	}
 	if !until.IsZero() {
 		s.Override = &core.ScaleOverride{Since: until.Add(-time.Hour), Until: until, By: "local:ann", Reason: "load test"}
 	}
@@ -54,14 +60,18 @@ func (s scaler) Explain(_ context.Context, service string) (core.ScaleDecision, 
 	}
 	svc, _ := state.Services.Get(v, service)
 	now := time.Now()
-	return scale.Decide(&scale.Input{Scaling: scaling, At: now, Count: svc.Count, Samples: []scale.Sample{{At: now, Readings: []scale.Reading{
-		{Load: 0.9, Instances: svc.Count}, {Failure: "no answer within 3s"}, {Load: 731, Instances: svc.Count},
-	}}}}), nil
+	return scale.Decide(&scale.Input{
+		Scaling: scaling, At: now, Count: svc.Count, Samples: []scale.Sample{{At: now, Readings: []scale.Reading{
+			{Load: 0.9, Instances: svc.Count}, {Failure: "no answer within 3s"}, {Load: 731, Instances: svc.Count},
+		}}},
+	}), nil
 }
 
 // Simulate returns half an hour in which the load triples for ten minutes. For more than an hour, the data comes from a
 // metrics target.
-func (scaler) Simulate(_ context.Context, _ string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+func (scaler) Simulate(
+	_ context.Context, _ string, spec *core.ScaleSpec, since time.Duration,
+) (scale.Simulation, error) {
 	begin := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	var recorded []scale.Recorded
 	for at := time.Duration(0); at < 30*time.Minute; at += scale.Tick {

@@ -41,7 +41,9 @@ func (f *Fixture) Secure(t testing.TB) Secured {
 	f.Put(t, func(tx *state.Tx) {
 		state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: 1, CA: []string{authority.PEM()}})
 	})
-	f.API.SignClient = func(_ context.Context, csr []byte, token string, lifetime time.Duration) (string, time.Time, error) {
+	f.API.SignClient = func(
+		_ context.Context, csr []byte, token string, lifetime time.Duration,
+	) (string, time.Time, error) {
 		issued, err := authority.SignClient(csr, token, time.Now(), lifetime)
 		return issued.PEM, issued.NotAfter, err
 	}

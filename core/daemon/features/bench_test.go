@@ -119,7 +119,9 @@ func answer(tx *state.Tx, c state.Change) {
 		switch {
 		case !ok:
 		case inst.Desired == core.DesiredDestroy && s.Phase != core.InstanceGone:
-			state.InstanceStatuses.Put(tx, c.ID, core.InstanceStatus{Format: core.Format, ID: c.ID, Service: inst.Service, Node: "n1", Phase: core.InstanceGone})
+			state.InstanceStatuses.Put(tx, c.ID, core.InstanceStatus{
+				Format: core.Format, ID: c.ID, Service: inst.Service, Node: "n1", Phase: core.InstanceGone,
+			})
 		case inst.Desired == core.DesiredDrain:
 			for name := range state.Routes.By(tx, state.ByService, inst.Service) {
 				carryQuickly(tx, name)
@@ -141,7 +143,10 @@ func carryQuickly(tx *state.Tx, name string) {
 	if !ok {
 		return
 	}
-	s := core.RouteStatus{Format: core.Format, Route: name, Node: "n1", Driver: "proxy", Target: "local", Generation: route.Generation, Removed: route.Removed}
+	s := core.RouteStatus{
+		Format: core.Format, Route: name, Node: "n1", Driver: "proxy", Target: "local", Generation: route.Generation,
+		Removed: route.Removed,
+	}
 	if tx.Size() > 0 {
 		if old, _ := state.RouteStatuses.Get(tx, id); old.Generation == s.Generation && len(old.Quiet) > 0 {
 			return // once for a batch

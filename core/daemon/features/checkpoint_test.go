@@ -31,13 +31,15 @@ func TestBackToACheckpoint(t *testing.T) {
 		w.must(err)
 		w.until("paper gone", func(v *state.View) bool { return state.Services.Seq(v, "paper") == 0 })
 
-		plan, err := w.checkpoints.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), core.Point{Checkpoint: "good"})
+		plan, err := w.checkpoints.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore),
+			core.Point{Checkpoint: "good"})
 		w.must(err)
 		actions := map[string]core.Action{}
 		for _, sp := range plan.Plan.Services {
 			actions[sp.Service] = sp.Action
 		}
-		if actions["shop"] != core.ActionReturn || actions["paper"] != core.ActionCreate || actions["gallery"] != core.ActionNone {
+		if actions["shop"] != core.ActionReturn || actions["paper"] != core.ActionCreate ||
+			actions["gallery"] != core.ActionNone {
 			t.Errorf("planned %v", actions)
 		}
 		if !slices.Equal(plan.Newer, []string{"latest"}) || plan.Seq != good.Seq {
@@ -47,7 +49,8 @@ func TestBackToACheckpoint(t *testing.T) {
 		if w.state.View().Seq() != before {
 			t.Error("planning has written")
 		}
-		back, err := w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Time: then}, checkpoint.ReturnOptions{DeleteNewer: true})
+		back, err := w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Time: then},
+			checkpoint.ReturnOptions{DeleteNewer: true})
 		w.must(err)
 		if len(back.Rollouts) != 2 {
 			t.Errorf("rollouts %v", back.Rollouts)
@@ -80,7 +83,8 @@ func TestPointsThatAreNone(t *testing.T) {
 			{"nothing", core.Point{}, core.CodeInvalid},
 		}
 		for _, tt := range tests {
-			if _, err := w.checkpoints.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore), tt.at); core.CodeOf(err) != tt.code {
+			if _, err := w.checkpoints.PlanReturn(w.ctx, core.Meta{}.WithVerb(core.VerbCheckpointRestore),
+				tt.at); core.CodeOf(err) != tt.code {
 				t.Errorf("%s: %v, want %s", tt.name, err, tt.code)
 			}
 		}

@@ -117,8 +117,8 @@ func (w *world) enough(v *state.View, least int) bool {
 	return n >= least
 }
 
-// The controller stops before and after each of its transactions, and another one takes over. The result is the same, no
-// instance is created twice, and every instance has a record.
+// The controller stops before and after each of its transactions, and another one takes over. The result is the same,
+// no instance is created twice, and every instance has a record.
 func TestControllerKilledAtEveryTransaction(t *testing.T) { killedAtEveryTransaction(t, story) }
 
 func TestControllerKilledAtEveryTransactionOfRollingRollouts(t *testing.T) {

@@ -154,9 +154,11 @@ func byRequests(most int) core.ScaleSpec {
 	second := core.Duration(time.Second)
 	return core.ScaleSpec{
 		Min: 2, Max: most, Mode: core.ScaleActs, Tolerance: 0.1,
-		Targets: []core.ScaleTarget{{Name: "requests", Measured: core.Measured{Measure: core.MeasureRequests}, Value: target}},
-		Out:     core.ScalePace{Most: []core.Bound{"4", "100%"}, Every: 15 * second},
-		In:      core.ScalePace{Window: 300 * second, Most: []core.Bound{"100%"}, Every: 15 * second},
+		Targets: []core.ScaleTarget{
+			{Name: "requests", Measured: core.Measured{Measure: core.MeasureRequests}, Value: target},
+		},
+		Out: core.ScalePace{Most: []core.Bound{"4", "100%"}, Every: 15 * second},
+		In:  core.ScalePace{Window: 300 * second, Most: []core.Bound{"100%"}, Every: 15 * second},
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// A task before the first start waits for depends_on as the instances do, whichever service the transaction writes first.
+// A task before the first start waits for depends_on as the instances do, whichever service the transaction writes
+// first.
 func TestTaskWaitsForDependencies(t *testing.T) {
 	for _, name := range []string{"app", "website"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -24,7 +24,9 @@ func TestDrainVerb(t *testing.T) {
 			state.Nodes.Put(tx, "alone", core.Node{Format: core.Format, Name: "alone"})
 			state.Services.Put(tx, "web", core.Service{Format: core.Format, Name: "web"})
 			for id, target := range map[string]string{"web-a": "local", "web-b": "local", "web-c": "eu"} {
-				inst := core.Instance{Format: core.Format, ID: id, Service: "web", Node: "n2", Driver: "ec2", Target: target, Desired: core.DesiredDrain}
+				inst := core.Instance{
+					Format: core.Format, ID: id, Service: "web", Node: "n2", Driver: "ec2", Target: target, Desired: core.DesiredDrain,
+				}
 				if id == "web-a" {
 					inst.Desired = core.DesiredRun
 				}
@@ -48,13 +50,15 @@ func TestDrainVerb(t *testing.T) {
 			t.Errorf("%+v", m.Drain)
 		}
 		v, err := nodes.Drained(c.state.View(), "n2", time.Now())
-		if err != nil || v.Done || len(v.Left) != 1 || v.Left[0].Service != "web" || v.Left[0].Instances != 2 || v.Left[0].Ending != 1 {
+		if err != nil || v.Done || len(v.Left) != 1 || v.Left[0].Service != "web" || v.Left[0].Instances != 2 ||
+			v.Left[0].Ending != 1 {
 			t.Errorf("%+v, %v", v, err)
 		}
 		if v, err := nodes.Drained(c.state.View(), "n1", time.Now()); err != nil || v.Done || v.Drain != nil {
 			t.Errorf("%+v, %v", v, err)
 		}
-		if _, err := nodes.Drained(c.state.View(), "n9", time.Now()); !core.IsNotFound(err) || !strings.Contains(err.Error(), "n9") {
+		if _, err := nodes.Drained(c.state.View(), "n9", time.Now()); !core.IsNotFound(err) ||
+			!strings.Contains(err.Error(), "n9") {
 			t.Error(err)
 		}
 		if _, err := ops.DrainNode(t.Context(), meta, "n2", true); err != nil {

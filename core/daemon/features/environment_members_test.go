@@ -13,7 +13,8 @@ import (
 // openMarket applies the services as the environment market, and waits until they serve.
 func (w *world) openMarket(services []core.Declared) {
 	w.t.Helper()
-	_, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: services, Environments: []core.DeclaredEnvironment{{Name: "market", Services: market}}}, nil)
+	_, err := w.ops.Apply(w.ctx, ann(),
+		core.Set{Services: services, Environments: []core.DeclaredEnvironment{{Name: "market", Services: market}}}, nil)
 	w.must(err)
 	w.serves(1, 1, 1)
 }
@@ -34,7 +35,8 @@ func TestDependencyThroughAnOutsideService(t *testing.T) {
 		services := append(versions(1, 1, 1), calling("cache", 1))
 		services[2].Spec.DependsOn, services[3].Spec.DependsOn = []string{"cache"}, []string{"api"}
 		set := core.Set{Services: services, Environments: []core.DeclaredEnvironment{{Name: "market", Services: market}}}
-		if _, err := w.ops.Apply(w.ctx, ann(), set, nil); err == nil || !strings.Contains(err.Error(), `waits for service "cache", which waits for service "api"`) {
+		if _, err := w.ops.Apply(w.ctx, ann(), set, nil); err == nil ||
+			!strings.Contains(err.Error(), `waits for service "cache", which waits for service "api"`) {
 			t.Fatalf("the apply returns %v", err)
 		}
 		w.openMarket(versions(1, 1, 1))
@@ -85,7 +87,8 @@ func TestServiceLeavesItsEnvironment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.openMarket(versions(1, 1, 1))
-		_, err := w.ops.Apply(w.ctx, ann(), core.Set{Environments: []core.DeclaredEnvironment{{Name: "market", Services: []string{"api", "search"}}}}, nil)
+		_, err := w.ops.Apply(w.ctx, ann(),
+			core.Set{Environments: []core.DeclaredEnvironment{{Name: "market", Services: []string{"api", "search"}}}}, nil)
 		w.must(err)
 		w.until("web calls the revision of api that serves", func(v *state.View) bool { return pin(v, "web", "api") == 0 })
 	})
@@ -102,7 +105,8 @@ func TestCopyReplacesNoOtherService(t *testing.T) {
 	})
 }
 
-// A service that has scaled to zero gets an instance when it must call a new revision, because the new revisions of its callers need it.
+// A service that has scaled to zero gets an instance when it must call a new revision, because the new revisions of its
+// callers need it.
 func TestIdleServiceInAnEnvironment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -55,8 +55,10 @@ func (w *world) together(what string, is func(v *state.View) bool) {
 	w.t.Helper()
 	w.until(what, func(v *state.View) bool {
 		now := active(v)
-		if api, search := pin(v, "web", "api"), pin(v, "api", "search"); now[2] != 0 && api != now[0] || now[0] != 0 && search != now[1] {
-			w.t.Fatalf("revisions %v of %v serve, and web calls revision %d of api, api revision %d of search", now, market, api, search)
+		if api, search := pin(v, "web", "api"), pin(v, "api", "search"); now[2] != 0 && api != now[0] ||
+			now[0] != 0 && search != now[1] {
+			w.t.Fatalf("revisions %v of %v serve, and web calls revision %d of api, api revision %d of search",
+				now, market, api, search)
 		}
 		return is(v)
 	})
@@ -66,14 +68,16 @@ func (w *world) together(what string, is func(v *state.View) bool) {
 func (w *world) serves(api, search, web int) {
 	w.t.Helper()
 	want := []int{api, search, web}
-	w.together("the revisions "+strings.Join(market, ", "), func(v *state.View) bool { return slices.Equal(active(v), want) })
+	w.together("the revisions "+strings.Join(market, ", "), func(v *state.View) bool {
+		return slices.Equal(active(v), want)
+	})
 	for i, name := range market {
 		w.rest(name, want[i], 2)
 	}
 }
 
-// environmentStory is what happens to an environment: a first deploy, one in which only one service is declared anew, one that fails, one that
-// rolls back in its bake, a rollback by an operator, and the end.
+// environmentStory is what happens to an environment: a first deploy, one in which only one service is declared anew,
+// one that fails, one that rolls back in its bake, a rollback by an operator, and the end.
 func environmentStory(w *world) string {
 	_, err := w.ops.Apply(w.ctx, ann(), core.Set{
 		Services: versions(1, 1, 1), Environments: []core.DeclaredEnvironment{{Name: "market", Services: market}},
@@ -165,7 +169,8 @@ func TestWarmEnvironmentIsBackInOneTransaction(t *testing.T) {
 		if back != 3 {
 			t.Errorf("%d of 3 services are back in the transaction of the command", back)
 		}
-		if _, err := w.ops.Rollback(w.ctx, ann(), "web", 0); err != nil && !strings.Contains(err.Error(), "switches together") {
+		if _, err := w.ops.Rollback(w.ctx, ann(), "web", 0); err != nil &&
+			!strings.Contains(err.Error(), "switches together") {
 			t.Errorf("rollback of one service: %v", err)
 		}
 		again, err := w.ops.RollbackEnvironment(w.ctx, ann(), "market")
@@ -186,7 +191,9 @@ func TestCopyOfAnEnvironment(t *testing.T) {
 		}, nil)
 		w.must(err)
 		w.serves(1, 1, 1)
-		_, err = w.ops.CopyEnvironment(w.ctx, ann(), "market", core.EnvironmentCopy{As: "review-42", TTL: core.Duration(3 * time.Hour)})
+		_, err = w.ops.CopyEnvironment(w.ctx, ann(), "market", core.EnvironmentCopy{
+			As: "review-42", TTL: core.Duration(3 * time.Hour),
+		})
 		w.must(err)
 		w.rest("review-42-web", 1, 1)
 		v := w.state.View()
@@ -197,12 +204,14 @@ func TestCopyOfAnEnvironment(t *testing.T) {
 		if r := rev.Spec.Routes[0]; r.Name != "review-42-web" || r.Host != "review-42.web.example" {
 			t.Errorf("the route of the copy is %s at %s", r.Name, r.Host)
 		}
-		if w.serves(1, 1, 1); t.Failed() {
+		w.serves(1, 1, 1)
+		if t.Failed() {
 			return
 		}
 		<-time.After(3 * time.Hour)
 		w.until("the copy is gone", func(v *state.View) bool {
-			return state.Environments.Seq(v, "review-42") == 0 && state.Services.Seq(v, "review-42-web") == 0 && state.Services.Seq(v, "review-42-search") == 0
+			return state.Environments.Seq(v, "review-42") == 0 && state.Services.Seq(v, "review-42-web") == 0 &&
+				state.Services.Seq(v, "review-42-search") == 0
 		})
 		w.serves(1, 1, 1)
 	})

@@ -36,8 +36,8 @@ func (r *replica) Changes(ctx context.Context, after uint64) iter.Seq2[core.Reco
 	}
 }
 
-// Two leaders are active at the same time, and the second one gets all changes too late. Their decisions conflict or are
-// the same. No instance is created that a single leader would not have created, and the result is the same.
+// Two leaders are active at the same time, and the second one gets all changes too late. Their decisions conflict or
+// are the same. No instance is created that a single leader would not have created, and the result is the same.
 func TestTwoLeadersAtOnce(t *testing.T) {
 	want, made := "", 0
 	synctest.Test(t, func(t *testing.T) {
@@ -45,7 +45,9 @@ func TestTwoLeadersAtOnce(t *testing.T) {
 		want = story(w)
 		made = len(w.made)
 	})
-	for _, lag := range []time.Duration{time.Microsecond, 10 * time.Millisecond, 150 * time.Millisecond, 900 * time.Millisecond} {
+	for _, lag := range []time.Duration{
+		time.Microsecond, 10 * time.Millisecond, 150 * time.Millisecond, 900 * time.Millisecond,
+	} {
 		t.Run(lag.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)

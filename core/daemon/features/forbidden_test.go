@@ -64,7 +64,8 @@ func TestFindingDuringARollout(t *testing.T) {
 		}},
 		"with an exception": {serves: 2, story: func(w *world) {
 			w.awaitsApproval(version("shop", 2, 3))
-			_, err := w.policies.Except(w.ctx, core.Meta{Principal: "local:ann", Verb: "test", Reason: "no fix yet"}, "clean", "shop", time.Hour)
+			_, err := w.policies.Except(w.ctx, core.Meta{Principal: "local:ann", Verb: "test", Reason: "no fix yet"},
+				"clean", "shop", time.Hour)
 			w.must(err)
 			w.findIn("shop-2.tar.gz")
 			w.approveShop()

@@ -32,7 +32,8 @@ func TestRollingWaitsForTheLevel(t *testing.T) {
 			_, applied := w.ops.Apply(w.ctx, ann(), set, nil)
 			for _, err := range []error{planned, applied} {
 				e, _ := core.AsError(err)
-				if core.CodeOf(err) != core.CodeUnsupported || !strings.Contains(e.Message, `the strategy "rolling" needs stored formats of level 2`) || !strings.Contains(e.Hint, hint) {
+				if core.CodeOf(err) != core.CodeUnsupported || !strings.Contains(e.Message,
+					`the strategy "rolling" needs stored formats of level 2`) || !strings.Contains(e.Hint, hint) {
 					t.Errorf("%v: %+v", err, e)
 				}
 			}
@@ -53,7 +54,8 @@ func TestRollingWaitsForTheLevel(t *testing.T) {
 func rolling(v, count int) core.Declared {
 	d := version("shop", v, count)
 	d.Spec.Rollout = core.RolloutSpec{
-		Strategy: core.StrategyRolling, Bake: core.Duration(time.Second), ProgressDeadline: d.Spec.Rollout.ProgressDeadline, MaxSurge: "1", MaxUnavailable: "0",
+		Strategy: core.StrategyRolling, Bake: core.Duration(time.Second),
+		ProgressDeadline: d.Spec.Rollout.ProgressDeadline, MaxSurge: "1", MaxUnavailable: "0",
 	}
 	return d
 }

@@ -32,7 +32,10 @@ type beats struct {
 }
 
 func newBeats() *beats {
-	return &beats{silent: map[string]time.Time{}, back: map[string]time.Time{}, last: map[string]heartbeat.Beat{}, never: map[string]bool{}}
+	return &beats{
+		silent: map[string]time.Time{}, back: map[string]time.Time{}, last: map[string]heartbeat.Beat{},
+		never: map[string]bool{},
+	}
 }
 
 func (b *beats) Lead(ctx context.Context) { <-ctx.Done() }
@@ -93,7 +96,9 @@ func newCluster(t *testing.T, shared bool, nodes ...string) *cluster {
 		for _, name := range nodes {
 			n := core.Node{Format: core.Format, Name: name}
 			if shared {
-				n.Targets = []core.Target{{Kind: core.DriverCompute, Driver: "ec2", Name: "eu", Scope: core.ScopeCluster, Healthy: true}}
+				n.Targets = []core.Target{
+					{Kind: core.DriverCompute, Driver: "ec2", Name: "eu", Scope: core.ScopeCluster, Healthy: true},
+				}
 			}
 			state.Nodes.Put(tx, name, n)
 			state.Members.Put(tx, name, core.Member{Format: core.Format, Name: name, State: core.MemberActive})
@@ -118,7 +123,8 @@ func (c *cluster) lead() {
 
 func (c *cluster) write(fn func(tx *state.Tx)) {
 	c.t.Helper()
-	_, err := c.state.Update(c.t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { fn(tx); return nil })
+	_, err := c.state.Update(c.t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { fn(tx); return nil })
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -191,7 +197,9 @@ func TestGraceIsTheClusters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, false, "n1", "n2", "n3")
 		c.write(func(tx *state.Tx) {
-			state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: core.Format, NodeGrace: core.Duration(5 * time.Second)})
+			state.Clusters.Put(tx, core.ClusterObject, core.Cluster{
+				Format: core.Format, NodeGrace: core.Duration(5 * time.Second),
+			})
 		})
 		c.beats.away("n3")
 		c.after(5500 * time.Millisecond)
@@ -314,7 +322,9 @@ func (c *cluster) instances(holder string, n int) {
 	c.write(func(tx *state.Tx) {
 		for i := range n {
 			id := fmt.Sprintf("web-%05d", i)
-			state.Instances.Put(tx, id, core.Instance{Format: core.Format, ID: id, Service: "web", Node: holder, Driver: "ec2", Target: "eu", Desired: core.DesiredRun})
+			state.Instances.Put(tx, id, core.Instance{
+				Format: core.Format, ID: id, Service: "web", Node: holder, Driver: "ec2", Target: "eu", Desired: core.DesiredRun,
+			})
 		}
 	})
 }

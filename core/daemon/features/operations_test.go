@@ -25,33 +25,39 @@ func TestPlan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		p := w.planned(version("shop", 1, 3))
-		if p.Action != core.ActionCreate || p.Seq != 0 || p.From != 0 || p.To != 1 || p.Creates != 3 || p.Strategy != core.StrategyBlueGreen || len(p.Diff) == 0 {
+		if p.Action != core.ActionCreate || p.Seq != 0 || p.From != 0 || p.To != 1 || p.Creates != 3 ||
+			p.Strategy != core.StrategyBlueGreen || len(p.Diff) == 0 {
 			t.Errorf("create: %+v", p)
 		}
 		w.apply(version("shop", 1, 3))
 		w.rest("shop", 1, 3)
 		seq := state.Services.Seq(w.state.View(), "shop")
 
-		if p = w.planned(version("shop", 1, 3)); p.Action != core.ActionNone || p.Seq != seq || p.Creates != 0 || len(p.Diff)+len(p.Replaces) != 0 {
+		p = w.planned(version("shop", 1, 3))
+		if p.Action != core.ActionNone || p.Seq != seq || p.Creates != 0 || len(p.Diff)+len(p.Replaces) != 0 {
 			t.Errorf("none: %+v", p)
 		}
-		if p = w.planned(version("shop", 1, 5)); p.Action != core.ActionScale || p.Creates != 2 || p.From != 1 || p.To != 1 || p.Count != 5 {
+		p = w.planned(version("shop", 1, 5))
+		if p.Action != core.ActionScale || p.Creates != 2 || p.From != 1 || p.To != 1 || p.Count != 5 {
 			t.Errorf("scale: %+v", p)
 		}
 		p = w.planned(version("shop", 2, 4))
-		if p.Action != core.ActionUpdate || p.From != 1 || p.To != 2 || p.Creates != 4 || strings.Join(p.Replaces, " ") != strings.Join(w.instances(), " ") {
+		if p.Action != core.ActionUpdate || p.From != 1 || p.To != 2 || p.Creates != 4 ||
+			strings.Join(p.Replaces, " ") != strings.Join(w.instances(), " ") {
 			t.Errorf("update: %+v", p)
 		}
 		paths := map[string]core.Diff{}
 		for _, d := range p.Diff {
 			paths[d.Path] = d
 		}
-		if d := paths["artifact.source"]; !strings.Contains(d.Old, "shop-1.tar.gz") || !strings.Contains(d.New, "shop-2.tar.gz") || paths["artifact.digest"].New == "" {
+		if d := paths["artifact.source"]; !strings.Contains(d.Old, "shop-1.tar.gz") ||
+			!strings.Contains(d.New, "shop-2.tar.gz") || paths["artifact.digest"].New == "" {
 			t.Errorf("diff: %+v", p.Diff)
 		}
 		w.apply(version("shop", 2, 3))
 		w.phase("shop/2", core.RolloutRetiring)
-		if p = w.planned(version("shop", 1, 3)); p.Action != core.ActionReturn || p.To != 1 || p.Creates != 0 || len(p.Replaces) != 3 {
+		p = w.planned(version("shop", 1, 3))
+		if p.Action != core.ActionReturn || p.To != 1 || p.Creates != 0 || len(p.Replaces) != 3 {
 			t.Errorf("return: %+v", p)
 		}
 		if got := w.store.Seq(); w.planned(version("shop", 3, 1)).To != 3 || w.store.Seq() != got {
@@ -125,7 +131,8 @@ func TestDefaultsWaitForTheOldestDriver(t *testing.T) {
 					if d.Node != "n1" {
 						continue
 					}
-					if d.Workload = nil; !old {
+					d.Workload = nil
+					if !old {
 						d.Workload = []core.Attribute{{Name: "added", Type: []byte(`"bool"`), Default: []byte("false")}}
 					}
 					d.Node = node
@@ -192,7 +199,8 @@ func TestRequestIDsMakeVerbsHappenOnce(t *testing.T) {
 		_, err = w.ops.Delete(w.ctx, meta("d"), "shop")
 		w.must(err)
 		w.until("nothing left", func(v *state.View) bool { return state.Services.Seq(v, "shop") == 0 })
-		if again, err = w.ops.Delete(w.ctx, meta("d"), "shop"); err != nil || !again.Receipt.Replayed {
+		again, err = w.ops.Delete(w.ctx, meta("d"), "shop")
+		if err != nil || !again.Receipt.Replayed {
 			t.Errorf("%+v, %v", again, err)
 		}
 	})
@@ -205,7 +213,8 @@ func TestSetsAreAppliedAsOne(t *testing.T) {
 		broken.Spec.Artifact.Source = "missing.tar.gz"
 		_, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: []core.Declared{version("shop", 1, 1), broken}}, nil)
 		e, ok := core.AsError(err)
-		if !ok || e.Code != core.CodeNotFound || e.Hint != "build it first" || err.Error() != `service "basket", artifact "missing.tar.gz": there is no file missing.tar.gz` {
+		if !ok || e.Code != core.CodeNotFound || e.Hint != "build it first" ||
+			err.Error() != `service "basket", artifact "missing.tar.gz": there is no file missing.tar.gz` {
 			t.Errorf("%v", err)
 		}
 		if state.Services.Seq(w.state.View(), "shop") != 0 {
@@ -213,7 +222,8 @@ func TestSetsAreAppliedAsOne(t *testing.T) {
 		}
 		applied := w.apply(version("shop", 1, 1), version("basket", 1, 1))
 		a, _ := state.Rollouts.Get(w.state.View(), "shop/1")
-		if len(applied.Rollouts) != 2 || state.Rollouts.Seq(w.state.View(), "basket/1") != state.Rollouts.Seq(w.state.View(), a.ID()) {
+		if len(applied.Rollouts) != 2 ||
+			state.Rollouts.Seq(w.state.View(), "basket/1") != state.Rollouts.Seq(w.state.View(), a.ID()) {
 			t.Errorf("%+v", applied)
 		}
 		w.rest("shop", 1, 1)
@@ -292,10 +302,12 @@ func TestConflictsBetweenServices(t *testing.T) {
 			edit func(r *core.RouteSpec)
 			want string
 		}{
-			"same name":      {func(r *core.RouteSpec) { r.Name = "shop" }, `service "shop" has a route with this name`},
-			"same requests":  {func(r *core.RouteSpec) { r.Listen = ":8004" }, "both match the same requests on :8004"},
-			"other protocol": {func(r *core.RouteSpec) { r.Listen, r.Protocol = ":8004", core.ProtocolTCP }, "which only http routes can share"},
-			"overlapping":    {func(r *core.RouteSpec) { r.Listen = "127.0.0.1:8004" }, "overlap"},
+			"same name":     {func(r *core.RouteSpec) { r.Name = "shop" }, `service "shop" has a route with this name`},
+			"same requests": {func(r *core.RouteSpec) { r.Listen = ":8004" }, "both match the same requests on :8004"},
+			"other protocol": {
+				func(r *core.RouteSpec) { r.Listen, r.Protocol = ":8004", core.ProtocolTCP }, "which only http routes can share",
+			},
+			"overlapping": {func(r *core.RouteSpec) { r.Listen = "127.0.0.1:8004" }, "overlap"},
 			"tls beside no tls": {func(r *core.RouteSpec) {
 				r.Listen, r.Host, r.TLS = ":8004", "a.example", &core.TLS{Certificate: "c", Key: "k"}
 			}, "must have tls, or none"},
@@ -304,7 +316,8 @@ func TestConflictsBetweenServices(t *testing.T) {
 			tt.edit(&d.Spec.Routes[0])
 			_, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: []core.Declared{d}}, nil)
 			e, ok := core.AsError(err)
-			if !ok || e.Code != core.CodeConflict || !strings.Contains(e.Message, tt.want) || !strings.Contains(e.Message, `"shop"`) || e.Hint == "" || e.Object == "" {
+			if !ok || e.Code != core.CodeConflict || !strings.Contains(e.Message, tt.want) ||
+				!strings.Contains(e.Message, `"shop"`) || e.Hint == "" || e.Object == "" {
 				t.Errorf("%s: %+v", name, err)
 			}
 			if _, err := w.ops.Plan(w.ctx, core.Meta{}, core.Set{Services: []core.Declared{d}}); !core.IsConflict(err) {
@@ -359,11 +372,26 @@ func TestRefusedOperations(t *testing.T) {
 			err  error
 			code core.Code
 		}{
-			"unknown service":  {call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Rollback(ctx, m, "x", 0) }), core.CodeNotFound},
-			"unknown revision": {call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Rollback(ctx, m, "shop", 9) }), core.CodeNotFound},
-			"unknown rollout":  {call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Abort(ctx, m, "shop/9") }), core.CodeNotFound},
-			"no service in id": {call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Abort(ctx, m, "") }), core.CodeNotFound},
-			"ended rollout":    {call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Abort(ctx, m, "shop/1") }), core.CodeConflict},
+			"unknown service": {
+				call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Rollback(ctx, m, "x", 0) }),
+				core.CodeNotFound,
+			},
+			"unknown revision": {
+				call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Rollback(ctx, m, "shop", 9) }),
+				core.CodeNotFound,
+			},
+			"unknown rollout": {
+				call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Abort(ctx, m, "shop/9") }),
+				core.CodeNotFound,
+			},
+			"no service in id": {
+				call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Abort(ctx, m, "") }),
+				core.CodeNotFound,
+			},
+			"ended rollout": {
+				call(func(ctx context.Context, m core.Meta) (core.Applied, error) { return w.ops.Abort(ctx, m, "shop/1") }),
+				core.CodeConflict,
+			},
 			"unknown instance": {call(func(ctx context.Context, m core.Meta) (core.Applied, error) {
 				return w.ops.ReplaceInstance(ctx, m, "x")
 			}), core.CodeNotFound},
@@ -387,7 +415,8 @@ func TestRefusedOperations(t *testing.T) {
 		if _, err := w.ops.ReplaceInstance(w.ctx, ann(), id); !core.IsConflict(err) {
 			t.Errorf("replace one that goes: %v", err)
 		}
-		if _, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: []core.Declared{version("shop", 2, 1)}}, nil); !core.IsConflict(err) || !strings.Contains(err.Error(), "being deleted") {
+		if _, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: []core.Declared{version("shop", 2, 1)}},
+			nil); !core.IsConflict(err) || !strings.Contains(err.Error(), "being deleted") {
 			t.Errorf("apply to one that goes: %v", err)
 		}
 		if a, err := w.ops.Delete(w.ctx, ann(), "shop"); err != nil || a.Receipt.Seq != 0 {

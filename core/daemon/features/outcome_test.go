@@ -64,7 +64,8 @@ func TestRollbacksAtATimeAreOne(t *testing.T) {
 		w := newWorld(t)
 		for v := 1; v <= 3; v++ {
 			w.apply(version("shop", v, 2))
-			w.phase(fmt.Sprintf("shop/%d", v), map[bool]core.RolloutPhase{true: core.RolloutSucceeded, false: core.RolloutRetiring}[v == 1])
+			w.phase(fmt.Sprintf("shop/%d", v),
+				map[bool]core.RolloutPhase{true: core.RolloutSucceeded, false: core.RolloutRetiring}[v == 1])
 		}
 		var group sync.WaitGroup
 		for range 8 {

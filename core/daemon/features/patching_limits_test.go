@@ -90,13 +90,15 @@ func TestRefusedServicesDoNotHoldMaxAgeBack(t *testing.T) {
 	})
 }
 
-// A finding without a severity is patched as a medium one. After a return to a checkpoint, the replacement does not come back by itself.
+// A finding without a severity is patched as a medium one. After a return to a checkpoint, the replacement does not
+// come back by itself.
 func TestAutomaticPatchOfUnknownSeverityAndItsUndoing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := patchesOf(newWorld(t))
 		shop, other := version("shop", 1, 1), version("other", 1, 1)
 		shop.Patch = &core.PatchSpec{Auto: core.AdvisoryMedium}
-		other.Spec.Artifact, other.Patch = shop.Spec.Artifact, &core.PatchSpec{Auto: core.AdvisoryHigh} // the artifact stays in use, and is not blocked
+		// the artifact stays in use, and is not blocked
+		other.Spec.Artifact, other.Patch = shop.Spec.Artifact, &core.PatchSpec{Auto: core.AdvisoryHigh}
 		p.apply(shop, other)
 		p.rest("shop", 1, 1)
 		p.rest("other", 1, 1)
@@ -106,7 +108,8 @@ func TestAutomaticPatchOfUnknownSeverityAndItsUndoing(t *testing.T) {
 		p.set(func() { p.rebuilt[source] = "built again" })
 		p.assess(source)
 		p.rest("shop", 2, 1)
-		_, err := p.checkpoints.Return(t.Context(), ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: before}, checkpoint.ReturnOptions{})
+		_, err := p.checkpoints.Return(t.Context(), ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: before},
+			checkpoint.ReturnOptions{})
 		p.must(err)
 		p.rest("shop", 1, 1)
 		<-time.After(65 * time.Minute)

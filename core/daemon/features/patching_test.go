@@ -81,7 +81,8 @@ func TestRepaving(t *testing.T) {
 			t.Errorf("%d revisions: nothing but age has changed", svc.Revisions)
 		}
 		shop.Patch, shop.NoPatch = nil, true
-		if plan, err := p.ops.Plan(t.Context(), ann(), core.Set{Services: []core.Declared{shop}}); err != nil || plan.Services[0].Action != core.ActionScale || len(plan.Services[0].Diff) != 1 {
+		if plan, err := p.ops.Plan(t.Context(), ann(), core.Set{Services: []core.Declared{shop}}); err != nil ||
+			plan.Services[0].Action != core.ActionScale || len(plan.Services[0].Diff) != 1 {
 			t.Errorf("%+v, %v", plan, err)
 		}
 		p.apply(shop)
@@ -107,7 +108,8 @@ func TestRepavingTakesTheNewestArtifact(t *testing.T) {
 			return svc.Active == 2
 		})
 		rev, _ := state.Revisions.Get(p.state.View(), "shop/2")
-		if rev.Spec.Artifact.Digest != core.DigestBytes([]byte("another build")) || rev.Spec.Artifact.Source != shop.Spec.Artifact.Source {
+		if rev.Spec.Artifact.Digest != core.DigestBytes([]byte("another build")) ||
+			rev.Spec.Artifact.Source != shop.Spec.Artifact.Source {
 			t.Errorf("%+v", rev.Spec.Artifact)
 		}
 	})
@@ -123,9 +125,12 @@ func TestFreezeHoldsRepavingBack(t *testing.T) {
 		p.rest("shop", 1, 2)
 		first := p.instances()
 		until := time.Now().Add(10 * time.Minute)
-		freeze := core.DeclaredPolicy{Name: "freeze", Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "freeze", Windows: []core.PolicyWindow{
-			{Name: "audit", From: "2000-01-01 00:00", To: until.UTC().Format("2006-01-02 15:04")},
-		}}}}
+		freeze := core.DeclaredPolicy{
+			Name: "freeze",
+			Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "freeze", Windows: []core.PolicyWindow{
+				{Name: "audit", From: "2000-01-01 00:00", To: until.UTC().Format("2006-01-02 15:04")},
+			}}},
+		}
 		if _, err := p.policies.Apply(t.Context(), ann(), []core.DeclaredPolicy{freeze}, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +142,9 @@ func TestFreezeHoldsRepavingBack(t *testing.T) {
 			}
 		}
 		<-time.After(5 * time.Minute)
-		p.until("they are new", func(*state.View) bool { return p.instances()[0] != first[0] && p.instances()[0] != first[1] })
+		p.until("they are new", func(*state.View) bool {
+			return p.instances()[0] != first[0] && p.instances()[0] != first[1]
+		})
 	})
 }
 
@@ -156,7 +163,9 @@ func (p *patches) assess(source string, found ...core.Vulnerability) {
 }
 
 func vulnerable(id string, severity core.AdvisorySeverity) core.Vulnerability {
-	return core.Vulnerability{ID: id, Package: "openssl", Version: "3.0.1", Type: "deb", Severity: severity, Since: time.Now()}
+	return core.Vulnerability{
+		ID: id, Package: "openssl", Version: "3.0.1", Type: "deb", Severity: severity, Since: time.Now(),
+	}
 }
 
 // patch starts a patch, and waits for its end.
@@ -206,7 +215,8 @@ func TestPatchInWaves(t *testing.T) {
 					rolling++
 				}
 			}
-			if most = max(most, rolling); rolling > 0 && kills < 6 {
+			most = max(most, rolling)
+			if rolling > 0 && kills < 6 {
 				kills++
 				p.set(func() { p.stop() })
 				p.kill()
@@ -226,7 +236,8 @@ func TestPatchInWaves(t *testing.T) {
 		}
 		for _, name := range names {
 			p.rest(name, 2, 2)
-			if blocked, _ := state.Blocked.Get(p.state.View(), core.BillID("process", core.DigestBytes([]byte(name+"-1.tar.gz")))); len(blocked.Vulnerabilities) != 1 {
+			if blocked, _ := state.Blocked.Get(p.state.View(),
+				core.BillID("process", core.DigestBytes([]byte(name+"-1.tar.gz")))); len(blocked.Vulnerabilities) != 1 {
 				t.Errorf("%s can come back: %+v", name, blocked)
 			}
 		}
@@ -246,15 +257,22 @@ func TestPatchRefuses(t *testing.T) {
 			found []core.Vulnerability
 			want  string
 		}{
-			"":     {nil, "no newer version at " + source},
-			"same": {[]core.Vulnerability{vulnerable(critical, core.AdvisoryCritical)}, "the replacement has " + critical + ", too: openssl 3.0.1"},
-			"new":  {[]core.Vulnerability{vulnerable("CVE-2026-0003", core.AdvisoryCritical)}, "new vulnerability CVE-2026-0003 (critical), which is as severe"},
+			"": {nil, "no newer version at " + source},
+			"same": {
+				[]core.Vulnerability{vulnerable(critical, core.AdvisoryCritical)},
+				"the replacement has " + critical + ", too: openssl 3.0.1",
+			},
+			"new": {
+				[]core.Vulnerability{vulnerable("CVE-2026-0003", core.AdvisoryCritical)},
+				"new vulnerability CVE-2026-0003 (critical), which is as severe",
+			},
 		} {
 			p.set(func() { p.rebuilt[source] = build })
 			if build != "" {
 				p.assess(source, c.found...)
 			}
-			if s := p.patch(core.PatchRequest{Vulnerability: critical}).Steps[0]; s.State != core.StepRefused || !strings.Contains(s.Note, c.want) {
+			if s := p.patch(core.PatchRequest{Vulnerability: critical}).Steps[0]; s.State != core.StepRefused ||
+				!strings.Contains(s.Note, c.want) {
 				t.Errorf("%q: %+v", build, s)
 			}
 		}
@@ -293,20 +311,25 @@ func TestPatchFollowsVersions(t *testing.T) {
 		p.assess("shop:1.4.10")
 		p.rest("shop", 2, 2)
 		plan, err := p.ops.Plan(p.ctx, ann(), core.Set{Services: []core.Declared{shop}})
-		if err != nil || plan.Services[0].Action != core.ActionNone || len(plan.Services[0].Warnings) == 0 || !strings.Contains(plan.Services[0].Warnings[0], "keeps shop:1.4.10 instead of shop:1.4.2") {
+		if err != nil || plan.Services[0].Action != core.ActionNone || len(plan.Services[0].Warnings) == 0 ||
+			!strings.Contains(plan.Services[0].Warnings[0], "keeps shop:1.4.10 instead of shop:1.4.2") {
 			t.Errorf("%+v, %v", plan.Services, err)
 		}
 		shop.Spec.Artifact.Source = "shop:1.5.0"
 		shop.Patch = &core.PatchSpec{Follow: "1.5.x"}
-		if plan, err = p.ops.Plan(p.ctx, ann(), core.Set{Services: []core.Declared{shop}}); err != nil || plan.Services[0].Action != core.ActionUpdate {
+		plan, err = p.ops.Plan(p.ctx, ann(), core.Set{Services: []core.Declared{shop}})
+		if err != nil || plan.Services[0].Action != core.ActionUpdate {
 			t.Errorf("%+v, %v", plan.Services, err)
 		}
 	})
 }
 
-// A replacement that does not come up, or goes bad in its bake, is undone; that is an exception with an end, and is not tried again.
+// A replacement that does not come up, or goes bad in its bake, is undone; that is an exception with an end, and is not
+// tried again.
 func TestPatchGoesBack(t *testing.T) {
-	for name, phase := range map[string]core.RolloutPhase{"does not come up": core.RolloutProvisioning, "goes bad in its bake": core.RolloutBaking} {
+	for name, phase := range map[string]core.RolloutPhase{
+		"does not come up": core.RolloutProvisioning, "goes bad in its bake": core.RolloutBaking,
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := patchesOf(newWorld(t))
@@ -328,7 +351,8 @@ func TestPatchGoesBack(t *testing.T) {
 				id := core.TriageID(critical, "shop", "")
 				p.until("there is an exception", func(v *state.View) bool { return state.Triages.Seq(v, id) != 0 })
 				exception, _ := state.Triages.Get(p.state.View(), id)
-				if exception.By == "" || time.Until(exception.Until) > 8*24*time.Hour || !strings.Contains(exception.Reason, "shop/2") {
+				if exception.By == "" || time.Until(exception.Until) > 8*24*time.Hour ||
+					!strings.Contains(exception.Reason, "shop/2") {
 					t.Errorf("%+v", exception)
 				}
 				<-time.After(65 * time.Minute) // sources are read once an hour

@@ -24,14 +24,17 @@ func crowded(t *testing.T, instances int) (*cluster, *deploy.Engine) {
 				{Kind: core.DriverCompute, Driver: "process", Name: "local", Scope: core.ScopeNode, Healthy: true},
 			}})
 		}
-		state.Services.Put(tx, "web", core.Service{Format: core.Format, Name: "web", Count: instances, Revision: 1, Active: 1, Revisions: 1})
+		state.Services.Put(tx, "web", core.Service{
+			Format: core.Format, Name: "web", Count: instances, Revision: 1, Active: 1, Revisions: 1,
+		})
 		state.Revisions.Put(tx, core.RevisionID("web", 1), core.Revision{
 			Format: core.Format, Service: "web", Number: 1, Spec: core.Spec{Compute: core.Compute{Driver: "process"}},
 		})
 		for i := range instances {
 			id := fmt.Sprint("web-", i)
 			state.Instances.Put(tx, id, core.Instance{
-				Format: core.Format, ID: id, Service: "web", Revision: 1, Node: "n1", Driver: "process", Target: "local", Desired: core.DesiredRun,
+				Format: core.Format, ID: id, Service: "web", Revision: 1, Node: "n1", Driver: "process",
+				Target: "local", Desired: core.DesiredRun,
 			})
 			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
 				Format: core.Format, ID: id, Service: "web", Node: "n1", Phase: core.InstanceRunning, Healthy: true, Verified: true,
@@ -81,17 +84,20 @@ func TestRebalanceLeavesRolloutsAlone(t *testing.T) {
 			svc, _ := state.Services.Get(tx, "web")
 			svc.Rollouts = 1
 			state.Services.Put(tx, "web", svc)
-			state.Rollouts.Put(tx, "web/1", core.Rollout{Format: core.Format, Service: "web", Number: 1, Phase: core.RolloutVerifying})
+			state.Rollouts.Put(tx, "web/1", core.Rollout{
+				Format: core.Format, Service: "web", Number: 1, Phase: core.RolloutVerifying,
+			})
 		})
 		plan, err := ops.PlanRebalance(nil)
-		if err != nil || len(plan.Moves) != 0 || len(plan.Skipped) != 1 || !strings.Contains(plan.Skipped[0].Reason, "web/1 is in progress") {
+		if err != nil || len(plan.Moves) != 0 || len(plan.Skipped) != 1 ||
+			!strings.Contains(plan.Skipped[0].Reason, "web/1 is in progress") {
 			t.Errorf("%+v, %v", plan, err)
 		}
 	})
 }
 
-// The service object says once that there is no room, whatever is tried in the meantime. When there is room, it does not
-// say that any more.
+// The service object says once that there is no room, whatever is tried in the meantime. When there is room, it does
+// not say that any more.
 func TestNoRoomIsOnRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := crowded(t, 0)

@@ -25,10 +25,17 @@ func TestApprovalRepeatsNoTask(t *testing.T) {
 		state.Recoveries.Put(tx, core.RecoveryObject, core.Recovery{Format: 1})
 		state.Services.Put(tx, "web", core.Service{Format: 1, Name: "web", Active: 1})
 		state.Revisions.Put(tx, "web/1", core.Revision{Format: 1, Service: "web", Number: 1, Digest: "sha256:1"})
-		state.Rollouts.Put(tx, "web/2", core.Rollout{Format: 1, Service: "web", Number: 2, Phase: core.RolloutProvisioning, Steps: steps("migrate")})
-		state.Rollouts.Put(tx, "api/2", core.Rollout{Format: 1, Service: "api", Number: 2, Phase: core.RolloutProvisioning, Steps: steps()})
+		state.Rollouts.Put(tx, "web/2", core.Rollout{
+			Format: 1, Service: "web", Number: 2, Phase: core.RolloutProvisioning, Steps: steps("migrate"),
+		})
+		state.Rollouts.Put(tx, "api/2", core.Rollout{
+			Format: 1, Service: "api", Number: 2, Phase: core.RolloutProvisioning, Steps: steps(),
+		})
 		for _, id := range []string{"web-abc", "web-task-abc"} {
-			f := core.Finding{Format: 1, Node: "n1", Driver: "process", Target: "local", Instance: id, Service: "web", Revision: "sha256:1", Class: core.ClassExcess}
+			f := core.Finding{
+				Format: 1, Node: "n1", Driver: "process", Target: "local", Instance: id, Service: "web",
+				Revision: "sha256:1", Class: core.ClassExcess,
+			}
 			state.Findings.Put(tx, core.FindingID(f.Node, f.Driver, f.Target, id), f)
 		}
 		return nil
@@ -36,7 +43,8 @@ func TestApprovalRepeatsNoTask(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := recovery.Approve(t.Context(), s, core.Meta{Principal: "ann", Verb: "recovery.approve"}, core.ApproveRequest{Missing: true}, time.Now); err != nil {
+	if _, err := recovery.Approve(t.Context(), s, core.Meta{Principal: "ann", Verb: "recovery.approve"},
+		core.ApproveRequest{Missing: true}, time.Now); err != nil {
 		t.Fatal(err)
 	}
 	view := s.View()

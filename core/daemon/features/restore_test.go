@@ -40,7 +40,9 @@ func (w *world) find(extra ...findings.Listed) {
 		}
 		at := findings.Target{Node: "n1", Driver: "process", Name: "local"}
 		findings := findings.Classify(tx, "1234", at, append(listed, extra...))
-		findings = append(findings, core.Finding{Format: core.Format, Node: "n1", Driver: "process", Target: "local", Class: core.ClassListed})
+		findings = append(findings, core.Finding{
+			Format: core.Format, Node: "n1", Driver: "process", Target: "local", Class: core.ClassListed,
+		})
 		for _, f := range findings {
 			state.Findings.Put(tx, core.FindingID(f.Node, f.Driver, f.Target, f.Instance), f)
 		}
@@ -63,16 +65,22 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 			w.missing[lost] = true
 			w.backend["shop-newer"] = rev.Spec.Artifact.Source
 		})
-		if _, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop", 9); core.CodeOf(err) != core.CodeConflict {
+		if _, err := w.ops.Scale(w.ctx, ann().WithVerb(core.VerbServiceScale), "shop",
+			9); core.CodeOf(err) != core.CodeConflict {
 			t.Errorf("a verb before the approval: %v", err)
 		}
-		if _, err := recovery.Approve(w.ctx, w.state, ann(), core.ApproveRequest{}, time.Now); core.CodeOf(err) != core.CodeUnavailable {
+		if _, err := recovery.Approve(w.ctx, w.state, ann(), core.ApproveRequest{},
+			time.Now); core.CodeOf(err) != core.CodeUnavailable {
 			t.Errorf("approved before the instances were reported: %v", err)
 		}
 		at := map[string]string{"http": "127.0.0.1:8000"}
 		w.find(
-			findings.Listed{ID: "shop-newer", Cluster: "1234", Service: "shop", Revision: rev.Digest, Running: true, Addresses: at},
-			findings.Listed{ID: "shop-v2", Cluster: "1234", Service: "shop", Revision: "sha256:22", Running: true, Addresses: at},
+			findings.Listed{
+				ID: "shop-newer", Cluster: "1234", Service: "shop", Revision: rev.Digest, Running: true, Addresses: at,
+			},
+			findings.Listed{
+				ID: "shop-v2", Cluster: "1234", Service: "shop", Revision: "sha256:22", Running: true, Addresses: at,
+			},
 		)
 		view, err := recovery.Show(w.state.View())
 		w.must(err)

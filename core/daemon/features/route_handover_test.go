@@ -18,7 +18,8 @@ func renamed(route string) (old, next core.Declared) {
 	return old, next
 }
 
-// served waits for a condition. All the time, exactly one route must have the address of "old", with its id in the data planes and an endpoint.
+// served waits for a condition. All the time, exactly one route must have the address of "old", with its id in the data
+// planes and an endpoint.
 func (w *world) served(what string, is func(v *state.View, route *core.Route) bool) {
 	w.t.Helper()
 	address := version("old", 1, 1).Spec.Routes[0]
@@ -57,7 +58,8 @@ func TestAddressIsHandedOver(t *testing.T) {
 			old, next := renamed("front")
 			next.Spec.Rollout.Smoke = []core.SmokeCheck{{Route: "front", Path: "/"}}
 			warnings := strings.Join(w.apply(old, next).Plan.Services[0].Warnings, "\n")
-			if !strings.Contains(warnings, "takes the requests for all hosts on :8003 from service old") || !strings.Contains(warnings, "smoke checks") {
+			if !strings.Contains(warnings, "takes the requests for all hosts on :8003 from service old") ||
+				!strings.Contains(warnings, "smoke checks") {
 				w.t.Errorf("the plan warns: %s", warnings)
 			}
 			w.servedBy("new", "old/2", core.RolloutSucceeded)
@@ -77,7 +79,10 @@ func TestAddressIsHandedOver(t *testing.T) {
 		},
 		"inside an environment": func(w *world) {
 			old, next := renamed("front")
-			set := core.Set{Services: []core.Declared{old, next}, Environments: []core.DeclaredEnvironment{{Name: "both", Services: []string{"new", "old"}}}}
+			set := core.Set{
+				Services:     []core.Declared{old, next},
+				Environments: []core.DeclaredEnvironment{{Name: "both", Services: []string{"new", "old"}}},
+			}
 			_, err := w.ops.Apply(w.ctx, ann(), set, nil)
 			w.must(err)
 			w.servedBy("new", "old/2", core.RolloutSucceeded)

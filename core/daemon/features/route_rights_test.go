@@ -27,7 +27,8 @@ func routedAt(name string, v int, host, path string) core.Declared {
 func TestRouteNeedsTheRightToWhatItTakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.apply(routedAt("shop", 1, "shop.example", ""), routedAt("api", 1, "", "/api"), routedAt("docs", 1, "docs.example", "/v1"))
+		w.apply(routedAt("shop", 1, "shop.example", ""), routedAt("api", 1, "", "/api"),
+			routedAt("docs", 1, "docs.example", "/v1"))
 		ctx := identity.WithCaller(w.ctx, blogger)
 		for _, c := range []struct{ host, path, loser string }{
 			{"shop.example", "/login", "shop"},
@@ -43,7 +44,9 @@ func TestRouteNeedsTheRightToWhatItTakes(t *testing.T) {
 			plan, err := w.ops.Plan(w.ctx, ann(), set)
 			w.must(err)
 			warnings := plan.Services[0].Warnings
-			if slices.ContainsFunc(warnings, func(s string) bool { return strings.Contains(s, "from service "+c.loser) }) != (c.loser != "") {
+			if slices.ContainsFunc(warnings, func(s string) bool {
+				return strings.Contains(s, "from service "+c.loser)
+			}) != (c.loser != "") {
 				t.Errorf("%+v: the plan warns %q", c, warnings)
 			}
 			_, err = w.ops.Plan(ctx, ann(), set)
@@ -67,18 +70,23 @@ func TestOverlappingRouteGoesOnButDoesNotComeBack(t *testing.T) {
 		risk := func(want core.Severity) {
 			t.Helper()
 			risks := deploy.RouteRisks(w.state.View(), time.Now())
-			if len(risks) != 1 || risks[0].Severity != want || !strings.Contains(risks[0].Message, "blog gets the requests for shop.example/login") {
+			if len(risks) != 1 || risks[0].Severity != want ||
+				!strings.Contains(risks[0].Message, "blog gets the requests for shop.example/login") {
 				t.Errorf("the risks are %+v, want a %s", risks, want)
 			}
 		}
 		risk(core.SeverityNotice)
 		w.update("test", func(tx *state.Tx) {
-			state.Tokens.Put(tx, "blog", core.Token{Format: core.Format, ID: "blog", Principal: blogger.Principal, Role: blogger.Role, Services: blogger.Services})
+			state.Tokens.Put(tx, "blog", core.Token{
+				Format: core.Format, ID: "blog", Principal: blogger.Principal, Role: blogger.Role, Services: blogger.Services,
+			})
 		})
 		risk(core.SeverityWarning)
 
 		ctx := identity.WithCaller(w.ctx, blogger)
-		for i, d := range []core.Declared{routedAt("blog", 2, "shop.example", "/login"), routedAt("blog", 3, "blog.example", "")} {
+		for i, d := range []core.Declared{
+			routedAt("blog", 2, "shop.example", "/login"), routedAt("blog", 3, "blog.example", ""),
+		} {
 			_, err := w.ops.Apply(ctx, ann(), core.Set{Services: []core.Declared{d}}, nil)
 			w.must(err)
 			w.rest("blog", i+2, 1)
@@ -95,7 +103,10 @@ func TestDerivedRoutesNeedTheSameRights(t *testing.T) {
 		w.apply(routedAt("shop", 1, "shop.example", ""))
 		ctx := identity.WithCaller(w.ctx, blogger)
 		site := func(preview string, services ...core.Declared) core.Set {
-			return core.Set{Services: services, Environments: []core.DeclaredEnvironment{{Name: "site", Services: []string{"blog"}, PreviewHost: preview}}}
+			return core.Set{
+				Services:     services,
+				Environments: []core.DeclaredEnvironment{{Name: "site", Services: []string{"blog"}, PreviewHost: preview}},
+			}
 		}
 		_, err := w.ops.Apply(ctx, ann(), site("", routedAt("blog", 1, "blog.example", "/login")), nil)
 		w.must(err)
@@ -108,10 +119,12 @@ func TestDerivedRoutesNeedTheSameRights(t *testing.T) {
 		if got := plan.Environments[0].Warnings; len(got) != 1 || !strings.Contains(got[0], "from service shop") {
 			t.Errorf("the plan of the preview host warns %q", got)
 		}
-		if _, err := w.ops.CopyEnvironment(ctx, ann(), "site", core.EnvironmentCopy{As: "blog-x", Host: "Shop.example."}); core.CodeOf(err) != core.CodeDenied {
+		if _, err := w.ops.CopyEnvironment(ctx, ann(), "site",
+			core.EnvironmentCopy{As: "blog-x", Host: "Shop.example."}); core.CodeOf(err) != core.CodeDenied {
 			t.Errorf("a copy takes requests: %v", err)
 		}
-		if _, err := w.ops.CopyEnvironment(ctx, ann(), "site", core.EnvironmentCopy{As: "blog-x", Host: "a b"}); core.CodeOf(err) != core.CodeInvalid {
+		if _, err := w.ops.CopyEnvironment(ctx, ann(), "site",
+			core.EnvironmentCopy{As: "blog-x", Host: "a b"}); core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("a copy with an invalid host: %v", err)
 		}
 	})

@@ -15,7 +15,10 @@ import (
 func scaled(n, least, most int) core.Declared {
 	d := version("shop", n, 1)
 	d.KeepCount = true
-	d.Scale = &core.ScaleSpec{Min: least, Max: most, Targets: []core.ScaleTarget{{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: 0.7}}}
+	d.Scale = &core.ScaleSpec{
+		Min: least, Max: most,
+		Targets: []core.ScaleTarget{{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: 0.7}},
+	}
 	return d
 }
 
@@ -24,7 +27,10 @@ func (w *world) reach(count int) {
 	w.t.Helper()
 	v := w.state.View()
 	svc, _ := state.Services.Get(v, "shop")
-	w.must(w.scaling.Autoscale(w.ctx, core.ScaleDecision{Format: core.Format, Service: "shop", At: time.Now(), Mode: core.ScaleActs, From: svc.Count, To: count, Text: "load", Basis: &core.ScaleBasis{}},
+	w.must(w.scaling.Autoscale(w.ctx, core.ScaleDecision{
+		Format: core.Format, Service: "shop", At: time.Now(), Mode: core.ScaleActs, From: svc.Count, To: count,
+		Text: "load", Basis: &core.ScaleBasis{},
+	},
 		state.Scalings.Seq(v, "shop")))
 }
 
@@ -44,7 +50,8 @@ func TestApplyKeepsAScaledCount(t *testing.T) {
 
 		old := version("shop", 1, 3) // of a client that does not know of scaling, and sends a count always
 		p := w.planned(old)
-		if p.Action != core.ActionNone || p.Count != 6 || len(p.Warnings) != 1 || !strings.Contains(p.Warnings[0], "the count of 3 is ignored") {
+		if p.Action != core.ActionNone || p.Count != 6 || len(p.Warnings) != 1 ||
+			!strings.Contains(p.Warnings[0], "the count of 3 is ignored") {
 			t.Errorf("the plan of an older client: %+v", p)
 		}
 		w.apply(old)
@@ -75,7 +82,8 @@ func TestScalingIsTunedWithoutARevision(t *testing.T) {
 		before := w.instances()
 
 		p := w.planned(scaled(1, 2, 40))
-		if p.Action != core.ActionScale || p.To != 1 || p.Count != 6 || len(p.Diff) != 1 || p.Diff[0] != (core.Diff{Path: "scale.max", Old: "10", New: "40"}) {
+		if p.Action != core.ActionScale || p.To != 1 || p.Count != 6 || len(p.Diff) != 1 ||
+			p.Diff[0] != (core.Diff{Path: "scale.max", Old: "10", New: "40"}) {
 			t.Errorf("got %+v", p)
 		}
 		w.apply(scaled(1, 2, 40))
@@ -120,7 +128,8 @@ func TestScalingBetweenPlanAndApply(t *testing.T) {
 		w.rest("shop", 1, 2)
 		seq := w.planned(scaled(2, 2, 10)).Seq
 		w.reach(5)
-		_, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: []core.Declared{scaled(2, 2, 10)}}, map[string]uint64{"shop": seq})
+		_, err := w.ops.Apply(w.ctx, ann(), core.Set{Services: []core.Declared{scaled(2, 2, 10)}},
+			map[string]uint64{"shop": seq})
 		w.must(err)
 		w.phase("shop/2", core.RolloutRetiring)
 		if got := w.count(); got != 5 {
@@ -143,7 +152,8 @@ func TestReturnBringsScalingBack(t *testing.T) {
 		w.apply(scaled(1, 1, 20))
 		w.reach(15)
 
-		_, err := w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving}, checkpoint.ReturnOptions{})
+		_, err := w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving},
+			checkpoint.ReturnOptions{})
 		w.must(err)
 		s, _ := state.Scalings.Get(w.state.View(), "shop")
 		if w.count() != 10 || s.Spec.Min != 2 || s.Spec.Max != 10 {
@@ -152,12 +162,14 @@ func TestReturnBringsScalingBack(t *testing.T) {
 		_, err = w.ops.Delete(w.ctx, ann(), "shop")
 		w.must(err)
 		w.until("it is gone", func(v *state.View) bool { return state.Services.Seq(v, "shop") == 0 })
-		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving}, checkpoint.ReturnOptions{})
+		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: moving},
+			checkpoint.ReturnOptions{})
 		w.must(err)
 		if _, there := state.Scalings.Get(w.state.View(), "shop"); !there || w.count() != 8 {
 			t.Errorf("a service that comes back has %d instances, scaling %v", w.count(), there)
 		}
-		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: fixed}, checkpoint.ReturnOptions{})
+		_, err = w.checkpoints.Return(w.ctx, ann().WithVerb(core.VerbCheckpointRestore), core.Point{Seq: fixed},
+			checkpoint.ReturnOptions{})
 		w.must(err)
 		if _, there := state.Scalings.Get(w.state.View(), "shop"); there || w.count() != 3 {
 			t.Errorf("back to before it scaled: %d instances, scaling %v", w.count(), there)
@@ -176,9 +188,12 @@ func TestEmptyServices(t *testing.T) {
 		}
 		w.must(set(func(*core.Declared) {}))
 		w.update("agent:n1", func(tx *state.Tx) { // a node whose driver is of another version
-			state.Drivers.Put(tx, core.DriverID("n2", core.DriverTraffic, "proxy"), core.Driver{Format: core.Format, Node: "n2", Kind: core.DriverTraffic, Name: "proxy", Version: "0.1.0"})
+			state.Drivers.Put(tx, core.DriverID("n2", core.DriverTraffic, "proxy"), core.Driver{
+				Format: core.Format, Node: "n2", Kind: core.DriverTraffic, Name: "proxy", Version: "0.1.0",
+			})
 		})
-		if err := set(func(*core.Declared) {}); err == nil || !strings.Contains(err.Error(), `requests of route "shop" must wait, and the traffic driver proxy cannot hold them`) {
+		if err := set(func(*core.Declared) {}); err == nil ||
+			!strings.Contains(err.Error(), `requests of route "shop" must wait, and the traffic driver proxy cannot hold them`) {
 			t.Errorf("with a driver that cannot hold requests: %v", err)
 		}
 		withoutRoute := func(d *core.Declared) { d.Spec.Routes, d.Spec.Rollout.Smoke = nil, nil }

@@ -206,14 +206,16 @@ func TestApplyKeepsTheCountThatWasReached(t *testing.T) {
 	})
 }
 
-// Users of other schedulers report that a rolling update increases the count again and again: additional instances count
-// as desired ones, and the CPU time of starts counts as load.
+// Users of other schedulers report that a rolling update increases the count again and again: additional instances
+// count as desired ones, and the CPU time of starts counts as load.
 func TestRollingUpdatesWithoutLoadChangeNoCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		spec := byRequests(100)
 		spec.WarmUp = core.Duration(30 * time.Second)
-		spec.Targets = append([]core.ScaleTarget{{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: .62}}, spec.Targets...)
+		spec.Targets = append([]core.ScaleTarget{
+			{Name: "cpu", Measured: core.Measured{Measure: core.MeasureCPU}, Value: .62},
+		}, spec.Targets...)
 		w.apply(version("shop", 1, 10))
 		w.rest("shop", 1, 10)
 		w.scaled(spec)
@@ -224,7 +226,8 @@ func TestRollingUpdatesWithoutLoadChangeNoCount(t *testing.T) {
 		before := w.counted()
 		for v := 2; v < 5; v++ {
 			next := version("shop", v, 10)
-			next.Spec.Rollout.Strategy, next.Spec.Rollout.KeepPrevious, next.Spec.Rollout.MaxSurge = core.StrategyRolling, 0, "25%"
+			next.Spec.Rollout.Strategy, next.Spec.Rollout.KeepPrevious, next.Spec.Rollout.MaxSurge = core.StrategyRolling, 0,
+				"25%"
 			next.Spec.Rollout.Bake = core.Duration(time.Minute)
 			w.apply(next)
 			w.rest("shop", v, 10)
@@ -271,7 +274,8 @@ func TestPeopleHoldScalingBack(t *testing.T) {
 		w := newWorld(t)
 		w.apply(version("shop", 1, 2))
 		w.rest("shop", 1, 2)
-		if _, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil, time.Hour); !core.IsConflict(err) {
+		if _, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", nil,
+			time.Hour); !core.IsConflict(err) {
 			t.Errorf("a service that does not scale by itself: %v", err)
 		}
 		w.scaled(byRequests(40))
@@ -285,7 +289,8 @@ func TestPeopleHoldScalingBack(t *testing.T) {
 			count *int
 			lasts time.Duration
 		}{{&many, time.Hour}, {&twelve, 0}, {&twelve, -time.Hour}} {
-			if _, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", bad.count, bad.lasts); core.CodeOf(err) != core.CodeInvalid {
+			if _, err := w.scaling.Override(w.ctx, ann().WithVerb(core.VerbServiceScaleOverride), "shop", bad.count,
+				bad.lasts); core.CodeOf(err) != core.CodeInvalid {
 				t.Errorf("%+v: %v", bad, err)
 			}
 		}
@@ -321,7 +326,8 @@ func TestObservedOnly(t *testing.T) {
 		c.send(190)
 		<-time.After(10 * time.Minute)
 		w.rest("shop", 1, 2)
-		if said := w.counted(); strings.Count(said, "→") > 3 || !strings.Contains(said, "2→6") || !strings.HasSuffix(said, "2→2") {
+		if said := w.counted(); strings.Count(said, "→") > 3 || !strings.Contains(said, "2→6") ||
+			!strings.HasSuffix(said, "2→2") {
 			t.Errorf("observed: %s", said)
 		}
 	})

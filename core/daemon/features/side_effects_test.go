@@ -82,7 +82,9 @@ func TestListenerUnderAnotherName(t *testing.T) {
 		for listen, isDenied := range map[string]bool{
 			"localhost:80": true, "[::ffff:127.0.0.1]:80": true, "[::0]:80": true, "127.0.0.2:80": false, "localhost:81": false,
 		} {
-			_, err := w.ops.Plan(identity.WithCaller(w.ctx, blogger), ann(), core.Set{Services: []core.Declared{at("blog", listen)}})
+			_, err := w.ops.Plan(identity.WithCaller(w.ctx, blogger), ann(), core.Set{
+				Services: []core.Declared{at("blog", listen)},
+			})
 			if (err != nil) != isDenied || isDenied && core.CodeOf(err) != core.CodeDenied {
 				t.Errorf("%s: %v", listen, err)
 			}

@@ -27,7 +27,9 @@ func pruningOf(w *world) *pruning {
 	w.must(err)
 	p := &pruning{world: w}
 	p.source, _ = state.Sources.Get(w.state.View(), "prod")
-	p.as = identity.WithCaller(w.ctx, identity.Caller{Principal: p.source.Principal(), Role: core.AccessDeployer, Services: p.source.Spec.Services})
+	p.as = identity.WithCaller(w.ctx, identity.Caller{
+		Principal: p.source.Principal(), Role: core.AccessDeployer, Services: p.source.Spec.Services,
+	})
 	return p
 }
 
@@ -104,10 +106,13 @@ func TestCommitDoesNotRenameAServiceWithData(t *testing.T) {
 		p.commit(version("old", 1, 1))
 		p.rest("old", 1, 1)
 		p.update("controller", func(tx *state.Tx) {
-			state.Volumes.Put(tx, "old/data", core.Volume{Format: core.Format, Service: "old", Name: "data", Node: "n1", Number: 1})
+			state.Volumes.Put(tx, "old/data", core.Volume{
+				Format: core.Format, Service: "old", Name: "data", Node: "n1", Number: 1,
+			})
 		})
 		_, next := renamed("front")
-		if err := p.sources.ApplyCommit(p.as, &p.source, core.Commit{ID: "renames"}, core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
+		if err := p.sources.ApplyCommit(p.as, &p.source, core.Commit{ID: "renames"},
+			core.Set{Services: []core.Declared{next}}); !core.IsConflict(err) {
 			t.Errorf("the commit ends with %v", err)
 		}
 	})

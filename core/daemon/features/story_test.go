@@ -19,7 +19,8 @@ func TestDeployUpgradeAndBackWarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		applied := w.apply(version("shop", 1, 3))
-		if len(applied.Rollouts) != 1 || applied.Rollouts[0] != "shop/1" || applied.Plan.Services[0].Action != core.ActionCreate {
+		if len(applied.Rollouts) != 1 || applied.Rollouts[0] != "shop/1" ||
+			applied.Plan.Services[0].Action != core.ActionCreate {
 			t.Errorf("%+v", applied)
 		}
 		w.rest("shop", 1, 3)
@@ -33,7 +34,8 @@ func TestDeployUpgradeAndBackWarm(t *testing.T) {
 		applied, err := w.ops.Rollback(w.ctx, ann(), "shop", 0)
 		w.must(err)
 		r, _ := state.Rollouts.Get(w.state.View(), "shop/3")
-		if applied.Rollouts[0] != "shop/3" || r.Phase != core.RolloutSwitching || r.Kind != core.RolloutRollback || r.SwitchedAt.IsZero() {
+		if applied.Rollouts[0] != "shop/3" || r.Phase != core.RolloutSwitching || r.Kind != core.RolloutRollback ||
+			r.SwitchedAt.IsZero() {
 			t.Errorf("not flipped by the operator's own transaction: %+v", r)
 		}
 		w.rest("shop", 1, 3)
@@ -60,7 +62,9 @@ func log(t *testing.T, w *world) {
 			t.Errorf("record %d was caused by %d", seq, m.Cause)
 		}
 	}
-	for _, verb := range []string{"instance.create", "rollout.verify", "rollout.switch", "rollout.bake", "rollout.retire", "rollout.succeed"} {
+	for _, verb := range []string{
+		"instance.create", "rollout.verify", "rollout.switch", "rollout.bake", "rollout.retire", "rollout.succeed",
+	} {
 		if !seen[verb] {
 			t.Errorf("no record has verb %s: %v", verb, seen)
 		}
@@ -85,7 +89,8 @@ func TestUpgradeThatDoesNotBecomeHealthy(t *testing.T) {
 			t.Errorf("instances %v became %v", before, got)
 		}
 		r, _ := state.Rollouts.Get(w.state.View(), "shop/2")
-		if want := "0 of 3 instances became healthy in 1m0s; shop-"; r.Failure == nil || !strings.HasPrefix(r.Failure.Message, want) {
+		if want := "0 of 3 instances became healthy in 1m0s; shop-"; r.Failure == nil ||
+			!strings.HasPrefix(r.Failure.Message, want) {
 			t.Errorf("%+v", r.Failure)
 		}
 		// Applying the same set again starts a new rollout to the existing revision.
@@ -151,7 +156,9 @@ func TestBadInTheBake(t *testing.T) {
 }
 
 func TestAbortAtEachPhase(t *testing.T) {
-	for _, phase := range []core.RolloutPhase{core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking} {
+	for _, phase := range []core.RolloutPhase{
+		core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking,
+	} {
 		t.Run(phase.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
@@ -202,7 +209,10 @@ func TestSupersedeScaleReplaceDelete(t *testing.T) {
 		_, err = w.ops.Delete(w.ctx, ann(), "shop")
 		w.must(err)
 		w.until("nothing left", func(v *state.View) bool { return state.Services.Seq(v, "shop") == 0 })
-		for _, kind := range []core.Kind{core.KindRevision, core.KindRollout, core.KindInstance, core.KindInstanceStatus, core.KindRoute, core.KindRouteStatus, core.KindCheck} {
+		for _, kind := range []core.Kind{
+			core.KindRevision, core.KindRollout, core.KindInstance, core.KindInstanceStatus, core.KindRoute,
+			core.KindRouteStatus, core.KindCheck,
+		} {
 			left, err := w.store.List(w.ctx, kind, "", 0)
 			w.must(err)
 			if len(left) > 0 {
@@ -259,7 +269,8 @@ func TestManyServicesGoOnBesideABrokenOne(t *testing.T) {
 			state.Services.Put(tx, "basket", svc)
 			state.Rollouts.Put(tx, core.RolloutID("basket", svc.Rollouts), core.Rollout{
 				Format: core.Format, Service: "basket", Number: svc.Rollouts,
-				Kind: core.RolloutDeploy, From: 1, FromCount: 1, To: 9, Phase: core.RolloutProvisioning, Started: time.Now(), Deadline: time.Now().Add(time.Minute),
+				Kind: core.RolloutDeploy, From: 1, FromCount: 1, To: 9, Phase: core.RolloutProvisioning,
+				Started: time.Now(), Deadline: time.Now().Add(time.Minute),
 			})
 		})
 		w.apply(version("shop", 2, 2))
@@ -272,8 +283,12 @@ func TestOrphanedStatusesAreSwept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.update("agent:n1", func(tx *state.Tx) {
-			state.InstanceStatuses.Put(tx, "old-1", core.InstanceStatus{Format: core.Format, ID: "old-1", Service: "old", Phase: core.InstanceGone})
-			state.RouteStatuses.Put(tx, "old@n1/local", core.RouteStatus{Format: core.Format, Route: "old", Node: "n1", Target: "local"})
+			state.InstanceStatuses.Put(tx, "old-1", core.InstanceStatus{
+				Format: core.Format, ID: "old-1", Service: "old", Phase: core.InstanceGone,
+			})
+			state.RouteStatuses.Put(tx, "old@n1/local", core.RouteStatus{
+				Format: core.Format, Route: "old", Node: "n1", Target: "local",
+			})
 		})
 		w.until("swept", func(v *state.View) bool {
 			return state.InstanceStatuses.Seq(v, "old-1") == 0 && state.RouteStatuses.Seq(v, "old@n1/local") == 0

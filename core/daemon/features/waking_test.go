@@ -44,8 +44,12 @@ func (w *world) awake() time.Duration {
 // empties is version n of a shop that scales to zero.
 func empties(n int) core.Declared {
 	d := scaled(n, 0, 10)
-	d.Scale.Targets[0] = core.ScaleTarget{Name: "requests", Measured: core.Measured{Measure: core.MeasureRequests}, Value: target}
-	d.Scale.In = core.ScalePace{Window: core.Duration(time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second)}
+	d.Scale.Targets[0] = core.ScaleTarget{
+		Name: "requests", Measured: core.Measured{Measure: core.MeasureRequests}, Value: target,
+	}
+	d.Scale.In = core.ScalePace{
+		Window: core.Duration(time.Minute), Most: []core.Bound{"100%"}, Every: core.Duration(15 * time.Second),
+	}
 	return d
 }
 
@@ -84,7 +88,8 @@ func TestFirstRequestWakesTheService(t *testing.T) {
 	})
 }
 
-// While the service is scaled to zero, a new revision is verified by one instance, and so is the revision of a rollback.
+// While the service is scaled to zero, a new revision is verified by one instance, and so is the revision of a
+// rollback.
 func TestRolloutOfAnEmptyService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

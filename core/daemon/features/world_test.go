@@ -34,8 +34,8 @@ import (
 // agentTick is the interval of the agents in a world.
 const agentTick = 200 * time.Millisecond
 
-// world is a cluster of one node without drivers: a store, its State, simulated agents, and the Controller and Operations
-// under test. It runs in a synctest bubble.
+// world is a cluster of one node without drivers: a store, its State, simulated agents, and the Controller and
+// Operations under test. It runs in a synctest bubble.
 type world struct {
 	deploytest.Drivers
 
@@ -126,7 +126,8 @@ func newWorldWithBudget(t *testing.T, budget int) *world {
 	w := &world{
 		t: t, ctx: ctx, budget: budget, store: &crashing{Store: coretest.NewStore()},
 		backend: map[string]string{}, made: map[string]int{}, bad: map[string]bool{}, sick: map[string]bool{},
-		failing: map[string]*core.Failure{}, missing: map[string]bool{}, planes: map[string]core.Route{}, quietFor: map[string]bool{}, rebuilt: map[string]string{},
+		failing: map[string]*core.Failure{}, missing: map[string]bool{}, planes: map[string]core.Route{},
+		quietFor: map[string]bool{}, rebuilt: map[string]string{},
 	}
 	w.state = state.New(w.store)
 	config := deploytest.Config(w.state)
@@ -184,7 +185,10 @@ func (w *world) publish() {
 	}}
 	w.update("agent:n1", func(tx *state.Tx) {
 		state.Nodes.Put(tx, "n1", node)
-		for _, d := range []core.Driver{{Kind: core.DriverCompute, Name: "process"}, {Kind: core.DriverTraffic, Name: "proxy", Capabilities: []string{"hold"}}} {
+		for _, d := range []core.Driver{
+			{Kind: core.DriverCompute, Name: "process"},
+			{Kind: core.DriverTraffic, Name: "proxy", Capabilities: []string{"hold"}},
+		} {
 			d.Format, d.Node, d.Version = core.Format, "n1", "1.0.0"
 			state.Drivers.Put(tx, core.DriverID("n1", d.Kind, d.Name), d)
 		}
@@ -239,10 +243,12 @@ func (w *world) look(tx *state.Tx) {
 	for _, id := range slices.Sorted(maps.Keys(maps.Collect(state.Instances.All(tx)))) {
 		inst, _ := state.Instances.Get(tx, id)
 		s, _ := state.InstanceStatuses.Get(tx, id)
-		if next := w.observe(tx, inst, s); next.Phase != s.Phase || next.Healthy != s.Healthy || next.Unhealthy != s.Unhealthy {
+		if next := w.observe(tx, inst, s); next.Phase != s.Phase || next.Healthy != s.Healthy ||
+			next.Unhealthy != s.Unhealthy {
 			next.Format, next.ID, next.Service, next.Node = core.Format, id, inst.Service, inst.Node
 			next.Verified = next.Verified || next.Healthy
-			if next.HealthySince = s.HealthySince; next.Healthy != s.Healthy {
+			next.HealthySince = s.HealthySince
+			if next.Healthy != s.Healthy {
 				next.HealthySince = time.Time{}
 				if next.Healthy {
 					next.HealthySince = time.Now()
@@ -317,7 +323,8 @@ func (w *world) carry(tx *state.Tx, name string) {
 		s.Waiting = w.since
 	}
 	id := core.RouteStatusID(name, "n1", target)
-	if old, _ := state.RouteStatuses.Get(tx, id); !old.Waiting.Equal(s.Waiting) || old.Generation != s.Generation || old.Removed != s.Removed || !slices.Equal(old.Quiet, s.Quiet) {
+	if old, _ := state.RouteStatuses.Get(tx, id); !old.Waiting.Equal(s.Waiting) || old.Generation != s.Generation ||
+		old.Removed != s.Removed || !slices.Equal(old.Quiet, s.Quiet) {
 		state.RouteStatuses.Put(tx, id, s)
 	}
 }
@@ -331,8 +338,12 @@ func (w *world) smoke(tx *state.Tx, service string) {
 	}
 	has := w.planes[rev.Spec.Rollout.Smoke[0].Route]
 	id := core.CheckID(r.ID(), "n1", "proxy", "local")
-	if state.Checks.Seq(tx, id) == 0 && slices.ContainsFunc(has.Pools, func(p core.Pool) bool { return p.Revision == r.To && p.Preview }) {
-		state.Checks.Put(tx, id, core.Check{Format: core.Format, Rollout: r.ID(), Service: service, Node: "n1", Driver: "proxy", Target: "local", Passed: 1, Total: 1})
+	if state.Checks.Seq(tx, id) == 0 &&
+		slices.ContainsFunc(has.Pools, func(p core.Pool) bool { return p.Revision == r.To && p.Preview }) {
+		state.Checks.Put(tx, id, core.Check{
+			Format: core.Format, Rollout: r.ID(), Service: service, Node: "n1", Driver: "proxy", Target: "local",
+			Passed: 1, Total: 1,
+		})
 	}
 }
 
@@ -341,7 +352,9 @@ func version(name string, v, count int) core.Declared {
 	return core.Declared{Name: name, Count: count, Spec: core.Spec{
 		Artifact: core.Artifact{Source: fmt.Sprintf("%s-%d.tar.gz", name, v)},
 		Compute:  core.Compute{Driver: "process"}, Ports: []core.Port{{Name: "http"}},
-		Routes: []core.RouteSpec{{Name: name, Driver: "proxy", Listen: fmt.Sprintf(":%d", 8000+len(name)), Protocol: core.ProtocolHTTP, Port: "http"}},
+		Routes: []core.RouteSpec{
+			{Name: name, Driver: "proxy", Listen: fmt.Sprintf(":%d", 8000+len(name)), Protocol: core.ProtocolHTTP, Port: "http"},
+		},
 		Rollout: core.RolloutSpec{
 			Strategy: core.StrategyBlueGreen, Bake: core.Duration(time.Second), KeepPrevious: core.Duration(4 * time.Second),
 			ProgressDeadline: core.Duration(time.Minute),
@@ -399,7 +412,8 @@ func (w *world) rest(service string, revision, count int) {
 		n, healthy := 0, 0
 		for id, inst := range state.Instances.By(v, state.ByService, service) {
 			n++
-			if s, _ := state.InstanceStatuses.Get(v, id); s.Healthy && inst.Revision == revision && inst.Desired == core.DesiredRun {
+			if s, _ := state.InstanceStatuses.Get(v, id); s.Healthy && inst.Revision == revision &&
+				inst.Desired == core.DesiredRun {
 				healthy++
 			}
 		}

@@ -92,7 +92,8 @@ func readFile(name string) ([]byte, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	if info.Size() > maxFileBytes {
-		return nil, core.Errorf(core.CodeTooLarge, "configuration: %s has %d bytes, the limit is %d", name, info.Size(), maxFileBytes)
+		return nil, core.Errorf(core.CodeTooLarge, "configuration: %s has %d bytes, the limit is %d",
+			name, info.Size(), maxFileBytes)
 	}
 	src, err := os.ReadFile(name)
 	if err != nil {
@@ -220,7 +221,9 @@ func (c *Config) decodeMember(body hcl.Body, r *root) (diags hcl.Diagnostics) {
 	if m.Name != "" {
 		c.Cluster = m.Name
 	}
-	c.Member = &Member{Listen: m.Listen, Advertise: m.Advertise, Relay: m.Relay, Peers: m.Peers, JoinTokenFile: m.JoinTokenFile}
+	c.Member = &Member{
+		Listen: m.Listen, Advertise: m.Advertise, Relay: m.Relay, Peers: m.Peers, JoinTokenFile: m.JoinTokenFile,
+	}
 	if c.Member.Listen == "" {
 		c.Member.Listen = defaultClusterListen
 	}
@@ -239,7 +242,8 @@ func (c *Config) decodeMember(body hcl.Body, r *root) (diags hcl.Diagnostics) {
 		}
 		if err != nil || *d.into < 0 {
 			diags = append(diags, problem(body.MissingItemRange(), "Invalid duration",
-				fmt.Sprintf("cluster: %s = %q is not a valid duration: write a number with a unit, as in 30s or 24h.", d.name, d.text)))
+				fmt.Sprintf("cluster: %s = %q is not a valid duration: write a number with a unit, as in 30s or 24h.",
+					d.name, d.text)))
 		}
 	}
 	return diags
@@ -251,7 +255,8 @@ func acmeOf(r *root) ACME {
 		return ACME{Directory: letsEncrypt}
 	}
 	return ACME{
-		Directory: cmp.Or(r.ACME.Directory, letsEncrypt), Root: r.ACME.Root, Listen: r.ACME.Listen, KeyID: r.ACME.KeyID, KeyFile: r.ACME.KeyFile,
+		Directory: cmp.Or(r.ACME.Directory, letsEncrypt), Root: r.ACME.Root, Listen: r.ACME.Listen, KeyID: r.ACME.KeyID,
+		KeyFile:   r.ACME.KeyFile,
 		Challenge: r.ACME.Challenge,
 	}
 }
@@ -267,16 +272,20 @@ func (c *Config) decodeMaintenance(body hcl.Body, r *root) (diags hcl.Diagnostic
 	c.Maintain = m
 	if len(m.Command) > 0 && !filepath.IsAbs(m.Command[0]) {
 		diags = append(diags, problem(body.MissingItemRange(), "Not a command",
-			fmt.Sprintf("maintenance: command = [%q, ...] does not begin with the full path of a program: [\"/usr/local/sbin/update-machine\"].", m.Command[0])))
+			fmt.Sprintf("maintenance: command = [%q, ...] does not begin with the full path of a program: "+
+				"[\"/usr/local/sbin/update-machine\"].", m.Command[0])))
 	}
 	if m.Root != "" && !filepath.IsAbs(m.Root) {
-		diags = append(diags, problem(body.MissingItemRange(), "Not a path", fmt.Sprintf("maintenance: root = %q is not a full path.", m.Root)))
+		diags = append(diags,
+			problem(body.MissingItemRange(), "Not a path", fmt.Sprintf("maintenance: root = %q is not a full path.", m.Root)))
 	}
 	if text := r.Maintenance.Timeout; text != "" {
 		var err error
-		if m.Timeout, err = spec.ParseDuration(text); err != nil || m.Timeout <= 0 {
+		m.Timeout, err = spec.ParseDuration(text)
+		if err != nil || m.Timeout <= 0 {
 			diags = append(diags, problem(body.MissingItemRange(), "Invalid duration",
-				fmt.Sprintf("maintenance: timeout = %q is not a valid duration: write a number with a unit, as in 30m or 2h.", text)))
+				fmt.Sprintf("maintenance: timeout = %q is not a valid duration: write a number with a unit, as in 30m or 2h.",
+					text)))
 		}
 	}
 	return diags
@@ -311,7 +320,8 @@ func (c *Config) checkPaths(body hcl.Body) hcl.Diagnostics {
 func (c *Config) checkACME(body hcl.Body) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	wrong := func(format string, args ...any) {
-		diags = append(diags, problem(body.MissingItemRange(), "Invalid certificate authority", "acme: "+fmt.Sprintf(format, args...)))
+		diags = append(diags,
+			problem(body.MissingItemRange(), "Invalid certificate authority", "acme: "+fmt.Sprintf(format, args...)))
 	}
 	if u, err := url.Parse(c.ACME.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
 		wrong("directory = %q is not the https URL of an ACME directory.", c.ACME.Directory)
@@ -320,7 +330,8 @@ func (c *Config) checkACME(body hcl.Body) hcl.Diagnostics {
 		wrong("listen = %q is not an address, as in \":80\".", c.ACME.Listen)
 	}
 	if !slices.Contains([]string{"", "http-01", "tls-alpn-01"}, c.ACME.Challenge) {
-		wrong("challenge = %q is not a type of challenge that instar can answer: \"http-01\" (the default) or \"tls-alpn-01\".", c.ACME.Challenge)
+		wrong("challenge = %q is not a type of challenge that instar can answer: \"http-01\" (the default) or "+
+			"\"tls-alpn-01\".", c.ACME.Challenge)
 	}
 	if (c.ACME.KeyID == "") != (c.ACME.KeyFile == "") {
 		wrong("an external account needs both key_id and key_file.")
@@ -342,7 +353,9 @@ func (c *Config) add(kind core.DriverKind, t *target, seen map[string]hcl.Range)
 			fmt.Sprintf("The target %s is already configured at %s:%d.", key, before.Filename, before.Start.Line)))
 	}
 	seen[key] = t.Range
-	c.Targets = append(c.Targets, Target{Kind: kind, Driver: t.Driver, Name: t.Name, Range: t.Range, body: t.Body, files: c.files})
+	c.Targets = append(c.Targets, Target{
+		Kind: kind, Driver: t.Driver, Name: t.Name, Range: t.Range, body: t.Body, files: c.files,
+	})
 	return diags
 }
 

@@ -57,7 +57,8 @@ func TestLoad(t *testing.T) {
 	if err != nil || string(data) != `{"work_dir":"/srv"}` {
 		t.Errorf("body %s, %v", data, err)
 	}
-	if data, err = c.Targets[0].Decode(nil, false); err != nil || string(data) != `{"work_dir":"/srv"}` {
+	data, err = c.Targets[0].Decode(nil, false)
+	if err != nil || string(data) != `{"work_dir":"/srv"}` {
 		t.Errorf("body without a schema %s, %v", data, err)
 	}
 }
@@ -65,7 +66,8 @@ func TestLoad(t *testing.T) {
 // TestLoadAsSaved reads a configuration as editors of other systems write it.
 func TestLoadAsSaved(t *testing.T) {
 	for name, text := range map[string]string{
-		"byte-order mark": "\uFEFF" + good, "windows": strings.ReplaceAll(good, "\n", "\r\n"), "old mac": strings.ReplaceAll(good, "\n", "\r"),
+		"byte-order mark": "\uFEFF" + good, "windows": strings.ReplaceAll(good, "\n", "\r\n"),
+		"old mac":     strings.ReplaceAll(good, "\n", "\r"),
 		"wide spaces": strings.ReplaceAll(good, "= ", "=\u00A0"),
 	} {
 		c, err := nodeconfig.Load(write(t, map[string]string{"instard.hcl": text}))
@@ -97,7 +99,9 @@ func TestPathsForShells(t *testing.T) {
 }
 
 func TestLoadDirectory(t *testing.T) {
-	dir := write(t, map[string]string{"a.hcl": `data_dir = "/d"`, "b.hcl": `traffic "proxy" "local" {}`, "c.txt": "no HCL {"})
+	dir := write(t, map[string]string{
+		"a.hcl": `data_dir = "/d"`, "b.hcl": `traffic "proxy" "local" {}`, "c.txt": "no HCL {",
+	})
 	c, err := nodeconfig.Load(dir)
 	if err != nil || c.DataDir != "/d" || len(c.Targets) != 1 {
 		t.Errorf("config %+v, %v", c, err)
@@ -120,19 +124,22 @@ cluster {
 		t.Fatal(err)
 	}
 	want := nodeconfig.Member{
-		Listen: "10.0.0.1:4748", Advertise: "192.0.2.1:4748", Relay: "10.0.0.1:5000", JoinTokenFile: "/run/token", NodeGrace: 30 * time.Second,
-		Peers: []string{"10.0.0.2:4748", "10.0.0.3:4748"},
+		Listen: "10.0.0.1:4748", Advertise: "192.0.2.1:4748", Relay: "10.0.0.1:5000", JoinTokenFile: "/run/token",
+		NodeGrace: 30 * time.Second,
+		Peers:     []string{"10.0.0.2:4748", "10.0.0.3:4748"},
 	}
 	if c.Cluster != "main" || c.Member == nil || !reflect.DeepEqual(*c.Member, want) {
 		t.Errorf("cluster %q, member %+v", c.Cluster, c.Member)
 	}
-	if c, err = nodeconfig.Load(write(t, map[string]string{"x.hcl": "cluster {\n  name = \"shop\"\n}\n"})); err != nil || c.Cluster != "shop" {
+	c, err = nodeconfig.Load(write(t, map[string]string{"x.hcl": "cluster {\n  name = \"shop\"\n}\n"}))
+	if err != nil || c.Cluster != "shop" {
 		t.Errorf("%+v, %v", c, err)
 	}
 	if c.Member.Listen != "0.0.0.0:4748" || c.Member.DeadAfter != 24*time.Hour {
 		t.Errorf("defaults %+v", c.Member)
 	}
-	if _, err := nodeconfig.Load(write(t, map[string]string{"x.hcl": "cluster {\n  node_grace = \"soon\"\n}\n"})); err == nil {
+	if _, err := nodeconfig.Load(write(t,
+		map[string]string{"x.hcl": "cluster {\n  node_grace = \"soon\"\n}\n"})); err == nil {
 		t.Error("a duration that is none was read")
 	}
 }
@@ -166,7 +173,9 @@ func TestProblemsHavePlaces(t *testing.T) {
 }
 
 func TestTargetBodyIsCheckedAgainstTheSchema(t *testing.T) {
-	c, err := nodeconfig.Load(write(t, map[string]string{"x.hcl": "compute \"process\" \"local\" {\n  workdir = \"/srv\"\n}\n"}))
+	c, err := nodeconfig.Load(write(t, map[string]string{
+		"x.hcl": "compute \"process\" \"local\" {\n  workdir = \"/srv\"\n}\n",
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}

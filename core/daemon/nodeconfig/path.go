@@ -23,6 +23,7 @@ func CheckPath(name, path string) error {
 	if home, err := os.UserHomeDir(); err == nil && (shell == "~" || strings.Trim(shell, "${}") == "HOME") {
 		whole = filepath.Join(home, strings.TrimPrefix(path, shell))
 	}
-	return core.Errorf(core.CodeInvalid, "%s %q is written for a shell, which would put a directory in the place of %s", name, path, shell).
+	return core.Errorf(core.CodeInvalid, "%s %q is written for a shell, which would put a directory in the place of %s",
+		name, path, shell).
 		WithHint("write the whole path, as in %s", whole)
 }

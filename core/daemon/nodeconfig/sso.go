@@ -67,7 +67,8 @@ func (c *Config) decodeSSO(b *ssoBlock) (diags hcl.Diagnostics) {
 	}
 	for _, r := range b.Roles {
 		grant := sso.Grant{
-			Role: core.AccessRole(r.Role), Groups: r.Groups, Users: r.Users, Services: r.Services, LimitReads: r.LimitReads, Permissions: r.Allow,
+			Role: core.AccessRole(r.Role), Groups: r.Groups, Users: r.Users, Services: r.Services,
+			LimitReads: r.LimitReads, Permissions: r.Allow,
 		}
 		if err := checkGrant(grant); err != nil {
 			diags = append(diags, problem(r.Range, "Invalid role", err.Error()+"."))
@@ -78,7 +79,9 @@ func (c *Config) decodeSSO(b *ssoBlock) (diags hcl.Diagnostics) {
 }
 
 func checkGrant(g sso.Grant) error {
-	roles := []core.AccessRole{core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer}
+	roles := []core.AccessRole{
+		core.AccessAdmin, core.AccessOperator, core.AccessDeployer, core.AccessAuditor, core.AccessViewer,
+	}
 	if !slices.Contains(roles, g.Role) {
 		return fmt.Errorf("%q is not one of the roles %q", g.Role, roles)
 	}
@@ -100,5 +103,6 @@ func isSecureURL(text string) bool {
 	if err != nil || u.Host == "" {
 		return false
 	}
-	return u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+	return u.Scheme == "https" ||
+		u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }

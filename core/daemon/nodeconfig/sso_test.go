@@ -29,8 +29,14 @@ func TestSingleSignOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &sso.Config{
-		Issuer: "https://id.example.com", ClientID: "instar", Scopes: []string{"email", "profile"}, UserClaim: "email", GroupsClaim: "groups", Lifetime: 8 * time.Hour,
-		Grants: []sso.Grant{{Role: core.AccessDeployer, Groups: []string{"web"}, Services: []string{"web-*"}, Permissions: []core.Permission{core.PermissionSessions}}},
+		Issuer: "https://id.example.com", ClientID: "instar", Scopes: []string{"email", "profile"}, UserClaim: "email",
+		GroupsClaim: "groups", Lifetime: 8 * time.Hour,
+		Grants: []sso.Grant{
+			{
+				Role: core.AccessDeployer, Groups: []string{"web"}, Services: []string{"web-*"},
+				Permissions: []core.Permission{core.PermissionSessions},
+			},
+		},
 	}
 	if !reflect.DeepEqual(c.SSO, want) {
 		t.Errorf("got %+v", c.SSO)
@@ -45,7 +51,9 @@ func TestSingleSignOn(t *testing.T) {
 		{`["web"]`, "[]", "needs groups or users"},
 		{`["web-*"]`, "[]", "1 to 100 services"},
 	} {
-		_, err := nodeconfig.Load(write(t, map[string]string{"sso.hcl": strings.Replace(singleSignOn, mistake.from, mistake.to, 1)}))
+		_, err := nodeconfig.Load(write(t, map[string]string{
+			"sso.hcl": strings.Replace(singleSignOn, mistake.from, mistake.to, 1),
+		}))
 		if err == nil || !strings.Contains(err.Error(), mistake.want) {
 			t.Errorf("with %s: got %v, want %q", mistake.to, err, mistake.want)
 		}

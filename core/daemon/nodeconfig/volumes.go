@@ -32,7 +32,8 @@ func (c *Config) decodeReserved(r *root) (diags hcl.Diagnostics) {
 		}
 		source := filepath.Clean(block.Source)
 		if !filepath.IsAbs(source) && !engineVolume.MatchString(source) {
-			wrong("%q is neither a full path, such as /srv/shop, nor one volume of the engine, such as engine:pgdata.", block.Source)
+			wrong("%q is neither a full path, such as /srv/shop, nor one volume of the engine, such as engine:pgdata.",
+				block.Source)
 		}
 		if _, twice := c.ReservedVolumes[source]; twice {
 			wrong("%q has two blocks: list all its services in one.", block.Source)

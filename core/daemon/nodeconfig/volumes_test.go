@@ -9,7 +9,8 @@ import (
 )
 
 func TestReservedSources(t *testing.T) {
-	const text = "volumes {\n  source \"/srv/shop/\" { services = [\"shop\", \"shop-*\"] }\n  source \"engine:pg\" { services = [\"db\"] }\n}\n"
+	const text = "volumes {\n  source \"/srv/shop/\" { services = [\"shop\", \"shop-*\"] }\n" +
+		"  source \"engine:pg\" { services = [\"db\"] }\n}\n"
 	c, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": text}))
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +24,9 @@ func TestReservedSources(t *testing.T) {
 		{"engine:pg", "/srv/shop", "has two blocks"},
 		{"shop-*", "*-shop", "not the name of a service"},
 	} {
-		_, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": strings.Replace(text, mistake.from, mistake.to, 1)}))
+		_, err := nodeconfig.Load(write(t, map[string]string{
+			"volumes.hcl": strings.Replace(text, mistake.from, mistake.to, 1),
+		}))
 		if err == nil || !strings.Contains(strings.Join(strings.Fields(err.Error()), " "), mistake.want) {
 			t.Errorf("with %s: %v, want %q", mistake.to, err, mistake.want)
 		}

@@ -32,8 +32,8 @@ const (
 // WarmUp returns how long the measurements of a new step do not count: a tenth of the step.
 func WarmUp(pause time.Duration) time.Duration { return min(pause/10, longestWarmUp) }
 
-// Look returns the number of the look that is due, from 1, or 0. Measurements count for the time now, and the last call was
-// for the time before.
+// Look returns the number of the look that is due, from 1, or 0. Measurements count for the time now, and the last call
+// was for the time before.
 func Look(before, now time.Duration) int {
 	if k := countLooks(now); k > countLooks(before) {
 		return k
@@ -74,7 +74,8 @@ type Result struct {
 	Value   float64
 	Exceeds bool
 	Err     error
-	// Lacks says which data the value does not include; empty: none. The true value may be greater, so it can only fail by being above.
+	// Lacks says which data the value does not include; empty: none. The true value may be greater, so it can only fail
+	// by being above.
 	Lacks string
 }
 
@@ -82,7 +83,8 @@ type Result struct {
 func Judge(in *Input) core.Verdict {
 	v := core.Verdict{At: in.At}
 	lacks := in.missing()
-	if in.look = Look(in.Before, in.Elapsed); in.Last && lacks == "" {
+	in.look = Look(in.Before, in.Elapsed)
+	if in.Last && lacks == "" {
 		in.look = countLooks(in.Elapsed-1) + 1
 	}
 	if in.HTTP {
@@ -101,18 +103,21 @@ func Judge(in *Input) core.Verdict {
 		}
 		return strings.Join(all, "; ")
 	}
-	if v.Text = text(core.OutcomeFail); v.Text != "" {
+	v.Text = text(core.OutcomeFail)
+	if v.Text != "" {
 		v.Outcome = core.OutcomeFail
 		return v
 	}
 	if !in.Last {
 		return v
 	}
-	if v.Text = text(core.OutcomeError); v.Text != "" {
+	v.Text = text(core.OutcomeError)
+	if v.Text != "" {
 		v.Outcome = core.OutcomeError
 		return v
 	}
-	if v.Text = lacks; v.Text == "" {
+	v.Text = lacks
+	if v.Text == "" {
 		v.Text = text(core.OutcomeInconclusive)
 	}
 	if v.Text != "" {
@@ -126,7 +131,8 @@ func Judge(in *Input) core.Verdict {
 // missing says why the measurements are not enough to end the step. The text has no numbers that change all the time.
 func (in *Input) missing() string {
 	if !in.HTTP && len(in.Queries) == 0 {
-		return fmt.Sprintf("revisions %d and %d do not both get HTTP requests, so nothing can be compared", in.Old.Revision, in.New.Revision)
+		return fmt.Sprintf("revisions %d and %d do not both get HTTP requests, so nothing can be compared",
+			in.Old.Revision, in.New.Revision)
 	}
 	if !in.HTTP {
 		return ""
@@ -157,7 +163,9 @@ func (in *Input) level() float64 {
 }
 
 // compare makes a comparison. describe formats a value.
-func (in *Input) compare(name, what, allowed string, newValue, oldValue, limit, probability float64, describe func(float64) string) core.Comparison {
+func (in *Input) compare(
+	name, what, allowed string, newValue, oldValue, limit, probability float64, describe func(float64) string,
+) core.Comparison {
 	c := core.Comparison{
 		Name: name, New: &newValue, Old: &oldValue, Limit: &limit, Outcome: core.OutcomePass,
 		NewRequests: int64(math.Round(in.New.Requests)), OldRequests: int64(math.Round(in.Old.Requests)),
@@ -165,7 +173,8 @@ func (in *Input) compare(name, what, allowed string, newValue, oldValue, limit, 
 	if newValue > limit && probability < in.level() {
 		c.Outcome = core.OutcomeFail
 	}
-	c.Text = fmt.Sprintf("%s of revision %d is %s, of revision %d %s (limit %s), %s and %s requests", what, in.New.Revision, describe(newValue),
+	c.Text = fmt.Sprintf("%s of revision %d is %s, of revision %d %s (limit %s), %s and %s requests",
+		what, in.New.Revision, describe(newValue),
 		in.Old.Revision, describe(oldValue), allowed, count(in.New.Requests), count(in.Old.Requests))
 	return c
 }
@@ -176,7 +185,8 @@ func (in *Input) errors() core.Comparison {
 	}
 	share := func(s *Side) float64 { return s.Errors / max(s.Requests, 1) }
 	chance := fisher(in.New.Errors, in.New.Requests, in.Old.Errors, in.Old.Requests)
-	return in.compare("errors", "the error rate", "+"+percent(in.Spec.Errors)+" of the requests", share(&in.New), share(&in.Old), share(&in.Old)+in.Spec.Errors, chance, percent)
+	return in.compare("errors", "the error rate", "+"+percent(in.Spec.Errors)+" of the requests", share(&in.New),
+		share(&in.Old), share(&in.Old)+in.Spec.Errors, chance, percent)
 }
 
 func (in *Input) latency(name string, quantile float64) core.Comparison {
@@ -190,7 +200,8 @@ func (in *Input) latency(name string, quantile float64) core.Comparison {
 	limit := max(time.Duration(float64(before)*(1+in.Spec.Latency)), before+leastLatency)
 	total := in.Old.Latencies.Total()
 	chance := fisher(in.New.Latencies.Over(limit), in.New.Latencies.Total(), (1-quantile)*total, total)
-	return in.compare(name, name, "+"+percent(in.Spec.Latency), in.New.Latencies.Quantile(quantile).Seconds(), before.Seconds(), limit.Seconds(), chance, seconds)
+	return in.compare(name, name, "+"+percent(in.Spec.Latency), in.New.Latencies.Quantile(quantile).Seconds(),
+		before.Seconds(), limit.Seconds(), chance, seconds)
 }
 
 func (in *Input) cpu() core.Comparison {
@@ -200,8 +211,8 @@ func (in *Input) cpu() core.Comparison {
 	if len(in.New.CPU) == 0 || len(in.Old.CPU) == 0 {
 		return core.Comparison{Name: "cpu", Outcome: core.OutcomeInconclusive, Text: "the CPU time of a revision is missing"}
 	}
-	// An instance uses CPU time without requests, too, and it is unknown how much. So a new instance that has fewer requests than an old
-	// one may use as much in total.
+	// An instance uses CPU time without requests, too, and it is unknown how much. So a new instance that has fewer
+	// requests than an old one may use as much in total.
 	newRate, oldRate := in.New.Rate/in.New.Instances, in.Old.Rate/in.Old.Instances
 	fewer := max(oldRate/newRate, 1)
 	limitOf := func(old float64) float64 { return old*fewer + max(old*fewer*in.Spec.CPU, leastCPU/newRate) }
@@ -213,7 +224,8 @@ func (in *Input) cpu() core.Comparison {
 	if fewer >= 1.5 {
 		allowed = seconds(limitOf(before)) + ", because its instances have fewer requests"
 	}
-	return in.compare("cpu", "the CPU time for a request", allowed, median(in.New.CPU), before, limitOf(before), mannWhitney(in.New.CPU, raised), seconds)
+	return in.compare("cpu", "the CPU time for a request", allowed, median(in.New.CPU), before, limitOf(before),
+		mannWhitney(in.New.CPU, raised), seconds)
 }
 
 func (in *Input) query(i int) core.Comparison {
@@ -223,7 +235,8 @@ func (in *Input) query(i int) core.Comparison {
 		c.Outcome, c.Text = core.OutcomeError, fmt.Sprintf("query %q: %s", q.Name, clip(r.Err.Error()))
 		return c
 	}
-	if c.Limit = q.Above; !math.IsInf(r.Value, 0) { // x/0 is a result, but JSON cannot store it
+	c.Limit = q.Above
+	if !math.IsInf(r.Value, 0) { // x/0 is a result, but JSON cannot store it
 		c.New = &r.Value
 	}
 	side := "above"
@@ -235,7 +248,8 @@ func (in *Input) query(i int) core.Comparison {
 	case r.Exceeds && (r.Lacks == "" || q.Below == nil):
 		c.Outcome = core.OutcomeFail
 	case r.Lacks != "":
-		c.Outcome, c.Text = core.OutcomeInconclusive, fmt.Sprintf("query %q has only a part of its data: %s", q.Name, clip(r.Lacks))
+		c.Outcome, c.Text = core.OutcomeInconclusive, fmt.Sprintf("query %q has only a part of its data: %s",
+			q.Name, clip(r.Lacks))
 	case Exceeds(q, r.Value):
 		c.Outcome = core.OutcomeInconclusive // it may be one value only
 	}

@@ -40,7 +40,8 @@ func NewSide(load *measure.Load, service string, revision int) Side {
 				}
 			}
 			before := sums[p.At]
-			sums[p.At] = sum{before.cpu + p.CPU, before.requests + p.Requests, before.instances + 1} // not a number if one of them is unknown
+			// not a number if one of them is unknown
+			sums[p.At] = sum{before.cpu + p.CPU, before.requests + p.Requests, before.instances + 1}
 		}
 	}
 	for _, sum := range sums {

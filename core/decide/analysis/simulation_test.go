@@ -63,7 +63,8 @@ func (s service) step(random *rand.Rand, weight float64) core.Outcome {
 			}
 		}
 		in.Last = elapsed == pause-warmUp
-		if in.Before, in.Elapsed = elapsed-measure.Step, elapsed; !in.Last && Look(in.Before, elapsed) == 0 {
+		in.Before, in.Elapsed = elapsed-measure.Step, elapsed
+		if !in.Last && Look(in.Before, elapsed) == 0 {
 			continue
 		}
 		if v := Judge(&in); v.Outcome != "" {
@@ -133,7 +134,8 @@ func TestSimulation(t *testing.T) {
 				}
 			}
 			share := float64(failed) / runs
-			text := fmt.Sprintf("%.2f %% of %d rollouts fail, %.1f %% in the first step", 100*share, runs, 100*float64(first)/runs)
+			text := fmt.Sprintf("%.2f %% of %d rollouts fail, %.1f %% in the first step",
+				100*share, runs, 100*float64(first)/runs)
 			t.Log(text)
 			if share < c.least || share > c.most {
 				t.Error(text)
@@ -142,12 +144,14 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// A step can last for days. A revision that becomes bad late in it is found as soon as one that was bad from the beginning.
+// A step can last for days. A revision that becomes bad late in it is found as soon as one that was bad from the
+// beginning.
 func TestLooksAreAtMostAMinuteApart(t *testing.T) {
 	last, number := time.Duration(0), 0
 	for now := measure.Step; now <= 24*time.Hour; now += measure.Step {
 		if k := Look(now-measure.Step, now); k != 0 {
-			if number++; k != number {
+			number++
+			if k != number {
 				t.Fatalf("look %d has the number %d", number, k)
 			}
 			last = now

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// fisher returns the probability that the new revision has at least as many marked requests as it has, if a request is as
-// likely to be marked in both: Fisher's exact test, one-sided.
+// fisher returns the probability that the new revision has at least as many marked requests as it has, if a request is
+// as likely to be marked in both: Fisher's exact test, one-sided.
 func fisher(newMarked, newTotal, oldMarked, oldTotal float64) float64 {
 	a, n := math.Round(newMarked), math.Round(newTotal)
 	marked, total := a+math.Round(oldMarked), n+math.Round(oldTotal)
@@ -37,8 +37,8 @@ func logChoose(n, k float64) float64 {
 // exactRanks is up to how many values of both samples together the distribution of ranks is computed exactly.
 const exactRanks = 40
 
-// mannWhitney returns the probability that the values of the new revision rank as high as they do among all, if both have
-// the same distribution: the Mann–Whitney U test, one-sided.
+// mannWhitney returns the probability that the values of the new revision rank as high as they do among all, if both
+// have the same distribution: the Mann–Whitney U test, one-sided.
 func mannWhitney(newValues, oldValues []float64) float64 {
 	n, m := len(newValues), len(oldValues)
 	if n == 0 || m == 0 {

@@ -4,9 +4,9 @@ package calendar
 
 import "time"
 
-// First returns the first moment at which clocks of a zone show the date and time of shown, which is in UTC. When clocks
-// are set back, a time can occur twice. When they are set forward, a time can be skipped, and the moment of the change
-// counts.
+// First returns the first moment at which clocks of a zone show the date and time of shown, which is in UTC. When
+// clocks are set back, a time can occur twice. When they are set forward, a time can be skipped, and the moment of the
+// change counts.
 func First(shown time.Time, zone *time.Location) time.Time {
 	t := time.Date(shown.Year(), shown.Month(), shown.Day(), shown.Hour(), shown.Minute(), 0, 0, zone)
 	begin, end := t.ZoneBounds()

@@ -39,7 +39,8 @@ func ParseSchedule(text, zone string) (*Schedule, error) {
 	}
 	fields, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
-		return nil, core.Errorf(core.CodeInvalid, "%q has no fixed times: each leader would begin to count at another time", text).
+		return nil, core.Errorf(core.CodeInvalid,
+			"%q has no fixed times: each leader would begin to count at another time", text).
 			WithHint(`for every ten minutes write "*/10 * * * *"`)
 	}
 	if strings.EqualFold(zone, "local") {
@@ -47,7 +48,8 @@ func ParseSchedule(text, zone string) (*Schedule, error) {
 	}
 	location, err := time.LoadLocation(zone) // empty: UTC
 	if err != nil {
-		return nil, core.Errorf(core.CodeInvalid, "%q is not a time zone: %w", zone, err).WithHint(`use a name of the IANA database, like "Europe/Berlin"`)
+		return nil, core.Errorf(core.CodeInvalid, "%q is not a time zone: %w", zone, err).
+			WithHint(`use a name of the IANA database, like "Europe/Berlin"`)
 	}
 	s := &Schedule{fields: fields, zone: location}
 	if s.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
@@ -56,8 +58,8 @@ func ParseSchedule(text, zone string) (*Schedule, error) {
 	return s, nil
 }
 
-// Normalise returns a schedule with single spaces, and with 0 for Sunday. In a crontab, Sunday may also be 7, or the end
-// of a range such as fri-sun. The parser knows neither.
+// Normalise returns a schedule with single spaces, and with 0 for Sunday. In a crontab, Sunday may also be 7, or the
+// end of a range such as fri-sun. The parser knows neither.
 func Normalise(text string) string {
 	fields := strings.Fields(text)
 	if len(fields) == 5 {

@@ -70,7 +70,8 @@ func TestDue(t *testing.T) {
 			t.Errorf("%s ago: %d, newest %s; want %d", test.ago, count, newest, test.want)
 		}
 	}
-	if newest, count := s.Due(now.AddDate(-1, 0, 0), now); count < 10_000 || count > 11_000 || !newest.Equal(now.Truncate(time.Minute)) {
+	if newest, count := s.Due(now.AddDate(-1, 0, 0), now); count < 10_000 || count > 11_000 ||
+		!newest.Equal(now.Truncate(time.Minute)) {
 		t.Errorf("after a year: %d, newest %s", count, newest)
 	}
 }

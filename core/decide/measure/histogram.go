@@ -12,7 +12,8 @@ const (
 	histogramBins = 20*binsOfOctave + 1
 )
 
-// Histogram counts requests by the time that their answers took. The last bin counts all that took longer than the others.
+// Histogram counts requests by the time that their answers took. The last bin counts all that took longer than the
+// others.
 type Histogram [histogramBins]float64
 
 // binOf returns the bin of a time.
@@ -20,7 +21,8 @@ func binOf(d time.Duration) int {
 	if d <= shortest {
 		return 0
 	}
-	bin := math.Ceil(binsOfOctave*math.Log2(float64(d)/float64(shortest)) - 0.01) // limits of drivers may be a little greater
+	// limits of drivers may be a little greater
+	bin := math.Ceil(binsOfOctave*math.Log2(float64(d)/float64(shortest)) - 0.01)
 	return min(int(bin), histogramBins-1)
 }
 
@@ -50,7 +52,8 @@ func (h *Histogram) Over(d time.Duration) float64 {
 	return over
 }
 
-// Quantile returns the time that a share of the requests did not exceed. Within a bin it interpolates. 0: there are none.
+// Quantile returns the time that a share of the requests did not exceed. Within a bin it interpolates. 0: there are
+// none.
 func (h *Histogram) Quantile(share float64) time.Duration {
 	wanted, seen := share*h.Total(), 0.0
 	for bin, n := range h {

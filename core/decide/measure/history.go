@@ -156,8 +156,8 @@ func (h *History) Save(w io.Writer) error {
 // errStale means that a file has no data that can be continued.
 var errStale = errors.New("it is too old, or of another version")
 
-// Load reads the file of Save. It fails if the node was down for longer than Fine, because the data would seem to have no
-// gap.
+// Load reads the file of Save. It fails if the node was down for longer than Fine, because the data would seem to have
+// no gap.
 func (h *History) Load(r io.Reader, now time.Time) error {
 	decoder := gob.NewDecoder(r)
 	var head saved
@@ -199,6 +199,8 @@ func (t *track) isValid(columns int) bool {
 		return true
 	}
 	rows := len(t.Fine) / columns
-	return t.Columns == columns && rows >= firstPoints && rows*columns == len(t.Fine) && t.First > 0 && t.First <= t.Last &&
-		(t.Coarse == nil || len(t.Coarse) == int(coarsePoints)*columns) && (int64(rows) >= finePoints || t.Last-t.First < int64(rows))
+	return t.Columns == columns && rows >= firstPoints && rows*columns == len(t.Fine) && t.First > 0 &&
+		t.First <= t.Last &&
+		(t.Coarse == nil || len(t.Coarse) == int(coarsePoints)*columns) &&
+		(int64(rows) >= finePoints || t.Last-t.First < int64(rows))
 }

@@ -13,9 +13,9 @@ const Keep = time.Hour
 // Fine is the age up to which points are a Step apart. Older points are a minute apart.
 const Fine = 15 * time.Minute
 
-// Point has the measurements of one instance from At-Step to At. If it is older than Fine, it has the mean of the minute
-// that ends at At. A field without a measurement is NaN: requests of an instance without a route, CPU if the driver does
-// not measure it, and requests if one of the sending nodes did not report.
+// Point has the measurements of one instance from At-Step to At. If it is older than Fine, it has the mean of the
+// minute that ends at At. A field without a measurement is NaN: requests of an instance without a route, CPU if the
+// driver does not measure it, and requests if one of the sending nodes did not report.
 type Point struct {
 	At       time.Time
 	CPU      float64 // cores

@@ -12,7 +12,8 @@ func compare(a, b string) int { return strings.Compare(a, b) }
 // Merge combines the answers of nodes, by their names, to a query. Instances are sorted by id.
 func Merge(q Query, answers map[string][]Part) []Instance {
 	byID := map[string][]Part{}
-	for _, node := range slices.Sorted(maps.Keys(answers)) { // in a fixed order, so that floating-point sums are always the same
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		// in a fixed order, so that floating-point sums are always the same
 		for _, part := range answers[node] {
 			if part.ID == "" {
 				continue // of a revision: see MergeLatencies
@@ -24,7 +25,9 @@ func Merge(q Query, answers map[string][]Part) []Instance {
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
 		parts := byID[id]
 		if points := merged(&q, parts); len(points) > 0 {
-			out = append(out, Instance{ID: id, Service: parts[0].Service, Revision: parts[0].Revision, Node: parts[0].Node, Points: points})
+			out = append(out, Instance{
+				ID: id, Service: parts[0].Service, Revision: parts[0].Revision, Node: parts[0].Node, Points: points,
+			})
 		}
 	}
 	return out

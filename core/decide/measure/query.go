@@ -19,10 +19,12 @@ func (q *Query) asks(service string) bool {
 	return q.Services == nil || slices.Contains(q.Services, service)
 }
 
-// NewQuery returns a query for the points after from, up to and including to. now determines where Fine ends, so that all
-// nodes use the same points, whatever their clocks say.
+// NewQuery returns a query for the points after from, up to and including to. now determines where Fine ends, so that
+// all nodes use the same points, whatever their clocks say.
 func NewQuery(services []string, from, to, now time.Time) Query {
-	q := Query{Services: services, From: max(indexOf(from), indexOf(now.Add(-Keep))), To: min(indexOf(to), indexOf(now)+minute)}
+	q := Query{
+		Services: services, From: max(indexOf(from), indexOf(now.Add(-Keep))), To: min(indexOf(to), indexOf(now)+minute),
+	}
 	fine := indexOf(now.Add(-Fine)) / minute * minute
 	if q.From >= fine {
 		q.Middle = q.From

@@ -64,7 +64,8 @@ func TestHistoryKeepsWhatItWasGiven(t *testing.T) {
 			expected := 0
 			for position := range q.size() {
 				index := q.index(position)
-				if _, ok := given[index]; position >= q.minutes() && ok || position < q.minutes() && !math.IsNaN(mean(given, index-minute, index)) {
+				if _, ok := given[index]; position >= q.minutes() && ok ||
+					position < q.minutes() && !math.IsNaN(mean(given, index-minute, index)) {
 					expected++
 				}
 			}
@@ -145,13 +146,21 @@ func TestEndsOfWhatIsKnown(t *testing.T) {
 		second func(*History)
 		want   [4]float64 // requests at the last four points
 	}{
-		"both":            {func(h *History) { put(h, end-50, end, always) }, [4]float64{20, 20, 20, 20}},
-		"joins":           {func(h *History) { put(h, end-50, end, func(i int64) bool { return i >= end-1 }) }, [4]float64{10, 10, 20, 20}},
-		"leaves":          {func(h *History) { put(h, end-50, end, func(i int64) bool { return i <= end-2 }) }, [4]float64{20, 20, 10, 10}},
-		"left long ago":   {func(h *History) { put(h, end-50, end, func(i int64) bool { return i <= end-30 }) }, [4]float64{10, 10, 10, 10}},
-		"node started":    {func(h *History) { put(h, end-1, end, always) }, [4]float64{math.NaN(), math.NaN(), 20, 20}},
-		"has not read":    {func(h *History) { put(h, end-50, end-1, always) }, [4]float64{20, 20, 20, math.NaN()}},
-		"hangs for a day": {func(h *History) { put(h, end-50, end-30, always) }, [4]float64{math.NaN(), math.NaN(), math.NaN(), math.NaN()}},
+		"both": {func(h *History) { put(h, end-50, end, always) }, [4]float64{20, 20, 20, 20}},
+		"joins": {
+			func(h *History) { put(h, end-50, end, func(i int64) bool { return i >= end-1 }) }, [4]float64{10, 10, 20, 20},
+		},
+		"leaves": {
+			func(h *History) { put(h, end-50, end, func(i int64) bool { return i <= end-2 }) }, [4]float64{20, 20, 10, 10},
+		},
+		"left long ago": {
+			func(h *History) { put(h, end-50, end, func(i int64) bool { return i <= end-30 }) }, [4]float64{10, 10, 10, 10},
+		},
+		"node started": {func(h *History) { put(h, end-1, end, always) }, [4]float64{math.NaN(), math.NaN(), 20, 20}},
+		"has not read": {func(h *History) { put(h, end-50, end-1, always) }, [4]float64{20, 20, 20, math.NaN()}},
+		"hangs for a day": {
+			func(h *History) { put(h, end-50, end-30, always) }, [4]float64{math.NaN(), math.NaN(), math.NaN(), math.NaN()},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			first, second := NewHistory(), NewHistory()
@@ -244,7 +253,9 @@ func BenchmarkHistory(b *testing.B) {
 		abouts := make([]About, instances)
 		sent := make(map[About]Traffic, instances)
 		for n := range abouts {
-			abouts[n] = About{ID: fmt.Sprintf("service-%06d", n), Service: fmt.Sprint("service-", n%100), Revision: 1, Node: "n1"}
+			abouts[n] = About{
+				ID: fmt.Sprintf("service-%06d", n), Service: fmt.Sprint("service-", n%100), Revision: 1, Node: "n1",
+			}
 			sent[abouts[n]] = Traffic{Requests: 120, Latency: .02}
 		}
 		for index := indexOf(now) - int64(Keep/Step); index <= indexOf(now); index++ {

@@ -37,8 +37,8 @@ type Aged struct {
 	Replaced bool // its replacement has already been planned
 }
 
-// TooOld returns the instances of a service that must be replaced now, the oldest first, and the time of the next check;
-// zero: after the next change.
+// TooOld returns the instances of a service that must be replaced now, the oldest first, and the time of the next
+// check; zero: after the next change.
 func TooOld(a *Aging, now time.Time) (ids []string, next time.Time) {
 	if a.Spec.MaxAge <= 0 || a.Busy != "" {
 		return nil, time.Time{}
@@ -117,7 +117,8 @@ func IsRenewal(r *core.Rollout) bool {
 	return r.Author == Principal && strings.HasPrefix(r.Reason, ageReason)
 }
 
-// IsReplacing reports whether instances are being replaced: one by one for any reason, or by a rollout because of their age.
+// IsReplacing reports whether instances are being replaced: one by one for any reason, or by a rollout because of their
+// age.
 func (a *Aging) IsReplacing() bool {
 	return a.Renewing || slices.ContainsFunc(a.Instances, func(inst Aged) bool { return inst.Replaced })
 }

@@ -17,9 +17,9 @@ type Contents struct {
 	Failure  string               // reason why the content will not be known
 }
 
-// Compare compares a replacement with the current artifact. fixes has the vulnerabilities that it fixes, the worst first;
-// refusal is the reason why it is not better. Both are empty until that is known. wanted is a vulnerability that must be
-// fixed; empty: any.
+// Compare compares a replacement with the current artifact. fixes has the vulnerabilities that it fixes, the worst
+// first; refusal is the reason why it is not better. Both are empty until that is known. wanted is a vulnerability that
+// must be fixed; empty: any.
 func Compare(was, is *Contents, wanted string) (fixes []core.Vulnerability, refusal string) {
 	switch {
 	case is.Failure != "":
@@ -32,7 +32,9 @@ func Compare(was, is *Contents, wanted string) (fixes []core.Vulnerability, refu
 			return nil, "less is known of the replacement: " + why
 		}
 	}
-	if i := slices.IndexFunc(is.Open, func(v core.Vulnerability) bool { return wanted != "" && v.IsCalled(wanted) }); i >= 0 {
+	if i := slices.IndexFunc(is.Open, func(v core.Vulnerability) bool {
+		return wanted != "" && v.IsCalled(wanted)
+	}); i >= 0 {
 		return nil, fmt.Sprintf("the replacement has %s, too: %s %s", wanted, is.Open[i].Package, is.Open[i].Version)
 	}
 	gone, came := without(was.Open, is.Open), without(is.Open, was.Open)
@@ -40,7 +42,8 @@ func Compare(was, is *Contents, wanted string) (fixes []core.Vulnerability, refu
 		return nil, "the replacement has the same vulnerabilities" + listed(is.Open)
 	}
 	if len(came) > 0 && badness(&came[0]) <= badness(&gone[0]) {
-		return nil, fmt.Sprintf("the replacement has the new vulnerability %s (%s), which is as severe as the fixed ones", came[0].ID, came[0].Severity)
+		return nil, fmt.Sprintf("the replacement has the new vulnerability %s (%s), which is as severe as the fixed ones",
+			came[0].ID, came[0].Severity)
 	}
 	return gone, ""
 }
@@ -48,8 +51,8 @@ func Compare(was, is *Contents, wanted string) (fixes []core.Vulnerability, refu
 // numbers matches counts and versions, and the ids of advisories, which isSameGap keeps.
 var numbers = regexp.MustCompile(`\b[A-Z]+-[\w:-]+|\d[\d.]*`)
 
-// isSameGap reports whether two reasons of an incomplete assessment differ only in counts and versions. A rebuilt image without advisories for
-// alpine 3.18.5 is known as well as the one without advisories for alpine 3.18.4.
+// isSameGap reports whether two reasons of an incomplete assessment differ only in counts and versions. A rebuilt image
+// without advisories for alpine 3.18.5 is known as well as the one without advisories for alpine 3.18.4.
 func isSameGap(a, b string) bool {
 	plain := func(text string) string {
 		return numbers.ReplaceAllStringFunc(text, func(found string) string { return strings.TrimLeft(found, "0123456789.") })

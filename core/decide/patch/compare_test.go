@@ -18,7 +18,8 @@ func TestGapsOfAReplacement(t *testing.T) {
 		{"CVE-2022-44570 about rack could not be read", "CVE-2022-44571 about rack could not be read", true},
 	} {
 		was := Contents{Assessed: true, Open: []core.Vulnerability{{ID: "CVE-2021-23337"}}, Unknown: []string{c.was}}
-		if fixes, refusal := Compare(&was, &Contents{Assessed: true, Unknown: []string{c.is}}, ""); (refusal != "") != c.refused || (len(fixes) == 0) != c.refused {
+		if fixes, refusal := Compare(&was, &Contents{Assessed: true, Unknown: []string{c.is}},
+			""); (refusal != "") != c.refused || (len(fixes) == 0) != c.refused {
 			t.Errorf("%s, then %s: fixes %v, refusal %q", c.was, c.is, fixes, refusal)
 		}
 	}

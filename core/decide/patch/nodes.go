@@ -44,7 +44,9 @@ type Order struct {
 
 // AdvanceNodes returns the next state of a patch of nodes, the nodes to drain or to enable again, and the time of the
 // next check; zero: after the next change. Only one node is out of service at a time.
-func AdvanceNodes(p core.Patch, look func(node string) Machine, now time.Time) (next core.Patch, orders []Order, wake time.Time) {
+func AdvanceNodes(
+	p core.Patch, look func(node string) Machine, now time.Time,
+) (next core.Patch, orders []Order, wake time.Time) {
 	if p.State.Over() {
 		return p, nil, wake
 	}
@@ -55,7 +57,8 @@ func AdvanceNodes(p core.Patch, look func(node string) Machine, now time.Time) (
 			a.follow(n)
 		}
 	}
-	if a.State == core.PatchRunning && !slices.ContainsFunc(a.Nodes, func(n core.PatchNode) bool { return n.State.OutOfService() }) {
+	if a.State == core.PatchRunning &&
+		!slices.ContainsFunc(a.Nodes, func(n core.PatchNode) bool { return n.State.OutOfService() }) {
 		a.begin()
 	}
 	over := !slices.ContainsFunc(a.Nodes, func(n core.PatchNode) bool { return !n.State.Over() })
@@ -109,7 +112,8 @@ func (a *nodes) begin() {
 	}
 	n := &a.Nodes[chosen]
 	a.enter(n, core.StepDraining, "")
-	if n.Drained = !a.look(n.Node).Drained; n.Drained {
+	n.Drained = !a.look(n.Node).Drained
+	if n.Drained {
 		a.orders = append(a.orders, Order{Node: n.Node})
 	}
 }
@@ -153,7 +157,8 @@ func (a *nodes) drain(n *core.PatchNode, m *Machine) {
 		a.enter(n, core.StepUpdating, "")
 	case a.late(n, emptyWithin):
 		a.serve(n) // nothing has changed there
-		a.stop(n, fmt.Sprintf("the node was not ready for it within %s, and takes instances again: %s", emptyWithin, m.Runs+m.Hold))
+		a.stop(n, fmt.Sprintf("the node was not ready for it within %s, and takes instances again: %s",
+			emptyWithin, m.Runs+m.Hold))
 	case m.Runs != "":
 		n.Note = m.Runs
 	default:
@@ -184,12 +189,14 @@ func (a *nodes) check(n *core.PatchNode, m *Machine) {
 		a.fail(n, m.Broken)
 		return
 	case m.Ill != "":
-		if n.Note = "it waits: " + m.Ill; a.late(n, healthyWithin) {
+		n.Note = "it waits: " + m.Ill
+		if a.late(n, healthyWithin) {
 			a.fail(n, fmt.Sprintf("the node is not healthy %s after its command: %s", healthyWithin, m.Ill))
 		}
 		return
 	case !m.Known && len(n.Fixes) > 0:
-		if n.Note = "it waits until the installed packages have been compared with the advisories"; !a.late(n, knownWithin) {
+		n.Note = "it waits until the installed packages have been compared with the advisories"
+		if !a.late(n, knownWithin) {
 			return
 		}
 	}

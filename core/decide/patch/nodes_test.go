@@ -20,8 +20,12 @@ func newWorld(t *testing.T, names ...string) *world {
 	w := &world{t: t, nodes: map[string]*Machine{}, now: time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)}
 	w.patch = core.Patch{ID: "p", State: core.PatchRunning, Started: w.now}
 	for _, name := range names {
-		w.nodes[name] = &Machine{Known: true, Machine: core.Machine{Node: name, Timeout: core.Duration(time.Minute), Restart: []string{"kernel"}}}
-		w.patch.Nodes = append(w.patch.Nodes, core.PatchNode{Node: name, State: core.StepReady, Since: w.now, Restart: []string{"kernel"}, Fixes: []string{"CVE-1"}})
+		w.nodes[name] = &Machine{
+			Known: true, Machine: core.Machine{Node: name, Timeout: core.Duration(time.Minute), Restart: []string{"kernel"}},
+		}
+		w.patch.Nodes = append(w.patch.Nodes, core.PatchNode{
+			Node: name, State: core.StepReady, Since: w.now, Restart: []string{"kernel"}, Fixes: []string{"CVE-1"},
+		})
 	}
 	return w
 }
@@ -100,7 +104,10 @@ func TestNodesStop(t *testing.T) {
 		want    string
 		note    string
 	}{
-		"the command fails":     {func(w *world) string { w.ran("n1", &core.Failure{Message: "status 1"}); return w.step(0) }, "n1 failed drained, n2 skipped", "instar node drain n1 -undo"},
+		"the command fails": {
+			func(w *world) string { w.ran("n1", &core.Failure{Message: "status 1"}); return w.step(0) },
+			"n1 failed drained, n2 skipped", "instar node drain n1 -undo",
+		},
 		"it does not come back": {late, "n1 failed drained, n2 skipped", "has not reported"},
 		"half installed packages": {func(w *world) string {
 			w.ran("n1", nil)

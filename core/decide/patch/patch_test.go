@@ -13,10 +13,13 @@ import (
 
 func TestNewer(t *testing.T) {
 	t.Parallel()
-	tags := strings.Fields(`latest 1 1.4 1.4.1 1.4.2 1.4.3 1.4.10 1.4.11-rc1 1.5.0 2.0.0 1.4.3-alpine 1.4.4-alpine 1.4.9-slim v1.4.5 v1.4.6
-		1.4.2.1 20250101 20260101 1.4.99-nightly 3.12-slim 3.13-slim 3.12-slim-bookworm 3.13-slim-bookworm 1.4.7-r0 1.4.7-r2 1.4.6-r9 001.4.12 4.8.1 4.8-20250909 2025.11.1 2026.02.0`)
+	tags := strings.Fields(
+		`latest 1 1.4 1.4.1 1.4.2 1.4.3 1.4.10 1.4.11-rc1 1.5.0 2.0.0 1.4.3-alpine 1.4.4-alpine 1.4.9-slim v1.4.5 v1.4.6
+		1.4.2.1 20250101 20260101 1.4.99-nightly 3.12-slim 3.13-slim 3.12-slim-bookworm 3.13-slim-bookworm
+	1.4.7-r0 1.4.7-r2 1.4.6-r9 001.4.12 4.8.1 4.8-20250909 2025.11.1 2026.02.0`)
 	for _, c := range []struct{ rule, tag, want string }{
-		{"1.4.x", "1.4.2", "001.4.12 1.4.10 1.4.7-r2 1.4.7-r0 1.4.6-r9 1.4.3"}, // compares numbers, not text; neither release candidates nor other variants
+		// compares numbers, not text; neither release candidates nor other variants
+		{"1.4.x", "1.4.2", "001.4.12 1.4.10 1.4.7-r2 1.4.7-r0 1.4.6-r9 1.4.3"},
 		{"1.x", "1.4.3", "1.5.0 001.4.12 1.4.10 1.4.7-r2 1.4.7-r0 1.4.6-r9"},
 		{"1.4.x", "1.4.3-alpine", "1.4.4-alpine"},
 		{"v1.4.x", "v1.4.5", "v1.4.6"},
@@ -42,14 +45,17 @@ func TestNewer(t *testing.T) {
 func TestRulesThatAreRefused(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"1.4.2": `write "1.4.2.x"`, "latest": "numbers, and x", "*": "numbers, and x", "1.x.3": "numbers, and x", "": "numbers, and x", "^1.4": "numbers, and x",
+		"1.4.2": `write "1.4.2.x"`, "latest": "numbers, and x", "*": "numbers, and x", "1.x.3": "numbers, and x",
+		"": "numbers, and x", "^1.4": "numbers, and x",
 	} {
 		if _, err := patch.ParseRule(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
 	rule, _ := patch.ParseRule("1.4.x")
-	for tag, want := range map[string]string{"latest": "has no number", "1.4": "not a version that matches", "1.5.1": "not a version that matches", "1.4.7": ""} {
+	for tag, want := range map[string]string{
+		"latest": "has no number", "1.4": "not a version that matches", "1.5.1": "not a version that matches", "1.4.7": "",
+	} {
 		if err := rule.Check(tag); want == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", tag, err)
 		}
@@ -118,8 +124,10 @@ func TestTooOld(t *testing.T) {
 		want int
 		next time.Time
 	}{
-		"one at least":             {want: 1},
-		"a tenth":                  {edit: func(a *patch.Aging) { a.Count = 30; a.Instances = aging(30, 101*time.Hour).Instances }, want: 3},
+		"one at least": {want: 1},
+		"a tenth": {
+			edit: func(a *patch.Aging) { a.Count = 30; a.Instances = aging(30, 101*time.Hour).Instances }, want: 3,
+		},
 		"no bound":                 {edit: func(a *patch.Aging) { a.Spec.MaxAge = 0 }},
 		"during a rollout":         {edit: func(a *patch.Aging) { a.Busy = "rollout web/3 is under way" }},
 		"one is replaced already":  {edit: func(a *patch.Aging) { a.Instances[2].Replaced = true }},

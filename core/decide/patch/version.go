@@ -11,8 +11,8 @@ import (
 	"github.com/distribution/reference"
 )
 
-// version is a version in the form of tags: "v1.4.2-alpine" has the numbers 1, 4 and 2. Two versions are comparable only
-// if all other parts are the same. So no other image replaces an alpine image, and no release candidate replaces a
+// version is a version in the form of tags: "v1.4.2-alpine" has the numbers 1, 4 and 2. Two versions are comparable
+// only if all other parts are the same. So no other image replaces an alpine image, and no release candidate replaces a
 // release.
 type version struct {
 	prefix  string

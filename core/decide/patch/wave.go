@@ -20,9 +20,11 @@ type Situation struct {
 	Was, Is Contents       // the contents of the artifacts From and To
 }
 
-// Advance returns the next state of a patch, the steps to start now, and the time of the next check; zero: after the next
-// change.
-func Advance(p core.Patch, look func(*core.PatchStep) Situation, now time.Time) (next core.Patch, begin []int, wake time.Time) {
+// Advance returns the next state of a patch, the steps to start now, and the time of the next check; zero: after the
+// next change.
+func Advance(
+	p core.Patch, look func(*core.PatchStep) Situation, now time.Time,
+) (next core.Patch, begin []int, wake time.Time) {
 	if p.State.Over() {
 		return p, nil, wake
 	}
@@ -118,7 +120,8 @@ func follow(s *core.PatchStep, now *Situation, p *core.Patch) {
 			s.State, s.Note, s.Fixes = core.StepRefused, refusal, nil
 		case len(fixes) == 0: // not known yet
 		case p.Auto && !IsDue(&now.Spec, &fixes[0]):
-			s.State, s.Note = core.StepRefused, fmt.Sprintf("the replacement fixes nothing that is patched by itself, but %s (%s)", fixes[0].ID, fixes[0].Severity)
+			s.State, s.Note = core.StepRefused,
+				fmt.Sprintf("the replacement fixes nothing that is patched by itself, but %s (%s)", fixes[0].ID, fixes[0].Severity)
 		case s.State == core.StepScanning:
 			s.State, s.Note, s.Fixes = core.StepReady, "", idsOf(fixes)
 		}

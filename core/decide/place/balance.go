@@ -10,7 +10,8 @@ import (
 // minGain is the share of the scarcer resource that a move must gain.
 const minGain = 0.05
 
-// Movable is an instance that may move. Its request is for one instance like it, and is the same for all of its revision.
+// Movable is an instance that may move. Its request is for one instance like it, and is the same for all of its
+// revision.
 type Movable struct {
 	ID string
 	Request
@@ -22,9 +23,9 @@ type Move struct {
 	From, To Key
 }
 
-// Balance finds moves that make the distribution of instances more even, until there is none left. It uses the criteria of
-// Place: spread first, then free resources, then the number of instances. An instance moves at most once. The ledger is
-// changed as if all had moved.
+// Balance finds moves that make the distribution of instances more even, until there is none left. It uses the criteria
+// of Place: spread first, then free resources, then the number of instances. An instance moves at most once. The ledger
+// is changed as if all had moved.
 func (l *Ledger) Balance(instances []Movable, targets []Target) []Move {
 	return slices.Collect(l.Moves(instances, targets))
 }
@@ -54,7 +55,8 @@ func (l *Ledger) Moves(instances []Movable, targets []Target) iter.Seq[Move] {
 	}
 }
 
-// balancer keeps the candidates of each revision up to date, because finding them again for each instance would take most of the time.
+// balancer keeps the candidates of each revision up to date, because finding them again for each instance would take
+// most of the time.
 type balancer struct {
 	ledger     *Ledger
 	targets    []Target
@@ -79,8 +81,8 @@ func (b *balancer) candidatesOf(req *Request) []*candidate {
 	return candidates
 }
 
-// improve moves an instance to the target that it would get now, if that is better than its own. An instance on a target that takes no
-// instances stays: it is replaced for that reason, or the target recovers.
+// improve moves an instance to the target that it would get now, if that is better than its own. An instance on a
+// target that takes no instances stays: it is replaced for that reason, or the target recovers.
 func (b *balancer) improve(inst *Movable) (move Move, better bool) {
 	claim, ok := b.ledger.claims[inst.ID]
 	candidates := b.candidatesOf(&inst.Request)

@@ -72,9 +72,11 @@ func TestBalanceLeavesAlone(t *testing.T) {
 		"what may be on one node only": {[]int{4}, targets(2), func(m *Movable) {
 			m.Constraints = []core.Constraint{{Attribute: "node.name", Operator: core.ConstraintEqual, Values: []string{"n1"}}}
 		}},
-		"what fits nowhere else": {[]int{4}, []Target{target("n1", "local", 1000, 0), target("n2", "local", 100, 0)}, func(m *Movable) {
-			m.Resources = core.Resources{CPU: 200}
-		}},
+		"what fits nowhere else": {
+			[]int{4}, []Target{target("n1", "local", 1000, 0), target("n2", "local", 100, 0)}, func(m *Movable) {
+				m.Resources = core.Resources{CPU: 200}
+			},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := NewLedger()

@@ -25,8 +25,8 @@ func (t *Target) attribute(name string) (value string, ok bool) {
 	return value, ok
 }
 
-// violation describes how a target violates a constraint, for one and for several targets: "lacks rack=a", "lack rack=a".
-// Both are empty if it does not.
+// violation describes how a target violates a constraint, for one and for several targets: "lacks rack=a", "lack
+// rack=a". Both are empty if it does not.
 func violation(c *core.Constraint, t *Target) (one, several string) {
 	value, has := t.attribute(c.Attribute)
 	name, listed := strings.TrimPrefix(c.Attribute, labelPrefix), has && slices.Contains(c.Values, value)
@@ -52,15 +52,18 @@ func violation(c *core.Constraint, t *Target) (one, several string) {
 	return "", ""
 }
 
-// exclusion returns the reason why a target must not get instances of the request, even if it has room; empty if it may.
+// exclusion returns the reason why a target must not get instances of the request, even if it has room; empty if it
+// may.
 func (r *Request) exclusion(t *Target) (one, several string) {
 	for _, v := range r.Volumes {
 		if v.Node != t.Node {
-			return "lacks the volume " + v.Name + ", which is on " + v.Node, "lack the volume " + v.Name + ", which is on " + v.Node
+			return "lacks the volume " + v.Name + ", which is on " + v.Node, "lack the volume " + v.Name +
+				", which is on " + v.Node
 		}
 	}
 	for i := range r.Constraints {
-		if one, several = violation(&r.Constraints[i], t); one != "" {
+		one, several = violation(&r.Constraints[i], t)
+		if one != "" {
 			return one, several
 		}
 	}

@@ -46,9 +46,18 @@ func TestConstraints(t *testing.T) {
 		{"node.name = n2; node.labels.ssd exists", "[n2/local n2/local]", ""},
 		{"driver.version = 1.2.0; target.name = local; node.name != n1", "[n2/local n3/local]", ""},
 		{"node.labels.rack = c", "[]", "wanted 2, room for 0: 0 of 3 nodes: 3 lack rack=c"},
-		{"node.labels.rack = a; node.labels.ssd exists", "[]", "wanted 2, room for 0: 0 of 3 nodes: 2 lack rack=a, 1 lacks ssd"},
-		{"node.labels.rack not_in a b; node.labels.ssd exists", "[]", "wanted 2, room for 0: 0 of 3 nodes: 1 has rack=a, 1 has rack=b, 1 lacks ssd"},
-		{"node.labels.rack not_exists; node.labels.ssd exists", "[]", "wanted 2, room for 0: 0 of 3 nodes: 2 have rack, 1 lacks ssd"},
+		{
+			"node.labels.rack = a; node.labels.ssd exists", "[]",
+			"wanted 2, room for 0: 0 of 3 nodes: 2 lack rack=a, 1 lacks ssd",
+		},
+		{
+			"node.labels.rack not_in a b; node.labels.ssd exists", "[]",
+			"wanted 2, room for 0: 0 of 3 nodes: 1 has rack=a, 1 has rack=b, 1 lacks ssd",
+		},
+		{
+			"node.labels.rack not_exists; node.labels.ssd exists", "[]",
+			"wanted 2, room for 0: 0 of 3 nodes: 2 have rack, 1 lacks ssd",
+		},
 		{"node.labels.rack in x y", "[]", "wanted 2, room for 0: 0 of 3 nodes: 3 lack rack=x or y"},
 		{"driver.version = 2.0.0", "[]", "wanted 2, room for 0: 0 of 3 nodes: 3 lack driver.version=2.0.0"},
 	} {
@@ -69,11 +78,15 @@ func TestConstraints(t *testing.T) {
 func TestVolumesDecideTheNode(t *testing.T) {
 	req := web(1, 0, 0)
 	req.Volumes = []Volume{{Name: "web/data", Node: "n2"}}
-	if got, why := NewLedger().Place(req, []Target{labelled("n1", ""), labelled("n2", ""), labelled("n3", "")}); fmt.Sprint(got) != "[n2/local]" {
+	if got, why := NewLedger().Place(req,
+		[]Target{labelled("n1", ""), labelled("n2", ""), labelled("n3", "")}); fmt.Sprint(got) != "[n2/local]" {
 		t.Errorf("Place = %v, %s", got, why)
 	}
-	got, why := NewLedger().Place(req, []Target{labelled("n1", ""), closed(labelled("n2", ""), "draining"), labelled("n3", "")})
-	if len(got) != 0 || why != "wanted 1, room for 0: 0 of 3 nodes: 2 lack the volume web/data, which is on n2, 1 is draining" {
+	got, why := NewLedger().Place(req, []Target{
+		labelled("n1", ""), closed(labelled("n2", ""), "draining"), labelled("n3", ""),
+	})
+	if len(got) != 0 ||
+		why != "wanted 1, room for 0: 0 of 3 nodes: 2 lack the volume web/data, which is on n2, 1 is draining" {
 		t.Errorf("Place = %v, %s", got, why)
 	}
 }
@@ -98,15 +111,23 @@ func TestRefusalCountsNodes(t *testing.T) {
 		},
 		{
 			"several closed",
-			[]Target{closed(labelled("n1", "rack=a"), "draining"), closed(labelled("n2", "rack=a"), "draining"), closed(labelled("n3", "rack=a"), "down")},
+			[]Target{
+				closed(labelled("n1", "rack=a"), "draining"), closed(labelled("n2", "rack=a"), "draining"),
+				closed(labelled("n3", "rack=a"), "down"),
+			},
 			"0 of 3 nodes: 2 are draining, 1 is down",
 		},
 		{
 			"some could",
 			[]Target{sick, full, labelled("n2", ""), closed(labelled("n3", "rack=a"), "unreachable")},
-			"n5/local: cpu: 100 needed, 10 of 10 free; n4/local: not healthy: driver exited; of 4 nodes 1 is unreachable, 1 lacks rack=a",
+			"n5/local: cpu: 100 needed, 10 of 10 free; n4/local: not healthy: driver exited; of 4 nodes 1 is " +
+				"unreachable, 1 lacks rack=a",
 		},
-		{"a node with two targets is one", []Target{closed(labelled("n1", "rack=a"), "down"), closed(second, "down")}, "0 of 1 node: 1 is down"},
+		{
+			"a node with two targets is one",
+			[]Target{closed(labelled("n1", "rack=a"), "down"), closed(second, "down")},
+			"0 of 1 node: 1 is down",
+		},
 		{"no driver", nil, "no node has driver process"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -121,7 +142,8 @@ func TestRefusalCountsNodes(t *testing.T) {
 
 func TestSpread(t *testing.T) {
 	cluster := []Target{
-		labelled("n1", "zone=a,rack=1"), labelled("n2", "zone=a,rack=2"), labelled("n3", "zone=a,rack=2"), labelled("n4", "zone=b,rack=3"),
+		labelled("n1", "zone=a,rack=1"), labelled("n2", "zone=a,rack=2"), labelled("n3", "zone=a,rack=2"),
+		labelled("n4", "zone=b,rack=3"),
 	}
 	spread := func(names ...string) (out []core.Spread) {
 		for _, n := range names {
@@ -162,8 +184,8 @@ func TestSpreadCountsWhatIsThere(t *testing.T) {
 	}
 }
 
-// If all nodes have room, the values of a spread attribute get the same number of instances, with a difference of at most
-// one, whatever the labels are.
+// If all nodes have room, the values of a spread attribute get the same number of instances, with a difference of at
+// most one, whatever the labels are.
 func TestSpreadIsEven(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var cluster []Target

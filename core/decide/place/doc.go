@@ -1,5 +1,5 @@
-// Package place decides which compute target gets an instance. It is pure: a Ledger has all existing instances, and finds
-// places for new ones.
+// Package place decides which compute target gets an instance. It is pure: a Ledger has all existing instances, and
+// finds places for new ones.
 //
 // A target must be healthy, fit the revision (driver, target, constraints), belong to a node that takes new instances,
 // and have room. Among these, the order is:

@@ -163,7 +163,8 @@ func (c *candidate) compare(o *candidate, need core.Resources) int {
 			return d
 		}
 	}
-	if d := cmp.Or(cmp.Compare(o.freeShareAfter(need), c.freeShareAfter(need)), cmp.Compare(c.used.instances, o.used.instances)); d != 0 {
+	if d := cmp.Or(cmp.Compare(o.freeShareAfter(need), c.freeShareAfter(need)),
+		cmp.Compare(c.used.instances, o.used.instances)); d != 0 {
 		return d
 	}
 	return cmp.Or(cmp.Compare(c.target.Node, o.target.Node), cmp.Compare(c.target.Name, o.target.Name))
@@ -171,7 +172,8 @@ func (c *candidate) compare(o *candidate, need core.Resources) int {
 
 // freeShareAfter returns the share of the scarcer resource that is free after one more instance, 0..1.
 func (c *candidate) freeShareAfter(need core.Resources) float64 {
-	return min(freeShare(c.target.Capacity.CPU, c.used.CPU+need.CPU), freeShare(c.target.Capacity.Memory, c.used.Memory+need.Memory))
+	return min(freeShare(c.target.Capacity.CPU, c.used.CPU+need.CPU),
+		freeShare(c.target.Capacity.Memory, c.used.Memory+need.Memory))
 }
 
 func freeShare(capacity, used int64) float64 {
@@ -188,7 +190,8 @@ func (c *candidate) shortage(need core.Resources) string {
 	case need.CPU > 0 && limit.CPU > 0 && c.used.CPU+need.CPU > limit.CPU:
 		return fmt.Sprintf("cpu: %d needed, %d of %d free", need.CPU, max(0, limit.CPU-c.used.CPU), limit.CPU)
 	case need.Memory > 0 && limit.Memory > 0 && c.used.Memory+need.Memory > limit.Memory:
-		return fmt.Sprintf("memory: %s needed, %s of %s free", formatMiB(need.Memory), formatMiB(max(0, limit.Memory-c.used.Memory)), formatMiB(limit.Memory))
+		return fmt.Sprintf("memory: %s needed, %s of %s free",
+			formatMiB(need.Memory), formatMiB(max(0, limit.Memory-c.used.Memory)), formatMiB(limit.Memory))
 	}
 	return ""
 }

@@ -14,7 +14,9 @@ func target(node, name string, cpu, memory int64) Target {
 }
 
 func web(count int, cpu, memory int64) Request {
-	return Request{Service: "web", Revision: 1, Count: count, Driver: "process", Resources: core.Resources{CPU: cpu, Memory: memory}}
+	return Request{
+		Service: "web", Revision: 1, Count: count, Driver: "process", Resources: core.Resources{CPU: cpu, Memory: memory},
+	}
 }
 
 func TestPlace(t *testing.T) {
@@ -48,13 +50,23 @@ func TestPlace(t *testing.T) {
 			nil,
 			"[n2/local]", "",
 		},
-		{"unknown capacity has no limit", web(2, 5000, 8*m), []Target{target("n1", "local", 0, 0)}, nil, "[n1/local n1/local]", ""},
-		{"other drivers and sick targets get none", web(1, 0, 0), []Target{other, sick, target("n5", "local", 0, 0)}, nil, "[n5/local]", ""},
+		{
+			"unknown capacity has no limit", web(2, 5000, 8*m),
+			[]Target{target("n1", "local", 0, 0)},
+			nil,
+			"[n1/local n1/local]", "",
+		},
+		{
+			"other drivers and sick targets get none", web(1, 0, 0),
+			[]Target{other, sick, target("n5", "local", 0, 0)},
+			nil, "[n5/local]", "",
+		},
 		{
 			"room for fewer", web(3, 500, 0),
 			[]Target{target("n1", "local", 800, 0), sick},
 			nil,
-			"[n1/local]", "wanted 3, room for 1: n1/local: cpu: 500 needed, 300 of 800 free; n3/local: not healthy: driver exited",
+			"[n1/local]",
+			"wanted 3, room for 1: n1/local: cpu: 500 needed, 300 of 800 free; n3/local: not healthy: driver exited",
 		},
 		{
 			"memory", web(1, 0, 64*m),
@@ -85,7 +97,8 @@ func TestPlaceNamedTarget(t *testing.T) {
 		t.Errorf("Place = %v, %q", got, why)
 	}
 	req.Target = "huge"
-	if _, why = NewLedger().Place(req, []Target{target("n1", "local", 0, 0)}); why != "wanted 2, room for 0: no node has driver process, target huge" {
+	_, why = NewLedger().Place(req, []Target{target("n1", "local", 0, 0)})
+	if why != "wanted 2, room for 0: no node has driver process, target huge" {
 		t.Errorf("why = %q", why)
 	}
 }
@@ -101,7 +114,8 @@ func TestPlaceProperties(t *testing.T) {
 		l := NewLedger()
 		id := 0
 		for range rapid.IntRange(1, 10).Draw(t, "rounds") {
-			req := web(rapid.IntRange(0, 20).Draw(t, "count"), rapid.Int64Range(0, 700).Draw(t, "cpu"), rapid.Int64Range(0, 700).Draw(t, "memory"))
+			req := web(rapid.IntRange(0, 20).Draw(t, "count"), rapid.Int64Range(0, 700).Draw(t, "cpu"),
+				rapid.Int64Range(0, 700).Draw(t, "memory"))
 			places, why := l.Place(req, targets)
 			if (len(places) < req.Count) != (why != "") {
 				t.Fatalf("%d of %d places, why %q", len(places), req.Count, why)

@@ -9,11 +9,16 @@ import (
 func TestWhatIsScarce(t *testing.T) {
 	t.Parallel()
 	target := func(node string, cpu, memory int64) Target {
-		return Target{Key: Key{Node: node, Driver: "process", Name: "local"}, Healthy: true, Capacity: core.Resources{CPU: cpu, Memory: memory}}
+		return Target{
+			Key: Key{Node: node, Driver: "process", Name: "local"}, Healthy: true,
+			Capacity: core.Resources{CPU: cpu, Memory: memory},
+		}
 	}
 	draining, sick := target("n4", 9000, 0), target("n5", 9000, 0)
 	draining.Closed, sick.Healthy, sick.Reason = "draining", false, "driver exited"
-	request := Request{Service: "web", Revision: 1, Count: 1, Driver: "process", Resources: core.Resources{CPU: 1000, Memory: 1 << 30}}
+	request := Request{
+		Service: "web", Revision: 1, Count: 1, Driver: "process", Resources: core.Resources{CPU: 1000, Memory: 1 << 30},
+	}
 	for _, c := range []struct {
 		targets []Target
 		want    string
@@ -22,7 +27,10 @@ func TestWhatIsScarce(t *testing.T) {
 		{[]Target{target("n2", 500, 0), draining, sick}, "a healthy target on n5; cpu on n2; of 3 nodes 1 is draining"},
 		{nil, "no node has driver process"},
 		{
-			[]Target{target("n1", 1, 0), target("n2", 1, 0), target("n3", 1, 0), target("n4", 1, 0), target("n5", 1, 0), target("n6", 1, 0), target("n7", 1, 0)},
+			[]Target{
+				target("n1", 1, 0), target("n2", 1, 0), target("n3", 1, 0), target("n4", 1, 0), target("n5", 1, 0),
+				target("n6", 1, 0), target("n7", 1, 0),
+			},
 			"cpu on n1, n2, n3, n4, n5, and 2 more",
 		},
 	} {

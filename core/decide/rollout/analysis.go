@@ -13,7 +13,8 @@ const pausedByAnalysis = "paused by its analysis"
 // verdict returns the result of the analysis of the current step, or nil.
 func (p *planner) verdict(r *core.Rollout) *core.Verdict {
 	v := p.v.Verdict
-	if v == nil || r.Current().Analysis == nil || v.Rollout != r.ID() || v.Step != r.CurrentIndex() || !v.Since.Equal(r.Measured()) {
+	if v == nil || r.Current().Analysis == nil || v.Rollout != r.ID() || v.Step != r.CurrentIndex() ||
+		!v.Since.Equal(r.Measured()) {
 		return nil
 	}
 	return v
@@ -58,7 +59,8 @@ func (p *planner) passesAnalysis(r *core.Rollout) bool {
 	return false
 }
 
-// keepVerdict stores a verdict in the rollout, because it ends the step. A step that has passed can still fail while it waits for an approval.
+// keepVerdict stores a verdict in the rollout, because it ends the step. A step that has passed can still fail while it
+// waits for an approval.
 func keepVerdict(r *core.Rollout, v *core.Verdict) {
 	switch n := len(r.Verdicts); {
 	case n == 0 || r.Verdicts[n-1].Step != v.Step:

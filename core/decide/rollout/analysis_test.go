@@ -26,17 +26,21 @@ func startAnalysed(t *testing.T, without core.WithoutData) *world {
 // judge stores the result of an analysis of the current step.
 func judge(w *world, outcome core.Outcome, text string) {
 	r := w.rollout()
-	w.verdict = &core.Verdict{Rollout: r.ID(), Step: r.CurrentIndex(), Since: r.Measured(), At: w.now, Outcome: outcome, Text: text}
+	w.verdict = &core.Verdict{
+		Rollout: r.ID(), Step: r.CurrentIndex(), Since: r.Measured(), At: w.now, Outcome: outcome, Text: text,
+	}
 }
 
 func TestStepEndsOnlyIfItsAnalysisPasses(t *testing.T) {
 	w := startAnalysed(t, core.WithoutDataWaits)
-	if !w.settle(time.Hour) || w.rollout().Canary.Step != 2 || !strings.HasPrefix(w.last.Waiting, "analysis of revision 2") {
+	if !w.settle(time.Hour) || w.rollout().Canary.Step != 2 ||
+		!strings.HasPrefix(w.last.Waiting, "analysis of revision 2") {
 		t.Fatalf("without a verdict: step %d, %s", w.rollout().Canary.Step, w.last.Waiting)
 	}
 	for _, outcome := range []core.Outcome{core.OutcomeInconclusive, core.OutcomeError} {
 		judge(w, outcome, "n2 is silent")
-		if !w.settle(time.Hour) || w.rollout().Canary.Step != 2 || !strings.Contains(w.last.Waiting, "step 1 of 2 cannot end yet: n2 is silent") {
+		if !w.settle(time.Hour) || w.rollout().Canary.Step != 2 ||
+			!strings.Contains(w.last.Waiting, "step 1 of 2 cannot end yet: n2 is silent") {
 			t.Errorf("%s: step %d, %s", outcome, w.rollout().Canary.Step, w.last.Waiting)
 		}
 	}
@@ -46,7 +50,8 @@ func TestStepEndsOnlyIfItsAnalysisPasses(t *testing.T) {
 		t.Errorf("after a pass: step %d, verdicts %+v", r.Canary.Step, r.Verdicts)
 	}
 	// The verdict is of the step before.
-	if w.settle(time.Hour); w.rollout().Canary.Step != 3 {
+	w.settle(time.Hour)
+	if w.rollout().Canary.Step != 3 {
 		t.Errorf("an old verdict ends the next step: %+v", w.rollout().Canary)
 	}
 }
@@ -55,7 +60,8 @@ func TestFailedAnalysisEndsTheRollout(t *testing.T) {
 	w := startAnalysed(t, core.WithoutDataWaits)
 	judge(w, core.OutcomeFail, "p99 is 412 ms")
 	w.plan(99)
-	if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure.Message != "step 1 of 2 failed: p99 is 412 ms" || len(r.Verdicts) != 1 {
+	if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure.Message != "step 1 of 2 failed: p99 is 412 ms" ||
+		len(r.Verdicts) != 1 {
 		t.Errorf("%s: %+v, %+v", r.Phase, r.Failure, r.Verdicts)
 	}
 	wantPools(t, w, "1:100[01 02 03]")
@@ -65,7 +71,8 @@ func TestWithoutData(t *testing.T) {
 	w := startAnalysed(t, core.WithoutDataRollsBack)
 	judge(w, core.OutcomeInconclusive, "too few")
 	w.plan(99)
-	if r := w.rollout(); r.Phase != core.RolloutFailed || !strings.Contains(r.Failure.Message, "cannot be judged: too few") {
+	if r := w.rollout(); r.Phase != core.RolloutFailed ||
+		!strings.Contains(r.Failure.Message, "cannot be judged: too few") {
 		t.Errorf("roll_back: %s, %+v", r.Phase, r.Failure)
 	}
 
@@ -79,7 +86,8 @@ func TestWithoutData(t *testing.T) {
 	c, err := rollout.Resume(w.view(), "ann")
 	must(t, err)
 	w.change(c)
-	if w.settle(time.Second); w.rollout().Canary.Step != 3 {
+	w.settle(time.Second)
+	if w.rollout().Canary.Step != 3 {
 		t.Errorf("an operator resumes, and the step goes on: %+v", w.rollout().Canary)
 	}
 }
@@ -100,7 +108,8 @@ func TestAnalysisInTheBake(t *testing.T) {
 		t.Errorf("revision %d is active", w.service.Active)
 	}
 	w = start()
-	if w.settle(2 * time.Hour); w.rollout().Phase != core.RolloutBaking {
+	w.settle(2 * time.Hour)
+	if w.rollout().Phase != core.RolloutBaking {
 		t.Fatalf("without a verdict the bake ends: %s", w.rollout().Phase)
 	}
 	promote(t, w, false)
@@ -129,7 +138,9 @@ func TestStepFailsWhileItWaitsForAnApproval(t *testing.T) {
 func TestAnalysisWithoutCustomers(t *testing.T) {
 	w := deployed(t, specOf("web"))
 	w.specs[2] = canaryOf("web")
-	w.specs[2].Rollout.Canary = []core.CanaryStep{{Pause: core.Duration(time.Minute), Analysis: &core.AnalysisSpec{Requests: 100, WithoutData: core.WithoutDataWaits}}}
+	w.specs[2].Rollout.Canary = []core.CanaryStep{
+		{Pause: core.Duration(time.Minute), Analysis: &core.AnalysisSpec{Requests: 100, WithoutData: core.WithoutDataWaits}},
+	}
 	must(t, w.apply(2, 3))
 	until(t, w, core.RolloutCanary)
 	w.settle(time.Hour)

@@ -37,7 +37,8 @@ func (p *planner) approve(r *core.Rollout) (entered bool) {
 	return true
 }
 
-// refusal returns why people do not accept the new revision; nil: they do, or may still. Approvals are due since a time.
+// refusal returns why people do not accept the new revision; nil: they do, or may still. Approvals are due since a
+// time.
 func (p *planner) refusal(r *core.Rollout, since time.Time) *core.Failure {
 	spec := r.Current().Approval
 	if spec == nil {
@@ -73,7 +74,8 @@ func (p *planner) isApproved(r *core.Rollout, since time.Time) bool {
 	}
 	end := since.Add(spec.Within.Std())
 	p.wakeAt(end)
-	p.wait("revision %d has %d of %d approvals, until %s: instar rollout approve %s", r.To, have, spec.By, end.UTC().Format("2006-01-02 15:04 MST"), r.ID())
+	p.wait("revision %d has %d of %d approvals, until %s: instar rollout approve %s",
+		r.To, have, spec.By, end.UTC().Format("2006-01-02 15:04 MST"), r.ID())
 	return false
 }
 
@@ -87,7 +89,8 @@ func approvers(r *core.Rollout) (names []string) {
 	return names
 }
 
-// isSamePerson compares two principals. A local user has another principal at the socket of each node: "local:ann", "local:ann@n2".
+// isSamePerson compares two principals. A local user has another principal at the socket of each node: "local:ann",
+// "local:ann@n2".
 func isSamePerson(a, b string) bool {
 	if strings.HasPrefix(a, "local:") {
 		a, _, _ = strings.Cut(a, "@")
@@ -103,8 +106,10 @@ func Approve(v View, decision core.Approval, now time.Time) (Change, error) {
 	}
 	r := v.currentRollout()
 	if r == nil || r.Current().Approval == nil {
-		return Change{}, core.Errorf(core.CodeConflict, "service %q has no rollout that waits for an approval", v.Service.Name).
-			WithObject(core.KindService, v.Service.Name).WithHint("`instar rollout list %s -active` shows the current one", v.Service.Name)
+		return Change{}, core.Errorf(core.CodeConflict, "service %q has no rollout that waits for an approval",
+			v.Service.Name).
+			WithObject(core.KindService, v.Service.Name).
+			WithHint("`instar rollout list %s -active` shows the current one", v.Service.Name)
 	}
 	isDecider := func(principal string) bool { return isSamePerson(principal, decision.By) }
 	if from := r.Current().Approval.From; len(from) > 0 && !decision.Rejected && !slices.ContainsFunc(from, isDecider) {
@@ -112,7 +117,8 @@ func Approve(v View, decision core.Approval, now time.Time) (Change, error) {
 			WithObject(core.KindRollout, r.ID()).WithHint("ask %s", strings.Join(from, " or "))
 	}
 	if r.Current().Approval.NotAuthor && isDecider(r.Author) && !decision.Rejected {
-		return Change{}, core.Errorf(core.CodeDenied, "%s has applied revision %d, and another person must approve it", r.Author, r.To).WithObject(core.KindRollout, r.ID())
+		return Change{}, core.Errorf(core.CodeDenied, "%s has applied revision %d, and another person must approve it",
+			r.Author, r.To).WithObject(core.KindRollout, r.ID())
 	}
 	if !decision.Rejected && slices.ContainsFunc(approvers(r), isDecider) {
 		return Change{Service: v.Service, Note: fmt.Sprintf("%s has already approved rollout %s", decision.By, r.ID())}, nil
@@ -130,6 +136,8 @@ func checkApproved(v *View, to int, history []core.Rollout) error {
 	if spec.Approval == nil && !inStep || HasServed(history, to) {
 		return nil
 	}
-	return core.Errorf(core.CodeDenied, "revision %d of service %q has never served, and needs an approval", to, v.Service.Name).
-		WithObject(core.KindRevision, core.RevisionID(v.Service.Name, to)).WithHint("apply its declaration again, and let it be approved")
+	return core.Errorf(core.CodeDenied, "revision %d of service %q has never served, and needs an approval",
+		to, v.Service.Name).
+		WithObject(core.KindRevision, core.RevisionID(v.Service.Name, to)).
+		WithHint("apply its declaration again, and let it be approved")
 }

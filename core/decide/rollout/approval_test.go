@@ -43,7 +43,8 @@ func TestApproval(t *testing.T) {
 	if c := decide(t, w, core.Approval{By: "bob"}); c.Note == "" {
 		t.Error("a second approval of the same person counts")
 	}
-	if w.settle(7 * time.Hour); w.rollout().Phase != core.RolloutApproving || !strings.Contains(w.last.Waiting, "revision 2 has 1 of 2 approvals") {
+	w.settle(7 * time.Hour)
+	if w.rollout().Phase != core.RolloutApproving || !strings.Contains(w.last.Waiting, "revision 2 has 1 of 2 approvals") {
 		t.Fatalf("%s: %s", w.rollout().Phase, w.last.Waiting)
 	}
 	decide(t, w, core.Approval{By: "eve"})
@@ -83,7 +84,8 @@ func TestStepNeedsApproval(t *testing.T) {
 		t.Fatalf("step %d: %s", r.Canary.Step, w.last.Waiting)
 	}
 	decide(t, w, core.Approval{By: "bob"})
-	if w.settle(time.Second); w.rollout().Canary.Step != 3 {
+	w.settle(time.Second)
+	if w.rollout().Canary.Step != 3 {
 		t.Errorf("the step does not end: %s", w.last.Waiting)
 	}
 }
@@ -95,7 +97,8 @@ func TestFullPromotionStopsAtAnApproval(t *testing.T) {
 	must(t, w.apply(2, 3))
 	until(t, w, core.RolloutCanary)
 	promote(t, w, true)
-	if w.settle(time.Minute); w.rollout().Phase != core.RolloutCanary || w.rollout().Canary.Step != 3 {
+	w.settle(time.Minute)
+	if w.rollout().Phase != core.RolloutCanary || w.rollout().Canary.Step != 3 {
 		t.Errorf("the rollout is %s, %+v", w.rollout().Phase, w.rollout().Canary)
 	}
 }
@@ -114,14 +117,16 @@ func TestLocalUserCountsOnceOnAllNodes(t *testing.T) {
 	}
 }
 
-// The approval of a step is also needed if the old revision has no requests to share. A rollback does not avoid it either.
+// The approval of a step is also needed if the old revision has no requests to share. A rollback does not avoid it
+// either.
 func TestApprovalOfSkippedStep(t *testing.T) {
 	for _, rejected := range []bool{false, true} {
 		w := deployed(t, specOf())
 		w.specs[2] = canaryOf("web")
 		w.specs[2].Rollout.Canary[1].Approval = &core.ApprovalSpec{By: 1, Within: core.Duration(time.Hour)}
 		must(t, w.apply(2, 3))
-		if w.settle(30 * time.Minute); w.service.Active != 1 || !strings.Contains(w.last.Waiting, "0 of 1 approvals") {
+		w.settle(30 * time.Minute)
+		if w.service.Active != 1 || !strings.Contains(w.last.Waiting, "0 of 1 approvals") {
 			t.Fatalf("revision %d is active: %s", w.service.Active, w.last.Waiting)
 		}
 		decide(t, w, core.Approval{By: "bob", Rejected: rejected})
@@ -130,7 +135,8 @@ func TestApprovalOfSkippedStep(t *testing.T) {
 			continue
 		}
 		w.settle(time.Minute)
-		if _, err := rollout.Rollback(w.view(), 2, []core.Rollout{w.rollouts[1], w.rollouts[2]}, "rollback", w.now); core.CodeOf(err) != core.CodeDenied {
+		if _, err := rollout.Rollback(w.view(), 2, []core.Rollout{w.rollouts[1], w.rollouts[2]}, "rollback",
+			w.now); core.CodeOf(err) != core.CodeDenied {
 			t.Errorf("a rollback to the rejected revision: %v", err)
 		}
 	}

@@ -15,7 +15,8 @@ func (p *planner) awaitsServices(r *core.Rollout) bool {
 	return r.From == 0 && r.Phase == core.RolloutProvisioning && r.AbortAsked == "" && len(p.v.Awaits) > 0
 }
 
-// awaitServices waits for the services on which the first instances depend. That takes no time of the progress deadline, which is zero meanwhile.
+// awaitServices waits for the services on which the first instances depend. That takes no time of the progress
+// deadline, which is zero meanwhile.
 func (p *planner) awaitServices(r *core.Rollout) (waits bool) {
 	if !p.awaitsServices(r) {
 		if r.From == 0 && r.Deadline.IsZero() {

@@ -65,9 +65,10 @@ func (p *planner) countFailure(i int) {
 	}
 }
 
-// A rollout fails before its deadline if the instances of its new revision end in the same way at least minRepeats times
-// in a row, for at least the repeatsShare-th part of the progress deadline: two minutes of the default ten. A program
-// that exits until its database answers has that time; while another service is still starting, it has the whole deadline.
+// A rollout fails before its deadline if the instances of its new revision end in the same way at least minRepeats
+// times in a row, for at least the repeatsShare-th part of the progress deadline: two minutes of the default ten. A
+// program that exits until its database answers has that time; while another service is still starting, it has the
+// whole deadline.
 const (
 	minRepeats   = 5
 	repeatsShare = 5
@@ -82,7 +83,8 @@ func (p *planner) repeatedFailure(r *core.Rollout) *core.Failure {
 	p.countedRepeats = true
 	for _, i := range p.group(r.To).of(classEnded) {
 		inst := &p.v.Instances[i]
-		if _, delayed := p.backoffEnd(r.To); delayed || inst.Status.Phase != core.InstanceFailed || inst.Status.Failure == nil {
+		if _, delayed := p.backoffEnd(r.To); delayed || inst.Status.Phase != core.InstanceFailed ||
+			inst.Status.Failure == nil {
 			continue // counted with an earlier one, or not the program's failure
 		}
 		next := &core.Repeats{How: withoutDuration(inst.Status.Failure), Since: p.now}
@@ -95,7 +97,9 @@ func (p *planner) repeatedFailure(r *core.Rollout) *core.Failure {
 			return nil
 		}
 		f := p.instanceFailure(i)
-		return &core.Failure{Message: fmt.Sprintf("instances ended %d times in a row in the same way: %s", next.Count, f.Message), Logs: f.Logs}
+		return &core.Failure{
+			Message: fmt.Sprintf("instances ended %d times in a row in the same way: %s", next.Count, f.Message), Logs: f.Logs,
+		}
 	}
 	return nil
 }
@@ -106,17 +110,19 @@ func (p *planner) isHopeless(r *core.Rollout, seen *core.Repeats) bool {
 	if r.Recreate && r.Phase == core.RolloutVerifying {
 		return seen.Count > 1
 	}
-	return seen.Count >= minRepeats && !p.v.OthersStarting && p.now.Sub(seen.Since) >= progressTimeout(p.v.spec(r.To))/repeatsShare
+	return seen.Count >= minRepeats && !p.v.OthersStarting &&
+		p.now.Sub(seen.Since) >= progressTimeout(p.v.spec(r.To))/repeatsShare
 }
 
-// withoutDuration returns a failure's message without its duration: "exited with status 1" for "exited with status 1 after 27ms".
+// withoutDuration returns a failure's message without its duration: "exited with status 1" for "exited with status 1
+// after 27ms".
 func withoutDuration(f *core.Failure) string {
 	how, _, _ := strings.Cut(f.Message, " after ")
 	return how
 }
 
-// IsStarting reports whether the new revision of a rollout does not serve yet, but probably will: its instances do not end
-// in the same way again and again.
+// IsStarting reports whether the new revision of a rollout does not serve yet, but probably will: its instances do not
+// end in the same way again and again.
 func IsStarting(r *core.Rollout) bool {
 	return r.Phase < core.RolloutCanary && (r.Repeats == nil || r.Repeats.Count < minRepeats)
 }

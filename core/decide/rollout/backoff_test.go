@@ -165,7 +165,8 @@ func TestRepeatedCrashesEndTheRolloutEarly(t *testing.T) {
 			if r.Phase != c.want || took < c.took || took > c.took+time.Second {
 				t.Errorf("%s after %s, want %s after %s: %+v", r.Phase, took, c.want, c.took, r.Failure)
 			}
-			if r.Phase == core.RolloutFailed && (!strings.Contains(r.Failure.Message, "exited with status") || len(r.Failure.Logs) != 1) {
+			if r.Phase == core.RolloutFailed &&
+				(!strings.Contains(r.Failure.Message, "exited with status") || len(r.Failure.Logs) != 1) {
 				t.Errorf("the reason is %+v", r.Failure)
 			}
 		})

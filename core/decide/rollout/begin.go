@@ -19,7 +19,8 @@ type Start struct {
 	Environment *core.EnvironmentRollout
 }
 
-// leastOld returns how many instances the old revision needs at least. A canary needs both revisions, also if the service is idle.
+// leastOld returns how many instances the old revision needs at least. A canary needs both revisions, also if the
+// service is idle.
 func leastOld(v *View, start *Start, count int) int {
 	if start.Kind != core.RolloutRollback && v.canScaleToZero() && len(v.spec(start.To).Rollout.Canary) > 0 {
 		return min(count, 1)
@@ -27,8 +28,8 @@ func leastOld(v *View, start *Start, count int) int {
 	return 0
 }
 
-// Begin starts a rollout. A rollout in progress ends: if it has not switched its revision goes, else its revision is the
-// one to replace. If the new revision is the active one already, no rollout begins.
+// Begin starts a rollout. A rollout in progress ends: if it has not switched its revision goes, else its revision is
+// the one to replace. If the new revision is the active one already, no rollout begins.
 func Begin(v View, start Start, now time.Time) (Change, error) {
 	now = now.UTC().Round(0)
 	if err := checkNotDeleted(&v); err != nil {
@@ -72,7 +73,8 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 		if start.Kind == core.RolloutRollback {
 			declared = s.Active // a rollback uses the strategy of the revision that it leaves
 		}
-		c.Begun.FromCount, c.Begun.Rolling = max(fromCount, leastOld(&v, &start, s.Count)), rollingLimits(&v.spec(declared).Rollout)
+		c.Begun.FromCount, c.Begun.Rolling = max(fromCount,
+			leastOld(&v, &start, s.Count)), rollingLimits(&v.spec(declared).Rollout)
 		c.Begun.Recreate = needsRecreate(&v, s.Active, start.To, declared) && !slices.Contains(others, start.To)
 		if c.Begun.Recreate {
 			c.Begun.Rolling = nil
@@ -84,7 +86,8 @@ func Begin(v View, start Start, now time.Time) (Change, error) {
 			phase, c.Begun.SwitchedAt, s.Active, s.Backoff = core.RolloutSwitching, now, start.To, nil
 		}
 	}
-	if c.Begun.Environment = start.Environment; start.Environment != nil {
+	c.Begun.Environment = start.Environment
+	if start.Environment != nil {
 		if err := checkTogether(c.Begun); err != nil {
 			return Change{}, err
 		}
@@ -99,7 +102,8 @@ func supersede(r *core.Rollout, s *core.Service, to int, now time.Time) (*core.R
 	switch {
 	case r.Phase == core.RolloutRollingBack && !r.Current().Replace && !r.Recreate:
 		return nil, core.Errorf(core.CodeConflict, "rollout %s is rolling back to revision %d", r.ID(), r.From).
-			WithObject(core.KindRollout, r.ID()).WithHint("wait until `instar rollout show %s` says rolled_back, then try again", r.ID())
+			WithObject(core.KindRollout, r.ID()).
+			WithHint("wait until `instar rollout show %s` says rolled_back, then try again", r.ID())
 	case r.To == to && r.To != s.Active && r.Phase != core.RolloutRollingBack:
 		return nil, core.Errorf(core.CodeConflict, "rollout %s to revision %d is in progress already", r.ID(), to).
 			WithObject(core.KindRollout, r.ID()).WithHint("follow it with `instar rollout watch %s`", r.ID())
@@ -115,8 +119,8 @@ func supersede(r *core.Rollout, s *core.Service, to int, now time.Time) (*core.R
 }
 
 // setOthers stores in a new rollout the revisions that serve beside From, because it supersedes rolling rollout r. It
-// reports whether To is one of them. That revision was verified and must not stop serving, so the rollout begins with its
-// switch.
+// reports whether To is one of them. That revision was verified and must not stop serving, so the rollout begins with
+// its switch.
 func setOthers(begun, r *core.Rollout, others []int) (startsWithSwitch bool) {
 	begun.Others = slices.DeleteFunc(slices.Clone(others), func(revision int) bool { return revision == begun.To })
 	if len(begun.Others) == len(others) {
@@ -132,8 +136,8 @@ func setOthers(begun, r *core.Rollout, others []int) (startsWithSwitch bool) {
 	return true
 }
 
-// returnToActive aborts a rollout before its switch because the active revision was applied again. Other revisions serve
-// beside that one, so the rollout must roll back.
+// returnToActive aborts a rollout before its switch because the active revision was applied again. Other revisions
+// serve beside that one, so the rollout must roll back.
 func returnToActive(c Change, r *core.Rollout, start *Start) Change {
 	ended := *r
 	ended.FromCount = start.Count
@@ -145,7 +149,8 @@ func returnToActive(c Change, r *core.Rollout, start *Start) Change {
 	return c
 }
 
-// HasFailedBake reports whether the active revision failed in its bake, and still serves because there was none before it.
+// HasFailedBake reports whether the active revision failed in its bake, and still serves because there was none before
+// it.
 func HasFailedBake(v *View) bool {
 	r := v.Rollout
 	return r != nil && r.Phase == core.RolloutFailed && !r.SwitchedAt.IsZero() && r.To == v.Service.Active
@@ -161,7 +166,8 @@ func RepeatBake(v View, count int, reason string, now time.Time) (Change, error)
 	c.Service.Rollouts++
 	c.Begun = &core.Rollout{
 		Format: core.Format, Service: c.Service.Name, Number: c.Service.Rollouts, Kind: core.RolloutDeploy,
-		To: c.Service.Active, Started: now, Reason: reason, SwitchedAt: now, Deadline: now.Add(progressTimeout(v.spec(c.Service.Active))),
+		To: c.Service.Active, Started: now, Reason: reason, SwitchedAt: now,
+		Deadline: now.Add(progressTimeout(v.spec(c.Service.Active))),
 	}
 	c.Begun.Steps = compileSteps(&v, c.Begun)
 	enterPhase(c.Begun, core.RolloutSwitching, "it serves already, and bakes again", now)

@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// WasUndoneBy reports whether a rollout was undone only because another rollout of its environment has failed. It is false if an
-// operator has aborted or rejected that one.
+// WasUndoneBy reports whether a rollout was undone only because another rollout of its environment has failed. It is
+// false if an operator has aborted or rejected that one.
 func WasUndoneBy(r, failed *core.Rollout) bool {
 	if r.Environment == nil || failed.Environment == nil || r.Environment.ID() != failed.Environment.ID() {
 		return false
@@ -20,6 +20,7 @@ func WasUndoneBy(r, failed *core.Rollout) bool {
 		return false
 	}
 	// After the switch, a failure is stored in AbortAsked, too.
-	byItself := failed.AbortAsked == "" || !failed.SwitchedAt.IsZero() && !strings.Contains(failed.AbortAsked, " requested by ")
+	byItself := failed.AbortAsked == "" ||
+		!failed.SwitchedAt.IsZero() && !strings.Contains(failed.AbortAsked, " requested by ")
 	return byItself && strings.HasPrefix(r.AbortAsked, "service "+failed.Service+" of environment ")
 }

@@ -12,12 +12,12 @@ import (
 // After a blue-green rollout the previous revision stays warm: its instances run without requests until keep_previous
 // has passed, so that a rollback only has to switch the routes. core.Service.Previous names the warm revision.
 
-// canStayWarm reports whether a revision does nothing without requests. One without routes would go on working beside the
-// revision that has replaced it.
+// canStayWarm reports whether a revision does nothing without requests. One without routes would go on working beside
+// the revision that has replaced it.
 func canStayWarm(s *core.Spec) bool { return len(s.Routes) > 0 }
 
-// keepWarm keeps the old revision of rollout r warm when another rollout supersedes r after its switch. It stays until the
-// next switch, because the next revision may be bad.
+// keepWarm keeps the old revision of rollout r warm when another rollout supersedes r after its switch. It stays until
+// the next switch, because the next revision may be bad.
 func keepWarm(v *View, s *core.Service, r *core.Rollout, now time.Time) {
 	switched := r.Phase == core.RolloutSwitching || r.Phase == core.RolloutBaking
 	if switched && r.Current().Keep && canStayWarm(v.spec(r.From)) {
@@ -67,8 +67,8 @@ func hasPortOf(inst *Instance, s *core.Spec) bool {
 	})
 }
 
-// EndWarm ends the warm revision of a service because a new one has no room beside it. It returns false if there is none
-// that may end.
+// EndWarm ends the warm revision of a service because a new one has no room beside it. It returns false if there is
+// none that may end.
 func EndWarm(s *core.Service, r *core.Rollout) bool {
 	if s.Previous == 0 || r == nil || r.Phase >= core.RolloutSwitching || r.To == s.Previous {
 		return false
@@ -77,7 +77,8 @@ func EndWarm(s *core.Service, r *core.Rollout) bool {
 	return true
 }
 
-// addWarmRole keeps the warm revision as it is, unless the rollout has given it a role. None of its instances is replaced.
+// addWarmRole keeps the warm revision as it is, unless the rollout has given it a role. None of its instances is
+// replaced.
 func (p *planner) addWarmRole(roles map[int]role) {
 	if _, has := roles[p.service.Previous]; p.service.Previous != 0 && !has {
 		roles[p.service.Previous] = role{frozen: true, pooled: true}
@@ -87,7 +88,8 @@ func (p *planner) addWarmRole(roles map[int]role) {
 // drainWarm drains the warm instances that cannot stay: they must be replaced, or do not serve.
 func (p *planner) drainWarm(roles map[int]role) {
 	previous := p.service.Previous
-	if r := p.currentRollout(); previous == 0 || !roles[previous].frozen || r != nil && (r.To == previous || r.From == previous) {
+	if r := p.currentRollout(); previous == 0 || !roles[previous].frozen ||
+		r != nil && (r.To == previous || r.From == previous) {
 		return
 	}
 	g := p.group(previous)

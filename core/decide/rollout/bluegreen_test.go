@@ -33,7 +33,8 @@ func TestBlueGreen(t *testing.T) {
 	until(t, w, core.RolloutBaking)
 	confirmed := w.rollout().ConfirmedAt
 	until(t, w, core.RolloutRetiring)
-	if w.now.Sub(confirmed) != 30*time.Second || w.service.Previous != 1 || !w.service.KeepUntil.Equal(w.now.Add(time.Hour)) {
+	if w.now.Sub(confirmed) != 30*time.Second || w.service.Previous != 1 ||
+		!w.service.KeepUntil.Equal(w.now.Add(time.Hour)) {
 		t.Errorf("baked for %s, previous %d kept until %s", w.now.Sub(confirmed), w.service.Previous, w.service.KeepUntil)
 	}
 	wantPools(t, w, "1:0[01 02 03] 2:100[04 05 06]")
@@ -46,7 +47,9 @@ func TestBlueGreen(t *testing.T) {
 	for _, h := range w.rollout().History {
 		phases = append(phases, h.Phase.String())
 	}
-	if want := []string{"provisioning", "verifying", "switching", "baking", "retiring", "succeeded"}; !slices.Equal(phases, want) {
+	if want := []string{
+		"provisioning", "verifying", "switching", "baking", "retiring", "succeeded",
+	}; !slices.Equal(phases, want) {
 		t.Errorf("history %q, want %q", phases, want)
 	}
 }
@@ -74,7 +77,8 @@ func TestUnhealthyRevisionFailsAtTheDeadline(t *testing.T) {
 	}
 	until(t, w, core.RolloutFailed)
 	r := w.rollout()
-	if want := "0 of 5 instances became healthy in 10m0s; web-0004 on n1: GET /healthz 503"; r.Failure == nil || r.Failure.Message != want {
+	if want := "0 of 5 instances became healthy in 10m0s; web-0004 on n1: GET /healthz 503"; r.Failure == nil ||
+		r.Failure.Message != want {
 		t.Errorf("failure %+v, want %q", r.Failure, want)
 	}
 	wantEnd(t, w, 1, 3)
@@ -89,7 +93,8 @@ func TestRolloutWithoutRoomFails(t *testing.T) {
 	w.service.Unplaced = &core.Unplaced{Instances: 5, Reason: "wanted 5, room for 0: n1/local: cpu"}
 	w.now = w.now.Add(11 * time.Minute)
 	w.plan(0)
-	if r := w.rollout(); r.Failure == nil || r.Failure.Message != "0 of 5 instances became healthy in 10m0s; wanted 5, room for 0: n1/local: cpu" {
+	if r := w.rollout(); r.Failure == nil ||
+		r.Failure.Message != "0 of 5 instances became healthy in 10m0s; wanted 5, room for 0: n1/local: cpu" {
 		t.Errorf("the rollout is %s: %+v", r.Phase, r.Failure)
 	}
 }
@@ -101,10 +106,13 @@ func TestPermanentFailureEndsARolloutAtOnce(t *testing.T) {
 	w.plan(99)
 	id := w.live(2)[1]
 	w.report(id, func(s *core.InstanceStatus) {
-		s.Phase, s.Failure = core.InstanceFailed, &core.Failure{Message: "no such command", Logs: []string{"sh: web: not found"}, Permanent: true}
+		s.Phase, s.Failure = core.InstanceFailed, &core.Failure{
+			Message: "no such command", Logs: []string{"sh: web: not found"}, Permanent: true,
+		}
 	})
 	w.plan(99)
-	if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure.Message != id+" on n2: no such command" || len(r.Failure.Logs) != 1 {
+	if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure.Message != id+" on n2: no such command" ||
+		len(r.Failure.Logs) != 1 {
 		t.Errorf("%s: %+v", r.Phase, r.Failure)
 	}
 	wantEnd(t, w, 1, 3)
@@ -114,7 +122,8 @@ func TestFirstDeploymentThatFailsLeavesNothing(t *testing.T) {
 	w := newWorld()
 	w.specs[1], w.bad[1] = specOf("web"), true
 	must(t, w.apply(1, 3))
-	if !w.settle(time.Hour) || w.rollout().Phase != core.RolloutFailed || len(w.instances) != 0 || w.service.Revision != 0 {
+	if !w.settle(time.Hour) || w.rollout().Phase != core.RolloutFailed || len(w.instances) != 0 ||
+		w.service.Revision != 0 {
 		t.Fatalf("%s with %d instances, revision %d", w.rollout().Phase, len(w.instances), w.service.Revision)
 	}
 	w.bad[1] = false
@@ -166,7 +175,8 @@ func TestNoRollbackIntoAnOutage(t *testing.T) {
 	w.healthy(w.live(2)[0], false)
 	w.plan(99)
 	wantPools(t, w, "1:0[03] 2:100[05 06]")
-	if want := "rolls back to revision 1 when 2 of its instances are healthy, 1 are"; !strings.HasPrefix(w.last.Waiting, want) {
+	if want := "rolls back to revision 1 when 2 of its instances are healthy, 1 are"; !strings.HasPrefix(w.last.Waiting,
+		want) {
 		t.Errorf("waiting %q", w.last.Waiting)
 	}
 	until(t, w, core.RolloutRollingBack)
@@ -214,7 +224,8 @@ func TestFirstRevisionFailsInItsBake(t *testing.T) {
 			until(t, w, core.RolloutBaking)
 			spoil(w)
 			w.plan(99)
-			if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure == nil || w.service.Active != 1 || r.Reached(0) || r.Reached(1) {
+			if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure == nil || w.service.Active != 1 ||
+				r.Reached(0) || r.Reached(1) {
 				t.Fatalf("%s: %+v; revision %d serves", r.Phase, r.Failure, w.service.Active)
 			}
 			for id, s := range w.reported {

@@ -7,8 +7,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// A canary rollout gives the new revision a part of the requests before the switch, in steps with growing weights. The old
-// revision is still the active one and keeps its size, so a canary that fails ends like a rollout that was never verified.
+// A canary rollout gives the new revision a part of the requests before the switch, in steps with growing weights. The
+// old revision is still the active one and keeps its size, so a canary that fails ends like a rollout that was never
+// verified.
 
 // canary executes one step: both revisions serve, until its time has passed or an operator ends it.
 func (p *planner) canary(r *core.Rollout) (entered bool) {
@@ -79,8 +80,8 @@ func (p *planner) canaryFailure(r *core.Rollout) *core.Failure {
 	return p.refusal(r, r.Canary.Since.Add(r.Current().Pause.Std()))
 }
 
-// nextStep returns the index of the step after the current one. A canary that is promoted fully, or has no requests to share, skips its
-// other steps, except those that need an approval.
+// nextStep returns the index of the step after the current one. A canary that is promoted fully, or has no requests to
+// share, skips its other steps, except those that need an approval.
 func (p *planner) nextStep(r *core.Rollout) int {
 	next := r.CurrentIndex() + 1
 	for next < len(r.Steps) && r.Steps[next].Phase == core.RolloutCanary && r.Steps[next].Approval == nil {
@@ -92,8 +93,8 @@ func (p *planner) nextStep(r *core.Rollout) int {
 	return next
 }
 
-// shareRequests sets the weights of the pools that serve during a canary step. Old revisions share what the new one does
-// not get by the number of their endpoints.
+// shareRequests sets the weights of the pools that serve during a canary step. Old revisions share what the new one
+// does not get by the number of their endpoints.
 func shareRequests(pools []core.Pool, r *core.Rollout) {
 	old, endpoints := 0, 0
 	for i := range pools {
@@ -125,11 +126,13 @@ func currentCanary(v *View, verb string) (*core.Rollout, error) {
 	}
 	if r == nil {
 		return nil, core.Errorf(core.CodeConflict, "service %q has no rollout in progress", v.Service.Name).
-			WithObject(core.KindService, v.Service.Name).WithHint("`instar rollout list %s` shows those that have ended", v.Service.Name)
+			WithObject(core.KindService, v.Service.Name).
+			WithHint("`instar rollout list %s` shows those that have ended", v.Service.Name)
 	}
 	waitsInBake := r.Phase == core.RolloutBaking && r.Current().Analysis != nil
 	if r.Phase != core.RolloutCanary && (verb != "promoted" || !waitsInBake) {
-		return nil, core.Errorf(core.CodeConflict, "rollout %s cannot be %s: it is %s, and not in a canary step", r.ID(), verb, r.Phase).
+		return nil, core.Errorf(core.CodeConflict, "rollout %s cannot be %s: it is %s, and not in a canary step",
+			r.ID(), verb, r.Phase).
 			WithObject(core.KindRollout, r.ID()).WithHint("`instar rollout show %s` has its steps", r.ID())
 	}
 	return r, nil
@@ -157,8 +160,8 @@ func Resume(v View, by string) (Change, error) {
 	})
 }
 
-// Promote ends the current step of a canary at once, or all that are left: then the new revision gets every request. It also
-// ends a bake that waits for its analysis.
+// Promote ends the current step of a canary at once, or all that are left: then the new revision gets every request. It
+// also ends a bake that waits for its analysis.
 func Promote(v View, full bool, by string) (Change, error) {
 	return changeCanary(&v, "promoted", func(c *core.Canary) {
 		c.Paused, c.Promoted, c.Full = "", "promoted by "+by, full

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 )
 
-// canaryOf returns a spec whose rollouts give the new revision 5 % of the requests for ten minutes, and then 50 % until an
-// operator decides.
+// canaryOf returns a spec whose rollouts give the new revision 5 % of the requests for ten minutes, and then 50 % until
+// an operator decides.
 func canaryOf(routes ...string) *core.Spec {
 	s := specOf(routes...)
 	s.Rollout.Strategy = core.StrategyCanary
@@ -37,7 +37,8 @@ func TestCanary(t *testing.T) {
 		t.Fatal(w.last.Waiting)
 	}
 	began := w.rollout().Canary.Since
-	if want := "revision 2 gets 5 % of the requests until 0"; w.last.Waiting[:len(want)] != want || !w.last.Wake.Equal(began.Add(10*time.Minute)) {
+	if want := "revision 2 gets 5 % of the requests until 0"; w.last.Waiting[:len(want)] != want ||
+		!w.last.Wake.Equal(began.Add(10*time.Minute)) {
 		t.Errorf("waits for %q until %s", w.last.Waiting, w.last.Wake)
 	}
 	w.now = w.last.Wake
@@ -86,11 +87,13 @@ func TestPauseAndResume(t *testing.T) {
 	if !w.settle(time.Minute) {
 		t.Fatal(w.last.Waiting)
 	}
-	if w.now = w.now.Add(10 * time.Minute); !w.settle(time.Minute) {
+	w.now = w.now.Add(10 * time.Minute)
+	if !w.settle(time.Minute) {
 		t.Fatal(w.last.Waiting)
 	}
 	wantPools(t, w, "1:50[01 02 03] 2:50p[04 05 06]")
-	if c, err = rollout.Resume(w.view(), "ann"); err != nil || c.Ended == nil || c.Ended.Canary.Promoted == "" {
+	c, err = rollout.Resume(w.view(), "ann")
+	if err != nil || c.Ended == nil || c.Ended.Canary.Promoted == "" {
 		t.Errorf("resume of a step that waits for an operator: %+v, %v", c, err)
 	}
 }

@@ -27,8 +27,11 @@ func Scale(v View, count int) (Change, error) {
 			WithObject(core.KindService, v.Service.Name).WithHint("give a count of 0 or more")
 	}
 	if v.limitCount(v.Service.Revision, count) != count {
-		return Change{}, core.Errorf(core.CodeInvalid, "service %q cannot have %d instances: %s", v.Service.Name, count, core.SingleReason).
-			WithObject(core.KindService, v.Service.Name).WithHint("declare it without instances = %q, and its volumes with shared = true, if several may run at the same time", core.InstancesSingle)
+		return Change{}, core.Errorf(core.CodeInvalid, "service %q cannot have %d instances: %s",
+			v.Service.Name, count, core.SingleReason).
+			WithObject(core.KindService, v.Service.Name).
+			WithHint("declare it without instances = %q, and its volumes with shared = true, if several may run at "+
+				"the same time", core.InstancesSingle)
 	}
 	c := Change{Service: v.Service}
 	c.Service.Count = count
@@ -59,5 +62,6 @@ func checkNotDeleted(v *View) error {
 		return nil
 	}
 	return core.Errorf(core.CodeConflict, "service %q is being deleted", v.Service.Name).
-		WithObject(core.KindService, v.Service.Name).WithHint("wait until `instar service show %s` no longer finds it, then apply again", v.Service.Name)
+		WithObject(core.KindService, v.Service.Name).
+		WithHint("wait until `instar service show %s` no longer finds it, then apply again", v.Service.Name)
 }

@@ -53,7 +53,8 @@ func TestConflicts(t *testing.T) {
 func TestSupersede(t *testing.T) {
 	for phase, ended := range map[core.RolloutPhase]core.RolloutPhase{
 		core.RolloutProvisioning: core.RolloutSuperseded, core.RolloutVerifying: core.RolloutSuperseded,
-		core.RolloutSwitching: core.RolloutSuperseded, core.RolloutBaking: core.RolloutSuperseded, core.RolloutRetiring: core.RolloutSucceeded,
+		core.RolloutSwitching: core.RolloutSuperseded, core.RolloutBaking: core.RolloutSuperseded,
+		core.RolloutRetiring: core.RolloutSucceeded,
 	} {
 		t.Run(phase.String(), func(t *testing.T) {
 			w := deployed(t, specOf("web"))

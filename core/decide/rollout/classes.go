@@ -17,8 +17,9 @@ const (
 	classUnreachable              // was healthy, and its node is unreachable: it may serve again soon
 	classDown                     // was healthy, and its node is down; or it does not serve and must be replaced anyway
 	classStarting                 // was never healthy, and has time left
-	classLate                     // was never healthy, and its progress deadline has passed or an operator asked for a replacement
-	classMisplaced                // was never healthy, and must start on another node
+	// was never healthy, and its progress deadline has passed or an operator asked for a replacement
+	classLate
+	classMisplaced // was never healthy, and must start on another node
 )
 
 // group holds the instances of one revision by class, as indexes into View.Instances.
@@ -109,7 +110,8 @@ func (p *planner) classOf(inst *Instance) class {
 // isServing reports whether an instance is healthy, its node answers, and it has an address for every route of its
 // revision.
 func (p *planner) isServing(inst *Instance) bool {
-	if p.v.node(&inst.Instance).State != NodeReady || !inst.Status.Healthy || inst.Status.Phase < core.InstanceRunning || inst.Status.Phase.Over() {
+	if p.v.node(&inst.Instance).State != NodeReady || !inst.Status.Healthy ||
+		inst.Status.Phase < core.InstanceRunning || inst.Status.Phase.Over() {
 		return false
 	}
 	routes := p.v.spec(inst.Revision).Routes

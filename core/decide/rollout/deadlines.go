@@ -35,8 +35,8 @@ func (p *planner) recreateTimeout(r *core.Rollout) time.Duration {
 	return min(holdTimeout(spec), progressTimeout(spec))
 }
 
-// deadline returns when the rollout fails unless To makes progress. In a rolling rollout each batch has a deadline of its
-// own. Time for tasks and for draining does not count.
+// deadline returns when the rollout fails unless To makes progress. In a rolling rollout each batch has a deadline of
+// its own. Time for tasks and for draining does not count.
 func (p *planner) deadline(r *core.Rollout) time.Time {
 	if r.Recreate && r.Deadline.IsZero() {
 		return p.now.Add(p.recreateTimeout(r)) // the old revision has not ended yet
@@ -70,8 +70,8 @@ func (p *planner) maxExpected(r *core.Rollout) int {
 	return min(count, p.group(r.To).expected()+max(0, p.bounds(r).maxAlive-all))
 }
 
-// extendDeadline gives a rolling rollout another progress deadline when more instances of To exist, or are healthy, than
-// ever before.
+// extendDeadline gives a rolling rollout another progress deadline when more instances of To exist, or are healthy,
+// than ever before.
 func (p *planner) extendDeadline(r *core.Rollout) {
 	if r.Phase > core.RolloutSwitching {
 		return

@@ -17,7 +17,8 @@ type Decision struct {
 	Service *core.Service // the new value; nil: unchanged
 	Rollout *core.Rollout // the new value; nil: unchanged
 	Routes  []core.Route  // to write
-	// Instances to write: they drain, are destroyed, or start after they had to wait. None returns to the desired state run.
+	// Instances to write: they drain, are destroyed, or start after they had to wait. None returns to the desired state
+	// run.
 	Instances []core.Instance
 	Create    []Create             // new instances; the caller chooses their ids and places
 	Runs      []core.TaskRun       // to write: new runs of tasks, and runs that are cancelled
@@ -44,7 +45,8 @@ type Create struct {
 
 // Empty reports whether there is nothing to write.
 func (d *Decision) Empty() bool {
-	return d.Service == nil && d.Rollout == nil && len(d.Routes) == 0 && len(d.Instances) == 0 && len(d.Create) == 0 && len(d.Runs) == 0 && d.Snapshot == nil &&
+	return d.Service == nil && d.Rollout == nil && len(d.Routes) == 0 && len(d.Instances) == 0 && len(d.Create) == 0 &&
+		len(d.Runs) == 0 && d.Snapshot == nil &&
 		len(d.Forget) == 0 && len(d.RemoveRoutes) == 0 && !d.RemoveService
 }
 
@@ -72,8 +74,10 @@ func (p *planner) setVerb() {
 			return
 		}
 	}
-	if r := p.currentRollout(); d.Verb == "" && r != nil && r.Phase >= core.RolloutSwitching && r.Current().Replace && len(d.Routes) > 0 && len(d.Instances) > 0 {
-		d.Verb, d.Reason = core.VerbRolloutStep, english.CountOf(p.countRunning(replacedRevisions(r)), "instance must still be replaced", "instances must still be replaced")
+	if r := p.currentRollout(); d.Verb == "" && r != nil && r.Phase >= core.RolloutSwitching && r.Current().Replace &&
+		len(d.Routes) > 0 && len(d.Instances) > 0 {
+		d.Verb, d.Reason = core.VerbRolloutStep, english.CountOf(p.countRunning(replacedRevisions(r)),
+			"instance must still be replaced", "instances must still be replaced")
 		return
 	}
 	switch {
@@ -107,7 +111,8 @@ func (p *planner) setVerb() {
 	}
 }
 
-// instanceVerb names a transaction that changes only instances. Stopping an instance is more important than starting one.
+// instanceVerb names a transaction that changes only instances. Stopping an instance is more important than starting
+// one.
 func instanceVerb(changed []core.Instance) (verb core.Verb, reason string) {
 	for i := range changed {
 		switch changed[i].Desired {

@@ -7,19 +7,23 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// The services of an environment switch together: their rollouts wait for each other at common points (core.CommonPoint). Together
-// decides when all pass a point, and when all roll back.
+// The services of an environment switch together: their rollouts wait for each other at common points
+// (core.CommonPoint). Together decides when all pass a point, and when all roll back.
 
 // checkTogether refuses a rollout that cannot switch in one transaction with others.
 func checkTogether(r *core.Rollout) error {
 	if r.Rolling == nil && !r.Recreate && len(r.Others) == 0 {
 		return nil
 	}
-	return core.Errorf(core.CodeConflict, "service %q replaces its instances one after the other, so it cannot switch together with environment %q", r.Service, r.Environment.Name).
-		WithObject(core.KindService, r.Service).WithHint("wait until its rollout has ended: instar rollout list %s", r.Service)
+	return core.Errorf(core.CodeConflict,
+		"service %q replaces its instances one after the other, so it cannot switch together with environment %q",
+		r.Service, r.Environment.Name).
+		WithObject(core.KindService, r.Service).
+		WithHint("wait until its rollout has ended: instar rollout list %s", r.Service)
 }
 
-// passes reports whether a rollout may pass a common point of its environment. A rollout without an environment always may.
+// passes reports whether a rollout may pass a common point of its environment. A rollout without an environment always
+// may.
 func (p *planner) passes(r *core.Rollout, point core.CommonPoint) bool {
 	e := r.Environment
 	if e == nil || e.Passed >= point {
@@ -37,7 +41,8 @@ func (p *planner) mayLeave(r *core.Rollout, next int) bool {
 	switch {
 	case r.Phase == core.RolloutVerifying && !p.passes(r, core.PointVerified):
 		return false
-	case next < len(r.Steps) && r.Steps[next].Phase == core.RolloutCanary: // its requests also reach the other new revisions
+	case next < len(r.Steps) && r.Steps[next].Phase == core.RolloutCanary:
+		// its requests also reach the other new revisions
 		return p.passes(r, core.PointApproved)
 	case next < len(r.Steps) && r.Steps[next].Phase == core.RolloutSwitching:
 		return p.passes(r, core.PointReady)
@@ -47,8 +52,8 @@ func (p *planner) mayLeave(r *core.Rollout, next int) bool {
 	return true
 }
 
-// mayRollBack reports whether a rollout may roll back after its switch. The rollouts of an environment do so together, so the cause is
-// stored in AbortAsked, where Together finds it.
+// mayRollBack reports whether a rollout may roll back after its switch. The rollouts of an environment do so together,
+// so the cause is stored in AbortAsked, where Together finds it.
 func (p *planner) mayRollBack(r *core.Rollout, why *core.Failure) bool {
 	e := r.Environment
 	if e == nil || e.Back {
@@ -59,8 +64,8 @@ func (p *planner) mayRollBack(r *core.Rollout, why *core.Failure) bool {
 	return false
 }
 
-// storeReached stores the common point at which the rollout waits. If it waits no longer because it is not healthy any more, it gets a
-// new progress deadline.
+// storeReached stores the common point at which the rollout waits. If it waits no longer because it is not healthy any
+// more, it gets a new progress deadline.
 func (p *planner) storeReached() {
 	r := p.currentRollout()
 	if r == nil || r.Environment == nil {
@@ -85,8 +90,9 @@ type Joint struct {
 	Decision Decision
 }
 
-// Together decides the next common step of the rollouts of an environment. views are those of the services whose newest rollout belongs
-// to it. All results must be written in one transaction. There are none if some services are not ready for the step.
+// Together decides the next common step of the rollouts of an environment. views are those of the services whose newest
+// rollout belongs to it. All results must be written in one transaction. There are none if some services are not ready
+// for the step.
 func Together(views []View, now time.Time) []Joint {
 	now = now.UTC().Round(0)
 	if cause := commonFailure(views); cause != "" {
@@ -167,8 +173,8 @@ func commonFailure(views []View) string {
 	return ""
 }
 
-// undoTogether ends the rollouts that have not switched, and rolls the others back. Those go back in one transaction, so all wait until
-// each old revision has enough healthy instances.
+// undoTogether ends the rollouts that have not switched, and rolls the others back. Those go back in one transaction,
+// so all wait until each old revision has enough healthy instances.
 func undoTogether(views []View, cause string, now time.Time) []Joint {
 	var back, wait []Joint
 	ready := true
@@ -232,8 +238,8 @@ func settle(v View, reason string, now time.Time) Change {
 	return c
 }
 
-// Rejoin keeps the rollout in progress of a service that a new rollout of its environment does not change: before its switch it becomes
-// part of rollout number, after its switch it ends. It returns false if there is none.
+// Rejoin keeps the rollout in progress of a service that a new rollout of its environment does not change: before its
+// switch it becomes part of rollout number, after its switch it ends. It returns false if there is none.
 func Rejoin(v View, number int, now time.Time) (Change, bool) {
 	r := openRollout(&v)
 	if r == nil || r.Environment == nil {
@@ -248,8 +254,8 @@ func Rejoin(v View, number int, now time.Time) (Change, bool) {
 	return Change{Service: v.Service, Ended: &joined}, true
 }
 
-// previewRoutes returns a second route for each HTTP route, with the preview host of the environment. It leads to the new revision while that is
-// verified, and at other times to the one that has the traffic.
+// previewRoutes returns a second route for each HTTP route, with the preview host of the environment. It leads to the
+// new revision while that is verified, and at other times to the one that has the traffic.
 func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Route) (previews []core.Route) {
 	if p.v.PreviewHost == "" {
 		return nil
@@ -261,7 +267,8 @@ func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Rout
 		}
 		var shown []core.Pool
 		for _, pool := range route.Pools {
-			if r := roles[pool.Revision]; r.preview && len(pool.Endpoints) > 0 || pool.Revision == p.service.Active && len(shown) == 0 {
+			if r := roles[pool.Revision]; r.preview && len(pool.Endpoints) > 0 ||
+				pool.Revision == p.service.Active && len(shown) == 0 {
 				shown = []core.Pool{{Revision: pool.Revision, Weight: fullWeight, Endpoints: pool.Endpoints}}
 			}
 		}

@@ -12,8 +12,11 @@ import (
 func TestOutputStaysInTheRolloutOfItsService(t *testing.T) {
 	view := func(name string, phase core.RolloutPhase) rollout.View {
 		return rollout.View{
-			Service: core.Service{Name: name, Count: 1, Revision: 1, Revisions: 1, Rollouts: 1}, Specs: map[int]*core.Spec{1: specOf(name)},
-			Rollout: &core.Rollout{Service: name, Number: 1, To: 1, Phase: phase, Environment: &core.EnvironmentRollout{Name: "site", Number: 1}},
+			Service: core.Service{Name: name, Count: 1, Revision: 1, Revisions: 1, Rollouts: 1},
+			Specs:   map[int]*core.Spec{1: specOf(name)},
+			Rollout: &core.Rollout{
+				Service: name, Number: 1, To: 1, Phase: phase, Environment: &core.EnvironmentRollout{Name: "site", Number: 1},
+			},
 		}
 	}
 	bank := view("bank", core.RolloutFailed)

@@ -26,7 +26,8 @@ func (s *shop) begin(kind core.RolloutKind, to int, services ...*machine) error 
 	for _, m := range services {
 		m.service.Revisions = max(m.service.Revisions, to)
 		c, err := rollout.Begin(m.view(), rollout.Start{
-			To: to, Count: 2, Kind: kind, Reason: "apply", Environment: &core.EnvironmentRollout{Name: "shop", Number: s.number + 1},
+			To: to, Count: 2, Kind: kind, Reason: "apply",
+			Environment: &core.EnvironmentRollout{Name: "shop", Number: s.number + 1},
 		}, m.now)
 		if err != nil {
 			return err
@@ -184,7 +185,8 @@ func TestEnvironmentSwitchesTogether(t *testing.T) {
 	s.until(t, "two services wait for the third", func() bool {
 		return s.services[0].rollout().Environment.IsWaiting() && s.services[2].rollout().Environment.IsWaiting()
 	})
-	if want := "revision 2 is healthy; the other services of environment shop are not yet"; s.services[0].last.Waiting != want {
+	if want := "revision 2 is healthy; the other services of environment shop are not yet"; s.services[0].last.Waiting !=
+		want {
 		t.Errorf("waits for %q, want %q", s.services[0].last.Waiting, want)
 	}
 	delete(slow.bad, 2)
@@ -209,7 +211,8 @@ func TestChecksOfAnEnvironmentWaitForAllRoutes(t *testing.T) {
 			slow.step(id)
 		}
 	}
-	if e := s.services[0].rollout().Environment; e.Passed >= core.PointHealthy || !strings.Contains(slow.last.Waiting, "route web is not in effect yet") {
+	if e := s.services[0].rollout().Environment; e.Passed >= core.PointHealthy ||
+		!strings.Contains(slow.last.Waiting, "route web is not in effect yet") {
 		t.Errorf("the environment has passed %q, and the slow service waits for %q", e.Passed, slow.last.Waiting)
 	}
 	s.until(t, "switched", func() bool { return s.services[0].service.Active == 2 })
@@ -222,7 +225,8 @@ func TestEnvironmentFailsTogether(t *testing.T) {
 	s.until(t, "failed", func() bool {
 		return slices.Equal(s.phases(), []core.RolloutPhase{core.RolloutFailed, core.RolloutFailed, core.RolloutFailed})
 	})
-	if why := s.services[0].rollout().Failure.Message; why[:len("service search of environment shop: ")] != "service search of environment shop: " {
+	if why := s.services[0].rollout().
+		Failure.Message; why[:len("service search of environment shop: ")] != "service search of environment shop: " {
 		t.Errorf("the failure is %q", why)
 	}
 	if !s.settle(2*time.Hour) || !slices.Equal(s.active(), []int{1, 1, 1}) {
@@ -245,11 +249,14 @@ func TestEnvironmentRollsBackTogether(t *testing.T) {
 		t.Fatalf("active after one transaction: %v", s.active())
 	}
 	s.until(t, "rolled back", func() bool {
-		return slices.Equal(s.phases(), []core.RolloutPhase{core.RolloutRolledBack, core.RolloutRolledBack, core.RolloutRolledBack})
+		return slices.Equal(s.phases(), []core.RolloutPhase{
+			core.RolloutRolledBack, core.RolloutRolledBack, core.RolloutRolledBack,
+		})
 	})
 }
 
-// TestWarmEnvironmentRollsBackAtOnce rolls back while the old revisions are warm. No agent acts, so everything is one transaction.
+// TestWarmEnvironmentRollsBackAtOnce rolls back while the old revisions are warm. No agent acts, so everything is one
+// transaction.
 func TestWarmEnvironmentRollsBackAtOnce(t *testing.T) {
 	s := newShop(t)
 	must(t, s.begin(core.RolloutDeploy, 2, s.services...))
@@ -267,8 +274,8 @@ func TestWarmEnvironmentRollsBackAtOnce(t *testing.T) {
 	}
 }
 
-// TestEnvironmentInvariants runs three services against random events, like TestInvariants. All services of a rollout must switch in one
-// transaction, and roll back in one. In the end everything is repaired, and they must converge.
+// TestEnvironmentInvariants runs three services against random events, like TestInvariants. All services of a rollout
+// must switch in one transaction, and roll back in one. In the end everything is repaired, and they must converge.
 func TestEnvironmentInvariants(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := &shop{t: rt}
@@ -280,7 +287,9 @@ func TestEnvironmentInvariants(t *testing.T) {
 				if rapid.Bool().Draw(rt, "smoke") {
 					m.specs[n].Rollout.Smoke = []core.SmokeCheck{{Route: "web"}}
 				}
-				m.specs[n].Rollout.Canary = rapid.SampledFrom([][]core.CanaryStep{nil, nil, {{Weight: 10, Pause: core.Duration(time.Minute)}}}).Draw(rt, "canary")
+				m.specs[n].Rollout.Canary = rapid.SampledFrom([][]core.CanaryStep{
+					nil, nil, {{Weight: 10, Pause: core.Duration(time.Minute)}},
+				}).Draw(rt, "canary")
 				if rapid.IntRange(0, 3).Draw(rt, "approval") == 0 {
 					m.specs[n].Rollout.Approval = &core.ApprovalSpec{By: 1, Within: core.Duration(time.Hour)}
 				}
@@ -354,7 +363,8 @@ func (s *shop) apply(rt *rapid.T) {
 	if len(some) == 0 {
 		return
 	}
-	kind := rapid.SampledFrom([]core.RolloutKind{core.RolloutDeploy, core.RolloutDeploy, core.RolloutRollback}).Draw(rt, "kind")
+	kind := rapid.SampledFrom([]core.RolloutKind{core.RolloutDeploy, core.RolloutDeploy, core.RolloutRollback}).Draw(rt,
+		"kind")
 	if err := s.begin(kind, rapid.IntRange(1, 5).Draw(rt, "to"), some...); err != nil && !core.IsConflict(err) {
 		rt.Fatal(err)
 	}
@@ -427,7 +437,9 @@ func TestCanaryWaitsForApprovalsOfEnvironment(t *testing.T) {
 	s.settle(time.Minute)
 	s.setTime(api.now.Add(time.Hour)) // longer than the progress deadline
 	s.settle(time.Minute)
-	if want := []core.RolloutPhase{core.RolloutApproving, core.RolloutVerifying, core.RolloutVerifying}; !slices.Equal(s.phases(), want) {
+	if want := []core.RolloutPhase{
+		core.RolloutApproving, core.RolloutVerifying, core.RolloutVerifying,
+	}; !slices.Equal(s.phases(), want) {
 		t.Fatalf("before the approval: %v, want %v", s.phases(), want)
 	}
 	decide(t, api.world, core.Approval{By: "bob"})

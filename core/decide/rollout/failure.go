@@ -34,10 +34,13 @@ func (p *planner) failBeforeSwitch(r *core.Rollout) (failed bool) {
 	}
 	took, needed := deadline.Sub(r.Started).Round(time.Second/10), p.firstBatch(r)
 	within := took.String()
-	if limit := p.recreateTimeout(r); r.Recreate && r.Phase == core.RolloutVerifying && limit < progressTimeout(p.v.spec(r.To)) {
+	if limit := p.recreateTimeout(r); r.Recreate && r.Phase == core.RolloutVerifying &&
+		limit < progressTimeout(p.v.spec(r.To)) {
 		within = limit.String() + " (hold of the rollout block)" // the time before the old revision had ended does not count
 	}
-	f := core.Failure{Message: fmt.Sprintf("%d of %d instances became healthy in %s", g.count(classHealthy), needed, within)}
+	f := core.Failure{
+		Message: fmt.Sprintf("%d of %d instances became healthy in %s", g.count(classHealthy), needed, within),
+	}
 	if g.count(classHealthy) >= needed {
 		why := p.routesLag()
 		if why == "" {
@@ -70,8 +73,8 @@ func (p *planner) fail(r *core.Rollout, f *core.Failure) (entered bool) {
 	return p.enter(r, core.RolloutFailed, f.Message)
 }
 
-// rollBack moves the traffic back to From if To must not keep it. While From is not ready to take it, the cause is stored
-// in AbortAsked.
+// rollBack moves the traffic back to From if To must not keep it. While From is not ready to take it, the cause is
+// stored in AbortAsked.
 func (p *planner) rollBack(r *core.Rollout) (entered bool) {
 	why := p.rollbackCause(r)
 	if why == nil {
@@ -93,8 +96,8 @@ func (p *planner) rollBack(r *core.Rollout) (entered bool) {
 	return p.enter(r, core.RolloutRollingBack, why.Message)
 }
 
-// waitForOld reports whether From is not ready yet to serve alone: it has fewer healthy instances than To. The cause is stored
-// in AbortAsked until it is.
+// waitForOld reports whether From is not ready yet to serve alone: it has fewer healthy instances than To. The cause is
+// stored in AbortAsked until it is.
 func (p *planner) waitForOld(r *core.Rollout, why *core.Failure) bool {
 	healthy, need := p.group(r.From).healthy(), min(r.FromCount, p.group(r.To).healthy())
 	if healthy >= need {
@@ -162,17 +165,20 @@ func (p *planner) servingFailure(revision int) *core.Failure {
 	return nil
 }
 
-// deadRollbackFailure returns a failure if a rollback has switched to a revision without healthy instances, while the one
-// that it leaves has some.
+// deadRollbackFailure returns a failure if a rollback has switched to a revision without healthy instances, while the
+// one that it leaves has some.
 func (p *planner) deadRollbackFailure(r *core.Rollout) *core.Failure {
-	if r.Phase != core.RolloutSwitching || p.service.Count == 0 || p.group(r.To).healthy() > 0 || p.group(r.From).healthy() == 0 {
+	if r.Phase != core.RolloutSwitching || p.service.Count == 0 || p.group(r.To).healthy() > 0 ||
+		p.group(r.From).healthy() == 0 {
 		return nil
 	}
-	return &core.Failure{Message: fmt.Sprintf("no instance of revision %d is healthy any more%s", r.To, p.failureDetail(r.To))}
+	return &core.Failure{
+		Message: fmt.Sprintf("no instance of revision %d is healthy any more%s", r.To, p.failureDetail(r.To)),
+	}
 }
 
-// rollingFailure says why a rolling step must not replace further instances. An instance that ended is not a reason: it is
-// replaced.
+// rollingFailure says why a rolling step must not replace further instances. An instance that ended is not a reason: it
+// is replaced.
 func (p *planner) rollingFailure(r *core.Rollout) *core.Failure {
 	g := p.group(r.To)
 	if f := p.permanentFailure(g); f != nil {
@@ -228,8 +234,10 @@ func (p *planner) errorRateFailure(r *core.Rollout) *core.Failure {
 				continue
 			}
 			if rate, ok := s.ErrorRate[r.To]; ok && rate > limit {
-				return &core.Failure{Message: fmt.Sprintf("route %s at %s/%s: %.2f %% of the answers of revision %d are errors, %.2f %% are allowed",
-					route.Name, t.Node, t.Name, 100*rate, r.To, 100*limit)}
+				return &core.Failure{
+					Message: fmt.Sprintf("route %s at %s/%s: %.2f %% of the answers of revision %d are errors, %.2f %% are allowed",
+						route.Name, t.Node, t.Name, 100*rate, r.To, 100*limit),
+				}
 			}
 		}
 	}
@@ -237,7 +245,9 @@ func (p *planner) errorRateFailure(r *core.Rollout) *core.Failure {
 }
 
 // failureClasses are the classes of instances that may have a failure to report, the most informative first.
-var failureClasses = []class{classEnded, classUnhealthy, classLate, classStarting, classUnreachable, classDown, classMisplaced}
+var failureClasses = []class{
+	classEnded, classUnhealthy, classLate, classStarting, classUnreachable, classDown, classMisplaced,
+}
 
 // lastFailure returns the failure of an instance of To, also of one that is gone, or nil.
 func (p *planner) lastFailure(r *core.Rollout) *core.Failure {
@@ -277,7 +287,8 @@ func (p *planner) instanceFailure(i int) *core.Failure {
 	return nil
 }
 
-// failureDetail returns a known failure of a revision after a semicolon, to be added to a message; empty if there is none.
+// failureDetail returns a known failure of a revision after a semicolon, to be added to a message; empty if there is
+// none.
 func (p *planner) failureDetail(revision int) string {
 	if f := p.groupFailure(revision); f != nil {
 		return "; " + f.Message

@@ -8,9 +8,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// An address passes from one route to another when a route is renamed, or when a service gives it to another service. The new route
-// replaces its predecessor at the switch, and keeps the predecessor's id in the data planes. So drivers see one route that gets other
-// pools, and no request is lost.
+// An address passes from one route to another when a route is renamed, or when a service gives it to another service.
+// The new route replaces its predecessor at the switch, and keeps the predecessor's id in the data planes. So drivers
+// see one route that gets other pools, and no request is lost.
 
 // Handover has what other services do with the addresses of a service.
 type Handover struct {
@@ -39,8 +39,8 @@ func DeclaresAddress(s *core.Spec, address *core.RouteSpec) bool {
 	return slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.HasAddressOf(address) })
 }
 
-// HasFailedServing reports whether a rollout has failed after its switch, with no revision to roll back to. Its service takes no address,
-// and gives each back that another service wants.
+// HasFailedServing reports whether a rollout has failed after its switch, with no revision to roll back to. Its service
+// takes no address, and gives each back that another service wants.
 func HasFailedServing(r *core.Rollout) bool {
 	return r != nil && r.Phase == core.RolloutFailed && !r.SwitchedAt.IsZero()
 }
@@ -58,7 +58,8 @@ func (p *planner) holderOf(address *core.RouteSpec) *HeldRoute {
 	return nil
 }
 
-// watchHeldAddresses asks for another Plan while another service has an address of the active revision, because it may give it back.
+// watchHeldAddresses asks for another Plan while another service has an address of the active revision, because it may
+// give it back.
 func (p *planner) watchHeldAddresses() {
 	routes := p.v.spec(p.service.Active).Routes
 	if !p.service.Deleting && slices.ContainsFunc(routes, func(r core.RouteSpec) bool { return p.holderOf(&r) != nil }) {
@@ -66,7 +67,8 @@ func (p *planner) watchHeldAddresses() {
 	}
 }
 
-// isWithheld reports whether a declared route must not be written yet, because another route still has its address or its listener.
+// isWithheld reports whether a declared route must not be written yet, because another route still has its address or
+// its listener.
 func (p *planner) isWithheld(spec *core.RouteSpec) bool {
 	if p.v.Handover == nil {
 		return false
@@ -75,10 +77,12 @@ func (p *planner) isWithheld(spec *core.RouteSpec) bool {
 	if p.v.routeSpec(p.service.Active, spec.Name) != nil {
 		return held != nil && (!held.Released || p.service.Revision != p.service.Active || HasFailedServing(p.v.Rollout))
 	}
-	return held != nil || slices.ContainsFunc(p.v.spec(p.service.Active).Routes, func(r core.RouteSpec) bool { return r.Conflict(spec) != "" })
+	return held != nil ||
+		slices.ContainsFunc(p.v.spec(p.service.Active).Routes, func(r core.RouteSpec) bool { return r.Conflict(spec) != "" })
 }
 
-// hasWithheldSmoke reports whether a smoke check needs a route that has no preview, because it gets its address only at the switch.
+// hasWithheldSmoke reports whether a smoke check needs a route that has no preview, because it gets its address only at
+// the switch.
 func (p *planner) hasWithheldSmoke(r *core.Rollout) bool {
 	return slices.ContainsFunc(p.v.spec(r.To).Rollout.Smoke, func(check core.SmokeCheck) bool {
 		route := p.v.routeSpec(r.To, check.Route)
@@ -153,8 +157,9 @@ func (p *planner) awaitedHeir(route *core.Route) string {
 	return ""
 }
 
-// clearListeners removes a route for a moment if its stored state blocks another route of the service. Drivers change one route at a
-// time, so two routes could neither swap their hosts nor both get TLS. The route is written again when all targets have removed it.
+// clearListeners removes a route for a moment if its stored state blocks another route of the service. Drivers change
+// one route at a time, so two routes could neither swap their hosts nor both get TLS. The route is written again when
+// all targets have removed it.
 func (p *planner) clearListeners(desired map[string]core.Route) {
 	if p.v.Handover == nil {
 		return
@@ -178,11 +183,13 @@ func (p *planner) clearListeners(desired map[string]core.Route) {
 
 // isSamePlace reports whether two routes conflict with the same other routes.
 func isSamePlace(a, b *core.RouteSpec) bool {
-	return a.Listen == b.Listen && a.Host == b.Host && a.Path == b.Path && a.Protocol == b.Protocol && (a.TLS == nil) == (b.TLS == nil)
+	return a.Listen == b.Listen && a.Host == b.Host && a.Path == b.Path && a.Protocol == b.Protocol &&
+		(a.TLS == nil) == (b.TLS == nil)
 }
 
-// awaitHeirs lets a rollout that gives an address away wait until the other service has it, and has baked. If that service fails, so does
-// this rollout, and the address stays or comes back. Services of one environment switch together instead.
+// awaitHeirs lets a rollout that gives an address away wait until the other service has it, and has baked. If that
+// service fails, so does this rollout, and the address stays or comes back. Services of one environment switch together
+// instead.
 func (p *planner) awaitHeirs(r *core.Rollout) (waits bool, failure *core.Failure) {
 	if p.v.Handover == nil || r.AbortAsked != "" {
 		return false, nil
@@ -200,7 +207,9 @@ func (p *planner) awaitHeirs(r *core.Rollout) (waits bool, failure *core.Failure
 				r.Deadline = end
 			}
 		case other.PhaseAt.After(r.Started):
-			return false, &core.Failure{Message: fmt.Sprintf("route %s keeps its address, because rollout %s has failed", heir.Address.Name, other.ID())}
+			return false, &core.Failure{
+				Message: fmt.Sprintf("route %s keeps its address, because rollout %s has failed", heir.Address.Name, other.ID()),
+			}
 		}
 	}
 	return waits, nil
@@ -217,8 +226,8 @@ func (p *planner) keptAddress(r *core.Rollout) string {
 	return ""
 }
 
-// servedHeldRoute returns the route of another service that may still have requests in flight at an instance, or nil. Targets do not
-// report when these have ended.
+// servedHeldRoute returns the route of another service that may still have requests in flight at an instance, or nil.
+// Targets do not report when these have ended.
 func (p *planner) servedHeldRoute(inst *Instance) *HeldRoute {
 	for i := range p.v.spec(inst.Revision).Routes {
 		if held := p.holderOf(&p.v.spec(inst.Revision).Routes[i]); held != nil && inst.Status.Verified {

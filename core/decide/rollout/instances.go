@@ -91,7 +91,9 @@ func (p *planner) drainInterrupted() {
 // drainRevision drains every instance of a revision.
 func (p *planner) drainRevision(revision int, reason string) {
 	g := p.group(revision)
-	for _, c := range []class{classHealthy, classReplacing, classUnhealthy, classUnreachable, classDown, classStarting, classLate, classMisplaced} {
+	for _, c := range []class{
+		classHealthy, classReplacing, classUnhealthy, classUnreachable, classDown, classStarting, classLate, classMisplaced,
+	} {
 		p.drain(g.of(c), reason)
 	}
 }
@@ -154,7 +156,8 @@ func (p *planner) longestUnhealthy(unhealthy []int) []int {
 	})
 }
 
-// countLate counts instances that did not become healthy in time as failures, except those that an operator asked to replace.
+// countLate counts instances that did not become healthy in time as failures, except those that an operator asked to
+// replace.
 func (p *planner) countLate(late []int) {
 	for _, i := range late {
 		if p.v.Instances[i].Reason == "" {
@@ -164,17 +167,19 @@ func (p *planner) countLate(late []int) {
 	}
 }
 
-// createMissing asks for the instances that a revision lacks, as far as back-off and surge allow. expected is how many of
-// count it has.
+// createMissing asks for the instances that a revision lacks, as far as back-off and surge allow. expected is how many
+// of count it has.
 func (p *planner) createMissing(revision, count, expected int) {
 	if p.budget != nil {
-		if count = expected + p.budget.take(count-expected); count == expected {
+		count = expected + p.budget.take(count-expected)
+		if count == expected {
 			return
 		}
 	}
 	if end, delayed := p.backoffEnd(revision); delayed {
 		p.wakeAt(end)
-		p.wait("%s replaced at %s%s", english.CountOf(count-expected, "instance is", "instances are"), formatClock(end), p.failureDetail(revision))
+		p.wait("%s replaced at %s%s", english.CountOf(count-expected, "instance is", "instances are"), formatClock(end),
+			p.failureDetail(revision))
 		return
 	}
 	if n := min(count-expected, count+p.replacementSurge(revision, count)-p.countPresent(revision, count)); n > 0 {

@@ -45,11 +45,12 @@ func (m *machine) checkDecision(v *rollout.View, d *rollout.Decision) {
 	m.checkSmoke(v, d)
 }
 
-// checkSmoke checks that a new revision gets no requests from users before its smoke checks have passed at every data plane that can be
-// reached then. One that comes back later has the routes as they are.
+// checkSmoke checks that a new revision gets no requests from users before its smoke checks have passed at every data
+// plane that can be reached then. One that comes back later has the routes as they are.
 func (m *machine) checkSmoke(v *rollout.View, d *rollout.Decision) {
 	r := d.Rollout
-	if r == nil || v.Rollout.Phase > core.RolloutVerifying || r.Phase <= core.RolloutVerifying || r.Phase > core.RolloutSucceeded ||
+	if r == nil || v.Rollout.Phase > core.RolloutVerifying || r.Phase <= core.RolloutVerifying ||
+		r.Phase > core.RolloutSucceeded ||
 		r.Kind != core.RolloutDeploy || len(m.specs[r.To].Rollout.Smoke) == 0 || v.Service.Count == 0 {
 		return
 	}
@@ -60,12 +61,13 @@ func (m *machine) checkSmoke(v *rollout.View, d *rollout.Decision) {
 	}
 }
 
-// checkI5 checks that no instance is destroyed while a reachable data plane lists it or, before the drain deadline, has requests
-// in flight to it.
+// checkI5 checks that no instance is destroyed while a reachable data plane lists it or, before the drain deadline, has
+// requests in flight to it.
 func (m *machine) checkI5(v *rollout.View, d *rollout.Decision) {
 	for i := range d.Instances {
 		inst := &d.Instances[i]
-		if inst.Desired != core.DesiredDestroy || m.statuses[inst.ID].Phase.Over() || m.instances[inst.ID].Desired == core.DesiredDestroy {
+		if inst.Desired != core.DesiredDestroy || m.statuses[inst.ID].Phase.Over() ||
+			m.instances[inst.ID].Desired == core.DesiredDestroy {
 			continue
 		}
 		late := !m.now.Before(inst.Drain.Add(30 * time.Second))
@@ -105,7 +107,8 @@ func (m *machine) serving() served {
 
 // up reports whether the planner knows an instance as healthy.
 func (m *machine) up(id string) bool {
-	return m.statuses[id].Healthy && !m.statuses[id].Phase.Over() && m.nodes[m.instances[id].Node].State == rollout.NodeReady
+	return m.statuses[id].Healthy && !m.statuses[id].Phase.Over() &&
+		m.nodes[m.instances[id].Node].State == rollout.NodeReady
 }
 
 // checkI2 checks that a decision leaves the desired number of healthy instances in the routes.
@@ -124,7 +127,8 @@ func (m *machine) checkI2(before served) {
 	}
 	for name, after := range m.serving() {
 		if after < min(wanted, before[name]) {
-			m.t.Fatalf("I2: route %s sends to %d healthy instances, and sent to %d; %d are wanted (%s)", name, after, before[name], wanted, m.pools(name))
+			m.t.Fatalf("I2: route %s sends to %d healthy instances, and sent to %d; %d are wanted (%s)",
+				name, after, before[name], wanted, m.pools(name))
 		}
 	}
 }
@@ -219,7 +223,8 @@ func (m *machine) converge() {
 		want = 0
 	}
 	if live := m.live(m.service.Active); len(live) != want || len(m.instances)-len(m.stuckInstances()) != want {
-		m.t.Fatalf("%d instances, %d of revision %d, %v stuck, want %d: %s", len(m.instances), len(live), m.service.Active, m.stuckInstances(), want, m.last.Waiting)
+		m.t.Fatalf("%d instances, %d of revision %d, %v stuck, want %d: %s",
+			len(m.instances), len(live), m.service.Active, m.stuckInstances(), want, m.last.Waiting)
 	}
 	for _, id := range m.live(m.service.Active) {
 		if m.nodes[m.instances[id].Node] != (rollout.Node{}) {
@@ -348,8 +353,8 @@ func (w *world) mayServe() []int {
 	return append(out, w.canaries()...)
 }
 
-// canaries returns the revisions that get a part of the requests. One whose rollout was superseded does until the planner
-// has written the routes.
+// canaries returns the revisions that get a part of the requests. One whose rollout was superseded does until the
+// planner has written the routes.
 func (w *world) canaries() (out []int) {
 	for number := w.service.Rollouts; number > 0; number-- {
 		r := w.rollouts[number]
@@ -384,8 +389,8 @@ func (w *world) surgeViolation(v *rollout.View, d *rollout.Decision) string {
 	return ""
 }
 
-// weightViolation names a route whose weights are not the numbers of its endpoints; empty if there is none. Canary steps
-// have weights of their own, which other tests check.
+// weightViolation names a route whose weights are not the numbers of its endpoints; empty if there is none. Canary
+// steps have weights of their own, which other tests check.
 func (w *world) weightViolation() string {
 	if w.service == nil || len(w.canaries()) > 0 {
 		return ""

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// A link is a route that no revision declares: the planner adds it to the specs of all revisions while other services call this one. So it is
-// switched, confirmed and drained like the others.
+// A link is a route that no revision declares: the planner adds it to the specs of all revisions while other services
+// call this one. So it is switched, confirmed and drained like the others.
 
 // addLink adds the link to the specs of the view.
 func (v *View) addLink() {
@@ -40,12 +40,14 @@ type linkConfig struct {
 	HTTP2           bool   `json:"http2,omitempty"`
 }
 
-// LinkRoute returns the link to the instances of a spec; false if they have no port for it. The link forwards requests if the instances serve
-// HTTP on that port, according to their health checks and routes. Otherwise it forwards connections.
+// LinkRoute returns the link to the instances of a spec; false if they have no port for it. The link forwards requests
+// if the instances serve HTTP on that port, according to their health checks and routes. Otherwise it forwards
+// connections.
 func LinkRoute(service string, s *core.Spec, link *core.Link) (core.RouteSpec, bool) {
 	port := s.LinkPort()
 	route := core.RouteSpec{
-		Name: core.LinkName(service), Driver: core.LinkDriver, Target: core.LinkTarget, Port: port, Protocol: core.ProtocolTCP, Link: link,
+		Name: core.LinkName(service), Driver: core.LinkDriver, Target: core.LinkTarget, Port: port,
+		Protocol: core.ProtocolTCP, Link: link,
 	}
 	config := linkConfig{ResponseTimeout: linkTimeout.String()}
 	for _, c := range s.Health {
@@ -74,7 +76,8 @@ func LinkRoute(service string, s *core.Spec, link *core.Link) (core.RouteSpec, b
 	return route, port != ""
 }
 
-// keepsLink reports whether a stored route is a link that callers have the address of, although no revision serves yet or any more.
+// keepsLink reports whether a stored route is a link that callers have the address of, although no revision serves yet
+// or any more.
 func (p *planner) keepsLink(route *core.Route) bool {
 	return route.Spec.Link != nil && route.Spec.Link.Revision == 0 && p.v.Link != nil && !p.service.Deleting
 }

@@ -17,8 +17,8 @@ func called() *world {
 	return w
 }
 
-// TestLinkIsPlannedLikeARoute checks that a service without routes keeps its previous revision warm if others call it, switches at every node,
-// and drains.
+// TestLinkIsPlannedLikeARoute checks that a service without routes keeps its previous revision warm if others call it,
+// switches at every node, and drains.
 func TestLinkIsPlannedLikeARoute(t *testing.T) {
 	w := called()
 	w.specs[1], w.specs[2] = specOf(), specOf()
@@ -53,7 +53,9 @@ func TestLinkExistsBeforeTheFirstInstance(t *testing.T) {
 	must(t, w.apply(1, 1))
 	w.routes[link] = core.Route{
 		Format: core.Format, Name: link, Service: "web", Generation: 1,
-		Spec: core.RouteSpec{Name: link, Driver: core.LinkDriver, Target: core.LinkTarget, Protocol: core.ProtocolTCP, Port: "http", Link: w.link},
+		Spec: core.RouteSpec{
+			Name: link, Driver: core.LinkDriver, Target: core.LinkTarget, Protocol: core.ProtocolTCP, Port: "http", Link: w.link,
+		},
 	}
 	w.plan(99)
 	if got := w.pools(link); got != "none" {
@@ -65,7 +67,8 @@ func TestLinkExistsBeforeTheFirstInstance(t *testing.T) {
 	}
 }
 
-// TestFirstStartAwaitsOthers checks that a service that depends on others starts only after them, and that the wait takes nothing of its deadline.
+// TestFirstStartAwaitsOthers checks that a service that depends on others starts only after them, and that the wait
+// takes nothing of its deadline.
 func TestFirstStartAwaitsOthers(t *testing.T) {
 	w := newWorld()
 	w.specs[1] = specOf("web")

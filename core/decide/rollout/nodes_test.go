@@ -46,7 +46,8 @@ func TestInstancesOfDownNodeAreReplaced(t *testing.T) {
 	w.settle(time.Minute)
 	wantPools(t, w, "1:100[02 04 05]")
 	for _, id := range []string{"web-0001", "web-0003"} {
-		if inst := w.instances[id]; inst.Desired != core.DesiredDestroy || !strings.Contains(inst.Reason, "node n2 is down since noon") {
+		if inst := w.instances[id]; inst.Desired != core.DesiredDestroy ||
+			!strings.Contains(inst.Reason, "node n2 is down since noon") {
 			t.Errorf("%s has the desired state %s: %q", id, inst.Desired, inst.Reason)
 		}
 	}
@@ -190,7 +191,8 @@ func TestSwitchWithUnreachableTrafficNode(t *testing.T) {
 	}
 	w.now = blue.Drain.Add(30 * time.Second)
 	w.plan(99)
-	if blue = w.instances["web-0001"]; blue.Desired != core.DesiredDestroy {
+	blue = w.instances["web-0001"]
+	if blue.Desired != core.DesiredDestroy {
 		t.Fatalf("%s has the desired state %s after the deadline: %s", blue.ID, blue.Desired, w.last.Waiting)
 	}
 }

@@ -22,9 +22,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestInvariants runs the planner against random events in any order: instances that fail, recover or are lost, traffic targets that
-// are unreachable or late, commands of operators, jumps of the clock, and decisions that are written in part. After every step
-// the invariants I1, I2, I5 and I7 must hold. In the end everything is repaired, and the service must converge.
+// TestInvariants runs the planner against random events in any order: instances that fail, recover or are lost, traffic
+// targets that are unreachable or late, commands of operators, jumps of the clock, and decisions that are written in
+// part. After every step the invariants I1, I2, I5 and I7 must hold. In the end everything is repaired, and the service
+// must converge.
 func TestInvariants(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &machine{world: newWorld(), t: rt}
@@ -68,7 +69,8 @@ func (m *machine) drawSpecs() {
 		}
 		s.Rollout.Bake = core.Duration(rapid.SampledFrom([]time.Duration{0, 10 * time.Second}).Draw(m.t, "bake"))
 		s.Rollout.KeepPrevious = core.Duration(rapid.SampledFrom([]time.Duration{0, time.Minute}).Draw(m.t, "keep"))
-		s.Rollout.ProgressDeadline = core.Duration(rapid.SampledFrom([]time.Duration{time.Minute, 10 * time.Minute}).Draw(m.t, "progress"))
+		s.Rollout.ProgressDeadline = core.Duration(rapid.SampledFrom([]time.Duration{time.Minute, 10 * time.Minute}).
+			Draw(m.t, "progress"))
 		m.drawStrategy(s)
 		m.specs[n] = s
 		m.bad[n] = rapid.IntRange(0, 4).Draw(m.t, "bad") == 0
@@ -194,7 +196,9 @@ func (m *machine) anyNode(t *rapid.T) {
 	if m.nodes[name].State == rollout.NodeRemoved {
 		return
 	}
-	switch rapid.SampledFrom([]string{"unreachable", "unreachable", "down", "crash", "ready", "ready", "drain", "undrain", "remove"}).Draw(t, "state") {
+	switch rapid.SampledFrom([]string{
+		"unreachable", "unreachable", "down", "crash", "ready", "ready", "drain", "undrain", "remove",
+	}).Draw(t, "state") {
 	case "unreachable":
 		m.node(name, rollout.NodeUnreachable)
 	case "down":
@@ -233,7 +237,9 @@ func (m *machine) operator(t *rapid.T) {
 	m.service.Revisions = 5
 	var c rollout.Change
 	var err error
-	switch rapid.SampledFrom([]string{"apply", "apply", "rollback", "abort", "pause", "resume", "promote", "scale", "replace", "delete"}).Draw(t, "verb") {
+	switch rapid.SampledFrom([]string{
+		"apply", "apply", "rollback", "abort", "pause", "resume", "promote", "scale", "replace", "delete",
+	}).Draw(t, "verb") {
 	case "pause":
 		c, err = rollout.Pause(v, "ann")
 	case "resume":
@@ -243,7 +249,8 @@ func (m *machine) operator(t *rapid.T) {
 	case "apply":
 		c, err = rollout.Begin(v, rollout.Start{To: to, Count: count, Kind: core.RolloutDeploy, Reason: "apply"}, m.now)
 	case "rollback":
-		c, err = rollout.Rollback(v, rapid.SampledFrom([]int{0, to}).Draw(t, "back"), slices.Collect(maps.Values(m.rollouts)), "rollback", m.now)
+		c, err = rollout.Rollback(v, rapid.SampledFrom([]int{0, to}).Draw(t, "back"),
+			slices.Collect(maps.Values(m.rollouts)), "rollback", m.now)
 	case "abort":
 		c, err = rollout.Abort(v, "abort")
 	case "scale":

@@ -52,7 +52,8 @@ func (p *planner) blockers(revision int) (indexes []int) {
 	}
 	for i := range p.v.Instances {
 		inst := &p.v.Instances[i]
-		if !p.instance(i).Waits && inst.Status.Phase != core.InstanceGone && !p.v.isNodeRemoved(inst) && p.v.isExclusive(revision, inst.Revision) {
+		if !p.instance(i).Waits && inst.Status.Phase != core.InstanceGone && !p.v.isNodeRemoved(inst) &&
+			p.v.isExclusive(revision, inst.Revision) {
 			indexes = append(indexes, i)
 		}
 	}
@@ -72,7 +73,8 @@ func (p *planner) startPrepared(roles map[int]role) {
 	}
 	for i := range p.v.Instances {
 		inst := p.instance(i)
-		if _, kept := roles[inst.Revision]; !kept || !inst.Waits || inst.Desired != core.DesiredRun || p.v.Instances[i].Status.Phase.Over() || p.isPreparing(inst.Revision) {
+		if _, kept := roles[inst.Revision]; !kept || !inst.Waits || inst.Desired != core.DesiredRun ||
+			p.v.Instances[i].Status.Phase.Over() || p.isPreparing(inst.Revision) {
 			continue
 		}
 		if blockers := p.blockers(inst.Revision); len(blockers) > 0 {
@@ -85,32 +87,35 @@ func (p *planner) startPrepared(roles map[int]role) {
 		}
 		inst.Waits, inst.Started = false, p.now
 		p.changed[i] = inst
-		if r := p.currentRollout(); r != nil && r.Recreate && r.Phase == core.RolloutVerifying && inst.Revision == r.To && r.Deadline.IsZero() {
+		if r := p.currentRollout(); r != nil && r.Recreate && r.Phase == core.RolloutVerifying &&
+			inst.Revision == r.To && r.Deadline.IsZero() {
 			r.Deadline = p.now.Add(p.recreateTimeout(r))
 		}
 	}
 }
 
-// unreachableBlocker names the first of some instances that may still run although its node does not answer, and what an
-// operator can do; empty if all nodes answer.
+// unreachableBlocker names the first of some instances that may still run although its node does not answer, and what
+// an operator can do; empty if all nodes answer.
 func (p *planner) unreachableBlocker(indexes []int) string {
 	for _, i := range indexes {
 		inst := &p.v.Instances[i]
 		if n := p.v.node(&inst.Instance); n.State != NodeReady {
-			return fmt.Sprintf(": it may still run on node %s, which is %s; no other instance starts until the node answers, or is removed with `instar cluster remove %s`",
+			return fmt.Sprintf(": it may still run on node %s, which is %s; no other instance starts until the node "+
+				"answers, or is removed with `instar cluster remove %s`",
 				inst.Node, n.StateText, inst.Node)
 		}
 	}
 	return ""
 }
 
-// prepareRecreate is the provisioning step of a rollout that ends the old revision first. It ends when all instances of To
-// are prepared and the old ones can end.
+// prepareRecreate is the provisioning step of a rollout that ends the old revision first. It ends when all instances of
+// To are prepared and the old ones can end.
 func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 	needed, ready := p.service.Count, 0
 	for i := range p.v.Instances {
 		inst := &p.v.Instances[i]
-		if inst.Revision == r.To && inst.Desired == core.DesiredRun && !inst.Status.Phase.Over() && (inst.Status.Prepared || !inst.Waits) {
+		if inst.Revision == r.To && inst.Desired == core.DesiredRun && !inst.Status.Phase.Over() &&
+			(inst.Status.Prepared || !inst.Waits) {
 			ready++
 		}
 	}
@@ -131,8 +136,8 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 	return p.enterNext(r, english.CountOf(needed, "instance is prepared", "instances are prepared"))
 }
 
-// replaceSingle drains the only instance of a service, if it must be replaced and the next one is prepared. An instance on
-// a node that does not answer stays.
+// replaceSingle drains the only instance of a service, if it must be replaced and the next one is prepared. An instance
+// on a node that does not answer stays.
 func (p *planner) replaceSingle(revision int) {
 	if !p.v.spec(revision).Single || !p.hasPrepared(revision) {
 		return

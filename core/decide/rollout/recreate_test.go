@@ -25,7 +25,8 @@ func singleSpec(routes ...string) *core.Spec {
 // the operator confirms that by removing the node.
 func (w *world) isRunning(id string) bool {
 	phase := w.statuses[id].Phase
-	return phase >= core.InstanceRunning && !phase.Over() && !w.crashed[id] && w.nodes[w.instances[id].Node].State != rollout.NodeRemoved
+	return phase >= core.InstanceRunning && !phase.Over() && !w.crashed[id] &&
+		w.nodes[w.instances[id].Node].State != rollout.NodeRemoved
 }
 
 // overlapping names two instances that run at the same time and must not; empty if there are none.
@@ -80,8 +81,9 @@ func TestSingleNeverRunsTwice(t *testing.T) {
 		}
 		rt.Repeat(map[string]func(*rapid.T){
 			"control": act(control), "control again": act(control), "control more": act(control),
-			"agent": act(m.agent), "agents": act(func(*rapid.T) { m.runAgents() }), "agents again": act(func(*rapid.T) { m.runAgents() }),
-			"fault": act(m.fault), "traffic": act(m.traffic), "requests": act(m.requests), "outage": act(m.outage),
+			"agent": act(m.agent), "agents": act(func(*rapid.T) { m.runAgents() }),
+			"agents again": act(func(*rapid.T) { m.runAgents() }),
+			"fault":        act(m.fault), "traffic": act(m.traffic), "requests": act(m.requests), "outage": act(m.outage),
 			"node": act(m.anyNode), "time": act(m.time), "operator": act(m.singleOperator),
 		})
 		m.convergeSingle()
@@ -97,11 +99,15 @@ func (m *machine) singleOperator(t *rapid.T) {
 	m.service.Revisions = 5
 	var c rollout.Change
 	var err error
-	switch rapid.SampledFrom([]string{"apply", "apply", "rollback", "abort", "scale", "replace", "delete"}).Draw(t, "verb") {
+	switch rapid.SampledFrom([]string{"apply", "apply", "rollback", "abort", "scale", "replace", "delete"}).Draw(t,
+		"verb") {
 	case "apply":
-		c, err = rollout.Begin(v, rollout.Start{To: to, Count: rapid.IntRange(0, 2).Draw(t, "count"), Kind: core.RolloutDeploy, Reason: "apply"}, m.now)
+		c, err = rollout.Begin(v, rollout.Start{
+			To: to, Count: rapid.IntRange(0, 2).Draw(t, "count"), Kind: core.RolloutDeploy, Reason: "apply",
+		}, m.now)
 	case "rollback":
-		c, err = rollout.Rollback(v, rapid.SampledFrom([]int{0, to}).Draw(t, "back"), slices.Collect(maps.Values(m.rollouts)), "rollback", m.now)
+		c, err = rollout.Rollback(v, rapid.SampledFrom([]int{0, to}).Draw(t, "back"),
+			slices.Collect(maps.Values(m.rollouts)), "rollback", m.now)
 	case "abort":
 		c, err = rollout.Abort(v, "abort")
 	case "scale":
@@ -156,7 +162,8 @@ func (m *machine) convergeSingle() {
 	if r := m.rollout(); !r.Phase.Over() {
 		m.t.Fatalf("rollout %d stays %s: %s", r.Number, r.Phase, m.last.Waiting)
 	}
-	if serves := m.serving()["web"]; len(m.live(m.service.Active)) != m.service.Count || len(m.instances) != m.service.Count || serves != m.service.Count {
+	if serves := m.serving()["web"]; len(m.live(m.service.Active)) != m.service.Count ||
+		len(m.instances) != m.service.Count || serves != m.service.Count {
 		m.t.Fatalf("%d instances, %d serve, want %d: %s", len(m.instances), serves, m.service.Count, m.last.Waiting)
 	}
 	if m.routes["web"].Hold != nil && m.service.Count > 0 {
@@ -271,13 +278,16 @@ func TestSingleOnDownNode(t *testing.T) {
 	if !w.settle(24 * time.Hour) {
 		t.Fatal("does not converge")
 	}
-	waits := "it may still run on node " + node + ", which is down since noon; no other instance starts until the node answers, or is removed with `instar cluster remove " + node + "`"
+	waits := "it may still run on node " + node +
+		", which is down since noon; no other instance starts until the node answers, or is removed with `instar " +
+		"cluster remove " + node + "`"
 	if !strings.Contains(w.last.Waiting, waits) {
 		t.Errorf("status says %q", w.last.Waiting)
 	}
 	must(t, w.apply(2, 1))
 	w.stepSingle(t)
-	if w.plan(1 << 30); !strings.Contains(w.last.Waiting, waits) || len(w.live(1)) == 0 {
+	w.plan(1 << 30)
+	if !strings.Contains(w.last.Waiting, waits) || len(w.live(1)) == 0 {
 		t.Errorf("live %v, waiting %q", w.live(1), w.last.Waiting)
 	}
 	for _, c := range []struct {
@@ -323,7 +333,8 @@ func TestSingleIsReplaced(t *testing.T) {
 					w.healthy(old, false)
 				}
 			}
-			if live := w.live(1); len(w.instances) != 1 || len(live) != 1 || live[0] == old || w.pools("web") != "1:100["+live[0][6:]+"]" {
+			if live := w.live(1); len(w.instances) != 1 || len(live) != 1 || live[0] == old ||
+				w.pools("web") != "1:100["+live[0][6:]+"]" {
 				t.Errorf("%v live, %d instances, %s: %s", live, len(w.instances), w.pools("web"), w.last.Waiting)
 			}
 		})
@@ -347,7 +358,8 @@ func (w *world) serves() int { return len(w.routes["web"].Pools[0].Endpoints) }
 
 func TestSingleHasOneInstance(t *testing.T) {
 	w := singleWorld(t)
-	if _, err := rollout.Scale(w.view(), 2); core.CodeOf(err) != core.CodeInvalid || !strings.Contains(err.Error(), "only one instance may run at a time") {
+	if _, err := rollout.Scale(w.view(), 2); core.CodeOf(err) != core.CodeInvalid ||
+		!strings.Contains(err.Error(), "only one instance may run at a time") {
 		t.Errorf("scaled to 2: %v", err)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// An instance that serves and must be replaced stays in its routes until its replacement serves (invariant I10). It does
-// not matter why: an operator asked for it, its node is drained, or it has drifted.
+// An instance that serves and must be replaced stays in its routes until its replacement serves (invariant I10). It
+// does not matter why: an operator asked for it, its node is drained, or it has drifted.
 
 // isReplacementAsked reports whether an operator asked to replace an instance or to drain its node, or its backend will
 // end it.
@@ -71,8 +71,8 @@ func (p *planner) replacementReason(i int) string {
 	return p.nodeReason(i)
 }
 
-// replacementOrder returns the instances of a group that serve and must be replaced: first urgent ones, then those that an
-// operator asked to replace, then drifted ones, then those on drained nodes.
+// replacementOrder returns the instances of a group that serve and must be replaced: first urgent ones, then those that
+// an operator asked to replace, then drifted ones, then those on drained nodes.
 func (p *planner) replacementOrder(g *group) []int {
 	rank := func(i int) int {
 		switch inst := &p.v.Instances[i]; {
@@ -85,7 +85,9 @@ func (p *planner) replacementOrder(g *group) []int {
 		}
 		return 2
 	}
-	return slices.SortedStableFunc(slices.Values(g.of(classReplacing)), func(a, b int) int { return cmp.Compare(rank(a), rank(b)) })
+	return slices.SortedStableFunc(slices.Values(g.of(classReplacing)), func(a, b int) int {
+		return cmp.Compare(rank(a), rank(b))
+	})
 }
 
 // drainReplaced drains the instances whose replacements serve, and those that may drain before that.
@@ -156,8 +158,8 @@ func (p *planner) replacementSurge(revision, count int) int {
 	return limits.MaxSurge.Up(count)
 }
 
-// countPresent counts the instances of a revision that use up count and surge: those that serve, may serve or start, and
-// without a surge also those that have not ended yet.
+// countPresent counts the instances of a revision that use up count and surge: those that serve, may serve or start,
+// and without a surge also those that have not ended yet.
 func (p *planner) countPresent(revision, count int) int {
 	g := p.group(revision)
 	unwell := g.count(classUnhealthy) + g.count(classUnreachable)

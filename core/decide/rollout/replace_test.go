@@ -233,7 +233,8 @@ func TestDriftIsReportedOnce(t *testing.T) {
 	w := deployed(t, specOf("web"))
 	w.setDrift("/usr/bin/python3 has changed", w.live(1)...)
 	w.plan(99)
-	if want := "/usr/bin/python3 has changed since 03:04 UTC: 3 instances will be replaced"; !strings.Contains(w.last.Waiting, want) {
+	if want := "/usr/bin/python3 has changed since 03:04 UTC: 3 instances will be replaced"; !strings.Contains(
+		w.last.Waiting, want) {
 		t.Errorf("waiting %q, want %q in it", w.last.Waiting, want)
 	}
 }

@@ -20,7 +20,8 @@ func TestApprovedServiceRestsWhileItWaits(t *testing.T) {
 	s.settle(time.Minute)
 	decide(t, api.world, core.Approval{By: "bob"})
 	s.settle(time.Minute)
-	if d := rollout.Plan(api.view(), api.now.Add(time.Hour)); !d.Empty() || !strings.Contains(d.Waiting, "the other services") {
+	if d := rollout.Plan(api.view(), api.now.Add(time.Hour)); !d.Empty() ||
+		!strings.Contains(d.Waiting, "the other services") {
 		t.Fatalf("an hour later it writes %+v, and waits for %q", d.Rollout, d.Waiting)
 	}
 	s.setTime(api.now.Add(time.Hour)) // longer than the progress deadline

@@ -35,7 +35,10 @@ func (p *planner) assignRoles() map[int]role {
 	switch r.Phase {
 	case core.RolloutProvisioning, core.RolloutVerifying, core.RolloutApproving:
 		preview := p.hasPreview(r)
-		roles[r.To] = role{count: p.countBeforeSwitch(r), pooled: preview, preview: preview, frozen: p.startsAfterTasks(r) || p.awaitsServices(r)}
+		roles[r.To] = role{
+			count: p.countBeforeSwitch(r), pooled: preview, preview: preview,
+			frozen: p.startsAfterTasks(r) || p.awaitsServices(r),
+		}
 		if r.Recreate && r.Phase == core.RolloutVerifying {
 			roles[r.From] = role{drains: true, pooled: true, serves: true} // its pool is empty: the routes hold requests
 		} else {
@@ -68,7 +71,8 @@ func (p *planner) assignRoles() map[int]role {
 	return roles
 }
 
-// addOldRoles lets the old revisions serve until the switch. From has as many instances as the other old revisions lack.
+// addOldRoles lets the old revisions serve until the switch. From has as many instances as the other old revisions
+// lack.
 func (p *planner) addOldRoles(r *core.Rollout, roles map[int]role) {
 	if r.From == 0 {
 		return
@@ -84,7 +88,8 @@ func (p *planner) addOldRoles(r *core.Rollout, roles map[int]role) {
 	roles[r.From] = role{count: max(count, least), pooled: true, serves: true}
 }
 
-// hasRoutesOf reports whether a revision serves every route of another one, so that its instances can replace those of the other.
+// hasRoutesOf reports whether a revision serves every route of another one, so that its instances can replace those of
+// the other.
 func (p *planner) hasRoutesOf(revision, other int) bool {
 	routes := p.v.spec(revision).Routes
 	for i := range p.v.spec(other).Routes {

@@ -24,7 +24,8 @@ func Abort(v View, reason string) (Change, error) {
 	case v.Service.Deleting:
 		return Change{}, checkNotDeleted(&v)
 	case r.Phase == core.RolloutRetiring:
-		return Change{}, conflict("rollout %s is complete: revision %d serves, and revision %d is only kept warm", r.ID(), r.To, r.From).
+		return Change{}, conflict("rollout %s is complete: revision %d serves, and revision %d is only kept warm",
+			r.ID(), r.To, r.From).
 			WithHint("roll back with `instar rollback %s`", name)
 	case r.Phase == core.RolloutRollingBack, r.AbortAsked != "":
 		return Change{Service: v.Service, Goal: r.From, Note: fmt.Sprintf("rollout %s is rolling back already", r.ID())}, nil
@@ -37,9 +38,9 @@ func Abort(v View, reason string) (Change, error) {
 	return Change{Service: v.Service, Ended: &ended, Goal: r.From}, nil
 }
 
-// Rollback returns the service to revision to. 0 undoes the newest deploy: the revision that it replaced serves again. If
-// that deploy is undone already, by itself or by a command, nothing changes. So a rollback may be repeated, and a script
-// may run it after any failed apply. history has every rollout of the service that is still stored.
+// Rollback returns the service to revision to. 0 undoes the newest deploy: the revision that it replaced serves again.
+// If that deploy is undone already, by itself or by a command, nothing changes. So a rollback may be repeated, and a
+// script may run it after any failed apply. history has every rollout of the service that is still stored.
 func Rollback(v View, to int, history []core.Rollout, reason string, now time.Time) (Change, error) {
 	if err := checkNotDeleted(&v); err != nil {
 		return Change{}, err
@@ -49,13 +50,16 @@ func Rollback(v View, to int, history []core.Rollout, reason string, now time.Ti
 		last := newestDeploy(history)
 		switch {
 		case last == nil:
-			return Change{}, core.Errorf(core.CodeConflict, "service %q: no stored rollout is a deploy that could be undone", name).
-				WithObject(core.KindService, name).WithHint("name a revision with `instar rollback %s -to N`; `instar service history %s` lists them", name, name)
+			return Change{}, core.Errorf(core.CodeConflict,
+				"service %q: no stored rollout is a deploy that could be undone", name).
+				WithObject(core.KindService, name).
+				WithHint("name a revision with `instar rollback %s -to N`; `instar service history %s` lists them", name, name)
 		case last.To != expected:
 			return Change{Service: v.Service, Goal: expected, Note: undoneNote(last, expected)}, nil
 		case last.From == 0 && v.Service.Active != 0:
 			return Change{}, core.Errorf(core.CodeConflict, "service %q has no revision before %d", name, last.To).
-				WithObject(core.KindService, name).WithHint("apply a better one, or end the service with `instar service delete %s`", name)
+				WithObject(core.KindService, name).
+				WithHint("apply a better one, or end the service with `instar service delete %s`", name)
 		}
 		to = last.From
 	}
@@ -112,7 +116,8 @@ func newestDeploy(history []core.Rollout) (last *core.Rollout) {
 	return last
 }
 
-// undoneNote says that the newest deploy has no effect any more, which revision serves, and how to return to another one.
+// undoneNote says that the newest deploy has no effect any more, which revision serves, and how to return to another
+// one.
 func undoneNote(last *core.Rollout, active int) string {
 	how := "has been undone already"
 	if last.Phase == core.RolloutFailed {

@@ -74,7 +74,8 @@ func TestRollbackUndoesTheNewestDeploy(t *testing.T) {
 				}
 				runCommand(t, w, command, number)
 				if w.service.Active != active {
-					t.Fatalf("after %q of %v: revision %d serves, want %d (%s)", command, words[:i+1], w.service.Active, active, w.rollout().Phase)
+					t.Fatalf("after %q of %v: revision %d serves, want %d (%s)",
+						command, words[:i+1], w.service.Active, active, w.rollout().Phase)
 				}
 			}
 			if !w.settle(2*time.Hour) || w.service.Previous != 0 || len(w.instances) != len(w.live(w.service.Active)) {
@@ -137,8 +138,8 @@ func runCommand(t *testing.T, w *world, command string, number int) {
 	clear(w.bad)
 }
 
-// The warm instances die after the rollback has switched the routes, before a data plane has applied them. The traffic must
-// return to the revision that still serves.
+// The warm instances die after the rollback has switched the routes, before a data plane has applied them. The traffic
+// must return to the revision that still serves.
 func TestRollbackToDeadRevisionIsUndone(t *testing.T) {
 	w := deployed(t, specOf("web"))
 	w.specs[2] = specOf("web")
@@ -154,7 +155,8 @@ func TestRollbackToDeadRevisionIsUndone(t *testing.T) {
 	}
 	w.plan(99)
 	r := w.rollout()
-	if r.Phase != core.RolloutRollingBack || w.service.Active != 2 || r.Failure == nil || !strings.Contains(r.Failure.Message, "revision 1") {
+	if r.Phase != core.RolloutRollingBack || w.service.Active != 2 || r.Failure == nil ||
+		!strings.Contains(r.Failure.Message, "revision 1") {
 		t.Errorf("the rollback is %s, revision %d active: %+v", r.Phase, w.service.Active, r.Failure)
 	}
 	if pools := w.pools("web"); !strings.Contains(pools, "2:100[04 05 06]") {
@@ -171,7 +173,8 @@ func TestRollbackToWarmRevisionIsOneTransaction(t *testing.T) {
 	must(t, w.rollback(0))
 	w.plan(99)
 	wantPools(t, w, "1:100[01 02 03] 2:0[04 05 06]")
-	if r := w.rollout(); r.Phase != core.RolloutSwitching || r.Kind != core.RolloutRollback || r.To != 1 || r.From != 2 || w.service.Active != 1 {
+	if r := w.rollout(); r.Phase != core.RolloutSwitching || r.Kind != core.RolloutRollback || r.To != 1 ||
+		r.From != 2 || w.service.Active != 1 {
 		t.Errorf("%s: %+v", r.Phase, r)
 	}
 	if old := w.rollouts[2]; old.Phase != core.RolloutSucceeded || old.EndedAt.IsZero() {

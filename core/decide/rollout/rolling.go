@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// A rolling step replaces the instances of old revisions a few at a time, within max_surge and max_unavailable. During a
-// rollback the roles are reversed: instances of From replace those of To.
+// A rolling step replaces the instances of old revisions a few at a time, within max_surge and max_unavailable. During
+// a rollback the roles are reversed: instances of From replace those of To.
 
 // rollingLimits returns the limits that a strategy sets for rolling steps, or nil if it has none.
 func rollingLimits(spec *core.RolloutSpec) *core.Rolling {
@@ -19,8 +19,8 @@ func rollingLimits(spec *core.RolloutSpec) *core.Rolling {
 	return &core.Rolling{MaxSurge: spec.MaxSurge, MaxUnavailable: spec.MaxUnavailable}
 }
 
-// defaultLimits apply when a rollout of another strategy must replace instances: it failed before its switch while other
-// revisions served beside From.
+// defaultLimits apply when a rollout of another strategy must replace instances: it failed before its switch while
+// other revisions served beside From.
 var defaultLimits = core.Rolling{MaxSurge: "25%"}
 
 // bounds are the limits of a rolling step in numbers of instances.
@@ -60,8 +60,8 @@ func (p *planner) limitCreation(r *core.Rollout) {
 	p.budget = &budget{left: p.bounds(r).maxAlive - all}
 }
 
-// firstBatch returns how many instances of To must be verified before the switch: all of them, or in a rolling rollout as
-// many as the bounds allow at once.
+// firstBatch returns how many instances of To must be verified before the switch: all of them, or in a rolling rollout
+// as many as the bounds allow at once.
 func (p *planner) firstBatch(r *core.Rollout) int {
 	if !r.Current().Replace {
 		return p.service.Count
@@ -79,7 +79,8 @@ func (p *planner) countBeforeSwitch(r *core.Rollout) int {
 // drainedBeforeFirstBatch returns how many instances of From must drain before the first batch is created: without a
 // surge it has no room.
 func (p *planner) drainedBeforeFirstBatch(r *core.Rollout) int {
-	if !r.Current().Replace || p.startsAfterTasks(r) || p.bounds(r).surge > 0 || p.group(r.To).healthy() >= p.firstBatch(r) {
+	if !r.Current().Replace || p.startsAfterTasks(r) || p.bounds(r).surge > 0 ||
+		p.group(r.To).healthy() >= p.firstBatch(r) {
 		return 0
 	}
 	return min(p.firstBatch(r), r.FromCount)
@@ -142,15 +143,16 @@ func (p *planner) countRunning(revisions []int) int {
 	return n
 }
 
-// hasReplacedAll reports whether the stored state has all instances of the new revision healthy, and those of the old ones
-// draining or ended.
+// hasReplacedAll reports whether the stored state has all instances of the new revision healthy, and those of the old
+// ones draining or ended.
 func (p *planner) hasReplacedAll(r *core.Rollout) bool {
 	revision, count := p.replacingRevision(r)
 	healthy, left := p.group(revision).healthy(), p.countRunning(replacedRevisions(r))
 	if healthy >= count && left == 0 {
 		return true
 	}
-	p.wait("%d of %d instances of revision %d serve, %d must still be replaced%s", healthy, count, revision, left, p.failureDetail(revision))
+	p.wait("%d of %d instances of revision %d serve, %d must still be replaced%s",
+		healthy, count, revision, left, p.failureDetail(revision))
 	return false
 }
 
@@ -199,7 +201,8 @@ func (p *planner) replaceNextBatch(r *core.Rollout) {
 	if complete {
 		surplus = serving
 	}
-	if surplus = min(surplus, serving-b.minHealthy); surplus > 0 && !p.hasUnconfirmedDrain() {
+	surplus = min(surplus, serving-b.minHealthy)
+	if surplus > 0 && !p.hasUnconfirmedDrain() {
 		for _, old := range olds {
 			surplus -= p.drainHealthy(old, surplus, reason)
 		}
@@ -238,7 +241,8 @@ func (p *planner) drainUnhealthy(olds []int, n int, reason string) int {
 func (p *planner) replaceUnhealthy(revision, count, n int) {
 	g := p.group(revision)
 	unhealthy := p.longestUnhealthy(g.of(classUnhealthy))
-	if n = min(n, p.countWithoutRoom(g, revision, count), len(unhealthy)); n > 0 {
+	n = min(n, p.countWithoutRoom(g, revision, count), len(unhealthy))
+	if n > 0 {
 		p.drain(unhealthy[:n], "unhealthy")
 	}
 }

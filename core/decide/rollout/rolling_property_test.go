@@ -89,7 +89,8 @@ func TestRollingKeepsServing(t *testing.T) {
 		if !m.settle(2 * time.Hour) {
 			rt.Fatal("revision 1 does not come up")
 		}
-		m.must(m.apply(2, rapid.SampledFrom([]int{count, count, rapid.IntRange(1, 9).Draw(rt, "other count")}).Draw(rt, "next count")))
+		m.must(m.apply(2, rapid.SampledFrom([]int{count, count, rapid.IntRange(1, 9).Draw(rt, "other count")}).Draw(rt,
+			"next count")))
 		back := rapid.IntRange(0, 120).Draw(rt, "abort after")
 		for i := 0; !m.rollout().Phase.Over(); i++ {
 			if i == back && m.rollout().Phase < core.RolloutRollingBack {
@@ -113,7 +114,9 @@ func TestRollingKeepsServing(t *testing.T) {
 
 // actRandomly lets the planner, an agent or a traffic target do one thing.
 func (m *machine) actRandomly(t *rapid.T) {
-	switch ids := slices.Sorted(maps.Keys(m.instances)); rapid.SampledFrom([]string{"control", "instance", "instance", "apply", "report"}).Draw(t, "who") {
+	switch ids := slices.Sorted(maps.Keys(m.instances)); rapid.SampledFrom([]string{
+		"control", "instance", "instance", "apply", "report",
+	}).Draw(t, "who") {
 	case "control":
 		m.control(t)
 		if w := m.last.Wake; m.last.Empty() && !w.IsZero() && m.rollout().Phase == core.RolloutBaking {
@@ -147,7 +150,8 @@ func (m *machine) checkPlanes() {
 			}
 		}
 		if least := m.least(&r, l); serving < least {
-			m.t.Fatalf("I2: %d healthy instances serve at %s, %d at least (%s, %s)", serving, node, least, r.Phase, m.pools("web"))
+			m.t.Fatalf("I2: %d healthy instances serve at %s, %d at least (%s, %s)",
+				serving, node, least, r.Phase, m.pools("web"))
 		}
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/core/decide/rollout"
 )
 
-// rollingWorld returns a world in which revision 1 serves with count instances. Revisions 1 to 3 have the strategy rolling.
+// rollingWorld returns a world in which revision 1 serves with count instances. Revisions 1 to 3 have the strategy
+// rolling.
 func rollingWorld(t *testing.T, count int, surge, unavailable core.Bound) *world {
 	t.Helper()
 	w := newWorld()
@@ -39,7 +40,8 @@ func actOnce(t *testing.T, w *world, least int) bool {
 		}
 	}
 	if serving < least {
-		t.Fatalf("I2: %d instances serve, %d at least: %s (%s, %s)", serving, least, w.pools("web"), w.rollout().Phase, w.last.Waiting)
+		t.Fatalf("I2: %d instances serve, %d at least: %s (%s, %s)",
+			serving, least, w.pools("web"), w.rollout().Phase, w.last.Waiting)
 	}
 	return w.runAgents() || !d.Empty()
 }
@@ -97,7 +99,8 @@ func TestRolling(t *testing.T) {
 		t.Errorf("pools %q\n want %q", seen, want)
 	}
 	confirmed := w.rollout().ConfirmedAt
-	if r := finish(t, w, 3); phases(r) != "provisioning verifying switching baking succeeded" || r.Rolling.Made != 3 || r.Rolling.Joined != 3 || r.EndedAt.Sub(confirmed) != 30*time.Second {
+	if r := finish(t, w, 3); phases(r) != "provisioning verifying switching baking succeeded" || r.Rolling.Made != 3 ||
+		r.Rolling.Joined != 3 || r.EndedAt.Sub(confirmed) != 30*time.Second {
 		t.Errorf("%s, %+v, baked for %s", phases(r), r.Rolling, r.EndedAt.Sub(confirmed))
 	}
 	wantEnd(t, w, 2, 3)
@@ -171,7 +174,8 @@ func TestCrashingRevisionStopsAfterItsFirstBatch(t *testing.T) {
 		}
 	}
 	r := w.rollout()
-	if want := "instances ended 8 times in a row in the same way: "; r.Phase != core.RolloutFailed || !strings.HasPrefix(r.Failure.Message, want) || !strings.Contains(r.Failure.Message, "exited with status 1") {
+	if want := "instances ended 8 times in a row in the same way: "; r.Phase != core.RolloutFailed ||
+		!strings.HasPrefix(r.Failure.Message, want) || !strings.Contains(r.Failure.Message, "exited with status 1") {
 		t.Errorf("%s: %+v", r.Phase, r.Failure)
 	}
 	wantEnd(t, w, 1, 6)
@@ -187,7 +191,8 @@ func TestLateBatchRollsBack(t *testing.T) {
 	begun := w.now
 	r := finish(t, w, 4)
 	want := "2 of 4 instances became healthy, and no further one in 10m0s"
-	if r.Phase != core.RolloutRolledBack || !strings.HasPrefix(r.Failure.Message, want) || w.now.Sub(begun) != 10*time.Minute {
+	if r.Phase != core.RolloutRolledBack || !strings.HasPrefix(r.Failure.Message, want) ||
+		w.now.Sub(begun) != 10*time.Minute {
 		t.Errorf("%s after %s: %+v", r.Phase, w.now.Sub(begun), r.Failure)
 	}
 	wantEnd(t, w, 1, 4)
@@ -264,7 +269,9 @@ func TestRollingRollbackCauses(t *testing.T) {
 	}{
 		"permanent": {core.RolloutSwitching, func(w *world) {
 			w.report(w.live(2)[len(w.live(2))-1], func(s *core.InstanceStatus) {
-				s.Phase, s.Healthy, s.Failure = core.InstanceFailed, false, &core.Failure{Message: "no such command", Permanent: true}
+				s.Phase, s.Healthy, s.Failure = core.InstanceFailed, false, &core.Failure{
+					Message: "no such command", Permanent: true,
+				}
 			})
 		}, 3, "no such command"},
 		"errors": {core.RolloutSwitching, func(w *world) {
@@ -273,8 +280,12 @@ func TestRollingRollbackCauses(t *testing.T) {
 				w.reported[id] = s
 			}
 		}, 4, "50.00 % of the answers of revision 2 are errors"},
-		"failed in the bake":    {core.RolloutBaking, func(w *world) { w.ends(w.live(2)[1], core.InstanceFailed) }, 3, "exited with status 1"},
-		"unhealthy in the bake": {core.RolloutBaking, func(w *world) { w.healthy(w.live(2)[1], false) }, 3, "GET /healthz 503"},
+		"failed in the bake": {
+			core.RolloutBaking, func(w *world) { w.ends(w.live(2)[1], core.InstanceFailed) }, 3, "exited with status 1",
+		},
+		"unhealthy in the bake": {
+			core.RolloutBaking, func(w *world) { w.healthy(w.live(2)[1], false) }, 3, "GET /healthz 503",
+		},
 		"abort in the bake": {core.RolloutBaking, func(w *world) {
 			c, err := rollout.Abort(w.view(), "abort asked for by ann")
 			if err != nil {
@@ -310,7 +321,8 @@ func TestRollbackOfRollingRollout(t *testing.T) {
 	if r.Kind != core.RolloutRollback || r.To != 1 || r.Rolling == nil || r.Rolling.MaxSurge != "2" {
 		t.Fatalf("%+v", r)
 	}
-	if r = finish(t, w, 4); r.Phase != core.RolloutSucceeded || len(w.checks) != 0 {
+	r = finish(t, w, 4)
+	if r.Phase != core.RolloutSucceeded || len(w.checks) != 0 {
 		t.Errorf("%s, %d checks", r.Phase, len(w.checks))
 	}
 	wantEnd(t, w, 1, 4)
@@ -327,7 +339,8 @@ func TestRollingConflicts(t *testing.T) {
 		t.Fatalf("%s", r.Phase)
 	}
 	wantNote(t, w, 0, "to revision 2, has been undone already; revision 1 serves")
-	if c, err := rollout.Abort(w.view(), "x"); err != nil || c.Ended != nil || c.Goal != 1 || !strings.Contains(c.Note, "is rolling back already") {
+	if c, err := rollout.Abort(w.view(), "x"); err != nil || c.Ended != nil || c.Goal != 1 ||
+		!strings.Contains(c.Note, "is rolling back already") {
 		t.Errorf("a second abort: %+v, %v", c, err)
 	}
 	must(t, w.apply(2, 4)) // supersedes the rollback

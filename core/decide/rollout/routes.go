@@ -38,7 +38,8 @@ func (p *planner) planRoutes(roles map[int]role) {
 	}
 	for i := range p.v.Routes {
 		route := &p.v.Routes[i]
-		if route.Removed && desired[route.Name].Removed && p.routeLag(route) == "" && !p.hasDraining() && p.isRemovedEverywhere(route) {
+		if route.Removed && desired[route.Name].Removed && p.routeLag(route) == "" && !p.hasDraining() &&
+			p.isRemovedEverywhere(route) {
 			p.out.RemoveRoutes = append(p.out.RemoveRoutes, route.Name)
 		}
 	}
@@ -132,7 +133,8 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 	return desired
 }
 
-// addUndeclared adds the stored routes that no revision with pools declares: as removed, unless callers or another service need them.
+// addUndeclared adds the stored routes that no revision with pools declares: as removed, unless callers or another
+// service need them.
 func (p *planner) addUndeclared(desired map[string]core.Route) {
 	for i := range p.v.Routes {
 		route := p.v.Routes[i].Route
@@ -169,8 +171,9 @@ func (p *planner) stickyOf(route *core.Route) *core.Sticky {
 // fullWeight is the weight of a pool that serves alone.
 const fullWeight = 100
 
-// setWeights sets the weights of the pools that serve. If several have endpoints, the weight of each is the number of its
-// endpoints, or what the canary step says. Pools without endpoints are dropped, except the active revision's if no other pool serves.
+// setWeights sets the weights of the pools that serve. If several have endpoints, the weight of each is the number of
+// its endpoints, or what the canary step says. Pools without endpoints are dropped, except the active revision's if no
+// other pool serves.
 func (p *planner) setWeights(pools []core.Pool, roles map[int]role) []core.Pool {
 	several := 0
 	for i := range pools {
@@ -213,12 +216,13 @@ func (p *planner) servingInstances(revision int) []int {
 	return slices.DeleteFunc(slices.Concat(g.of(classHealthy), g.of(classReplacing)), p.isDrainedNow)
 }
 
-// endpoints returns the endpoints of a revision's pool: its healthy instances. If noneServes, no instance of the service is
-// healthy, and the pool gets all that once were: perhaps one of them serves.
+// endpoints returns the endpoints of a revision's pool: its healthy instances. If noneServes, no instance of the
+// service is healthy, and the pool gets all that once were: perhaps one of them serves.
 func (p *planner) endpoints(revision int, noneServes bool, spec *core.RouteSpec) []core.Endpoint {
 	g, members := p.group(revision), p.servingInstances(revision)
 	if noneServes {
-		members = slices.DeleteFunc(slices.Concat(g.of(classUnhealthy), g.of(classUnreachable), g.of(classDown)), p.isDrainedNow)
+		members = slices.DeleteFunc(slices.Concat(g.of(classUnhealthy), g.of(classUnreachable), g.of(classDown)),
+			p.isDrainedNow)
 	}
 	slices.Sort(members)
 	var out []core.Endpoint
@@ -230,8 +234,8 @@ func (p *planner) endpoints(revision int, noneServes bool, spec *core.RouteSpec)
 	return out
 }
 
-// markUnlisted sets Left of the instances that a route no longer lists. Without it, the next Plan could not know that data
-// planes may still have them, because their status does not say that they were ever healthy.
+// markUnlisted sets Left of the instances that a route no longer lists. Without it, the next Plan could not know that
+// data planes may still have them, because their status does not say that they were ever healthy.
 func (p *planner) markUnlisted(old, next *core.Route) {
 	listed := map[string]bool{}
 	for _, pool := range next.Pools {
@@ -273,7 +277,8 @@ func isSameRoute(a, b *core.Route) bool {
 	x.Generation, y.Generation = 0, 0
 	x.Pools, y.Pools = nil, nil
 	return reflect.DeepEqual(x, y) && slices.EqualFunc(a.Pools, b.Pools, func(p, q core.Pool) bool {
-		return p.Revision == q.Revision && p.Weight == q.Weight && p.Preview == q.Preview && slices.Equal(p.Endpoints, q.Endpoints)
+		return p.Revision == q.Revision && p.Weight == q.Weight && p.Preview == q.Preview &&
+			slices.Equal(p.Endpoints, q.Endpoints)
 	})
 }
 
@@ -337,13 +342,13 @@ func (p *planner) isRemovedEverywhere(route *Route) bool {
 	return true
 }
 
-// maxHeldFailures is how often in a row instances may fail to start while requests wait for them. After that, requests are
-// refused during the back-off.
+// maxHeldFailures is how often in a row instances may fail to start while requests wait for them. After that, requests
+// are refused during the back-off.
 const maxHeldFailures = 2
 
-// holdOf returns the limits within which the data planes hold new requests of a route, or nil if they must not. They hold
-// requests while the route has no endpoint, but an instance may start soon: after scaling to zero, or while the only
-// instances are replaced.
+// holdOf returns the limits within which the data planes hold new requests of a route, or nil if they must not. They
+// hold requests while the route has no endpoint, but an instance may start soon: after scaling to zero, or while the
+// only instances are replaced.
 func (p *planner) holdOf(route *core.Route) *core.Hold {
 	if !p.v.canScaleToZero() && !p.exclusive || p.service.Deleting || hasEndpoints(route) || !p.canStartSoon() {
 		return nil
@@ -380,7 +385,9 @@ func (p *planner) recreateHold() *core.Hold {
 
 // hasEndpoints reports whether a route sends requests anywhere.
 func hasEndpoints(route *core.Route) bool {
-	return slices.ContainsFunc(route.Pools, func(pool core.Pool) bool { return pool.Weight > 0 && len(pool.Endpoints) > 0 })
+	return slices.ContainsFunc(route.Pools, func(pool core.Pool) bool {
+		return pool.Weight > 0 && len(pool.Endpoints) > 0
+	})
 }
 
 // canStartSoon reports whether an instance for held requests may start soon: nothing keeps the service at zero,

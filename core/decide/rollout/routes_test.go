@@ -44,11 +44,13 @@ func TestNoHealthyTargetIsReported(t *testing.T) {
 		w.plan(99)
 		w.runAgents()
 	}
-	if want := "preview of revision 1: route web has no healthy traffic target of driver proxy (n2/local: driver exited)"; w.last.Waiting != want {
+	if want := "preview of revision 1: route web has no healthy traffic target of driver proxy (n2/local: " +
+		"driver exited)"; w.last.Waiting != want {
 		t.Errorf("waiting %q", w.last.Waiting)
 	}
 	until(t, w, core.RolloutFailed)
-	if f := w.rollout().Failure; !strings.HasPrefix(f.Message, "not verified in 10m0s: route web has no healthy traffic target") {
+	if f := w.rollout().Failure; !strings.HasPrefix(f.Message,
+		"not verified in 10m0s: route web has no healthy traffic target") {
 		t.Errorf("%+v", f)
 	}
 }
@@ -84,15 +86,27 @@ func TestHeldRequestsGetAnotherInstance(t *testing.T) {
 			status.Waiting = now.Add(-time.Second)
 		}
 		v := rollout.View{
-			Seq: 9, Service: core.Service{Name: "web", Count: 1, Active: 1, Revision: 1, Revisions: 1}, Specs: map[int]*core.Spec{1: spec},
-			Scaling:   &core.Scaling{Service: "web", Spec: core.ScaleSpec{Max: 3, Mode: core.ScaleActs}},
-			Instances: []rollout.Instance{{Instance: core.Instance{ID: "web-1", Service: "web", Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: now}}},
+			Seq: 9, Service: core.Service{Name: "web", Count: 1, Active: 1, Revision: 1, Revisions: 1},
+			Specs:   map[int]*core.Spec{1: spec},
+			Scaling: &core.Scaling{Service: "web", Spec: core.ScaleSpec{Max: 3, Mode: core.ScaleActs}},
+			Instances: []rollout.Instance{
+				{
+					Instance: core.Instance{
+						ID: "web-1", Service: "web", Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: now,
+					},
+				},
+			},
 			Routes: []rollout.Route{{
-				Route:    core.Route{Format: core.Format, Name: "web", Service: "web", Generation: 5, Spec: spec.Routes[0], Pools: []core.Pool{{Revision: 1, Weight: 100}}, Hold: &hold},
+				Route: core.Route{
+					Format: core.Format, Name: "web", Service: "web", Generation: 5, Spec: spec.Routes[0],
+					Pools: []core.Pool{{Revision: 1, Weight: 100}}, Hold: &hold,
+				},
 				Statuses: []core.RouteStatus{status},
 			}},
 			Targets: []rollout.Target{{Node: "n2", Driver: "proxy", Name: "local", Healthy: true}},
-			Nodes:   map[string]rollout.Node{"n1": {State: rollout.NodeUnreachable, StateText: "unreachable since noon"}, "n2": {}},
+			Nodes: map[string]rollout.Node{
+				"n1": {State: rollout.NodeUnreachable, StateText: "unreachable since noon"}, "n2": {},
+			},
 		}
 		d := rollout.Plan(v, now)
 		if made := len(d.Create) == 1 && d.Create[0].Count == 1; made != waits || len(d.Routes) > 0 {

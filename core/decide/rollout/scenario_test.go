@@ -62,13 +62,15 @@ func wantPools(t *testing.T, w *world, want string) {
 	}
 }
 
-// wantEnd lets everything act until the service has converged, and wants exactly count instances of the active revision.
+// wantEnd lets everything act until the service has converged, and wants exactly count instances of the active
+// revision.
 func wantEnd(t *testing.T, w *world, active, count int) {
 	t.Helper()
 	if !w.settle(2 * time.Hour) {
 		t.Fatalf("does not converge: %s", w.last.Waiting)
 	}
-	if w.service.Active != active || w.service.Revision != active || w.service.Count != count || len(w.live(active)) != count || len(w.instances) != count {
+	if w.service.Active != active || w.service.Revision != active || w.service.Count != count ||
+		len(w.live(active)) != count || len(w.instances) != count {
 		t.Fatalf("service %+v with %d instances, %d of them of revision %d, want %d; %s",
 			w.service, len(w.instances), len(w.live(active)), active, count, w.last.Waiting)
 	}
@@ -99,7 +101,8 @@ func wantNote(t *testing.T, w *world, to int, text string) {
 	t.Helper()
 	history := slices.Collect(maps.Values(w.rollouts))
 	c, err := rollout.Rollback(w.view(), to, history, "again", w.now)
-	if err != nil || c.Begun != nil || c.Ended != nil || !reflect.DeepEqual(c.Service, *w.service) || !strings.Contains(c.Note, text) {
+	if err != nil || c.Begun != nil || c.Ended != nil || !reflect.DeepEqual(c.Service, *w.service) ||
+		!strings.Contains(c.Note, text) {
 		t.Errorf("rollback to %d: %+v, %v; want nothing to change: %s", to, c, err, text)
 	}
 }

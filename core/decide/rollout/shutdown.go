@@ -11,14 +11,15 @@ import (
 // drainShutDown drains the instances that their nodes are about to stop.
 func (p *planner) drainShutDown() {
 	for i := range p.v.Instances {
-		if inst := &p.v.Instances[i]; inst.Status.Shutdown && !inst.Status.Phase.Over() && p.instance(i).Desired == core.DesiredRun {
+		if inst := &p.v.Instances[i]; inst.Status.Shutdown && !inst.Status.Phase.Over() &&
+			p.instance(i).Desired == core.DesiredRun {
 			p.drain([]int{i}, "node "+inst.Node+" shuts down")
 		}
 	}
 }
 
-// suspend reports whether a rollout must stay in its step because of a shutdown. It neither fails nor advances then, but
-// an operator can abort it. Afterwards the step has its whole time again.
+// suspend reports whether a rollout must stay in its step because of a shutdown. It neither fails nor advances then,
+// but an operator can abort it. Afterwards the step has its whole time again.
 func (p *planner) suspend(r *core.Rollout) (suspended bool) {
 	if r.Phase > core.RolloutBaking || r.AbortAsked != "" {
 		r.Suspended = ""
@@ -58,7 +59,8 @@ func (p *planner) hasReturned(r *core.Rollout) bool {
 		return true
 	}
 	g := p.group(r.To)
-	return g.count(classEnded)+g.count(classLate)+g.count(classUnhealthy) > 0 || g.healthy() > 0 && g.count(classStarting) == 0
+	return g.count(classEnded)+g.count(classLate)+g.count(classUnhealthy) > 0 ||
+		g.healthy() > 0 && g.count(classStarting) == 0
 }
 
 // restartStep ends a suspension, and starts the deadline and the pause of the current step again.

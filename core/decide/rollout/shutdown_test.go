@@ -34,7 +34,8 @@ func TestInstanceThatStopsWithItsMachineDrainsAndHasNotFailed(t *testing.T) {
 	wantEnd(t, w, 1, 3)
 }
 
-// The machines are off for longer than every deadline and pause. The rollout neither fails nor passes, and its step begins again.
+// The machines are off for longer than every deadline and pause. The rollout neither fails nor passes, and its step
+// begins again.
 func TestRolloutOutlastsAShutdown(t *testing.T) {
 	rolling := specOf("web")
 	rolling.Rollout.Strategy = core.StrategyRolling

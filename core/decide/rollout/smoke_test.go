@@ -26,7 +26,8 @@ func TestFailedSmokeCheckEndsTheRollout(t *testing.T) {
 	w.reportRoute(&w.targets[0], "web")
 	w.reportRoute(&w.targets[1], "web")
 	w.plan(99)
-	if r := w.rollout(); r.Phase != core.RolloutFailed || r.Failure.Message != "smoke check at n2/local: GET /: status 500" {
+	if r := w.rollout(); r.Phase != core.RolloutFailed ||
+		r.Failure.Message != "smoke check at n2/local: GET /: status 500" {
 		t.Errorf("%s: %+v", r.Phase, r.Failure)
 	}
 	wantEnd(t, w, 1, 3)
@@ -72,7 +73,8 @@ func (w *world) reportSmoke(node, driver, failure string) {
 	r := w.rollout()
 	w.seq++
 	w.checks[core.CheckID(r.ID(), node, driver, "local")] = core.Check{
-		Format: core.Format, Rollout: r.ID(), Service: "web", Node: node, Driver: driver, Target: "local", Passed: 1, Total: 1, Failure: failure, At: w.now,
+		Format: core.Format, Rollout: r.ID(), Service: "web", Node: node, Driver: driver, Target: "local", Passed: 1,
+		Total: 1, Failure: failure, At: w.now,
 	}
 	w.plan(99)
 }

@@ -18,12 +18,13 @@ type Data struct {
 }
 
 // prepareSnapshot requests a snapshot of the volumes that declare one before each rollout. It reports whether the old
-// instance may end, which is when the node has checked its free space. The data is copied after the old instance has ended
-// and before the new one starts.
+// instance may end, which is when the node has checked its free space. The data is copied after the old instance has
+// ended and before the new one starts.
 func (p *planner) prepareSnapshot(r *core.Rollout) (ready bool, failure *core.Failure) {
 	s := p.v.Data.Snapshot
 	if s == nil {
-		if s = p.newSnapshot(r); s == nil {
+		s = p.newSnapshot(r)
+		if s == nil {
 			return true, nil
 		}
 		p.out.Snapshot = s
@@ -57,7 +58,8 @@ func (p *planner) newSnapshot(r *core.Rollout) *core.VolumeSnapshot {
 	for i := range p.v.Data.Volumes {
 		vol := &p.v.Data.Volumes[i]
 		declaresSnapshot := func(v core.VolumeSpec) bool { return v.Name == vol.Name && v.Snapshot }
-		if !slices.ContainsFunc(p.v.spec(r.To).Volumes, declaresSnapshot) && !slices.ContainsFunc(p.v.spec(r.From).Volumes, declaresSnapshot) {
+		if !slices.ContainsFunc(p.v.spec(r.To).Volumes, declaresSnapshot) &&
+			!slices.ContainsFunc(p.v.spec(r.From).Volumes, declaresSnapshot) {
 			continue
 		}
 		if s.Node == "" {

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// runStep executes the current step of the rollout, and reports whether the rollout has entered another phase. Each phase
-// has a function, which reports the same.
+// runStep executes the current step of the rollout, and reports whether the rollout has entered another phase. Each
+// phase has a function, which reports the same.
 func (p *planner) runStep() (entered bool) {
 	r := p.currentRollout()
 	if r == nil || p.service.Deleting {
@@ -61,7 +61,8 @@ func (p *planner) enterNext(r *core.Rollout, note string) bool {
 	switch r.Steps[i].Phase {
 	case core.RolloutCanary:
 		r.Canary, r.Failure = &core.Canary{Step: i}, nil
-		note = strings.TrimPrefix(fmt.Sprintf("%s; revision %d gets %d %% of the requests", note, r.To, r.Steps[i].Weight), "; ")
+		note = strings.TrimPrefix(fmt.Sprintf("%s; revision %d gets %d %% of the requests",
+			note, r.To, r.Steps[i].Weight), "; ")
 	case core.RolloutSwitching:
 		r.Canary = nil
 		r.SwitchedAt, r.Failure, r.Backoff, r.Repeats = p.now, nil, nil, nil
@@ -123,8 +124,8 @@ func (p *planner) provision(r *core.Rollout) (entered bool) {
 	return p.enterNext(r, english.CountOf(needed, "instance runs", "instances run"))
 }
 
-// checkBeforeSwitch reports whether a step before the switch may go on; if not, whether the rollout has failed. While a task
-// runs, only an abort ends the rollout: half a migration is worse than a late failure.
+// checkBeforeSwitch reports whether a step before the switch may go on; if not, whether the rollout has failed. While a
+// task runs, only an abort ends the rollout: half a migration is worse than a late failure.
 func (p *planner) checkBeforeSwitch(r *core.Rollout) (ok, failed bool) {
 	if run := p.runningTask(r); run != nil && r.AbortAsked == "" {
 		p.wait("%s", taskProgress(run))
@@ -134,8 +135,8 @@ func (p *planner) checkBeforeSwitch(r *core.Rollout) (ok, failed bool) {
 	return !failed, failed
 }
 
-// verify waits until the first instances of the new revision are healthy, its tasks before the switch have succeeded, and
-// its smoke checks have passed through the preview.
+// verify waits until the first instances of the new revision are healthy, its tasks before the switch have succeeded,
+// and its smoke checks have passed through the preview.
 func (p *planner) verify(r *core.Rollout) (entered bool) {
 	if ok, failed := p.checkBeforeSwitch(r); !ok {
 		return failed
@@ -149,7 +150,8 @@ func (p *planner) verify(r *core.Rollout) (entered bool) {
 		return false
 	}
 	// Tasks and smoke checks may call the other services of an environment, from any node.
-	if e := r.Environment; e != nil && e.Passed < core.PointHealthy && !p.isPreviewInEffect(r) || !p.passes(r, core.PointHealthy) {
+	if e := r.Environment; e != nil && e.Passed < core.PointHealthy && !p.isPreviewInEffect(r) ||
+		!p.passes(r, core.PointHealthy) {
 		return false
 	}
 	if done, failure := p.runTasks(r); failure != nil {
@@ -182,7 +184,8 @@ func (p *planner) needsPreview(r *core.Rollout) bool {
 	return r.Current().Preview && p.service.Count > 0 && len(p.v.spec(r.To).Routes) > 0
 }
 
-// isPreviewInEffect reports whether every reachable target has the routes to the new revision, if the step has a preview.
+// isPreviewInEffect reports whether every reachable target has the routes to the new revision, if the step has a
+// preview.
 func (p *planner) isPreviewInEffect(r *core.Rollout) bool {
 	if !p.needsPreview(r) {
 		return true
@@ -194,8 +197,8 @@ func (p *planner) isPreviewInEffect(r *core.Rollout) bool {
 	return lag == ""
 }
 
-// smokeResults reads the results of the smoke checks. They are complete when every healthy target that carries a checked
-// route has reported.
+// smokeResults reads the results of the smoke checks. They are complete when every healthy target that carries a
+// checked route has reported.
 func (p *planner) smokeResults(r *core.Rollout) (passed int, complete bool, failure *core.Failure) {
 	var missing []string
 	for i := range p.v.Targets {

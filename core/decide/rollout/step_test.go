@@ -22,14 +22,22 @@ func TestRolloutWithoutStoredSteps(t *testing.T) {
 	}{
 		"blue-green": {
 			spec: specOf("web"), takes: time.Hour + 30*time.Second, want: forward + "retiring succeeded",
-			at: []core.RolloutPhase{core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking, core.RolloutRetiring},
+			at: []core.RolloutPhase{
+				core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking, core.RolloutRetiring,
+			},
 		},
 		"rolling": {
 			spec: rollingSpec("1", "0", "web"), takes: 30 * time.Second, want: forward + "succeeded",
 			at: []core.RolloutPhase{core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking},
 		},
-		"blue-green back": {spec: specOf("web"), do: abort, at: []core.RolloutPhase{core.RolloutRollingBack}, want: forward + "rolling_back rolled_back"},
-		"rolling back":    {spec: rollingSpec("1", "0", "web"), do: abort, at: []core.RolloutPhase{core.RolloutRollingBack}, want: forward + "rolling_back rolled_back"},
+		"blue-green back": {
+			spec: specOf("web"), do: abort, at: []core.RolloutPhase{core.RolloutRollingBack},
+			want: forward + "rolling_back rolled_back",
+		},
+		"rolling back": {
+			spec: rollingSpec("1", "0", "web"), do: abort, at: []core.RolloutPhase{core.RolloutRollingBack},
+			want: forward + "rolling_back rolled_back",
+		},
 	} {
 		for _, phase := range c.at {
 			t.Run(name+" "+phase.String(), func(t *testing.T) {
@@ -49,7 +57,8 @@ func TestRolloutWithoutStoredSteps(t *testing.T) {
 				if got := w.rollout().Steps; len(steps) == 0 || !reflect.DeepEqual(got, steps) {
 					t.Errorf("steps %+v, want %+v", got, steps)
 				}
-				if r = finish(t, w, 3); phases(r) != c.want || c.takes != 0 && r.EndedAt.Sub(r.ConfirmedAt) != c.takes {
+				r = finish(t, w, 3)
+				if phases(r) != c.want || c.takes != 0 && r.EndedAt.Sub(r.ConfirmedAt) != c.takes {
 					t.Errorf("%s, %s from the switch to the end", phases(r), r.EndedAt.Sub(r.ConfirmedAt))
 				}
 			})

@@ -136,8 +136,8 @@ func (p *planner) createRun(r *core.Rollout, task string) *core.TaskRun {
 	return &p.out.Runs[len(p.out.Runs)-1]
 }
 
-// cancelTasks cancels the runs of a rollout that an operator aborted. If a rollout ends for another reason its tasks run to
-// their end: half a migration is worse than a useless one.
+// cancelTasks cancels the runs of a rollout that an operator aborted. If a rollout ends for another reason its tasks
+// run to their end: half a migration is worse than a useless one.
 func (p *planner) cancelTasks() {
 	r := p.rollout
 	if r == nil || r.AbortAsked == "" {
@@ -167,5 +167,7 @@ func taskProgress(run *core.TaskRun) string {
 
 func taskFailure(run *core.TaskRun) *core.Failure {
 	result := run.Result()
-	return &core.Failure{Message: fmt.Sprintf("task %s of revision %d: %s", run.Task, run.Revision, result.Message), Logs: result.Logs}
+	return &core.Failure{
+		Message: fmt.Sprintf("task %s of revision %d: %s", run.Task, run.Revision, result.Message), Logs: result.Logs,
+	}
 }

@@ -15,13 +15,16 @@ import (
 func withTasks(s *core.Spec, moments ...core.TaskMoment) *core.Spec {
 	for _, when := range moments {
 		s.Tasks = append(s.Tasks, core.TaskSpec{
-			Name: strings.ReplaceAll(string(when), "_", "-"), When: when, Command: []string{"./" + string(when)}, Timeout: core.Duration(time.Hour),
+			Name: strings.ReplaceAll(string(when), "_", "-"), When: when, Command: []string{"./" + string(when)},
+			Timeout: core.Duration(time.Hour),
 		})
 	}
 	return s
 }
 
-var everyMoment = []core.TaskMoment{core.TaskBeforeStart, core.TaskBeforeSwitch, core.TaskAfterSwitch, core.TaskOnRollback}
+var everyMoment = []core.TaskMoment{
+	core.TaskBeforeStart, core.TaskBeforeSwitch, core.TaskAfterSwitch, core.TaskOnRollback,
+}
 
 // settleTasks lets everything act until the rollout waits for time or a task, and returns the runs that have not ended.
 func settleTasks(t *testing.T, w *world) string {
@@ -47,7 +50,9 @@ func (w *world) endTask(task string, how core.TaskRunState) {
 	id := core.TaskRunID("web", task, "r"+strings.TrimPrefix(r.ID(), "web/"))
 	run := w.tasks[id]
 	run.State, run.Ended = how, w.now
-	run.Attempts = []core.TaskAttempt{{Result: &core.TaskResult{State: how, Message: "exited with status 1", Logs: []string{"no such table"}}}}
+	run.Attempts = []core.TaskAttempt{
+		{Result: &core.TaskResult{State: how, Message: "exited with status 1", Logs: []string{"no such table"}}},
+	}
 	w.tasks[id] = run
 }
 
@@ -63,8 +68,10 @@ func TestTasksRunInTheirSteps(t *testing.T) {
 		t.Run(string(strategy), func(t *testing.T) {
 			w := deployed(t, specOf("web"))
 			w.specs[2] = withTasks(specOf("web"), everyMoment...)
-			if w.specs[2].Rollout.Strategy = strategy; strategy == core.StrategyRolling {
-				w.specs[2].Rollout.MaxSurge, w.specs[2].Rollout.MaxUnavailable, w.specs[2].Rollout.KeepPrevious = "0", "1", 0 // old instances drain first
+			w.specs[2].Rollout.Strategy = strategy
+			if strategy == core.StrategyRolling {
+				// old instances drain first
+				w.specs[2].Rollout.MaxSurge, w.specs[2].Rollout.MaxUnavailable, w.specs[2].Rollout.KeepPrevious = "0", "1", 0
 			}
 			must(t, w.apply(2, 3))
 			wantTasks(t, w, "before-start r2")
@@ -104,7 +111,8 @@ func TestFailedTaskFailsTheRollout(t *testing.T) {
 			w.endTask(w.specs[2].Tasks[0].Name, how)
 			wantEnd(t, w, 1, 3)
 			r := w.rollout()
-			if r.Phase != core.RolloutFailed || !strings.Contains(r.Failure.Message, "exited with status 1") || !slices.Equal(r.Failure.Logs, []string{"no such table"}) {
+			if r.Phase != core.RolloutFailed || !strings.Contains(r.Failure.Message, "exited with status 1") ||
+				!slices.Equal(r.Failure.Logs, []string{"no such table"}) {
 				t.Errorf("%s %s: %s, %+v", when, how, r.Phase, r.Failure)
 			}
 			if len(w.tasks) != 1 {
@@ -127,7 +135,8 @@ func TestFailedTaskAfterTheSwitchRollsBack(t *testing.T) {
 	}
 	w.endTask("on-rollback", core.TaskFailed) // the rollback ends all the same
 	wantEnd(t, w, 1, 3)
-	if r := w.rollout(); r.Phase != core.RolloutRolledBack || !strings.Contains(r.History[len(r.History)-1].Note, "on-rollback") {
+	if r := w.rollout(); r.Phase != core.RolloutRolledBack ||
+		!strings.Contains(r.History[len(r.History)-1].Note, "on-rollback") {
 		t.Errorf("%s: %+v", r.Phase, r.History)
 	}
 }

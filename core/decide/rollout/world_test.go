@@ -57,7 +57,8 @@ func newWorld() *world {
 		bad: map[int]bool{}, instances: map[string]core.Instance{}, statuses: map[string]core.InstanceStatus{},
 		routes: map[string]core.Route{}, reported: map[string]core.RouteStatus{}, checks: map[string]core.Check{},
 		verified: map[string]bool{}, planes: map[string]map[string]plane{}, inFlight: map[string]map[string]int{},
-		hosts: []string{"n1", "n2"}, nodes: map[string]rollout.Node{}, tasks: map[string]core.TaskRun{}, crashed: map[string]bool{},
+		hosts: []string{"n1", "n2"}, nodes: map[string]rollout.Node{}, tasks: map[string]core.TaskRun{},
+		crashed: map[string]bool{},
 	}
 	for _, node := range []string{"n1", "n2"} {
 		w.targets = append(w.targets, rollout.Target{Node: node, Driver: "proxy", Name: "local", Healthy: true})
@@ -77,7 +78,8 @@ func specOf(routes ...string) *core.Spec {
 	}
 	for _, name := range routes {
 		s.Routes = append(s.Routes, core.RouteSpec{
-			Name: name, Driver: "proxy", Listen: ":8080", Protocol: core.ProtocolHTTP, Port: "http", Drain: core.Duration(30 * time.Second),
+			Name: name, Driver: "proxy", Listen: ":8080", Protocol: core.ProtocolHTTP, Port: "http",
+			Drain: core.Duration(30 * time.Second),
 		})
 	}
 	return s
@@ -85,8 +87,9 @@ func specOf(routes ...string) *core.Spec {
 
 func (w *world) view() rollout.View {
 	v := rollout.View{
-		Seq: w.seq, Service: *w.service, Specs: w.specs, Nodes: maps.Clone(w.nodes), OthersStarting: w.others, Verdict: w.verdict,
-		Link: w.link, Awaits: w.awaits,
+		Seq: w.seq, Service: *w.service, Specs: w.specs, Nodes: maps.Clone(w.nodes), OthersStarting: w.others,
+		Verdict: w.verdict,
+		Link:    w.link, Awaits: w.awaits,
 	}
 	for _, t := range w.targets {
 		if t.Healthy && !w.reachable(&t) {
@@ -137,14 +140,16 @@ func (w *world) apply(to, count int) error {
 		w.service = &core.Service{Format: core.Format, Name: "web"}
 	}
 	w.service.Revisions = max(w.service.Revisions, to)
-	c, err := rollout.Begin(w.view(), rollout.Start{To: to, Count: count, Kind: core.RolloutDeploy, Reason: "apply"}, w.now)
+	c, err := rollout.Begin(w.view(), rollout.Start{To: to, Count: count, Kind: core.RolloutDeploy, Reason: "apply"},
+		w.now)
 	if err == nil {
 		w.change(c)
 	}
 	return err
 }
 
-// plan lets the planner act once. Only the first most instances are written or created, as if the transaction were full.
+// plan lets the planner act once. Only the first most instances are written or created, as if the transaction were
+// full.
 func (w *world) plan(most int) rollout.Decision {
 	w.last = rollout.Decision{}
 	if w.service != nil {
@@ -328,7 +333,8 @@ func (w *world) reportRoute(t *rollout.Target, name string) bool {
 	}
 	id := core.RouteStatusID(name, t.Node, t.Name)
 	next := core.RouteStatus{
-		Format: core.Format, Route: name, Node: t.Node, Driver: t.Driver, Target: t.Name, Generation: has.generation, Removed: has.removed,
+		Format: core.Format, Route: name, Node: t.Node, Driver: t.Driver, Target: t.Name, Generation: has.generation,
+		Removed: has.removed,
 	}
 	for _, inst := range slices.Sorted(maps.Keys(w.instances)) {
 		if w.instances[inst].Desired == core.DesiredDrain && !has.lists(inst) && w.inFlight[t.Node][inst] == 0 {
@@ -363,11 +369,15 @@ func (w *world) smoke(t *rollout.Target, failure string) bool {
 	id := core.CheckID(r.ID(), t.Node, t.Driver, t.Name)
 	_, done := w.checks[id]
 	has := w.planes[t.Node][name]
-	if done || has.generation != w.routes[name].Generation || !slices.ContainsFunc(has.pools, func(p core.Pool) bool { return p.Revision == r.To && p.Preview }) {
+	if done || has.generation != w.routes[name].Generation ||
+		!slices.ContainsFunc(has.pools, func(p core.Pool) bool { return p.Revision == r.To && p.Preview }) {
 		return false
 	}
 	w.seq++
-	w.checks[id] = core.Check{Format: core.Format, Rollout: r.ID(), Service: "web", Node: t.Node, Driver: t.Driver, Target: t.Name, Passed: 1, Total: 1, Failure: failure, At: w.now}
+	w.checks[id] = core.Check{
+		Format: core.Format, Rollout: r.ID(), Service: "web", Node: t.Node, Driver: t.Driver, Target: t.Name, Passed: 1,
+		Total: 1, Failure: failure, At: w.now,
+	}
 	return true
 }
 
@@ -406,15 +416,16 @@ func (w *world) settle(limit time.Duration) bool {
 	return false
 }
 
-// mustRest checks I14 when the planner has nothing to write: a moment later, before the time that it has asked for, it has nothing either.
-// Otherwise each write would cause the next one.
+// mustRest checks I14 when the planner has nothing to write: a moment later, before the time that it has asked for, it
+// has nothing either. Otherwise each write would cause the next one.
 func (w *world) mustRest() {
 	later := w.now.Add(time.Microsecond)
 	if w.service == nil || !w.last.Wake.IsZero() && !later.Before(w.last.Wake) {
 		return
 	}
 	if d := rollout.Plan(w.view(), later); !d.Empty() {
-		panic(fmt.Sprintf("I14: only time has passed, and the planner writes %s while it waits for %q: %+v", d.Verb, d.Waiting, d.Rollout))
+		panic(fmt.Sprintf("I14: only time has passed, and the planner writes %s while it waits for %q: %+v",
+			d.Verb, d.Waiting, d.Rollout))
 	}
 }
 

@@ -115,8 +115,8 @@ func (k Key) HasMade(s *core.Signature, artifact core.Digest) bool {
 	return false
 }
 
-// hasSignedSum reports whether the key has signed the file itself, of which only the SHA-256 sum is known here. Ed25519 needs
-// the whole file, so its signatures of files do not count.
+// hasSignedSum reports whether the key has signed the file itself, of which only the SHA-256 sum is known here. Ed25519
+// needs the whole file, so its signatures of files do not count.
 func (k Key) hasSignedSum(s *core.Signature, artifact core.Digest) bool {
 	sum, err := hex.DecodeString(strings.TrimPrefix(string(artifact), "sha256:"))
 	if _, needsAll := k.public.(ed25519.PublicKey); err != nil || needsAll || len(sum) != crypto.SHA256.Size() {

@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// The types of the statements that `cosign sign` makes. Signed statements of other types, such as the findings of a scanner,
-// do not mean that the signer trusts the artifact.
+// The types of the statements that `cosign sign` makes. Signed statements of other types, such as the findings of a
+// scanner, do not mean that the signer trusts the artifact.
 const (
 	simpleType    = "cosign container image signature"
 	signPredicate = "https://sigstore.dev/cosign/sign/v1"
@@ -69,7 +69,8 @@ func isFor(s *core.Signature, artifact core.Digest) bool {
 				} `json:"image"`
 			} `json:"critical"`
 		}
-		return json.Unmarshal(s.Payload, &simple) == nil && simple.Critical.Type == simpleType && simple.Critical.Image.Digest == artifact
+		return json.Unmarshal(s.Payload, &simple) == nil && simple.Critical.Type == simpleType &&
+			simple.Critical.Image.Digest == artifact
 	}
 	type subject struct {
 		Digest map[string]string `json:"digest"`
@@ -78,7 +79,8 @@ func isFor(s *core.Signature, artifact core.Digest) bool {
 		Subject   []subject `json:"subject"`
 		Predicate string    `json:"predicateType"`
 	}
-	if s.Type != sdk.TypeStatement || json.Unmarshal(s.Payload, &statement) != nil || statement.Predicate != signPredicate {
+	if s.Type != sdk.TypeStatement || json.Unmarshal(s.Payload, &statement) != nil ||
+		statement.Predicate != signPredicate {
 		return false
 	}
 	sum, is := strings.CutPrefix(string(artifact), "sha256:")

@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// made is a signature that cosign 3.0.4 has made, with the public key of each kind of key: of an image in a tag (as version 2 does) and in a
-// bundle, and of a file. The attestation is one of an SBOM.
+// made is a signature that cosign 3.0.4 has made, with the public key of each kind of key: of an image in a tag (as
+// version 2 does) and in a bundle, and of a file. The attestation is one of an SBOM.
 type made struct {
 	Name, Key, Type, Data string
 	Signature             []byte
@@ -23,7 +23,9 @@ type made struct {
 
 func (m *made) read(t *testing.T) []core.Signature {
 	t.Helper()
-	found := signature.Read(&sdk.Evidence{Kind: sdk.EvidenceSignature, Type: m.Type, Data: []byte(m.Data), Signature: m.Signature})
+	found := signature.Read(&sdk.Evidence{
+		Kind: sdk.EvidenceSignature, Type: m.Type, Data: []byte(m.Data), Signature: m.Signature,
+	})
 	if len(found) != 1 {
 		t.Fatalf("%s has %d signatures, want 1", m.Name, len(found))
 	}
@@ -85,10 +87,13 @@ func TestCosign(t *testing.T) {
 }
 
 func TestKeys(t *testing.T) {
-	const public = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n-----END PUBLIC KEY-----\n"
-	if keys, err := signature.Keys("# release\n" + public + "\n" + public); err != nil || len(keys) != 2 || !keys[0].Equal(keys[1]) {
+	const public = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=\n" +
+		"-----END PUBLIC KEY-----\n"
+	if keys, err := signature.Keys("# release\n" + public + "\n" + public); err != nil || len(keys) != 2 ||
+		!keys[0].Equal(keys[1]) {
 		t.Errorf("a text with a key twice: %d keys, %v", len(keys), err)
 	}
+	//nolint:lll // the lines are data
 	for text, want := range map[string]string{
 		"":                    "it is empty",
 		"cosign.pub":          `file("cosign.pub")`,
@@ -105,7 +110,10 @@ func TestKeys(t *testing.T) {
 
 // TestReadAnything reads data that is not a signature.
 func TestReadAnything(t *testing.T) {
-	for _, data := range []string{"", "null", "[]", "{}", `{"dsseEnvelope": null}`, `{"dsseEnvelope": {"payload": "AA==", "signatures": [{}]}}`, `{"messageSignature": 1}`} {
+	for _, data := range []string{
+		"", "null", "[]", "{}", `{"dsseEnvelope": null}`, `{"dsseEnvelope": {"payload": "AA==", "signatures": [{}]}}`,
+		`{"messageSignature": 1}`,
+	} {
 		if found := signature.Read(&sdk.Evidence{Type: sdk.TypeBundle, Data: []byte(data)}); len(found) > 0 {
 			t.Errorf("%s has the signatures %+v", data, found)
 		}

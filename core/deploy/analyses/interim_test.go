@@ -24,7 +24,8 @@ func TestInterim(t *testing.T) {
 		if !isMeasured {
 			continue
 		}
-		if errors := v.Comparisons[0]; math.Abs(*errors.New-0.2) > 1e-9 || *errors.Limit != usual.Errors || errors.Outcome != "" {
+		if errors := v.Comparisons[0]; math.Abs(*errors.New-0.2) > 1e-9 || *errors.Limit != usual.Errors ||
+			errors.Outcome != "" {
 			t.Errorf("after %s: %s %s", elapsed, errors.Outcome, errors.Text)
 		}
 	}

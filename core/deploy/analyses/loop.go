@@ -1,5 +1,6 @@
-// Package analyses is the leader's loop over rollouts with an analysis: it compares what the nodes have measured of both
-// revisions, and stores a verdict when one ends the step. core/decide/analysis decides; the planner of core/decide/rollout acts on it.
+// Package analyses is the leader's loop over rollouts with an analysis: it compares what the nodes have measured of
+// both revisions, and stores a verdict when one ends the step. core/decide/analysis decides; the planner of
+// core/decide/rollout acts on it.
 package analyses
 
 import (
@@ -83,7 +84,8 @@ func (c *Controller) Round(ctx context.Context, _ loop.Due) (time.Duration, erro
 // Tick judges all rollouts with an analysis, with the measurements up to a time. Round calls it.
 func (c *Controller) Tick(ctx context.Context, at time.Time) {
 	before := c.last
-	if c.last = at; before.IsZero() {
+	c.last = at
+	if before.IsZero() {
 		before = at.Add(-measure.Step)
 	}
 	view := c.State.View()
@@ -123,7 +125,8 @@ func (c *Controller) judge(ctx context.Context, s *subject) {
 		return
 	}
 	r := s.rollout
-	verdict.Format, verdict.Service, verdict.Rollout, verdict.Step, verdict.Since = core.Format, r.Service, r.ID(), r.CurrentIndex(), r.Measured()
+	verdict.Format, verdict.Service, verdict.Rollout, verdict.Step, verdict.Since = core.Format, r.Service, r.ID(),
+		r.CurrentIndex(), r.Measured()
 	last, exists := state.Verdicts.Get(s.view, r.ID())
 	if exists && last.Step == verdict.Step && last.Since.Equal(verdict.Since) && last.Outcome == verdict.Outcome &&
 		(last.Text == verdict.Text || s.at.Sub(last.At) < repeatEvery) {

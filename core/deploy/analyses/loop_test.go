@@ -70,16 +70,22 @@ func newWorld(t *testing.T, spec core.AnalysisSpec) *world {
 	t.Cleanup(func() { cancel(); running.Wait() })
 	w.answer = func(int, time.Time) (float64, float64) { return 10, 0 }
 	_, err := w.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test.put"}, func(tx *state.Tx) error {
-		state.Services.Put(tx, "shop", core.Service{Format: 1, Name: "shop", Count: 1, Active: 1, Revision: 2, Revisions: 2, Rollouts: 1})
+		state.Services.Put(tx, "shop", core.Service{
+			Format: 1, Name: "shop", Count: 1, Active: 1, Revision: 2, Revisions: 2, Rollouts: 1,
+		})
 		for n := 1; n <= 2; n++ {
-			state.Revisions.Put(tx, core.RevisionID("shop", n), core.Revision{Format: 1, Service: "shop", Number: n, Spec: core.Spec{
-				Routes: []core.RouteSpec{{Name: "shop", Driver: "proxy", Protocol: core.ProtocolHTTP}},
-			}})
+			state.Revisions.Put(tx, core.RevisionID("shop", n),
+				core.Revision{Format: 1, Service: "shop", Number: n, Spec: core.Spec{
+					Routes: []core.RouteSpec{{Name: "shop", Driver: "proxy", Protocol: core.ProtocolHTTP}},
+				}})
 		}
-		state.Drivers.Put(tx, "n1/traffic/proxy", core.Driver{Format: 1, Node: "n1", Kind: core.DriverTraffic, Name: "proxy", Capabilities: []string{string(sdk.CapLatencies)}})
+		state.Drivers.Put(tx, "n1/traffic/proxy", core.Driver{
+			Format: 1, Node: "n1", Kind: core.DriverTraffic, Name: "proxy", Capabilities: []string{string(sdk.CapLatencies)},
+		})
 		state.Rollouts.Put(tx, "shop/1", core.Rollout{
-			Format: 1, Service: "shop", Number: 1, From: 1, To: 2, Phase: core.RolloutCanary, Canary: &core.Canary{Since: w.since},
-			Steps: []core.Step{{Phase: core.RolloutCanary, Weight: 5, Pause: core.Duration(pause), Analysis: &spec}},
+			Format: 1, Service: "shop", Number: 1, From: 1, To: 2, Phase: core.RolloutCanary,
+			Canary: &core.Canary{Since: w.since},
+			Steps:  []core.Step{{Phase: core.RolloutCanary, Weight: 5, Pause: core.Duration(pause), Analysis: &spec}},
 		})
 		return nil
 	})
@@ -137,8 +143,14 @@ func TestMeasurements(t *testing.T) {
 		"errors": {func(w *world) {
 			w.answer = func(revision int, _ time.Time) (float64, float64) { return 10, []float64{0, 0, 0.5}[revision] }
 		}, core.OutcomeFail, "the error rate of revision 2 is 5 %, of revision 1 0 %"},
-		"no requests": {func(w *world) { w.answer = func(int, time.Time) (float64, float64) { return 0, 0 } }, core.OutcomeInconclusive, "no measurements of requests to revision 2"},
-		"gone":        {func(w *world) { w.answer = func(int, time.Time) (float64, float64) { return nan, nan } }, core.OutcomeInconclusive, "no measurements of requests to revision 2"},
+		"no requests": {
+			func(w *world) { w.answer = func(int, time.Time) (float64, float64) { return 0, 0 } },
+			core.OutcomeInconclusive, "no measurements of requests to revision 2",
+		},
+		"gone": {
+			func(w *world) { w.answer = func(int, time.Time) (float64, float64) { return nan, nan } },
+			core.OutcomeInconclusive, "no measurements of requests to revision 2",
+		},
 		"too few": {func(w *world) {
 			w.answer = func(revision int, _ time.Time) (float64, float64) { return []float64{0, 10, 0.2}[revision], 0 }
 		}, core.OutcomeInconclusive, "revision 2 has answered fewer than 100 requests"},
@@ -163,8 +175,13 @@ func TestMeasurements(t *testing.T) {
 				state.Revisions.Put(tx, core.RevisionID("shop", 1), core.Revision{Format: 1, Service: "shop", Number: 1})
 			})
 		}, core.OutcomeInconclusive, "revisions 1 and 2 do not both get HTTP requests"},
-		"a node is missing": {func(w *world) { w.missing = map[string]string{"n2": "it did not answer within 2s"} }, core.OutcomeInconclusive, "the measurements of n2 are missing"},
-		"not readable":      {func(w *world) { w.err = errors.New("no room") }, core.OutcomeInconclusive, "cannot read measurements: no room"},
+		"a node is missing": {
+			func(w *world) { w.missing = map[string]string{"n2": "it did not answer within 2s"} },
+			core.OutcomeInconclusive, "the measurements of n2 are missing",
+		},
+		"not readable": {
+			func(w *world) { w.err = errors.New("no room") }, core.OutcomeInconclusive, "cannot read measurements: no room",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, usual)

@@ -26,8 +26,8 @@ type subject struct {
 	rollout    *core.Rollout
 	spec       *core.AnalysisSpec
 	before, at time.Time // of the previous tick and of this one
-	// baseline has the most measurements of the old revision that were read during the bake. Nodes forget them after measure.Keep, and a
-	// bake can be longer.
+	// baseline has the most measurements of the old revision that were read during the bake. Nodes forget them after
+	// measure.Keep, and a bake can be longer.
 	baseline *analysis.Side
 }
 
@@ -49,14 +49,15 @@ func (c *Controller) measure(ctx context.Context, s *subject) (*analysis.Input, 
 	}
 	in.New.Revision, in.Old.Revision = r.To, r.From
 	in.Queries = c.ask(ctx, s, begin)
-	if in.HTTP, in.Latency = s.comparable(); in.HTTP {
+	in.HTTP, in.Latency = s.comparable()
+	if in.HTTP {
 		c.compare(ctx, s, in, begin)
 	}
 	return in, true
 }
 
-// compare reads the measurements of both revisions. In a canary step both are of the same time. In the bake the old revision gets no
-// requests, so its measurements are of an equal time before the switch.
+// compare reads the measurements of both revisions. In a canary step both are of the same time. In the bake the old
+// revision gets no requests, so its measurements are of an equal time before the switch.
 func (c *Controller) compare(ctx context.Context, s *subject, in *analysis.Input, begin time.Time) {
 	r := s.rollout
 	begin = later(begin, s.at.Add(-measure.Keep))
@@ -121,7 +122,8 @@ func (s *subject) lacks(load *measure.Load) string {
 	return "the measurements of " + strings.Join(missing, ", ") + " are missing"
 }
 
-// comparable reports whether both revisions have HTTP routes or links, and whether the data planes of all of them count latencies.
+// comparable reports whether both revisions have HTTP routes or links, and whether the data planes of all of them count
+// latencies.
 func (s *subject) comparable() (http, latency bool) {
 	latency = true
 	for _, revision := range []int{s.rollout.From, s.rollout.To} {
@@ -149,7 +151,8 @@ func (s *subject) countsLatencies(driver string) bool {
 	found := false
 	for _, d := range state.Drivers.All(s.view) {
 		if d.Kind == core.DriverTraffic && d.Name == driver {
-			if found = true; !slices.Contains(d.Capabilities, string(sdk.CapLatencies)) {
+			found = true
+			if !slices.Contains(d.Capabilities, string(sdk.CapLatencies)) {
 				return false
 			}
 		}

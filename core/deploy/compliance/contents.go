@@ -24,14 +24,16 @@ func Contents(r state.Reader, service string, revision int, spec *core.Spec, now
 func PatchedAway(r state.Reader) (core.Policy, bool) {
 	for _, first := range state.Blocked.All(r) {
 		spec := core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "patched"}}
-		return core.Policy{Format: core.Format, Name: core.PolicyPatched, Version: 1, Spec: spec, Declared: first.Since, By: "instar"}, true
+		return core.Policy{
+			Format: core.Format, Name: core.PolicyPatched, Version: 1, Spec: spec, Declared: first.Since, By: "instar",
+		}, true
 	}
 	return core.Policy{}, false
 }
 
-// BlockArtifact blocks an artifact that was replaced because of vulnerabilities: no change can deploy it again without an
-// exception. It adds to the vulnerabilities for which the artifact was blocked before. It belongs into the transaction that
-// ends the patching of a service.
+// BlockArtifact blocks an artifact that was replaced because of vulnerabilities: no change can deploy it again without
+// an exception. It adds to the vulnerabilities for which the artifact was blocked before. It belongs into the
+// transaction that ends the patching of a service.
 func BlockArtifact(tx *state.Tx, b *core.BlockedArtifact) {
 	id := core.BillID(b.Driver, b.Digest)
 	blocked := *b

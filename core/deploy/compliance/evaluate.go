@@ -25,21 +25,26 @@ type ServiceChange struct {
 	// Lenient is set for scaling and rollbacks. Such a change is refused only because of new violations: existing ones
 	// must prevent neither.
 	Lenient bool
-	// Served is set if the service goes back to a revision that has served before. Of the policies about changes, only those
-	// apply that mention rollbacks, because the others are meant for new revisions.
+	// Served is set if the service goes back to a revision that has served before. Of the policies about changes, only
+	// those apply that mention rollbacks, because the others are meant for new revisions.
 	Served bool
 }
 
-// hasNoMore reports whether the service keeps its revision and gets no more instances than it has, or gets its first ones.
+// hasNoMore reports whether the service keeps its revision and gets no more instances than it has, or gets its first
+// ones.
 func (s *ServiceChange) hasNoMore() bool {
 	return s.Declared.Revision == s.Previous.Revision && (s.Declared.Count <= s.Previous.Count || s.Previous.Count == 0)
 }
 
 // EvaluateChange returns a verdict for each policy that a service would break after the change.
-func (e *Evaluator) EvaluateChange(policies []core.Policy, exceptions []core.PolicyException, nodes []core.Node, c *Change) []core.PolicyVerdict {
+func (e *Evaluator) EvaluateChange(
+	policies []core.Policy, exceptions []core.PolicyException, nodes []core.Node, c *Change,
+) []core.PolicyVerdict {
 	set := e.compile(policies)
 	evaluate := func(change *policy.Change, s *policy.Service) []core.PolicyVerdict {
-		return set.Evaluate(&policy.Question{Now: c.Now, Nodes: nodes, Exceptions: exceptions, Change: change, Services: []policy.Service{*s}})
+		return set.Evaluate(&policy.Question{
+			Now: c.Now, Nodes: nodes, Exceptions: exceptions, Change: change, Services: []policy.Service{*s},
+		})
 	}
 	var verdicts []core.PolicyVerdict
 	for i := range c.Services {
@@ -70,13 +75,18 @@ func hasVerdict(verdicts []core.PolicyVerdict, policy string) bool {
 func mentionsRollbacks(policies []core.Policy, name string) bool {
 	const kind = "rollback"
 	return slices.ContainsFunc(policies, func(p core.Policy) bool {
-		return p.Name == name && (strings.Contains(p.Spec.Applies+p.Spec.Require, kind) || p.Spec.Rule != nil && slices.Contains(p.Spec.Rule.Verbs, kind))
+		return p.Name == name && (strings.Contains(p.Spec.Applies+p.Spec.Require, kind) ||
+			p.Spec.Rule != nil && slices.Contains(p.Spec.Rule.Verbs, kind))
 	})
 }
 
 // EvaluateRunning returns a verdict for each policy that a running service breaks.
-func (e *Evaluator) EvaluateRunning(policies []core.Policy, exceptions []core.PolicyException, nodes []core.Node, services []policy.Service, now time.Time) []core.PolicyVerdict {
-	return e.compile(policies).Evaluate(&policy.Question{Now: now, Nodes: nodes, Exceptions: exceptions, Services: services})
+func (e *Evaluator) EvaluateRunning(
+	policies []core.Policy, exceptions []core.PolicyException, nodes []core.Node, services []policy.Service, now time.Time,
+) []core.PolicyVerdict {
+	return e.compile(policies).Evaluate(&policy.Question{
+		Now: now, Nodes: nodes, Exceptions: exceptions, Services: services,
+	})
 }
 
 // ActiveExceptions returns the exceptions that have not ended.
@@ -108,7 +118,8 @@ func RunningService(r state.Reader, name string, now time.Time) (policy.Service,
 	return serviceWith(r, &svc, svc.Active, now)
 }
 
-// StartingService returns a service with the revision that a rollout starts beside the active one, and false if there is none.
+// StartingService returns a service with the revision that a rollout starts beside the active one, and false if there
+// is none.
 func StartingService(r state.Reader, name string, now time.Time) (policy.Service, bool) {
 	svc, ok := state.Services.Get(r, name)
 	if !ok || svc.Deleting || svc.Revision == svc.Active {
@@ -169,7 +180,8 @@ func (d Drivers) Driver(kind core.DriverKind, name string) (core.Driver, bool) {
 	return state.DriverOf(d.Reader, kind, name)
 }
 
-// OnePerPolicy sorts verdicts, and keeps one for each service and policy. If several revisions violate a policy, one that refuses counts.
+// OnePerPolicy sorts verdicts, and keeps one for each service and policy. If several revisions violate a policy, one
+// that refuses counts.
 func OnePerPolicy(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
 	rank := func(v *core.PolicyVerdict) int {
 		if v.Refuses() {
@@ -180,7 +192,9 @@ func OnePerPolicy(verdicts []core.PolicyVerdict) []core.PolicyVerdict {
 	slices.SortStableFunc(verdicts, func(a, b core.PolicyVerdict) int {
 		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Policy, b.Policy), cmp.Compare(rank(&a), rank(&b)))
 	})
-	return slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool { return a.Service == b.Service && a.Policy == b.Policy })
+	return slices.CompactFunc(verdicts, func(a, b core.PolicyVerdict) bool {
+		return a.Service == b.Service && a.Policy == b.Policy
+	})
 }
 
 // NeedsSignatures reports whether a policy is about the signatures of artifacts.

@@ -9,9 +9,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// EvaluateRollout returns the verdict of a policy about services that would refuse the new revision of a rollout now, and false if none
-// would. If lenient is set, a policy that the old revision violates, too, does not count.
-func (e *Evaluator) EvaluateRollout(r state.Reader, rollout *core.Rollout, lenient bool, now time.Time) (core.PolicyVerdict, bool) {
+// EvaluateRollout returns the verdict of a policy about services that would refuse the new revision of a rollout now,
+// and false if none would. If lenient is set, a policy that the old revision violates, too, does not count.
+func (e *Evaluator) EvaluateRollout(
+	r state.Reader, rollout *core.Rollout, lenient bool, now time.Time,
+) (core.PolicyVerdict, bool) {
 	policies := slices.DeleteFunc(ActivePolicies(r), func(p core.Policy) bool { return p.Spec.Level != core.PolicyDenies })
 	if len(policies) == 0 {
 		return core.PolicyVerdict{}, false

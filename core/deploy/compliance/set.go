@@ -28,7 +28,9 @@ func ActivePolicies(r state.Reader) []core.Policy {
 		}
 	}
 	if p, is := PatchedAway(r); is {
-		i, _ := slices.BinarySearchFunc(out, p.Name, func(o core.Policy, name string) int { return strings.Compare(o.Name, name) })
+		i, _ := slices.BinarySearchFunc(out, p.Name, func(o core.Policy, name string) int {
+			return strings.Compare(o.Name, name)
+		})
 		out = slices.Insert(out, i, p)
 	}
 	return out
@@ -47,7 +49,9 @@ func currentSet(r state.Reader) int {
 // evaluated before and are not committed yet then fail with a conflict, and are evaluated again.
 func MarkChanged(tx *state.Tx, now time.Time) {
 	next := currentSet(tx) + 1
-	state.PolicySets.Put(tx, core.PolicySetID(next), core.PolicySet{Format: core.Format, Number: next, Since: now.UTC().Round(0)})
+	state.PolicySets.Put(tx, core.PolicySetID(next), core.PolicySet{
+		Format: core.Format, Number: next, Since: now.UTC().Round(0),
+	})
 	state.PolicySets.Delete(tx, core.PolicySetID(next-keptSets))
 }
 

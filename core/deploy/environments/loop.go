@@ -1,5 +1,5 @@
-// Package environments is the leader's loop over environments. It lets the rollouts of their services switch together and roll back together,
-// and removes copies at their end.
+// Package environments is the leader's loop over environments. It lets the rollouts of their services switch together
+// and roll back together, and removes copies at their end.
 package environments
 
 import (
@@ -95,7 +95,8 @@ func (c *controller) advance(ctx context.Context, id string, services []string) 
 	view := c.State.View()
 	for _, name := range services {
 		svc, _ := state.Services.Get(view, name)
-		if newest, _ := state.Rollouts.Get(view, core.RolloutID(name, svc.Rollouts)); newest.AbortAsked != "" && !newest.Phase.Over() {
+		if newest, _ := state.Rollouts.Get(view, core.RolloutID(name, svc.Rollouts)); newest.AbortAsked != "" &&
+			!newest.Phase.Over() {
 			for _, name := range services {
 				c.undoing[name] = true
 			}

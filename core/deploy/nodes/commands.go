@@ -20,8 +20,8 @@ type Commands struct {
 	Now    func() time.Time
 }
 
-// DrainNode drains a node: it gets no new instances, and its instances are replaced on other nodes. With undo the node gets instances again; those
-// that were replaced do not return.
+// DrainNode drains a node: it gets no new instances, and its instances are replaced on other nodes. With undo the node
+// gets instances again; those that were replaced do not return.
 func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error) {
 	receipt, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
@@ -29,10 +29,12 @@ func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, u
 		switch {
 		case !ok || m.State == core.MemberRemoved:
 			return ErrNoMember(tx, node)
-		case undo && m.Drain == nil, !undo && m.Drain != nil && m.Drain.Reason != DrainReason(patch): // the drain of an operator replaces that of a patch
+		case undo && m.Drain == nil, !undo && m.Drain != nil && m.Drain.Reason != DrainReason(patch):
+			// the drain of an operator replaces that of a patch
 			return nil
 		case undo && step == core.StepUpdating:
-			return core.Errorf(core.CodeConflict, "patch %s is updating the machine of node %q, which may restart", patch, node).WithObject(core.KindMember, node).
+			return core.Errorf(core.CodeConflict, "patch %s is updating the machine of node %q, which may restart",
+				patch, node).WithObject(core.KindMember, node).
 				WithHint("wait until its command has ended: instar patch show %s", patch)
 		case undo && m.State == core.MemberLeaving:
 			return core.Errorf(core.CodeConflict, "node %q is leaving the cluster", node).WithObject(core.KindMember, node).
@@ -52,8 +54,8 @@ func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, u
 	return core.Applied{Receipt: receipt}, nil
 }
 
-// InterruptNode is DrainNode, and it stops the instances that cannot move, after the others have left. They start again when the
-// drain ends.
+// InterruptNode is DrainNode, and it stops the instances that cannot move, after the others have left. They start again
+// when the drain ends.
 func (c *Commands) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
 	receipt, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
@@ -77,13 +79,15 @@ func (c *Commands) InterruptNode(ctx context.Context, meta core.Meta, node strin
 func ErrNoMember(r state.Reader, node string) error {
 	if _, exists := state.Nodes.Get(r, node); exists && !state.IsRemoved(r, node) {
 		return core.Errorf(core.CodeConflict, "node %q is standalone: no other node can take its instances", node).
-			WithObject(core.KindNode, node).WithHint("end its instances with `instar service scale SERVICE 0`, or let other machines join")
+			WithObject(core.KindNode, node).
+			WithHint("end its instances with `instar service scale SERVICE 0`, or let other machines join")
 	}
 	return core.Errorf(core.CodeNotFound, "the cluster has no node %q", node).WithObject(core.KindMember, node).
 		WithHint("`instar node list` lists the nodes")
 }
 
-// Drained returns the progress of a drain. Instances of targets with cluster scope do not count: they continue, and another node takes them over.
+// Drained returns the progress of a drain. Instances of targets with cluster scope do not count: they continue, and
+// another node takes them over.
 func Drained(view *state.View, node string, now time.Time) (core.DrainView, error) {
 	m, member := state.Members.Get(view, node)
 	if _, exists := state.Nodes.Get(view, node); !exists && !member {
@@ -118,15 +122,18 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 	return out, nil
 }
 
-// RemoveUnknownNode removes a node that is not in the cluster since a single node was restored under another name: what ran there counts as gone.
+// RemoveUnknownNode removes a node that is not in the cluster since a single node was restored under another name: what
+// ran there counts as gone.
 func (c *Commands) RemoveUnknownNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
 	receipt, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if !state.IsUnknownNode(tx, node) {
-			return core.Errorf(core.CodeNotFound, "no instance is on a node %q that is not in the cluster", node).WithObject(core.KindNode, node)
+			return core.Errorf(core.CodeNotFound, "no instance is on a node %q that is not in the cluster", node).
+				WithObject(core.KindNode, node)
 		}
 		for id, inst := range state.Instances.By(tx, state.ByNode, node) {
 			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone, Updated: c.Now().UTC().Round(0),
+				Format: core.Format, ID: id, Service: inst.Service, Node: node, Run: inst.Run, Phase: core.InstanceGone,
+				Updated: c.Now().UTC().Round(0),
 			})
 		}
 		return nil

@@ -32,7 +32,9 @@ type leaseAssigner struct {
 }
 
 func newLeaseAssigner(w *watcher) *leaseAssigner {
-	return &leaseAssigner{watcher: w, began: time.Now(), taken: map[string]time.Time{}, unfit: map[string]time.Time{}, behind: true}
+	return &leaseAssigner{
+		watcher: w, began: time.Now(), taken: map[string]time.Time{}, unfit: map[string]time.Time{}, behind: true,
+	}
 }
 
 // reconcile writes the leases that must change, and gives their instances to the new holders.
@@ -74,7 +76,8 @@ func (a *leaseAssigner) noteTime(l *core.Lease) {
 	a.behind = true
 }
 
-// moveInstances gives the instances of shared targets to the holders of the leases, as many as fit into one transaction.
+// moveInstances gives the instances of shared targets to the holders of the leases, as many as fit into one
+// transaction.
 func (a *leaseAssigner) moveInstances(ctx context.Context) error {
 	if !a.behind {
 		return nil
@@ -153,7 +156,8 @@ func (a *leaseAssigner) decide(r state.Reader) []core.Lease {
 			}
 			why := state.WhyClosed(r, name)
 			targets[id].nodes = append(targets[id].nodes, candidate{
-				node: name, open: why == "", away: why == string(core.NodeUnreachable) || why == string(core.NodeDown), healthy: t.Healthy,
+				node: name, open: why == "", away: why == string(core.NodeUnreachable) || why == string(core.NodeDown),
+				healthy: t.Healthy,
 			})
 		}
 	}

@@ -77,7 +77,8 @@ func (w *watcher) changedStatuses(r state.Reader) []core.NodeStatus {
 			continue
 		}
 		status := core.NodeStatus{Format: core.Format, Node: name, State: next, Since: now, Reason: reason}
-		if node, _ := state.Nodes.Get(r, name); next != core.NodeReady && node.Shutdown != nil && !node.Shutdown.Ended.IsZero() {
+		if node, _ := state.Nodes.Get(r, name); next != core.NodeReady && node.Shutdown != nil &&
+			!node.Shutdown.Ended.IsZero() {
 			status.State, status.Planned, status.Reason = core.NodeDown, true, "its machine has shut down"
 		}
 		out = append(out, status)
@@ -139,7 +140,9 @@ func limitsOf(r state.Reader, sights map[string]heartbeat.Sight) limits {
 
 // nextState returns the new state of a node, and the reason; empty if it does not change. written is the sequence
 // number of the record that wrote old.
-func (l limits) nextState(old core.NodeStatus, written uint64, sight *heartbeat.Sight, _ time.Time) (next core.NodeState, reason string) {
+func (l limits) nextState(
+	old core.NodeStatus, written uint64, sight *heartbeat.Sight, _ time.Time,
+) (next core.NodeState, reason string) {
 	unreachable := l.unreachable
 	if !sight.Heard {
 		unreachable *= 2

@@ -32,7 +32,8 @@ func Aging(r state.Reader, service string) (patch.Aging, bool) {
 		now, _ := standings.Of(&inst)
 		member, _ := state.Members.Get(r, inst.Node)
 		a.Instances = append(a.Instances, patch.Aged{
-			ID: id, Created: inst.Created, Healthy: now.Healthy, Replaced: inst.Reason != "" || member.Drain != nil || now.Drift != nil,
+			ID: id, Created: inst.Created, Healthy: now.Healthy,
+			Replaced: inst.Reason != "" || member.Drain != nil || now.Drift != nil,
 		})
 	}
 	return a, true

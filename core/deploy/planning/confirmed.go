@@ -14,7 +14,8 @@ func Confirmations(r state.Reader, route *core.Route) (have []string, lack map[s
 			continue
 		}
 		at := t.Node + "/" + t.Name
-		if s, _ := state.RouteStatuses.Get(r, core.RouteStatusID(route.Name, t.Node, t.Name)); s.Generation < route.Generation || s.Removed != route.Removed {
+		if s, _ := state.RouteStatuses.Get(r,
+			core.RouteStatusID(route.Name, t.Node, t.Name)); s.Generation < route.Generation || s.Removed != route.Removed {
 			lack[at] = s.Failure
 		} else {
 			have = append(have, at)

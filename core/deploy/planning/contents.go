@@ -23,8 +23,12 @@ func Contents(r state.Reader, rev *core.Revision, artifact core.Artifact, now ti
 			counted = append(counted, t)
 		}
 	}
-	c := patch.Contents{Assessed: assessed, Open: vulnerabilities.DecisionsOf(counted, now).Open(rev.Service, assessment.Vulnerabilities), Unknown: assessment.Unknown}
-	if sbom, made := state.SBOMs.Get(r, id); made && !assessed && (sbom.Failures >= mostScanFailures || sbom.Failure != "" && sbom.Again.IsZero()) {
+	c := patch.Contents{
+		Assessed: assessed, Open: vulnerabilities.DecisionsOf(counted, now).Open(rev.Service, assessment.Vulnerabilities),
+		Unknown: assessment.Unknown,
+	}
+	if sbom, made := state.SBOMs.Get(r, id); made && !assessed &&
+		(sbom.Failures >= mostScanFailures || sbom.Failure != "" && sbom.Again.IsZero()) {
 		c.Failure = sbom.Failure
 	}
 	return c

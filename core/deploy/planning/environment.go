@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// EnvironmentRollouts returns the services of each rollout of an environment that is in progress, by its id ("shop/3"). Services whose newest
-// rollout belongs to it count, also if that has ended.
+// EnvironmentRollouts returns the services of each rollout of an environment that is in progress, by its id ("shop/3").
+// Services whose newest rollout belongs to it count, also if that has ended.
 func EnvironmentRollouts(r state.Reader) map[string][]string {
 	all, open := map[string][]string{}, map[string]bool{}
 	for name, svc := range state.Services.All(r) {
@@ -42,8 +42,8 @@ func previewHostOf(r state.Reader, service string) string {
 // maxCommonSteps is how many common steps fit into one transaction: the common points, and a rollback.
 const maxCommonSteps = 6
 
-// AdvanceTogether writes the common steps that the rollouts of an environment can take now. The services are those of one rollout of the
-// environment. It returns the phase that they have entered, 0 if nothing has changed.
+// AdvanceTogether writes the common steps that the rollouts of an environment can take now. The services are those of
+// one rollout of the environment. It returns the phase that they have entered, 0 if nothing has changed.
 func (w *Writer) AdvanceTogether(tx *state.Tx, services []string) (entered core.RolloutPhase) {
 	for range maxCommonSteps {
 		var views []rollout.View
@@ -84,12 +84,13 @@ func (w *Writer) RemoveEnvironment(tx *state.Tx, is *core.Environment, services 
 	}
 }
 
-// removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names get neither. Volumes that
-// are older than the copy, or belong to a service that was added under another name, stay.
+// removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names
+// get neither. Volumes that are older than the copy, or belong to a service that was added under another name, stay.
 func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
 	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
 	for id, volume := range state.Volumes.All(tx) {
-		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() && !volume.Created.Before(is.Created) {
+		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() &&
+			!volume.Created.Before(is.Created) {
 			volume.Removed = volume.Number
 			state.Volumes.Put(tx, id, volume)
 		}

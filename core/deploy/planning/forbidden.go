@@ -14,14 +14,15 @@ import (
 // evaluator keeps the compiled policies between the steps of rollouts.
 var evaluator compliance.Evaluator
 
-// forbidsOf returns rollout.View.Forbids. Policies are evaluated in the transaction of each step, so no switch overtakes a finding.
+// forbidsOf returns rollout.View.Forbids. Policies are evaluated in the transaction of each step, so no switch
+// overtakes a finding.
 func forbidsOf(r state.Reader, v *rollout.View) func(time.Time) string {
 	current := v.Rollout
 	if current == nil || current.Kind == core.RolloutRollback || current.Phase > core.RolloutSwitching {
 		return nil
 	}
-	// A violation that the old revision has, too, is no reason to keep that one if the rollout is a patch, keeps the artifact, or serves
-	// already.
+	// A violation that the old revision has, too, is no reason to keep that one if the rollout is a patch, keeps the
+	// artifact, or serves already.
 	from, to := v.Specs[current.From], v.Specs[current.To]
 	keepsArtifact := from != nil && to != nil && from.Artifact.Digest == to.Artifact.Digest
 	lenient := keepsArtifact || current.Author == patch.Principal || current.Phase == core.RolloutSwitching
@@ -30,7 +31,8 @@ func forbidsOf(r state.Reader, v *rollout.View) func(time.Time) string {
 		if !forbidden {
 			return ""
 		}
-		return fmt.Sprintf("revision %d must not start any more: %s. To deploy it anyway: instar policy except %s %s -for 24h -reason TEXT",
+		return fmt.Sprintf(
+			"revision %d must not start any more: %s. To deploy it anyway: instar policy except %s %s -for 24h -reason TEXT",
 			current.To, verdict.Sentence(), verdict.Policy, current.Service)
 	}
 }

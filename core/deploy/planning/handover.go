@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// readHandover returns what other services do with the addresses of a service. It is nil while the agents of some members would ignore
-// core.Route.PlaneID. Other services are read only while a route of this one comes or goes.
+// readHandover returns what other services do with the addresses of a service. It is nil while the agents of some
+// members would ignore core.Route.PlaneID. Other services are read only while a route of this one comes or goes.
 func readHandover(r state.Reader, v *rollout.View) *rollout.Handover {
 	if !state.HasLevel(r, core.LevelGuards) {
 		return nil
@@ -38,7 +38,8 @@ func readHandover(r state.Reader, v *rollout.View) *rollout.Handover {
 	return h
 }
 
-// missingRoutes returns the declared routes of a view that are not stored with their address, or lack their preview route.
+// missingRoutes returns the declared routes of a view that are not stored with their address, or lack their preview
+// route.
 func missingRoutes(v *rollout.View) (missing []*core.RouteSpec) {
 	stored := make(map[string]*core.Route, len(v.Routes))
 	for i := range v.Routes {
@@ -50,7 +51,8 @@ func missingRoutes(v *rollout.View) (missing []*core.RouteSpec) {
 		for i := range s.Routes {
 			route := &s.Routes[i]
 			has := stored[route.Name]
-			if has == nil || !has.Spec.HasAddressOf(route) || v.PreviewHost != "" && stored[core.PreviewRouteName(route.Name)] == nil {
+			if has == nil || !has.Spec.HasAddressOf(route) ||
+				v.PreviewHost != "" && stored[core.PreviewRouteName(route.Name)] == nil {
 				missing = append(missing, route)
 			}
 		}
@@ -100,7 +102,8 @@ func isReleased(r state.Reader, route *core.Route) bool {
 	return isLeaving || rollout.HasFailedServing(&newest) || !declaresAddress(r, &svc, svc.Revision, &route.Spec)
 }
 
-// AwaitsHeir reports whether one of the candidates takes over an address of a service, and has not baked yet or has failed.
+// AwaitsHeir reports whether one of the candidates takes over an address of a service, and has not baked yet or has
+// failed.
 func AwaitsHeir(r state.Reader, service string, candidates []string) bool {
 	svc, _ := state.Services.Get(r, service)
 	active, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))

@@ -8,9 +8,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// NextToInterrupt returns the instances that a drain with core.Drain.Interrupt must stop now. They cannot leave the node. They stop
-// after everything else has left, because replacements on other nodes may need them to start. Callers stop before the services
-// that they call.
+// NextToInterrupt returns the instances that a drain with core.Drain.Interrupt must stop now. They cannot leave the
+// node. They stop after everything else has left, because replacements on other nodes may need them to start. Callers
+// stop before the services that they call.
 func NextToInterrupt(r state.Reader, node string) []core.Instance {
 	pinned, shared := Pinned(r, node), state.SharedTargets(r)
 	calls := state.Calls{}

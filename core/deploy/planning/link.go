@@ -33,7 +33,8 @@ func Callers(r state.Reader, service string) (callers []string) {
 	return callers
 }
 
-// awaited returns what a service waits for before its first instances start: for each service that it depends on and that does not serve yet, why.
+// awaited returns what a service waits for before its first instances start: for each service that it depends on and
+// that does not serve yet, why.
 func awaited(r state.Reader, v *rollout.View) (waits []string) {
 	if v.Service.Active != 0 || v.Rollout == nil || v.Specs[v.Rollout.To] == nil {
 		return nil
@@ -46,8 +47,9 @@ func awaited(r state.Reader, v *rollout.View) (waits []string) {
 	return waits
 }
 
-// awaitedAfter returns what a service waits for in the transaction of a change; v has the change. The same transaction may still change the
-// services on which it depends. So a first rollout starts nothing there, neither instances nor tasks, and leaves that to the leader.
+// awaitedAfter returns what a service waits for in the transaction of a change; v has the change. The same transaction
+// may still change the services on which it depends. So a first rollout starts nothing there, neither instances nor
+// tasks, and leaves that to the leader.
 func awaitedAfter(v *rollout.View, change *rollout.Change) []string {
 	if r := change.Begun; r != nil && r.From == 0 && v.Specs[r.To] != nil {
 		return v.Specs[r.To].DependsOn
@@ -55,8 +57,8 @@ func awaitedAfter(v *rollout.View, change *rollout.Change) []string {
 	return v.Awaits
 }
 
-// notServing says why a service does not serve; empty if it does. If it switches together with the waiting service, it cannot get traffic
-// before that one runs. Then a healthy instance of its new revision is enough.
+// notServing says why a service does not serve; empty if it does. If it switches together with the waiting service, it
+// cannot get traffic before that one runs. Then a healthy instance of its new revision is enough.
 func notServing(r state.Reader, name string, together *core.EnvironmentRollout) string {
 	svc, there := state.Services.Get(r, name)
 	revision := svc.Active
@@ -73,7 +75,8 @@ func notServing(r state.Reader, name string, together *core.EnvironmentRollout) 
 		return "" // it starts with the first request, or an operator has stopped it
 	}
 	for id, inst := range state.Instances.By(r, state.ByService, name) {
-		if status, _ := state.InstanceStatuses.Get(r, id); inst.Revision == revision && inst.Desired == core.DesiredRun && status.Healthy {
+		if status, _ := state.InstanceStatuses.Get(r, id); inst.Revision == revision &&
+			inst.Desired == core.DesiredRun && status.Healthy {
 			return ""
 		}
 	}
@@ -96,7 +99,8 @@ func Calls(r state.Reader, caller, service string) bool {
 		return slices.ContainsFunc(rev.Spec.Calls, func(c core.Call) bool { return c.Service == service })
 	}
 	newest, _ := state.Rollouts.Get(r, core.RolloutID(caller, svc.Rollouts))
-	if calls(svc.Active) || calls(svc.Revision) || calls(svc.Previous) || !newest.Phase.Over() && (calls(newest.From) || calls(newest.To)) {
+	if calls(svc.Active) || calls(svc.Revision) || calls(svc.Previous) ||
+		!newest.Phase.Over() && (calls(newest.From) || calls(newest.To)) {
 		return true
 	}
 	for _, inst := range state.Instances.By(r, state.ByService, caller) { // some may still drain
@@ -107,8 +111,8 @@ func Calls(r state.Reader, caller, service string) bool {
 	return false
 }
 
-// PutLinks writes the missing links to the services that a service calls, and returns the names of those services. Their planners then keep
-// the links.
+// PutLinks writes the missing links to the services that a service calls, and returns the names of those services.
+// Their planners then keep the links.
 func PutLinks(tx *state.Tx, view *rollout.View) (called []string) {
 	if view.Service.Deleting {
 		return nil
@@ -128,7 +132,8 @@ func PutLinks(tx *state.Tx, view *rollout.View) (called []string) {
 	return called
 }
 
-// putLink adds a caller to the link of a call, makes the link if there is none, and reports whether that changed anything.
+// putLink adds a caller to the link of a call, makes the link if there is none, and reports whether that changed
+// anything.
 func putLink(tx *state.Tx, caller string, call core.Call) bool {
 	name, service := call.Link(), call.Service
 	route, there := state.Routes.Get(tx, name)

@@ -8,7 +8,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// pinsOf returns the revisions of a service that instances of other services call, or soon may, each with its link. It adds their specs to the view.
+// pinsOf returns the revisions of a service that instances of other services call, or soon may, each with its link. It
+// adds their specs to the view.
 func pinsOf(r state.Reader, v *rollout.View) (pins map[int]*core.Link) {
 	for i := range v.Routes {
 		link := v.Routes[i].Spec.Link
@@ -43,7 +44,8 @@ func (h *holder) callers(call core.Call) (callers []string) {
 		used, own := revisionsInUse(h.r, caller)
 		for _, revision := range used {
 			rev, _ := state.Revisions.Get(h.r, core.RevisionID(caller, revision))
-			if rev.Spec.Pin(call.Service) == call.Revision && (slices.Contains(own, revision) || h.isHeld(core.Call{Service: caller, Revision: revision})) {
+			if rev.Spec.Pin(call.Service) == call.Revision &&
+				(slices.Contains(own, revision) || h.isHeld(core.Call{Service: caller, Revision: revision})) {
 				callers = append(callers, caller)
 				break
 			}
@@ -61,8 +63,8 @@ func (h *holder) isHeld(call core.Call) bool {
 	return len(h.callers(call)) > 0
 }
 
-// revisionsInUse returns the revisions of a service that have instances or will have some. own are those that are in use for the service itself or
-// drain, and not only because others call them.
+// revisionsInUse returns the revisions of a service that have instances or will have some. own are those that are in
+// use for the service itself or drain, and not only because others call them.
 func revisionsInUse(r state.Reader, service string) (used, own []int) {
 	svc, exists := state.Services.Get(r, service)
 	if !exists {

@@ -13,8 +13,8 @@ func RemoveRoute(tx *state.Tx, name string) {
 	state.Routes.Delete(tx, name)
 }
 
-// removeService deletes the remaining objects of a service. It deletes the service itself last: while the service exists,
-// the planner requests the removal again.
+// removeService deletes the remaining objects of a service. It deletes the service itself last: while the service
+// exists, the planner requests the removal again.
 func (w *Writer) removeService(tx *state.Tx, name string) {
 	if !w.detachData(tx, name) {
 		return

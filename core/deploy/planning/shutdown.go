@@ -29,8 +29,8 @@ func ShuttingDown(r state.Reader) string {
 	return ""
 }
 
-// AwaitsShutdown says which shutdown is the reason if instances of a spec find no place: one that is in progress, or that
-// of the only node which can run them. Empty: none.
+// AwaitsShutdown says which shutdown is the reason if instances of a spec find no place: one that is in progress, or
+// that of the only node which can run them. Empty: none.
 func AwaitsShutdown(r state.Reader, service string, spec *core.Spec) string {
 	if node := ShuttingDown(r); node != "" {
 		return "node " + node + " shuts down"
@@ -70,7 +70,9 @@ func readShutdown(r state.Reader, v *rollout.View) (shutdown, lacks string) {
 	spec := v.Specs[v.Rollout.To]
 	if v.Rollout.Suspended != "" {
 		needs := state.Needs(spec)
-		if i := slices.IndexFunc(needs, func(name string) bool { return name != v.Service.Name && state.IsAbsent(r, name, nil) }); i >= 0 {
+		if i := slices.IndexFunc(needs, func(name string) bool {
+			return name != v.Service.Name && state.IsAbsent(r, name, nil)
+		}); i >= 0 {
 			lacks = needs[i]
 		}
 	}

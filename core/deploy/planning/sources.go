@@ -29,14 +29,15 @@ func SourceUsers(r state.Reader) (users []SourceUser) {
 	return users
 }
 
-// ShareFiles reports whether the volumes of two different services may have files in common. The same path on two nodes is not
-// the same directory.
+// ShareFiles reports whether the volumes of two different services may have files in common. The same path on two nodes
+// is not the same directory.
 func ShareFiles(r state.Reader, a, b *SourceUser) bool {
 	if a.Service == b.Service || !core.SourcesOverlap(a.Volume.Source, b.Volume.Source) {
 		return false
 	}
 	first, second := possibleNodes(r, a), possibleNodes(r, b)
-	return len(first) == 0 || len(second) == 0 || slices.ContainsFunc(first, func(node string) bool { return slices.Contains(second, node) })
+	return len(first) == 0 || len(second) == 0 ||
+		slices.ContainsFunc(first, func(node string) bool { return slices.Contains(second, node) })
 }
 
 // possibleNodes returns the nodes on which a volume is or may be used; none: they are not known.
@@ -49,7 +50,9 @@ func possibleNodes(r state.Reader, u *SourceUser) (nodes []string) {
 	if vol, _ := state.Volumes.Get(r, u.ID()); vol.Exists() && u.Volume.StaysOnNode() {
 		return []string{vol.Node}
 	}
-	request := place.Request{Count: 1, Driver: u.Spec.Compute.Driver, Target: u.Spec.Compute.Target, Constraints: u.Spec.Constraints}
+	request := place.Request{
+		Count: 1, Driver: u.Spec.Compute.Driver, Target: u.Spec.Compute.Target, Constraints: u.Spec.Constraints,
+	}
 	for _, target := range ComputeTargets(r) {
 		target.Healthy, target.Closed = true, "" // it may take instances later
 		if places, _ := place.NewLedger().Place(request, []place.Target{target}); len(places) > 0 {

@@ -30,7 +30,8 @@ func Quorum(r state.Reader, node string) (why string, never bool) {
 	if m, _ := state.Members.Get(r, node); m.Role != core.RoleVoter || others >= need {
 		return "", false
 	}
-	return fmt.Sprintf("without node %s only %d of %d voters would answer, and the cluster needs %d", node, others, voters, need), voters-1 < need
+	return fmt.Sprintf("without node %s only %d of %d voters would answer, and the cluster needs %d",
+		node, others, voters, need), voters-1 < need
 }
 
 // Pinned returns the services whose instances cannot leave a node, each with the reason.
@@ -43,12 +44,14 @@ func Pinned(r state.Reader, node string) map[string]string {
 		}
 		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
 		svc, _ := state.Services.Get(r, inst.Service)
-		if inst.Revision == svc.Active && !shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] && !fitsElsewhere(&revision.Spec, targets, node) {
+		if inst.Revision == svc.Active && !shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] &&
+			!fitsElsewhere(&revision.Spec, targets, node) {
 			out[inst.Service] = "no other node matches its compute target and constraints"
 		}
 		for i := range revision.Spec.Volumes {
 			declared := &revision.Spec.Volumes[i]
-			if vol, there := state.Volumes.Get(r, core.VolumeID(inst.Service, declared.Name)); there && vol.Exists() && vol.Node == node && declared.StaysOnNode() {
+			if vol, there := state.Volumes.Get(r, core.VolumeID(inst.Service, declared.Name)); there && vol.Exists() &&
+				vol.Node == node && declared.StaysOnNode() {
 				out[inst.Service] = "its volume " + vol.ID() + " is there"
 			}
 		}
@@ -59,7 +62,9 @@ func Pinned(r state.Reader, node string) map[string]string {
 // fitsElsewhere reports whether a target of another node can take instances of a spec, when it has free resources.
 func fitsElsewhere(spec *core.Spec, targets []place.Target, node string) bool {
 	others := slices.DeleteFunc(slices.Clone(targets), func(t place.Target) bool { return t.Node == node })
-	request := place.Request{Count: 1, Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints}
+	request := place.Request{
+		Count: 1, Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints,
+	}
 	places, _ := place.NewLedger().Place(request, others)
 	return len(places) > 0
 }

@@ -9,16 +9,20 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// View reads the input of the planner for a service; false if the service does not exist. seq is the sequence number of r.
+// View reads the input of the planner for a service; false if the service does not exist. seq is the sequence number of
+// r.
 func View(r state.Reader, name string, seq uint64) (rollout.View, bool) {
 	return ViewWith(r, name, seq, func(expected int) []rollout.Instance { return Instances(r, name, expected) })
 }
 
 // ViewWith is View with another function that reads the instances. Its argument is the expected number of instances.
-func ViewWith(r state.Reader, name string, seq uint64, instances func(expected int) []rollout.Instance) (rollout.View, bool) {
+func ViewWith(
+	r state.Reader, name string, seq uint64, instances func(expected int) []rollout.Instance,
+) (rollout.View, bool) {
 	v := rollout.View{Seq: seq, Specs: map[int]*core.Spec{}}
 	var ok bool
-	if v.Service, ok = state.Services.Get(r, name); !ok {
+	v.Service, ok = state.Services.Get(r, name)
+	if !ok {
 		return v, false
 	}
 	if n := v.Service.Rollouts; n > 0 {
@@ -89,10 +93,11 @@ func AddSpec(r state.Reader, v *rollout.View, revision int) {
 	}
 }
 
-// readRestoreLimits returns the limits for a service's routes after a restore: new generations are above floor, and until
-// hold the service's routes stay as they are while too few instances are healthy.
+// readRestoreLimits returns the limits for a service's routes after a restore: new generations are above floor, and
+// until hold the service's routes stay as they are while too few instances are healthy.
 func readRestoreLimits(r state.Reader, v *rollout.View) (floor uint64, hold time.Time) {
-	if floor = state.RouteFloor(r); floor == 0 {
+	floor = state.RouteFloor(r)
+	if floor == 0 {
 		return 0, time.Time{}
 	}
 	under := state.CurrentRecovery(r)

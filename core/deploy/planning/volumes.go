@@ -30,8 +30,8 @@ func NeedsVolumes(r state.Reader, service string, spec *core.Spec) bool {
 	return false
 }
 
-// PutVolumes writes the volumes of a service together with a new instance. New volumes get the instance's node. Existing
-// volumes are written unchanged, which causes a conflict with a concurrent transaction that removes one.
+// PutVolumes writes the volumes of a service together with a new instance. New volumes get the instance's node.
+// Existing volumes are written unchanged, which causes a conflict with a concurrent transaction that removes one.
 func PutVolumes(tx *state.Tx, service, node string, spec *core.Spec, now time.Time) {
 	for i := range spec.Volumes {
 		declared := &spec.Volumes[i]
@@ -76,8 +76,9 @@ func readData(r state.Reader, v *rollout.View) (data rollout.Data) {
 	return data
 }
 
-// detachData removes the numbers of rollouts and revisions from the snapshots and the restore of a deleted service. They outlive it, and a new
-// service with its name counts from 1 again. It returns false if the transaction is full before that is done.
+// detachData removes the numbers of rollouts and revisions from the snapshots and the restore of a deleted service.
+// They outlive it, and a new service with its name counts from 1 again. It returns false if the transaction is full
+// before that is done.
 func (w *Writer) detachData(tx *state.Tx, service string) bool {
 	for id, s := range state.VolumeSnapshots.By(tx, state.ByService, service) {
 		if s.Rollout == "" && s.Revision == 0 {

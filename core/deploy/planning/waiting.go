@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Waiting returns what a service waits for; empty if it waits for nothing. It plans the next step without writing it, so
-// it works on any node.
+// Waiting returns what a service waits for; empty if it waits for nothing. It plans the next step without writing it,
+// so it works on any node.
 func Waiting(view *state.View, service string, now time.Time) string {
 	v, ok := View(view, service, view.Seq())
 	if !ok {
@@ -22,7 +22,8 @@ func Waiting(view *state.View, service string, now time.Time) string {
 		if spec == nil {
 			continue
 		}
-		if _, why := derivedLedger.Of(view).Place(Request(view, service, c.Revision, c.Count, spec, c.After...), ComputeTargets(view)); why != "" {
+		if _, why := derivedLedger.Of(view).Place(Request(view, service, c.Revision, c.Count, spec, c.After...),
+			ComputeTargets(view)); why != "" {
 			return why
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// MaxBytes is the size of a transaction above which the rest of a decision is written in another one. The parts that must be
-// in the first transaction (service, rollout, routes) may exceed it, up to core.MaxTxnBytes.
+// MaxBytes is the size of a transaction above which the rest of a decision is written in another one. The parts that
+// must be in the first transaction (service, rollout, routes) may exceed it, up to core.MaxTxnBytes.
 const MaxBytes = core.MaxTxnBytes - 1<<20
 
 // Writes returns the kinds that a Writer writes or deletes, and more. A loop that uses a Writer declares them.
@@ -28,8 +28,8 @@ func Writes(more ...core.Kind) []core.Kind {
 type Writer struct {
 	Now    time.Time
 	Budget int // size at which the transaction is full, bytes
-	// Create writes new instances, as far as nodes have room and the budget allows, and returns how many. nil: no instances
-	// are created.
+	// Create writes new instances, as far as nodes have room and the budget allows, and returns how many. nil: no
+	// instances are created.
 	Create func(tx *state.Tx, view *rollout.View, c rollout.Create) int
 
 	More bool // part of the decision did not fit
@@ -94,8 +94,8 @@ func (w *Writer) Write(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
 	}
 }
 
-// putUnchangedService writes the service unchanged if the transaction creates, starts or ends instances. Of two concurrent
-// transactions that do so, only one is then committed.
+// putUnchangedService writes the service unchanged if the transaction creates, starts or ends instances. Of two
+// concurrent transactions that do so, only one is then committed.
 func (w *Writer) putUnchangedService(tx *state.Tx, view *rollout.View, d *rollout.Decision) {
 	if !d.RemoveService && (w.made > 0 || changesInstances(view, d)) {
 		state.Services.Put(tx, view.Service.Name, view.Service)
@@ -120,8 +120,8 @@ func changesInstances(view *rollout.View, d *rollout.Decision) bool {
 	return false
 }
 
-// Advance writes an operator's change and the planner's decision about it, except new instances: the leader creates those.
-// It returns the id of the rollout that the change begins or ends.
+// Advance writes an operator's change and the planner's decision about it, except new instances: the leader creates
+// those. It returns the id of the rollout that the change begins or ends.
 func (w *Writer) Advance(tx *state.Tx, view rollout.View, change rollout.Change) []string {
 	w.writeChange(tx, &view, &change)
 	view = view.With(change)

@@ -13,7 +13,8 @@ import (
 // keepRollouts is how many rollouts of a service stay as objects. The log keeps all of them.
 const keepRollouts = 50
 
-// collect deletes old rollouts of a service, and the checks and verdicts of ended ones. It reports whether there were any.
+// collect deletes old rollouts of a service, and the checks and verdicts of ended ones. It reports whether there were
+// any.
 func collect(tx *state.Tx, view *rollout.View) bool {
 	name, found := view.Service.Name, false
 	for id, r := range state.Rollouts.By(tx, state.ByService, name) {
@@ -52,16 +53,19 @@ func (s sweeper) Round(ctx context.Context, _ loop.Due) (time.Duration, error) {
 		for id := range orphans(tx, state.InstanceStatuses, func(s core.InstanceStatus) bool {
 			return state.Instances.Seq(tx, s.ID) == 0
 		}) {
-			if n++; n > maxSweep {
+			n++
+			if n > maxSweep {
 				return nil
 			}
 			state.InstanceStatuses.Delete(tx, id)
 		}
 		for id := range orphans(tx, state.RouteStatuses, func(s core.RouteStatus) bool {
 			lease, shared := state.Leases.Get(tx, core.LeaseID(core.DriverTraffic, s.Driver, s.Target))
-			return state.Routes.Seq(tx, s.Route) == 0 || state.IsRemoved(tx, s.Node) || (shared && lease.Node != "" && lease.Node != s.Node)
+			return state.Routes.Seq(tx, s.Route) == 0 || state.IsRemoved(tx, s.Node) ||
+				(shared && lease.Node != "" && lease.Node != s.Node)
 		}) {
-			if n++; n > maxSweep {
+			n++
+			if n > maxSweep {
 				return nil
 			}
 			state.RouteStatuses.Delete(tx, id)

@@ -46,7 +46,9 @@ func (p *places) update(view *state.View, id string) {
 }
 
 // take finds places, and claims them for new ids.
-func (p *places) take(req place.Request, targets []place.Target, newID func() string) (ids []string, keys []place.Key, why string) {
+func (p *places) take(
+	req place.Request, targets []place.Target, newID func() string,
+) (ids []string, keys []place.Key, why string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	keys, why = p.ledger.Place(req, targets)
@@ -71,7 +73,8 @@ func (p *places) keep(ids []string) {
 	}
 }
 
-// release removes the claims of instances that were not committed. If one was committed after all, update adds it again.
+// release removes the claims of instances that were not committed. If one was committed after all, update adds it
+// again.
 func (p *places) release(ids []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

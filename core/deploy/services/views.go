@@ -108,7 +108,8 @@ func (k *cached) update(r state.Reader, service string, changed []string) {
 	var fresh []rollout.Instance
 	gone := map[string]struct{}{}
 	for _, id := range changed {
-		i, found := slices.BinarySearchFunc(k.instances, id, func(inst rollout.Instance, id string) int { return cmp.Compare(inst.ID, id) })
+		i, found := slices.BinarySearchFunc(k.instances, id,
+			func(inst rollout.Instance, id string) int { return cmp.Compare(inst.ID, id) })
 		inst, exists := planning.Instance(r, service, id)
 		switch {
 		case exists && found:

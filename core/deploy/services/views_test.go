@@ -54,7 +54,9 @@ func scramble(ctx context.Context, st *state.State, random *rand.Rand) error {
 			case random.IntN(2) == 0:
 				state.Instances.Put(tx, id, core.Instance{Format: core.Format, ID: id, Service: service, Revision: random.IntN(9)})
 			default:
-				state.InstanceStatuses.Put(tx, id, core.InstanceStatus{Format: core.Format, ID: id, Service: service, Phase: core.InstanceRunning, Healthy: random.IntN(2) == 0})
+				state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
+					Format: core.Format, ID: id, Service: service, Phase: core.InstanceRunning, Healthy: random.IntN(2) == 0,
+				})
 			}
 		}
 		return nil
@@ -62,8 +64,8 @@ func scramble(ctx context.Context, st *state.State, random *rand.Rand) error {
 	return err
 }
 
-// The controller's incremental view is the same as a view from reading everything, for every snapshot, also for one that
-// is older than the known changes.
+// The controller's incremental view is the same as a view from reading everything, for every snapshot, also for one
+// that is older than the known changes.
 func TestIncrementalViewIsTheWholeView(t *testing.T) {
 	st := following(t)
 	incremental, whole, refresh := services.Views(st)

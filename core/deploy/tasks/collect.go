@@ -61,7 +61,8 @@ func (s *step) hasOutput(inst *core.Instance) bool {
 	status, _ := state.InstanceStatuses.Get(s.tx, inst.ID)
 	node, _ := state.NodeStatuses.Get(s.tx, inst.Node)
 	away := node.State == core.NodeUnreachable || node.State == core.NodeDown
-	return status.Exit != nil && status.Phase != core.InstanceGone && inst.Desired != core.DesiredDestroy && (away || state.WhyClosed(s.tx, inst.Node) == "")
+	return status.Exit != nil && status.Phase != core.InstanceGone && inst.Desired != core.DesiredDestroy &&
+		(away || state.WhyClosed(s.tx, inst.Node) == "")
 }
 
 // isAwaited reports whether a rollout still needs a run.

@@ -37,11 +37,13 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 		}
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		if !ok || svc.Deleting {
-			return core.Errorf(core.CodeConflict, "service %q has no serving revision", service).WithObject(core.KindService, service)
+			return core.Errorf(core.CodeConflict, "service %q has no serving revision", service).
+				WithObject(core.KindService, service)
 		}
 		i := slices.IndexFunc(rev.Spec.Tasks, func(t core.TaskSpec) bool { return t.Name == task })
 		if i < 0 {
-			return core.Errorf(core.CodeNotFound, "the serving revision %d of service %q has no task %q", rev.Number, service, task).
+			return core.Errorf(core.CodeNotFound, "the serving revision %d of service %q has no task %q",
+				rev.Number, service, task).
 				WithObject(core.KindTask, core.TaskID(service, task)).WithHint("`instar task list %s` lists them", service)
 		}
 		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, task); err != nil {
@@ -49,8 +51,10 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 		}
 		for _, other := range state.TaskRuns.By(tx, state.ByService, service) {
 			if other.Task == task && !other.State.Over() {
-				return core.Errorf(core.CodeConflict, "task %q of service %q runs already: %s", task, service, other.Run).WithObject(core.KindTaskRun, other.ID()).
-					WithHint("follow it with `instar task logs -f %s %s`, or end it with `instar task cancel %s %s`", service, task, service, task)
+				return core.Errorf(core.CodeConflict, "task %q of service %q runs already: %s",
+					task, service, other.Run).WithObject(core.KindTaskRun, other.ID()).
+					WithHint("follow it with `instar task logs -f %s %s`, or end it with `instar task cancel %s %s`",
+						service, task, service, task)
 			}
 		}
 		run = core.TaskRun{
@@ -81,13 +85,16 @@ func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task
 		r, ok := state.TaskRuns.Get(tx, id)
 		switch {
 		case !ok && run == "":
-			return core.Errorf(core.CodeConflict, "task %q of service %q is not running", task, service).WithObject(core.KindTask, core.TaskID(service, task)).
+			return core.Errorf(core.CodeConflict, "task %q of service %q is not running", task, service).
+				WithObject(core.KindTask, core.TaskID(service, task)).
 				WithHint("`instar task history %s %s` lists its runs", service, task)
 		case !ok:
-			return core.Errorf(core.CodeNotFound, "task %q of service %q has no run %q", task, service, run).WithObject(core.KindTaskRun, core.TaskRunID(service, task, run)).
+			return core.Errorf(core.CodeNotFound, "task %q of service %q has no run %q", task, service, run).
+				WithObject(core.KindTaskRun, core.TaskRunID(service, task, run)).
 				WithHint("`instar task history %s %s` lists its runs", service, task)
 		case r.State.Over():
-			return core.Errorf(core.CodeConflict, "run %s of task %q has already ended: %s", r.Run, task, r.State).WithObject(core.KindTaskRun, id)
+			return core.Errorf(core.CodeConflict, "run %s of task %q has already ended: %s", r.Run, task, r.State).
+				WithObject(core.KindTaskRun, id)
 		case r.Cancel != "":
 			return nil
 		}
@@ -107,8 +114,11 @@ func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task
 // maxSession is the maximum duration of a session.
 const maxSession = 24 * time.Hour
 
-// OpenSession creates an instance of the active revision for an interactive session with a command, and returns its run.
-func (c *Commands) OpenSession(ctx context.Context, meta core.Meta, service string, command []string) (core.TaskRun, error) {
+// OpenSession creates an instance of the active revision for an interactive session with a command, and returns its
+// run.
+func (c *Commands) OpenSession(
+	ctx context.Context, meta core.Meta, service string, command []string,
+) (core.TaskRun, error) {
 	name := planning.RandomText()
 	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		svc, ok := state.Services.Get(tx, service)
@@ -118,18 +128,22 @@ func (c *Commands) OpenSession(ctx context.Context, meta core.Meta, service stri
 		rev, ok := state.Revisions.Get(tx, core.RevisionID(service, svc.Active))
 		switch {
 		case !ok || svc.Deleting:
-			return core.Errorf(core.CodeConflict, "service %q has no serving revision", service).WithObject(core.KindService, service)
+			return core.Errorf(core.CodeConflict, "service %q has no serving revision", service).
+				WithObject(core.KindService, service)
 		case len(command) == 0 || command[0] == "":
 			return core.Errorf(core.CodeInvalid, "a session needs a command").WithHint("instar run %s -- sh", service)
-		case !deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapTerminal) || !deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapCommand):
-			return core.Errorf(core.CodeUnsupported, "the compute driver %s of service %q does not support terminals", rev.Spec.Compute.Driver, service).
+		case !deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapTerminal) ||
+			!deploy.DriverCan(tx, rev.Spec.Compute.Driver, sdk.CapCommand):
+			return core.Errorf(core.CodeUnsupported, "the compute driver %s of service %q does not support terminals",
+				rev.Spec.Compute.Driver, service).
 				WithObject(core.KindService, service)
 		}
 		if err := deploy.CheckTaskOfCopy(tx, service, &rev.Spec, core.SessionTask); err != nil {
 			return err
 		}
 		run := core.TaskRun{
-			Format: core.Format, Service: service, Task: core.SessionTask, Run: name, Revision: rev.Number, By: meta.Principal, Terminal: true,
+			Format: core.Format, Service: service, Task: core.SessionTask, Run: name, Revision: rev.Number,
+			By: meta.Principal, Terminal: true,
 			Command: command, Timeout: core.Duration(maxSession), State: core.TaskWaiting, Created: c.Now().UTC().Round(0),
 		}
 		state.TaskRuns.Put(tx, run.ID(), run)
@@ -141,7 +155,8 @@ func (c *Commands) OpenSession(ctx context.Context, meta core.Meta, service stri
 	return state.TaskRuns.Find(c.State.View(), core.TaskRunID(service, core.SessionTask, name))
 }
 
-// PauseTask stops the schedule of a task until ResumeTask. It cancels scheduled runs that have not begun; one that has begun continues.
+// PauseTask stops the schedule of a task until ResumeTask. It cancels scheduled runs that have not begun; one that has
+// begun continues.
 func (c *Commands) PauseTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
 	return c.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused != nil {
@@ -165,7 +180,8 @@ func (c *Commands) PauseTask(ctx context.Context, meta core.Meta, service, task 
 	})
 }
 
-// ResumeTask continues the schedule of a paused task with its next time. The runs of the pause are neither made up nor counted as missed.
+// ResumeTask continues the schedule of a paused task with its next time. The runs of the pause are neither made up nor
+// counted as missed.
 func (c *Commands) ResumeTask(ctx context.Context, meta core.Meta, service, task string) (core.Task, error) {
 	return c.updateTask(ctx, meta, service, task, func(tx *state.Tx, t *core.Task) error {
 		if t.Paused == nil {
@@ -199,7 +215,8 @@ func (c *Commands) updateTask(
 func checkScheduled(r state.Reader, service, task string) error {
 	svc, _ := state.Services.Get(r, service)
 	id := core.TaskID(service, task)
-	refusal := core.Errorf(core.CodeNotFound, "service %q has no task %q", service, task).WithHint("`instar task list %s` lists them", service)
+	refusal := core.Errorf(core.CodeNotFound, "service %q has no task %q", service, task).
+		WithHint("`instar task list %s` lists them", service)
 	for _, number := range []int{svc.Active, svc.Revision} {
 		rev, _ := state.Revisions.Get(r, core.RevisionID(service, number))
 		switch i := slices.IndexFunc(rev.Spec.Tasks, func(t core.TaskSpec) bool { return t.Name == task }); {
@@ -207,7 +224,8 @@ func checkScheduled(r state.Reader, service, task string) error {
 		case rev.Spec.Tasks[i].Schedule != "":
 			return nil
 		default:
-			refusal = core.Errorf(core.CodeInvalid, "task %q of service %q has no schedule: it runs %s", task, service, rev.Spec.Tasks[i].Text()).
+			refusal = core.Errorf(core.CodeInvalid, "task %q of service %q has no schedule: it runs %s",
+				task, service, rev.Spec.Tasks[i].Text()).
 				WithHint("only schedules can be paused; to end a run: instar task cancel %s %s", service, task)
 		}
 	}

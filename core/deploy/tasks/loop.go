@@ -141,13 +141,14 @@ func (c *controller) sweep(ctx context.Context) error {
 	if len(stray(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.VerbTaskCollect.By(loop.Principal, "their runs do not exist"), func(tx *state.Tx) error {
-		s := &step{tx: tx, now: c.Now().UTC().Round(0)}
-		for _, id := range stray(tx) {
-			s.dispose(id)
-		}
-		return nil
-	})
+	_, err := c.State.Update(ctx, core.VerbTaskCollect.By(loop.Principal, "their runs do not exist"),
+		func(tx *state.Tx) error {
+			s := &step{tx: tx, now: c.Now().UTC().Round(0)}
+			for _, id := range stray(tx) {
+				s.dispose(id)
+			}
+			return nil
+		})
 	return err
 }
 
@@ -260,7 +261,8 @@ func (s *step) setDesired(inst *core.Instance, desired core.Desired, reason stri
 		return
 	}
 	next := *inst
-	if next.Desired, next.Reason = desired, reason; next.Drain.IsZero() {
+	next.Desired, next.Reason = desired, reason
+	if next.Drain.IsZero() {
 		next.Drain = s.now
 	}
 	state.Instances.Put(s.tx, next.ID, next)

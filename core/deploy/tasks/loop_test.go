@@ -20,7 +20,8 @@ import (
 
 var by = core.Meta{Principal: "local:ann", Verb: "test", Reason: "test"}
 
-// cluster is a state with the service jobs, whose active revision has tasks, and the loop over it. The test is the agent.
+// cluster is a state with the service jobs, whose active revision has tasks, and the loop over it. The test is the
+// agent.
 type cluster struct {
 	t     *testing.T
 	state *state.State
@@ -45,7 +46,10 @@ func newCluster(t *testing.T, declared ...core.TaskSpec) *cluster {
 		}
 	}
 	c.put(func(tx *state.Tx) {
-		state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1", Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}}})
+		state.Nodes.Put(tx, "n1", core.Node{
+			Format: 1, Name: "n1",
+			Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}},
+		})
 		spec := core.Spec{Compute: core.Compute{Driver: "process"}, Tasks: declared}
 		state.Revisions.Put(tx, "jobs/1", core.Revision{Format: 1, Service: "jobs", Number: 1, Spec: spec})
 		state.Services.Put(tx, "jobs", core.Service{Format: 1, Name: "jobs", Revision: 1, Active: 1, Revisions: 1})
@@ -143,7 +147,8 @@ func TestRunOnRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, core.TaskSpec{Name: "migrate", Command: []string{"./migrate"}})
 		run := c.run("migrate")
-		if a := run.Attempt(); run.State != core.TaskRunning || a == nil || a.Node != "n1" || !core.IsTaskInstance("jobs", a.Instance) {
+		if a := run.Attempt(); run.State != core.TaskRunning || a == nil || a.Node != "n1" ||
+			!core.IsTaskInstance("jobs", a.Instance) {
 			t.Fatalf("run: %+v", run)
 		}
 		if _, err := c.ops.RunTask(t.Context(), by, "jobs", "migrate"); core.CodeOf(err) != core.CodeConflict {
@@ -155,7 +160,9 @@ func TestRunOnRequest(t *testing.T) {
 		run = c.reports(run, begun)
 		c.stop() // the leader stops, and the next one finds the run unchanged
 		c.lead()
-		if run = c.exits(run, 0); run.State != core.TaskSucceeded || len(run.Attempts) != 1 || *run.Result().Code != 0 || run.Result().Logs[0] != "bye" {
+		run = c.exits(run, 0)
+		if run.State != core.TaskSucceeded || len(run.Attempts) != 1 || *run.Result().Code != 0 ||
+			run.Result().Logs[0] != "bye" {
 			t.Errorf("ended: %+v", run)
 		}
 		if c.desired(run) != core.DesiredDrain {
@@ -198,26 +205,33 @@ func TestRunOnRequest(t *testing.T) {
 // starts when the previous instance is gone.
 func TestInterruptedRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, core.TaskSpec{Name: "once", Command: []string{"x"}}, core.TaskSpec{Name: "often", Command: []string{"x"}, Retries: 1})
+		c := newCluster(t, core.TaskSpec{Name: "once", Command: []string{"x"}}, core.TaskSpec{
+			Name: "often", Command: []string{"x"}, Retries: 1,
+		})
 		lost := func(s *core.InstanceStatus) {
 			s.Phase, s.Failure = core.InstanceLost, &core.Failure{Message: "the driver no longer knows the instance"}
 		}
 		once := c.reports(c.run("once"), lost)
 		c.wait(time.Hour)
-		if once = c.again(once); once.State != core.TaskInterrupted || len(once.Attempts) != 1 || !strings.Contains(once.Result().Message, "it is unknown whether") {
+		once = c.again(once)
+		if once.State != core.TaskInterrupted || len(once.Attempts) != 1 ||
+			!strings.Contains(once.Result().Message, "it is unknown whether") {
 			t.Errorf("without retries: %+v", once)
 		}
 		often := c.reports(c.run("often"), lost)
 		c.wait(time.Hour)
-		if often = c.again(often); len(often.Attempts) != 1 || c.desired(often) != core.DesiredDestroy {
+		often = c.again(often)
+		if len(often.Attempts) != 1 || c.desired(often) != core.DesiredDestroy {
 			t.Fatalf("something may be left of the first attempt, and there is: %+v", often)
 		}
 		often = c.reports(often, gone)
 		c.wait(2 * time.Second)
-		if often = c.again(often); len(often.Attempts) != 2 || often.State != core.TaskRunning {
+		often = c.again(often)
+		if len(often.Attempts) != 2 || often.State != core.TaskRunning {
 			t.Fatalf("with retries: %+v", often)
 		}
-		if often = c.exits(often, 0); often.State != core.TaskSucceeded {
+		often = c.exits(often, 0)
+		if often.State != core.TaskSucceeded {
 			t.Errorf("the second attempt: %+v", often)
 		}
 	})
@@ -235,7 +249,8 @@ func TestRunThatTakesTooLongOrIsCancelled(t *testing.T) {
 		if c.desired(slow) != core.DesiredDestroy || c.again(slow).State != core.TaskRunning {
 			t.Fatalf("after its time: %+v", c.again(slow))
 		}
-		if slow = c.reports(slow, gone); slow.State != core.TaskFailed || slow.Result().Message != "did not end within 10m0s" {
+		slow = c.reports(slow, gone)
+		if slow.State != core.TaskFailed || slow.Result().Message != "did not end within 10m0s" {
 			t.Errorf("%+v", slow)
 		}
 
@@ -247,7 +262,8 @@ func TestRunThatTakesTooLongOrIsCancelled(t *testing.T) {
 		if c.desired(unwanted) != core.DesiredDestroy {
 			t.Fatal("it goes on")
 		}
-		if unwanted = c.reports(unwanted, gone); unwanted.State != core.TaskCancelled {
+		unwanted = c.reports(unwanted, gone)
+		if unwanted.State != core.TaskCancelled {
 			t.Errorf("%+v", unwanted)
 		}
 
@@ -261,7 +277,8 @@ func TestRunThatTakesTooLongOrIsCancelled(t *testing.T) {
 			t.Fatalf("too early: %+v", c.again(away))
 		}
 		c.wait(10 * time.Minute)
-		if away = c.again(away); away.State != core.TaskInterrupted || !strings.Contains(away.Result().Message, "node n1 is down") {
+		away = c.again(away)
+		if away.State != core.TaskInterrupted || !strings.Contains(away.Result().Message, "node n1 is down") {
 			t.Errorf("%+v", away)
 		}
 	})
@@ -272,9 +289,12 @@ func TestSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nightly := core.TaskSpec{Name: "nightly", Schedule: "0 3 * * *", Zone: "UTC", Overlap: core.OverlapSkip}
 		hourly := func(name string, overlap core.TaskOverlap) core.TaskSpec {
-			return core.TaskSpec{Name: name, Schedule: "0 * * * *", Zone: "UTC", Overlap: overlap, Timeout: core.Duration(100 * time.Hour)}
+			return core.TaskSpec{
+				Name: name, Schedule: "0 * * * *", Zone: "UTC", Overlap: overlap, Timeout: core.Duration(100 * time.Hour),
+			}
 		}
-		c := newCluster(t, nightly, hourly("skip", core.OverlapSkip), hourly("wait", core.OverlapWait), hourly("replace", core.OverlapReplace))
+		c := newCluster(t, nightly, hourly("skip", core.OverlapSkip), hourly("wait", core.OverlapWait),
+			hourly("replace", core.OverlapReplace))
 		c.wait(3*time.Hour + time.Minute)
 		if got := c.runs("nightly"); got != "20000101t0300z:running" {
 			t.Errorf("nightly: %s", got)
@@ -282,7 +302,8 @@ func TestSchedule(t *testing.T) {
 		if got := c.runs("skip"); got != "20000101t0100z:running" {
 			t.Errorf("skip: %s", got)
 		}
-		if known, _ := state.Tasks.Get(c.state.View(), "jobs/skip"); known.Missed != 2 || !strings.Contains(known.WhyMissed, "had not ended") {
+		if known, _ := state.Tasks.Get(c.state.View(), "jobs/skip"); known.Missed != 2 ||
+			!strings.Contains(known.WhyMissed, "had not ended") {
 			t.Errorf("the skipped runs are not reported: %+v", known)
 		}
 		if got := c.runs("wait"); got != "20000101t0100z:running 20000101t0200z:waiting" {
@@ -350,7 +371,8 @@ func TestScheduleAfterARestore(t *testing.T) {
 		if got := c.runs("nightly"); got != "" {
 			t.Errorf("it may have run before the restore, and runs again: %s", got)
 		}
-		if known, _ := state.Tasks.Get(c.state.View(), "jobs/nightly"); known.Missed != 1 || !strings.Contains(known.WhyMissed, "restored") {
+		if known, _ := state.Tasks.Get(c.state.View(), "jobs/nightly"); known.Missed != 1 ||
+			!strings.Contains(known.WhyMissed, "restored") {
 			t.Errorf("missed: %+v", known)
 		}
 	})

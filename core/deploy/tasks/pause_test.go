@@ -22,7 +22,8 @@ func TestPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, core.TaskSpec{Name: "hourly", Schedule: "0 * * * *", Zone: "UTC", Overlap: core.OverlapSkip})
 		c.wait(time.Minute)
-		if paused := c.changed(c.ops.PauseTask(t.Context(), by, "jobs", "hourly")).Paused; paused == nil || paused.By != by.Principal {
+		if paused := c.changed(c.ops.PauseTask(t.Context(), by, "jobs", "hourly")).Paused; paused == nil ||
+			paused.By != by.Principal {
 			t.Fatalf("the pause is %+v", paused)
 		}
 		seq := c.state.View().Seq()
@@ -50,7 +51,8 @@ func TestPause(t *testing.T) {
 func TestPauseCancelsAWaitingRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, core.TaskSpec{
-			Name: "hourly", Schedule: "0 * * * *", Zone: "UTC", Overlap: core.OverlapWait, Timeout: core.Duration(100 * time.Hour),
+			Name: "hourly", Schedule: "0 * * * *", Zone: "UTC", Overlap: core.OverlapWait,
+			Timeout: core.Duration(100 * time.Hour),
 		})
 		c.wait(2*time.Hour + time.Minute)
 		c.changed(c.ops.PauseTask(t.Context(), by, "jobs", "hourly"))
@@ -62,11 +64,14 @@ func TestPauseCancelsAWaitingRun(t *testing.T) {
 
 func TestPauseIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, core.TaskSpec{Name: "migrate", When: core.TaskBeforeStart}, core.TaskSpec{Name: "nightly", Schedule: "@daily", Zone: "UTC"})
+		c := newCluster(t, core.TaskSpec{Name: "migrate", When: core.TaskBeforeStart},
+			core.TaskSpec{Name: "nightly", Schedule: "@daily", Zone: "UTC"})
 		c.put(func(tx *state.Tx) {
 			state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: core.Format, Level: core.LevelGuards - 1})
 		})
-		for task, want := range map[string]core.Code{"migrate": core.CodeInvalid, "other": core.CodeNotFound, "nightly": core.CodeUnsupported} {
+		for task, want := range map[string]core.Code{
+			"migrate": core.CodeInvalid, "other": core.CodeNotFound, "nightly": core.CodeUnsupported,
+		} {
 			if _, err := c.ops.PauseTask(t.Context(), by, "jobs", task); core.CodeOf(err) != want {
 				t.Errorf("%s: %v, want %s", task, err, want)
 			}

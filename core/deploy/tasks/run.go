@@ -38,7 +38,8 @@ func (s *step) advance(run *core.TaskRun, blocked string) {
 	run.Attempts = slices.Clone(run.Attempts) // the view keeps its own
 	last := run.Attempt()
 	if last != nil && last.Result == nil {
-		if s.follow(run, last); last.Result == nil {
+		s.follow(run, last)
+		if last.Result == nil {
 			return
 		}
 	}
@@ -62,9 +63,11 @@ func (s *step) advance(run *core.TaskRun, blocked string) {
 
 func pauseAfter(attempts int) time.Duration { return retry.Delay(firstPause, lastPause, attempts) }
 
-// mayRepeat reports whether another attempt may follow. It must not if the last one may still run on an unreachable node.
+// mayRepeat reports whether another attempt may follow. It must not if the last one may still run on an unreachable
+// node.
 func (s *step) mayRepeat(run *core.TaskRun, last *core.TaskAttempt) bool {
-	if last.Result.State != core.TaskFailed && last.Result.State != core.TaskInterrupted || run.Cancel != "" || len(run.Attempts) > run.Retries {
+	if last.Result.State != core.TaskFailed && last.Result.State != core.TaskInterrupted || run.Cancel != "" ||
+		len(run.Attempts) > run.Retries {
 		return false
 	}
 	inst, there := state.Instances.Get(s.tx, last.Instance)
@@ -84,7 +87,8 @@ func (s *step) begin(run *core.TaskRun) {
 	for id, inst := range state.Instances.All(s.tx) {
 		ledger.Set(id, planning.Claim(s.tx, &inst))
 	}
-	keys, why := ledger.Place(planning.Request(s.tx, run.Service, run.Revision, 1, &rev.Spec), planning.ComputeTargets(s.tx))
+	keys, why := ledger.Place(planning.Request(s.tx, run.Service, run.Revision, 1, &rev.Spec),
+		planning.ComputeTargets(s.tx))
 	if len(keys) == 0 {
 		if !strings.HasPrefix(run.Waiting, room) { // its details change with every other service
 			run.Waiting = room + why
@@ -108,7 +112,8 @@ func (s *step) begin(run *core.TaskRun) {
 	}
 	state.Instances.Put(s.tx, id, core.Instance{
 		Format: core.Format, ID: id, Service: run.Service, Revision: run.Revision,
-		Node: keys[0].Node, Driver: keys[0].Driver, Target: keys[0].Name, Desired: core.DesiredRun, Created: s.now, Run: run.ID(),
+		Node: keys[0].Node, Driver: keys[0].Driver, Target: keys[0].Name, Desired: core.DesiredRun, Created: s.now,
+		Run: run.ID(),
 	})
 	planning.PutVolumes(s.tx, run.Service, keys[0].Node, &rev.Spec, s.now)
 	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: keys[0].Node, Begun: s.now})
@@ -166,7 +171,9 @@ func (s *step) checkUnreachable(a *core.TaskAttempt, inst *core.Instance) {
 
 func (s *step) interrupt(a *core.TaskAttempt, why string) {
 	a.Ended = s.now
-	a.Result = &core.TaskResult{State: core.TaskInterrupted, Message: "interrupted: " + why + "; it is unknown whether the command was complete"}
+	a.Result = &core.TaskResult{
+		State: core.TaskInterrupted, Message: "interrupted: " + why + "; it is unknown whether the command was complete",
+	}
 }
 
 // judge sets the result of an attempt whose instance has ended.

@@ -62,7 +62,8 @@ func (c *controller) ensureAccount(ctx context.Context, email string) (acme.Acco
 	if err := c.bindExternalAccount(ctx, &out); err != nil {
 		return out, err
 	}
-	if out, err = c.client.NewAccount(ctx, out); err != nil {
+	out, err = c.client.NewAccount(ctx, out)
+	if err != nil {
 		return out, err
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
@@ -105,7 +106,10 @@ func (c *controller) storeAccount(ctx context.Context, email string, a account) 
 	if err != nil {
 		return err
 	}
-	value := core.SecretValue{Format: core.Format, Secret: c.accountSecretName(email), Number: 1, ID: rand.Text(), Created: c.Now().UTC().Round(0), By: loop.Principal}
+	value := core.SecretValue{
+		Format: core.Format, Secret: c.accountSecretName(email), Number: 1, ID: rand.Text(),
+		Created: c.Now().UTC().Round(0), By: loop.Principal,
+	}
 	if err := c.Sealer.Seal(ctx, &value, data); err != nil {
 		return err
 	}
@@ -125,13 +129,14 @@ func isUnknownAccount(err error) bool {
 // destroyAccount destroys the stored account of an e-mail address, so that the next order registers a new one.
 func (c *controller) destroyAccount(ctx context.Context, email string) error {
 	id := core.SecretValueID(c.accountSecretName(email), 1)
-	receipt, err := c.State.Update(ctx, core.VerbCertificateUnregister.By(loop.Principal, email), func(tx *state.Tx) error {
-		if value, there := state.SecretValues.Get(tx, id); there {
-			value.Destroyed, value.Sealed = c.Now().UTC().Round(0), nil
-			state.SecretValues.Put(tx, id, value)
-		}
-		return nil
-	})
+	receipt, err := c.State.Update(ctx, core.VerbCertificateUnregister.By(loop.Principal, email),
+		func(tx *state.Tx) error {
+			if value, there := state.SecretValues.Get(tx, id); there {
+				value.Destroyed, value.Sealed = c.Now().UTC().Round(0), nil
+				state.SecretValues.Put(tx, id, value)
+			}
+			return nil
+		})
 	if err != nil {
 		return err
 	}

@@ -20,17 +20,18 @@ import (
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
-// Authority is the certificate authority that issues certificates by ACME. There is no default here, so that tests never contact a real
-// one: the configuration of a node sets it.
+// Authority is the certificate authority that issues certificates by ACME. There is no default here, so that tests
+// never contact a real one: the configuration of a node sets it.
 type Authority struct {
 	Directory string // the URL of its ACME directory; empty: no authority
 	Root      string // a PEM file with root certificates that are trusted for its server, beside those of the system
-	// Listen is the address where traffic nodes answer challenges; empty: ":80". Without a host, the host of the route's listener is used.
+	// Listen is the address where traffic nodes answer challenges; empty: ":80". Without a host, the host of the
+	// route's listener is used.
 	Listen string
 	// KeyID and KeyFile are for authorities that require an external account. The file has its HMAC key in base64.
 	KeyID, KeyFile string
-	// Challenge is the type of challenge for routes whose traffic driver supports it: acme.ChallengeTypeTLSALPN01. Other routes, and all if it
-	// is empty, have acme.ChallengeTypeHTTP01.
+	// Challenge is the type of challenge for routes whose traffic driver supports it: acme.ChallengeTypeTLSALPN01.
+	// Other routes, and all if it is empty, have acme.ChallengeTypeHTTP01.
 	Challenge string
 }
 
@@ -77,7 +78,8 @@ func (p *retryAfterTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	return resp, err
 }
 
-// loadTransport makes the transport at the first request, because the file with the root certificate may not exist when instard starts.
+// loadTransport makes the transport at the first request, because the file with the root certificate may not exist when
+// instard starts.
 func (p *retryAfterTransport) loadTransport() (http.RoundTripper, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +97,8 @@ func (p *retryAfterTransport) loadTransport() (http.RoundTripper, error) {
 			roots = x509.NewCertPool()
 		}
 		if !roots.AppendCertsFromPEM(pem) {
-			return nil, core.Errorf(core.CodeInvalid, "the root certificate of the certificate authority: %s has no certificate in PEM", p.authority.Root)
+			return nil, core.Errorf(core.CodeInvalid,
+				"the root certificate of the certificate authority: %s has no certificate in PEM", p.authority.Root)
 		}
 		transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
 	}

@@ -19,8 +19,9 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// updateChallengeRoutes writes the routes to the nodes' answers to challenges. They stay for as long as any route needs a certificate, not
-// only during orders: a load balancer in front sends no requests to a port that is open for a few seconds only.
+// updateChallengeRoutes writes the routes to the nodes' answers to challenges. They stay for as long as any route needs
+// a certificate, not only during orders: a load balancer in front sends no requests to a port that is open for a few
+// seconds only.
 func (c *controller) updateChallengeRoutes(ctx context.Context, managed []core.RouteSpec) error {
 	if !c.reconcileRoutes(c.State.View(), nil, managed) {
 		return nil
@@ -32,7 +33,8 @@ func (c *controller) updateChallengeRoutes(ctx context.Context, managed []core.R
 	return err
 }
 
-// reconcileRoutes makes the challenge routes match the desired ones, and reports whether any differed. If tx is nil, it changes nothing.
+// reconcileRoutes makes the challenge routes match the desired ones, and reports whether any differed. If tx is nil, it
+// changes nothing.
 func (c *controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []core.RouteSpec) (changed bool) {
 	desired := planChallengeRoutes(r, managed, &c.Authority)
 	put := func(old *core.Route, next core.Route) {
@@ -45,7 +47,8 @@ func (c *controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []cor
 	for name, spec := range desired {
 		old, _ := state.Routes.Get(r, name)
 		answer := findTLSAnswer(r, &spec)
-		if old.Removed || old.Generation <= state.RouteFloor(r) || old.Challenge != answer || !reflect.DeepEqual(old.Spec, spec) {
+		if old.Removed || old.Generation <= state.RouteFloor(r) || old.Challenge != answer ||
+			!reflect.DeepEqual(old.Spec, spec) {
 			put(&old, core.Route{Format: core.Format, Name: name, Spec: spec, Challenge: answer})
 		}
 	}
@@ -70,8 +73,9 @@ func (c *controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []cor
 // challengeDrain is the drain deadline of a challenge route.
 const challengeDrain = core.Duration(time.Second)
 
-// planChallengeRoutes returns the desired challenge routes by name. Each listener has one for any host. A host with a plain HTTP route at the
-// same listener needs a challenge route of its own, because a route with the exact host wins over one for any host.
+// planChallengeRoutes returns the desired challenge routes by name. Each listener has one for any host. A host with a
+// plain HTTP route at the same listener needs a challenge route of its own, because a route with the exact host wins
+// over one for any host.
 //
 // For challenges of the type tls-alpn-01, each host has a route at its own listener.
 func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Authority) map[string]core.RouteSpec {
@@ -80,7 +84,8 @@ func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Au
 	add := func(m *core.RouteSpec, listener, host string) {
 		name := challengeRouteName(m, listener, host)
 		routes[name] = core.RouteSpec{
-			Name: name, Driver: m.Driver, Target: m.Target, Listen: listener, Protocol: core.ProtocolHTTP, Host: host, Path: core.ChallengePath,
+			Name: name, Driver: m.Driver, Target: m.Target, Listen: listener, Protocol: core.ProtocolHTTP, Host: host,
+			Path: core.ChallengePath,
 			Port: "http", Drain: challengeDrain,
 		}
 	}
@@ -89,7 +94,8 @@ func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Au
 		if authority.challengeType(r, managed, m.Host) == acme.ChallengeTypeTLSALPN01 {
 			name := challengeRouteName(m, m.Listen, m.Host)
 			routes[name] = core.RouteSpec{
-				Name: name, Driver: m.Driver, Target: m.Target, Listen: m.Listen, Protocol: core.ProtocolHTTP, Host: m.Host, Path: core.ChallengePath,
+				Name: name, Driver: m.Driver, Target: m.Target, Listen: m.Listen, Protocol: core.ProtocolHTTP,
+				Host: m.Host, Path: core.ChallengePath,
 				Port: "http", Drain: challengeDrain, TLS: &core.TLS{},
 			}
 			continue
@@ -119,20 +125,24 @@ func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Au
 }
 
 func challengeRouteName(m *core.RouteSpec, listener, host string) string {
-	return strings.Join(slices.DeleteFunc([]string{"acme", m.Driver, m.Target, listener, host}, func(s string) bool { return s == "" }), ".")
+	return strings.Join(slices.DeleteFunc([]string{"acme", m.Driver, m.Target, listener, host},
+		func(s string) bool { return s == "" }), ".")
 }
 
-// challengeType returns the type of the challenges for a host. All traffic drivers that carry the host must support tls-alpn-01.
+// challengeType returns the type of the challenges for a host. All traffic drivers that carry the host must support
+// tls-alpn-01.
 func (a *Authority) challengeType(r state.Reader, managed []core.RouteSpec, host string) string {
 	if a.Challenge != acme.ChallengeTypeTLSALPN01 || slices.ContainsFunc(managed, func(m core.RouteSpec) bool {
-		return m.Host == host && (m.Protocol != core.ProtocolHTTP || !state.HasCapability(r, core.DriverTraffic, m.Driver, string(sdk.CapTLSChallenge)))
+		return m.Host == host && (m.Protocol != core.ProtocolHTTP ||
+			!state.HasCapability(r, core.DriverTraffic, m.Driver, string(sdk.CapTLSChallenge)))
 	}) {
 		return acme.ChallengeTypeHTTP01
 	}
 	return acme.ChallengeTypeTLSALPN01
 }
 
-// noChallenge is the answer of a route for tls-alpn-01 while no order is in progress. The route stays, so that the listener is open.
+// noChallenge is the answer of a route for tls-alpn-01 while no order is in progress. The route stays, so that the
+// listener is open.
 const noChallenge = "none"
 
 // findTLSAnswer returns the answer of a challenge route in the TLS handshake; empty for routes of HTTP-01 challenges.
@@ -147,8 +157,8 @@ func findTLSAnswer(r state.Reader, spec *core.RouteSpec) string {
 	return noChallenge
 }
 
-// findChallengeListener returns the address for the challenge routes of a route. It is listen; if listen has no host, it gets that of the
-// route's own listener.
+// findChallengeListener returns the address for the challenge routes of a route. It is listen; if listen has no host,
+// it gets that of the route's own listener.
 func findChallengeListener(route *core.RouteSpec, listen string) string {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil || host != "" {
@@ -160,8 +170,8 @@ func findChallengeListener(route *core.RouteSpec, listen string) string {
 	return listen
 }
 
-// findPlainRoutes returns the HTTP routes without TLS that share a traffic target with m and whose listener overlaps with
-// an address.
+// findPlainRoutes returns the HTTP routes without TLS that share a traffic target with m and whose listener overlaps
+// with an address.
 func findPlainRoutes(r state.Reader, m *core.RouteSpec, address string) (found []core.RouteSpec) {
 	for _, route := range state.Routes.All(r) {
 		s := &route.Spec

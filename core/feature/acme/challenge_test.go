@@ -37,7 +37,10 @@ func newState(t *testing.T, routes ...core.RouteSpec) *state.State {
 // Challenge routes listen at port 80 of the host of a route's listener, or share the listeners of plain routes there.
 func TestChallengeRoutes(t *testing.T) {
 	managed := func(target, listen, host string) core.RouteSpec {
-		return core.RouteSpec{Name: host, Driver: "proxy", Target: target, Listen: listen, Protocol: core.ProtocolHTTP, Host: host, TLS: &core.TLS{ACME: "ops@example.com"}}
+		return core.RouteSpec{
+			Name: host, Driver: "proxy", Target: target, Listen: listen, Protocol: core.ProtocolHTTP, Host: host,
+			TLS: &core.TLS{ACME: "ops@example.com"},
+		}
 	}
 	plain := func(name, listen, host string) core.RouteSpec {
 		return core.RouteSpec{Name: name, Driver: "proxy", Listen: listen, Protocol: core.ProtocolHTTP, Host: host}
@@ -48,11 +51,31 @@ func TestChallengeRoutes(t *testing.T) {
 		listen string
 		want   []string
 	}{
-		{"several hosts at one listener", []core.RouteSpec{managed("", ":443", "a.example"), managed("", ":443", "b.example")}, ":80", []string{"acme.proxy.:80"}},
-		{"one address", []core.RouteSpec{managed("", "192.0.2.1:443", "a.example")}, ":80", []string{"acme.proxy.192.0.2.1:80"}},
+		{
+			"several hosts at one listener",
+			[]core.RouteSpec{managed("", ":443", "a.example"), managed("", ":443", "b.example")},
+			":80",
+			[]string{"acme.proxy.:80"},
+		},
+		{
+			"one address",
+			[]core.RouteSpec{managed("", "192.0.2.1:443", "a.example")},
+			":80",
+			[]string{"acme.proxy.192.0.2.1:80"},
+		},
 		{"another port", []core.RouteSpec{managed("", ":443", "a.example")}, ":8080", []string{"acme.proxy.:8080"}},
-		{"a fixed address", []core.RouteSpec{managed("", ":443", "a.example")}, "192.0.2.9:80", []string{"acme.proxy.192.0.2.9:80"}},
-		{"a target and all", []core.RouteSpec{managed("edge", ":443", "a.example"), managed("", ":8443", "b.example")}, ":80", []string{"acme.proxy.:80"}},
+		{
+			"a fixed address",
+			[]core.RouteSpec{managed("", ":443", "a.example")},
+			"192.0.2.9:80",
+			[]string{"acme.proxy.192.0.2.9:80"},
+		},
+		{
+			"a target and all",
+			[]core.RouteSpec{managed("edge", ":443", "a.example"), managed("", ":8443", "b.example")},
+			":80",
+			[]string{"acme.proxy.:80"},
+		},
 		{"one target", []core.RouteSpec{managed("edge", ":443", "a.example")}, ":80", []string{"acme.proxy.edge.:80"}},
 		{
 			what:   "beside the same host",
@@ -60,14 +83,26 @@ func TestChallengeRoutes(t *testing.T) {
 			listen: ":80",
 			want:   []string{"acme.proxy.:80", "acme.proxy.:80.a.example"},
 		},
-		{"beside any host", []core.RouteSpec{managed("", ":443", "a.example"), plain("to-https", ":80", "")}, ":80", []string{"acme.proxy.:80"}},
 		{
-			what:   "beside single addresses",
-			routes: []core.RouteSpec{managed("", ":443", "a.example"), plain("one", "192.0.2.1:80", ""), plain("two", "192.0.2.2:80", "")},
+			"beside any host",
+			[]core.RouteSpec{managed("", ":443", "a.example"), plain("to-https", ":80", "")},
+			":80",
+			[]string{"acme.proxy.:80"},
+		},
+		{
+			what: "beside single addresses",
+			routes: []core.RouteSpec{
+				managed("", ":443", "a.example"), plain("one", "192.0.2.1:80", ""), plain("two", "192.0.2.2:80", ""),
+			},
 			listen: ":80",
 			want:   []string{"acme.proxy.192.0.2.1:80", "acme.proxy.192.0.2.2:80"},
 		},
-		{"beside all addresses", []core.RouteSpec{managed("", "192.0.2.1:443", "a.example"), plain("all", ":80", "")}, ":80", []string{"acme.proxy.:80"}},
+		{
+			"beside all addresses",
+			[]core.RouteSpec{managed("", "192.0.2.1:443", "a.example"), plain("all", ":80", "")},
+			":80",
+			[]string{"acme.proxy.:80"},
+		},
 		{"none is needed", []core.RouteSpec{plain("all", ":80", "")}, ":80", nil},
 	} {
 		view := newState(t, c.routes...).View()
@@ -78,10 +113,14 @@ func TestChallengeRoutes(t *testing.T) {
 	}
 }
 
-// A host has challenges of the type tls-alpn-01 at its own listener if they are configured and its traffic driver supports them.
+// A host has challenges of the type tls-alpn-01 at its own listener if they are configured and its traffic driver
+// supports them.
 func TestTLSChallengeRoutes(t *testing.T) {
 	route := func(driver, host string) core.RouteSpec {
-		return core.RouteSpec{Name: host, Driver: driver, Listen: ":443", Protocol: core.ProtocolHTTP, Host: host, TLS: &core.TLS{ACME: "ops@example.com"}}
+		return core.RouteSpec{
+			Name: host, Driver: driver, Listen: ":443", Protocol: core.ProtocolHTTP, Host: host,
+			TLS: &core.TLS{ACME: "ops@example.com"},
+		}
 	}
 	st := newState(t, route("proxy", "a.example"), route("haproxy", "b.example"))
 	if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
@@ -89,14 +128,18 @@ func TestTLSChallengeRoutes(t *testing.T) {
 			d := core.Driver{Format: 1, Node: "n1", Kind: core.DriverTraffic, Name: name, Capabilities: capabilities}
 			state.Drivers.Put(tx, "n1/traffic/"+name, d)
 		}
-		state.Certificates.Put(tx, "a.example", core.HostCertificate{Format: 1, Host: "a.example", Challenges: map[string]string{"token": "token.key"}})
+		state.Certificates.Put(tx, "a.example", core.HostCertificate{
+			Format: 1, Host: "a.example", Challenges: map[string]string{"token": "token.key"},
+		})
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
 	view := st.View()
 	got := planChallengeRoutes(view, state.ManagedRoutes(view), &Authority{Challenge: "tls-alpn-01"})
-	if names := slices.Sorted(maps.Keys(got)); !slices.Equal(names, []string{"acme.haproxy.:80", "acme.proxy.:443.a.example"}) {
+	if names := slices.Sorted(maps.Keys(got)); !slices.Equal(names, []string{
+		"acme.haproxy.:80", "acme.proxy.:443.a.example",
+	}) {
 		t.Fatalf("the routes are %v", names)
 	}
 	for name, want := range map[string]string{"acme.haproxy.:80": "", "acme.proxy.:443.a.example": "token.key"} {

@@ -23,7 +23,8 @@ const (
 	resyncInterval = 10 * time.Minute
 	// maxParallel is the maximum number of hosts whose certificates are ordered at the same time.
 	maxParallel = 4
-	// renewalInfoInterval is the time between two requests for the ACME renewal information of a certificate, if the authority sets no other.
+	// renewalInfoInterval is the time between two requests for the ACME renewal information of a certificate, if the
+	// authority sets no other.
 	renewalInfoInterval = 6 * time.Hour
 )
 
@@ -128,7 +129,8 @@ func (c *controller) findOrderTime(r state.Reader, known *core.HostCertificate) 
 	switch {
 	case known.Value == 0, !there, c.Sealer.Lost(&value):
 		at = time.Time{}
-	case c.Authority.Directory != "" && known.Authority != c.Authority.Directory: // for example after a change from a staging environment
+	case c.Authority.Directory != "" && known.Authority != c.Authority.Directory:
+		// for example after a change from a staging environment
 		at = time.Time{}
 	}
 	if again := c.nextAttempt(r, known); again.After(at) {
@@ -157,7 +159,8 @@ func (c *controller) findRenewalInfoTime(known *core.HostCertificate, now time.T
 	return at
 }
 
-// deleteUnused deletes certificates that have expired and that no route uses. Valid ones are kept for services that are declared again.
+// deleteUnused deletes certificates that have expired and that no route uses. Valid ones are kept for services that are
+// declared again.
 func (c *controller) deleteUnused(ctx context.Context) error {
 	unused := func(r state.Reader) (hosts []string) {
 		for host, known := range state.Certificates.All(r) {
@@ -170,17 +173,19 @@ func (c *controller) deleteUnused(ctx context.Context) error {
 	if len(unused(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.VerbCertificateForget.By(loop.Principal, "no route uses it"), func(tx *state.Tx) error {
-		for _, host := range unused(tx) {
-			state.Certificates.Delete(tx, host)
-			c.destroyValues(tx, core.CertificateSecret(host), 0)
-		}
-		return nil
-	})
+	_, err := c.State.Update(ctx, core.VerbCertificateForget.By(loop.Principal, "no route uses it"),
+		func(tx *state.Tx) error {
+			for _, host := range unused(tx) {
+				state.Certificates.Delete(tx, host)
+				c.destroyValues(tx, core.CertificateSecret(host), 0)
+			}
+			return nil
+		})
 	return err
 }
 
-// destroyValues marks all values of a certificate as destroyed, except the one with the number keep. The voters then delete their keys.
+// destroyValues marks all values of a certificate as destroyed, except the one with the number keep. The voters then
+// delete their keys.
 func (c *controller) destroyValues(tx *state.Tx, secret string, keep int) {
 	for id, v := range state.SecretValues.Prefix(tx, secret+"/") {
 		switch {

@@ -34,7 +34,8 @@ const (
 	orderTimeout = 10 * time.Minute
 	// readyTimeout is how long an order waits until all traffic nodes can answer the challenge.
 	readyTimeout = time.Minute
-	// The back-off after a refused order. Authorities limit failed orders: Let's Encrypt allows five an hour for each host.
+	// The back-off after a refused order. Authorities limit failed orders: Let's Encrypt allows five an hour for each
+	// host.
 	refusedFirst, refusedMost = 3 * time.Minute, 6 * time.Hour
 	// The back-off while the authority is unreachable, which counts towards no limit.
 	unreachableFirst, unreachableMost = 15 * time.Second, 10 * time.Minute
@@ -74,7 +75,8 @@ func (c *controller) orderCertificate(ctx context.Context, host, email string) {
 // obtainCertificate registers an account if necessary, runs one ACME order, and checks the result.
 func (c *controller) obtainCertificate(ctx context.Context, host, email string) (*issued, error) {
 	if c.Authority.Directory == "" {
-		return nil, core.Errorf(core.CodeUnsupported, "no certificate authority is configured: add an acme block to the configuration of the nodes")
+		return nil, core.Errorf(core.CodeUnsupported,
+			"no certificate authority is configured: add an acme block to the configuration of the nodes")
 	}
 	account, err := c.ensureAccount(ctx, email)
 	if err != nil {
@@ -97,7 +99,8 @@ func (c *controller) obtainCertificate(ctx context.Context, host, email string) 
 	kind := c.Authority.challengeType(view, state.ManagedRoutes(view), host)
 	client := acmez.Client{Client: c.client, ChallengeSolvers: map[string]acmez.Solver{kind: &solver{c, host}}}
 	chains, err := client.ObtainCertificate(ctx, params)
-	if params.Replaces != nil && isAboutOrder(err) { // the authority may not know the replaced certificate, or it belongs to another account
+	if params.Replaces != nil && isAboutOrder(err) {
+		// the authority may not know the replaced certificate, or it belongs to another account
 		params.Replaces = nil
 		chains, err = client.ObtainCertificate(ctx, params)
 	}
@@ -116,7 +119,9 @@ func isAboutOrder(err error) bool {
 	if !errors.As(err, &problem) || problem.Resource != nil {
 		return false
 	}
-	return slices.Contains([]string{acme.ProblemTypeMalformed, acme.ProblemTypeUnauthorized, acme.ProblemTypeAlreadyReplaced}, problem.Type)
+	return slices.Contains([]string{
+		acme.ProblemTypeMalformed, acme.ProblemTypeUnauthorized, acme.ProblemTypeAlreadyReplaced,
+	}, problem.Type)
 }
 
 // checkCertificate refuses a certificate for another host or key than the order's, and sets the time to renew it.
@@ -129,19 +134,24 @@ func (c *controller) checkCertificate(host string, key crypto.Signer, chain *acm
 		err = errors.New("it is for another key")
 	}
 	if err != nil {
-		return nil, core.Errorf(core.CodeInvalid, "%s has issued a certificate that cannot be used: %w", c.Authority.displayName(), err)
+		return nil, core.Errorf(core.CodeInvalid, "%s has issued a certificate that cannot be used: %w",
+			c.Authority.displayName(), err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, err
 	}
-	got := &issued{leaf: leaf, pem: slices.Concat(bytes.TrimSpace(chain.ChainPEM), []byte("\n"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))}
+	got := &issued{
+		leaf: leaf, pem: slices.Concat(bytes.TrimSpace(chain.ChainPEM), []byte("\n"),
+			pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})),
+	}
 	life := leaf.NotAfter.Sub(leaf.NotBefore)
 	got.renew = leaf.NotBefore.Add(life * 2 / 3)
 	if advice := chain.RenewalInfo; advice != nil && advice.HasWindow() && advice.SelectedTime.Before(leaf.NotAfter) {
 		got.renew = advice.SelectedTime
 	}
-	// The time has passed already if the authority backdates certificates, or if its clock is wrong. Orders must not follow without a pause.
+	// The time has passed already if the authority backdates certificates, or if its clock is wrong. Orders must not
+	// follow without a pause.
 	if now := c.Now(); !got.renew.After(now) {
 		got.renew = now.Add(max(leaf.NotAfter.Sub(now)/2, refusedFirst))
 	}
@@ -180,7 +190,9 @@ func (c *controller) openCurrentLeaf(ctx context.Context, host string) *x509.Cer
 // storeCertificate encrypts a certificate and writes it to the state, from where the traffic nodes read it.
 func (c *controller) storeCertificate(ctx context.Context, host string, got *issued) error {
 	secret := core.CertificateSecret(host)
-	value := core.SecretValue{Format: core.Format, Secret: secret, ID: rand.Text(), Created: c.Now().UTC().Round(0), By: loop.Principal}
+	value := core.SecretValue{
+		Format: core.Format, Secret: secret, ID: rand.Text(), Created: c.Now().UTC().Round(0), By: loop.Principal,
+	}
 	if err := c.Sealer.Seal(ctx, &value, got.pem); err != nil {
 		return err
 	}
@@ -195,8 +207,9 @@ func (c *controller) storeCertificate(ctx context.Context, host string, got *iss
 		c.destroyValues(tx, secret, value.Number)
 		state.Certificates.Put(tx, host, core.HostCertificate{
 			Format: core.Format, Host: host, Authority: c.Authority.Directory, Value: value.Number,
-			Issuer: cmp.Or(got.leaf.Issuer.CommonName, got.leaf.Issuer.String()), Serial: hex.EncodeToString(got.leaf.SerialNumber.Bytes()),
-			From: got.leaf.NotBefore.UTC(), Until: got.leaf.NotAfter.UTC(), Renew: got.renew.UTC().Round(0),
+			Issuer: cmp.Or(got.leaf.Issuer.CommonName, got.leaf.Issuer.String()),
+			Serial: hex.EncodeToString(got.leaf.SerialNumber.Bytes()),
+			From:   got.leaf.NotBefore.UTC(), Until: got.leaf.NotAfter.UTC(), Renew: got.renew.UTC().Round(0),
 		})
 		return nil
 	})
@@ -230,17 +243,20 @@ func (c *controller) recordFailure(ctx context.Context, host string, failure err
 	return err
 }
 
-// postponed is the time of a next attempt that is not stored. It holds while the certificate has the sequence number seq.
+// postponed is the time of a next attempt that is not stored. It holds while the certificate has the sequence number
+// seq.
 type postponed struct {
 	seq   uint64
 	again time.Time
 }
 
-// postpone plans the next attempt without a record if the same failure is stored, and its back-off has reached the maximum (I14).
+// postpone plans the next attempt without a record if the same failure is stored, and its back-off has reached the
+// maximum (I14).
 func (c *controller) postpone(host, failure string, now time.Time) bool {
 	view := c.State.View()
 	known, _ := state.Certificates.Get(view, host)
-	if !cause.IsSame(known.Failure, failure) || len(known.Challenges) > 0 || known.Again.Before(known.FailedAt.Add(unreachableMost)) {
+	if !cause.IsSame(known.Failure, failure) || len(known.Challenges) > 0 ||
+		known.Again.Before(known.FailedAt.Add(unreachableMost)) {
 		return false
 	}
 	c.mu.Lock()
@@ -259,8 +275,8 @@ func (c *controller) nextAttempt(r state.Reader, known *core.HostCertificate) ti
 	return known.Again
 }
 
-// updateRenewalTime requests the ACME renewal information of a certificate (RFC 9773), and changes the planned renewal if it is outside the
-// suggested window. An authority suggests an earlier time before it revokes a certificate.
+// updateRenewalTime requests the ACME renewal information of a certificate (RFC 9773), and changes the planned renewal
+// if it is outside the suggested window. An authority suggests an earlier time before it revokes a certificate.
 func (c *controller) updateRenewalTime(ctx context.Context, host string) {
 	next := c.Now().Add(renewalInfoInterval)
 	defer func() {
@@ -282,7 +298,8 @@ func (c *controller) updateRenewalTime(ctx context.Context, host string) {
 	}
 	isOutside := func(known *core.HostCertificate) bool {
 		window := info.SuggestedWindow
-		return known.Value != 0 && known.Serial == hex.EncodeToString(leaf.SerialNumber.Bytes()) && (known.Renew.Before(window.Start) || known.Renew.After(window.End))
+		return known.Value != 0 && known.Serial == hex.EncodeToString(leaf.SerialNumber.Bytes()) &&
+			(known.Renew.Before(window.Start) || known.Renew.After(window.End))
 	}
 	if known, _ := state.Certificates.Get(c.State.View(), host); !isOutside(&known) {
 		return
@@ -309,14 +326,17 @@ type solver struct {
 func (s *solver) Present(ctx context.Context, challenge acme.Challenge) error {
 	_, err := s.State.Update(ctx, core.VerbCertificateOrder.By(loop.Principal, ""), func(tx *state.Tx) error {
 		known, _ := state.Certificates.Get(tx, s.host)
-		known.Format, known.Host, known.Challenges = core.Format, s.host, map[string]string{challenge.Token: challenge.KeyAuthorization}
+		known.Format, known.Host, known.Challenges = core.Format, s.host, map[string]string{
+			challenge.Token: challenge.KeyAuthorization,
+		}
 		state.Certificates.Put(tx, s.host, known)
 		return nil
 	})
 	return err
 }
 
-// Wait implements acmez.Waiter: it returns when all traffic nodes can answer, or after readyTimeout if at least one can.
+// Wait implements acmez.Waiter: it returns when all traffic nodes can answer, or after readyTimeout if at least one
+// can.
 func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
 	watch := s.State.Watch()
 	defer watch.Stop()
@@ -334,18 +354,22 @@ func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
 			watch.Take()
 		case <-timeout.C:
 			if ready {
-				s.log.Warn("some traffic nodes cannot answer the certificate authority", "host", s.host, "nodes", strings.Join(pending, "; "))
+				s.log.Warn("some traffic nodes cannot answer the certificate authority", "host", s.host,
+					"nodes", strings.Join(pending, "; "))
 				return nil
 			}
-			return core.Errorf(core.CodeUnavailable, "no traffic node can answer the certificate authority: %s", cmp.Or(strings.Join(pending, "; "), "there is none"))
+			return core.Errorf(core.CodeUnavailable, "no traffic node can answer the certificate authority: %s",
+				cmp.Or(strings.Join(pending, "; "), "there is none"))
 		}
 	}
 }
 
-// checkChallengeRoutes reports whether any traffic target can answer for the host. pending has those that cannot yet, with the reasons.
+// checkChallengeRoutes reports whether any traffic target can answer for the host. pending has those that cannot yet,
+// with the reasons.
 func (s *solver) checkChallengeRoutes() (ready bool, pending []string) {
 	view := s.State.View()
-	for _, spec := range planChallengeRoutes(view, slices.DeleteFunc(state.ManagedRoutes(view), func(r core.RouteSpec) bool { return r.Host != s.host }), &s.Authority) {
+	for _, spec := range planChallengeRoutes(view,
+		slices.DeleteFunc(state.ManagedRoutes(view), func(r core.RouteSpec) bool { return r.Host != s.host }), &s.Authority) {
 		route, there := state.Routes.Get(view, spec.Name)
 		if !there || route.Removed || route.Challenge != findTLSAnswer(view, &spec) {
 			pending = append(pending, "its route is being written")
@@ -354,7 +378,8 @@ func (s *solver) checkChallengeRoutes() (ready bool, pending []string) {
 		at, missing := planning.Confirmations(view, &route)
 		ready = ready || len(at) > 0
 		for _, target := range slices.Sorted(maps.Keys(missing)) {
-			pending = append(pending, fmt.Sprintf("%s: %s", target, cmp.Or(missing[target], "it does not listen at "+spec.Listen+" yet")))
+			pending = append(pending,
+				fmt.Sprintf("%s: %s", target, cmp.Or(missing[target], "it does not listen at "+spec.Listen+" yet")))
 		}
 	}
 	return ready, pending

@@ -26,7 +26,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// After a response 429 the state has the reason and the time of the next attempt, which respects Retry-After. The old certificate stays.
+// After a response 429 the state has the reason and the time of the next attempt, which respects Retry-After. The old
+// certificate stays.
 func TestRetryAfterDelaysNextOrder(t *testing.T) {
 	var asked atomic.Int64
 	ca := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -34,18 +35,22 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 		switch r.URL.Path {
 		case "/directory":
 			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprintf(w, `{"newNonce": "https://%[1]s/nonce", "newAccount": "https://%[1]s/account", "newOrder": "https://%[1]s/order"}`, r.Host)
+			fmt.Fprintf(w, `{"newNonce": "https://%[1]s/nonce", "newAccount": "https://%[1]s/account", "newOrder": `+
+				`"https://%[1]s/order"}`, r.Host)
 		case "/account":
 			asked.Add(1)
 			w.Header().Set("Content-Type", "application/problem+json")
 			w.Header().Set("Retry-After", "86400")
 			w.WriteHeader(http.StatusTooManyRequests)
-			fmt.Fprint(w, `{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many new registrations", "status": 429}`)
+			fmt.Fprint(w,
+				`{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many new registrations", "status": 429}`)
 		}
 	}))
 	defer ca.Close()
 	root := filepath.Join(t.TempDir(), "root.pem")
-	if err := os.WriteFile(root, append([]byte("\uFEFF"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Certificate().Raw})...), 0o600); err != nil { // as Notepad saves it
+	if err := os.WriteFile(root, append([]byte("\uFEFF"),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Certificate().Raw})...), 0o600); err != nil {
+		// as Notepad saves it
 		t.Fatal(err)
 	}
 	st := newState(t)
@@ -57,7 +62,9 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 	}
 	until := time.Now().Add(24 * time.Hour).Round(0)
 	if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-		state.Certificates.Put(tx, "shop.example", core.HostCertificate{Format: 1, Host: "shop.example", Value: 1, Until: until})
+		state.Certificates.Put(tx, "shop.example", core.HostCertificate{
+			Format: 1, Host: "shop.example", Value: 1, Until: until,
+		})
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -69,7 +76,8 @@ func TestRetryAfterDelaysNextOrder(t *testing.T) {
 	began := time.Now()
 	c.orderCertificate(t.Context(), "shop.example", "ops@example.com")
 	got, _ := state.Certificates.Get(st.View(), "shop.example")
-	if !strings.HasSuffix(got.Failure, " says: too many new registrations") || got.Failures != 1 || got.Again.Before(began.Add(24*time.Hour)) {
+	if !strings.HasSuffix(got.Failure, " says: too many new registrations") || got.Failures != 1 ||
+		got.Again.Before(began.Add(24*time.Hour)) {
 		t.Errorf("the state has %+v", got)
 	}
 	if got.Value != 1 || !got.Until.Equal(until) || asked.Load() != 1 {
@@ -85,19 +93,23 @@ func TestWithoutAuthority(t *testing.T) {
 	st := newState(t)
 	c := newController(&Feature{State: st, Now: time.Now, Logger: hclog.NewNullLogger()})
 	c.orderCertificate(t.Context(), "shop.example", "ops@example.com")
-	if got, _ := state.Certificates.Get(st.View(), "shop.example"); !strings.Contains(got.Failure, "no certificate authority is configured") {
+	if got, _ := state.Certificates.Get(st.View(), "shop.example"); !strings.Contains(got.Failure,
+		"no certificate authority is configured") {
 		t.Errorf("the state has %+v", got)
 	}
 }
 
-// An authority backdates a short certificate, and sends it without a final newline. It can be used, and is not renewed at once.
+// An authority backdates a short certificate, and sends it without a final newline. It can be used, and is not renewed
+// at once.
 func TestBackdatedCertificate(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
-	leaf := &x509.Certificate{DNSNames: []string{"shop.example"}, NotBefore: now.Add(-24 * time.Hour), NotAfter: now.Add(8 * time.Hour)}
+	leaf := &x509.Certificate{
+		DNSNames: []string{"shop.example"}, NotBefore: now.Add(-24 * time.Hour), NotAfter: now.Add(8 * time.Hour),
+	}
 	der, err := x509.CreateCertificate(rand.Reader, leaf, leaf, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)

@@ -32,15 +32,17 @@ func TestLastingFailureIsNotStoredAgain(t *testing.T) {
 	if records := attempt(10); records != 0 {
 		t.Errorf("%d records", records)
 	}
-	if _, err := st.Update(t.Context(), core.Meta{Principal: "local:ann", Verb: "certificate.renew"}, func(tx *state.Tx) error {
-		known, _ := state.Certificates.Get(tx, host)
-		known.Again = time.Time{}
-		state.Certificates.Put(tx, host, known)
-		return nil
-	}); err != nil {
+	if _, err := st.Update(t.Context(), core.Meta{Principal: "local:ann", Verb: "certificate.renew"},
+		func(tx *state.Tx) error {
+			known, _ := state.Certificates.Get(tx, host)
+			known.Again = time.Time{}
+			state.Certificates.Put(tx, host, known)
+			return nil
+		}); err != nil {
 		t.Fatal(err)
 	}
-	if known, _ := state.Certificates.Get(st.View(), host); c.findOrderTime(st.View(), &known).After(now.Add(-time.Minute)) || attempt(3) != 1 {
+	if known, _ := state.Certificates.Get(st.View(),
+		host); c.findOrderTime(st.View(), &known).After(now.Add(-time.Minute)) || attempt(3) != 1 {
 		t.Errorf("a renewal on request must be due at once, and its failure stored once: %+v", known)
 	}
 }

@@ -73,8 +73,8 @@ func (w *worker) notify(ctx context.Context, b batch) error {
 	return nil
 }
 
-// limit returns at most maxNotices, and one that counts the others. Notices about single instances are left out first, because a lost node
-// causes many of them.
+// limit returns at most maxNotices, and one that counts the others. Notices about single instances are left out first,
+// because a lost node causes many of them.
 func (w *worker) limit(notices []receiver.Notice) []receiver.Notice {
 	more := len(notices) - maxNotices
 	if more <= 0 {
@@ -89,18 +89,22 @@ func (w *worker) limit(notices []receiver.Notice) []receiver.Notice {
 	return append(notices[:maxNotices], summary)
 }
 
-// expire replaces notices that could not be delivered for too long. So one that the receiver never accepts does not block all later ones.
+// expire replaces notices that could not be delivered for too long. So one that the receiver never accepts does not
+// block all later ones.
 func (w *worker) expire(d *receiver.Delivery) {
 	if len(d.Notices) == 0 || w.Now().Sub(d.Notices[len(d.Notices)-1].Time) <= oldestNotice {
 		return
 	}
 	first := &d.Notices[0]
-	d.Notices = []receiver.Notice{w.summarize(first, "notices since "+first.Time.UTC().Format("2006-01-02 15:04 MST")+" were not delivered")}
+	d.Notices = []receiver.Notice{
+		w.summarize(first, "notices since "+first.Time.UTC().Format("2006-01-02 15:04 MST")+" were not delivered"),
+	}
 }
 
 // summarize returns a notice that stands for others, at the place of one of them.
 func (w *worker) summarize(at *receiver.Notice, message string) receiver.Notice {
 	return receiver.NewNotice(w.origin, core.Notice{
-		Seq: at.Seq, Time: at.Time, Topic: at.Topic, Severity: core.SeverityWarning, Message: message + "; see: instar events",
+		Seq: at.Seq, Time: at.Time, Topic: at.Topic, Severity: core.SeverityWarning,
+		Message: message + "; see: instar events",
 	})
 }

@@ -34,7 +34,8 @@ func TestNotices(t *testing.T) {
 			c.write(20)
 		})
 		c.lead("n2", time.Minute, func() { put(core.RolloutFailed) })
-		if len(messages) != 2 || !strings.Contains(messages[0], "waits for an approval") || !strings.Contains(messages[1], "has failed") {
+		if len(messages) != 2 || !strings.Contains(messages[0], "waits for an approval") ||
+			!strings.Contains(messages[1], "has failed") {
 			t.Errorf("notices: %q", messages)
 		}
 		if taken := c.to.taken(); len(taken) != 0 {
@@ -43,7 +44,8 @@ func TestNotices(t *testing.T) {
 	})
 }
 
-// A lost node causes a flood of notices. A chat system gets them in messages that it accepts, and the one that needs a person is among them.
+// A lost node causes a flood of notices. A chat system gets them in messages that it accepts, and the one that needs a
+// person is among them.
 func TestFloodOfNotices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, core.Stream{Content: core.StreamNotices, Template: `{"content": "$text"}`})
@@ -65,15 +67,20 @@ func TestFloodOfNotices(t *testing.T) {
 			c.update(func(tx *state.Tx) {
 				for i := range 70 {
 					id := fmt.Sprint("shop-", i)
-					state.InstanceStatuses.Put(tx, id, core.InstanceStatus{Format: 1, ID: id, Service: "shop", Node: "n2", Phase: core.InstanceLost})
+					state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
+						Format: 1, ID: id, Service: "shop", Node: "n2", Phase: core.InstanceLost,
+					})
 				}
 			})
 			failure := &core.Failure{Message: strings.Repeat("long ", 1000)}
 			c.update(func(tx *state.Tx) {
-				state.Rollouts.Put(tx, "shop/1", core.Rollout{Format: 1, Service: "shop", Number: 1, To: 1, Phase: core.RolloutFailed, Failure: failure})
+				state.Rollouts.Put(tx, "shop/1", core.Rollout{
+					Format: 1, Service: "shop", Number: 1, To: 1, Phase: core.RolloutFailed, Failure: failure,
+				})
 			})
 		})
-		if strings.Count(all, "is lost") != 49 || !strings.Contains(all, "rollout shop/1 has failed") || !strings.Contains(all, "21 more notices") {
+		if strings.Count(all, "is lost") != 49 || !strings.Contains(all, "rollout shop/1 has failed") ||
+			!strings.Contains(all, "21 more notices") {
 			t.Errorf("the chat has:\n%s", all)
 		}
 	})
@@ -95,7 +102,9 @@ func TestRefusedNotice(t *testing.T) {
 		})
 		c.lead("n1", 26*time.Hour, func() {
 			c.update(func(tx *state.Tx) {
-				state.Rollouts.Put(tx, "shop/1", core.Rollout{Format: 1, Service: "shop", Number: 1, To: 1, Phase: core.RolloutFailed})
+				state.Rollouts.Put(tx, "shop/1", core.Rollout{
+					Format: 1, Service: "shop", Number: 1, To: 1, Phase: core.RolloutFailed,
+				})
 			})
 		})
 		if refusals != 24 || len(taken) == 0 || !strings.Contains(taken[0], "were not delivered") {

@@ -21,7 +21,8 @@ const (
 	slowAfter = 5 * time.Minute
 )
 
-const slowReceiver = "the receiver has lacked records for over five minutes: it accepts them more slowly than they are written, or there were many"
+const slowReceiver = "the receiver has lacked records for over five minutes: it accepts them more slowly than they " +
+	"are written, or there were many"
 
 // isNote reports whether a record has only positions of streams. Such records are sent together with later ones. Else
 // each delivery would cause the next one.

@@ -106,7 +106,8 @@ func newCluster(t *testing.T, stream core.Stream) *cluster {
 
 func (c *cluster) update(fn func(*state.Tx)) {
 	c.Helper()
-	_, err := c.state.Update(c.Context(), core.Meta{Principal: "test", Verb: "test.put"}, func(tx *state.Tx) error { fn(tx); return nil })
+	_, err := c.state.Update(c.Context(), core.Meta{Principal: "test", Verb: "test.put"},
+		func(tx *state.Tx) error { fn(tx); return nil })
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -150,7 +151,8 @@ func (c *cluster) status() core.StreamStatus {
 	return status
 }
 
-// complete fails the test unless everything up to a record came in order, from the beginning on and after each repetition.
+// complete fails the test unless everything up to a record came in order, from the beginning on and after each
+// repetition.
 func (c *cluster) complete(upTo uint64) {
 	c.Helper()
 	next := uint64(1)

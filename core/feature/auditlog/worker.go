@@ -57,7 +57,8 @@ func (w *worker) run(ctx context.Context) {
 }
 
 func (w *worker) follow(ctx context.Context) (err error) {
-	if w.receiver, err = w.Open(w.stream, w.credentials); err != nil {
+	w.receiver, err = w.Open(w.stream, w.credentials)
+	if err != nil {
 		return err
 	}
 	head, err := w.Store.Head(ctx)

@@ -18,8 +18,8 @@ type branch struct {
 	refused backoff
 }
 
-// backoff delays the next attempt with a commit. The cause of a refusal can end without a new commit: a pipeline uploads the artifact, an
-// operator sets the secret, a freeze ends.
+// backoff delays the next attempt with a commit. The cause of a refusal can end without a new commit: a pipeline
+// uploads the artifact, an operator sets the secret, a freeze ends.
 type backoff struct {
 	key      string // what was tried
 	failures int
@@ -71,8 +71,8 @@ func (b *branch) poll(ctx context.Context) error {
 	)
 }
 
-// lacksDeclarations reports whether an earlier version has applied the commit. Without its declarations, the next commit would apply all
-// services, so the commit is read again.
+// lacksDeclarations reports whether an earlier version has applied the commit. Without its declarations, the next
+// commit would apply all services, so the commit is read again.
 func (b *branch) lacksDeclarations() bool {
 	status := b.status()
 	return status.Applied != nil && len(status.Applied.Declarations) == 0 && len(status.Services) > 0
@@ -109,15 +109,17 @@ func (b *branch) storeRefusal(ctx context.Context, refused *core.RefusedCommit) 
 		if a := status.Applied; a != nil && a.Commit.ID == refused.Commit.ID && a.Generation == b.source.Generation {
 			return // the transaction was committed after its timeout
 		}
-		if was := status.Refused; was == nil || was.Commit.ID != refused.Commit.ID || !cause.IsSame(was.Error, refused.Error) {
+		if was := status.Refused; was == nil || was.Commit.ID != refused.Commit.ID ||
+			!cause.IsSame(was.Error, refused.Error) {
 			status.Refused = refused
 		}
 		status.Generation, status.Failing = b.source.Generation, nil
 	})
 }
 
-// checkNotOlder refuses a signed commit that is older than the applied one, because resetting the branch needs no key. A new generation of
-// the source is the operator's consent. A child of the applied commit is newer, whatever the clocks of the authors say.
+// checkNotOlder refuses a signed commit that is older than the applied one, because resetting the branch needs no key.
+// A new generation of the source is the operator's consent. A child of the applied commit is newer, whatever the clocks
+// of the authors say.
 func (b *branch) checkNotOlder(d *declaration, applied *core.AppliedCommit) error {
 	if d.commit.Signer == "" || applied == nil || applied.Generation != b.source.Generation {
 		return nil
@@ -139,7 +141,8 @@ func (f *follower) planBranch(ctx context.Context, out *core.SourcePlan) error {
 	if err != nil {
 		return err
 	}
-	if out.Commit = &d.commit; d.invalid != nil {
+	out.Commit = &d.commit
+	if d.invalid != nil {
 		return d.invalid
 	}
 	plan, prunes, err := f.PlanCommit(ctx, f.source, d.commit, d.set)

@@ -19,11 +19,14 @@ func TestPollingAndForcePush(t *testing.T) {
 	first := c.git.Push("Add web", web("1"))
 	c.follow("prod", core.SourceSpec{Interval: core.Duration(time.Second)})
 	c.awaitApplied(first)
-	if meta := c.records()[c.store.Seq()-1].Txn.Meta; meta.Principal != "source:prod" || meta.Reason != "Add web (commit "+first+" by Test <test@example.com>)" {
+	if meta := c.records()[c.store.Seq()-1].Txn.Meta; meta.Principal != "source:prod" ||
+		meta.Reason != "Add web (commit "+first+" by Test <test@example.com>)" {
 		t.Errorf("the record has %+v", meta)
 	}
 	c.git.Git("update-ref", "-d", "HEAD")
-	c.awaitApplied(c.git.Push("Unrelated history", gittest.Files{"web.hcl": "\uFEFF" + strings.ReplaceAll(service("web", "2"), "\n", "\r\n")}))
+	c.awaitApplied(c.git.Push("Unrelated history", gittest.Files{
+		"web.hcl": "\uFEFF" + strings.ReplaceAll(service("web", "2"), "\n", "\r\n"),
+	}))
 	c.wantDesired("web=2")
 	c.git.Reset(first)
 	c.awaitApplied(first)
@@ -47,7 +50,8 @@ func TestBadCommitChangesNothing(t *testing.T) {
 		"instar source apply":             `source "git" "other" { url = "x" }`,
 		"may set only secrets of its ser": `secret "token" { services = ["web"] }`,
 	} {
-		c.awaitRefused(c.git.Push("bad", gittest.Files{"web.hcl": service("web", "2"), "old.hcl": "\n", "bad.hcl": text}), why)
+		c.awaitRefused(c.git.Push("bad", gittest.Files{"web.hcl": service("web", "2"), "old.hcl": "\n", "bad.hcl": text}),
+			why)
 		c.wantDesired("web=1 web-old=1")
 	}
 	c.wantQuiet()
@@ -132,7 +136,8 @@ func TestPauseStopsAnApplyInProgress(t *testing.T) {
 	release()
 	c.stop()
 	c.wantDesired("")
-	if err := c.sources.ApplyCommit(t.Context(), &before, core.Commit{}, core.Set{}); core.CodeOf(err) != core.CodeUnavailable {
+	if err := c.sources.ApplyCommit(t.Context(), &before, core.Commit{},
+		core.Set{}); core.CodeOf(err) != core.CodeUnavailable {
 		t.Errorf("an apply for the earlier generation: %v", err)
 	}
 	c.lead()
@@ -145,8 +150,16 @@ func TestManualChangeStaysUntilSync(t *testing.T) {
 	c := newCluster(t)
 	c.follow("prod", core.SourceSpec{})
 	c.awaitApplied(c.git.Push("first", web("1")))
-	set := core.Set{Services: []core.Declared{{Name: "web", Count: 1, Spec: core.Spec{Artifact: core.Artifact{Source: "fix"}, Compute: core.Compute{Driver: "process"}}}}}
-	if plan, err := c.ops.Plan(t.Context(), admin, set); err != nil || !strings.Contains(strings.Join(plan.Services[0].Warnings, ""), `source "prod"`) {
+	set := core.Set{
+		Services: []core.Declared{
+			{
+				Name: "web", Count: 1,
+				Spec: core.Spec{Artifact: core.Artifact{Source: "fix"}, Compute: core.Compute{Driver: "process"}},
+			},
+		},
+	}
+	if plan, err := c.ops.Plan(t.Context(), admin, set); err != nil ||
+		!strings.Contains(strings.Join(plan.Services[0].Warnings, ""), `source "prod"`) {
 		t.Errorf("the plan does not warn: %+v, %v", plan, err)
 	}
 	_, err := c.ops.Apply(t.Context(), admin, set, nil)
@@ -164,11 +177,15 @@ func TestManualChangeStaysUntilSync(t *testing.T) {
 
 func TestPrune(t *testing.T) {
 	c := newCluster(t)
-	first := c.git.Push("first", gittest.Files{"a/x.hcl": service("web", "1") + service("old", "1") + service("moved", "1"), "b/x.hcl": service("moved", "2")})
+	first := c.git.Push("first", gittest.Files{
+		"a/x.hcl": service("web", "1") + service("old", "1") + service("moved", "1"), "b/x.hcl": service("moved", "2"),
+	})
 	c.follow("prod", core.SourceSpec{Path: "a"})
 	c.awaitApplied(first)
 	c.follow("other", core.SourceSpec{Path: "b"})
-	c.await("the other source is refused", func() bool { return strings.Contains(c.view("other").Message, `belongs to the source "prod"`) })
+	c.await("the other source is refused", func() bool {
+		return strings.Contains(c.view("other").Message, `belongs to the source "prod"`)
+	})
 
 	second := c.git.Push("second", gittest.Files{"a/x.hcl": service("web", "1"), "c/renamed.hcl": service("web", "1")})
 	c.awaitApplied(second)
@@ -177,7 +194,8 @@ func TestPrune(t *testing.T) {
 
 	pruning := c.view("prod").Source.Spec
 	pruning.Path, pruning.Prune, pruning.Interval = "c", true, 0
-	if plan, err := c.sources.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: pruning}); err != nil || !slices.Equal(plan.Prunes, []string{"old"}) {
+	if plan, err := c.sources.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: pruning}); err != nil ||
+		!slices.Equal(plan.Prunes, []string{"old"}) {
 		t.Errorf("the plan is %+v, %v", plan, err)
 	}
 	c.follow("prod", pruning)
@@ -197,9 +215,12 @@ func TestPruneWaitsForCallers(t *testing.T) {
 	setCalls := func(calls ...core.Call) {
 		c.put(func(tx *state.Tx) {
 			state.Services.Put(tx, "caller", core.Service{Format: 1, Name: "caller", Revision: 1, Active: 1})
-			state.Revisions.Put(tx, core.RevisionID("caller", 1), core.Revision{Format: 1, Service: "caller", Number: 1, Spec: core.Spec{Calls: calls}})
+			state.Revisions.Put(tx, core.RevisionID("caller", 1), core.Revision{
+				Format: 1, Service: "caller", Number: 1, Spec: core.Spec{Calls: calls},
+			})
 			state.Routes.Put(tx, core.LinkName("api"), core.Route{
-				Format: 1, Name: core.LinkName("api"), Service: "api", Spec: core.RouteSpec{Name: core.LinkName("api"), Link: &core.Link{Callers: []string{"caller"}}},
+				Format: 1, Name: core.LinkName("api"), Service: "api",
+				Spec: core.RouteSpec{Name: core.LinkName("api"), Link: &core.Link{Callers: []string{"caller"}}},
 			})
 		})
 	}
@@ -234,7 +255,8 @@ func TestMissingBranch(t *testing.T) {
 	c.git.Git("push", c.git.Bare, "HEAD:refs/tags/v1")
 	for branch, want := range map[string]string{"master": `declare branch = "main"`, "v1": "that is a tag"} {
 		source := core.SourceSpec{URL: c.git.URL, CA: c.git.CA, Credentials: "token", Branch: branch}
-		if plan, err := c.sources.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: source}); err != nil || !strings.Contains(plan.Error, want) {
+		if plan, err := c.sources.PlanSource(t.Context(), core.DeclaredSource{Name: "prod", Spec: source}); err != nil ||
+			!strings.Contains(plan.Error, want) {
 			t.Errorf("%s: %q, %v; want %q", branch, plan.Error, err, want)
 		}
 	}

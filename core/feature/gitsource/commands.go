@@ -28,7 +28,8 @@ func admitSource(r state.Reader, d core.DeclaredSource) (core.DeclaredSource, er
 			return d, core.Errorf(core.CodeNotFound, "source %q uses the secret %q, which has no value", d.Name, name).
 				WithObject(core.KindSecret, name).WithHint("set it first: instar secret set %s < FILE", name)
 		case len(s.Services) > 0:
-			return d, core.Errorf(core.CodeConflict, "source %q cannot use the secret %q: services may read it, and their deployers may change it", d.Name, name).
+			return d, core.Errorf(core.CodeConflict,
+				"source %q cannot use the secret %q: services may read it, and their deployers may change it", d.Name, name).
 				WithObject(core.KindSecret, name).WithHint("set a separate secret, without -service")
 		}
 	}
@@ -51,7 +52,8 @@ func (f *Feature) PutSource(ctx context.Context, meta core.Meta, declared core.D
 	})
 }
 
-// putGeneration stores the next generation of a source. It also writes the status, so that a concurrent ApplyCommit gets a conflict.
+// putGeneration stores the next generation of a source. It also writes the status, so that a concurrent ApplyCommit
+// gets a conflict.
 func putGeneration(tx *state.Tx, source core.Source) {
 	source.Generation++
 	status, _ := state.SourceStates.Get(tx, source.Name)
@@ -87,7 +89,8 @@ func (f *Feature) setPaused(ctx context.Context, meta core.Meta, name string, pa
 		if pause == (source.Paused != "") {
 			return nil
 		}
-		if source.Paused = ""; pause {
+		source.Paused = ""
+		if pause {
 			source.Paused = meta.Principal
 		}
 		putGeneration(tx, source)
@@ -104,11 +107,14 @@ func (f *Feature) DeleteSource(ctx context.Context, meta core.Meta, name string)
 	})
 }
 
-func (f *Feature) updateSource(ctx context.Context, meta core.Meta, name string, change func(*state.Tx, core.Source) error) (core.Receipt, error) {
+func (f *Feature) updateSource(
+	ctx context.Context, meta core.Meta, name string, change func(*state.Tx, core.Source) error,
+) (core.Receipt, error) {
 	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		source, exists := state.Sources.Get(tx, name)
 		if !exists {
-			return core.Errorf(core.CodeNotFound, "no source named %q", name).WithObject(core.KindSource, name).WithHint("`instar source list` lists the sources")
+			return core.Errorf(core.CodeNotFound, "no source named %q", name).WithObject(core.KindSource, name).
+				WithHint("`instar source list` lists the sources")
 		}
 		return change(tx, source)
 	})
@@ -142,7 +148,8 @@ func (f *Feature) PlanSource(ctx context.Context, d core.DeclaredSource) (core.S
 	}
 	out := core.SourcePlan{Source: d.Name, Action: core.ActionCreate, Diff: spec.DiffSource(nil, &d.Spec)}
 	if stored, exists := state.Sources.Get(f.State.View(), d.Name); exists {
-		if out.Action, out.Diff = core.ActionUpdate, spec.DiffSource(&stored.Spec, &d.Spec); len(out.Diff) == 0 {
+		out.Action, out.Diff = core.ActionUpdate, spec.DiffSource(&stored.Spec, &d.Spec)
+		if len(out.Diff) == 0 {
 			out.Action = core.ActionNone
 		}
 	}

@@ -12,29 +12,34 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// commitChanges compares the declarations of a commit with those that its source has applied. Only those that differ are applied, so
-// what an operator has done to the others stays (I13).
+// commitChanges compares the declarations of a commit with those that its source has applied. Only those that differ
+// are applied, so what an operator has done to the others stays (I13).
 type commitChanges struct {
 	all     []core.SourceDeclaration // of the commit, sorted
 	changed core.Set                 // the declarations to apply
 }
 
-// compareCommit returns the changes of a commit. After an operator has synced or changed the source, all declarations count as changed.
+// compareCommit returns the changes of a commit. After an operator has synced or changed the source, all declarations
+// count as changed.
 func (f *Feature) compareCommit(r state.Reader, source *core.Source, set core.Set) (*commitChanges, error) {
 	all, err := declarationsOf(&set) // without the defaults of drivers, which change with their versions
 	if err != nil {
 		return nil, err
 	}
-	if set, err = spec.Admit(set, f.Engine.Schemas()); err != nil {
+	set, err = spec.Admit(set, f.Engine.Schemas())
+	if err != nil {
 		return nil, err
 	}
 	var applied []core.SourceDeclaration
-	if status, _ := state.SourceStates.Get(r, source.Name); status.Applied != nil && status.Applied.Generation == source.Generation {
+	if status, _ := state.SourceStates.Get(r, source.Name); status.Applied != nil &&
+		status.Applied.Generation == source.Generation {
 		applied = status.Applied.Declarations
 	}
 	c := &commitChanges{all: all, changed: set}
 	services, secrets, environments := map[string]bool{}, map[string]bool{}, map[string]bool{}
-	changed := map[core.Kind]map[string]bool{core.KindService: services, core.KindSecret: secrets, core.KindEnvironment: environments}
+	changed := map[core.Kind]map[string]bool{
+		core.KindService: services, core.KindSecret: secrets, core.KindEnvironment: environments,
+	}
 	for i := range all {
 		at, known := slices.BinarySearchFunc(applied, all[i], compareDeclarations)
 		if known && applied[at].Digest == all[i].Digest {
@@ -45,7 +50,9 @@ func (f *Feature) compareCommit(r state.Reader, source *core.Source, set core.Se
 	}
 	for _, e := range set.Environments {
 		addUndone(r, e.Services, services)
-		if slices.ContainsFunc(e.Services, func(name string) bool { return services[name] && state.Services.Seq(r, name) == 0 }) {
+		if slices.ContainsFunc(e.Services, func(name string) bool {
+			return services[name] && state.Services.Seq(r, name) == 0
+		}) {
 			environments[e.Name] = true // a deleted service returns into its environment
 		}
 	}
@@ -54,12 +61,13 @@ func (f *Feature) compareCommit(r state.Reader, source *core.Source, set core.Se
 		return !deploy.IsMounted(c.changed.Services, config.Name)
 	})
 	c.changed.Secrets = slices.DeleteFunc(set.Secrets, func(d core.DeclaredSecret) bool { return !secrets[d.Name] })
-	c.changed.Environments = slices.DeleteFunc(set.Environments, func(d core.DeclaredEnvironment) bool { return !environments[d.Name] })
+	c.changed.Environments = slices.DeleteFunc(set.Environments,
+		func(d core.DeclaredEnvironment) bool { return !environments[d.Name] })
 	return c, nil
 }
 
-// addUndone adds the members of an environment that were undone only because a service has failed which changes now. Otherwise the
-// repaired service would switch without the revisions that it was declared with.
+// addUndone adds the members of an environment that were undone only because a service has failed which changes now.
+// Otherwise the repaired service would switch without the revisions that it was declared with.
 func addUndone(r state.Reader, members []string, changed map[string]bool) {
 	newest := make([]core.Rollout, len(members))
 	for i, name := range members {
@@ -75,7 +83,8 @@ func addUndone(r state.Reader, members []string, changed map[string]bool) {
 	}
 }
 
-// declarationsOf returns the sorted declarations of a set, without results. A service includes the digests of its configs.
+// declarationsOf returns the sorted declarations of a set, without results. A service includes the digests of its
+// configs.
 func declarationsOf(set *core.Set) (all []core.SourceDeclaration, failure error) {
 	add := func(kind core.Kind, name string, digest core.Digest, err error) {
 		all, failure = append(all, core.SourceDeclaration{Kind: kind, Name: name, Digest: digest}), errors.Join(failure, err)
@@ -127,8 +136,8 @@ func appliedResult(tx *state.Tx, d *core.Declared) core.Digest {
 	return state.ServiceResult(&desired)
 }
 
-// earlierResult returns the Result of a service that was applied earlier, and may have been changed since. Its revision may lack
-// defaults that drivers have added.
+// earlierResult returns the Result of a service that was applied earlier, and may have been changed since. Its revision
+// may lack defaults that drivers have added.
 func (f *Feature) earlierResult(r state.Reader, d *core.Declared) core.Digest {
 	desired, _ := state.DesiredService(r, d.Name)
 	completed := desired

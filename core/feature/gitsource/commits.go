@@ -18,8 +18,11 @@ func commitMeta(source *core.Source, verb core.Verb, commit core.Commit) core.Me
 	return verb.By(source.Principal(), fmt.Sprintf("%s (commit %s by %s)", commit.Subject, commit.ID, commit.Author))
 }
 
-// PlanCommit returns the changes that ApplyCommit would make, and the services that it would delete. The caller in ctx is the source.
-func (f *Feature) PlanCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) (plan core.Plan, prunes []string, err error) {
+// PlanCommit returns the changes that ApplyCommit would make, and the services that it would delete. The caller in ctx
+// is the source.
+func (f *Feature) PlanCommit(
+	ctx context.Context, source *core.Source, commit core.Commit, set core.Set,
+) (plan core.Plan, prunes []string, err error) {
 	view := f.State.View()
 	status, _ := state.SourceStates.Get(view, source.Name)
 	if err := claimServices(view, source, &status, &set); err != nil {
@@ -39,10 +42,12 @@ func (f *Feature) PlanCommit(ctx context.Context, source *core.Source, commit co
 	return plan, prunes, err
 }
 
-// ApplyCommit applies the declarations of a commit, prunes services, and stores the commit in the source's status. It is one transaction, so
-// a commit takes effect completely and once, also if the leader changes. The caller in ctx is the source.
+// ApplyCommit applies the declarations of a commit, prunes services, and stores the commit in the source's status. It
+// is one transaction, so a commit takes effect completely and once, also if the leader changes. The caller in ctx is
+// the source.
 //
-// It applies only the declarations that differ from the applied ones: for the others it neither undoes a rollback nor repeats a failed rollout.
+// It applies only the declarations that differ from the applied ones: for the others it neither undoes a rollback nor
+// repeats a failed rollout.
 func (f *Feature) ApplyCommit(ctx context.Context, source *core.Source, commit core.Commit, set core.Set) error {
 	digest, err := core.DigestJSON(set)
 	if err != nil {
@@ -51,7 +56,8 @@ func (f *Feature) ApplyCommit(ctx context.Context, source *core.Source, commit c
 	view := f.State.View()
 	next := core.AppliedCommit{Commit: commit, Generation: source.Generation, Digest: digest}
 	was, _ := state.SourceStates.Get(view, source.Name)
-	if a := was.Applied; a != nil && a.Generation == source.Generation && (a.Digest == digest || a.Commit.ID == commit.ID) {
+	if a := was.Applied; a != nil && a.Generation == source.Generation &&
+		(a.Digest == digest || a.Commit.ID == commit.ID) {
 		return f.advanceCommit(ctx, source, a, next, set)
 	}
 	changes, err := f.compareCommit(view, source, set)
@@ -70,7 +76,8 @@ func (f *Feature) ApplyCommit(ctx context.Context, source *core.Source, commit c
 		if err := claimServices(tx, source, status, &set); err != nil {
 			return err
 		}
-		state.SourceStates.Put(tx, source.Name, *status) // first, so that services can take the addresses of those that are pruned
+		// first, so that services can take the addresses of those that are pruned
+		state.SourceStates.Put(tx, source.Name, *status)
 		result, err := f.Engine.SubmitIn(ctx, tx, change)
 		if err != nil {
 			return err
@@ -83,8 +90,11 @@ func (f *Feature) ApplyCommit(ctx context.Context, source *core.Source, commit c
 	})
 }
 
-// advanceCommit stores a commit with the same declarations as the applied one. It adds them to a status that lacks them.
-func (f *Feature) advanceCommit(ctx context.Context, source *core.Source, was *core.AppliedCommit, next core.AppliedCommit, set core.Set) error {
+// advanceCommit stores a commit with the same declarations as the applied one. It adds them to a status that lacks
+// them.
+func (f *Feature) advanceCommit(
+	ctx context.Context, source *core.Source, was *core.AppliedCommit, next core.AppliedCommit, set core.Set,
+) error {
 	next.Rollouts, next.Declarations = was.Rollouts, was.Declarations
 	if len(was.Declarations) == 0 {
 		view := f.State.View()
@@ -94,16 +104,18 @@ func (f *Feature) advanceCommit(ctx context.Context, source *core.Source, was *c
 		}
 		next.Declarations = changes.declarations(func(d *core.Declared) core.Digest { return f.earlierResult(view, d) })
 	}
-	return f.updateSourceStatus(ctx, commitMeta(source, core.VerbSourceAdvance, next.Commit), source, func(_ *state.Tx, status *core.SourceStatus) error {
-		f.setApplied(status, next)
-		if was.Commit.ID == next.Commit.ID {
-			status.Applied.At, status.Applied.Pruned = was.At, was.Pruned
-		}
-		return nil
-	})
+	return f.updateSourceStatus(ctx, commitMeta(source, core.VerbSourceAdvance, next.Commit), source,
+		func(_ *state.Tx, status *core.SourceStatus) error {
+			f.setApplied(status, next)
+			if was.Commit.ID == next.Commit.ID {
+				status.Applied.At, status.Applied.Pruned = was.At, was.Pruned
+			}
+			return nil
+		})
 }
 
-// commitRollouts returns the rollouts that complete a commit: those of its plan, and those of the commit before that are still in progress.
+// commitRollouts returns the rollouts that complete a commit: those of its plan, and those of the commit before that
+// are still in progress.
 func commitRollouts(r state.Reader, plan *core.Plan, before *core.AppliedCommit) (ids []string) {
 	for i := range plan.Services {
 		if id := deploy.CurrentRollout(r, plan.Services[i].Service); id != "" {
@@ -126,22 +138,27 @@ func (f *Feature) setApplied(status *core.SourceStatus, applied core.AppliedComm
 	status.Generation, status.Applied, status.Refused, status.Failing = applied.Generation, &applied, nil, nil
 }
 
-// PruneUndeclared deletes the services that the applied commit could not prune, because other services still needed them.
+// PruneUndeclared deletes the services that the applied commit could not prune, because other services still needed
+// them.
 func (f *Feature) PruneUndeclared(ctx context.Context, source *core.Source, commit core.Commit) error {
-	return f.updateSourceStatus(ctx, commitMeta(source, core.VerbSourcePrune, commit), source, func(tx *state.Tx, status *core.SourceStatus) error {
-		status.Undeclared = unclaimed(tx, source, status.Undeclared)
-		f.prune(ctx, tx, source, status)
-		return nil
-	})
+	return f.updateSourceStatus(ctx, commitMeta(source, core.VerbSourcePrune, commit), source,
+		func(tx *state.Tx, status *core.SourceStatus) error {
+			status.Undeclared = unclaimed(tx, source, status.Undeclared)
+			f.prune(ctx, tx, source, status)
+			return nil
+		})
 }
 
-// updateSourceStatus runs a transaction that may change the status of a source. It fails with CodeUnavailable if an operator has changed the
-// source in the meantime.
-func (f *Feature) updateSourceStatus(ctx context.Context, meta core.Meta, source *core.Source, change func(*state.Tx, *core.SourceStatus) error) error {
+// updateSourceStatus runs a transaction that may change the status of a source. It fails with CodeUnavailable if an
+// operator has changed the source in the meantime.
+func (f *Feature) updateSourceStatus(
+	ctx context.Context, meta core.Meta, source *core.Source, change func(*state.Tx, *core.SourceStatus) error,
+) error {
 	f.claiming.Lock()
 	defer f.claiming.Unlock()
 	_, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
-		if current, _ := state.Sources.Get(tx, source.Name); current.Generation != source.Generation || len(spec.DiffSource(&current.Spec, &source.Spec)) > 0 {
+		if current, _ := state.Sources.Get(tx, source.Name); current.Generation != source.Generation ||
+			len(spec.DiffSource(&current.Spec, &source.Spec)) > 0 {
 			return core.Errorf(core.CodeUnavailable, "source %q has changed", source.Name)
 		}
 		status, _ := state.SourceStates.Get(tx, source.Name)
@@ -168,13 +185,17 @@ func claimServices(r state.Reader, source *core.Source, status *core.SourceStatu
 		declared[i] = set.Services[i].Name
 		if owner := state.SourceOf(r, declared[i]); owner != "" && owner != source.Name {
 			return core.Errorf(core.CodeConflict, "service %q belongs to the source %q", declared[i], owner).
-				WithObject(core.KindService, declared[i]).WithHint("to move the service, turn off prune in that source, and remove the service from its files")
+				WithObject(core.KindService, declared[i]).
+				WithHint("to move the service, turn off prune in that source, and remove the service from its files")
 		}
 	}
-	others := slices.DeleteFunc(slices.Concat(status.Services, status.Undeclared), func(name string) bool { return slices.Contains(declared, name) })
+	others := slices.DeleteFunc(slices.Concat(status.Services, status.Undeclared), func(name string) bool {
+		return slices.Contains(declared, name)
+	})
 	status.Services, status.Undeclared = declared, unclaimed(r, source, others)
 	if source.Spec.Prune && len(declared) == 0 && len(status.Undeclared) > 0 {
-		return core.Errorf(core.CodeInvalid, "the commit declares no service, so prune would delete all services of the source").
+		return core.Errorf(core.CodeInvalid,
+			"the commit declares no service, so prune would delete all services of the source").
 			WithHint("if you want that, use `instar service delete`")
 	}
 	return nil
@@ -189,9 +210,11 @@ func unclaimed(r state.Reader, source *core.Source, services []string) []string 
 	})
 }
 
-// prune deletes the undeclared services of a source that no other service calls, and returns their names. A service whose address goes
-// to a declared one stays until that has baked: it takes the address back after a failure.
-func (f *Feature) prune(ctx context.Context, tx *state.Tx, source *core.Source, status *core.SourceStatus) (pruned []string) {
+// prune deletes the undeclared services of a source that no other service calls, and returns their names. A service
+// whose address goes to a declared one stays until that has baked: it takes the address back after a failure.
+func (f *Feature) prune(
+	ctx context.Context, tx *state.Tx, source *core.Source, status *core.SourceStatus,
+) (pruned []string) {
 	var kept []string
 	for _, service := range status.Undeclared {
 		mayPrune := source.Spec.Prune && identity.CallerOf(ctx).MayChange(service)

@@ -55,7 +55,8 @@ type follower struct {
 
 func newFollower(feature *Feature, source core.Source, seq uint64) *follower {
 	return &follower{
-		Feature: feature, source: &source, seq: seq, http: git.NewHTTPClient(source.Spec.CA), log: feature.Logger.Named("source").With("source", source.Name),
+		Feature: feature, source: &source, seq: seq, http: git.NewHTTPClient(source.Spec.CA),
+		log:        feature.Logger.Named("source").With("source", source.Name),
 		wakeBranch: make(signal, 1), wakeReport: make(signal, 1), wakePlans: make(signal, 1),
 	}
 }
@@ -78,9 +79,15 @@ func (f *follower) start(ctx context.Context, group *sync.WaitGroup) {
 	if f.source.Spec.Forge == nil {
 		return
 	}
-	run(worker{(&reporter{follower: f}).report, f.wakeReport, func(s *core.SourceStatus, err error) { s.Reporting = f.failing(s.Reporting, err) }})
+	run(worker{
+		(&reporter{follower: f}).report, f.wakeReport,
+		func(s *core.SourceStatus, err error) { s.Reporting = f.failing(s.Reporting, err) },
+	})
 	if !f.source.Spec.Forge.NoPlans {
-		run(worker{(&planner{follower: f}).planAll, f.wakePlans, func(s *core.SourceStatus, err error) { s.Planning = f.failing(s.Planning, err) }})
+		run(worker{
+			(&planner{follower: f}).planAll, f.wakePlans,
+			func(s *core.SourceStatus, err error) { s.Planning = f.failing(s.Planning, err) },
+		})
 	}
 }
 
@@ -89,7 +96,8 @@ func (f *follower) notice(change state.Change) {
 	switch {
 	case change.Kind == core.KindRollout:
 		f.wakeReport.send()
-		if r, _ := state.Rollouts.Get(f.State.View(), change.ID); f.source.Spec.Prune && r.Phase.Good() && f.mayPruneAfter(r.Service) {
+		if r, _ := state.Rollouts.Get(f.State.View(), change.ID); f.source.Spec.Prune && r.Phase.Good() &&
+			f.mayPruneAfter(r.Service) {
 			f.wakeBranch.send()
 		}
 	case change.Kind == core.KindSecret && slices.Contains(f.source.Spec.Secrets(), change.ID):
@@ -114,9 +122,11 @@ func (f *follower) repeat(ctx context.Context, w worker) {
 		if ctx.Err() != nil {
 			return
 		}
-		err = errors.Join(err, f.updateStatus(ctx, core.VerbSourceObserve, func(status *core.SourceStatus) { w.record(status, err) }))
+		err = errors.Join(err,
+			f.updateStatus(ctx, core.VerbSourceObserve, func(status *core.SourceStatus) { w.record(status, err) }))
 		pause, wait := minPause, time.Duration(f.source.Spec.Interval)
-		if err != nil || w.wake == f.wakeBranch && f.status().Refused != nil { // a refused commit is retried before a long interval ends
+		if err != nil || w.wake == f.wakeBranch && f.status().Refused != nil {
+			// a refused commit is retried before a long interval ends
 			wait = min(wait, again.Next())
 		} else {
 			again.Reset()
@@ -140,8 +150,8 @@ func sleep(ctx context.Context, d time.Duration, wake signal) {
 	}
 }
 
-// runRound runs a round with the rights of the source. It recovers from a panic: a commit that hits a bug in a parser would otherwise end
-// one leader after the other.
+// runRound runs a round with the rights of the source. It recovers from a panic: a commit that hits a bug in a parser
+// would otherwise end one leader after the other.
 func (f *follower) runRound(ctx context.Context, round func(context.Context) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
@@ -151,7 +161,9 @@ func (f *follower) runRound(ctx context.Context, round func(context.Context) err
 			err = errors.New("internal error; the log of the leader has the cause")
 		}
 	}()
-	return round(identity.WithCaller(ctx, identity.Caller{Principal: f.source.Principal(), Role: core.AccessDeployer, Services: f.source.Spec.Services}))
+	return round(identity.WithCaller(ctx, identity.Caller{
+		Principal: f.source.Principal(), Role: core.AccessDeployer, Services: f.source.Spec.Services,
+	}))
 }
 
 func (f *follower) status() core.SourceStatus {
@@ -160,10 +172,11 @@ func (f *follower) status() core.SourceStatus {
 }
 
 func (f *follower) updateStatus(ctx context.Context, verb core.Verb, change func(*core.SourceStatus)) error {
-	return f.updateSourceStatus(ctx, verb.By(f.source.Principal(), ""), f.source, func(_ *state.Tx, status *core.SourceStatus) error {
-		change(status)
-		return nil
-	})
+	return f.updateSourceStatus(ctx, verb.By(f.source.Principal(), ""), f.source,
+		func(_ *state.Tx, status *core.SourceStatus) error {
+			change(status)
+			return nil
+		})
 }
 
 // failing returns the failure to store after a round that has ended with err.

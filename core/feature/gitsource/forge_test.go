@@ -75,8 +75,11 @@ func TestPlansOnMergeRequests(t *testing.T) {
 		readme := c.git.Push("readme", gittest.Files{"README": "text"})
 		change := c.git.Push("change", gittest.Files{"web.hcl": service("web", "2"), "old.hcl": ""})
 		c.git.SetRequests(
-			gittest.MergeRequest{Number: 1, Head: change, Target: "main", Fork: true}, gittest.MergeRequest{Number: 2, Head: change, Target: "release"},
-			gittest.MergeRequest{Number: 3, Head: readme, Target: "main"}, gittest.MergeRequest{Number: 4, Head: change, Target: "main"},
+			gittest.MergeRequest{Number: 1, Head: change, Target: "main", Fork: true},
+			gittest.MergeRequest{Number: 2, Head: change, Target: "release"},
+			gittest.MergeRequest{Number: 3, Head: readme, Target: "main"}, gittest.MergeRequest{
+				Number: 4, Head: change, Target: "main",
+			},
 		)
 		c.awaitStatus(readme, label+"/plan", "success: no changes")
 		c.awaitStatus(change, label+"/plan", "success: 0 to create, 1 to change, 1 to delete")
@@ -169,7 +172,10 @@ func TestFailingForgeDelaysNoCommit(t *testing.T) {
 	c.follow("prod", core.SourceSpec{Forge: &core.ForgeSpec{Kind: core.ForgeGitHub}})
 	first := c.git.Push("first", web("1"))
 	c.awaitApplied(first)
-	c.await("the failures are stored", func() bool { s := c.view("prod").Status; return s.Reporting != nil && s.Planning != nil })
+	c.await("the failures are stored", func() bool {
+		s := c.view("prod").Status
+		return s.Reporting != nil && s.Planning != nil
+	})
 	c.git.Limited.Store(false)
 	c.awaitStatus(first, label, "pending")
 	c.await("the failures end", func() bool { s := c.view("prod").Status; return s.Reporting == nil && s.Planning == nil })
@@ -178,7 +184,9 @@ func TestFailingForgeDelaysNoCommit(t *testing.T) {
 func TestSeveralClusters(t *testing.T) {
 	eu := newCluster(t)
 	us, hub := clusterFor(t, eu.git, "us"), &core.ForgeSpec{Kind: core.ForgeGitHub}
-	first := eu.git.Push("first", gittest.Files{"web.hcl": "variable \"v\" {}\n" + service("web", "${var.v}"), "clusters/us.hcl": `v = "us"`})
+	first := eu.git.Push("first", gittest.Files{
+		"web.hcl": "variable \"v\" {}\n" + service("web", "${var.v}"), "clusters/us.hcl": `v = "us"`,
+	})
 	eu.follow("prod", core.SourceSpec{Variables: map[string]string{"v": "eu"}, Forge: hub})
 	us.follow("prod", core.SourceSpec{VarFiles: []string{"clusters/us.hcl"}, Forge: hub})
 	eu.awaitStatus(first, label, "pending")

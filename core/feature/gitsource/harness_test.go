@@ -71,7 +71,9 @@ func clusterFor(t *testing.T, remote *gittest.Server, name string) *cluster {
 	})
 	c.put(func(tx *state.Tx) {
 		for kind, name := range map[core.DriverKind]string{core.DriverCompute: "process", core.DriverTraffic: "proxy"} {
-			state.Drivers.Put(tx, core.DriverID("n1", kind, name), core.Driver{Format: core.Format, Node: "n1", Kind: kind, Name: name, Version: "1.0.0"})
+			state.Drivers.Put(tx, core.DriverID("n1", kind, name), core.Driver{
+				Format: core.Format, Node: "n1", Kind: kind, Name: name, Version: "1.0.0",
+			})
 		}
 	})
 	c.setSecret("token", "\uFEFF"+gittest.Token+"\r\n")
@@ -174,13 +176,17 @@ func (c *cluster) awaitApplied(commit string) {
 	c.await("the commit is applied", func() bool {
 		v := c.view("prod")
 		a := v.Status.Applied
-		return a != nil && a.Commit.ID == commit && a.Generation == v.Source.Generation && v.Status.Refused == nil && v.Status.Failing == nil
+		return a != nil && a.Commit.ID == commit && a.Generation == v.Source.Generation && v.Status.Refused == nil &&
+			v.Status.Failing == nil
 	})
 }
 
 func (c *cluster) awaitRefused(commit, why string) {
 	c.t.Helper()
-	c.await("the commit is refused: "+why, func() bool { r := c.view("prod").Status.Refused; return r != nil && r.Commit.ID == commit })
+	c.await("the commit is refused: "+why, func() bool {
+		r := c.view("prod").Status.Refused
+		return r != nil && r.Commit.ID == commit
+	})
 	if message := c.view("prod").Message; !strings.Contains(message, why) {
 		c.t.Errorf("%s; want %q", message, why)
 	}
@@ -224,7 +230,8 @@ func (c *cluster) endRollout(id string, phase core.RolloutPhase) {
 }
 
 func service(name, artifact string, more ...string) string {
-	return fmt.Sprintf("service %q {\n artifact { source = %q }\n compute \"process\" {}\n%s\n}\n", name, artifact, strings.Join(more, "\n"))
+	return fmt.Sprintf("service %q {\n artifact { source = %q }\n compute \"process\" {}\n%s\n}\n",
+		name, artifact, strings.Join(more, "\n"))
 }
 
 func web(artifact string, more ...string) gittest.Files {

@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
-// planner is the worker that puts plans on merge requests, one at a time. It plans again when the merge request or the applied
-// declarations change.
+// planner is the worker that puts plans on merge requests, one at a time. It plans again when the merge request or the
+// applied declarations change.
 type planner struct {
 	*follower
 	planned map[int]plannedRequest // by number
@@ -29,8 +29,8 @@ type plannedRequest struct {
 	pinned time.Time
 }
 
-// keepPins is how long the attempts with a refused merge request use the same pinned artifacts. Registries count requests,
-// and other sources are downloaded.
+// keepPins is how long the attempts with a refused merge request use the same pinned artifacts. Registries count
+// requests, and other sources are downloaded.
 const keepPins = time.Hour
 
 // review is what the forge shows on a merge request.
@@ -55,7 +55,8 @@ func (p *planner) planAll(ctx context.Context) (failure error) {
 	for _, request := range open {
 		planned[request.Number] = p.planned[request.Number]
 	}
-	if p.planned = planned; len(open) == 0 {
+	p.planned = planned
+	if len(open) == 0 {
 		return nil
 	}
 	merges := map[int]string{} // forges compute them some time after a push
@@ -105,7 +106,8 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 	if merged {
 		basis = "merged into the branch"
 	}
-	current.comment.Text = fmt.Sprintf("### %s\n\n%s\nFor commit %s, %s.", p.label(), current.comment.Text, request.Head, basis)
+	current.comment.Text = fmt.Sprintf("### %s\n\n%s\nFor commit %s, %s.",
+		p.label(), current.comment.Text, request.Head, basis)
 	if current != was.sent {
 		if err := client.CommentOnRequest(ctx, request.Number, current.comment); err != nil {
 			return err
@@ -121,14 +123,17 @@ func (p *planner) plan(ctx context.Context, client *forge.Client, request forge.
 	return nil
 }
 
-// readRequest evaluates the result of the merge if it is known, and otherwise the head of the merge request. A source that requires
-// signatures always takes the head, which its author has signed.
-func (p *planner) readRequest(ctx context.Context, request forge.MergeRequest) (d *declaration, merged bool, err error) {
+// readRequest evaluates the result of the merge if it is known, and otherwise the head of the merge request. A source
+// that requires signatures always takes the head, which its author has signed.
+func (p *planner) readRequest(
+	ctx context.Context, request forge.MergeRequest,
+) (d *declaration, merged bool, err error) {
 	err = p.withRemote(ctx, func(ctx context.Context, remote *git.Remote, branch string) (err error) {
 		if len(p.source.Spec.SignedBy) == 0 {
 			if commit, files := fetchMerge(ctx, remote, request, branch); commit != nil {
 				d, err = p.evaluate(ctx, commit, files)
-				if merged = !errors.Is(err, git.ErrConflict); merged {
+				merged = !errors.Is(err, git.ErrConflict)
+				if merged {
 					return err
 				}
 			}
@@ -137,16 +142,20 @@ func (p *planner) readRequest(ctx context.Context, request forge.MergeRequest) (
 		return err
 	})
 	if merged && err == nil {
-		d.commit.Subject = spec.Line(request.Title, maxSubject) // policies may check the reason, and the forge's trial merge has none
+		// policies may check the reason, and the forge's trial merge has none
+		d.commit.Subject = spec.Line(request.Title, maxSubject)
 	}
 	return d, merged, err
 }
 
-// fetchMerge returns the forge's trial merge if that is current. Without one, it merges the files if the forge names the common
-// ancestor. The commit is nil if neither is possible.
-func fetchMerge(ctx context.Context, remote *git.Remote, request forge.MergeRequest, branch string) (*git.Commit, tree) {
+// fetchMerge returns the forge's trial merge if that is current. Without one, it merges the files if the forge names
+// the common ancestor. The commit is nil if neither is possible.
+func fetchMerge(
+	ctx context.Context, remote *git.Remote, request forge.MergeRequest, branch string,
+) (*git.Commit, tree) {
 	if id := remote.Resolve(request.MergeRef); id != "" {
-		if commit, err := remote.Fetch(ctx, id); err == nil && slices.Contains(commit.Parents(), branch) && slices.Contains(commit.Parents(), request.Head) {
+		if commit, err := remote.Fetch(ctx, id); err == nil && slices.Contains(commit.Parents(), branch) &&
+			slices.Contains(commit.Parents(), request.Head) {
 			return commit, commit
 		}
 	}
@@ -156,18 +165,23 @@ func fetchMerge(ctx context.Context, remote *git.Remote, request forge.MergeRequ
 	commits := map[string]*git.Commit{request.Base: nil, branch: nil, request.Head: nil}
 	for id := range commits {
 		var err error
-		if commits[id], err = remote.Fetch(ctx, id); err != nil {
+		commits[id], err = remote.Fetch(ctx, id)
+		if err != nil {
 			return nil, nil
 		}
 	}
-	return commits[request.Head], &git.Merge{Base: commits[request.Base], Ours: commits[branch], Theirs: commits[request.Head]}
+	return commits[request.Head], &git.Merge{
+		Base: commits[request.Base], Ours: commits[branch], Theirs: commits[request.Head],
+	}
 }
 
-// review plans a declaration. invalid is why it could not be applied. A merge request that changes nothing gets no new comment.
+// review plans a declaration. invalid is why it could not be applied. A merge request that changes nothing gets no new
+// comment.
 func (p *planner) review(ctx context.Context, d *declaration, applied core.Digest) (_ review, invalid error) {
 	var plan core.Plan
 	var prunes []string
-	if invalid = d.invalid; invalid == nil {
+	invalid = d.invalid
+	if invalid == nil {
 		if digest, err := core.DigestJSON(d.set); err != nil || digest != applied {
 			plan, prunes, invalid = p.PlanCommit(ctx, p.source, d.commit, d.set)
 		}

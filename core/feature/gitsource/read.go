@@ -27,7 +27,8 @@ const (
 // fetchTimeout limits the time for which a repository is open.
 const fetchTimeout = 5 * time.Minute
 
-// readSecret returns the current value of a secret as text, without the line end that editors and echo add. An empty name has an empty value.
+// readSecret returns the current value of a secret as text, without the line end that editors and echo add. An empty
+// name has an empty value.
 func (f *Feature) readSecret(ctx context.Context, name string) (string, error) {
 	if name == "" {
 		return "", nil
@@ -42,14 +43,17 @@ func (f *Feature) readSecret(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("secret %q: %w", name, err)
 	}
-	if data, err = textfile.Decode(data); err != nil {
+	data, err = textfile.Decode(data)
+	if err != nil {
 		return "", fmt.Errorf("the secret %q is not text", name) // without the cause, which may quote the value
 	}
 	return strings.TrimSpace(string(textfile.Lines(data))), nil
 }
 
 // withRemote calls use with the open repository and the newest commit of the branch.
-func (f *follower) withRemote(ctx context.Context, use func(ctx context.Context, remote *git.Remote, head string) error) error {
+func (f *follower) withRemote(
+	ctx context.Context, use func(ctx context.Context, remote *git.Remote, head string) error,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	s := &f.source.Spec
@@ -61,7 +65,9 @@ func (f *follower) withRemote(ctx context.Context, use func(ctx context.Context,
 	if err != nil {
 		return err
 	}
-	remote, err := git.Open(ctx, git.Access{URL: url, Username: s.Username, Secret: secret, HostKeys: s.HostKeys, HTTP: f.http})
+	remote, err := git.Open(ctx, git.Access{
+		URL: url, Username: s.Username, Secret: secret, HostKeys: s.HostKeys, HTTP: f.http,
+	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.URL, err)
 	}
@@ -109,7 +115,8 @@ type tree interface {
 func (f *follower) evaluate(ctx context.Context, commit *git.Commit, content tree) (*declaration, error) {
 	s, d := &f.source.Spec, &declaration{commit: commit.Describe(), parents: commit.Parents()}
 	d.commit.Subject, d.commit.Author = spec.Line(d.commit.Subject, maxSubject), spec.Line(d.commit.Author, maxSubject)
-	if d.commit.Signer, d.invalid = verify(commit, s.SignedBy); d.invalid != nil {
+	d.commit.Signer, d.invalid = verify(commit, s.SignedBy)
+	if d.invalid != nil {
 		return d, nil //nolint:nilerr // the declaration has the error
 	}
 	files, diags := spec.LoadRepository(content, s.Path)
@@ -146,8 +153,10 @@ func verify(commit *git.Commit, signedBy []string) (signer string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if signer, err = keys.Verify(commit); err != nil {
-		return "", core.Errorf(core.CodeDenied, "%w", err).WithHint("push a commit that is signed with a key in signed_by: git commit -S")
+	signer, err = keys.Verify(commit)
+	if err != nil {
+		return "", core.Errorf(core.CodeDenied, "%w", err).
+			WithHint("push a commit that is signed with a key in signed_by: git commit -S")
 	}
 	return signer, nil
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// reporter is the worker that shows the results of commits on the forge. A new leader repeats the current statuses, which changes nothing.
+// reporter is the worker that shows the results of commits on the forge. A new leader repeats the current statuses,
+// which changes nothing.
 type reporter struct {
 	*follower
 	sent map[string]result // by commit
@@ -40,13 +41,18 @@ func (r *reporter) report(ctx context.Context) (failure error) {
 	return failure
 }
 
-// results returns the results of the applied and the refused commit, and of earlier commits that the forge still shows as pending.
+// results returns the results of the applied and the refused commit, and of earlier commits that the forge still shows
+// as pending.
 func (r *reporter) results() map[string]result {
 	view, all := r.State.View(), map[string]result{}
 	add := func(applied *core.AppliedCommit) {
 		outcome, message := state.CommitOutcome(view, applied)
-		shown := map[core.SourceState]forge.State{core.SourceRollingOut: forge.Pending, core.SourceApplied: forge.Success, core.SourceFailed: forge.Failure}
-		all[applied.Commit.ID] = result{status: forge.Status{Name: r.label(), State: shown[outcome], Description: message}, applied: applied}
+		shown := map[core.SourceState]forge.State{
+			core.SourceRollingOut: forge.Pending, core.SourceApplied: forge.Success, core.SourceFailed: forge.Failure,
+		}
+		all[applied.Commit.ID] = result{
+			status: forge.Status{Name: r.label(), State: shown[outcome], Description: message}, applied: applied,
+		}
 	}
 	for _, was := range r.sent {
 		if was.status.State == forge.Pending && was.applied != nil {
@@ -76,7 +82,8 @@ func (r *reporter) send(ctx context.Context, commit string, current result) erro
 		return err
 	}
 	err = client.CommentOnCommit(ctx, commit, forge.Comment{Name: r.label(), Text: current.comment})
-	if answer, is := errors.AsType[*forge.Error](err); is && answer.Status == http.StatusForbidden && answer.RetryAfter == 0 {
+	if answer, is := errors.AsType[*forge.Error](err); is && answer.Status == http.StatusForbidden &&
+		answer.RetryAfter == 0 {
 		r.log.Warn("the token may not comment on commits, so only the status has the error", "commit", commit)
 		return nil
 	}

@@ -52,7 +52,9 @@ func (c *cluster) wantDifferences(want string) {
 // pushBoth applies a commit with the services a and b.
 func (c *cluster) pushBoth(a, b string, more ...string) {
 	c.t.Helper()
-	c.awaitApplied(c.git.Push("a="+a+" b="+b, gittest.Files{"all.hcl": service("a", a, "count = 2") + service("b", b) + strings.Join(more, "\n")}))
+	c.awaitApplied(c.git.Push("a="+a+" b="+b, gittest.Files{
+		"all.hcl": service("a", a, "count = 2") + service("b", b) + strings.Join(more, "\n"),
+	}))
 }
 
 // I13: a commit applies a service only if it changes the declaration of that service.
@@ -65,10 +67,16 @@ func TestWhatWasTakenBackStaysBack(t *testing.T) {
 			c.succeed("a")
 			c.applied(c.ops.Rollback(c.t.Context(), admin, "a", 0))
 		}, "a=1 b=2", "it was rolled back to revision 1"},
-		"abort":   {func(c *cluster) { c.applied(c.ops.Abort(c.t.Context(), admin, "a/2")) }, "a=1 b=2", "rollout a/2 has failed or was aborted"},
+		"abort": {
+			func(c *cluster) { c.applied(c.ops.Abort(c.t.Context(), admin, "a/2")) }, "a=1 b=2",
+			"rollout a/2 has failed or was aborted",
+		},
 		"failure": {func(c *cluster) { c.fail("a") }, "a=1 b=2", "rollout a/2 has failed or was aborted"},
-		"scale":   {func(c *cluster) { c.applied(c.ops.Scale(c.t.Context(), admin.WithVerb(core.VerbServiceScale), "a", 0)) }, "a=bad b=2", "its count is 0, not 2"},
-		"delete":  {func(c *cluster) { c.applied(c.ops.Delete(c.t.Context(), admin, "a")) }, "b=2", "it was deleted"},
+		"scale": {
+			func(c *cluster) { c.applied(c.ops.Scale(c.t.Context(), admin.WithVerb(core.VerbServiceScale), "a", 0)) },
+			"a=bad b=2", "its count is 0, not 2",
+		},
+		"delete": {func(c *cluster) { c.applied(c.ops.Delete(c.t.Context(), admin, "a")) }, "b=2", "it was deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
@@ -107,7 +115,9 @@ func TestNewSecretValueAfterARollback(t *testing.T) {
 		state.Drivers.Put(tx, id, driver)
 	})
 	set := func(value string) {
-		c.applied(c.ops.SetSecret(t.Context(), admin, "password", core.NewSecretValue{Value: []byte(value), Services: []string{"web"}}))
+		c.applied(c.ops.SetSecret(t.Context(), admin, "password", core.NewSecretValue{
+			Value: []byte(value), Services: []string{"web"},
+		}))
 	}
 	const mount = `mount "secret" {
   secret = "password"
@@ -130,7 +140,8 @@ func TestNewSecretValueAfterARollback(t *testing.T) {
 	c.wantDifferences("service web: it was changed, and has revision 4")
 }
 
-// The services of an environment that were undone because another one has failed switch together with its repair. They do not after an abort.
+// The services of an environment that were undone because another one has failed switch together with its repair. They
+// do not after an abort.
 func TestEnvironmentAfterAFailure(t *testing.T) {
 	const environment = `environment "shop" { services = ["a", "b"] }`
 	for want, end := range map[string]func(*cluster){

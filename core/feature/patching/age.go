@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// replaceOld starts to replace old instances, in at most maxReplacing services at a time. running has the names of the running jobs. It
-// returns when to call it again, at the latest at next.
+// replaceOld starts to replace old instances, in at most maxReplacing services at a time. running has the names of the
+// running jobs. It returns when to call it again, at the latest at next.
 func (c *controller) replaceOld(view *state.View, running map[string]bool, now, next time.Time) time.Time {
 	var due []string
 	replacing, asking := 0, 0 // asking: jobs that may end without a change of the state
@@ -38,7 +38,9 @@ func (c *controller) replaceOld(view *state.View, running map[string]bool, now, 
 		}
 	}
 	// Those that have waited longest go first, so that services which a policy refuses do not keep the others waiting.
-	slices.SortStableFunc(due, func(a, b string) int { return c.memory.timeOf("age", a).Compare(c.memory.timeOf("age", b)) })
+	slices.SortStableFunc(due, func(a, b string) int {
+		return c.memory.timeOf("age", a).Compare(c.memory.timeOf("age", b))
+	})
 	for _, name := range due {
 		if replacing+asking >= maxReplacing {
 			if asking > 0 && now.Sub(c.memory.timeOf("age", name)) >= checkEvery {
@@ -122,8 +124,8 @@ func (f *Feature) renew(ctx context.Context, service, reason string) (bool, erro
 	return err == nil, err
 }
 
-// Repave replaces the instances of a service that are older than its max_age, a few at a time. Each serves until its replacement does. Policies that
-// refuse changes at this time refuse this, too. It returns the number of instances.
+// Repave replaces the instances of a service that are older than its max_age, a few at a time. Each serves until its
+// replacement does. Policies that refuse changes at this time refuse this, too. It returns the number of instances.
 func (f *Feature) Repave(ctx context.Context, service string) (replaced int, err error) {
 	meta := core.VerbInstanceRepave.By(patch.Principal, "")
 	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {

@@ -35,7 +35,8 @@ func servingRevision(r state.Reader, service string) (core.Revision, error) {
 	case !exists:
 		return core.Revision{}, deploy.ErrNoService(service)
 	case svc.Deleting, svc.Active == 0, svc.Active != svc.Revision:
-		return core.Revision{}, core.Errorf(core.CodeConflict, "service %q is being changed", service).WithObject(core.KindService, service)
+		return core.Revision{}, core.Errorf(core.CodeConflict, "service %q is being changed", service).
+			WithObject(core.KindService, service)
 	}
 	return state.Revisions.Find(r, core.RevisionID(service, svc.Active))
 }
@@ -48,7 +49,8 @@ func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) 
 	case artifact.Source == "":
 		return artifact, core.Errorf(core.CodeUnsupported, "it has no artifact that could be newer")
 	case artifact.Checksum != "":
-		return artifact, core.Errorf(core.CodeUnsupported, "its artifact is declared with a checksum, which nothing newer has").
+		return artifact, core.Errorf(core.CodeUnsupported,
+			"its artifact is declared with a checksum, which nothing newer has").
 			WithHint("declare another version with its checksum, and apply that")
 	}
 	if follow != "" {
@@ -61,7 +63,8 @@ func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) 
 	artifact.Digest = ""
 	pinned, err := f.Artifacts.Resolve(ctx, rev.Spec.Compute, artifact)
 	if err == nil && pinned.Digest == "" {
-		return pinned, core.Errorf(core.CodeInternal, "driver %s pinned artifact %q without a digest", rev.Spec.Compute.Driver, artifact.Source)
+		return pinned, core.Errorf(core.CodeInternal, "driver %s pinned artifact %q without a digest",
+			rev.Spec.Compute.Driver, artifact.Source)
 	}
 	return pinned, err
 }
@@ -85,24 +88,32 @@ func (f *Feature) newestVersion(ctx context.Context, rev *core.Revision, follow 
 }
 
 // replaceArtifact rolls out a revision again with another artifact and no other change. It returns the rollout.
-func (f *Feature) replaceArtifact(ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found deploy.Signatures) (string, error) {
+func (f *Feature) replaceArtifact(
+	ctx context.Context, tx *state.Tx, meta core.Meta, rev *core.Revision, next core.Artifact, found deploy.Signatures,
+) (string, error) {
 	now, err := servingRevision(tx, rev.Service)
 	if err != nil {
 		return "", err
 	}
 	if now.Number != rev.Number {
-		return "", core.Errorf(core.CodeConflict, "service %q has changed", rev.Service).WithObject(core.KindService, rev.Service)
+		return "", core.Errorf(core.CodeConflict, "service %q has changed", rev.Service).
+			WithObject(core.KindService, rev.Service)
 	}
 	svc, _ := state.Services.Get(tx, rev.Service)
 	declared := core.Declared{Name: rev.Service, Count: svc.Count, KeepCount: true, Spec: now.Spec}
 	declared.Spec.Artifact = next
 	was, kept := deploy.PatchedVersion(tx, rev.Service)
 	set := core.Set{Services: []core.Declared{declared}}
-	applied, err := f.Engine.SubmitIn(ctx, tx, deploy.Change{Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found})
+	applied, err := f.Engine.SubmitIn(ctx, tx, deploy.Change{
+		Meta: meta, Set: set, Reason: meta.Reason, Derived: true, Signatures: found,
+	})
 	if err != nil {
 		return "", err
 	}
-	rollouts := slices.DeleteFunc(applied.Rollouts, func(id string) bool { return !strings.HasPrefix(id, rev.Service+"/") }) // others of its environment
+	// others of its environment
+	rollouts := slices.DeleteFunc(applied.Rollouts, func(id string) bool {
+		return !strings.HasPrefix(id, rev.Service+"/")
+	})
 	if len(rollouts) == 0 {
 		return "", core.Errorf(core.CodeConflict, "service %q already has this artifact", rev.Service)
 	}
@@ -116,13 +127,14 @@ func (f *Feature) replaceArtifact(ctx context.Context, tx *state.Tx, meta core.M
 	return rollouts[0], nil
 }
 
-// wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has gone back.
+// wasTakenBack reports whether automatic patches must leave an artifact alone, because a service has had it and has
+// gone back.
 func wasTakenBack(r state.Reader, service string, digest core.Digest) bool {
 	return hasFailed(r, service, digest) || hasReturnedFrom(r, service, digest)
 }
 
-// hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the current one, in whichever
-// way: a rollback, an abort, a checkpoint, or an apply of the earlier declaration.
+// hasReturnedFrom reports whether a service has got an artifact after its current one. It then has returned to the
+// current one, in whichever way: a rollback, an abort, a checkpoint, or an apply of the earlier declaration.
 func hasReturnedFrom(r state.Reader, service string, digest core.Digest) bool {
 	svc, _ := state.Services.Get(r, service)
 	current, _ := state.Revisions.Get(r, core.RevisionID(service, svc.Active))

@@ -43,7 +43,8 @@ func (f *Feature) Run(ctx context.Context, meta core.Meta, id string, options co
 	}
 	return f.changePatch(ctx, meta, id, func(tx *state.Tx, p *core.Patch) error {
 		if p.State.Over() {
-			return core.Errorf(core.CodeConflict, "patch %s has ended: %s", id, p.State).WithObject(core.KindPatch, id).WithHint("plan a new one: `instar patch plan`")
+			return core.Errorf(core.CodeConflict, "patch %s has ended: %s", id, p.State).WithObject(core.KindPatch, id).
+				WithHint("plan a new one: `instar patch plan`")
 		}
 		for i := range p.Steps {
 			if err := deploy.CheckMayPatch(tx, identity.CallerOf(ctx), p.Steps[i].Service); err != nil {
@@ -60,7 +61,8 @@ func (f *Feature) Run(ctx context.Context, meta core.Meta, id string, options co
 	})
 }
 
-// Cancel prevents further steps. Rollouts in progress continue, and `instar rollout abort` aborts them. A running command of a node continues, too.
+// Cancel prevents further steps. Rollouts in progress continue, and `instar rollout abort` aborts them. A running
+// command of a node continues, too.
 func (f *Feature) Cancel(ctx context.Context, meta core.Meta, id string) (core.Patch, error) {
 	if err := mayChangePatch(ctx, f.State.View(), id); err != nil {
 		return core.Patch{}, err
@@ -72,7 +74,8 @@ func (f *Feature) Cancel(ctx context.Context, meta core.Meta, id string) (core.P
 				s.State, s.Note = core.StepSkipped, "cancelled by "+meta.Principal
 			}
 		}
-		if p.State != core.PatchDone && !slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool { return !s.State.Over() }) &&
+		if p.State != core.PatchDone &&
+			!slices.ContainsFunc(p.Steps, func(s core.PatchStep) bool { return !s.State.Over() }) &&
 			!slices.ContainsFunc(p.Nodes, func(n core.PatchNode) bool { return !n.State.Over() }) {
 			p.State, p.Ended = core.PatchCancelled, f.Now().UTC().Round(0)
 		}
@@ -80,11 +83,15 @@ func (f *Feature) Cancel(ctx context.Context, meta core.Meta, id string) (core.P
 	})
 }
 
-func (f *Feature) changePatch(ctx context.Context, meta core.Meta, id string, change func(*state.Tx, *core.Patch) error) (p core.Patch, err error) {
+func (f *Feature) changePatch(
+	ctx context.Context, meta core.Meta, id string, change func(*state.Tx, *core.Patch) error,
+) (p core.Patch, err error) {
 	_, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		var ok bool
-		if p, ok = state.Patches.Get(tx, id); !ok {
-			return core.Errorf(core.CodeNotFound, "no patch %q", id).WithObject(core.KindPatch, id).WithHint("`instar patch list` lists the patches")
+		p, ok = state.Patches.Get(tx, id)
+		if !ok {
+			return core.Errorf(core.CodeNotFound, "no patch %q", id).WithObject(core.KindPatch, id).
+				WithHint("`instar patch list` lists the patches")
 		}
 		was := p
 		p.Steps, p.Nodes = slices.Clone(p.Steps), slices.Clone(p.Nodes)
@@ -137,7 +144,8 @@ func mayStart(ctx context.Context, request *core.PatchRequest) error {
 // mayPatchNodes refuses a deployer the patching of machines, because other services run on them, too.
 func mayPatchNodes(ctx context.Context) error {
 	if c := identity.CallerOf(ctx); c.Role == core.AccessDeployer {
-		return core.Errorf(core.CodeDenied, "%s may not bring nodes up to date", c.Principal).WithHint("operators and administrators may")
+		return core.Errorf(core.CodeDenied, "%s may not bring nodes up to date", c.Principal).
+			WithHint("operators and administrators may")
 	}
 	return nil
 }
@@ -158,9 +166,11 @@ func mayChangePatch(ctx context.Context, r state.Reader, id string) error {
 
 func samePatch(a, b *core.Patch) bool {
 	sameOptions := a.AnyTime == b.AnyTime && a.Interrupt == b.Interrupt && a.AtOnce == b.AtOnce
-	return sameOptions && a.State == b.State && a.Wave == b.Wave && slices.EqualFunc(a.Steps, b.Steps, func(x, y core.PatchStep) bool {
-		return x.State == y.State && x.Note == y.Note && x.Rollout == y.Rollout && x.Wave == y.Wave && slices.Equal(x.Fixes, y.Fixes)
-	}) && slices.EqualFunc(a.Nodes, b.Nodes, func(x, y core.PatchNode) bool {
+	return sameOptions && a.State == b.State && a.Wave == b.Wave &&
+		slices.EqualFunc(a.Steps, b.Steps, func(x, y core.PatchStep) bool {
+			return x.State == y.State && x.Note == y.Note && x.Rollout == y.Rollout && x.Wave == y.Wave &&
+				slices.Equal(x.Fixes, y.Fixes)
+		}) && slices.EqualFunc(a.Nodes, b.Nodes, func(x, y core.PatchNode) bool {
 		return x.State == y.State && x.Note == y.Note && x.Drained == y.Drained && slices.Equal(x.Left, y.Left)
 	})
 }

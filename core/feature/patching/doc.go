@@ -15,5 +15,6 @@
 // Lower wings have the parts that others need, too. core/decide/patch decides the next step of a patch.
 // core/state/vulnerabilities says which services are vulnerable, for policies, problems and metrics.
 // core/platform/scanner runs the scanner, whose source is in plugins/scanner. The engine stores the patch block of a
-// service (core/deploy/change_settings.go) and refuses the artifacts that a patch has replaced (core/deploy/compliance).
+// service (core/deploy/change_settings.go) and refuses the artifacts that a patch has replaced
+// (core/deploy/compliance).
 package patching

@@ -109,7 +109,8 @@ func (c *controller) patchVulnerable(view *state.View, now time.Time) {
 			c.memory.isNews("vulnerable "+name, "")
 			continue
 		}
-		if isNew := c.memory.isNews("vulnerable "+name, found); isNew || now.Sub(c.memory.timeOf("vulnerable", name)) >= renewEvery {
+		if isNew := c.memory.isNews("vulnerable "+name, found); isNew ||
+			now.Sub(c.memory.timeOf("vulnerable", name)) >= renewEvery {
 			due = append(due, name)
 		}
 	}

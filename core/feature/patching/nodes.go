@@ -17,18 +17,22 @@ import (
 	"github.com/instarhq/instar/core/state/vulnerabilities"
 )
 
-// maxFixes is the maximum number of a machine's vulnerabilities in a patch: an operating system without updates for years
-// has thousands.
+// maxFixes is the maximum number of a machine's vulnerabilities in a patch: an operating system without updates for
+// years has thousands.
 const maxFixes = 500
 
 // startNodes begins a patch that updates the machines of nodes.
-func (f *Feature) startNodes(ctx context.Context, meta core.Meta, request *core.PatchRequest) (p core.Patch, err error) {
+func (f *Feature) startNodes(
+	ctx context.Context, meta core.Meta, request *core.PatchRequest,
+) (p core.Patch, err error) {
 	if len(request.Services) > 0 {
 		return p, core.Errorf(core.CodeInvalid, "a patch can have services or nodes, not both").WithHint("begin two patches")
 	}
 	p = core.Patch{
-		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned, By: meta.Principal, Reason: meta.Reason,
-		Started: f.Now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt, Steps: []core.PatchStep{},
+		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned,
+		By: meta.Principal, Reason: meta.Reason,
+		Started: f.Now().UTC().Round(0), AtOnce: 1, AnyTime: request.AnyTime, Interrupt: request.Interrupt,
+		Steps: []core.PatchStep{},
 	}
 	if request.Run {
 		p.State = core.PatchRunning
@@ -45,7 +49,8 @@ func (f *Feature) startNodes(ctx context.Context, meta core.Meta, request *core.
 			return err
 		}
 		p.Nodes = chosen
-		p, _, _ = patch.AdvanceNodes(p, func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, f.Now())
+		p, _, _ = patch.AdvanceNodes(p,
+			func(string) patch.Machine { return patch.Machine{Hold: "the leader begins it"} }, f.Now())
 		for i := range p.Nodes {
 			if n := &p.Nodes[i]; n.State == core.StepReady {
 				n.Note = f.expectedWait(tx, &p, n.Node)
@@ -109,16 +114,19 @@ func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchN
 	machine, _ := state.Machines.Get(r, name)
 	n := core.PatchNode{Node: name, State: core.StepReady, Since: f.Now().UTC().Round(0), Restart: machine.Restart}
 	for _, v := range f.openVulnerabilities(r, &machine) {
-		if len(v.Fixed) > 0 && (vulnerability == "" || v.IsCalled(vulnerability)) && len(n.Fixes) < maxFixes && !slices.Contains(n.Fixes, v.ID) {
+		if len(v.Fixed) > 0 && (vulnerability == "" || v.IsCalled(vulnerability)) && len(n.Fixes) < maxFixes &&
+			!slices.Contains(n.Fixes, v.ID) {
 			n.Fixes = append(n.Fixes, v.ID)
 		}
 	}
 	why, never := planning.Quorum(r, name)
 	switch {
 	case machine.Timeout == 0:
-		n.State, n.Note = core.StepRefused, "the configuration of the node has no command to update its machine: maintenance { command = [...] }"
+		n.State, n.Note = core.StepRefused,
+			"the configuration of the node has no command to update its machine: maintenance { command = [...] }"
 	case never:
-		n.State, n.Note = core.StepRefused, why+". Use three voters; or drain the node with `instar node drain`, and update it by hand"
+		n.State, n.Note = core.StepRefused, why+
+			". Use three voters; or drain the node with `instar node drain`, and update it by hand"
 	}
 	return n
 }
@@ -127,7 +135,9 @@ func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchN
 func (f *Feature) openVulnerabilities(r state.Reader, m *core.Machine) []core.Vulnerability {
 	assessment, _ := state.Assessments.Get(r, m.Bill())
 	open := vulnerabilities.DecisionsAt(r, f.Now()).Open("", assessment.Vulnerabilities)
-	slices.SortStableFunc(open, func(a, b core.Vulnerability) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
+	slices.SortStableFunc(open, func(a, b core.Vulnerability) int {
+		return cmp.Compare(a.Severity.Rank(), b.Severity.Rank())
+	})
 	return open
 }
 
@@ -138,7 +148,8 @@ func (f *Feature) advanceNodes(ctx context.Context, id string) (wake time.Time, 
 		if err != nil {
 			return err
 		}
-		next, orders, again := patch.AdvanceNodes(was, func(node string) patch.Machine { return f.machine(tx, &was, node) }, f.Now())
+		next, orders, again := patch.AdvanceNodes(was,
+			func(node string) patch.Machine { return f.machine(tx, &was, node) }, f.Now())
 		wake = again
 		f.executeOrders(tx, &next, orders)
 		interruptDrained(tx, &next)
@@ -168,8 +179,8 @@ func (f *Feature) executeOrders(tx *state.Tx, p *core.Patch, orders []patch.Orde
 	}
 }
 
-// interruptDrained makes the drain for a patch stop the instances that cannot move, if the patch may do that. The drain may be
-// an operator's.
+// interruptDrained makes the drain for a patch stop the instances that cannot move, if the patch may do that. The drain
+// may be an operator's.
 func interruptDrained(tx *state.Tx, p *core.Patch) {
 	for i := range p.Nodes {
 		m, _ := state.Members.Get(tx, p.Nodes[i].Node)
@@ -210,12 +221,14 @@ func reasonToWait(r state.Reader, p *core.Patch, node string) string {
 		return "node " + name + " shuts down"
 	}
 	for name, status := range state.NodeStatuses.All(r) {
-		if m, is := state.Members.Get(r, name); is && m.State == core.MemberActive && name != node && status.State != core.NodeReady {
+		if m, is := state.Members.Get(r, name); is && m.State == core.MemberActive && name != node &&
+			status.State != core.NodeReady {
 			return fmt.Sprintf("node %s is %s", name, status.Text())
 		}
 	}
 	for id, other := range state.Patches.All(r) {
-		if at := slices.IndexFunc(other.Nodes, func(n core.PatchNode) bool { return n.State.OutOfService() }); at >= 0 && id != p.ID {
+		if at := slices.IndexFunc(other.Nodes,
+			func(n core.PatchNode) bool { return n.State.OutOfService() }); at >= 0 && id != p.ID {
 			return fmt.Sprintf("patch %s has node %s out of service", id, other.Nodes[at].Node)
 		}
 	}
@@ -239,7 +252,8 @@ func unhealthyReason(r state.Reader, name string) string {
 	return ""
 }
 
-// closedWindow returns a text about a service whose instances on a node cannot be moved now, and when they can; empty: all can.
+// closedWindow returns a text about a service whose instances on a node cannot be moved now, and when they can; empty:
+// all can.
 func closedWindow(r state.Reader, node string, now time.Time) (why string, opens time.Time) {
 	for _, inst := range state.Instances.By(r, state.ByNode, node) {
 		p, _ := state.Patchings.Get(r, inst.Service)

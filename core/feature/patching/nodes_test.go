@@ -45,8 +45,13 @@ func voters(t *testing.T, o *Feature, names ...string) {
 	put(t, o, func(tx *state.Tx) {
 		for _, name := range names {
 			state.Members.Put(tx, name, core.Member{Format: 1, Name: name, Role: core.RoleVoter, State: core.MemberActive})
-			state.Nodes.Put(tx, name, core.Node{Format: 1, Name: name, Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true}}})
-			state.Machines.Put(tx, name, core.Machine{Format: 1, Node: name, Restart: []string{"another kernel"}, Timeout: core.Duration(time.Hour)})
+			state.Nodes.Put(tx, name, core.Node{
+				Format: 1, Name: name,
+				Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "local", Healthy: true}},
+			})
+			state.Machines.Put(tx, name, core.Machine{
+				Format: 1, Node: name, Restart: []string{"another kernel"}, Timeout: core.Duration(time.Hour),
+			})
 		}
 	})
 }
@@ -62,7 +67,8 @@ func TestNodesThatCannotBePatched(t *testing.T) {
 		t.Errorf("a node without a cluster: %v", err)
 	}
 	voters(t, o, "n1", "n2")
-	if p, err := start(); err != nil || p.State != core.PatchDone || !strings.Contains(p.Nodes[0].Note, "the cluster needs 2") {
+	if p, err := start(); err != nil || p.State != core.PatchDone ||
+		!strings.Contains(p.Nodes[0].Note, "the cluster needs 2") {
 		t.Errorf("two voters: %+v, %v", p, err)
 	}
 	voters(t, o, "n1", "n2", "n3")
@@ -77,7 +83,8 @@ func TestNodesThatCannotBePatched(t *testing.T) {
 	if _, err := start(); !core.IsNotFound(err) || !strings.Contains(err.Error(), "needs a restart") {
 		t.Errorf("no node needs it: %v", err)
 	}
-	if p, err := start("n2"); err != nil || p.Nodes[0].State != core.StepRefused || !strings.Contains(p.Nodes[0].Note, "maintenance { command") {
+	if p, err := start("n2"); err != nil || p.Nodes[0].State != core.StepRefused ||
+		!strings.Contains(p.Nodes[0].Note, "maintenance { command") {
 		t.Errorf("without a command: %+v, %v", p, err)
 	}
 }
@@ -103,28 +110,46 @@ func TestNodesThatCannotBeSpared(t *testing.T) {
 		want   string
 	}{
 		"a voter is down": {func(tx *state.Tx) {
-			state.NodeStatuses.Put(tx, "n3", core.NodeStatus{Format: 1, Node: "n3", State: core.NodeDown, Since: time.Unix(0, 0)})
+			state.NodeStatuses.Put(tx, "n3", core.NodeStatus{
+				Format: 1, Node: "n3", State: core.NodeDown, Since: time.Unix(0, 0),
+			})
 		}, "only 1 of 3 voters would answer"},
 		"a route": {func(tx *state.Tx) {
-			state.Routes.Put(tx, "edge", core.Route{Format: 1, Name: "edge", Spec: core.RouteSpec{Name: "edge", Driver: "proxy", Target: "public"}})
-			state.Nodes.Put(tx, "n2", core.Node{Format: 1, Name: "n2", Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "public", Healthy: true}}})
+			state.Routes.Put(tx, "edge", core.Route{
+				Format: 1, Name: "edge", Spec: core.RouteSpec{Name: "edge", Driver: "proxy", Target: "public"},
+			})
+			state.Nodes.Put(tx, "n2", core.Node{
+				Format: 1, Name: "n2",
+				Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "public", Healthy: true}},
+			})
 		}, "no other node carries route edge"},
 		"data": {func(tx *state.Tx) {
-			state.Revisions.Put(tx, "redis/1", core.Revision{Format: 1, Service: "redis", Number: 1, Spec: core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}}}})
+			state.Revisions.Put(tx, "redis/1", core.Revision{
+				Format: 1, Service: "redis", Number: 1, Spec: core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}}},
+			})
 			state.Volumes.Put(tx, "redis/data", core.Volume{Format: 1, Service: "redis", Name: "data", Node: "n2", Number: 1})
-			state.Instances.Put(tx, "redis-a", core.Instance{Format: 1, ID: "redis-a", Service: "redis", Revision: 1, Node: "n2", Desired: core.DesiredRun})
+			state.Instances.Put(tx, "redis-a", core.Instance{
+				Format: 1, ID: "redis-a", Service: "redis", Revision: 1, Node: "n2", Desired: core.DesiredRun,
+			})
 		}, "service redis cannot leave node n2, as its volume redis/data is there"},
 		"a constraint": {func(tx *state.Tx) {
 			only := []core.Constraint{{Attribute: "node.name", Operator: "=", Values: []string{"n2"}}}
 			spec := core.Spec{Constraints: only}
 			spec.Compute.Driver = "process"
-			state.Nodes.Put(tx, "n3", core.Node{Format: 1, Name: "n3", Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}}})
+			state.Nodes.Put(tx, "n3", core.Node{
+				Format: 1, Name: "n3",
+				Targets: []core.Target{{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}},
+			})
 			state.Services.Put(tx, "redis", core.Service{Format: 1, Name: "redis", Active: 2})
 			state.Revisions.Put(tx, "redis/2", core.Revision{Format: 1, Service: "redis", Number: 2, Spec: spec})
-			state.Instances.Put(tx, "redis-a", core.Instance{Format: 1, ID: "redis-a", Service: "redis", Revision: 2, Node: "n2", Desired: core.DesiredRun})
+			state.Instances.Put(tx, "redis-a", core.Instance{
+				Format: 1, ID: "redis-a", Service: "redis", Revision: 2, Node: "n2", Desired: core.DesiredRun,
+			})
 		}, "service redis cannot leave node n2, as no other node matches"},
 		"another patch": {func(tx *state.Tx) {
-			state.Patches.Put(tx, "other", core.Patch{Format: 1, ID: "other", State: core.PatchRunning, Nodes: []core.PatchNode{{Node: "n1", State: core.StepUpdating}}})
+			state.Patches.Put(tx, "other", core.Patch{
+				Format: 1, ID: "other", State: core.PatchRunning, Nodes: []core.PatchNode{{Node: "n1", State: core.StepUpdating}},
+			})
 		}, "patch other has node n1 out of service"},
 	} {
 		put(t, o, func(tx *state.Tx) {
@@ -159,24 +184,32 @@ func TestOptionsOfAPlannedPatch(t *testing.T) {
 	o := newFeature(t)
 	voters(t, o, "n1", "n2", "n3")
 	put(t, o, func(tx *state.Tx) {
-		state.Routes.Put(tx, "edge", core.Route{Format: 1, Name: "edge", Spec: core.RouteSpec{Name: "edge", Driver: "proxy", Target: "public"}})
-		state.Nodes.Put(tx, "n2", core.Node{Format: 1, Name: "n2", Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "public", Healthy: true}}})
+		state.Routes.Put(tx, "edge", core.Route{
+			Format: 1, Name: "edge", Spec: core.RouteSpec{Name: "edge", Driver: "proxy", Target: "public"},
+		})
+		state.Nodes.Put(tx, "n2", core.Node{
+			Format: 1, Name: "n2",
+			Targets: []core.Target{{Kind: core.DriverTraffic, Driver: "proxy", Name: "public", Healthy: true}},
+		})
 	})
 	p, err := o.Start(t.Context(), ann, core.PatchRequest{Nodes: []string{"n2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, err = o.Run(t.Context(), ann, p.ID, core.PatchOptions{AnyTime: true}); err != nil {
+	p, err = o.Run(t.Context(), ann, p.ID, core.PatchOptions{AnyTime: true})
+	if err != nil {
 		t.Fatal(err)
 	}
 	advanceTo(t, o, p.ID, core.StepReady)
-	if p, err = o.Run(t.Context(), ann, p.ID, core.PatchOptions{Interrupt: true}); err != nil || !p.AnyTime {
+	p, err = o.Run(t.Context(), ann, p.ID, core.PatchOptions{Interrupt: true})
+	if err != nil || !p.AnyTime {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	advanceTo(t, o, p.ID, core.StepDraining)
 }
 
-// A node gets no instances while its command may restart the machine. If an operator drains it meanwhile, it stays drained.
+// A node gets no instances while its command may restart the machine. If an operator drains it meanwhile, it stays
+// drained.
 func TestDrainDuringAPatch(t *testing.T) {
 	o := newFeature(t)
 	voters(t, o, "n1", "n2", "n3")
@@ -187,14 +220,18 @@ func TestDrainDuringAPatch(t *testing.T) {
 	advanceTo(t, o, p.ID, core.StepDraining)
 	advanceTo(t, o, p.ID, core.StepUpdating)
 	drains := &nodes.Commands{Engine: o.Engine, Now: o.Now}
-	if _, err := drains.DrainNode(t.Context(), ann, "n2", true); core.CodeOf(err) != core.CodeConflict || !strings.Contains(err.Error(), "may restart") {
+	if _, err := drains.DrainNode(t.Context(), ann, "n2", true); core.CodeOf(err) != core.CodeConflict ||
+		!strings.Contains(err.Error(), "may restart") {
 		t.Errorf("undo: %v", err)
 	}
-	if _, err := drains.DrainNode(t.Context(), core.Meta{Principal: "bob", Verb: "node.drain", Reason: "a bad disk"}, "n2", false); err != nil {
+	if _, err := drains.DrainNode(t.Context(), core.Meta{Principal: "bob", Verb: "node.drain", Reason: "a bad disk"},
+		"n2", false); err != nil {
 		t.Fatal(err)
 	}
 	put(t, o, func(tx *state.Tx) {
-		state.Machines.Put(tx, "n2", core.Machine{Format: 1, Node: "n2", Run: &core.MachineRun{Patch: p.ID, Ended: time.Now()}})
+		state.Machines.Put(tx, "n2", core.Machine{
+			Format: 1, Node: "n2", Run: &core.MachineRun{Patch: p.ID, Ended: time.Now()},
+		})
 	})
 	advanceTo(t, o, p.ID, core.StepPatched)
 	if m, _ := state.Members.Get(o.State.View(), "n2"); m.Drain == nil || m.Drain.Reason != "a bad disk" {

@@ -44,8 +44,10 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 		return core.Patch{}, err
 	}
 	p := core.Patch{
-		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned, By: meta.Principal, Reason: meta.Reason,
-		Started: f.Now().UTC().Round(0), AtOnce: cmp.Or(request.AtOnce, patchesAtOnce), AnyTime: request.AnyTime, Auto: meta.Principal == patch.Principal, Steps: make([]core.PatchStep, len(revisions)),
+		Format: core.Format, ID: uuid.NewString()[:8], Vulnerability: request.Vulnerability, State: core.PatchPlanned,
+		By: meta.Principal, Reason: meta.Reason,
+		Started: f.Now().UTC().Round(0), AtOnce: cmp.Or(request.AtOnce, patchesAtOnce), AnyTime: request.AnyTime,
+		Auto: meta.Principal == patch.Principal, Steps: make([]core.PatchStep, len(revisions)),
 	}
 	if request.Run {
 		p.State = core.PatchRunning
@@ -87,7 +89,9 @@ func (f *Feature) startServices(ctx context.Context, meta core.Meta, request cor
 }
 
 // findAffected returns the revisions of a request that have open vulnerabilities.
-func (f *Feature) findAffected(ctx context.Context, r state.Reader, request *core.PatchRequest) ([]core.Revision, error) {
+func (f *Feature) findAffected(
+	ctx context.Context, r state.Reader, request *core.PatchRequest,
+) ([]core.Revision, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(request.Services)))
 	if len(names) == 0 {
 		for name := range state.Services.All(r) {
@@ -126,7 +130,8 @@ func (f *Feature) findAffected(ctx context.Context, r state.Reader, request *cor
 		WithHint("`instar vulnerabilities` lists the known ones, with their age")
 }
 
-// replaceable is the revision that has the traffic of a service. While a rollout is under way, a patch waits for its end.
+// replaceable is the revision that has the traffic of a service. While a rollout is under way, a patch waits for its
+// end.
 func replaceable(r state.Reader, service string) (core.Revision, error) {
 	svc, _ := state.Services.Get(r, service)
 	if rev, there := state.Revisions.Get(r, core.RevisionID(service, svc.Active)); there && !svc.Deleting {
@@ -137,7 +142,10 @@ func replaceable(r state.Reader, service string) (core.Revision, error) {
 
 // stepOf finds a newer artifact of a service.
 func (f *Feature) stepOf(ctx context.Context, r state.Reader, rev *core.Revision, auto bool) core.PatchStep {
-	s := core.PatchStep{Service: rev.Service, Revision: rev.Number, Driver: rev.Spec.Compute.Driver, From: rev.Spec.Artifact, State: core.StepRefused}
+	s := core.PatchStep{
+		Service: rev.Service, Revision: rev.Number, Driver: rev.Spec.Compute.Driver, From: rev.Spec.Artifact,
+		State: core.StepRefused,
+	}
 	p, _ := state.Patchings.Get(r, rev.Service)
 	if auto {
 		ctx = asReader(ctx, p.Reader)
@@ -167,7 +175,8 @@ func (f *Feature) situations(r state.Reader) func(*core.PatchStep) patch.Situati
 			out.Serves = serving.Spec.Artifact.Digest
 		}
 		if svc, exists := state.Services.Get(r, s.Service); exists {
-			if out.Busy = deploy.ReasonNotToMove(r, &svc); out.Serves == "" && out.Busy != "" && svc.Active == s.Revision {
+			out.Busy = deploy.ReasonNotToMove(r, &svc)
+			if out.Serves == "" && out.Busy != "" && svc.Active == s.Revision {
 				out.Serves = s.From.Digest // the rollout may still be rolled back
 			}
 		}
@@ -202,7 +211,8 @@ func (f *Feature) advanceServices(ctx context.Context, id string) (wake time.Tim
 				return err
 			}
 		}
-		if len(begin) > 0 && !slices.ContainsFunc(begin, func(i int) bool { return next.Steps[i].State == core.StepRolling }) {
+		if len(begin) > 0 &&
+			!slices.ContainsFunc(begin, func(i int) bool { return next.Steps[i].State == core.StepRolling }) {
 			next.Wave = was.Wave
 		}
 		for i := range next.Steps {
@@ -218,7 +228,8 @@ func (f *Feature) advanceServices(ctx context.Context, id string) (wake time.Tim
 	return wake, err
 }
 
-// signaturesFor searches the signatures of the next replacements, before the transaction, which cannot wait for registries.
+// signaturesFor searches the signatures of the next replacements, before the transaction, which cannot wait for
+// registries.
 func (f *Feature) signaturesFor(ctx context.Context, id string) deploy.Signatures {
 	view := f.State.View()
 	p, _ := state.Patches.Get(view, id)
@@ -234,7 +245,9 @@ func (f *Feature) signaturesFor(ctx context.Context, id string) deploy.Signature
 }
 
 // beginStep rolls out a replacement. If a policy refuses it, the step waits and is tried again.
-func (f *Feature) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch, s *core.PatchStep, found deploy.Signatures) error {
+func (f *Feature) beginStep(
+	ctx context.Context, tx *state.Tx, p *core.Patch, s *core.PatchStep, found deploy.Signatures,
+) error {
 	rev, err := state.Revisions.Find(tx, core.RevisionID(s.Service, s.Revision))
 	if err != nil {
 		return err
@@ -254,7 +267,8 @@ func (f *Feature) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch, s 
 	switch {
 	case deploy.IsRefusal(err), core.CodeOf(err) == core.CodeConflict:
 		s.Wave, s.Note = 0, "it waits: "+err.Error()
-	case core.CodeOf(err) == core.CodeInvalid, core.CodeOf(err) == core.CodeUnsupported, core.CodeOf(err) == core.CodeTooLarge:
+	case core.CodeOf(err) == core.CodeInvalid, core.CodeOf(err) == core.CodeUnsupported,
+		core.CodeOf(err) == core.CodeTooLarge:
 		s.Wave, s.State, s.Note = 0, core.StepRefused, err.Error()
 	case err != nil:
 		return err
@@ -265,8 +279,8 @@ func (f *Feature) beginStep(ctx context.Context, tx *state.Tx, p *core.Patch, s 
 	return nil
 }
 
-// endStep handles a step that has ended. After a success it blocks the old artifact if no service uses it any more. After a failure it accepts the
-// vulnerabilities of the old artifact for a while.
+// endStep handles a step that has ended. After a success it blocks the old artifact if no service uses it any more.
+// After a failure it accepts the vulnerabilities of the old artifact for a while.
 func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 	now := f.Now().UTC().Round(0)
 	switch s.State {
@@ -277,7 +291,9 @@ func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 				return
 			}
 		}
-		compliance.BlockArtifact(tx, &core.BlockedArtifact{Driver: s.Driver, Digest: s.From.Digest, Source: s.From.Source, Vulnerabilities: s.Fixes, Since: now, By: p.By})
+		compliance.BlockArtifact(tx, &core.BlockedArtifact{
+			Driver: s.Driver, Digest: s.From.Digest, Source: s.From.Source, Vulnerabilities: s.Fixes, Since: now, By: p.By,
+		})
 	case core.StepFailed:
 		for _, id := range s.Fixes {
 			if hasDecision(tx, id, s.Service, now) {
@@ -285,8 +301,9 @@ func (f *Feature) endStep(tx *state.Tx, p *core.Patch, s *core.PatchStep) {
 			}
 			key := core.TriageID(id, s.Service, "")
 			state.Triages.Put(tx, key, core.Triage{
-				Format: core.Format, Vulnerability: id, Service: s.Service, Status: core.TriageAccepted, Reason: "patch " + p.ID + " has failed: " + s.Note,
-				Until: now.Add(acceptedFor), By: p.By, Since: now, Patch: p.ID,
+				Format: core.Format, Vulnerability: id, Service: s.Service, Status: core.TriageAccepted,
+				Reason: "patch " + p.ID + " has failed: " + s.Note,
+				Until:  now.Add(acceptedFor), By: p.By, Since: now, Patch: p.ID,
 			})
 		}
 	}

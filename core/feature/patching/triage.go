@@ -18,7 +18,8 @@ var vulnerabilityID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:~+-]{2,99}$`)
 
 func checkTriage(t *core.Triage, now time.Time) error {
 	if !vulnerabilityID.MatchString(t.Vulnerability) {
-		return core.Errorf(core.CodeInvalid, "%q is not a valid id of a vulnerability (example: CVE-2021-44228)", t.Vulnerability).WithHint("`instar vulnerabilities` lists them")
+		return core.Errorf(core.CodeInvalid, "%q is not a valid id of a vulnerability (example: CVE-2021-44228)",
+			t.Vulnerability).WithHint("`instar vulnerabilities` lists them")
 	}
 	if t.Service != "" {
 		if err := core.CheckName("service", t.Service); err != nil {
@@ -30,19 +31,22 @@ func checkTriage(t *core.Triage, now time.Time) error {
 		return core.Errorf(core.CodeInvalid, "a decision needs a reason").WithHint("-reason TEXT")
 	case t.Status == core.TriageNotAffected && t.Until.IsZero():
 	case t.Status != core.TriageAccepted && t.Status != core.TriageNotAffected:
-		return core.Errorf(core.CodeInvalid, "%q is not a valid decision (%s or %s)", t.Status, core.TriageAccepted, core.TriageNotAffected)
+		return core.Errorf(core.CodeInvalid, "%q is not a valid decision (%s or %s)",
+			t.Status, core.TriageAccepted, core.TriageNotAffected)
 	case t.Until.IsZero():
-		return core.Errorf(core.CodeInvalid, "an accepted vulnerability needs an end").WithHint("-until 30d, or -until 2026-12-31; if it cannot be exploited here, use not-affected")
+		return core.Errorf(core.CodeInvalid, "an accepted vulnerability needs an end").
+			WithHint("-until 30d, or -until 2026-12-31; if it cannot be exploited here, use not-affected")
 	case !t.Until.After(now):
 		return core.Errorf(core.CodeInvalid, "the time %s is in the past", t.Until.Format(time.RFC3339))
 	case t.Until.Sub(now) > compliance.MaxExceptionTime:
-		return core.Errorf(core.CodeInvalid, "a decision can be valid for at most %d days", compliance.MaxExceptionTime/24/time.Hour).WithHint("decide again then")
+		return core.Errorf(core.CodeInvalid, "a decision can be valid for at most %d days",
+			compliance.MaxExceptionTime/24/time.Hour).WithHint("decide again then")
 	}
 	return nil
 }
 
-// Decide stores a decision about a vulnerability. It replaces an earlier decision about the same vulnerability, service and package, also under
-// another id.
+// Decide stores a decision about a vulnerability. It replaces an earlier decision about the same vulnerability, service
+// and package, also under another id.
 func (f *Feature) Decide(ctx context.Context, meta core.Meta, t core.Triage) (core.TriageMade, error) {
 	if err := mayDecide(ctx, t.Service); err != nil {
 		return core.TriageMade{}, err
@@ -83,10 +87,12 @@ type knownVulnerability struct {
 	services []core.AffectedService
 }
 
-// findVulnerability returns the vulnerability of a decision with all its ids. If no service has it, only the given id is known.
+// findVulnerability returns the vulnerability of a decision with all its ids. If no service has it, only the given id
+// is known.
 func findVulnerability(r state.Reader, t *core.Triage, now time.Time) knownVulnerability {
 	out := knownVulnerability{Vulnerability: core.Vulnerability{ID: t.Vulnerability}}
-	if found := vulnerabilities.View(r, vulnerabilities.Filter{ID: t.Vulnerability, Service: t.Service}, now).Items; len(found) == 1 {
+	if found := vulnerabilities.View(r, vulnerabilities.Filter{ID: t.Vulnerability, Service: t.Service},
+		now).Items; len(found) == 1 {
 		out.ID, out.Aliases, out.services = found[0].ID, found[0].Aliases, found[0].Services
 	}
 	return out
@@ -139,7 +145,8 @@ func (f *Feature) Reopen(ctx context.Context, meta core.Meta, id, service, pkg s
 func (f *Feature) SetDeadlines(ctx context.Context, meta core.Meta, d core.PatchDeadlines) (core.Receipt, error) {
 	for _, allowed := range []core.Duration{d.Exploited, d.Critical, d.High, d.Medium, d.Low, d.Unknown} {
 		if allowed < 0 {
-			return core.Receipt{}, core.Errorf(core.CodeInvalid, "%s is not a valid deadline (example: 14d)", allowed).WithHint("0: no deadline")
+			return core.Receipt{}, core.Errorf(core.CodeInvalid, "%s is not a valid deadline (example: 14d)", allowed).
+				WithHint("0: no deadline")
 		}
 	}
 	d.Format = core.Format
@@ -154,7 +161,8 @@ func (f *Feature) SetDeadlines(ctx context.Context, meta core.Meta, d core.Patch
 // mayDecide refuses a deployer decisions about other services than those in its token.
 func mayDecide(ctx context.Context, service string) error {
 	if service == "" && identity.CallerOf(ctx).IsLimited() {
-		return core.Errorf(core.CodeDenied, "%s may decide only for the services of its token", identity.CallerOf(ctx).Principal).WithHint("name one: -service NAME")
+		return core.Errorf(core.CodeDenied, "%s may decide only for the services of its token",
+			identity.CallerOf(ctx).Principal).WithHint("name one: -service NAME")
 	}
 	return identity.CallerOf(ctx).CheckScope(service)
 }

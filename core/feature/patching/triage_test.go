@@ -33,28 +33,34 @@ func TestTriage(t *testing.T) {
 	})
 	accept := core.Triage{Vulnerability: "GHSA-jfh8-c2jp-5v3q", Status: core.TriageAccepted, Until: now.Add(time.Hour)}
 	for name, bad := range map[string]core.Triage{
-		"no end":          {Vulnerability: "CVE-1-1", Status: core.TriageAccepted},
-		"an end before":   {Vulnerability: "CVE-1-1", Status: core.TriageAccepted, Until: now},
-		"an end too late": {Vulnerability: "CVE-1-1", Status: core.TriageAccepted, Until: now.Add(2 * compliance.MaxExceptionTime)},
-		"no id":           {Vulnerability: "all of them", Status: core.TriageNotAffected},
-		"a bad service":   {Vulnerability: "CVE-1-1", Service: "a/b", Status: core.TriageNotAffected},
-		"no decision":     {Vulnerability: "CVE-1-1", Status: "fine"},
+		"no end":        {Vulnerability: "CVE-1-1", Status: core.TriageAccepted},
+		"an end before": {Vulnerability: "CVE-1-1", Status: core.TriageAccepted, Until: now},
+		"an end too late": {
+			Vulnerability: "CVE-1-1", Status: core.TriageAccepted, Until: now.Add(2 * compliance.MaxExceptionTime),
+		},
+		"no id":         {Vulnerability: "all of them", Status: core.TriageNotAffected},
+		"a bad service": {Vulnerability: "CVE-1-1", Service: "a/b", Status: core.TriageNotAffected},
+		"no decision":   {Vulnerability: "CVE-1-1", Status: "fine"},
 	} {
 		if _, err := o.Decide(t.Context(), ann, bad); core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := o.Decide(t.Context(), core.Meta{Principal: "local:ann", Verb: "test"}, accept); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := o.Decide(t.Context(), core.Meta{Principal: "local:ann", Verb: "test"},
+		accept); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("without a reason: %v", err)
 	}
 	made, err := o.Decide(t.Context(), ann, accept)
-	if err != nil || made.Triage.Vulnerability != log4shell.ID || !slices.Equal(made.Services, []string{"shop"}) || made.Triage.By != "local:ann" || made.Triage.Reason != "because" {
+	if err != nil || made.Triage.Vulnerability != log4shell.ID || !slices.Equal(made.Services, []string{"shop"}) ||
+		made.Triage.By != "local:ann" || made.Triage.Reason != "because" {
 		t.Fatalf("%+v, %v", made, err)
 	}
-	if _, err := o.Decide(t.Context(), ann, core.Triage{Vulnerability: log4shell.ID, Status: core.TriageNotAffected}); err != nil {
+	if _, err := o.Decide(t.Context(), ann,
+		core.Triage{Vulnerability: log4shell.ID, Status: core.TriageNotAffected}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := o.Reopen(t.Context(), ann, log4shell.ID, "shop", ""); core.CodeOf(err) != core.CodeNotFound || !strings.Contains(err.Error(), log4shell.ID) {
+	if _, err := o.Reopen(t.Context(), ann, log4shell.ID, "shop", ""); core.CodeOf(err) != core.CodeNotFound ||
+		!strings.Contains(err.Error(), log4shell.ID) {
 		t.Errorf("reopened for one service, where all are decided about: %v", err)
 	}
 	out, err := o.Reopen(t.Context(), ann, "ghsa-JFH8-c2jp-5v3q", "", "")

@@ -20,19 +20,22 @@ import (
 // bans is a policy that refuses artifacts with a letter in their source.
 func bans(letter string, level core.PolicyLevel) core.DeclaredPolicy {
 	return core.DeclaredPolicy{Name: "no-" + letter, Spec: core.PolicySpec{
-		Level: level, Require: fmt.Sprintf("!service.artifact.source.contains('%s')", letter), Message: "no " + letter + " here",
+		Level: level, Require: fmt.Sprintf("!service.artifact.source.contains('%s')", letter),
+		Message: "no " + letter + " here",
 	}}
 }
 
 // mustApply puts policies in force.
 func mustApply(t *testing.T, o *leader, declared ...core.DeclaredPolicy) {
 	t.Helper()
-	if _, err := o.policies.Apply(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.apply"}, declared, nil); err != nil {
+	if _, err := o.policies.Apply(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.apply"}, declared,
+		nil); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// A refusal names the policy, the reason and the command for an exception. It is logged once. With an exception the same change is accepted.
+// A refusal names the policy, the reason and the command for an exception. It is logged once. With an exception the
+// same change is accepted.
 func TestPoliciesRefuseChanges(t *testing.T) {
 	o, now := served(t), time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	o.now = func() time.Time { return now }
@@ -49,7 +52,8 @@ func TestPoliciesRefuseChanges(t *testing.T) {
 	for range 3 {
 		_, err = o.Apply(t.Context(), meta, declare("xyz"), nil)
 		e, ok := core.AsError(err)
-		if !ok || e.Code != core.CodeRefused || !strings.Contains(e.Message, `"no-x" refuses the change: no x here`) || !strings.Contains(e.Hint, "instar policy except no-x shop") {
+		if !ok || e.Code != core.CodeRefused || !strings.Contains(e.Message, `"no-x" refuses the change: no x here`) ||
+			!strings.Contains(e.Hint, "instar policy except no-x shop") {
 			t.Fatalf("apply: %#v", err)
 		}
 		now = now.Add(time.Minute)
@@ -59,7 +63,8 @@ func TestPoliciesRefuseChanges(t *testing.T) {
 	}
 
 	reason := core.Meta{Principal: "local:ann", Verb: "policy.except", Reason: "hotfix"}
-	if _, err := o.policies.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except"}, "no-x", "shop", time.Hour); core.CodeOf(err) != core.CodeInvalid {
+	if _, err := o.policies.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except"}, "no-x",
+		"shop", time.Hour); core.CodeOf(err) != core.CodeInvalid {
 		t.Errorf("an exception without a reason: %v", err)
 	}
 	made, err := o.policies.Except(t.Context(), reason, "no-x", "shop", time.Hour)
@@ -87,10 +92,20 @@ func refusals(o *leader) (out []core.PolicyRefusal) {
 // A new policy prevents neither scaling nor a rollback, if the service breaks the policy already.
 func TestOldViolationsHoldNothingBack(t *testing.T) {
 	ctx, meta := t.Context(), core.Meta{Principal: "local:ann", Verb: "test"}
-	count := core.DeclaredPolicy{Name: "few", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.count <= 4"}}
-	broken := core.DeclaredPolicy{Name: "broken", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.env[7].name == ''"}}
-	reasons := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "change.reason != ''"}}
-	rollbacks := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Applies: "change.verb == 'rollback'", Require: "change.reason != ''"}}
+	count := core.DeclaredPolicy{
+		Name: "few", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.count <= 4"},
+	}
+	broken := core.DeclaredPolicy{
+		Name: "broken", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.env[7].name == ''"},
+	}
+	reasons := core.DeclaredPolicy{
+		Name: "reasons", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "change.reason != ''"},
+	}
+	rollbacks := core.DeclaredPolicy{
+		Name: "reasons", Spec: core.PolicySpec{
+			Level: core.PolicyDenies, Applies: "change.verb == 'rollback'", Require: "change.reason != ''",
+		},
+	}
 	scale := func(to int) func(*leader) error {
 		return func(o *leader) error {
 			_, err := o.Scale(ctx, meta.WithVerb(core.VerbServiceScale), "shop", to)
@@ -103,11 +118,13 @@ func TestOldViolationsHoldNothingBack(t *testing.T) {
 		change  func(*leader) error
 		refused bool
 	}{
-		"scaling what breaks it already":          {bans("t", core.PolicyDenies), scale(3), false},
-		"scaling beyond the allowed count":        {count, scale(5), true},
-		"scaling within":                          {count, scale(4), false},
-		"scaling with a policy that has failed":   {broken, scale(3), false},
-		"applying with a policy that fails":       {broken, func(o *leader) error { _, err := o.Apply(ctx, meta, declare("new"), nil); return err }, true},
+		"scaling what breaks it already":        {bans("t", core.PolicyDenies), scale(3), false},
+		"scaling beyond the allowed count":      {count, scale(5), true},
+		"scaling within":                        {count, scale(4), false},
+		"scaling with a policy that has failed": {broken, scale(3), false},
+		"applying with a policy that fails": {
+			broken, func(o *leader) error { _, err := o.Apply(ctx, meta, declare("new"), nil); return err }, true,
+		},
 		"back to what breaks it, as what serves":  {bans("o", core.PolicyDenies), rollback, false},
 		"back to what breaks it, unlike that":     {bans("n", core.PolicyDenies), rollback, true},
 		"a rollback, with a policy about changes": {reasons, rollback, false},
@@ -118,7 +135,9 @@ func TestOldViolationsHoldNothingBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) { // revision 1 is "one", revision 2 "two"
 			o := served(t)
 			_, err := o.state.Update(ctx, meta, func(tx *state.Tx) error {
-				state.Rollouts.Put(tx, "shop/1", core.Rollout{Format: 1, Service: "shop", Number: 1, To: 1, Phase: core.RolloutSucceeded, SwitchedAt: time.Now()})
+				state.Rollouts.Put(tx, "shop/1", core.Rollout{
+					Format: 1, Service: "shop", Number: 1, To: 1, Phase: core.RolloutSucceeded, SwitchedAt: time.Now(),
+				})
 				return nil
 			})
 			if err != nil {
@@ -147,8 +166,8 @@ func (m *meddler) Propose(ctx context.Context, txn core.Txn) (core.Receipt, erro
 	return m.Store.Propose(ctx, txn)
 }
 
-// A change that a policy denies is never stored, even if two nodes act as leader at the same time, and if policies and exceptions change
-// between the evaluation and the commit.
+// A change that a policy denies is never stored, even if two nodes act as leader at the same time, and if policies and
+// exceptions change between the evaluation and the commit.
 func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		store := coretest.NewStore()
@@ -168,7 +187,9 @@ func TestWhatPoliciesDenyIsNeverStored(t *testing.T) {
 			leaders[i] = newLeader(st, store)
 		}
 		driver := func(tx *state.Tx) error {
-			state.Drivers.Put(tx, core.DriverID("n1", core.DriverCompute, "process"), core.Driver{Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0"})
+			state.Drivers.Put(tx, core.DriverID("n1", core.DriverCompute, "process"), core.Driver{
+				Format: core.Format, Node: "n1", Kind: core.DriverCompute, Name: "process", Version: "1.0.0",
+			})
 			return nil
 		}
 		if _, err := leaders[0].state.Update(ctx, core.Meta{Principal: "agent:n1", Verb: "test"}, driver); err != nil {
@@ -209,11 +230,13 @@ func anyCommand(ctx context.Context, r *rapid.T, o *leader) error {
 	letter := rapid.SampledFrom([]string{"a", "b"}).Draw(r, "letter")
 	meta := core.Meta{Principal: "local:ann", Verb: "service.apply", Reason: "test"}
 	var err error
-	switch rapid.SampledFrom([]string{"apply", "apply", "apply", "policy", "policy", "delete", "except", "revoke"}).Draw(r, "verb") {
+	switch rapid.SampledFrom([]string{"apply", "apply", "apply", "policy", "policy", "delete", "except", "revoke"}).
+		Draw(r, "verb") {
 	case "apply":
 		_, err = o.Apply(ctx, meta, declare(rapid.SampledFrom([]string{"a", "b", "ab", "c", "d"}).Draw(r, "source")), nil)
 	case "policy":
-		level := rapid.SampledFrom([]core.PolicyLevel{core.PolicyDenies, core.PolicyDenies, core.PolicyWarns}).Draw(r, "level")
+		level := rapid.SampledFrom([]core.PolicyLevel{core.PolicyDenies, core.PolicyDenies, core.PolicyWarns}).Draw(r,
+			"level")
 		_, err = o.policies.Apply(ctx, meta, []core.DeclaredPolicy{bans(letter, level)}, nil)
 	case "delete":
 		_, err = o.policies.Delete(ctx, meta, "no-"+letter)
@@ -241,7 +264,8 @@ func checkLog(ctx context.Context, r *rapid.T, store *coretest.Store) {
 			if !ok {
 				continue
 			}
-			if was, err := valueAt[core.Service](ctx, store, core.KindService, "shop", seq-1); err == nil && was.Revision == svc.Revision {
+			if was, err := valueAt[core.Service](ctx, store, core.KindService, "shop", seq-1); err == nil &&
+				was.Revision == svc.Revision {
 				continue
 			}
 			revision, err := valueAt[core.Revision](ctx, store, core.KindRevision, core.RevisionID("shop", svc.Revision), seq)
@@ -254,8 +278,10 @@ func checkLog(ctx context.Context, r *rapid.T, store *coretest.Store) {
 					r.Fatal(err)
 				}
 				denies := err == nil && p.Deleted.IsZero() && p.Spec.Level == core.PolicyDenies
-				if denies && strings.Contains(revision.Spec.Artifact.Source, letter) && !hasException(ctx, r, store, p.Name, seq-1) {
-					r.Fatalf("record %d has %q, which %s denies since version %d", seq, revision.Spec.Artifact.Source, p.Name, p.Version)
+				if denies && strings.Contains(revision.Spec.Artifact.Source, letter) &&
+					!hasException(ctx, r, store, p.Name, seq-1) {
+					r.Fatalf("record %d has %q, which %s denies since version %d",
+						seq, revision.Spec.Artifact.Source, p.Name, p.Version)
 				}
 			}
 		}

@@ -32,9 +32,11 @@ type History interface {
 	Record(ctx context.Context, seq uint64) (core.Record, error)
 }
 
-// Apply puts policies in force, in one transaction. expect has the Seq of each policy for which a plan was made; if it has changed, the
-// error is CodeConflict. Running services that violate the policies continue.
-func (f *Feature) Apply(ctx context.Context, meta core.Meta, declared []core.DeclaredPolicy, expect map[string]uint64) (core.PoliciesApplied, error) {
+// Apply puts policies in force, in one transaction. expect has the Seq of each policy for which a plan was made; if it
+// has changed, the error is CodeConflict. Running services that violate the policies continue.
+func (f *Feature) Apply(
+	ctx context.Context, meta core.Meta, declared []core.DeclaredPolicy, expect map[string]uint64,
+) (core.PoliciesApplied, error) {
 	declared, err := admitPolicies(declared)
 	if err != nil {
 		return core.PoliciesApplied{}, err
@@ -62,7 +64,8 @@ func (f *Feature) Apply(ctx context.Context, meta core.Meta, declared []core.Dec
 				return err
 			}
 			state.Policies.Put(tx, c.Name, core.Policy{
-				Format: core.Format, Name: c.Name, Version: c.To, Digest: digest, Spec: declaredSpec, Declared: now, By: meta.Principal,
+				Format: core.Format, Name: c.Name, Version: c.To, Digest: digest, Spec: declaredSpec, Declared: now,
+				By: meta.Principal,
 			})
 		}
 		if !plan.Changes() {
@@ -102,7 +105,9 @@ func (f *Feature) Delete(ctx context.Context, meta core.Meta, name string) (core
 }
 
 // Except creates an exception from a policy for a service, which need not exist yet.
-func (f *Feature) Except(ctx context.Context, meta core.Meta, name, service string, lasts time.Duration) (core.ExceptionMade, error) {
+func (f *Feature) Except(
+	ctx context.Context, meta core.Meta, name, service string, lasts time.Duration,
+) (core.ExceptionMade, error) {
 	if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
 		return core.ExceptionMade{}, err
 	}
@@ -110,7 +115,8 @@ func (f *Feature) Except(ctx context.Context, meta core.Meta, name, service stri
 	case strings.TrimSpace(meta.Reason) == "":
 		return core.ExceptionMade{}, core.Errorf(core.CodeInvalid, "an exception needs a reason").WithHint("-reason TEXT")
 	case lasts <= 0 || lasts > compliance.MaxExceptionTime:
-		return core.ExceptionMade{}, core.Errorf(core.CodeInvalid, "an exception can be valid for at most %d days, not %s", compliance.MaxExceptionTime/24/time.Hour, core.Duration(lasts)).
+		return core.ExceptionMade{}, core.Errorf(core.CodeInvalid, "an exception can be valid for at most %d days, not %s",
+			compliance.MaxExceptionTime/24/time.Hour, core.Duration(lasts)).
 			WithHint("for a permanent exception change the attribute applies of the policy")
 	}
 	if err := core.CheckName("service", service); err != nil {
@@ -124,7 +130,8 @@ func (f *Feature) Except(ctx context.Context, meta core.Meta, name, service stri
 		}
 		now := f.Now().UTC().Round(0)
 		out.Exception = core.PolicyException{
-			Format: core.Format, ID: uuid.NewString()[:8], Policy: name, Service: service, Since: now, Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason,
+			Format: core.Format, ID: uuid.NewString()[:8], Policy: name, Service: service, Since: now,
+			Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason,
 		}
 		if state.Exceptions.Seq(tx, out.Exception.ID) != 0 {
 			return core.Errorf(core.CodeUnavailable, "the id %s is taken: try again", out.Exception.ID)
@@ -159,7 +166,8 @@ func (f *Feature) Revoke(ctx context.Context, meta core.Meta, id string) (core.R
 }
 
 func errAlwaysInForce() error {
-	return core.Errorf(core.CodeInvalid, "the policy %q is always in force", core.PolicyPatched).WithObject(core.KindPolicy, core.PolicyPatched).
+	return core.Errorf(core.CodeInvalid, "the policy %q is always in force", core.PolicyPatched).
+		WithObject(core.KindPolicy, core.PolicyPatched).
 		WithHint("`instar policy except %s SERVICE -for 24h -reason TEXT` creates an exception", core.PolicyPatched)
 }
 

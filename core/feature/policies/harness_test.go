@@ -36,7 +36,8 @@ func newLeader(st *state.State, store *coretest.Store) *leader {
 	return o
 }
 
-// served is a leader with a state in which revision 2 of the shop has replaced revision 1. The first record has revision 1.
+// served is a leader with a state in which revision 2 of the shop has replaced revision 1. The first record has
+// revision 1.
 func served(t *testing.T) *leader {
 	t.Helper()
 	store := coretest.NewStore()
@@ -57,7 +58,9 @@ func served(t *testing.T) *leader {
 			state.Revisions.Put(tx, core.RevisionID("shop", number),
 				core.Revision{Format: core.Format, Service: "shop", Number: number, Digest: digest, Spec: d.Spec})
 			state.Services.Put(tx, "shop",
-				core.Service{Format: core.Format, Name: "shop", Count: d.Count, Revision: number, Active: number, Revisions: number})
+				core.Service{
+					Format: core.Format, Name: "shop", Count: d.Count, Revision: number, Active: number, Revisions: number,
+				})
 			return err
 		})
 		if err != nil {

@@ -102,7 +102,8 @@ func dueServices(view *state.View, due loop.Due) map[string]bool {
 func (c *controller) updateViolations(ctx context.Context, names map[string]bool) error {
 	changed := map[string]bool{}
 	for _, t := range c.transitions(c.State.View(), names) {
-		if changed[t.service] = true; len(changed) == maxChanges {
+		changed[t.service] = true
+		if len(changed) == maxChanges {
 			break
 		}
 	}
@@ -154,8 +155,8 @@ func (c *controller) transitions(r state.Reader, names map[string]bool) []transi
 	return out
 }
 
-// violations evaluates the policies for the revisions of which instances start: that of a rollout, and the active one. If both violate a
-// policy, the violation names the active one.
+// violations evaluates the policies for the revisions of which instances start: that of a rollout, and the active one.
+// If both violate a policy, the violation names the active one.
 func (c *controller) violations(r state.Reader, names map[string]bool, now time.Time) map[string]core.PolicyViolation {
 	found := map[string]core.PolicyViolation{}
 	policies := compliance.ActivePolicies(r)
@@ -163,7 +164,9 @@ func (c *controller) violations(r state.Reader, names map[string]bool, now time.
 		return found
 	}
 	exceptions, nodes := compliance.ActiveExceptions(r, now), compliance.Nodes(r)
-	for _, read := range []func(state.Reader, string, time.Time) (policy.Service, bool){compliance.StartingService, compliance.RunningService} {
+	for _, read := range []func(state.Reader, string, time.Time) (policy.Service, bool){
+		compliance.StartingService, compliance.RunningService,
+	} {
 		var services []policy.Service
 		revisions := map[string]int{}
 		for name := range names {
@@ -238,11 +241,12 @@ func (c *controller) endTriage(ctx context.Context, view *state.View) error {
 	if len(over(view)) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.VerbVulnerabilityEnd.By(loop.Principal, "it has expired"), func(tx *state.Tx) error {
-		for _, id := range over(tx) {
-			state.Triages.Delete(tx, id)
-		}
-		return nil
-	})
+	_, err := c.State.Update(ctx, core.VerbVulnerabilityEnd.By(loop.Principal, "it has expired"),
+		func(tx *state.Tx) error {
+			for _, id := range over(tx) {
+				state.Triages.Delete(tx, id)
+			}
+			return nil
+		})
 	return err
 }

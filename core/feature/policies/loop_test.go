@@ -51,10 +51,18 @@ func (c *cluster) runs(service string, revision int, source string) {
 	c.t.Helper()
 	c.put(func(tx *state.Tx) {
 		spec := core.Spec{Artifact: core.Artifact{Source: source}, Compute: core.Compute{Driver: "process"}}
-		state.Revisions.Put(tx, core.RevisionID(service, revision), core.Revision{Format: 1, Service: service, Number: revision, Spec: spec})
-		state.Services.Put(tx, service, core.Service{Format: 1, Name: service, Count: 1, Revision: revision, Active: revision, Revisions: revision})
-		state.Instances.Put(tx, service+"-a", core.Instance{Format: 1, ID: service + "-a", Service: service, Revision: revision, Desired: core.DesiredRun, Created: time.Now()})
-		state.InstanceStatuses.Put(tx, service+"-a", core.InstanceStatus{Format: 1, ID: service + "-a", Service: service, Phase: core.InstanceRunning})
+		state.Revisions.Put(tx, core.RevisionID(service, revision), core.Revision{
+			Format: 1, Service: service, Number: revision, Spec: spec,
+		})
+		state.Services.Put(tx, service, core.Service{
+			Format: 1, Name: service, Count: 1, Revision: revision, Active: revision, Revisions: revision,
+		})
+		state.Instances.Put(tx, service+"-a", core.Instance{
+			Format: 1, ID: service + "-a", Service: service, Revision: revision, Desired: core.DesiredRun, Created: time.Now(),
+		})
+		state.InstanceStatuses.Put(tx, service+"-a", core.InstanceStatus{
+			Format: 1, ID: service + "-a", Service: service, Phase: core.InstanceRunning,
+		})
 	})
 }
 
@@ -91,7 +99,8 @@ func TestViolationsAreTransitions(t *testing.T) {
 			t.Fatalf("violations: %+v", all)
 		}
 		quiet := c.store.Seq()
-		if c.after(3 * time.Hour); c.store.Seq() != quiet {
+		c.after(3 * time.Hour)
+		if c.store.Seq() != quiet {
 			t.Errorf("%d records were written while nothing changed", c.store.Seq()-quiet)
 		}
 
@@ -102,14 +111,16 @@ func TestViolationsAreTransitions(t *testing.T) {
 		if v := c.after(time.Second)["ours/web"]; v.Exception != made.Exception.ID || !v.Since.Equal(all["ours/web"].Since) {
 			t.Errorf("with an exception: %+v", v)
 		}
-		if v := c.after(time.Hour)["ours/web"]; v.Exception != "" || state.Exceptions.Seq(c.state.View(), made.Exception.ID) != 0 {
+		if v := c.after(time.Hour)["ours/web"]; v.Exception != "" ||
+			state.Exceptions.Seq(c.state.View(), made.Exception.ID) != 0 {
 			t.Errorf("after the exception: %+v", v)
 		}
 		c.runs("web", 2, "ours/web")
 		if all := c.after(time.Second); len(all) != 0 {
 			t.Errorf("the service keeps it, and there is %+v", all)
 		}
-		if inst, ok := state.Instances.Get(c.state.View(), "web-a"); !ok || inst.Desired != core.DesiredRun || inst.Reason != "" {
+		if inst, ok := state.Instances.Get(c.state.View(), "web-a"); !ok || inst.Desired != core.DesiredRun ||
+			inst.Reason != "" {
 			t.Errorf("the instance was touched: %+v", inst)
 		}
 	})
@@ -121,12 +132,17 @@ func TestAcceptedVulnerabilities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.runs("web", 1, "web")
-		c.declare(core.DeclaredPolicy{Name: "clean", Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "vulnerabilities"}}})
+		c.declare(core.DeclaredPolicy{
+			Name: "clean", Spec: core.PolicySpec{Level: core.PolicyDenies, Rule: &core.PolicyRule{Name: "vulnerabilities"}},
+		})
 		if all := c.after(time.Second); len(all) != 0 {
 			t.Errorf("before anything is known: %+v", all)
 		}
 		c.put(func(tx *state.Tx) {
-			a := core.Assessment{Format: 1, At: time.Now(), Vulnerabilities: []core.Vulnerability{{ID: "CVE-2021-44228", Severity: core.AdvisoryCritical}}}
+			a := core.Assessment{
+				Format: 1, At: time.Now(),
+				Vulnerabilities: []core.Vulnerability{{ID: "CVE-2021-44228", Severity: core.AdvisoryCritical}},
+			}
 			state.Assessments.Put(tx, core.BillID("process", ""), a)
 		})
 		if all := c.after(time.Second); len(all) != 1 {
@@ -157,7 +173,11 @@ func TestInstancesGetOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.runs("web", 1, "web")
-		c.declare(core.DeclaredPolicy{Name: "young", Spec: core.PolicySpec{Level: core.PolicyWarns, Rule: &core.PolicyRule{Name: "max-age", MaxAge: core.Duration(24 * time.Hour)}}})
+		c.declare(core.DeclaredPolicy{
+			Name: "young", Spec: core.PolicySpec{
+				Level: core.PolicyWarns, Rule: &core.PolicyRule{Name: "max-age", MaxAge: core.Duration(24 * time.Hour)},
+			},
+		})
 		if all := c.after(23 * time.Hour); len(all) != 0 {
 			t.Errorf("too early: %+v", all)
 		}

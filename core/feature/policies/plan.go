@@ -13,7 +13,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Plan returns the changes that declaring policies would make, and the running services that violate them. It writes nothing.
+// Plan returns the changes that declaring policies would make, and the running services that violate them. It writes
+// nothing.
 func (f *Feature) Plan(declared []core.DeclaredPolicy) (core.PolicyPlan, error) {
 	declared, err := admitPolicies(declared)
 	if err != nil {
@@ -34,7 +35,8 @@ func (f *Feature) Plan(declared []core.DeclaredPolicy) (core.PolicyPlan, error) 
 		return plan, nil
 	}
 	for _, v := range f.askAboutRunning(view, changed) {
-		i, _ := slices.BinarySearchFunc(plan.Policies, v.Policy, func(c core.PolicyChange, name string) int { return cmp.Compare(c.Name, name) })
+		i, _ := slices.BinarySearchFunc(plan.Policies, v.Policy,
+			func(c core.PolicyChange, name string) int { return cmp.Compare(c.Name, name) })
 		plan.Policies[i].Broken = append(plan.Policies[i].Broken, v)
 	}
 	return plan, nil
@@ -58,11 +60,13 @@ func admitPolicies(declared []core.DeclaredPolicy) ([]core.DeclaredPolicy, error
 	out := make([]core.DeclaredPolicy, len(declared))
 	for i := range declared {
 		var err error
-		if out[i], err = spec.AdmitPolicy(declared[i]); err != nil {
+		out[i], err = spec.AdmitPolicy(declared[i])
+		if err != nil {
 			return nil, err
 		}
 		if slices.ContainsFunc(out[:i], func(d core.DeclaredPolicy) bool { return d.Name == out[i].Name }) {
-			return nil, core.Errorf(core.CodeInvalid, "policy %q is declared twice", out[i].Name).WithObject(core.KindPolicy, out[i].Name)
+			return nil, core.Errorf(core.CodeInvalid, "policy %q is declared twice", out[i].Name).
+				WithObject(core.KindPolicy, out[i].Name)
 		}
 	}
 	return out, nil

@@ -15,8 +15,8 @@ import (
 // maxCases is the maximum number of cases in the result of a replay.
 const maxCases = 1000
 
-// Replay reads the log and returns the past changes of services that policies would have refused. It ignores exceptions, because they were made
-// for the policies of that time. It writes nothing.
+// Replay reads the log and returns the past changes of services that policies would have refused. It ignores
+// exceptions, because they were made for the policies of that time. It writes nothing.
 func (f *Feature) Replay(ctx context.Context, request core.ReplayRequest) (core.PolicyReplay, error) {
 	policies, err := f.policiesToReplay(&request)
 	if err != nil {
@@ -32,14 +32,16 @@ func (f *Feature) Replay(ctx context.Context, request core.ReplayRequest) (core.
 	if from == head {
 		return p.out, nil
 	}
-	if p.past, err = f.State.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus); err != nil {
+	p.past, err = f.State.PastAt(ctx, from, core.KindRoute, core.KindRouteStatus)
+	if err != nil {
 		return p.out, fmt.Errorf("replay policies: %w", err)
 	}
 	for record, err := range f.History.Changes(ctx, from) {
 		if err != nil {
 			return p.out, fmt.Errorf("replay policies: %w", err)
 		}
-		if p.out.Records++; p.out.Since.IsZero() {
+		p.out.Records++
+		if p.out.Since.IsZero() {
 			p.out.Since = record.Txn.Meta.Time
 		}
 		if err := p.record(&record); err != nil {
@@ -101,7 +103,8 @@ func (p *replay) record(record *core.Record) error {
 	for i := range change.Services {
 		// The current signatures count, because the artifact has not changed. For a deleted one those in the log count.
 		declared := &change.Services[i].Declared
-		declared.Signatures = cmp.Or(compliance.SignaturesOf(p.today, declared.Spec), compliance.SignaturesOf(after, declared.Spec))
+		declared.Signatures = cmp.Or(compliance.SignaturesOf(p.today, declared.Spec),
+			compliance.SignaturesOf(after, declared.Spec))
 	}
 	p.add(record, compliance.OnePerPolicy(p.evaluator.EvaluateChange(p.policies, nil, compliance.Nodes(before), change)))
 	return nil
@@ -117,7 +120,9 @@ func (p *replay) add(record *core.Record, verdicts []core.PolicyVerdict) {
 			p.out.More++
 			continue
 		}
-		p.out.Found = append(p.out.Found, core.ReplayedCase{Seq: record.Seq, Time: meta.Time, Verb: meta.Verb, By: meta.Principal, Verdict: v})
+		p.out.Found = append(p.out.Found, core.ReplayedCase{
+			Seq: record.Seq, Time: meta.Time, Verb: meta.Verb, By: meta.Principal, Verdict: v,
+		})
 	}
 	if refused {
 		p.out.Refused++

@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// replayed returns the verbs of the records for which a policy that requires something has a verdict, each with whether it refuses.
+// replayed returns the verbs of the records for which a policy that requires something has a verdict, each with whether
+// it refuses.
 func replayed(t *testing.T, o *leader, policy core.PolicySpec) (found []string) {
 	t.Helper()
 	policy.Level = core.PolicyDenies
@@ -30,22 +31,30 @@ func replayed(t *testing.T, o *leader, policy core.PolicySpec) (found []string) 
 // A replay finds a change by its effect, whichever command has made it.
 func TestReplaySeesEveryAdmittedChange(t *testing.T) {
 	o, ctx := served(t), t.Context()
-	verbs := []string{"secret.set", "environment.copy", "environment.remove", "service.patch", "patch.roll_out", "a.later.command"}
+	verbs := []string{
+		"secret.set", "environment.copy", "environment.remove", "service.patch", "patch.roll_out", "a.later.command",
+	}
 	var want []string
 	for i, verb := range verbs {
-		if _, err := o.Apply(ctx, core.Meta{Principal: "token:ci", Verb: verb}, declare(fmt.Sprint("version-", i)), nil); err != nil {
+		if _, err := o.Apply(ctx, core.Meta{Principal: "token:ci", Verb: verb}, declare(fmt.Sprint("version-", i)),
+			nil); err != nil {
 			t.Fatal(err)
 		}
 		want = append(want, verb+" true")
 	}
-	if _, err := o.Abort(ctx, core.Meta{Principal: "token:ci", Verb: "rollout.abort"}, core.RolloutID("shop", len(verbs))); err != nil {
+	if _, err := o.Abort(ctx, core.Meta{Principal: "token:ci", Verb: "rollout.abort"},
+		core.RolloutID("shop", len(verbs))); err != nil {
 		t.Fatal(err)
 	}
 	aging := declare("version-0")
 	aging.Services[0].Count, aging.Services[0].Patch = 1, &core.PatchSpec{MaxAge: core.Duration(time.Hour)}
 	put(t, o, func(tx *state.Tx) {
-		state.Instances.Put(tx, "shop-a", core.Instance{Format: 1, ID: "shop-a", Service: "shop", Revision: 3, Desired: core.DesiredRun})
-		state.InstanceStatuses.Put(tx, "shop-a", core.InstanceStatus{Format: 1, ID: "shop-a", Service: "shop", Phase: core.InstanceRunning, Healthy: true})
+		state.Instances.Put(tx, "shop-a", core.Instance{
+			Format: 1, ID: "shop-a", Service: "shop", Revision: 3, Desired: core.DesiredRun,
+		})
+		state.InstanceStatuses.Put(tx, "shop-a", core.InstanceStatus{
+			Format: 1, ID: "shop-a", Service: "shop", Phase: core.InstanceRunning, Healthy: true,
+		})
 		svc, _ := state.Services.Get(tx, "shop")
 		svc.Count, svc.Revision, svc.Active = 1, 3, 3
 		state.Services.Put(tx, "shop", svc)
@@ -64,7 +73,8 @@ func TestReplaySeesEveryAdmittedChange(t *testing.T) {
 	if found := replayed(t, o, core.PolicySpec{Require: "change.reason == 'a ticket'"}); !slices.Equal(found, want) {
 		t.Errorf("found %q\nwant  %q", found, want)
 	}
-	if found := replayed(t, o, core.PolicySpec{Require: "change.verb != 'rollback'"}); !slices.Equal(found, want[len(want)-1:]) {
+	if found := replayed(t, o, core.PolicySpec{Require: "change.verb != 'rollback'"}); !slices.Equal(found,
+		want[len(want)-1:]) {
 		t.Errorf("rollbacks: %q", found)
 	}
 }
@@ -93,13 +103,17 @@ func TestReplayHasTheInputOfAdmission(t *testing.T) {
 	o, source := served(t), core.Source{Format: 1, Name: "prod"}
 	put(t, o, func(tx *state.Tx) {
 		state.Sources.Put(tx, source.Name, source)
-		blocked := core.BlockedArtifact{Format: 1, Driver: "process", Digest: core.DigestBytes([]byte("old")), Vulnerabilities: []string{"CVE-2026-1"}}
+		blocked := core.BlockedArtifact{
+			Format: 1, Driver: "process", Digest: core.DigestBytes([]byte("old")), Vulnerabilities: []string{"CVE-2026-1"},
+		}
 		state.Blocked.Put(tx, core.BillID(blocked.Driver, blocked.Digest), blocked)
 	})
-	if _, err := o.policies.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except", Reason: "urgent"}, core.PolicyPatched, "shop", time.Hour); err != nil {
+	if _, err := o.policies.Except(t.Context(), core.Meta{Principal: "local:ann", Verb: "policy.except", Reason: "urgent"},
+		core.PolicyPatched, "shop", time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := o.Apply(t.Context(), core.Meta{Principal: source.Principal(), Verb: "service.apply"}, declare("old"), nil); err != nil {
+	if _, err := o.Apply(t.Context(), core.Meta{Principal: source.Principal(), Verb: "service.apply"}, declare("old"),
+		nil); err != nil {
 		t.Fatal(err)
 	}
 	if found := replayed(t, o, core.PolicySpec{Require: "change.role != 'deployer'"}); len(found) != 1 {
@@ -130,15 +144,19 @@ func TestRollbackToARevisionThatNeverServed(t *testing.T) {
 // of the count.
 func TestReplay(t *testing.T) {
 	o, ctx := served(t), t.Context()
-	if _, err := o.Apply(ctx, core.Meta{Principal: "token:ci", Verb: "service.apply", Reason: "r1"}, declare("xyz"), nil); err != nil {
+	if _, err := o.Apply(ctx, core.Meta{Principal: "token:ci", Verb: "service.apply", Reason: "r1"}, declare("xyz"),
+		nil); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := o.Scale(ctx, core.Meta{Principal: "local:ann", Verb: "service.scale"}, "shop", 5); err != nil {
 		t.Fatal(err)
 	}
-	few := core.DeclaredPolicy{Name: "few", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.count <= 4", Message: "too many"}}
+	few := core.DeclaredPolicy{
+		Name: "few", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.count <= 4", Message: "too many"},
+	}
 	reasons := core.DeclaredPolicy{Name: "reasons", Spec: core.PolicySpec{
-		Level: core.PolicyWarns, Require: "change.reason != '' && previous.count == 2 && change.differences.size() > 0", Message: "say why",
+		Level: core.PolicyWarns, Require: "change.reason != '' && previous.count == 2 && change.differences.size() > 0",
+		Message: "say why",
 	}}
 	out, err := o.policies.Replay(ctx, core.ReplayRequest{
 		Since: core.Duration(time.Hour), Policies: []core.DeclaredPolicy{bans("x", core.PolicyDenies), few, reasons},
@@ -156,9 +174,11 @@ func TestReplay(t *testing.T) {
 		"local:ann service.scale few true", "local:ann service.scale no-x true", "local:ann service.scale reasons false",
 	}
 	if !slices.Equal(found, want) || out.Changes != 2 || out.Refused != 2 || out.Records != o.history.Seq() {
-		t.Errorf("%d records, %d changes, %d refused, found:\n%s\nwant:\n%s", out.Records, out.Changes, out.Refused, strings.Join(found, "\n"), strings.Join(want, "\n"))
+		t.Errorf("%d records, %d changes, %d refused, found:\n%s\nwant:\n%s",
+			out.Records, out.Changes, out.Refused, strings.Join(found, "\n"), strings.Join(want, "\n"))
 	}
-	if out, err = o.policies.Replay(ctx, core.ReplayRequest{Since: core.Duration(time.Nanosecond)}); err != nil || out.Records > 1 {
+	out, err = o.policies.Replay(ctx, core.ReplayRequest{Since: core.Duration(time.Nanosecond)})
+	if err != nil || out.Records > 1 {
 		t.Errorf("a replay of no time: %+v, %v", out, err)
 	}
 }

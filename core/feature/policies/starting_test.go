@@ -18,11 +18,15 @@ func TestViolationOfAStartingRevision(t *testing.T) {
 			c.put(func(tx *state.Tx) {
 				spec := core.Spec{Artifact: core.Artifact{Source: "bad"}, Compute: core.Compute{Driver: "process"}}
 				state.Revisions.Put(tx, "web/2", core.Revision{Format: 1, Service: "web", Number: 2, Spec: spec})
-				state.Services.Put(tx, "web", core.Service{Format: 1, Name: "web", Count: 1, Revision: revision, Active: 1, Revisions: 2})
+				state.Services.Put(tx, "web", core.Service{
+					Format: 1, Name: "web", Count: 1, Revision: revision, Active: 1, Revisions: 2,
+				})
 			})
 		}
 		desire(2)
-		c.declare(core.DeclaredPolicy{Name: "good", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.artifact.source == 'good'"}})
+		c.declare(core.DeclaredPolicy{
+			Name: "good", Spec: core.PolicySpec{Level: core.PolicyDenies, Require: "service.artifact.source == 'good'"},
+		})
 		if found := c.after(time.Minute); found[core.ViolationID("good", "web")].Revision != 2 {
 			t.Errorf("during the rollout: %+v", found)
 		}

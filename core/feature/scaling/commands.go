@@ -40,19 +40,26 @@ type Feature struct {
 	Logger   hclog.Logger
 }
 
-// Override suspends the automatic scaling of a service for a while, with count instances; nil: the current number. A later override replaces it.
-func (f *Feature) Override(ctx context.Context, meta core.Meta, service string, count *int, lasts time.Duration) (core.Applied, error) {
+// Override suspends the automatic scaling of a service for a while, with count instances; nil: the current number. A
+// later override replaces it.
+func (f *Feature) Override(
+	ctx context.Context, meta core.Meta, service string, count *int, lasts time.Duration,
+) (core.Applied, error) {
 	if lasts <= 0 {
-		return core.Applied{}, core.Errorf(core.CodeInvalid, "%s is not a valid duration of an override (example: 2h)", lasts).WithObject(core.KindScaling, service)
+		return core.Applied{}, core.Errorf(core.CodeInvalid, "%s is not a valid duration of an override (example: 2h)",
+			lasts).WithObject(core.KindScaling, service)
 	}
 	return f.overrideWith(ctx, meta, service, func(s *core.Scaling, view *rollout.View) (int, error) {
 		now := f.Now().UTC().Round(0)
-		s.Override = &core.ScaleOverride{Count: count, Since: now, Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason}
+		s.Override = &core.ScaleOverride{
+			Count: count, Since: now, Until: now.Add(lasts), By: meta.Principal, Reason: meta.Reason,
+		}
 		if count == nil {
 			return view.Service.Count, nil
 		}
 		if b := scale.BoundsAt(&s.Spec, now); b.Clamp(*count) != *count {
-			return 0, core.Errorf(core.CodeInvalid, "service %q cannot have %d instances: its bounds are %d to %d", service, *count, b.Min, b.Max).
+			return 0, core.Errorf(core.CodeInvalid, "service %q cannot have %d instances: its bounds are %d to %d",
+				service, *count, b.Min, b.Max).
 				WithObject(core.KindScaling, service).WithHint("change min or max in its scale block, and apply it")
 		}
 		return *count, nil
@@ -68,13 +75,16 @@ func (f *Feature) Resume(ctx context.Context, meta core.Meta, service string) (c
 }
 
 // overrideWith changes the override of a service and its count in one transaction.
-func (f *Feature) overrideWith(ctx context.Context, meta core.Meta, service string, edit func(*core.Scaling, *rollout.View) (int, error)) (core.Applied, error) {
+func (f *Feature) overrideWith(
+	ctx context.Context, meta core.Meta, service string, edit func(*core.Scaling, *rollout.View) (int, error),
+) (core.Applied, error) {
 	applied, err := f.Engine.UpdateService(ctx, meta, service, func(c *deploy.ServiceTx) (rollout.Change, error) {
 		tx, view := c.Tx, c.View
 		s, exists := state.Scalings.Get(tx, service)
 		if !exists {
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has no automatic scaling", service).
-				WithObject(core.KindService, service).WithHint("declare it with a scale block, or set its count with `instar service scale %s COUNT`", service)
+				WithObject(core.KindService, service).
+				WithHint("declare it with a scale block, or set its count with `instar service scale %s COUNT`", service)
 		}
 		before := s
 		count, err := edit(&s, view)
@@ -90,8 +100,8 @@ func (f *Feature) overrideWith(ctx context.Context, meta core.Meta, service stri
 	return applied, err
 }
 
-// Autoscale executes a decision of automatic scaling, and stores it in the same transaction. seq is the sequence number of the scaling settings that it
-// is based on. If they or the service have changed since, the error is CodeConflict.
+// Autoscale executes a decision of automatic scaling, and stores it in the same transaction. seq is the sequence number
+// of the scaling settings that it is based on. If they or the service have changed since, the error is CodeConflict.
 func (f *Feature) Autoscale(ctx context.Context, d core.ScaleDecision, seq uint64) error {
 	meta := core.VerbServiceScale.By(deploy.Autoscaler, d.Text)
 	if d.Mode == core.ScaleObserves {
@@ -99,8 +109,10 @@ func (f *Feature) Autoscale(ctx context.Context, d core.ScaleDecision, seq uint6
 	}
 	_, err := f.Engine.UpdateService(ctx, meta, d.Service, func(c *deploy.ServiceTx) (rollout.Change, error) {
 		tx, view := c.Tx, c.View
-		if state.Scalings.Seq(tx, d.Service) != seq || view.Service.Count != d.From || view.Service.Deleting || currentRolloutOf(view) != d.Basis.Rollout {
-			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has changed since %s", d.Service, d.At.Format(time.RFC3339)).
+		if state.Scalings.Seq(tx, d.Service) != seq || view.Service.Count != d.From || view.Service.Deleting ||
+			currentRolloutOf(view) != d.Basis.Rollout {
+			return rollout.Change{}, core.Errorf(core.CodeConflict, "service %q has changed since %s",
+				d.Service, d.At.Format(time.RFC3339)).
 				WithObject(core.KindService, d.Service)
 		}
 		change, err := c.Scale(d.To)

@@ -14,11 +14,18 @@ func TestVictims(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	view := rollout.View{
-		Seq: 9, Service: core.Service{Name: "web", Count: 6, Active: 1, Revision: 1, Revisions: 1}, Specs: map[int]*core.Spec{1: {}},
+		Seq: 9, Service: core.Service{Name: "web", Count: 6, Active: 1, Revision: 1, Revisions: 1},
+		Specs: map[int]*core.Spec{1: {}},
 	}
 	add := func(id, node string, edit func(*core.InstanceStatus)) {
-		inst := rollout.Instance{Instance: core.Instance{ID: id, Service: "web", Revision: 1, Node: node, Desired: core.DesiredRun, Created: now.Add(-time.Hour), Left: 1}}
-		inst.Status = core.InstanceStatus{ID: id, Service: "web", Node: node, Phase: core.InstanceRunning, Healthy: true, Verified: true}
+		inst := rollout.Instance{
+			Instance: core.Instance{
+				ID: id, Service: "web", Revision: 1, Node: node, Desired: core.DesiredRun, Created: now.Add(-time.Hour), Left: 1,
+			},
+		}
+		inst.Status = core.InstanceStatus{
+			ID: id, Service: "web", Node: node, Phase: core.InstanceRunning, Healthy: true, Verified: true,
+		}
 		if edit != nil {
 			edit(&inst.Status)
 		}
@@ -28,13 +35,18 @@ func TestVictims(t *testing.T) {
 	add("web-b", "n2", nil)
 	add("web-c", "n2", nil)
 	add("web-d", "n2", nil)
-	add("web-e", "n3", func(s *core.InstanceStatus) { s.Drift = &core.Drift{Message: "/usr/bin/node has changed", Since: now} })
+	add("web-e", "n3", func(s *core.InstanceStatus) {
+		s.Drift = &core.Drift{Message: "/usr/bin/node has changed", Since: now}
+	})
 	add("web-f", "n1", func(s *core.InstanceStatus) { s.Healthy, s.Unhealthy = false, "GET /: 503" })
 	for _, c := range []struct {
 		to   int
 		want []string
 	}{
-		{6, nil}, {4, []string{"web-e", "web-f"}}, {3, []string{"web-d", "web-e", "web-f"}}, {2, []string{"web-c", "web-d", "web-e", "web-f"}},
+		{6, nil},
+		{4, []string{"web-e", "web-f"}},
+		{3, []string{"web-d", "web-e", "web-f"}},
+		{2, []string{"web-c", "web-d", "web-e", "web-f"}},
 	} {
 		change, err := rollout.Scale(view, c.to)
 		if err != nil {

@@ -27,16 +27,20 @@ func (f *Feature) Explain(ctx context.Context, name string) (core.ScaleDecision,
 	t := &turn{Controller: c, view: view, at: at, rooms: rooms{view: view}, sources: sources{queries: c.Queries}}
 	d, _, ok := t.decide(ctx, s)
 	if !ok {
-		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q does not exist", name).WithObject(core.KindService, name)
+		return core.ScaleDecision{}, core.Errorf(core.CodeNotFound, "service %q does not exist", name).
+			WithObject(core.KindService, name)
 	}
 	return d, nil
 }
 
 // Simulate says how a service would have scaled with a declaration. It uses the measurements of the nodes, and for
 // longer periods those of metrics drivers. It works on any node.
-func (f *Feature) Simulate(ctx context.Context, name string, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+func (f *Feature) Simulate(
+	ctx context.Context, name string, spec *core.ScaleSpec, since time.Duration,
+) (scale.Simulation, error) {
 	if since <= 0 || since > maxPast {
-		return scale.Simulation{}, core.Errorf(core.CodeInvalid, "a simulation covers up to %g days, not %g hours", maxPast.Hours()/24, since.Hours()).
+		return scale.Simulation{}, core.Errorf(core.CodeInvalid, "a simulation covers up to %g days, not %g hours",
+			maxPast.Hours()/24, since.Hours()).
 			WithHint("simulate with -since 7d, for example")
 	}
 	c := f.NewController(f.Autoscale)
@@ -70,7 +74,8 @@ func recorded(samples []scale.Sample, count int) []scale.Recorded {
 			reading := &samples[i].Readings[j]
 			seen = seen || reading.Instances+reading.Starting > 0
 			r.Count = max(r.Count, reading.Instances+reading.Missing+reading.Starting)
-			if r.Loads[j] = reading.Load + reading.StartingLoad; reading.Failure != "" {
+			r.Loads[j] = reading.Load + reading.StartingLoad
+			if reading.Failure != "" {
 				r.Loads[j] = math.NaN()
 			}
 		}

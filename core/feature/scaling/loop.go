@@ -87,7 +87,9 @@ func (c *Controller) decideAll(ctx context.Context, at time.Time, between bool) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	t := &turn{Controller: c, view: view, at: at, between: between, rooms: rooms{view: view}, sources: sources{queries: c.Queries}}
+	t := &turn{
+		Controller: c, view: view, at: at, between: between, rooms: rooms{view: view}, sources: sources{queries: c.Queries},
+	}
 	c.load(ctx, c.services, at, between)
 	// Services with queries have their own workers, because a metrics driver may not answer.
 	own, asking := make(chan *service), make(chan *service)
@@ -151,7 +153,8 @@ func (c *Controller) load(ctx context.Context, services map[string]*service, at 
 		}
 		load, err := c.Measures.Load(ctx, asked, from, at)
 		if err != nil {
-			c.log.Warn("cannot read measurements, the count of these services does not decrease", "services", len(names), "error", err)
+			c.log.Warn("cannot read measurements, the count of these services does not decrease",
+				"services", len(names), "error", err)
 		}
 		for _, name := range names {
 			services[name].loaded = &loaded{missing: load.Missing, err: err}
@@ -210,7 +213,8 @@ func changes(r state.Reader, d *core.ScaleDecision) bool {
 
 // adds reports whether a decision increases the count.
 func adds(r state.Reader, d *core.ScaleDecision) bool {
-	if last, made := state.Decisions.Get(r, d.Service); made && d.Mode == core.ScaleObserves && last.Mode == core.ScaleObserves {
+	if last, made := state.Decisions.Get(r, d.Service); made && d.Mode == core.ScaleObserves &&
+		last.Mode == core.ScaleObserves {
 		return d.To > max(d.From, last.To)
 	}
 	return d.To > d.From

@@ -60,7 +60,8 @@ func (p *past) samples(ctx context.Context, population *scale.Population, since 
 		if err != nil {
 			return nil, err
 		}
-		if population.Number, err = p.numbers(ctx, population.Spec, end, points); err != nil {
+		population.Number, err = p.numbers(ctx, population.Spec, end, points)
+		if err != nil {
 			return nil, err
 		}
 		for i := points - 1; i >= 0; i-- {
@@ -125,12 +126,16 @@ func (p *past) instance(revision int, at time.Time) *scale.Instance {
 	begin, none := at.Add(-scale.Tick), math.NaN()
 	return &scale.Instance{
 		Revision: revision, Created: begin, Healthy: begin, Limits: p.service.limitsOf(p.view, limits),
-		Points: []measure.Point{{At: at, CPU: none, Memory: none, Requests: none, Errors: none, InFlight: none, Latency: none}},
+		Points: []measure.Point{
+			{At: at, CPU: none, Memory: none, Requests: none, Errors: none, InFlight: none, Latency: none},
+		},
 	}
 }
 
 // numbers runs the queries of all targets and steps, each for all times.
-func (p *past) numbers(ctx context.Context, spec *core.ScaleSpec, end time.Time, points int) (func(*core.Measured, time.Time) (float64, error), error) {
+func (p *past) numbers(
+	ctx context.Context, spec *core.ScaleSpec, end time.Time, points int,
+) (func(*core.Measured, time.Time) (float64, error), error) {
 	type key struct {
 		measured core.Measured
 		at       int64
@@ -152,7 +157,8 @@ func (p *past) numbers(ctx context.Context, spec *core.ScaleSpec, end time.Time,
 			return nil, err
 		}
 		if len(answer.Series) > 1 {
-			return nil, core.Errorf(core.CodeInvalid, "the query %q returns %d series, not one number", m.Query, len(answer.Series)).
+			return nil, core.Errorf(core.CodeInvalid, "the query %q returns %d series, not one number",
+				m.Query, len(answer.Series)).
 				WithHint("put sum(…) around it")
 		}
 		for _, series := range answer.Series {
@@ -185,18 +191,22 @@ func (p *past) query(ctx context.Context, m core.Measured, end time.Time, points
 // notStored returns an error that says why there are no older measurements, and what to do.
 func notStored(format string, args ...any) error {
 	return core.Errorf(core.CodeNotFound, "nodes keep only the last hour, and "+format, args...).
-		WithHint("install instar-metrics-instar beside instard and start instard again: it keeps measurements from then on. Until then use -since 1h")
+		WithHint("install instar-metrics-instar beside instard and start instard again: it keeps measurements from " +
+			"then on. Until then use -since 1h")
 }
 
 // simulatePast is Simulate for a period that is longer than nodes keep measurements.
-func (t *turn) simulatePast(ctx context.Context, s *service, svc *core.Service, spec *core.ScaleSpec, since time.Duration) (scale.Simulation, error) {
+func (t *turn) simulatePast(
+	ctx context.Context, s *service, svc *core.Service, spec *core.ScaleSpec, since time.Duration,
+) (scale.Simulation, error) {
 	population := t.population(s, &core.Scaling{Service: svc.Name, Spec: *spec})
 	warmUp := population.WarmUp
 	population.Count, population.WarmUp = svc.Count, 0
 	// It is unknown which revision served before the oldest stored rollout.
 	population.Serving = slices.DeleteFunc(population.Serving, func(s scale.Serving) bool { return s.Since.IsZero() })
 	p := &past{
-		turn: t, service: s, current: max(svc.Active, svc.Revision), step: (since / maxPoints).Truncate(time.Minute) + time.Minute, targets: map[string]bool{},
+		turn: t, service: s, current: max(svc.Active, svc.Revision),
+		step: (since / maxPoints).Truncate(time.Minute) + time.Minute, targets: map[string]bool{},
 	}
 	samples, err := p.samples(ctx, population, since)
 	if err != nil {

@@ -59,8 +59,17 @@ func (w *warehouse) Query(_ context.Context, q sdk.Query) (sdk.Result, error) {
 	for i, inst := range []struct {
 		revision   string
 		begin, end time.Duration // ago
-	}{{"1", 24 * time.Hour, 12 * time.Hour}, {"1", 24 * time.Hour, 12 * time.Hour}, {"2", 12 * time.Hour, 0}, {"2", 12 * time.Hour, 0}} {
-		s := sdk.Series{Labels: map[string]string{"service": "shop", "instance": fmt.Sprint("shop-", i), "revision": inst.revision, "node": "n1"}}
+	}{
+		{"1", 24 * time.Hour, 12 * time.Hour},
+		{"1", 24 * time.Hour, 12 * time.Hour},
+		{"2", 12 * time.Hour, 0},
+		{"2", 12 * time.Hour, 0},
+	} {
+		s := sdk.Series{
+			Labels: map[string]string{
+				"service": "shop", "instance": fmt.Sprint("shop-", i), "revision": inst.revision, "node": "n1",
+			},
+		}
 		if !ofShop && i > 0 {
 			break // one number for all
 		}
@@ -168,12 +177,14 @@ func TestSimulateWithoutStoredMeasurements(t *testing.T) {
 	} {
 		_, err := c.Simulate(t.Context(), "shop", spec, 2*time.Hour)
 		e, _ := core.AsError(err)
-		if !core.IsNotFound(err) || !strings.Contains(err.Error(), want) || !strings.Contains(e.Hint, "install instar-metrics-instar") {
+		if !core.IsNotFound(err) || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(e.Hint, "install instar-metrics-instar") {
 			t.Errorf("got %v, want %q with a hint", err, want)
 		}
 	}
 	for _, since := range []time.Duration{0, -time.Hour, maxPast + time.Second} {
-		if _, err := simulating(t, &warehouse{now: now}, "local").Simulate(t.Context(), "shop", spec, since); core.CodeOf(err) != core.CodeInvalid {
+		if _, err := simulating(t, &warehouse{now: now}, "local").Simulate(t.Context(), "shop", spec,
+			since); core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("since %s: %v", since, err)
 		}
 	}

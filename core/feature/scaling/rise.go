@@ -30,6 +30,7 @@ func (s *service) rises() bool {
 }
 
 func isMore(before, now *measure.Point) bool {
-	return now.CPU > before.CPU+idleCPU || now.Requests > before.Requests || now.InFlight > before.InFlight || now.Latency > before.Latency ||
+	return now.CPU > before.CPU+idleCPU || now.Requests > before.Requests || now.InFlight > before.InFlight ||
+		now.Latency > before.Latency ||
 		math.IsNaN(before.Requests) && now.Requests > 0
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// rooms finds out how many more instances have room. It also counts the instances that other services get in the same tick.
+// rooms finds out how many more instances have room. It also counts the instances that other services get in the same
+// tick.
 type rooms struct {
 	view    *state.View
 	mu      sync.Mutex

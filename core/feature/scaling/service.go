@@ -62,7 +62,8 @@ func (t *turn) decide(ctx context.Context, s *service) (core.ScaleDecision, uint
 	in.Samples = t.sample(ctx, s, &scaling, svc.Count)
 	d := scale.Decide(in)
 	if more := d.To - d.From; more > 0 {
-		if in.Room = t.rooms.find(&svc, more); in.Room != nil {
+		in.Room = t.rooms.find(&svc, more)
+		if in.Room != nil {
 			d = scale.Decide(in)
 		}
 	}
@@ -71,11 +72,16 @@ func (t *turn) decide(ctx context.Context, s *service) (core.ScaleDecision, uint
 }
 
 // input returns the part of a decision's input that is stored, and the start time of instances in the last decision.
-func input(r state.Reader, scaling *core.Scaling, svc *core.Service, at time.Time) (in *scale.Input, start core.Duration) {
-	in = &scale.Input{Scaling: *scaling, At: at, Count: svc.Count, Waiting: svc.Count == 0 && state.RequestsWait(r, svc.Name)}
+func input(
+	r state.Reader, scaling *core.Scaling, svc *core.Service, at time.Time,
+) (in *scale.Input, start core.Duration) {
+	in = &scale.Input{
+		Scaling: *scaling, At: at, Count: svc.Count, Waiting: svc.Count == 0 && state.RequestsWait(r, svc.Name),
+	}
 	if last, made := state.Decisions.Get(r, svc.Name); made && last.Mode == core.ScaleActs && last.Basis != nil {
 		in.Changes = append(slices.Clip(last.Basis.Changes), core.ScaleChange{At: last.At, By: last.To - last.From})
-		if start = last.Start; last.Basis.Waiting {
+		start = last.Start
+		if last.Basis.Waiting {
 			in.Woken = last.At
 		}
 	}
@@ -135,7 +141,9 @@ func (t *turn) population(s *service, scaling *core.Scaling) *scale.Population {
 	}
 	for _, id := range slices.Sorted(maps.Keys(points)) { // instances that are gone now
 		revision := points[id].Revision
-		p.Instances = append(p.Instances, scale.Instance{Revision: revision, Limits: s.limitsOf(t.view, revision), Points: points[id].Points})
+		p.Instances = append(p.Instances, scale.Instance{
+			Revision: revision, Limits: s.limitsOf(t.view, revision), Points: points[id].Points,
+		})
 	}
 	p.WarmUp = scale.WarmUp(&scaling.Spec, p.Instances)
 	return p
@@ -152,7 +160,8 @@ func (s *service) limitsOf(r state.Reader, revision int) core.Resources {
 	return limits
 }
 
-// gaps returns the periods without data of a node. The gap of a node that is down ends when its instances were replaced.
+// gaps returns the periods without data of a node. The gap of a node that is down ends when its instances were
+// replaced.
 func (t *turn) gaps(missing map[string]string) []scale.Gap {
 	var gaps []scale.Gap
 	for _, node := range slices.Sorted(maps.Keys(missing)) {
@@ -168,8 +177,8 @@ func (t *turn) gaps(missing map[string]string) []scale.Gap {
 	return gaps
 }
 
-// canaryServing says when a rollout's canary had a part of the traffic. After a switch the new revision has all of it. In an environment,
-// the canary of a caller also sends requests to the new revision.
+// canaryServing says when a rollout's canary had a part of the traffic. After a switch the new revision has all of it.
+// In an environment, the canary of a caller also sends requests to the new revision.
 func canaryServing(r *core.Rollout) (out []scale.Serving) {
 	for _, entry := range r.History {
 		isCalled := r.Environment != nil && r.From != 0 && entry.Phase == core.RolloutVerifying

@@ -32,13 +32,15 @@ func (c *Controller) wake(ctx context.Context, name string) {
 		view := c.State.View()
 		scaling, scales := state.Scalings.Get(view, name)
 		svc, exists := state.Services.Get(view, name)
-		if !scales || !exists || svc.Deleting || !scaling.Spec.CanBeEmpty() || !state.RequestsWait(view, name) || !isEmpty(view, &svc) {
+		if !scales || !exists || svc.Deleting || !scaling.Spec.CanBeEmpty() || !state.RequestsWait(view, name) ||
+			!isEmpty(view, &svc) {
 			return
 		}
 		in, start := input(view, &scaling, &svc, c.Now())
 		in.Waiting = true
 		d := scale.Decide(in)
-		if d.Start = start; d.To == 0 {
+		d.Start = start
+		if d.To == 0 {
 			return // an override or a schedule keeps the count at 0
 		}
 		err := c.apply(ctx, d, state.Scalings.Seq(view, name))

@@ -23,8 +23,8 @@ func New(st *state.State, engine *deploy.Engine, now func() time.Time) *Feature 
 	return &Feature{State: st, Engine: engine, Now: now}
 }
 
-// RemoveVolume deletes a volume with its data, on its node as soon as that is reachable. It does not delete a directory that the service has named as
-// the source.
+// RemoveVolume deletes a volume with its data, on its node as soon as that is reachable. It does not delete a directory
+// that the service has named as the source.
 func (f *Feature) RemoveVolume(ctx context.Context, meta core.Meta, id string) (core.Applied, error) {
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		vol, ok := state.Volumes.Get(tx, id)
@@ -49,7 +49,8 @@ func (f *Feature) RemoveVolume(ctx context.Context, meta core.Meta, id string) (
 // checkVolumeUnused returns an error while an instance, a snapshot or a restore uses a volume.
 func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
 	if users := state.VolumeUsers(r, vol); len(users) > 0 {
-		return core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], vol.ID()).WithObject(core.KindVolume, vol.ID()).
+		return core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], vol.ID()).
+			WithObject(core.KindVolume, vol.ID()).
 			WithHint("end it first, with `instar service scale %s 0` or `instar service delete %s`", vol.Service, vol.Service)
 	}
 	if state.VolumesBusy(r, vol.Service) != "" {
@@ -58,11 +59,13 @@ func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
 	return nil
 }
 
-// RenameVolume gives the data of a volume to another name or another service. Its node moves the directory. No instance may use it.
+// RenameVolume gives the data of a volume to another name or another service. Its node moves the directory. No instance
+// may use it.
 func (f *Feature) RenameVolume(ctx context.Context, meta core.Meta, id, to string) (core.Applied, error) {
 	service, name, _ := strings.Cut(to, "/")
 	if core.CheckName("service", service) != nil || core.CheckName("volume", name) != nil {
-		return core.Applied{}, core.Errorf(core.CodeInvalid, "%q is not the id of a volume", to).WithHint("write SERVICE/VOLUME, for example redis/data")
+		return core.Applied{}, core.Errorf(core.CodeInvalid, "%q is not the id of a volume", to).
+			WithHint("write SERVICE/VOLUME, for example redis/data")
 	}
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		old, _ := state.Volumes.Get(tx, id)
@@ -70,7 +73,9 @@ func (f *Feature) RenameVolume(ctx context.Context, meta core.Meta, id, to strin
 		if err := checkRename(tx, id, &old, &before); err != nil {
 			return err
 		}
-		former := append(slices.Clone(old.FormerNames()), core.VolumeName{Service: old.Service, Name: old.Name, Number: old.Number})
+		former := append(slices.Clone(old.FormerNames()), core.VolumeName{
+			Service: old.Service, Name: old.Name, Number: old.Number,
+		})
 		state.Volumes.Put(tx, to, core.Volume{
 			Format: core.Format, Service: service, Name: name, Node: old.Node, Path: old.Path, Created: old.Created,
 			Number: before.Removed + 1, Removed: before.Removed, Former: &core.VolumeHistory{Names: former},
@@ -98,7 +103,8 @@ func checkRename(r state.Reader, id string, old, target *core.Volume) error {
 		return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not move", id, old.Source).
 			WithObject(core.KindVolume, id).WithHint("declare the same source in the new volume")
 	case target.Exists():
-		return core.Errorf(core.CodeConflict, "volume %s exists already", target.ID()).WithObject(core.KindVolume, target.ID()).
+		return core.Errorf(core.CodeConflict, "volume %s exists already", target.ID()).
+			WithObject(core.KindVolume, target.ID()).
 			WithHint("if you do not need its data: instar volume remove %s", target.ID())
 	}
 	return checkVolumeUnused(r, old)

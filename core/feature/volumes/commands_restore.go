@@ -11,9 +11,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// RestoreVolumes requests that the data of a service's volumes is replaced with that of a snapshot; without names, for all
-// volumes in the snapshot. A snapshot of the current data is taken first.
-func (f *Feature) RestoreVolumes(ctx context.Context, meta core.Meta, service, snapshot string, names []string) (core.VolumeRestore, error) {
+// RestoreVolumes requests that the data of a service's volumes is replaced with that of a snapshot; without names, for
+// all volumes in the snapshot. A snapshot of the current data is taken first.
+func (f *Feature) RestoreVolumes(
+	ctx context.Context, meta core.Meta, service, snapshot string, names []string,
+) (core.VolumeRestore, error) {
 	var restore core.VolumeRestore
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := checkVolumesIdle(tx, service); err != nil {
@@ -32,11 +34,14 @@ func (f *Feature) RestoreVolumes(ctx context.Context, meta core.Meta, service, s
 	return restore, err
 }
 
-// restoreTo writes a restore, and the snapshot of the replaced data that is taken before it. begun is the rollout that waits
-// for both; nil: none.
-func (f *Feature) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, names []string, begun *core.Rollout) (core.VolumeRestore, *core.VolumeSnapshot, error) {
+// restoreTo writes a restore, and the snapshot of the replaced data that is taken before it. begun is the rollout that
+// waits for both; nil: none.
+func (f *Feature) restoreTo(
+	tx *state.Tx, meta core.Meta, from *core.VolumeSnapshot, names []string, begun *core.Rollout,
+) (core.VolumeRestore, *core.VolumeSnapshot, error) {
 	refused := func(format string, args ...any) (core.VolumeRestore, *core.VolumeSnapshot, error) {
-		return core.VolumeRestore{}, nil, core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindVolumeSnapshot, from.ID())
+		return core.VolumeRestore{}, nil, core.Errorf(core.CodeConflict, format, args...).
+			WithObject(core.KindVolumeSnapshot, from.ID())
 	}
 	if from.State != core.VolumeSaved {
 		return refused("snapshot %s is %s", from.ID(), from.State)
@@ -51,7 +56,8 @@ func (f *Feature) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnaps
 	}
 	now := f.Now().UTC().Round(0)
 	restore := core.VolumeRestore{
-		Format: core.Format, Service: from.Service, Name: planning.RandomText(), Node: from.Node, Snapshot: from.Name, By: meta.Principal, Reason: meta.Reason,
+		Format: core.Format, Service: from.Service, Name: planning.RandomText(), Node: from.Node, Snapshot: from.Name,
+		By: meta.Principal, Reason: meta.Reason,
 		State: core.VolumeWaiting, Created: now,
 	}
 	if begun != nil {
@@ -68,17 +74,23 @@ func (f *Feature) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnaps
 		case vol.RenamedTo != "":
 			return refused("volume %s is %s now; to restore this snapshot, rename it back first", vol.ID(), vol.RenamedTo)
 		case !vol.Exists(): // it was removed, and is created again
-			vol = core.Volume{Format: core.Format, Service: from.Service, Name: c.Name, Node: from.Node, Number: vol.Removed + 1, Removed: vol.Removed, Created: now}
+			vol = core.Volume{
+				Format: core.Format, Service: from.Service, Name: c.Name, Node: from.Node, Number: vol.Removed + 1,
+				Removed: vol.Removed, Created: now,
+			}
 			vol.Restored = true
 			state.Volumes.Put(tx, vol.ID(), vol)
-		case vol.Node != from.Node && state.Nodes.Seq(tx, vol.Node) == 0: // its machine is lost: the data is restored on the snapshot's node
-			vol.Node, vol.Restored = from.Node, true // the old directory is not deleted: if the restore fails, it may be the only copy
+		case vol.Node != from.Node && state.Nodes.Seq(tx, vol.Node) == 0:
+			// its machine is lost: the data is restored on the snapshot's node
+			// the old directory is not deleted: if the restore fails, it may be the only copy
+			vol.Node, vol.Restored = from.Node, true
 			vol.Number++
 			state.Volumes.Put(tx, vol.ID(), vol)
 		case vol.Node != from.Node:
 			return refused("snapshot %s is on node %s, and volume %s on node %s", from.ID(), from.Node, vol.ID(), vol.Node)
 		case vol.Source != "":
-			return refused("volume %s is the directory %s of node %s now, which instar does not change", vol.ID(), vol.Source, vol.Node)
+			return refused("volume %s is the directory %s of node %s now, which instar does not change",
+				vol.ID(), vol.Source, vol.Node)
 		default:
 			replaced = append(replaced, vol)
 		}
@@ -89,7 +101,8 @@ func (f *Feature) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnaps
 		s.Reason = core.ReasonBeforeRestore + from.Name
 		if begun != nil {
 			s.Rollout = begun.ID()
-			if name := rollout.RolloutSnapshot(begun); state.VolumeSnapshots.Seq(tx, core.VolumeSnapshotID(s.Service, name)) == 0 {
+			if name := rollout.RolloutSnapshot(begun); state.VolumeSnapshots.Seq(tx,
+				core.VolumeSnapshotID(s.Service, name)) == 0 {
 				s.Name = name // else a deleted service has left a snapshot with this name
 			}
 		}
@@ -100,8 +113,8 @@ func (f *Feature) restoreTo(tx *state.Tx, meta core.Meta, from *core.VolumeSnaps
 	return restore, saved, nil
 }
 
-// RollbackWithData is Rollback, and it also restores the data as the revision left it. A snapshot of the current data is
-// taken first.
+// RollbackWithData is Rollback, and it also restores the data as the revision left it. A snapshot of the current data
+// is taken first.
 func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error) {
 	var restore core.VolumeRestore
 	applied, err := f.Engine.UpdateService(ctx, meta, service, func(s *deploy.ServiceTx) (rollout.Change, error) {
@@ -115,7 +128,8 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 			return c, checkVolumesIdle(tx, service)
 		}
 		if c.Note != "" {
-			return c, core.Errorf(core.CodeConflict, "nothing is rolled back, so the data of %s does not change: %s", service, c.Note).WithObject(core.KindService, service).
+			return c, core.Errorf(core.CodeConflict, "nothing is rolled back, so the data of %s does not change: %s",
+				service, c.Note).WithObject(core.KindService, service).
 				WithHint("`instar volume restore %s SNAPSHOT` brings back data alone", service)
 		}
 		if c.Begun == nil && !hasStartedOnData(view) {
@@ -150,8 +164,8 @@ func hasStartedOnData(view *rollout.View) bool {
 	return !view.Rollout.Recreate || view.Rollout.Phase > core.RolloutProvisioning
 }
 
-// volumeSnapshotOfSwitch returns the snapshot of the latest rollout that has replaced a revision. Other snapshots of that revision
-// lack its last writes, so none of them is a substitute.
+// volumeSnapshotOfSwitch returns the snapshot of the latest rollout that has replaced a revision. Other snapshots of
+// that revision lack its last writes, so none of them is a substitute.
 func volumeSnapshotOfSwitch(r state.Reader, service string, revision int) (core.VolumeSnapshot, error) {
 	var last core.Rollout
 	for _, past := range state.Rollouts.By(r, state.ByService, service) {
@@ -164,8 +178,10 @@ func volumeSnapshotOfSwitch(r state.Reader, service string, revision int) (core.
 			return s, nil
 		}
 	}
-	return core.VolumeSnapshot{}, core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left", revision, service).
+	return core.VolumeSnapshot{}, core.Errorf(core.CodeNotFound, "no snapshot of the data that revision %d of %s has left",
+		revision, service).
 		WithObject(core.KindService, service).
-		WithHint("roll back without -restore-data, which keeps the current data; then you can restore one of `instar volume snapshot list %s`. "+
+		WithHint("roll back without -restore-data, which keeps the current data; then you can restore one of `instar "+
+			"volume snapshot list %s`. "+
 			"With snapshot = true in a volume, each rollout takes a snapshot, and keep_snapshots says how many stay", service)
 }

@@ -11,10 +11,12 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// SaveVolumes requests a snapshot of volumes of a service; without names, of all. If the service has tasks for snapshots,
-// they prepare the data for the copy while the service runs. Otherwise the only instance is replaced: the data is copied
-// after the old one has ended and before the new one starts, while requests wait.
-func (f *Feature) SaveVolumes(ctx context.Context, meta core.Meta, service string, names []string) (core.VolumeSnapshot, error) {
+// SaveVolumes requests a snapshot of volumes of a service; without names, of all. If the service has tasks for
+// snapshots, they prepare the data for the copy while the service runs. Otherwise the only instance is replaced: the
+// data is copied after the old one has ended and before the new one starts, while requests wait.
+func (f *Feature) SaveVolumes(
+	ctx context.Context, meta core.Meta, service string, names []string,
+) (core.VolumeSnapshot, error) {
 	var s core.VolumeSnapshot
 	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := checkVolumesIdle(tx, service); err != nil {
@@ -42,16 +44,18 @@ func checkVolumesIdle(r state.Reader, service string) error {
 		return core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindService, service)
 	}
 	if id := deploy.CurrentRollout(r, service); id != "" {
-		return conflict("rollout %s is under way", id).WithHint("follow it with `instar rollout watch %s`, then try again", id)
+		return conflict("rollout %s is under way", id).
+			WithHint("follow it with `instar rollout watch %s`, then try again", id)
 	}
 	if state.VolumesBusy(r, service) != "" || hasLiveVolumeSnapshot(r, service) {
-		return conflict("another snapshot or restore of the volumes of %s is under way", service).WithHint("`instar volume snapshot list %s` shows it", service)
+		return conflict("another snapshot or restore of the volumes of %s is under way", service).
+			WithHint("`instar volume snapshot list %s` shows it", service)
 	}
 	return nil
 }
 
-// hasLiveVolumeSnapshot reports whether a service has a live snapshot whose final tasks have not been requested. Until then the
-// service may be paused for the copy, and the final tasks of another snapshot would resume it.
+// hasLiveVolumeSnapshot reports whether a service has a live snapshot whose final tasks have not been requested. Until
+// then the service may be paused for the copy, and the final tasks of another snapshot would resume it.
 func hasLiveVolumeSnapshot(r state.Reader, service string) bool {
 	for _, s := range state.VolumeSnapshots.By(r, state.ByService, service) {
 		if s.Live && !s.Released {
@@ -61,7 +65,8 @@ func hasLiveVolumeSnapshot(r state.Reader, service string) bool {
 	return false
 }
 
-// findVolumesToSave returns the volumes for a snapshot: the named ones, or all that can be copied. They must be on the same node.
+// findVolumesToSave returns the volumes for a snapshot: the named ones, or all that can be copied. They must be on the
+// same node.
 func findVolumesToSave(r state.Reader, service string, names []string) (vols []core.Volume, err error) {
 	for _, name := range names {
 		vol, there := state.Volumes.Get(r, core.VolumeID(service, name))
@@ -69,43 +74,53 @@ func findVolumesToSave(r state.Reader, service string, names []string) (vols []c
 		case !there || !vol.Exists():
 			return nil, errNoVolume(core.VolumeID(service, name))
 		case vol.Source != "":
-			return nil, core.Errorf(core.CodeUnsupported, "volume %s is the directory %s of node %s, which instar does not copy", vol.ID(), vol.Source, vol.Node).
+			return nil, core.Errorf(core.CodeUnsupported, "volume %s is the directory %s of node %s, which instar does not copy",
+				vol.ID(), vol.Source, vol.Node).
 				WithObject(core.KindVolume, vol.ID()).WithHint("use what the node has for backups")
 		}
 	}
 	for _, vol := range state.Volumes.By(r, state.ByService, service) {
-		if vol.Exists() && vol.Source == "" && (len(names) == 0 && !state.IsSharedVolume(r, &vol) || slices.Contains(names, vol.Name)) {
+		if vol.Exists() && vol.Source == "" &&
+			(len(names) == 0 && !state.IsSharedVolume(r, &vol) || slices.Contains(names, vol.Name)) {
 			vols = append(vols, vol)
 		}
 	}
 	if len(vols) == 0 {
-		return nil, core.Errorf(core.CodeNotFound, "service %q has no volume of its own that is not shared", service).WithObject(core.KindService, service).
+		return nil, core.Errorf(core.CodeNotFound, "service %q has no volume of its own that is not shared", service).
+			WithObject(core.KindService, service).
 			WithHint("`instar volume list` shows those there are")
 	}
 	for i := range vols {
 		if vols[i].Node != vols[0].Node {
-			return nil, core.Errorf(core.CodeConflict, "volume %s is on node %s, and %s on node %s", vols[0].ID(), vols[0].Node, vols[i].ID(), vols[i].Node).
+			return nil, core.Errorf(core.CodeConflict, "volume %s is on node %s, and %s on node %s",
+				vols[0].ID(), vols[0].Node, vols[i].ID(), vols[i].Node).
 				WithObject(core.KindVolume, vols[i].ID()).WithHint("name one of them")
 		}
 		if state.IsSharedVolume(r, &vols[i]) {
-			return nil, core.Errorf(core.CodeUnsupported, "volume %s is shared: other instances may write to it at any time", vols[i].ID()).
-				WithObject(core.KindVolume, vols[i].ID()).WithHint("name another volume, or have a task of the service make the copy")
+			return nil, core.Errorf(core.CodeUnsupported, "volume %s is shared: other instances may write to it at any time",
+				vols[i].ID()).
+				WithObject(core.KindVolume, vols[i].ID()).
+				WithHint("name another volume, or have a task of the service make the copy")
 		}
 	}
 	return vols, nil
 }
 
 func errNoVolume(id string) error {
-	return core.Errorf(core.CodeNotFound, "no volume %q", id).WithObject(core.KindVolume, id).WithHint("`instar volume list` lists the volumes")
+	return core.Errorf(core.CodeNotFound, "no volume %q", id).WithObject(core.KindVolume, id).
+		WithHint("`instar volume list` lists the volumes")
 }
 
 // newVolumeSnapshot returns the object of a snapshot that is requested now.
-func (f *Feature) newVolumeSnapshot(r state.Reader, meta core.Meta, service string, vols []core.Volume) core.VolumeSnapshot {
+func (f *Feature) newVolumeSnapshot(
+	r state.Reader, meta core.Meta, service string, vols []core.Volume,
+) core.VolumeSnapshot {
 	now := f.Now().UTC().Round(0)
 	svc, _ := state.Services.Get(r, service)
 	s := core.VolumeSnapshot{
-		Format: core.Format, Service: service, Node: vols[0].Node, Revision: svc.Active, By: meta.Principal, Reason: meta.Reason,
-		State: core.VolumeWaiting, Created: now,
+		Format: core.Format, Service: service, Node: vols[0].Node, Revision: svc.Active, By: meta.Principal,
+		Reason: meta.Reason,
+		State:  core.VolumeWaiting, Created: now,
 	}
 	for at := now; s.Name == "" || state.VolumeSnapshots.Seq(r, s.ID()) != 0; at = at.Add(time.Second) {
 		s.Name = strings.ToLower(at.Format("20060102T150405Z"))
@@ -116,8 +131,11 @@ func (f *Feature) newVolumeSnapshot(r state.Reader, meta core.Meta, service stri
 	return s
 }
 
-// RemoveVolumeSnapshot requests the removal of a snapshot of volumes. Its node deletes the data, when the node is reachable.
-func (f *Feature) RemoveVolumeSnapshot(ctx context.Context, meta core.Meta, service, name string) (core.Applied, error) {
+// RemoveVolumeSnapshot requests the removal of a snapshot of volumes. Its node deletes the data, when the node is
+// reachable.
+func (f *Feature) RemoveVolumeSnapshot(
+	ctx context.Context, meta core.Meta, service, name string,
+) (core.Applied, error) {
 	receipt, err := f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		s, err := findVolumeSnapshot(tx, service, name)
 		if err != nil {
@@ -128,7 +146,8 @@ func (f *Feature) RemoveVolumeSnapshot(ctx context.Context, meta core.Meta, serv
 		case s.State == core.VolumeRemoving:
 			return nil
 		case restore.State != "" && !restore.State.Over() && (restore.Snapshot == name || restore.Saved == name):
-			return core.Errorf(core.CodeConflict, "the data of %s is being put back to snapshot %s", service, restore.Snapshot).WithObject(core.KindVolumeSnapshot, s.ID())
+			return core.Errorf(core.CodeConflict, "the data of %s is being put back to snapshot %s",
+				service, restore.Snapshot).WithObject(core.KindVolumeSnapshot, s.ID())
 		}
 		s.State = core.VolumeRemoving
 		state.VolumeSnapshots.Put(tx, s.ID(), s)
@@ -141,7 +160,8 @@ func findVolumeSnapshot(r state.Reader, service, name string) (core.VolumeSnapsh
 	s, there := state.VolumeSnapshots.Get(r, core.VolumeSnapshotID(service, name))
 	if !there {
 		return s, core.Errorf(core.CodeNotFound, "the volumes of %q have no snapshot %q", service, name).
-			WithObject(core.KindVolumeSnapshot, core.VolumeSnapshotID(service, name)).WithHint("`instar volume snapshot list` shows those there are")
+			WithObject(core.KindVolumeSnapshot, core.VolumeSnapshotID(service, name)).
+			WithHint("`instar volume snapshot list` shows those there are")
 	}
 	return s, nil
 }

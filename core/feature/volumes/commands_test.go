@@ -45,8 +45,12 @@ func TestRemoveVolume(t *testing.T) {
 	f, meta := newFeature(t), core.Meta{Principal: "local:ann", Verb: "volume.remove"}
 	spec := core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}}}
 	f.write(t, func(tx *state.Tx) {
-		state.Revisions.Put(tx, core.RevisionID("shop", 2), core.Revision{Format: core.Format, Service: "shop", Number: 2, Spec: spec})
-		state.Instances.Put(tx, "shop-a", core.Instance{Format: core.Format, ID: "shop-a", Service: "shop", Revision: 2, Node: "n3", Desired: core.DesiredRun})
+		state.Revisions.Put(tx, core.RevisionID("shop", 2), core.Revision{
+			Format: core.Format, Service: "shop", Number: 2, Spec: spec,
+		})
+		state.Instances.Put(tx, "shop-a", core.Instance{
+			Format: core.Format, ID: "shop-a", Service: "shop", Revision: 2, Node: "n3", Desired: core.DesiredRun,
+		})
 		planning.PutVolumes(tx, "shop", "n3", &spec, time.Now())
 	})
 	if _, err := f.RemoveVolume(t.Context(), meta, "shop/data"); !core.IsConflict(err) {
@@ -70,7 +74,11 @@ func TestRemoveVolume(t *testing.T) {
 // Volumes are restored from a snapshot after the current data was saved, and only while no rollout is running.
 func TestRestoreVolumes(t *testing.T) {
 	f, meta := newFeature(t), core.Meta{Principal: "local:ann", Verb: "volume.restore"}
-	spec := core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}, {Name: "logs", Path: "logs"}, {Name: "host", Path: "host", Source: "/srv/x"}}}
+	spec := core.Spec{
+		Volumes: []core.VolumeSpec{
+			{Name: "data", Path: "data"}, {Name: "logs", Path: "logs"}, {Name: "host", Path: "host", Source: "/srv/x"},
+		},
+	}
 	f.write(t, func(tx *state.Tx) { planning.PutVolumes(tx, "shop", "n1", &spec, time.Now()) })
 	if _, err := f.SaveVolumes(t.Context(), meta, "shop", []string{"host"}); core.CodeOf(err) != core.CodeUnsupported {
 		t.Errorf("a snapshot of a directory of the node: %v", err)
@@ -101,7 +109,8 @@ func TestRestoreVolumes(t *testing.T) {
 	if err != nil || len(restore.Volumes) != 1 || restore.Saved == "" || restore.Saved == first.Name {
 		t.Fatalf("the restore is %+v, %v", restore, err)
 	}
-	if saved, _ := state.VolumeSnapshots.Get(f.State.View(), core.VolumeSnapshotID("shop", restore.Saved)); len(saved.Volumes) != 1 || saved.Volumes[0].Name != "data" {
+	if saved, _ := state.VolumeSnapshots.Get(f.State.View(),
+		core.VolumeSnapshotID("shop", restore.Saved)); len(saved.Volumes) != 1 || saved.Volumes[0].Name != "data" {
 		t.Errorf("saved first is %+v", saved)
 	}
 	if _, err := f.RemoveVolumeSnapshot(t.Context(), meta, "shop", first.Name); !core.IsConflict(err) {
@@ -114,7 +123,9 @@ func TestARenamedVolumeIsNotCreatedAgain(t *testing.T) {
 	f, meta := newFeature(t), core.Meta{Principal: "local:ann", Verb: "volume.rename"}
 	spec := core.Spec{Volumes: []core.VolumeSpec{{Name: "data", Path: "data"}, {Name: "logs", Path: "logs"}}}
 	f.write(t, func(tx *state.Tx) { planning.PutVolumes(tx, "db", "n1", &spec, time.Now()) })
-	for to, code := range map[string]core.Code{"db/logs": core.CodeConflict, "pg": core.CodeInvalid, "../x": core.CodeInvalid} {
+	for to, code := range map[string]core.Code{
+		"db/logs": core.CodeConflict, "pg": core.CodeInvalid, "../x": core.CodeInvalid,
+	} {
 		if _, err := f.RenameVolume(t.Context(), meta, "db/data", to); core.CodeOf(err) != code {
 			t.Errorf("renamed to %s: %v", to, err)
 		}
@@ -150,7 +161,9 @@ func TestAbortNeedsASnapshotAfterTheStart(t *testing.T) {
 		{core.RolloutBaking, nil, true},
 		{core.RolloutBaking, &core.VolumeSnapshot{State: core.VolumeRemoving}, true},
 	} {
-		view := &rollout.View{Rollout: &core.Rollout{Recreate: true, Phase: test.phase}, Data: rollout.Data{Snapshot: test.snapshot}}
+		view := &rollout.View{
+			Rollout: &core.Rollout{Recreate: true, Phase: test.phase}, Data: rollout.Data{Snapshot: test.snapshot},
+		}
 		if hasStartedOnData(view) != test.want {
 			t.Errorf("in phase %s with the snapshot %+v: want %t", test.phase, test.snapshot, test.want)
 		}

@@ -30,7 +30,8 @@ func (c *controller) interrupt(ctx context.Context) error {
 			for _, inst := range planning.NextToInterrupt(tx, node) {
 				inst.Interrupted, inst.Reason = true, "node "+node+" is drained, and the instance cannot move"
 				state.Instances.Put(tx, inst.ID, inst)
-				if svc, _ := state.Services.Get(tx, inst.Service); svc.Unplaced != nil && state.InterruptedAt(tx, inst.Service) != "" {
+				if svc, _ := state.Services.Get(tx, inst.Service); svc.Unplaced != nil &&
+					state.InterruptedAt(tx, inst.Service) != "" {
 					svc.Unplaced = nil // otherwise its routes would refuse requests instead of holding them
 					state.Services.Put(tx, inst.Service, svc)
 				}

@@ -9,7 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state/loop"
 )
 
-// prepareLive runs the service's tasks before a snapshot, one after the other. Then it requests the copy, while the service runs.
+// prepareLive runs the service's tasks before a snapshot, one after the other. Then it requests the copy, while the
+// service runs.
 func (s *step) prepareLive(v *core.VolumeSnapshot) {
 	for _, task := range s.tasksAt(v, core.TaskBeforeSnapshot) {
 		run, there := state.TaskRuns.Get(s.tx, core.TaskRunID(s.service, task.Name, v.Name))
@@ -28,8 +29,8 @@ func (s *step) prepareLive(v *core.VolumeSnapshot) {
 	s.putVolumeSnapshot(v, core.VerbVolumeSave, "the data is ready for a copy")
 }
 
-// runTasksAfter requests the service's tasks after a snapshot, also after a failed one. It waits until the tasks before the
-// snapshot have ended. If none of those has run, it requests none.
+// runTasksAfter requests the service's tasks after a snapshot, also after a failed one. It waits until the tasks before
+// the snapshot have ended. If none of those has run, it requests none.
 func (s *step) runTasksAfter(v *core.VolumeSnapshot) {
 	begun := false
 	for _, task := range s.tasksAt(v, core.TaskBeforeSnapshot) {
@@ -62,7 +63,8 @@ func (s *step) tasksAt(v *core.VolumeSnapshot, when core.TaskMoment) (tasks []co
 // runTask requests a run of a task for a snapshot. The run has the snapshot's name, so it exists only once.
 func (s *step) runTask(v *core.VolumeSnapshot, task *core.TaskSpec) {
 	run := core.TaskRun{
-		Format: core.Format, Service: s.service, Task: task.Name, Run: v.Name, Revision: v.Revision, When: task.When, By: cmp.Or(v.By, loop.Principal),
+		Format: core.Format, Service: s.service, Task: task.Name, Run: v.Name, Revision: v.Revision, When: task.When,
+		By:    cmp.Or(v.By, loop.Principal),
 		State: core.TaskWaiting, Created: s.now,
 	}
 	run.Declare(task)

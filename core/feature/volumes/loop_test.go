@@ -17,7 +17,8 @@ import (
 	"github.com/instarhq/instar/core/state/loop/looptest"
 )
 
-// cluster is a state with the service db, whose instance uses a volume, and the loop over it. The test is planner, task runner and node.
+// cluster is a state with the service db, whose instance uses a volume, and the loop over it. The test is planner, task
+// runner and node.
 type cluster struct {
 	t     *testing.T
 	state *state.State
@@ -34,12 +35,17 @@ func newCluster(t *testing.T, tasks ...core.TaskSpec) *cluster {
 		t.Fatal(err)
 	}
 	c.put(func(tx *state.Tx) {
-		spec := core.Spec{Single: true, Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Snapshot: true, KeepSnapshots: 1}}, Tasks: tasks}
+		spec := core.Spec{
+			Single: true, Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Snapshot: true, KeepSnapshots: 1}},
+			Tasks: tasks,
+		}
 		state.Nodes.Put(tx, "n1", core.Node{Format: 1, Name: "n1"})
 		state.Revisions.Put(tx, "db/1", core.Revision{Format: 1, Service: "db", Number: 1, Spec: spec})
 		state.Services.Put(tx, "db", core.Service{Format: 1, Name: "db", Revision: 1, Active: 1, Revisions: 1, Rollouts: 1})
 		state.Rollouts.Put(tx, "db/1", core.Rollout{Format: 1, Service: "db", Number: 1, To: 1, Phase: core.RolloutSucceeded})
-		state.Instances.Put(tx, "db-a", core.Instance{Format: 1, ID: "db-a", Service: "db", Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: time.Now()})
+		state.Instances.Put(tx, "db-a", core.Instance{
+			Format: 1, ID: "db-a", Service: "db", Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: time.Now(),
+		})
 		c.phase(tx, core.InstanceRunning)
 	})
 	group.Go(func() { looptest.Run(ctx, t, c.state, new(volumes.Feature).Loops()...) })
@@ -47,13 +53,16 @@ func newCluster(t *testing.T, tasks ...core.TaskSpec) *cluster {
 }
 
 func (c *cluster) phase(tx *state.Tx, phase core.InstancePhase) {
-	state.InstanceStatuses.Put(tx, "db-a", core.InstanceStatus{Format: 1, ID: "db-a", Service: "db", Node: "n1", Phase: phase})
+	state.InstanceStatuses.Put(tx, "db-a", core.InstanceStatus{
+		Format: 1, ID: "db-a", Service: "db", Node: "n1", Phase: phase,
+	})
 }
 
 // put writes, and returns when the loop has nothing left to do.
 func (c *cluster) put(fn func(tx *state.Tx)) {
 	c.t.Helper()
-	if _, err := c.state.Update(c.t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
+	if _, err := c.state.Update(c.t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
 		c.t.Fatal(err)
 	}
 	synctest.Wait()
@@ -65,7 +74,8 @@ func (c *cluster) save(name, rollout string, live bool) {
 	c.t.Helper()
 	c.put(func(tx *state.Tx) {
 		s := core.VolumeSnapshot{
-			Format: 1, Service: "db", Name: name, Node: "n1", Revision: 1, Rollout: rollout, Live: live, State: core.VolumeWaiting, Created: time.Now(),
+			Format: 1, Service: "db", Name: name, Node: "n1", Revision: 1, Rollout: rollout, Live: live,
+			State: core.VolumeWaiting, Created: time.Now(),
 			Volumes: []core.VolumeCopy{{Name: "data", Number: 1}},
 		}
 		state.VolumeSnapshots.Put(tx, s.ID(), s)
@@ -76,7 +86,10 @@ func (c *cluster) save(name, rollout string, live bool) {
 func (c *cluster) says(job string, done core.VolumeState, failure string) {
 	c.t.Helper()
 	c.put(func(tx *state.Tx) {
-		status := core.VolumeStatus{Format: 1, Node: "n1", Service: "db", Job: job, State: done, Failure: failure, Volumes: []core.VolumeCopy{{Name: "data", Number: 1, Bytes: 7}}}
+		status := core.VolumeStatus{
+			Format: 1, Node: "n1", Service: "db", Job: job, State: done, Failure: failure,
+			Volumes: []core.VolumeCopy{{Name: "data", Number: 1, Bytes: 7}},
+		}
 		state.VolumeStatuses.Put(tx, core.VolumeStatusID("n1", "db", job), status)
 	})
 }
@@ -114,8 +127,8 @@ func (c *cluster) is(want string) {
 	}
 }
 
-// For a snapshot by hand, the instance is replaced, and the data is copied when the old instance is gone. A restore first
-// copies the data that it replaces.
+// For a snapshot by hand, the instance is replaced, and the data is copied when the old instance is gone. A restore
+// first copies the data that it replaces.
 func TestDataIsCopiedAtRest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -135,7 +148,10 @@ func TestDataIsCopiedAtRest(t *testing.T) {
 
 		c.save("s2", "", false)
 		c.put(func(tx *state.Tx) {
-			state.VolumeRestores.Put(tx, "db", core.VolumeRestore{Format: 1, Service: "db", Name: "x", Node: "n1", Snapshot: "s1", Saved: "s2", Volumes: []string{"data"}, State: core.VolumeWaiting})
+			state.VolumeRestores.Put(tx, "db", core.VolumeRestore{
+				Format: 1, Service: "db", Name: "x", Node: "n1", Snapshot: "s1", Saved: "s2", Volumes: []string{"data"},
+				State: core.VolumeWaiting,
+			})
 		})
 		c.says("x", core.VolumeReady, "")
 		c.is("s1:saved s2:waiting x:ready")
@@ -162,7 +178,9 @@ func TestOldSnapshotsGo(t *testing.T) {
 		c := newCluster(t)
 		c.put(func(tx *state.Tx) {
 			c.phase(tx, core.InstanceGone)
-			state.Rollouts.Put(tx, "db/2", core.Rollout{Format: 1, Service: "db", Number: 2, From: 1, To: 2, Phase: core.RolloutVerifying})
+			state.Rollouts.Put(tx, "db/2", core.Rollout{
+				Format: 1, Service: "db", Number: 2, From: 1, To: 2, Phase: core.RolloutVerifying,
+			})
 		})
 		for _, name := range []string{"r1", "r2", "r3"} {
 			c.save(name, "db/2", false)

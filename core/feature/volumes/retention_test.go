@@ -15,7 +15,10 @@ func TestEachKindOfSnapshotHasItsOwnRetention(t *testing.T) {
 		c := newCluster(t)
 		saved := func(name, by, rollout string) {
 			c.put(func(tx *state.Tx) {
-				s := core.VolumeSnapshot{Format: 1, Service: "db", Name: name, Node: "n1", By: by, Rollout: rollout, State: core.VolumeSaved, Created: time.Now()}
+				s := core.VolumeSnapshot{
+					Format: 1, Service: "db", Name: name, Node: "n1", By: by, Rollout: rollout, State: core.VolumeSaved,
+					Created: time.Now(),
+				}
 				state.VolumeSnapshots.Put(tx, s.ID(), s)
 			})
 		}

@@ -36,8 +36,8 @@ func (s *step) run() {
 	s.prune(all, &restore)
 }
 
-// takeStatus returns what a node has reported about a snapshot or restore, and deletes the report. It returns false if the
-// node has not finished the current step.
+// takeStatus returns what a node has reported about a snapshot or restore, and deletes the report. It returns false if
+// the node has not finished the current step.
 func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
 	id := core.VolumeStatusID(node, s.service, job)
 	status, there := state.VolumeStatuses.Get(s.tx, id)
@@ -114,9 +114,9 @@ func (s *step) obsoleteReason(v *core.VolumeSnapshot) string {
 	return "rollout " + v.Rollout + " has ended before the new revision started"
 }
 
-// freeData reports whether no instance uses the data. Otherwise it requests the replacement of the instance; the new one
-// waits for the snapshot or restore. When the data is free, it writes the service unchanged. That causes a conflict with a
-// concurrent transaction that starts an instance.
+// freeData reports whether no instance uses the data. Otherwise it requests the replacement of the instance; the new
+// one waits for the snapshot or restore. When the data is free, it writes the service unchanged. That causes a conflict
+// with a concurrent transaction that starts an instance.
 func (s *step) freeData(why string) bool {
 	svc, exists := state.Services.Get(s.tx, s.service)
 	if state.VolumesAtRest(s.tx, s.service) {
@@ -193,8 +193,8 @@ func kindOf(v *core.VolumeSnapshot) volumeSnapshotKind {
 	return byUser
 }
 
-// prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older than a
-// successful one of these. Successful snapshots of users stay until a user deletes them.
+// prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older
+// than a successful one of these. Successful snapshots of users stay until a user deletes them.
 func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
 	limit, newer := s.volumeSnapshotLimit(), map[volumeSnapshotKind]int{}
 	for _, v := range slices.Backward(all) {

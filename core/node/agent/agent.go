@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// resyncEvery is the interval at which the agent compares everything with the store. It handles changes immediately; this
-// corrects the effects of lost events.
+// resyncEvery is the interval at which the agent compares everything with the store. It handles changes immediately;
+// this corrects the effects of lost events.
 const resyncEvery = 5 * time.Minute
 
 // Host gives access to the configured targets of this node; core/platform/driverhost implements it.

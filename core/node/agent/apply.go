@@ -12,14 +12,15 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// ensureRoute applies the route to the data plane if it differs, and reads it back. The observation is nil when the route was
-// removed completely.
+// ensureRoute applies the route to the data plane if it differs, and reads it back. The observation is nil when the
+// route was removed completely.
 func (c *carrier) ensureRoute(stored *core.Route) (*sdk.Observation, error) {
 	stored, outdated := c.addCertificate(stored)
 	if stored == nil {
 		return nil, outdated
 	}
-	if c.outdated = outdated != nil; c.outdated {
+	c.outdated = outdated != nil
+	if c.outdated {
 		c.log.Warn("the route has an older certificate for now", "error", outdated)
 	}
 	stored, err := c.listenHere(stored)
@@ -53,7 +54,8 @@ func (c *carrier) ensureRoute(stored *core.Route) (*sdk.Observation, error) {
 	}
 	seen, err := c.applyRoute(route)
 	if err != nil && c.isBehind(route) {
-		if route, err = c.renumber(route); err == nil {
+		route, err = c.renumber(route)
+		if err == nil {
 			seen, err = c.applyRoute(route)
 		}
 	}
@@ -133,8 +135,8 @@ func differs(route *core.Route, seen *sdk.Observation) error {
 	return poolsDiffer(route.Pools, seen.Pools)
 }
 
-// poolsDiffer compares the endpoints, and which pools get requests. Weights are compared only as zero or not zero, because
-// data planes use different units.
+// poolsDiffer compares the endpoints, and which pools get requests. Weights are compared only as zero or not zero,
+// because data planes use different units.
 func poolsDiffer(want []core.Pool, have []sdk.PoolObservation) error {
 	byRevision := make(map[int]*sdk.PoolObservation, len(have))
 	for i := range have {

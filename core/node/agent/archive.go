@@ -23,8 +23,8 @@ type Archive interface {
 	Prune() error
 }
 
-// archiveOutput reads the last lines of an instance that is about to be destroyed, and stores them in the background. The
-// returned function waits for that.
+// archiveOutput reads the last lines of an instance that is about to be destroyed, and stores them in the background.
+// The returned function waits for that.
 func (w *worker) archiveOutput(ctx context.Context) (wait func()) {
 	w.mu.Lock()
 	inst, isHealthy := w.inst, w.status.Healthy
@@ -33,7 +33,8 @@ func (w *worker) archiveOutput(ctx context.Context) (wait func()) {
 	if w.isTask() {
 		return func() {}
 	}
-	// A rollout destroys all instances at once. The first ones fill the archive, and the others need no call of the driver.
+	// A rollout destroys all instances at once. The first ones fill the archive, and the others need no call of the
+	// driver.
 	select {
 	case w.target.archiving <- struct{}{}:
 	case <-time.After(lastLinesTimeout):
@@ -51,7 +52,9 @@ func (w *worker) archiveOutput(ctx context.Context) (wait func()) {
 	go func() {
 		defer close(done)
 		defer func() { <-w.target.archiving }()
-		ended := core.EndedOutput{Instance: w.id, Service: inst.Service, Revision: inst.Revision, Node: inst.Node, Ended: time.Now().UTC()}
+		ended := core.EndedOutput{
+			Instance: w.id, Service: inst.Service, Revision: inst.Revision, Node: inst.Node, Ended: time.Now().UTC(),
+		}
 		ended.Lines = lastBytes(w.withoutSecrets(ctx, lines), archivedBytes)
 		if err := archive.Keep(ended); err != nil {
 			w.log.Warn("cannot keep the output of an instance", "error", err)
@@ -78,7 +81,8 @@ func (c *computeTarget) isArchiveBusy(service string) bool {
 	return true
 }
 
-// readTail returns the last lines of the instance's output, or fewer if the driver does not answer within lastLinesTimeout.
+// readTail returns the last lines of the instance's output, or fewer if the driver does not answer within
+// lastLinesTimeout.
 func (w *worker) readTail(ctx context.Context, most int) (lines []core.LogLine) {
 	driver, err := w.target.driver()
 	if err != nil {
@@ -100,7 +104,8 @@ func (w *worker) readTail(ctx context.Context, most int) (lines []core.LogLine) 
 // lastBytes returns the last lines that together have at most limit bytes.
 func lastBytes(lines []core.LogLine, limit int) []core.LogLine {
 	for i, line := range slices.Backward(lines) {
-		if limit -= len(line.Text); limit < 0 {
+		limit -= len(line.Text)
+		if limit < 0 {
 			return lines[i+1:]
 		}
 	}

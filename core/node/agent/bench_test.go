@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// BenchmarkInstances measures the cost of creating and destroying an instance, without a backend. It must not grow with the
-// number of instances.
+// BenchmarkInstances measures the cost of creating and destroying an instance, without a backend. It must not grow with
+// the number of instances.
 func BenchmarkInstances(b *testing.B) {
 	for _, count := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {

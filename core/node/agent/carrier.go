@@ -28,8 +28,8 @@ const (
 	settleStep = 20 * time.Millisecond
 )
 
-// carrier manages one route at one target of this node: it applies the desired route, reads it back from the data plane,
-// and reports the route in effect.
+// carrier manages one route at one target of this node: it applies the desired route, reads it back from the data
+// plane, and reports the route in effect.
 type carrier struct {
 	agent   *Agent
 	key     carrierKey
@@ -138,7 +138,8 @@ func (c *carrier) pause(last time.Time) {
 	}
 }
 
-// abandon removes the route from a data plane that must not carry it any more, unless the status says that this is done.
+// abandon removes the route from a data plane that must not carry it any more, unless the status says that this is
+// done.
 func (c *carrier) abandon() {
 	if c.parent.Err() != nil || c.status.Removed {
 		return

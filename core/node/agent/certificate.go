@@ -29,15 +29,16 @@ type Certificates struct {
 	Dir string // names the folder in memory that has the files; the directory itself is not created
 }
 
-// certificates are the files that drivers read. They are in memory. A renewed certificate replaces the content of its file.
+// certificates are the files that drivers read. They are in memory. A renewed certificate replaces the content of its
+// file.
 type certificates struct {
 	mu      sync.Mutex
 	folder  *inmemory.Folder  // nil: not opened yet
 	written map[string]string // by host: the id of the value in its file
 }
 
-// addCertificate gives the route as its driver needs it: with the path of the certificate's file. If it gives both a route and an error,
-// the file still has the previous certificate.
+// addCertificate gives the route as its driver needs it: with the path of the certificate's file. If it gives both a
+// route and an error, the file still has the previous certificate.
 func (c *carrier) addCertificate(route *core.Route) (*core.Route, error) {
 	var path string
 	var err error
@@ -59,8 +60,8 @@ func (c *carrier) addCertificate(route *core.Route) (*core.Route, error) {
 	return &copied, err
 }
 
-// updateCertificateFile writes the current certificate for a host to its file, and gives the file's path. If that fails and the file has the
-// previous certificate, it gives the path and the error; without a file the path is empty.
+// updateCertificateFile writes the current certificate for a host to its file, and gives the file's path. If that fails
+// and the file has the previous certificate, it gives the path and the error; without a file the path is empty.
 func (a *Agent) updateCertificateFile(ctx context.Context, host string) (path string, err error) {
 	view := a.cfg.State.View()
 	desired, _ := state.Certificates.Get(view, host)
@@ -101,15 +102,16 @@ func (a *Agent) openCertificates() (err error) {
 	if c.folder != nil {
 		return nil
 	}
-	if c.folder, err = inmemory.Open(a.cfg.Certificates.Dir); err != nil {
+	c.folder, err = inmemory.Open(a.cfg.Certificates.Dir)
+	if err != nil {
 		return sdk.Unavailable(0, "certificates cannot be stored in memory: %w", err)
 	}
 	c.written = map[string]string{}
 	return nil
 }
 
-// writeChallengeCertificate makes the certificate with which a route answers a challenge of the type tls-alpn-01, and gives the path of its
-// file. Each answer has its own file, so that the driver cannot use an earlier one.
+// writeChallengeCertificate makes the certificate with which a route answers a challenge of the type tls-alpn-01, and
+// gives the path of its file. Each answer has its own file, so that the driver cannot use an earlier one.
 func (a *Agent) writeChallengeCertificate(route *core.Route) (string, error) {
 	c := &a.certificates
 	c.mu.Lock()
@@ -123,7 +125,8 @@ func (a *Agent) writeChallengeCertificate(route *core.Route) (string, error) {
 		return path, nil
 	}
 	pair, err := acmez.TLSALPN01ChallengeCert(acme.Challenge{
-		Type: acme.ChallengeTypeTLSALPN01, Identifier: acme.Identifier{Type: "dns", Value: route.Spec.Host}, KeyAuthorization: route.Challenge,
+		Type: acme.ChallengeTypeTLSALPN01, Identifier: acme.Identifier{Type: "dns", Value: route.Spec.Host},
+		KeyAuthorization: route.Challenge,
 	})
 	if err != nil {
 		return "", err
@@ -132,7 +135,8 @@ func (a *Agent) writeChallengeCertificate(route *core.Route) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
 	if err := c.write(id, path, text); err != nil {
 		return "", sdk.Unavailable(0, "the answer for the certificate authority cannot be stored in memory: %w", err)
 	}
@@ -202,5 +206,6 @@ func (a *Agent) wakeCertificateRoutes(view *state.View, host string) {
 	}
 }
 
-// certificatePoll is the delay before a carrier retries to get a renewed certificate. The driver uses the previous one until then.
+// certificatePoll is the delay before a carrier retries to get a renewed certificate. The driver uses the previous one
+// until then.
 const certificatePoll = 5 * time.Second

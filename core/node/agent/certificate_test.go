@@ -25,14 +25,18 @@ func (n *node) certify(number int, failure string) {
 	n.update(func(tx *state.Tx) {
 		secret := core.CertificateSecret("shop.example")
 		if number > 0 {
-			state.SecretValues.Put(tx, core.SecretValueID(secret, number), core.SecretValue{Format: 1, Secret: secret, Number: number, ID: fmt.Sprint("v", number)})
+			state.SecretValues.Put(tx, core.SecretValueID(secret, number), core.SecretValue{
+				Format: 1, Secret: secret, Number: number, ID: fmt.Sprint("v", number),
+			})
 		}
-		state.Certificates.Put(tx, "shop.example", core.HostCertificate{Format: 1, Host: "shop.example", Value: number, Failure: failure})
+		state.Certificates.Put(tx, "shop.example", core.HostCertificate{
+			Format: 1, Host: "shop.example", Value: number, Failure: failure,
+		})
 	})
 }
 
-// A route waits for its certificate, and its status has the reason. A renewed certificate reaches the driver's file without another Apply.
-// If it cannot be obtained, the file keeps the previous one.
+// A route waits for its certificate, and its status has the reason. A renewed certificate reaches the driver's file
+// without another Apply. If it cannot be obtained, the file keeps the previous one.
 func TestRouteWaitsForItsCertificate(t *testing.T) {
 	dir := t.TempDir()
 	folder, err := inmemory.Open(dir)
@@ -65,7 +69,8 @@ func TestRouteWaitsForItsCertificate(t *testing.T) {
 		n.putRoute(r)
 		n.certify(0, "ca.example says: no such name")
 		n.after(time.Minute)
-		if s := n.routeStatus(); s.Generation != 0 || !strings.Contains(s.Failure, "no certificate for shop.example yet: ca.example says: no such name") {
+		if s := n.routeStatus(); s.Generation != 0 ||
+			!strings.Contains(s.Failure, "no certificate for shop.example yet: ca.example says: no such name") {
 			t.Errorf("without a certificate: %+v", s)
 		}
 		n.certify(1, "")
@@ -92,14 +97,17 @@ func TestRouteWaitsForItsCertificate(t *testing.T) {
 func TestChallengesAreAnswered(t *testing.T) {
 	n := newNodeInRealTime(t)
 	n.update(func(tx *state.Tx) {
-		state.Certificates.Put(tx, "shop.example", core.HostCertificate{Format: 1, Host: "shop.example", Challenges: map[string]string{"token": "answer"}})
+		state.Certificates.Put(tx, "shop.example", core.HostCertificate{
+			Format: 1, Host: "shop.example", Challenges: map[string]string{"token": "answer"},
+		})
 		state.Routes.Put(tx, "acme", core.Route{Format: 1, Name: "acme", Generation: 1, Spec: core.RouteSpec{
 			Name: "acme", Driver: "noop", Listen: ":80", Protocol: core.ProtocolHTTP, Path: core.ChallengePath,
 		}})
 	})
 	address := ""
 	for deadline := time.Now().Add(time.Minute); address == ""; <-time.After(time.Millisecond) {
-		if seen, err := n.traffic.Observe(t.Context(), "acme"); err == nil && len(seen.Pools) > 0 && len(seen.Pools[0].Endpoints) > 0 {
+		if seen, err := n.traffic.Observe(t.Context(), "acme"); err == nil && len(seen.Pools) > 0 &&
+			len(seen.Pools[0].Endpoints) > 0 {
 			address = seen.Pools[0].Endpoints[0].Address
 		} else if time.Now().After(deadline) {
 			t.Fatalf("the data plane does not have the route: %+v, %v", seen, err)

@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// challenges is the state of the server that responds to HTTP-01 challenges of certificate authorities. Data planes send these
-// requests to it as to an instance.
+// challenges is the state of the server that responds to HTTP-01 challenges of certificate authorities. Data planes
+// send these requests to it as to an instance.
 type challenges struct {
 	mu      sync.Mutex
 	address string // listen address; empty: not started
@@ -35,10 +35,15 @@ const (
 func (c *carrier) challengeRoute(route *core.Route) reached {
 	address, err := c.agent.startChallengeServer(c.parent)
 	if err != nil {
-		return reached{Route: route, cut: sdk.Unavailable(0, "the server for the challenges of certificate authorities cannot start: %w", err)}
+		return reached{
+			Route: route,
+			cut:   sdk.Unavailable(0, "the server for the challenges of certificate authorities cannot start: %w", err),
+		}
 	}
 	copied := *route
-	copied.Pools = []core.Pool{{Revision: 1, Weight: 1, Endpoints: []core.Endpoint{{Instance: challengeEndpoint, Address: address}}}}
+	copied.Pools = []core.Pool{
+		{Revision: 1, Weight: 1, Endpoints: []core.Endpoint{{Instance: challengeEndpoint, Address: address}}},
+	}
 	return reached{Route: &copied}
 }
 
@@ -54,7 +59,10 @@ func (a *Agent) startChallengeServer(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	server := &http.Server{Handler: http.HandlerFunc(a.serveChallenge), ReadTimeout: challengeTimeout, WriteTimeout: 2 * challengeTimeout, IdleTimeout: time.Minute}
+	server := &http.Server{
+		Handler: http.HandlerFunc(a.serveChallenge), ReadTimeout: challengeTimeout, WriteTimeout: 2 * challengeTimeout,
+		IdleTimeout: time.Minute,
+	}
 	a.group.Go(func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			a.log.Error("the server for the challenges of certificate authorities has failed", "error", err)
@@ -87,7 +95,8 @@ func (a *Agent) serveChallenge(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, text) // authorities repeat their requests
 }
 
-// findResponse returns the response for a token; empty: unknown. The request may arrive before this node's view has the token.
+// findResponse returns the response for a token; empty: unknown. The request may arrive before this node's view has the
+// token.
 func (a *Agent) findResponse(ctx context.Context, host, token string) string {
 	find := func() string {
 		c, _ := state.Certificates.Get(a.cfg.State.View(), host)

@@ -43,8 +43,8 @@ const (
 // event is one event; n is the number of the instance, for events of one instance.
 type event struct{ kind, subject int }
 
-// I4 and convergence: for any order of events, an instance that was reported as running is never created again. After the last
-// event, the backend has exactly the desired instances, and every end was reported.
+// I4 and convergence: for any order of events, an instance that was reported as running is never created again. After
+// the last event, the backend has exactly the desired instances, and every end was reported.
 func TestI4Chaos(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		plan := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) event {
@@ -143,7 +143,9 @@ func (c *chaos) happen(e event) error {
 	case e.kind == evRemoveBehindOurBack && known:
 		return c.compute.NoopCompute.Destroy(context.Background(), id, 0)
 	case e.kind == evOrphan:
-		_, err := c.compute.Create(context.Background(), sdk.InstanceSpec{ID: fmt.Sprintf("orphan-%d", e.subject), Cluster: cluster, Generation: 1})
+		_, err := c.compute.Create(context.Background(), sdk.InstanceSpec{
+			ID: fmt.Sprintf("orphan-%d", e.subject), Cluster: cluster, Generation: 1,
+		})
 		if sdk.CodeOf(err) == sdk.CodeConflict {
 			err = nil // it was one before
 		}
@@ -193,7 +195,8 @@ func (c *chaos) judge() error {
 		case phase == core.InstanceFailed && strings.Contains(c.status(id).Failure.Message, driverAway):
 			// The driver was unreachable for too long, so the instance has failed.
 		case at >= 0 && there[at].State == sdk.StateRunning:
-			if phase != core.InstanceRunning && inst.Desired == core.DesiredRun || phase == core.InstanceRunning && !c.status(id).Healthy {
+			if phase != core.InstanceRunning && inst.Desired == core.DesiredRun ||
+				phase == core.InstanceRunning && !c.status(id).Healthy {
 				errs = append(errs, fmt.Errorf("%s runs and is reported as %s, healthy %t", id, phase, c.status(id).Healthy))
 			}
 		case at >= 0:

@@ -33,8 +33,8 @@ const (
 	orphanGrace = 10 * time.Second
 )
 
-// computeTarget manages one compute target: it passes the driver's events to the workers of the instances, and finds lost
-// instances and orphans.
+// computeTarget manages one compute target: it passes the driver's events to the workers of the instances, and finds
+// lost instances and orphans.
 type computeTarget struct {
 	agent      *Agent
 	key        targetKey
@@ -106,8 +106,8 @@ func (c *computeTarget) compareSoon() {
 	}
 }
 
-// compare compares the driver's instances with the store after each connection to the driver, and at intervals. An instance
-// is an orphan if two successive comparisons do not find it in the store.
+// compare compares the driver's instances with the store after each connection to the driver, and at intervals. An
+// instance is an orphan if two successive comparisons do not find it in the store.
 func (c *computeTarget) compare(ctx context.Context) {
 	var suspects map[string]bool
 	var next time.Duration
@@ -139,7 +139,8 @@ func (c *computeTarget) compare(ctx context.Context) {
 	}
 }
 
-// compareOnce passes the driver's state of each instance to its worker, and returns the instances that are not in the store.
+// compareOnce passes the driver's state of each instance to its worker, and returns the instances that are not in the
+// store.
 func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -165,7 +166,8 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 			w.markMissing()
 		}
 	}
-	// Before all instances have workers, one cause would be reported in parts. With another version, the driver was replaced during the call.
+	// Before all instances have workers, one cause would be reported in parts. With another version, the driver was
+	// replaced during the call.
 	if began && version == c.version() {
 		c.reportDrift(lives, there, version)
 	}
@@ -180,8 +182,8 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 	return c.orphans(c.agent.cfg.State.View(), listed), nil
 }
 
-// orphans returns the instances of this cluster and generation that are not in the store. Instances of another cluster are
-// never touched. Those of another generation are left to the recovery after a restore.
+// orphans returns the instances of this cluster and generation that are not in the store. Instances of another cluster
+// are never touched. Those of another generation are left to the recovery after a restore.
 func (c *computeTarget) orphans(view *state.View, listed []sdk.Instance) []sdk.Instance {
 	cfg := &c.agent.cfg
 	if state.IsFrozen(view) {
@@ -215,8 +217,8 @@ func idsOf(instances []sdk.Instance) map[string]bool {
 	return ids
 }
 
-// ensureComputeTarget returns the manager of a compute target, and starts it if necessary. The target may be missing in the
-// node's configuration: then its instances wait.
+// ensureComputeTarget returns the manager of a compute target, and starts it if necessary. The target may be missing in
+// the node's configuration: then its instances wait.
 func (a *Agent) ensureComputeTarget(ctx context.Context, key targetKey) *computeTarget {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -256,8 +258,8 @@ func (c *computeTarget) driver() (sdk.Compute, error) {
 	return c.agent.cfg.Host.Compute(c.key.driver, c.key.name)
 }
 
-// Settled reports whether the agent has compared all instances of this node since its start, and the store has the results.
-// Targets whose driver does not answer are ignored.
+// Settled reports whether the agent has compared all instances of this node since its start, and the store has the
+// results. Targets whose driver does not answer are ignored.
 func (a *Agent) Settled() bool {
 	a.mu.Lock()
 	begun := a.comparing

@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// fillConfigs replaces ports, secrets and the instance's id in its configs. It leaves a config to the driver only if that chooses one of its
-// ports, so all other configs work with every driver.
+// fillConfigs replaces ports, secrets and the instance's id in its configs. It leaves a config to the driver only if
+// that chooses one of its ports, so all other configs work with every driver.
 func fillConfigs(spec *sdk.InstanceSpec, declared *core.Spec) error {
 	ports := map[string]int{}
 	for _, p := range declared.Ports {
@@ -20,7 +20,8 @@ func fillConfigs(spec *sdk.InstanceSpec, declared *core.Spec) error {
 			continue
 		}
 		file.Secret = len(m.Secrets()) > 0
-		if file.Expand = declared.HasChosenPort(m); file.Expand {
+		file.Expand = declared.HasChosenPort(m)
+		if file.Expand {
 			continue
 		}
 		text, err := sdk.ExpandSecrets(string(file.Data), ports, spec.ID, spec.Secrets)

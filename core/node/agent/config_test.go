@@ -37,8 +37,12 @@ func TestConfigsAreCompleted(t *testing.T) {
 			sdk.Mount{Data: []byte("${secret.db}${port.free} 127.0.0.1:5 $${x}"), Secret: true, Expand: true},
 		},
 	} {
-		declared := core.Spec{Ports: []core.Port{{Name: "fixed", Number: 8080}, {Name: "free"}}, Mounts: []core.Mount{c.mount}}
-		spec := sdk.InstanceSpec{ID: "web-1", Mounts: []sdk.Mount{{Data: []byte(c.text)}}, Secrets: map[string][]byte{"db": []byte(password)}}
+		declared := core.Spec{
+			Ports: []core.Port{{Name: "fixed", Number: 8080}, {Name: "free"}}, Mounts: []core.Mount{c.mount},
+		}
+		spec := sdk.InstanceSpec{
+			ID: "web-1", Mounts: []sdk.Mount{{Data: []byte(c.text)}}, Secrets: map[string][]byte{"db": []byte(password)},
+		}
 		if err := fillAddresses(&spec, declared.Mounts, func(string) string { return "127.0.0.1:5" }); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

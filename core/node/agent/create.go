@@ -14,12 +14,12 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// unavailableFor is the time for which the agent retries to create an instance while its driver or backend is unreachable.
-// Then the instance has failed.
+// unavailableFor is the time for which the agent retries to create an instance while its driver or backend is
+// unreachable. Then the instance has failed.
 const unavailableFor = 2 * time.Minute
 
-// create creates the instance. When it returns, the instance runs or has failed, or ctx has ended, or the instance should be
-// destroyed and does not exist.
+// create creates the instance. When it returns, the instance runs or has failed, or ctx has ended, or the instance
+// should be destroyed and does not exist.
 func (w *worker) create(ctx context.Context) {
 	began := time.Now()
 	var slow func() bool // the result of reportIfSlow
@@ -57,7 +57,8 @@ func (w *worker) create(ctx context.Context) {
 		case errors.As(err, new(*inUseError)):
 			began = time.Now()
 			report(err)
-		case sdk.CodeOf(err) == sdk.CodeUnavailable && (min(time.Since(began), time.Since(w.began)) < unavailableFor || w.isBeingCreated(ctx)):
+		case sdk.CodeOf(err) == sdk.CodeUnavailable &&
+			(min(time.Since(began), time.Since(w.began)) < unavailableFor || w.isBeingCreated(ctx)):
 			if slow == nil {
 				w.log.Warn("cannot create the instance yet, retrying", "error", err)
 				slow = w.reportIfSlow(core.InstanceCreating)
@@ -75,8 +76,8 @@ func (w *worker) create(ctx context.Context) {
 	}
 }
 
-// isBeingCreated reports whether the backend still works on an instance after the call has timed out. Then only the progress
-// deadline of the revision limits the time.
+// isBeingCreated reports whether the backend still works on an instance after the call has timed out. Then only the
+// progress deadline of the revision limits the time.
 func (w *worker) isBeingCreated(ctx context.Context) bool {
 	seen, err := w.findExisting(ctx)
 	return err == nil && seen.State == sdk.StateCreating
@@ -131,8 +132,8 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	return made, err
 }
 
-// confirmVolumes is the last check before Create: the data is there, and no other instance writes to it. It prepares the
-// volumes again, because a restore for which the instance has waited may have failed. Call release after Create.
+// confirmVolumes is the last check before Create: the data is there, and no other instance writes to it. It prepares
+// the volumes again, because a restore for which the instance has waited may have failed. Call release after Create.
 func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (release func(), err error) {
 	inst, view := w.instance(), w.agent.cfg.State.View()
 	revision, err := state.Revisions.Find(view, core.RevisionID(inst.Service, inst.Revision))

@@ -34,7 +34,8 @@ func (w *worker) checkDesired(ctx context.Context) error {
 
 var errNotWanted = sdk.Conflict("the instance is not wanted here any more")
 
-// awaitCurrentView waits until the view is current. It returns immediately if the view was current less than maxViewAge ago.
+// awaitCurrentView waits until the view is current. It returns immediately if the view was current less than maxViewAge
+// ago.
 func (a *Agent) awaitCurrentView(ctx context.Context) error {
 	a.currentSync.Lock() // concurrent callers share one request
 	defer a.currentSync.Unlock()
@@ -51,7 +52,8 @@ func (a *Agent) awaitCurrentView(ctx context.Context) error {
 	return nil
 }
 
-// notCurrentError means that the view could not be updated, for example because there is no leader. The instance has not failed.
+// notCurrentError means that the view could not be updated, for example because there is no leader. The instance has
+// not failed.
 type notCurrentError struct{ cause error }
 
 func (e *notCurrentError) Error() string {

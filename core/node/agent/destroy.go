@@ -16,8 +16,8 @@ const (
 	troubleAfter = 10 * time.Second
 )
 
-// destroy retries until the driver has destroyed the instance. This succeeds also for an instance that was never created, so
-// it does not matter where a previous daemon has crashed.
+// destroy retries until the driver has destroyed the instance. This succeeds also for an instance that was never
+// created, so it does not matter where a previous daemon has crashed.
 func (w *worker) destroy(ctx context.Context) {
 	began, grace := time.Now(), w.grace()
 	last := w.keepTaskOutput(ctx)

@@ -28,8 +28,8 @@ func (a *Agent) driverVersion(key targetKey) string {
 }
 
 // reportDrift reports which instances have drifted, or have not any more. A drifted instance keeps serving; the leader
-// decides whether and when it is replaced. All instances of a comparison are reported together, because a package upgrade
-// affects many.
+// decides whether and when it is replaced. All instances of a comparison are reported together, because a package
+// upgrade affects many.
 func (c *computeTarget) reportDrift(lives []*worker, there map[string]sdk.Instance, version string) {
 	var changed []report.Observation
 	now := time.Now().UTC()
@@ -49,7 +49,8 @@ func (w *worker) updateDrift(seen *sdk.Instance, version string, now time.Time) 
 	defer w.mu.Unlock()
 	s := &w.status
 	running := s.Phase >= core.InstanceRunning && s.Phase < core.InstanceDestroying && seen.State == sdk.StateRunning
-	if !running || w.inst.Desired != core.DesiredRun || w.inst.Run != "" { // a task always ends with the revision that it started with
+	if !running || w.inst.Desired != core.DesiredRun || w.inst.Run != "" {
+		// a task always ends with the revision that it started with
 		return report.Observation{}, false
 	}
 	if w.agent.hasOlderLeader() && !w.target.shared {
@@ -74,9 +75,9 @@ func (w *worker) updateDrift(seen *sdk.Instance, version string, now time.Time) 
 	return w.observation(*s), true
 }
 
-// driftOf returns how a running instance differs from its creation; nil: no known difference. If the driver does not report
-// drift itself, fingerprints are compared, but only those of the same driver version, because an upgrade of the driver can
-// change them.
+// driftOf returns how a running instance differs from its creation; nil: no known difference. If the driver does not
+// report drift itself, fingerprints are compared, but only those of the same driver version, because an upgrade of the
+// driver can change them.
 func driftOf(s *core.InstanceStatus, seen *sdk.Instance, version string, now time.Time) *core.Drift {
 	drift := core.Drift{Since: now}
 	switch {

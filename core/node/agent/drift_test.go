@@ -34,12 +34,24 @@ func TestI10DriftEndsNothing(t *testing.T) {
 		want  string
 		since time.Time // zero: when it was found
 	}{
-		"the driver names it":           {said(changed, "/usr/bin/python3 has changed"), "/usr/bin/python3 has changed", changed},
-		"two causes":                    {said(time.Time{}, "/a has changed", "/b is missing"), "/a has changed; /b is missing", time.Time{}},
-		"another fingerprint":           {func(i *sdk.Instance) { i.Fingerprint = "sha256:other" }, "something outside instar has changed it", time.Time{}},
-		"the driver's state is lost":    {func(i *sdk.Instance) { i.Fingerprint = sdk.FingerprintLost }, "it runs, but what it was made from is lost with the driver's state", time.Time{}},
-		"as it was made":                {func(*sdk.Instance) {}, "", time.Time{}},
-		"another fingerprint, no drift": {func(i *sdk.Instance) { i.Fingerprint, i.Drift = "v2:other", &sdk.Drift{} }, "", time.Time{}},
+		"the driver names it": {
+			said(changed, "/usr/bin/python3 has changed"), "/usr/bin/python3 has changed", changed,
+		},
+		"two causes": {
+			said(time.Time{}, "/a has changed", "/b is missing"), "/a has changed; /b is missing", time.Time{},
+		},
+		"another fingerprint": {
+			func(i *sdk.Instance) { i.Fingerprint = "sha256:other" }, "something outside instar has changed it", time.Time{},
+		},
+		"the driver's state is lost": {
+			func(i *sdk.Instance) { i.Fingerprint = sdk.FingerprintLost },
+			"it runs, but what it was made from is lost with the driver's state",
+			time.Time{},
+		},
+		"as it was made": {func(*sdk.Instance) {}, "", time.Time{}},
+		"another fingerprint, no drift": {
+			func(i *sdk.Instance) { i.Fingerprint, i.Drift = "v2:other", &sdk.Drift{} }, "", time.Time{},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -78,8 +90,8 @@ func TestI10DriftEndsNothing(t *testing.T) {
 	}
 }
 
-// A new version of a driver may compute other fingerprints. The instances have not drifted then. Later changes are found, and
-// earlier findings stay.
+// A new version of a driver may compute other fingerprints. The instances have not drifted then. Later changes are
+// found, and earlier findings stay.
 func TestUpgradeOfADriverIsNoDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// fetches has the running and finished fetches of one target, so that the instances of a revision fetch their artifact only
-// once.
+// fetches has the running and finished fetches of one target, so that the instances of a revision fetch their artifact
+// only once.
 type fetches struct {
 	mu       sync.Mutex
 	byDigest map[string]*fetch
@@ -26,9 +26,11 @@ type fetch struct {
 	reporting chan struct{}              // has one token; the waiting instance that takes it reports the progress
 }
 
-// fetch fetches an artifact, or waits for a running fetch of it. The fetch is cancelled when no instance waits for it. One
-// of the waiting instances reports the progress: report is called with each change, and with nil at the end.
-func (c *computeTarget) fetch(ctx context.Context, driver sdk.Compute, artifact sdk.Artifact, report func(*core.Fetch)) error {
+// fetch fetches an artifact, or waits for a running fetch of it. The fetch is cancelled when no instance waits for it.
+// One of the waiting instances reports the progress: report is called with each change, and with nil at the end.
+func (c *computeTarget) fetch(
+	ctx context.Context, driver sdk.Compute, artifact sdk.Artifact, report func(*core.Fetch),
+) error {
 	f := c.fetches.join(artifact.Digest, func(f *fetch) {
 		fetching, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		f.cancel = cancel
@@ -127,8 +129,8 @@ const (
 	progressShare = 20
 )
 
-// reportProgress reports changes of the progress until the fetch or ctx ends. It reports nothing of a fetch that ends within
-// progressInterval.
+// reportProgress reports changes of the progress until the fetch or ctx ends. It reports nothing of a fetch that ends
+// within progressInterval.
 func (f *fetch) reportProgress(ctx context.Context, beats time.Time, report func(*core.Fetch)) {
 	began := time.Now()
 	var last *core.Fetch

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// slowFetch returns a Fetch of 1000 bytes that takes the given time and reports its progress ten times a second. It makes no
-// progress between the times from and to.
+// slowFetch returns a Fetch of 1000 bytes that takes the given time and reports its progress ten times a second. It
+// makes no progress between the times from and to.
 func slowFetch(takes, stuck, goesOn time.Duration) func(context.Context, func(sdk.FetchProgress)) error {
 	return func(ctx context.Context, progress func(sdk.FetchProgress)) error {
 		began := time.Now()

@@ -66,7 +66,8 @@ func (a *Agent) watchFirewall(ctx context.Context) {
 	}
 }
 
-// readFirewall updates the blocked calls. It runs no program unless instances outside of the node's network namespace have calls.
+// readFirewall updates the blocked calls. It runs no program unless instances outside of the node's network namespace
+// have calls.
 func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 	b := &a.blocked
 	b.reading.Lock()
@@ -79,14 +80,16 @@ func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 		ctx, cancel := context.WithTimeout(ctx, firewallTimeout)
 		defer cancel()
 		rules, err := firewall.Read(ctx)
-		if b.read = time.Now(); err != nil {
+		b.read = time.Now()
+		if err != nil {
 			a.log.Debug("cannot read the firewall", "error", err)
 			return
 		}
 		for key, addresses := range called {
 			for _, address := range addresses {
 				if result := rules.JudgeNeighbour(address, links.FirstPort, links.LastPort); result.Verdict == firewall.Blocked {
-					reasons[key] = fmt.Sprintf("%s on node %s blocks calls to other services; run there: %s", result.Firewall, a.cfg.Node, result.Command)
+					reasons[key] = fmt.Sprintf("%s on node %s blocks calls to other services; run there: %s",
+						result.Firewall, a.cfg.Node, result.Command)
 				}
 			}
 		}
@@ -102,8 +105,8 @@ func (a *Agent) readFirewall(ctx context.Context, maxAge time.Duration) {
 	}
 }
 
-// calledAddresses returns the addresses of the links that the instances of each target call, except those on the loopback
-// interface. A blocked target keeps its addresses after its failed instances are gone.
+// calledAddresses returns the addresses of the links that the instances of each target call, except those on the
+// loopback interface. A blocked target keeps its addresses after its failed instances are gone.
 func (a *Agent) calledAddresses() map[targetKey][]netip.AddrPort {
 	called := map[targetKey][]netip.AddrPort{}
 	for _, t := range a.cfg.Host.Targets() {

@@ -21,8 +21,8 @@ import (
 
 const cluster = "0123456789abcdef"
 
-// node is the agent of a node with an in-memory store and drivers without a backend. The agent can be stopped and started
-// again.
+// node is the agent of a node with an in-memory store and drivers without a backend. The agent can be stopped and
+// started again.
 type node struct {
 	t       testing.TB
 	store   *coretest.Store
@@ -48,7 +48,8 @@ func newNode(t *testing.T) *node {
 	return n
 }
 
-// newNodeInRealTime is like newNode, but for tests with real sockets, with which the clock of a bubble does not advance.
+// newNodeInRealTime is like newNode, but for tests with real sockets, with which the clock of a bubble does not
+// advance.
 func newNodeInRealTime(t *testing.T) *node {
 	n := makeNode(t)
 	n.start()
@@ -59,7 +60,9 @@ func makeNode(t testing.TB, options ...coretest.Option) *node {
 	n := &node{
 		t: t, store: coretest.NewStore(options...),
 		compute: &computeTarget{NoopCompute: sdktest.NewNoopCompute(nil)},
-		traffic: &traffic{NoopTraffic: sdktest.NewNoopTraffic(nil), draining: map[string][]string{}, errors: map[int][2]uint64{}},
+		traffic: &traffic{
+			NoopTraffic: sdktest.NewNoopTraffic(nil), draining: map[string][]string{}, errors: map[int][2]uint64{},
+		},
 	}
 	n.host = newHost(n.compute, n.traffic)
 	t.Cleanup(func() { n.stop() })
@@ -105,10 +108,11 @@ func (n *node) settle() {
 // update writes like the leader.
 func (n *node) update(fn func(tx *state.Tx)) {
 	n.t.Helper()
-	_, err := n.state.Update(n.t.Context(), core.Meta{Principal: "controller", Verb: "test.write"}, func(tx *state.Tx) error {
-		fn(tx)
-		return nil
-	})
+	_, err := n.state.Update(n.t.Context(), core.Meta{Principal: "controller", Verb: "test.write"},
+		func(tx *state.Tx) error {
+			fn(tx)
+			return nil
+		})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -176,7 +180,9 @@ func (n *node) desire(id string, desired core.Desired) {
 func (n *node) deploy(r core.Revision, ids ...string) {
 	n.t.Helper()
 	n.update(func(tx *state.Tx) {
-		state.Services.Put(tx, "web", core.Service{Format: core.Format, Name: "web", Revision: r.Number, Active: r.Number, Revisions: r.Number})
+		state.Services.Put(tx, "web", core.Service{
+			Format: core.Format, Name: "web", Revision: r.Number, Active: r.Number, Revisions: r.Number,
+		})
 		state.Revisions.Put(tx, core.RevisionID("web", r.Number), r)
 		for _, id := range ids {
 			state.Instances.Put(tx, id, instance(id))

@@ -50,8 +50,11 @@ func (h *healthCommand) probe(ctx context.Context, check core.HealthCheck) error
 	return h.failures[key]
 }
 
-func (h *healthCommand) run(ctx context.Context, check core.HealthCheck) (spec sdk.InstanceSpec, result sdk.HealthResult, err error) {
-	if spec, err = h.readSpec(ctx); err != nil {
+func (h *healthCommand) run(
+	ctx context.Context, check core.HealthCheck,
+) (spec sdk.InstanceSpec, result sdk.HealthResult, err error) {
+	spec, err = h.readSpec(ctx)
+	if err != nil {
 		return spec, result, err
 	}
 	driver, err := h.worker.target.driver()

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// holdShare is the part of a hold's timeout after which the hold is repeated. Data planes end a hold that is not repeated.
+	// holdShare is the part of a hold's timeout after which the hold is repeated. Data planes end a hold that is not
+	// repeated.
 	holdShare = 3
 	// heldPoll is the interval at which the agent checks whether requests wait at a held route. With many held routes, the
 	// interval is heldEach for each of them, which limits the total cost.
@@ -25,8 +26,8 @@ type holding struct {
 	ended bool      // the data plane does not hold requests
 }
 
-// holdNew tells the data plane to hold new requests, before a route without instances is applied. The call is repeated while
-// the route is held.
+// holdNew tells the data plane to hold new requests, before a route without instances is applied. The call is repeated
+// while the route is held.
 func (c *carrier) holdNew(route *core.Route) error {
 	if route.Hold == nil || route.Removed {
 		return nil
@@ -67,7 +68,9 @@ func (c *carrier) settleHold(route *core.Route) error {
 		}
 		return nil
 	}
-	err := c.withHolder(func(ctx context.Context, driver sdk.Traffic) error { return driver.Release(ctx, route.DataPlaneID()) })
+	err := c.withHolder(func(ctx context.Context, driver sdk.Traffic) error {
+		return driver.Release(ctx, route.DataPlaneID())
+	})
 	if code := sdk.CodeOf(err); err != nil && code != sdk.CodeNotFound && code != sdk.CodeUnsupported {
 		return err
 	}
@@ -75,8 +78,8 @@ func (c *carrier) settleHold(route *core.Route) error {
 	return nil
 }
 
-// withHolder is like withDriver, but returns CodeUnsupported if the driver does not declare the capability to hold requests.
-// Such a driver is not called, because its answer is undefined.
+// withHolder is like withDriver, but returns CodeUnsupported if the driver does not declare the capability to hold
+// requests. Such a driver is not called, because its answer is undefined.
 func (c *carrier) withHolder(call func(context.Context, sdk.Traffic) error) error {
 	return c.withDriver(c.ctx, func(ctx context.Context, driver sdk.Traffic) error {
 		d, err := driver.Describe(ctx)

@@ -21,8 +21,9 @@ import (
 // slowAfter is the time after which a running step is reported as a phase.
 const slowAfter = time.Second
 
-// worker manages one instance of this node, from its record in the store until the backend has nothing of it. One goroutine
-// performs the steps one after the other. It gets new information through observe, markMissing, setDesired and setVerdict.
+// worker manages one instance of this node, from its record in the store until the backend has nothing of it. One
+// goroutine performs the steps one after the other. It gets new information through observe, markMissing, setDesired
+// and setVerdict.
 type worker struct {
 	id     string
 	agent  *Agent
@@ -52,10 +53,13 @@ type worker struct {
 	verdict *health.Verdict // latest result of the health checks, not handled yet
 }
 
-func newWorker(ctx context.Context, a *Agent, c *computeTarget, inst core.Instance, status core.InstanceStatus) *worker {
+func newWorker(
+	ctx context.Context, a *Agent, c *computeTarget, inst core.Instance, status core.InstanceStatus,
+) *worker {
 	w := &worker{
 		id: inst.ID, agent: a, target: c, log: c.log.With("instance", inst.ID),
-		wake: make(chan struct{}, 1), turn: make(chan struct{}), done: make(chan struct{}), inst: inst, status: status, activeCtx: ctx,
+		wake: make(chan struct{}, 1), turn: make(chan struct{}), done: make(chan struct{}), inst: inst, status: status,
+		activeCtx: ctx,
 	}
 	w.droppedCtx, w.drop = context.WithCancel(ctx)
 	w.wantedCtx, w.unwant = context.WithCancel(w.droppedCtx)
@@ -68,7 +72,8 @@ func newWorker(ctx context.Context, a *Agent, c *computeTarget, inst core.Instan
 	return w
 }
 
-// run creates the instance, watches it, and destroys it when that is desired. It returns at the end, or when a context ends.
+// run creates the instance, watches it, and destroys it when that is desired. It returns at the end, or when a context
+// ends.
 func (w *worker) run() {
 	defer close(w.done)
 	if w.agent.cfg.Stopped[w.id] || w.isShutDown() {
@@ -155,12 +160,13 @@ func (w *worker) isServing() bool {
 	return p >= core.InstanceRunning && p < core.InstanceDestroying
 }
 
-// advance changes the status and reports it; phase 0 keeps the phase. Phases only increase: a change to an earlier phase is
-// too late, and is ignored.
+// advance changes the status and reports it; phase 0 keeps the phase. Phases only increase: a change to an earlier
+// phase is too late, and is ignored.
 func (w *worker) advance(phase core.InstancePhase, change func(*core.InstanceStatus)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if phase = cmp.Or(phase, w.status.Phase); phase < w.status.Phase {
+	phase = cmp.Or(phase, w.status.Phase)
+	if phase < w.status.Phase {
 		return
 	}
 	w.status.Phase = phase
@@ -211,7 +217,8 @@ func (w *worker) observation(status core.InstanceStatus) report.Observation {
 	}
 }
 
-// repeatsStatus reports whether a status says the same as the stored one, at a later time: another attempt has failed in the same way.
+// repeatsStatus reports whether a status says the same as the stored one, at a later time: another attempt has failed
+// in the same way.
 func repeatsStatus(stored *core.InstanceStatus, status core.InstanceStatus) bool {
 	if stored.Phase != status.Phase {
 		return false
@@ -266,8 +273,8 @@ func (a *Agent) syncInstance(ctx context.Context, view *state.View, id string, i
 	})
 }
 
-// dropWorker stops the worker of an instance that the store has deleted. If the backend still has the instance, it is an
-// orphan.
+// dropWorker stops the worker of an instance that the store has deleted. If the backend still has the instance, it is
+// an orphan.
 func (a *Agent) dropWorker(id string) {
 	a.mu.Lock()
 	w, ok := a.workers[id]

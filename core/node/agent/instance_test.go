@@ -178,7 +178,8 @@ func TestDestroyIsRepeatedUntilItSucceeds(t *testing.T) {
 		n.compute.mu.Unlock()
 		n.desire("web-1", core.DesiredDestroy)
 		n.after(time.Minute)
-		if s := n.wantPhase("web-1", core.InstanceDestroying); s.Failure == nil || !strings.Contains(s.Failure.Message, "device busy") {
+		if s := n.wantPhase("web-1", core.InstanceDestroying); s.Failure == nil ||
+			!strings.Contains(s.Failure.Message, "device busy") {
 			t.Errorf("the status does not say why: %+v", s.Failure)
 		}
 		n.compute.mu.Lock()
@@ -205,7 +206,8 @@ func TestKilledAfterItsGrace(t *testing.T) {
 		n.desire("web-1", core.DesiredDestroy)
 		n.desire("web-2", core.DesiredDestroy)
 		n.after(time.Minute)
-		if s := n.wantPhase("web-1", core.InstanceGone); s.Failure == nil || !strings.Contains(s.Failure.Message, "did not end within its grace of 1s") {
+		if s := n.wantPhase("web-1", core.InstanceGone); s.Failure == nil ||
+			!strings.Contains(s.Failure.Message, "did not end within its grace of 1s") {
 			t.Errorf("the status does not say that it was killed: %+v", s.Failure)
 		}
 		if s := n.wantPhase("web-2", core.InstanceGone); s.Failure != nil {
@@ -293,7 +295,8 @@ func TestMissingConfigIsAPermanentFailure(t *testing.T) {
 		n.deploy(revision(func(s *core.Spec) {
 			s.Mounts = []core.Mount{{Config: "site", Digest: core.DigestBytes(nil), Path: "site.conf"}}
 		}), "web-1")
-		if f := n.wantPhase("web-1", core.InstanceFailed).Failure; !f.Permanent || !strings.Contains(f.Message, "site@sha256:") {
+		if f := n.wantPhase("web-1", core.InstanceFailed).Failure; !f.Permanent ||
+			!strings.Contains(f.Message, "site@sha256:") {
 			t.Errorf("failure %+v", f)
 		}
 	})
@@ -361,7 +364,8 @@ func TestNodeAndDriversArePublished(t *testing.T) {
 		}
 		n.host.setDown(errors.New("gone"))
 		n.after(time.Millisecond)
-		if got, _ = state.Nodes.Get(n.state.View(), "n1"); got.Targets[0].Healthy {
+		got, _ = state.Nodes.Get(n.state.View(), "n1")
+		if got.Targets[0].Healthy {
 			t.Error("an unhealthy target is published as healthy")
 		}
 	})

@@ -34,8 +34,8 @@ func (a *Agent) isShared(kind core.DriverKind, key targetKey) bool {
 	return false
 }
 
-// leaseUntil returns the time until which this node may act on a shared target. Both the store and the latest answer of the
-// leader must say that it holds the lease.
+// leaseUntil returns the time until which this node may act on a shared target. Both the store and the latest answer of
+// the leader must say that it holds the lease.
 func (a *Agent) leaseUntil(kind core.DriverKind, key targetKey) time.Time {
 	id := core.LeaseID(kind, key.driver, key.name)
 	lease, ok := state.Leases.Get(a.cfg.State.View(), id)
@@ -45,9 +45,11 @@ func (a *Agent) leaseUntil(kind core.DriverKind, key targetKey) time.Time {
 	return a.cfg.Leases.Until(id, lease.Epoch)
 }
 
-// runWhileLeased calls manage each time this node gets the lease of a shared target, until ctx ends. The context of manage
-// ends with the lease; then it must return.
-func (a *Agent) runWhileLeased(ctx context.Context, kind core.DriverKind, key targetKey, manage func(ctx context.Context)) {
+// runWhileLeased calls manage each time this node gets the lease of a shared target, until ctx ends. The context of
+// manage ends with the lease; then it must return.
+func (a *Agent) runWhileLeased(
+	ctx context.Context, kind core.DriverKind, key targetKey, manage func(ctx context.Context),
+) {
 	for ctx.Err() == nil {
 		if until := a.leaseUntil(kind, key); !time.Now().Before(until) {
 			a.awaitAnswer(ctx, leasePoll)

@@ -118,7 +118,10 @@ func (c *cuttable) Propose(ctx context.Context, txn core.Txn) (core.Receipt, err
 }
 
 func newRegion(t *testing.T, scope core.Scope) *region {
-	r := &region{t: t, store: coretest.NewStore(), nodes: map[string]*member{}, backend: &sdktest.NoopBackend{}, created: map[string][]string{}}
+	r := &region{
+		t: t, store: coretest.NewStore(), nodes: map[string]*member{}, backend: &sdktest.NoopBackend{},
+		created: map[string][]string{},
+	}
 	r.state = state.New(r.store)
 	ctx, cancel := context.WithCancel(t.Context())
 	var group sync.WaitGroup
@@ -132,7 +135,9 @@ func newRegion(t *testing.T, scope core.Scope) *region {
 			r.created[spec.ID] = append(r.created[spec.ID], name)
 			return nil
 		}
-		tr := &traffic{NoopTraffic: sdktest.NewNoopTraffic(routes), draining: map[string][]string{}, errors: map[int][2]uint64{}}
+		tr := &traffic{
+			NoopTraffic: sdktest.NewNoopTraffic(routes), draining: map[string][]string{}, errors: map[int][2]uint64{},
+		}
 		m := &member{name: name, leader: r.state, host: newHost(c, tr), traffic: tr, cut: &cuttable{Store: r.store}}
 		for i := range m.host.targets {
 			m.host.targets[i].Scope = scope
@@ -158,7 +163,8 @@ func newRegion(t *testing.T, scope core.Scope) *region {
 
 func (r *region) write(fn func(tx *state.Tx)) {
 	r.t.Helper()
-	_, err := r.state.Update(r.t.Context(), core.Meta{Principal: "controller", Verb: "test"}, func(tx *state.Tx) error { fn(tx); return nil })
+	_, err := r.state.Update(r.t.Context(), core.Meta{Principal: "controller", Verb: "test"},
+		func(tx *state.Tx) error { fn(tx); return nil })
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -175,7 +181,9 @@ func (r *region) give(kind core.DriverKind, node string) {
 	r.write(func(tx *state.Tx) {
 		id := core.LeaseID(kind, "noop", "local")
 		l, _ := state.Leases.Get(tx, id)
-		state.Leases.Put(tx, id, core.Lease{Format: core.Format, Kind: string(kind), Driver: "noop", Target: "local", Node: node, Epoch: l.Epoch + 1})
+		state.Leases.Put(tx, id, core.Lease{
+			Format: core.Format, Kind: string(kind), Driver: "noop", Target: "local", Node: node, Epoch: l.Epoch + 1,
+		})
 		if kind == core.DriverCompute && node != "" {
 			var all []core.Instance
 			for _, inst := range state.Instances.All(tx) {
@@ -253,8 +261,8 @@ func TestOnlyTheHolderActs(t *testing.T) {
 	})
 }
 
-// A disconnected holder stops when the leader's last answer is too old, whatever its replica says. Its successor creates
-// nothing twice. After its return the old holder follows the current state.
+// A disconnected holder stops when the leader's last answer is too old, whatever its replica says. Its successor
+// creates nothing twice. After its return the old holder follows the current state.
 func TestHolderThatIsCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t, core.ScopeCluster)
@@ -296,8 +304,10 @@ func TestSharedRoutesAreTheHolders(t *testing.T) {
 			r.write(func(tx *state.Tx) {
 				state.Routes.Put(tx, "shop", core.Route{
 					Format: core.Format, Name: "shop", Service: "web", Generation: generation,
-					Spec:  core.RouteSpec{Name: "shop", Driver: "noop", Listen: ":80", Protocol: core.ProtocolHTTP, Port: "http"},
-					Pools: []core.Pool{{Revision: 1, Weight: 100, Endpoints: []core.Endpoint{{Instance: "web-a", Address: "127.0.0.1:1"}}}},
+					Spec: core.RouteSpec{Name: "shop", Driver: "noop", Listen: ":80", Protocol: core.ProtocolHTTP, Port: "http"},
+					Pools: []core.Pool{
+						{Revision: 1, Weight: 100, Endpoints: []core.Endpoint{{Instance: "web-a", Address: "127.0.0.1:1"}}},
+					},
 				})
 			})
 			r.after(time.Second)
@@ -328,8 +338,8 @@ func TestSharedRoutesAreTheHolders(t *testing.T) {
 	})
 }
 
-// The replica of a node that was disconnected catches up record by record. Instances that were replaced in the meantime are not
-// created.
+// The replica of a node that was disconnected catches up record by record. Instances that were replaced in the meantime
+// are not created.
 func TestLateNodeMakesNothingThatWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRegion(t, core.ScopeNode)

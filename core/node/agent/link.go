@@ -28,8 +28,8 @@ const (
 	linkPoll     = 10 * time.Millisecond
 )
 
-// addAddresses replaces the placeholders for the addresses of other services. It waits until the links listen on this node, so that the
-// instance can call them from its first moment.
+// addAddresses replaces the placeholders for the addresses of other services. It waits until the links listen on this
+// node, so that the instance can call them from its first moment.
 func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error {
 	inst := w.instance()
 	revision, _ := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
@@ -41,7 +41,8 @@ func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error
 		return err
 	}
 	if at == sdk.NoNodeAddress {
-		return sdk.Unsupported("instances of %s/%s cannot call other services, because it is not known at which address they reach node %s; with the driver docker, set node_address in its target",
+		return sdk.Unsupported("instances of %s/%s cannot call other services, because it is not known at which "+
+			"address they reach node %s; with the driver docker, set node_address in its target",
 			inst.Driver, inst.Target, w.agent.cfg.Node)
 	}
 	target := links.Target(at)
@@ -56,7 +57,8 @@ func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error
 	return fillAddresses(spec, revision.Spec.Mounts, func(service string) string { return addresses[service] })
 }
 
-// nodeAddress is the address at which the instances of a compute target reach this node; empty: through the loopback interface.
+// nodeAddress is the address at which the instances of a compute target reach this node; empty: through the loopback
+// interface.
 func (a *Agent) nodeAddress(key targetKey) (string, error) {
 	for _, t := range a.cfg.Host.Targets() {
 		if t.Kind != core.DriverCompute || t.Driver != key.driver || t.Name != key.name {
@@ -157,9 +159,10 @@ func (c *carrier) listenHere(route *core.Route) (*core.Route, error) {
 	return &here, nil
 }
 
-// openRestoredLink makes a link from before a restore listen, and returns the time until the next attempt; 0: none is needed. The leader
-// writes the link again only when the called service is healthy, which may need its callers. A link that the data plane still has stays as it
-// is. A missing one gets no endpoints, because other programs may have their addresses by now.
+// openRestoredLink makes a link from before a restore listen, and returns the time until the next attempt; 0: none is
+// needed. The leader writes the link again only when the called service is healthy, which may need its callers. A link
+// that the data plane still has stays as it is. A missing one gets no endpoints, because other programs may have their
+// addresses by now.
 func (c *carrier) openRestoredLink(view *state.View, route *core.Route) time.Duration {
 	if route.Spec.Link == nil || route.Removed || c.listens.Load() {
 		return 0

@@ -17,7 +17,8 @@ func (a *Agent) publishNode(targets []core.Target) {
 	before, _ := state.Nodes.Get(a.cfg.State.View(), a.cfg.Node)
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
-		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)), Started: a.started, Key: a.cfg.Key,
+		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)),
+		Started: a.started, Key: a.cfg.Key,
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
 	a.addShutdown(&node)
@@ -34,7 +35,9 @@ func keepReasons(stored, targets []core.Target) []core.Target {
 	targets = slices.Clone(targets)
 	for i := range targets {
 		t := &targets[i]
-		at := slices.IndexFunc(stored, func(old core.Target) bool { return old.Kind == t.Kind && old.Driver == t.Driver && old.Name == t.Name })
+		at := slices.IndexFunc(stored, func(old core.Target) bool {
+			return old.Kind == t.Kind && old.Driver == t.Driver && old.Name == t.Name
+		})
 		if at >= 0 {
 			t.Reason = cause.Keep(stored[at].Reason, t.Reason)
 		}
@@ -60,9 +63,9 @@ func (a *Agent) publishDrivers() {
 	}
 }
 
-// readableAttributes returns the workload attributes that are published for a driver. While the cluster has members of an
-// earlier level, these are only the attributes that the members' drivers have, too. Otherwise such a member, as the leader,
-// would add the defaults of new attributes to a declaration, and its drivers would refuse them.
+// readableAttributes returns the workload attributes that are published for a driver. While the cluster has members of
+// an earlier level, these are only the attributes that the members' drivers have, too. Otherwise such a member, as the
+// leader, would add the defaults of new attributes to a declaration, and its drivers would refuse them.
 func (a *Agent) readableAttributes(view *state.View, d *core.Driver) []core.Attribute {
 	cluster, joined := state.Clusters.Get(view, core.ClusterObject)
 	if !joined || cluster.Level >= a.cfg.Level {
@@ -81,8 +84,8 @@ func (a *Agent) readableAttributes(view *state.View, d *core.Driver) []core.Attr
 	return known
 }
 
-// forgetStale deletes this node's statuses of objects that the store has deleted. The status may have been written after the
-// deletion.
+// forgetStale deletes this node's statuses of objects that the store has deleted. The status may have been written
+// after the deletion.
 func (a *Agent) forgetStale(view *state.View) {
 	for id := range state.InstanceStatuses.By(view, state.ByNode, a.cfg.Node) {
 		if _, ok := state.Instances.Get(view, id); ok {

@@ -11,8 +11,8 @@ import (
 
 const (
 	pruneEvery = time.Hour
-	// settleFor is the delay between the end of an instance and pruning. So one run covers instances that end together, and
-	// a quick rollback still finds its artifact.
+	// settleFor is the delay between the end of an instance and pruning. So one run covers instances that end together,
+	// and a quick rollback still finds its artifact.
 	settleFor = time.Minute
 )
 

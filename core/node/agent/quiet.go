@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// quietOf returns the draining instances of the route's service that the data plane neither has nor drains, sorted. busy
-// reports whether there are other draining instances. seen is nil if the data plane does not have the route.
+// quietOf returns the draining instances of the route's service that the data plane neither has nor drains, sorted.
+// busy reports whether there are other draining instances. seen is nil if the data plane does not have the route.
 func quietOf(view *state.View, route *core.Route, seen *sdk.Observation) (quiet []string, busy bool) {
 	there := map[string]bool{}
 	if seen != nil {

@@ -93,7 +93,8 @@ func (c *carrier) reachPool(ctx context.Context, pool core.Pool) (core.Pool, err
 	if failed == 0 || failed < len(wanted) {
 		return pool, nil
 	}
-	return pool, sdk.Unavailable(0, "no instance of revision %d can be reached from node %s: %w", pool.Revision, c.agent.cfg.Node, first)
+	return pool, sdk.Unavailable(0, "no instance of revision %d can be reached from node %s: %w",
+		pool.Revision, c.agent.cfg.Node, first)
 }
 
 // serves reports whether the data plane sends requests to a current instance, at the right address for this node. Then
@@ -126,8 +127,8 @@ func (c *carrier) serves(seen *sdk.Observation) bool {
 	return false
 }
 
-// isBehind reports whether the data plane has the route's generation, or a later one, with other content. The reason is a
-// change of the addresses for this node, or a change from outside instar.
+// isBehind reports whether the data plane has the route's generation, or a later one, with other content. The reason is
+// a change of the addresses for this node, or a change from outside instar.
 func (c *carrier) isBehind(route *core.Route) bool {
 	if c.agent.cfg.Relays == nil && !route.IsChallenge() && !c.isDrifting() || c.ctx.Err() != nil {
 		return false
@@ -139,8 +140,8 @@ func (c *carrier) isBehind(route *core.Route) bool {
 // errSuperseded means that the state has a newer generation of the route.
 var errSuperseded = errors.New("the route has changed meanwhile")
 
-// renumber gives the route a higher generation, so that the data plane accepts the change although the state's generation
-// is the same. It needs a current view, because otherwise it could restore an older route.
+// renumber gives the route a higher generation, so that the data plane accepts the change although the state's
+// generation is the same. It needs a current view, because otherwise it could restore an older route.
 func (c *carrier) renumber(route *core.Route) (*core.Route, error) {
 	if err := c.agent.awaitCurrentView(c.ctx); err != nil {
 		return nil, err

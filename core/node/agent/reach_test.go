@@ -157,10 +157,13 @@ func TestARouteThatCannotBeReachedIsNotInEffect(t *testing.T) {
 		n.putRoute(route(1, pool(100, "web-1")))
 		n.after(time.Second)
 
-		preview := core.Pool{Revision: 2, Preview: true, Endpoints: []core.Endpoint{{Instance: "web-2", Address: "127.0.0.1:1"}}}
+		preview := core.Pool{
+			Revision: 2, Preview: true, Endpoints: []core.Endpoint{{Instance: "web-2", Address: "127.0.0.1:1"}},
+		}
 		n.putRoute(route(2, pool(100, "web-1"), preview))
 		n.after(10 * time.Second)
-		if s := n.routeStatus(); s.Generation != 1 || !strings.Contains(s.Failure, "revision 2 can be reached from node n1: its relay does not answer") {
+		if s := n.routeStatus(); s.Generation != 1 ||
+			!strings.Contains(s.Failure, "revision 2 can be reached from node n1: its relay does not answer") {
 			t.Fatalf("a preview that cannot be reached: status %+v, instance %+v", s, status)
 		}
 
@@ -191,7 +194,9 @@ func TestRoutesOfOtherInstancesAreNotReadAgain(t *testing.T) {
 		n.startWith(r)
 		n.deploy(revision(nil), "web-1")
 		n.update(func(tx *state.Tx) {
-			state.Instances.Put(tx, "api-1", core.Instance{Format: core.Format, ID: "api-1", Service: "api", Node: "n2", Desired: core.DesiredRun})
+			state.Instances.Put(tx, "api-1", core.Instance{
+				Format: core.Format, ID: "api-1", Service: "api", Node: "n2", Desired: core.DesiredRun,
+			})
 		})
 		n.putRoute(route(1, pool(100, "web-1")))
 		n.after(time.Second)

@@ -19,8 +19,8 @@ import (
 // approvalPoll is the interval at which drivers list their instances while a recovery waits for its approval.
 const approvalPoll = 5 * time.Second
 
-// awaitApproval waits until a recovery, if there is one, has been approved. Meanwhile it only reports the instances of this
-// node's drivers, and changes nothing.
+// awaitApproval waits until a recovery, if there is one, has been approved. Meanwhile it only reports the instances of
+// this node's drivers, and changes nothing.
 func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 	ticker := time.NewTicker(approvalPoll)
 	defer ticker.Stop()
@@ -82,9 +82,11 @@ func (a *Agent) listInstances(ctx context.Context, at findings.Target) ([]sdk.In
 	return driver.List(ctx, a.cfg.Cluster)
 }
 
-// describeListed describes an instance that a version of its driver has listed, with the result of one probe of its health
-// checks.
-func (a *Agent) describeListed(ctx context.Context, view *state.View, inst *sdk.Instance, version string) findings.Listed {
+// describeListed describes an instance that a version of its driver has listed, with the result of one probe of its
+// health checks.
+func (a *Agent) describeListed(
+	ctx context.Context, view *state.View, inst *sdk.Instance, version string,
+) findings.Listed {
 	l := findings.Listed{
 		ID: inst.ID, Cluster: inst.Cluster, Service: inst.Service, Revision: core.Digest(inst.RevisionDigest),
 		Generation: inst.Generation, Running: inst.State == sdk.StateRunning,
@@ -94,7 +96,8 @@ func (a *Agent) describeListed(ctx context.Context, view *state.View, inst *sdk.
 		l.Ended = exitMessage(inst.Exit)
 		return l
 	}
-	if s, ok := state.InstanceStatuses.Get(view, inst.ID); ok && !l.Hollow && driftOf(&s, inst, version, time.Time{}) == nil {
+	if s, ok := state.InstanceStatuses.Get(view, inst.ID); ok && !l.Hollow &&
+		driftOf(&s, inst, version, time.Time{}) == nil {
 		l.Fingerprint = s.Fingerprint // it has not drifted, even if this version of the driver computes another fingerprint
 	}
 	for _, r := range state.Revisions.By(view, state.ByService, inst.Service) {
@@ -106,8 +109,8 @@ func (a *Agent) describeListed(ctx context.Context, view *state.View, inst *sdk.
 	return l
 }
 
-// probeOnce returns the failure of the first failing check; empty: all pass. It runs no commands, because a recovery only
-// observes, and the secrets may not be restored yet.
+// probeOnce returns the failure of the first failing check; empty: all pass. It runs no commands, because a recovery
+// only observes, and the secrets may not be restored yet.
 func probeOnce(ctx context.Context, spec *core.Spec, addresses map[string]string) string {
 	for _, check := range spec.Health {
 		if check.Type == core.CheckCommand {
@@ -152,8 +155,8 @@ func (a *Agent) reportFindings(view *state.View, at findings.Target, findings []
 	}
 }
 
-// destroyUnknownInstances destroys the instances that the restored state does not have, if the operator has requested that
-// and no route can send to them, or if they must end before their service can start.
+// destroyUnknownInstances destroys the instances that the restored state does not have, if the operator has requested
+// that and no route can send to them, or if they must end before their service can start.
 func (a *Agent) destroyUnknownInstances(ctx context.Context) {
 	view := a.cfg.State.View()
 	if state.IsFrozen(view) {
@@ -177,7 +180,8 @@ func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) 
 	for {
 		driver, err := a.cfg.Host.Compute(f.Driver, f.Target)
 		if err == nil {
-			a.log.Warn("destroying an instance that the restored state does not know", "instance", f.Instance, "service", f.Service)
+			a.log.Warn("destroying an instance that the restored state does not know", "instance", f.Instance,
+				"service", f.Service)
 			err = driver.Destroy(ctx, f.Instance, unknownGrace(a.cfg.State.View(), f.Service))
 		}
 		if err == nil {
@@ -210,8 +214,8 @@ func (a *Agent) releaseFinding(id string) {
 	a.destroying = slices.DeleteFunc(a.destroying, func(other string) bool { return other == id })
 }
 
-// isOlderThanRestore reports whether the leader has not written a route again since the last restore. Data planes may have a
-// newer one.
+// isOlderThanRestore reports whether the leader has not written a route again since the last restore. Data planes may
+// have a newer one.
 func isOlderThanRestore(view *state.View, generation uint64) bool {
 	floor := state.RouteFloor(view)
 	return floor > 0 && generation <= floor

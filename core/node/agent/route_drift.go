@@ -8,7 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// reportDrift reports that the route in the data plane was changed from outside instar. The agent then applies it again.
+// reportDrift reports that the route in the data plane was changed from outside instar. The agent then applies it
+// again.
 func (c *carrier) reportDrift(seen *sdk.Observation) {
 	if c.has == nil || c.isDrifting() {
 		return
@@ -36,6 +37,8 @@ func (c *carrier) endDrift(seen *sdk.Observation) {
 	}
 	message := strings.Join(seen.Drift.Changes, "; ")
 	if d := c.status.Drift; d == nil || d.Message != message && d.Since.Before(seen.Drift.Since) {
-		c.status.Drift = &core.RouteDrift{Drift: core.Drift{Message: message, Since: seen.Drift.Since}, Repaired: seen.Drift.Since}
+		c.status.Drift = &core.RouteDrift{
+			Drift: core.Drift{Message: message, Since: seen.Drift.Since}, Repaired: seen.Drift.Since,
+		}
 	}
 }

@@ -18,7 +18,9 @@ import (
 func route(generation uint64, pools ...core.Pool) core.Route {
 	return core.Route{
 		Format: core.Format, Name: "shop", Service: "web", Generation: generation, Pools: pools,
-		Spec: core.RouteSpec{Name: "shop", Driver: "noop", Listen: "127.0.0.1:8080", Protocol: core.ProtocolHTTP, Port: "http"},
+		Spec: core.RouteSpec{
+			Name: "shop", Driver: "noop", Listen: "127.0.0.1:8080", Protocol: core.ProtocolHTTP, Port: "http",
+		},
 	}
 }
 
@@ -125,7 +127,9 @@ func TestRouteNameOfAnotherService(t *testing.T) {
 		n := newNode(t)
 		n.deploy(revision(nil), "web-1")
 		n.putRoute(route(1, pool(100, "web-1")))
-		other := route(5, core.Pool{Revision: 1, Weight: 100, Endpoints: []core.Endpoint{{Instance: "api-1", Address: "127.0.0.1:2"}}})
+		other := route(5, core.Pool{
+			Revision: 1, Weight: 100, Endpoints: []core.Endpoint{{Instance: "api-1", Address: "127.0.0.1:2"}},
+		})
 		other.Service = "api"
 		n.putRoute(other)
 		n.after(time.Second)
@@ -244,7 +248,10 @@ func TestRouteEditedByHand(t *testing.T) {
 		}
 		began := time.Now().UTC()
 		edited := freshTraffic()
-		if err := edited.Apply(t.Context(), sdk.Route{ID: "shop", Generation: 1, Listen: "127.0.0.1:8080", Protocol: sdk.ProtocolHTTP, Pools: []sdk.Pool{{Revision: 1, Weight: 100}}}); err != nil {
+		if err := edited.Apply(t.Context(), sdk.Route{
+			ID: "shop", Generation: 1, Listen: "127.0.0.1:8080", Protocol: sdk.ProtocolHTTP,
+			Pools: []sdk.Pool{{Revision: 1, Weight: 100}},
+		}); err != nil {
 			t.Fatal(err)
 		}
 		n.traffic.set(func(d *traffic) { *d.NoopTraffic = *edited })
@@ -254,7 +261,8 @@ func TestRouteEditedByHand(t *testing.T) {
 			t.Errorf("the route is not put right: %+v, %v", o, err)
 		}
 		d := n.routeStatus().Drift
-		if d == nil || !strings.Contains(d.Message, "other endpoints of revision 1") || !d.Since.After(began) || d.Repaired.Before(d.Since) {
+		if d == nil || !strings.Contains(d.Message, "other endpoints of revision 1") || !d.Since.After(began) ||
+			d.Repaired.Before(d.Since) {
 			t.Fatalf("drift %+v", d)
 		}
 
@@ -262,7 +270,8 @@ func TestRouteEditedByHand(t *testing.T) {
 		n.traffic.set(func(d *traffic) { d.edited = &sdk.Drift{Changes: []string{"the map was changed"}, Since: at} })
 		n.host.setDown(nil) // the target has news
 		n.after(time.Second)
-		if d := n.routeStatus().Drift; d == nil || d.Message != "the map was changed" || !d.Since.Equal(at) || d.Repaired.IsZero() {
+		if d := n.routeStatus().Drift; d == nil || d.Message != "the map was changed" || !d.Since.Equal(at) ||
+			d.Repaired.IsZero() {
 			t.Errorf("what the driver has put right: %+v", d)
 		}
 	})
@@ -273,7 +282,8 @@ func TestStrayRoutesAreRemovedAtTheStart(t *testing.T) {
 		n := newNode(t)
 		n.putRoute(route(1, pool(100, "web-1")))
 		n.stop()
-		if err := n.traffic.Apply(t.Context(), sdk.Route{ID: "stray", Generation: 12, Listen: ":1", Protocol: sdk.ProtocolHTTP}); err != nil {
+		if err := n.traffic.Apply(t.Context(),
+			sdk.Route{ID: "stray", Generation: 12, Listen: ":1", Protocol: sdk.ProtocolHTTP}); err != nil {
 			t.Fatal(err)
 		}
 		n.start()
@@ -292,7 +302,9 @@ func TestErrorRateIsReportedWhenItCrosses(t *testing.T) {
 			svc, _ := state.Services.Get(tx, "web")
 			svc.Rollouts = 1
 			state.Services.Put(tx, "web", svc)
-			state.Rollouts.Put(tx, "web/1", core.Rollout{Format: core.Format, Service: "web", Number: 1, Kind: core.RolloutDeploy, To: 1, Phase: core.RolloutBaking})
+			state.Rollouts.Put(tx, "web/1", core.Rollout{
+				Format: core.Format, Service: "web", Number: 1, Kind: core.RolloutDeploy, To: 1, Phase: core.RolloutBaking,
+			})
 			state.Routes.Put(tx, "shop", route(1, pool(100, "web-1")))
 		})
 		counts := func(failed, all uint64) {
@@ -323,8 +335,8 @@ func TestErrorRateIsReportedWhenItCrosses(t *testing.T) {
 	})
 }
 
-// smokeServer answers previews of revision 1 until the test ends. Its sockets are real, so these tests do not run in a bubble,
-// whose clock would not advance.
+// smokeServer answers previews of revision 1 until the test ends. Its sockets are real, so these tests do not run in a
+// bubble, whose clock would not advance.
 func smokeServer(t *testing.T, status int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -368,11 +380,14 @@ func TestSmokeChecksRunThroughTheConfirmedPreview(t *testing.T) {
 				svc, _ := state.Services.Get(tx, "web")
 				svc.Rollouts = 1
 				state.Services.Put(tx, "web", svc)
-				state.Rollouts.Put(tx, "web/1", core.Rollout{Format: core.Format, Service: "web", Number: 1, Kind: core.RolloutDeploy, To: 1, Phase: core.RolloutVerifying})
+				state.Rollouts.Put(tx, "web/1", core.Rollout{
+					Format: core.Format, Service: "web", Number: 1, Kind: core.RolloutDeploy, To: 1, Phase: core.RolloutVerifying,
+				})
 				state.Routes.Put(tx, "shop", previewed(address))
 			})
 			check := n.awaitCheck(core.CheckID("web/1", "n1", "noop", "local"))
-			if check.Passed != tt.passed || check.Total != 2 || !strings.Contains(check.Failure, tt.failure) || (tt.failure == "") != (check.Failure == "") {
+			if check.Passed != tt.passed || check.Total != 2 || !strings.Contains(check.Failure, tt.failure) ||
+				(tt.failure == "") != (check.Failure == "") {
 				t.Errorf("check %+v", check)
 			}
 		})

@@ -60,7 +60,8 @@ func (a *Agent) carry(ctx context.Context, key carrierKey, service, planeID stri
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if c, ok := a.carriers[key]; ok {
-		if c.service != service || c.planeID != planeID { // the address was handed over; when this carrier ends, the next one starts
+		if c.service != service || c.planeID != planeID {
+			// the address was handed over; when this carrier ends, the next one starts
 			c.letGo()
 		}
 		c.wakeUp()
@@ -204,7 +205,8 @@ func (a *Agent) removeStraysOnce(ctx context.Context, key targetKey) error {
 			return err
 		}
 		if isOlderThanRestore(view, seen.Generation) {
-			a.log.Info("leaving a route that the restored state does not know", "route", id, "driver", key.driver, "target", key.name)
+			a.log.Info("leaving a route that the restored state does not know", "route", id, "driver", key.driver,
+				"target", key.name)
 			continue
 		}
 		a.log.Warn("removing a route that the store does not know", "route", id, "driver", key.driver, "target", key.name)

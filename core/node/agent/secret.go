@@ -14,7 +14,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// addSecrets adds the secrets of an instance to its spec, and completes its configs, which may contain them. The spec must have its addresses.
+// addSecrets adds the secrets of an instance to its spec, and completes its configs, which may contain them. The spec
+// must have its addresses.
 func (w *worker) addSecrets(ctx context.Context, spec *sdk.InstanceSpec) error {
 	inst := w.instance()
 	revision, _ := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
@@ -46,8 +47,8 @@ func (w *worker) secrets(ctx context.Context) (map[string][]byte, error) {
 	return values, err
 }
 
-// hider returns what removes the instance's secrets from a text; nil if it has none. The worker keeps it, because voters give
-// no values for an instance that must be destroyed.
+// hider returns what removes the instance's secrets from a text; nil if it has none. The worker keeps it, because
+// voters give no values for an instance that must be destroyed.
 func (w *worker) hider(ctx context.Context) (*strings.Replacer, error) {
 	if inst := w.instance(); w.hidden.Load() == nil && w.agent.usesSecrets(inst.Service, inst.Revision) {
 		if _, err := w.secrets(ctx); err != nil {
@@ -70,7 +71,9 @@ func (w *worker) withoutSecrets(ctx context.Context, lines []core.LogLine) []cor
 	hidden, err := w.hider(ctx)
 	switch {
 	case err != nil:
-		return []core.LogLine{{Stream: "stderr", Text: "(not shown, because its secrets could not be removed: " + err.Error() + ")"}}
+		return []core.LogLine{
+			{Stream: "stderr", Text: "(not shown, because its secrets could not be removed: " + err.Error() + ")"},
+		}
 	case hidden == nil:
 		return lines
 	}
@@ -80,7 +83,8 @@ func (w *worker) withoutSecrets(ctx context.Context, lines []core.LogLine) []cor
 	return lines
 }
 
-// minSecretLine is the minimum length of a line of a multi-line secret that is replaced by itself. A single brace is not a secret.
+// minSecretLine is the minimum length of a line of a multi-line secret that is replaced by itself. A single brace is
+// not a secret.
 const minSecretLine = 4
 
 // replaceSecrets replaces secrets by their names, also when they are encoded in URLs, JSON or base64.
@@ -91,7 +95,8 @@ func replaceSecrets(values map[string][]byte) *strings.Replacer {
 		text := strings.TrimRight(string(value), "\r\n")
 		texts := []string{text}
 		for line := range strings.Lines(text) {
-			if line = strings.TrimSpace(line); len(line) >= minSecretLine {
+			line = strings.TrimSpace(line)
+			if len(line) >= minSecretLine {
 				texts = append(texts, line)
 			}
 		}
@@ -99,7 +104,8 @@ func replaceSecrets(values map[string][]byte) *strings.Replacer {
 			quoted, _ := json.Marshal(t) // cannot fail for a string
 			for _, written := range []string{
 				t, url.QueryEscape(t), url.PathEscape(t), url.UserPassword("", t).String()[1:], string(quoted[1 : len(quoted)-1]),
-				base64.StdEncoding.EncodeToString([]byte(t)), base64.RawStdEncoding.EncodeToString([]byte(t)), base64.RawURLEncoding.EncodeToString([]byte(t)),
+				base64.StdEncoding.EncodeToString([]byte(t)), base64.RawStdEncoding.EncodeToString([]byte(t)),
+				base64.RawURLEncoding.EncodeToString([]byte(t)),
 			} {
 				if written != "" {
 					list = append(list, found{written, name})

@@ -5,7 +5,8 @@ import "testing"
 // Secrets in the output of an instance never reach the log, whatever their encoding.
 func TestSecretsAreHidden(t *testing.T) {
 	hidden := replaceSecrets(map[string][]byte{
-		"db": []byte("p@ss/w\"ord\n"), "pin": []byte("1234"), "long": []byte("x1234y"), "key": []byte("-----BEGIN KEY-----\nMIIBVg\n}\n-----END KEY-----\n"),
+		"db": []byte("p@ss/w\"ord\n"), "pin": []byte("1234"), "long": []byte("x1234y"),
+		"key": []byte("-----BEGIN KEY-----\nMIIBVg\n}\n-----END KEY-----\n"),
 	})
 	for line, want := range map[string]string{
 		`cannot log in with p@ss/w"ord`:          "cannot log in with (secret db)",

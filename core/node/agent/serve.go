@@ -44,7 +44,8 @@ func (w *worker) check(ctx context.Context) {
 		return
 	}
 	health.Run(ctx, health.Subject{
-		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes, Command: w.newHealthCommand(),
+		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes,
+		Command: w.newHealthCommand(),
 		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy},
 		Awaited: revision.Spec.Rollout.Strategy == core.StrategyRecreate,
 	}, w.setVerdict)
@@ -61,7 +62,9 @@ func (w *worker) handleNews(ctx context.Context) bool {
 		w.exited(ctx, seen.Exit)
 		return true
 	case missing && w.confirmLost(ctx):
-		w.fail(ctx, core.InstanceLost, core.Failure{Message: "the driver no longer knows the instance; something outside instar has removed it"})
+		w.fail(ctx, core.InstanceLost, core.Failure{
+			Message: "the driver no longer knows the instance; something outside instar has removed it",
+		})
 		return true
 	case verdict != nil:
 		verdict.Reason = w.withBlockedCalls(ctx, verdict.Reason)

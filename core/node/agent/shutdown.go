@@ -22,7 +22,8 @@ const (
 	shutsDown = "its machine shuts down"
 )
 
-// Announce publishes that the machine shuts down, or has done so. The leader then replaces the instances on other nodes.
+// Announce publishes that the machine shuts down, or has done so. The leader then replaces the instances on other
+// nodes.
 func (a *Agent) Announce(s core.Shutdown) {
 	a.shutdown.Store(&s)
 	select {
@@ -104,8 +105,8 @@ func (a *Agent) urgeOlderLeader() {
 	}
 }
 
-// awaitNeeds waits after a boot until the services that the instance needs serve. Many programs exit without them, which would
-// cause back-off. Services that need each other do not wait for each other.
+// awaitNeeds waits after a boot until the services that the instance needs serve. Many programs exit without them,
+// which would cause back-off. Services that need each other do not wait for each other.
 func (w *worker) awaitNeeds(ctx context.Context) {
 	a, inst := w.agent, w.instance()
 	if !a.cfg.Booted || time.Since(a.started) > bootPatience {
@@ -133,8 +134,8 @@ func (a *Agent) isFromBeforeBoot(inst *core.Instance) bool {
 	return inst.Node == a.cfg.Node && (w == nil || !w.target.shared && w.target.compared.Load() == 0)
 }
 
-// withoutSuspended returns an observation without the answers up to the end of a rollout's suspension. Their errors may be
-// effects of the shutdown.
+// withoutSuspended returns an observation without the answers up to the end of a rollout's suspension. Their errors may
+// be effects of the shutdown.
 func (c *carrier) withoutSuspended(view *state.View, seen *sdk.Observation) *sdk.Observation {
 	service, _ := state.Services.Get(view, c.service)
 	rollout, _ := state.Rollouts.Get(view, core.RolloutID(c.service, service.Rollouts))
@@ -153,7 +154,8 @@ func (c *carrier) withoutSuspended(view *state.View, seen *sdk.Observation) *sdk
 			if rollout.Suspended != "" {
 				c.ignored[e.ID] = *e
 			}
-			if before := c.ignored[e.ID]; before.Requests <= e.Requests && before.Errors <= e.Errors { // else the counts began again
+			if before := c.ignored[e.ID]; before.Requests <= e.Requests && before.Errors <= e.Errors {
+				// else the counts began again
 				e.Requests, e.Errors = e.Requests-before.Requests, e.Errors-before.Errors
 			}
 		}

@@ -21,7 +21,8 @@ func (j *smokeJob) id(node string) string {
 	return core.CheckID(j.rollout.ID(), node, j.target.driver, j.target.name)
 }
 
-// syncSmoke starts the smoke checks of a service's rollout when their previews are in effect, and cancels obsolete ones.
+// syncSmoke starts the smoke checks of a service's rollout when their previews are in effect, and cancels obsolete
+// ones.
 func (a *Agent) syncSmoke(ctx context.Context, service string) {
 	a.smokeSync.Lock() // otherwise an older view could cancel checks that a newer one has started
 	defer a.smokeSync.Unlock()
@@ -87,8 +88,8 @@ func (a *Agent) smokeJobs(view *state.View, rollout *core.Rollout) []smokeJob {
 	return jobs
 }
 
-// smokeTargets returns this node's traffic targets that carry a route of these checks. It ignores the other routes of the
-// service: there may be a thousand, and this runs after a change of each of them.
+// smokeTargets returns this node's traffic targets that carry a route of these checks. It ignores the other routes of
+// the service: there may be a thousand, and this runs after a change of each of them.
 func (a *Agent) smokeTargets(view *state.View, checks []core.SmokeCheck) []targetKey {
 	var out []targetKey
 	seen := map[targetKey]bool{}
@@ -104,8 +105,8 @@ func (a *Agent) smokeTargets(view *state.View, checks []core.SmokeCheck) []targe
 	return out
 }
 
-// hasPreview reports whether the latest generation of the route is in effect at the target, with a preview of the revision
-// that has instances.
+// hasPreview reports whether the latest generation of the route is in effect at the target, with a preview of the
+// revision that has instances.
 func (a *Agent) hasPreview(target targetKey, route *core.Route, revision int) bool {
 	a.mu.Lock()
 	c, ok := a.carriers[carrierKey{target, route.Name}]
@@ -161,6 +162,7 @@ func (a *Agent) runSmoke(ctx context.Context, id string, job smokeJob) {
 		check.Failure = core.WithoutExcerpts(check.Failure) // a response may contain one, and the log keeps it forever
 	}
 	check.At = time.Now().UTC()
-	a.log.Info("smoke checks done", "rollout", check.Rollout, "passed", check.Passed, "total", check.Total, "failure", check.Failure)
+	a.log.Info("smoke checks done", "rollout", check.Rollout, "passed", check.Passed, "total", check.Total,
+		"failure", check.Failure)
 	publish(a, state.Checks, core.KindCheck, id, check)
 }

@@ -12,14 +12,17 @@ var (
 	requireLine = regexp.MustCompile(`^(- /\S+|  code: 'MODULE_NOT_FOUND',|  requireStack: \[|    '/.*',?|  \])$`)
 	// goFileLine matches the second line of a frame of Go.
 	goFileLine = regexp.MustCompile(`^\t\S+\.(go|s):\d+`)
-	// kernelLine matches the call trace and the registers that Linux prints to the console of a virtual machine after a panic.
-	kernelLine = regexp.MustCompile(`^\[ *\d+\.\d+\] ( |(CPU|Hardware name|Tainted|Call [Tt]race|Code|Kernel Offset|R[A-Z0-9]{2}|[CF]S|[CD]R\d|PKRU):)`)
+	// kernelLine matches the call trace and the registers that Linux prints to the console of a virtual machine after a
+	// panic.
+	kernelLine = regexp.MustCompile(
+		`^\[ *\d+\.\d+\] ( |(CPU|Hardware name|Tainted|Call [Tt]race|Code|Kernel Offset|R[A-Z0-9]{2}|[CF]S|[CD]R\d|PKRU):)`)
 )
 
 // keptFrameLines is the number of lines that stay of a long stack trace.
 const keptFrameLines = 2
 
-// lastOf returns at most n of the last lines. If there are more, it first shortens stack traces, which would hide the error before them.
+// lastOf returns at most n of the last lines. If there are more, it first shortens stack traces, which would hide the
+// error before them.
 func lastOf(lines []string, n int) []string {
 	if len(lines) <= n {
 		return lines

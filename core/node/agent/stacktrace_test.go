@@ -6,14 +6,16 @@ import (
 )
 
 func TestLastLinesKeepTheErrorBeforeAStackTrace(t *testing.T) {
-	const node, golang = "    at Module.load (node:internal/modules/cjs/loader:1266:32)\n", "main.serve()\n\t/src/main.go:12 +0x1d\n"
+	const node, golang = "    at Module.load (node:internal/modules/cjs/loader:1266:32)\n", "main.serve()\n" +
+		"\t/src/main.go:12 +0x1d\n"
 	for name, c := range map[string]struct{ output, want string }{
 		"Node.js": {
 			"starting\nSyntaxError: Unexpected token\n" + strings.Repeat(node, 10) + "Node.js v20",
 			"SyntaxError: Unexpected token\n" + node + node + "    … 8 more lines of the stack trace\nNode.js v20",
 		},
 		"missing module": {
-			"Error: Cannot find module 'npm'\nRequire stack:\n- /a.js\n- /b.js\n" + node + "  code: 'MODULE_NOT_FOUND',\n  requireStack: [\n    '/a.js',\n    '/b.js'\n  ]",
+			"Error: Cannot find module 'npm'\nRequire stack:\n- /a.js\n- /b.js\n" + node +
+				"  code: 'MODULE_NOT_FOUND',\n  requireStack: [\n    '/a.js',\n    '/b.js'\n  ]",
 			"Error: Cannot find module 'npm'\nRequire stack:\n- /a.js\n- /b.js\n    … 6 more lines of the stack trace",
 		},
 		"Go": {

@@ -12,8 +12,8 @@ import (
 // isTask reports whether the instance runs a task. It differs from others in its command, and ends by itself.
 func (w *worker) isTask() bool { return w.instance().Run != "" }
 
-// asTask changes the spec of a service's instance into that of a task. A task gets no fixed ports, because an instance may
-// already listen on them.
+// asTask changes the spec of a service's instance into that of a task. A task gets no fixed ports, because an instance
+// may already listen on them.
 func asTask(r state.Reader, id string, spec *sdk.InstanceSpec) error {
 	run, err := state.TaskRuns.Find(r, id)
 	if err != nil {
@@ -51,8 +51,8 @@ func (w *worker) exited(ctx context.Context, exit *sdk.Exit) {
 	w.fail(ctx, core.InstanceFailed, core.Failure{Message: exitMessage(exit)})
 }
 
-// keepTaskOutput reads the last lines of a running task before it is destroyed, and returns a function that adds them to the
-// status.
+// keepTaskOutput reads the last lines of a running task before it is destroyed, and returns a function that adds them
+// to the status.
 func (w *worker) keepTaskOutput(ctx context.Context) func(*core.InstanceStatus) {
 	if !w.isTask() || !w.isServing() {
 		return nil

@@ -9,8 +9,9 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// reportUnknown keeps one finding for each running instance of an earlier generation that the store does not have, also after
-// the recovery has ended. before is the view from before the driver was asked: an instance that it has is not unknown, but has just ended.
+// reportUnknown keeps one finding for each running instance of an earlier generation that the store does not have, also
+// after the recovery has ended. before is the view from before the driver was asked: an instance that it has is not
+// unknown, but has just ended.
 func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.Instance) {
 	a := c.agent
 	view := a.cfg.State.View()
@@ -21,11 +22,13 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 		id := core.FindingID(a.cfg.Node, c.key.driver, c.key.name, inst.ID)
 		isKnown := state.Instances.Seq(before, inst.ID) != 0 || state.Instances.Seq(view, inst.ID) != 0
 		found, _ := state.Findings.Get(view, id)
-		if isKnown || found.Class == core.ClassUnknown || !isAlive(&inst) || inst.Cluster != a.cfg.Cluster || inst.Generation == a.cfg.Generation {
+		if isKnown || found.Class == core.ClassUnknown || !isAlive(&inst) || inst.Cluster != a.cfg.Cluster ||
+			inst.Generation == a.cfg.Generation {
 			continue
 		}
 		f := core.Finding{
-			Format: core.Format, Node: a.cfg.Node, Driver: c.key.driver, Target: c.key.name, Instance: inst.ID, Service: inst.Service,
+			Format: core.Format, Node: a.cfg.Node, Driver: c.key.driver, Target: c.key.name, Instance: inst.ID,
+			Service:  inst.Service,
 			Revision: core.Digest(inst.RevisionDigest), Generation: inst.Generation, Addresses: inst.Addresses,
 			Class: core.ClassUnknown, Detail: "it was found after the approval of the recovery", Found: time.Now().UTC(),
 		}
@@ -38,7 +41,8 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 	for id, f := range state.Findings.By(before, state.ByNode, a.cfg.Node) {
 		inst, exists := listed[f.Instance]
 		isHere := f.Class == core.ClassUnknown && (targetKey{f.Driver, f.Target}) == c.key
-		awaitsDestroy := exists && (f.Destroy || state.CurrentRecovery(view).DestroyUnknown) // which removes what an ended instance leaves
+		// which removes what an ended instance leaves
+		awaitsDestroy := exists && (f.Destroy || state.CurrentRecovery(view).DestroyUnknown)
 		if isHere && !isAlive(&inst) && !awaitsDestroy {
 			a.retract(core.KindFinding, id, func(tx *state.Tx) { state.Findings.Delete(tx, id) })
 		}
@@ -47,11 +51,13 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 
 // isUnknown reports whether an instance of this target has a finding of the class unknown.
 func (c *computeTarget) isUnknown(instance string) bool {
-	f, _ := state.Findings.Get(c.agent.cfg.State.View(), core.FindingID(c.agent.cfg.Node, c.key.driver, c.key.name, instance))
+	f, _ := state.Findings.Get(c.agent.cfg.State.View(),
+		core.FindingID(c.agent.cfg.Node, c.key.driver, c.key.name, instance))
 	return f.Class == core.ClassUnknown
 }
 
-// unknownGrace returns the grace period of an unknown instance. Its revision is not known, so that of its service is the best guess.
+// unknownGrace returns the grace period of an unknown instance. Its revision is not known, so that of its service is
+// the best guess.
 func unknownGrace(view *state.View, service string) time.Duration {
 	svc, _ := state.Services.Get(view, service)
 	revision, _ := state.Revisions.Get(view, core.RevisionID(service, svc.Revision))

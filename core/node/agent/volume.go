@@ -28,15 +28,18 @@ type Volumes struct {
 	Fstab    string // the file with the mount points of the machine; empty: none
 }
 
-// Unpacker writes the snapshots of volumes that are in a restored snapshot of the cluster into the node's directory of volumes.
+// Unpacker writes the snapshots of volumes that are in a restored snapshot of the cluster into the node's directory of
+// volumes.
 type Unpacker interface {
 	IsUnpacking(service, name string) bool
 	AwaitVolumes(ctx context.Context, service, name string) error
 }
 
-// prepareVolumes returns the volumes for an instance, and creates the directories that instar manages. A task runs at the
-// same time as the service's instances, so it gets only the volumes that several instances may use.
-func (a *Agent) prepareVolumes(ctx context.Context, view *state.View, inst *core.Instance, declared []core.VolumeSpec) ([]sdk.Volume, error) {
+// prepareVolumes returns the volumes for an instance, and creates the directories that instar manages. A task runs at
+// the same time as the service's instances, so it gets only the volumes that several instances may use.
+func (a *Agent) prepareVolumes(
+	ctx context.Context, view *state.View, inst *core.Instance, declared []core.VolumeSpec,
+) ([]sdk.Volume, error) {
 	var out []sdk.Volume
 	for i := range declared {
 		v := &declared[i]
@@ -48,7 +51,9 @@ func (a *Agent) prepareVolumes(ctx context.Context, view *state.View, inst *core
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}
 		managed := v.Source == ""
-		out = append(out, sdk.Volume{Path: v.Path, Source: source, ReadOnly: v.ReadOnly, Own: managed && !v.Shared, Managed: managed})
+		out = append(out, sdk.Volume{
+			Path: v.Path, Source: source, ReadOnly: v.ReadOnly, Own: managed && !v.Shared, Managed: managed,
+		})
 	}
 	return out, nil
 }
@@ -60,7 +65,8 @@ func (a *Agent) findSource(ctx context.Context, view *state.View, service string
 	vol, there := state.Volumes.Get(view, core.VolumeID(service, v.Name))
 	switch {
 	case vol.RenamedTo != "":
-		return "", sdk.NotFound("it was renamed, and its data is in %s. Declare that one, or rename it back: instar volume rename %s %s",
+		return "", sdk.NotFound(
+			"it was renamed, and its data is in %s. Declare that one, or rename it back: instar volume rename %s %s",
 			vol.RenamedTo, vol.RenamedTo, vol.ID())
 	case !there || !vol.Exists():
 		return "", sdk.Unavailable(0, "it is not in the store yet")
@@ -74,8 +80,10 @@ func (a *Agent) findSource(ctx context.Context, view *state.View, service string
 	if err := root.Prepare(service, v.Name); err != nil {
 		return "", err
 	}
-	if restore, there := state.VolumeRestores.Get(view, service); there && !restore.State.Over() && slices.Contains(restore.Volumes, v.Name) {
-		parent, err := filepath.EvalSymlinks(filepath.Dir(dir)) // the restore creates the directory, and the instance waits for it
+	if restore, there := state.VolumeRestores.Get(view, service); there && !restore.State.Over() &&
+		slices.Contains(restore.Volumes, v.Name) {
+		// the restore creates the directory, and the instance waits for it
+		parent, err := filepath.EvalSymlinks(filepath.Dir(dir))
 		return filepath.Join(parent, filepath.Base(dir)), err
 	}
 	if err := a.checkVolumeData(ctx, view, &vol); err != nil {
@@ -105,9 +113,9 @@ func createVolume(dir string, shared bool) error {
 	return errors.Join(os.Chmod(dir, mode), durable.SyncDir(filepath.Dir(dir))) // the mode is independent of the umask
 }
 
-// removeVolumes deletes the directories of removed volumes. It compares numbers, which only increase. So it never deletes a
-// volume that was created later, even if the store was restored from a snapshot. It also updates the markers of the volumes, and
-// moves the directories of renamed ones.
+// removeVolumes deletes the directories of removed volumes. It compares numbers, which only increase. So it never
+// deletes a volume that was created later, even if the store was restored from a snapshot. It also updates the markers
+// of the volumes, and moves the directories of renamed ones.
 func (a *Agent) removeVolumes() {
 	a.volumeSync.Lock()
 	defer a.volumeSync.Unlock()

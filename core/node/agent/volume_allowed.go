@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
-// CheckDeclared refuses the sources that this node does not allow for a service, before an instance needs them. An allowed directory may
-// be missing: it could be mounted later.
+// CheckDeclared refuses the sources that this node does not allow for a service, before an instance needs them. An
+// allowed directory may be missing: it could be mounted later.
 func (v *Volumes) CheckDeclared(service string, declared []core.VolumeSpec) error {
 	for i := range declared {
 		d := &declared[i]

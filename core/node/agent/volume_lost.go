@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// checkVolumeData returns an error if the data of a volume is lost: its directory is missing, and the volume is not new.
-// A database would start with an empty directory, and accept writes as if nothing had happened.
+// checkVolumeData returns an error if the data of a volume is lost: its directory is missing, and the volume is not
+// new. A database would start with an empty directory, and accept writes as if nothing had happened.
 func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core.Volume) error {
 	dir := volumedir.Dir(a.cfg.Volumes.Dir)
 	path := dir.Volume(vol.Service, vol.Name, vol.Number)
@@ -33,11 +33,12 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 	if s, there := state.NewestVolumeSnapshot(view, vol.Service); there && s.Has(vol.Name) {
 		remedy = fmt.Sprintf("Mount its disk, or restore it with `instar volume restore %s %s`", vol.Service, s.Name)
 	}
-	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the directory", a.cfg.Node, path, remedy)
+	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
+		"directory", a.cfg.Node, path, remedy)
 }
 
-// isOlderThanNode reports whether a volume was created before this node joined, or before the cluster was restored. Then
-// another machine with the same name may have had it.
+// isOlderThanNode reports whether a volume was created before this node joined, or before the cluster was restored.
+// Then another machine with the same name may have had it.
 func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core.Volume) (bool, error) {
 	if member, _ := state.Members.Get(view, a.cfg.Node); vol.Created.Before(member.Joined) {
 		return true, nil
@@ -58,8 +59,8 @@ func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core
 	return vol.Created.Before(record.Txn.Meta.Time), nil
 }
 
-// checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good snapshots.
-// The snapshot before a restore may be empty.
+// checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good
+// snapshots. The snapshot before a restore may be empty.
 func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
 	view := a.cfg.State.View()
 	for _, v := range s.Volumes {

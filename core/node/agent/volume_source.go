@@ -17,14 +17,14 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Admission compares the sources of volumes as they are written. Only the node sees symbolic links and file systems, so it
-// checks these before each start, and records what it has found (volumes.Use).
+// Admission compares the sources of volumes as they are written. Only the node sees symbolic links and file systems, so
+// it checks these before each start, and records what it has found (volumes.Use).
 
 // checkSourcesEvery is the interval at which the sources of running instances are checked.
 const checkSourcesEvery = 5 * time.Second
 
-// useSource returns the source of a volume for a new instance: a directory of the node with symbolic links resolved, or a volume
-// of the container engine.
+// useSource returns the source of a volume for a new instance: a directory of the node with symbolic links resolved, or
+// a volume of the container engine.
 func (a *Agent) useSource(ctx context.Context, view *state.View, service string, v *core.VolumeSpec) (string, error) {
 	use, err := resolveSource(view, service, v)
 	if err == nil {
@@ -90,24 +90,28 @@ func withoutLinks(source string) string {
 	return source
 }
 
-// checkAllowed returns an error unless the node's configuration lets a service use a source. The innermost reserved source around
-// it decides. A service that gets a directory also needs all reserved ones below it.
+// checkAllowed returns an error unless the node's configuration lets a service use a source. The innermost reserved
+// source around it decides. A service that gets a directory also needs all reserved ones below it.
 func (v *Volumes) checkAllowed(use *volumedir.Use) error {
 	innermost := v.innermostReserved(use)
 	for _, source := range slices.Sorted(maps.Keys(v.Reserved)) {
 		applies := source == innermost || core.ContainsSource(use.Resolved, withoutLinks(source))
 		if applies && !namesService(v.Reserved[source], use.Service) {
-			return sdk.InvalidConfig("", "this node reserves %s for other services; an administrator can add %q to source %q in instard's configuration",
+			return sdk.InvalidConfig("",
+				"this node reserves %s for other services; an administrator can add %q to source %q in instard's configuration",
 				source, use.Service, source)
 		}
 	}
 	allows := func(source string) bool {
-		return core.ContainsSource(withoutLinks(source), use.Resolved) || source == core.EngineVolume+"*" && strings.HasPrefix(use.Source, core.EngineVolume)
+		return core.ContainsSource(withoutLinks(source), use.Resolved) ||
+			source == core.EngineVolume+"*" && strings.HasPrefix(use.Source, core.EngineVolume)
 	}
 	if innermost != "" || slices.ContainsFunc(v.Allow, allows) {
 		return nil
 	}
-	return sdk.InvalidConfig("", "this node does not let services use %s; an administrator can allow it with volumes { allow = [%q] } in instard's configuration",
+	return sdk.InvalidConfig("",
+		"this node does not let services use %s; an administrator can allow it with volumes { allow = [%q] } in "+
+			"instard's configuration",
 		use.Source, use.Source)
 }
 
@@ -129,12 +133,14 @@ func namesService(names []string, service string) bool {
 	})
 }
 
-// checkForeignData returns an error if a source has files of instard or of another service, and admission could not see that.
+// checkForeignData returns an error if a source has files of instard or of another service, and admission could not see
+// that.
 func (a *Agent) checkForeignData(view *state.View, known *owners, use *volumedir.Use, v *core.VolumeSpec) error {
 	mayReadAll := v.ReadOnly && a.cfg.Volumes.innermostReserved(use) != "" // an administrator has named the service
 	for _, dir := range known.instard {
 		if core.SourcesOverlap(dir, use.Resolved) && !mayReadAll {
-			return sdk.InvalidConfig("", "%s overlaps with %s, which belongs to instard on node %s; choose another directory", use.Source, dir, a.cfg.Node)
+			return sdk.InvalidConfig("", "%s overlaps with %s, which belongs to instard on node %s; choose another directory",
+				use.Source, dir, a.cfg.Node)
 		}
 	}
 	for _, other := range known.uses {
@@ -163,7 +169,10 @@ type owners struct {
 
 func (a *Agent) findOwners(view *state.View) *owners {
 	root := volumedir.Dir(a.cfg.Volumes.Dir)
-	known := &owners{instard: []string{withoutLinks(cmp.Or(a.cfg.Volumes.DataDir, string(root))), withoutLinks(string(root))}, uses: root.Uses()}
+	known := &owners{
+		instard: []string{withoutLinks(cmp.Or(a.cfg.Volumes.DataDir, string(root))), withoutLinks(string(root))},
+		uses:    root.Uses(),
+	}
 	for _, vol := range state.Volumes.All(view) {
 		if vol.Exists() && vol.Node == a.cfg.Node && vol.Source == "" {
 			known.instard = append(known.instard, withoutLinks(root.Volume(vol.Service, vol.Name, vol.Number)))
@@ -200,17 +209,20 @@ func (a *Agent) checkFileSystem(use, earlier *volumedir.Use) error {
 	case err != nil, earlier == nil, earlier.FileSystem == nil, earlier.FileSystem.IsSame(found):
 		return err
 	case earlier.FileSystem.Mount != found.Mount:
-		return a.errSourceData(use, "it was on the file system at "+earlier.FileSystem.Mount+", and is on the one at "+found.Mount+" now")
+		return a.errSourceData(use,
+			"it was on the file system at "+earlier.FileSystem.Mount+", and is on the one at "+found.Mount+" now")
 	}
 	return a.errSourceData(use, "another file system than before is mounted at "+found.Mount)
 }
 
 func (a *Agent) errSourceData(use *volumedir.Use, why string) error {
-	return sdk.NotFound("%s on node %s may not have its data: %s. Mount the right disk. To use the directory as it is, run there: truncate -s 0 %s",
+	return sdk.NotFound("%s on node %s may not have its data: %s. Mount the right disk. To use the directory as it "+
+		"is, run there: truncate -s 0 %s",
 		use.Source, a.cfg.Node, why, volumedir.Dir(a.cfg.Volumes.Dir).UseFile(use))
 }
 
-// runningSources calls visit once for each volume with a directory as its source that a running instance of this node declares.
+// runningSources calls visit once for each volume with a directory as its source that a running instance of this node
+// declares.
 func (a *Agent) runningSources(view *state.View, visit func(service string, v *core.VolumeSpec)) {
 	seen := map[string]bool{}
 	for id, inst := range state.Instances.By(view, state.ByNode, a.cfg.Node) {
@@ -229,8 +241,8 @@ func (a *Agent) runningSources(view *state.View, visit func(service string, v *c
 	}
 }
 
-// adoptSources records the sources of instances that an earlier version has started, so that these can be replaced. The machine
-// may have restarted since, so the file systems are not known.
+// adoptSources records the sources of instances that an earlier version has started, so that these can be replaced. The
+// machine may have restarted since, so the file systems are not known.
 func (a *Agent) adoptSources() {
 	root, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
 	a.runningSources(view, func(service string, v *core.VolumeSpec) {
@@ -248,7 +260,8 @@ func (a *Agent) adoptSources() {
 	})
 }
 
-// watchSources checks the sources of running instances until ctx ends. It signals changed when the problems differ from the last ones.
+// watchSources checks the sources of running instances until ctx ends. It signals changed when the problems differ from
+// the last ones.
 func (a *Agent) watchSources(ctx context.Context, changed chan<- struct{}) {
 	tick := time.NewTicker(checkSourcesEvery)
 	defer tick.Stop()
@@ -328,7 +341,8 @@ func (a *Agent) forgetSources(view *state.View) {
 			continue
 		}
 		if err := root.ForgetUse(&use); err != nil {
-			a.log.Warn("cannot delete the record of a volume's source", "volume", core.VolumeID(use.Service, use.Volume), "error", err)
+			a.log.Warn("cannot delete the record of a volume's source",
+				"volume", core.VolumeID(use.Service, use.Volume), "error", err)
 		}
 	}
 }

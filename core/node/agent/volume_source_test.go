@@ -45,7 +45,8 @@ func (n *sourceNode) run(id, source, refusal string) {
 	}), id)
 	n.after(time.Second)
 	s := n.status(id)
-	if refusal == "" && (s.Failure != nil || s.Phase < core.InstanceRunning) || refusal != "" && (s.Failure == nil || !strings.Contains(s.Failure.Message, refusal)) {
+	if refusal == "" && (s.Failure != nil || s.Phase < core.InstanceRunning) ||
+		refusal != "" && (s.Failure == nil || !strings.Contains(s.Failure.Message, refusal)) {
 		n.t.Fatalf("with the source %q, the instance is %s (%+v), want %q", source, s.Phase, s.Failure, refusal)
 	}
 }
@@ -54,7 +55,8 @@ func (n *sourceNode) wantProblem(want string) {
 	n.t.Helper()
 	n.after(time.Minute)
 	stored, _ := state.Nodes.Get(n.state.View(), "n1")
-	if got := stored.VolumeProblems; want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Message, want)) {
+	if got := stored.VolumeProblems; want == "" && len(got) > 0 ||
+		want != "" && (len(got) != 1 || !strings.Contains(got[0].Message, want)) {
 		n.t.Fatalf("the node reports %+v, want %q", got, want)
 	}
 }
@@ -84,7 +86,8 @@ func TestChangedFileSystemIsReported(t *testing.T) {
 		n.check(dir.WriteUse(&use))
 		n.wantProblem("it was on the file system at /srv/disk")
 		before := n.store.Seq()
-		if n.after(time.Hour); n.store.Seq() != before {
+		n.after(time.Hour)
+		if n.store.Seq() != before {
 			t.Error("the node writes while nothing happens")
 		}
 		n.run("web-2", "web", "truncate -s 0 "+dir.UseFile(&use))
@@ -98,7 +101,8 @@ func TestFirstUseWaitsForAMountPointOfFstab(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fstab := filepath.Join(t.TempDir(), "fstab")
 		n := newSourceNode(t, func(v *agent.Volumes, _ string) { v.Fstab = fstab })
-		table := "# disks\n/dev/a / ext4 defaults 0 1\n/dev/b " + n.srv + "/money xfs nofail 0 2\n/dev/c " + n.srv + "/web xfs noauto 0 0\n"
+		table := "# disks\n/dev/a / ext4 defaults 0 1\n/dev/b " + n.srv + "/money xfs nofail 0 2\n/dev/c " + n.srv +
+			"/web xfs noauto 0 0\n"
 		n.check(os.WriteFile(fstab, []byte(table), 0o600))
 		n.run("web-1", "money", "but not mounted")
 		n.run("web-2", "web", "")

@@ -110,9 +110,11 @@ func isReported(wanted core.VolumeState, status *core.VolumeStatus) bool {
 	return wanted != core.VolumeRemoving // saved, restored or failed
 }
 
-// syncVolumeJob starts the current step of a snapshot or restore, unless the step is running or done. It cancels a running
-// step that is not requested any more.
-func (a *Agent) syncVolumeJob(ctx context.Context, view *state.View, service, name string, wanted core.VolumeState, do volumeStep) {
+// syncVolumeJob starts the current step of a snapshot or restore, unless the step is running or done. It cancels a
+// running step that is not requested any more.
+func (a *Agent) syncVolumeJob(
+	ctx context.Context, view *state.View, service, name string, wanted core.VolumeState, do volumeStep,
+) {
 	id := core.VolumeStatusID(a.cfg.Node, service, name)
 	status, reported := state.VolumeStatuses.Get(view, id)
 	a.mu.Lock()
@@ -140,8 +142,8 @@ func (a *Agent) syncVolumeJob(ctx context.Context, view *state.View, service, na
 	})
 }
 
-// runVolumeJob does one step and reports its result. First it waits until the local copy of the store is current: a step
-// that was done before a restart of instard must not run again, because an instance may use the data now.
+// runVolumeJob does one step and reports its result. First it waits until the local copy of the store is current: a
+// step that was done before a restart of instard must not run again, because an instance may use the data now.
 func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, wanted core.VolumeState, do volumeStep) {
 	again := retry.Backoff{First: 200 * time.Millisecond, Most: 10 * time.Second}
 	for {
@@ -149,7 +151,8 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 		if err == nil {
 			break
 		}
-		a.log.Warn("waiting for the current state of the store before a step of a volume's snapshot or restore", "service", service, "job", name, "error", err)
+		a.log.Warn("waiting for the current state of the store before a step of a volume's snapshot or restore",
+			"service", service, "job", name, "error", err)
 		if again.Wait(ctx) != nil {
 			return
 		}
@@ -161,9 +164,12 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 	if ctx.Err() != nil {
 		return
 	}
-	status := core.VolumeStatus{Format: core.Format, Node: a.cfg.Node, Service: service, Job: name, State: done, Volumes: copies}
+	status := core.VolumeStatus{
+		Format: core.Format, Node: a.cfg.Node, Service: service, Job: name, State: done, Volumes: copies,
+	}
 	if err != nil {
-		a.log.Warn("a step of a volume's snapshot or restore has failed", "service", service, "job", name, "step", wanted, "error", err)
+		a.log.Warn("a step of a volume's snapshot or restore has failed", "service", service, "job", name,
+			"step", wanted, "error", err)
 		status.State, status.Failure = core.VolumeFailed, err.Error()
 		if wanted == core.VolumeRemoving { // not reported, but retried by the next syncVolumeJobs
 			_ = retry.Pause(ctx, removeRetry) // the only error is that of ctx
@@ -196,7 +202,8 @@ func (a *Agent) wantsVolumeJob(r state.Reader, id, service, name string, wanted 
 	return snapshot.State == wanted || restore.Name == name && restore.State == wanted
 }
 
-// deletePartialVolumeSnapshots deletes partial snapshots and restores that remain after a crash and are not requested any more.
+// deletePartialVolumeSnapshots deletes partial snapshots and restores that remain after a crash and are not requested
+// any more.
 func (a *Agent) deletePartialVolumeSnapshots() {
 	if a.cfg.Volumes.Dir == "" {
 		return
@@ -206,7 +213,8 @@ func (a *Agent) deletePartialVolumeSnapshots() {
 		snapshot, _ := state.VolumeSnapshots.Get(view, core.VolumeSnapshotID(service, job))
 		restore, _ := state.VolumeRestores.Get(view, service)
 		isUnpacking := a.cfg.Volumes.Unpacker.IsUnpacking(service, job)
-		return isUnpacking || snapshot.State == core.VolumeSaving || restore.Name == job && restore.State == core.VolumeRestoring
+		return isUnpacking || snapshot.State == core.VolumeSaving ||
+			restore.Name == job && restore.State == core.VolumeRestoring
 	})
 	if err != nil {
 		a.log.Warn("cannot delete partial snapshots of volumes", "error", err)

@@ -19,9 +19,9 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// A volume has at most one writer unless it is shared (I11). The leader plans that, but after a restore the store does not
-// know all instances. So the agent asks the drivers before it creates one. Drivers do not report volumes, so the agent
-// keeps a file for each instance that writes to any.
+// A volume has at most one writer unless it is shared (I11). The leader plans that, but after a restore the store does
+// not know all instances. So the agent asks the drivers before it creates one. Drivers do not report volumes, so the
+// agent keeps a file for each instance that writes to any.
 
 // writer is an instance with the volumes that it may write to.
 type writer struct {
@@ -122,8 +122,10 @@ func (w *worker) claimVolumes(ctx context.Context, view *state.View, spec *core.
 	a, inst := w.agent, w.instance()
 	if spec.Single && inst.Run == "" {
 		if f, there := findings.FindUnknownOf(view, inst.Service); there && f.Instance != w.id {
-			return nil, &inUseError{fmt.Sprintf("the unknown instance %s still runs on node %s, and the service must run once; to stop it: %s",
-				f.Instance, f.Node, findings.StopUnknownCommand)}
+			return nil, &inUseError{
+				fmt.Sprintf("the unknown instance %s still runs on node %s, and the service must run once; to stop it: %s",
+					f.Instance, f.Node, findings.StopUnknownCommand),
+			}
 		}
 	}
 	own := &writer{Driver: inst.Driver, Target: inst.Target, Service: inst.Service}
@@ -164,9 +166,11 @@ func (a *Agent) checkUnknownWriters(ctx context.Context, service string, names .
 	})
 }
 
-// checkWriters returns an inUseError if a driver has a running instance that conflicts with own. An instance of the same
-// service, of which neither the node nor the store knows the volumes, is assumed to have the declared ones.
-func (a *Agent) checkWriters(ctx context.Context, view *state.View, own *writer, declared []core.VolumeSpec, ignores func(id string) bool) error {
+// checkWriters returns an inUseError if a driver has a running instance that conflicts with own. An instance of the
+// same service, of which neither the node nor the store knows the volumes, is assumed to have the declared ones.
+func (a *Agent) checkWriters(
+	ctx context.Context, view *state.View, own *writer, declared []core.VolumeSpec, ignores func(id string) bool,
+) error {
 	saved, err := a.loadWriters()
 	if err != nil {
 		return err
@@ -176,7 +180,8 @@ func (a *Agent) checkWriters(ctx context.Context, view *state.View, own *writer,
 		listed, err := a.listInstances(call, findings.Target{Driver: key.driver, Name: key.name})
 		cancel()
 		if err != nil {
-			return sdk.Unavailable(0, "cannot check whether an instance of %s/%s writes to the volumes: %w", key.driver, key.name, err)
+			return sdk.Unavailable(0, "cannot check whether an instance of %s/%s writes to the volumes: %w",
+				key.driver, key.name, err)
 		}
 		for i := range listed {
 			inst := &listed[i]
@@ -199,20 +204,24 @@ func isAlive(inst *sdk.Instance) bool {
 	return inst.State == sdk.StateRunning || inst.State == sdk.StateCreating
 }
 
-// deriveWriter returns the volumes of an instance without a file: an earlier version has created it, or the data directory was lost.
+// deriveWriter returns the volumes of an instance without a file: an earlier version has created it, or the data
+// directory was lost.
 func (a *Agent) deriveWriter(view *state.View, inst *sdk.Instance, service string, assumed []core.VolumeSpec) *writer {
 	if inst.Service != service {
 		assumed = nil
 	}
-	for _, r := range state.Revisions.By(view, state.ByContent, state.ContentKey(inst.Service, core.Digest(inst.RevisionDigest))) {
+	for _, r := range state.Revisions.By(view, state.ByContent,
+		state.ContentKey(inst.Service, core.Digest(inst.RevisionDigest))) {
 		assumed = r.Spec.Volumes
 	}
 	return &writer{Volumes: a.volumeUses(inst.Service, core.IsTaskInstance(inst.Service, inst.ID), assumed)}
 }
 
-// targetsToAsk returns the compute targets of this node that may have an instance that conflicts with own. Other targets
-// are not asked, so that an unavailable driver delays only the services that depend on it.
-func (a *Agent) targetsToAsk(view *state.View, own *writer, saved map[string]*writer, ignores func(id string) bool) (keys []targetKey) {
+// targetsToAsk returns the compute targets of this node that may have an instance that conflicts with own. Other
+// targets are not asked, so that an unavailable driver delays only the services that depend on it.
+func (a *Agent) targetsToAsk(
+	view *state.View, own *writer, saved map[string]*writer, ignores func(id string) bool,
+) (keys []targetKey) {
 	wanted := map[targetKey]bool{{own.Driver, own.Target}: true}
 	for id, other := range saved {
 		if !ignores(id) && own.findConflict(other) != "" {
@@ -220,7 +229,8 @@ func (a *Agent) targetsToAsk(view *state.View, own *writer, saved map[string]*wr
 		}
 	}
 	for id, inst := range state.Instances.By(view, state.ByService, own.Service) {
-		if status, _ := state.InstanceStatuses.Get(view, id); inst.Node == a.cfg.Node && status.Phase != core.InstanceGone && !ignores(id) {
+		if status, _ := state.InstanceStatuses.Get(view, id); inst.Node == a.cfg.Node &&
+			status.Phase != core.InstanceGone && !ignores(id) {
 			wanted[targetKey{inst.Driver, inst.Target}] = true
 		}
 	}
@@ -285,7 +295,8 @@ func (c *computeTarget) forgetWriters(listed []sdk.Instance) {
 	view := a.cfg.State.View() // after the files, because the store has an instance before its file is written
 	for id, w := range saved {
 		_, known := state.Instances.Get(view, id)
-		if known || (targetKey{w.Driver, w.Target}) != c.key || slices.ContainsFunc(listed, func(i sdk.Instance) bool { return i.ID == id }) {
+		if known || (targetKey{w.Driver, w.Target}) != c.key ||
+			slices.ContainsFunc(listed, func(i sdk.Instance) bool { return i.ID == id }) {
 			continue
 		}
 		err = errors.Join(err, os.Remove(filepath.Join(a.writersDir(), id+writerSuffix)))

@@ -112,7 +112,8 @@ func TestI11VolumeJobsFailBesideAnUnknownWriter(t *testing.T) {
 				Reason: core.ReasonBeforeRestore + "earlier", State: core.VolumeWaiting,
 			})
 			state.VolumeRestores.Put(tx, "web", core.VolumeRestore{
-				Format: core.Format, Service: "web", Name: "r", Node: "n1", Snapshot: "earlier", Volumes: []string{"data"}, State: core.VolumeWaiting,
+				Format: core.Format, Service: "web", Name: "r", Node: "n1", Snapshot: "earlier",
+				Volumes: []string{"data"}, State: core.VolumeWaiting,
 			})
 		})
 		for _, job := range []string{"s", "r"} {

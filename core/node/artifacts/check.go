@@ -28,7 +28,9 @@ type checkAnswer struct {
 
 // CheckWorkload implements operations.WorkloadChecker. An empty node means this one.
 func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error {
-	checked := core.Spec{Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes}
+	checked := core.Spec{
+		Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes,
+	}
 	if node == "" || node == x.Node {
 		return x.checkHere(ctx, service, checked)
 	}
@@ -49,10 +51,12 @@ func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec
 	driver, err := x.Host.Compute(spec.Compute.Driver, spec.Compute.Target)
 	checker, ok := driver.(sdk.WorkloadChecker)
 	if err != nil || !ok {
-		return core.Errorf(core.CodeUnavailable, "node %s has no target of the driver %s that checks workloads", x.Node, spec.Compute.Driver)
+		return core.Errorf(core.CodeUnavailable, "node %s has no target of the driver %s that checks workloads",
+			x.Node, spec.Compute.Driver)
 	}
 	// Drivers never see placeholders for other services, and their addresses are not known yet.
-	spec.Compute.Config = json.RawMessage(core.ReplaceAddresses(string(spec.Compute.Config), func(string) string { return "127.0.0.1:1" }))
+	spec.Compute.Config = json.RawMessage(core.ReplaceAddresses(string(spec.Compute.Config),
+		func(string) string { return "127.0.0.1:1" }))
 	workload, err := driverhost.InstanceSpec("", 0, core.Instance{Service: service}, core.Revision{Spec: spec}, nil)
 	if err != nil {
 		return err

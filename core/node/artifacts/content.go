@@ -58,13 +58,15 @@ func (x *Exchange) AttachedSBOMs(ctx context.Context, driver string, artifact co
 		}
 		var sboms []sdk.Evidence
 		size := 0
-		err = finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceBill}, func(e sdk.Evidence) error {
-			if size += len(e.Data); size > maxEvidence {
-				return fmt.Errorf("over %d MiB of bills of materials are attached to %s", maxEvidence>>20, artifact.Source)
-			}
-			sboms = append(sboms, e)
-			return nil
-		})
+		err = finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceBill},
+			func(e sdk.Evidence) error {
+				size += len(e.Data)
+				if size > maxEvidence {
+					return fmt.Errorf("over %d MiB of bills of materials are attached to %s", maxEvidence>>20, artifact.Source)
+				}
+				sboms = append(sboms, e)
+				return nil
+			})
 		if sdk.CodeOf(err) == sdk.CodeUnsupported {
 			return nil, nil
 		}

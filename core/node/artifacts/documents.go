@@ -27,8 +27,8 @@ import (
 // documents is the driver name of documents in transfers. No driver has this name.
 const documents = "instar-documents"
 
-// keepDocument is the time for which a document stays without a reference in the state, because a new document is stored
-// before its reference.
+// keepDocument is the time for which a document stays without a reference in the state, because a new document is
+// stored before its reference.
 const keepDocument = time.Hour
 
 // referred returns the documents to which the state refers.
@@ -91,8 +91,8 @@ func (w *whileRunning) Read(p []byte) (int, error) {
 	return w.r.Read(p)
 }
 
-// OpenDocument opens a document. If this node does not have it, it is fetched from another node. CodeNotFound: all nodes
-// have answered, and none has it.
+// OpenDocument opens a document. If this node does not have it, it is fetched from another node. CodeNotFound: all
+// nodes have answered, and none has it.
 func (x *Exchange) OpenDocument(ctx context.Context, digest core.Digest) (*os.File, error) {
 	key := artifactKey{documents, digest}
 	if err := key.check(); err != nil {

@@ -52,7 +52,8 @@ func TestDocumentsStayWhileTheyAreNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	x = open()
-	if x.dropDocuments(time.Now()); !x.HasDocument(other) {
+	x.dropDocuments(time.Now())
+	if !x.HasDocument(other) {
 		t.Error("a document was deleted before the state could refer to it")
 	}
 	x.dropDocuments(time.Now().Add(2 * keepDocument))
@@ -75,7 +76,8 @@ func TestDocumentsStayWhileTheyAreNeeded(t *testing.T) {
 	if err := x.Export(t.Context(), needed[0].Driver, digest, &out); err != nil || out.String() != text {
 		t.Errorf("a snapshot gets %q, %v", out.String(), err)
 	}
-	if err := os.Remove(filepath.Join(dir, keptDir, documents, strings.TrimPrefix(string(digest), "sha256:"))); err != nil {
+	if err := os.Remove(filepath.Join(dir, keptDir, documents,
+		strings.TrimPrefix(string(digest), "sha256:"))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := open().OpenDocument(t.Context(), digest); !core.IsNotFound(err) {

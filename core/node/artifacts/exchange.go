@@ -53,7 +53,8 @@ type Exchange struct {
 // Run once.
 func New(config Config) (*Exchange, error) {
 	x := &Exchange{
-		Config: config, log: config.Logger.Named("artifacts"), exports: make(chan struct{}, maxExports), wake: make(chan struct{}, 1),
+		Config: config, log: config.Logger.Named("artifacts"), exports: make(chan struct{}, maxExports),
+		wake: make(chan struct{}, 1),
 	}
 	if err := x.Load(); err != nil {
 		return nil, err
@@ -132,8 +133,8 @@ func (x *Exchange) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
 	return needed
 }
 
-// Export implements snapshot.Artifacts. The artifact comes from this node's driver, which fetches it first if necessary,
-// or from another node.
+// Export implements snapshot.Artifacts. The artifact comes from this node's driver, which fetches it first if
+// necessary, or from another node.
 func (x *Exchange) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
 	return x.nameVolumes(artifactKey{driver, digest}, x.exportFromAnyNode(ctx, driver, digest, w))
 }
@@ -177,7 +178,8 @@ func (x *Exchange) export(ctx context.Context, key artifactKey, w *counted) erro
 	err := sdk.NotFound("this node has no driver %s", key.driver)
 	for _, target := range x.targets(key.driver) {
 		var keeper sdk.ArtifactKeeper
-		if keeper, err = x.keeper(key.driver, target); err == nil {
+		keeper, err = x.keeper(key.driver, target)
+		if err == nil {
 			err = keeper.ExportArtifact(ctx, string(key.digest), w)
 		}
 		if err == nil || w.n > 0 {

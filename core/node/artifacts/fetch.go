@@ -42,7 +42,9 @@ type fetcher struct {
 }
 
 // RunHealthCommand implements sdk.HealthCommander, which the embedded interface hides.
-func (f *fetcher) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
+func (f *fetcher) RunHealthCommand(
+	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
+) (sdk.HealthResult, error) {
 	commander, ok := f.Compute.(sdk.HealthCommander)
 	if !ok {
 		return sdk.HealthResult{}, sdk.Unsupported("driver %s does not run health commands", f.driver)
@@ -83,7 +85,8 @@ func (x *Exchange) supply(ctx context.Context, keeper sdk.ArtifactKeeper, key ar
 	if err := x.importKept(ctx, keeper, key); err == nil || ctx.Err() != nil {
 		return err
 	} else if sdk.CodeOf(err) != sdk.CodeNotFound {
-		x.log.Warn("an artifact of the restored snapshot cannot be imported", "driver", key.driver, "artifact", key.digest, "error", err)
+		x.log.Warn("an artifact of the restored snapshot cannot be imported", "driver", key.driver,
+			"artifact", key.digest, "error", err)
 	}
 	return x.fromOthers(ctx, key, func(r io.Reader) error { return keeper.ImportArtifact(ctx, string(key.digest), r) })
 }
@@ -100,7 +103,8 @@ func (x *Exchange) fromOthers(ctx context.Context, key artifactKey, use func(io.
 		err := x.fromNode(ctx, node, key, use)
 		switch {
 		case err == nil:
-			x.log.Info("fetched from another node", "driver", key.driver, "artifact", key.digest, "node", node, "took", time.Since(began).Round(time.Millisecond))
+			x.log.Info("fetched from another node", "driver", key.driver, "artifact", key.digest, "node", node,
+				"took", time.Since(began).Round(time.Millisecond))
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -29,8 +29,8 @@ const (
 	importEvery = 10 * time.Second
 )
 
-// Keep stores the artifacts of a snapshot in a data directory, and resets the file to its beginning. It is called before
-// the restore of the state, so that a crash in between does not lose artifacts.
+// Keep stores the artifacts of a snapshot in a data directory, and resets the file to its beginning. It is called
+// before the restore of the state, so that a crash in between does not lose artifacts.
 func Keep(dataDir string, file io.ReadSeeker) error {
 	r, err := snapshotfile.Open(file, audit.Trust{})
 	if err != nil {
@@ -63,7 +63,8 @@ func keep(root string, k artifactKey, content io.Reader) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if _, err := durable.WriteFrom(filepath.Join(dir, strings.TrimPrefix(string(k.digest), "sha256:")), content, 0o600); err != nil {
+	if _, err := durable.WriteFrom(filepath.Join(dir, strings.TrimPrefix(string(k.digest), "sha256:")), content,
+		0o600); err != nil {
 		return err
 	}
 	return syncDirs(root, filepath.Dir(root))

@@ -35,7 +35,8 @@ func (x *Exchange) serveOthers() {
 	x.Mesh.HandleFunc("POST "+checkPath, x.forVoters(x.checkFor))
 }
 
-// forVoters allows only voters. A voter could commit any digest itself, but a worker must not make this node read a path.
+// forVoters allows only voters. A voter could commit any digest itself, but a worker must not make this node read a
+// path.
 func (x *Exchange) forVoters(answer http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if m, ok := x.member(r); !ok || m.Role != core.RoleVoter {
@@ -108,7 +109,8 @@ func (x *Exchange) fromNode(ctx context.Context, node string, key artifactKey, u
 		cancel(sdk.Unavailable(artifactStall, "not a byte of artifact %s came in %s", key.digest, artifactStall))
 	})
 	defer timer.Stop()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, mesh.URL(node, artifactsPath+key.driver+"/"+string(key.digest)), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet,
+		mesh.URL(node, artifactsPath+key.driver+"/"+string(key.digest)), nil)
 	if err != nil {
 		return err
 	}

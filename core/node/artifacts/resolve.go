@@ -56,15 +56,16 @@ func (x *Exchange) Versions(ctx context.Context, compute core.Compute, source st
 	return versions, driverhost.Error(err)
 }
 
-// asker describes the client that has named the source of an artifact. It is a part of the request to the node that reads
-// the source.
+// asker describes the client that has named the source of an artifact. It is a part of the request to the node that
+// reads the source.
 type asker struct {
-	Public bool `json:"public,omitempty"` // the client is not an administrator of the machine, so only files that all users can read are allowed
-	Held   bool `json:"held,omitempty"`   // already has an artifact with this checksum
+	// the client is not an administrator of the machine, so only files that all users can read are allowed
+	Public bool `json:"public,omitempty"`
+	Held   bool `json:"held,omitempty"` // already has an artifact with this checksum
 }
 
-// askerOf describes the client of a request. Held is true if a service that the client may change has had the artifact in
-// any revision.
+// askerOf describes the client of a request. Held is true if a service that the client may change has had the artifact
+// in any revision.
 func askerOf(ctx context.Context, view *state.View, artifact core.Artifact) asker {
 	caller := identity.CallerOf(ctx)
 	if caller.IsLocalAdmin() {
@@ -84,7 +85,9 @@ func askerOf(ctx context.Context, view *state.View, artifact core.Artifact) aske
 }
 
 // pin lets a driver of this node pin an artifact. Files in the data directory are refused for all clients.
-func (a asker) pin(ctx context.Context, dataDir string, driver sdk.Compute, artifact core.Artifact) (core.Artifact, error) {
+func (a asker) pin(
+	ctx context.Context, dataDir string, driver sdk.Compute, artifact core.Artifact,
+) (core.Artifact, error) {
 	ctx, ruled := sdk.WithSourceRule(ctx, sdk.SourceRule{Private: []string{dataDir}, Public: a.Public, Held: a.Held})
 	pinned, err := driver.Resolve(ctx, driverhost.Artifact(artifact))
 	if err != nil {
@@ -101,7 +104,9 @@ func (a asker) check(artifact core.Artifact, ruled bool) error {
 	if !a.Public || ruled || !strings.HasPrefix(artifact.Source, "/") && !strings.HasPrefix(artifact.Source, "file:") {
 		return nil
 	}
-	return core.Errorf(core.CodeDenied, "the driver cannot tell which files every user of the node may read, so only an administrator at the node's socket can deploy %s",
+	return core.Errorf(core.CodeDenied,
+		"the driver cannot tell which files every user of the node may read, so only an administrator at the node's "+
+			"socket can deploy %s",
 		artifact.Source).WithHint("apply there, use a URL, or update the driver")
 }
 
@@ -120,7 +125,9 @@ type resolveAnswer struct {
 }
 
 // resolveAt pins an artifact on another member, which has received the client's request.
-func (x *Exchange) resolveAt(ctx context.Context, node string, compute core.Compute, artifact core.Artifact, asker asker) (core.Artifact, error) {
+func (x *Exchange) resolveAt(
+	ctx context.Context, node string, compute core.Compute, artifact core.Artifact, asker asker,
+) (core.Artifact, error) {
 	if x.Mesh == nil || node == x.Node {
 		return core.Artifact{}, core.Errorf(core.CodeNotFound, "%s is not on node %s", artifact.Source, node)
 	}

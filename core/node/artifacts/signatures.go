@@ -24,7 +24,9 @@ const (
 
 // Signatures implements operations.SignatureFinder: it finds the signatures of a pinned artifact at its source. If the
 // source is not on this node, the node that has received the client's request does it.
-func (x *Exchange) Signatures(ctx context.Context, compute core.Compute, artifact core.Artifact) ([]core.Signature, error) {
+func (x *Exchange) Signatures(
+	ctx context.Context, compute core.Compute, artifact core.Artifact,
+) ([]core.Signature, error) {
 	driver, err := x.Host.Compute(compute.Driver, compute.Target)
 	if err != nil {
 		return nil, err
@@ -42,21 +44,24 @@ func (x *Exchange) Signatures(ctx context.Context, compute core.Compute, artifac
 	return found, driverhost.Error(err)
 }
 
-func (a asker) signatures(ctx context.Context, dataDir string, driver sdk.Compute, artifact core.Artifact) ([]core.Signature, error) {
+func (a asker) signatures(
+	ctx context.Context, dataDir string, driver sdk.Compute, artifact core.Artifact,
+) ([]core.Signature, error) {
 	finder, ok := driver.(sdk.EvidenceFinder)
 	if !ok {
 		return nil, sdk.Unsupported("the driver does not look for signatures")
 	}
 	ctx, _ = sdk.WithSourceRule(ctx, sdk.SourceRule{Private: []string{dataDir}, Public: a.Public, Held: a.Held})
 	var found []core.Signature
-	err := finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceSignature}, func(e sdk.Evidence) error {
-		for _, s := range signature.Read(&e) {
-			if len(found) < maxSignatures && len(s.Payload)+len(s.Value) <= maxSignatureBytes {
-				found = append(found, s)
+	err := finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceSignature},
+		func(e sdk.Evidence) error {
+			for _, s := range signature.Read(&e) {
+				if len(found) < maxSignatures && len(s.Payload)+len(s.Value) <= maxSignatureBytes {
+					found = append(found, s)
+				}
 			}
-		}
-		return nil
-	})
+			return nil
+		})
 	return found, err
 }
 

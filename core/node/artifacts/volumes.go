@@ -64,7 +64,9 @@ func (x *Exchange) UnsavedVolumes() (out []core.MissingArtifact) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(reasons)) {
 		if reasons[id] != "" {
-			out = append(out, core.MissingArtifact{Driver: core.VolumesDriver, Volume: id, Reason: "volume " + id + " " + reasons[id]})
+			out = append(out, core.MissingArtifact{
+				Driver: core.VolumesDriver, Volume: id, Reason: "volume " + id + " " + reasons[id],
+			})
 		}
 	}
 	return out
@@ -99,7 +101,8 @@ func (x *Exchange) nameVolumes(key artifactKey, err error) error {
 	for i, v := range s.Volumes {
 		ids[i] = core.VolumeID(s.Service, v.Name)
 	}
-	return fmt.Errorf("volume %s cannot be read from snapshot %s on node %s: %w", strings.Join(ids, ", "), s.Name, s.Node, err)
+	return fmt.Errorf("volume %s cannot be read from snapshot %s on node %s: %w",
+		strings.Join(ids, ", "), s.Name, s.Node, err)
 }
 
 // volumeSnapshot returns the snapshot of volumes that belongs to an artifact.
@@ -143,7 +146,8 @@ func (x *Exchange) unpackVolumes(ctx context.Context, key artifactKey) error {
 		if err != nil {
 			return driverhost.Error(err)
 		}
-		x.log.Info("data of the restored snapshot is here", "service", s.Service, "snapshot", s.Name, "taken", s.Taken.Format(time.RFC3339))
+		x.log.Info("data of the restored snapshot is here", "service", s.Service, "snapshot", s.Name,
+			"taken", s.Taken.Format(time.RFC3339))
 	}
 	x.mu.Lock()
 	path := x.kept[key]
@@ -168,8 +172,8 @@ func (x *Exchange) recordUnpacking(key artifactKey, err error) {
 // unpackPoll is how often AwaitVolumes checks whether the data is unpacked.
 const unpackPoll = 200 * time.Millisecond
 
-// AwaitVolumes waits while a snapshot of volumes from a restored snapshot is being unpacked, which takes minutes for much data. It returns
-// the error of the last attempt to unpack it.
+// AwaitVolumes waits while a snapshot of volumes from a restored snapshot is being unpacked, which takes minutes for
+// much data. It returns the error of the last attempt to unpack it.
 func (x *Exchange) AwaitVolumes(ctx context.Context, service, name string) error {
 	for x.IsUnpacking(service, name) {
 		key := x.keyOfVolumes(service, name)

@@ -74,7 +74,8 @@ func (n *Node) Close(ctx context.Context) (reopen func()) {
 	return func() {
 		for _, t := range closed {
 			if err := n.configureTarget(context.WithoutCancel(ctx), t, t.Config); err != nil {
-				n.Logger.Error("the listeners of this node stay closed until instard starts again", "driver", t.Driver, "target", t.Name, "error", err)
+				n.Logger.Error("the listeners of this node stay closed until instard starts again", "driver", t.Driver,
+					"target", t.Name, "error", err)
 			}
 		}
 	}
@@ -148,15 +149,16 @@ func (n *Node) carries(ctx context.Context, driver sdk.Traffic) (listens, busy b
 		}
 		listens, busy = listens || seen.Listening, busy || len(seen.Draining) > 0
 		for i := range seen.Pools {
-			busy = busy || slices.ContainsFunc(seen.Pools[i].Endpoints, func(e sdk.EndpointObservation) bool { return e.InFlight > 0 })
+			busy = busy || slices.ContainsFunc(seen.Pools[i].Endpoints,
+				func(e sdk.EndpointObservation) bool { return e.InFlight > 0 })
 		}
 	}
 	return listens, busy, nil
 }
 
-// End removes the routes of a node that was drained and has left its cluster. Its proxies do not get updates any more, so
-// they would send requests to instances that do not exist. End runs when the agent has ended and the instances serve on
-// other nodes. The driver, which continues after this process, finishes the requests in flight.
+// End removes the routes of a node that was drained and has left its cluster. Its proxies do not get updates any more,
+// so they would send requests to instances that do not exist. End runs when the agent has ended and the instances serve
+// on other nodes. The driver, which continues after this process, finishes the requests in flight.
 func (n *Node) End() error {
 	var errs []error
 	for _, t := range n.Host.Targets() {
@@ -164,7 +166,8 @@ func (n *Node) End() error {
 			continue // the new lease holder manages shared targets
 		}
 		if err := n.endRoutes(&t); err != nil {
-			errs = append(errs, fmt.Errorf("routes of %s %q still serve (instard teardown ends them): %w", t.Driver, t.Name, err))
+			errs = append(errs, fmt.Errorf("routes of %s %q still serve (instard teardown ends them): %w",
+				t.Driver, t.Name, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -1,4 +1,5 @@
-// Package hostcheck finds what is missing or in the way on the machine under a node, for `instard check`. It changes nothing.
+// Package hostcheck finds what is missing or in the way on the machine under a node, for `instard check`. It changes
+// nothing.
 package hostcheck
 
 import (

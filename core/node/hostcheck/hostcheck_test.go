@@ -67,14 +67,16 @@ func TestPortOfAnotherProgram(t *testing.T) {
 
 func TestUnits(t *testing.T) {
 	c := machine(t, map[string]string{"run/systemd/system": "", controllersFile: ""}, map[string]string{
-		daemonUnit:    "UnitFileState=disabled\nActiveState=active\nMemoryMax=1024\nMemoryHigh=512\nMemorySwapMax=0\nCPUQuotaPerSecUSec=1.500000s\nTasksMax=infinity",
+		daemonUnit: "UnitFileState=disabled\nActiveState=active\nMemoryMax=1024\nMemoryHigh=512\nMemorySwapMax=0\n" +
+			"CPUQuotaPerSecUSec=1.500000s\nTasksMax=infinity",
 		shutdownUnit:  "ActiveState=inactive",
 		cgroup.Scope:  "MemorySwapMax=0",
 		instancesUnit: "MemoryMax=infinity\nMemoryHigh=512",
 	})
 	c.checkUnits(t.Context())
 	c.want(t, "warning systemctl enable instard", "warning systemctl start instar-shutdown",
-		"warning systemctl set-property instar.slice MemoryMax=1024", "warning systemctl set-property instar.slice CPUQuota=150%")
+		"warning systemctl set-property instar.slice MemoryMax=1024",
+		"warning systemctl set-property instar.slice CPUQuota=150%")
 }
 
 func TestMissingController(t *testing.T) {
@@ -84,13 +86,18 @@ func TestMissingController(t *testing.T) {
 }
 
 func TestSELinux(t *testing.T) {
-	c := machine(t, map[string]string{"sys/fs/selinux/enforce": "1", "sys/fs/selinux/booleans/haproxy_connect_any": "0 0"}, nil)
+	c := machine(t, map[string]string{
+		"sys/fs/selinux/enforce": "1", "sys/fs/selinux/booleans/haproxy_connect_any": "0 0",
+	}, nil)
 	if err := unix.Setxattr(c.root, "security.selinux", []byte("system_u:object_r:var_t:s0\x00"), 0); err != nil {
 		t.Skipf("this user cannot set labels: %v", err)
 	}
-	c.Targets = []Target{{Driver: "haproxy", Config: map[string]json.RawMessage{"directory": []byte(strconv.Quote(c.root))}}}
+	c.Targets = []Target{
+		{Driver: "haproxy", Config: map[string]json.RawMessage{"directory": []byte(strconv.Quote(c.root))}},
+	}
 	c.checkSELinux(t.Context())
-	c.want(t, "ok", "problem setsebool -P haproxy_connect_any on", "problem semanage fcontext -a -t etc_t '"+c.root+"(/.*)?'")
+	c.want(t, "ok", "problem setsebool -P haproxy_connect_any on",
+		"problem semanage fcontext -a -t etc_t '"+c.root+"(/.*)?'")
 }
 
 func TestFileSystems(t *testing.T) {

@@ -34,8 +34,10 @@ func (c *checker) checkPorts(context.Context) {
 			c.add(Problem, "", "%s: %v; correct the address in the configuration", l.Name, err)
 			continue
 		}
-		if name, _ := firewall.InterfaceOf(at.Addr().WithZone("")); name == "" && !at.Addr().IsUnspecified() && !at.Addr().IsLoopback() {
-			c.add(Problem, "ip -brief address", "%s: this machine does not have the address of %s; configure one that it has", l.Name, l.Address)
+		if name, _ := firewall.InterfaceOf(at.Addr().WithZone("")); name == "" && !at.Addr().IsUnspecified() &&
+			!at.Addr().IsLoopback() {
+			c.add(Problem, "ip -brief address", "%s: this machine does not have the address of %s; configure one that it has",
+				l.Name, l.Address)
 			continue
 		}
 		c.checkPort(l, at)
@@ -55,7 +57,8 @@ func (c *checker) checkPort(l Listener, at netip.AddrPort) {
 	switch {
 	case pid == "":
 		c.unchecked(l.Name+": which program listens at "+l.Address, os.ErrPermission)
-	case pid == strings.TrimSpace(string(daemon)), l.Name == "relay" && strings.Contains(string(line), "instar-traffic-relay"):
+	case pid == strings.TrimSpace(string(daemon)),
+		l.Name == "relay" && strings.Contains(string(line), "instar-traffic-relay"):
 		c.add(OK, "", "%s: this node listens at %s", l.Name, l.Address)
 	default:
 		c.add(Problem, c.stopCommand(pid), "%s: %s is in use by %s (pid %s); stop it, or configure another port",
@@ -143,7 +146,8 @@ func (c *checker) checkFirewall(ctx context.Context) {
 // checkReachable checks the connections from each known member, or else from any machine.
 func (c *checker) checkReachable(rules *firewall.Rules, l Listener, at netip.AddrPort) {
 	name, _ := firewall.InterfaceOf(at.Addr())
-	connection, opening := firewall.Connection{Interface: name, To: at}, firewall.Opening{First: at.Port(), Last: at.Port()}
+	connection, opening := firewall.Connection{Interface: name, To: at},
+		firewall.Opening{First: at.Port(), Last: at.Port()}
 	what := "connections to " + l.Address + " (" + l.Name + ")"
 	switch {
 	case !l.ForMembers:

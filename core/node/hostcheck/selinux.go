@@ -47,7 +47,8 @@ func (c *checker) needLabel(severity Status, dir, effect string, types ...string
 		c.unchecked("the label of "+dir, err)
 		return
 	}
-	if parts := strings.Split(strings.TrimRight(string(label[:n]), "\x00"), ":"); len(parts) > 2 && !slices.Contains(types, parts[2]) {
+	if parts := strings.Split(strings.TrimRight(string(label[:n]), "\x00"), ":"); len(parts) > 2 &&
+		!slices.Contains(types, parts[2]) {
 		command := "semanage fcontext -a -t " + types[0] + " " + quote(dir+"(/.*)?") + " && restorecon -R " + quote(dir)
 		c.add(severity, command, "%s has the type %s: when SELinux is enforcing, %s", dir, parts[2], effect)
 	}

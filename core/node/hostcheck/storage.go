@@ -64,7 +64,8 @@ func (c *checker) checkFileSystem(dir, existing string, stat *unix.Statfs_t) {
 		c.add(Problem, "mount -o remount,rw "+point, "%s is on a read-only file system", dir)
 	}
 	if stat.Flags&unix.ST_NOEXEC != 0 && dir == c.DataDir {
-		c.add(Problem, "mount -o remount,exec "+point, "%s is mounted with noexec, so programs in it cannot start; change /etc/fstab, too", dir)
+		c.add(Problem, "mount -o remount,exec "+point,
+			"%s is mounted with noexec, so programs in it cannot start; change /etc/fstab, too", dir)
 	}
 	free, usage := stat.Bavail*uint64(stat.Bsize), "du -xh -d 2 "+point+" | sort -h | tail"
 	switch {
@@ -74,7 +75,8 @@ func (c *checker) checkFileSystem(dir, existing string, stat *unix.Statfs_t) {
 	case stat.Bavail*100 < stat.Blocks*minFreePercent:
 		c.add(Warning, usage, "%s is nearly full: %d MiB are free; delete files, or enlarge it", dir, free>>20)
 	case stat.Ffree*100 < stat.Files:
-		c.add(Warning, "du -x --inodes -d 2 "+point+" | sort -n | tail", "%s has only %d inodes left; delete files", dir, stat.Ffree)
+		c.add(Warning, "du -x --inodes -d 2 "+point+" | sort -n | tail", "%s has only %d inodes left; delete files",
+			dir, stat.Ffree)
 	}
 	if len(c.findings) == before {
 		c.add(OK, "", "%s: %d MiB are free", dir, free>>20)

@@ -17,12 +17,14 @@ const controllersFile = "/sys/fs/cgroup/cgroup.controllers"
 
 func (c *checker) checkCgroups(context.Context) {
 	if !c.exists(controllersFile) {
-		c.add(Warning, c.kernelArgument("systemd.unified_cgroup_hierarchy=1"), "this machine does not use cgroup v2, so limits of instar.slice do not reach processes")
+		c.add(Warning, c.kernelArgument("systemd.unified_cgroup_hierarchy=1"),
+			"this machine does not use cgroup v2, so limits of instar.slice do not reach processes")
 		return
 	}
 	for _, controller := range []string{"cpu", "memory"} {
 		if !slices.Contains(strings.Fields(c.read(controllersFile)), controller) {
-			c.add(Warning, c.kernelArgument("cgroup_enable="+controller), "the controller %s is missing, so such limits are not enforced", controller)
+			c.add(Warning, c.kernelArgument("cgroup_enable="+controller),
+				"the controller %s is missing, so such limits are not enforced", controller)
 		}
 	}
 	c.otherwiseOK("cgroup v2 with cpu and memory")
@@ -31,7 +33,8 @@ func (c *checker) checkCgroups(context.Context) {
 // kernelArgument returns the command that adds an argument for the next boot.
 func (c *checker) kernelArgument(argument string) string {
 	if c.exists("/etc/debian_version") {
-		return `echo 'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX ` + argument + `"' >> /etc/default/grub && update-grub # then reboot`
+		return `echo 'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX ` + argument +
+			`"' >> /etc/default/grub && update-grub # then reboot`
 	}
 	return "grubby --update-kernel=ALL --args=" + argument + " # then reboot"
 }
@@ -46,9 +49,11 @@ func (c *checker) checkClock(context.Context) {
 	case clock.Maxerror < maxError:
 		c.add(OK, "", "the clock is synchronised")
 	case hasProgram("chronyd") || c.exists("/usr/lib/systemd/systemd-timesyncd"):
-		c.add(Warning, "timedatectl set-ntp true", "the clock is not synchronised; certificates, tokens and schedules depend on it")
+		c.add(Warning, "timedatectl set-ntp true",
+			"the clock is not synchronised; certificates, tokens and schedules depend on it")
 	default:
-		c.add(Warning, c.install("systemd-timesyncd", "chrony")+" && timedatectl set-ntp true", "nothing synchronises the clock; certificates, tokens and schedules depend on it")
+		c.add(Warning, c.install("systemd-timesyncd", "chrony")+" && timedatectl set-ntp true",
+			"nothing synchronises the clock; certificates, tokens and schedules depend on it")
 	}
 }
 
@@ -74,7 +79,8 @@ var limits = []struct {
 
 func (c *checker) checkUnits(ctx context.Context) {
 	if !c.exists("/run/systemd/system") {
-		c.add(Unchecked, "", "systemd does not run, so make sure that instard starts at boot, and that instances stop in order")
+		c.add(Unchecked, "",
+			"systemd does not run, so make sure that instard starts at boot, and that instances stop in order")
 		return
 	}
 	units := map[string]map[string]string{}
@@ -92,7 +98,8 @@ func (c *checker) checkUnits(ctx context.Context) {
 	}
 	daemon, shutdown := units[daemonUnit], units[shutdownUnit]
 	if daemon["LoadState"] == "not-found" {
-		c.add(Warning, "", "%s is not installed, so nothing starts instard at boot; install the package of instar", daemonUnit)
+		c.add(Warning, "", "%s is not installed, so nothing starts instard at boot; install the package of instar",
+			daemonUnit)
 		return
 	}
 	if daemon["UnitFileState"] != "enabled" {
@@ -103,7 +110,8 @@ func (c *checker) checkUnits(ctx context.Context) {
 	}
 	switch {
 	case shutdown["LoadState"] == "not-found":
-		c.add(Warning, "", "%s is not installed, so a reboot kills the instances; install the package of instar", shutdownUnit)
+		c.add(Warning, "", "%s is not installed, so a reboot kills the instances; install the package of instar",
+			shutdownUnit)
 	case daemon["ActiveState"] == "active" && shutdown["ActiveState"] != "active":
 		c.add(Warning, "systemctl start "+shutdownUnit, "%s is not active, so a reboot kills the instances", shutdownUnit)
 	}

@@ -52,7 +52,8 @@ func (c *checker) checkDrivers(ctx context.Context) {
 }
 
 var (
-	driverBinary   = regexp.MustCompile(`instar-(?:` + string(core.DriverCompute+"|"+core.DriverTraffic+"|"+core.DriverMetrics) + `)-[\w-]+`)
+	driverBinary = regexp.MustCompile(`instar-(?:` +
+		string(core.DriverCompute+"|"+core.DriverTraffic+"|"+core.DriverMetrics) + `)-[\w-]+`)
 	networkAddress = regexp.MustCompile(`<ip [^>]*address=['"]([0-9.]+)`)
 )
 
@@ -94,7 +95,8 @@ func (c *checker) checkEngines(ctx context.Context) {
 			continue
 		}
 		c.addBridge(t, t.text("node_address"))
-		c.add(Unchecked, "", "target docker/%s: the engine is not at a socket of this machine; check live-restore there", t.Name)
+		c.add(Unchecked, "", "target docker/%s: the engine is not at a socket of this machine; check live-restore there",
+			t.Name)
 	}
 }
 
@@ -121,13 +123,16 @@ func (c *checker) checkEngine(ctx context.Context, t Target, socket string) {
 	}
 	network := "bridge"
 	switch {
-	case slices.ContainsFunc(version.Components, func(c struct{ Name string }) bool { return strings.HasPrefix(c.Name, "Podman") }):
+	case slices.ContainsFunc(version.Components, func(c struct{ Name string }) bool {
+		return strings.HasPrefix(c.Name, "Podman")
+	}):
 		network = "podman"
 		c.add(OK, "", "target docker/%s: Podman %s", t.Name, info.ServerVersion)
 	case info.LiveRestoreEnabled:
 		c.add(OK, "", "target docker/%s: Docker %s with live-restore", t.Name, info.ServerVersion)
 	default:
-		c.add(Warning, c.liveRestoreCommand(), "target docker/%s: live-restore is off, so a restart of Docker stops all containers", t.Name)
+		c.add(Warning, c.liveRestoreCommand(),
+			"target docker/%s: live-restore is off, so a restart of Docker stops all containers", t.Name)
 	}
 	c.addBridge(t, cmp.Or(t.text("node_address"), gatewayOf(ctx, socket, network)))
 }
@@ -151,7 +156,8 @@ func gatewayOf(ctx context.Context, socket, name string) string {
 		return ""
 	}
 	config := network.IPAM.Config[0]
-	if first, _, err := net.ParseCIDR(config.Subnet); err == nil && config.Gateway == "" { // Docker 20.10 after its first start
+	if first, _, err := net.ParseCIDR(config.Subnet); err == nil && config.Gateway == "" {
+		// Docker 20.10 after its first start
 		first[len(first)-1] |= 1
 		return first.String()
 	}

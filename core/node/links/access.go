@@ -50,7 +50,8 @@ func (l *Links) updateAccess(target string, targets []core.Target) error {
 	before := *at
 	for i := range targets {
 		t := &targets[i]
-		if user := t.Driver + "/" + t.Name; t.Kind == core.DriverCompute && t.NodeAddress == at.Host && !slices.Contains(at.Users, user) {
+		if user := t.Driver + "/" + t.Name; t.Kind == core.DriverCompute && t.NodeAddress == at.Host &&
+			!slices.Contains(at.Users, user) {
 			at.Users = append(at.Users, user)
 		}
 	}
@@ -77,7 +78,8 @@ func (l *Links) calledLinks(view *state.View, at *listeners, targets []core.Targ
 	// An instance of a shared target keeps the address of this node when another node gets the lease.
 	shared := map[string]bool{}
 	for i := range targets {
-		if t := &targets[i]; t.Scope == core.ScopeCluster && t.Kind == core.DriverCompute && slices.Contains(at.Users, t.Driver+"/"+t.Name) {
+		if t := &targets[i]; t.Scope == core.ScopeCluster && t.Kind == core.DriverCompute &&
+			slices.Contains(at.Users, t.Driver+"/"+t.Name) {
 			shared[t.Driver+"/"+t.Name] = true
 		}
 	}

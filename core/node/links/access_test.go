@@ -27,9 +27,12 @@ func TestAccess(t *testing.T) {
 				Format: core.Format, Service: id, Number: 1, Spec: core.Spec{Calls: []core.Call{{Service: called}}},
 			})
 			state.Instances.Put(tx, id, core.Instance{
-				Format: core.Format, ID: id, Service: id, Revision: 1, Node: node, Driver: driver, Target: "local", Desired: desired,
+				Format: core.Format, ID: id, Service: id, Revision: 1, Node: node, Driver: driver, Target: "local",
+				Desired: desired,
 			})
-			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{Format: core.Format, ID: id, Service: id, Node: node, Phase: phase})
+			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
+				Format: core.Format, ID: id, Service: id, Node: node, Phase: phase,
+			})
 			return nil
 		})
 		if err != nil {

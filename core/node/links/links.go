@@ -1,5 +1,6 @@
-// Package links chooses where the links of a node listen, and opens the data planes that have them. A link is the route by which instances of
-// this node call another service. Its listener is for this node alone, and keeps its address while instances may use it.
+// Package links chooses where the links of a node listen, and opens the data planes that have them. A link is the route
+// by which instances of this node call another service. Its listener is for this node alone, and keeps its address
+// while instances may use it.
 package links
 
 import (
@@ -26,10 +27,11 @@ import (
 )
 
 const (
-	// loopback is the host of links for instances that share the node's loopback interface. Outgoing connections never use it, so they do not
-	// take the port of a link while its data plane starts again. Relays use another one.
+	// loopback is the host of links for instances that share the node's loopback interface. Outgoing connections never
+	// use it, so they do not take the port of a link while its data plane starts again. Relays use another one.
 	loopback = "127.76.0.1"
-	// FirstPort begins the range in which links listen. It is below the one from which systems choose the ports of outgoing connections.
+	// FirstPort begins the range in which links listen. It is below the one from which systems choose the ports of
+	// outgoing connections.
 	FirstPort = 20000
 	// LastPort ends that range.
 	LastPort = 31999
@@ -74,8 +76,8 @@ type attempt struct {
 type listeners struct {
 	Host  string         `json:"host"`
 	Ports map[string]int `json:"ports"` // by route
-	// Users are the compute targets whose instances have reached the node at Host, as DRIVER/NAME. They are saved because a
-	// driver does not report the address while its engine is down.
+	// Users are the compute targets whose instances have reached the node at Host, as DRIVER/NAME. They are saved
+	// because a driver does not report the address while its engine is down.
 	Users []string `json:"users,omitempty"`
 	// OnDemand means that this machine has Host only while instances run, as with Podman. The links listen there anyway,
 	// because the first instance waits for them.
@@ -93,7 +95,8 @@ func New(cfg Config) (*Links, error) {
 	return l, nil
 }
 
-// Target returns the link target for instances that reach the node at an address; empty: through the loopback interface.
+// Target returns the link target for instances that reach the node at an address; empty: through the loopback
+// interface.
 func Target(nodeAddress string) string {
 	if nodeAddress == "" {
 		return core.LinkTarget
@@ -145,7 +148,8 @@ func (l *Links) isCallerChange(c state.Change) bool {
 	return ok && len(callsOf(view, &inst)) > 0
 }
 
-// openTargets opens a target for each address at which instances reach this node. warned has the targets whose failure was logged.
+// openTargets opens a target for each address at which instances reach this node. warned has the targets whose failure
+// was logged.
 func (l *Links) openTargets(ctx context.Context, warned map[string]bool) {
 	targets, hosts := l.cfg.Targets(), []string{""}
 	for _, t := range targets {
@@ -161,7 +165,8 @@ func (l *Links) openTargets(ctx context.Context, warned map[string]bool) {
 		name := Target(host)
 		err := l.openTarget(ctx, host, targets)
 		if err != nil && !warned[name] && ctx.Err() == nil {
-			l.cfg.Logger.Warn("instances may not reach other services", "target", name, "address", cmp.Or(host, loopback), "error", err)
+			l.cfg.Logger.Warn("instances may not reach other services", "target", name,
+				"address", cmp.Or(host, loopback), "error", err)
 		}
 		warned[name] = err != nil
 	}
@@ -192,7 +197,9 @@ func (l *Links) openTarget(ctx context.Context, nodeAddress string, targets []co
 		return err
 	}
 	access := l.Access(name)
-	healthy := slices.ContainsFunc(targets, func(t core.Target) bool { return t.Driver == core.LinkDriver && t.Name == name && t.Healthy })
+	healthy := slices.ContainsFunc(targets, func(t core.Target) bool {
+		return t.Driver == core.LinkDriver && t.Name == name && t.Healthy
+	})
 	retry := last.err != nil && (healthy || time.Since(last.at) > retryEvery)
 	if open && !retry && reflect.DeepEqual(access, last.access) {
 		return last.err
@@ -244,7 +251,8 @@ func (l *Links) addTarget(name, host string) {
 	}
 }
 
-// Former returns the targets that had links before this start, if this machine still has their addresses or gets them on demand.
+// Former returns the targets that had links before this start, if this machine still has their addresses or gets them
+// on demand.
 func (l *Links) Former() (targets []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -292,7 +300,8 @@ func (l *Links) listen(target, route string, move bool) (string, error) {
 	return net.JoinHostPort(at.Host, strconv.Itoa(port)), nil
 }
 
-// freePort returns a port at which nothing listens, and which no other link has. Nodes that share a machine begin at different ones.
+// freePort returns a port at which nothing listens, and which no other link has. Nodes that share a machine begin at
+// different ones.
 func (l *Links) freePort(at *listeners, name string, after int) int {
 	taken := map[int]bool{after: true}
 	for _, port := range at.Ports {

@@ -107,7 +107,8 @@ func (a Archive) read(service, instance string) (all []core.EndedOutput) {
 	}
 	for _, file := range a.list(service) {
 		var output core.EndedOutput
-		if time.Since(file.at) < keepFor && durable.ReadJSON(file.path, &output) == nil && (instance == "" || instance == output.Instance) {
+		if time.Since(file.at) < keepFor && durable.ReadJSON(file.path, &output) == nil &&
+			(instance == "" || instance == output.Instance) {
 			all = append(all, output)
 		}
 	}
@@ -169,5 +170,6 @@ func (s *Source) askEnded(ctx context.Context, node, service, instance string) (
 
 func (s *Source) sendEnded(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	_ = json.NewEncoder(w).Encode(s.Archive.read(query.Get("service"), query.Get("instance"))) // fails only if the other member has disconnected
+	// fails only if the other member has disconnected
+	_ = json.NewEncoder(w).Encode(s.Archive.read(query.Get("service"), query.Get("instance")))
 }

@@ -29,7 +29,9 @@ type Source struct {
 }
 
 // Logs implements api.LogSource.
-func (s *Source) Logs(ctx context.Context, instance string, follow bool, tail int, line func(core.LogLine) error) error {
+func (s *Source) Logs(
+	ctx context.Context, instance string, follow bool, tail int, line func(core.LogLine) error,
+) error {
 	inst, err := state.Instances.Find(s.State.View(), instance)
 	if err != nil {
 		return err
@@ -38,7 +40,8 @@ func (s *Source) Logs(ctx context.Context, instance string, follow bool, tail in
 		return s.remote(ctx, inst, instance, follow, tail, line)
 	}
 	if inst.Node != s.Node {
-		return core.Errorf(core.CodeUnavailable, "instance %q runs on node %q; its output can be read there only", instance, inst.Node).
+		return core.Errorf(core.CodeUnavailable, "instance %q runs on node %q; its output can be read there only",
+			instance, inst.Node).
 			WithObject(core.KindInstance, instance).WithHint("run the same command on %s", inst.Node)
 	}
 	driver, err := s.Host.Compute(inst.Driver, inst.Target)
@@ -90,7 +93,9 @@ func send(w http.ResponseWriter, r *http.Request, own *Source) {
 }
 
 // remote reads the output of an instance on another node.
-func (s *Source) remote(ctx context.Context, inst core.Instance, id string, follow bool, tail int, line func(core.LogLine) error) error {
+func (s *Source) remote(
+	ctx context.Context, inst core.Instance, id string, follow bool, tail int, line func(core.LogLine) error,
+) error {
 	query := url.Values{"instance": {id}, "follow": {strconv.FormatBool(follow)}, "tail": {strconv.Itoa(tail)}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, mesh.URL(inst.Node, path+"?"+query.Encode()), nil)
 	if err != nil {
@@ -98,7 +103,8 @@ func (s *Source) remote(ctx context.Context, inst core.Instance, id string, foll
 	}
 	resp, err := s.Mesh.Client().Do(req)
 	if err != nil {
-		return core.Errorf(core.CodeUnavailable, "the output of %q is on node %q: %w", id, inst.Node, err).WithObject(core.KindInstance, id)
+		return core.Errorf(core.CodeUnavailable, "the output of %q is on node %q: %w", id, inst.Node, err).
+			WithObject(core.KindInstance, id)
 	}
 	defer func() { _ = resp.Body.Close() }() // the stream was read to its end
 	for decoder := json.NewDecoder(resp.Body); ; {

@@ -19,7 +19,9 @@ import (
 const terminalPath = "/instances/terminal"
 
 // Attach implements api.TerminalSource.
-func (s *Source) Attach(ctx context.Context, instance string, in <-chan core.TerminalInput, out func([]byte) error) error {
+func (s *Source) Attach(
+	ctx context.Context, instance string, in <-chan core.TerminalInput, out func([]byte) error,
+) error {
 	inst, err := state.Instances.Find(s.State.View(), instance)
 	if err != nil {
 		return err
@@ -89,11 +91,14 @@ func speak(w http.ResponseWriter, r *http.Request, own *Source) {
 	})
 	if err != nil && !started {
 		w.WriteHeader(http.StatusBadGateway)
-		_ = json.NewEncoder(w).Encode(end{End: true, Code: core.CodeOf(err), Message: err.Error()}) // fails only if the other member has disconnected
+		// fails only if the other member has disconnected
+		_ = json.NewEncoder(w).Encode(end{End: true, Code: core.CodeOf(err), Message: err.Error()})
 	}
 }
 
-func (s *Source) attachRemote(ctx context.Context, inst *core.Instance, in <-chan core.TerminalInput, out func([]byte) error) error {
+func (s *Source) attachRemote(
+	ctx context.Context, inst *core.Instance, in <-chan core.TerminalInput, out func([]byte) error,
+) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	body, write := io.Pipe()
@@ -119,7 +124,8 @@ func (s *Source) attachRemote(ctx context.Context, inst *core.Instance, in <-cha
 	}
 	resp, err := s.Mesh.Client().Do(req)
 	if err != nil {
-		return core.Errorf(core.CodeUnavailable, "instance %q is on node %q: %w", inst.ID, inst.Node, err).WithObject(core.KindInstance, inst.ID)
+		return core.Errorf(core.CodeUnavailable, "instance %q is on node %q: %w", inst.ID, inst.Node, err).
+			WithObject(core.KindInstance, inst.ID)
 	}
 	defer func() { _ = resp.Body.Close() }() // the stream was read to its end
 	if resp.StatusCode != http.StatusOK {

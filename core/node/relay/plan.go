@@ -21,7 +21,8 @@ func (r *Relay) isNeeded(view *state.View) bool {
 
 // planKinds are the kinds of objects that buildPlan reads.
 var planKinds = []core.Kind{
-	core.KindMember, core.KindNode, core.KindNodeStatus, core.KindRecovery, core.KindRoute, core.KindInstance, core.KindInstanceStatus,
+	core.KindMember, core.KindNode, core.KindNodeStatus, core.KindRecovery, core.KindRoute, core.KindInstance,
+	core.KindInstanceStatus,
 }
 
 // affectsPlan reports whether changes of planKinds may lead to another plan.
@@ -45,7 +46,9 @@ func (r *Relay) affectsPlan(changes []state.Change) bool {
 
 // hasNewTarget reports whether a target was opened since the last plan, such as the one for links.
 func (r *Relay) hasNewTarget() bool {
-	return !slices.EqualFunc(r.targets, r.cfg.Targets(), func(a, b core.Target) bool { return a.Driver == b.Driver && a.Name == b.Name })
+	return !slices.EqualFunc(r.targets, r.cfg.Targets(), func(a, b core.Target) bool {
+		return a.Driver == b.Driver && a.Name == b.Name
+	})
 }
 
 // isCarried reports whether one of the targets carries a route.
@@ -68,7 +71,9 @@ func (r *Relay) isReached(instance string) bool {
 	if r.applied == nil {
 		return false
 	}
-	_, found := slices.BinarySearchFunc(r.applied.Reaches, instance, func(e plan.Endpoint, id string) int { return strings.Compare(e.Instance, id) })
+	_, found := slices.BinarySearchFunc(r.applied.Reaches, instance, func(e plan.Endpoint, id string) int {
+		return strings.Compare(e.Instance, id)
+	})
 	return found
 }
 
@@ -83,7 +88,9 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 		}
 		if node, _ := state.Nodes.Get(view, name); m.State != core.MemberRemoved && name != r.cfg.Node {
 			status, _ := state.NodeStatuses.Get(view, name)
-			p.Members[name] = plan.Member{Relay: node.Relay, Away: status.State == core.NodeUnreachable || status.State == core.NodeDown}
+			p.Members[name] = plan.Member{
+				Relay: node.Relay, Away: status.State == core.NodeUnreachable || status.State == core.NodeDown,
+			}
 		}
 	}
 	for id, status := range state.InstanceStatuses.By(view, state.ByNode, r.cfg.Node) {
@@ -112,7 +119,8 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 			p.Reaches = append(p.Reaches, e)
 		}
 	}
-	if p.Recovering = recovering; recovering {
+	p.Recovering = recovering
+	if recovering {
 		p.Serves = append(p.Serves, previous.Serves...)
 	}
 	slices.Sort(p.Revoked)

@@ -92,7 +92,8 @@ func New(cfg Config) *Relay {
 	}
 }
 
-// Changed returns a channel that gets a value when the results of Address or Reach change. Only one goroutine may read it.
+// Changed returns a channel that gets a value when the results of Address or Reach change. Only one goroutine may read
+// it.
 func (r *Relay) Changed() <-chan struct{} { return r.changed }
 
 // TakeMoved returns the instances for which the result of Reach has changed since the last call.
@@ -168,8 +169,8 @@ func (r *Relay) awaitWork(ctx context.Context, watch *state.Watch) error {
 	}
 }
 
-// readInterval returns the time until the next read from the driver. A new endpoint is often down for a moment, because its own node
-// has not applied its plan yet. A rollout waits for it, so the interval begins short and doubles.
+// readInterval returns the time until the next read from the driver. A new endpoint is often down for a moment, because
+// its own node has not applied its plan yet. A rollout waits for it, so the interval begins short and doubles.
 func (r *Relay) readInterval() time.Duration {
 	r.mu.Lock()
 	factor := 1 + len(r.endpoints)/endpointsPerInterval
@@ -248,7 +249,9 @@ func (r *Relay) applyPlan(ctx context.Context, driver sdk.Traffic, p plan.Plan) 
 	if err != nil {
 		return fmt.Errorf("encode the relay's plan: %w", err)
 	}
-	err = driver.Apply(ctx, sdk.Route{ID: plan.Route, Generation: r.generation + 1, Protocol: sdk.ProtocolTCP, Config: config})
+	err = driver.Apply(ctx, sdk.Route{
+		ID: plan.Route, Generation: r.generation + 1, Protocol: sdk.ProtocolTCP, Config: config,
+	})
 	if sdk.CodeOf(err) == sdk.CodeConflict {
 		r.applied = nil // the next sync reads the driver's generation
 	}
@@ -296,7 +299,8 @@ func (r *Relay) readEndpoints(ctx context.Context, driver sdk.Traffic) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failure == nil && r.address == address && maps.Equal(endpoints, r.endpoints) && maps.Equal(unreached, r.unreached) {
+	if r.failure == nil && r.address == address && maps.Equal(endpoints, r.endpoints) &&
+		maps.Equal(unreached, r.unreached) {
 		return nil
 	}
 	r.markMoved(endpoints, r.endpoints)
@@ -316,7 +320,8 @@ func (r *Relay) markMoved(a, b map[string]localEndpoint) {
 	}
 }
 
-// recordFailure keeps the reason for Reach. If the relay never worked, it reports all other machines' nodes as unreached.
+// recordFailure keeps the reason for Reach. If the relay never worked, it reports all other machines' nodes as
+// unreached.
 func (r *Relay) recordFailure(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -352,8 +357,8 @@ func (r *Relay) notify() {
 }
 
 // Reach returns the address at which data planes of this node reach an endpoint. If it returns an error, the endpoint
-// cannot be reached now; if it returns an address as well, the endpoint will be reached there later. For an endpoint that
-// the relay has not reported yet, Reach waits until it does or ctx ends.
+// cannot be reached now; if it returns an address as well, the endpoint will be reached there later. For an endpoint
+// that the relay has not reported yet, Reach waits until it does or ctx ends.
 func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (address string, err error) {
 	remote, ok := r.remoteEndpoint(view, e)
 	if !ok {
@@ -364,7 +369,8 @@ func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (a
 	}
 	node, _ := state.Nodes.Get(view, remote.Node)
 	if node.Loopback == "" {
-		return "", fmt.Errorf("instance %s listens on %s of node %s only, whose instard %s does not relay connections: upgrade it",
+		return "", fmt.Errorf(
+			"instance %s listens on %s of node %s only, whose instard %s does not relay connections: upgrade it",
 			remote.Instance, remote.Address, remote.Node, node.Version)
 	}
 	for first := true; ; first = false {
@@ -376,8 +382,9 @@ func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (a
 			return local.address, nil
 		}
 		if known {
-			return local.address, fmt.Errorf("instance %s of node %s cannot be reached through its relay at %s; see instar status",
-				remote.Instance, remote.Node, orUnknown(node.Relay))
+			return local.address,
+				fmt.Errorf("instance %s of node %s cannot be reached through its relay at %s; see instar status",
+					remote.Instance, remote.Node, orUnknown(node.Relay))
 		}
 		if first {
 			select {
@@ -388,7 +395,8 @@ func (r *Relay) Reach(ctx context.Context, view *state.View, e core.Endpoint) (a
 		select {
 		case <-updated:
 		case <-ctx.Done():
-			return "", errors.Join(fmt.Errorf("this node's relay does not reach instance %s of node %s yet", remote.Instance, remote.Node), failure)
+			return "", errors.Join(fmt.Errorf("this node's relay does not reach instance %s of node %s yet",
+				remote.Instance, remote.Node), failure)
 		}
 	}
 }

@@ -56,7 +56,9 @@ func (d *driver) Observe(context.Context, string) (sdk.Observation, error) {
 	}
 	for _, e := range d.plan.Reaches {
 		_, port, _ := strings.Cut(e.Address, ":")
-		reaches.Endpoints = append(reaches.Endpoints, sdk.EndpointObservation{ID: e.ID(), Address: "127.75.0.1:" + port, State: state})
+		reaches.Endpoints = append(reaches.Endpoints, sdk.EndpointObservation{
+			ID: e.ID(), Address: "127.75.0.1:" + port, State: state,
+		})
 	}
 	return sdk.Observation{Generation: d.generation, Pools: []sdk.PoolObservation{reaches, inlet}}, nil
 }
@@ -109,10 +111,11 @@ func (w *world) start() {
 
 func (w *world) update(fn func(*state.Tx)) {
 	w.t.Helper()
-	if _, err := w.state.Update(w.t.Context(), core.Meta{Principal: "controller", Verb: "test.write"}, func(tx *state.Tx) error {
-		fn(tx)
-		return nil
-	}); err != nil {
+	if _, err := w.state.Update(w.t.Context(), core.Meta{Principal: "controller", Verb: "test.write"},
+		func(tx *state.Tx) error {
+			fn(tx)
+			return nil
+		}); err != nil {
 		w.t.Fatal(err)
 	}
 	time.Sleep(5 * time.Second) //nolint:forbidigo // in a bubble, where the clock jumps
@@ -122,19 +125,27 @@ func (w *world) update(fn func(*state.Tx)) {
 // join makes a member; one without a loopback interface's name is of an earlier version.
 func join(tx *state.Tx, name, address, loopback, relay string) {
 	state.Members.Put(tx, name, core.Member{Format: core.Format, Name: name, Address: address, State: core.MemberActive})
-	state.Nodes.Put(tx, name, core.Node{Format: core.Format, Name: name, Version: "1.1.0", Loopback: loopback, Relay: relay})
+	state.Nodes.Put(tx, name, core.Node{
+		Format: core.Format, Name: name, Version: "1.1.0", Loopback: loopback, Relay: relay,
+	})
 }
 
 // run makes an instance that listens somewhere, and lists it in the route "shop".
 func run(tx *state.Tx, id, node, address string) core.Endpoint {
-	state.Instances.Put(tx, id, core.Instance{Format: core.Format, ID: id, Service: "web", Node: node, Desired: core.DesiredRun})
+	state.Instances.Put(tx, id, core.Instance{
+		Format: core.Format, ID: id, Service: "web", Node: node, Desired: core.DesiredRun,
+	})
 	state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-		Format: core.Format, ID: id, Service: "web", Node: node, Phase: core.InstanceRunning, Addresses: map[string]string{"http": address},
+		Format: core.Format, ID: id, Service: "web", Node: node, Phase: core.InstanceRunning,
+		Addresses: map[string]string{"http": address},
 	})
 	e := core.Endpoint{Instance: id, Address: address}
 	route, _ := state.Routes.Get(tx, "shop")
 	if len(route.Pools) == 0 {
-		route = core.Route{Format: core.Format, Name: "shop", Service: "web", Spec: core.RouteSpec{Driver: "proxy"}, Pools: []core.Pool{{Revision: 1, Weight: 100}}}
+		route = core.Route{
+			Format: core.Format, Name: "shop", Service: "web", Spec: core.RouteSpec{Driver: "proxy"},
+			Pools: []core.Pool{{Revision: 1, Weight: 100}},
+		}
 	}
 	pool := route.Pools[0]
 	pool.Endpoints = append(pool.Endpoints[:len(pool.Endpoints):len(pool.Endpoints)], e)
@@ -179,7 +190,8 @@ func TestOnlyWhatNeedsARelayGetsOne(t *testing.T) {
 		w.update(func(tx *state.Tx) {
 			join(tx, "n4", "10.0.0.4:4748", "b", "10.0.0.4:4749")
 			join(tx, "n5", "10.0.0.5:4748", "", "") // of an earlier version, on another machine
-			far, open, old = run(tx, "web-4", "n4", "127.0.0.1:21004"), run(tx, "web-5", "n4", "10.0.0.4:80"), run(tx, "web-6", "n5", "127.0.0.1:21006")
+			far, open, old = run(tx, "web-4", "n4", "127.0.0.1:21004"), run(tx, "web-5", "n4", "10.0.0.4:80"), run(tx,
+				"web-6", "n5", "127.0.0.1:21006")
 		})
 		p, _ := w.driver.current()
 		if got := ids(p.Serves); got != "[web-1 127.0.0.1:21001@]" {
@@ -219,7 +231,8 @@ func TestWhatLeavesARouteIsReachedUntilItEnds(t *testing.T) {
 		}
 		w.update(func(tx *state.Tx) {
 			state.Members.Put(tx, "n4", core.Member{
-				Format: core.Format, Name: "n4", State: core.MemberRemoved, Certificates: []core.Certificate{{Serial: "1f", Revoked: true}},
+				Format: core.Format, Name: "n4", State: core.MemberRemoved,
+				Certificates: []core.Certificate{{Serial: "1f", Revoked: true}},
 			})
 			state.Instances.Delete(tx, "web-4")
 			state.InstanceStatuses.Delete(tx, "web-4")
@@ -282,10 +295,11 @@ func TestNewEndpointIsNoticedSoon(t *testing.T) {
 		w.driver.downUntil = began.Add(late)
 		w.driver.mu.Unlock()
 		var e core.Endpoint
-		if _, err := w.state.Update(t.Context(), core.Meta{Principal: "controller", Verb: "test.write"}, func(tx *state.Tx) error {
-			e = run(tx, "web-1", "n2", "127.0.0.1:21001")
-			return nil
-		}); err != nil {
+		if _, err := w.state.Update(t.Context(), core.Meta{Principal: "controller", Verb: "test.write"},
+			func(tx *state.Tx) error {
+				e = run(tx, "web-1", "n2", "127.0.0.1:21001")
+				return nil
+			}); err != nil {
 			t.Fatal(err)
 		}
 		for w.reach(e) != "127.75.0.1:21001" {

@@ -33,8 +33,8 @@ type Command struct {
 	Logger   hclog.Logger
 }
 
-// Run asks the daemon for the shutdown and waits for its end. Without a daemon that works, it stops the instances itself. It
-// returns nil if no instance of the node runs any more.
+// Run asks the daemon for the shutdown and waits for its end. Without a daemon that works, it stops the instances
+// itself. It returns nil if no instance of the node runs any more.
 func (c *Command) Run(ctx context.Context) error {
 	if !datadir.HasNode(c.DataDir) {
 		c.Progress("instard has never started an instance in " + c.DataDir)
@@ -64,7 +64,8 @@ func (c *Command) Run(ctx context.Context) error {
 	return c.stopAlone(ctx, dir, &req)
 }
 
-// followDaemon shows the daemon's progress, and returns its result. If there is no daemon any more, it returns the data directory.
+// followDaemon shows the daemon's progress, and returns its result. If there is no daemon any more, it returns the data
+// directory.
 func (c *Command) followDaemon(ctx context.Context, req *request) (dir *datadir.Dir, err error) {
 	ctx, cancel := context.WithDeadline(ctx, req.Deadline.Add(reportTime))
 	defer cancel()
@@ -95,7 +96,8 @@ func (c *Command) followDaemon(ctx context.Context, req *request) (dir *datadir.
 		return false
 	})
 	if !ended {
-		return nil, core.Errorf(core.CodeTimeout, "instances may still run: %w", ctx.Err()).WithHint("instard goes on stopping them; see its log")
+		return nil, core.Errorf(core.CodeTimeout, "instances may still run: %w", ctx.Err()).
+			WithHint("instard goes on stopping them; see its log")
 	}
 	return dir, err
 }

@@ -37,8 +37,8 @@ func successor(r state.Reader, node string) string {
 	return ""
 }
 
-// moving says what is worth waiting for before a node stops its instances; empty: nothing. mayMove reports whether the leader
-// can still replace some on other nodes.
+// moving says what is worth waiting for before a node stops its instances; empty: nothing. mayMove reports whether the
+// leader can still replace some on other nodes.
 func moving(r state.Reader, node string) (what string, mayMove bool) {
 	hasOthers := false
 	for name := range state.Nodes.All(r) {
@@ -68,7 +68,8 @@ func moving(r state.Reader, node string) (what string, mayMove bool) {
 func isStartingElsewhere(r state.Reader, node, service string) bool {
 	for id, inst := range state.Instances.By(r, state.ByService, service) {
 		status, _ := state.InstanceStatuses.Get(r, id)
-		if inst.Node != node && inst.Desired == core.DesiredRun && !status.Verified && !status.Phase.Over() && isOpen(r, inst.Node) {
+		if inst.Node != node && inst.Desired == core.DesiredRun && !status.Verified && !status.Phase.Over() &&
+			isOpen(r, inst.Node) {
 			return true
 		}
 	}

@@ -34,8 +34,10 @@ func TestOrder(t *testing.T) {
 		"through another node": {state.Calls{"web": {"api"}, "api": {"db"}}, "db-1 web-1", "web; db"},
 		"the longer path":      {state.Calls{"web": {"api", "db"}, "api": {"db"}}, "api-1 db-1 web-1", "web; api; db"},
 		"itself":               {state.Calls{"web": {"web", "db"}}, "db-1 web-1", "web; db"},
-		"a cycle":              {state.Calls{"web": {"a"}, "a": {"b"}, "b": {"a", "db"}}, "a-1 b-1 db-1 web-1", "web; a, b; db"},
-		"tasks first":          {state.Calls{"web": {"db"}}, "db-1 db-task-1 web-1", "tasks of db; web; db"},
+		"a cycle": {
+			state.Calls{"web": {"a"}, "a": {"b"}, "b": {"a", "db"}}, "a-1 b-1 db-1 web-1", "web; a, b; db",
+		},
+		"tasks first": {state.Calls{"web": {"db"}}, "db-1 db-task-1 web-1", "tasks of db; web; db"},
 	} {
 		var got []string
 		for _, group := range (&order{Calls: c.calls}).groups(instancesOf(c.ids)) {
@@ -54,14 +56,15 @@ func TestSlowCallerDoesNotUseUpTheTime(t *testing.T) {
 		defer cancel()
 		began, signalled := time.Now(), time.Duration(0)
 		s := &stopper{order: order{Calls: state.Calls{"web": {"db"}}}, say: func(string) {}}
-		err := s.stopAll(ctx, instancesOf("db-1 web-1"), func(context.Context, []instance) {}, func(ctx context.Context, inst instance) error {
-			if inst.service == "db" {
-				signalled = time.Since(began)
-				return nil
-			}
-			<-ctx.Done()
-			return ctx.Err()
-		})
+		err := s.stopAll(ctx, instancesOf("db-1 web-1"), func(context.Context, []instance) {},
+			func(ctx context.Context, inst instance) error {
+				if inst.service == "db" {
+					signalled = time.Since(began)
+					return nil
+				}
+				<-ctx.Done()
+				return ctx.Err()
+			})
 		if signalled != 30*time.Second || err == nil || !strings.HasPrefix(err.Error(), "instance web-1 has not stopped") {
 			t.Errorf("db got its signal after %s: %v", signalled, err)
 		}
@@ -95,15 +98,22 @@ func viewOf(t *testing.T, changes ...func(*state.Tx)) *state.View {
 func voter(name string, shutdown *core.Shutdown) func(*state.Tx) {
 	return func(tx *state.Tx) {
 		state.Nodes.Put(tx, name, core.Node{Format: core.Format, Name: name, Shutdown: shutdown})
-		state.Members.Put(tx, name, core.Member{Format: core.Format, Name: name, Role: core.RoleVoter, State: core.MemberActive})
+		state.Members.Put(tx, name, core.Member{
+			Format: core.Format, Name: name, Role: core.RoleVoter, State: core.MemberActive,
+		})
 	}
 }
 
 // placed adds a healthy instance of web, which edit may change.
 func placed(id, node string, edit func(*core.Instance, *core.InstanceStatus)) func(*state.Tx) {
 	return func(tx *state.Tx) {
-		inst := core.Instance{Format: core.Format, ID: id, Service: "web", Node: node, Driver: "process", Target: "local", Desired: core.DesiredRun}
-		status := core.InstanceStatus{Format: core.Format, ID: id, Service: "web", Node: node, Phase: core.InstanceRunning, Verified: true}
+		inst := core.Instance{
+			Format: core.Format, ID: id, Service: "web", Node: node, Driver: "process", Target: "local",
+			Desired: core.DesiredRun,
+		}
+		status := core.InstanceStatus{
+			Format: core.Format, ID: id, Service: "web", Node: node, Phase: core.InstanceRunning, Verified: true,
+		}
 		if edit != nil {
 			edit(&inst, &status)
 		}

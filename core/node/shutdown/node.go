@@ -90,8 +90,8 @@ func NewNode(cfg Config) *Node {
 	return n
 }
 
-// stoppedBy returns the instances that a shutdown with a deadline has stopped, and those of an earlier one that are still stored.
-// Tasks are not among them: the driver may know their result.
+// stoppedBy returns the instances that a shutdown with a deadline has stopped, and those of an earlier one that are
+// still stored. Tasks are not among them: the driver may know their result.
 func stoppedBy(r state.Reader, node string, deadline time.Time, earlier map[string]bool) map[string]bool {
 	ids := map[string]bool{}
 	for _, inst := range ownInstances(r, node) {
@@ -111,8 +111,8 @@ func (n *Node) HasBooted() bool { return n.booted }
 // IsStopping reports whether the machine shuts down.
 func (n *Node) IsStopping() bool { return n.stopping.Load() }
 
-// ReportStopped writes which instances the last shutdown has stopped, if the store does not have that yet. The agent does the
-// same, but a leader on this node must know it before its first decision.
+// ReportStopped writes which instances the last shutdown has stopped, if the store does not have that yet. The agent
+// does the same, but a leader on this node must know it before its first decision.
 func (n *Node) ReportStopped(ctx context.Context) {
 	if len(n.stopped) == 0 {
 		return
@@ -155,7 +155,9 @@ func (n *Node) Run(ctx context.Context) error {
 			return ErrStillRunning
 		case <-tick.C:
 		}
-		if slices.ContainsFunc(watch.Take(), func(c state.Change) bool { return c.Kind == core.KindService || c.Kind == core.KindInstance }) {
+		if slices.ContainsFunc(watch.Take(), func(c state.Change) bool {
+			return c.Kind == core.KindService || c.Kind == core.KindInstance
+		}) {
 			n.saveOrder()
 		}
 		req, asked := read[request](n.files, requestFile)

@@ -55,7 +55,8 @@ func (n *Node) perform(parent context.Context, agent Agent, req *request) {
 		return // the daemon ends, and the command goes on alone
 	}
 	r.update(func(p *progress) {
-		if p.Done = true; err != nil {
+		p.Done = true
+		if err != nil {
 			p.Failure = err.Error()
 		}
 	})
@@ -120,7 +121,8 @@ func (r *run) handOver(ctx context.Context) {
 		if what == "" {
 			return !mayMove || time.Since(moved) > restLimit
 		}
-		if moved = time.Now(); what != said {
+		moved = time.Now()
+		if what != said {
 			said = what
 			r.say("waiting for " + what)
 		}
@@ -156,14 +158,16 @@ func (r *run) addUnstarted(instances []instance) []instance {
 		isHealthy := func(t core.Target) bool {
 			return t.Kind == core.DriverCompute && t.Driver == inst.Driver && t.Name == inst.Target && t.Healthy
 		}
-		if !listed[inst.ID] && inst.Run == "" && !status.Phase.Over() && slices.ContainsFunc(r.cfg.Host.Targets(), isHealthy) {
+		if !listed[inst.ID] && inst.Run == "" && !status.Phase.Over() &&
+			slices.ContainsFunc(r.cfg.Host.Targets(), isHealthy) {
 			instances = append(instances, instance{inst.ID, inst.Service, inst.Driver, inst.Target, inst.Revision})
 		}
 	}
 	return instances
 }
 
-// drain waits for the callers of a group on other machines that shut down, and then lets the leader take the group out of all routes.
+// drain waits for the callers of a group on other machines that shut down, and then lets the leader take the group out
+// of all routes.
 func (r *run) drain(ctx context.Context, group []instance) {
 	if group[0].isTask() {
 		return

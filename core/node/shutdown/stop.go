@@ -37,7 +37,8 @@ type instance struct {
 	revision                    int
 }
 
-// groups sorts instances into the groups that stop together: tasks first, then callers before the services that they call.
+// groups sorts instances into the groups that stop together: tasks first, then callers before the services that they
+// call.
 func (o *order) groups(instances []instance) [][]instance {
 	calls := state.Calls{}
 	maps.Copy(calls, o.Calls)
@@ -103,7 +104,8 @@ func (s *stopper) list(ctx context.Context) (instances []instance, err error) {
 	group.Wait()
 	for i, t := range targets {
 		for _, inst := range listed[i] {
-			if t.Scope == core.ScopeNode && inst.Cluster == record.Cluster && inst.State != sdk.StateExited && inst.State != sdk.StateDestroyed {
+			if t.Scope == core.ScopeNode && inst.Cluster == record.Cluster && inst.State != sdk.StateExited &&
+				inst.State != sdk.StateDestroyed {
 				instances = append(instances, instance{inst.ID, inst.Service, t.Driver, t.Name, inst.Revision})
 			}
 		}
@@ -124,9 +126,12 @@ func (s *stopper) destroy(ctx context.Context, inst instance) error {
 	return driver.Destroy(ctx, inst.id, grace.Std())
 }
 
-// stopAll stops the instances group by group. before runs for each group first. If a group takes more than its share of the time,
-// the next one begins beside it, so that every instance gets its signal before the deadline of ctx.
-func (s *stopper) stopAll(ctx context.Context, instances []instance, before func(context.Context, []instance), stop func(context.Context, instance) error) error {
+// stopAll stops the instances group by group. before runs for each group first. If a group takes more than its share of
+// the time, the next one begins beside it, so that every instance gets its signal before the deadline of ctx.
+func (s *stopper) stopAll(
+	ctx context.Context, instances []instance, before func(context.Context, []instance),
+	stop func(context.Context, instance) error,
+) error {
 	var mu sync.Mutex
 	var errs []error
 	var all sync.WaitGroup

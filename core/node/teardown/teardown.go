@@ -30,9 +30,9 @@ type Torn struct {
 	Shared    int // targets whose instances and routes were kept
 }
 
-// Run ends all instances and routes of a data directory's drivers, and then the drivers. It uses only the drivers, so it
-// works if the store is damaged. It refuses a directory that a daemon uses. The error has everything that could not be
-// ended.
+// Run ends all instances and routes of a data directory's drivers, and then the drivers. It uses only the drivers, so
+// it works if the store is damaged. It refuses a directory that a daemon uses. The error has everything that could not
+// be ended.
 func Run(ctx context.Context, dataDir string, logger hclog.Logger) (Torn, error) {
 	return (&teardown{}).run(ctx, dataDir, logger)
 }
@@ -103,7 +103,9 @@ func (t *teardown) count(add func(*Torn)) {
 	add(&t.torn)
 }
 
-func (t *teardown) target(ctx context.Context, host *driverhost.Host, record *datadir.Node, target *datadir.Target) error {
+func (t *teardown) target(
+	ctx context.Context, host *driverhost.Host, record *datadir.Node, target *datadir.Target,
+) error {
 	err := host.Open(ctx, driverhost.TargetConfig(*target))
 	if err == nil {
 		t.count(func(torn *Torn) { torn.Targets++ })
@@ -126,7 +128,9 @@ func (t *teardown) target(ctx context.Context, host *driverhost.Host, record *da
 }
 
 // instances ends every instance of the cluster at a target, whatever its generation.
-func (t *teardown) instances(ctx context.Context, host *driverhost.Host, record *datadir.Node, target *datadir.Target) error {
+func (t *teardown) instances(
+	ctx context.Context, host *driverhost.Host, record *datadir.Node, target *datadir.Target,
+) error {
 	driver, err := host.Compute(target.Driver, target.Name)
 	if err != nil {
 		return err

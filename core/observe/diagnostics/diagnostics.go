@@ -66,7 +66,8 @@ func (n *Node) Write(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	now := time.Now().UTC()
-	b := redact.New(w, "instar-debug-"+n.Name+"-"+now.Format("20060102T150405Z"), now, redact.NewRedactor(n.secrets(view, record, schema)))
+	b := redact.New(w, "instar-debug-"+n.Name+"-"+now.Format("20060102T150405Z"), now,
+		redact.NewRedactor(n.secrets(view, record, schema)))
 	b.JSON("version.json", func() (any, error) { return n.version(now), nil })
 	b.JSON("config.json", func() (any, error) { return n.config(record, schema), nil })
 	b.JSON("store.json", func() (any, error) { return n.Stats(), nil })
@@ -83,7 +84,9 @@ func (n *Node) Write(ctx context.Context, w io.Writer) error {
 		b.Text("logs/instard.log", func(w io.Writer) error { _, err := n.LogTail.WriteTo(w); return err })
 	}
 	for _, t := range n.Host.Figures() {
-		b.Text("logs/"+string(t.Kind)+"-"+t.Driver+"-"+t.Name+".log", func(w io.Writer) error { return tailOf(w, t.Log, driverLogTail) })
+		b.Text("logs/"+string(t.Kind)+"-"+t.Driver+"-"+t.Name+".log", func(w io.Writer) error {
+			return tailOf(w, t.Log, driverLogTail)
+		})
 	}
 	b.Text("goroutines.txt", func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 2) })
 	b.Binary("heap.pprof", func(w io.Writer) error { return pprof.Lookup("heap").WriteTo(w, 0) })
@@ -135,10 +138,11 @@ func (n *Node) state(b *redact.Bundle, view *state.View, schema redact.Schema) {
 		return r
 	}))
 	b.JSON("state/instances.json", listed(view, state.Instances, nil))
-	b.JSON("state/instance_statuses.json", listed(view, state.InstanceStatuses, func(s core.InstanceStatus) core.InstanceStatus {
-		s.Failure, s.Unhealthy = withoutLogs(s.Failure), core.WithoutExcerpts(s.Unhealthy)
-		return s
-	}))
+	b.JSON("state/instance_statuses.json",
+		listed(view, state.InstanceStatuses, func(s core.InstanceStatus) core.InstanceStatus {
+			s.Failure, s.Unhealthy = withoutLogs(s.Failure), core.WithoutExcerpts(s.Unhealthy)
+			return s
+		}))
 	b.JSON("state/routes.json", listed(view, state.Routes, func(r core.Route) core.Route {
 		attributes, _ := schema(core.DriverTraffic, r.Spec.Driver)
 		r.Spec.Config = redact.Values(r.Spec.Config, attributes)
@@ -230,7 +234,8 @@ func (n *Node) disk() (any, error) {
 	}
 	size := uint64(fs.Bsize)
 	return map[string]any{
-		"path": n.Dir.Path(), "bytes": fs.Blocks * size, "free_bytes": fs.Bavail * size, "inodes": fs.Files, "free_inodes": fs.Ffree,
+		"path": n.Dir.Path(), "bytes": fs.Blocks * size, "free_bytes": fs.Bavail * size, "inodes": fs.Files,
+		"free_inodes": fs.Ffree,
 	}, nil
 }
 

@@ -14,7 +14,8 @@ import (
 func volumeRisks(v *state.View) (out []core.Risk) {
 	for name, node := range state.Nodes.All(v) {
 		for _, p := range node.VolumeProblems {
-			out = append(out, risk(core.SeverityCritical, "its instance on node "+name+" goes on running with the directory that it has started with",
+			out = append(out, risk(core.SeverityCritical,
+				"its instance on node "+name+" goes on running with the directory that it has started with",
 				"volume %s: %s", p.Volume, p.Message))
 		}
 	}
@@ -41,7 +42,8 @@ func volumeRisks(v *state.View) (out []core.Risk) {
 func snapshotRisks(v *state.View) (out []core.Risk) {
 	places := map[string]core.Schedule{}
 	for name, schedule := range state.Schedules.All(v) {
-		if other, shared := places[schedule.Place()]; shared && (other.Keep+schedule.Keep > 0 || other.KeepFor+schedule.KeepFor > 0) {
+		if other, shared := places[schedule.Place()]; shared &&
+			(other.Keep+schedule.Keep > 0 || other.KeepFor+schedule.KeepFor > 0) {
 			out = append(out, risk(core.SeverityWarning, "give each schedule its own directory, or its own prefix in the bucket",
 				"the snapshot schedules %s and %s have the same place, so the longer retention applies to both", other.Name, name))
 		}

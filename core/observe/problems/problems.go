@@ -58,7 +58,8 @@ func (f *Finder) WaitsFor(v *state.View, svc *core.Service) string {
 		return why
 	}
 	if held, is := state.HeldBy(v, svc); is && held.Instance != "" {
-		return fmt.Sprintf("node %s, which is %s: %s may still run there, and no other instance may run beside it", held.Node.Node, held.Node.Text(), held.Instance)
+		return fmt.Sprintf("node %s, which is %s: %s may still run there, and no other instance may run beside it",
+			held.Node.Node, held.Node.Text(), held.Instance)
 	}
 	if svc.Unplaced != nil {
 		return "room for " + unplaced(svc.Unplaced)
@@ -76,10 +77,12 @@ func (f *Finder) Blocking(v *state.View) []core.Risk {
 	var out []core.Risk
 	if since := f.AsOf(); !since.IsZero() {
 		out = append(out, risk(core.SeverityCritical, "instar cluster status names the missing voters, and what to do",
-			"no leader since %s: no changes and no replacements, and this status is from then", since.Format("2006-01-02 15:04:05 MST")))
+			"no leader since %s: no changes and no replacements, and this status is from then",
+			since.Format("2006-01-02 15:04:05 MST")))
 	}
 	if state.IsFrozen(v) {
-		out = append(out, risk(core.SeverityCritical, "instar recovery show lists what was found; then: instar recovery approve",
+		out = append(out, risk(core.SeverityCritical,
+			"instar recovery show lists what was found; then: instar recovery approve",
 			"the cluster was restored: no changes and no replacements until the recovery is approved"))
 	}
 	return out
@@ -115,8 +118,11 @@ func (f *Finder) clockRisk() []core.Risk {
 	if offset.Abs() <= clock.MaxStep {
 		return nil
 	}
-	return []core.Risk{risk(core.SeverityWarning, "if the clock is right now, restart instard there; instances keep running",
-		"the clock of %s was set while instard ran: schedules and deadlines are %s the clock", f.Node, clock.DescribeOffset(offset))}
+	return []core.Risk{
+		risk(core.SeverityWarning, "if the clock is right now, restart instard there; instances keep running",
+			"the clock of %s was set while instard ran: schedules and deadlines are %s the clock",
+			f.Node, clock.DescribeOffset(offset)),
+	}
 }
 
 func risk(severity core.Severity, hint, format string, args ...any) core.Risk {

@@ -23,9 +23,13 @@ func certificateRisks(v *state.View, now time.Time) []core.Risk {
 		case c.Value == 0:
 			out = append(out, risk(core.SeverityWarning, hint, "no certificate for %s yet: %s", host, c.Failure))
 		case !c.Valid(now):
-			out = append(out, risk(core.SeverityCritical, hint, "the certificate for %s has expired on %s and cannot be renewed: %s", host, c.Until.Format(time.DateOnly), c.Failure))
+			out = append(out, risk(core.SeverityCritical, hint,
+				"the certificate for %s has expired on %s and cannot be renewed: %s",
+				host, c.Until.Format(time.DateOnly), c.Failure))
 		default:
-			out = append(out, risk(core.SeverityWarning, hint, "the certificate for %s cannot be renewed, and is valid until %s: %s", host, c.Until.Format("2006-01-02 15:04 MST"), c.Failure))
+			out = append(out, risk(core.SeverityWarning, hint,
+				"the certificate for %s cannot be renewed, and is valid until %s: %s",
+				host, c.Until.Format("2006-01-02 15:04 MST"), c.Failure))
 		}
 	}
 	return out
@@ -57,15 +61,18 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 	for _, name := range order {
 		f := by[name]
 		if len(f.services) == 1 {
-			out = append(out, risk(core.SeverityWarning, "instar policy show "+name, "service %s violates policy %s since %s: %s",
+			out = append(out, risk(core.SeverityWarning, "instar policy show "+name,
+				"service %s violates policy %s since %s: %s",
 				f.first.Service, name, f.first.Since.UTC().Format("2006-01-02 15:04 MST"), f.first.Message))
 			continue
 		}
-		out = append(out, risk(core.SeverityWarning, "instar policy violations -policy "+name, "%d services violate policy %s: %s", len(f.services), name, listSome(f.services)))
+		out = append(out, risk(core.SeverityWarning, "instar policy violations -policy "+name,
+			"%d services violate policy %s: %s", len(f.services), name, listSome(f.services)))
 	}
 	for _, r := range state.Refusals.All(v) {
 		if r.By == "autoscaler" && now.Sub(r.At) < refusalAge {
-			out = append(out, risk(core.SeverityWarning, fmt.Sprintf("instar policy except %s %s -for 24h -reason TEXT lets it scale", r.Policy, r.Service),
+			out = append(out, risk(core.SeverityWarning,
+				fmt.Sprintf("instar policy except %s %s -for 24h -reason TEXT lets it scale", r.Policy, r.Service),
 				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message))
 		}
 	}
@@ -95,7 +102,10 @@ func vulnerabilityRisks(v *state.View, now time.Time) []core.Risk {
 	if all.Counts.Exploited > 0 {
 		severity = core.SeverityCritical
 	}
-	return []core.Risk{risk(severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s", all.Counts.Exploited, all.Counts.Overdue, listSome(which), listSome(urgent))}
+	return []core.Risk{
+		risk(severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s",
+			all.Counts.Exploited, all.Counts.Overdue, listSome(which), listSome(urgent)),
+	}
 }
 
 // outdatedSecretRisks returns a risk for each service that serves an older value of a secret than the newest.
@@ -105,7 +115,8 @@ func outdatedSecretRisks(v *state.View) []core.Risk {
 		severity := core.SeverityWarning
 		hint := fmt.Sprintf("apply the service, or set the same value again: instar secret set %s < FILE", use.Secret)
 		if use.Rollout != "" {
-			severity, hint = core.SeverityNotice, "a rollout of the newest value is in progress: instar rollout watch "+use.Rollout
+			severity, hint = core.SeverityNotice, "a rollout of the newest value is in progress: instar rollout watch "+
+				use.Rollout
 		}
 		out = append(out, risk(severity, hint, "service %s serves value %d of secret %s, but the newest is value %d",
 			use.Service, use.Value, use.Secret, use.Newest))

@@ -14,15 +14,19 @@ func serviceRisks(v *state.View) []core.Risk {
 	var out []core.Risk
 	for name, svc := range state.Services.All(v) {
 		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
-			out = append(out, risk(core.SeverityCritical, "if you have made sure that it is off: instar cluster remove "+held.Node.Node,
+			out = append(out, risk(core.SeverityCritical,
+				"if you have made sure that it is off: instar cluster remove "+held.Node.Node,
 				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
 				name, held.Node.Node, held.Node.Text(), held.Instance))
 		} else if vol, is := state.LostVolume(v, &svc); is {
-			out = append(out, risk(core.SeverityCritical, fmt.Sprintf("restore its data with `instar volume restore` (`instar volume snapshot list %s` shows snapshots), "+
-				"or begin with an empty volume: instar volume remove %s", name, vol.ID()),
-				"service %s waits for volume %s, which was on node %s: that is not in the cluster any more", name, vol.ID(), vol.Node))
+			out = append(out, risk(core.SeverityCritical,
+				fmt.Sprintf("restore its data with `instar volume restore` (`instar volume snapshot list %s` shows snapshots), "+
+					"or begin with an empty volume: instar volume remove %s", name, vol.ID()),
+				"service %s waits for volume %s, which was on node %s: that is not in the cluster any more",
+				name, vol.ID(), vol.Node))
 		} else if svc.Unplaced != nil {
-			out = append(out, risk(core.SeverityWarning, "start missing nodes or add some, scale services down, or lower the requirements of this one",
+			out = append(out, risk(core.SeverityWarning,
+				"start missing nodes or add some, scale services down, or lower the requirements of this one",
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
 		}
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Revision))
@@ -50,7 +54,8 @@ func (f *Finder) imbalanceRisk(v *state.View) []core.Risk {
 	for name, node := range state.Nodes.All(v) {
 		status, _ := state.NodeStatuses.Get(v, name)
 		member, joined := state.Members.Get(v, name)
-		open := (status.State == "" || status.State == core.NodeReady) && (!joined || member.State == core.MemberActive && member.Drain == nil)
+		open := (status.State == "" || status.State == core.NodeReady) &&
+			(!joined || member.State == core.MemberActive && member.Drain == nil)
 		for i := range node.Targets {
 			if t := &node.Targets[i]; open && t.Kind == core.DriverCompute && t.Scope != core.ScopeCluster && t.Healthy {
 				on[name] = 0
@@ -81,8 +86,8 @@ func (f *Finder) imbalanceRisk(v *state.View) []core.Risk {
 		"instances are spread unevenly: %s has %d, %s has %d", fullest, on[fullest], emptiest, on[emptiest])}
 }
 
-// movable caches whether a rebalance would move instances. If it would not, finding that out takes long, and every status needs it. So it is
-// asked again only after a hundred times as long as it took.
+// movable caches whether a rebalance would move instances. If it would not, finding that out takes long, and every
+// status needs it. So it is asked again only after a hundred times as long as it took.
 type movable struct {
 	mu    sync.Mutex
 	until time.Time
@@ -99,7 +104,8 @@ func (m *movable) helps(canRebalance func() bool) bool {
 	return m.yes
 }
 
-// sourceRisks returns a risk for each source that the cluster does not follow because of an error, and for what differs from Git.
+// sourceRisks returns a risk for each source that the cluster does not follow because of an error, and for what differs
+// from Git.
 func sourceRisks(v *state.View) (out []core.Risk) {
 	for name, source := range state.Sources.All(v) {
 		view := state.SourceView(v, source)
@@ -111,7 +117,8 @@ func sourceRisks(v *state.View) (out []core.Risk) {
 			hint = "to apply the whole branch again: instar source resume " + name
 		}
 		for _, d := range view.Differences {
-			out = append(out, risk(core.SeverityWarning, hint, "%s %s differs from source %s: %s", d.Kind, d.Name, name, d.Message))
+			out = append(out, risk(core.SeverityWarning, hint, "%s %s differs from source %s: %s",
+				d.Kind, d.Name, name, d.Message))
 		}
 	}
 	return out

@@ -6,12 +6,17 @@ import (
 )
 
 var (
-	advisoriesBuilt   = gauge("instar_advisories_built_timestamp_seconds", "When the newest advisory of a set was changed. From the leader only.", "name")
-	advisoriesChecked = gauge("instar_advisories_checked_timestamp_seconds", "When the URL of a set of advisories answered last. From the leader only.", "name")
-	advisoriesFailing = gauge("instar_advisories_failing", "Whether the URL of a set of advisories cannot be read. From the leader only.", "name")
-	matchingFailing   = gauge("instar_advisories_not_compared", "Whether artifacts cannot be compared with the newest advisories. From the leader only.")
-	sbomsWanted       = gauge("instar_bills", "Artifacts that services need. From the leader only.")
-	sbomsMissing      = gauge("instar_bills_missing", "Artifacts that services need and that have no bill of materials. From the leader only.")
+	advisoriesBuilt = gauge("instar_advisories_built_timestamp_seconds",
+		"When the newest advisory of a set was changed. From the leader only.", "name")
+	advisoriesChecked = gauge("instar_advisories_checked_timestamp_seconds",
+		"When the URL of a set of advisories answered last. From the leader only.", "name")
+	advisoriesFailing = gauge("instar_advisories_failing",
+		"Whether the URL of a set of advisories cannot be read. From the leader only.", "name")
+	matchingFailing = gauge("instar_advisories_not_compared",
+		"Whether artifacts cannot be compared with the newest advisories. From the leader only.")
+	sbomsWanted  = gauge("instar_bills", "Artifacts that services need. From the leader only.")
+	sbomsMissing = gauge("instar_bills_missing",
+		"Artifacts that services need and that have no bill of materials. From the leader only.")
 )
 
 // addAdvisories adds the age of the advisories, and how many artifacts have no SBOM.

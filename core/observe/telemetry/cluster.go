@@ -8,21 +8,34 @@ import (
 )
 
 var (
-	nodeState    = gauge("instar_node_state", "1 for the state of a node (ready, unreachable, down, shut_down), 0 for the others. From the leader only.", "node", "state")
+	nodeState = gauge("instar_node_state",
+		"1 for the state of a node (ready, unreachable, down, shut_down), 0 for the others. From the leader only.",
+		"node", "state")
 	nodeDraining = gauge("instar_node_draining", "Whether a node is drained. From the leader only.", "node")
-	nodeBeat     = gauge("instar_node_heartbeat_age_seconds", "Time since the leader received the last heartbeat of a node, or since it began to lead. From the leader only.", "node")
-	members      = gauge("instar_cluster_members", "Members that are not removed, by role and state. From the leader only.", "role", "state")
-	leaseHeld    = gauge("instar_lease_held", "1 for the node that manages a cluster-scoped target; 0 with an empty node if there is none. From the leader only.", "kind", "driver", "target", "node")
+	nodeBeat     = gauge("instar_node_heartbeat_age_seconds",
+		"Time since the leader received the last heartbeat of a node, or since it began to lead. From the leader only.",
+		"node")
+	members = gauge("instar_cluster_members",
+		"Members that are not removed, by role and state. From the leader only.", "role", "state")
+	leaseHeld = gauge("instar_lease_held",
+		"1 for the node that manages a cluster-scoped target; 0 with an empty node if there is none. From the leader only.",
+		"kind", "driver", "target", "node")
 
-	snapshotLast     = gauge("instar_snapshot_last_success_timestamp_seconds", "When a schedule's newest snapshot was taken. From the leader only.", "schedule")
-	snapshotBytes    = gauge("instar_snapshot_last_size_bytes", "Size of a schedule's newest snapshot. From the leader only.", "schedule")
-	snapshotInterval = gauge("instar_snapshot_interval_seconds", "The interval of a snapshot schedule. From the leader only.", "schedule")
-	snapshotFailing  = gauge("instar_snapshot_failing", "Whether a schedule's newest attempt failed. From the leader only.", "schedule")
-	drillLast        = gauge("instar_drill_timestamp_seconds", "When a restore drill was done last. From the leader only.")
-	drillFailed      = gauge("instar_drill_failed", "Whether the last restore drill failed. From the leader only.")
+	snapshotLast = gauge("instar_snapshot_last_success_timestamp_seconds",
+		"When a schedule's newest snapshot was taken. From the leader only.", "schedule")
+	snapshotBytes = gauge("instar_snapshot_last_size_bytes",
+		"Size of a schedule's newest snapshot. From the leader only.", "schedule")
+	snapshotInterval = gauge("instar_snapshot_interval_seconds",
+		"The interval of a snapshot schedule. From the leader only.", "schedule")
+	snapshotFailing = gauge("instar_snapshot_failing",
+		"Whether a schedule's newest attempt failed. From the leader only.", "schedule")
+	drillLast   = gauge("instar_drill_timestamp_seconds", "When a restore drill was done last. From the leader only.")
+	drillFailed = gauge("instar_drill_failed", "Whether the last restore drill failed. From the leader only.")
 
-	recoveryActive = gauge("instar_recovery_active", "1 from a restore until what runs matches the restored state. From the leader only.")
-	recoveryWaits  = gauge("instar_recovery_waits_for_approval", "1 from a restore until its recovery is approved: nothing is changed or replaced meanwhile. From the leader only.")
+	recoveryActive = gauge("instar_recovery_active",
+		"1 from a restore until what runs matches the restored state. From the leader only.")
+	recoveryWaits = gauge("instar_recovery_waits_for_approval",
+		"1 from a restore until its recovery is approved: nothing is changed or replaced meanwhile. From the leader only.")
 )
 
 // nodeShutDown replaces core.NodeDown for a machine that has shut down in order.

@@ -59,7 +59,8 @@ func known(t *testing.T, all map[string]*dto.MetricFamily, where, expr string) {
 	for _, name := range metricName.FindAllString(expr, -1) {
 		family := all[name]
 		for _, suffix := range []string{"_bucket", "_sum", "_count"} {
-			if base, cut := strings.CutSuffix(name, suffix); cut && family == nil && all[base].GetType() == dto.MetricType_HISTOGRAM {
+			if base, cut := strings.CutSuffix(name, suffix); cut && family == nil &&
+				all[base].GetType() == dto.MetricType_HISTOGRAM {
 				family = all[base]
 			}
 		}
@@ -165,7 +166,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 		for _, label := range family.GetMetric()[0].GetLabel() {
 			labels = append(labels, label.GetName())
 		}
-		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", name, strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), family.GetHelp())
+		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n",
+			name, strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), family.GetHelp())
 	}
 	const path = docs + ".md"
 	data, err := os.ReadFile(path)
@@ -181,7 +183,8 @@ func TestMetricsAreDocumented(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("the table in %s differs from the exported metrics: go test ./core/observe/telemetry -run TestMetricsAreDocumented -update", path)
+		t.Fatalf("the table in %s differs from the exported metrics: go test ./core/observe/telemetry -run "+
+			"TestMetricsAreDocumented -update", path)
 	}
 	if err := os.WriteFile(path, []byte(before+tableBegin+table.String()+tableEnd+after), 0o600); err != nil {
 		t.Fatal(err)

@@ -18,7 +18,9 @@ type driverMetrics struct {
 func newDriverMetrics() driverMetrics {
 	return driverMetrics{
 		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "instar_driver_calls_total", Help: "Calls of this node's drivers that have ended, by method and outcome: ok, or the error's code. not_found can be a good answer.",
+			Name: "instar_driver_calls_total",
+			Help: "Calls of this node's drivers that have ended, by method and outcome: ok, or the error's code. " +
+				"not_found can be a good answer.",
 		}, []string{"kind", "driver", "target", "method", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "instar_driver_call_duration_seconds", Help: "Time until a driver answered, without streams.",

@@ -5,7 +5,9 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-var environmentRollout = gauge("instar_environment_rollout_started_timestamp_seconds", "When the rollout of an environment that is in progress has begun; 0: there is none. From the leader only.", "environment")
+var environmentRollout = gauge("instar_environment_rollout_started_timestamp_seconds",
+	"When the rollout of an environment that is in progress has begun; 0: there is none. From the leader only.",
+	"environment")
 
 // addEnvironments adds since when each environment waits for the end of its rollout.
 func (o output) addEnvironments(view *state.View) {

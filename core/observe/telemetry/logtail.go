@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// LogTail keeps the last lines of the log in memory, for the diagnostics bundle. Each Write is one line, or several that
-// belong together. Safe for concurrent use.
+// LogTail keeps the last lines of the log in memory, for the diagnostics bundle. Each Write is one line, or several
+// that belong together. Safe for concurrent use.
 type LogTail struct {
 	mu    sync.Mutex
 	lines [][]byte // a ring buffer
@@ -42,7 +42,8 @@ func (t *LogTail) WriteTo(w io.Writer) (total int64, err error) {
 	t.mu.Unlock()
 	for _, line := range lines {
 		n, err := w.Write(line)
-		if total += int64(n); err != nil {
+		total += int64(n)
+		if err != nil {
 			return total, err
 		}
 	}

@@ -10,7 +10,9 @@ import (
 )
 
 // outcomes are the phases in which a rollout can end. One that still retires the old revision counts as succeeded.
-var outcomes = []core.RolloutPhase{core.RolloutSucceeded, core.RolloutRolledBack, core.RolloutFailed, core.RolloutSuperseded}
+var outcomes = []core.RolloutPhase{
+	core.RolloutSucceeded, core.RolloutRolledBack, core.RolloutFailed, core.RolloutSuperseded,
+}
 
 // outcomeMetrics count finished rollouts, failed instances and failed snapshots.
 type outcomeMetrics struct {
@@ -24,20 +26,25 @@ type outcomeMetrics struct {
 func newOutcomeMetrics() outcomeMetrics {
 	return outcomeMetrics{
 		rollouts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "instar_rollouts_total", Help: "Rollouts that were done while this node led, by how they ended: succeeded, rolled_back, failed, superseded.",
+			Name: "instar_rollouts_total",
+			Help: "Rollouts that were done while this node led, by how they ended: succeeded, rolled_back, failed, superseded.",
 		}, []string{"service", "outcome"}),
 		analyses: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "instar_rollout_analyses_total", Help: "Steps of rollouts that an analysis ended while this node led, by its outcome: pass, fail, inconclusive, error.",
+			Name: "instar_rollout_analyses_total",
+			Help: "Steps of rollouts that an analysis ended while this node led, by its outcome: pass, fail, " +
+				"inconclusive, error.",
 		}, []string{"service", "outcome"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "instar_rollout_duration_seconds", Buckets: []float64{5, 15, 30, 60, 120, 300, 600, 1800, 3600},
-			Help: "Duration of the rollouts that ended while this node led, without the time for which the old revision is kept warm.",
+			Help: "Duration of the rollouts that ended while this node led, without the time for which the old " +
+				"revision is kept warm.",
 		}, []string{"service"}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "instar_instance_failures_total", Help: "Instances that failed or were lost while this node led.",
 		}, []string{"service"}),
 		snapshots: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "instar_snapshot_failures_total", Help: "How often a schedule began to fail, or failed for another reason, while this node led.",
+			Name: "instar_snapshot_failures_total",
+			Help: "How often a schedule began to fail, or failed for another reason, while this node led.",
 		}, []string{"schedule"}),
 	}
 }
@@ -55,11 +62,15 @@ type outcomeCounter struct {
 	errors map[string]string // by schedule: its last error; empty: none
 }
 
-// Follow counts outcomes until ctx ends, while leads returns true. It does not count what had ended before it was called.
+// Follow counts outcomes until ctx ends, while leads returns true. It does not count what had ended before it was
+// called.
 func (t *Telemetry) Follow(ctx context.Context, st *state.State, leads func() bool) error {
 	watch := st.Watch()
 	defer watch.Stop()
-	c := &outcomeCounter{Telemetry: t, done: map[string]bool{}, judged: map[string]int{}, failed: map[string]bool{}, errors: map[string]string{}}
+	c := &outcomeCounter{
+		Telemetry: t, done: map[string]bool{}, judged: map[string]int{}, failed: map[string]bool{},
+		errors: map[string]string{},
+	}
 	c.readState(st.View())
 	for {
 		select {

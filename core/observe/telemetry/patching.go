@@ -8,8 +8,10 @@ import (
 )
 
 var (
-	oldestInstance = gauge("instar_service_oldest_instance_seconds", "Age of the oldest instance of a service with max_age. From the leader only.", "service")
-	mostAge        = gauge("instar_service_max_age_seconds", "How old instances of a service may become. From the leader only.", "service")
+	oldestInstance = gauge("instar_service_oldest_instance_seconds",
+		"Age of the oldest instance of a service with max_age. From the leader only.", "service")
+	mostAge = gauge("instar_service_max_age_seconds",
+		"How old instances of a service may become. From the leader only.", "service")
 )
 
 // addAges adds the age of the oldest instance of each service with max_age.

@@ -7,9 +7,12 @@ import (
 )
 
 var (
-	policyViolations = gauge("instar_policy_violations", "Running services that break a policy and have no exception. From the leader only.", "policy", "level")
-	policyExceptions = gauge("instar_policy_exceptions", "Exceptions from a policy that have not ended. From the leader only.", "policy")
-	policyRefusedAt  = gauge("instar_policy_refusal_timestamp_seconds", "When a policy refused a change last. From the leader only.", "policy")
+	policyViolations = gauge("instar_policy_violations",
+		"Running services that break a policy and have no exception. From the leader only.", "policy", "level")
+	policyExceptions = gauge("instar_policy_exceptions",
+		"Exceptions from a policy that have not ended. From the leader only.", "policy")
+	policyRefusedAt = gauge("instar_policy_refusal_timestamp_seconds",
+		"When a policy refused a change last. From the leader only.", "policy")
 )
 
 // addPolicies adds violations, exceptions and refusals of the policies that are in force.

@@ -6,11 +6,18 @@ import (
 )
 
 var (
-	routeGeneration = gauge("instar_route_generation", "Generation of a route's wanted state. It only grows. From the leader only.", "route", "service")
-	routeEndpoints  = gauge("instar_route_endpoints", "Instances that a route sends new requests to. From the leader only.", "route", "service")
-	routeTargets    = gauge("instar_route_targets", "Healthy traffic targets that carry a route. From the leader only.", "route", "service")
-	routeLagging    = gauge("instar_route_targets_lagging", "Those of them that have not confirmed the present generation of the route. From the leader only.", "route", "service")
-	routeErrors     = gauge("instar_route_error_ratio", "The highest share of failed answers that a target has reported of a revision behind a route; reported when it crosses max_error_rate. From the leader only.", "route", "service")
+	routeGeneration = gauge("instar_route_generation",
+		"Generation of a route's wanted state. It only grows. From the leader only.", "route", "service")
+	routeEndpoints = gauge("instar_route_endpoints",
+		"Instances that a route sends new requests to. From the leader only.", "route", "service")
+	routeTargets = gauge("instar_route_targets", "Healthy traffic targets that carry a route. From the leader only.",
+		"route", "service")
+	routeLagging = gauge("instar_route_targets_lagging",
+		"Those of them that have not confirmed the present generation of the route. From the leader only.",
+		"route", "service")
+	routeErrors = gauge("instar_route_error_ratio",
+		"The highest share of failed answers that a target has reported of a revision behind a route; reported when "+
+			"it crosses max_error_rate. From the leader only.", "route", "service")
 )
 
 // addRoutes adds the routes, and how many of their targets have applied the present generation.

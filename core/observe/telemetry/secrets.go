@@ -3,8 +3,10 @@ package telemetry
 import "github.com/instarhq/instar/core/state"
 
 var (
-	secretSetAt = gauge("instar_secret_set_timestamp_seconds", "When the newest value of a secret was set; 0: it has none. From the leader only.", "secret")
-	secretKept  = gauge("instar_secret_values", "Values of a secret that are kept, so that a rollback can bring them back. From the leader only.", "secret")
+	secretSetAt = gauge("instar_secret_set_timestamp_seconds",
+		"When the newest value of a secret was set; 0: it has none. From the leader only.", "secret")
+	secretKept = gauge("instar_secret_values",
+		"Values of a secret that are kept, so that a rollback can bring them back. From the leader only.", "secret")
 )
 
 // addSecrets adds the age and the number of the values of each secret.

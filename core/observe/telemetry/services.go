@@ -8,19 +8,31 @@ import (
 )
 
 var (
-	serviceWanted   = gauge("instar_service_instances_wanted", "Instances of the active revision that are wanted. From the leader only.", "service")
-	serviceRunning  = gauge("instar_service_instances_running", "Running instances of the revisions that get requests, on reachable nodes. From the leader only.", "service")
-	serviceHealthy  = gauge("instar_service_instances_healthy", "Healthy and reachable instances of the revisions that get requests. From the leader only.", "service")
-	serviceWarm     = gauge("instar_service_instances_warm", "Healthy instances of the revision that is kept for a rollback. From the leader only.", "service")
-	serviceRevision = gauge("instar_service_active_revision", "Number of the revision that gets the requests. From the leader only.", "service")
-	serviceUnplaced = gauge("instar_service_instances_unplaced", "Wanted instances that do not exist because no target has room for them. From the leader only.", "service")
-	serviceHeld     = gauge("instar_service_waits_for_node", "1 for the node that is down and that a service waits for: an instance that must not run twice may still run there, or its volume is there. From the leader only.", "service", "node")
-	serviceFailures = gauge("instar_service_consecutive_failures", "How many times in a row instances have failed. Replacements wait longer each time. From the leader only.", "service")
+	serviceWanted = gauge("instar_service_instances_wanted",
+		"Instances of the active revision that are wanted. From the leader only.", "service")
+	serviceRunning = gauge("instar_service_instances_running",
+		"Running instances of the revisions that get requests, on reachable nodes. From the leader only.", "service")
+	serviceHealthy = gauge("instar_service_instances_healthy",
+		"Healthy and reachable instances of the revisions that get requests. From the leader only.", "service")
+	serviceWarm = gauge("instar_service_instances_warm",
+		"Healthy instances of the revision that is kept for a rollback. From the leader only.", "service")
+	serviceRevision = gauge("instar_service_active_revision",
+		"Number of the revision that gets the requests. From the leader only.", "service")
+	serviceUnplaced = gauge("instar_service_instances_unplaced",
+		"Wanted instances that do not exist because no target has room for them. From the leader only.", "service")
+	serviceHeld = gauge("instar_service_waits_for_node",
+		"1 for the node that is down and that a service waits for: an instance that must not run twice may still run "+
+			"there, or its volume is there. From the leader only.", "service", "node")
+	serviceFailures = gauge("instar_service_consecutive_failures",
+		"How many times in a row instances have failed. Replacements wait longer each time. From the leader only.", "service")
 
 	instances = gauge("instar_instances", "Instances by node and phase. From the leader only.", "node", "phase")
 
-	rolloutPhase   = gauge("instar_rollout_phase", "1 for the phase that a service's newest rollout is in; other phases are left out. From the leader only.", "service", "phase")
-	rolloutPhaseAt = gauge("instar_rollout_phase_start_timestamp_seconds", "When a service's newest rollout has entered its phase. From the leader only.", "service")
+	rolloutPhase = gauge("instar_rollout_phase",
+		"1 for the phase that a service's newest rollout is in; other phases are left out. From the leader only.",
+		"service", "phase")
+	rolloutPhaseAt = gauge("instar_rollout_phase_start_timestamp_seconds",
+		"When a service's newest rollout has entered its phase. From the leader only.", "service")
 )
 
 var phases = []core.InstancePhase{

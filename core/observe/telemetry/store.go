@@ -9,17 +9,21 @@ import (
 )
 
 var (
-	raftState     = gauge("instar_raft_state", "1 for the state that this node is in, 0 for the others.", "state")
-	raftLeader    = gauge("instar_raft_is_leader", "Whether this node leads.")
-	raftKnown     = gauge("instar_raft_leader_known", "Whether this node knows a leader. Without one nothing can be written.")
-	raftTerm      = gauge("instar_raft_term", "The term that this node is in. It grows with every election.")
-	raftPeers     = gauge("instar_raft_peers", "Members of the Raft cluster, this node included, by whether they vote.", "suffrage")
-	raftContact   = gauge("instar_raft_last_contact_seconds", "Time since the last message of the leader; 0 on the leader.")
+	raftState  = gauge("instar_raft_state", "1 for the state that this node is in, 0 for the others.", "state")
+	raftLeader = gauge("instar_raft_is_leader", "Whether this node leads.")
+	raftKnown  = gauge("instar_raft_leader_known",
+		"Whether this node knows a leader. Without one nothing can be written.")
+	raftTerm  = gauge("instar_raft_term", "The term that this node is in. It grows with every election.")
+	raftPeers = gauge("instar_raft_peers", "Members of the Raft cluster, this node included, by whether they vote.",
+		"suffrage")
+	raftContact = gauge("instar_raft_last_contact_seconds",
+		"Time since the last message of the leader; 0 on the leader.")
 	raftFirst     = gauge("instar_raft_log_first_index", "Oldest entry that Raft's log still has.")
 	raftLast      = gauge("instar_raft_log_last_index", "Newest entry of Raft's log.")
 	raftCommitted = gauge("instar_raft_commit_index", "Newest entry that is known to be committed.")
 	raftApplied   = gauge("instar_raft_applied_index", "Newest entry that reads on this node see.")
-	raftDurable   = gauge("instar_raft_snapshot_index", "Newest entry in the state file, which is Raft's snapshot. It lags behind the applied index until the next flush.")
+	raftDurable   = gauge("instar_raft_snapshot_index",
+		"Newest entry in the state file, which is Raft's snapshot. It lags behind the applied index until the next flush.")
 
 	storeRecords  = counter("instar_store_records_total", "Records in the audit log.")
 	storeObjects  = gauge("instar_store_objects", "Objects that exist now.")
@@ -28,7 +32,8 @@ var (
 	storePending  = gauge("instar_store_pending_bytes", "Size of what is applied and not in the state file yet.")
 	storeFile     = gauge("instar_store_file_bytes", "Size of the state file.")
 	storeLogBytes = gauge("instar_store_log_bytes", "Size of the files of Raft's log.")
-	storeRefused  = counter("instar_store_refused_total", "Transactions that this node refused as leader because too many were waiting (back-pressure).")
+	storeRefused  = counter("instar_store_refused_total",
+		"Transactions that this node refused as leader because too many were waiting (back-pressure).")
 )
 
 var raftStates = []string{"leader", "follower", "candidate", "shutdown"}
@@ -78,14 +83,16 @@ func newStoreMetrics() storeMetrics {
 			Help: "On the leader: how many transactions shared one entry of Raft's log.",
 		}),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "instar_store_requests_total", Help: "Transactions that this node has requested, by outcome: ok, or the error's code.",
+			Name: "instar_store_requests_total",
+			Help: "Transactions that this node has requested, by outcome: ok, or the error's code.",
 		}, []string{"code"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "instar_store_request_duration_seconds", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 15),
 			Help: "Time until a transaction of this node was durable and applied here, including the way to the leader.",
 		}),
 		forwarded: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "instar_store_forwarded_total", Help: "Requests that the store of this node has forwarded to the leader, by outcome.",
+			Name: "instar_store_forwarded_total",
+			Help: "Requests that the store of this node has forwarded to the leader, by outcome.",
 		}, []string{"call", "code"}),
 	}
 }

@@ -7,10 +7,15 @@ import (
 )
 
 var (
-	streamLag      = gauge("instar_audit_stream_lag_records", "Records of the audit log that the receiver of a stream does not have yet. From the leader only.", "stream")
-	streamAge      = gauge("instar_audit_stream_lag_seconds", "Age of the oldest record that the receiver of a stream does not have yet; 0: it has all. From the leader only.", "stream")
-	streamFailing  = gauge("instar_audit_stream_failing", "Whether a stream of the audit log does not work, or does not keep up. From the leader only.", "stream")
-	streamFailures = counter("instar_audit_stream_failures_total", "Failed attempts to send records by a stream, since this node leads. From the leader only.", "stream")
+	streamLag = gauge("instar_audit_stream_lag_records",
+		"Records of the audit log that the receiver of a stream does not have yet. From the leader only.", "stream")
+	streamAge = gauge("instar_audit_stream_lag_seconds",
+		"Age of the oldest record that the receiver of a stream does not have yet; 0: it has all. From the leader only.",
+		"stream")
+	streamFailing = gauge("instar_audit_stream_failing",
+		"Whether a stream of the audit log does not work, or does not keep up. From the leader only.", "stream")
+	streamFailures = counter("instar_audit_stream_failures_total",
+		"Failed attempts to send records by a stream, since this node leads. From the leader only.", "stream")
 )
 
 // Stream holds the progress of a stream of the audit log.

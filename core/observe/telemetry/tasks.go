@@ -9,16 +9,25 @@ import (
 )
 
 var (
-	taskSuccess   = gauge("instar_task_last_success_timestamp_seconds", "When a run of a task succeeded last. From the leader only.", "service", "task")
-	taskFailure   = gauge("instar_task_last_failure_timestamp_seconds", "When a run of a task failed or was interrupted last. From the leader only.", "service", "task")
-	taskNext      = gauge("instar_task_next_timestamp_seconds", "When a task with a schedule is due next. From the leader only.", "service", "task")
-	taskPaused    = gauge("instar_task_paused_timestamp_seconds", "Since when the schedule of a task is paused. From the leader only.", "service", "task")
-	taskBegun     = gauge("instar_task_start_timestamp_seconds", "When the oldest running run of a task started. From the leader only.", "service", "task")
-	taskTimeout   = gauge("instar_task_timeout_seconds", "How long that run may take before it is ended. From the leader only.", "service", "task")
-	taskSucceeded = counter("instar_task_successes_total", "Runs of a task that have succeeded. From the leader only.", "service", "task")
-	taskFailed    = counter("instar_task_failures_total", "Runs of a task that have failed, or were interrupted. From the leader only.", "service", "task")
-	taskMissed    = counter("instar_task_missed_total", "Runs of a task that were due and did not start. From the leader only.", "service", "task")
-	taskRunning   = gauge("instar_task_running", "Runs of tasks that are running. From the leader only.", "service")
+	taskSuccess = gauge("instar_task_last_success_timestamp_seconds",
+		"When a run of a task succeeded last. From the leader only.", "service", "task")
+	taskFailure = gauge("instar_task_last_failure_timestamp_seconds",
+		"When a run of a task failed or was interrupted last. From the leader only.", "service", "task")
+	taskNext = gauge("instar_task_next_timestamp_seconds",
+		"When a task with a schedule is due next. From the leader only.", "service", "task")
+	taskPaused = gauge("instar_task_paused_timestamp_seconds",
+		"Since when the schedule of a task is paused. From the leader only.", "service", "task")
+	taskBegun = gauge("instar_task_start_timestamp_seconds",
+		"When the oldest running run of a task started. From the leader only.", "service", "task")
+	taskTimeout = gauge("instar_task_timeout_seconds",
+		"How long that run may take before it is ended. From the leader only.", "service", "task")
+	taskSucceeded = counter("instar_task_successes_total", "Runs of a task that have succeeded. From the leader only.",
+		"service", "task")
+	taskFailed = counter("instar_task_failures_total",
+		"Runs of a task that have failed, or were interrupted. From the leader only.", "service", "task")
+	taskMissed = counter("instar_task_missed_total",
+		"Runs of a task that were due and did not start. From the leader only.", "service", "task")
+	taskRunning = gauge("instar_task_running", "Runs of tasks that are running. From the leader only.", "service")
 )
 
 // addTasks adds the results of tasks, and their running and next runs.
@@ -45,7 +54,8 @@ func (o output) addTasks(view *state.View) {
 		}
 		running[run.Service]++
 		id := core.TaskID(run.Service, run.Task)
-		if old := oldest[id]; run.Task != core.SessionTask && run.Attempt() != nil && (old == nil || run.Attempt().Begun.Before(old.Attempt().Begun)) {
+		if old := oldest[id]; run.Task != core.SessionTask && run.Attempt() != nil &&
+			(old == nil || run.Attempt().Begun.Before(old.Attempt().Begun)) {
 			oldest[id] = &run
 		}
 	}

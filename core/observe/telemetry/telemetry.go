@@ -59,8 +59,10 @@ func (t *Telemetry) Detach() { t.sources.Store(nil) }
 // Gatherer returns the current values of all metrics.
 func (t *Telemetry) Gatherer() prometheus.Gatherer { return t.registry }
 
-// Handler answers scrapes in the formats of Prometheus. It answers at most three at the same time, because each one goes
-// through the whole state.
+// Handler answers scrapes in the formats of Prometheus. It answers at most three at the same time, because each one
+// goes through the whole state.
 func (t *Telemetry) Handler() http.Handler {
-	return promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 3, ErrorHandling: promhttp.ContinueOnError})
+	return promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
+		MaxRequestsInFlight: 3, ErrorHandling: promhttp.ContinueOnError,
+	})
 }

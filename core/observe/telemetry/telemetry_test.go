@@ -53,7 +53,9 @@ func newCluster(t testing.TB, leads bool) *cluster {
 		},
 		View: st.View, Leads: func() bool { return c.leads }, Ready: func() string { return "" },
 		Drivers: func() []telemetry.Driver {
-			return []telemetry.Driver{{Target: core.Target{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}, Launches: 2}}
+			return []telemetry.Driver{
+				{Target: core.Target{Kind: core.DriverCompute, Driver: "process", Name: "local", Healthy: true}, Launches: 2},
+			}
 		},
 		Look:         func(string) (heartbeat.Sight, bool) { return heartbeat.Sight{Silent: time.Second}, true },
 		Acknowledged: func() time.Time { return time.Now().Add(-time.Second) },
@@ -66,7 +68,8 @@ func newCluster(t testing.TB, leads bool) *cluster {
 
 func (c *cluster) put(fn func(tx *state.Tx)) {
 	c.Helper()
-	_, err := c.Update(c.Context(), core.Meta{Principal: "controller", Verb: "test.put"}, func(tx *state.Tx) error { fn(tx); return nil })
+	_, err := c.Update(c.Context(), core.Meta{Principal: "controller", Verb: "test.put"},
+		func(tx *state.Tx) error { fn(tx); return nil })
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -86,50 +89,90 @@ func (c *cluster) fill(nodes, services, instances int) {
 			state.Members.Put(tx, name, core.Member{Format: 1, Name: name, Role: core.RoleVoter, State: core.MemberActive})
 		}
 		state.NodeStatuses.Put(tx, "n2", core.NodeStatus{Format: 1, Node: "n2", State: core.NodeDown})
-		state.Machines.Put(tx, "n1", core.Machine{Format: 1, Node: "n1", Kernel: "6.1.0", Restart: []string{"another kernel is installed"}})
-		state.Leases.Put(tx, "compute/ec2/eu", core.Lease{Format: 1, Kind: "compute", Driver: "ec2", Target: "eu", Node: "n1"})
-		state.Schedules.Put(tx, "daily", core.Schedule{Format: 1, Name: "daily", Every: core.Duration(24 * time.Hour), Last: &core.Taken{Time: now, Bytes: 5}})
+		state.Machines.Put(tx, "n1", core.Machine{
+			Format: 1, Node: "n1", Kernel: "6.1.0", Restart: []string{"another kernel is installed"},
+		})
+		state.Leases.Put(tx, "compute/ec2/eu", core.Lease{
+			Format: 1, Kind: "compute", Driver: "ec2", Target: "eu", Node: "n1",
+		})
+		state.Schedules.Put(tx, "daily", core.Schedule{
+			Format: 1, Name: "daily", Every: core.Duration(24 * time.Hour), Last: &core.Taken{Time: now, Bytes: 5},
+		})
 		state.Drills.Put(tx, core.DrillObject, core.Drill{Format: 1, At: now, Place: "file:///backup"})
-		state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Location: "https://advisories.example.com/all.zip", Built: now, Checked: now})
-		state.Patchings.Put(tx, "s1", core.Patching{Format: 1, Service: "s1", Spec: core.PatchSpec{MaxAge: core.Duration(14 * 24 * time.Hour)}})
-		state.Tasks.Put(tx, "s1/nightly", core.Task{Format: 1, Service: "s1", Name: "nightly", Succeeded: 3, Failed: 1, Missed: 2, LastSuccess: now, LastFailure: now, Handled: now})
-		state.Tasks.Put(tx, "s1/report", core.Task{Format: 1, Service: "s1", Name: "report", Paused: &core.TaskPause{Since: now}})
+		state.Advisories.Put(tx, "osv", core.AdvisorySource{
+			Format: 1, Name: "osv", Location: "https://advisories.example.com/all.zip", Built: now, Checked: now,
+		})
+		state.Patchings.Put(tx, "s1", core.Patching{
+			Format: 1, Service: "s1", Spec: core.PatchSpec{MaxAge: core.Duration(14 * 24 * time.Hour)},
+		})
+		state.Tasks.Put(tx, "s1/nightly", core.Task{
+			Format: 1, Service: "s1", Name: "nightly", Succeeded: 3, Failed: 1, Missed: 2, LastSuccess: now,
+			LastFailure: now, Handled: now,
+		})
+		state.Tasks.Put(tx, "s1/report", core.Task{
+			Format: 1, Service: "s1", Name: "report", Paused: &core.TaskPause{Since: now},
+		})
 		state.TaskRuns.Put(tx, "s1/nightly/r1", core.TaskRun{
 			Format: 1, Service: "s1", Task: "nightly", Run: "r1", State: core.TaskRunning, Timeout: core.Duration(time.Hour),
 			Attempts: []core.TaskAttempt{{Begun: now}},
 		})
 		state.Revisions.Put(tx, "s1/2", core.Revision{Format: 1, Service: "s1", Number: 2, Spec: core.Spec{
-			Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Shared: true}}, Tasks: []core.TaskSpec{{Name: "nightly", Schedule: "0 9 * * *"}},
+			Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Shared: true}},
+			Tasks:   []core.TaskSpec{{Name: "nightly", Schedule: "0 9 * * *"}},
 		}})
 		state.VolumeSnapshots.Put(tx, "s1/r1", core.VolumeSnapshot{
-			Format: 1, Service: "s1", Name: "r1", State: core.VolumeSaved, Created: now, Taken: now, Volumes: []core.VolumeCopy{{Name: "data", Bytes: 7}, {Name: "logs", Bytes: 5}},
+			Format: 1, Service: "s1", Name: "r1", State: core.VolumeSaved, Created: now, Taken: now,
+			Volumes: []core.VolumeCopy{{Name: "data", Bytes: 7}, {Name: "logs", Bytes: 5}},
 		})
-		state.VolumeSnapshots.Put(tx, "s1/r2", core.VolumeSnapshot{Format: 1, Service: "s1", Name: "r2", State: core.VolumeFailed, Created: now.Add(1)})
+		state.VolumeSnapshots.Put(tx, "s1/r2", core.VolumeSnapshot{
+			Format: 1, Service: "s1", Name: "r2", State: core.VolumeFailed, Created: now.Add(1),
+		})
 		state.Volumes.Put(tx, "s1/data", core.Volume{Format: 1, Service: "s1", Name: "data", Node: "n2", Number: 1})
 		state.Revisions.Put(tx, "s2/2", core.Revision{Format: 1, Service: "s2", Number: 2, Spec: core.Spec{Single: true}})
 		state.Scalings.Put(tx, "s1", core.Scaling{Format: 1, Service: "s1", Spec: core.ScaleSpec{Min: 2, Max: 9}})
-		state.Decisions.Put(tx, "s1", core.ScaleDecision{Format: 1, Service: "s1", At: now, Mode: core.ScaleActs, From: 3, To: 4, Wanted: 4})
+		state.Decisions.Put(tx, "s1", core.ScaleDecision{
+			Format: 1, Service: "s1", At: now, Mode: core.ScaleActs, From: 3, To: 4, Wanted: 4,
+		})
 		state.Secrets.Put(tx, "db", core.Secret{Format: 1, Name: "db", Value: 1, Values: 1})
-		state.SecretValues.Put(tx, "db/1", core.SecretValue{Format: 1, Secret: "db", Number: 1, Created: time.Unix(1700000000, 0)})
-		state.Certificates.Put(tx, "shop.example", core.HostCertificate{Format: 1, Host: "shop.example", Value: 1, Until: now.Add(time.Hour), Failures: 2})
+		state.SecretValues.Put(tx, "db/1", core.SecretValue{
+			Format: 1, Secret: "db", Number: 1, Created: time.Unix(1700000000, 0),
+		})
+		state.Certificates.Put(tx, "shop.example", core.HostCertificate{
+			Format: 1, Host: "shop.example", Value: 1, Until: now.Add(time.Hour), Failures: 2,
+		})
 		state.Sources.Put(tx, "prod", core.Source{Format: 1, Name: "prod"})
 		state.SourceStates.Put(tx, "prod", core.SourceStatus{Format: 1, Name: "prod", Applied: &core.AppliedCommit{At: now}})
-		state.Environments.Put(tx, "market", core.Environment{Format: 1, Name: "market", Services: []string{"s1"}, Rollouts: 1})
+		state.Environments.Put(tx, "market", core.Environment{
+			Format: 1, Name: "market", Services: []string{"s1"}, Rollouts: 1,
+		})
 		state.Routes.Put(tx, "shop", core.Route{Format: 1, Name: "shop", Service: "s1", Generation: 1, Spec: core.RouteSpec{
 			Name: "shop", Driver: "proxy", Host: "shop.example", TLS: &core.TLS{ACME: "ops@example.com"},
 		}})
-		state.Policies.Put(tx, "own-images", core.Policy{Format: 1, Name: "own-images", Version: 1, Spec: core.PolicySpec{Level: core.PolicyDenies}})
+		state.Policies.Put(tx, "own-images", core.Policy{
+			Format: 1, Name: "own-images", Version: 1, Spec: core.PolicySpec{Level: core.PolicyDenies},
+		})
 		state.Violations.Put(tx, "own-images/s1", core.PolicyViolation{Format: 1, Policy: "own-images", Service: "s1"})
-		state.Refusals.Put(tx, "own-images/s1/token:ci", core.PolicyRefusal{Format: 1, Policy: "own-images", Service: "s1", At: now})
+		state.Refusals.Put(tx, "own-images/s1/token:ci", core.PolicyRefusal{
+			Format: 1, Policy: "own-images", Service: "s1", At: now,
+		})
 		for s := range services {
 			name := fmt.Sprintf("s%d", s+1)
-			state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Count: instances / services, Revision: 2, Active: 2, Previous: 1, Revisions: 2, Rollouts: 1})
-			state.Rollouts.Put(tx, name+"/1", core.Rollout{Format: 1, Service: name, Number: 1, From: 1, To: 2, Phase: core.RolloutBaking, Started: now, PhaseAt: now})
+			state.Services.Put(tx, name, core.Service{
+				Format: 1, Name: name, Count: instances / services, Revision: 2, Active: 2, Previous: 1, Revisions: 2, Rollouts: 1,
+			})
+			state.Rollouts.Put(tx, name+"/1", core.Rollout{
+				Format: 1, Service: name, Number: 1, From: 1, To: 2, Phase: core.RolloutBaking, Started: now, PhaseAt: now,
+			})
 			state.Routes.Put(tx, name, core.Route{
 				Format: 1, Name: name, Service: name, Generation: 7, Spec: core.RouteSpec{Name: name, Driver: "proxy"},
-				Pools: []core.Pool{{Revision: 2, Weight: 100, Endpoints: []core.Endpoint{{Instance: "i", Address: "a"}}}, {Revision: 1}},
+				Pools: []core.Pool{
+					{Revision: 2, Weight: 100, Endpoints: []core.Endpoint{{Instance: "i", Address: "a"}}}, {Revision: 1},
+				},
 			})
-			state.RouteStatuses.Put(tx, name+"@n1/local", core.RouteStatus{Format: 1, Route: name, Node: "n1", Driver: "proxy", Target: "local", Generation: 7, ErrorRate: map[int]float64{2: 0.25}})
+			state.RouteStatuses.Put(tx, name+"@n1/local", core.RouteStatus{
+				Format: 1, Route: name, Node: "n1", Driver: "proxy", Target: "local", Generation: 7,
+				ErrorRate: map[int]float64{2: 0.25},
+			})
 		}
 	})
 	for from := 0; from < instances; from += 1000 {
@@ -137,8 +180,12 @@ func (c *cluster) fill(nodes, services, instances int) {
 			for i := from; i < min(from+1000, instances); i++ {
 				id, service, node := fmt.Sprintf("i-%05d", i), fmt.Sprintf("s%d", i%services+1), fmt.Sprintf("n%d", i%nodes+1)
 				revision := 2 - i/services%2
-				state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: service, Revision: revision, Node: node, Desired: core.DesiredRun})
-				state.InstanceStatuses.Put(tx, id, core.InstanceStatus{Format: 1, ID: id, Service: service, Node: node, Phase: core.InstanceRunning, Healthy: true})
+				state.Instances.Put(tx, id, core.Instance{
+					Format: 1, ID: id, Service: service, Revision: revision, Node: node, Desired: core.DesiredRun,
+				})
+				state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
+					Format: 1, ID: id, Service: service, Node: node, Phase: core.InstanceRunning, Healthy: true,
+				})
 			}
 		})
 	}
@@ -192,30 +239,44 @@ func TestFigures(t *testing.T) {
 	c.fill(3, 2, 12)
 	use(c.telemetry)
 	wantLines(t, c.scrape(),
-		`instar_raft_state{state="leader"} 1`, `instar_raft_state{state="follower"} 0`, `instar_raft_is_leader 1`, `instar_raft_term 3`,
-		`instar_raft_peers{suffrage="voter"} 3`, `instar_store_records_total 7`, `instar_store_queue_bytes 99`, `instar_node_ready 1`,
+		`instar_raft_state{state="leader"} 1`, `instar_raft_state{state="follower"} 0`, `instar_raft_is_leader 1`,
+		`instar_raft_term 3`,
+		`instar_raft_peers{suffrage="voter"} 3`, `instar_store_records_total 7`, `instar_store_queue_bytes 99`,
+		`instar_node_ready 1`,
 		`instar_service_instances_wanted{service="s1"} 6`, `instar_service_instances_unplaced{service="s1"} 0`,
 		// one of each revision is on n2, which is down
-		`instar_service_instances_healthy{service="s1"} 2`, `instar_service_instances_running{service="s1"} 2`, `instar_service_instances_warm{service="s1"} 2`,
+		`instar_service_instances_healthy{service="s1"} 2`, `instar_service_instances_running{service="s1"} 2`,
+		`instar_service_instances_warm{service="s1"} 2`,
 		`instar_instances{node="n1",phase="running"} 4`, `instar_instances{node="n1",phase="failed"} 0`,
-		`instar_rollout_phase{phase="baking",service="s2"} 1`, `instar_rollout_phase_start_timestamp_seconds{service="s2"} 1.8e+09`,
+		`instar_rollout_phase{phase="baking",service="s2"} 1`,
+		`instar_rollout_phase_start_timestamp_seconds{service="s2"} 1.8e+09`,
 		`instar_route_generation{route="s1",service="s1"} 7`, `instar_route_endpoints{route="s1",service="s1"} 1`,
 		// n2 is down, so the route does not wait for it; n3 has not confirmed
-		`instar_route_targets{route="s1",service="s1"} 2`, `instar_route_targets_lagging{route="s1",service="s1"} 1`, `instar_route_error_ratio{route="s1",service="s1"} 0.25`,
-		`instar_node_state{node="n2",state="down"} 1`, `instar_node_state{node="n1",state="ready"} 1`, `instar_node_heartbeat_age_seconds{node="n3"} 1`,
-		`instar_cluster_members{role="voter",state="active"} 3`, `instar_lease_held{driver="ec2",kind="compute",node="n1",target="eu"} 1`,
-		`instar_snapshot_last_success_timestamp_seconds{schedule="daily"} 1.8e+09`, `instar_snapshot_failing{schedule="daily"} 0`,
-		`instar_volume_snapshots{service="s1"} 1`, `instar_volume_snapshots_size_bytes{service="s1"} 12`, `instar_volume_snapshot_failing{service="s1"} 1`,
+		`instar_route_targets{route="s1",service="s1"} 2`, `instar_route_targets_lagging{route="s1",service="s1"} 1`,
+		`instar_route_error_ratio{route="s1",service="s1"} 0.25`,
+		`instar_node_state{node="n2",state="down"} 1`, `instar_node_state{node="n1",state="ready"} 1`,
+		`instar_node_heartbeat_age_seconds{node="n3"} 1`,
+		`instar_cluster_members{role="voter",state="active"} 3`,
+		`instar_lease_held{driver="ec2",kind="compute",node="n1",target="eu"} 1`,
+		`instar_snapshot_last_success_timestamp_seconds{schedule="daily"} 1.8e+09`,
+		`instar_snapshot_failing{schedule="daily"} 0`,
+		`instar_volume_snapshots{service="s1"} 1`, `instar_volume_snapshots_size_bytes{service="s1"} 12`,
+		`instar_volume_snapshot_failing{service="s1"} 1`,
 		`instar_drill_timestamp_seconds 1.8e+09`, `instar_drill_failed 0`,
-		`instar_driver_healthy{driver="process",kind="compute",target="local"} 1`, `instar_driver_launches_total{driver="process",kind="compute",target="local"} 2`,
+		`instar_driver_healthy{driver="process",kind="compute",target="local"} 1`,
+		`instar_driver_launches_total{driver="process",kind="compute",target="local"} 2`,
 		// s1 has its data on n2, and s2 must run once
 		`instar_service_waits_for_node{node="n2",service="s1"} 1`, `instar_service_waits_for_node{node="n2",service="s2"} 1`,
-		`instar_task_last_failure_timestamp_seconds{service="s1",task="nightly"} 1.8e+09`, `instar_task_next_timestamp_seconds{service="s1",task="nightly"} 1.8000036e+09`,
-		`instar_task_start_timestamp_seconds{service="s1",task="nightly"} 1.8e+09`, `instar_task_timeout_seconds{service="s1",task="nightly"} 3600`,
+		`instar_task_last_failure_timestamp_seconds{service="s1",task="nightly"} 1.8e+09`,
+		`instar_task_next_timestamp_seconds{service="s1",task="nightly"} 1.8000036e+09`,
+		`instar_task_start_timestamp_seconds{service="s1",task="nightly"} 1.8e+09`,
+		`instar_task_timeout_seconds{service="s1",task="nightly"} 3600`,
 		`instar_certificate_expiry_timestamp_seconds{certificate="node"} 2e+09`,
-		`instar_api_requests_total{code="200",operation="apply"} 1`, `instar_api_refusals_total{reason="denied"} 1`, `instar_api_forwarded_total{code="error"} 1`,
+		`instar_api_requests_total{code="200",operation="apply"} 1`, `instar_api_refusals_total{reason="denied"} 1`,
+		`instar_api_forwarded_total{code="error"} 1`,
 		`instar_driver_calls_total{code="ok",driver="process",kind="compute",method="Create",target="local"} 1`,
-		`instar_store_requests_total{code="conflict"} 1`, `instar_store_commit_duration_seconds_count 1`, `instar_api_request_duration_seconds_count{operation="apply"} 1`,
+		`instar_store_requests_total{code="conflict"} 1`, `instar_store_commit_duration_seconds_count 1`,
+		`instar_api_request_duration_seconds_count{operation="apply"} 1`,
 	)
 	if strings.Contains(c.scrape(), `instar_api_request_duration_seconds_count{operation="watch"}`) {
 		t.Error("a stream is in the durations")
@@ -227,7 +288,9 @@ func TestFollowersKeepToThemselves(t *testing.T) {
 	c := newCluster(t, false)
 	c.fill(3, 2, 12)
 	for line := range strings.Lines(c.scrape()) {
-		for _, prefix := range []string{"instar_service_", "instar_instances", "instar_route_", "instar_node_state", "instar_snapshot_"} {
+		for _, prefix := range []string{
+			"instar_service_", "instar_instances", "instar_route_", "instar_node_state", "instar_snapshot_",
+		} {
 			if strings.HasPrefix(line, prefix) {
 				t.Errorf("a follower exports %s", line)
 			}
@@ -278,7 +341,8 @@ func TestDetached(t *testing.T) {
 	c := newCluster(t, true)
 	c.telemetry.Detach()
 	text := c.scrape()
-	if strings.Contains(text, "instar_raft_") || !strings.Contains(text, "go_goroutines") || !strings.Contains(text, `instar_build_info{`) {
+	if strings.Contains(text, "instar_raft_") || !strings.Contains(text, "go_goroutines") ||
+		!strings.Contains(text, `instar_build_info{`) {
 		t.Error(text)
 	}
 }
@@ -332,7 +396,8 @@ func TestOutcomes(t *testing.T) {
 	})
 	await(`instar_instance_failures_total{service="s1"} 1`)
 	await(`instar_snapshot_failures_total{schedule="daily"} 1`)
-	wantLines(t, c.scrape(), `instar_rollouts_total{outcome="succeeded",service="s2"} 1`, `instar_rollout_duration_seconds_sum{service="s2"} 60`)
+	wantLines(t, c.scrape(), `instar_rollouts_total{outcome="succeeded",service="s2"} 1`,
+		`instar_rollout_duration_seconds_sum{service="s2"} 60`)
 	c.put(func(tx *state.Tx) { state.Services.Delete(tx, "s1") })
 	deadline := time.Now().Add(30 * time.Second)
 	for strings.Contains(c.scrape(), `instar_rollouts_total{outcome="failed",service="s1"}`) {

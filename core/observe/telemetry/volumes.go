@@ -8,10 +8,14 @@ import (
 )
 
 var (
-	volumeSnapshots      = gauge("instar_volume_snapshots", "Snapshots that the volumes of a service have. From the leader only.", "service")
-	volumeSnapshotBytes  = gauge("instar_volume_snapshots_size_bytes", "What the files in these snapshots have in all. File systems may keep less. From the leader only.", "service")
-	volumeSnapshotLast   = gauge("instar_volume_snapshot_last_success_timestamp_seconds", "Of when the newest snapshot of a service's volumes is. From the leader only.", "service")
-	volumeSnapshotFailed = gauge("instar_volume_snapshot_failing", "Whether the newest snapshot of a service's volumes has failed. From the leader only.", "service")
+	volumeSnapshots = gauge("instar_volume_snapshots",
+		"Snapshots that the volumes of a service have. From the leader only.", "service")
+	volumeSnapshotBytes = gauge("instar_volume_snapshots_size_bytes",
+		"What the files in these snapshots have in all. File systems may keep less. From the leader only.", "service")
+	volumeSnapshotLast = gauge("instar_volume_snapshot_last_success_timestamp_seconds",
+		"Of when the newest snapshot of a service's volumes is. From the leader only.", "service")
+	volumeSnapshotFailed = gauge("instar_volume_snapshot_failing",
+		"Whether the newest snapshot of a service's volumes has failed. From the leader only.", "service")
 )
 
 // addVolumes adds the metrics of snapshots of volumes.

@@ -8,16 +8,25 @@ import (
 )
 
 var (
-	vulnerable          = gauge("instar_vulnerabilities", "Vulnerabilities of what services run that are neither accepted nor excluded, by severity. From the leader only.", "severity")
-	vulnerableExploited = gauge("instar_vulnerabilities_exploited", "Those of them that attackers are known to use. From the leader only.")
-	vulnerableOverdue   = gauge("instar_vulnerabilities_overdue", "Those of them that are overdue. From the leader only.")
-	vulnerableAccepted  = gauge("instar_vulnerabilities_accepted", "Vulnerabilities that do not count because they were accepted. From the leader only.")
-	vulnerableUnknown   = gauge("instar_vulnerabilities_unknown_services", "Services that may have more vulnerabilities than are known: no bill of materials, or no advisories. From the leader only.")
+	vulnerable = gauge("instar_vulnerabilities",
+		"Vulnerabilities of what services run that are neither accepted nor excluded, by severity. From the leader only.",
+		"severity")
+	vulnerableExploited = gauge("instar_vulnerabilities_exploited",
+		"Those of them that attackers are known to use. From the leader only.")
+	vulnerableOverdue  = gauge("instar_vulnerabilities_overdue", "Those of them that are overdue. From the leader only.")
+	vulnerableAccepted = gauge("instar_vulnerabilities_accepted",
+		"Vulnerabilities that do not count because they were accepted. From the leader only.")
+	vulnerableUnknown = gauge("instar_vulnerabilities_unknown_services",
+		"Services that may have more vulnerabilities than are known: no bill of materials, or no advisories. From "+
+			"the leader only.")
 )
 
 var (
-	machineRestart = gauge("instar_machine_restart_needed", "1 if the machine of a node needs a restart. From the leader only.", "node")
-	machineFailed  = gauge("instar_machine_update_failed", "1 if the newest run of the command that brings the machine of a node up to date has failed. From the leader only.", "node")
+	machineRestart = gauge("instar_machine_restart_needed",
+		"1 if the machine of a node needs a restart. From the leader only.", "node")
+	machineFailed = gauge("instar_machine_update_failed",
+		"1 if the newest run of the command that brings the machine of a node up to date has failed. From the leader only.",
+		"node")
 )
 
 // addMachines adds which machines need a restart, and which could not be updated.

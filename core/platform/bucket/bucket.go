@@ -26,8 +26,8 @@ type storage interface {
 	List(ctx context.Context, prefix string) (map[string]int64, error)
 	// Put writes a file of the given size. It appears atomically.
 	Put(ctx context.Context, name string, size int64, content io.Reader) error
-	// PutRetained writes a file that fits into memory. With until, S3 refuses to change or delete it before that time. This
-	// requires a bucket with object lock. A bucket with a default retention needs no until.
+	// PutRetained writes a file that fits into memory. With until, S3 refuses to change or delete it before that time.
+	// This requires a bucket with object lock. A bucket with a default retention needs no until.
 	PutRetained(ctx context.Context, name, contentType string, content []byte, until time.Time) error
 	// Get opens a file; CodeNotFound if it does not exist. Close it.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
@@ -44,8 +44,8 @@ type Bucket struct {
 }
 
 // Open opens a directory ("/backup", "file:///backup") or a bucket ("s3://name?region=…&prefix=a/",
-// "azblob://name"). It creates a missing directory. Credentials come from the same places as for the provider's own tools
-// (environment, files, the machine's role), never from the address. For patience, see Patience. Close the Bucket.
+// "azblob://name"). It creates a missing directory. Credentials come from the same places as for the provider's own
+// tools (environment, files, the machine's role), never from the address. For patience, see Patience. Close the Bucket.
 func Open(ctx context.Context, address string, patience time.Duration) (*Bucket, error) {
 	target, err := bucketURL(address)
 	if err != nil {
@@ -105,7 +105,8 @@ func bucketURL(address string) (*url.URL, error) {
 			WithHint("give an absolute directory, s3://bucket?region=…, or azblob://container")
 	}
 	if u.User != nil {
-		return nil, core.Errorf(core.CodeInvalid, "the address of a bucket must not hold a password: addresses are stored and shown").
+		return nil, core.Errorf(core.CodeInvalid,
+			"the address of a bucket must not hold a password: addresses are stored and shown").
 			WithHint("give instard the credentials in its environment, as the provider's own tools take them")
 	}
 	switch u.Scheme {

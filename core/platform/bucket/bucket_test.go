@@ -14,7 +14,9 @@ import (
 )
 
 func TestAddresses(t *testing.T) {
-	for _, bad := range []string{"", "backups", "ftp://x", "s3://key:secret@bucket", "file://host/dir", "gs://bucket", "s3://", "s3://bucket/dir"} {
+	for _, bad := range []string{
+		"", "backups", "ftp://x", "s3://key:secret@bucket", "file://host/dir", "gs://bucket", "s3://", "s3://bucket/dir",
+	} {
 		err := bucket.CheckAddress(bad)
 		if core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("%q: %v", bad, err)
@@ -55,12 +57,13 @@ func TestSnapshotsAreForTheirOwnerAlone(t *testing.T) {
 		}
 		return info.Mode().Perm()
 	}
-	err = place.Put(t.Context(), filepath.Base(path), int64(len("secret")), io.MultiReader(strings.NewReader("secret"), whileReading(func() {
-		unfinished, err := filepath.Glob(filepath.Join(dir, ".*"))
-		if err != nil || len(unfinished) != 1 || mode(unfinished[0]) != 0o600 {
-			t.Errorf("while it is written: %v, %v", unfinished, err)
-		}
-	})))
+	err = place.Put(t.Context(), filepath.Base(path), int64(len("secret")),
+		io.MultiReader(strings.NewReader("secret"), whileReading(func() {
+			unfinished, err := filepath.Glob(filepath.Join(dir, ".*"))
+			if err != nil || len(unfinished) != 1 || mode(unfinished[0]) != 0o600 {
+				t.Errorf("while it is written: %v, %v", unfinished, err)
+			}
+		})))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -99,8 +99,8 @@ func (d directory) Delete(_ context.Context, name string) error {
 // Close implements storage.
 func (directory) Close() error { return nil }
 
-// failed describes which operation has failed where. The text is always the same for the same failure, so that a schedule
-// reports a lasting failure only once.
+// failed describes which operation has failed where. The text is always the same for the same failure, so that a
+// schedule reports a lasting failure only once.
 func (d directory) failed(operation string, err error) error {
 	if own, ok := core.AsError(err); ok {
 		return own

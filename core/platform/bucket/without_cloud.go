@@ -12,7 +12,8 @@ import (
 
 // checkCloudSupport returns an error if this program was built without the clouds' SDKs.
 func checkCloudSupport(address *url.URL) error {
-	return core.Errorf(core.CodeUnsupported, "%s cannot be used: this instard was built for the tour, without S3 and Azure", address.Redacted()).
+	return core.Errorf(core.CodeUnsupported,
+		"%s cannot be used: this instard was built for the tour, without S3 and Azure", address.Redacted()).
 		WithHint("run the instard of a package, of go install or of make build; or give a directory")
 }
 

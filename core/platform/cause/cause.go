@@ -1,5 +1,5 @@
-// Package cause compares the texts of failures. A failure that lasts is stored once (I14), although its text may differ with each
-// attempt.
+// Package cause compares the texts of failures. A failure that lasts is stored once (I14), although its text may differ
+// with each attempt.
 package cause
 
 import (

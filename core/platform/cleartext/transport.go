@@ -7,8 +7,8 @@ import (
 	"net/http"
 )
 
-// Transport sends a request in HTTP/1.1. If the server accepts the connection and gives no valid answer, Transport sends
-// the request again in HTTP/2. So requests must have no body, and must be safe to repeat.
+// Transport sends a request in HTTP/1.1. If the server accepts the connection and gives no valid answer, Transport
+// sends the request again in HTTP/2. So requests must have no body, and must be safe to repeat.
 type Transport struct{ http1, http2 *http.Transport }
 
 // NewTransport returns a Transport with the settings of base.

@@ -13,7 +13,8 @@ import (
 // slew limits the correction to a tenth of the time that passes: a difference of an hour is corrected after ten hours.
 const slew = 10
 
-// tolerance is the difference to the wall clock that is not corrected, because NTP causes such differences all the time.
+// tolerance is the difference to the wall clock that is not corrected, because NTP causes such differences all the
+// time.
 const tolerance = 100 * time.Millisecond
 
 // Clock follows the wall clock, but never jumps. It also runs while the machine sleeps. Safe for concurrent use.

@@ -21,7 +21,9 @@ func (w *world) diff(t time.Time) time.Duration { return t.Sub(w.wall()) }
 
 // Whatever the wall clock does, a minute lasts between 54 and 66 seconds, and no time comes twice.
 func TestStepsAreNoTime(t *testing.T) {
-	for _, step := range []time.Duration{time.Second, -time.Second, 10 * time.Minute, -10 * time.Minute, 24 * time.Hour, -24 * time.Hour} {
+	for _, step := range []time.Duration{
+		time.Second, -time.Second, 10 * time.Minute, -10 * time.Minute, 24 * time.Hour, -24 * time.Hour,
+	} {
 		w := &world{}
 		c := newClock(w.wall, w.real)
 		w.pass(time.Minute)

@@ -9,13 +9,15 @@ import (
 const (
 	// MaxStep is the largest step of the wall clock that Wall always follows. Clocks that differ by less agree.
 	MaxStep = 5 * time.Minute
-	// confirmedFor is how long Wall ignores a larger step after another node has confirmed the earlier time. It outlasts an election.
+	// confirmedFor is how long Wall ignores a larger step after another node has confirmed the earlier time. It
+	// outlasts an election.
 	confirmedFor = time.Minute
 )
 
-// Wall is the wall clock of a cluster's member. It ignores a large step for as long as other nodes still have the earlier time.
-// Otherwise one wrong clock would expire all certificates on its node, and a leader would date all further records in the future.
-// Without other nodes, and when their clocks have moved too, it follows the step. Safe for concurrent use.
+// Wall is the wall clock of a cluster's member. It ignores a large step for as long as other nodes still have the
+// earlier time. Otherwise one wrong clock would expire all certificates on its node, and a leader would date all
+// further records in the future. Without other nodes, and when their clocks have moved too, it follows the step. Safe
+// for concurrent use.
 type Wall struct {
 	wall    func() time.Time
 	elapsed func() time.Duration

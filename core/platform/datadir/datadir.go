@@ -1,5 +1,5 @@
-// Package datadir manages a node's data directory: its files, its lock, and a record of the node that is readable without
-// the store.
+// Package datadir manages a node's data directory: its files, its lock, and a record of the node that is readable
+// without the store.
 package datadir
 
 import (
@@ -69,7 +69,8 @@ func Open(path string, create bool) (*Dir, error) {
 		holder, _ := io.ReadAll(io.LimitReader(lock, 32)) // best effort: only the message is poorer without
 		_ = lock.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, core.Errorf(core.CodeUnavailable, "an instard with pid %s runs on %s already", orUnknown(string(holder)), path).
+			return nil, core.Errorf(core.CodeUnavailable, "an instard with pid %s runs on %s already",
+				orUnknown(string(holder)), path).
 				WithHint("stop it first, or use another data directory")
 		}
 		return nil, fmt.Errorf("lock %s: %w", lock.Name(), err)
@@ -91,7 +92,8 @@ func writeHolder(lock *os.File) error {
 }
 
 func orUnknown(pid string) string {
-	if pid = strings.TrimSpace(pid); pid != "" {
+	pid = strings.TrimSpace(pid)
+	if pid != "" {
 		return pid
 	}
 	return "unknown"
@@ -159,7 +161,8 @@ func (d *Dir) ReadNode() (*Node, error) {
 		return r, core.Errorf(core.CodeCorrupt, "%s does not decode: %w", d.File(nodeFile), err)
 	}
 	if r.Format != core.Format {
-		return r, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d", d.File(nodeFile), r.Format, core.Format)
+		return r, core.Errorf(core.CodeUnsupported, "%s has format %d, this instard reads format %d",
+			d.File(nodeFile), r.Format, core.Format)
 	}
 	return r, nil
 }

@@ -126,7 +126,8 @@ func (t *target) attach(daemon context.Context, l *launched) *session {
 	}
 	if err == nil {
 		var s *session
-		if s, err = newSession(ctx, t, proc, l.Path, l.Digest); err == nil {
+		s, err = newSession(ctx, t, proc, l.Path, l.Digest)
+		if err == nil {
 			t.log.Info("attached to the running driver", "pid", l.PID)
 			return s
 		}
@@ -198,7 +199,8 @@ func (t *target) launchImage(ctx context.Context, img image) (*session, error) {
 	}
 	proc, err := launch.Start(ctx, launch.Options{
 		Path: img.path, Dir: dir, SocketDir: t.host.sockets, Log: filepath.Join(t.dir, "log"),
-		Env: launch.Environment(t.host.cfg.Logger.GetLevel()), Timeout: t.host.timing.handshake, Logger: t.log.Named("plugin"),
+		Env: launch.Environment(t.host.cfg.Logger.GetLevel()), Timeout: t.host.timing.handshake,
+		Logger: t.log.Named("plugin"),
 	})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))

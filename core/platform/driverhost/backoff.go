@@ -17,8 +17,8 @@ type backoff struct {
 	failures int
 }
 
-// next returns the pause after another failure. It varies by up to 20 %, so that drivers with the same problem do not all
-// restart at the same time.
+// next returns the pause after another failure. It varies by up to 20 %, so that drivers with the same problem do not
+// all restart at the same time.
 func (b *backoff) next() time.Duration {
 	first := cmp.Or(b.first, time.Second)
 	b.failures++

@@ -32,7 +32,9 @@ func TestDiscoverIsolatesBadDrivers(t *testing.T) {
 		names = append(names, "instar-compute-"+name)
 	}
 	plugins := install(t, names...)
-	for name, mode := range map[string]os.FileMode{"instar-compute-text": 0o644, "instar-compute-open": 0o777, "instard": 0o755} {
+	for name, mode := range map[string]os.FileMode{
+		"instar-compute-text": 0o644, "instar-compute-open": 0o777, "instard": 0o755,
+	} {
 		path := filepath.Join(plugins, name)
 		if err := os.WriteFile(path, []byte("#!/bin/false\n"), mode); err != nil {
 			t.Fatal(err)
@@ -136,7 +138,8 @@ func TestBadDriversMarkOnlyTheirTargets(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = c.Create(t.Context(), sdk.InstanceSpec{ID: "web-1"})
-	if sdk.CodeOf(err) != sdk.CodeInternal || !strings.Contains(err.Error(), "panicked in /instar.driver.v1.ComputeService/Create") {
+	if sdk.CodeOf(err) != sdk.CodeInternal ||
+		!strings.Contains(err.Error(), "panicked in /instar.driver.v1.ComputeService/Create") {
 		t.Errorf("create: %v", err)
 	}
 	if _, err := c.Inspect(t.Context(), "web-1"); sdk.CodeOf(err) != sdk.CodeNotFound {

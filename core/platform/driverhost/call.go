@@ -17,8 +17,8 @@ const (
 	bulkCall  = time.Hour        // transfers an artifact
 )
 
-// enter returns the current session. An upgrade waits for the end of the call before it ends the session. While a process
-// is being replaced, enter waits.
+// enter returns the current session. An upgrade waits for the end of the call before it ends the session. While a
+// process is being replaced, enter waits.
 func (t *target) enter(ctx context.Context) (*session, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -35,7 +35,8 @@ func (t *target) enter(ctx context.Context) (*session, error) {
 		}
 	}
 	if t.current == nil {
-		return nil, sdk.Unavailable(time.Second, "%s is not up: %s", t.key, cmp.Or(t.status.Reason, "its driver has just ended"))
+		return nil, sdk.Unavailable(time.Second, "%s is not up: %s",
+			t.key, cmp.Or(t.status.Reason, "its driver has just ended"))
 	}
 	t.current.calls.Add(1)
 	return t.current, nil
@@ -63,8 +64,11 @@ func call[D, R any](
 }
 
 // run is like call, without a result.
-func run[D any](ctx context.Context, t *target, method string, limit time.Duration, do func(context.Context, D) error) error {
-	_, err := call(ctx, t, method, limit, func(ctx context.Context, d D) (struct{}, error) { return struct{}{}, do(ctx, d) })
+func run[D any](
+	ctx context.Context, t *target, method string, limit time.Duration, do func(context.Context, D) error,
+) error {
+	_, err := call(ctx, t, method, limit,
+		func(ctx context.Context, d D) (struct{}, error) { return struct{}{}, do(ctx, d) })
 	return err
 }
 

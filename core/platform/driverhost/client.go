@@ -10,9 +10,10 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// The clients below forward each call to the current process of the target. They wrap calls instead of the gRPC connection,
-// because timeouts depend on arguments, and an upgrade waits for some gRPC streams (Fetch) but not for others (Watch).
-// Like the clients of sdk/wire, they have all optional methods. A driver without one answers Unsupported.
+// The clients below forward each call to the current process of the target. They wrap calls instead of the gRPC
+// connection, because timeouts depend on arguments, and an upgrade waits for some gRPC streams (Fetch) but not for
+// others (Watch). Like the clients of sdk/wire, they have all optional methods. A driver without one answers
+// Unsupported.
 var (
 	_ sdk.Compute         = (*computeClient)(nil)
 	_ sdk.WorkloadChecker = (*computeClient)(nil)
@@ -31,7 +32,8 @@ var (
 type driverClient struct{ t *target }
 
 func (c driverClient) Describe(ctx context.Context) (sdk.Description, error) {
-	return call(ctx, c.t, "Describe", quickCall, func(ctx context.Context, d sdk.Driver) (sdk.Description, error) { return d.Describe(ctx) })
+	return call(ctx, c.t, "Describe", quickCall,
+		func(ctx context.Context, d sdk.Driver) (sdk.Description, error) { return d.Describe(ctx) })
 }
 
 // Configure is not available to users of a target, because Host.Open configures it.
@@ -46,27 +48,34 @@ func (c driverClient) Probe(ctx context.Context, report func(sdk.Health) error) 
 type computeClient struct{ driverClient }
 
 func (c *computeClient) Resolve(ctx context.Context, artifact sdk.Artifact) (sdk.Artifact, error) {
-	return call(ctx, c.t, "Resolve", bulkCall, func(ctx context.Context, d sdk.Compute) (sdk.Artifact, error) { return d.Resolve(ctx, artifact) })
+	return call(ctx, c.t, "Resolve", bulkCall,
+		func(ctx context.Context, d sdk.Compute) (sdk.Artifact, error) { return d.Resolve(ctx, artifact) })
 }
 
 func (c *computeClient) Fetch(ctx context.Context, artifact sdk.Artifact, progress func(sdk.FetchProgress)) error {
-	return run(ctx, c.t, "Fetch", bulkCall, func(ctx context.Context, d sdk.Compute) error { return d.Fetch(ctx, artifact, progress) })
+	return run(ctx, c.t, "Fetch", bulkCall, func(ctx context.Context, d sdk.Compute) error {
+		return d.Fetch(ctx, artifact, progress)
+	})
 }
 
 func (c *computeClient) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instance, error) {
-	return call(ctx, c.t, "Create", workCall, func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Create(ctx, spec) })
+	return call(ctx, c.t, "Create", workCall,
+		func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Create(ctx, spec) })
 }
 
 func (c *computeClient) Destroy(ctx context.Context, id string, grace time.Duration) error {
-	return run(ctx, c.t, "Destroy", grace+workCall, func(ctx context.Context, d sdk.Compute) error { return d.Destroy(ctx, id, grace) })
+	return run(ctx, c.t, "Destroy", grace+workCall,
+		func(ctx context.Context, d sdk.Compute) error { return d.Destroy(ctx, id, grace) })
 }
 
 func (c *computeClient) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
-	return call(ctx, c.t, "Inspect", quickCall, func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Inspect(ctx, id) })
+	return call(ctx, c.t, "Inspect", quickCall,
+		func(ctx context.Context, d sdk.Compute) (sdk.Instance, error) { return d.Inspect(ctx, id) })
 }
 
 func (c *computeClient) List(ctx context.Context, cluster string) ([]sdk.Instance, error) {
-	return call(ctx, c.t, "List", quickCall, func(ctx context.Context, d sdk.Compute) ([]sdk.Instance, error) { return d.List(ctx, cluster) })
+	return call(ctx, c.t, "List", quickCall,
+		func(ctx context.Context, d sdk.Compute) ([]sdk.Instance, error) { return d.List(ctx, cluster) })
 }
 
 func (c *computeClient) Watch(ctx context.Context, event func(sdk.Instance) error) error {
@@ -78,11 +87,14 @@ func (c *computeClient) Logs(ctx context.Context, id string, opts sdk.LogOptions
 }
 
 func (c *computeClient) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
-	return stream(ctx, c.t, "Usage", func(ctx context.Context, d sdk.Compute) error { return d.Usage(ctx, interval, report) })
+	return stream(ctx, c.t, "Usage", func(ctx context.Context, d sdk.Compute) error {
+		return d.Usage(ctx, interval, report)
+	})
 }
 
 func (c *computeClient) Prune(ctx context.Context, keep []string) (int64, error) {
-	return call(ctx, c.t, "Prune", workCall, func(ctx context.Context, d sdk.Compute) (int64, error) { return d.Prune(ctx, keep) })
+	return call(ctx, c.t, "Prune", workCall,
+		func(ctx context.Context, d sdk.Compute) (int64, error) { return d.Prune(ctx, keep) })
 }
 
 func (c *computeClient) ExportArtifact(ctx context.Context, digest string, w io.Writer) error {
@@ -103,13 +115,17 @@ func (c *computeClient) ReadContent(ctx context.Context, digest string, w io.Wri
 	})
 }
 
-func (c *computeClient) FindEvidence(ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (c *computeClient) FindEvidence(
+	ctx context.Context, artifact sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
 	return run(ctx, c.t, "FindEvidence", workCall, func(ctx context.Context, d sdk.EvidenceFinder) error {
 		return d.FindEvidence(ctx, artifact, kinds, found)
 	})
 }
 
-func (c *computeClient) Attach(ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error) error {
+func (c *computeClient) Attach(
+	ctx context.Context, id string, in <-chan sdk.TerminalInput, out func([]byte) error,
+) error {
 	return stream(ctx, c.t, "Attach", func(ctx context.Context, d sdk.Attacher) error {
 		return d.Attach(ctx, id, in, out)
 	})
@@ -127,10 +143,13 @@ func (c *computeClient) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec
 	})
 }
 
-func (c *computeClient) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
-	return call(ctx, c.t, "RunHealthCommand", timeout+quickCall, func(ctx context.Context, d sdk.HealthCommander) (sdk.HealthResult, error) {
-		return d.RunHealthCommand(ctx, spec, timeout)
-	})
+func (c *computeClient) RunHealthCommand(
+	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
+) (sdk.HealthResult, error) {
+	return call(ctx, c.t, "RunHealthCommand", timeout+quickCall,
+		func(ctx context.Context, d sdk.HealthCommander) (sdk.HealthResult, error) {
+			return d.RunHealthCommand(ctx, spec, timeout)
+		})
 }
 
 type trafficClient struct{ driverClient }
@@ -140,12 +159,15 @@ func (c *trafficClient) Apply(ctx context.Context, route sdk.Route) error {
 }
 
 func (c *trafficClient) Observe(ctx context.Context, route string) (sdk.Observation, error) {
-	return call(ctx, c.t, "Observe", quickCall, func(ctx context.Context, d sdk.Traffic) (sdk.Observation, error) { return d.Observe(ctx, route) })
+	return call(ctx, c.t, "Observe", quickCall,
+		func(ctx context.Context, d sdk.Traffic) (sdk.Observation, error) { return d.Observe(ctx, route) })
 }
 
 func (c *trafficClient) List(ctx context.Context) ([]string, error) {
-	routes, err := call(ctx, c.t, "List", quickCall, func(ctx context.Context, d sdk.Traffic) ([]string, error) { return d.List(ctx) })
-	return slices.DeleteFunc(routes, func(id string) bool { return id == handover.KeepRoute }), err // callers remove unknown routes
+	routes, err := call(ctx, c.t, "List", quickCall,
+		func(ctx context.Context, d sdk.Traffic) ([]string, error) { return d.List(ctx) })
+	// callers remove unknown routes
+	return slices.DeleteFunc(routes, func(id string) bool { return id == handover.KeepRoute }), err
 }
 
 func (c *trafficClient) Remove(ctx context.Context, route string, generation uint64, drain time.Duration) error {
@@ -155,23 +177,28 @@ func (c *trafficClient) Remove(ctx context.Context, route string, generation uin
 }
 
 func (c *trafficClient) Hold(ctx context.Context, route string, limits sdk.HoldLimits) error {
-	return run(ctx, c.t, "Hold", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Hold(ctx, route, limits) })
+	return run(ctx, c.t, "Hold", quickCall, func(ctx context.Context, d sdk.Traffic) error {
+		return d.Hold(ctx, route, limits)
+	})
 }
 
 func (c *trafficClient) Release(ctx context.Context, route string) error {
-	return run(ctx, c.t, "Release", quickCall, func(ctx context.Context, d sdk.Traffic) error { return d.Release(ctx, route) })
+	return run(ctx, c.t, "Release", quickCall,
+		func(ctx context.Context, d sdk.Traffic) error { return d.Release(ctx, route) })
 }
 
 func (c *trafficClient) CountLatencies(ctx context.Context, route string) ([]sdk.EndpointLatencies, error) {
-	return call(ctx, c.t, "CountLatencies", quickCall, func(ctx context.Context, d sdk.LatencyCounter) ([]sdk.EndpointLatencies, error) {
-		return d.CountLatencies(ctx, route)
-	})
+	return call(ctx, c.t, "CountLatencies", quickCall,
+		func(ctx context.Context, d sdk.LatencyCounter) ([]sdk.EndpointLatencies, error) {
+			return d.CountLatencies(ctx, route)
+		})
 }
 
 type metricsClient struct{ driverClient }
 
 func (c *metricsClient) Query(ctx context.Context, q sdk.Query) (sdk.Result, error) {
-	return call(ctx, c.t, "Query", quickCall, func(ctx context.Context, d sdk.Metrics) (sdk.Result, error) { return d.Query(ctx, q) })
+	return call(ctx, c.t, "Query", quickCall,
+		func(ctx context.Context, d sdk.Metrics) (sdk.Result, error) { return d.Query(ctx, q) })
 }
 
 func (c *metricsClient) Write(ctx context.Context, series []sdk.Series) error {

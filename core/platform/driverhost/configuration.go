@@ -12,13 +12,15 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// The configuration of a target has the defaults of one version of its driver, and a process may run another one. The rule:
-// a process gets what its own schema knows. An attribute that it does not know is left out if it has its default value. With
-// another value it was set on purpose and must not be ignored, so the process must be replaced.
+// The configuration of a target has the defaults of one version of its driver, and a process may run another one. The
+// rule: a process gets what its own schema knows. An attribute that it does not know is left out if it has its default
+// value. With another value it was set on purpose and must not be ignored, so the process must be replaced.
 
-// fit returns a configuration as the process of s gets it. unknown has the attributes that were set and that the process
-// does not know, sorted. They stay in the configuration, so that the process refuses it.
-func (t *target) fit(ctx context.Context, s *session, config json.RawMessage) (fitted json.RawMessage, unknown []string) {
+// fit returns a configuration as the process of s gets it. unknown has the attributes that were set and that the
+// process does not know, sorted. They stay in the configuration, so that the process refuses it.
+func (t *target) fit(
+	ctx context.Context, s *session, config json.RawMessage,
+) (fitted json.RawMessage, unknown []string) {
 	var values map[string]json.RawMessage
 	if json.Unmarshal(config, &values) != nil {
 		return config, nil // it is empty, or the driver reports the mistake
@@ -32,7 +34,9 @@ func (t *target) fit(ctx context.Context, s *session, config json.RawMessage) (f
 	}
 	others := t.otherAttributes(ctx)
 	unknown = slices.DeleteFunc(unknown, func(name string) bool {
-		isDefault := slices.ContainsFunc(others, func(a core.Attribute) bool { return a.Name == name && hasDefault(&a, values[name]) })
+		isDefault := slices.ContainsFunc(others, func(a core.Attribute) bool {
+			return a.Name == name && hasDefault(&a, values[name])
+		})
 		if isDefault {
 			delete(values, name)
 		}
@@ -45,8 +49,8 @@ func (t *target) fit(ctx context.Context, s *session, config json.RawMessage) (f
 	return fitted, unknown
 }
 
-// otherAttributes returns the attributes of the versions whose defaults a configuration may have: the installed binary, and
-// the processes that the target has had. A new version may have removed an attribute.
+// otherAttributes returns the attributes of the versions whose defaults a configuration may have: the installed binary,
+// and the processes that the target has had. A new version may have removed an attribute.
 func (t *target) otherAttributes(ctx context.Context) []core.Attribute {
 	t.mu.Lock()
 	attributes := slices.Clone(t.attributes)
@@ -85,7 +89,8 @@ func (t *target) send(ctx context.Context, s *session, config json.RawMessage) e
 	if err == nil || len(unknown) == 0 || outdated == "" || s.digest == t.binary() {
 		return err
 	}
-	return fmt.Errorf("the running process does not know %s, and the %s: %w", strings.Join(unknown, ", "), strings.TrimPrefix(outdated, "the "), err)
+	return fmt.Errorf("the running process does not know %s, and the %s: %w",
+		strings.Join(unknown, ", "), strings.TrimPrefix(outdated, "the "), err)
 }
 
 // replaceUnfit replaces a process that does not know an attribute of the desired configuration, if another binary is

@@ -28,8 +28,8 @@ func init() {
 	}
 }
 
-// The version of the drivers "growing" is the last byte of their binary: 1 lacks the attribute limit, 2 has it, and 3 has it
-// but does not work.
+// The version of the drivers "growing" is the last byte of their binary: 1 lacks the attribute limit, 2 has it, and 3
+// has it but does not work.
 type (
 	growingCompute struct{ *sdktest.NoopCompute }
 	growingTraffic struct{ *sdktest.NoopTraffic }
@@ -61,7 +61,9 @@ func growingVersion() (version string, schema sdk.Schema) {
 	if last[0] == '1' {
 		return "1", statefulTarget
 	}
-	return string(last), sdk.Schema{statefulTarget[0], {Name: "limit", Type: cty.Number, Default: cty.NumberIntVal(10), Doc: "A limit."}}
+	return string(last), sdk.Schema{
+		statefulTarget[0], {Name: "limit", Type: cty.Number, Default: cty.NumberIntVal(10), Doc: "A limit."},
+	}
 }
 
 func describeGrowing(desc sdk.Description, err error) (sdk.Description, error) {
@@ -130,7 +132,9 @@ func (g *growing) upgrade(version string) {
 }
 
 func (g *growing) open(config string) error {
-	return g.host.Open(g.Context(), driverhost.TargetConfig{Kind: g.kind, Driver: "growing", Name: "local", Config: json.RawMessage(config)})
+	return g.host.Open(g.Context(), driverhost.TargetConfig{
+		Kind: g.kind, Driver: "growing", Name: "local", Config: json.RawMessage(config),
+	})
 }
 
 // configured returns the latest configuration that a version has accepted.
@@ -168,7 +172,8 @@ func TestNewAttributeReplacesTheProcessAtOnce(t *testing.T) {
 		if err := g.open(`{"note": "after", "limit": 7}`); err != nil {
 			g.Fatal(err)
 		}
-		if target := g.host.Targets()[0]; !target.Healthy || g.configured("1") != "{before 0}" || g.configured("2") != "{after 7}" {
+		if target := g.host.Targets()[0]; !target.Healthy || g.configured("1") != "{before 0}" ||
+			g.configured("2") != "{after 7}" {
 			g.Errorf("the target is %+v; the old version has %s, the new one %s", target, g.configured("1"), g.configured("2"))
 		}
 	})
@@ -186,7 +191,8 @@ func TestSetAttributeIsNeverIgnored(t *testing.T) {
 		}
 		waittest.Until(g, "a reason that names the attribute and the failed upgrade", func() bool {
 			target := g.host.Targets()[0]
-			return !target.Healthy && strings.Contains(target.Reason, "does not know limit") && strings.Contains(target.Reason, "does not work")
+			return !target.Healthy && strings.Contains(target.Reason, "does not know limit") &&
+				strings.Contains(target.Reason, "does not work")
 		})
 		if got := g.configured("1"); got != "{before 0}" {
 			g.Errorf("the old version has %s", got)

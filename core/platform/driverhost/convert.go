@@ -17,7 +17,8 @@ import (
 
 var codes = map[sdk.Code]core.Code{
 	sdk.CodeNotFound: core.CodeNotFound, sdk.CodeConflict: core.CodeConflict, sdk.CodeUnavailable: core.CodeUnavailable,
-	sdk.CodeInvalidConfig: core.CodeInvalid, sdk.CodeUnsupported: core.CodeUnsupported, sdk.CodeInternal: core.CodeInternal,
+	sdk.CodeInvalidConfig: core.CodeInvalid, sdk.CodeUnsupported: core.CodeUnsupported,
+	sdk.CodeInternal: core.CodeInternal,
 }
 
 // Error converts the error of a driver's call. It returns nil and errors of core unchanged.
@@ -58,11 +59,13 @@ func Schema(list []core.Attribute) (sdk.Schema, error) {
 	for _, c := range list {
 		a := sdk.Attribute{Name: c.Name, Required: c.Required, Sensitive: c.Sensitive, Doc: c.Doc}
 		var err error
-		if a.Type, err = ctyjson.UnmarshalType(c.Type); err != nil {
+		a.Type, err = ctyjson.UnmarshalType(c.Type)
+		if err != nil {
 			return nil, fmt.Errorf("attribute %q: type: %w", c.Name, err)
 		}
 		if len(c.Default) > 0 {
-			if a.Default, err = ctyjson.Unmarshal(c.Default, a.Type); err != nil {
+			a.Default, err = ctyjson.Unmarshal(c.Default, a.Type)
+			if err != nil {
 				return nil, fmt.Errorf("attribute %q: default: %w", c.Name, err)
 			}
 		}
@@ -82,7 +85,9 @@ func CoreArtifact(a sdk.Artifact) core.Artifact {
 }
 
 // InstanceSpec returns the argument of Create for an instance, its revision, and the mounted configs by digest.
-func InstanceSpec(cluster string, generation uint64, i core.Instance, r core.Revision, configs map[core.Digest][]byte) (sdk.InstanceSpec, error) {
+func InstanceSpec(
+	cluster string, generation uint64, i core.Instance, r core.Revision, configs map[core.Digest][]byte,
+) (sdk.InstanceSpec, error) {
 	spec := sdk.InstanceSpec{
 		ID: i.ID, Cluster: cluster, Generation: generation, Service: i.Service,
 		Revision: r.Number, RevisionDigest: string(r.Digest), Artifact: Artifact(r.Spec.Artifact),
@@ -96,7 +101,8 @@ func InstanceSpec(cluster string, generation uint64, i core.Instance, r core.Rev
 	for _, m := range r.Spec.Mounts {
 		data, ok := configs[m.Digest]
 		if !ok {
-			return spec, core.Errorf(core.CodeNotFound, "instance %s mounts config %s, which is not there", i.ID, core.ConfigID(m.Config, m.Digest)).
+			return spec, core.Errorf(core.CodeNotFound, "instance %s mounts config %s, which is not there",
+				i.ID, core.ConfigID(m.Config, m.Digest)).
 				WithObject(core.KindConfig, core.ConfigID(m.Config, m.Digest))
 		}
 		spec.Mounts = append(spec.Mounts, sdk.Mount{Path: m.Path, Data: data, Mode: m.Mode})

@@ -92,7 +92,8 @@ func TestSpecAndRouteConversion(t *testing.T) {
 		ID: "web-1", Cluster: "c1", Generation: 4, Service: "web", Revision: 3, RevisionDigest: "sha256:r",
 		Artifact: sdk.Artifact{Source: "s", Digest: "sha256:a"}, Config: []byte(`{"command":["x"]}`),
 		Env: map[string]string{"A": "b"}, Ports: []sdk.Port{{Name: "http", Number: 80}},
-		Resources: sdk.Resources{CPU: 100, Memory: 200}, Mounts: []sdk.Mount{{Path: "etc/site", Data: []byte("conf")}}, Grace: time.Second,
+		Resources: sdk.Resources{CPU: 100, Memory: 200}, Mounts: []sdk.Mount{{Path: "etc/site", Data: []byte("conf")}},
+		Grace: time.Second,
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
@@ -108,7 +109,9 @@ func TestSpecAndRouteConversion(t *testing.T) {
 			Listen: ":80", Protocol: core.ProtocolHTTP, Host: "h", Path: "/p", Drain: core.Duration(time.Minute),
 			TLS: &core.TLS{Certificate: "c", Key: "k"}, Config: []byte(`{}`),
 		},
-		Pools: []core.Pool{{Revision: 3, Weight: 1, Preview: true, Endpoints: []core.Endpoint{{Instance: "web-1", Address: "a:1"}}}},
+		Pools: []core.Pool{
+			{Revision: 3, Weight: 1, Preview: true, Endpoints: []core.Endpoint{{Instance: "web-1", Address: "a:1"}}},
+		},
 	})
 	wantRoute := sdk.Route{
 		ID: "web", Generation: 5, Listen: ":80", Protocol: sdk.ProtocolHTTP, Host: "h", Path: "/p", Drain: time.Minute,

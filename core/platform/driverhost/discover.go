@@ -101,7 +101,9 @@ func (h *Host) scan() ([]file, []Problem) {
 	for _, f := range seen {
 		files = append(files, f)
 	}
-	slices.SortFunc(files, func(a, b file) int { return strings.Compare(binaryName(a.kind, a.name), binaryName(b.kind, b.name)) })
+	slices.SortFunc(files, func(a, b file) int {
+		return strings.Compare(binaryName(a.kind, a.name), binaryName(b.kind, b.name))
+	})
 	return files, problems
 }
 
@@ -174,7 +176,8 @@ func (h *Host) describe(ctx context.Context, f file) (*core.Driver, error) {
 	var d core.Driver
 	// The description is only a cache, so an unreadable entry is replaced.
 	if err := durable.ReadJSON(entry, &d); err != nil || d.Format != core.Format || d.Kind != f.kind || d.Name != f.name {
-		if d, err = h.ask(ctx, f, img); err != nil {
+		d, err = h.ask(ctx, f, img)
+		if err != nil {
 			return nil, err
 		}
 		if err := errors.Join(os.MkdirAll(cache, 0o700), durable.WriteJSON(entry, d)); err != nil {

@@ -141,6 +141,7 @@ func TestStatusNamesTheBinaryThatIsNotAccepted(t *testing.T) {
 	installAs(t, cfg.PluginDirs[0], "instar-compute-alone", "better")
 	waittest.Until(t, "a reason", func() bool {
 		target := h.Targets()[0]
-		return target.Healthy && strings.Contains(target.Reason, "old version") && strings.Contains(target.Reason, "instard lock")
+		return target.Healthy && strings.Contains(target.Reason, "old version") &&
+			strings.Contains(target.Reason, "instard lock")
 	})
 }

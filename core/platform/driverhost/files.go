@@ -79,5 +79,6 @@ func socketDir(state string) (string, error) {
 		}
 		failures = append(failures, err)
 	}
-	return "", fmt.Errorf("directory for the sockets of drivers, as %s is too long for them: %w", dir, errors.Join(failures...))
+	return "", fmt.Errorf("directory for the sockets of drivers, as %s is too long for them: %w",
+		dir, errors.Join(failures...))
 }

@@ -70,7 +70,8 @@ func New(cfg Config) (*Host, error) {
 		cfg.timing = defaultTiming
 	}
 	var err error
-	if cfg.StateDir, err = filepath.Abs(cfg.StateDir); err != nil {
+	cfg.StateDir, err = filepath.Abs(cfg.StateDir)
+	if err != nil {
 		return nil, fmt.Errorf("state directory of the drivers: %w", err)
 	}
 	if err := makePrivate(cfg.StateDir); err != nil {
@@ -86,7 +87,8 @@ func New(cfg Config) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		cfg: cfg, log: cfg.Logger.Named("drivers"), timing: cfg.timing, lock: lockfile.Open(cfg.LockFile), images: newImages(),
+		cfg: cfg, log: cfg.Logger.Named("drivers"), timing: cfg.timing, lock: lockfile.Open(cfg.LockFile),
+		images:  newImages(),
 		sockets: sockets, guard: guard,
 		targets: map[targetKey]*target{}, changed: make(chan struct{}, 1), subscribers: map[chan struct{}]struct{}{},
 	}
@@ -94,8 +96,8 @@ func New(cfg Config) (*Host, error) {
 	return h, nil
 }
 
-// Open adds a target, and returns the error of the first attempt to start it. The target exists and is supervised in any
-// case. For an existing target, Open changes the configuration.
+// Open adds a target, and returns the error of the first attempt to start it. The target exists and is supervised in
+// any case. For an existing target, Open changes the configuration.
 func (h *Host) Open(ctx context.Context, cfg TargetConfig) error {
 	if err := checkTarget(cfg); err != nil {
 		return err
@@ -114,7 +116,8 @@ func (h *Host) Open(ctx context.Context, cfg TargetConfig) error {
 
 func checkTarget(cfg TargetConfig) error {
 	if !slices.Contains(kinds, cfg.Kind) {
-		return core.Errorf(core.CodeInvalid, "target %q: %q is not a kind of driver (examples: compute, traffic, metrics)", cfg.Name, cfg.Kind)
+		return core.Errorf(core.CodeInvalid, "target %q: %q is not a kind of driver (examples: compute, traffic, metrics)",
+			cfg.Name, cfg.Kind)
 	}
 	if err := core.CheckName("driver", cfg.Driver); err != nil {
 		return err
@@ -240,8 +243,8 @@ func (h *Host) EndOthers(ctx context.Context) error {
 	return h.end(ctx, func(key targetKey) bool { return h.targets[key] == nil })
 }
 
-// Teardown ends the supervision and every process, also those of targets that have not been opened. It sends SIGTERM, and
-// SIGKILL if ctx ends first.
+// Teardown ends the supervision and every process, also those of targets that have not been opened. It sends SIGTERM,
+// and SIGKILL if ctx ends first.
 func (h *Host) Teardown(ctx context.Context) error {
 	if !h.shut() {
 		return core.Errorf(core.CodeConflict, "the driver host is closed; its processes run on")

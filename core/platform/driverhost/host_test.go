@@ -71,7 +71,9 @@ func healthy(t *testing.T, h *driverhost.Host) {
 
 func create(t *testing.T, c sdk.Compute, id string) sdk.Instance {
 	t.Helper()
-	i, err := c.Create(t.Context(), sdk.InstanceSpec{ID: id, Cluster: "c1", Generation: 1, Service: "web", Revision: 1, RevisionDigest: "sha256:1"})
+	i, err := c.Create(t.Context(), sdk.InstanceSpec{
+		ID: id, Cluster: "c1", Generation: 1, Service: "web", Revision: 1, RevisionDigest: "sha256:1",
+	})
 	if err != nil {
 		t.Fatalf("create: %v", err)
 	}
@@ -193,8 +195,8 @@ func TestKilledDriverComesBack(t *testing.T) {
 	create(t, c, "web-2")
 }
 
-// A driver that had worked for some time is restarted immediately, because its data plane is needed. A driver that fails
-// soon after its start is not.
+// A driver that had worked for some time is restarted immediately, because its data plane is needed. A driver that
+// fails soon after its start is not.
 func TestSoundDriverComesBackAtOnce(t *testing.T) {
 	t.Parallel()
 	plugins := install(t, "instar-compute-good")
@@ -209,7 +211,9 @@ func TestSoundDriverComesBackAtOnce(t *testing.T) {
 		healthy(t, h)
 		before := pid(t, cfg)
 		kill(t, before, syscall.SIGKILL)
-		waittest.Until(t, "a line on the next attempt", func() bool { return strings.Contains(log.String(), "next_attempt=") })
+		waittest.Until(t, "a line on the next attempt", func() bool {
+			return strings.Contains(log.String(), "next_attempt=")
+		})
 		if got := log.String(); !strings.Contains(got, want) || (want == "next_attempt=" && strings.Contains(got, "=0s")) {
 			t.Errorf("want %s in %s", want, got)
 		}
@@ -272,7 +276,8 @@ func TestEndOthersLeavesWhatIsOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := traffic.Apply(t.Context(), sdk.Route{ID: "web", Generation: 1, Protocol: sdk.ProtocolHTTP, Listen: "127.0.0.1:1"}); err != nil {
+	if err := traffic.Apply(t.Context(),
+		sdk.Route{ID: "web", Generation: 1, Protocol: sdk.ProtocolHTTP, Listen: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := second.EndOthers(t.Context()); err != nil {

@@ -19,8 +19,8 @@ type image struct {
 	stamp  stamp
 }
 
-// stamp shows whether a file has changed since its digest was computed, without reading it. An installation replaces the
-// file by a rename, which changes the inode. A write changes the modification time.
+// stamp shows whether a file has changed since its digest was computed, without reading it. An installation replaces
+// the file by a rename, which changes the inode. A write changes the modification time.
 type stamp struct {
 	info fs.FileInfo
 	size int64
@@ -66,8 +66,8 @@ func (c *images) read(path string) (image, error) {
 	return fresh, nil
 }
 
-// runs reports whether a process executes this image. The binary could have been replaced between the computation of the
-// digest and the start.
+// runs reports whether a process executes this image. The binary could have been replaced between the computation of
+// the digest and the start.
 func (i image) runs(pid int) error {
 	info, err := os.Stat("/proc/" + strconv.Itoa(pid) + "/exe")
 	if err != nil {

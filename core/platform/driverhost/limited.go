@@ -33,7 +33,8 @@ func (t *target) keepConnections(ctx context.Context, old, next *session) {
 		err = applyKeepRoute(ctx, driver)
 	}
 	if err != nil {
-		t.log.Warn("the old process will close its connections soon after the upgrade", "pid", old.proc.State().PID, "error", err)
+		t.log.Warn("the old process will close its connections soon after the upgrade",
+			"pid", old.proc.State().PID, "error", err)
 	}
 }
 

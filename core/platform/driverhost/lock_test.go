@@ -25,7 +25,8 @@ func TestLockFile(t *testing.T) {
 	}
 	write("one")
 	lock := lockfile.Open(filepath.Join(dir, "lock.json"))
-	if _, err := lock.Verify(binary); core.CodeOf(err) != core.CodeDenied || !strings.Contains(err.Error(), "not in the lock file") {
+	if _, err := lock.Verify(binary); core.CodeOf(err) != core.CodeDenied ||
+		!strings.Contains(err.Error(), "not in the lock file") {
 		t.Errorf("unknown binary: %v", err)
 	}
 	one, err := lock.Lock(binary)

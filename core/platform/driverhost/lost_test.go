@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// The complete state directory is lost while drivers run. The next host launches a new process, and ends the old one when
-// the new one is configured. A host with another state directory touches neither.
+// The complete state directory is lost while drivers run. The next host launches a new process, and ends the old one
+// when the new one is configured. A host with another state directory touches neither.
 func TestLostStateDirectory(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, install(t, "instar-compute-good"))

@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
-// If an upgrade ends the old process first, a rollback needs the old binary, which is not on disk any more. So a copy of
-// the running binary is kept until the new process has worked for some time:
+// If an upgrade ends the old process first, a rollback needs the old binary, which is not on disk any more. So a copy
+// of the running binary is kept until the new process has worked for some time:
 //
 //	targets/KIND_DRIVER_NAME/previous/SHA256/BINARY
 
@@ -38,8 +38,10 @@ func (t *target) keepBinary(s *session) error {
 	err := copyProgram(s.proc.State().PID, path)
 	if err == nil {
 		var digest core.Digest
-		if digest, err = lockfile.Digest(path); err == nil && digest != s.digest {
-			err = fmt.Errorf("process %d executes %s, and was launched from %s", s.proc.State().PID, digest.Short(), s.digest.Short())
+		digest, err = lockfile.Digest(path)
+		if err == nil && digest != s.digest {
+			err = fmt.Errorf("process %d executes %s, and was launched from %s",
+				s.proc.State().PID, digest.Short(), s.digest.Short())
 		}
 	}
 	if err != nil {
@@ -82,8 +84,8 @@ func (t *target) previous() (image, bool) {
 	return image{}, false
 }
 
-// isBad records that the process of a new binary has failed, and reports whether to return to the previous one. One crash
-// is not enough, because the process may have been killed.
+// isBad records that the process of a new binary has failed, and reports whether to return to the previous one. One
+// crash is not enough, because the process may have been killed.
 func (t *target) isBad(s *session, crashed bool) bool {
 	kept, ok := t.previous()
 	if !ok || kept.digest == s.digest {
@@ -99,7 +101,8 @@ func (t *target) isBad(s *session, crashed bool) bool {
 		return false
 	}
 	t.upgrade.failed, t.upgrade.next = true, time.Now().Add(10*t.upgrade.pause.next())
-	t.setOutdated(fmt.Sprintf("the old version (%s) still runs because the new binary %s does not work; see the target's log",
+	t.setOutdated(fmt.Sprintf(
+		"the old version (%s) still runs because the new binary %s does not work; see the target's log",
 		kept.digest.Short(), s.digest.Short()))
 	return true
 }

@@ -45,16 +45,22 @@ type session struct {
 var troubles = []string{"configure", "ping", "probe"}
 
 // newSession reads the description of a process. It returns an error if the description does not match the file name.
-func newSession(ctx context.Context, t *target, proc *launch.Process, path string, digest core.Digest) (*session, error) {
+func newSession(
+	ctx context.Context, t *target, proc *launch.Process, path string, digest core.Digest,
+) (*session, error) {
 	driver, err := proc.Driver(sdk.Kind(t.key.kind))
 	if err != nil {
 		return nil, err
 	}
-	s := &session{proc: proc, driver: driver, timing: t.host.timing, path: path, digest: digest, trouble: map[string]string{}}
-	if s.desc, err = describe(ctx, driver, t.key.kind, t.key.driver, s.timing.describe); err != nil {
+	s := &session{
+		proc: proc, driver: driver, timing: t.host.timing, path: path, digest: digest, trouble: map[string]string{},
+	}
+	s.desc, err = describe(ctx, driver, t.key.kind, t.key.driver, s.timing.describe)
+	if err != nil {
 		return nil, err
 	}
-	if s.public, err = Driver(s.desc, proc.State().Protocol); err != nil {
+	s.public, err = Driver(s.desc, proc.State().Protocol)
+	if err != nil {
 		return nil, err
 	}
 	s.public = t.host.identified(s.public, path, digest)
@@ -66,7 +72,9 @@ func newSession(ctx context.Context, t *target, proc *launch.Process, path strin
 }
 
 // describe reads and checks a description.
-func describe(ctx context.Context, driver sdk.Driver, kind core.DriverKind, name string, limit time.Duration) (sdk.Description, error) {
+func describe(
+	ctx context.Context, driver sdk.Driver, kind core.DriverKind, name string, limit time.Duration,
+) (sdk.Description, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	d, err := driver.Describe(ctx)
@@ -131,8 +139,8 @@ func (s *session) state() (health sdk.Health) {
 	return health
 }
 
-// holdHealth ignores further reports of Probe until the returned function is called. A process that has handed over reports
-// that it is unhealthy, although its successor serves.
+// holdHealth ignores further reports of Probe until the returned function is called. A process that has handed over
+// reports that it is unhealthy, although its successor serves.
 func (s *session) holdHealth() (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,8 +168,8 @@ func (s *session) inherit(old *session) {
 	s.setTrouble("probe", "")
 }
 
-// awaitHealth waits until the target's health is known. Otherwise a restarted daemon would first report a working driver
-// as unhealthy, and the leader would assume that it gets no requests.
+// awaitHealth waits until the target's health is known. Otherwise a restarted daemon would first report a working
+// driver as unhealthy, and the leader would assume that it gets no requests.
 func (s *session) awaitHealth(ctx context.Context) {
 	select {
 	case <-s.known:

@@ -14,8 +14,8 @@ import (
 )
 
 // The process of a traffic driver may be the data plane, which serves also while it does not answer the daemon. So it
-// ends only after a successor was configured, or when it hangs and keeps a working successor from taking over. A process
-// that has handed over and drains its connections ends by itself.
+// ends only after a successor was configured, or when it hangs and keeps a working successor from taking over. A
+// process that has handed over and drains its connections ends by itself.
 
 // errHandedOver ends the session with a process whose successor has taken over later than the daemon waited for it.
 var errHandedOver = errors.New("its process has handed over to another one")
@@ -39,7 +39,8 @@ func (t *target) acquireDataPlane(ctx context.Context) (*session, error) {
 			return nil, err
 		}
 		var err error
-		if s, err = t.launchSuccessor(ctx, r); err != nil {
+		s, err = t.launchSuccessor(ctx, r)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -71,8 +72,8 @@ func (t *target) launchSuccessor(ctx context.Context, r record) (*session, error
 	return t.succeed(ctx, old, next)
 }
 
-// succeed configures next until it has taken over from a process that did not answer. It returns the session to continue
-// with, which is one with the old process if that answers again first.
+// succeed configures next until it has taken over from a process that did not answer. It returns the session to
+// continue with, which is one with the old process if that answers again first.
 func (t *target) succeed(ctx context.Context, old *launched, next *session) (*session, error) {
 	pause := backoff{first: t.host.timing.pause}
 	for began := time.Now(); ; {
@@ -95,12 +96,14 @@ func (t *target) succeed(ctx context.Context, old *launched, next *session) (*se
 			s.leave()
 		}
 		if sdk.CodeOf(err) == sdk.CodeInvalidConfig || next.proc.Exit() != "" {
-			return nil, errors.Join(err, next.stop(), os.RemoveAll(next.proc.State().Dir)) // it would not serve without the old one either
+			// it would not serve without the old one either
+			return nil, errors.Join(err, next.stop(), os.RemoveAll(next.proc.State().Dir))
 		}
 		if time.Since(began) > t.host.timing.deaf && ctx.Err() == nil && t.answers(ctx, next) {
 			return next, t.endHung(old, next)
 		}
-		t.reportSuccession(version, fmt.Errorf("its process %d does not answer, and a new one cannot take over yet: %w", old.PID, err))
+		t.reportSuccession(version,
+			fmt.Errorf("its process %d does not answer, and a new one cannot take over yet: %w", old.PID, err))
 		select {
 		case <-time.After(pause.next()):
 		case <-ctx.Done():
@@ -113,7 +116,8 @@ func (t *target) reportSuccession(version int, err error) {
 	t.attempted(version, Error(err))
 }
 
-// answers reports whether a process answers. If it does, a lack of CPU time is not the reason why another one is silent.
+// answers reports whether a process answers. If it does, a lack of CPU time is not the reason why another one is
+// silent.
 func (t *target) answers(ctx context.Context, s *session) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.timing.ping)
 	defer cancel()

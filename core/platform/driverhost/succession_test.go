@@ -19,7 +19,9 @@ import (
 )
 
 func init() {
-	programs["instar-traffic-plane"] = func() { serve.Run(dataPlane{&sdktest.NoopTraffic{Name: "plane", Routes: &sdktest.NoopRoutes{}}}) }
+	programs["instar-traffic-plane"] = func() {
+		serve.Run(dataPlane{&sdktest.NoopTraffic{Name: "plane", Routes: &sdktest.NoopRoutes{}}})
+	}
 }
 
 // dataPlane is a traffic driver that the test controls with files beside its binary:

@@ -63,8 +63,8 @@ func (t *target) binary() core.Digest {
 	return img.digest
 }
 
-// live starts a process and supervises it until it ends or must be replaced. stable reports whether it ran long enough to
-// reset the back-off.
+// live starts a process and supervises it until it ends or must be replaced. stable reports whether it ran long enough
+// to reset the back-off.
 func (t *target) live(ctx context.Context) (stable bool, err error) {
 	_, version := t.wanted()
 	s, err := t.acquire(ctx)
@@ -92,15 +92,16 @@ func (t *target) live(ctx context.Context) (stable bool, err error) {
 	return stable, errors.Join(err, t.forget(), t.sweep(""))
 }
 
-// stay configures the process and supervises it. It returns the last session, which is another one after an upgrade, and
-// the reason of the end.
+// stay configures the process and supervises it. It returns the last session, which is another one after an upgrade,
+// and the reason of the end.
 func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 	var pause backoff
 	var retry <-chan time.Time
 	hangs := 0
 	configure := func() (err error) {
 		retry = nil
-		if s, err = t.replaceUnfit(ctx, s); err != nil {
+		s, err = t.replaceUnfit(ctx, s)
+		if err != nil {
 			return err
 		}
 		err = t.configure(ctx, s)
@@ -135,7 +136,8 @@ func (t *target) stay(ctx context.Context, s *session) (*session, error) {
 		case <-retry:
 			err = configure()
 		case <-look.C:
-			if deaf = t.ping(s, deaf); !deaf.IsZero() && time.Since(deaf) > s.timing.deaf {
+			deaf = t.ping(s, deaf)
+			if !deaf.IsZero() && time.Since(deaf) > s.timing.deaf {
 				err = fmt.Errorf("its process %d gave no sign of life for %s", s.proc.State().PID, s.timing.deaf)
 				break
 			}
@@ -225,14 +227,18 @@ func (t *target) refreshAny(s *session) {
 		st.Version, st.Scope = s.desc.Version, core.Scope(s.desc.Scope)
 		st.Healthy, st.Reason = health.Healthy, health.Reason
 		st.Capacity = core.Resources{CPU: health.Capacity.CPU, Memory: health.Capacity.Memory}
-		st.Unlimited = core.Unlimited{CPU: health.Attributes[sdk.UnlimitedCPU], Memory: health.Attributes[sdk.UnlimitedMemory]}
+		st.Unlimited = core.Unlimited{
+			CPU: health.Attributes[sdk.UnlimitedCPU], Memory: health.Attributes[sdk.UnlimitedMemory],
+		}
 		st.NodeAddress = health.Attributes[sdk.NodeAddress]
-		st.Unsupported = core.Unsupported{Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts]}
+		st.Unsupported = core.Unsupported{
+			Split: health.Attributes[sdk.UnsupportedSplit], Counts: health.Attributes[sdk.UnsupportedCounts],
+		}
 	})
 }
 
-// tellRepairs wakes the readers when a traffic driver has corrected a change from outside. The status of the target stays
-// the same.
+// tellRepairs wakes the readers when a traffic driver has corrected a change from outside. The status of the target
+// stays the same.
 func (t *target) tellRepairs(s *session) {
 	at := s.state().Attributes[sdk.Repaired]
 	t.mu.Lock()

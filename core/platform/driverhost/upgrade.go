@@ -21,9 +21,9 @@ type upgradePlan struct {
 	crashes int       // number of consecutive crashes soon after a start
 }
 
-// upgraded replaces the process if the binary on disk has changed, and returns the current session. If the new binary is
-// not accepted or does not work, the old process continues or is started again, and the target's status has the reason.
-// An error means that there is no process.
+// upgraded replaces the process if the binary on disk has changed, and returns the current session. If the new binary
+// is not accepted or does not work, the old process continues or is started again, and the target's status has the
+// reason. An error means that there is no process.
 func (t *target) upgraded(ctx context.Context, s *session) (*session, error) {
 	img, err := t.host.locate(t.key.kind, t.key.driver)
 	if err != nil {
@@ -121,8 +121,8 @@ func (t *target) takeOver(ctx context.Context, old, next *session) (*session, er
 	return next, nil
 }
 
-// exchange ends the old process before it configures the new one. Calls wait during that time. If the new one fails, the
-// old binary is launched again.
+// exchange ends the old process before it configures the new one. Calls wait during that time. If the new one fails,
+// the old binary is launched again.
 func (t *target) exchange(ctx context.Context, old, next *session) (*session, error) {
 	if err := t.keepBinary(old); err != nil {
 		return old, t.discard(old, next, fmt.Errorf("keeping the old binary for the case that the new one fails: %w", err))

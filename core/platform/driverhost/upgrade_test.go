@@ -214,8 +214,8 @@ func slicesCompactPID(lines []string) map[string]bool {
 	return pids
 }
 
-// The description of a driver comes from its process, whatever binary is on disk. If a binary is not accepted, the status
-// has the command that accepts it.
+// The description of a driver comes from its process, whatever binary is on disk. If a binary is not accepted, the
+// status has the command that accepts it.
 func TestDriversFollowWhatRuns(t *testing.T) {
 	t.Parallel()
 	cfg := config(t, install(t, "instar-compute-good", "instar-metrics-good"))

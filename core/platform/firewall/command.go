@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// open returns the name of the program that manages a table, and its command for an opening. The rule comes first, so that
-// no other one hides it.
+// open returns the name of the program that manages a table, and its command for an opening. The rule comes first, so
+// that no other one hides it.
 func (t *table) open(chain string, c Connection, o Opening) (name, command string) {
 	from, family := "", "ip"
 	if o.From.IsValid() {
@@ -21,13 +21,16 @@ func (t *table) open(chain string, c Connection, o Opening) (name, command strin
 		if from == "" {
 			from = "any"
 		}
-		return "ufw", fmt.Sprintf("ufw prepend allow in%s from %s to any port %s proto tcp", optional(" on %s", o.Interface), from, o.ports(":"))
+		return "ufw", fmt.Sprintf("ufw prepend allow in%s from %s to any port %s proto tcp",
+			optional(" on %s", o.Interface), from, o.ports(":"))
 	case t.name == "firewalld", t.chains["INPUT_ZONES"] != nil:
-		zone := optional(` --zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null || firewall-cmd --get-default-zone)"`, c.Interface)
+		zone := optional(
+			` --zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null || firewall-cmd --get-default-zone)"`, c.Interface)
 		add := "--add-port=" + o.ports("-") + "/tcp"
 		if from != "" {
 			version := map[string]string{"ip": "ipv4", "ip6": "ipv6"}[family]
-			add = fmt.Sprintf("--add-rich-rule='rule family=%s source address=%s port port=%s protocol=tcp accept'", version, from, o.ports("-"))
+			add = fmt.Sprintf("--add-rich-rule='rule family=%s source address=%s port port=%s protocol=tcp accept'",
+				version, from, o.ports("-"))
 		}
 		return "firewalld", fmt.Sprintf("firewall-cmd --permanent%s %s && firewall-cmd --reload", zone, add)
 	case t.program == "nft":

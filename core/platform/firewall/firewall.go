@@ -1,5 +1,6 @@
-// Package firewall reads the packet filter of this machine, and tells whether it lets a new TCP connection in. It sends no
-// packet and changes no rule. It reads the rules in the kernel, so the answer does not depend on the program that wrote them.
+// Package firewall reads the packet filter of this machine, and tells whether it lets a new TCP connection in. It sends
+// no packet and changes no rule. It reads the rules in the kernel, so the answer does not depend on the program that
+// wrote them.
 package firewall
 
 import (
@@ -217,8 +218,8 @@ func InterfaceOf(address netip.Addr) (name string, network netip.Prefix) {
 	return "", netip.Prefix{}
 }
 
-// JudgeNeighbour is Judge for a client in the network of an address of this machine, such as a container on a bridge. The
-// command opens the ports first to last for that network.
+// JudgeNeighbour is Judge for a client in the network of an address of this machine, such as a container on a bridge.
+// The command opens the ports first to last for that network.
 func (r *Rules) JudgeNeighbour(to netip.AddrPort, first, last uint16) Result {
 	name, network := InterfaceOf(to.Addr())
 	c := Connection{Interface: name, To: to}
@@ -226,7 +227,8 @@ func (r *Rules) JudgeNeighbour(to netip.AddrPort, first, last uint16) Result {
 		c.From = to.Addr().Next()
 	}
 	result := r.Judge(c, Opening{Interface: name, From: network, First: first, Last: last})
-	if name == "" && result.Verdict != Open { // Podman makes its bridge later, and a rule without it would be for all clients
+	if name == "" && result.Verdict != Open {
+		// Podman makes its bridge later, and a rule without it would be for all clients
 		return Result{Verdict: Unknown, Firewall: result.Firewall}
 	}
 	return result

@@ -61,7 +61,9 @@ func parseNFTables(text []byte) (tables []*table, _ error) {
 	return tables, nil
 }
 
-var verdicts = map[string]action{"accept": accept, "drop": drop, "reject": drop, "return": leave, "jump": jump, "goto": goTo}
+var verdicts = map[string]action{
+	"accept": accept, "drop": drop, "reject": drop, "return": leave, "jump": jump, "goto": goTo,
+}
 
 // parseRule returns a rule, or one for each element of its verdict map.
 func (s nftSets) parseRule(statements []map[string]json.RawMessage) []rule {
@@ -80,7 +82,8 @@ func (s nftSets) parseRule(statements []map[string]json.RawMessage) []rule {
 			case "vmap":
 				return s.parseVerdictMap(r, b.Key, b.Data)
 			default:
-				if r.action, r.chain = verdicts[kind], b.Target; r.action == next {
+				r.action, r.chain = verdicts[kind], b.Target
+				if r.action == next {
 					r.conditions = append(r.conditions, always(maybe))
 				}
 			}
@@ -108,7 +111,8 @@ func (s nftSets) parseVerdictMap(before rule, key, data json.RawMessage) (rules 
 func (s nftSets) elements(value json.RawMessage) (list []json.RawMessage) {
 	var anonymous struct{ Set json.RawMessage }
 	if named, is := s[plain(value)]; is {
-		if value = named; value == nil {
+		value = named
+		if value == nil {
 			return nil
 		}
 	} else if json.Unmarshal(value, &anonymous) == nil && anonymous.Set != nil {
@@ -174,7 +178,8 @@ func matchField(field string, element json.RawMessage, c Connection) match {
 	case "iif", "iifname":
 		return matchInterface(value, "*", c.Interface)
 	case "l4proto", "protocol", "nexthdr":
-		return matchIf(value == "tcp" || value == "6" || value == "ip" && c.To.Addr().Is4() || value == "ip6" && c.To.Addr().Is6())
+		return matchIf(value == "tcp" || value == "6" || value == "ip" && c.To.Addr().Is4() ||
+			value == "ip6" && c.To.Addr().Is6())
 	case "nfproto":
 		return matchIf((value == "ipv4") == c.To.Addr().Is4())
 	case "state":

@@ -63,14 +63,17 @@ func (r *Remote) Fetch(ctx context.Context, id string) (*Commit, error) {
 // Describe returns the id, subject, author and time of the commit.
 func (c *Commit) Describe() core.Commit {
 	subject, _, _ := strings.Cut(strings.TrimSpace(c.decode(c.commit.Message)), "\n")
-	out := core.Commit{ID: c.commit.Hash.String(), Subject: strings.TrimSpace(subject), Author: c.decode(c.commit.Author.String())}
+	out := core.Commit{
+		ID: c.commit.Hash.String(), Subject: strings.TrimSpace(subject), Author: c.decode(c.commit.Author.String()),
+	}
 	if when := c.commit.Committer.When.UTC(); when.Year() > 0 && when.Year() <= 9999 { // JSON has no other years
 		out.Time = when
 	}
 	return out
 }
 
-// decode converts a text of the commit to UTF-8. A commit names another encoding if its author has set i18n.commitEncoding.
+// decode converts a text of the commit to UTF-8. A commit names another encoding if its author has set
+// i18n.commitEncoding.
 func (c *Commit) decode(text string) string {
 	encoding, err := htmlindex.Get(string(c.commit.Encoding))
 	if err != nil {
@@ -135,7 +138,8 @@ func (c *Commit) find(name string) (entry object.TreeEntry, parent *object.Tree,
 	root := object.TreeEntry{Mode: filemode.Dir, Hash: c.commit.TreeHash}
 	entry = root
 	for dir, links := "", 0; name != "" && name != "."; {
-		if parent, err = c.readTree(entry); err != nil {
+		parent, err = c.readTree(entry)
+		if err != nil {
 			return entry, nil, err
 		}
 		step, rest, _ := strings.Cut(name, "/")
@@ -143,7 +147,8 @@ func (c *Commit) find(name string) (entry object.TreeEntry, parent *object.Tree,
 		if i < 0 {
 			return entry, nil, fs.ErrNotExist
 		}
-		if entry = parent.Entries[i]; entry.Mode != filemode.Symlink {
+		entry = parent.Entries[i]
+		if entry.Mode != filemode.Symlink {
 			dir, name = path.Join(dir, step), rest
 			continue
 		}
@@ -151,10 +156,12 @@ func (c *Commit) find(name string) (entry object.TreeEntry, parent *object.Tree,
 		if err != nil {
 			return entry, nil, err
 		}
-		if links++; links > maxLinks || len(target) > maxLinkBytes {
+		links++
+		if links > maxLinks || len(target) > maxLinkBytes {
 			return entry, nil, errors.New("has too many symbolic links")
 		}
-		if name = path.Join(dir, string(target), rest); path.IsAbs(string(target)) || !fs.ValidPath(name) {
+		name = path.Join(dir, string(target), rest)
+		if path.IsAbs(string(target)) || !fs.ValidPath(name) {
 			return entry, nil, errors.New("is a symbolic link to a place outside the repository")
 		}
 		entry, dir = root, ""
@@ -193,13 +200,14 @@ func (c *Commit) readBlob(entry object.TreeEntry, parent *object.Tree) ([]byte, 
 	return blob.data, nil
 }
 
-// requestSimilar returns the ids of a file and of its neighbours with the same extension, which are probably read next. It marks them as
-// requested.
+// requestSimilar returns the ids of a file and of its neighbours with the same extension, which are probably read next.
+// It marks them as requested.
 func (c *Commit) requestSimilar(entry object.TreeEntry, parent *object.Tree) []plumbing.Hash {
 	ids, extension := []plumbing.Hash{entry.Hash}, path.Ext(entry.Name)
 	c.objects.byID[entry.Hash] = nil
 	for _, e := range parent.Entries {
-		if _, requested := c.objects.byID[e.Hash]; !requested && e.Mode.IsFile() && extension != "" && path.Ext(e.Name) == extension && len(ids) < maxBatch {
+		if _, requested := c.objects.byID[e.Hash]; !requested && e.Mode.IsFile() && extension != "" &&
+			path.Ext(e.Name) == extension && len(ids) < maxBatch {
 			ids, c.objects.byID[e.Hash] = append(ids, e.Hash), nil
 		}
 	}

@@ -64,7 +64,8 @@ func noise(n int) string {
 	return string(data)
 }
 
-// History is never downloaded. Other files are downloaded only from a server without partial clones, and large ones are not kept.
+// History is never downloaded. Other files are downloaded only from a server without partial clones, and large ones are
+// not kept.
 func TestHugeRepository(t *testing.T) {
 	s := gittest.New(t)
 	s.Commit("history", gittest.Files{"old.bin": noise(3 << 20)})
@@ -127,8 +128,12 @@ func TestLimitsOfPackfiles(t *testing.T) {
 func TestPathsStayInTheRepository(t *testing.T) {
 	s, outside := gittest.New(t), filepath.Join(t.TempDir(), "private")
 	must(t, os.WriteFile(outside, []byte("private"), 0o600))
-	first := s.Commit("files", gittest.Files{"base/a.hcl": "a", "prod/big": "version https://git-lfs.github.com/spec/v1\n"})
-	for link, target := range map[string]string{"a.hcl": "../base/a.hcl", "dir": "../base", "absolute": outside, "up": "../../x", "loop": "loop"} {
+	first := s.Commit("files", gittest.Files{
+		"base/a.hcl": "a", "prod/big": "version https://git-lfs.github.com/spec/v1\n",
+	})
+	for link, target := range map[string]string{
+		"a.hcl": "../base/a.hcl", "dir": "../base", "absolute": outside, "up": "../../x", "loop": "loop",
+	} {
 		must(t, os.Symlink(target, filepath.Join(s.Work, "prod", link)))
 	}
 	must(t, os.Mkdir(filepath.Join(s.Work, "module"), 0o700))
@@ -138,8 +143,9 @@ func TestPathsStayInTheRepository(t *testing.T) {
 	wantFile(t, commit, "prod/a.hcl", "a")
 	wantFile(t, commit, "prod/dir/a.hcl", "a")
 	for name, want := range map[string]string{
-		"prod/absolute": "outside", "prod/up": "outside", "prod/loop": "too many", "prod/big": "LFS", "module/a.hcl": "submodule",
-		"prod": "is a directory", ".": "is a directory", "base/a.hcl/x": "not a directory", "none": "not exist",
+		"prod/absolute": "outside", "prod/up": "outside", "prod/loop": "too many", "prod/big": "LFS",
+		"module/a.hcl": "submodule",
+		"prod":         "is a directory", ".": "is a directory", "base/a.hcl/x": "not a directory", "none": "not exist",
 	} {
 		_, err := commit.ReadFile(name)
 		wantError(t, err, want)
@@ -158,7 +164,8 @@ func TestErrorsNameTheCause(t *testing.T) {
 	wrong := accessTo(t, s.URL, s.CA)
 	wrong.Secret += "x"
 	for want, access := range map[string]Access{
-		"is empty": accessTo(t, s.URL, s.CA), "access denied": wrong, "authority with ca": accessTo(t, s.URL, ""), "not found": accessTo(t, s.URL+"x", s.CA),
+		"is empty": accessTo(t, s.URL, s.CA), "access denied": wrong, "authority with ca": accessTo(t, s.URL, ""),
+		"not found":  accessTo(t, s.URL+"x", s.CA),
 		"login page": accessTo(t, other.URL+"/login", ""), "new address": accessTo(t, other.URL+"/moved", s.CA),
 	} {
 		_, err := Open(t.Context(), access)
@@ -182,7 +189,8 @@ func signWithGPG(t *testing.T, s *gittest.Server) string {
 		s.Run("gpgconf", "--homedir", home, "--kill", "all")
 		_ = os.RemoveAll(home)
 	})
-	s.Run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", "Test <test@example.com>", "ed25519", "sign", "never")
+	s.Run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", "Test <test@example.com>", "ed25519",
+		"sign", "never")
 	s.Git("config", "commit.gpgSign", "true")
 	return s.Run("gpg", "--export", "--armor")
 }
@@ -210,7 +218,8 @@ func TestSignatures(t *testing.T) {
 			wantError(t, verify(other), "not in signed_by")
 
 			changed := filepath.Join(t.TempDir(), "commit")
-			must(t, os.WriteFile(changed, []byte(strings.Replace(s.Git("cat-file", "commit", "HEAD"), "original", "changed", 1)+"\n"), 0o600))
+			must(t, os.WriteFile(changed,
+				[]byte(strings.Replace(s.Git("cat-file", "commit", "HEAD"), "original", "changed", 1)+"\n"), 0o600))
 			s.Reset(s.Git("hash-object", "-t", "commit", "-w", changed))
 			wantError(t, verify(key), "invalid")
 		})
@@ -235,7 +244,8 @@ func TestFormatsOfKeys(t *testing.T) {
 		"": "no key", "# none": "no key", "release.pub": "expected a public", key + " " + key: "several keys",
 		s.Run("ssh-keygen", "-l", "-f", file): "fingerprint",
 		"@revoked host " + key:                "@revoked", "@cert-authority *.example.com " + key: "@cert-authority",
-		`a@example.com valid-before="20200101" ` + key: "valid-before", `a@example.com namespaces="file,gitea" ` + key: "namespaces",
+		`a@example.com valid-before="20200101" ` + key: "valid-before",
+		`a@example.com namespaces="file,gitea" ` + key: "namespaces",
 	} {
 		_, err := ParseKeys([]string{text})
 		wantError(t, err, why)
@@ -251,7 +261,8 @@ func TestDemandsOfHosts(t *testing.T) {
 	proxy.Transport = origin.HTTP.Transport
 	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		switch r.Body = io.NopCloser(bytes.NewReader(body)); {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		switch {
 		case !strings.Contains(r.URL.Path, ".git/"):
 			http.Redirect(w, r, "/team/infra.git/info/refs?"+r.URL.RawQuery, http.StatusMovedPermanently)
 		case r.Method == http.MethodPost && !bytes.Contains(body, []byte("multi_ack")):
@@ -275,7 +286,8 @@ func TestEncodingsOfCommits(t *testing.T) {
 		s.Git("config", "i18n.commitEncoding", c.encoding)
 		s.Git("commit", "--allow-empty", "-m", c.written, "--author", c.written+" <a@example.com>")
 		s.Git("push", s.Bare, "HEAD")
-		if got := fetchMain(t, accessTo(t, s.URL, s.CA)).Describe(); got.Subject != c.want || got.Author != c.want+" <a@example.com>" {
+		if got := fetchMain(t, accessTo(t, s.URL, s.CA)).Describe(); got.Subject != c.want ||
+			got.Author != c.want+" <a@example.com>" {
 			t.Errorf("%s: %q by %q, want %q", c.encoding, got.Subject, got.Author, c.want)
 		}
 	}
@@ -287,7 +299,9 @@ func TestMerge(t *testing.T) {
 		s.Push("change", files)
 		return fetchMain(t, accessTo(t, s.URL, s.CA))
 	}
-	m := Merge{Base: push(gittest.Files{"ours": "0", "theirs": "0", "same": "0", "both": "0", "deleted": "0", "gone": "0"})}
+	m := Merge{
+		Base: push(gittest.Files{"ours": "0", "theirs": "0", "same": "0", "both": "0", "deleted": "0", "gone": "0"}),
+	}
 	m.Ours = push(gittest.Files{"ours": "1", "same": "1", "both": "1", "gone": "", "added": "1"})
 	s.Reset(m.Base.Describe().ID)
 	m.Theirs = push(gittest.Files{"theirs": "2", "same": "1", "both": "2", "deleted": "", "new/a": "2"})

@@ -23,7 +23,8 @@ const (
 	maxRedirects   = 5
 )
 
-// NewHTTPClient returns a client for a Git server or a forge. It trusts the certificates in ca (PEM) in addition to those of the machine.
+// NewHTTPClient returns a client for a Git server or a forge. It trusts the certificates in ca (PEM) in addition to
+// those of the machine.
 func NewHTTPClient(ca string) *http.Client {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
@@ -40,8 +41,10 @@ func NewHTTPClient(ca string) *http.Client {
 // checkRedirect keeps credentials on the declared server. It also refuses a redirect that turns a write into a read.
 func checkRedirect(next *http.Request, via []*http.Request) error {
 	first := via[0]
-	if len(via) > maxRedirects || next.URL.Scheme != first.URL.Scheme || next.URL.Host != first.URL.Host || next.Method != first.Method {
-		return fmt.Errorf("the server redirects to %s://%s%s: if the repository has moved, declare its new address", next.URL.Scheme, next.URL.Host, next.URL.EscapedPath())
+	if len(via) > maxRedirects || next.URL.Scheme != first.URL.Scheme || next.URL.Host != first.URL.Host ||
+		next.Method != first.Method {
+		return fmt.Errorf("the server redirects to %s://%s%s: if the repository has moved, declare its new address",
+			next.URL.Scheme, next.URL.Host, next.URL.EscapedPath())
 	}
 	return nil
 }
@@ -60,8 +63,8 @@ func connectHTTP(a Access) (connection, error) {
 	return githttp.NewClient(&client).NewUploadPackSession(endpoint, auth)
 }
 
-// checkedTransport passes only answers of a Git server to go-git, which would read any other page without a limit, and quote it in its
-// error. Such a page may repeat the credentials.
+// checkedTransport passes only answers of a Git server to go-git, which would read any other page without a limit, and
+// quote it in its error. Such a page may repeat the credentials.
 type checkedTransport struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
@@ -88,8 +91,10 @@ func checkResponse(response *http.Response) error {
 		return errors.New("repository not found (HTTP 404): check the URL, and that the credentials may read it")
 	case code >= http.StatusBadRequest:
 		return fmt.Errorf("the server answers %d %s", code, http.StatusText(code))
-	case code < http.StatusMultipleChoices && !strings.HasPrefix(response.Header.Get("Content-Type"), "application/x-git-"):
-		return errors.New("the answer is not from a Git server: use the URL for git clone, and check for a login page in front of it")
+	case code < http.StatusMultipleChoices &&
+		!strings.HasPrefix(response.Header.Get("Content-Type"), "application/x-git-"):
+		return errors.New(
+			"the answer is not from a Git server: use the URL for git clone, and check for a login page in front of it")
 	}
 	return nil
 }

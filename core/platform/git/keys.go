@@ -26,15 +26,17 @@ type Keys struct {
 var (
 	pgpBlock = regexp.MustCompile(`(?s)-----BEGIN PGP PUBLIC KEY BLOCK-----.*?-----END PGP PUBLIC KEY BLOCK-----`)
 	// ssh2Block matches the format of RFC 4716, in which PuTTYgen saves public keys. The group is the key.
-	ssh2Block = regexp.MustCompile(`---- BEGIN SSH2 PUBLIC KEY ----\s+(?:[\w-]+:(?:.*\\\r?\n)*.*\s+)*([A-Za-z0-9+/=\s]+)---- END SSH2 PUBLIC KEY ----`)
+	ssh2Block = regexp.MustCompile(
+		`---- BEGIN SSH2 PUBLIC KEY ----\s+(?:[\w-]+:(?:.*\\\r?\n)*.*\s+)*([A-Za-z0-9+/=\s]+)---- END SSH2 PUBLIC KEY ----`)
 	// gitNamespace matches the only option of allowed_signers that restricts nothing here.
 	gitNamespace = regexp.MustCompile(`(?i:\snamespaces)="([^"]*,)?git(,[^"]*)?"`)
 	// restriction matches the markers of known_hosts, and the other options of allowed_signers.
 	restriction = regexp.MustCompile(`(?i)^@[a-z-]+|\b(cert-authority|valid-after|valid-before|namespaces)\b`)
 )
 
-// ParseKeys reads armoured OpenPGP keys, and SSH keys in the formats of *.pub, RFC 4716, known_hosts and allowed_signers. Each text has
-// one key or more. Options and markers such as valid-before and @revoked are errors, because they would have no effect.
+// ParseKeys reads armoured OpenPGP keys, and SSH keys in the formats of *.pub, RFC 4716, known_hosts and
+// allowed_signers. Each text has one key or more. Options and markers such as valid-before and @revoked are errors,
+// because they would have no effect.
 func ParseKeys(texts []string) (*Keys, error) {
 	k := &Keys{}
 	for i, text := range texts {
@@ -55,7 +57,8 @@ func (k *Keys) add(text string) error {
 		k.pgp = append(k.pgp, entities...)
 	}
 	for _, block := range ssh2Block.FindAllStringSubmatch(text, -1) {
-		data, _ := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[1]), "")) // a damaged key is rejected below
+		// a damaged key is rejected below
+		data, _ := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[1]), ""))
 		key, err := ssh.ParsePublicKey(data)
 		if err != nil {
 			return err
@@ -63,7 +66,8 @@ func (k *Keys) add(text string) error {
 		k.ssh = append(k.ssh, key)
 	}
 	for line := range strings.Lines(ssh2Block.ReplaceAllString(pgpBlock.ReplaceAllString(text, ""), "")) {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		if err := k.addSSH(gitNamespace.ReplaceAllString(line, "")); err != nil {
@@ -81,11 +85,13 @@ func (k *Keys) addSSH(line string) error {
 	key, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(line))
 	switch {
 	case err != nil && restriction.MatchString(line):
-		return fmt.Errorf("a line has %s, which instar does not support: declare only plain keys", restriction.FindString(line))
+		return fmt.Errorf("a line has %s, which instar does not support: declare only plain keys",
+			restriction.FindString(line))
 	case err != nil && strings.Contains(line, "SHA256:"):
 		return errors.New(`a line has a fingerprint: declare the whole public key ("ssh-ed25519 AAAA…")`)
 	case err != nil:
-		return errors.New(`expected a public SSH key without options ("ssh-ed25519 AAAA…"), or the output of gpg --export --armor`)
+		return errors.New(
+			`expected a public SSH key without options ("ssh-ed25519 AAAA…"), or the output of gpg --export --armor`)
 	case strings.Contains(comment, " AAAA"):
 		return errors.New("a line has several keys: put each key on its own line")
 	}
@@ -94,7 +100,9 @@ func (k *Keys) addSSH(line string) error {
 }
 
 func (k *Keys) hasSSH(key ssh.PublicKey) bool {
-	return slices.ContainsFunc(k.ssh, func(trusted ssh.PublicKey) bool { return bytes.Equal(trusted.Marshal(), key.Marshal()) })
+	return slices.ContainsFunc(k.ssh, func(trusted ssh.PublicKey) bool {
+		return bytes.Equal(trusted.Marshal(), key.Marshal())
+	})
 }
 
 // Verify returns the fingerprint of the trusted key that has signed a commit.
@@ -122,9 +130,11 @@ func (k *Keys) Verify(c *Commit) (fingerprint string, err error) {
 	case errors.Is(err, pgperrors.ErrUnknownIssuer):
 		return "", errors.New("the commit is signed with an OpenPGP key that is not in signed_by")
 	case errors.Is(err, pgperrors.ErrKeyExpired):
-		return "", fmt.Errorf("the key %X in signed_by has expired: if it was extended, export it again", signer.PrimaryKey.Fingerprint)
+		return "", fmt.Errorf("the key %X in signed_by has expired: if it was extended, export it again",
+			signer.PrimaryKey.Fingerprint)
 	case errors.Is(err, pgperrors.ErrSignatureExpired):
-		return "", errors.New("the signature of the commit has expired, or is dated in the future: check the clock of its author")
+		return "", errors.New(
+			"the signature of the commit has expired, or is dated in the future: check the clock of its author")
 	case err != nil:
 		return "", fmt.Errorf("the signature of the commit is invalid: %w", err)
 	}

@@ -11,7 +11,8 @@ import (
 // ErrConflict means that both sides of a Merge have changed a file.
 var ErrConflict = errors.New("was changed on both sides")
 
-// Merge has the files that merging two commits would give. It merges whole files, not lines, and does not follow renames.
+// Merge has the files that merging two commits would give. It merges whole files, not lines, and does not follow
+// renames.
 type Merge struct {
 	Base, Ours, Theirs *Commit // Base is the common ancestor
 
@@ -53,12 +54,15 @@ func (m *Merge) ListFiles(dir string) ([]string, error) {
 	var lists [3][]string
 	for i, c := range []*Commit{m.Base, m.Ours, m.Theirs} {
 		var err error
-		if lists[i], err = c.ListFiles(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		lists[i], err = c.ListFiles(dir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 	}
 	has := func(names []string, name string) bool { _, found := slices.BinarySearch(names, name); return found }
 	base, ours, theirs := lists[0], lists[1], lists[2]
 	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(ours, theirs))))
-	return slices.DeleteFunc(names, func(name string) bool { return has(base, name) && has(ours, name) != has(theirs, name) }), nil
+	return slices.DeleteFunc(names, func(name string) bool {
+		return has(base, name) && has(ours, name) != has(theirs, name)
+	}), nil
 }

@@ -19,8 +19,10 @@ const (
 )
 
 // ErrTooLarge means that a commit exceeds the limits. Repeating the fetch cannot help.
-var ErrTooLarge = fmt.Errorf("the commit is too large (limits: %d MiB in memory, %d GiB to download): enable uploadpack.allowFilter and "+
-	"uploadpack.allowAnySHA1InWant on the server, or move the declarations to a smaller repository", maxKeptBytes>>20, maxReceivedBytes>>30)
+var ErrTooLarge = fmt.Errorf(
+	"the commit is too large (limits: %d MiB in memory, %d GiB to download): enable uploadpack.allowFilter and "+
+		"uploadpack.allowAnySHA1InWant on the server, or move the declarations to a smaller repository", maxKeptBytes>>20,
+	maxReceivedBytes>>30)
 
 // rawObject is a commit, a tree or a blob.
 type rawObject struct {
@@ -28,7 +30,8 @@ type rawObject struct {
 	data []byte
 }
 
-// objects keeps fetched objects in memory. Unlike the storages of go-git, it checks sizes before it inflates or patches an object.
+// objects keeps fetched objects in memory. Unlike the storages of go-git, it checks sizes before it inflates or patches
+// an object.
 type objects struct {
 	byID           map[plumbing.Hash]*rawObject
 	kept, received int64
@@ -41,7 +44,8 @@ func (o *objects) readPack(pack io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if o.kept += int64(count) * objectOverhead; o.kept > maxKeptBytes {
+	o.kept += int64(count) * objectOverhead
+	if o.kept > maxKeptBytes {
 		return ErrTooLarge
 	}
 	byOffset := map[int64]*rawObject{}
@@ -57,7 +61,8 @@ func (o *objects) readPack(pack io.Reader) error {
 		if object == nil {
 			continue
 		}
-		if o.kept += int64(len(object.data)); o.kept > maxKeptBytes {
+		o.kept += int64(len(object.data))
+		if o.kept > maxKeptBytes {
 			return ErrTooLarge
 		}
 		byOffset[header.Offset], o.byID[plumbing.ComputeHash(object.kind, object.data)] = object, object
@@ -67,11 +72,14 @@ func (o *objects) readPack(pack io.Reader) error {
 }
 
 // readObject returns nil for an object that is too large, or that is a delta of such an object.
-func (o *objects) readObject(scanner *packfile.Scanner, header *packfile.ObjectHeader, byOffset map[int64]*rawObject) (*rawObject, error) {
+func (o *objects) readObject(
+	scanner *packfile.Scanner, header *packfile.ObjectHeader, byOffset map[int64]*rawObject,
+) (*rawObject, error) {
 	if header.Length < 0 || header.Length > maxReceivedBytes-o.received {
 		return nil, ErrTooLarge
 	}
-	if o.received += header.Length; header.Length > maxObjectBytes {
+	o.received += header.Length
+	if header.Length > maxObjectBytes {
 		_, _, err := scanner.NextObject(io.Discard)
 		return nil, err
 	}

@@ -1,7 +1,8 @@
 // Package git reads single commits from Git servers, over HTTP or SSH, and verifies their signatures.
 //
-// It keeps no clone. It fetches one commit without history into memory, so a force push or a new leader needs no special case. If the
-// server supports partial clones, files are fetched when they are read. It uses no Git or SSH configuration of the machine.
+// It keeps no clone. It fetches one commit without history into memory, so a force push or a new leader needs no
+// special case. If the server supports partial clones, files are fetched when they are read. It uses no Git or SSH
+// configuration of the machine.
 package git
 
 import (
@@ -23,8 +24,8 @@ import (
 // maxRefsBytes limits the list of references of a repository: about a million.
 const maxRefsBytes = 64 << 20
 
-// go-git hides multi_ack, because it cannot negotiate with it. A fetch without a clone negotiates nothing, and Azure DevOps refuses
-// clients without it.
+// go-git hides multi_ack, because it cannot negotiate with it. A fetch without a clone negotiates nothing, and Azure
+// DevOps refuses clients without it.
 func init() { transport.UnsupportedCapabilities = nil }
 
 // Access describes how to reach a repository.
@@ -60,7 +61,8 @@ func Open(ctx context.Context, a Access) (_ *Remote, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.refs, err = r.conn.AdvertisedReferencesContext(ctx); err != nil {
+	r.refs, err = r.conn.AdvertisedReferencesContext(ctx)
+	if err != nil {
 		r.Close()
 		return nil, explain(err)
 	}
@@ -90,7 +92,8 @@ func (r *Remote) DefaultBranch() string {
 
 // canFetchFiles reports whether the server sends commits without their files, and single files later.
 func (r *Remote) canFetchFiles() bool {
-	return r.refs.Capabilities.Supports(capability.Filter) && r.refs.Capabilities.Supports(capability.AllowReachableSHA1InWant)
+	return r.refs.Capabilities.Supports(capability.Filter) &&
+		r.refs.Capabilities.Supports(capability.AllowReachableSHA1InWant)
 }
 
 // fetchCommit fetches a commit without its history. The server may ignore the filter.

@@ -20,8 +20,8 @@ import (
 // maxStderr is how many bytes of a server's error message are kept.
 const maxStderr = 500
 
-// sshConnection runs git-upload-pack over SSH. The transport of go-git is not used, because it reads ~/.ssh/config, and because its
-// handshake cannot be cancelled.
+// sshConnection runs git-upload-pack over SSH. The transport of go-git is not used, because it reads ~/.ssh/config, and
+// because its handshake cannot be cancelled.
 type sshConnection struct {
 	*ssh.Client
 	command string
@@ -49,7 +49,9 @@ func connectSSH(ctx context.Context, a Access) (connection, error) {
 	if strings.HasPrefix(path, "/~") { // a home directory
 		path = path[1:]
 	}
-	return &sshConnection{ssh.NewClient(conn, channels, requests), "git-upload-pack '" + strings.ReplaceAll(path, "'", `'\''`) + "'"}, nil
+	return &sshConnection{
+		ssh.NewClient(conn, channels, requests), "git-upload-pack '" + strings.ReplaceAll(path, "'", `'\''`) + "'",
+	}, nil
 }
 
 var pemParts = regexp.MustCompile(`(-----BEGIN [A-Z ]*PRIVATE KEY-----)([A-Za-z0-9+/=\s]+)(-----END [A-Z ]+-----)`)
@@ -61,7 +63,8 @@ func parsePrivateKey(text string) (ssh.Signer, error) {
 	if _, err := ParseKeys([]string{text}); err == nil {
 		return nil, errors.New("this is a public key; use the file without .pub")
 	}
-	if parts := pemParts.FindStringSubmatch(text); parts != nil { // YAML indents the lines, and a field of a form joins them
+	if parts := pemParts.FindStringSubmatch(text); parts != nil {
+		// YAML indents the lines, and a field of a form joins them
 		text = parts[1] + "\n" + strings.Join(strings.Fields(parts[2]), "\n") + "\n" + parts[3]
 	}
 	return ssh.ParsePrivateKey([]byte(text))
@@ -118,7 +121,8 @@ func (c *sshConnection) start() (*uploadPack, error) {
 	run := &uploadPack{Reader: bufio.NewReader(stdout), Closer: session, stdin: stdin, refs: packp.NewAdvRefs()}
 	if err := run.refs.Decode(limitedBody(run, maxRefsBytes)); err != nil {
 		_ = session.Close() // it may have ended already
-		if message, _ := io.ReadAll(io.LimitReader(stderr, maxStderr)); len(message) > 0 && errors.Is(err, packp.ErrEmptyInput) {
+		if message, _ := io.ReadAll(io.LimitReader(stderr, maxStderr)); len(message) > 0 &&
+			errors.Is(err, packp.ErrEmptyInput) {
 			return nil, fmt.Errorf("the server answers: %s", strings.TrimSpace(string(message)))
 		}
 		return nil, err
@@ -137,13 +141,16 @@ func (c *sshConnection) AdvertisedReferencesContext(context.Context) (*packp.Adv
 }
 
 // UploadPack implements connection.
-func (c *sshConnection) UploadPack(_ context.Context, request *packp.UploadPackRequest) (*packp.UploadPackResponse, error) {
+func (c *sshConnection) UploadPack(
+	_ context.Context, request *packp.UploadPackRequest,
+) (*packp.UploadPackResponse, error) {
 	run, err := c.start()
 	if err != nil {
 		return nil, err
 	}
 	response := packp.NewUploadPackResponse(request)
-	if err = errors.Join(request.UploadRequest.Encode(run.stdin), pktline.NewEncoder(run.stdin).EncodeString("done\n")); err == nil {
+	if err = errors.Join(request.UploadRequest.Encode(run.stdin),
+		pktline.NewEncoder(run.stdin).EncodeString("done\n")); err == nil {
 		err = response.Decode(run)
 	}
 	if err != nil {

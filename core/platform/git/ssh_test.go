@@ -77,12 +77,14 @@ func TestSSH(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	preferred, _, _ := newSigner(t, key) // a client takes this type unless it asks for another
-	config := &ssh.ServerConfig{PublicKeyCallback: func(meta ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
-		if meta.User() != "git" || !bytes.Equal(key.Marshal(), client.PublicKey().Marshal()) {
-			return nil, errors.New("unknown key")
-		}
-		return &ssh.Permissions{}, nil
-	}}
+	config := &ssh.ServerConfig{
+		PublicKeyCallback: func(meta ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
+			if meta.User() != "git" || !bytes.Equal(key.Marshal(), client.PublicKey().Marshal()) {
+				return nil, errors.New("unknown key")
+			}
+			return &ssh.Permissions{}, nil
+		},
+	}
 	config.AddHostKey(preferred)
 	config.AddHostKey(host)
 	server := "ssh://" + listen(t, func(conn net.Conn) { serveGitShell(conn, config, s.Env) })
@@ -92,7 +94,8 @@ func TestSSH(t *testing.T) {
 		return a
 	}
 	for _, lineEnd := range []string{"\n", "\n    ", " "} {
-		wantFile(t, fetchMain(t, access(server+s.Bare, strings.ReplaceAll(clientPrivate, "\n", lineEnd), hostPublic)), "a.hcl", "a")
+		wantFile(t, fetchMain(t, access(server+s.Bare, strings.ReplaceAll(clientPrivate, "\n", lineEnd), hostPublic)),
+			"a.hcl", "a")
 	}
 	for want, a := range map[string]Access{
 		"unknown key SHA256:":    access(server+s.Bare, clientPrivate, clientPublic),
@@ -108,7 +111,11 @@ func TestSSH(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	silent := listen(t, func(conn net.Conn) { _, _ = conn.Read(make([]byte, 1)); cancel(); _, _ = io.Copy(io.Discard, conn) })
+	silent := listen(t, func(conn net.Conn) {
+		_, _ = conn.Read(make([]byte, 1))
+		cancel()
+		_, _ = io.Copy(io.Discard, conn)
+	})
 	_, err = Open(ctx, access("ssh://"+silent+"/x", clientPrivate, hostPublic))
 	wantError(t, err, "handshake failed")
 }

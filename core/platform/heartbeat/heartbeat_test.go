@@ -107,12 +107,14 @@ func TestBeatsAreTaken(t *testing.T) {
 		}
 		n.set(func() { n.away["n2"] = true })
 		after(10 * time.Second)
-		if s = n.look("n1", "n2"); s.Silent < 9*time.Second || s.Silent > 12*time.Second {
+		s = n.look("n1", "n2")
+		if s.Silent < 9*time.Second || s.Silent > 12*time.Second {
 			t.Errorf("silent for %s", s.Silent)
 		}
 		n.set(func() { n.away["n2"] = false })
 		after(2 * time.Second)
-		if s = n.look("n1", "n2"); s.Silent > 1200*time.Millisecond || s.Steady > 3*time.Second {
+		s = n.look("n1", "n2")
+		if s.Silent > 1200*time.Millisecond || s.Steady > 3*time.Second {
 			t.Errorf("back: %+v", s)
 		}
 		select {
@@ -228,17 +230,20 @@ func TestHTTP(t *testing.T) {
 	var answer heartbeat.Answer
 	var err error
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); {
-		if answer, err = send(ctx, "n3", beat); err == nil {
+		answer, err = send(ctx, "n3", beat)
+		if err == nil {
 			break
 		}
 	}
 	if err != nil || answer.Leader != "n1" || answer.Seq != 9 || answer.Leases["n2"] != 1 {
 		t.Fatalf("%+v, %v", answer, err)
 	}
-	if answer, err = send(ctx, "n1", heartbeat.Beat{Node: "n1"}); err != nil || answer.Leases["n1"] != 1 {
+	answer, err = send(ctx, "n1", heartbeat.Beat{Node: "n1"})
+	if err != nil || answer.Leases["n1"] != 1 {
 		t.Fatalf("to itself: %+v, %v", answer, err)
 	}
-	if _, err := send(ctx, "n3", heartbeat.Beat{Node: "n4"}); err == nil || !strings.Contains(err.Error(), "only its own heartbeats") {
+	if _, err := send(ctx, "n3", heartbeat.Beat{Node: "n4"}); err == nil ||
+		!strings.Contains(err.Error(), "only its own heartbeats") {
 		t.Errorf("in the name of another: %v", err)
 	}
 	alone := heartbeat.Local(server, nil)

@@ -93,7 +93,8 @@ func (t *Tracker) wake(now time.Time) {
 	}
 }
 
-// Take stores a heartbeat. The error is CodeNotLeader if this node does not lead, or does not know whether it still does.
+// Take stores a heartbeat. The error is CodeNotLeader if this node does not lead, or does not know whether it still
+// does.
 func (t *Tracker) Take(beat Beat) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -101,7 +102,8 @@ func (t *Tracker) Take(beat Beat) error {
 	if !t.leading {
 		return core.Errorf(core.CodeNotLeader, "this node does not lead")
 	}
-	if t.wake(now); now.Before(t.awake) {
+	t.wake(now)
+	if now.Before(t.awake) {
 		e := core.Errorf(core.CodeNotLeader, "this node was paused, and does not know yet whether it still leads")
 		e.RetryAfter = t.awake.Sub(now)
 		return e
@@ -145,7 +147,8 @@ func (t *Tracker) Look(node string) (sight Sight, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	if t.wake(now); !t.leading || now.Before(t.awake) {
+	t.wake(now)
+	if !t.leading || now.Before(t.awake) {
 		return Sight{}, false
 	}
 	s := t.nodes[node]

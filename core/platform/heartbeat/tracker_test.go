@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// A leader that was stopped does not treat the others as silent. It accepts no heartbeats until it has had time to detect
-// another leader.
+// A leader that was stopped does not treat the others as silent. It accepts no heartbeats until it has had time to
+// detect another leader.
 func TestPauseOfTheLeaderIsForgiven(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tracker := NewTracker()

@@ -47,12 +47,12 @@ func WithPrincipal(ctx context.Context, principal string) context.Context {
 // Principal returns the principal in ctx; Anonymous if there is none.
 func Principal(ctx context.Context) string { return CallerOf(ctx).Principal }
 
-// vouchedHeader has the Caller of a forwarded request, as JSON. Only the handler for requests of other members trusts it, through
-// Vouched.
+// vouchedHeader has the Caller of a forwarded request, as JSON. Only the handler for requests of other members trusts
+// it, through Vouched.
 const vouchedHeader = "Instar-Vouched"
 
-// Vouch sets the header of a request that this node forwards to another member. The other member verifies a token again. It trusts
-// this node for callers without one.
+// Vouch sets the header of a request that this node forwards to another member. The other member verifies a token
+// again. It trusts this node for callers without one.
 func Vouch(header http.Header, c Caller) error {
 	header.Del(vouchedHeader)
 	if header.Get("Authorization") != "" || c.Role == "" {
@@ -66,9 +66,9 @@ func Vouch(header http.Header, c Caller) error {
 	return nil
 }
 
-// Vouched returns a context with the caller that Vouch has put into the header of a forwarded request. node is the member that
-// forwarded it. A voter is trusted with any role, because it has the CA's key. Callers from a worker become viewers: root on a worker
-// is not an administrator of the cluster.
+// Vouched returns a context with the caller that Vouch has put into the header of a forwarded request. node is the
+// member that forwarded it. A voter is trusted with any role, because it has the CA's key. Callers from a worker become
+// viewers: root on a worker is not an administrator of the cluster.
 func Vouched(ctx context.Context, header http.Header, node string, role core.Role) (context.Context, error) {
 	text := header.Get(vouchedHeader)
 	if text == "" {
@@ -91,13 +91,15 @@ func Vouched(ctx context.Context, header http.Header, node string, role core.Rol
 	return WithCaller(ctx, c), nil
 }
 
-// IsLocalAdmin reports whether the caller is an administrator of a machine: at the unix socket of this node or of another
-// voter. A client with a token is not one, whatever its role, and may name only files that every user of a node can read.
+// IsLocalAdmin reports whether the caller is an administrator of a machine: at the unix socket of this node or of
+// another voter. A client with a token is not one, whatever its role, and may name only files that every user of a node
+// can read.
 func (c Caller) IsLocalAdmin() bool {
 	return c.Role == core.AccessAdmin && strings.HasPrefix(c.Principal, "local:")
 }
 
-// MayChange reports whether the caller may change a service: by its role, or, for a deployer, by the names in its token.
+// MayChange reports whether the caller may change a service: by its role, or, for a deployer, by the names in its
+// token.
 func (c Caller) MayChange(service string) bool {
 	switch c.Role {
 	case core.AccessAdmin, core.AccessOperator:
@@ -108,7 +110,8 @@ func (c Caller) MayChange(service string) bool {
 	return false
 }
 
-// MayRead reports whether the limit of the caller's token lets it read what belongs to a service. Its role may allow less.
+// MayRead reports whether the limit of the caller's token lets it read what belongs to a service. Its role may allow
+// less.
 func (c Caller) MayRead(service string) bool {
 	return !c.LimitReads || service != "" && c.HasService(service)
 }
@@ -132,7 +135,8 @@ func (c Caller) HasService(service string) bool {
 	return slices.ContainsFunc(c.Services, func(pattern string) bool { return matchesService(pattern, service) })
 }
 
-// matchesService reports whether an entry of core.Token.Services matches a service: it is the name, or a prefix followed by *.
+// matchesService reports whether an entry of core.Token.Services matches a service: it is the name, or a prefix
+// followed by *.
 func matchesService(pattern, service string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
 		return strings.HasPrefix(service, prefix)
@@ -149,7 +153,8 @@ func CheckLimits(role core.AccessRole, services []string, limitReads bool) error
 	case !limitReads:
 		return CheckServices(role, services)
 	case role != core.AccessDeployer && role != core.AccessViewer:
-		return core.Errorf(core.CodeInvalid, "the reads of the role %s cannot be limited: it reads the audit log, which has everything", role).
+		return core.Errorf(core.CodeInvalid,
+			"the reads of the role %s cannot be limited: it reads the audit log, which has everything", role).
 			WithHint("use the role deployer or viewer")
 	case len(services) == 0:
 		return core.Errorf(core.CodeInvalid, "a token with limited reads needs services").
@@ -173,7 +178,8 @@ func CheckServices(role core.AccessRole, services []string) error {
 	}
 	for _, name := range services {
 		if name == "*" {
-			return core.Errorf(core.CodeInvalid, "* is not a valid service of a deployer").WithHint("for all services: -role operator; for a prefix: 'web-*'")
+			return core.Errorf(core.CodeInvalid, "* is not a valid service of a deployer").
+				WithHint("for all services: -role operator; for a prefix: 'web-*'")
 		}
 		// A prefix may end with a hyphen, a name may not.
 		if err := core.CheckName("service", strings.TrimSuffix(strings.TrimSuffix(name, "*"), "-")); err != nil {

@@ -17,11 +17,22 @@ func TestVouching(t *testing.T) {
 		role   core.Role
 		want   identity.Caller
 	}{
-		"a voter's root":               {root, core.RoleVoter, identity.Caller{Principal: "local:root@n2", Role: core.AccessAdmin, Via: "n2"}},
-		"a worker's root may look":     {root, core.RoleWorker, identity.Caller{Principal: "local:root@n2", Role: core.AccessViewer, Via: "n2"}},
-		"a voter's deployer":           {deployer, core.RoleVoter, identity.Caller{Principal: "cert:ci", Role: core.AccessDeployer, Services: []string{"shop"}, Via: "n2"}},
-		"a worker's deployer may look": {deployer, core.RoleWorker, identity.Caller{Principal: "cert:ci", Role: core.AccessViewer, Via: "n2"}},
-		"nobody":                       {identity.Caller{Principal: identity.Anonymous}, core.RoleVoter, identity.Caller{Principal: identity.Anonymous}},
+		"a voter's root": {
+			root, core.RoleVoter, identity.Caller{Principal: "local:root@n2", Role: core.AccessAdmin, Via: "n2"},
+		},
+		"a worker's root may look": {
+			root, core.RoleWorker, identity.Caller{Principal: "local:root@n2", Role: core.AccessViewer, Via: "n2"},
+		},
+		"a voter's deployer": {
+			deployer, core.RoleVoter,
+			identity.Caller{Principal: "cert:ci", Role: core.AccessDeployer, Services: []string{"shop"}, Via: "n2"},
+		},
+		"a worker's deployer may look": {
+			deployer, core.RoleWorker, identity.Caller{Principal: "cert:ci", Role: core.AccessViewer, Via: "n2"},
+		},
+		"nobody": {
+			identity.Caller{Principal: identity.Anonymous}, core.RoleVoter, identity.Caller{Principal: identity.Anonymous},
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -34,7 +45,8 @@ func TestVouching(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := identity.CallerOf(ctx)
-			if got.Principal != tt.want.Principal || got.Role != tt.want.Role || got.Via != tt.want.Via || !slices.Equal(got.Services, tt.want.Services) {
+			if got.Principal != tt.want.Principal || got.Role != tt.want.Role || got.Via != tt.want.Via ||
+				!slices.Equal(got.Services, tt.want.Services) {
 				t.Errorf("it is %+v, want %+v", got, tt.want)
 			}
 		})
@@ -58,7 +70,8 @@ func TestTokenIsVerifiedByAnsweringNode(t *testing.T) {
 
 func TestNonsenseIsNoVoucher(t *testing.T) {
 	for _, text := range []string{"x", "{}", `{"role":"admin"}`} {
-		if _, err := identity.Vouched(t.Context(), http.Header{"Instar-Vouched": {text}}, "n2", core.RoleVoter); core.CodeOf(err) != core.CodeInvalid {
+		if _, err := identity.Vouched(t.Context(), http.Header{"Instar-Vouched": {text}}, "n2",
+			core.RoleVoter); core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -6,6 +6,7 @@
 //   - identity/keyfile: reads and writes the files of keys
 //   - identity/token: the text of join tokens and of API tokens
 //
-// A principal is a string in the audit log: "local:USER" for a process at the unix socket, with the user from the kernel
-// ("local:USER@NODE" at another member's socket), "token:NAME" and "cert:NAME" for callers over TCP, "agent:NODE" for a member.
+// A principal is a string in the audit log: "local:USER" for a process at the unix socket, with the user from the
+// kernel ("local:USER@NODE" at another member's socket), "token:NAME" and "cert:NAME" for callers over TCP,
+// "agent:NODE" for a member.
 package identity

@@ -12,7 +12,9 @@ import (
 func TestLimitedReadsSurviveForwarding(t *testing.T) {
 	for _, role := range []core.Role{core.RoleVoter, core.RoleWorker} {
 		header := http.Header{}
-		sent := identity.Caller{Principal: "cert:blog", Role: core.AccessDeployer, Services: []string{"blog*"}, LimitReads: true}
+		sent := identity.Caller{
+			Principal: "cert:blog", Role: core.AccessDeployer, Services: []string{"blog*"}, LimitReads: true,
+		}
 		if err := identity.Vouch(header, sent); err != nil {
 			t.Fatal(err)
 		}

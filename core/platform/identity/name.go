@@ -61,7 +61,8 @@ func CheckClusterID(id string) error {
 // NameOf reads the name of a certificate's holder. The certificate must have exactly one URI.
 func NameOf(cert *x509.Certificate) (Name, error) {
 	if len(cert.URIs) != 1 {
-		return Name{}, core.Errorf(core.CodeDenied, "certificate %s has %d URIs; certificates of instar have one", Serial(cert.SerialNumber), len(cert.URIs))
+		return Name{}, core.Errorf(core.CodeDenied, "certificate %s has %d URIs; certificates of instar have one",
+			Serial(cert.SerialNumber), len(cert.URIs))
 	}
 	u := cert.URIs[0]
 	parts := strings.Split(strings.TrimPrefix(u.Path, "/"), "/")
@@ -71,7 +72,8 @@ func NameOf(cert *x509.Certificate) (Name, error) {
 			return n, nil
 		}
 	}
-	return Name{}, core.Errorf(core.CodeDenied, "certificate %s is for %q, not for a node or client of instar", Serial(cert.SerialNumber), u)
+	return Name{}, core.Errorf(core.CodeDenied, "certificate %s is for %q, not for a node or client of instar",
+		Serial(cert.SerialNumber), u)
 }
 
 // Peer is what a member's certificate says about it.

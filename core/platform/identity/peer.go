@@ -11,9 +11,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// ConnContext is for http.Server.ConnContext. It identifies the callers at a unix socket by the user that the client process had when
-// it connected. Root, the daemon's user and the members of the socket's group are administrators. Other users, if the permissions of
-// the socket admit them, have a principal and no role.
+// ConnContext is for http.Server.ConnContext. It identifies the callers at a unix socket by the user that the client
+// process had when it connected. Root, the daemon's user and the members of the socket's group are administrators.
+// Other users, if the permissions of the socket admit them, have a principal and no role.
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	unix, ok := conn.(*net.UnixConn)
 	if !ok {

@@ -10,8 +10,9 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// accept starts the handshake of a new connection in the background. At most Limits.Pending handshakes run at a time, and one
-// more closes the oldest. A member finishes its handshake in milliseconds, so connections that send nothing cannot keep it out.
+// accept starts the handshake of a new connection in the background. At most Limits.Pending handshakes run at a time,
+// and one more closes the oldest. A member finishes its handshake in milliseconds, so connections that send nothing
+// cannot keep it out.
 func (m *Mesh) accept(raw net.Conn) {
 	m.mu.Lock()
 	if m.closed {
@@ -41,7 +42,8 @@ func (m *Mesh) accept(raw net.Conn) {
 	m.mu.Unlock()
 	if oldest != nil {
 		_ = oldest.Close()
-		m.warn("pending", "too many connections do not finish their handshake, closing the oldest", "from", oldest.RemoteAddr())
+		m.warn("pending", "too many connections do not finish their handshake, closing the oldest", "from",
+			oldest.RemoteAddr())
 	}
 }
 
@@ -103,7 +105,8 @@ func (m *Mesh) dispatch(c *Conn) {
 		_ = c.NetConn().Close()
 		return
 	case full:
-		m.warn(host(c), "refused a connection: the peer has too many", "from", c.RemoteAddr(), "node", c.Peer.Node, "connections", limit)
+		m.warn(host(c), "refused a connection: the peer has too many", "from", c.RemoteAddr(), "node", c.Peer.Node,
+			"connections", limit)
 		_ = c.NetConn().Close()
 		return
 	}

@@ -84,7 +84,8 @@ func (c *Conn) untrack() {
 		if !c.incoming {
 			return
 		}
-		if m.perPeer[c.Peer.Node]--; m.perPeer[c.Peer.Node] == 0 {
+		m.perPeer[c.Peer.Node]--
+		if m.perPeer[c.Peer.Node] == 0 {
 			delete(m.perPeer, c.Peer.Node)
 		}
 	})

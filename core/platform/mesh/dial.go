@@ -9,12 +9,13 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Dial connects to a node for a protocol. The caller closes the connection. The mesh closes it when the peer's certificate is
-// revoked, and at Close.
+// Dial connects to a node for a protocol. The caller closes the connection. The mesh closes it when the peer's
+// certificate is revoked, and at Close.
 func (m *Mesh) Dial(ctx context.Context, node, protocol string) (*Conn, error) {
 	address, known := m.cfg.Resolve(node)
 	if !known {
-		return nil, core.Errorf(core.CodeUnavailable, "the address of node %q is not known here", node).WithObject(core.KindMember, node)
+		return nil, core.Errorf(core.CodeUnavailable, "the address of node %q is not known here", node).
+			WithObject(core.KindMember, node)
 	}
 	return m.DialAddress(ctx, address, node, protocol)
 }
@@ -71,15 +72,16 @@ func (m *Mesh) clientHandshake(ctx context.Context, raw net.Conn, node, protocol
 	return c, nil
 }
 
-// discardOnClose has the kernel drop unsent data when the connection is closed. It would otherwise deliver it seconds after a
-// broken link works again, and the peer would execute a request that the client gave up long before.
+// discardOnClose has the kernel drop unsent data when the connection is closed. It would otherwise deliver it seconds
+// after a broken link works again, and the peer would execute a request that the client gave up long before.
 func discardOnClose(c net.Conn) {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0) // fails only on a closed connection
 	}
 }
 
-// errUnreachable says that a node cannot be reached. An error with a code, such as a refused certificate, keeps the code.
+// errUnreachable says that a node cannot be reached. An error with a code, such as a refused certificate, keeps the
+// code.
 func errUnreachable(node, address string, err error) error {
 	code := core.CodeUnavailable
 	if e, ok := core.AsError(err); ok && !errors.Is(err, net.ErrClosed) {

@@ -45,7 +45,8 @@ func newAuthority(t *testing.T) *authority {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
+	a.cert, err = x509.ParseCertificate(der)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return a
@@ -80,7 +81,10 @@ func (a *authority) issue(node string, change func(*x509.Certificate)) *credenti
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	return &credentials{authority: a, cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, serial: template.SerialNumber.String()}
+	return &credentials{
+		authority: a, cert: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key},
+		serial: template.SerialNumber.String(),
+	}
 }
 
 func (a *authority) revoke(c *credentials) {
@@ -97,7 +101,10 @@ type credentials struct {
 }
 
 func (c *credentials) Server(alpn ...string) *tls.Config {
-	return &tls.Config{Certificates: []tls.Certificate{c.cert}, NextProtos: alpn, ClientAuth: tls.RequireAnyClientCert, MinVersion: tls.VersionTLS13}
+	return &tls.Config{
+		Certificates: []tls.Certificate{c.cert}, NextProtos: alpn, ClientAuth: tls.RequireAnyClientCert,
+		MinVersion: tls.VersionTLS13,
+	}
 }
 
 func (c *credentials) Joining(alpn ...string) *tls.Config {
@@ -119,7 +126,9 @@ func (c *credentials) VerifyPeer(state tls.ConnectionState, _ x509.ExtKeyUsage) 
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+	if _, err := leaf.Verify(x509.VerifyOptions{
+		Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	}); err != nil {
 		return identity.Peer{}, err
 	}
 	a.mu.Lock()
@@ -151,7 +160,9 @@ func (n *network) start(node string, c mesh.Credentials, limits mesh.Limits, reg
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	m := mesh.New(l, mesh.Config{Node: node, Credentials: c, Resolve: n.resolve, Limits: limits, Logger: hclog.NewNullLogger()})
+	m := mesh.New(l, mesh.Config{
+		Node: node, Credentials: c, Resolve: n.resolve, Limits: limits, Logger: hclog.NewNullLogger(),
+	})
 	if register != nil {
 		register(m)
 	}

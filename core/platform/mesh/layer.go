@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Layer is one protocol of the mesh: a net.Listener for incoming connections, and Dial for outgoing ones. Its address is the
-// node's name.
+// Layer is one protocol of the mesh: a net.Listener for incoming connections, and Dial for outgoing ones. Its address
+// is the node's name.
 type Layer struct {
 	mesh     *Mesh
 	protocol string

@@ -20,8 +20,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// Credentials are this node's certificate and the CAs that it trusts; core/platform/identity/credentials implements it. Call Recheck
-// when they have changed.
+// Credentials are this node's certificate and the CAs that it trusts; core/platform/identity/credentials implements it.
+// Call Recheck when they have changed.
 type Credentials interface {
 	// Server returns the configuration for connections from members, and Joining for those from machines that join.
 	Server(alpn ...string) *tls.Config
@@ -134,8 +134,8 @@ func (m *Mesh) Serve() error {
 // closeGrace is the time that Close gives requests in flight.
 const closeGrace = time.Second
 
-// Close gives requests in flight a second to finish, closes every connection, and returns when all goroutines of the mesh have
-// ended.
+// Close gives requests in flight a second to finish, closes every connection, and returns when all goroutines of the
+// mesh have ended.
 func (m *Mesh) Close() error {
 	m.mu.Lock()
 	if m.closed {
@@ -167,8 +167,8 @@ func (m *Mesh) Close() error {
 	return err
 }
 
-// Recheck verifies the peers of all connections again, and closes those that are refused now. Call it when certificates are
-// revoked and when a member is removed.
+// Recheck verifies the peers of all connections again, and closes those that are refused now. Call it when certificates
+// are revoked and when a member is removed.
 func (m *Mesh) Recheck() {
 	m.mu.Lock()
 	conns := m.allConns()
@@ -193,8 +193,8 @@ func (m *Mesh) isClosed() bool {
 // warnEvery is the least time between two warnings about one subject.
 const warnEvery = 10 * time.Second
 
-// warn logs a warning about a subject, such as an address, unless it has logged one less than warnEvery ago. The number of all
-// warnings is limited, too. Otherwise machines that are refused again and again could fill the disk.
+// warn logs a warning about a subject, such as an address, unless it has logged one less than warnEvery ago. The number
+// of all warnings is limited, too. Otherwise machines that are refused again and again could fill the disk.
 func (m *Mesh) warn(subject, message string, args ...any) {
 	wait, suppressed := m.perSubject.Count(subject)
 	if wait > 0 || !m.warnings.Allow() {

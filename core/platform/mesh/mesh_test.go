@@ -123,13 +123,15 @@ func TestForgedCertificates(t *testing.T) {
 		}
 	})
 	t.Run("a stranger", func(t *testing.T) {
-		c, err := tls.Dial("tcp", one.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{mesh.Join}}) //nolint:gosec // the server is ours
+		// the server is ours
+		c, err := tls.Dial("tcp", one.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{mesh.Join}})
 		if err == nil && !broken(t, c) {
 			t.Error("a node joins where joins are not possible")
 		}
 	})
 	t.Run("none", func(t *testing.T) {
-		c, err := tls.Dial("tcp", one.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{mesh.RPC}}) //nolint:gosec // the server is ours
+		// the server is ours
+		c, err := tls.Dial("tcp", one.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{mesh.RPC}})
 		if err == nil && !broken(t, c) {
 			t.Error("a client without a certificate is connected")
 		}
@@ -192,7 +194,8 @@ func TestIdleConnectionsHoldNothingUp(t *testing.T) {
 				case <-time.After(time.Millisecond):
 				}
 				if c, err := net.Dial("tcp", one.Addr().String()); err == nil {
-					if mine = append(mine, c); len(mine) > 100 { // of ours, too, descriptors are few
+					mine = append(mine, c)
+					if len(mine) > 100 { // of ours, too, descriptors are few
 						_ = mine[0].Close()
 						mine = mine[1:]
 					}
@@ -312,7 +315,9 @@ func TestCloseLeavesNothing(t *testing.T) {
 			}
 			node := fmt.Sprint("n", i+1)
 			at[node] = l.Addr().String()
-			m := mesh.New(l, mesh.Config{Node: node, Credentials: a.issue(node, nil), Resolve: resolve, Logger: hclog.NewNullLogger()})
+			m := mesh.New(l, mesh.Config{
+				Node: node, Credentials: a.issue(node, nil), Resolve: resolve, Logger: hclog.NewNullLogger(),
+			})
 			whoami(m)
 			m.Protocol(mesh.Raft)
 			go func() { _ = m.Serve() }()

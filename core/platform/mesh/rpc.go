@@ -17,8 +17,8 @@ const (
 	connsPerNode = 128
 )
 
-// Handle registers a handler for requests of other nodes, with a pattern of http.ServeMux. PeerOf returns the sender of a
-// request. Handlers may be registered while requests are served.
+// Handle registers a handler for requests of other nodes, with a pattern of http.ServeMux. PeerOf returns the sender of
+// a request. Handlers may be registered while requests are served.
 func (m *Mesh) Handle(pattern string, handler http.Handler) { m.mux.Handle(pattern, handler) }
 
 // HandleFunc is Handle for a function.
@@ -26,8 +26,9 @@ func (m *Mesh) HandleFunc(pattern string, handler func(http.ResponseWriter, *htt
 	m.mux.HandleFunc(pattern, handler)
 }
 
-// Client returns the client for requests to other nodes. The host of the URL is the node's name: "http://n2/v1/…". Give each
-// request's context a timeout. Each node has its own connections, so a node that hangs delays requests to that node only.
+// Client returns the client for requests to other nodes. The host of the URL is the node's name: "http://n2/v1/…". Give
+// each request's context a timeout. Each node has its own connections, so a node that hangs delays requests to that
+// node only.
 func (m *Mesh) Client() *http.Client { return m.client }
 
 // URL returns the URL of a path on a node, for Client.

@@ -7,18 +7,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unacknowledged is how long sent data may stay without acknowledgement. The kernel's default keeps connections to a dead host
-// for minutes.
+// unacknowledged is how long sent data may stay without acknowledgement. The kernel's default keeps connections to a
+// dead host for minutes.
 const unacknowledged = 10 * time.Second
 
-// detectDeadPeer makes reads and writes fail when the peer is dead: keep-alives find that out while nothing is sent, missing
-// acknowledgements otherwise.
+// detectDeadPeer makes reads and writes fail when the peer is dead: keep-alives find that out while nothing is sent,
+// missing acknowledgements otherwise.
 func detectDeadPeer(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
-	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3})
+	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{
+		Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3,
+	})
 	raw, err := tcp.SyscallConn()
 	if err != nil {
 		return // closed already: the next read fails

@@ -1,4 +1,5 @@
-// Package ratelimit limits how often each source does something: fails to log in or to join, or causes a line in the log.
+// Package ratelimit limits how often each source does something: fails to log in or to join, or causes a line in the
+// log.
 package ratelimit
 
 import (
@@ -37,9 +38,9 @@ func New(limit rate.Limit, burst int, now func() time.Time) *Limiter {
 	return &Limiter{limit: limit, burst: burst, now: now, sources: map[string]*list.Element{}, recent: list.New()}
 }
 
-// Count counts an event of a source. wait is 0 for an event within the limit, and suppressed is then the number of events
-// over the limit since the last one within it. For an event over the limit, wait is the time until the next one is allowed, at
-// least a second.
+// Count counts an event of a source. wait is 0 for an event within the limit, and suppressed is then the number of
+// events over the limit since the last one within it. For an event over the limit, wait is the time until the next one
+// is allowed, at least a second.
 func (l *Limiter) Count(name string) (wait time.Duration, suppressed int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,8 +87,8 @@ func (l *Limiter) source(name string) *source {
 	return s
 }
 
-// SourceOf returns the source of a request from a remote address: an IPv4 address, or an IPv6 network of 64 bits, because
-// one machine can use all addresses of such a network.
+// SourceOf returns the source of a request from a remote address: an IPv4 address, or an IPv6 network of 64 bits,
+// because one machine can use all addresses of such a network.
 func SourceOf(remote string) string {
 	host, _, err := net.SplitHostPort(remote)
 	if err != nil {
@@ -97,7 +98,8 @@ func SourceOf(remote string) string {
 	if err != nil {
 		return host
 	}
-	if ip = ip.Unmap().WithZone(""); ip.Is6() {
+	ip = ip.Unmap().WithZone("")
+	if ip.Is6() {
 		if network, err := ip.Prefix(64); err == nil {
 			return network.String()
 		}

@@ -18,20 +18,20 @@ func memoryLimit() int64 {
 	if unix.Sysinfo(&system) != nil {
 		return leastMemory
 	}
-	return min(max(int64(system.Totalram)*int64(system.Unit)/4, leastMemory), mostMemory) //nolint:gosec // no machine has that much
+	return min(max(int64(system.Totalram)*int64(system.Unit)/4, leastMemory), mostMemory) // no machine has that much
 }
 
-// lowPriority gives a scan a tenth of the CPU time of a service when both need it. With the lowest priority, a scan of a
-// second would take minutes on a busy node, and would delay patches.
+// lowPriority gives a scan a tenth of the CPU time of a service when both need it. With the lowest priority, a scan of
+// a second would take minutes on a busy node, and would delay patches.
 const lowPriority = 10
 
 // lowerPriority lowers the priority of this thread and its child processes.
 func lowerPriority() { _ = unix.Setpriority(unix.PRIO_PROCESS, 0, lowPriority) }
 
-// limitMemory limits the writable memory of a process. The address space is not a useful limit, because Go reserves much
-// more than it uses.
+// limitMemory limits the writable memory of a process. The address space is not a useful limit, because Go reserves
+// much more than it uses.
 func limitMemory(pid int, most int64) {
-	_ = unix.Prlimit(pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: uint64(most), Max: uint64(most)}, nil) //nolint:gosec // it is positive
+	_ = unix.Prlimit(pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: uint64(most), Max: uint64(most)}, nil) // it is positive
 }
 
 func endWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

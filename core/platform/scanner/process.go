@@ -16,7 +16,9 @@ import (
 
 // process runs the program once. Its goroutine has a thread of its own, which ends with it, and whose low priority the
 // program inherits.
-func (s *Scanner) process(ctx context.Context, dir string, in func(io.Writer) error, out func(io.Reader) error, args []string) error {
+func (s *Scanner) process(
+	ctx context.Context, dir string, in func(io.Writer) error, out func(io.Reader) error, args []string,
+) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
@@ -26,7 +28,9 @@ func (s *Scanner) process(ctx context.Context, dir string, in func(io.Writer) er
 	return <-done
 }
 
-func (s *Scanner) execute(ctx context.Context, dir string, in func(io.Writer) error, out func(io.Reader) error, args []string) error {
+func (s *Scanner) execute(
+	ctx context.Context, dir string, in func(io.Writer) error, out func(io.Reader) error, args []string,
+) error {
 	cmd := exec.CommandContext(ctx, s.path, args...)
 	cmd.Dir = dir
 	cmd.Env = []string{
@@ -43,7 +47,8 @@ func (s *Scanner) execute(ctx context.Context, dir string, in func(io.Writer) er
 	}
 	var stdin io.WriteCloser
 	if in != nil {
-		if stdin, err = cmd.StdinPipe(); err != nil {
+		stdin, err = cmd.StdinPipe()
+		if err != nil {
 			return err
 		}
 	}
@@ -70,7 +75,8 @@ func (s *Scanner) execute(ctx context.Context, dir string, in func(io.Writer) er
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if ended != nil && (read == nil || core.CodeOf(read) == core.CodeInternal) { // an incomplete answer does not explain a failure
+	if ended != nil && (read == nil || core.CodeOf(read) == core.CodeInternal) {
+		// an incomplete answer does not explain a failure
 		return s.failure(ended, said, args[0])
 	}
 	if read != nil {
@@ -84,8 +90,10 @@ func (s *Scanner) failure(ended error, said *words, command string) error {
 	_, reason, crashed := bytes.Cut(said.first, []byte("fatal error: "))
 	reason, _, _ = bytes.Cut(reason, []byte("\n"))
 	// Go's collector does not check whether it gets the memory for its queue, and then fails with a signal.
-	if bytes.Contains(reason, []byte("memory")) || bytes.HasPrefix(said.first, []byte("SIGSEGV")) && bytes.Contains(said.first, []byte("runtime.(*spanQueue)")) {
-		return core.Errorf(core.CodeTooLarge, "%s %s needs more than the %d MiB of memory that it may take here", Name, command, s.memory>>20)
+	if bytes.Contains(reason, []byte("memory")) ||
+		bytes.HasPrefix(said.first, []byte("SIGSEGV")) && bytes.Contains(said.first, []byte("runtime.(*spanQueue)")) {
+		return core.Errorf(core.CodeTooLarge, "%s %s needs more than the %d MiB of memory that it may take here",
+			Name, command, s.memory>>20)
 	}
 	if !crashed && (bytes.HasPrefix(said.first, []byte("SIG")) || bytes.HasPrefix(said.first, []byte("panic: "))) {
 		reason, _, crashed = bytes.Cut(said.first, []byte("\n")) // the last line is only the end of a stack

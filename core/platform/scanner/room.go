@@ -50,7 +50,8 @@ func room(dir string) error {
 	}
 	size, free := uint64(fs.Bsize)*fs.Blocks, uint64(fs.Bsize)*fs.Bavail //nolint:gosec // a size
 	if least := min(reserve, size/share); free < least {
-		return core.Errorf(core.CodeUnavailable, "the disk of %s has only %d MiB left, and the daemon needs them", dir, free>>20).
+		return core.Errorf(core.CodeUnavailable, "the disk of %s has only %d MiB left, and the daemon needs them",
+			dir, free>>20).
 			WithHint("free some space: artifacts are unpacked there for scans")
 	}
 	return nil

@@ -1,6 +1,6 @@
 // Package scanner runs the program that reads the content of artifacts and finds their vulnerabilities, as described in
-// package sdk/scan. The program needs much memory and reads untrusted files. So it is a short process with limits on time
-// and memory, and not a part of the daemon.
+// package sdk/scan. The program needs much memory and reads untrusted files. So it is a short process with limits on
+// time and memory, and not a part of the daemon.
 package scanner
 
 import (
@@ -45,10 +45,12 @@ type Scanner struct {
 	slots   chan struct{}
 }
 
-// New returns a Scanner for the program at a path. The program can be installed later. It gets directories of its own in
-// scratch.
+// New returns a Scanner for the program at a path. The program can be installed later. It gets directories of its own
+// in scratch.
 func New(path, scratch string) *Scanner {
-	return &Scanner{path: path, scratch: scratch, memory: memoryLimit(), longest: longest, slots: make(chan struct{}, atOnce)}
+	return &Scanner{
+		path: path, scratch: scratch, memory: memoryLimit(), longest: longest, slots: make(chan struct{}, atOnce),
+	}
 }
 
 // Installed reports whether the program exists.
@@ -79,7 +81,8 @@ func (s *Scanner) SBOM(ctx context.Context, kind scan.Kind, path string) (scan.B
 // Advisories converts a file of advisories into the new directory dir.
 func (s *Scanner) Advisories(ctx context.Context, file, dir string) (scan.Advisories, error) {
 	var told scan.Advisories
-	err := s.run(ctx, nil, func(out io.Reader) error { return decode(out, 1<<20, &told) }, "advisories", "-into", dir, file)
+	err := s.run(ctx, nil, func(out io.Reader) error { return decode(out, 1<<20, &told) }, "advisories",
+		"-into", dir, file)
 	return told, unnamed(err, file)
 }
 
@@ -111,7 +114,9 @@ func decode(out io.Reader, most int64, v any) error {
 
 // Match compares subjects with advisories in directories that Advisories has created. subjects calls its argument for
 // each subject, and found is called for each result, in the same order. An error of either function ends the call.
-func (s *Scanner) Match(ctx context.Context, folders []string, subjects func(func(scan.Subject) error) error, found func(scan.Findings) error) error {
+func (s *Scanner) Match(
+	ctx context.Context, folders []string, subjects func(func(scan.Subject) error) error, found func(scan.Findings) error,
+) error {
 	args := []string{"match"}
 	for _, folder := range folders {
 		args = append(args, "-advisories", folder)
@@ -141,7 +146,8 @@ func (s *Scanner) Match(ctx context.Context, folders []string, subjects func(fun
 // run waits for its turn and runs the program. in writes to its standard input, and out reads its standard output.
 func (s *Scanner) run(ctx context.Context, in func(io.Writer) error, out func(io.Reader) error, args ...string) error {
 	if !s.Installed() {
-		return core.Errorf(core.CodeUnsupported, "%w", ErrMissing).WithHint("install the package instar-scanner, or put the program beside instard: %s", s.path)
+		return core.Errorf(core.CodeUnsupported, "%w", ErrMissing).
+			WithHint("install the package instar-scanner, or put the program beside instard: %s", s.path)
 	}
 	select {
 	case s.slots <- struct{}{}:
@@ -158,15 +164,16 @@ func (s *Scanner) run(ctx context.Context, in func(io.Writer) error, out func(io
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // the next start of the daemon deletes what remains
 
-	ctx, cancel := context.WithTimeoutCause(ctx, s.longest, core.Errorf(core.CodeTimeout, "%s %s took longer than %s and was ended", Name, args[0], s.longest))
+	ctx, cancel := context.WithTimeoutCause(ctx, s.longest,
+		core.Errorf(core.CodeTimeout, "%s %s took longer than %s and was ended", Name, args[0], s.longest))
 	defer cancel()
 	ctx, full := WithRoom(ctx, dir)
 	defer full()
 	return s.process(ctx, dir, in, out, args)
 }
 
-// words keeps the beginning and the end of a program's error output. The reason is at the beginning after a crash, and at
-// the end otherwise.
+// words keeps the beginning and the end of a program's error output. The reason is at the beginning after a crash, and
+// at the end otherwise.
 type words struct{ first, last []byte }
 
 const mostWords = 4096

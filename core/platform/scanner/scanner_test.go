@@ -40,9 +40,12 @@ func TestCrashes(t *testing.T) {
 	for output, want := range map[string]string{
 		"fatal error: runtime: out of memory\n\nruntime stack:\n":                                     "MiB of memory",
 		"SIGSEGV: segmentation violation\nPC=0x1\n\nruntime.(*spanQueue).tryDrain(0x1)\ngs     0x0\n": "MiB of memory",
-		"SIGILL: illegal instruction\nPC=0x1\n\ngs     0x0\n":                                         "has crashed: SIGILL: illegal instruction",
-		"panic: index out of range\n\ngoroutine 1 [running]:\nmain.main()\n":                          "has crashed: panic: index out of range",
-		"fatal error: concurrent map writes\n\ngoroutine 1 [running]:\n":                              "has crashed: concurrent map writes",
+		"SIGILL: illegal instruction\nPC=0x1\n\ngs     0x0\n": "has crashed: " +
+			"SIGILL: illegal instruction",
+		"panic: index out of range\n\ngoroutine 1 [running]:\nmain.main()\n": "has crashed: " +
+			"panic: index out of range",
+		"fatal error: concurrent map writes\n\ngoroutine 1 [running]:\n": "has crashed: " +
+			"concurrent map writes",
 	} {
 		said := &words{first: []byte(output), last: []byte(output)}
 		if err := newScanner(t).failure(errors.New("exit status 2"), said, "bill"); !strings.Contains(err.Error(), want) {
@@ -57,8 +60,12 @@ func TestLimits(t *testing.T) {
 		code       core.Code
 		change     func(*Scanner)
 	}{
-		"time":    {"scanner: hang", "took longer than 100ms", core.CodeTimeout, func(s *Scanner) { s.longest = 100 * time.Millisecond }},
-		"memory":  {"scanner: memory", "more than the 256 MiB of memory", core.CodeTooLarge, func(s *Scanner) { s.memory = 256 << 20 }},
+		"time": {
+			"scanner: hang", "took longer than 100ms", core.CodeTimeout, func(s *Scanner) { s.longest = 100 * time.Millisecond },
+		},
+		"memory": {
+			"scanner: memory", "more than the 256 MiB of memory", core.CodeTooLarge, func(s *Scanner) { s.memory = 256 << 20 },
+		},
 		"failure": {"scanner: fail", "the artifact cannot be read: fail", core.CodeInvalid, func(*Scanner) {}},
 	} {
 		t.Run(what, func(t *testing.T) {

@@ -35,9 +35,9 @@ type Reader struct {
 	part *partReader
 }
 
-// Open reads the manifest and checks its signatures. If trust has keys, at least one of them must have signed, otherwise
-// the error is CodeDenied. If it has none, the origin of the file is not checked. CodeCorrupt: the file is not a
-// snapshot, or it is damaged. CodeUnsupported: it is from a newer version of instar. Close the reader.
+// Open reads the manifest and checks its signatures. If trust has keys, at least one of them must have signed,
+// otherwise the error is CodeDenied. If it has none, the origin of the file is not checked. CodeCorrupt: the file is
+// not a snapshot, or it is damaged. CodeUnsupported: it is from a newer version of instar. Close the reader.
 func Open(r io.Reader, trust audit.Trust) (*Reader, error) {
 	decoder, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 	if err != nil {
@@ -71,7 +71,8 @@ func (s *Reader) begin(trust audit.Trust) error {
 		return core.Errorf(core.CodeCorrupt, "the snapshot's manifest does not decode: %w", err)
 	}
 	if s.Manifest.Format != core.Format {
-		return core.Errorf(core.CodeUnsupported, "the snapshot has format %d, this instar reads format %d", s.Manifest.Format, core.Format).
+		return core.Errorf(core.CodeUnsupported, "the snapshot has format %d, this instar reads format %d",
+			s.Manifest.Format, core.Format).
 			WithHint("use the version of instar that made it (%s), or a newer one", s.Manifest.Version)
 	}
 	return s.authenticate(text, string(signature), string(head), trust)
@@ -164,7 +165,8 @@ func (s *Reader) small(name string, limit int64) ([]byte, error) {
 		return nil, damaged(err)
 	}
 	if header.Name != name || header.Size > limit {
-		return nil, core.Errorf(core.CodeCorrupt, "this is not a snapshot of instar: %q where %q should be", header.Name, name)
+		return nil, core.Errorf(core.CodeCorrupt, "this is not a snapshot of instar: %q where %q should be",
+			header.Name, name)
 	}
 	data, err := io.ReadAll(io.LimitReader(s.tar, limit))
 	if err != nil {
@@ -179,7 +181,8 @@ func (s *Reader) open(name string, part core.Part) (io.Reader, error) {
 		return nil, damaged(err)
 	}
 	if header.Name != name || header.Size != part.Bytes {
-		return nil, core.Errorf(core.CodeCorrupt, "the snapshot has %q of %d bytes where its manifest has %q of %d", header.Name, header.Size, name, part.Bytes)
+		return nil, core.Errorf(core.CodeCorrupt, "the snapshot has %q of %d bytes where its manifest has %q of %d",
+			header.Name, header.Size, name, part.Bytes)
 	}
 	s.part = &partReader{r: s.tar, name: name, want: part.Digest, sum: sha256.New()}
 	return s.part, nil
@@ -199,7 +202,8 @@ func (p *partReader) Read(data []byte) (int, error) {
 	switch {
 	case errors.Is(err, io.EOF):
 		if got := core.Digest("sha256:" + hex.EncodeToString(p.sum.Sum(nil))); got != p.want {
-			return n, core.Errorf(core.CodeCorrupt, "the snapshot is damaged: %s has the digest %s, the manifest says %s", p.name, got, p.want)
+			return n, core.Errorf(core.CodeCorrupt, "the snapshot is damaged: %s has the digest %s, the manifest says %s",
+				p.name, got, p.want)
 		}
 	case err != nil:
 		return n, damaged(err)

@@ -28,7 +28,9 @@ const (
 
 // Write writes a file: the signed manifest, then the state and the artifacts from their files, in the order of the
 // manifest.
-func Write(ctx context.Context, w io.Writer, manifest *core.Manifest, signers []note.Signer, state string, artifacts []string) error {
+func Write(
+	ctx context.Context, w io.Writer, manifest *core.Manifest, signers []note.Signer, state string, artifacts []string,
+) error {
 	text, err := json.MarshalIndent(manifest, "", "  ")
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)
@@ -42,7 +44,8 @@ func Write(ctx context.Context, w io.Writer, manifest *core.Manifest, signers []
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
-	compressed, err := zstd.NewWriter(&interruptible{ctx, w}, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	compressed, err := zstd.NewWriter(&interruptible{ctx, w}, zstd.WithEncoderLevel(zstd.SpeedFastest),
+		zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
@@ -96,7 +99,8 @@ type tarWriter struct {
 func (t *tarWriter) header(name string, size int64) {
 	if t.err == nil {
 		t.err = t.tar.WriteHeader(&tar.Header{
-			Typeflag: tar.TypeReg, Name: name, Size: size, Mode: 0o600, ModTime: t.at.Truncate(time.Second), Format: tar.FormatPAX,
+			Typeflag: tar.TypeReg, Name: name, Size: size, Mode: 0o600, ModTime: t.at.Truncate(time.Second),
+			Format: tar.FormatPAX,
 		})
 	}
 }

@@ -31,7 +31,9 @@ type Log struct {
 func Stderr(tail io.Writer) Log { return Log{out: os.Stderr, journal: isJournal(), tail: tail} }
 
 // priorities has the prefixes of sd-daemon(3).
-var priorities = map[hclog.Level]string{hclog.Trace: "<7>", hclog.Debug: "<7>", hclog.Info: "<6>", hclog.Warn: "<4>", hclog.Error: "<3>"}
+var priorities = map[hclog.Level]string{
+	hclog.Trace: "<7>", hclog.Debug: "<7>", hclog.Info: "<6>", hclog.Warn: "<4>", hclog.Error: "<3>",
+}
 
 // Write writes information.
 func (l Log) Write(message []byte) (int, error) { return l.LevelWrite(hclog.Info, message) }

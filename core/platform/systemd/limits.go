@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/plugins/compute/process/cgroup"
 )
 
-// limits has the limits of a control group as settings of systemd, such as MemoryMax=1024. An empty value means no limit.
+// limits has the limits of a control group as settings of systemd, such as MemoryMax=1024. An empty value means no
+// limit.
 type limits []string
 
 func limitsOf(dir string) limits {
@@ -28,7 +29,8 @@ func limitsOf(dir string) limits {
 		percent = fmt.Sprintf("%d%%", (quota*100+period-1)/period)
 	}
 	return limits{
-		"MemoryMax=" + read("memory.max"), "MemoryHigh=" + read("memory.high"), "MemorySwapMax=" + read("memory.swap.max"), "CPUQuota=" + percent,
+		"MemoryMax=" + read("memory.max"), "MemoryHigh=" + read("memory.high"),
+		"MemorySwapMax=" + read("memory.swap.max"), "CPUQuota=" + percent,
 	}
 }
 

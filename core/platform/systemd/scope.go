@@ -1,5 +1,5 @@
-// Package systemd has what instard does as a service of systemd: it keeps drivers and instances outside the service's control
-// group, reports when it is ready, and gives its log lines priorities. Without systemd it does nothing.
+// Package systemd has what instard does as a service of systemd: it keeps drivers and instances outside the service's
+// control group, reports when it is ready, and gives its log lines priorities. Without systemd it does nothing.
 package systemd
 
 import (
@@ -33,8 +33,8 @@ const (
 // scopeLock lets one goroutine at a time create the scope.
 var scopeLock sync.Mutex
 
-// ownService returns the directories of the control groups of this process and of its service. It returns false unless the
-// process runs as root, is the main process of a service of the system, and the machine has only cgroup v2.
+// ownService returns the directories of the control groups of this process and of its service. It returns false unless
+// the process runs as root, is the main process of a service of the system, and the machine has only cgroup v2.
 func ownService() (own, service string, ok bool) {
 	if os.Geteuid() != 0 || os.Getenv("SYSTEMD_EXEC_PID") != strconv.Itoa(os.Getpid()) || !isUnified() {
 		return "", "", false
@@ -55,7 +55,8 @@ func isUnified() bool {
 // serviceOf reads /proc/PID/cgroup. The groups of a user's manager belong to no service of the system.
 func serviceOf(membership string) (own, service string, ok bool) {
 	for line := range strings.Lines(membership) {
-		if own, ok = strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
+		own, ok = strings.CutPrefix(strings.TrimSpace(line), "0::")
+		if ok {
 			break
 		}
 	}
@@ -66,8 +67,8 @@ func serviceOf(membership string) (own, service string, ok bool) {
 	return own, before + ".service", true
 }
 
-// Release moves a child that leads a session, with the processes of that session, from instard's service to the scope. If that
-// fails, they work where they are, and the next start of instard tries again.
+// Release moves a child that leads a session, with the processes of that session, from instard's service to the scope.
+// If that fails, they work where they are, and the next start of instard tries again.
 func Release(leader int, logger hclog.Logger) {
 	own, service, ok := ownService()
 	if !ok {
@@ -80,23 +81,26 @@ func Release(leader int, logger hclog.Logger) {
 		})
 	})
 	if err != nil {
-		logger.Warn("cannot move a process to "+cgroup.Scope+"; it stays in the service of instard", "pid", leader, "error", err)
+		logger.Warn("cannot move a process to "+cgroup.Scope+"; it stays in the service of instard",
+			"pid", leader, "error", err)
 	}
 }
 
-// Prepare moves what an earlier instard has left in the service to the scope, and gives the scope the service's limits. The
-// daemon calls it before it starts any process.
+// Prepare moves what an earlier instard has left in the service to the scope, and gives the scope the service's limits.
+// The daemon calls it before it starts any process.
 func Prepare(logger hclog.Logger) {
 	_, service, ok := ownService()
 	if !ok {
 		return
 	}
 	if err := releaseAll(service); err != nil {
-		logger.Warn("cannot move drivers and instances to "+cgroup.Scope+"; they stay in the service of instard", "error", err)
+		logger.Warn("cannot move drivers and instances to "+cgroup.Scope+"; they stay in the service of instard",
+			"error", err)
 	}
 	if limits := limitsOf(service).set(); len(limits) > 0 {
 		logger.Warn("the limits of the service apply once to instard, and once more to all drivers and instances. "+
-			"To limit only those, remove the limits from the service and run: systemctl set-property "+cgroup.Slice+" "+strings.Join(limits, " "),
+			"To limit only those, remove the limits from the service and run: systemctl set-property "+cgroup.Slice+" "+
+			strings.Join(limits, " "),
 			"service", filepath.Base(service))
 	}
 }
@@ -104,7 +108,8 @@ func Prepare(logger hclog.Logger) {
 // ErrRunning means that ReleaseStopped has done nothing, because the service runs.
 var ErrRunning = errors.New("the service is running: stop it first (drivers and instances keep running)")
 
-// ReleaseStopped moves all processes of a stopped service to the scope. systemd 258 and later cannot start the service before.
+// ReleaseStopped moves all processes of a stopped service to the scope. systemd 258 and later cannot start the service
+// before.
 func ReleaseStopped(ctx context.Context, unit string) error {
 	out, err := systemctl(ctx, "show", "--property=LoadState,MainPID,ControlGroup", "--", unit)
 	if err != nil {
@@ -153,8 +158,8 @@ func releaseAll(service string) error {
 	})
 }
 
-// anchor is the input of a `cat` in the scope. systemd removes a scope without processes, so cat keeps it until this process
-// ends, or an operator stops the scope.
+// anchor is the input of a `cat` in the scope. systemd removes a scope without processes, so cat keeps it until this
+// process ends, or an operator stops the scope.
 var anchor *os.File
 
 // withScope calls do while the scope exists. A new scope gets the limits of the service.
@@ -205,7 +210,8 @@ func runAnchor(input, keep *os.File) (pid int, err error) {
 	cmd := exec.Command("systemd-run", "--quiet", "--scope", "--collect", "--unit="+cgroup.Scope, "--slice="+cgroup.Slice,
 		"--description=Drivers and instances of instar", "--property=Delegate=yes", "--property=TasksMax=infinity",
 		// When the machine stops, the scope ends after the orderly shutdown, and before disks and network.
-		"--property=Before=instar-shutdown.service", "--property=After=local-fs.target network.target", "--property=TimeoutStopSec=30",
+		"--property=Before=instar-shutdown.service", "--property=After=local-fs.target network.target",
+		"--property=TimeoutStopSec=30",
 		"cat")
 	var stderr bytes.Buffer
 	cmd.Dir, cmd.Stdin, cmd.Stderr = "/", input, &stderr

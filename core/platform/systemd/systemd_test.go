@@ -28,7 +28,9 @@ func TestServiceOf(t *testing.T) {
 
 func TestLimitsOf(t *testing.T) {
 	dir := t.TempDir()
-	for file, value := range map[string]string{"memory.max": "1024\n", "memory.swap.max": "0\n", "memory.high": "max\n", "cpu.max": "75000 50000\n"} {
+	for file, value := range map[string]string{
+		"memory.max": "1024\n", "memory.swap.max": "0\n", "memory.high": "max\n", "cpu.max": "75000 50000\n",
+	} {
 		if err := os.WriteFile(filepath.Join(dir, file), []byte(value), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -44,8 +46,12 @@ func TestLimitsOf(t *testing.T) {
 func TestEveryLineHasPriority(t *testing.T) {
 	for _, json := range []bool{false, true} {
 		var out, tail bytes.Buffer
-		logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, JSONFormat: json, Output: Log{out: &out, journal: true, tail: &tail}}).Named("part")
-		for prefix, log := range map[string]func(string, ...any){"<7>": logger.Debug, "<6>": logger.Info, "<4>": logger.Warn, "<3>": logger.Error} {
+		logger := hclog.New(&hclog.LoggerOptions{
+			Level: hclog.Debug, JSONFormat: json, Output: Log{out: &out, journal: true, tail: &tail},
+		}).Named("part")
+		for prefix, log := range map[string]func(string, ...any){
+			"<7>": logger.Debug, "<6>": logger.Info, "<4>": logger.Warn, "<3>": logger.Error,
+		} {
 			out.Reset()
 			tail.Reset()
 			log("message", "error", "first\nsecond")

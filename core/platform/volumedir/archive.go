@@ -60,7 +60,8 @@ func archiveEntry(out *tar.Writer, file, name string, links map[inode]string) er
 	}
 	target := ""
 	if info.Mode().Type() == fs.ModeSymlink {
-		if target, err = os.Readlink(file); err != nil {
+		target, err = os.Readlink(file)
+		if err != nil {
 			return err
 		}
 	}
@@ -89,7 +90,8 @@ func archiveEntry(out *tar.Writer, file, name string, links map[inode]string) er
 		return err
 	}
 	defer func() { _ = f.Close() }() // only read
-	if header.PAXRecords, err = readAttributes(f); err != nil {
+	header.PAXRecords, err = readAttributes(f)
+	if err != nil {
 		return err
 	}
 	if err := out.WriteHeader(header); err != nil || !regular {
@@ -160,7 +162,8 @@ func unpack(ctx context.Context, to string, r io.Reader) error {
 			return fmt.Errorf("%s: %w", header.Name, err)
 		}
 	}
-	for _, header := range slices.Backward(dirs) { // last, because new entries change the times, and the mode may forbid writes
+	for _, header := range slices.Backward(dirs) {
+		// last, because new entries change the times, and the mode may forbid writes
 		if err := setMetadata(root, header); err != nil {
 			return fmt.Errorf("%s: %w", header.Name, err)
 		}
@@ -202,9 +205,13 @@ func unpackEntry(root *os.Root, header *tar.Header, content io.Reader) error {
 
 // makeNode creates a named pipe or a device.
 func makeNode(root *os.Root, header *tar.Header) error {
-	kind := map[byte]uint32{tar.TypeFifo: unix.S_IFIFO, tar.TypeChar: unix.S_IFCHR, tar.TypeBlock: unix.S_IFBLK}[header.Typeflag]
+	kind := map[byte]uint32{
+		tar.TypeFifo: unix.S_IFIFO, tar.TypeChar: unix.S_IFCHR, tar.TypeBlock: unix.S_IFBLK,
+	}[header.Typeflag]
 	device := unix.Mkdev(uint32(header.Devmajor), uint32(header.Devminor)) //nolint:gosec // as the kernel gave them
-	return inParent(root, header.Name, func(dir int, base string) error { return unix.Mknodat(dir, base, kind|0o600, int(device)) })
+	return inParent(root, header.Name, func(dir int, base string) error {
+		return unix.Mknodat(dir, base, kind|0o600, int(device))
+	})
 }
 
 // setTime sets the modification time of an entry. It does not follow symbolic links.

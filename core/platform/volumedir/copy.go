@@ -72,7 +72,7 @@ func (c *copier) copyEntry(ctx context.Context, name string) error {
 	case fs.ModeSocket:
 		return nil
 	default: // named pipes and devices
-		if err := unix.Mknod(to, stat.Mode, int(stat.Rdev)); err != nil { //nolint:gosec // device numbers of the kernel fit into an int
+		if err := unix.Mknod(to, stat.Mode, int(stat.Rdev)); err != nil { // device numbers of the kernel fit into an int
 			return fmt.Errorf("%s is a device or a named pipe, which cannot be made again: %w", name, err)
 		}
 	}
@@ -143,8 +143,8 @@ func (c *copier) copyFile(ctx context.Context, name, to string, stat *syscall.St
 	return copyMetadata(to, stat, from)
 }
 
-// copyData copies the content of a file except its holes, and returns the number of bytes. Some file systems then share the
-// blocks.
+// copyData copies the content of a file except its holes, and returns the number of bytes. Some file systems then share
+// the blocks.
 func copyData(ctx context.Context, to, from *os.File) (bytes int64, err error) {
 	info, err := from.Stat()
 	if err != nil {
@@ -185,7 +185,8 @@ func findData(f *os.File, at, size int64) (begin, end int64) {
 	if err != nil { // this file system does not report holes
 		return at, size
 	}
-	if end, err = unix.Seek(int(f.Fd()), begin, unix.SEEK_HOLE); err != nil {
+	end, err = unix.Seek(int(f.Fd()), begin, unix.SEEK_HOLE)
+	if err != nil {
 		return begin, size
 	}
 	return begin, min(end, size)
@@ -201,7 +202,8 @@ func copyRange(to, from *os.File, at, length int64) (int64, error) {
 	return io.Copy(io.NewOffsetWriter(to, at), io.NewSectionReader(from, at, length))
 }
 
-// copyMetadata sets the owner, mode and times of a copy. If from is not nil, it also copies the extended attributes of from.
+// copyMetadata sets the owner, mode and times of a copy. If from is not nil, it also copies the extended attributes of
+// from.
 func copyMetadata(to string, stat *syscall.Stat_t, from *os.File) error {
 	if err := os.Lchown(to, int(stat.Uid), int(stat.Gid)); err != nil {
 		return err

@@ -34,7 +34,8 @@ func (d Dir) WasCreated(v *core.Volume) bool {
 	return isPresent(d.marker(v.Service, v.Name, v.Number))
 }
 
-// UpdateMarkers deletes the marker of a removed volume. It marks a directory that a restore or an earlier version has created.
+// UpdateMarkers deletes the marker of a removed volume. It marks a directory that a restore or an earlier version has
+// created.
 func (d Dir) UpdateMarkers(v *core.Volume) error {
 	if err := os.Remove(d.marker(v.Service, v.Name, v.Removed)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

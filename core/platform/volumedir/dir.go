@@ -42,8 +42,8 @@ func (d Dir) prepareSnapshots(below ...string) error {
 	return d.makeDirectories(0o700, append([]string{snapshotsDir}, below...)...)
 }
 
-// makeDirectories creates Dir itself, and a path below it with a mode that is independent of the umask. No other function creates
-// the directories above volumes and snapshots.
+// makeDirectories creates Dir itself, and a path below it with a mode that is independent of the umask. No other
+// function creates the directories above volumes and snapshots.
 func (d Dir) makeDirectories(mode fs.FileMode, below ...string) error {
 	path := string(d)
 	if err := makeDirectory(path, traversable); err != nil {
@@ -82,8 +82,8 @@ func (d Dir) snapshotPaths(service, name string) (whole, partial string) {
 	return filepath.Join(dir, name), filepath.Join(dir, "."+name)
 }
 
-// Save takes a snapshot. If it exists already, for example after a crash, Save only measures it. live: programs write to
-// the volumes during the copy.
+// Save takes a snapshot. If it exists already, for example after a crash, Save only measures it. live: programs write
+// to the volumes during the copy.
 func (d Dir) Save(ctx context.Context, s *core.VolumeSnapshot, live bool) ([]core.VolumeCopy, error) {
 	whole, partial := d.snapshotPaths(s.Service, s.Name)
 	if _, err := os.Lstat(whole); err == nil {
@@ -110,7 +110,8 @@ func (d Dir) copyVolumes(ctx context.Context, s *core.VolumeSnapshot, to string,
 	var copies []core.VolumeCopy
 	for _, v := range s.Volumes {
 		sum, err := copyTree(ctx, d.Volume(s.Service, v.Name, v.Number), filepath.Join(to, v.Name), live)
-		if errors.Is(err, fs.ErrNotExist) && !isPresent(d.Volume(s.Service, v.Name, v.Number)) { // no instance has created it yet, or the machine is new
+		if errors.Is(err, fs.ErrNotExist) && !isPresent(d.Volume(s.Service, v.Name, v.Number)) {
+			// no instance has created it yet, or the machine is new
 			err = os.Mkdir(filepath.Join(to, v.Name), 0o700)
 		}
 		if err != nil {
@@ -157,7 +158,8 @@ func (d Dir) Remove(service, name string) error {
 	if err := durable.RemoveTree(partial); err != nil {
 		return err
 	}
-	if err := os.Rename(whole, partial); err != nil && !errors.Is(err, fs.ErrNotExist) { // a partly deleted snapshot must not keep the final name
+	if err := os.Rename(whole, partial); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// a partly deleted snapshot must not keep the final name
 		return err
 	}
 	return durable.RemoveTree(partial)
@@ -182,15 +184,17 @@ func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
 	for _, name := range r.Volumes {
 		path := d.Volume(r.Service, name, numbers[name])
 		if info, err := os.Lstat(path); err == nil && !info.IsDir() {
-			return core.Errorf(core.CodeUnsupported, "%s is a link, which a restore would replace: link or mount its parent directory instead", path)
+			return core.Errorf(core.CodeUnsupported,
+				"%s is a link, which a restore would replace: link or mount its parent directory instead", path)
 		}
 		copied = append(copied, filepath.Join(whole, name))
 	}
 	return d.CheckSpace(copied...)
 }
 
-// Restore replaces the data of volumes with that of a snapshot. No instance may use the volumes. Each volume has either all
-// of its old data or all of the snapshot's. After a crash, call Restore again. numbers has the current number of each volume.
+// Restore replaces the data of volumes with that of a snapshot. No instance may use the volumes. Each volume has either
+// all of its old data or all of the snapshot's. After a crash, call Restore again. numbers has the current number of
+// each volume.
 func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[string]int) error {
 	whole, _ := d.snapshotPaths(r.Service, r.Snapshot)
 	for _, name := range r.Volumes {
@@ -232,7 +236,8 @@ func replaceDirectory(from, to string) error {
 	if errors.Is(err, unix.ENOENT) {
 		err = os.Rename(from, to)
 	}
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) { // for example NFS; after a crash between the steps, the whole restore runs again
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) {
+		// for example NFS; after a crash between the steps, the whole restore runs again
 		if err = os.Rename(to, from+".old"); err == nil || errors.Is(err, fs.ErrNotExist) {
 			err = os.Rename(from, to)
 		}
@@ -246,7 +251,8 @@ func replaceDirectory(from, to string) error {
 	return durable.SyncDir(filepath.Dir(to))
 }
 
-// DeletePartial deletes partial snapshots and restores that remain after crashes, except those for which isActive returns true.
+// DeletePartial deletes partial snapshots and restores that remain after crashes, except those for which isActive
+// returns true.
 func (d Dir) DeletePartial(isActive func(service, job string) bool) error {
 	partial, err := filepath.Glob(filepath.Join(d.snapshotRoot(), "*", ".*"))
 	if err != nil {

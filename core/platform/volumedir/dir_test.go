@@ -96,8 +96,8 @@ func snapshot(name string) *core.VolumeSnapshot {
 	return &core.VolumeSnapshot{Service: "db", Name: name, Volumes: []core.VolumeCopy{{Name: "data", Number: 2}}}
 }
 
-// A snapshot has the complete content of the volume. After a restore the volume has that content again, whatever happened
-// to it.
+// A snapshot has the complete content of the volume. After a restore the volume has that content again, whatever
+// happened to it.
 func TestSnapshotAndRestore(t *testing.T) {
 	dir := volumedir.Dir(t.TempDir())
 	data := dir.Volume("db", "data", 2)
@@ -108,7 +108,8 @@ func TestSnapshotAndRestore(t *testing.T) {
 	for range 2 { // the second one finds the first, as after a crash
 		copies, err := dir.Save(t.Context(), snapshot("r1"), false)
 		must(t, err)
-		if len(copies) != 1 || copies[0].Name != "data" || copies[0].Number != 2 || copies[0].Files != 7 || copies[0].Bytes == 0 {
+		if len(copies) != 1 || copies[0].Name != "data" || copies[0].Number != 2 || copies[0].Files != 7 ||
+			copies[0].Bytes == 0 {
 			t.Errorf("the snapshot has %+v", copies)
 		}
 	}
@@ -148,13 +149,15 @@ func TestArchive(t *testing.T) {
 	must(t, err)
 	var archive bytes.Buffer
 	must(t, here.Archive(t.Context(), "db", "r1", &archive))
-	if err := there.Unpack(t.Context(), "db", "r1", bytes.NewReader(archive.Bytes()[:archive.Len()/2])); err == nil || !core.IsNotFound(there.CheckSnapshot("db", "r1")) {
+	if err := there.Unpack(t.Context(), "db", "r1", bytes.NewReader(archive.Bytes()[:archive.Len()/2])); err == nil ||
+		!core.IsNotFound(there.CheckSnapshot("db", "r1")) {
 		t.Errorf("half an archive: %v", err)
 	}
 	for range 2 {
 		must(t, there.Unpack(t.Context(), "db", "r1", bytes.NewReader(archive.Bytes())))
 	}
-	must(t, there.Restore(t.Context(), &core.VolumeRestore{Service: "db", Name: "x", Snapshot: "r1", Volumes: []string{"data"}}, map[string]int{"data": 1}))
+	must(t, there.Restore(t.Context(),
+		&core.VolumeRestore{Service: "db", Name: "x", Snapshot: "r1", Volumes: []string{"data"}}, map[string]int{"data": 1}))
 	if got, want := tell(t, there.Volume("db", "data", 1)), tell(t, data); got != want {
 		t.Errorf("before:\n%s\nafter:\n%s", want, got)
 	}
@@ -195,7 +198,8 @@ func TestHalfASnapshotIsNone(t *testing.T) {
 	must(t, dir.DeletePartial(func(string, string) bool { return false }))
 	for _, path := range []string{filepath.Join(root, ".snapshots", "db"), filepath.Join(root, "db", "data")} {
 		entries, err := os.ReadDir(path)
-		if must(t, err); len(entries) > 1 || len(entries) == 1 && entries[0].Name() != "2" {
+		must(t, err)
+		if len(entries) > 1 || len(entries) == 1 && entries[0].Name() != "2" {
 			t.Errorf("%s has %v", path, entries)
 		}
 	}

@@ -1,14 +1,14 @@
-// Package volumedir manages the volumes of services on one node, and their snapshots. Each volume and each snapshot is a
-// directory. The agent calls the package, which does not use the store.
+// Package volumedir manages the volumes of services on one node, and their snapshots. Each volume and each snapshot is
+// a directory. The agent calls the package, which does not use the store.
 //
 //	SERVICE/VOLUME/NUMBER              a volume; the number increases when a removed volume is created again
 //	SERVICE/VOLUME/.restore-JOB        staging directory of a restore: first the new data, then the replaced data
 //	.snapshots/SERVICE/SNAPSHOT/VOLUME the copy of a volume in a snapshot
 //	.snapshots/SERVICE/.SNAPSHOT       a partial snapshot
 //
-// Beside it, in a directory whose name ends with .created, the node records which volumes it has created, and on which file
-// systems it has found the sources of the others.
+// Beside it, in a directory whose name ends with .created, the node records which volumes it has created, and on which
+// file systems it has found the sources of the others.
 //
-// A snapshot gets its final name when it is complete and synced to disk. On file systems with reflinks (btrfs, XFS), copies
-// share blocks with the volume: they need almost no space and little time.
+// A snapshot gets its final name when it is complete and synced to disk. On file systems with reflinks (btrfs, XFS),
+// copies share blocks with the volume: they need almost no space and little time.
 package volumedir

@@ -7,8 +7,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// exchangeStaged puts the staged data in the place of all volumes of a restore. If that fails for one, the others get their
-// data back, so that the service never starts with volumes from different times.
+// exchangeStaged puts the staged data in the place of all volumes of a restore. If that fails for one, the others get
+// their data back, so that the service never starts with volumes from different times.
 func (d Dir) exchangeStaged(r *core.VolumeRestore, numbers map[string]int) error {
 	for i, name := range r.Volumes {
 		err := replaceDirectory(d.stagingPath(r, name), d.Volume(r.Service, name, numbers[name]))

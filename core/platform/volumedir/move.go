@@ -10,7 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// Move gives the directory of a renamed volume its new name. It does nothing if that is done, or if the data is not there.
+// Move gives the directory of a renamed volume its new name. It does nothing if that is done, or if the data is not
+// there.
 func (d Dir) Move(v *core.Volume) error {
 	to := d.Volume(v.Service, v.Name, v.Number)
 	for _, former := range v.FormerNames() {

@@ -16,11 +16,12 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// FileSystem identifies the file system of a directory. It has no device number, because that can change at a reboot. It
-// needs no file in the directory, which may be read-only.
+// FileSystem identifies the file system of a directory. It has no device number, because that can change at a reboot.
+// It needs no file in the directory, which may be read-only.
 type FileSystem struct {
 	Mount string `json:"mount"` // the mount point
-	// Created is the time at which its root directory was created, in Unix seconds; 0: unknown, or not the same after a reboot.
+	// Created is the time at which its root directory was created, in Unix seconds; 0: unknown, or not the same after a
+	// reboot.
 	Created int64 `json:"created,omitempty"`
 }
 
@@ -66,10 +67,11 @@ const zfsMagic = 0x2fc12fc1
 func isOnDisk(dir string) bool {
 	var system unix.Statfs_t
 	types := []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, zfsMagic}
-	return unix.Statfs(dir, &system) == nil && slices.Contains(types, uint32(system.Type)) //nolint:gosec // magic numbers have 32 bits
+	return unix.Statfs(dir, &system) == nil && slices.Contains(types, uint32(system.Type)) // magic numbers have 32 bits
 }
 
-// MissingMount returns a mount point of the file fstab that is not mounted, and would hide a directory; empty: there is none.
+// MissingMount returns a mount point of the file fstab that is not mounted, and would hide a directory; empty: there is
+// none.
 func MissingMount(fstab, dir string) string {
 	table, err := os.ReadFile(fstab)
 	if err != nil {
@@ -121,7 +123,8 @@ func (d Dir) UseFile(u *Use) string {
 	return filepath.Join(d.usesRoot(), fmt.Sprintf("%s.%s.%d.%.12s", u.Service, u.Volume, u.Number, sum))
 }
 
-// ReadUse returns the record of an earlier use with the same volume and source; nil: there is none. accepted: the file is empty.
+// ReadUse returns the record of an earlier use with the same volume and source; nil: there is none. accepted: the file
+// is empty.
 func (d Dir) ReadUse(u *Use) (earlier *Use, accepted bool, err error) {
 	if err := os.MkdirAll(d.usesRoot(), 0o700); err != nil { // so that an operator can create the file
 		return nil, false, err

@@ -36,7 +36,8 @@ func (d Dir) CheckSpace(dirs ...string) error {
 		return fmt.Errorf("%s: %w", d.snapshotRoot(), err)
 	}
 	if free := int64(system.Bavail) * system.Bsize; free < needs+reservedSpace { //nolint:gosec // no disk has 8 EiB
-		return core.Errorf(core.CodeUnavailable, "no room for a copy: it needs %d MiB, and %d MiB are free below %s", (needs+reservedSpace)>>20, free>>20, d)
+		return core.Errorf(core.CodeUnavailable, "no room for a copy: it needs %d MiB, and %d MiB are free below %s",
+			(needs+reservedSpace)>>20, free>>20, d)
 	}
 	return nil
 }

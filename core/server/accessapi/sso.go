@@ -82,8 +82,10 @@ func (h SignIn) signIn(ctx context.Context, meta core.Meta, in *struct{ Body sso
 	}
 	now := h.Now().UTC().Truncate(time.Second)
 	t := core.Token{
-		Format: core.Format, ID: made.ID, Principal: user.Principal, Role: user.Role, Services: user.Services, Permissions: user.Permissions,
-		Secret: made.Secret.Digest(), Created: now, CreatedBy: user.Principal, Expires: now.Add(h.Provider.Lifetime()), LimitReads: user.LimitReads,
+		Format: core.Format, ID: made.ID, Principal: user.Principal, Role: user.Role, Services: user.Services,
+		Permissions: user.Permissions,
+		Secret:      made.Secret.Digest(), Created: now, CreatedBy: user.Principal, Expires: now.Add(h.Provider.Lifetime()),
+		LimitReads: user.LimitReads,
 	}
 	meta.Principal, meta.Reason = user.Principal, "single sign-on"
 	_, err = h.State.Update(ctx, meta, func(tx *state.Tx) error {

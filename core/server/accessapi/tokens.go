@@ -37,8 +37,9 @@ type ClientSigner func(ctx context.Context, csr []byte, token string, lifetime t
 
 // TokenView is a token without the digest of its secret.
 type TokenView struct {
-	ID          string          `json:"id"`
-	Principal   string          `json:"principal"` // token:NAME; cert:NAME for a client certificate; sso:USER after a sign-in
+	ID string `json:"id"`
+	// token:NAME; cert:NAME for a client certificate; sso:USER after a sign-in
+	Principal   string          `json:"principal"`
 	Role        core.AccessRole `json:"role"`
 	Services    []string        `json:"services,omitempty"`
 	Created     time.Time       `json:"created"`
@@ -53,8 +54,9 @@ type TokenView struct {
 func tokenView(t core.Token) TokenView {
 	return TokenView{
 		ID: t.ID, Principal: t.Principal, Role: t.Role, Services: t.Services,
-		Created: t.Created, CreatedBy: t.CreatedBy, Expires: t.Expires, Certificate: t.Secret == "", Permissions: t.Permissions,
-		LimitReads: t.LimitReads,
+		Created: t.Created, CreatedBy: t.CreatedBy, Expires: t.Expires, Certificate: t.Secret == "",
+		Permissions: t.Permissions,
+		LimitReads:  t.LimitReads,
 	}
 }
 
@@ -158,7 +160,8 @@ func (h *Tokens) createToken(ctx context.Context, meta core.Meta, in *createToke
 	}
 	out := TokenCreated{Text: text}
 	if in.Body.CSR != "" {
-		if out.Certificate, t.Expires, err = h.SignClient(ctx, []byte(in.Body.CSR), t.ID, t.Expires.Sub(t.Created)); err != nil {
+		out.Certificate, t.Expires, err = h.SignClient(ctx, []byte(in.Body.CSR), t.ID, t.Expires.Sub(t.Created))
+		if err != nil {
 			return TokenCreated{}, err
 		}
 	}
@@ -169,7 +172,8 @@ func (h *Tokens) createToken(ctx context.Context, meta core.Meta, in *createToke
 			expired := !other.Expires.IsZero() && other.Expires.Before(t.Created)
 			if other.Principal == t.Principal && !expired {
 				return core.Errorf(core.CodeConflict, "%s exists already", t.Principal).WithObject(core.KindToken, id).
-					WithHint("choose another name, so that the audit log distinguishes them; or revoke it: instar token revoke %s", in.Body.Name)
+					WithHint("choose another name, so that the audit log distinguishes them; or revoke it: instar token revoke %s",
+						in.Body.Name)
 			}
 			if expired && other.Expires.Before(t.Created.Add(-forgetAfter)) {
 				state.Tokens.Delete(tx, id)
@@ -178,7 +182,8 @@ func (h *Tokens) createToken(ctx context.Context, meta core.Meta, in *createToke
 		return putToken(tx, &t)
 	})
 	if err == nil && out.Receipt.Replayed {
-		err = core.Errorf(core.CodeConflict, "this request has created its token already, and only the first answer had the secret").
+		err = core.Errorf(core.CodeConflict,
+			"this request has created its token already, and only the first answer had the secret").
 			WithHint("if that was lost: revoke %s, and create it again", t.Principal)
 	}
 	if err != nil {
@@ -199,7 +204,8 @@ func putToken(tx *state.Tx, t *core.Token) error {
 	return nil
 }
 
-// newToken checks a request and makes the Token object. It also returns the token's text, unless the request is for a certificate.
+// newToken checks a request and makes the Token object. It also returns the token's text, unless the request is for a
+// certificate.
 func (h *Tokens) newToken(ctx context.Context, in *createTokenInput) (core.Token, string, error) {
 	b := &in.Body
 	if err := core.CheckName("token", b.Name); err != nil {
@@ -209,7 +215,8 @@ func (h *Tokens) newToken(ctx context.Context, in *createTokenInput) (core.Token
 		return core.Token{}, "", err
 	}
 	if b.Expires < 0 {
-		return core.Token{}, "", core.Errorf(core.CodeInvalid, "%s is not a valid lifetime of a token (example: 720h)", b.Expires)
+		return core.Token{}, "", core.Errorf(core.CodeInvalid, "%s is not a valid lifetime of a token (example: 720h)",
+			b.Expires)
 	}
 	allow := slices.Compact(slices.Sorted(slices.Values(b.Allow)))
 	made, err := token.NewAPI()
@@ -219,7 +226,8 @@ func (h *Tokens) newToken(ctx context.Context, in *createTokenInput) (core.Token
 	now := h.Now().UTC().Truncate(time.Second)
 	t := core.Token{
 		Format: core.Format, ID: made.ID, Principal: "token:" + b.Name, Role: b.Role, Services: b.Services,
-		Secret: made.Secret.Digest(), Created: now, CreatedBy: identity.Principal(ctx), Permissions: allow, LimitReads: b.LimitReads,
+		Secret: made.Secret.Digest(), Created: now, CreatedBy: identity.Principal(ctx), Permissions: allow,
+		LimitReads: b.LimitReads,
 	}
 	if b.Expires > 0 {
 		t.Expires = now.Add(b.Expires.Std())

@@ -1,7 +1,7 @@
 // Package console serves the web console: plain ES modules and CSS, embedded in the binary.
 //
-// The files are public and hold no data. The page reads and changes the cluster through the API on its own origin, with the token
-// of its user. docs/console.md describes the views and the layout of the folder static.
+// The files are public and hold no data. The page reads and changes the cluster through the API on its own origin, with
+// the token of its user. docs/console.md describes the views and the layout of the folder static.
 package console
 
 import (
@@ -18,15 +18,17 @@ import (
 // Path is the path under which Handler serves the console.
 const Path = "/console/"
 
-// contentSecurityPolicy allows the console's own files and its own origin's API, and nothing else. Trusted Types without any
-// policy make the browser refuse every assignment of a string as HTML or script.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+// contentSecurityPolicy allows the console's own files and its own origin's API, and nothing else. Trusted Types
+// without any policy make the browser refuse every assignment of a string as HTML or script.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src " +
+	"'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 //go:embed static
 var static embed.FS
 
-// contentTypes replaces package mime, whose answers depend on the files of the machine. A browser refuses a module with a wrong type.
+// contentTypes replaces package mime, whose answers depend on the files of the machine. A browser refuses a module with
+// a wrong type.
 var contentTypes = map[string]string{
 	".html": "text/html; charset=utf-8",
 	".css":  "text/css; charset=utf-8",

@@ -23,7 +23,8 @@ func TestFilesAreServedAndSmall(t *testing.T) {
 		}
 		w := call(http.MethodGet, Path+strings.TrimPrefix(name, "static/"), "")
 		policy := w.Header().Get("Content-Security-Policy")
-		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
+		if w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" ||
+			!strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
 			t.Errorf("%s: status %d, headers %v", name, w.Code, w.Header())
 		}
 		total += w.Body.Len()

@@ -77,8 +77,8 @@ const (
 	checkWindow = 2 * time.Minute
 )
 
-// checkQueries adds a warning to a plan for each query that automatic scaling cannot use. The metrics targets check them, because only they
-// know the language. Missing data causes no warning, as a new service has none.
+// checkQueries adds a warning to a plan for each query that automatic scaling cannot use. The metrics targets check
+// them, because only they know the language. Missing data causes no warning, as a new service has none.
 func (h Sets) checkQueries(ctx context.Context, set *core.Set, plan *core.Plan) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
@@ -100,12 +100,16 @@ func (h Sets) queryWarnings(ctx context.Context, spec *core.ScaleSpec) (warnings
 		if m.Measure != core.MeasureQuery {
 			return
 		}
-		answer, err := h.Query(ctx, core.MetricsQuery{Text: m.Query, Target: m.Source, At: h.Now(), Window: checkWindow, Step: checkWindow})
+		answer, err := h.Query(ctx, core.MetricsQuery{
+			Text: m.Query, Target: m.Source, At: h.Now(), Window: checkWindow, Step: checkWindow,
+		})
 		switch code := core.CodeOf(err); {
 		case code == core.CodeInvalid, code == core.CodeNotFound:
 			warnings = append(warnings, fmt.Sprintf("scale, %s %q: %s", kind, name, err))
 		case len(answer.Series) > 1:
-			warnings = append(warnings, fmt.Sprintf("scale, %s %q: the query returns %d series instead of one number: use sum(…)", kind, name, len(answer.Series)))
+			warnings = append(warnings,
+				fmt.Sprintf("scale, %s %q: the query returns %d series instead of one number: use sum(…)",
+					kind, name, len(answer.Series)))
 		}
 	}
 	for i := range spec.Targets {

@@ -11,7 +11,9 @@ import (
 // EnvironmentCommands are the commands on services that switch together.
 type EnvironmentCommands interface {
 	RollbackEnvironment(ctx context.Context, meta core.Meta, environment string) (core.Applied, error)
-	CopyEnvironment(ctx context.Context, meta core.Meta, environment string, asked core.EnvironmentCopy) (core.Applied, error)
+	CopyEnvironment(
+		ctx context.Context, meta core.Meta, environment string, asked core.EnvironmentCopy,
+	) (core.Applied, error)
 	RemoveEnvironment(ctx context.Context, meta core.Meta, environment string, services bool) (core.Applied, error)
 }
 

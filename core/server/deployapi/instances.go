@@ -131,7 +131,9 @@ func (h Instances) listInstances(ctx context.Context, in *listInstancesInput) (c
 	}
 	views := route.Map(route.Filter(all, keep), instanceView(v))
 	if in.Unknown {
-		views = withUnknown(v, views, func(i core.Instance) bool { return keep(i) && (in.Service == "" || i.Service == in.Service) })
+		views = withUnknown(v, views, func(i core.Instance) bool {
+			return keep(i) && (in.Service == "" || i.Service == in.Service)
+		})
 	}
 	return route.Page(ctx, in.ListInput, v.Seq(), views), nil
 }
@@ -154,7 +156,9 @@ func (h Instances) showInstance(ctx context.Context, in *showInstanceInput) (cor
 }
 
 // withUnknown adds the unknown instances that keep selects to a list of instances, which stays sorted by id.
-func withUnknown(v *state.View, known iter.Seq2[string, core.InstanceView], keep func(core.Instance) bool) iter.Seq2[string, core.InstanceView] {
+func withUnknown(
+	v *state.View, known iter.Seq2[string, core.InstanceView], keep func(core.Instance) bool,
+) iter.Seq2[string, core.InstanceView] {
 	unknown := findings.Unknown(v)
 	if len(unknown) == 0 {
 		return known

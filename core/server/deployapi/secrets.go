@@ -144,7 +144,9 @@ func (h Secrets) show(ctx context.Context, in *SecretInput) (core.SecretView, er
 }
 
 // secretView returns a secret as the caller may see it. outdated has the uses of all secrets.
-func (h Secrets) secretView(ctx context.Context, v *state.View, secret core.Secret, outdated []core.OutdatedSecret) core.SecretView {
+func (h Secrets) secretView(
+	ctx context.Context, v *state.View, secret core.Secret, outdated []core.OutdatedSecret,
+) core.SecretView {
 	caller := route.ReaderOf(ctx)
 	past := caller.SeesPast()
 	out := core.SecretView{

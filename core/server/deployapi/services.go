@@ -223,7 +223,8 @@ func (h Services) diff(_ context.Context, in *diffInput) (RevisionDiff, error) {
 	}
 	var older core.Revision
 	if from > 0 {
-		if older, err = state.Revisions.Find(v, core.RevisionID(in.Service, from)); err != nil {
+		older, err = state.Revisions.Find(v, core.RevisionID(in.Service, from))
+		if err != nil {
 			return RevisionDiff{}, err
 		}
 	}

@@ -75,14 +75,16 @@ func (h *Sessions) Routes() []route.Route {
 	}
 }
 
-// session returns a session of the caller. If another node leads, it has stored a local user of this node as local:USER@NODE.
+// session returns a session of the caller. If another node leads, it has stored a local user of this node as
+// local:USER@NODE.
 func (h *Sessions) session(ctx context.Context, in *SessionInput) (core.TaskRun, error) {
 	id, who := core.TaskRunID(in.Service, core.SessionTask, in.Run), identity.Principal(ctx)
 	run, ok := state.TaskRuns.Get(h.State.View(), id)
 	if ok && (run.By == who || strings.HasPrefix(who, "local:") && run.By == who+"@"+h.Node) {
 		return run, nil
 	}
-	return run, core.Errorf(core.CodeNotFound, "%s has no session %s with service %q", who, in.Run, in.Service).WithObject(core.KindTaskRun, id)
+	return run, core.Errorf(core.CodeNotFound, "%s has no session %s with service %q", who, in.Run, in.Service).
+		WithObject(core.KindTaskRun, id)
 }
 
 func (h *Sessions) sessionOutput(ctx context.Context, in *sessionOutputInput) (*huma.StreamResponse, error) {
@@ -136,11 +138,13 @@ func (h *Sessions) awaitCommand(ctx context.Context, id string) (string, error) 
 			case status.Phase == core.InstanceRunning, status.Exit != nil:
 				return a.Instance, nil
 			case status.Phase.Over() && status.Failure != nil:
-				return "", core.Errorf(core.CodeConflict, "the command does not run: %s", status.Failure.Message).WithObject(core.KindTaskRun, id)
+				return "", core.Errorf(core.CodeConflict, "the command does not run: %s", status.Failure.Message).
+					WithObject(core.KindTaskRun, id)
 			}
 		}
 		if run.State.Over() {
-			return "", core.Errorf(core.CodeConflict, "the session has ended: %s", run.Result().Message).WithObject(core.KindTaskRun, id)
+			return "", core.Errorf(core.CodeConflict, "the session has ended: %s", run.Result().Message).
+				WithObject(core.KindTaskRun, id)
 		}
 		select {
 		case <-watch.Changed():
@@ -158,7 +162,8 @@ func (h *Sessions) sessionInput(ctx context.Context, in *terminalInput) (*struct
 	}
 	input, ok := h.open.Load(run.ID())
 	if !ok {
-		return nil, core.Errorf(core.CodeConflict, "the output of session %s is not open at this node", in.Run).WithObject(core.KindTaskRun, run.ID())
+		return nil, core.Errorf(core.CodeConflict, "the output of session %s is not open at this node", in.Run).
+			WithObject(core.KindTaskRun, run.ID())
 	}
 	select {
 	case input.(chan core.TerminalInput) <- in.Body:

@@ -203,7 +203,8 @@ func (h Tasks) taskRun(_ context.Context, in *TaskRunInput) (core.TaskRun, error
 			what = "has not run yet"
 		}
 		return run, core.Errorf(core.CodeNotFound, "task %q of service %q %s", in.Task, in.Service, what).
-			WithObject(core.KindTaskRun, core.TaskRunID(in.Service, in.Task, in.Run)).WithHint("`instar task list` shows the tasks, `instar task history` their runs")
+			WithObject(core.KindTaskRun, core.TaskRunID(in.Service, in.Task, in.Run)).
+			WithHint("`instar task list` shows the tasks, `instar task history` their runs")
 	}
 	return run, nil
 }
@@ -223,8 +224,9 @@ func (h Tasks) logs(ctx context.Context, in *taskLogsInput) (*huma.StreamRespons
 	}), nil
 }
 
-// taskOutput reads the output of a run, through all of its attempts. A driver's stream does not end with the command, but when the instance is
-// destroyed. So the end of an attempt is taken from the state, and the remaining lines are read then.
+// taskOutput reads the output of a run, through all of its attempts. A driver's stream does not end with the command,
+// but when the instance is destroyed. So the end of an attempt is taken from the state, and the remaining lines are
+// read then.
 type taskOutput struct {
 	state  *state.State
 	output Output

@@ -91,7 +91,8 @@ func (h Views) Rollout(v *state.View, r core.Rollout) core.RolloutView {
 	if r.Phase == core.RolloutRetiring {
 		p.KeepUntil = svc.KeepUntil
 	}
-	if p.Undecided = h.Problems.BlockedBy(v); p.Undecided == "" {
+	p.Undecided = h.Problems.BlockedBy(v)
+	if p.Undecided == "" {
 		p.Waiting = h.Waiting(v, r.Service)
 	} else {
 		p.Waiting = p.Undecided
@@ -150,7 +151,8 @@ func troubleOf(inst core.Instance, status core.InstanceStatus) (core.Trouble, bo
 	return t, true
 }
 
-// addConfirmations lists the traffic targets that have the current generations of a service's routes, and those that do not.
+// addConfirmations lists the traffic targets that have the current generations of a service's routes, and those that do
+// not.
 func addConfirmations(v *state.View, service string, p *core.Progress) {
 	behind := map[string]bool{}
 	for _, route := range state.Routes.By(v, state.ByService, service) {

@@ -70,7 +70,9 @@ func (s *Server) Unix(ctx context.Context, path string, handler http.Handler) er
 // TCP serves a handler at a TCP address, and returns the address with the port that the system has chosen. Without TLS
 // it answers requests for a loopback address only. If open is set, no token is needed there: every user of the machine
 // is an administrator.
-func (s *Server) TCP(ctx context.Context, address string, handler http.Handler, secure *tls.Config, open bool) (net.Addr, error) {
+func (s *Server) TCP(
+	ctx context.Context, address string, handler http.Handler, secure *tls.Config, open bool,
+) (net.Addr, error) {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("API address: %w", err)
@@ -78,8 +80,11 @@ func (s *Server) TCP(ctx context.Context, address string, handler http.Handler, 
 	server := &http.Server{
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaders, TLSConfig: secure,
 		ConnState: bounds.LimitConnections(connLimit()).ConnState,
-		HTTP2:     &http.HTTP2Config{MaxConcurrentStreams: maxStreams, SendPingTimeout: idleTimeout, WriteByteTimeout: headerTimeout},
-		ErrorLog:  log.New(bounds.LimitLog(s.Logger.Named("http").StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})), "", 0),
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxStreams, SendPingTimeout: idleTimeout, WriteByteTimeout: headerTimeout,
+		},
+		ErrorLog: log.New(bounds.LimitLog(s.Logger.Named("http").
+			StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})), "", 0),
 	}
 	if secure != nil {
 		// Without this, any web page could send requests with the client certificate of its visitor.
@@ -158,7 +163,8 @@ func requireLoopbackHost(next http.Handler) http.Handler {
 			host = name
 		}
 		if ip := net.ParseIP(strings.Trim(host, "[]")); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			http.Error(w, "this API answers under a loopback address only, not as "+strconv.Quote(r.Host), http.StatusMisdirectedRequest)
+			http.Error(w, "this API answers under a loopback address only, not as "+
+				strconv.Quote(r.Host), http.StatusMisdirectedRequest)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -168,7 +174,8 @@ func requireLoopbackHost(next http.Handler) http.Handler {
 // listenUnix listens on a Unix socket. It replaces a socket on which no process listens any more.
 func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	if len(path) > maxSocketPath {
-		return nil, fmt.Errorf("the socket's path %s has %d bytes, at most %d work; choose a shorter one with -socket, or a shorter data directory",
+		return nil, fmt.Errorf(
+			"the socket's path %s has %d bytes, at most %d work; choose a shorter one with -socket, or a shorter data directory",
 			path, len(path), maxSocketPath)
 	}
 	if info, err := os.Lstat(path); err == nil {

@@ -72,5 +72,7 @@ func (b *BrowserCertificate) ConfigFor(hello *tls.ClientHelloInfo) (*tls.Config,
 	if !isNamed || slices.Contains(hello.SupportedProtos, client.PinnedProtocol) {
 		return nil, nil
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"}, Certificates: []tls.Certificate{certificate}}, nil
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"}, Certificates: []tls.Certificate{certificate},
+	}, nil
 }

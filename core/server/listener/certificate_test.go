@@ -20,8 +20,10 @@ func TestBrowserCertificateIsRenewed(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"old", "new"} {
-		out, err := exec.Command(need.Program(t, "openssl"), "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN="+name,
-			"-addext", "subjectAltName=DNS:instar.example.com", "-keyout", file(name+".key"), "-out", file(name+".crt")).CombinedOutput()
+		out, err := exec.Command(need.Program(t, "openssl"), "req", "-x509", "-newkey", "ed25519",
+			"-nodes", "-subj", "/CN="+name,
+			"-addext", "subjectAltName=DNS:instar.example.com", "-keyout", file(name+".key"),
+			"-out", file(name+".crt")).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}

@@ -14,7 +14,8 @@ func groupID(group string) (int, error) {
 	}
 	found, err := user.LookupGroup(group)
 	if err != nil {
-		return 0, fmt.Errorf("%w: create it with `groupadd --system %s`, or write its number if it is not in /etc/group", err, group)
+		return 0, fmt.Errorf("%w: create it with `groupadd --system %s`, or write its number if it is not in /etc/group",
+			err, group)
 	}
 	return strconv.Atoi(found.Gid)
 }
@@ -29,6 +30,7 @@ func (s *Server) shareSocket(path string) {
 		err = os.Lchown(path, -1, id)
 	}
 	if err != nil {
-		s.Logger.Warn("the members of the socket's group cannot use the socket", "group", s.SocketGroup, "socket", path, "error", err)
+		s.Logger.Warn("the members of the socket's group cannot use the socket", "group", s.SocketGroup,
+			"socket", path, "error", err)
 	}
 }

@@ -15,7 +15,9 @@ func TestSocketGroup(t *testing.T) {
 		t.Skip("only root can give a file to any group")
 	}
 	for group, want := range map[string]int{"4321": 4321, "root": 0, "no-such-group": os.Getegid(), "": os.Getegid()} {
-		s := &Server{Context: t.Context(), Failed: func(err error) { t.Error(err) }, Logger: hclog.NewNullLogger(), SocketGroup: group}
+		s := &Server{
+			Context: t.Context(), Failed: func(err error) { t.Error(err) }, Logger: hclog.NewNullLogger(), SocketGroup: group,
+		}
 		path := filepath.Join(t.TempDir(), "s")
 		if err := s.Unix(t.Context(), path, http.NotFoundHandler()); err != nil {
 			t.Fatal(err)

@@ -37,17 +37,18 @@ func (p *Peers) Send(node string, r *http.Request) (*http.Response, error) {
 
 // Serve answers the requests that other members forward.
 func (p *Peers) Serve(handler http.Handler) {
-	p.Mesh.Handle(peersPrefix+"/", http.StripPrefix(peersPrefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		peer, _ := mesh.PeerOf(r.Context())
-		role := core.RoleWorker
-		if m, there := state.Members.Get(p.State.View(), peer.Node); there && m.State != core.MemberRemoved {
-			role = m.Role
-		}
-		ctx, err := identity.Vouched(r.Context(), r.Header, peer.Node, role)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		handler.ServeHTTP(w, r.WithContext(ctx))
-	})))
+	p.Mesh.Handle(peersPrefix+"/",
+		http.StripPrefix(peersPrefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			peer, _ := mesh.PeerOf(r.Context())
+			role := core.RoleWorker
+			if m, there := state.Members.Get(p.State.View(), peer.Node); there && m.State != core.MemberRemoved {
+				role = m.Role
+			}
+			ctx, err := identity.Vouched(r.Context(), r.Header, peer.Node, role)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
+				return
+			}
+			handler.ServeHTTP(w, r.WithContext(ctx))
+		})))
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // Reader is the caller of a request, and decides what it may read. A token with limited reads gets only what is known
-// to belong to its services, so a new type of answers or a new kind of objects is hidden from it until it is named here.
+// to belong to its services, so a new type of answers or a new kind of objects is hidden from it until it is named
+// here.
 type Reader struct {
 	identity.Caller
 	request *Request
@@ -56,7 +57,8 @@ func (r Reader) CheckRead(services ...string) error {
 
 // ErrNotOwn returns the refusal of an object that belongs to other services.
 func (r Reader) ErrNotOwn(kind core.Kind, id string) error {
-	return core.Errorf(core.CodeDenied, "%s may read only what belongs to %s, not the %s %q", r.Principal, r.ServiceList(), kind, id).
+	return core.Errorf(core.CodeDenied, "%s may read only what belongs to %s, not the %s %q",
+		r.Principal, r.ServiceList(), kind, id).
 		WithObject(kind, id).WithHint("an administrator can give you a token with more services: instar token create -h")
 }
 
@@ -93,7 +95,8 @@ func (r Reader) ReadsPatch(p *core.Patch) bool {
 	return r.ReadsAll(services)
 }
 
-// Narrow reports whether the caller may read an item of a list, and removes the parts about other services. item is a pointer.
+// Narrow reports whether the caller may read an item of a list, and removes the parts about other services. item is a
+// pointer.
 func (r Reader) Narrow(item any) bool {
 	if !r.LimitReads {
 		return true
@@ -157,7 +160,8 @@ func serviceField(data []byte) string {
 
 // The beginnings of the messages of risks that are about one service, and about the certificate of one host.
 var (
-	riskOfService     = regexp.MustCompile(`^(?:service|volume|(?:route|task) \S+ of service|policy \S+ prevents service) "?([^ :/"]+)`)
+	riskOfService = regexp.MustCompile(
+		`^(?:service|volume|(?:route|task) \S+ of service|policy \S+ prevents service) "?([^ :/"]+)`)
 	riskOfCertificate = regexp.MustCompile(`^(?:no|the) certificate for (\S+)`)
 )
 

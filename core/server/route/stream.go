@@ -28,8 +28,8 @@ func Download(contentType string, write func(context.Context, io.Writer) error) 
 	}}
 }
 
-// Lines returns a response with one JSON object a line. It sends the HTTP status with the first line, so an error before
-// that becomes the answer. A later error only ends the stream.
+// Lines returns a response with one JSON object a line. It sends the HTTP status with the first line, so an error
+// before that becomes the answer. A later error only ends the stream.
 func Lines[T any](write func(ctx context.Context, line func(T) error) error) *huma.StreamResponse {
 	return &huma.StreamResponse{Body: func(response huma.Context) {
 		ctx, hasStarted := response.Context(), false

@@ -53,10 +53,13 @@ func driftedRoutes(v *state.View, service string, now time.Time) []core.DriftVie
 	for _, status := range state.RouteStatuses.All(v) {
 		stored, ok := state.Routes.Get(v, status.Route)
 		d := status.Drift
-		if !ok || d == nil || service != "" && stored.Service != service || !d.Repaired.IsZero() && now.Sub(d.Repaired) > showRepaired {
+		if !ok || d == nil || service != "" && stored.Service != service ||
+			!d.Repaired.IsZero() && now.Sub(d.Repaired) > showRepaired {
 			continue
 		}
-		i := slices.IndexFunc(out, func(o core.DriftView) bool { return o.Service == stored.Service && o.Message == d.Message })
+		i := slices.IndexFunc(out, func(o core.DriftView) bool {
+			return o.Service == stored.Service && o.Message == d.Message
+		})
 		if i < 0 {
 			i = len(out)
 			out = append(out, core.DriftView{Service: stored.Service, Drift: d.Drift, Instances: []core.DriftedInstance{}})
@@ -66,7 +69,8 @@ func driftedRoutes(v *state.View, service string, now time.Time) []core.DriftVie
 			view.Since = d.Since
 		}
 		view.Routes = append(view.Routes, core.DriftedRoute{
-			Route: status.Route, Node: status.Node, Driver: status.Driver, Target: status.Target, Since: d.Since, Repaired: d.Repaired,
+			Route: status.Route, Node: status.Node, Driver: status.Driver, Target: status.Target, Since: d.Since,
+			Repaired: d.Repaired,
 		})
 	}
 	for i := range out {
@@ -97,12 +101,17 @@ func (h Drift) drifts(v *state.View, service string) []core.DriftView {
 	for id, status := range state.InstanceStatuses.All(v) {
 		inst, ok := state.Instances.Get(v, id)
 		if status.Drift != nil && !status.Phase.Over() && ok && (service == "" || inst.Service == service) {
-			add(inst.Service, *status.Drift, core.DriftedInstance{ID: id, Node: inst.Node, Driver: inst.Driver, Leaves: inst.Desired != core.DesiredRun})
+			add(inst.Service, *status.Drift, core.DriftedInstance{
+				ID: id, Node: inst.Node, Driver: inst.Driver, Leaves: inst.Desired != core.DesiredRun,
+			})
 		}
 	}
 	for _, f := range state.Findings.All(v) { // while a recovery waits for its approval
-		if _, known := state.InstanceStatuses.Get(v, f.Instance); f.Class == core.ClassDrifted && !known && (service == "" || f.Service == service) {
-			add(f.Service, core.Drift{Message: f.Detail, Since: f.Found}, core.DriftedInstance{ID: f.Instance, Node: f.Node, Driver: f.Driver})
+		if _, known := state.InstanceStatuses.Get(v, f.Instance); f.Class == core.ClassDrifted && !known &&
+			(service == "" || f.Service == service) {
+			add(f.Service, core.Drift{Message: f.Detail, Since: f.Found}, core.DriftedInstance{
+				ID: f.Instance, Node: f.Node, Driver: f.Driver,
+			})
 		}
 	}
 	out := driftedRoutes(v, service, h.Now())
@@ -131,7 +140,8 @@ func (h Drift) afterDrift(v *state.View, d *core.DriftView) string {
 		return "wait for a leader"
 	}
 	svc, _ := state.Services.Get(v, d.Service)
-	if r, ok := state.Rollouts.Get(v, core.RolloutID(d.Service, svc.Rollouts)); ok && !r.Phase.Done() && r.Phase != core.RolloutRetiring {
+	if r, ok := state.Rollouts.Get(v, core.RolloutID(d.Service, svc.Rollouts)); ok && !r.Phase.Done() &&
+		r.Phase != core.RolloutRetiring {
 		return "wait for the end of rollout " + r.ID()
 	}
 	if b := svc.Backoff; b != nil && b.Until.After(h.Now()) {

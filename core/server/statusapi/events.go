@@ -31,8 +31,11 @@ func (in *eventsInput) Resolve(huma.Context) []error {
 		return nil
 	}
 	var err error
-	if in.since, err = time.ParseDuration(in.Since); err != nil || in.since <= 0 {
-		return []error{&huma.ErrorDetail{Location: "query.since", Message: "expected a duration such as 90s or 24h", Value: in.Since}}
+	in.since, err = time.ParseDuration(in.Since)
+	if err != nil || in.since <= 0 {
+		return []error{
+			&huma.ErrorDetail{Location: "query.since", Message: "expected a duration such as 90s or 24h", Value: in.Since},
+		}
 	}
 	return nil
 }

@@ -63,14 +63,18 @@ func (h Load) load(ctx context.Context, service string) (core.Load, error) {
 	for i := range measured.Instances {
 		figures[measured.Instances[i].ID] = latest(measured.Instances[i].Points)
 	}
-	out := core.Load{At: now.UTC(), Services: []core.ServiceLoad{}, Instances: []core.InstanceLoad{}, Missing: measured.Missing}
+	out := core.Load{
+		At: now.UTC(), Services: []core.ServiceLoad{}, Instances: []core.InstanceLoad{}, Missing: measured.Missing,
+	}
 	sums := map[string]*sum{}
 	for id, inst := range all {
 		if inst.Run != "" {
 			continue // runs a task
 		}
 		f := figures[id]
-		out.Instances = append(out.Instances, core.InstanceLoad{Instance: id, Service: inst.Service, Revision: inst.Revision, Node: inst.Node, Figures: f})
+		out.Instances = append(out.Instances, core.InstanceLoad{
+			Instance: id, Service: inst.Service, Revision: inst.Revision, Node: inst.Node, Figures: f,
+		})
 		if sums[inst.Service] == nil {
 			sums[inst.Service] = &sum{}
 		}
@@ -97,7 +101,14 @@ func latest(points []measure.Point) core.Figures {
 		for _, one := range []struct {
 			value float64
 			to    **float64
-		}{{p.CPU, &f.CPU}, {p.Memory, &f.Memory}, {p.Requests, &f.Requests}, {p.Errors, &f.Errors}, {p.InFlight, &f.InFlight}, {p.Latency, &f.Latency}} {
+		}{
+			{p.CPU, &f.CPU},
+			{p.Memory, &f.Memory},
+			{p.Requests, &f.Requests},
+			{p.Errors, &f.Errors},
+			{p.InFlight, &f.InFlight},
+			{p.Latency, &f.Latency},
+		} {
 			if !math.IsNaN(one.value) {
 				*one.to = &one.value
 			}
@@ -116,7 +127,11 @@ type sum struct {
 func (s *sum) add(f *core.Figures) {
 	s.instances++
 	for _, one := range []struct{ to, value **float64 }{
-		{&s.CPU, &f.CPU}, {&s.Memory, &f.Memory}, {&s.Requests, &f.Requests}, {&s.Errors, &f.Errors}, {&s.InFlight, &f.InFlight},
+		{&s.CPU, &f.CPU},
+		{&s.Memory, &f.Memory},
+		{&s.Requests, &f.Requests},
+		{&s.Errors, &f.Errors},
+		{&s.InFlight, &f.InFlight},
 	} {
 		if *one.value == nil {
 			continue

@@ -16,7 +16,8 @@ import (
 
 // Metrics has the operations that return metrics and diagnostics.
 type Metrics struct {
-	Own         http.Handler                                                               // answers with the metrics of this node
+	// answers with the metrics of this node
+	Own         http.Handler
 	Query       func(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error) // asks the metrics targets
 	Diagnostics func(ctx context.Context, w io.Writer) error                               // writes the diagnostics bundle
 	Now         func() time.Time
@@ -42,8 +43,11 @@ func (in *metricsQueryInput) Resolve(huma.Context) []error {
 			continue
 		}
 		var err error
-		if *d.into, err = spec.ParseDuration(d.text); err != nil || *d.into <= 0 {
-			return []error{&huma.ErrorDetail{Location: "query." + d.name, Message: "expected a duration such as 90s or 24h", Value: d.text}}
+		*d.into, err = spec.ParseDuration(d.text)
+		if err != nil || *d.into <= 0 {
+			return []error{
+				&huma.ErrorDetail{Location: "query." + d.name, Message: "expected a duration such as 90s or 24h", Value: d.text},
+			}
 		}
 	}
 	return nil

@@ -116,8 +116,8 @@ func (in *watchInput) matches(o *core.Op) bool {
 // history is the range of records that are older than a stream.
 type history struct{ from, to uint64 }
 
-// visibleEvent returns one write of a record as the caller may see it; false: not at all. A caller that may not read the audit log gets
-// only those objects of the history that have not changed since.
+// visibleEvent returns one write of a record as the caller may see it; false: not at all. A caller that may not read
+// the audit log gets only those objects of the history that have not changed since.
 func (h Changes) visibleEvent(ctx context.Context, rec *core.Record, o *core.Op, past history) (core.Event, bool) {
 	caller := route.ReaderOf(ctx)
 	event := core.Event{Seq: rec.Seq, Kind: o.Kind, ID: o.ID, Delete: o.Delete, Meta: rec.Txn.Meta, Object: o.Value}
@@ -149,8 +149,8 @@ func (h Changes) readsOp(ctx context.Context, seq uint64, o *core.Op) bool {
 	return err == nil && caller.ReadsStored(o.Kind, o.ID, before.Value)
 }
 
-// isCurrent reports whether an object has not changed since a record. A deletion counts only for a client that resumes, as it may have the
-// object.
+// isCurrent reports whether an object has not changed since a record. A deletion counts only for a client that resumes,
+// as it may have the object.
 func (h Changes) isCurrent(ctx context.Context, seq uint64, o *core.Op, past history) bool {
 	now, err := h.Store.Get(ctx, o.Kind, o.ID, 0)
 	if o.Delete {

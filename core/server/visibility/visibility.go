@@ -41,8 +41,8 @@ func Notice(caller route.Reader, n core.Notice) core.Notice {
 // hidden replaces an author, a reason or a command line.
 const hidden = "(hidden)"
 
-// principalPattern matches the principal of a user or a source in a sentence, without punctuation after it. The name of a user of an
-// identity provider may have spaces. Principals of instar's own loops have no prefix.
+// principalPattern matches the principal of a user or a source in a sentence, without punctuation after it. The name of
+// a user of an identity provider may have spaces. Principals of instar's own loops have no prefix.
 const principalPattern = `(?:(?:local|token|cert|source):[^\s,]*[^\s,.:;)]|sso:(?:[^,.:;)]|[,.:;)]\S)+|anonymous\b)`
 
 var (
@@ -50,7 +50,8 @@ var (
 	mayHaveAuthor = regexp.MustCompile(`(?:local|token|cert|source|sso):|anonymous|"reason"`)
 	principalRE   = regexp.MustCompile(`^(?:(?:local|token|cert|source|sso):|anonymous$)`)
 	// authorsRE matches "by token:ann, token:bob", and a reason after a colon, which has no end.
-	authorsRE = regexp.MustCompile(`(?s)\b(by (?:order of )?)(` + principalPattern + `)((?:, ` + principalPattern + `)*)(: .*)?`)
+	authorsRE = regexp.MustCompile(`(?s)\b(by (?:order of )?)(` + principalPattern + `)((?:, ` +
+		principalPattern + `)*)(: .*)?`)
 )
 
 // declaredFields have the words of a declaration or the output of an instance. They only look like authors.
@@ -94,9 +95,11 @@ func hideAuthors(v any, caller string) any {
 	return v
 }
 
-// hideAuthorFields hides the fields of one object that have another principal than the caller, with the reason beside them.
+// hideAuthorFields hides the fields of one object that have another principal than the caller, with the reason beside
+// them.
 func hideAuthorFields(object map[string]any, caller string) {
-	isByOther := object["role"] != nil && object["address"] != nil // a member has the reason of its removal, but not the author
+	// a member has the reason of its removal, but not the author
+	isByOther := object["role"] != nil && object["address"] != nil
 	for name, value := range object {
 		text, _ := value.(string)
 		isAuthor := strings.HasSuffix(name, "by") || name == "author" || name == "paused"
@@ -115,7 +118,8 @@ func hideAuthorFields(object map[string]any, caller string) {
 	}
 }
 
-// hideOverride hides "PRINCIPAL: REASON" of an override in a decision of automatic scaling, which repeats it in its text.
+// hideOverride hides "PRINCIPAL: REASON" of an override in a decision of automatic scaling, which repeats it in its
+// text.
 func hideOverride(decision map[string]any, caller string) {
 	limits, _ := decision["limits"].([]any)
 	for _, one := range limits {
@@ -145,7 +149,8 @@ func hideAuthorsInText(text, caller string) string {
 	})
 }
 
-// RecordWithoutAuthors returns a copy of a record from which events can be made for a caller that may not read the audit log.
+// RecordWithoutAuthors returns a copy of a record from which events can be made for a caller that may not read the
+// audit log.
 func RecordWithoutAuthors(rec *core.Record, caller string) *core.Record {
 	out := *rec
 	out.Txn.Ops = slices.Clone(rec.Txn.Ops)

@@ -25,8 +25,8 @@ type Listed struct {
 // Target names a compute target on a node.
 type Target struct{ Node, Driver, Name string }
 
-// Classify compares the instances of a target with the state. It returns one finding for each instance that exists or should
-// exist, sorted by instance. The caller sets Found.
+// Classify compares the instances of a target with the state. It returns one finding for each instance that exists or
+// should exist, sorted by instance. The caller sets Found.
 func Classify(r state.Reader, cluster string, at Target, listed []Listed) []core.Finding {
 	c := classifier{state: r, cluster: cluster, at: at}
 	var out []core.Finding
@@ -95,7 +95,8 @@ func (c *classifier) classOf(l *Listed) (core.Class, string) {
 	}
 	number, ok := RevisionOf(c.state, l.Service, l.Revision)
 	if !ok {
-		return core.ClassUnknown, fmt.Sprintf("the state has no such revision of %q: it is newer than the snapshot", l.Service)
+		return core.ClassUnknown, fmt.Sprintf("the state has no such revision of %q: it is newer than the snapshot",
+			l.Service)
 	}
 	if l.Hollow {
 		return core.ClassDrifted, hollow

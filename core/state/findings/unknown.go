@@ -8,7 +8,8 @@ import (
 // StopUnknownCommand is the command that stops unknown instances, before or after the approval.
 const StopUnknownCommand = "instar recovery approve -destroy-unknown"
 
-// IsUnknownRunning reports whether a finding is that of a running instance that the state does not have, on a node of the cluster.
+// IsUnknownRunning reports whether a finding is that of a running instance that the state does not have, on a node of
+// the cluster.
 func IsUnknownRunning(r state.Reader, f *core.Finding) bool {
 	if f.Class != core.ClassUnknown || f.Ended {
 		return false

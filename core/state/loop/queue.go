@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// Step does the work for one key of a Queue, such as the name of a service. cause is the newest record for which the key
-// was added.
+// Step does the work for one key of a Queue, such as the name of a service. cause is the newest record for which the
+// key was added.
 type Step func(ctx context.Context, key string, cause uint64) (Result, error)
 
 // Result says when a key needs its next step.

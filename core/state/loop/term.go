@@ -92,7 +92,8 @@ func (t *Term) firstRetry() time.Duration {
 	return unused.Next()
 }
 
-// wait returns when the next round is due: after pause at the earliest, and at the latest at a time, if that is not zero.
+// wait returns when the next round is due: after pause at the earliest, and at the latest at a time, if that is not
+// zero.
 func (t *Term) wait(ctx context.Context, pause time.Duration, at time.Time) (due Due) {
 	if pause > 0 && retry.Pause(ctx, pause) != nil {
 		return due

@@ -15,9 +15,11 @@ func (w *writer) describeSBOM() {
 	before := oldObject[core.Bill](w)
 	switch {
 	case now.Failure != "" && now.Failures > 0 && (before == nil || before.Failure != now.Failure):
-		w.add(core.TopicPatching, warning, core.Notice{Node: now.Node}, "the content of %s is not known: %s", now.Source, now.Failure)
+		w.add(core.TopicPatching, warning, core.Notice{Node: now.Node}, "the content of %s is not known: %s",
+			now.Source, now.Failure)
 	case now.Origin == core.BillImported && (before == nil || before.Document != now.Document):
-		w.add(core.TopicPatching, notable, core.Notice{}, "%s has imported a bill of materials of %s, with %d packages", now.By, sbomName(&now), now.Packages)
+		w.add(core.TopicPatching, notable, core.Notice{}, "%s has imported a bill of materials of %s, with %d packages",
+			now.By, sbomName(&now), now.Packages)
 	}
 }
 
@@ -40,12 +42,14 @@ func (w *writer) describeAdvisories() {
 		return
 	}
 	if before == nil || before.Digest != now.Digest {
-		w.add(core.TopicPatching, notable, core.Notice{}, "there are new advisories %s, with %d records", now.Name, now.Records)
+		w.add(core.TopicPatching, notable, core.Notice{}, "there are new advisories %s, with %d records",
+			now.Name, now.Records)
 	}
 	was := before != nil && before.Failure != ""
 	switch {
 	case now.Failure != "" && (!was || before.Failure != now.Failure):
-		w.add(core.TopicPatching, warning, core.Notice{}, "the advisories %s cannot be updated, and the old ones stay in use: %s", now.Name, now.Failure)
+		w.add(core.TopicPatching, warning, core.Notice{},
+			"the advisories %s cannot be updated, and the old ones stay in use: %s", now.Name, now.Failure)
 	case now.Failure == "" && was:
 		w.add(core.TopicPatching, notable, core.Notice{}, "the advisories %s can be updated again", now.Name)
 	}
@@ -61,7 +65,8 @@ func (w *writer) describeMatching() {
 	was := before != nil && before.Failure != ""
 	switch {
 	case now.Failure != "" && (!was || before.Failure != now.Failure):
-		w.add(core.TopicPatching, warning, core.Notice{}, "artifacts are not compared with the newest advisories: %s", now.Failure)
+		w.add(core.TopicPatching, warning, core.Notice{}, "artifacts are not compared with the newest advisories: %s",
+			now.Failure)
 	case now.Failure == "" && was:
 		w.add(core.TopicPatching, notable, core.Notice{}, "artifacts are compared with the newest advisories again")
 	}

@@ -19,10 +19,12 @@ func (w *writer) describeCertificate() {
 	}
 	switch {
 	case now.Value > before.Value:
-		w.add(core.TopicSecret, notable, core.Notice{}, "%s has a certificate from %s, valid until %s", now.Host, now.Issuer, now.Until.Format(time.DateOnly))
+		w.add(core.TopicSecret, notable, core.Notice{}, "%s has a certificate from %s, valid until %s",
+			now.Host, now.Issuer, now.Until.Format(time.DateOnly))
 	case now.Failure != "" && now.Failure != before.Failure && now.Value == 0:
 		w.add(core.TopicSecret, warning, core.Notice{}, "no certificate for %s yet: %s", now.Host, now.Failure)
 	case now.Failure != "" && now.Failure != before.Failure:
-		w.add(core.TopicSecret, warning, core.Notice{}, "the certificate for %s cannot be renewed, and is valid until %s: %s", now.Host, now.Until.Format(time.DateOnly), now.Failure)
+		w.add(core.TopicSecret, warning, core.Notice{}, "the certificate for %s cannot be renewed, and is valid until %s: %s",
+			now.Host, now.Until.Format(time.DateOnly), now.Failure)
 	}
 }

@@ -16,7 +16,8 @@ type serviceDrift struct {
 
 // collectDrift keeps an instance for describeDrifts if its drift is new, or has a new cause.
 func (w *writer) collectDrift(now, before *core.InstanceStatus) {
-	if now.Drift == nil || now.Phase.Over() || before != nil && before.Drift != nil && before.Drift.Message == now.Drift.Message {
+	if now.Drift == nil || now.Phase.Over() ||
+		before != nil && before.Drift != nil && before.Drift.Message == now.Drift.Message {
 		return
 	}
 	i := slices.IndexFunc(w.drifts, func(d serviceDrift) bool { return d.service == now.Service })
@@ -42,9 +43,11 @@ func (w *writer) describeDrifts() {
 // describeRoute describes that a route in a data plane was changed from outside instar.
 func (w *writer) describeRoute() {
 	now, ok := newObject(w, state.RouteStatuses)
-	if before := oldObject[core.RouteStatus](w); !ok || now.Drift == nil || before != nil && before.Drift != nil && before.Drift.Since.Equal(now.Drift.Since) {
+	if before := oldObject[core.RouteStatus](w); !ok || now.Drift == nil ||
+		before != nil && before.Drift != nil && before.Drift.Since.Equal(now.Drift.Since) {
 		return
 	}
-	w.add(core.TopicNode, warning, core.Notice{Node: now.Node}, "route %s of %s on %s was changed from outside and is restored: %s",
+	w.add(core.TopicNode, warning, core.Notice{Node: now.Node},
+		"route %s of %s on %s was changed from outside and is restored: %s",
 		now.Route, now.Driver, now.Node, now.Drift.Message)
 }

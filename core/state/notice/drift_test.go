@@ -15,7 +15,9 @@ func TestDriftIsToldOnce(t *testing.T) {
 	rec := core.Record{Seq: 9, Txn: core.Txn{Meta: core.Meta{Principal: "agent:n1", Time: at.Add(time.Minute)}}}
 	stored := map[string][]byte{}
 	for _, id := range []string{"shop-a", "shop-b", "shop-c"} {
-		s := core.InstanceStatus{Format: 1, ID: id, Service: "shop", Node: "n1", Phase: core.InstanceRunning, Healthy: true, Verified: true}
+		s := core.InstanceStatus{
+			Format: 1, ID: id, Service: "shop", Node: "n1", Phase: core.InstanceRunning, Healthy: true, Verified: true,
+		}
 		stored[id] = encoded(t, s)
 		s.Drift = &core.Drift{Message: "/usr/bin/python3 has changed", Since: at}
 		rec.Txn.Ops = append(rec.Txn.Ops, core.Op{Kind: core.KindInstanceStatus, ID: id, Value: encoded(t, s)})

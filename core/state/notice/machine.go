@@ -21,9 +21,11 @@ func (w *writer) describeMachine() {
 	about := core.Notice{Node: now.Node}
 	switch {
 	case len(now.Restart) > 0 && !slices.Equal(now.Restart, before.Restart):
-		w.add(core.TopicPatching, notable, about, "the machine of node %s needs a restart: %s", now.Node, strings.Join(now.Restart, "; "))
+		w.add(core.TopicPatching, notable, about, "the machine of node %s needs a restart: %s",
+			now.Node, strings.Join(now.Restart, "; "))
 	case len(now.Restart) == 0 && len(before.Restart) > 0:
-		w.add(core.TopicPatching, notable, about, "the machine of node %s needs no restart any more: kernel %s runs", now.Node, now.Kernel)
+		w.add(core.TopicPatching, notable, about, "the machine of node %s needs no restart any more: kernel %s runs",
+			now.Node, now.Kernel)
 	}
 	if now.Broken != "" && now.Broken != before.Broken {
 		w.add(core.TopicPatching, warning, about, "node %s: %s", now.Node, now.Broken)
@@ -37,7 +39,8 @@ func (w *writer) describePatchNode(n *core.PatchNode) {
 	case core.StepDraining:
 		w.add(core.TopicPatching, notable, about, "node %s is being drained, to bring its machine up to date", n.Node)
 	case core.StepUpdating:
-		w.add(core.TopicPatching, notable, about, "node %s is empty, and runs the command that brings its machine up to date", n.Node)
+		w.add(core.TopicPatching, notable, about,
+			"node %s is empty, and runs the command that brings its machine up to date", n.Node)
 	case core.StepPatched:
 		left := ""
 		if len(n.Left) > 0 {

@@ -28,9 +28,11 @@ func (w *writer) describeNodeStatus() {
 	case now.Planned:
 		w.add(core.TopicNode, notable, about, "node %s is shut down", now.Node)
 	case now.State == core.NodeUnreachable:
-		w.add(core.TopicNode, warning, about, "node %s is unreachable: its instances leave the routes%s", now.Node, withReason(now.Reason))
+		w.add(core.TopicNode, warning, about, "node %s is unreachable: its instances leave the routes%s",
+			now.Node, withReason(now.Reason))
 	case now.State == core.NodeDown:
-		w.add(core.TopicNode, critical, about, "node %s is down: its instances are replaced elsewhere%s", now.Node, withReason(now.Reason))
+		w.add(core.TopicNode, critical, about, "node %s is down: its instances are replaced elsewhere%s",
+			now.Node, withReason(now.Reason))
 	default:
 		w.add(core.TopicNode, notable, about, "node %s is back%s", now.Node, withReason(now.Reason))
 	}
@@ -101,7 +103,8 @@ func (w *writer) describeMember() {
 	}
 	switch {
 	case before.Drain == nil && now.Drain != nil:
-		w.add(core.TopicMember, notable, about, "node %s is being drained by %s%s", now.Name, now.Drain.By, withReason(now.Drain.Reason))
+		w.add(core.TopicMember, notable, about, "node %s is being drained by %s%s",
+			now.Name, now.Drain.By, withReason(now.Drain.Reason))
 	case before.Drain != nil && now.Drain == nil:
 		w.add(core.TopicMember, notable, about, "node %s takes instances again", now.Name)
 	}
@@ -136,9 +139,11 @@ func (w *writer) describeDrill() {
 	switch {
 	case !ok:
 	case now.Failure != "":
-		w.add(core.TopicSnapshot, warning, core.Notice{}, "the newest snapshot in %s cannot be restored: %s", now.Place, now.Failure)
+		w.add(core.TopicSnapshot, warning, core.Notice{}, "the newest snapshot in %s cannot be restored: %s",
+			now.Place, now.Failure)
 	default:
-		w.add(core.TopicSnapshot, notable, core.Notice{}, "a drill has restored %s with %d records in %s", now.File, now.Records, now.Took)
+		w.add(core.TopicSnapshot, notable, core.Notice{}, "a drill has restored %s with %d records in %s",
+			now.File, now.Records, now.Took)
 	}
 }
 
@@ -151,7 +156,8 @@ func (w *writer) describeSchedule() {
 	failed := before != nil && before.Failing != nil
 	switch {
 	case now.Failing != nil && (!failed || before.Failing.Error != now.Failing.Error):
-		w.add(core.TopicSnapshot, warning, core.Notice{}, "snapshots of the schedule %s fail: %s", now.Name, now.Failing.Error)
+		w.add(core.TopicSnapshot, warning, core.Notice{}, "snapshots of the schedule %s fail: %s",
+			now.Name, now.Failing.Error)
 	case now.Failing == nil && failed:
 		w.add(core.TopicSnapshot, notable, core.Notice{}, "snapshots of the schedule %s work again", now.Name)
 	}
@@ -169,7 +175,9 @@ func (w *writer) describeRecovery() {
 	before := oldObject[core.Recovery](w)
 	switch {
 	case before == nil || !before.Since.Equal(now.Since):
-		w.add(core.TopicRecovery, critical, core.Notice{}, "the cluster was restored from a snapshot; nothing is changed until the recovery plan is approved: instar recovery show")
+		w.add(core.TopicRecovery, critical, core.Notice{},
+			"the cluster was restored from a snapshot; nothing is changed until the recovery plan is approved: "+
+				"instar recovery show")
 	case before.Approved.IsZero() && !now.Approved.IsZero():
 		w.add(core.TopicRecovery, notable, core.Notice{}, "the plan of the recovery was approved by %s", now.By)
 	}

@@ -19,10 +19,12 @@ func (w *writer) describePatching() {
 		return
 	}
 	if now.Spec.MaxAge > 0 {
-		w.add(core.TopicService, notable, about, "instances of service %s are replaced before they are %s old", now.Service, now.Spec.AgeText())
+		w.add(core.TopicService, notable, about, "instances of service %s are replaced before they are %s old",
+			now.Service, now.Spec.AgeText())
 	}
 	if now.Spec.Auto != "" {
-		w.add(core.TopicService, notable, about, "service %s is patched automatically from severity %s on", now.Service, now.Spec.Auto)
+		w.add(core.TopicService, notable, about, "service %s is patched automatically from severity %s on",
+			now.Service, now.Spec.Auto)
 	}
 	if now.Spec.Follow != "" {
 		w.add(core.TopicService, notable, about, "service %s follows the versions %s", now.Service, now.Spec.Follow)
@@ -54,13 +56,16 @@ func (w *writer) describePatch() {
 		about := core.Notice{Service: s.Service}
 		switch s.State {
 		case core.StepRolling:
-			w.add(core.TopicPatching, notable, about, "service %s gets %s instead of %s, which fixes %s", s.Service, s.To.Source, s.From.Source, strings.Join(s.Fixes, ", "))
+			w.add(core.TopicPatching, notable, about, "service %s gets %s instead of %s, which fixes %s",
+				s.Service, s.To.Source, s.From.Source, strings.Join(s.Fixes, ", "))
 		case core.StepPatched:
-			w.add(core.TopicPatching, notable, about, "service %s is patched: %s is gone", s.Service, strings.Join(s.Fixes, ", "))
+			w.add(core.TopicPatching, notable, about, "service %s is patched: %s is gone",
+				s.Service, strings.Join(s.Fixes, ", "))
 		case core.StepRefused:
 			w.add(core.TopicPatching, warning, about, "service %s is not patched: %s", s.Service, s.Note)
 		case core.StepFailed:
-			w.add(core.TopicPatching, warning, about, "service %s was rolled back to the vulnerable version: %s", s.Service, s.Note)
+			w.add(core.TopicPatching, warning, about, "service %s was rolled back to the vulnerable version: %s",
+				s.Service, s.Note)
 		}
 	}
 	for i := range now.Nodes {

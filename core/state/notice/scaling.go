@@ -7,7 +7,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// autoscaler is the principal of automatic scaling. Its changes of a count are described by the decision, with the reason.
+// autoscaler is the principal of automatic scaling. Its changes of a count are described by the decision, with the
+// reason.
 const autoscaler = "autoscaler"
 
 // describeScaling describes that the automatic scaling of a service was configured, paused or overridden.
@@ -24,18 +25,22 @@ func (w *writer) describeScaling() {
 	}
 	switch {
 	case before == nil:
-		w.add(core.TopicService, notable, about, "service %s %s, from %d to %d instances", now.Service, scalingText(&now), now.Spec.Min, now.Spec.Max)
+		w.add(core.TopicService, notable, about, "service %s %s, from %d to %d instances",
+			now.Service, scalingText(&now), now.Spec.Min, now.Spec.Max)
 	case !before.Since.Equal(now.Since):
-		w.add(core.TopicService, notable, about, "the automatic scaling of service %s has changed: from %d to %d instances", now.Service, now.Spec.Min, now.Spec.Max)
+		w.add(core.TopicService, notable, about, "the automatic scaling of service %s has changed: from %d to %d instances",
+			now.Service, now.Spec.Min, now.Spec.Max)
 	}
 	switch o := now.Override; {
 	case o == nil && before != nil && before.Override != nil && before.Override.Until.After(w.meta.Time):
 		w.add(core.TopicService, notable, about, "service %s scales automatically again", now.Service)
 	case o == nil || before != nil && before.Override != nil && before.Override.Since.Equal(o.Since):
 	case o.Count != nil:
-		w.add(core.TopicService, notable, about, "%s has service %s run %d instances until %s%s", o.By, now.Service, *o.Count, formatEnd(o), withReason(o.Reason))
+		w.add(core.TopicService, notable, about, "%s has service %s run %d instances until %s%s",
+			o.By, now.Service, *o.Count, formatEnd(o), withReason(o.Reason))
 	default:
-		w.add(core.TopicService, notable, about, "%s has paused the scaling of service %s until %s%s", o.By, now.Service, formatEnd(o), withReason(o.Reason))
+		w.add(core.TopicService, notable, about, "%s has paused the scaling of service %s until %s%s",
+			o.By, now.Service, formatEnd(o), withReason(o.Reason))
 	}
 }
 
@@ -69,8 +74,10 @@ func (w *writer) describeDecision() {
 	_, why, _ := strings.Cut(now.Text, ": ") // the text begins with the count, which the sentence already has
 	about := core.Notice{Service: now.Service}
 	if now.To == now.From {
-		w.add(core.TopicService, severity, about, "service %s would stay at %d instances%s", now.Service, now.To, withReason(why))
+		w.add(core.TopicService, severity, about, "service %s would stay at %d instances%s",
+			now.Service, now.To, withReason(why))
 		return
 	}
-	w.add(core.TopicService, severity, about, "service %s %s scaled from %d to %d instances%s", now.Service, verb, now.From, now.To, withReason(why))
+	w.add(core.TopicService, severity, about, "service %s %s scaled from %d to %d instances%s",
+		now.Service, verb, now.From, now.To, withReason(why))
 }

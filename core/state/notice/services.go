@@ -31,11 +31,14 @@ func (w *writer) describeService() {
 	case now.Deleting && !before.Deleting:
 		w.add(core.TopicService, notable, about, "service %s is being deleted", now.Name)
 	case now.Count != before.Count && w.meta.Principal != autoscaler:
-		w.add(core.TopicService, notable, about, "service %s is scaled from %d to %d instances", now.Name, before.Count, now.Count)
+		w.add(core.TopicService, notable, about, "service %s is scaled from %d to %d instances",
+			now.Name, before.Count, now.Count)
 	}
 	w.describeRoom(&now, before, about)
-	if b := now.Backoff; b != nil && b.Failures > 1 && (before == nil || before.Backoff == nil || before.Backoff.Failures < b.Failures) {
-		w.add(core.TopicService, warning, about, "instances of revision %d of %s have failed %d times in a row; replacements wait until %s",
+	if b := now.Backoff; b != nil && b.Failures > 1 &&
+		(before == nil || before.Backoff == nil || before.Backoff.Failures < b.Failures) {
+		w.add(core.TopicService, warning, about,
+			"instances of revision %d of %s have failed %d times in a row; replacements wait until %s",
 			b.Revision, now.Name, b.Failures, b.Until.UTC().Format(time.TimeOnly))
 	}
 }
@@ -45,7 +48,8 @@ func (w *writer) describeRoom(now, before *core.Service, about core.Notice) {
 	had := before != nil && before.Unplaced != nil
 	switch {
 	case now.Unplaced != nil && (!had || before.Unplaced.Instances != now.Unplaced.Instances):
-		w.add(core.TopicService, warning, about, "service %s has no room for %d of its instances: %s", now.Name, now.Unplaced.Instances, now.Unplaced.Reason)
+		w.add(core.TopicService, warning, about, "service %s has no room for %d of its instances: %s",
+			now.Name, now.Unplaced.Instances, now.Unplaced.Reason)
 	case now.Unplaced == nil && had:
 		w.add(core.TopicService, notable, about, "service %s has room for all of its instances again", now.Name)
 	}
@@ -59,7 +63,8 @@ func (w *writer) describeRollout() {
 	before := oldObject[core.Rollout](w)
 	about := core.Notice{Service: now.Service}
 	if before == nil {
-		w.add(core.TopicRollout, notable, about, "rollout %s has begun: revision %s%s", now.ID(), formatRevisions(&now), withReason(now.Reason))
+		w.add(core.TopicRollout, notable, about, "rollout %s has begun: revision %s%s",
+			now.ID(), formatRevisions(&now), withReason(now.Reason))
 	}
 	if before != nil && before.Suspended == "" && now.Suspended != "" {
 		w.add(core.TopicRollout, notable, about, "rollout %s is suspended: %s", now.ID(), now.Suspended)
@@ -70,7 +75,8 @@ func (w *writer) describeRollout() {
 	if before != nil && before.AbortAsked == "" && now.AbortAsked != "" {
 		w.add(core.TopicRollout, warning, about, "rollout %s will be aborted: %s", now.ID(), now.AbortAsked)
 	}
-	if before != nil && now.Phase == core.RolloutCanary && now.Canary.Paused != "" && (before.Canary == nil || before.Canary.Paused == "") {
+	if before != nil && now.Phase == core.RolloutCanary && now.Canary.Paused != "" &&
+		(before.Canary == nil || before.Canary.Paused == "") {
 		w.add(core.TopicRollout, warning, about, "rollout %s is %s", now.ID(), now.Canary.Paused)
 	}
 	if before != nil && len(now.Approvals) > len(before.Approvals) {
@@ -80,7 +86,8 @@ func (w *writer) describeRollout() {
 		}
 		w.add(core.TopicRollout, notable, about, "rollout %s was %s by %s%s", now.ID(), verb, a.By, withReason(a.Reason))
 	}
-	if before == nil && now.Phase == core.RolloutProvisioning || before != nil && before.Phase == now.Phase && before.Current().Weight == now.Current().Weight {
+	if before == nil && now.Phase == core.RolloutProvisioning ||
+		before != nil && before.Phase == now.Phase && before.Current().Weight == now.Current().Weight {
 		return
 	}
 	severity, sentence := describePhase(&now, before)
@@ -89,7 +96,8 @@ func (w *writer) describeRollout() {
 	}
 }
 
-// describeVerdict tells why an analysis does not let a step end. A failure and the end of the step are told by the rollout.
+// describeVerdict tells why an analysis does not let a step end. A failure and the end of the step are told by the
+// rollout.
 func (w *writer) describeVerdict() {
 	now, ok := newObject(w, state.Verdicts)
 	if !ok || now.Outcome == core.OutcomePass || now.Outcome == core.OutcomeFail {
@@ -98,7 +106,8 @@ func (w *writer) describeVerdict() {
 	if before := oldObject[core.Verdict](w); before != nil && before.Step == now.Step && before.Outcome == now.Outcome {
 		return
 	}
-	w.add(core.TopicRollout, warning, core.Notice{Service: now.Service}, "rollout %s cannot go on: %s", now.Rollout, now.Text)
+	w.add(core.TopicRollout, warning, core.Notice{Service: now.Service}, "rollout %s cannot go on: %s",
+		now.Rollout, now.Text)
 }
 
 // describePhase returns the end of a sentence that begins with the rollout.
@@ -164,8 +173,8 @@ func formatRevisions(r *core.Rollout) string {
 	return number(r.From) + " → " + number(r.To)
 }
 
-// describeInstance tells when an instance fails, and when a verified one becomes unhealthy or healthy. All other changes
-// are made by a rollout or a replacement, which has its own notices.
+// describeInstance tells when an instance fails, and when a verified one becomes unhealthy or healthy. All other
+// changes are made by a rollout or a replacement, which has its own notices.
 func (w *writer) describeInstance() {
 	now, ok := newObject(w, state.InstanceStatuses)
 	if !ok || now.Run != "" { // the notice of the task's run describes the end
@@ -197,7 +206,8 @@ func (w *writer) describeInstance() {
 		w.add(core.TopicInstance, warning, about, "instance %s on %s %s%s", now.ID, now.Node, endText(now.Phase), why)
 	case !running || before == nil || !before.Verified:
 	case before.Healthy && !now.Healthy:
-		w.add(core.TopicInstance, warning, about, "instance %s on %s is not healthy%s", now.ID, now.Node, withReason(now.Unhealthy))
+		w.add(core.TopicInstance, warning, about, "instance %s on %s is not healthy%s",
+			now.ID, now.Node, withReason(now.Unhealthy))
 	case !before.Healthy && now.Healthy:
 		w.add(core.TopicInstance, notable, about, "instance %s on %s is healthy again", now.ID, now.Node)
 	}

@@ -39,7 +39,8 @@ func (w *writer) describeSourceStatus() {
 	if a := now.Applied; a != nil && w.meta.HasVerb(core.VerbServiceApply) {
 		w.addSource(notable, "has applied commit %s%s", a.Commit.Short(), withReason(a.Commit.Subject))
 	}
-	if r, was := now.Refused, before.Refused; r != nil && (was == nil || was.Commit.ID != r.Commit.ID || was.Error != r.Error) {
+	if r, was := now.Refused, before.Refused; r != nil &&
+		(was == nil || was.Commit.ID != r.Commit.ID || was.Error != r.Error) {
 		w.addSource(warning, "has refused commit %s: %s", r.Commit.Short(), r.Error)
 	}
 	for _, service := range now.Undeclared {

@@ -29,11 +29,13 @@ func (w *writer) describeTaskRun() {
 		if now.State == core.TaskFailed || now.State == core.TaskInterrupted {
 			severity = warning
 		}
-		w.add(core.TopicTask, severity, about, "task %s of %s %s%s", now.Task, now.Service, taskEnd(now.State), withReason(now.Result().Message))
+		w.add(core.TopicTask, severity, about, "task %s of %s %s%s",
+			now.Task, now.Service, taskEnd(now.State), withReason(now.Result().Message))
 	case now.Cancel != "" && before != nil && before.Cancel == "":
 		w.add(core.TopicTask, notable, about, "task %s of %s is cancelled: %s", now.Task, now.Service, now.Cancel)
 	case len(now.Attempts) > 0 && (before == nil || len(before.Attempts) < len(now.Attempts)):
-		w.add(core.TopicTask, notable, about, "task %s of %s has begun on %s%s%s", now.Task, now.Service, about.Node, attemptText(len(now.Attempts)), withReason(taskCause(&now)))
+		w.add(core.TopicTask, notable, about, "task %s of %s has begun on %s%s%s",
+			now.Task, now.Service, about.Node, attemptText(len(now.Attempts)), withReason(taskCause(&now)))
 	}
 }
 
@@ -41,9 +43,11 @@ func (w *writer) describeTaskRun() {
 func (w *writer) describeSession(now, before *core.TaskRun, about core.Notice) {
 	switch {
 	case before == nil:
-		w.add(core.TopicTask, notable, about, "%s has opened a session in a new instance of %s: %s", now.By, now.Service, strings.Join(now.Command, " "))
+		w.add(core.TopicTask, notable, about, "%s has opened a session in a new instance of %s: %s",
+			now.By, now.Service, strings.Join(now.Command, " "))
 	case now.State.Over() && !before.State.Over():
-		w.add(core.TopicTask, notable, about, "the session of %s in an instance of %s has ended%s", now.By, now.Service, withReason(now.Result().Message))
+		w.add(core.TopicTask, notable, about, "the session of %s in an instance of %s has ended%s",
+			now.By, now.Service, withReason(now.Result().Message))
 	}
 }
 
@@ -94,8 +98,10 @@ func (w *writer) describeTask() {
 	case now.Paused == nil && wasPaused:
 		w.add(core.TopicTask, notable, about, "task %s of %s is resumed", now.Name, now.Service)
 	case missed == 1:
-		w.add(core.TopicTask, warning, about, "task %s of %s has missed its run of %s%s", now.Name, now.Service, due, withReason(now.WhyMissed))
+		w.add(core.TopicTask, warning, about, "task %s of %s has missed its run of %s%s",
+			now.Name, now.Service, due, withReason(now.WhyMissed))
 	case missed > 1:
-		w.add(core.TopicTask, warning, about, "task %s of %s has missed %d runs up to %s%s", now.Name, now.Service, missed, due, withReason(now.WhyMissed))
+		w.add(core.TopicTask, warning, about, "task %s of %s has missed %d runs up to %s%s",
+			now.Name, now.Service, missed, due, withReason(now.WhyMissed))
 	}
 }

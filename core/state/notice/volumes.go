@@ -54,6 +54,7 @@ func (w *writer) describeVolumeRestore() {
 	case core.VolumeRestored:
 		w.add(core.TopicService, notable, about, "the data of %s is that of snapshot %s", now.Service, now.Snapshot)
 	case core.VolumeFailed:
-		w.add(core.TopicService, warning, about, "the data of %s does not come back from snapshot %s%s", now.Service, now.Snapshot, withReason(now.Failure))
+		w.add(core.TopicService, warning, about, "the data of %s does not come back from snapshot %s%s",
+			now.Service, now.Snapshot, withReason(now.Failure))
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
-// describeAssessment describes in one sentence the new vulnerabilities of an artifact. It leaves out those below severity
-// high, unless they are exploited.
+// describeAssessment describes in one sentence the new vulnerabilities of an artifact. It leaves out those below
+// severity high, unless they are exploited.
 func (w *writer) describeAssessment() {
 	now, ok := newObject(w, state.Assessments)
 	if !ok {
@@ -45,7 +45,8 @@ func (w *writer) describeAssessment() {
 		severity, known = critical, fmt.Sprintf(", %d of them exploited", exploited)
 	}
 	names := english.Some(fresh, 3)
-	w.add(core.TopicPatching, severity, core.Notice{}, "%s is vulnerable: %s%s", w.artifactName(now.Driver, now.Digest), names, known)
+	w.add(core.TopicPatching, severity, core.Notice{}, "%s is vulnerable: %s%s",
+		w.artifactName(now.Driver, now.Digest), names, known)
 }
 
 // artifactName returns the source of an artifact, such as an image, or its digest if no SBOM has the source.
@@ -70,12 +71,15 @@ func (w *writer) describeTriage() {
 	}
 	switch {
 	case ok && now.Status == core.TriageAccepted:
-		w.add(core.TopicPatching, warning, core.Notice{Service: now.Service}, "%s accepts %s for %s until %s%s", now.By, now.Vulnerability, scope(&now),
+		w.add(core.TopicPatching, warning, core.Notice{Service: now.Service}, "%s accepts %s for %s until %s%s",
+			now.By, now.Vulnerability, scope(&now),
 			now.Until.UTC().Format("2006-01-02 15:04 MST"), withReason(now.Reason))
 	case ok:
-		w.add(core.TopicPatching, notable, core.Notice{Service: now.Service}, "%s says that %s does not affect %s%s", now.By, now.Vulnerability, scope(&now), withReason(now.Reason))
+		w.add(core.TopicPatching, notable, core.Notice{Service: now.Service}, "%s says that %s does not affect %s%s",
+			now.By, now.Vulnerability, scope(&now), withReason(now.Reason))
 	case w.op.Delete && before != nil && !w.replacesDecision():
-		w.add(core.TopicPatching, warning, core.Notice{Service: before.Service}, "%s counts again for %s%s", before.Vulnerability, scope(before), withReason(w.meta.Reason))
+		w.add(core.TopicPatching, warning, core.Notice{Service: before.Service}, "%s counts again for %s%s",
+			before.Vulnerability, scope(before), withReason(w.meta.Reason))
 	}
 }
 
@@ -90,6 +94,8 @@ func (w *writer) describeBlocked() {
 		if name == "" {
 			name = "the artifact " + now.Driver + "@" + now.Digest.Short()
 		}
-		w.add(core.TopicPatching, notable, core.Notice{}, "%s can only be deployed again with an exception: it was replaced because of %s", name, strings.Join(now.Vulnerabilities, ", "))
+		w.add(core.TopicPatching, notable, core.Notice{},
+			"%s can only be deployed again with an exception: it was replaced because of %s",
+			name, strings.Join(now.Vulnerabilities, ", "))
 	}
 }

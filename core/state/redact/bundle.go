@@ -1,6 +1,6 @@
 // Package redact writes diagnostics as a gzipped tar that can be attached to a public bug report. Two measures keep
-// secrets out. Attributes that may hold secrets are masked (Spec, Values). And each text is searched for the known secrets,
-// and for everything that looks like a token or a key, before it is written (Redactor).
+// secrets out. Attributes that may hold secrets are masked (Spec, Values). And each text is searched for the known
+// secrets, and for everything that looks like a token or a key, before it is written (Redactor).
 package redact
 
 import (
@@ -32,8 +32,8 @@ func New(w io.Writer, folder string, now time.Time, redactor *Redactor) *Bundle 
 	return &Bundle{folder: folder, now: now, redactor: redactor, zip: zip, tar: tar.NewWriter(zip)}
 }
 
-// Text adds a text file. If write fails, the reason is added to errors.txt and the archive continues, because diagnostics
-// are needed most when something does not work.
+// Text adds a text file. If write fails, the reason is added to errors.txt and the archive continues, because
+// diagnostics are needed most when something does not work.
 func (b *Bundle) Text(name string, write func(io.Writer) error) {
 	b.add(name, write, b.redactor.Bytes)
 }
@@ -79,8 +79,11 @@ func catchPanic(do func() error) (err error) {
 }
 
 func (b *Bundle) writeFile(name string, data []byte) {
-	header := &tar.Header{Name: path.Join(b.folder, name), Mode: 0o600, Size: int64(len(data)), ModTime: b.now, Typeflag: tar.TypeReg}
-	if b.err = b.tar.WriteHeader(header); b.err == nil {
+	header := &tar.Header{
+		Name: path.Join(b.folder, name), Mode: 0o600, Size: int64(len(data)), ModTime: b.now, Typeflag: tar.TypeReg,
+	}
+	b.err = b.tar.WriteHeader(header)
+	if b.err == nil {
 		_, b.err = b.tar.Write(data)
 	}
 }

@@ -37,7 +37,8 @@ func TestValues(t *testing.T) {
 	if got := string(redact.Values(config, schema)); got != `{"host":"h","password":"(masked)","unknown":"(masked)"}` {
 		t.Error(got)
 	}
-	if got := strings.Join(redact.Secrets(config, schema), " "); !strings.Contains(got, "first second") || !strings.Contains(got, "third") || strings.Contains(got, "h ") {
+	if got := strings.Join(redact.Secrets(config, schema), " "); !strings.Contains(got, "first second") ||
+		!strings.Contains(got, "third") || strings.Contains(got, "h ") {
 		t.Error(got)
 	}
 	if got := string(redact.Values(config, nil)); strings.Contains(got, "first") || strings.Contains(got, `"h"`) {
@@ -55,12 +56,14 @@ func TestValues(t *testing.T) {
 
 func TestSpec(t *testing.T) {
 	s := core.Spec{
-		Env: map[string]string{"PASSWORD": "hunter2"}, Compute: core.Compute{Driver: "x", Config: json.RawMessage(`{"a":"secret a"}`)},
-		Routes: []core.RouteSpec{{Driver: "y", Config: json.RawMessage(`{"b":"secret b"}`)}},
+		Env:     map[string]string{"PASSWORD": "hunter2"},
+		Compute: core.Compute{Driver: "x", Config: json.RawMessage(`{"a":"secret a"}`)},
+		Routes:  []core.RouteSpec{{Driver: "y", Config: json.RawMessage(`{"b":"secret b"}`)}},
 	}
 	unknown := func(core.DriverKind, string) ([]core.Attribute, bool) { return nil, false }
 	data, err := json.Marshal(redact.Spec(s, unknown))
-	if err != nil || strings.Contains(string(data), "secret") || strings.Contains(string(data), "hunter2") || !strings.Contains(string(data), `"PASSWORD":"(masked)"`) {
+	if err != nil || strings.Contains(string(data), "secret") || strings.Contains(string(data), "hunter2") ||
+		!strings.Contains(string(data), `"PASSWORD":"(masked)"`) {
 		t.Errorf("%s, %v", data, err)
 	}
 	if s.Env["PASSWORD"] != "hunter2" || !strings.Contains(string(s.Routes[0].Config), "secret b") {

@@ -11,8 +11,8 @@ import (
 // Schema returns the attributes of a driver's configuration, and false if the driver is not known.
 type Schema func(kind core.DriverKind, driver string) ([]core.Attribute, bool)
 
-// SchemaOf returns the Schema of the drivers that the nodes have published. It has the attributes of their workloads and
-// of their targets.
+// SchemaOf returns the Schema of the drivers that the nodes have published. It has the attributes of their workloads
+// and of their targets.
 func SchemaOf(view *state.View) Schema {
 	type key struct {
 		kind core.DriverKind
@@ -29,8 +29,8 @@ func SchemaOf(view *state.View) Schema {
 	}
 }
 
-// Values masks the sensitive attributes of a JSON object, and those that are not in the schema. Without a schema it masks
-// all.
+// Values masks the sensitive attributes of a JSON object, and those that are not in the schema. Without a schema it
+// masks all.
 func Values(config json.RawMessage, schema []core.Attribute) json.RawMessage {
 	masked, _ := maskAttributes(config, schema)
 	return masked

@@ -12,8 +12,8 @@ import (
 // Masked replaces each secret.
 const Masked = "(masked)"
 
-// minSecretLength is the length of the shortest secrets that are searched for in texts. Replacing shorter ones, such as "1"
-// or "true", would make the texts unreadable.
+// minSecretLength is the length of the shortest secrets that are searched for in texts. Replacing shorter ones, such as
+// "1" or "true", would make the texts unreadable.
 const minSecretLength = 6
 
 // secretPatterns match tokens, private keys, and credentials in headers and URLs.
@@ -44,7 +44,8 @@ func NewRedactor(secrets []string) *Redactor {
 			known[trimQuotes(string(data))] = true
 		}
 		for line := range strings.Lines(s) { // logs may write each line of a secret separately
-			if line = strings.TrimSpace(line); len(line) >= minSecretLength {
+			line = strings.TrimSpace(line)
+			if len(line) >= minSecretLength {
 				known[line] = true
 			}
 		}

@@ -70,8 +70,8 @@ func unknown(r state.Reader, a *Artifact) []string {
 	return out
 }
 
-// dataOf returns the latest change in the oldest advisories that artifacts were compared with. Vulnerabilities that were
-// published later are not known.
+// dataOf returns the latest change in the oldest advisories that artifacts were compared with. Vulnerabilities that
+// were published later are not known.
 func dataOf(r state.Reader) time.Time {
 	newest, _ := state.Matchings.Get(r, core.MatchingObject)
 	var oldest time.Time
@@ -86,8 +86,8 @@ func dataOf(r state.Reader) time.Time {
 // maxBefore is the number of earlier artifacts that are searched for the time since when a service has a vulnerability.
 const maxBefore = 20
 
-// inService returns the vulnerabilities of an artifact, with the time since when the service has had them. A new artifact
-// with the same vulnerability does not restart that time.
+// inService returns the vulnerabilities of an artifact, with the time since when the service has had them. A new
+// artifact with the same vulnerability does not restart that time.
 func inService(r state.Reader, a *Artifact, assessment *core.Assessment) []core.Vulnerability {
 	out := slices.Clone(assessment.Vulnerabilities)
 	if len(out) == 0 {

@@ -20,7 +20,10 @@ type Filter struct {
 
 // View returns the vulnerabilities of everything that services run.
 func View(r state.Reader, f Filter, now time.Time) core.Vulnerabilities {
-	b := &builder{Reader: r, filter: f, now: now, deadlines: Deadlines(r), decisions: DecisionsAt(r, now), names: map[string]string{}, found: map[string]*core.VulnerabilityView{}, places: map[place]int{}}
+	b := &builder{
+		Reader: r, filter: f, now: now, deadlines: Deadlines(r), decisions: DecisionsAt(r, now),
+		names: map[string]string{}, found: map[string]*core.VulnerabilityView{}, places: map[place]int{},
+	}
 	newest, _ := state.Matchings.Get(r, core.MatchingObject)
 	b.matched, b.data = newest.At, dataOf(r)
 	out := core.Vulnerabilities{Artifacts: []core.ArtifactView{}, Sources: []core.AdvisorySource{}, Deadlines: b.deadlines}
@@ -91,7 +94,10 @@ func (b *builder) running(svc *core.Service) []core.ArtifactView {
 		})
 		if i < 0 {
 			i = len(out)
-			out = append(out, core.ArtifactView{Service: svc.Name, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest, Source: spec.Artifact.Source, Instances: []string{}})
+			out = append(out, core.ArtifactView{
+				Service: svc.Name, Driver: spec.Compute.Driver, Digest: spec.Artifact.Digest,
+				Source: spec.Artifact.Source, Instances: []string{},
+			})
 		}
 		out[i].Revisions, out[i].Instances = append(out[i].Revisions, number), append(out[i].Instances, ids...)
 	}
@@ -107,7 +113,10 @@ func (b *builder) running(svc *core.Service) []core.ArtifactView {
 func (b *builder) machines() []core.ArtifactView {
 	var out []core.ArtifactView
 	for name, m := range state.Machines.All(b) {
-		out = append(out, core.ArtifactView{Node: name, Revisions: []int{}, Driver: core.MachineBills, Digest: m.Packages, Source: m.System, Instances: []string{}})
+		out = append(out, core.ArtifactView{
+			Node: name, Revisions: []int{}, Driver: core.MachineBills, Digest: m.Packages, Source: m.System,
+			Instances: []string{},
+		})
 	}
 	slices.SortFunc(out, func(a, b core.ArtifactView) int { return strings.Compare(a.Node, b.Node) })
 	return out
@@ -179,7 +188,8 @@ func (b *builder) add(a *core.ArtifactView, v *core.Vulnerability, excluded *cor
 	}
 	item.Exploited = item.Exploited || v.Exploited
 	row := core.AffectedService{
-		Service: a.Service, Node: a.Node, Revisions: a.Revisions, Driver: a.Driver, Digest: a.Digest, Package: v.Package, Version: v.Version, Type: v.Type, Fixed: v.Fixed,
+		Service: a.Service, Node: a.Node, Revisions: a.Revisions, Driver: a.Driver, Digest: a.Digest,
+		Package: v.Package, Version: v.Version, Type: v.Type, Fixed: v.Fixed,
 		Instances: a.Instances, Since: v.Since, Assessed: a.Assessed, Data: a.Data,
 	}
 	if excluded != nil {
@@ -230,7 +240,9 @@ func (b *builder) nameOf(v *core.Vulnerability) string {
 }
 
 // order sorts statuses: open vulnerabilities are first.
-var order = map[core.VulnerabilityStatus]int{core.VulnerabilityOpen: 0, core.VulnerabilityAccepted: 1, core.VulnerabilityNotAffected: 2}
+var order = map[core.VulnerabilityStatus]int{
+	core.VulnerabilityOpen: 0, core.VulnerabilityAccepted: 1, core.VulnerabilityNotAffected: 2,
+}
 
 func (b *builder) items() []core.VulnerabilityView {
 	out := make([]core.VulnerabilityView, 0, len(b.found))
@@ -239,7 +251,8 @@ func (b *builder) items() []core.VulnerabilityView {
 		out = append(out, *item)
 	}
 	slices.SortFunc(out, func(x, y core.VulnerabilityView) int {
-		return cmp.Or(cmp.Compare(order[x.Status], order[y.Status]), -compareFlags(x.Exploited, y.Exploited), cmp.Compare(x.Severity.Rank(), y.Severity.Rank()),
+		return cmp.Or(cmp.Compare(order[x.Status], order[y.Status]), -compareFlags(x.Exploited, y.Exploited),
+			cmp.Compare(x.Severity.Rank(), y.Severity.Rank()),
 			x.Due.Compare(y.Due), strings.Compare(x.ID, y.ID))
 	})
 	return out
@@ -259,7 +272,9 @@ func compareFlags(a, b bool) int {
 func (b *builder) sum(item *core.VulnerabilityView) {
 	slices.Sort(item.Aliases)
 	slices.SortFunc(item.Services, func(x, y core.AffectedService) int {
-		return cmp.Or(compareFlags(x.Node != "", y.Node != ""), strings.Compare(x.Where(), y.Where()), slices.Compare(x.Revisions, y.Revisions), strings.Compare(x.Package, y.Package), strings.Compare(x.Version, y.Version))
+		return cmp.Or(compareFlags(x.Node != "", y.Node != ""), strings.Compare(x.Where(), y.Where()),
+			slices.Compare(x.Revisions, y.Revisions), strings.Compare(x.Package, y.Package),
+			strings.Compare(x.Version, y.Version))
 	})
 	item.Status = core.VulnerabilityNotAffected
 	running := map[string]bool{}

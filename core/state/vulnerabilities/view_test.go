@@ -41,7 +41,8 @@ func newStore(t *testing.T) *store {
 
 func (s *store) put(fn func(*state.Tx)) {
 	s.t.Helper()
-	if _, err := s.Update(s.t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
+	if _, err := s.Update(s.t.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -50,16 +51,23 @@ func (s *store) put(fn func(*state.Tx)) {
 func (s *store) service(name string, artifacts string, active int, running ...int) {
 	s.t.Helper()
 	s.put(func(tx *state.Tx) {
-		state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Count: len(running), Active: active, Revision: active, Revisions: len(artifacts)})
+		state.Services.Put(tx, name, core.Service{
+			Format: 1, Name: name, Count: len(running), Active: active, Revision: active, Revisions: len(artifacts),
+		})
 		for i, a := range artifacts {
-			state.Revisions.Put(tx, core.RevisionID(name, i+1), core.Revision{Format: 1, Service: name, Number: i + 1, Spec: core.Spec{
-				Compute: core.Compute{Driver: "docker"}, Artifact: core.Artifact{Source: string(a), Digest: digest(string(a))},
-			}})
+			state.Revisions.Put(tx, core.RevisionID(name, i+1),
+				core.Revision{Format: 1, Service: name, Number: i + 1, Spec: core.Spec{
+					Compute: core.Compute{Driver: "docker"}, Artifact: core.Artifact{Source: string(a), Digest: digest(string(a))},
+				}})
 		}
 		for _, revision := range running {
 			id := name + "-" + string(rune('a'+len(slices.Collect(keys(tx, name)))))
-			state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: name, Revision: revision, Desired: core.DesiredRun})
-			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{Format: 1, ID: id, Service: name, Phase: core.InstanceRunning})
+			state.Instances.Put(tx, id, core.Instance{
+				Format: 1, ID: id, Service: name, Revision: revision, Desired: core.DesiredRun,
+			})
+			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
+				Format: 1, ID: id, Service: name, Phase: core.InstanceRunning,
+			})
 		}
 	})
 }
@@ -82,11 +90,15 @@ func (s *store) assess(artifact string, ago time.Duration, unknown []string, fou
 	s.put(func(tx *state.Tx) {
 		id := core.BillID("docker", digest(artifact))
 		state.SBOMs.Put(tx, id, core.Bill{Format: 1, Driver: "docker", Digest: digest(artifact), Packages: 12})
-		state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Contains: "osv", Digest: "sha256:1", Built: now.Add(-3 * day)})
+		state.Advisories.Put(tx, "osv", core.AdvisorySource{
+			Format: 1, Name: "osv", Contains: "osv", Digest: "sha256:1", Built: now.Add(-3 * day),
+		})
 		a := core.Assessment{
 			Format: 1, Driver: "docker", Digest: digest(artifact), At: now.Add(-ago), Unknown: unknown, Vulnerabilities: found,
 		}
-		state.Matchings.Put(tx, core.MatchingObject, core.Matching{Format: 1, At: a.At, Advisories: map[string]core.Digest{"osv": "sha256:1"}})
+		state.Matchings.Put(tx, core.MatchingObject, core.Matching{
+			Format: 1, At: a.At, Advisories: map[string]core.Digest{"osv": "sha256:1"},
+		})
 		if before, was := state.Assessments.Get(tx, id); was {
 			a.Follow(&before)
 		} else {
@@ -101,7 +113,10 @@ func (s *store) view(f vulnerabilities.Filter) core.Vulnerabilities {
 }
 
 func log4shell() core.Vulnerability {
-	return core.Vulnerability{ID: "CVE-2021-44228", Aliases: []string{"GHSA-jfh8-c2jp-5v3q"}, Package: "log4j-core", Version: "2.14.1", Severity: core.AdvisoryCritical}
+	return core.Vulnerability{
+		ID: "CVE-2021-44228", Aliases: []string{"GHSA-jfh8-c2jp-5v3q"}, Package: "log4j-core", Version: "2.14.1",
+		Severity: core.AdvisoryCritical,
+	}
 }
 
 // Databases use different ids, severities and paths for a vulnerability. It counts once, with the highest severity.
@@ -110,20 +125,26 @@ func TestOneVulnerabilityCountsOnce(t *testing.T) {
 	s.service("web", "a", 1, 1, 1)
 	s.service("api", "b", 1, 1)
 	s.assess("a", day, nil, log4shell(), log4shell(),
-		core.Vulnerability{ID: "ghsa-jfh8-c2jp-5v3q", Package: "log4j-core", Version: "2.14.1", Severity: core.AdvisoryHigh, Exploited: true, Fixed: []string{"2.17.1"}})
+		core.Vulnerability{
+			ID: "ghsa-jfh8-c2jp-5v3q", Package: "log4j-core", Version: "2.14.1", Severity: core.AdvisoryHigh,
+			Exploited: true, Fixed: []string{"2.17.1"},
+		})
 	s.assess("b", 2*day, nil, log4shell())
 	v := s.view(vulnerabilities.Filter{})
 	if len(v.Items) != 1 {
 		t.Fatalf("%+v", v.Items)
 	}
 	got := v.Items[0]
-	if got.ID != "CVE-2021-44228" || got.Severity != core.AdvisoryCritical || !got.Exploited || got.Instances != 3 || len(got.Services) != 2 || !got.Since.Equal(now.Add(-2*day)) {
+	if got.ID != "CVE-2021-44228" || got.Severity != core.AdvisoryCritical || !got.Exploited || got.Instances != 3 ||
+		len(got.Services) != 2 || !got.Since.Equal(now.Add(-2*day)) {
 		t.Errorf("%+v", got)
 	}
-	if c := v.Counts; c.Severities[core.AdvisoryCritical] != 1 || c.Severities[core.AdvisoryHigh] != 0 || c.Exploited != 1 || c.Unknown != 0 || c.Overdue != 0 {
+	if c := v.Counts; c.Severities[core.AdvisoryCritical] != 1 || c.Severities[core.AdvisoryHigh] != 0 ||
+		c.Exploited != 1 || c.Unknown != 0 || c.Overdue != 0 {
 		t.Errorf("%+v", c)
 	}
-	if by := s.view(vulnerabilities.Filter{ID: "GHSA-JFH8-c2jp-5v3q", Service: "api"}); len(by.Items) != 1 || by.Items[0].Instances != 1 {
+	if by := s.view(vulnerabilities.Filter{ID: "GHSA-JFH8-c2jp-5v3q", Service: "api"}); len(by.Items) != 1 ||
+		by.Items[0].Instances != 1 {
 		t.Errorf("%+v", by.Items)
 	}
 }
@@ -153,9 +174,12 @@ func TestOnlyWhatRuns(t *testing.T) {
 		t.Errorf("%+v", v.Items)
 	}
 	s.put(func(tx *state.Tx) {
-		state.InstanceStatuses.Put(tx, "web-a", core.InstanceStatus{Format: 1, ID: "web-a", Service: "web", Phase: core.InstanceGone})
+		state.InstanceStatuses.Put(tx, "web-a", core.InstanceStatus{
+			Format: 1, ID: "web-a", Service: "web", Phase: core.InstanceGone,
+		})
 	})
-	if v := s.view(vulnerabilities.Filter{}); len(v.Items) != 0 || len(v.Artifacts) != 1 || len(v.Artifacts[0].Unknown) != 0 {
+	if v := s.view(vulnerabilities.Filter{}); len(v.Items) != 0 || len(v.Artifacts) != 1 ||
+		len(v.Artifacts[0].Unknown) != 0 {
 		t.Errorf("%+v", v)
 	}
 }
@@ -171,11 +195,19 @@ func TestUnknownIsNotClean(t *testing.T) {
 		{func(tx *state.Tx, id string) {
 			state.SBOMs.Put(tx, id, core.Bill{Format: 1, Failure: "it took too long"})
 		}, "its bill of materials could not be made: it took too long"},
-		{func(tx *state.Tx, id string) { state.SBOMs.Put(tx, id, core.Bill{Format: 1}) }, "it has not been compared with advisories yet"},
-		{func(tx *state.Tx, id string) { state.Assessments.Put(tx, id, core.Assessment{Format: 1}) }, "no advisories to compare it with"},
+		{
+			func(tx *state.Tx, id string) { state.SBOMs.Put(tx, id, core.Bill{Format: 1}) },
+			"it has not been compared with advisories yet",
+		},
+		{
+			func(tx *state.Tx, id string) { state.Assessments.Put(tx, id, core.Assessment{Format: 1}) },
+			"no advisories to compare it with",
+		},
 		{func(tx *state.Tx, id string) {
 			state.Assessments.Put(tx, id, core.Assessment{Format: 1, Unknown: []string{"no advisories for debian 12"}})
-			state.Matchings.Put(tx, core.MatchingObject, core.Matching{Format: 1, Advisories: map[string]core.Digest{"osv": "sha256:1"}})
+			state.Matchings.Put(tx, core.MatchingObject, core.Matching{
+				Format: 1, Advisories: map[string]core.Digest{"osv": "sha256:1"},
+			})
 		}, "no advisories for debian 12"},
 		{func(tx *state.Tx, _ string) {
 			state.Advisories.Put(tx, "osv", core.AdvisorySource{Format: 1, Name: "osv", Digest: "sha256:2"})
@@ -202,7 +234,8 @@ func TestTimeGoesOn(t *testing.T) {
 	s.assess("c", 20*day, nil, log4shell())
 	s.assess("d", day, nil, log4shell(), core.Vulnerability{ID: "CVE-2", Package: "zlib", Severity: core.AdvisoryCritical})
 	v := s.view(vulnerabilities.Filter{})
-	if len(v.Items) != 2 || !v.Items[0].Since.Equal(now.Add(-20*day)) || !v.Items[0].Overdue || v.Items[1].Overdue || v.Counts.Overdue != 1 {
+	if len(v.Items) != 2 || !v.Items[0].Since.Equal(now.Add(-20*day)) || !v.Items[0].Overdue || v.Items[1].Overdue ||
+		v.Counts.Overdue != 1 {
 		t.Errorf("%+v", v.Items)
 	}
 }
@@ -243,7 +276,9 @@ func TestDecisionsOutliveArtifacts(t *testing.T) {
 	s.assess("a", 10*day, nil, log4shell())
 	s.assess("b", day, nil, log4shell())
 	s.put(func(tx *state.Tx) {
-		state.Triages.Put(tx, "x", core.Triage{Format: 1, Vulnerability: "CVE-2021-44228", Service: "web", Status: core.TriageAccepted, Until: now.Add(day)})
+		state.Triages.Put(tx, "x", core.Triage{
+			Format: 1, Vulnerability: "CVE-2021-44228", Service: "web", Status: core.TriageAccepted, Until: now.Add(day),
+		})
 	})
 	if v := s.view(vulnerabilities.Filter{}); v.Items[0].Status != core.VulnerabilityAccepted || v.Counts.Accepted != 1 {
 		t.Errorf("%+v", v.Items)
@@ -262,7 +297,10 @@ func BenchmarkView(b *testing.B) {
 	go func() { _ = st.Run(ctx) }()
 	found := make([]core.Vulnerability, 200)
 	for i := range found {
-		found[i] = core.Vulnerability{ID: fmt.Sprintf("CVE-2026-%d", i), Aliases: []string{fmt.Sprintf("GHSA-%d", i)}, Package: "p", Severity: core.AdvisoryHigh}
+		found[i] = core.Vulnerability{
+			ID: fmt.Sprintf("CVE-2026-%d", i), Aliases: []string{fmt.Sprintf("GHSA-%d", i)}, Package: "p",
+			Severity: core.AdvisoryHigh,
+		}
 	}
 	for i := range 1000 {
 		_, err := st.Update(ctx, core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
@@ -270,7 +308,9 @@ func BenchmarkView(b *testing.B) {
 			state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Active: 20, Revisions: 20})
 			for n := 1; n <= 20; n++ {
 				artifact := digest(fmt.Sprint(i%50, n)) // many services have the same base image
-				state.Revisions.Put(tx, core.RevisionID(name, n), core.Revision{Format: 1, Service: name, Number: n, Spec: core.Spec{Artifact: core.Artifact{Digest: artifact}}})
+				state.Revisions.Put(tx, core.RevisionID(name, n), core.Revision{
+					Format: 1, Service: name, Number: n, Spec: core.Spec{Artifact: core.Artifact{Digest: artifact}},
+				})
 				if i < 50 {
 					state.Assessments.Put(tx, core.BillID("", artifact), core.Assessment{Format: 1, Vulnerabilities: found})
 				}
@@ -317,7 +357,9 @@ func TestBlocked(t *testing.T) {
 		t.Error(got)
 	}
 	s.put(func(tx *state.Tx) {
-		state.Blocked.Put(tx, core.BillID("docker", digest("a")), core.BlockedArtifact{Format: 1, Vulnerabilities: []string{"CVE-2021-44228"}})
+		state.Blocked.Put(tx, core.BillID("docker", digest("a")), core.BlockedArtifact{
+			Format: 1, Vulnerabilities: []string{"CVE-2021-44228"},
+		})
 	})
 	if got := blocked(); len(got) != 1 {
 		t.Error("without an assessment:", got)

@@ -62,7 +62,8 @@ func run(scanner string, rounds int) (err error) {
 			if err != nil {
 				return err
 			}
-			imports, matches, memory = append(imports, imported.seconds), append(matches, matched.seconds), append(memory, max(imported.megabytes, matched.megabytes))
+			imports, matches, memory = append(imports, imported.seconds), append(matches,
+				matched.seconds), append(memory, max(imported.megabytes, matched.megabytes))
 		}
 		name := fmt.Sprintf("%d advisories, %d bills", size.advisories, size.sboms)
 		rows = append(rows,
@@ -81,7 +82,8 @@ func measure(scanner, dir string, advisories, sboms int) (imported, matched cost
 	if err := write(file, func(e *json.Encoder) error { return writeAdvisories(e, advisories) }); err != nil {
 		return cost{}, cost{}, err
 	}
-	if imported, err = execute(exec.Command(scanner, "advisories", "-into", folder, file)); err != nil {
+	imported, err = execute(exec.Command(scanner, "advisories", "-into", folder, file))
+	if err != nil {
 		return cost{}, cost{}, err
 	}
 	file = filepath.Join(dir, "bills.jsonl")
@@ -144,11 +146,19 @@ func writeAdvisories(out *json.Encoder, count int) error {
 			ecosystem = "Debian:12"
 		}
 		err := out.Encode(map[string]any{
-			"id": fmt.Sprintf("TEST-%d", n), "modified": "2025-01-01T00:00:00Z", "upstream": []string{fmt.Sprintf("CVE-2025-%05d", n)},
+			"id": fmt.Sprintf("TEST-%d", n), "modified": "2025-01-01T00:00:00Z",
+			"upstream": []string{fmt.Sprintf("CVE-2025-%05d", n)},
 			"severity": []any{map[string]string{"type": "CVSS_V3", "score": "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:H/I:H/A:H"}},
 			"affected": []any{map[string]any{
 				"package": map[string]string{"ecosystem": ecosystem, "name": name},
-				"ranges":  []any{map[string]any{"type": "ECOSYSTEM", "events": []any{map[string]string{"introduced": "0"}, map[string]string{"fixed": fmt.Sprintf("1.%d.0", releases/2)}}}},
+				"ranges": []any{
+					map[string]any{
+						"type": "ECOSYSTEM",
+						"events": []any{
+							map[string]string{"introduced": "0"}, map[string]string{"fixed": fmt.Sprintf("1.%d.0", releases/2)},
+						},
+					},
+				},
 			}},
 		})
 		if err != nil {
@@ -164,7 +174,8 @@ func writeSBOMs(out *json.Encoder, count int) error {
 		packages := make([]map[string]any, inSBOM)
 		for i := range packages {
 			packages[i] = map[string]any{
-				"name": fmt.Sprintf("package-%d", r.IntN(names)), "version": fmt.Sprintf("1.%d.0", r.IntN(releases)), "type": "npm", "language": "javascript",
+				"name": fmt.Sprintf("package-%d", r.IntN(names)), "version": fmt.Sprintf("1.%d.0", r.IntN(releases)),
+				"type": "npm", "language": "javascript",
 			}
 			if i%2 == 0 {
 				packages[i]["type"], packages[i]["distribution"] = "deb", 0
@@ -172,7 +183,8 @@ func writeSBOMs(out *json.Encoder, count int) error {
 			}
 		}
 		content, err := json.Marshal(map[string]any{
-			"format": 1, "distributions": []any{map[string]string{"type": "debian", "version": "12", "codename": "bookworm"}}, "packages": packages,
+			"format": 1, "distributions": []any{map[string]string{"type": "debian", "version": "12", "codename": "bookworm"}},
+			"packages": packages,
 		})
 		if err != nil {
 			return err

@@ -96,7 +96,9 @@ func makeLog(size int, sizes []int) (*exported, error) {
 		if i >= objects {
 			op.IfSeq = uint64(i + 1 - objects)
 		}
-		meta := core.Meta{Principal: "agent:n1", Verb: "instance.report", RequestID: fmt.Sprintf("0123456789-%d", i), Cause: uint64(i)}
+		meta := core.Meta{
+			Principal: "agent:n1", Verb: "instance.report", RequestID: fmt.Sprintf("0123456789-%d", i), Cause: uint64(i),
+		}
 		if _, err := s.Propose(ctx, core.Txn{Meta: meta, Ops: []core.Op{op}}); err != nil {
 			return nil, err
 		}

@@ -87,12 +87,13 @@ func (p *processes) killAll() error {
 	return errors.Join(errs...)
 }
 
-// freeAddresses returns a free address for each node. The kernel does not choose their ports, because it could give them to
-// an outgoing connection, or return them again, before the node listens.
+// freeAddresses returns a free address for each node. The kernel does not choose their ports, because it could give
+// them to an outgoing connection, or return them again, before the node listens.
 func freeAddresses() (addresses map[string]string, err error) {
 	addresses = map[string]string{}
 	for _, name := range Nodes {
-		if addresses[name], err = testnode.FreeAddress(); err != nil {
+		addresses[name], err = testnode.FreeAddress()
+		if err != nil {
 			return nil, err
 		}
 	}

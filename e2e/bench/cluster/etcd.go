@@ -32,19 +32,26 @@ func StartEtcd(ctx context.Context, dir string) (Cluster, error) {
 	if err := prepare(dir); err != nil {
 		return nil, err
 	}
-	c := &etcd{program: program, processes: processes{dir: dir, running: map[string]*exec.Cmd{}}, conns: map[string]*grpc.ClientConn{}}
+	c := &etcd{
+		program: program, processes: processes{dir: dir, running: map[string]*exec.Cmd{}},
+		conns: map[string]*grpc.ClientConn{},
+	}
 	c.command = c.node
-	if c.clients, err = freeAddresses(); err != nil {
+	c.clients, err = freeAddresses()
+	if err != nil {
 		return nil, err
 	}
-	if c.peers, err = freeAddresses(); err != nil {
+	c.peers, err = freeAddresses()
+	if err != nil {
 		return nil, err
 	}
-	if c.creds, err = loadCredentials(dir, clientName); err != nil {
+	c.creds, err = loadCredentials(dir, clientName)
+	if err != nil {
 		return nil, err
 	}
 	for _, node := range Nodes {
-		if c.conns[node], err = c.connect(node); err == nil {
+		c.conns[node], err = c.connect(node)
+		if err == nil {
 			err = c.Start(node)
 		}
 		if err != nil {

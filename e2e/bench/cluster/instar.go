@@ -38,7 +38,8 @@ func StartInstar(ctx context.Context, dir string) (Cluster, error) {
 	c.command = c.node
 	load := c.config
 	load.Node = clientName
-	if c.mesh, err = newMesh(load, "127.0.0.1:0"); err != nil {
+	c.mesh, err = newMesh(load, "127.0.0.1:0")
+	if err != nil {
 		return nil, err
 	}
 	go c.mesh.Serve() //nolint:errcheck // no node connects to the load
@@ -72,7 +73,9 @@ func (c *instar) node(node string) *exec.Cmd {
 
 // Writer implements Cluster.
 func (c *instar) Writer(_ context.Context, node string) (Writer, error) {
-	return &instarWriter{client: newForwarder(c.mesh), to: forward.Peer{Node: node, Address: node}, seen: map[string]uint64{}}, nil
+	return &instarWriter{
+		client: newForwarder(c.mesh), to: forward.Peer{Node: node, Address: node}, seen: map[string]uint64{},
+	}, nil
 }
 
 // progress returns the progress of all nodes.

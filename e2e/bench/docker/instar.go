@@ -30,7 +30,8 @@ func startInstar(ctx context.Context, engine *dockertest.Engine, image string) (
 		return nil, err
 	}
 	b = &instar{image: image}
-	if b.dir, err = node.TempDir(); err != nil {
+	b.dir, err = node.TempDir()
+	if err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -39,12 +40,15 @@ func startInstar(ctx context.Context, engine *dockertest.Engine, image string) (
 		}
 	}()
 	config := filepath.Join(b.dir, "instard.hcl")
-	text := fmt.Sprintf("node { name = \"n1\" }\nlog { level = \"warn\" }\ncompute \"docker\" \"local\" {\n  endpoint = %q\n  address = %q\n}\n",
+	text := fmt.Sprintf("node { name = \"n1\" }\nlog { level = \"warn\" }\ncompute \"docker\" \"local\" {\n"+
+		"  endpoint = %q\n  address = %q\n}\n",
 		engine.Endpoint, engine.Address)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return nil, err
 	}
-	b.node, err = node.Start(ctx, node.Options{Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(b.dir, "d"), Config: config})
+	b.node, err = node.Start(ctx, node.Options{
+		Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(b.dir, "d"), Config: config,
+	})
 	return b, err
 }
 
@@ -80,7 +84,8 @@ func (b *instar) apply(ctx context.Context, n int, v variant) error {
 		Ports: []core.Port{{Name: "http", Number: port}},
 		Env:   map[string]string{"SHOP_VERSION": strconv.Itoa(b.version)},
 		Health: []core.HealthCheck{{
-			Type: core.CheckHTTP, Port: "http", Path: "/healthz", Interval: core.Duration(interval), Timeout: core.Duration(interval),
+			Type: core.CheckHTTP, Port: "http", Path: "/healthz", Interval: core.Duration(interval),
+			Timeout:    core.Duration(interval),
 			HealthyFor: core.Duration(time.Millisecond), Failures: 3,
 		}},
 		Rollout: v.rollout(),

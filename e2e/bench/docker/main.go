@@ -72,7 +72,9 @@ func run(ctx context.Context, instances, rounds int, variants []variant) (err er
 	}
 	defer func() { err = errors.Join(err, instar.close()) }()
 	names := []string{"floor", "instar", "swarm", "swarm without checks"}
-	subjects := []subject{&floor{engine: engine, image: image}, instar, swarm.with("checked", true), swarm.with("unchecked", false)}
+	subjects := []subject{
+		&floor{engine: engine, image: image}, instar, swarm.with("checked", true), swarm.with("unchecked", false),
+	}
 	var rows []report.Row
 	for _, v := range variants {
 		took := make([][]float64, len(subjects))

@@ -34,7 +34,9 @@ type swarmNode struct {
 }
 
 func joinSwarm(ctx context.Context, engine *dockertest.Engine, image string) (*swarmNode, error) {
-	_, err := engine.API.SwarmInit(ctx, client.SwarmInitOptions{ListenAddr: engine.Address + ":2377", AdvertiseAddr: engine.Address})
+	_, err := engine.API.SwarmInit(ctx, client.SwarmInitOptions{
+		ListenAddr: engine.Address + ":2377", AdvertiseAddr: engine.Address,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("begin a swarm: %w", err)
 	}
@@ -57,23 +59,30 @@ func (s *swarmService) spec(n int, v variant) swarm.ServiceSpec {
 	}
 	// A new container must serve before an old one is removed. blue_green replaces all at once.
 	parallelism := uint64(v.parallelism(n)) //nolint:gosec // a number of containers
-	update := &swarm.UpdateConfig{Parallelism: parallelism, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionPause, Monitor: time.Nanosecond}
+	update := &swarm.UpdateConfig{
+		Parallelism: parallelism, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionPause,
+		Monitor: time.Nanosecond,
+	}
 	return swarm.ServiceSpec{
 		Annotations: swarm.Annotations{Name: s.name},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{
-			Image: s.image, Env: []string{"SHOP_VERSION=" + strconv.Itoa(s.version)}, StopGracePeriod: &patience, Healthcheck: check,
-			Labels: map[string]string{"version": strconv.Itoa(s.version)},
+			Image: s.image, Env: []string{"SHOP_VERSION=" + strconv.Itoa(s.version)}, StopGracePeriod: &patience,
+			Healthcheck: check,
+			Labels:      map[string]string{"version": strconv.Itoa(s.version)},
 		}},
 		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &replicas}},
 		UpdateConfig: update,
 		// The port is published on the node, as instar does. The ingress network would be slower.
-		EndpointSpec: &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: port, PublishMode: swarm.PortConfigPublishModeHost}}},
+		EndpointSpec: &swarm.EndpointSpec{
+			Ports: []swarm.PortConfig{{TargetPort: port, PublishMode: swarm.PortConfigPublishModeHost}},
+		},
 	}
 }
 
 func (s *swarmService) prepare(ctx context.Context, n int) error {
 	s.version++
-	if _, err := s.engine.API.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: s.spec(n, variant{strategy: core.StrategyBlueGreen})}); err != nil {
+	if _, err := s.engine.API.ServiceCreate(ctx,
+		client.ServiceCreateOptions{Spec: s.spec(n, variant{strategy: core.StrategyBlueGreen})}); err != nil {
 		return fmt.Errorf("make the swarm's service: %w", err)
 	}
 	return s.settled(ctx, n)
@@ -101,7 +110,9 @@ func (s *swarmService) update(ctx context.Context, n int, v variant) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.engine.API.ServiceUpdate(ctx, s.name, client.ServiceUpdateOptions{Version: now.Service.Version, Spec: s.spec(n, v)})
+	_, err = s.engine.API.ServiceUpdate(ctx, s.name, client.ServiceUpdateOptions{
+		Version: now.Service.Version, Spec: s.spec(n, v),
+	})
 	return err
 }
 

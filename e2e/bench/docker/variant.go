@@ -54,7 +54,8 @@ func (v variant) parallelism(n int) int {
 func (f *floor) roll(ctx context.Context, n, surge int) error {
 	fresh := make([]string, n)
 	err := each(n, surge, func(i int) (err error) {
-		if fresh[i], err = f.one(ctx, i); err != nil {
+		fresh[i], err = f.one(ctx, i)
+		if err != nil {
 			return err
 		}
 		return f.end(ctx, f.ids[i])

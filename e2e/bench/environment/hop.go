@@ -29,7 +29,9 @@ func measureHop(ctx context.Context, dir string, rounds int) (rows []report.Row,
 	if err := node.BuildPackage(ctx, repository, "./examples/calls", program); err != nil {
 		return nil, err
 	}
-	instard, err := node.Start(ctx, node.Options{Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(dir, "d")})
+	instard, err := node.Start(ctx, node.Options{
+		Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(dir, "d"),
+	})
 	if instard != nil {
 		defer func() { err = errors.Join(err, instard.Teardown(context.WithoutCancel(ctx))) }()
 	}
@@ -70,7 +72,10 @@ func measureHop(ctx context.Context, dir string, rounds int) (rows []report.Row,
 			report.Row{Case: "hop", Subject: way, Metric: "p50", Value: at(took[way], 50), Unit: "ms"},
 			report.Row{Case: "hop", Subject: way, Metric: "p99", Value: at(took[way], 99), Unit: "ms"})
 	}
-	return append(rows, report.Row{Case: "hop", Subject: "link", Metric: "more than direct (p50)", Value: at(took["link"], 50) - at(took["direct"], 50), Unit: "ms"}), nil
+	return append(rows, report.Row{
+		Case: "hop", Subject: "link", Metric: "more than direct (p50)",
+		Value: at(took["link"], 50) - at(took["direct"], 50), Unit: "ms",
+	}), nil
 }
 
 // at returns a percentile of sorted values.

@@ -1,7 +1,7 @@
 // Command environment measures what services cost that call each other: run `make bench-environment`.
 //
-// hop: one client calls an instance through the link on its node, and directly, in turn, over connections that stay open. The difference of
-// the medians is the latency that the link adds.
+// hop: one client calls an instance through the link on its node, and directly, in turn, over connections that stay
+// open. The difference of the medians is the latency that the link adds.
 //
 // switch: the time between the first and the last route of an environment that has switched, for 1, 10 and 50 services.
 package main

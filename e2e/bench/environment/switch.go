@@ -15,18 +15,22 @@ import (
 	"github.com/instarhq/instar/e2e/node"
 )
 
-// measureSwitches switches environments of 1, 10 and 50 services with a route each. All routes switch in one transaction, and the data plane then
-// applies one after the other. The times are those at which the node has read each switched route back from its data plane.
+// measureSwitches switches environments of 1, 10 and 50 services with a route each. All routes switch in one
+// transaction, and the data plane then applies one after the other. The times are those at which the node has read each
+// switched route back from its data plane.
 func measureSwitches(ctx context.Context, dir string, rounds int) (rows []report.Row, err error) {
 	repository, err := node.Repository()
 	if err != nil {
 		return nil, err
 	}
 	s := &stage{dir: dir, program: filepath.Join(dir, "switched")}
-	if err := node.BuildPackage(ctx, repository, "./examples/environment", filepath.Join(s.program, "environment")); err != nil {
+	if err := node.BuildPackage(ctx, repository, "./examples/environment",
+		filepath.Join(s.program, "environment")); err != nil {
 		return nil, err
 	}
-	s.node, err = node.Start(ctx, node.Options{Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(dir, "s")})
+	s.node, err = node.Start(ctx, node.Options{
+		Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(dir, "s"),
+	})
 	if s.node != nil {
 		defer func() {
 			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
@@ -62,7 +66,8 @@ func (s *stage) measure(ctx context.Context, services, rounds int) ([]report.Row
 	listen := make([]string, services)
 	for i := range listen {
 		var err error
-		if listen[i], err = node.FreeAddress(); err != nil {
+		listen[i], err = node.FreeAddress()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -85,7 +90,10 @@ func (s *stage) measure(ctx context.Context, services, rounds int) ([]report.Row
 		return nil, fmt.Errorf("remove: %w\n%s", err, out)
 	}
 	row := func(metric string, values []float64) report.Row {
-		return report.Row{Case: fmt.Sprintf("%d services", services), Subject: "instar", Metric: metric, Value: report.Median(values), Unit: "ms"}
+		return report.Row{
+			Case: fmt.Sprintf("%d services", services), Subject: "instar", Metric: metric,
+			Value: report.Median(values), Unit: "ms",
+		}
 	}
 	return []report.Row{row("first to last route", spread), row("decision to last route", total)}, nil
 }
@@ -148,7 +156,8 @@ func (s *stage) switched(ctx context.Context, name string, services int) (first,
 			if at.IsZero() {
 				return first, last, committed, fmt.Errorf("route %s is not in effect", route.Route.Name)
 			}
-			if seen++; first.IsZero() || at.Before(first) {
+			seen++
+			if first.IsZero() || at.Before(first) {
 				first = at
 			}
 			if at.After(last) {

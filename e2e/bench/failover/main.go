@@ -48,7 +48,8 @@ type subject struct {
 }
 
 func run(ctx context.Context, dir string, kills int) (err error) {
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -72,7 +73,8 @@ func run(ctx context.Context, dir string, kills int) (err error) {
 		if err := os.Mkdir(mine, 0o700); err != nil {
 			return err
 		}
-		if s.group, err = s.start(ctx, mine); err != nil {
+		s.group, err = s.start(ctx, mine)
+		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
@@ -99,7 +101,9 @@ func (s *subject) rows(kills int) []report.Row {
 	row := func(metric string, value float64) report.Row {
 		return report.Row{Case: name, Subject: s.name, Metric: metric, Value: value, Unit: "ms"}
 	}
-	return []report.Row{row("min", s.took[0]), row("p50", report.Median(s.took)), row("p90", at(0.9)), row("max", s.took[len(s.took)-1])}
+	return []report.Row{
+		row("min", s.took[0]), row("p50", report.Median(s.took)), row("p90", at(0.9)), row("max", s.took[len(s.took)-1]),
+	}
 }
 
 // killLeader measures a failover and repairs the cluster.
@@ -132,7 +136,8 @@ func killLeader(ctx context.Context, c cluster.Cluster) (took time.Duration, err
 	if err := c.Kill(leader); err != nil {
 		return 0, err
 	}
-	if took, err = firstWrite(ctx, writers, began); err != nil {
+	took, err = firstWrite(ctx, writers, began)
+	if err != nil {
 		return 0, err
 	}
 	if err := c.Start(leader); err != nil {

@@ -29,16 +29,19 @@ func (f *fleet) size() int { return f.voters + f.workers }
 
 // start creates the hosts and the cluster. Call close also after an error.
 func (f *fleet) start(ctx context.Context) (err error) {
-	if f.bin, err = filepath.Abs(f.bin); err != nil {
+	f.bin, err = filepath.Abs(f.bin)
+	if err != nil {
 		return err
 	}
-	if f.dir, err = node.TempDir(); err != nil {
+	f.dir, err = node.TempDir()
+	if err != nil {
 		return err
 	}
 	if err := f.installDrivers(ctx); err != nil {
 		return err
 	}
-	if f.lab, err = lab.New(ctx, f.size()); err != nil {
+	f.lab, err = lab.New(ctx, f.size())
+	if err != nil {
 		return err
 	}
 	for i := 1; i <= f.size(); i++ {
@@ -64,7 +67,8 @@ func (f *fleet) installDrivers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	compute, traffic := filepath.Join(f.driverDir(), "instar-compute-noop"), filepath.Join(f.driverDir(), "instar-traffic-noop")
+	compute, traffic := filepath.Join(f.driverDir(), "instar-compute-noop"), filepath.Join(f.driverDir(),
+		"instar-traffic-noop")
 	err = errors.Join(
 		node.BuildPackage(ctx, repository, "./e2e/bench/rollout/noop", compute),
 		node.BuildPackage(ctx, repository, "./e2e/bench/fleet/noop", traffic),

@@ -1,6 +1,6 @@
 // Command fleet measures what a large cluster costs its leader, a voter with traffic, and a worker. Each node is a real
-// instard with a real relay in a network namespace. Compute and traffic drivers do nothing. All nodes share one machine,
-// so the benchmark reports CPU time, allocations, bytes, records and memory, and no durations. It needs root.
+// instard with a real relay in a network namespace. Compute and traffic drivers do nothing. All nodes share one
+// machine, so the benchmark reports CPU time, allocations, bytes, records and memory, and no durations. It needs root.
 package main
 
 import (
@@ -73,7 +73,10 @@ func (f *fleet) measurePhases(ctx context.Context) (rows []report.Row, err error
 	for _, p := range []phase{
 		{"deploy, per instance", float64(f.services * f.count), f.deployAll},
 		{"idle, per second", f.idle.Seconds(), f.rest},
-		{"rollout, per instance", float64(replaced * f.count), func(ctx context.Context) error { return f.replace(ctx, replaced) }},
+		{
+			"rollout, per instance", float64(replaced * f.count),
+			func(ctx context.Context) error { return f.replace(ctx, replaced) },
+		},
 		{"status, per call", statuses, f.readStatuses},
 	} {
 		fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), p.name)

@@ -28,7 +28,9 @@ func (f *fleet) declare(i int, version string) core.Declared {
 			Type: core.CheckTCP, Port: "http", Interval: core.Duration(time.Hour), Timeout: core.Duration(time.Minute),
 			HealthyFor: core.Duration(time.Millisecond), Failures: 3,
 		}},
-		Routes:  []core.RouteSpec{{Name: name, Driver: "noop", Listen: ":80", Protocol: core.ProtocolHTTP, Host: name + ".test", Port: "http"}},
+		Routes: []core.RouteSpec{
+			{Name: name, Driver: "noop", Listen: ":80", Protocol: core.ProtocolHTTP, Host: name + ".test", Port: "http"},
+		},
 		Rollout: core.RolloutSpec{Strategy: core.StrategyBlueGreen, ProgressDeadline: core.Duration(f.limit)},
 		Grace:   core.Duration(time.Second),
 	}}

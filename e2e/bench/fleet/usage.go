@@ -92,7 +92,8 @@ func (f *fleet) readMetrics(ctx context.Context, n int, u *usage) error {
 	if found == nil {
 		return fmt.Errorf("no metric matches %s", allocatedMetric)
 	}
-	if u.allocated, err = strconv.ParseFloat(string(found[1]), 64); err != nil {
+	u.allocated, err = strconv.ParseFloat(string(found[1]), 64)
+	if err != nil {
 		return err
 	}
 	health, err := api.Health(ctx)
@@ -102,7 +103,8 @@ func (f *fleet) readMetrics(ctx context.Context, n int, u *usage) error {
 
 func (f *fleet) readHost(ctx context.Context, n int, u *usage) (err error) {
 	daemon := f.cluster.Nodes[n].Pid()
-	if u.daemon, err = process.Read(daemon); err != nil {
+	u.daemon, err = process.Read(daemon)
+	if err != nil {
 		return err
 	}
 	pids, err := f.lab.Processes(ctx, n+1)

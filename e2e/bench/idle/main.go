@@ -123,13 +123,18 @@ func deploy(ctx context.Context, n *node.Node, repository string, i int) error {
 	name := fmt.Sprintf("shop%d", i)
 	spec := core.Spec{
 		Artifact: core.Artifact{Source: filepath.Join(repository, "build/shop/1/shop")},
-		Compute:  core.Compute{Driver: "process", Config: []byte(`{"command":["./shop","-listen","127.0.0.1:${port.http}"]}`)},
-		Ports:    []core.Port{{Name: "http"}},
-		Health:   []core.HealthCheck{{Type: core.CheckHTTP, Port: "http", Path: "/healthz", HealthyFor: core.Duration(time.Millisecond)}},
-		Routes:   []core.RouteSpec{{Name: name, Driver: "proxy", Listen: listen, Protocol: core.ProtocolHTTP, Port: "http"}},
-		Rollout:  core.RolloutSpec{Strategy: core.StrategyBlueGreen},
+		Compute: core.Compute{
+			Driver: "process", Config: []byte(`{"command":["./shop","-listen","127.0.0.1:${port.http}"]}`),
+		},
+		Ports: []core.Port{{Name: "http"}},
+		Health: []core.HealthCheck{
+			{Type: core.CheckHTTP, Port: "http", Path: "/healthz", HealthyFor: core.Duration(time.Millisecond)},
+		},
+		Routes:  []core.RouteSpec{{Name: name, Driver: "proxy", Listen: listen, Protocol: core.ProtocolHTTP, Port: "http"}},
+		Rollout: core.RolloutSpec{Strategy: core.StrategyBlueGreen},
 	}
-	applied, err := n.API.Apply(ctx, client.Write{}, core.Set{Services: []core.Declared{{Name: name, Count: 1, Spec: spec}}}, nil)
+	applied, err := n.API.Apply(ctx, client.Write{},
+		core.Set{Services: []core.Declared{{Name: name, Count: 1, Spec: spec}}}, nil)
 	if err != nil {
 		return err
 	}
@@ -180,7 +185,8 @@ func atRest(ctx context.Context, bin string, rest time.Duration, name string) ([
 			return nil, err
 		}
 		cpu := 100 * float64(usage.CPU-before[program].CPU) / float64(took)
-		rows = append(rows, row(name+": "+program, "memory", float64(usage.RSS)/(1<<20), "MiB"), row(name+": "+program, "cpu", cpu, "% of a core"))
+		rows = append(rows, row(name+": "+program, "memory", float64(usage.RSS)/(1<<20), "MiB"),
+			row(name+": "+program, "cpu", cpu, "% of a core"))
 	}
 	return rows, nil
 }

@@ -41,7 +41,10 @@ type shape struct{ cel, rego string }
 var shapes = []shape{
 	{`service.artifact.source.startsWith('registry.example/')`, `startswith(input.artifact.source, "registry.example/")`},
 	{`service.count >= %d`, `input.count >= %d`},
-	{`service.resources.memory > 0 && service.resources.memory <= %d000000`, `input.resources.memory > 0; input.resources.memory <= %d000000`},
+	{
+		`service.resources.memory > 0 && service.resources.memory <= %d000000`,
+		`input.resources.memory > 0; input.resources.memory <= %d000000`,
+	},
 	{`service.health.exists(h, h.type == 'http')`, `some h in input.health; h.type == "http"`},
 	{`service.env.all(e, e.name != 'DEBUG_%d')`, `every e in input.env { e.name != "DEBUG_%d" }`},
 	{`service.ports.all(p, p.number != %d)`, `every p in input.ports { p.number != %d }`},
@@ -77,21 +80,30 @@ func regoPolicies() string {
 	var b strings.Builder
 	b.WriteString("package bench\n\nsecure(r) if r.tls\n\nsecure(r) if r.protocol == \"tcp\"\n\n")
 	for i := range policies {
-		fmt.Fprintf(&b, "kept_%02d if { %s }\n\nviolations contains \"p%02d\" if not kept_%02d\n\n", i, written(shapes[i%len(shapes)].rego, i), i, i)
+		fmt.Fprintf(&b, "kept_%02d if { %s }\n\nviolations contains \"p%02d\" if not kept_%02d\n\n",
+			i, written(shapes[i%len(shapes)].rego, i), i, i)
 	}
 	return b.String()
 }
 
 func service(i int) policy.Service {
 	return policy.Service{Name: fmt.Sprintf("service-%d", i), Declared: policy.State{Count: i%97 + 4, Spec: &core.Spec{
-		Artifact:  core.Artifact{Source: fmt.Sprintf("registry.example/team-%d/app-%d:1.%d", i%20, i, i%7), Digest: core.DigestBytes([]byte{byte(i)})},
-		Compute:   core.Compute{Driver: "docker", Config: []byte(fmt.Sprintf(`{"user":"user-%d","read_only":true,"cap_drop":["ALL"]}`, i))},
+		Artifact: core.Artifact{
+			Source: fmt.Sprintf("registry.example/team-%d/app-%d:1.%d", i%20, i, i%7), Digest: core.DigestBytes([]byte{byte(i)}),
+		},
+		Compute: core.Compute{
+			Driver: "docker", Config: []byte(fmt.Sprintf(`{"user":"user-%d","read_only":true,"cap_drop":["ALL"]}`, i)),
+		},
 		Ports:     []core.Port{{Name: "admin", Number: 9000 + i%50}, {Name: "http", Number: 8080}},
 		Resources: core.Resources{CPU: 500, Memory: 64 << 20},
 		Env:       map[string]string{"MODE": "production", "REGION": "eu", "LOG": "info", fmt.Sprintf("DEBUG_%d", i): "1"},
-		Health:    []core.HealthCheck{{Type: core.CheckTCP, Port: "admin"}, {Type: core.CheckHTTP, Port: "http", Path: "/healthz"}},
-		Routes:    []core.RouteSpec{{Name: fmt.Sprintf("route-%d", i), Listen: ":443", Protocol: core.ProtocolHTTP, TLS: &core.TLS{}, Port: "http"}},
-		Rollout:   core.RolloutSpec{Strategy: core.StrategyBlueGreen},
+		Health: []core.HealthCheck{
+			{Type: core.CheckTCP, Port: "admin"}, {Type: core.CheckHTTP, Port: "http", Path: "/healthz"},
+		},
+		Routes: []core.RouteSpec{
+			{Name: fmt.Sprintf("route-%d", i), Listen: ":443", Protocol: core.ProtocolHTTP, TLS: &core.TLS{}, Port: "http"},
+		},
+		Rollout: core.RolloutSpec{Strategy: core.StrategyBlueGreen},
 	}}}
 }
 
@@ -112,14 +124,18 @@ func document(s *policy.Service) map[string]any {
 		routes = append(routes, map[string]any{"name": r.Name, "protocol": r.Protocol, "tls": r.TLS != nil})
 	}
 	return map[string]any{
-		"name": s.Name, "count": s.Declared.Count, "artifact": spec.Artifact, "compute": spec.Compute, "resources": spec.Resources,
-		"env": env, "ports": ports, "health": health, "routes": routes, "rollout": map[string]any{"strategy": spec.Rollout.Strategy},
+		"name": s.Name, "count": s.Declared.Count, "artifact": spec.Artifact, "compute": spec.Compute,
+		"resources": spec.Resources,
+		"env":       env, "ports": ports, "health": health, "routes": routes,
+		"rollout": map[string]any{"strategy": spec.Rollout.Strategy},
 	}
 }
 
 func run(rounds, count int, program string) error {
 	runtime.GOMAXPROCS(1)
-	question := &policy.Question{Now: time.Unix(1e9, 0), Change: &policy.Change{Verb: "apply"}, Services: make([]policy.Service, count)}
+	question := &policy.Question{
+		Now: time.Unix(1e9, 0), Change: &policy.Change{Verb: "apply"}, Services: make([]policy.Service, count),
+	}
 	documents := make([]map[string]any, count)
 	for i := range question.Services {
 		question.Services[i] = service(i)
@@ -187,7 +203,8 @@ func start(program string, documents []map[string]any) (*peer, error) {
 	p := &peer{command: exec.Command(program)}
 	p.command.Stderr, p.command.Env = os.Stderr, append(os.Environ(), "GOMAXPROCS=1")
 	var err error
-	if p.in, err = p.command.StdinPipe(); err != nil {
+	p.in, err = p.command.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	out, err := p.command.StdoutPipe()

@@ -70,7 +70,9 @@ func run(ctx context.Context, o options) (err error) {
 }
 
 // programs maps the programs of the benchmark to their Debian packages.
-var programs = map[string]string{"haproxy": "haproxy", "nginx": "nginx-light", "caddy": "caddy", "wrk": "wrk", "go": "golang"}
+var programs = map[string]string{
+	"haproxy": "haproxy", "nginx": "nginx-light", "caddy": "caddy", "wrk": "wrk", "go": "golang",
+}
 
 func needPrograms() error {
 	var missing []string
@@ -82,7 +84,8 @@ func needPrograms() error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("something to compare with is missing: apt-get install --no-install-recommends %s", strings.Join(missing, " "))
+	return fmt.Errorf("something to compare with is missing: apt-get install --no-install-recommends %s",
+		strings.Join(missing, " "))
 }
 
 // find searches for a program, also in directories that are not in the PATH of normal users.

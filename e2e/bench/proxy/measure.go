@@ -86,10 +86,12 @@ func wrk(ctx context.Context, connections int, d time.Duration, url string) (sam
 		return sample{}, fmt.Errorf("wrk reported no figures:\n%s", out)
 	}
 	var s sample
-	if s.rate, err = strconv.ParseFloat(string(rate[1]), 64); err != nil {
+	s.rate, err = strconv.ParseFloat(string(rate[1]), 64)
+	if err != nil {
 		return s, err
 	}
-	if s.p99, err = strconv.ParseFloat(string(tail[1]), 64); err != nil {
+	s.p99, err = strconv.ParseFloat(string(tail[1]), 64)
+	if err != nil {
 		return s, err
 	}
 	s.p99 *= unit[string(tail[2])]

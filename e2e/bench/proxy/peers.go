@@ -58,7 +58,8 @@ func startNginx(ctx context.Context, dir, backend string) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return startNginxWith(ctx, dir, "nginx", address, "auto", fmt.Sprintf(`  upstream backend { server %s; keepalive 128; keepalive_requests 100000000; }
+	return startNginxWith(ctx, dir, "nginx", address, "auto",
+		fmt.Sprintf(`  upstream backend { server %s; keepalive 128; keepalive_requests 100000000; }
   server {
     listen %s;
     location / {
@@ -79,7 +80,8 @@ func startNginxWith(ctx context.Context, dir, name, address, workers, rest strin
 	if err := os.WriteFile(path, fmt.Appendf(nil, nginxHead+"%[4]s", dir, name, workers, rest), 0o644); err != nil {
 		return nil, err
 	}
-	return startProcess(ctx, dir, name, address, "nginx", "-c", path, "-p", dir, "-e", filepath.Join(dir, name+"-error.log"))
+	return startProcess(ctx, dir, name, address, "nginx", "-c", path, "-p", dir,
+		"-e", filepath.Join(dir, name+"-error.log"))
 }
 
 // startHAProxy starts HAProxy with its default of one thread per core.

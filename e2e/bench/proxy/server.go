@@ -88,7 +88,8 @@ func end(p *os.Process, done <-chan struct{}) error {
 // answers waits until a server returns both responses completely.
 func answers(ctx context.Context, address string) error {
 	var last error
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && ctx.Err() == nil; <-time.After(20 * time.Millisecond) {
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) &&
+		ctx.Err() == nil; <-time.After(20 * time.Millisecond) {
 		last = errors.Join(answer(ctx, address, "/small", smallSize), answer(ctx, address, "/large", largeSize))
 		if last == nil {
 			return nil

@@ -29,7 +29,8 @@ func startByHand(ctx context.Context, artifact string, p *program) (*byHand, err
 		return nil, err
 	}
 	h := &byHand{program: p, dir: dir}
-	if h.address, err = node.FreeAddress(); err == nil {
+	h.address, err = node.FreeAddress()
+	if err == nil {
 		err = os.CopyFS(dir, os.DirFS(artifact))
 	}
 	if err == nil {

@@ -35,7 +35,12 @@ type program struct {
 
 var programs = []program{
 	{"starts-at-once", []string{"./hello", "127.0.0.1:PORT"}, "/"},
-	{"prometheus", []string{"/usr/bin/prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address=127.0.0.1:PORT"}, "/-/ready"},
+	{
+		"prometheus", []string{
+			"/usr/bin/prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
+			"--web.listen-address=127.0.0.1:PORT",
+		}, "/-/ready",
+	},
 	{"django", []string{"/usr/bin/gunicorn", "notes.wsgi", "--bind", "127.0.0.1:PORT", "--workers", "2"}, "/healthz"},
 }
 
@@ -104,10 +109,13 @@ func makeArtifact(ctx context.Context, dir string) (string, error) {
 	if err := os.CopyFS(artifact, os.DirFS(filepath.Join(repository, "examples/django/site"))); err != nil {
 		return "", err
 	}
-	return artifact, os.WriteFile(filepath.Join(artifact, "prometheus.yml"), []byte("scrape_configs: []\n"), 0o644) //nolint:gosec // instances run as other users
+	// instances run as other users
+	return artifact, os.WriteFile(filepath.Join(artifact, "prometheus.yml"), []byte("scrape_configs: []\n"), 0o644)
 }
 
-func compare(ctx context.Context, instard *instar, artifact string, p *program, rounds int) (rows []report.Row, failedAtInstar int, err error) {
+func compare(
+	ctx context.Context, instard *instar, artifact string, p *program, rounds int,
+) (rows []report.Row, failedAtInstar int, err error) {
 	byHand, err := startByHand(ctx, artifact, p)
 	if err != nil {
 		return nil, 0, err
@@ -147,6 +155,8 @@ func compare(ctx context.Context, instard *instar, artifact string, p *program, 
 func clients(ctx context.Context, address string, p *program) (*load.Run, error) {
 	return load.Start(ctx, load.Config{
 		Target: address, Timeout: time.Minute,
-		Streams: []load.Stream{{Kind: load.KeepAlive, Rate: 100, Users: 10, Path: p.path}, {Kind: load.Fresh, Rate: 100, Path: p.path}},
+		Streams: []load.Stream{
+			{Kind: load.KeepAlive, Rate: 100, Users: 10, Path: p.path}, {Kind: load.Fresh, Rate: 100, Path: p.path},
+		},
 	})
 }

@@ -9,9 +9,9 @@ import (
 // isShort is the flag -short.
 var isShort bool
 
-// ParseFlags parses the command line of a benchmark, and adds the flag -short. A short run only shows that the benchmark
-// works: it takes seconds, judges no speed and writes no file. short has the flags of such a run, separated by spaces.
-// Flags on the command line replace them.
+// ParseFlags parses the command line of a benchmark, and adds the flag -short. A short run only shows that the
+// benchmark works: it takes seconds, judges no speed and writes no file. short has the flags of such a run, separated
+// by spaces. Flags on the command line replace them.
 func ParseFlags(short string) {
 	_ = parseFlags(flag.CommandLine, os.Args[1:], short) // the command line exits on an error
 }

@@ -88,7 +88,8 @@ func measure(ctx context.Context, n, rounds int) (rows []report.Row, err error) 
 		return report.Row{Case: fmt.Sprint(n), Subject: "instar", Metric: metric, Value: report.Median(values), Unit: unit}
 	}
 	return []report.Row{
-		row("replaced", rate, "instances/s"), row("cpu_of_instard", cpu, "µs/instance"), row("records", records, "1/instance"),
+		row("replaced", rate, "instances/s"), row("cpu_of_instard", cpu, "µs/instance"),
+		row("records", records, "1/instance"),
 	}, nil
 }
 
@@ -98,7 +99,8 @@ func open(ctx context.Context) (b *bench, err error) {
 		return nil, err
 	}
 	b = &bench{}
-	if b.dir, err = node.TempDir(); err != nil {
+	b.dir, err = node.TempDir()
+	if err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -106,21 +108,25 @@ func open(ctx context.Context) (b *bench, err error) {
 			err = errors.Join(err, b.close())
 		}
 	}()
-	if b.listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	b.listener, err = net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
 		return nil, err
 	}
 	go accept(b.listener)
 	drivers := filepath.Join(b.dir, "drivers")
-	if err := node.BuildPackage(ctx, repository, "./e2e/bench/rollout/noop", filepath.Join(drivers, "instar-compute-noop")); err != nil {
+	if err := node.BuildPackage(ctx, repository, "./e2e/bench/rollout/noop",
+		filepath.Join(drivers, "instar-compute-noop")); err != nil {
 		return nil, err
 	}
 	config := filepath.Join(b.dir, "instard.hcl")
-	text := fmt.Sprintf("node { name = \"n1\" }\nplugin_dirs = [%q]\nlog { level = \"warn\" }\ncompute \"noop\" \"local\" {}\n", drivers)
+	text := fmt.Sprintf(
+		"node { name = \"n1\" }\nplugin_dirs = [%q]\nlog { level = \"warn\" }\ncompute \"noop\" \"local\" {}\n", drivers)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return nil, err
 	}
 	data := filepath.Join(b.dir, "d")
-	if err := node.Lock(ctx, filepath.Join(repository, "build/bin"), data, filepath.Join(drivers, "instar-compute-noop")); err != nil {
+	if err := node.Lock(ctx, filepath.Join(repository, "build/bin"), data,
+		filepath.Join(drivers, "instar-compute-noop")); err != nil {
 		return nil, err
 	}
 	b.node, err = node.Start(ctx, node.Options{Bin: filepath.Join(repository, "build/bin"), DataDir: data, Config: config})

@@ -68,7 +68,8 @@ func run(ctx context.Context, peak time.Duration) (err error) {
 	if report.IsShort() {
 		calm, quiet = time.Second, "1s"
 	}
-	out, err := n.CLI(ctx, "apply", "-yes", filepath.Join(repository, "examples/scaling/shop.hcl"), "-var", "listen="+listen,
+	out, err := n.CLI(ctx, "apply", "-yes", filepath.Join(repository, "examples/scaling/shop.hcl"),
+		"-var", "listen="+listen,
 		"-var", fmt.Sprint("requests=", forEach), "-var", "quiet="+quiet, "-var", "work="+work)
 	if err != nil {
 		return fmt.Errorf("deploy: %w\n%s", err, out)
@@ -94,7 +95,8 @@ func write(r *rush.Result) error {
 	return report.Write(os.Stdout, "rush", []report.Row{
 		row("requests", float64(r.Requests), ""), row("failed", float64(r.Failed), ""),
 		row("p99 before", ms(r.Before), "ms"), row("at worst", ms(r.Worst), "ms"), row("at the end", ms(r.After), "ms"),
-		row("usual again after", r.Back.Seconds(), "s"), row("instance time", r.Instances.Seconds(), "s"), row("ideal", r.Ideal.Seconds(), "s"),
+		row("usual again after", r.Back.Seconds(), "s"), row("instance time", r.Instances.Seconds(), "s"),
+		row("ideal", r.Ideal.Seconds(), "s"),
 	})
 }
 
@@ -107,7 +109,8 @@ func judge(r *rush.Result) error {
 		return errors.Join(errs...)
 	}
 	if r.Back < 0 {
-		errs = append(errs, fmt.Errorf("latencies were not usual again: %s before and %s at the end of the peak", r.Before, r.After))
+		errs = append(errs, fmt.Errorf("latencies were not usual again: %s before and %s at the end of the peak",
+			r.Before, r.After))
 	}
 	if off := r.Instances.Seconds()/r.Ideal.Seconds() - 1; math.Abs(off) > most {
 		errs = append(errs, fmt.Errorf("instance hours are %.0f %% from the ideal", off*100))

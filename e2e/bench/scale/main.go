@@ -104,15 +104,22 @@ func fill(ctx context.Context, s *state.State, load *measured, from, to, instanc
 	_, err := s.Update(ctx, core.Meta{Principal: "bench", Verb: "fill"}, func(tx *state.Tx) error {
 		for i := from; i < to; i++ {
 			name := fmt.Sprintf("s%05d", i)
-			state.Services.Put(tx, name, core.Service{Format: core.Format, Name: name, Count: instances, Revision: 1, Active: 1, Revisions: 1})
-			state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: core.Format, Service: name, Number: 1, Spec: core.Spec{Resources: core.Resources{CPU: 1000}}})
+			state.Services.Put(tx, name, core.Service{
+				Format: core.Format, Name: name, Count: instances, Revision: 1, Active: 1, Revisions: 1,
+			})
+			state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{
+				Format: core.Format, Service: name, Number: 1, Spec: core.Spec{Resources: core.Resources{CPU: 1000}},
+			})
 			state.Scalings.Put(tx, name, core.Scaling{Format: core.Format, Service: name, Spec: spec()})
 			for j := range instances {
 				id := fmt.Sprintf("%s-%d", name, j)
 				made := begin.Add(-time.Hour)
-				state.Instances.Put(tx, id, core.Instance{Format: core.Format, ID: id, Service: name, Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: made})
+				state.Instances.Put(tx, id, core.Instance{
+					Format: core.Format, ID: id, Service: name, Revision: 1, Node: "n1", Desired: core.DesiredRun, Created: made,
+				})
 				state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
-					Format: core.Format, ID: id, Service: name, Node: "n1", Phase: core.InstanceRunning, Healthy: true, HealthySince: made.Add(time.Second),
+					Format: core.Format, ID: id, Service: name, Node: "n1", Phase: core.InstanceRunning, Healthy: true,
+					HealthySince: made.Add(time.Second),
 				})
 				load.instances = append(load.instances, measure.Instance{ID: id, Service: name, Revision: 1, Node: "n1"})
 			}

@@ -46,7 +46,8 @@ type stage struct {
 // alone needs from its start to the first response.
 func react(ctx context.Context, rounds int) (rows []report.Row, err error) {
 	s := &stage{rate: before, first: map[string]time.Time{}}
-	if s.dir, err = node.TempDir(); err != nil {
+	s.dir, err = node.TempDir()
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
@@ -79,9 +80,13 @@ func react(ctx context.Context, rounds int) (rows []report.Row, err error) {
 	}
 	name := fmt.Sprintf("load step, %d rounds", rounds)
 	for _, part := range []string{"measured", "decided", "started", "verified", "in traffic", "all"} {
-		rows = append(rows, report.Row{Case: name, Subject: "instar", Metric: part, Value: report.Median(parts[part]), Unit: "s"})
+		rows = append(rows, report.Row{
+			Case: name, Subject: "instar", Metric: part, Value: report.Median(parts[part]), Unit: "s",
+		})
 	}
-	return append(rows, report.Row{Case: name, Subject: "the program by itself", Metric: "all", Value: report.Median(parts["bare start"]), Unit: "s"}), nil
+	return append(rows, report.Row{
+		Case: name, Subject: "the program by itself", Metric: "all", Value: report.Median(parts["bare start"]), Unit: "s",
+	}), nil
 }
 
 func (s *stage) open(ctx context.Context) error {
@@ -94,10 +99,13 @@ func (s *stage) open(ctx context.Context) error {
 	if err := node.BuildPackage(ctx, repository, "./examples/hello", s.hello); err != nil {
 		return err
 	}
-	if s.address, err = node.FreeAddress(); err != nil {
+	s.address, err = node.FreeAddress()
+	if err != nil {
 		return err
 	}
-	s.node, err = node.Start(ctx, node.Options{Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(s.dir, "d")})
+	s.node, err = node.Start(ctx, node.Options{
+		Bin: filepath.Join(repository, "build/bin"), DataDir: filepath.Join(s.dir, "d"),
+	})
 	if err != nil {
 		return err
 	}

@@ -59,9 +59,12 @@ func run(dir string, rounds int, length time.Duration) error {
 		counts = []int{16}
 	}
 	for _, writers := range counts {
-		benchmarks = append(benchmarks, benchmark{"1 node, " + english.Count(writers, "writer"), "instar", func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
-			return commit(dir, writers, length)
-		}})
+		benchmarks = append(benchmarks, benchmark{
+			"1 node, " + english.Count(writers, "writer"), "instar",
+			func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
+				return commit(dir, writers, length)
+			},
+		})
 	}
 	for _, clients := range counts {
 		name := "3 nodes, " + english.Count(clients, "client")

@@ -24,7 +24,9 @@ const (
 type start func(ctx context.Context, dir string) (cluster.Cluster, error)
 
 // overNetwork measures writes through the leader of three nodes.
-func overNetwork(begin start, clients int) func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
+func overNetwork(
+	begin start, clients int,
+) func(dir string, length time.Duration) ([]time.Duration, time.Duration, error) {
 	return func(dir string, length time.Duration) (latencies []time.Duration, took time.Duration, err error) {
 		dir, err = filepath.Abs(dir)
 		if err != nil {

@@ -52,7 +52,8 @@ func (o *options) block(p *plane) (requests, switches int) {
 	if p.beside {
 		share = o.beside
 	}
-	return int(share * float64(o.requests) / float64(o.blocks)), max(1, int(share*float64(o.switches)/float64(o.blocks)+0.5))
+	return int(share * float64(o.requests) / float64(o.blocks)), max(1,
+		int(share*float64(o.switches)/float64(o.blocks)+0.5))
 }
 
 func run(ctx context.Context, o options) (err error) {

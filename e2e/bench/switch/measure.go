@@ -23,14 +23,17 @@ const warmUp = 3 * time.Second
 
 // tally has the results of all blocks of a data plane.
 type tally struct {
-	requests, switches       int
-	complaints               []string
-	inside, control, outside []time.Duration // latencies of requests that were due during a switch, during a control window, and at other times
+	requests, switches int
+	complaints         []string
+	// latencies of requests that were due during a switch, during a control window, and at other times
+	inside, control, outside []time.Duration
 	applies                  []time.Duration
 }
 
 // measure runs a block.
-func measure(ctx context.Context, o options, p *plane, shops [revisions][]sdk.Endpoint, t *tally, say func(string, ...any)) error {
+func measure(
+	ctx context.Context, o options, p *plane, shops [revisions][]sdk.Endpoint, t *tally, say func(string, ...any),
+) error {
 	const base = 200 // requests per second of ShopStreams(1)
 	began := time.Now()
 	run, err := load.Start(ctx, load.Config{
@@ -41,7 +44,9 @@ func measure(ctx context.Context, o options, p *plane, shops [revisions][]sdk.En
 		return err
 	}
 	requests, switches := o.block(p)
-	b := block{plane: p, run: run, timeline: load.NewTimeline(active(p), began), shops: shops, requests: requests, say: say}
+	b := block{
+		plane: p, run: run, timeline: load.NewTimeline(active(p), began), shops: shops, requests: requests, say: say,
+	}
 	for n := range 2 * switches {
 		// The switches are evenly distributed over the requests of the block.
 		if err = b.reach(ctx, requests*(n+1)/(2*switches+1)); err != nil {
@@ -141,7 +146,8 @@ func (t *tally) add(result *load.Result, b *block) {
 	t.complaints = append(t.complaints, result.Failures(len(result.Records))...)
 	t.complaints = append(t.complaints, result.WrongRevision(b.timeline)...)
 	if result.Lost > 0 {
-		t.complaints = append(t.complaints, fmt.Sprintf("%d of %d WebSocket sessions were lost", result.Lost, result.Sessions))
+		t.complaints = append(t.complaints,
+			fmt.Sprintf("%d of %d WebSocket sessions were lost", result.Lost, result.Sessions))
 	}
 	for i := range result.Records {
 		record := &result.Records[i]

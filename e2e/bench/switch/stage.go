@@ -53,7 +53,8 @@ func newStage(ctx context.Context) (*stage, error) {
 		return s, err
 	}
 	for pkg, binary := range map[string]string{
-		"./examples/shop": "shop", "./cmd/instar-traffic-haproxy": "instar-traffic-haproxy", "./cmd/instar-traffic-proxy": "instar-traffic-proxy",
+		"./examples/shop": "shop", "./cmd/instar-traffic-haproxy": "instar-traffic-haproxy",
+		"./cmd/instar-traffic-proxy": "instar-traffic-proxy",
 	} {
 		if err := node.BuildPackage(ctx, repository, pkg, filepath.Join(dir, binary)); err != nil {
 			return s, err
@@ -65,7 +66,9 @@ func newStage(ctx context.Context) (*stage, error) {
 			if err != nil {
 				return s, err
 			}
-			s.shops[revision] = append(s.shops[revision], sdk.Endpoint{ID: fmt.Sprintf("shop-%d-%d", revision+1, n), Address: address})
+			s.shops[revision] = append(s.shops[revision], sdk.Endpoint{
+				ID: fmt.Sprintf("shop-%d-%d", revision+1, n), Address: address,
+			})
 		}
 	}
 	b, err := balancer.New(ctx)
@@ -75,7 +78,8 @@ func newStage(ctx context.Context) (*stage, error) {
 	if err != nil {
 		return s, err
 	}
-	if err := s.startPlane(ctx, "haproxy", map[string]any{"master_socket": b.Socket(), "directory": b.Directory()}); err != nil {
+	if err := s.startPlane(ctx, "haproxy",
+		map[string]any{"master_socket": b.Socket(), "directory": b.Directory()}); err != nil {
 		return s, err
 	}
 	if err := s.startPlane(ctx, "proxy", nil); err != nil {
@@ -134,9 +138,12 @@ func (s *stage) startPlane(ctx context.Context, name string, config map[string]a
 	if !ok {
 		return fmt.Errorf("the driver is a %T", client)
 	}
-	req := sdk.ConfigureRequest{Target: "bench", Node: "bench", Cluster: "bench", Generation: 1, StateDir: filepath.Join(dir, "state")}
+	req := sdk.ConfigureRequest{
+		Target: "bench", Node: "bench", Cluster: "bench", Generation: 1, StateDir: filepath.Join(dir, "state"),
+	}
 	if config != nil {
-		if req.Config, err = json.Marshal(config); err != nil {
+		req.Config, err = json.Marshal(config)
+		if err != nil {
 			return err
 		}
 	}

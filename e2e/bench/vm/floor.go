@@ -84,11 +84,13 @@ func (f *floor) startAll(ctx context.Context) error {
 func (f *floor) start(ctx context.Context, g guest) error {
 	path := filepath.Join(f.hypervisor.Dir, g.name)
 	definition := identity.ReplaceAllLiteralString(f.definition, "<name>"+g.name+"</name>")
-	if err := os.WriteFile(path, []byte(instanceDir.ReplaceAllLiteralString(definition, "'"+path+".")), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(instanceDir.ReplaceAllLiteralString(definition, "'"+path+".")),
+		0o600); err != nil {
 		return err
 	}
-	_, err := f.hypervisor.Virsh(ctx, fmt.Sprintf("define %s; start %s; qemu-monitor-command %[2]s --hmp hostfwd_add hostnet0 tcp:%s-:%d",
-		path, g.name, g.address, guestPort))
+	_, err := f.hypervisor.Virsh(ctx,
+		fmt.Sprintf("define %s; start %s; qemu-monitor-command %[2]s --hmp hostfwd_add hostnet0 tcp:%s-:%d",
+			path, g.name, g.address, guestPort))
 	if err != nil {
 		return err
 	}

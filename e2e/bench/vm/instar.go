@@ -56,7 +56,9 @@ func (b *instar) start(ctx context.Context, repository string) error {
 			return err
 		}
 	}
-	b.node, err = node.Start(ctx, node.Options{Bin: filepath.Join(repository, "build/bin"), DataDir: b.path("d"), Config: b.path("instard.hcl")})
+	b.node, err = node.Start(ctx, node.Options{
+		Bin: filepath.Join(repository, "build/bin"), DataDir: b.path("d"), Config: b.path("instard.hcl"),
+	})
 	if err != nil {
 		return err
 	}
@@ -75,7 +77,8 @@ func (b *instar) stop() error {
 // replace applies the next revision, and waits until the previous one is gone.
 func (b *instar) replace(ctx context.Context) error {
 	b.version++
-	if out, err := b.node.CLI(ctx, "apply", "-yes", b.path("bench.hcl"), "-var", fmt.Sprint("version=", b.version)); err != nil {
+	if out, err := b.node.CLI(ctx, "apply", "-yes", b.path("bench.hcl"),
+		"-var", fmt.Sprint("version=", b.version)); err != nil {
 		return fmt.Errorf("apply: %w\n%s", err, out)
 	}
 	return await(ctx, 50*time.Millisecond, func() bool {

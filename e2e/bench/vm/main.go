@@ -1,6 +1,6 @@
-// Command vm measures how long it takes to replace the virtual machines of a service. It compares instar with the floor:
-// copies of the same domains that virsh defines and starts. A replacement ends when all new guests answer and all old
-// ones have shut down. Both use the same private libvirtd, in turn, and the result is the median.
+// Command vm measures how long it takes to replace the virtual machines of a service. It compares instar with the
+// floor: copies of the same domains that virsh defines and starts. A replacement ends when all new guests answer and
+// all old ones have shut down. Both use the same private libvirtd, in turn, and the result is the median.
 package main
 
 import (

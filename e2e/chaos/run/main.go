@@ -34,10 +34,12 @@ func main() {
 }
 
 func run(ctx context.Context, bin, shop string, duration time.Duration, seed uint64) (err error) {
-	if bin, err = filepath.Abs(bin); err != nil {
+	bin, err = filepath.Abs(bin)
+	if err != nil {
 		return err
 	}
-	if shop, err = filepath.Abs(shop); err != nil { // a declaration needs an absolute path here
+	shop, err = filepath.Abs(shop)
+	if err != nil { // a declaration needs an absolute path here
 		return err
 	}
 	return chaos.Run(ctx, chaos.Config{Bin: bin, Shop: shop, Duration: duration, Seed: seed, Out: os.Stdout})

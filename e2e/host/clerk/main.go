@@ -6,8 +6,8 @@
 //	GET /ticks   sends a line five times a second for ever, each from the same session of the database
 //	/health      answers at once
 //
-// After SIGUSR1 it waits, stores the row "NAME stopped", and exits. So that row proves that it got this signal and enough
-// time, and that the services behind it were still there. Any other signal ends it without the row.
+// After SIGUSR1 it waits, stores the row "NAME stopped", and exits. So that row proves that it got this signal and
+// enough time, and that the services behind it were still there. Any other signal ends it without the row.
 package main
 
 import (
@@ -69,7 +69,8 @@ func run() error {
 }
 
 func storeLastRow() error {
-	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+*listen+"/rows", strings.NewReader(*name+" stopped"))
+	request, err := http.NewRequestWithContext(context.Background(), http.MethodPost, "http://"+*listen+"/rows",
+		strings.NewReader(*name+" stopped"))
 	if err != nil {
 		return err
 	}

@@ -3,8 +3,8 @@
 //	.ci/scratch go run ./e2e/host/guest -suite trixie -dir /tmp/guests
 //
 // It writes a script for each machine: /tmp/guests/n1 COMMAND runs a command there, /tmp/guests/n1 'cat >FILE' <FILE
-// copies a file, and /tmp/guests/n1 alone is a shell. /tmp/guests/n1.console has the console. A machine that has powered
-// off boots again. The packages of the working tree and of -released are in /root; they are not installed.
+// copies a file, and /tmp/guests/n1 alone is a shell. /tmp/guests/n1.console has the console. A machine that has
+// powered off boots again. The packages of the working tree and of -released are in /root; they are not installed.
 package main
 
 import (
@@ -101,7 +101,8 @@ func serve(ctx context.Context, m *host.Machine, files map[string]string) error 
 	script := filepath.Join(*scripts, m.Name())
 	text := "#!/bin/sh\nexec '" + strings.Join(m.SSH(), "' '") + "' \"$@\"\n"
 	_ = os.Remove(script + ".console") // of an earlier run
-	err := errors.Join(os.MkdirAll(*scripts, 0o755), os.WriteFile(script, []byte(text), 0o755), os.Symlink(m.ConsoleFile(), script+".console"))
+	err := errors.Join(os.MkdirAll(*scripts, 0o755), os.WriteFile(script, []byte(text), 0o755),
+		os.Symlink(m.ConsoleFile(), script+".console"))
 	if err != nil {
 		return err
 	}

@@ -57,16 +57,18 @@ func newGate(t *testing.T, e *dockertest.Engine) *gate {
 		}
 		return nil
 	}
-	server := &http.Server{ReadHeaderTimeout: patience, Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		select {
-		case <-g.shut:
-			if g.wait(req) != nil {
-				return
+	server := &http.Server{
+		ReadHeaderTimeout: patience, Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			select {
+			case <-g.shut:
+				if g.wait(req) != nil {
+					return
+				}
+			default:
 			}
-		default:
-		}
-		proxy.ServeHTTP(w, req)
-	})}
+			proxy.ServeHTTP(w, req)
+		}),
+	}
 	go func() { _ = server.Serve(ln) }() // until Close
 	t.Cleanup(func() {
 		_ = server.Close() // it only lets go

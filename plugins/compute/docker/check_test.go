@@ -15,8 +15,11 @@ import (
 // The check for plans needs no engine.
 func TestCheckRefusesWhatTheTargetForbids(t *testing.T) {
 	d := docker.New()
-	config := fmt.Sprintf(`{"endpoint": %q, "allowed_capabilities": ["NET_ADMIN"]}`, "unix://"+filepath.Join(t.TempDir(), "none"))
-	request := sdk.ConfigureRequest{Target: "local", Node: "n1", Cluster: "test", Generation: 1, StateDir: t.TempDir(), Config: json.RawMessage(config)}
+	config := fmt.Sprintf(`{"endpoint": %q, "allowed_capabilities": ["NET_ADMIN"]}`,
+		"unix://"+filepath.Join(t.TempDir(), "none"))
+	request := sdk.ConfigureRequest{
+		Target: "local", Node: "n1", Cluster: "test", Generation: 1, StateDir: t.TempDir(), Config: json.RawMessage(config),
+	}
 	if err := d.Configure(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}
@@ -25,10 +28,12 @@ func TestCheckRefusesWhatTheTargetForbids(t *testing.T) {
 		t.Errorf("the driver does not declare the check: %v", err)
 	}
 	for workload, refusal := range map[string]string{
-		`{"cap_add": ["SYS_ADMIN"]}`: "allowed_capabilities", `{"networks": ["host"]}`: "allowed_networks", `{"cap_add": ["NET_ADMIN"]}`: "",
+		`{"cap_add": ["SYS_ADMIN"]}`: "allowed_capabilities", `{"networks": ["host"]}`: "allowed_networks",
+		`{"cap_add": ["NET_ADMIN"]}`: "",
 	} {
 		err := d.CheckWorkload(t.Context(), sdk.InstanceSpec{Service: "web", Config: json.RawMessage(workload)})
-		if (err == nil) != (refusal == "") || err != nil && (sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), refusal)) {
+		if (err == nil) != (refusal == "") ||
+			err != nil && (sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), refusal)) {
 			t.Errorf("%s: got %v, want %q", workload, err, refusal)
 		}
 	}

@@ -95,8 +95,11 @@ func targetAt(endpoint, address, more string) json.RawMessage {
 	return json.RawMessage(fmt.Sprintf(`{"endpoint": %q, "address": %q%s}`, endpoint, address, more))
 }
 
-// fixture returns a fixture with its own state directory and cluster. wrap may put gRPC between the suite and the driver.
-func fixture(t sdktest.T, e *dockertest.Engine, wrap func(sdktest.T, *docker.Driver) sdk.Compute) sdktest.ComputeFixture {
+// fixture returns a fixture with its own state directory and cluster. wrap may put gRPC between the suite and the
+// driver.
+func fixture(
+	t sdktest.T, e *dockertest.Engine, wrap func(sdktest.T, *docker.Driver) sdk.Compute,
+) sdktest.ComputeFixture {
 	dir := t.TempDir()
 	req := sdk.ConfigureRequest{
 		Target: "local", Node: "n1", Cluster: "conformance-" + dir, Generation: 2, StateDir: dir, Config: targetOf(e, ""),
@@ -124,6 +127,7 @@ func fixture(t sdktest.T, e *dockertest.Engine, wrap func(sdktest.T, *docker.Dri
 			t.Errorf("Close: %v", err)
 		}
 	})
+	//nolint:lll // the lines are data
 	return sdktest.ComputeFixture{
 		Driver: driver, Configure: req, Reopen: open, Unconfigured: fresh, Mounts: true,
 		Other:    func(t sdktest.T) (sdk.Compute, sdk.ConfigureRequest) { return neighbour(t, e, wrap) },
@@ -143,7 +147,9 @@ func fixture(t sdktest.T, e *dockertest.Engine, wrap func(sdktest.T, *docker.Dri
 }
 
 // neighbour returns a driver for another cluster at the same engine.
-func neighbour(t sdktest.T, e *dockertest.Engine, wrap func(sdktest.T, *docker.Driver) sdk.Compute) (sdk.Compute, sdk.ConfigureRequest) {
+func neighbour(
+	t sdktest.T, e *dockertest.Engine, wrap func(sdktest.T, *docker.Driver) sdk.Compute,
+) (sdk.Compute, sdk.ConfigureRequest) {
 	dir := t.TempDir()
 	req := sdk.ConfigureRequest{
 		Target: "local", Node: "n1", Cluster: "neighbour-" + dir, Generation: 2, StateDir: dir, Config: targetOf(e, ""),

@@ -76,11 +76,14 @@ func (t *target) findStarted(ctx context.Context, p plan) (found, bool, error) {
 		if err != nil {
 			return found{}, false, err
 		}
-		if labels := c.Config.Labels; !t.isOurs(c.ID, c.Name, labels) || labels[labelInstance] != p.spec.ID || labels[labelCluster] != p.spec.Cluster {
-			return found{}, false, sdk.Conflict("the container name %s is already used by a container that is not managed by this driver", p.body.Name)
+		if labels := c.Config.Labels; !t.isOurs(c.ID, c.Name, labels) || labels[labelInstance] != p.spec.ID ||
+			labels[labelCluster] != p.spec.Cluster {
+			return found{}, false,
+				sdk.Conflict("the container name %s is already used by a container that is not managed by this driver", p.body.Name)
 		}
 		if has := c.Config.Labels[labelDigest]; has != p.spec.RevisionDigest {
-			return found{}, false, sdk.Conflict("instance %s exists with revision %s, not %s", p.spec.ID, has, p.spec.RevisionDigest)
+			return found{}, false, sdk.Conflict("instance %s exists with revision %s, not %s",
+				p.spec.ID, has, p.spec.RevisionDigest)
 		}
 		if !neverStarted(c) {
 			return c, true, nil
@@ -94,10 +97,11 @@ func (t *target) findStarted(ctx context.Context, p plan) (found, bool, error) {
 // removeUnstarted removes a container that was never started. If it has just been started by a call whose answer was
 // lost, the engine refuses, and the container stays.
 func (t *target) removeUnstarted(ctx context.Context, container string) error {
-	err := t.engine.call(ctx, changeTimeout, "remove the container "+container+", which was never started", func(ctx context.Context, api *client.Client) error {
-		_, err := api.ContainerRemove(ctx, container, client.ContainerRemoveOptions{RemoveVolumes: true})
-		return err
-	})
+	err := t.engine.call(ctx, changeTimeout, "remove the container "+container+", which was never started",
+		func(ctx context.Context, api *client.Client) error {
+			_, err := api.ContainerRemove(ctx, container, client.ContainerRemoveOptions{RemoveVolumes: true})
+			return err
+		})
 	switch sdk.CodeOf(err) {
 	case sdk.CodeNotFound:
 		return nil
@@ -147,11 +151,12 @@ func (t *target) makeInstance(ctx context.Context, p plan) (found, error) {
 }
 
 func (t *target) makeContainer(ctx context.Context, p plan) (id string, err error) {
-	err = t.engine.call(ctx, changeTimeout, "create container "+p.body.Name, func(ctx context.Context, api *client.Client) error {
-		made, err := api.ContainerCreate(ctx, p.body)
-		id = made.ID
-		return err
-	})
+	err = t.engine.call(ctx, changeTimeout, "create container "+p.body.Name,
+		func(ctx context.Context, api *client.Client) error {
+			made, err := api.ContainerCreate(ctx, p.body)
+			id = made.ID
+			return err
+		})
 	return id, explainCreate(err)
 }
 
@@ -161,10 +166,13 @@ func (t *target) prepare(ctx context.Context, id string, p plan) error {
 		if n == 0 {
 			continue
 		}
-		err := t.engine.call(ctx, changeTimeout, "connect "+p.body.Name+" to network "+name, func(ctx context.Context, api *client.Client) error {
-			_, err := api.NetworkConnect(ctx, name, client.NetworkConnectOptions{Container: id, EndpointConfig: &network.EndpointSettings{}})
-			return err
-		})
+		err := t.engine.call(ctx, changeTimeout, "connect "+p.body.Name+" to network "+name,
+			func(ctx context.Context, api *client.Client) error {
+				_, err := api.NetworkConnect(ctx, name, client.NetworkConnectOptions{
+					Container: id, EndpointConfig: &network.EndpointSettings{},
+				})
+				return err
+			})
 		if err != nil {
 			return explainNetwork(n, err)
 		}
@@ -193,14 +201,16 @@ const (
 
 func (t *target) start(ctx context.Context, id string, p plan) error {
 	for n := 1; ; n++ {
-		err := t.engine.call(ctx, changeTimeout, "start container "+p.body.Name, func(ctx context.Context, api *client.Client) error {
-			_, err := api.ContainerStart(ctx, id, client.ContainerStartOptions{})
-			return err
-		})
+		err := t.engine.call(ctx, changeTimeout, "start container "+p.body.Name,
+			func(ctx context.Context, api *client.Client) error {
+				_, err := api.ContainerStart(ctx, id, client.ContainerStartOptions{})
+				return err
+			})
 		if n == maxMisreads || err == nil || !strings.Contains(err.Error(), misread) {
 			return explainStart(err, p.cfg.Networks)
 		}
-		t.logger.Info("the engine could not read the container's definition; retrying the start", "instance", p.spec.ID, "error", err)
+		t.logger.Info("the engine could not read the container's definition; retrying the start",
+			"instance", p.spec.ID, "error", err)
 		if err := retry.Pause(ctx, shortPause); err != nil {
 			return err
 		}
@@ -215,7 +225,8 @@ func (t *target) cleanUp(ctx context.Context, p plan, failure error) error {
 	defer cancel()
 	c, there, err := t.findStarted(ctx, p)
 	if err != nil {
-		t.logger.Warn("cannot remove the remains of a failed create; the next one will retry", "instance", p.spec.ID, "error", err)
+		t.logger.Warn("cannot remove the remains of a failed create; the next one will retry",
+			"instance", p.spec.ID, "error", err)
 		return failure
 	}
 	if there {
@@ -252,6 +263,7 @@ func (t *target) saveRecord(c found, p plan) error {
 		return err
 	}
 	return t.writeRecord(record{
-		ID: p.spec.ID, Cluster: p.spec.Cluster, Container: c.ID, Addresses: t.addressesOf(c), Mounts: p.mountRecords(), Made: began,
+		ID: p.spec.ID, Cluster: p.spec.Cluster, Container: c.ID, Addresses: t.addressesOf(c),
+		Mounts: p.mountRecords(), Made: began,
 	})
 }

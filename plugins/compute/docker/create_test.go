@@ -17,6 +17,8 @@ import (
 )
 
 // everything returns a workload that uses every attribute.
+//
+//nolint:lll // the lines are data
 const everything = `{
 	"entrypoint": ["sh", "-c"],
 	"command": ["env; id -u; cat /etc/site.conf; echo; touch /made && echo wrote || echo refused; touch /scratch/x && echo scratch; echo $HOME >/scratch/index.html; exec httpd -f -p ${port.http} -h /scratch"],
@@ -41,16 +43,18 @@ func TestEverythingOfTheSpec(t *testing.T) {
 
 	c := r.container(spec.ID)
 	for what, ok := range map[string]bool{
-		"user":        c.Config.User == "web:web",
-		"directory":   c.Config.WorkingDir == "/tmp",
-		"read-only":   c.HostConfig.ReadonlyRootfs,
-		"tmpfs":       c.HostConfig.Tmpfs["/scratch"] == "size=1m,mode=1777",
-		"cap_add":     slices.Equal(c.HostConfig.CapAdd, []string{"CAP_NET_BIND_SERVICE"}),
-		"cap_drop":    slices.Equal(c.HostConfig.CapDrop, []string{"CAP_CHOWN", "CAP_NET_RAW"}),
-		"cpu":         c.HostConfig.NanoCPUs == 5e8,
-		"memory":      c.HostConfig.Memory == 64<<20,
-		"networks":    slices.Equal(slices.Sorted(maps.Keys(c.NetworkSettings.Networks)), slices.Sorted(slices.Values([]string{front, back}))),
-		"labels":      c.Config.Labels["team"] == "shop" && c.Config.Labels["instar.service"] == "web" && c.Config.Labels["instar.revision"] == "3",
+		"user":      c.Config.User == "web:web",
+		"directory": c.Config.WorkingDir == "/tmp",
+		"read-only": c.HostConfig.ReadonlyRootfs,
+		"tmpfs":     c.HostConfig.Tmpfs["/scratch"] == "size=1m,mode=1777",
+		"cap_add":   slices.Equal(c.HostConfig.CapAdd, []string{"CAP_NET_BIND_SERVICE"}),
+		"cap_drop":  slices.Equal(c.HostConfig.CapDrop, []string{"CAP_CHOWN", "CAP_NET_RAW"}),
+		"cpu":       c.HostConfig.NanoCPUs == 5e8,
+		"memory":    c.HostConfig.Memory == 64<<20,
+		"networks": slices.Equal(slices.Sorted(maps.Keys(c.NetworkSettings.Networks)),
+			slices.Sorted(slices.Values([]string{front, back}))),
+		"labels": c.Config.Labels["team"] == "shop" && c.Config.Labels["instar.service"] == "web" &&
+			c.Config.Labels["instar.revision"] == "3",
 		"stop signal": c.Config.StopSignal == "SIGQUIT" && *c.Config.StopTimeout == 2,
 		"init":        c.HostConfig.Init != nil && *c.HostConfig.Init,
 		"logging":     c.HostConfig.LogConfig.Type == "json-file" && c.HostConfig.LogConfig.Config["max-size"] == "1m",
@@ -70,7 +74,8 @@ func TestEverythingOfTheSpec(t *testing.T) {
 		body, err := get(t.Context(), i.Addresses["http"])
 		return err == nil && body == "/tmp"
 	})
-	r.printed(spec.ID, "GREETING=hello "+spec.ID+" on 8080", "INSTAR_INSTANCE="+spec.ID, "INSTAR_PORT_HTTP=8080", "INSTAR_PORT_ADMIN=20000",
+	r.printed(spec.ID, "GREETING=hello "+spec.ID+" on 8080", "INSTAR_INSTANCE="+spec.ID, "INSTAR_PORT_HTTP=8080",
+		"INSTAR_PORT_ADMIN=20000",
 		"INSTAR_SERVICE=web", "INSTAR_REVISION=3", "1000", "from a config", "refused", "scratch")
 }
 
@@ -143,7 +148,12 @@ func TestAProgramThatIsNotThere(t *testing.T) {
 	r.refused(spec, "resources.cpu")
 	spec.Resources.CPU = 1
 	r.refused(spec, "resources.cpu")
-	for _, ports := range [][]sdk.Port{{{Name: "a", Number: 80}, {Name: "b", Number: 80}}, {{Name: "b", Number: 70000}}, {{Name: "b"}, {Name: "b"}}, {{Name: "b", Number: -1}}} {
+	for _, ports := range [][]sdk.Port{
+		{{Name: "a", Number: 80}, {Name: "b", Number: 80}},
+		{{Name: "b", Number: 70000}},
+		{{Name: "b"}, {Name: "b"}},
+		{{Name: "b", Number: -1}},
+	} {
 		spec = r.spec(waits)
 		spec.Ports = ports
 		r.refused(spec, "port.b")
@@ -159,7 +169,8 @@ func TestALogServerThatIsDown(t *testing.T) {
 	needEngine(t)
 	r := newRig(t, engine, `, "allowed_log_options": ["fluentd-address"]`)
 	for _, address := range []string{"127.0.0.1:1", "unix:///no/such.sock"} {
-		_, err := r.driver.Create(t.Context(), r.spec(fmt.Sprintf(`{"log_driver": "fluentd", "log_options": {"fluentd-address": %q}}`, address)))
+		_, err := r.driver.Create(t.Context(),
+			r.spec(fmt.Sprintf(`{"log_driver": "fluentd", "log_options": {"fluentd-address": %q}}`, address)))
 		wantCode(t, err, sdk.CodeUnavailable)
 		if names := r.containers(); len(names) > 0 {
 			t.Errorf("the failed Create has left %v", names)
@@ -175,7 +186,8 @@ func TestTheLongestText(t *testing.T) {
 	r := newRig(t, engine, "")
 	const longest = 128<<10 - 1
 	for more := 1; more >= 0; more-- {
-		variable, argument := r.spec(waits), r.spec(fmt.Sprintf(`{"entrypoint": ["sleep", "3600", %q]}`, strings.Repeat("0", longest+more)))
+		variable, argument := r.spec(waits), r.spec(fmt.Sprintf(`{"entrypoint": ["sleep", "3600", %q]}`,
+			strings.Repeat("0", longest+more)))
 		variable.Env = map[string]string{"LONG": strings.Repeat("x", longest+more-len("LONG="))}
 		if more > 0 {
 			r.refused(variable, "env.LONG")
@@ -205,7 +217,8 @@ func TestLimitsHold(t *testing.T) {
 		return i.State == sdk.StateExited
 	})
 	// The engine may not report that the kernel has killed the program. Then the message says "perhaps".
-	if !strings.Contains(i.Exit.Message, "used more memory than its limit") || i.Exit.OOM != (i.Exit.Signal == "SIGKILL" && i.Exit.Code == -1) {
+	if !strings.Contains(i.Exit.Message, "used more memory than its limit") ||
+		i.Exit.OOM != (i.Exit.Signal == "SIGKILL" && i.Exit.Code == -1) {
 		t.Errorf("exit is %+v, want it to tell of memory", *i.Exit)
 	}
 }
@@ -214,7 +227,8 @@ func TestGraceAndStopSignal(t *testing.T) {
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")
-	polite := r.spec(`{"command": ["sh", "-c", "trap 'echo asked; exit 0' USR1; echo ready; sleep 3600 & wait"], "stop_signal": "SIGUSR1"}`)
+	polite := r.spec(`{"command": ["sh", "-c", "trap 'echo asked; exit 0' USR1; echo ready; sleep 3600 & wait"], ` +
+		`"stop_signal": "SIGUSR1"}`)
 	r.create(polite)
 	r.printed(polite.ID, "ready")
 	var lines []string

@@ -67,10 +67,11 @@ func (t *target) destroy(ctx context.Context, id string, grace time.Duration) er
 func (t *target) stopAndRemove(ctx context.Context, c found, id string, grace time.Duration) error {
 	if c.State.Running && grace > 0 {
 		seconds := wholeSeconds(grace)
-		err := t.engine.call(ctx, grace+changeTimeout, "stop instance "+id, func(ctx context.Context, api *client.Client) error {
-			_, err := api.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds})
-			return err
-		})
+		err := t.engine.call(ctx, grace+changeTimeout, "stop instance "+id,
+			func(ctx context.Context, api *client.Client) error {
+				_, err := api.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds})
+				return err
+			})
 		if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound {
 			return err
 		}
@@ -97,7 +98,8 @@ func (t *target) removeContainer(ctx context.Context, container, id string) erro
 		case sdk.CodeConflict: // another client is removing it
 		default:
 			// On a busy machine the layers of an ended container may still be in use.
-			if busy++; busy > maxBusyTries || !strings.Contains(err.Error(), "failed to remove root filesystem") {
+			busy++
+			if busy > maxBusyTries || !strings.Contains(err.Error(), "failed to remove root filesystem") {
 				return err
 			}
 		}

@@ -15,7 +15,8 @@ import (
 func TestRunDetached(t *testing.T) {
 	t.Parallel()
 	failure := errors.New("no")
-	if n, err := docker.RunDetached(t.Context(), func() (int, error) { return 7, failure }); n != 7 || !errors.Is(err, failure) {
+	if n, err := docker.RunDetached(t.Context(), func() (int, error) { return 7, failure }); n != 7 ||
+		!errors.Is(err, failure) {
 		t.Errorf("it gives %d, %v", n, err)
 	}
 	func() {

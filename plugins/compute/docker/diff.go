@@ -14,7 +14,9 @@ import (
 )
 
 // ignoredDirs are directories whose changes are not drift.
-var ignoredDirs = []string{"/tmp", "/var/tmp", "/run", "/var/run", "/var/log", "/var/cache", "/var/lock", "/dev", "/proc", "/sys"}
+var ignoredDirs = []string{
+	"/tmp", "/var/tmp", "/run", "/var/run", "/var/log", "/var/cache", "/var/lock", "/dev", "/proc", "/sys",
+}
 
 func isImmutable(c found) bool { return c.Config.Labels[labelImmutable] != "" }
 
@@ -36,7 +38,9 @@ func (t *target) fileChanges(ctx context.Context, c found, rec record) ([]string
 		if err != nil {
 			return nil, err
 		}
-		changed = slices.DeleteFunc(changed, func(change container.FilesystemChange) bool { return !slices.Contains(program, change.Path) })
+		changed = slices.DeleteFunc(changed, func(change container.FilesystemChange) bool {
+			return !slices.Contains(program, change.Path)
+		})
 	}
 	var found []string
 	for _, change := range changed {
@@ -48,11 +52,12 @@ func (t *target) fileChanges(ctx context.Context, c found, rec record) ([]string
 // diff returns the changed files, without those that the engine itself changes.
 func (t *target) diff(ctx context.Context, c found) ([]container.FilesystemChange, error) {
 	var changes []container.FilesystemChange
-	err := t.engine.call(ctx, readTimeout, "diff of container "+c.Name, func(ctx context.Context, api *client.Client) error {
-		result, err := api.ContainerDiff(ctx, c.ID, client.ContainerDiffOptions{})
-		changes = result.Changes
-		return err
-	})
+	err := t.engine.call(ctx, readTimeout, "diff of container "+c.Name,
+		func(ctx context.Context, api *client.Client) error {
+			result, err := api.ContainerDiff(ctx, c.ID, client.ContainerDiffOptions{})
+			changes = result.Changes
+			return err
+		})
 	if sdk.CodeOf(err) == sdk.CodeNotFound {
 		return nil, nil // it has just been removed
 	}
@@ -146,11 +151,12 @@ func searchPath(env []string) string {
 // stat returns nil for a missing file.
 func (t *target) stat(ctx context.Context, c found, p string) (*container.PathStat, error) {
 	var stat container.PathStat
-	err := t.engine.call(ctx, readTimeout, fmt.Sprintf("look at %s in container %s", p, c.Name), func(ctx context.Context, api *client.Client) error {
-		result, err := api.ContainerStatPath(ctx, c.ID, client.ContainerStatPathOptions{Path: p})
-		stat = result.Stat
-		return err
-	})
+	err := t.engine.call(ctx, readTimeout, fmt.Sprintf("look at %s in container %s", p, c.Name),
+		func(ctx context.Context, api *client.Client) error {
+			result, err := api.ContainerStatPath(ctx, c.ID, client.ContainerStatPathOptions{Path: p})
+			stat = result.Stat
+			return err
+		})
 	if sdk.CodeOf(err) == sdk.CodeNotFound {
 		return nil, nil //nolint:nilnil // a missing file is not an error
 	}

@@ -28,11 +28,15 @@ func TestDrift(t *testing.T) {
 			return nil
 		},
 		"the program changed by copy": func(_, c string) error {
-			_, err := engine.API.CopyToContainer(t.Context(), c, client.CopyToContainerOptions{DestinationPath: "/bin", Content: oldFile(t, "busybox")})
+			_, err := engine.API.CopyToContainer(t.Context(), c, client.CopyToContainerOptions{
+				DestinationPath: "/bin", Content: oldFile(t, "busybox"),
+			})
 			return err
 		},
 		"limits": func(_, c string) error {
-			_, err := engine.API.ContainerUpdate(t.Context(), c, client.ContainerUpdateOptions{Resources: &container.Resources{CPUShares: 77}})
+			_, err := engine.API.ContainerUpdate(t.Context(), c, client.ContainerUpdateOptions{
+				Resources: &container.Resources{CPUShares: 77},
+			})
 			return err
 		},
 		"a declared network taken away": func(_, c string) error {
@@ -52,7 +56,8 @@ func TestDrift(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.saw(t, "the change", func(i sdk.Instance) bool {
-				return i.ID == spec.ID && i.State == sdk.StateRunning && i.Fingerprint != first.Fingerprint && len(i.Drift.Changes) == 1
+				return i.ID == spec.ID && i.State == sdk.StateRunning && i.Fingerprint != first.Fingerprint &&
+					len(i.Drift.Changes) == 1
 			})
 			r.shut()
 			r.open()
@@ -84,14 +89,15 @@ func oldFile(t *testing.T, name string) *bytes.Buffer {
 	return &b
 }
 
-// TestNoDrift uses an instance in ordinary ways, while its program writes new files and files of the image. None of this
-// is drift.
+// TestNoDrift uses an instance in ordinary ways, while its program writes new files and files of the image. None of
+// this is drift.
 func TestNoDrift(t *testing.T) {
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")
 	extra := r.network("extra")
-	busy := r.spec(`{"command": ["sh", "-c", "echo x >/early; trap 'exit 0' TERM; echo ready; while :; do echo tick >>/data.txt; echo tick >>/app.log; echo tick >>/etc/passwd; sleep 0.02; done"]}`)
+	busy := r.spec(`{"command": ["sh", "-c", "echo x >/early; trap 'exit 0' TERM; echo ready; while :; do echo tick ` +
+		`>>/data.txt; echo tick >>/app.log; echo tick >>/etc/passwd; sleep 0.02; done"]}`)
 	busy.Mounts = []sdk.Mount{{Path: "srv/deep/site.conf", Data: []byte("x")}}
 	first := r.create(busy)
 	r.printed(busy.ID, "ready")
@@ -113,7 +119,9 @@ func TestNoDrift(t *testing.T) {
 	}
 	r.exec(busy.ID, "sh", "-c", "echo debugging >/notes; rm /etc/group")
 	same("files that a command writes", nil)
-	_, err := engine.API.CopyToContainer(t.Context(), c, client.CopyToContainerOptions{DestinationPath: "/etc", Content: oldFile(t, "tool")})
+	_, err := engine.API.CopyToContainer(t.Context(), c, client.CopyToContainerOptions{
+		DestinationPath: "/etc", Content: oldFile(t, "tool"),
+	})
 	same("a file that is copied into it", err)
 	copied, err := engine.API.CopyFromContainer(t.Context(), c, client.CopyFromContainerOptions{SourcePath: "/etc/passwd"})
 	if err == nil {
@@ -124,7 +132,9 @@ func TestNoDrift(t *testing.T) {
 		Resources: &container.Resources{}, RestartPolicy: &container.RestartPolicy{Name: container.RestartPolicyAlways},
 	})
 	same("a restart policy", err)
-	_, err = engine.API.NetworkConnect(t.Context(), extra, client.NetworkConnectOptions{Container: c, EndpointConfig: &network.EndpointSettings{}})
+	_, err = engine.API.NetworkConnect(t.Context(), extra, client.NetworkConnectOptions{
+		Container: c, EndpointConfig: &network.EndpointSettings{},
+	})
 	same("one more network", err)
 	_, err = engine.API.ContainerPause(t.Context(), c, client.ContainerPauseOptions{})
 	same("a pause, as docker commit makes one", err)
@@ -143,7 +153,8 @@ func TestImmutable(t *testing.T) {
 	needEngine(t)
 	r := newRig(t, engine, "")
 	w := r.watch()
-	quiet := r.spec(`{"immutable": true, "tmpfs": {"/data": ""}, "command": ["sh", "-c", "echo x >/data/x; trap 'exit 0' TERM; sleep 3600 & wait"]}`)
+	quiet := r.spec(`{"immutable": true, "tmpfs": {"/data": ""}, "command": ["sh", "-c", "echo x >/data/x; trap ` +
+		`'exit 0' TERM; sleep 3600 & wait"]}`)
 	quiet.Mounts = []sdk.Mount{{Path: "srv/deep/site.conf", Data: []byte("x")}}
 	first := r.create(quiet)
 	if i := r.inspect(quiet.ID); i.Fingerprint != first.Fingerprint {

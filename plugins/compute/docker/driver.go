@@ -25,8 +25,11 @@ func New() *Driver { return &Driver{} }
 func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "docker", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapCheck},
-		Target:       targetSchema, Workload: workloadSchema,
+		Capabilities: []sdk.Capability{
+			sdk.CapLogs, sdk.CapUsage, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCommand,
+			sdk.CapHealthCommand, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes, sdk.CapCheck,
+		},
+		Target: targetSchema, Workload: workloadSchema,
 	}, nil
 }
 

@@ -42,7 +42,8 @@ func (c targetConfig) check() (endpoint, error) {
 	case "tcp":
 		err = e.checkTLS(u)
 	default:
-		err = sdk.InvalidConfig("endpoint", "%q is not a valid endpoint (examples: unix:///var/run/docker.sock, tcp://10.0.0.7:2376)", c.Endpoint)
+		err = sdk.InvalidConfig("endpoint",
+			"%q is not a valid endpoint (examples: unix:///var/run/docker.sock, tcp://10.0.0.7:2376)", c.Endpoint)
 	}
 	if err != nil {
 		return e, err
@@ -55,7 +56,8 @@ func (c targetConfig) check() (endpoint, error) {
 	}
 	for name, value := range c.RegistryEnvironment {
 		if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
-			return e, sdk.InvalidConfig("registry_environment", "%q: a name must not contain =, and neither name nor value a zero byte", name)
+			return e, sdk.InvalidConfig("registry_environment",
+				"%q: a name must not contain =, and neither name nor value a zero byte", name)
 		}
 	}
 	if len(c.LogOptions) > 0 && c.LogDriver == "" {
@@ -69,7 +71,8 @@ func (e *endpoint) checkSocket(u *url.URL) error {
 		return sdk.InvalidConfig("endpoint", "%q is not a valid socket (example: unix:///var/run/docker.sock)", e.url)
 	}
 	if e.files != (tlsFiles{}) {
-		return sdk.InvalidConfig("endpoint", "%s is a unix socket: tls_ca, tls_cert and tls_key are only for tcp:// endpoints", e.url)
+		return sdk.InvalidConfig("endpoint",
+			"%s is a unix socket: tls_ca, tls_cert and tls_key are only for tcp:// endpoints", e.url)
 	}
 	if !e.address.IsValid() {
 		e.address = netip.MustParseAddr(loopback)
@@ -84,7 +87,9 @@ func (e *endpoint) checkTLS(u *url.URL) error {
 		return sdk.InvalidConfig("endpoint", "%q has no host and port (example: tcp://10.0.0.7:2376)", e.url)
 	}
 	// A client of the engine's API is root on its machine, so TLS with client certificates is required.
-	for attribute, file := range map[string]string{"tls_ca": e.files.ca, "tls_cert": e.files.certificate, "tls_key": e.files.key} {
+	for attribute, file := range map[string]string{
+		"tls_ca": e.files.ca, "tls_cert": e.files.certificate, "tls_key": e.files.key,
+	} {
 		if !filepath.IsAbs(file) {
 			return sdk.InvalidConfig(attribute, "%s needs the absolute path of a file instead of %q", e.url, file)
 		}
@@ -95,8 +100,10 @@ func (e *endpoint) checkTLS(u *url.URL) error {
 	if e.address.IsValid() {
 		return nil
 	}
-	if e.address, err = netip.ParseAddr(host); err != nil {
-		return sdk.InvalidConfig("address", "the endpoint's host %q is not an IP address: set address to the one for published ports", host)
+	e.address, err = netip.ParseAddr(host)
+	if err != nil {
+		return sdk.InvalidConfig("address",
+			"the endpoint's host %q is not an IP address: set address to the one for published ports", host)
 	}
 	return nil
 }

@@ -75,7 +75,9 @@ func (e *engine) currentEndpoint() endpoint {
 }
 
 // call makes one call with a timeout, and adds a code to its error.
-func (e *engine) call(ctx context.Context, limit time.Duration, what string, call func(context.Context, *client.Client) error) error {
+func (e *engine) call(
+	ctx context.Context, limit time.Duration, what string, call func(context.Context, *client.Client) error,
+) error {
 	api, err := e.client()
 	if err != nil {
 		return err
@@ -106,7 +108,8 @@ func (e *engine) explain(ctx context.Context, what string, err error) error {
 		return sdk.Unsupported("%s: %w", what, err)
 	case cerrdefs.IsInternal(err), cerrdefs.IsPermissionDenied(err), cerrdefs.IsUnauthorized(err):
 		return &sdk.Error{Code: sdk.CodeInternal, Message: what + ": " + err.Error(), Err: err}
-	case cerrdefs.IsUnavailable(err), cerrdefs.IsResourceExhausted(err): // an answer of the engine, perhaps on behalf of a registry
+	case cerrdefs.IsUnavailable(err), cerrdefs.IsResourceExhausted(err):
+		// an answer of the engine, perhaps on behalf of a registry
 		return sdk.Unavailable(retryAfter, "%s: %w", what, err)
 	}
 	// All others are failed connections, truncated answers, and an engine that is shutting down.

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// engineMessages maps parts of the engine's error messages to the attribute that causes them, because the errors have no
-// better structure. Only whole words match, because a service may be named tmpfs. Errors without an attribute may
+// engineMessages maps parts of the engine's error messages to the attribute that causes them, because the errors have
+// no better structure. Only whole words match, because a service may be named tmpfs. Errors without an attribute may
 // disappear after a retry.
 var engineMessages = []struct{ text, attribute string }{
 	{"port is already allocated", ""},

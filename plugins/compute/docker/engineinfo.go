@@ -45,7 +45,10 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a := engineInfo{known: true, podman: servedByPodman(version), capacity: sdk.Resources{CPU: int64(info.NCPU) * 1000, Memory: info.MemTotal}}
+	a := engineInfo{
+		known: true, podman: servedByPodman(version),
+		capacity: sdk.Resources{CPU: int64(info.NCPU) * 1000, Memory: info.MemTotal},
+	}
 	a.registries = registryAccessOf(&info, ocispec.Platform{OS: version.Os, Architecture: version.Arch})
 	name := "Docker"
 	if a.podman {
@@ -54,7 +57,9 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 	for _, option := range info.SecurityOptions {
 		a.selinux = a.selinux || strings.HasPrefix(option, "name=selinux")
 	}
-	a.containerd = slices.ContainsFunc(info.DriverStatus, func(s [2]string) bool { return s[1] == "io.containerd.snapshotter.v1" })
+	a.containerd = slices.ContainsFunc(info.DriverStatus, func(s [2]string) bool {
+		return s[1] == "io.containerd.snapshotter.v1"
+	})
 	a.attributes = map[string]string{
 		"engine": name + " " + version.Version, "api": negotiated, "kernel": info.KernelVersion, "storage": info.Driver,
 		"cgroup": info.CgroupVersion, "os": info.OperatingSystem, "logging": info.LoggingDriver,
@@ -63,7 +68,8 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 		maps.Copy(a.attributes, unlimited(&info))
 		a.attributes["live_restore"] = strconv.FormatBool(info.LiveRestoreEnabled)
 	}
-	if a.attributes[sdk.NodeAddress], err = t.bridgeGateway(ctx, a.podman); err != nil {
+	a.attributes[sdk.NodeAddress], err = t.bridgeGateway(ctx, a.podman)
+	if err != nil {
 		return err
 	}
 	if a.podman && a.attributes[sdk.NodeAddress] != sdk.NoNodeAddress {
@@ -108,8 +114,8 @@ func (t *target) bridgeGateway(ctx context.Context, podman bool) (string, error)
 	return gatewayOf(subnets), nil
 }
 
-// gatewayOf returns the gateway of a network, that of IPv4 if it has both. After its very first start dockerd 20.10 does
-// not report the gateway. It has then taken the first address that it may assign.
+// gatewayOf returns the gateway of a network, that of IPv4 if it has both. After its very first start dockerd 20.10
+// does not report the gateway. It has then taken the first address that it may assign.
 func gatewayOf(subnets []network.IPAMConfig) string {
 	var best netip.Addr
 	for _, s := range subnets {
@@ -127,8 +133,8 @@ func gatewayOf(subnets []network.IPAMConfig) string {
 	return best.String()
 }
 
-// readEngineInfoSoon reads the description of the engine in the background, so that Probe does not wait for it, and then
-// makes Probe report it.
+// readEngineInfoSoon reads the description of the engine in the background, so that Probe does not wait for it, and
+// then makes Probe report it.
 func (t *target) readEngineInfoSoon() {
 	if !t.learning.TryLock() {
 		return
@@ -145,7 +151,8 @@ func (t *target) readEngineInfoSoon() {
 func unlimited(info *system.Info) map[string]string {
 	out := map[string]string{}
 	if !info.MemoryLimit {
-		out[sdk.UnlimitedMemory] = "the engine's machine has no memory control group: boot it with cgroup v2, or with cgroup_enable=memory"
+		out[sdk.UnlimitedMemory] = "the engine's machine has no memory control group: boot it with cgroup v2, or " +
+			"with cgroup_enable=memory"
 	}
 	if !info.CPUCfsQuota {
 		out[sdk.UnlimitedCPU] = "the engine's machine has no cpu control group with quotas: boot it with cgroup v2"
@@ -169,10 +176,11 @@ func (t *target) engineInfo() engineInfo {
 // version reads the version of the engine and of its components.
 func (t *target) version(ctx context.Context) (client.ServerVersionResult, error) {
 	var version client.ServerVersionResult
-	err := t.engine.call(ctx, readTimeout, "ask for the version", func(ctx context.Context, api *client.Client) (err error) {
-		version, err = api.ServerVersion(ctx, client.ServerVersionOptions{})
-		return err
-	})
+	err := t.engine.call(ctx, readTimeout, "ask for the version",
+		func(ctx context.Context, api *client.Client) (err error) {
+			version, err = api.ServerVersion(ctx, client.ServerVersionOptions{})
+			return err
+		})
 	return version, err
 }
 

@@ -21,7 +21,8 @@ func TestLimitsThatDoNotHold(t *testing.T) {
 		{system.Info{}, []string{sdk.UnlimitedCPU, sdk.UnlimitedMemory}},
 	} {
 		if got := slices.Sorted(maps.Keys(docker.Unlimited(&c.info))); !slices.Equal(got, c.want) {
-			t.Errorf("an engine with memory limits %t and quotas %t: %q, want %q", c.info.MemoryLimit, c.info.CPUCfsQuota, got, c.want)
+			t.Errorf("an engine with memory limits %t and quotas %t: %q, want %q",
+				c.info.MemoryLimit, c.info.CPUCfsQuota, got, c.want)
 		}
 	}
 }

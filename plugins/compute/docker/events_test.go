@@ -40,8 +40,8 @@ func intercepted(t *testing.T, before func(*http.Request)) *dockertest.Engine {
 	return &dockertest.Engine{Endpoint: "unix://" + socket, Address: engine.Address, API: engine.API}
 }
 
-// TestEventsAreAnsweredLate checks the driver with an engine such as some releases of Podman, which answer a request for
-// events only after the first event.
+// TestEventsAreAnsweredLate checks the driver with an engine such as some releases of Podman, which answer a request
+// for events only after the first event.
 func TestEventsAreAnsweredLate(t *testing.T) {
 	t.Parallel()
 	needEngine(t)

@@ -18,7 +18,9 @@ var _ sdk.EvidenceFinder = (*target)(nil)
 
 // FindEvidence reads the evidence from the image's registry, because the engine does not have it. An image that exists
 // only at the engine has no registry.
-func (t *target) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (t *target) FindEvidence(
+	ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
 	s, err := parse(a.Source)
 	if err != nil {
 		return err
@@ -49,10 +51,13 @@ func (t *target) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.E
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
-		return sdk.InvalidConfig("artifact.source", "%s denies access to the signatures and bills of materials of %s: check the credentials in registry_config of the target: %w",
+		return sdk.InvalidConfig("artifact.source",
+			"%s denies access to the signatures and bills of materials of %s: check the credentials in "+
+				"registry_config of the target: %w",
 			reference.Domain(s.ref), reference.FamiliarString(s.ref), err)
 	}
-	return sdk.Unavailable(retryAfter, "read the signatures and bills of materials of %s: %w", reference.FamiliarString(s.ref), err)
+	return sdk.Unavailable(retryAfter, "read the signatures and bills of materials of %s: %w",
+		reference.FamiliarString(s.ref), err)
 }
 
 // isPinnedLocally reports whether a pinned image exists only at the engine. Such an image is pinned by its id.

@@ -43,7 +43,8 @@ func login(t *testing.T, registry *dockertest.Registry) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "config.json")
 	auth := base64.StdEncoding.EncodeToString([]byte(dockertest.User + ":" + dockertest.Password))
-	if err := os.WriteFile(file, fmt.Appendf(nil, `{"auths": {%q: {"auth": %q}}}`, registry.Host, auth), 0o600); err != nil {
+	if err := os.WriteFile(file, fmt.Appendf(nil, `{"auths": {%q: {"auth": %q}}}`, registry.Host, auth),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	return fmt.Sprintf(`, "registry_config": %q`, file)
@@ -78,16 +79,20 @@ func TestEvidence(t *testing.T) {
 			for _, err := range []error{
 				registry.SignTagged(t.Context(), key, "team/signed", pinned.Digest),
 				registry.SignBundled(t.Context(), key, "team/signed", pinned.Digest),
-				registry.Attach(t.Context(), "team/signed", tag+".sbom", []byte(`{"spdxVersion": "SPDX-2.3"}`), ocispec.Descriptor{MediaType: "text/spdx+json"}),
-				registry.Attach(t.Context(), "team/signed", tag+".att", []byte(`{"payloadType": "application/vnd.in-toto+json", "payload": "", "signatures": []}`), ocispec.Descriptor{
-					MediaType: sdk.TypeEnvelope, Annotations: map[string]string{"predicateType": "https://cyclonedx.org/bom"},
-				}),
+				registry.Attach(t.Context(), "team/signed", tag+".sbom", []byte(`{"spdxVersion": "SPDX-2.3"}`),
+					ocispec.Descriptor{MediaType: "text/spdx+json"}),
+				registry.Attach(t.Context(), "team/signed", tag+".att",
+					[]byte(`{"payloadType": "application/vnd.in-toto+json", "payload": "", "signatures": []}`), ocispec.Descriptor{
+						MediaType: sdk.TypeEnvelope, Annotations: map[string]string{"predicateType": "https://cyclonedx.org/bom"},
+					}),
 			} {
 				if err != nil {
 					t.Fatal(err)
 				}
 			}
-			signatures, bills := []string{"signature " + sdk.TypeSimpleSigning, "signature " + sdk.TypeBundle}, []string{"bill " + sdk.TypeEnvelope, "bill text/spdx+json"}
+			signatures, bills := []string{
+				"signature " + sdk.TypeSimpleSigning, "signature " + sdk.TypeBundle,
+			}, []string{"bill " + sdk.TypeEnvelope, "bill text/spdx+json"}
 			if found := r.evidence(t, pinned, sdk.EvidenceSignature); !slices.Equal(found, signatures) {
 				t.Errorf("signatures: %v, want %v", found, signatures)
 			}
@@ -110,8 +115,8 @@ func TestEvidence(t *testing.T) {
 	}
 }
 
-// TestNoEvidenceAndNoAnswer checks that an image without signatures is not an error, but a registry that does not answer
-// is.
+// TestNoEvidenceAndNoAnswer checks that an image without signatures is not an error, but a registry that does not
+// answer is.
 func TestNoEvidenceAndNoAnswer(t *testing.T) {
 	t.Parallel()
 	needEngine(t)
@@ -128,7 +133,8 @@ func TestNoEvidenceAndNoAnswer(t *testing.T) {
 	digest := "sha256:" + strings.Repeat("1", 64)
 	host := answering(t, engine)
 	for image, want := range map[string]sdk.Code{
-		"team/502:502": "", "denied:2": sdk.CodeInvalidConfig, "unauthorized:3": sdk.CodeInvalidConfig, "team/504:4": sdk.CodeInvalidConfig,
+		"team/502:502": "", "denied:2": sdk.CodeInvalidConfig, "unauthorized:3": sdk.CodeInvalidConfig,
+		"team/504:4": sdk.CodeInvalidConfig,
 	} {
 		if err := find(sdk.Artifact{Source: host + "/" + image, Digest: digest}); sdk.CodeOf(err) != want {
 			t.Errorf("evidence of %s: %v, want code %q", image, err, want)

@@ -29,7 +29,8 @@ func IsEntry(m events.Message) bool { return isEntry(m) }
 
 // RunDetached calls runDetached with a new target.
 func RunDetached(ctx context.Context, work func() (int, error)) (int, error) {
-	return runDetached(ctx, &target{logger: hclog.NewNullLogger(), Session: &shell.Session[*target]{Calls: calls.New()}}, work)
+	return runDetached(ctx,
+		&target{logger: hclog.NewNullLogger(), Session: &shell.Session[*target]{Calls: calls.New()}}, work)
 }
 
 // FingerprintOf returns the initial fingerprint of a container's instance.

@@ -53,18 +53,20 @@ type definition struct {
 }
 
 // fingerprint returns the digest of an instance's definition and of its changes since Create. A new version of the
-// engine may describe an unchanged container in another way. So the driver saves the first digest, and compares only the
-// properties that can be changed.
+// engine may describe an unchanged container in another way. So the driver saves the first digest, and compares only
+// the properties that can be changed.
 func (t *target) fingerprint(ctx context.Context, c found, rec record) (string, *sdk.Drift, error) {
 	e := definitionOf(c)
 	var changes []string
 	var began *initialState
 	if rec.Container == c.ID {
 		var err error
-		if began, err = t.initialStateOf(c, rec); err != nil {
+		began, err = t.initialStateOf(c, rec)
+		if err != nil {
 			return "", nil, err
 		}
-		if changes, err = t.mountChanges(ctx, c, rec); err != nil {
+		changes, err = t.mountChanges(ctx, c, rec)
+		if err != nil {
 			return "", nil, err
 		}
 		changes = append(began.differences(&e), changes...)
@@ -100,7 +102,8 @@ func (e *definition) digest() (string, error) {
 func definitionOf(c found) definition {
 	host := c.HostConfig
 	e := definition{
-		Name: containerName(c.Config.Labels[labelCluster], c.Config.Labels[labelInstance]), Image: c.Image, Path: c.Path, Args: c.Args,
+		Name: containerName(c.Config.Labels[labelCluster], c.Config.Labels[labelInstance]), Image: c.Image,
+		Path: c.Path, Args: c.Args,
 		Env: sorted(knownVariables(c.Config)), User: c.Config.User, Dir: c.Config.WorkingDir, StopSignal: c.Config.StopSignal,
 		Labels: c.Config.Labels, Started: c.State.StartedAt,
 		Network: string(host.NetworkMode), ReadOnly: host.ReadonlyRootfs, Privileged: host.Privileged,

@@ -16,8 +16,8 @@ import (
 
 var _ sdk.HealthCommander = (*target)(nil)
 
-// healthCommands has the health commands that run, by container and command. The engine cannot end a command. So one that hangs
-// is awaited again instead of started again, and the container does not fill up with them.
+// healthCommands has the health commands that run, by container and command. The engine cannot end a command. So one
+// that hangs is awaited again instead of started again, and the container does not fill up with them.
 type healthCommands struct {
 	mu   sync.Mutex
 	runs map[string]map[string]*healthRun
@@ -41,7 +41,8 @@ func (h *healthCommands) join(container string, command []string) (run *healthRu
 		h.runs[container] = map[string]*healthRun{}
 	}
 	key := strings.Join(command, "\x00")
-	if run = h.runs[container][key]; run != nil {
+	run = h.runs[container][key]
+	if run != nil {
 		select {
 		case <-run.ended:
 		default:
@@ -66,7 +67,9 @@ func (h *healthCommands) forget(container string) {
 }
 
 // RunHealthCommand implements sdk.HealthCommander.
-func (t *target) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
+func (t *target) RunHealthCommand(
+	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
+) (sdk.HealthResult, error) {
 	c, err := t.find(ctx, spec.ID)
 	switch {
 	case err != nil:
@@ -122,16 +125,18 @@ func (t *target) healthCommand(ctx context.Context, c found, spec sdk.InstanceSp
 	}
 	var test []string
 	shell := []string{"/bin/sh", "-c"}
-	err := t.engine.call(ctx, readTimeout, "read the image of container "+c.Name, func(ctx context.Context, api *client.Client) error {
-		image, err := api.ImageInspect(ctx, c.Image)
-		if err != nil || image.Config == nil || image.Config.Healthcheck == nil {
-			return err
-		}
-		if test = image.Config.Healthcheck.Test; len(image.Config.Shell) > 0 {
-			shell = image.Config.Shell
-		}
-		return nil
-	})
+	err := t.engine.call(ctx, readTimeout, "read the image of container "+c.Name,
+		func(ctx context.Context, api *client.Client) error {
+			image, err := api.ImageInspect(ctx, c.Image)
+			if err != nil || image.Config == nil || image.Config.Healthcheck == nil {
+				return err
+			}
+			test = image.Config.Healthcheck.Test
+			if len(image.Config.Shell) > 0 {
+				shell = image.Config.Shell
+			}
+			return nil
+		})
 	switch {
 	case err != nil:
 		return nil, err
@@ -147,15 +152,21 @@ func (t *target) healthCommand(ctx context.Context, c found, spec sdk.InstanceSp
 var exitPause = retry.Backoff{First: 5 * time.Millisecond, Most: time.Second}
 
 // execute runs a command in a container until it ends.
-func (t *target) execute(ctx context.Context, container string, command []string, started func()) (sdk.HealthResult, error) {
+func (t *target) execute(
+	ctx context.Context, container string, command []string, started func(),
+) (sdk.HealthResult, error) {
 	var exec client.ExecCreateResult
 	var stream client.ExecAttachResult
-	err := t.engine.call(ctx, readTimeout, "start a health command", func(ctx context.Context, api *client.Client) (err error) {
-		if exec, err = api.ExecCreate(ctx, container, client.ExecCreateOptions{Cmd: command, AttachStdout: true, AttachStderr: true}); err == nil {
-			stream, err = api.ExecAttach(ctx, exec.ID, client.ExecAttachOptions{})
-		}
-		return err
-	})
+	err := t.engine.call(ctx, readTimeout, "start a health command",
+		func(ctx context.Context, api *client.Client) (err error) {
+			exec, err = api.ExecCreate(ctx, container, client.ExecCreateOptions{
+				Cmd: command, AttachStdout: true, AttachStderr: true,
+			})
+			if err == nil {
+				stream, err = api.ExecAttach(ctx, exec.ID, client.ExecAttachOptions{})
+			}
+			return err
+		})
 	if err != nil {
 		return sdk.HealthResult{}, err
 	}
@@ -166,10 +177,11 @@ func (t *target) execute(ctx context.Context, container string, command []string
 	_, _ = stdcopy.StdCopy(&output, &output, stream.Reader) // the status decides
 	for pause := exitPause; ; {
 		var status client.ExecInspectResult
-		err := t.engine.call(ctx, readTimeout, "read the status of a health command", func(ctx context.Context, api *client.Client) (err error) {
-			status, err = api.ExecInspect(ctx, exec.ID, client.ExecInspectOptions{})
-			return err
-		})
+		err := t.engine.call(ctx, readTimeout, "read the status of a health command",
+			func(ctx context.Context, api *client.Client) (err error) {
+				status, err = api.ExecInspect(ctx, exec.ID, client.ExecInspectOptions{})
+				return err
+			})
 		switch {
 		case err != nil:
 			return sdk.HealthResult{}, err

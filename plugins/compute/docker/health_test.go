@@ -37,16 +37,20 @@ func TestHealthCommands(t *testing.T) {
 		{nil, "the image has no HEALTHCHECK", ""},
 	} {
 		got := r.healthOf(spec.ID, patience, tt.command...)
-		if !strings.Contains(got.Output, tt.output) || !strings.Contains(got.Failure, tt.failure) || (got.Failure == "") != (tt.failure == "") {
+		if !strings.Contains(got.Output, tt.output) || !strings.Contains(got.Failure, tt.failure) ||
+			(got.Failure == "") != (tt.failure == "") {
 			t.Errorf("%q: %+v, want %q and %q", tt.command, got, tt.failure, tt.output)
 		}
 	}
 	for range 3 {
-		if got := r.healthOf(spec.ID, 50*time.Millisecond, "sh", "-c", "echo run >>/tmp/runs; sleep 3600"); got.Failure != "did not end within 50ms" {
+		if got := r.healthOf(spec.ID, 50*time.Millisecond, "sh",
+			"-c", "echo run >>/tmp/runs; sleep 3600"); got.Failure != "did not end within 50ms" {
 			t.Errorf("a command that hangs: %+v", got)
 		}
 	}
-	waittest.Until(t, "the command that hangs has started once", func() bool { return r.exec(spec.ID, "cat", "/tmp/runs") == "run" })
+	waittest.Until(t, "the command that hangs has started once", func() bool {
+		return r.exec(spec.ID, "cat", "/tmp/runs") == "run"
+	})
 	if now := r.inspect(spec.ID); now.Fingerprint != first.Fingerprint {
 		t.Errorf("the commands have changed the instance: %+v", now.Drift)
 	}
@@ -59,7 +63,8 @@ func TestHealthCommands(t *testing.T) {
 	}
 	r.pinned = r.pin(made.ID)
 	checked := r.create(r.spec(waits))
-	if got := r.healthOf(checked.ID, patience); got != (sdk.HealthResult{Failure: "exited with status 1", Output: "from the image\n"}) {
+	if got := r.healthOf(checked.ID,
+		patience); got != (sdk.HealthResult{Failure: "exited with status 1", Output: "from the image\n"}) {
 		t.Errorf("the check of the image: %+v", got)
 	}
 }

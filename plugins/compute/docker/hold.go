@@ -16,8 +16,8 @@ import (
 )
 
 // A hold is a tag of this target on a pinned image. Without it the containerd store deletes the image when a build or a
-// pull takes its last name. Each hold has an empty file in the directory holds, whose modification time is when the image
-// was last needed.
+// pull takes its last name. Each hold has an empty file in the directory holds, whose modification time is when the
+// image was last needed.
 
 // holdPrefix begins the name of every hold. No registry can have this domain.
 const holdPrefix = "instar.invalid/pinned-"
@@ -68,10 +68,11 @@ func (t *target) hold(ctx context.Context, d, name string) error {
 	if _, err := t.image(ctx, tag); sdk.CodeOf(err) != sdk.CodeNotFound {
 		return err
 	}
-	return t.engine.call(ctx, changeTimeout, "tag image "+name+" as "+tag, func(ctx context.Context, api *client.Client) error {
-		_, err := api.ImageTag(ctx, client.ImageTagOptions{Source: name, Target: tag})
-		return err
-	})
+	return t.engine.call(ctx, changeTimeout, "tag image "+name+" as "+tag,
+		func(ctx context.Context, api *client.Client) error {
+			_, err := api.ImageTag(ctx, client.ImageTagOptions{Source: name, Target: tag})
+			return err
+		})
 }
 
 // holdIfPresent holds a pinned image if the engine has it.
@@ -96,6 +97,7 @@ func (t *target) holdImageOf(ctx context.Context, c found) {
 		return
 	}
 	if err := t.holdIfPresent(ctx, d); err != nil {
-		t.logger.Warn("cannot tag the image of an instance; a new build with its name may delete it", "image", d, "error", err)
+		t.logger.Warn("cannot tag the image of an instance; a new build with its name may delete it",
+			"image", d, "error", err)
 	}
 }

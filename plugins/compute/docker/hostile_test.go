@@ -26,7 +26,10 @@ func TestHostileIDs(t *testing.T) {
 	t.Parallel()
 	needEngine(t)
 	r := newRig(t, engine, "")
-	for _, id := range []string{"", "..", ".", "../../etc", "a/b", "-x", "a b", "ü", "a\x00b", "a\nb", strings.Repeat("a", 200), "?all=1", "a?force=1", "%2e%2e"} {
+	for _, id := range []string{
+		"", "..", ".", "../../etc", "a/b", "-x", "a b", "ü", "a\x00b", "a\nb", strings.Repeat("a", 200), "?all=1",
+		"a?force=1", "%2e%2e",
+	} {
 		spec := r.spec(waits)
 		spec.ID = id
 		_, err := r.driver.Create(t.Context(), spec)
@@ -56,7 +59,8 @@ func TestHostileMounts(t *testing.T) {
 	spec.Mounts = []sdk.Mount{{Path: "a"}, {Path: "./a"}}
 	r.refused(spec, "mount[1].path")
 
-	spec = r.spec(`{"command": ["sh", "-c", "cat '/a:b, c=d/größe \"q\"'; echo; echo x >'/a:b, c=d/größe \"q\"' || echo refused; trap 'exit 0' TERM; sleep 3600 & wait"]}`)
+	spec = r.spec(`{"command": ["sh", "-c", "cat '/a:b, c=d/größe \"q\"'; echo; echo x >'/a:b, c=d/größe \"q\"' || ` +
+		`echo refused; trap 'exit 0' TERM; sleep 3600 & wait"]}`)
 	spec.Mounts = []sdk.Mount{{Path: `a:b, c=d/größe "q"`, Data: []byte("inside")}}
 	r.create(spec)
 	r.printed(spec.ID, "inside", "refused")
@@ -81,7 +85,8 @@ func TestOthersAreLeftAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			if _, err := engine.API.ContainerRemove(context.Background(), made.ID, client.ContainerRemoveOptions{Force: true}); err != nil {
+			if _, err := engine.API.ContainerRemove(context.Background(), made.ID,
+				client.ContainerRemoveOptions{Force: true}); err != nil {
 				t.Errorf("a foreign container: %v", err)
 			}
 		})
@@ -91,7 +96,9 @@ func TestOthersAreLeftAlone(t *testing.T) {
 		return made.ID
 	}
 	// An image that was committed from an instance has the labels of the instance.
-	committed, err := engine.API.ContainerCommit(t.Context(), own.ID, client.ContainerCommitOptions{Reference: "instar/committed:" + r.req.Cluster})
+	committed, err := engine.API.ContainerCommit(t.Context(), own.ID, client.ContainerCommitOptions{
+		Reference: "instar/committed:" + r.req.Cluster,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,8 +106,11 @@ func TestOthersAreLeftAlone(t *testing.T) {
 	others := []string{
 		run("copy-"+r.req.Cluster, committed.ID, nil),
 		run("other-"+r.req.Cluster, image, map[string]string{"instar.cluster": r.req.Cluster}),
-		run("third-"+r.req.Cluster, image, map[string]string{"instar.cluster": r.req.Cluster, "instar.instance": "../../x", "instar.node": "n1"}),
-		run(strings.Replace(strings.TrimPrefix(own.Name, "/"), spec.ID, foreign.ID, 1), image, nil), // in the way of one to come
+		run("third-"+r.req.Cluster, image, map[string]string{
+			"instar.cluster": r.req.Cluster, "instar.instance": "../../x", "instar.node": "n1",
+		}),
+		// in the way of one to come
+		run(strings.Replace(strings.TrimPrefix(own.Name, "/"), spec.ID, foreign.ID, 1), image, nil),
 	}
 	list, err := r.driver.List(t.Context(), r.req.Cluster)
 	if err != nil || len(list) != 1 || list[0].ID != mine.ID {
@@ -140,7 +150,8 @@ func TestStateIsLost(t *testing.T) {
 	r.req.StateDir = t.TempDir()
 	r.open()
 	list, err := r.driver.List(t.Context(), r.req.Cluster)
-	if err != nil || len(list) != 1 || list[0].Fingerprint != first.Fingerprint || list[0].Addresses["http"] != first.Addresses["http"] {
+	if err != nil || len(list) != 1 || list[0].Fingerprint != first.Fingerprint ||
+		list[0].Addresses["http"] != first.Addresses["http"] {
 		t.Errorf("List gives %+v, %v; want %+v", list, err, first)
 	}
 	if again := r.create(spec); !again.Created.Equal(first.Created) {

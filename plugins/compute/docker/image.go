@@ -32,15 +32,18 @@ type source struct {
 func parse(text string) (source, error) {
 	switch {
 	case text == "":
-		return source{}, sdk.InvalidConfig("artifact.source", "required: the name or id of an image (example: registry.example/web:1.2)")
+		return source{}, sdk.InvalidConfig("artifact.source",
+			"required: the name or id of an image (example: registry.example/web:1.2)")
 	case digestRE.MatchString(text):
 		return source{id: text}, nil
 	case strings.HasPrefix(text, "sha256:"):
-		return source{}, sdk.InvalidConfig("artifact.source", "%q is not a valid image id: it needs sha256: and 64 hexadecimal digits", text)
+		return source{}, sdk.InvalidConfig("artifact.source",
+			"%q is not a valid image id: it needs sha256: and 64 hexadecimal digits", text)
 	}
 	ref, err := reference.ParseNormalizedNamed(text)
 	if err != nil {
-		return source{}, sdk.InvalidConfig("artifact.source", "%q is not a valid image name (example: registry.example/web:1.2): %w", text, err)
+		return source{}, sdk.InvalidConfig("artifact.source",
+			"%q is not a valid image name (example: registry.example/web:1.2): %w", text, err)
 	}
 	if d, ok := ref.(reference.Digested); ok && !digestRE.MatchString(d.Digest().String()) {
 		return source{}, sdk.InvalidConfig("artifact.source", "%q: only sha256 digests are supported", text)
@@ -53,8 +56,8 @@ func (s source) pinned(d string) string {
 	return reference.FamiliarName(s.ref) + "@" + d
 }
 
-// Resolve implements shell.Target. An image of a registry is pinned by its current digest there, and an image that only the
-// engine has by its id.
+// Resolve implements shell.Target. An image of a registry is pinned by its current digest there, and an image that only
+// the engine has by its id.
 func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, error) {
 	s, err := parse(a.Source)
 	if err != nil {
@@ -156,16 +159,19 @@ func (t *target) askRegistry(ctx context.Context, ref reference.Named, auth stri
 		return t.askByPull(ctx, ref) // Podman can get the digest only by pulling
 	}
 	var d digest.Digest
-	err = t.engine.call(ctx, registryTimeout, "ask the registry for "+reference.FamiliarString(ref), func(ctx context.Context, api *client.Client) error {
-		result, err := api.DistributionInspect(ctx, localName(ref), client.DistributionInspectOptions{EncodedRegistryAuth: auth})
-		d = result.Descriptor.Digest
-		return err
-	})
+	err = t.engine.call(ctx, registryTimeout, "ask the registry for "+reference.FamiliarString(ref),
+		func(ctx context.Context, api *client.Client) error {
+			result, err := api.DistributionInspect(ctx, localName(ref),
+				client.DistributionInspectOptions{EncodedRegistryAuth: auth})
+			d = result.Descriptor.Digest
+			return err
+		})
 	if err != nil {
 		return "", t.explainRegistry(ref, err)
 	}
 	if !digestRE.MatchString(d.String()) {
-		return "", sdk.Unavailable(retryAfter, "the registry returns an invalid digest for %s: %q", reference.FamiliarString(ref), d)
+		return "", sdk.Unavailable(retryAfter, "the registry returns an invalid digest for %s: %q",
+			reference.FamiliarString(ref), d)
 	}
 	return d.String(), nil
 }
@@ -200,7 +206,8 @@ func (t *target) fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fe
 }
 
 // otherStore is advice for a local image that is missing.
-const otherStore = "; an image has another id in Docker's other image store, so after a change of the store load it and apply again"
+const otherStore = "; an image has another id in Docker's other image store, so after a change of the store load it " +
+	"and apply again"
 
 func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) (string, error) {
 	s, err := parse(a.Source)
@@ -219,7 +226,8 @@ func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress fun
 		return name, err
 	}
 	if s.ref == nil {
-		return "", sdk.NotFound("the engine has no image %s: load an image without a registry on every node that may run it%s", a.Digest, otherStore)
+		return "", sdk.NotFound(
+			"the engine has no image %s: load an image without a registry on every node that may run it%s", a.Digest, otherStore)
 	}
 	name := s.pinned(a.Digest)
 	if err := t.noteImage(a.Digest, name); err != nil {
@@ -227,7 +235,8 @@ func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress fun
 	}
 	if err := t.pull(ctx, s.ref, name, progress); err != nil {
 		if ctx.Err() == nil {
-			_ = os.Remove(t.digestFile(imagesDir, a.Digest)) // a user may load the image now; if this fails, Prune removes the note
+			// a user may load the image now; if this fails, Prune removes the note
+			_ = os.Remove(t.digestFile(imagesDir, a.Digest))
 		}
 		if sdk.CodeOf(err) == sdk.CodeNotFound {
 			return "", sdk.NotFound("%w; if the image was built on another node, load it on this one, too%s", err, otherStore)

@@ -37,7 +37,8 @@ func startRegistry(t *testing.T, e *dockertest.Engine, credentials bool) *docker
 func variant(t *testing.T, e *dockertest.Engine, name, version string) string {
 	t.Helper()
 	filler := []byte(strings.Repeat(version+name, 1<<16))
-	id, err := e.Busybox(t.Context(), name, []dockertest.File{{Path: "etc/version", Data: filler, Mode: 0o644}}, `CMD ["sleep", "3600"]`)
+	id, err := e.Busybox(t.Context(), name, []dockertest.File{{Path: "etc/version", Data: filler, Mode: 0o644}},
+		`CMD ["sleep", "3600"]`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +79,8 @@ func TestTagsArePinned(t *testing.T) {
 	var last sdk.FetchProgress
 	reports := 0
 	if err := r.driver.Fetch(t.Context(), one, func(p sdk.FetchProgress) {
-		if reports++; p.Done < last.Done {
+		reports++
+		if p.Done < last.Done {
 			t.Errorf("progress went back from %d to %d", last.Done, p.Done)
 		}
 		last = p
@@ -118,8 +120,8 @@ func TestTagsArePinned(t *testing.T) {
 	}
 }
 
-// TestPruneBesideOtherUsers loads a larger image into the engine while Prune removes one. That must not change the number
-// of freed bytes. An image that keeps another name frees nothing.
+// TestPruneBesideOtherUsers loads a larger image into the engine while Prune removes one. That must not change the
+// number of freed bytes. An image that keeps another name frees nothing.
 func TestPruneBesideOtherUsers(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -161,7 +163,8 @@ func TestPruneBesideOtherUsers(t *testing.T) {
 		}
 		if name == "named"+run {
 			want = 0
-			if _, err := engine.API.ImageTag(t.Context(), client.ImageTagOptions{Source: img.ID, Target: "instar/" + name}); err != nil {
+			if _, err := engine.API.ImageTag(t.Context(),
+				client.ImageTagOptions{Source: img.ID, Target: "instar/" + name}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -205,17 +208,20 @@ func TestImagesOfTheEngine(t *testing.T) {
 		t.Errorf("the instance has image %s, want %s", has, id)
 	}
 	gone := sdk.Artifact{Source: "instar/local:1", Digest: "sha256:" + strings.Repeat("0", 64)}
-	if err := r.driver.Fetch(t.Context(), sdk.Artifact{Source: gone.Digest, Digest: gone.Digest}, nil); sdk.CodeOf(err) != sdk.CodeNotFound {
+	if err := r.driver.Fetch(t.Context(), sdk.Artifact{Source: gone.Digest, Digest: gone.Digest},
+		nil); sdk.CodeOf(err) != sdk.CodeNotFound {
 		t.Errorf("Fetch of an id that the engine does not have: %v, want not found", err)
 	}
-	for _, source := range []string{"", "team/UPPER", "a b", "x@md5:0123", "sha256:123", "-", strings.Repeat("x", 5000), "x:\x00"} {
+	for _, source := range []string{
+		"", "team/UPPER", "a b", "x@md5:0123", "sha256:123", "-", strings.Repeat("x", 5000), "x:\x00",
+	} {
 		_, err := r.driver.Resolve(t.Context(), sdk.Artifact{Source: source})
 		wantCode(t, err, sdk.CodeInvalidConfig)
 	}
 }
 
-// TestCredentials resolves and pulls images with credentials from a file and from a helper, with wrong ones, and without
-// any.
+// TestCredentials resolves and pulls images with credentials from a file and from a helper, with wrong ones, and
+// without any.
 func TestCredentials(t *testing.T) {
 	soak.Slow(t)
 	needEngine(t)
@@ -229,8 +235,9 @@ func TestCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	helper := fmt.Sprintf("#!/bin/sh\nread host\n[ \"$host\" = %q ] || { echo credentials not found in native keychain; exit 1; }\n"+
-		"echo '{\"Username\": %q, \"Secret\": %q}'\n", registry.Host, dockertest.User, dockertest.Password)
+	helper := fmt.Sprintf(
+		"#!/bin/sh\nread host\n[ \"$host\" = %q ] || { echo credentials not found in native keychain; exit 1; }\n"+
+			"echo '{\"Username\": %q, \"Secret\": %q}'\n", registry.Host, dockertest.User, dockertest.Password)
 	if err := os.WriteFile(filepath.Join(dir, "docker-credential-instartest"), []byte(helper), 0o700); err != nil {
 		t.Fatal(err)
 	}

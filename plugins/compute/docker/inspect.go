@@ -75,7 +75,8 @@ func (t *target) read(ctx context.Context, c found) (sdk.Instance, error) {
 	}
 	seen.Created, _ = time.Parse(time.RFC3339Nano, c.Created) // zero if the engine returns no valid time
 	seen.State, seen.Exit = stateOf(c)
-	if seen.Addresses = t.addressesOf(c); seen.Addresses == nil && rec.Container == c.ID {
+	seen.Addresses = t.addressesOf(c)
+	if seen.Addresses == nil && rec.Container == c.ID {
 		seen.Addresses = maps.Clone(rec.Addresses)
 	}
 	seen.Fingerprint, seen.Drift, err = t.fingerprint(ctx, c, rec)
@@ -188,8 +189,8 @@ func stateOf(c found) (sdk.InstanceState, *sdk.Exit) {
 }
 
 // exitOf says how a container has ended. The engine reports a signal as the status 128 plus its number. A program may
-// exit with the same status, so the driver reports a signal only if the kernel has killed the program for using too much
-// memory. On a busy machine the engine may not notice that; then the message mentions the limit.
+// exit with the same status, so the driver reports a signal only if the kernel has killed the program for using too
+// much memory. On a busy machine the engine may not notice that; then the message mentions the limit.
 func exitOf(c found) *sdk.Exit {
 	at, _ := time.Parse(time.RFC3339Nano, c.State.FinishedAt) // zero if the engine does not know
 	exit := &sdk.Exit{Code: c.State.ExitCode, OOM: c.State.OOMKilled, At: at}
@@ -212,8 +213,8 @@ func exitOf(c found) *sdk.Exit {
 	return exit
 }
 
-// addressesOf returns the addresses of the published ports. It returns nil if the engine does not have them, such as for
-// an ended container.
+// addressesOf returns the addresses of the published ports. It returns nil if the engine does not have them, such as
+// for an ended container.
 func (t *target) addressesOf(c found) map[string]string {
 	ports := portsOf(c.Config.Labels)
 	if len(ports) == 0 || c.NetworkSettings == nil {

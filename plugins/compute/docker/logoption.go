@@ -8,9 +8,9 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// A logging driver has the engine's permissions: with a path in an option, a service could read or write any file of the
-// machine, or send data to a socket, such as the engine's own. So services may use only options without paths, and those
-// that the target allows.
+// A logging driver has the engine's permissions: with a path in an option, a service could read or write any file of
+// the machine, or send data to a socket, such as the engine's own. So services may use only options without paths, and
+// those that the target allows.
 
 // plainLogOptions cannot contain paths of files or sockets.
 var plainLogOptions = setOf(`
@@ -50,8 +50,9 @@ func (c targetConfig) checkLogOptions(options map[string]string) error {
 		case !addressLogOptions[name]:
 			return sdk.InvalidConfig("log_options", "the target does not allow %s: add it to its allowed_log_options", name)
 		case !isNetworkAddress(options[name]):
-			return sdk.InvalidConfig("log_options", "%s: %q is not a valid network address (example: tcp://192.0.2.1:514); to use a socket of the machine, "+
-				"add the option to the target's allowed_log_options", name, options[name])
+			return sdk.InvalidConfig("log_options",
+				"%s: %q is not a valid network address (example: tcp://192.0.2.1:514); to use a socket of the machine, "+
+					"add the option to the target's allowed_log_options", name, options[name])
 		}
 	}
 	return nil

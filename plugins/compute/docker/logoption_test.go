@@ -7,7 +7,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// TestLogOptions checks that services can set log options, except those that let root read or write files of the machine.
+// TestLogOptions checks that services can set log options, except those that let root read or write files of the
+// machine.
 func TestLogOptions(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

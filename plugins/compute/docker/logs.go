@@ -124,7 +124,8 @@ func (r *logReader) read(ctx context.Context) error {
 
 func (r *logReader) explain(ctx context.Context, err error) error {
 	err = r.t.engine.explain(ctx, "logs of container "+r.container, err)
-	if text := strings.ToLower(err.Error()); strings.Contains(text, "does not support reading") || strings.Contains(text, "logging driver") {
+	if text := strings.ToLower(err.Error()); strings.Contains(text, "does not support reading") ||
+		strings.Contains(text, "logging driver") {
 		return sdk.Unsupported("the instance's logging driver does not support reading logs: %w", err)
 	}
 	return err

@@ -15,7 +15,8 @@ func TestLogLines(t *testing.T) {
 	needEngine(t)
 	r := newRig(t, engine, "")
 	before := time.Now().Add(-time.Minute)
-	spec := r.spec(`{"command": ["sh", "-c", "head -c 70000 /dev/zero | busybox tr '\\0' x; echo; head -c 20000 /dev/zero | busybox tr '\\0' y; echo; echo; echo größe; echo oops >&2; printf end"]}`)
+	spec := r.spec(`{"command": ["sh", "-c", "head -c 70000 /dev/zero | busybox tr '\\0' x; echo; head -c 20000 ` +
+		`/dev/zero | busybox tr '\\0' y; echo; echo; echo größe; echo oops >&2; printf end"]}`)
 	r.create(spec)
 	var lines []sdk.LogLine
 	err := r.driver.Logs(t.Context(), spec.ID, sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {

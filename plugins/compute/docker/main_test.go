@@ -17,8 +17,8 @@ import (
 // image is the image that every engine of these tests has.
 const image = "instar/test:1"
 
-// parallelFlag is the number of concurrent tests. Its default is higher than the number of processors, because the tests
-// mostly wait for the engine and the kernel's network setup.
+// parallelFlag is the number of concurrent tests. Its default is higher than the number of processors, because the
+// tests mostly wait for the engine and the kernel's network setup.
 const parallelFlag = "test.parallel"
 
 // engine is the engine that most tests share, with a default configuration. quiet is the engine of the conformance
@@ -82,7 +82,9 @@ func newEngine(ctx context.Context, options ...string) (*dockertest.Engine, erro
 	return loadImage(ctx, dockertest.StartSparing, options...)
 }
 
-func loadImage(ctx context.Context, start func(context.Context, ...string) (*dockertest.Engine, error), options ...string) (*dockertest.Engine, error) {
+func loadImage(
+	ctx context.Context, start func(context.Context, ...string) (*dockertest.Engine, error), options ...string,
+) (*dockertest.Engine, error) {
 	e, err := start(ctx, options...)
 	if err != nil {
 		return nil, err

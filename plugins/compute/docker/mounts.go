@@ -40,7 +40,8 @@ func filesOf(mounts []sdk.Mount) ([]file, error) {
 		clean := path.Join("/", m.Path)
 		switch {
 		case !filepath.IsLocal(m.Path) || clean == "/" || strings.HasSuffix(m.Path, "/"):
-			return nil, sdk.InvalidConfig(at, "%q is not a valid path: it must be relative to the instance's root, without ..", m.Path)
+			return nil, sdk.InvalidConfig(at,
+				"%q is not a valid path: it must be relative to the instance's root, without ..", m.Path)
 		case strings.ContainsFunc(m.Path, unicode.IsControl):
 			return nil, sdk.InvalidConfig(at, "%q has a control character", m.Path)
 		case seen[clean]:
@@ -60,8 +61,8 @@ func (t *target) mountFile(id string, n int) string {
 	return filepath.Join(t.instanceDir(id), mountsDir, strconv.Itoa(n))
 }
 
-// placeOf returns the path of the file on this machine that is mounted into the container. A secret file is in memory if
-// the machine has a file system for that.
+// placeOf returns the path of the file on this machine that is mounted into the container. A secret file is in memory
+// if the machine has a file system for that.
 func (t *target) placeOf(p *plan, n int) string {
 	if t.secrets == nil || !p.mounts[n].secret {
 		return t.mountFile(p.spec.ID, n)
@@ -125,10 +126,13 @@ func (t *target) copyMounts(ctx context.Context, container string, p plan) error
 	if err != nil {
 		return err
 	}
-	return t.engine.call(ctx, changeTimeout, "copy the config mounts into "+p.body.Name, func(ctx context.Context, api *client.Client) error {
-		_, err := api.CopyToContainer(ctx, container, client.CopyToContainerOptions{DestinationPath: "/", Content: bytes.NewReader(archive)})
-		return err
-	})
+	return t.engine.call(ctx, changeTimeout, "copy the config mounts into "+p.body.Name,
+		func(ctx context.Context, api *client.Client) error {
+			_, err := api.CopyToContainer(ctx, container, client.CopyToContainerOptions{
+				DestinationPath: "/", Content: bytes.NewReader(archive),
+			})
+			return err
+		})
 }
 
 // archiveOf packs the files into a tar archive. The engine creates missing directories.
@@ -137,7 +141,8 @@ func archiveOf(files []file) ([]byte, error) {
 	w := tar.NewWriter(&archive)
 	for _, f := range files {
 		err := w.WriteHeader(&tar.Header{
-			Typeflag: tar.TypeReg, Name: strings.TrimPrefix(f.path, "/"), Size: int64(len(f.data)), Mode: int64(f.mode), ModTime: copiedAt,
+			Typeflag: tar.TypeReg, Name: strings.TrimPrefix(f.path, "/"), Size: int64(len(f.data)), Mode: int64(f.mode),
+			ModTime: copiedAt,
 		})
 		if err == nil {
 			_, err = w.Write(f.data)

@@ -48,8 +48,8 @@ func (t *target) originOf(ctx context.Context, ref reference.Named, img image.In
 	return originUnknown, nil
 }
 
-// isDigestName reports whether a name has a digest. The containerd store lists such a name among the tags after a pull by
-// digest.
+// isDigestName reports whether a name has a digest. The containerd store lists such a name among the tags after a pull
+// by digest.
 func isDigestName(name string) bool { return strings.Contains(name, "@") }
 
 // wasPulledFrom reports whether the engine has recorded a pull of an image from a repository. It needs API 1.53.
@@ -60,9 +60,11 @@ func wasPulledFrom(img image.InspectResponse, ref reference.Named) bool {
 	})
 }
 
-// isOnlyHere reports whether an image of the engine is not one of the registry of its name. If the origin is unknown and
-// the registry does not answer, the image counts as a local one, and doubt is the registry's error.
-func (t *target) isOnlyHere(ctx context.Context, ref reference.Named, img image.InspectResponse) (only bool, doubt, err error) {
+// isOnlyHere reports whether an image of the engine is not one of the registry of its name. If the origin is unknown
+// and the registry does not answer, the image counts as a local one, and doubt is the registry's error.
+func (t *target) isOnlyHere(
+	ctx context.Context, ref reference.Named, img image.InspectResponse,
+) (only bool, doubt, err error) {
 	from, err := t.originOf(ctx, ref, img)
 	if err != nil || from != originUnknown {
 		return from == originEngine, nil, err
@@ -75,7 +77,8 @@ func (t *target) isOnlyHere(ctx context.Context, ref reference.Named, img image.
 		return false, nil, t.touch(publishedDir, img.ID)
 	case ctx.Err() != nil:
 		return false, nil, context.Cause(ctx)
-	case errors.Is(err, errdef.ErrNotFound), answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
+	case errors.Is(err, errdef.ErrNotFound),
+		answered && (answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden):
 		return true, nil, nil // some registries answer 401 for a repository that does not exist
 	}
 	return true, err, nil
@@ -92,13 +95,14 @@ func (t *target) warnOfOtherImage(ctx context.Context, ref reference.Named, id s
 	}
 	if remote, err := t.head(ctx, ref, tagged.Tag()); err == nil && remote != id {
 		name := reference.FamiliarString(ref)
-		sdk.Warn(ctx, "%s is the local image %s of node %s, not the image of that name in the registry; to use that one, write %s@%s",
+		sdk.Warn(ctx,
+			"%s is the local image %s of node %s, not the image of that name in the registry; to use that one, write %s@%s",
 			name, id, t.nodeName(), name, remote)
 	}
 }
 
-// head returns the digest that a registry has for a tag or a digest. It sends HEAD, which Docker Hub does not count as a
-// pull. The engine would send GET.
+// head returns the digest that a registry has for a tag or a digest. It sends HEAD, which Docker Hub does not count as
+// a pull. The engine would send GET.
 func (t *target) head(ctx context.Context, ref reference.Named, tagOrDigest string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, headTimeout)
 	defer cancel()

@@ -38,7 +38,8 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 	r := newRig(t, e, "")
 	health := r.probe()
 	waittest.Until(t, "the target is healthy", func() bool { return health().Healthy })
-	spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; n=0; httpd -p $INSTAR_PORT_HTTP -h /tmp; trap 'exit 0' TERM; while true; do n=$((n+1)); echo line $n; sleep 0.1; done"]}`)
+	spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; n=0; httpd -p ` +
+		`$INSTAR_PORT_HTTP -h /tmp; trap 'exit 0' TERM; while true; do n=$((n+1)); echo line $n; sleep 0.1; done"]}`)
 	spec.Ports = []sdk.Port{{Name: "http"}}
 	first := r.create(spec)
 	r.answers(first)
@@ -67,7 +68,8 @@ func TestEngineDiesAndComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	waittest.Until(t, "the target is healthy again", func() bool { return health().Healthy })
-	if i := r.inspect(spec.ID); i.State != sdk.StateRunning || i.Fingerprint != first.Fingerprint || i.Addresses["http"] != first.Addresses["http"] {
+	if i := r.inspect(spec.ID); i.State != sdk.StateRunning || i.Fingerprint != first.Fingerprint ||
+		i.Addresses["http"] != first.Addresses["http"] {
 		t.Errorf("after the restart the instance is %+v, it was %+v", i, first)
 	}
 	r.answers(first)

@@ -9,8 +9,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// TestLinesOnce interrupts the reading at every line, with streams whose lines are not sorted by time. Each line must be
-// returned once.
+// TestLinesOnce interrupts the reading at every line, with streams whose lines are not sorted by time. Each line must
+// be returned once.
 func TestLinesOnce(t *testing.T) {
 	base := time.Now()
 	var all []sdk.LogLine
@@ -18,9 +18,20 @@ func TestLinesOnce(t *testing.T) {
 		after  int // milliseconds
 		stream string
 	}{
-		{0, "stdout"}, {2, "stdout"}, {3, "stdout"}, {3, "stdout"}, {1, "stderr"}, {1, "stderr"}, {4, "stdout"}, {4, "stderr"}, {4, "stdout"}, {4, "stdout"},
+		{0, "stdout"},
+		{2, "stdout"},
+		{3, "stdout"},
+		{3, "stdout"},
+		{1, "stderr"},
+		{1, "stderr"},
+		{4, "stdout"},
+		{4, "stderr"},
+		{4, "stdout"},
+		{4, "stdout"},
 	} {
-		all = append(all, sdk.LogLine{Time: base.Add(time.Duration(l.after) * time.Millisecond), Stream: l.stream, Text: strconv.Itoa(len(all))})
+		all = append(all, sdk.LogLine{
+			Time: base.Add(time.Duration(l.after) * time.Millisecond), Stream: l.stream, Text: strconv.Itoa(len(all)),
+		})
 	}
 	for cut := range len(all) + 1 {
 		var passed passedLines

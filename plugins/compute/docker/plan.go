@@ -44,10 +44,12 @@ func (t *target) plan(spec sdk.InstanceSpec) (plan, error) {
 	if at.files != (tlsFiles{}) {
 		local = ipAddress{}.Addr
 	}
-	if p.ports, err = choosePorts(spec.Ports, p.cfg.firstNetwork(), local); err != nil {
+	p.ports, err = choosePorts(spec.Ports, p.cfg.firstNetwork(), local)
+	if err != nil {
 		return p, err
 	}
-	if p.mounts, err = filesOf(spec.Mounts); err != nil {
+	p.mounts, err = filesOf(spec.Mounts)
+	if err != nil {
 		return p, err
 	}
 	if len(p.mounts) > 0 && !p.bind && p.cfg.ReadOnly {
@@ -55,15 +57,18 @@ func (t *target) plan(spec sdk.InstanceSpec) (plan, error) {
 			"which is impossible with a read-only root: remove one of them, or set mounts of the target to bind")
 	}
 	if spec.Resources.CPU > 0 && spec.Resources.CPU < minCPU {
-		return p, sdk.InvalidConfig("resources.cpu", "%d is less than the engine's minimum of %d thousandths of a core", spec.Resources.CPU, minCPU)
+		return p, sdk.InvalidConfig("resources.cpu", "%d is less than the engine's minimum of %d thousandths of a core",
+			spec.Resources.CPU, minCPU)
 	}
 	for n, f := range p.mounts {
 		if f.secret && !p.bind {
-			return p, sdk.InvalidConfig(fmt.Sprintf("mount[%d]", n), "this target copies files into its containers, which are on the engine's disk, "+
-				"and a secret must not be written there: pass it in env, or use an engine on this machine")
+			return p, sdk.InvalidConfig(fmt.Sprintf("mount[%d]", n),
+				"this target copies files into its containers, which are on the engine's disk, "+
+					"and a secret must not be written there: pass it in env, or use an engine on this machine")
 		}
 	}
-	if p.volumes, err = volumesOf(spec.Volumes, p.bind); err != nil {
+	p.volumes, err = volumesOf(spec.Volumes, p.bind)
+	if err != nil {
 		return p, err
 	}
 	err = t.describe(&p, settings, at)
@@ -103,7 +108,9 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 	if p.cfg.firstNetwork() != networkHost {
 		host.PortBindings = network.PortMap{}
 		for _, number := range p.ports {
-			host.PortBindings[tcpPort(number)] = []network.PortBinding{{HostIP: at.address, HostPort: string(settings.PortRange)}}
+			host.PortBindings[tcpPort(number)] = []network.PortBinding{
+				{HostIP: at.address, HostPort: string(settings.PortRange)},
+			}
 		}
 	}
 	for _, v := range p.volumes {
@@ -132,16 +139,20 @@ func (t *target) containerConfig(p *plan) (*container.Config, error) {
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
 	}
 	if p.spec.Terminal {
-		config.Tty, config.OpenStdin, config.AttachStdin, config.AttachStdout, config.AttachStderr = true, true, true, true, true
+		config.Tty, config.OpenStdin, config.AttachStdin, config.AttachStdout, config.AttachStderr = true, true,
+			true, true, true
 	}
 	var err error
-	if config.Cmd, err = expand("command", p.cfg.Command, p.ports, p.spec.ID); err != nil {
+	config.Cmd, err = expand("command", p.cfg.Command, p.ports, p.spec.ID)
+	if err != nil {
 		return nil, err
 	}
-	if config.Entrypoint, err = expand("entrypoint", p.cfg.Entrypoint, p.ports, p.spec.ID); err != nil {
+	config.Entrypoint, err = expand("entrypoint", p.cfg.Entrypoint, p.ports, p.spec.ID)
+	if err != nil {
 		return nil, err
 	}
-	if config.Env, err = environment(p.spec, p.ports); err != nil {
+	config.Env, err = environment(p.spec, p.ports)
+	if err != nil {
 		return nil, err
 	}
 	if p.spec.Grace > 0 {

@@ -27,7 +27,9 @@ func TestPlatforms(t *testing.T) {
 	for name, e := range map[string]*dockertest.Engine{"dockerd": engine, "podman": startPodman(t, registry)} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, e, "")
-			source, digest, err := registry.PushIndex(t.Context(), "platform:"+name, map[string]string{runtime.GOARCH: "platform:1", other: "platform:2"})
+			source, digest, err := registry.PushIndex(t.Context(), "platform:"+name, map[string]string{
+				runtime.GOARCH: "platform:1", other: "platform:2",
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -37,11 +39,14 @@ func TestPlatforms(t *testing.T) {
 			}
 			r.pinned = a
 			r.create(r.spec(waits))
-			source, digest, err = registry.PushIndex(t.Context(), "platform:"+name, map[string]string{runtime.GOARCH: "platform:1", other: "platform:1"})
+			source, digest, err = registry.PushIndex(t.Context(), "platform:"+name, map[string]string{
+				runtime.GOARCH: "platform:1", other: "platform:1",
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a, err = r.driver.Resolve(t.Context(), sdk.Artifact{Source: source}); err != nil || a.Digest != digest {
+			a, err = r.driver.Resolve(t.Context(), sdk.Artifact{Source: source})
+			if err != nil || a.Digest != digest {
 				t.Errorf("Resolve of a moved tag gives %q, %v; want %s", a.Digest, err, digest)
 			}
 			// The tag has a single image again. Each apply must pin it to the same digest.
@@ -49,12 +54,14 @@ func TestPlatforms(t *testing.T) {
 				t.Fatal(err)
 			}
 			one, err := r.driver.Resolve(t.Context(), sdk.Artifact{Source: source})
-			if again, err2 := r.driver.Resolve(t.Context(), sdk.Artifact{Source: source}); err != nil || err2 != nil || again != one {
+			if again, err2 := r.driver.Resolve(t.Context(), sdk.Artifact{Source: source}); err != nil || err2 != nil ||
+				again != one {
 				t.Errorf("Resolve gives %q, %v, and then %q, %v", one.Digest, err, again.Digest, err2)
 			}
 			// The tag moves to images for other platforms only. The driver must not use the old image that the engine
 			// still has.
-			if source, digest, err = registry.PushIndex(t.Context(), "platform:"+name, map[string]string{other: "platform:2"}); err != nil {
+			source, digest, err = registry.PushIndex(t.Context(), "platform:"+name, map[string]string{other: "platform:2"})
+			if err != nil {
 				t.Fatal(err)
 			}
 			_, err = r.driver.Resolve(t.Context(), sdk.Artifact{Source: source})

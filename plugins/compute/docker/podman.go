@@ -46,7 +46,8 @@ func digestsOf(img image.InspectResponse, ref reference.Named) []string {
 	var digests []string
 	for _, r := range img.RepoDigests {
 		name, d, _ := strings.Cut(r, "@")
-		if named, err := reference.ParseNormalizedNamed(name); err == nil && named.Name() == ref.Name() && digestRE.MatchString(d) && !slices.Contains(digests, d) {
+		if named, err := reference.ParseNormalizedNamed(name); err == nil && named.Name() == ref.Name() &&
+			digestRE.MatchString(d) && !slices.Contains(digests, d) {
 			digests = append(digests, d)
 		}
 	}

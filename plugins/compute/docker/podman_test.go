@@ -43,13 +43,15 @@ func TestPodman(t *testing.T) {
 	r := newRig(t, podman, "")
 	r.pinned = r.pin(name)
 	w := r.watch()
-	spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; cat /etc/site.conf; trap 'exit 0' TERM; httpd -f -p $INSTAR_PORT_HTTP -h /tmp & wait"]}`)
+	spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; cat /etc/site.conf; trap 'exit ` +
+		`0' TERM; httpd -f -p $INSTAR_PORT_HTTP -h /tmp & wait"]}`)
 	spec.Ports = []sdk.Port{{Name: "http"}}
 	spec.Mounts = []sdk.Mount{{Path: "etc/site.conf", Data: []byte("mounted\n")}}
 	first := r.create(spec)
 	r.answers(first)
 	r.printed(spec.ID, "mounted")
-	if again := r.create(spec); !again.Created.Equal(first.Created) || again.Fingerprint != first.Fingerprint || len(r.containers()) != 1 {
+	if again := r.create(spec); !again.Created.Equal(first.Created) || again.Fingerprint != first.Fingerprint ||
+		len(r.containers()) != 1 {
 		t.Errorf("a repeated Create gives %+v, want %+v", again, first)
 	}
 	w.saw(t, "the instance", func(i sdk.Instance) bool { return i.ID == spec.ID && i.State == sdk.StateRunning })
@@ -92,7 +94,8 @@ func publishFromARange(t *testing.T, podman *dockertest.Engine, image string) {
 	r := newRig(t, podman, `, "port_range": "31000-31001"`)
 	r.pinned = r.pin(image)
 	create := func() (sdk.Instance, error) {
-		spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; exec httpd -f -p $INSTAR_PORT_HTTP -h /tmp"]}`)
+		spec := r.spec(
+			`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; exec httpd -f -p $INSTAR_PORT_HTTP -h /tmp"]}`)
 		spec.Ports = []sdk.Port{{Name: "http"}}
 		return r.driver.Create(t.Context(), spec)
 	}
@@ -101,7 +104,8 @@ func publishFromARange(t *testing.T, podman *dockertest.Engine, image string) {
 	for n := range made {
 		group.Go(func() {
 			var err error
-			if made[n], err = create(); err != nil {
+			made[n], err = create()
+			if err != nil {
 				t.Errorf("Create: %v", err)
 			}
 		})
@@ -124,9 +128,13 @@ func publishFromARange(t *testing.T, podman *dockertest.Engine, image string) {
 func TestEventsWithoutLabels(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{
-		docker.ContainerName("main", "web-1"): "c0ffee", docker.ContainerName("other", "web-1"): "", "web-1": "", "instar-web-1": "",
+		docker.ContainerName("main", "web-1"): "c0ffee", docker.ContainerName("other", "web-1"): "", "web-1": "",
+		"instar-web-1": "",
 	} {
-		died := events.Message{Type: events.ContainerEventType, Action: "died", Actor: events.Actor{ID: "c0ffee", Attributes: map[string]string{"name": name}}}
+		died := events.Message{
+			Type: events.ContainerEventType, Action: "died",
+			Actor: events.Actor{ID: "c0ffee", Attributes: map[string]string{"name": name}},
+		}
 		if got := docker.ContainerOf(died, "main"); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}

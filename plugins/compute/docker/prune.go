@@ -17,8 +17,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// heldFor is how long an image that the driver has not pulled keeps its hold after it was last needed. It may be the only
-// copy, and an apply or a rollback to an older revision may still ask for it.
+// heldFor is how long an image that the driver has not pulled keeps its hold after it was last needed. It may be the
+// only copy, and an apply or a rollback to an older revision may still ask for it.
 const heldFor = 7 * 24 * time.Hour
 
 // noted is the record of a pulled image. The driver writes it to the directory images before the pull.
@@ -66,8 +66,8 @@ func (t *target) Prune(ctx context.Context, keep []string) (int64, error) {
 	return freed, errors.Join(append(failed, t.forgetPublished(ctx))...)
 }
 
-// releaseImage removes the driver's names of an image, and returns the freed bytes. The engine deletes the image with its
-// last name, but refuses that while a container uses it. Then the next Prune retries.
+// releaseImage removes the driver's names of an image, and returns the freed bytes. The engine deletes the image with
+// its last name, but refuses that while a container uses it. Then the next Prune retries.
 func (t *target) releaseImage(ctx context.Context, d string) (int64, error) {
 	unlock, err := t.holding.Lock(ctx, d)
 	if err != nil {
@@ -115,8 +115,8 @@ func (t *target) removePulled(ctx context.Context, d string) (deleted bool, err 
 	return t.removeName(ctx, n.Name, t.digestFile(imagesDir, d))
 }
 
-// removeName removes a name of an image and then the file that records it. It reports whether the engine has deleted the
-// image.
+// removeName removes a name of an image and then the file that records it. It reports whether the engine has deleted
+// the image.
 func (t *target) removeName(ctx context.Context, name, file string) (deleted bool, err error) {
 	err = t.engine.call(ctx, changeTimeout, "remove image "+name, func(ctx context.Context, api *client.Client) error {
 		removed, err := api.ImageRemove(ctx, name, client.ImageRemoveOptions{PruneChildren: true})
@@ -153,5 +153,6 @@ func (t *target) imageBytes(ctx context.Context, d string) (int64, error) {
 
 // hasDigest reports whether a digest is the id of an image, or its digest in a registry.
 func hasDigest(img image.Summary, d string) bool {
-	return img.ID == d || slices.ContainsFunc(img.RepoDigests, func(name string) bool { return strings.HasSuffix(name, "@"+d) })
+	return img.ID == d ||
+		slices.ContainsFunc(img.RepoDigests, func(name string) bool { return strings.HasSuffix(name, "@"+d) })
 }

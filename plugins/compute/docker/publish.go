@@ -50,7 +50,8 @@ func (t *target) assignPorts(ctx context.Context, ports network.PortMap) error {
 	from := t.settings().PortRange
 	free := from.without(taken)
 	if len(free) < len(ports) {
-		return sdk.Unavailable(retryAfter, "the instance needs %d ports, but port_range %s has only %d free ones", len(ports), from, len(free))
+		return sdk.Unavailable(retryAfter, "the instance needs %d ports, but port_range %s has only %d free ones",
+			len(ports), from, len(free))
 	}
 	rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	n := 0

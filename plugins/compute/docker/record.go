@@ -43,7 +43,8 @@ type mountRecord struct {
 	Path string `json:"path"` // in the container
 	Sum  string `json:"sum"`
 	Size int64  `json:"size"`
-	File string `json:"file,omitempty"` // name in the instance's directory mounts; empty if it was copied into the container
+	// name in the instance's directory mounts; empty if it was copied into the container
+	File string `json:"file,omitempty"`
 }
 
 func (t *target) instanceDir(id string) string { return filepath.Join(t.dir, instancesDir, id) }
@@ -59,7 +60,8 @@ func (t *target) readRecord(id string) (record, error) {
 		return record{}, err
 	}
 	if r.Format != recordFormat {
-		return record{}, fmt.Errorf("%s has format %d, but this driver supports %d: use the driver version that wrote it, or a newer one",
+		return record{}, fmt.Errorf(
+			"%s has format %d, but this driver supports %d: use the driver version that wrote it, or a newer one",
 			path, r.Format, recordFormat)
 	}
 	return r, nil

@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// refresher reads instances again after events, and publishes those that have changed. Each connection to the engine has
-// a new refresher. The last published state is in target.known.
+// refresher reads instances again after events, and publishes those that have changed. Each connection to the engine
+// has a new refresher. The last published state is in target.known.
 type refresher struct {
 	t    *target
 	wake chan struct{}
@@ -63,8 +63,9 @@ func (r *refresher) handleEvent(m events.Message) {
 
 // needsRead reports whether a container must be read because of an event, and whether it certainly belongs to this
 // driver. Reading is expensive, so these events are ignored: the creation before the start, networks of other
-// containers, commands in containers with health commands (the next List reads them), and the steps in which an instance is destroyed before its removal. An event of a network does not show
-// whether the container belongs to this driver. It may do so while the containers are read for the first time.
+// containers, commands in containers with health commands (the next List reads them), and the steps in which an
+// instance is destroyed before its removal. An event of a network does not show whether the container belongs to this
+// driver. It may do so while the containers are read for the first time.
 func (r *refresher) needsRead(m events.Message, id string) (tells, ours bool) {
 	last, known := r.t.lastOf(id)
 	switch {

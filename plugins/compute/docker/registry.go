@@ -28,8 +28,8 @@ import (
 // certificatesDir has the engine's certificates for registries, in a directory for each registry.
 const certificatesDir = "/etc/docker/certs.d"
 
-// registryAccess has the engine's settings for connections to registries. The driver uses the same when it connects to a
-// registry itself.
+// registryAccess has the engine's settings for connections to registries. The driver uses the same when it connects to
+// a registry itself.
 type registryAccess struct {
 	platform ocispec.Platform // of the engine's machine
 	insecure registry.ServiceConfig
@@ -50,8 +50,8 @@ func registryAccessOf(info *system.Info, platform ocispec.Platform) registryAcce
 	return r
 }
 
-// isInsecure reports whether the engine accepts a registry without a valid certificate. Its settings have the registry's
-// name, or a network with one of its addresses.
+// isInsecure reports whether the engine accepts a registry without a valid certificate. Its settings have the
+// registry's name, or a network with one of its addresses.
 func (r *registryAccess) isInsecure(ctx context.Context, host string) bool {
 	if known, is := r.insecure.IndexConfigs[host]; is {
 		return !known.Secure
@@ -74,16 +74,20 @@ func (r *registryAccess) isInsecure(ctx context.Context, host string) bool {
 	return false
 }
 
-// repository returns a client of an image's repository, with the same credentials as the engine, and the platform of the
-// engine. retries says which failed requests it repeats.
-func (t *target) repository(ctx context.Context, ref reference.Named, retries retry.Policy) (*remote.Repository, ocispec.Platform, error) {
+// repository returns a client of an image's repository, with the same credentials as the engine, and the platform of
+// the engine. retries says which failed requests it repeats.
+func (t *target) repository(
+	ctx context.Context, ref reference.Named, retries retry.Policy,
+) (*remote.Repository, ocispec.Platform, error) {
 	info, err := t.currentEngineInfo(ctx)
 	if err != nil {
 		return nil, ocispec.Platform{}, err
 	}
 	reach, host := info.registries, reference.Domain(ref)
-	if address, err := netip.ParseAddrPort(host); err == nil && address.Addr().IsLoopback() && t.engine.currentEndpoint().files != (tlsFiles{}) {
-		return nil, reach.platform, sdk.Unavailable(retryAfter, "%s is a loopback address of the engine's machine, which this node cannot reach", host)
+	if address, err := netip.ParseAddrPort(host); err == nil && address.Addr().IsLoopback() &&
+		t.engine.currentEndpoint().files != (tlsFiles{}) {
+		return nil, reach.platform, sdk.Unavailable(retryAfter,
+			"%s is a loopback address of the engine's machine, which this node cannot reach", host)
 	}
 	repository, err := remote.NewRepository(reference.TrimNamed(ref).Name())
 	if err != nil {
@@ -103,14 +107,17 @@ func (t *target) repository(ctx context.Context, ref reference.Named, retries re
 	}
 	proxy := reach.proxy.ProxyFunc()
 	transport := &http.Transport{
-		TLSClientConfig: trust, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 10 * time.Second, ForceAttemptHTTP2: true,
-		DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
-		Proxy:       func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
+		TLSClientConfig: trust, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 10 * time.Second,
+		ForceAttemptHTTP2: true,
+		DialContext:       (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+		Proxy:             func(r *http.Request) (*url.URL, error) { return proxy(r.URL) },
 	}
 	retrying := &retry.Transport{Base: transport, Policy: func() retry.Policy { return retries }}
 	repository.Client = &auth.Client{
 		Client: &http.Client{Transport: retrying}, Cache: auth.NewCache(),
-		Credential: auth.StaticCredential(host, auth.Credential{Username: credential.Username, Password: credential.Password, RefreshToken: credential.Token}),
+		Credential: auth.StaticCredential(host, auth.Credential{
+			Username: credential.Username, Password: credential.Password, RefreshToken: credential.Token,
+		}),
 	}
 	return repository, reach.platform, nil
 }
@@ -143,7 +150,8 @@ func (t *target) trustIn(host string) (*tls.Config, error) {
 		case ".crt":
 			if config.RootCAs == nil {
 				var err error
-				if config.RootCAs, err = x509.SystemCertPool(); err != nil {
+				config.RootCAs, err = x509.SystemCertPool()
+				if err != nil {
 					return nil, sdk.Unavailable(retryAfter, "%w", err)
 				}
 			}

@@ -21,14 +21,32 @@ var registryAnswers = []struct {
 	want   sdk.Code
 }{
 	{"denied/forbidden-planet:404", http.StatusServiceUnavailable, "", sdk.CodeUnavailable},
-	{"unauthorized/404:denied", http.StatusServiceUnavailable, `{"errors": [{"code": "UNAVAILABLE", "message": "service unavailable"}]}`, sdk.CodeUnavailable},
+	{
+		"unauthorized/404:denied", http.StatusServiceUnavailable,
+		`{"errors": [{"code": "UNAVAILABLE", "message": "service unavailable"}]}`, sdk.CodeUnavailable,
+	},
 	{"not-found/denied:forbidden", http.StatusBadGateway, "<html>404 hosts are down</html>", sdk.CodeUnavailable},
-	{"denied/web:404", http.StatusTooManyRequests, `{"errors": [{"code": "TOOMANYREQUESTS", "message": "You have reached your pull rate limit"}]}`, sdk.CodeUnavailable},
-	{"team/502:502", http.StatusNotFound, `{"errors": [{"code": "MANIFEST_UNKNOWN", "message": "manifest unknown"}]}`, sdk.CodeNotFound},
-	{"team/500:500", http.StatusNotFound, `{"errors": [{"code": "NAME_UNKNOWN", "message": "repository name not known to registry"}]}`, sdk.CodeNotFound},
+	{
+		"denied/web:404", http.StatusTooManyRequests,
+		`{"errors": [{"code": "TOOMANYREQUESTS", "message": "You have reached your pull rate limit"}]}`, sdk.CodeUnavailable,
+	},
+	{
+		"team/502:502", http.StatusNotFound,
+		`{"errors": [{"code": "MANIFEST_UNKNOWN", "message": "manifest unknown"}]}`, sdk.CodeNotFound,
+	},
+	{
+		"team/500:500", http.StatusNotFound,
+		`{"errors": [{"code": "NAME_UNKNOWN", "message": "repository name not known to registry"}]}`, sdk.CodeNotFound,
+	},
 	{"team/503:1", http.StatusNotFound, "", sdk.CodeNotFound},
-	{"denied:2", http.StatusForbidden, `{"errors": [{"code": "DENIED", "message": "requested access to the resource is denied"}]}`, sdk.CodeInvalidConfig},
-	{"unauthorized:3", http.StatusUnauthorized, `{"errors": [{"code": "UNAUTHORIZED", "message": "authentication required"}]}`, sdk.CodeInvalidConfig},
+	{
+		"denied:2", http.StatusForbidden,
+		`{"errors": [{"code": "DENIED", "message": "requested access to the resource is denied"}]}`, sdk.CodeInvalidConfig,
+	},
+	{
+		"unauthorized:3", http.StatusUnauthorized,
+		`{"errors": [{"code": "UNAUTHORIZED", "message": "authentication required"}]}`, sdk.CodeInvalidConfig,
+	},
 	{"team/504:4", http.StatusForbidden, "", sdk.CodeInvalidConfig},
 }
 
@@ -70,7 +88,8 @@ func TestRegistryAnswers(t *testing.T) {
 		fetched := r.driver.Fetch(t.Context(), image, nil)
 		for what, err := range map[string]error{"Resolve": resolved, "Fetch": fetched} {
 			if sdk.CodeOf(err) != a.want {
-				t.Errorf("%s of %s, to which the registry says %d: code %q, want %q: %v", what, a.image, a.status, sdk.CodeOf(err), a.want, err)
+				t.Errorf("%s of %s, to which the registry says %d: code %q, want %q: %v",
+					what, a.image, a.status, sdk.CodeOf(err), a.want, err)
 			}
 		}
 	}

@@ -21,12 +21,15 @@ func (t *target) explainRegistry(ref reference.Named, err error) error {
 	}
 	switch registryStatus(ref, err) {
 	case http.StatusForbidden:
-		return sdk.InvalidConfig("artifact.source", "the registry denies access to %s: the image does not exist, or registry_config of the target has no valid credentials for %s: %w",
+		return sdk.InvalidConfig("artifact.source",
+			"the registry denies access to %s: the image does not exist, or registry_config of the target has no "+
+				"valid credentials for %s: %w",
 			reference.FamiliarString(ref), reference.Domain(ref), err)
 	case http.StatusNotFound:
 		return sdk.NotFound("%w", err)
 	case http.StatusNotAcceptable:
-		return sdk.InvalidConfig("artifact.source", "%s %w: publish it for this platform, too, or run the service on other nodes: %w",
+		return sdk.InvalidConfig("artifact.source",
+			"%s %w: publish it for this platform, too, or run the service on other nodes: %w",
 			reference.FamiliarString(ref), errPlatform, err)
 	case http.StatusServiceUnavailable:
 		return sdk.Unavailable(retryAfter, "%w", err)

@@ -39,7 +39,8 @@ type rig struct {
 func newRig(t *testing.T, e *dockertest.Engine, more string) *rig {
 	t.Helper()
 	r := &rig{T: t, e: e, req: sdk.ConfigureRequest{
-		Target: "local", Node: "n1", Cluster: fmt.Sprintf("test-%08x", rand.Uint32()), Generation: 1, StateDir: t.TempDir(), Config: targetOf(e, more),
+		Target: "local", Node: "n1", Cluster: fmt.Sprintf("test-%08x", rand.Uint32()), Generation: 1,
+		StateDir: t.TempDir(), Config: targetOf(e, more),
 	}}
 	r.open()
 	t.Cleanup(r.close)
@@ -104,8 +105,9 @@ func (r *rig) spec(config string) sdk.InstanceSpec {
 	}
 	return sdk.InstanceSpec{
 		ID: fmt.Sprintf("web-%08x", rand.Uint32()), Cluster: r.req.Cluster, Generation: r.req.Generation, Service: "web",
-		Revision: 3, RevisionDigest: "sha256:" + strings.Repeat("ab", 32), Artifact: r.pinned, Config: json.RawMessage(config),
-		Grace: 2 * time.Second,
+		Revision: 3, RevisionDigest: "sha256:" + strings.Repeat("ab", 32), Artifact: r.pinned,
+		Config: json.RawMessage(config),
+		Grace:  2 * time.Second,
 	}
 }
 

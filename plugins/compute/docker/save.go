@@ -48,8 +48,10 @@ func (t *target) ReadContent(ctx context.Context, digest string, w io.Writer) er
 		return sdk.Unavailable(retryAfter, "%s: %w", what, err)
 	}
 	if len(missing) > 0 {
-		return sdk.Unavailable(time.Hour, "%s: the engine has left out %s. Its containerd store does not download layers that it has already "+
-			"unpacked for another image: attach a bill of materials to the image in its registry", what, strings.Join(missing, ", "))
+		return sdk.Unavailable(time.Hour,
+			"%s: the engine has left out %s. Its containerd store does not download layers that it has already "+
+				"unpacked for another image: attach a bill of materials to the image in its registry", what,
+			strings.Join(missing, ", "))
 	}
 	return nil
 }

@@ -28,11 +28,13 @@ var targetSchema = sdk.Schema{
 	{Name: "tls_key", Type: cty.String, Doc: "PEM file of the client's private key."},
 	{
 		Name: "address", Type: cty.String,
-		Doc: "IP address of the engine's machine on which ports are published. Default: 127.0.0.1 for a unix socket, otherwise the endpoint's host.",
+		Doc: "IP address of the engine's machine on which ports are published. Default: 127.0.0.1 for a unix socket, " +
+			"otherwise the endpoint's host.",
 	},
 	{
 		Name: "node_address", Type: cty.String,
-		Doc: "IP address of this machine at which containers reach it, to call other services. Default: the gateway of the default bridge for a unix socket, otherwise none.",
+		Doc: "IP address of this machine at which containers reach it, to call other services. Default: the gateway " +
+			"of the default bridge for a unix socket, otherwise none.",
 	},
 	{
 		Name: "port_range", Type: cty.String,
@@ -40,15 +42,18 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "registry_config", Type: cty.String,
-		Doc: "File in the format of Docker's config.json, with credentials or credential helpers of registries. It is read for every pull.",
+		Doc: "File in the format of Docker's config.json, with credentials or credential helpers of registries. It " +
+			"is read for every pull.",
 	},
 	{
 		Name: "registry_environment", Type: cty.Map(cty.String), Sensitive: true,
-		Doc: "Environment variables for credential helpers, such as AWS_PROFILE. They get only a few of the daemon's variables, such as PATH and HOME.",
+		Doc: "Environment variables for credential helpers, such as AWS_PROFILE. They get only a few of the daemon's " +
+			"variables, such as PATH and HOME.",
 	},
 	{
 		Name: "mounts", Type: cty.String, Default: cty.StringVal(mountsAuto),
-		Doc: "How config mounts get into containers: bind (files of this machine), copy (with the API), or auto (bind for a unix socket, otherwise copy).",
+		Doc: "How config mounts get into containers: bind (files of this machine), copy (with the API), or auto " +
+			"(bind for a unix socket, otherwise copy).",
 	},
 	{
 		Name: "allowed_capabilities", Type: cty.List(cty.String),
@@ -60,20 +65,34 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "allowed_log_options", Type: cty.List(cty.String),
-		Doc: "Options of log drivers that services may set although they name files or sockets of the machine, such as syslog-tls-ca-cert.",
+		Doc: "Options of log drivers that services may set although they name files or sockets of the machine, such " +
+			"as syslog-tls-ca-cert.",
 	},
 	{Name: "log_driver", Type: cty.String, Doc: "Log driver for services without their own. Default: that of the engine."},
 	{Name: "log_options", Type: cty.Map(cty.String), Doc: "Options of log_driver."},
 }
 
 var workloadSchema = sdk.Schema{
-	{Name: "command", Type: cty.List(cty.String), Doc: "Arguments of the image's entrypoint, or program and arguments. Default: those of the image."},
-	{Name: "entrypoint", Type: cty.List(cty.String), Doc: "Program and first arguments, which replace the image's entrypoint."},
+	{
+		Name: "command", Type: cty.List(cty.String),
+		Doc: "Arguments of the image's entrypoint, or program and arguments. Default: those of the image.",
+	},
+	{
+		Name: "entrypoint", Type: cty.List(cty.String),
+		Doc: "Program and first arguments, which replace the image's entrypoint.",
+	},
 	{Name: "user", Type: cty.String, Doc: "User, or user:group, by name or number. Default: that of the image."},
 	{Name: "working_dir", Type: cty.String, Doc: "Absolute path of the working directory. Default: that of the image."},
 	{Name: "read_only", Type: cty.Bool, Default: cty.False, Doc: "Make the root file system read-only."},
-	{Name: "tmpfs", Type: cty.Map(cty.String), Doc: "File systems in memory: absolute paths with mount options such as size=64m,mode=1777."},
-	{Name: "cap_add", Type: cty.List(cty.String), Doc: "Capabilities to add, such as NET_BIND_SERVICE. The target must allow those that are not defaults of the engine."},
+	{
+		Name: "tmpfs", Type: cty.Map(cty.String),
+		Doc: "File systems in memory: absolute paths with mount options such as size=64m,mode=1777.",
+	},
+	{
+		Name: "cap_add", Type: cty.List(cty.String),
+		Doc: "Capabilities to add, such as NET_BIND_SERVICE. The target must allow those that are not defaults of " +
+			"the engine.",
+	},
 	{Name: "cap_drop", Type: cty.List(cty.String), Doc: "Capabilities to remove, or ALL."},
 	{
 		Name: "no_new_privileges", Type: cty.Bool, Default: cty.True,
@@ -81,11 +100,21 @@ var workloadSchema = sdk.Schema{
 	},
 	{
 		Name: "networks", Type: cty.List(cty.String),
-		Doc: "Networks of the engine. Ports are published from the first one. host and none cannot be combined with others. Default: the default bridge.",
+		Doc: "Networks of the engine. Ports are published from the first one. host and none cannot be combined with " +
+			"others. Default: the default bridge.",
 	},
-	{Name: "labels", Type: cty.Map(cty.String), Doc: "Labels of the container. Names that begin with instar. are reserved."},
-	{Name: "stop_signal", Type: cty.String, Doc: "Signal that stops the instance, such as SIGQUIT. Default: that of the image, or SIGTERM."},
-	{Name: "init", Type: cty.Bool, Default: cty.False, Doc: "Run an init process that forwards signals and reaps processes."},
+	{
+		Name: "labels", Type: cty.Map(cty.String),
+		Doc: "Labels of the container. Names that begin with instar. are reserved.",
+	},
+	{
+		Name: "stop_signal", Type: cty.String,
+		Doc: "Signal that stops the instance, such as SIGQUIT. Default: that of the image, or SIGTERM.",
+	},
+	{
+		Name: "init", Type: cty.Bool, Default: cty.False,
+		Doc: "Run an init process that forwards signals and reaps processes.",
+	},
 	{Name: "log_driver", Type: cty.String, Doc: "Log driver, such as local or journald. Default: that of the target."},
 	{Name: "log_options", Type: cty.Map(cty.String), Doc: "Options of log_driver, such as max-size."},
 	{

@@ -41,7 +41,8 @@ func ownerOf(user string) (uid, gid int) {
 	if err != nil {
 		return -1, -1
 	}
-	if gid, err = strconv.Atoi(group); err != nil {
+	gid, err = strconv.Atoi(group)
+	if err != nil {
 		gid = -1
 	}
 	return uid, gid

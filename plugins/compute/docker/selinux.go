@@ -49,11 +49,12 @@ func (t *target) relabel(ctx context.Context, p plan) error {
 	return nil
 }
 
-// relabelTree labels a file or a directory with its content, and follows no links. New files inherit the label. The root
-// is last, so its label shows that the work is complete.
+// relabelTree labels a file or a directory with its content, and follows no links. New files inherit the label. The
+// root is last, so its label shows that the work is complete.
 func relabelTree(root string) error {
 	label := make([]byte, 256)
-	if n, err := unix.Lgetxattr(root, labelAttribute, label); err == nil && strings.TrimRight(string(label[:n]), "\x00") == sharedLabel {
+	if n, err := unix.Lgetxattr(root, labelAttribute, label); err == nil &&
+		strings.TrimRight(string(label[:n]), "\x00") == sharedLabel {
 		return nil
 	}
 	err := filepath.WalkDir(root, func(name string, _ fs.DirEntry, err error) error {

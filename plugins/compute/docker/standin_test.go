@@ -34,7 +34,9 @@ type object = map[string]any
 
 // standIn returns an engine that passes requests on to e. wrap may answer a request itself, and edit changes the JSON
 // objects that e returns for GET.
-func standIn(t *testing.T, e *dockertest.Engine, wrap func(http.Handler) http.Handler, edit func(path string, answer object)) *dockertest.Engine {
+func standIn(
+	t *testing.T, e *dockertest.Engine, wrap func(http.Handler) http.Handler, edit func(path string, answer object),
+) *dockertest.Engine {
 	t.Helper()
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "docker"})
 	proxy.FlushInterval = -1
@@ -89,8 +91,8 @@ func speaking(least, most, behind int) func(http.Handler) http.Handler {
 	}
 }
 
-// TestDocker29 uses a stand-in that follows the source of Docker 29: its first releases refuse an API below 1.44, API 1.52
-// has no addresses at the top of NetworkSettings, and API 1.53 says from where an image was pulled.
+// TestDocker29 uses a stand-in that follows the source of Docker 29: its first releases refuse an API below 1.44, API
+// 1.52 has no addresses at the top of NetworkSettings, and API 1.53 says from where an image was pulled.
 func TestDocker29(t *testing.T) {
 	soak.Only(t)
 	newest := startNewest(t)
@@ -106,7 +108,8 @@ func TestDocker29(t *testing.T) {
 			}
 		}
 	}), "")
-	spec := r.spec(`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; exec httpd -f -p $INSTAR_PORT_HTTP -h /tmp"]}`)
+	spec := r.spec(
+		`{"command": ["sh", "-c", "echo $INSTAR_INSTANCE >/tmp/index.html; exec httpd -f -p $INSTAR_PORT_HTTP -h /tmp"]}`)
 	spec.Ports = []sdk.Port{{Name: "http"}}
 	r.answers(r.create(spec))
 	health := r.probe()
@@ -121,14 +124,18 @@ func TestDocker29(t *testing.T) {
 	}
 }
 
-// TestSELinuxLabels uses a stand-in that says that it confines containers. The kernel stores labels without SELinux, too.
+// TestSELinuxLabels uses a stand-in that says that it confines containers. The kernel stores labels without SELinux,
+// too.
 func TestSELinuxLabels(t *testing.T) {
 	soak.Only(t)
 	needEngine(t)
 	r := newRig(t, engine, "")
 	managed, operators := t.TempDir(), t.TempDir()
 	data, outside := filepath.Join(managed, "data"), filepath.Join(operators, "data")
-	for _, err := range []error{os.WriteFile(data, nil, 0o600), os.WriteFile(outside, nil, 0o600), os.Symlink(operators, filepath.Join(managed, "link"))} {
+	for _, err := range []error{
+		os.WriteFile(data, nil, 0o600), os.WriteFile(outside, nil, 0o600),
+		os.Symlink(operators, filepath.Join(managed, "link")),
+	} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -136,7 +143,9 @@ func TestSELinuxLabels(t *testing.T) {
 	create := func() (sdk.Instance, []string) {
 		spec := r.spec(waits)
 		spec.Volumes = []sdk.Volume{{Path: "own", Source: managed, Managed: true}, {Path: "theirs", Source: operators}}
-		spec.Mounts = []sdk.Mount{{Path: "etc/config", Data: []byte("c")}, {Path: "etc/secret", Data: []byte("s"), Secret: true}}
+		spec.Mounts = []sdk.Mount{
+			{Path: "etc/config", Data: []byte("c")}, {Path: "etc/secret", Data: []byte("s"), Secret: true},
+		}
 		i, own := r.create(spec), []string{data}
 		for _, m := range r.container(spec.ID).Mounts {
 			if m.Source != operators {
@@ -150,7 +159,8 @@ func TestSELinuxLabels(t *testing.T) {
 		for _, path := range paths {
 			label := make([]byte, 256)
 			n, _ := unix.Lgetxattr(path, "security.selinux", label)
-			if has := strings.TrimRight(string(label[:max(n, 0)]), "\x00"); strings.HasSuffix(has, ":container_file_t:s0") != want {
+			if has := strings.TrimRight(string(label[:max(n, 0)]),
+				"\x00"); strings.HasSuffix(has, ":container_file_t:s0") != want {
 				t.Errorf("%s has the label %q; want that of containers: %t", path, has, want)
 			}
 		}

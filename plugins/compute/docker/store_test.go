@@ -51,13 +51,16 @@ func TestContainerdStore(t *testing.T) {
 	checkStore(t, startNewest(t))
 }
 
-// TestPodmanStore leaves out local images with the name of a registry's image, which Podman cannot tell from pulled ones.
+// TestPodmanStore leaves out local images with the name of a registry's image, which Podman cannot tell from pulled
+// ones.
 func TestPodmanStore(t *testing.T) {
 	soak.Only(t)
 	needEngine(t)
 	podman := startPodman(t)
 	variant(t, podman, podman.Local(image), "")
-	for name, check := range map[string]func(*rig){"built again": checkBuiltAgain, "pins of an earlier version": checkEarlierPins} {
+	for name, check := range map[string]func(*rig){
+		"built again": checkBuiltAgain, "pins of an earlier version": checkEarlierPins,
+	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, podman, "")
 			r.pinned = r.pin(podman.Local(image))
@@ -232,7 +235,8 @@ func checkPulledByUser(r *rig) {
 	current, _ := r.resolve(stale)
 	byDigest := registry.Host + "/stale@" + old
 	r.pullAsUser(byDigest)
-	if _, err := r.e.API.ImageTag(r.Context(), client.ImageTagOptions{Source: byDigest, Target: "instar/stale:kept"}); err != nil {
+	if _, err := r.e.API.ImageTag(r.Context(),
+		client.ImageTagOptions{Source: byDigest, Target: "instar/stale:kept"}); err != nil {
 		r.Fatal(err)
 	}
 	img, err := r.e.API.ImageInspect(r.Context(), byDigest)
@@ -289,7 +293,8 @@ func checkNoGet(r *rig) {
 	}))
 	_ = counter.Listener.Close() // the one on the loopback address
 	var err error
-	if counter.Listener, err = net.Listen("tcp", r.e.Gateway+":0"); err != nil {
+	counter.Listener, err = net.Listen("tcp", r.e.Gateway+":0")
+	if err != nil {
 		r.Fatal(err)
 	}
 	counter.Start()
@@ -309,7 +314,8 @@ func TestSaveWithoutLayers(t *testing.T) {
 	if err := r.driver.ReadContent(t.Context(), pinned.Digest, &whole); err != nil || whole.Len() < 1<<19 {
 		t.Fatalf("ReadContent writes %d bytes, %v", whole.Len(), err)
 	}
-	blobs, _ := filepath.Glob(filepath.Join(r.e.Dir, "data", "containerd", "daemon", "io.containerd.content.v1.content", "blobs", "sha256", "*"))
+	blobs, _ := filepath.Glob(filepath.Join(r.e.Dir, "data", "containerd", "daemon", "io.containerd.content.v1.content",
+		"blobs", "sha256", "*"))
 	for _, blob := range blobs {
 		if info, err := os.Stat(blob); err == nil && info.Size() > 1<<19 {
 			if err := r.e.RemoveBlob(t.Context(), "sha256:"+filepath.Base(blob)); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// sweep removes the remains of interrupted calls of Create and Destroy: containers of this node that were never started,
-// and directories of instances without a container. It also ends the terminal sessions of the previous driver process,
-// and holds the images of the containers.
+// sweep removes the remains of interrupted calls of Create and Destroy: containers of this node that were never
+// started, and directories of instances without a container. It also ends the terminal sessions of the previous driver
+// process, and holds the images of the containers.
 func (t *target) sweep(ctx context.Context) error {
 	there := map[string]bool{}
 	for _, cluster := range t.clusters() {

@@ -57,14 +57,16 @@ func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, cfg targetC
 	if err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
 		return nil, err
 	}
 	t := &target{
 		Session: s, name: req.Target, dir: dir, logger: serve.Logger("docker"),
 		connection: newConnection(), known: known{},
 	}
-	if t.secrets, err = inmemory.Open(dir); err != nil {
+	t.secrets, err = inmemory.Open(dir)
+	if err != nil {
 		t.logger.Warn("secret files of instances are stored in the state directory", "error", err)
 		t.secrets = nil
 	}

@@ -73,15 +73,16 @@ func (s *sessions) drop(id string) {
 
 // connect opens the terminal of a container before its start, so that no output is lost.
 func (t *target) connect(ctx context.Context, container, id string) error {
-	err := t.engine.call(ctx, changeTimeout, "take the terminal of instance "+id, func(ctx context.Context, api *client.Client) error {
-		link, err := api.ContainerAttach(ctx, container, client.ContainerAttachOptions{
-			Stream: true, Stdin: true, Stdout: true, Stderr: true, DetachKeys: detachKeys,
+	err := t.engine.call(ctx, changeTimeout, "take the terminal of instance "+id,
+		func(ctx context.Context, api *client.Client) error {
+			link, err := api.ContainerAttach(ctx, container, client.ContainerAttachOptions{
+				Stream: true, Stdin: true, Stdout: true, Stderr: true, DetachKeys: detachKeys,
+			})
+			if err == nil {
+				t.sessions.put(id, link)
+			}
+			return err
 		})
-		if err == nil {
-			t.sessions.put(id, link)
-		}
-		return err
-	})
 	if err != nil {
 		return err
 	}
@@ -105,10 +106,11 @@ func (t *target) hangUp(id string) {
 	c, err := t.find(t.Calls.Context(), id)
 	if err == nil && c.State.Running {
 		seconds := wholeSeconds(hangUpGrace)
-		err = t.engine.call(t.Calls.Context(), hangUpGrace+changeTimeout, "end the session in "+id, func(ctx context.Context, api *client.Client) error {
-			_, err := api.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds, Signal: "SIGHUP"})
-			return err
-		})
+		err = t.engine.call(t.Calls.Context(), hangUpGrace+changeTimeout, "end the session in "+id,
+			func(ctx context.Context, api *client.Client) error {
+				_, err := api.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds, Signal: "SIGHUP"})
+				return err
+			})
 	}
 	if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound && t.Calls.Context().Err() == nil {
 		t.logger.Warn("cannot end a program after its terminal session", "instance", id, "error", err)

@@ -32,7 +32,9 @@ type authority struct {
 func newAuthority(t *testing.T, name string) *authority {
 	t.Helper()
 	a := &authority{T: t, dir: t.TempDir()}
-	a.cert, a.key = a.make(name, &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
+	a.cert, a.key = a.make(name, &x509.Certificate{
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	})
 	return a
 }
 
@@ -60,7 +62,9 @@ func (a *authority) make(name string, c *x509.Certificate) (*x509.Certificate, *
 	if err != nil {
 		a.Fatal(err)
 	}
-	for file, block := range map[string]*pem.Block{name: {Type: "CERTIFICATE", Bytes: der}, name + "-key": {Type: "PRIVATE KEY", Bytes: secret}} {
+	for file, block := range map[string]*pem.Block{
+		name: {Type: "CERTIFICATE", Bytes: der}, name + "-key": {Type: "PRIVATE KEY", Bytes: secret},
+	} {
 		if err := os.WriteFile(a.file(file), pem.EncodeToMemory(block), 0o600); err != nil {
 			a.Fatal(err)
 		}
@@ -85,7 +89,9 @@ func TestTLSEndpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, stranger := newAuthority(t, "ca"), newAuthority(t, "ca")
-	a.make("engine", &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(e.Address)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	a.make("engine", &x509.Certificate{
+		IPAddresses: []net.IP{net.ParseIP(e.Address)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	})
 	for _, by := range []*authority{a, stranger} {
 		by.make("client", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	}
@@ -98,8 +104,12 @@ func TestTLSEndpoint(t *testing.T) {
 	r.shut()
 	r.req.Config = tlsTarget(address, a.file("ca"), a.file("client"), a.file("client-key"))
 	r.open()
-	spec := r.spec(`{"command": ["sh", "-c", "cat /etc/made/here/site.conf; echo; trap 'exit 0' TERM; sleep 3600 & wait"], "user": "web"}`)
-	spec.Mounts = []sdk.Mount{{Path: "etc/made/here/site.conf", Data: []byte("copied")}, {Path: "etc/passwd", Data: []byte("web:x:1000:1000::/:/bin/sh\n")}}
+	spec := r.spec(`{"command": ["sh", "-c", "cat /etc/made/here/site.conf; echo; trap 'exit 0' TERM; sleep 3600 & ` +
+		`wait"], "user": "web"}`)
+	spec.Mounts = []sdk.Mount{
+		{Path: "etc/made/here/site.conf", Data: []byte("copied")},
+		{Path: "etc/passwd", Data: []byte("web:x:1000:1000::/:/bin/sh\n")},
+	}
 	first := r.create(spec)
 	r.printed(spec.ID, "copied")
 	if i := r.inspect(spec.ID); i.Fingerprint != first.Fingerprint {
@@ -134,7 +144,8 @@ func TestConfigureRefuses(t *testing.T) {
 	a := newAuthority(t, "ca")
 	a.make("client", &x509.Certificate{})
 	good := func(more string) string {
-		return fmt.Sprintf(`{"endpoint": "tcp://192.0.2.1:2376", "tls_ca": %q, "tls_cert": %q, "tls_key": %q%s}`, a.file("ca"), a.file("client"), a.file("client-key"), more)
+		return fmt.Sprintf(`{"endpoint": "tcp://192.0.2.1:2376", "tls_ca": %q, "tls_cert": %q, "tls_key": %q%s}`,
+			a.file("ca"), a.file("client"), a.file("client-key"), more)
 	}
 	for config, attribute := range map[string]string{
 		`{"endpoint": "http://127.0.0.1:2375"}`:   "endpoint",
@@ -156,7 +167,9 @@ func TestConfigureRefuses(t *testing.T) {
 		`{"endpoint": "tcp://engine.example:2376", "tls_ca": "/no/such/file", "tls_cert": "/x", "tls_key": "/x"}`: "tls_ca",
 	} {
 		d := docker.New()
-		err := d.Configure(t.Context(), sdk.ConfigureRequest{Target: "t", Node: "n", Cluster: "c", StateDir: t.TempDir(), Config: json.RawMessage(config)})
+		err := d.Configure(t.Context(), sdk.ConfigureRequest{
+			Target: "t", Node: "n", Cluster: "c", StateDir: t.TempDir(), Config: json.RawMessage(config),
+		})
 		if attribute == "" {
 			if err != nil {
 				t.Errorf("%s is refused: %v", config, err)

@@ -36,8 +36,9 @@ func TestReleasedFingerprint(t *testing.T) {
 	}
 }
 
-// TestEngineUpgrade checks that an upgrade to dockerd 26.1 is not drift. This version renames the network mode "default"
-// of existing containers to "bridge". The test uses instances of this version of the driver and of the first release.
+// TestEngineUpgrade checks that an upgrade to dockerd 26.1 is not drift. This version renames the network mode
+// "default" of existing containers to "bridge". The test uses instances of this version of the driver and of the first
+// release.
 func TestEngineUpgrade(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -52,7 +53,8 @@ func TestEngineUpgrade(t *testing.T) {
 	same := func(when string) {
 		t.Helper()
 		for _, first := range made {
-			if i := r.inspect(first.ID); i.Fingerprint != first.Fingerprint || i.State != sdk.StateRunning || i.Drift == nil || len(i.Drift.Changes) > 0 {
+			if i := r.inspect(first.ID); i.Fingerprint != first.Fingerprint || i.State != sdk.StateRunning ||
+				i.Drift == nil || len(i.Drift.Changes) > 0 {
 				t.Errorf("%s instance %s is %+v, it was %+v", when, first.ID, i, first)
 			}
 		}
@@ -106,7 +108,8 @@ func (r *rig) forgetBeginning(id string) {
 		r.Fatalf("the record does not say how the instance began: %s", data)
 	}
 	delete(fields, "made")
-	if data, err = json.Marshal(fields); err == nil {
+	data, err = json.Marshal(fields)
+	if err == nil {
 		err = os.WriteFile(file, data, 0o600)
 	}
 	if err != nil {

@@ -101,17 +101,18 @@ func (t *target) running(ctx context.Context, cluster string) ([]container.Summa
 // measure returns the usage of one container, or nil if it has just ended.
 func (t *target) measure(ctx context.Context, c container.Summary) (*sdk.Usage, error) {
 	var stats container.StatsResponse
-	err := t.engine.call(ctx, statsTimeout, "measure container "+c.Names[0], func(ctx context.Context, api *client.Client) error {
-		result, err := api.ContainerStats(ctx, c.ID, client.ContainerStatsOptions{})
-		if err != nil {
-			return err
-		}
-		defer func() { _ = result.Body.Close() }() // read
-		if err := json.NewDecoder(result.Body).Decode(&stats); err != nil {
-			return fmt.Errorf("decode: %w", err)
-		}
-		return nil
-	})
+	err := t.engine.call(ctx, statsTimeout, "measure container "+c.Names[0],
+		func(ctx context.Context, api *client.Client) error {
+			result, err := api.ContainerStats(ctx, c.ID, client.ContainerStatsOptions{})
+			if err != nil {
+				return err
+			}
+			defer func() { _ = result.Body.Close() }() // read
+			if err := json.NewDecoder(result.Body).Decode(&stats); err != nil {
+				return fmt.Errorf("decode: %w", err)
+			}
+			return nil
+		})
 	switch sdk.CodeOf(err) {
 	case "":
 	case sdk.CodeNotFound, sdk.CodeConflict:
@@ -132,6 +133,8 @@ func (t *target) measure(ctx context.Context, c container.Summary) (*sdk.Usage, 
 		}
 	}
 	return &sdk.Usage{
-		ID: c.Labels[labelInstance], At: stats.Read.UTC(), CPUNanos: stats.CPUStats.CPUUsage.TotalUsage, Memory: int64(memory), //nolint:gosec // no machine has 2^63 bytes
+		// no machine has 2^63 bytes
+		ID: c.Labels[labelInstance], At: stats.Read.UTC(), CPUNanos: stats.CPUStats.CPUUsage.TotalUsage,
+		Memory: int64(memory),
 	}, nil
 }

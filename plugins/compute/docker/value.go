@@ -92,7 +92,8 @@ func (c *capability) UnmarshalText(text []byte) error {
 // https://docs.docker.com/engine/containers/run/#runtime-privilege-and-linux-capabilities
 var engineCapabilities = map[capability]bool{
 	"AUDIT_WRITE": true, "CHOWN": true, "DAC_OVERRIDE": true, "FOWNER": true, "FSETID": true, "KILL": true, "MKNOD": true,
-	"NET_BIND_SERVICE": true, "NET_RAW": true, "SETFCAP": true, "SETGID": true, "SETPCAP": true, "SETUID": true, "SYS_CHROOT": true,
+	"NET_BIND_SERVICE": true, "NET_RAW": true, "SETFCAP": true, "SETGID": true, "SETPCAP": true, "SETUID": true,
+	"SYS_CHROOT": true,
 }
 
 type signalName string

@@ -31,7 +31,8 @@ func (t *target) ListVersions(ctx context.Context, source string) ([]string, err
 	}
 	var tags []string
 	err = repository.Tags(ctx, "", func(page []string) error {
-		if tags = append(tags, page...); len(tags) > maxTags {
+		tags = append(tags, page...)
+		if len(tags) > maxTags {
 			return sdk.InvalidConfig("artifact.source", "the repository of %s has more than %d tags", source, maxTags)
 		}
 		return nil

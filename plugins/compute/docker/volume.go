@@ -62,7 +62,8 @@ func volumesOf(volumes []sdk.Volume, local bool) ([]sdk.Volume, error) {
 func (t *target) checkImageVolumes(p plan, declared map[string]struct{}) error {
 	for dir := range declared {
 		dir = path.Join("/", dir)
-		if _, temporary := p.cfg.Tmpfs[dir]; temporary || slices.ContainsFunc(p.volumes, func(v sdk.Volume) bool { return v.Path == dir }) {
+		if _, temporary := p.cfg.Tmpfs[dir]; temporary ||
+			slices.ContainsFunc(p.volumes, func(v sdk.Volume) bool { return v.Path == dir }) {
 			continue
 		}
 		for n, v := range p.volumes {
@@ -70,9 +71,11 @@ func (t *target) checkImageVolumes(p plan, declared map[string]struct{}) error {
 			if v.ReadOnly || !isBelow {
 				continue
 			}
-			err := sdk.InvalidConfig(fmt.Sprintf("volume[%d]", n), "the image declares VOLUME %s, so the data there would not be in the volume, "+
-				"and would be lost with the container: set path = %q, or add it to tmpfs", dir, dir)
-			if _, missing := os.Lstat(filepath.Join(v.Source, below)); missing != nil && filepath.IsAbs(v.Source) { // the engine creates the mount point
+			err := sdk.InvalidConfig(fmt.Sprintf("volume[%d]", n),
+				"the image declares VOLUME %s, so the data there would not be in the volume, "+
+					"and would be lost with the container: set path = %q, or add it to tmpfs", dir, dir)
+			if _, missing := os.Lstat(filepath.Join(v.Source, below)); missing != nil && filepath.IsAbs(v.Source) {
+				// the engine creates the mount point
 				return err
 			}
 			t.logger.Warn("a volume does not have all data of its path", "instance", p.spec.ID, "error", err)
@@ -100,7 +103,8 @@ func (p plan) giveVolumes() error {
 func numericUser(user string) (uid, gid int, known bool) {
 	first, second, both := strings.Cut(user, ":")
 	uid, err := strconv.Atoi(first)
-	if gid = uid; both && err == nil {
+	gid = uid
+	if both && err == nil {
 		gid, err = strconv.Atoi(second)
 	}
 	return uid, gid, err == nil

@@ -52,12 +52,14 @@ func (c *workloadConfig) read(config json.RawMessage, command []string, target t
 	}
 	for name := range c.Labels {
 		if name == "" || strings.HasPrefix(name, labelPrefix) {
-			return sdk.InvalidConfig("labels", "%q is not a valid label: it must not be empty or begin with %s", name, labelPrefix)
+			return sdk.InvalidConfig("labels", "%q is not a valid label: it must not be empty or begin with %s",
+				name, labelPrefix)
 		}
 	}
 	for n, name := range c.CapAdd {
 		if !target.allowsCapability(name) {
-			return sdk.InvalidConfig(fmt.Sprintf("cap_add[%d]", n), "the target does not allow %s: add it to its allowed_capabilities", name)
+			return sdk.InvalidConfig(fmt.Sprintf("cap_add[%d]", n),
+				"the target does not allow %s: add it to its allowed_capabilities", name)
 		}
 	}
 	if c.LogDriver == "" && len(c.LogOptions) > 0 {
@@ -125,7 +127,8 @@ func choosePorts(ports []sdk.Port, first string, local netip.Addr) (map[string]i
 		attribute := "port." + p.Name
 		switch _, twice := chosen[p.Name]; {
 		case !portNameRE.MatchString(p.Name) || twice:
-			return nil, sdk.InvalidConfig(attribute, "%q is not a valid port name: it needs letters, digits, _ and -, and must be unique", p.Name)
+			return nil, sdk.InvalidConfig(attribute,
+				"%q is not a valid port name: it needs letters, digits, _ and -, and must be unique", p.Name)
 		case p.Number < 0 || p.Number > 65535:
 			return nil, sdk.InvalidConfig(attribute, "%d is not a valid port (example: 8080)", p.Number)
 		case p.Number != 0 && taken[p.Number] != "":
@@ -162,7 +165,8 @@ func choosePort(first string, local netip.Addr, taken map[int]string, next *int)
 	// In the host's network the port must be free on the engine's machine. The driver can check that only if it is this
 	// machine.
 	if !local.IsValid() {
-		return 0, sdk.InvalidConfig("networks", "every port needs a number, because the engine uses the network of another machine")
+		return 0, sdk.InvalidConfig("networks",
+			"every port needs a number, because the engine uses the network of another machine")
 	}
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(local, 0).String())
 	if err != nil {
@@ -185,7 +189,8 @@ func expand(attribute string, args []string, ports map[string]int, id string) ([
 			return nil, at(fmt.Sprintf("%s[%d]", attribute, n), err)
 		}
 		if len(text) >= maxString {
-			return nil, sdk.InvalidConfig(fmt.Sprintf("%s[%d]", attribute, n), "the argument has %d bytes, more than the kernel's limit of %d", len(text), maxString-1)
+			return nil, sdk.InvalidConfig(fmt.Sprintf("%s[%d]", attribute, n),
+				"the argument has %d bytes, more than the kernel's limit of %d", len(text), maxString-1)
 		}
 		out = append(out, text)
 	}
@@ -213,7 +218,8 @@ func environment(spec sdk.InstanceSpec, ports map[string]int) ([]string, error) 
 			return nil, sdk.InvalidConfig("env."+name, "a name must not contain =, and neither name nor value a zero byte")
 		}
 		if long := len(name) + len("=") + len(expanded); long >= maxString {
-			return nil, sdk.InvalidConfig("env."+name, "the variable has %d bytes with its name, more than the kernel's limit of %d", long, maxString-1)
+			return nil, sdk.InvalidConfig("env."+name,
+				"the variable has %d bytes with its name, more than the kernel's limit of %d", long, maxString-1)
 		}
 		env[name] = expanded
 	}

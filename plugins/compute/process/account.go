@@ -26,9 +26,9 @@ func nameOf(uid int) (string, bool) {
 	return u.Username, true
 }
 
-// writeAccounts writes the instance's own /etc/passwd and /etc/group if its user has no account on the machine. They are
-// copies of the machine's files with an additional entry. It is the first one, so that it takes precedence over another
-// user with that name.
+// writeAccounts writes the instance's own /etc/passwd and /etc/group if its user has no account on the machine. They
+// are copies of the machine's files with an additional entry. It is the first one, so that it takes precedence over
+// another user with that name.
 func writeAccounts(dir string, uid, gid *int, home string) error {
 	if uid == nil {
 		return nil

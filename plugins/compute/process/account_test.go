@@ -14,7 +14,8 @@ func TestUserHasAName(t *testing.T) {
 	if self, err := user.Current(); os.Geteuid() != 0 && err == nil {
 		want = self.Username
 	}
-	spec := n.spec("/bin/sh", "-c", `id -un; id -gn; echo "$USER $LOGNAME"; id -u root; [ "$HOME" = "$INSTAR_DIR" ] && echo home
+	spec := n.spec("/bin/sh",
+		"-c", `id -un; id -gn; echo "$USER $LOGNAME"; id -u root; [ "$HOME" = "$INSTAR_DIR" ] && echo home
 		[ "$(getent passwd "$(id -u)" | cut -d: -f6)" = "$HOME" ] && echo the same; true`)
 	lines := n.output(spec)
 	if os.Geteuid() != 0 {
@@ -35,7 +36,8 @@ func TestNamedUserKeepsItsName(t *testing.T) {
 		return
 	}
 	n := newNodeAt(t, t.TempDir(), `{"user": "nobody"}`)
-	if lines := n.output(n.spec("/bin/sh", "-c", `id -un; echo "$USER"`)); !slices.Equal(lines, []string{"nobody", "nobody"}) {
+	if lines := n.output(n.spec("/bin/sh", "-c", `id -un; echo "$USER"`)); !slices.Equal(lines,
+		[]string{"nobody", "nobody"}) {
 		t.Errorf("it is called %q, want nobody", lines)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// An instance that writes to files of its artifact changes only its own copy. Other instances do not see the change, and
-// it is not drift.
+// An instance that writes to files of its artifact changes only its own copy. Other instances do not see the change,
+// and it is not drift.
 func TestWritesStayWithTheInstance(t *testing.T) {
 	n := newNode(t)
 	dir := t.TempDir()
@@ -21,7 +21,8 @@ echo "of $INSTAR_INSTANCE" >log/out && echo x >tmp/cache/page && echo x >storage
 cd "$(dirname "$(realpath "$0")")" && cat log/out conf/app.json log/../conf/app.json conf/other
 echo x >"$INSTAR_ARTIFACT/log/by-name" 2>/dev/null
 mv conf/other conf/moved && echo done`,
-		"log/.keep": "", "log/old": "old\n", "tmp/cache/.keep": "", "storage/deep/file": "x", "conf/app.json": "default\n", "conf/other": "other\n",
+		"log/.keep": "", "log/old": "old\n", "tmp/cache/.keep": "", "storage/deep/file": "x",
+		"conf/app.json": "default\n", "conf/other": "other\n",
 	} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -53,8 +54,10 @@ mv conf/other conf/moved && echo done`,
 		if tree == "" {
 			tree = n.treeOf(spec.ID)
 		}
-		if now := n.inspect(spec.ID); now.Fingerprint != made.Fingerprint || len(now.Drift.Changes) > 0 || n.treeOf(spec.ID) != tree {
-			t.Errorf("after its writes the drift is %q, and its artifact %s, want %s", now.Drift.Changes, n.treeOf(spec.ID), tree)
+		if now := n.inspect(spec.ID); now.Fingerprint != made.Fingerprint || len(now.Drift.Changes) > 0 ||
+			n.treeOf(spec.ID) != tree {
+			t.Errorf("after its writes the drift is %q, and its artifact %s, want %s",
+				now.Drift.Changes, n.treeOf(spec.ID), tree)
 		}
 	}
 }

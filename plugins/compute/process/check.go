@@ -9,7 +9,8 @@ import (
 
 var _ sdk.WorkloadChecker = (*target)(nil)
 
-// CheckWorkload implements sdk.WorkloadChecker. It checks the configuration, the user and the ports as Create does, but not the files.
+// CheckWorkload implements sdk.WorkloadChecker. It checks the configuration, the user and the ports as Create does, but
+// not the files.
 func (t *target) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
 	var cfg workloadConfig
 	if err := cfg.read(spec.Config, spec.Command); err != nil {

@@ -75,6 +75,7 @@ func fixture(t sdktest.T, wrap func(sdktest.T, *process.Driver) sdk.Compute) sdk
 			t.Fatalf("%v", err)
 		}
 	}
+	//nolint:lll // the lines are data
 	return sdktest.ComputeFixture{
 		Driver: driver, Configure: req, Reopen: open, Unconfigured: fresh, Mounts: true,
 		Other:    func(t sdktest.T) (sdk.Compute, sdk.ConfigureRequest) { return neighbour(t, wrap) },

@@ -23,8 +23,8 @@ func (n *node) counted() sdk.InstanceSpec {
 	return spec
 }
 
-// I4: the driver is killed at every step of Create. The repeated Create must always return one running instance that was
-// started once.
+// I4: the driver is killed at every step of Create. The repeated Create must always return one running instance that
+// was started once.
 func TestI4CreateIsKilledAtEveryStep(t *testing.T) {
 	t.Parallel() // most of it is waiting for processes
 	for _, step := range []string{"filled", "recorded", "launched", "started"} {

@@ -58,7 +58,8 @@ func (t *target) create(ctx context.Context, spec sdk.InstanceSpec, cfg workload
 	}
 	i, err := t.find(spec.ID)
 	if err != nil {
-		if i, err = t.prepareRecord(ctx, spec, cfg); err != nil {
+		i, err = t.prepareRecord(ctx, spec, cfg)
+		if err != nil {
 			return nil, err
 		}
 	} else if err := t.resume(ctx, i, spec, cfg); err != nil {
@@ -129,7 +130,8 @@ func (t *target) start(ctx context.Context, i *instance, spec sdk.InstanceSpec) 
 		}
 		var terminal *os.File
 		if i.rec.Plan.Terminal {
-			if terminal, err = t.terminalFor(i); err != nil {
+			terminal, err = t.terminalFor(i)
+			if err != nil {
 				return err
 			}
 		}
@@ -163,8 +165,8 @@ func (t *target) start(ctx context.Context, i *instance, spec sdk.InstanceSpec) 
 // stageMemory is the least memory limit with which the launcher can run in the instance's control group.
 const stageMemory = 32 << 20
 
-// openGroup opens the control group in which the launcher starts. It returns nil if there is none, or if the memory limit
-// is too small for the launcher, which then enters the group just before the program starts.
+// openGroup opens the control group in which the launcher starts. It returns nil if there is none, or if the memory
+// limit is too small for the launcher, which then enters the group just before the program starts.
 func openGroup(group cgroup.Group, memory int64) *os.File {
 	if memory > 0 && memory < stageMemory {
 		return nil
@@ -177,7 +179,9 @@ func openGroup(group cgroup.Group, memory int64) *os.File {
 }
 
 // prepareRecord creates the record and the directory of an instance.
-func (t *target) prepareRecord(ctx context.Context, spec sdk.InstanceSpec, cfg workloadConfig) (_ *instance, err error) {
+func (t *target) prepareRecord(
+	ctx context.Context, spec sdk.InstanceSpec, cfg workloadConfig,
+) (_ *instance, err error) {
 	rec, err := t.decideRecord(spec, cfg)
 	if err != nil {
 		return nil, err
@@ -220,10 +224,12 @@ func (t *target) build(i *instance, spec sdk.InstanceSpec, cfg workloadConfig, t
 	if err := makeDir(tmp); err != nil {
 		return err
 	}
-	if spec.Mounts, err = expandMounts(spec, i.rec.Ports); err != nil {
+	spec.Mounts, err = expandMounts(spec, i.rec.Ports)
+	if err != nil {
 		return err
 	}
-	if i.rec.Mounts, err = t.fill(tmp, i.rec.Plan, spec, cfg, tree); err != nil {
+	i.rec.Mounts, err = t.fill(tmp, i.rec.Plan, spec, cfg, tree)
+	if err != nil {
 		return err
 	}
 	if err := t.plan(i, tmp, spec, cfg, tree); err != nil {

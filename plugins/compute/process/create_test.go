@@ -77,7 +77,10 @@ func TestEnvironment(t *testing.T) {
 	n := newNode(t)
 	spec := n.spec("/usr/bin/env")
 	spec.Ports = []sdk.Port{{Name: "http"}, {Name: "admin-api"}}
-	spec.Env = map[string]string{"LISTEN": ":${port.http}", "ME": "${instance.id}", "INSTAR_INSTANCE": "forged", "spring.profiles.active": "production"}
+	spec.Env = map[string]string{
+		"LISTEN": ":${port.http}", "ME": "${instance.id}", "INSTAR_INSTANCE": "forged",
+		"spring.profiles.active": "production",
+	}
 	spec.Artifact = n.pin(unpackedArtifact(t))
 	i := n.create(spec)
 	n.exited(spec.ID)
@@ -91,14 +94,17 @@ func TestEnvironment(t *testing.T) {
 	}
 	for _, want := range []string{
 		"LISTEN=:" + port("http"), "INSTAR_PORT_HTTP=" + port("http"), "INSTAR_PORT_ADMIN_API=" + port("admin-api"),
-		"ME=" + spec.ID, "spring.profiles.active=production", "INSTAR_INSTANCE=" + spec.ID, "INSTAR_SERVICE=web", "INSTAR_REVISION=1", "INSTAR_CLUSTER=test",
+		"ME=" + spec.ID, "spring.profiles.active=production", "INSTAR_INSTANCE=" + spec.ID, "INSTAR_SERVICE=web",
+		"INSTAR_REVISION=1", "INSTAR_CLUSTER=test",
 		"INSTAR_GENERATION=1", "INSTAR_REVISION_DIGEST=" + spec.RevisionDigest,
 	} {
 		if !slices.Contains(lines, want) {
 			t.Errorf("the environment has no %s: %q", want, lines)
 		}
 	}
-	known := []string{"PATH", "HOME", "TMPDIR", "LANG", "USER", "LOGNAME", "PYTHONUNBUFFERED", "LISTEN", "ME", "spring.profiles.active"}
+	known := []string{
+		"PATH", "HOME", "TMPDIR", "LANG", "USER", "LOGNAME", "PYTHONUNBUFFERED", "LISTEN", "ME", "spring.profiles.active",
+	}
 	for _, line := range lines {
 		name, _, _ := strings.Cut(line, "=")
 		if !strings.HasPrefix(name, "INSTAR_") && !slices.Contains(known, name) || strings.Contains(line, "leaked") {
@@ -121,6 +127,7 @@ func ignoredByName(t *testing.T, mask string) uint64 {
 // An instance has no privileges, and has its own user, session and limits.
 func TestConfinement(t *testing.T) {
 	n := newNode(t)
+	//nolint:lll // the lines are data
 	script := `grep -E '^(Uid|NoNewPrivs|CapEff|CapPrm|CapInh|CapAmb|SigIgn|Groups):' /proc/self/status
 		echo "core $(ulimit -c)"; echo "session $(cut -d' ' -f6 /proc/$$/stat) $$"; ls /proc/$$/fd; echo end; touch mine && echo wrote
 		echo again >>/dev/stdout`
@@ -147,7 +154,9 @@ func TestConfinement(t *testing.T) {
 			}
 		}
 	}
-	first, last := slices.IndexFunc(lines, func(l string) bool { return strings.HasPrefix(l, "session") }), slices.Index(lines, "end")
+	first, last := slices.IndexFunc(lines, func(l string) bool {
+		return strings.HasPrefix(l, "session")
+	}), slices.Index(lines, "end")
 	fds := slices.DeleteFunc(lines[first+1:last], func(fd string) bool { return fd == "10" }) // dash's own
 	slices.Sort(fds)
 	if strings.Join(fds, " ") != "0 1 2 251 252" {
@@ -176,7 +185,8 @@ func TestStateIsHidden(t *testing.T) {
 	n := newNode(t)
 	other := n.spec("/bin/sh", "-c", "echo secret >mine; exec sleep 3600")
 	n.create(other)
-	spec := n.spec("/bin/sh", "-c", `ls "$INSTAR_DIR/../.." ; cat ../../`+other.ID+`/dir/mine; ls /proc/1/root/ >/dev/null 2>&1 && echo root
+	spec := n.spec("/bin/sh",
+		"-c", `ls "$INSTAR_DIR/../.." ; cat ../../`+other.ID+`/dir/mine; ls /proc/1/root/ >/dev/null 2>&1 && echo root
 		echo x >"$INSTAR_ARTIFACT/web" && echo changed; rm -f web && echo removed; cat web | head -1; true`)
 	spec.Artifact = n.pin(unpackedArtifact(t))
 	lines := strings.Join(n.output(spec), "\n")
@@ -198,7 +208,9 @@ func TestStateIsHidden(t *testing.T) {
 func TestMounts(t *testing.T) {
 	n := newNode(t)
 	source := t.TempDir()
-	for name, content := range map[string]string{"etc/site.conf": "packed", "etc/other.conf": "other", "top": "top", "etc/deep/x": "x"} {
+	for name, content := range map[string]string{
+		"etc/site.conf": "packed", "etc/other.conf": "other", "top": "top", "etc/deep/x": "x",
+	} {
 		path := filepath.Join(source, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			t.Fatal(err)
@@ -222,8 +234,9 @@ func TestMounts(t *testing.T) {
 	}
 	for name, mounts := range map[string][]sdk.Mount{
 		"below a file of the artifact": {{Path: "top/x"}}, "in the place of a directory": {{Path: "etc"}},
-		"twice": {{Path: "a"}, {Path: "a"}}, "below a mount": {{Path: "a"}, {Path: "a/b"}}, "special bits": {{Path: "a", Mode: 0o4755}},
-		"outside": {{Path: "etc/../../x"}}, "not clean": {{Path: "etc//x"}}, "the root": {{Path: "."}},
+		"twice": {{Path: "a"}, {Path: "a"}}, "below a mount": {{Path: "a"}, {Path: "a/b"}},
+		"special bits": {{Path: "a", Mode: 0o4755}},
+		"outside":      {{Path: "etc/../../x"}}, "not clean": {{Path: "etc//x"}}, "the root": {{Path: "."}},
 	} {
 		spec := n.spec("/bin/true")
 		spec.Artifact, spec.Mounts = n.pin(source), mounts

@@ -26,8 +26,8 @@ func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) er
 	return durable.Explain(t.destroy(ctx, id, grace), t.dir)
 }
 
-// destroy implements Destroy. The caller has the instance's work lock. It also marks an unknown id as destroyed, because
-// its Create may arrive later.
+// destroy implements Destroy. The caller has the instance's work lock. It also marks an unknown id as destroyed,
+// because its Create may arrive later.
 func (t *target) destroy(ctx context.Context, id string, grace time.Duration) error {
 	full := statedir.MarkDestroyed(t.dir, id)
 	if full != nil && !errors.Is(full, syscall.ENOSPC) {
@@ -86,8 +86,8 @@ func (t *target) stop(ctx context.Context, i *instance, grace time.Duration) err
 	}
 }
 
-// awaitEmpty waits until no process of the instance is left, or until the deadline. When the main process has ended, the
-// others get the stop signal, too: a shell, for example, may end before the server that it has started.
+// awaitEmpty waits until no process of the instance is left, or until the deadline. When the main process has ended,
+// the others get the stop signal, too: a shell, for example, may end before the server that it has started.
 func (t *target) awaitEmpty(ctx context.Context, i *instance, deadline time.Time) error {
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()

@@ -21,8 +21,8 @@ var machines = map[string]elf.Machine{
 	"riscv64": elf.EM_RISCV, "ppc64le": elf.EM_PPC64, "s390x": elf.EM_S390, "loong64": elf.EM_LOONGARCH,
 }
 
-// diagnose explains why the kernel cannot execute a program. The kernel's error alone does not show whether the program,
-// its interpreter, its loader or a directory has caused it.
+// diagnose explains why the kernel cannot execute a program. The kernel's error alone does not show whether the
+// program, its interpreter, its loader or a directory has caused it.
 func diagnose(p launch.Plan, errno syscall.Errno) string {
 	program, path := p.Args[0], p.Path
 	info, err := os.Stat(path)
@@ -91,7 +91,8 @@ func diagnoseScript(p launch.Plan, text string, errno syscall.Errno) string {
 	}
 	if errno == syscall.EACCES && p.UID != nil && !filepath.IsAbs(program) { // it may execute what is in its own directory
 		return fmt.Sprintf("%q needs the interpreter %s, which user %d, as which the instance runs, may not execute: "+
-			"name one in the command that every user may (a Python environment has one: [\".venv/bin/python\", \"-m\", …])", program, fields[0], *p.UID)
+			"name one in the command that every user may (a Python environment has one: [\".venv/bin/python\", \"-m\", …])",
+			program, fields[0], *p.UID)
 	}
 	return ""
 }
@@ -115,7 +116,8 @@ func diagnoseELF(program string, file io.ReaderAt) string {
 		}
 		loader := strings.TrimRight(string(data), "\x00")
 		if _, err := os.Stat(loader); err != nil {
-			return fmt.Sprintf("%q needs the loader %s, which this node does not have: build it for this system, or statically", program, loader)
+			return fmt.Sprintf("%q needs the loader %s, which this node does not have: build it for this system, or statically",
+				program, loader)
 		}
 	}
 	return ""

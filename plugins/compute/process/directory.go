@@ -27,8 +27,9 @@ const (
 	maxMount = 16 << 20
 )
 
-// filler creates the content of the instance's directory: the artifact and the mounts. The parent directories of a mount
-// belong to the driver and have the sticky bit. So the instance can create files there, but cannot replace a mount.
+// filler creates the content of the instance's directory: the artifact and the mounts. The parent directories of a
+// mount belong to the driver and have the sticky bit. So the instance can create files there, but cannot replace a
+// mount.
 type filler struct {
 	dir     string
 	root    *os.Root // the same
@@ -38,7 +39,9 @@ type filler struct {
 }
 
 // fill creates the content of dir, and returns the mounted files.
-func (t *target) fill(dir string, plan launch.Plan, spec sdk.InstanceSpec, cfg workloadConfig, tree artifact.Tree) ([]mountRecord, error) {
+func (t *target) fill(
+	dir string, plan launch.Plan, spec sdk.InstanceSpec, cfg workloadConfig, tree artifact.Tree,
+) ([]mountRecord, error) {
 	for _, folder := range []string{filepath.Join(dir, logfile.Folder), rootIn(dir)} {
 		if err := makeDir(folder); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, err
@@ -147,7 +150,8 @@ func (f *filler) mount(m sdk.Mount) (mountRecord, error) {
 		mode = 0o444
 	}
 	if mode&^fs.ModePerm != 0 {
-		return mountRecord{}, sdk.InvalidConfig("", "mode %o is not valid: it must have only permission bits (example: 0444)", m.Mode)
+		return mountRecord{}, sdk.InvalidConfig("",
+			"mode %o is not valid: it must have only permission bits (example: 0444)", m.Mode)
 	}
 	// A mount is always read-only. The instance does not own the file, and reads it as its group.
 	mode &^= 0o222
@@ -176,7 +180,8 @@ func (f *filler) preparePath(name string) error {
 
 func checkMountPath(name string) error {
 	if name == "." || !filepath.IsLocal(name) || path.Clean(name) != name || strings.ContainsRune(name, 0) {
-		return sdk.InvalidConfig("", "%q is not a valid path: it must be relative to the instance's directory, without . and ..", name)
+		return sdk.InvalidConfig("",
+			"%q is not a valid path: it must be relative to the instance's directory, without . and ..", name)
 	}
 	return nil
 }

@@ -15,8 +15,8 @@
 // dots, but some shells (such as dash, Debian's /bin/sh) do not pass such variables to programs. Standard input is
 // /dev/null. Standard output and error are pipes, which can be opened again as /dev/stdout and /dev/stderr.
 //
-// When the main process ends, the instance has exited, and its other processes are killed. So a program must stay in the
-// foreground. To stop an instance, the main process gets stop_signal. Children that still run after its end get the
+// When the main process ends, the instance has exited, and its other processes are killed. So a program must stay in
+// the foreground. To stop an instance, the main process gets stop_signal. Children that still run after its end get the
 // signal, too, and SIGKILL at the end of the grace period.
 //
 // # When the driver is root
@@ -29,7 +29,10 @@
 package process
 
 // doc is the first paragraph of `instar driver docs process`.
-const doc = "Runs instances as plain processes of the node. The artifact is an archive (tar, tar.gz, tar.zst), a directory or a " +
-	"single program. Without an artifact, an instance runs a program of the node. It starts in its own writable directory, which has " +
-	"the artifact and the mounted configuration. It must listen on the ports in ${port.NAME} or INSTAR_PORT_NAME and stay in the " +
+const doc = "Runs instances as plain processes of the node. The artifact is an archive (tar, tar.gz, tar.zst), a " +
+	"directory or a " +
+	"single program. Without an artifact, an instance runs a program of the node. It starts in its own writable " +
+	"directory, which has " +
+	"the artifact and the mounted configuration. It must listen on the ports in ${port.NAME} or INSTAR_PORT_NAME and " +
+	"stay in the " +
 	"foreground. It runs without privileges, and in a control group if the node supports that."

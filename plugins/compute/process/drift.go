@@ -27,12 +27,16 @@ func (v *inspector) differences(i *instance) ([]difference, error) {
 		}
 		if sum != i.rec.TreeSum {
 			dir := filepath.Join(v.t.dir, "artifacts", "trees", i.rec.Tree)
-			found = append(found, difference{what: "artifact", got: sum, cause: "the unpacked artifact in " + dir + " has changed"})
+			found = append(found, difference{
+				what: "artifact", got: sum, cause: "the unpacked artifact in " + dir + " has changed",
+			})
 		}
 	}
 	for _, m := range i.rec.Mounts {
 		if sum := mountSum(i.root(), m); sum != m.Sum {
-			found = append(found, difference{what: "mount " + m.Path, got: sum, cause: "the mounted file " + m.Path + " has changed"})
+			found = append(found, difference{
+				what: "mount " + m.Path, got: sum, cause: "the mounted file " + m.Path + " has changed",
+			})
 		}
 	}
 	if p := i.rec.Program; p != nil {
@@ -46,7 +50,8 @@ func (v *inspector) differences(i *instance) ([]difference, error) {
 	if state, _ := i.status(); state == sdk.StateRunning && i.group.Exists() {
 		if limits := i.group.Settings(); limits != i.rec.Limits {
 			found = append(found, difference{
-				what: "limits", got: limits, cause: fmt.Sprintf("the limits of the control group are %q and were %q", limits, i.rec.Limits),
+				what: "limits", got: limits,
+				cause: fmt.Sprintf("the limits of the control group are %q and were %q", limits, i.rec.Limits),
 			})
 		}
 	}

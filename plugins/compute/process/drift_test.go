@@ -30,7 +30,9 @@ func TestDrift(t *testing.T) {
 			web := filepath.Join(tree, "web")
 			return errors.Join(os.Chmod(web, 0o755), os.WriteFile(web, []byte("other"), 0))
 		}},
-		"a mode in the artifact": {"/trees/", func(tree, _ string) error { return os.Chmod(filepath.Join(tree, "web"), 0o777) }},
+		"a mode in the artifact": {
+			"/trees/", func(tree, _ string) error { return os.Chmod(filepath.Join(tree, "web"), 0o777) },
+		},
 		"a mount": {"the mounted file etc/conf has changed", func(_, root string) error {
 			path := filepath.Join(root, "etc", "conf")
 			return errors.Join(os.Chmod(path, 0o644), os.WriteFile(path, []byte("other"), 0), os.Chmod(path, 0o444))
@@ -60,7 +62,8 @@ func TestDrift(t *testing.T) {
 		}
 		n.reopen()
 		if got := n.inspect(spec.ID); got.Fingerprint != made.Fingerprint || got.Drift == nil || len(got.Drift.Changes) > 0 {
-			t.Errorf("before %s changes the fingerprint is %s, it was %s; drift %+v", name, got.Fingerprint, made.Fingerprint, got.Drift)
+			t.Errorf("before %s changes the fingerprint is %s, it was %s; drift %+v",
+				name, got.Fingerprint, made.Fingerprint, got.Drift)
 		}
 		if err := c.change(n.treeOf(spec.ID), root); err != nil {
 			t.Fatal(err)
@@ -144,7 +147,9 @@ func TestLimitDrift(t *testing.T) {
 			}
 		}
 	}
-	if limited != (n.inspect(spec.ID).Fingerprint != made.Fingerprint) || limited != strings.HasPrefix(n.health().Attributes["cgroup"], "yes") {
-		t.Errorf("a limit was changed (%v), and the fingerprint is %s and was %s", limited, n.inspect(spec.ID).Fingerprint, made.Fingerprint)
+	if limited != (n.inspect(spec.ID).Fingerprint != made.Fingerprint) ||
+		limited != strings.HasPrefix(n.health().Attributes["cgroup"], "yes") {
+		t.Errorf("a limit was changed (%v), and the fingerprint is %s and was %s",
+			limited, n.inspect(spec.ID).Fingerprint, made.Fingerprint)
 	}
 }

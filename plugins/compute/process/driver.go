@@ -29,8 +29,11 @@ func New() *Driver { return &Driver{} }
 func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "process", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapEvidence, sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck},
-		Target:       targetSchema, Workload: workloadSchema,
+		Capabilities: []sdk.Capability{
+			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapEvidence, sdk.CapCommand, sdk.CapHealthCommand,
+			sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck,
+		},
+		Target: targetSchema, Workload: workloadSchema,
 	}, nil
 }
 
@@ -55,7 +58,8 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 func (c targetConfig) check() error {
 	switch {
 	case c.User == "" && os.Geteuid() == 0 && !c.UIDRange.isMapped():
-		return sdk.InvalidConfig("uid_range", "the driver's user namespace does not have the ids %d-%d: choose another range, or set user",
+		return sdk.InvalidConfig("uid_range",
+			"the driver's user namespace does not have the ids %d-%d: choose another range, or set user",
 			c.UIDRange.first, c.UIDRange.last)
 	case c.MaxBytes < 1:
 		return sdk.InvalidConfig("artifact_max_bytes", "the value must be at least 1")

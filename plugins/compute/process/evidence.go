@@ -9,7 +9,9 @@ import (
 )
 
 // FindEvidence implements sdk.EvidenceFinder.
-func (t *target) FindEvidence(ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error) error {
+func (t *target) FindEvidence(
+	ctx context.Context, a sdk.Artifact, kinds []sdk.EvidenceKind, found func(sdk.Evidence) error,
+) error {
 	if a.Source == "" || !slices.Contains(kinds, sdk.EvidenceSignature) {
 		return nil
 	}

@@ -46,7 +46,8 @@ func (i *instance) recordsProgram(path string) bool {
 	return err == nil && recorded == path
 }
 
-// isOfMachine reports whether a file exists and belongs to root or the driver. An instance may replace its own programs.
+// isOfMachine reports whether a file exists and belongs to root or the driver. An instance may replace its own
+// programs.
 func isOfMachine(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -32,7 +32,8 @@ func TestDriftOfProgramBehindShell(t *testing.T) {
 		t.Errorf("the same version again is drift: %+v", seen.Drift)
 	}
 	install([]byte("new version"))
-	if seen := n.inspect(spec.ID); seen.Fingerprint == made.Fingerprint || !slices.Equal(seen.Drift.Changes, []string{tool + " has changed"}) {
+	if seen := n.inspect(spec.ID); seen.Fingerprint == made.Fingerprint ||
+		!slices.Equal(seen.Drift.Changes, []string{tool + " has changed"}) {
 		t.Errorf("a new version is the drift %+v", seen.Drift)
 	}
 }

@@ -36,7 +36,8 @@ func (v *inspector) read(i *instance) (sdk.Instance, error) {
 		if err != nil {
 			return sdk.Instance{}, fmt.Errorf("instance %s: %w", i.rec.ID, err)
 		}
-		if seen.Fingerprint, err = i.fingerprint(found); err != nil {
+		seen.Fingerprint, err = i.fingerprint(found)
+		if err != nil {
 			return sdk.Instance{}, err
 		}
 		seen.Drift = driftOf(found)
@@ -87,8 +88,8 @@ func (v *inspector) tree(name string) (string, error) {
 	return sum, err
 }
 
-// mountSum returns the digest of a mounted file, or a word if it cannot be read, or is not a file with the same mode any
-// more.
+// mountSum returns the digest of a mounted file, or a word if it cannot be read, or is not a file with the same mode
+// any more.
 func mountSum(root string, m mountRecord) string {
 	// The instance may have replaced a directory by a link. os.Root does not follow it out of the instance's directory.
 	dir, err := os.OpenRoot(root)

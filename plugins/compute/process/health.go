@@ -15,7 +15,9 @@ import (
 var _ sdk.HealthCommander = (*target)(nil)
 
 // RunHealthCommand implements sdk.HealthCommander.
-func (t *target) RunHealthCommand(ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration) (sdk.HealthResult, error) {
+func (t *target) RunHealthCommand(
+	ctx context.Context, spec sdk.InstanceSpec, timeout time.Duration,
+) (sdk.HealthResult, error) {
 	i, err := t.find(spec.ID)
 	if err != nil {
 		return sdk.HealthResult{}, err

@@ -20,14 +20,17 @@ func TestHealthCommands(t *testing.T) {
 	first := n.create(spec)
 	run := func(timeout time.Duration, command ...string) sdk.HealthResult {
 		t.Helper()
-		result, err := n.driver.RunHealthCommand(t.Context(), sdk.InstanceSpec{ID: spec.ID, Env: spec.Env, Secrets: spec.Secrets, Command: command}, timeout)
+		result, err := n.driver.RunHealthCommand(t.Context(),
+			sdk.InstanceSpec{ID: spec.ID, Env: spec.Env, Secrets: spec.Secrets, Command: command}, timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return result
 	}
 	n.reopen() // a new driver has no secrets of its own
-	n.eventually("the command runs as the instance's user, in its directory", func() bool { return run(patience, "test", "-O", "mine").Failure == "" })
+	n.eventually("the command runs as the instance's user, in its directory", func() bool {
+		return run(patience, "test", "-O", "mine").Failure == ""
+	})
 	for _, tt := range []struct {
 		command         []string
 		failure, output string
@@ -41,11 +44,13 @@ func TestHealthCommands(t *testing.T) {
 		{[]string{"./mine"}, "cannot start", ""},
 		{nil, "set command in the health block", ""},
 	} {
-		if got := run(patience, tt.command...); got.Output != tt.output || !strings.Contains(got.Failure, tt.failure) || (got.Failure == "") != (tt.failure == "") {
+		if got := run(patience, tt.command...); got.Output != tt.output || !strings.Contains(got.Failure, tt.failure) ||
+			(got.Failure == "") != (tt.failure == "") {
 			t.Errorf("%q: %+v, want %q and %q", tt.command, got, tt.failure, tt.output)
 		}
 	}
-	for timeout := 100 * time.Millisecond; len(n.pids("child")) == 0; timeout *= 2 { // a busy machine needs longer for the start
+	for timeout := 100 * time.Millisecond; len(n.pids("child")) == 0; timeout *= 2 {
+		// a busy machine needs longer for the start
 		got := run(timeout, "sh", "-c", `sleep 3600 & echo $! >>"$SHARED/child"; wait`)
 		if got.Failure != "did not end within "+timeout.String() || timeout > patience {
 			t.Fatalf("a command that hangs: %+v", got)

@@ -91,7 +91,8 @@ func (t *target) watchProcess(i *instance, id procfs.Identity) error {
 	t.Watchers.Changed(sdk.Instance{ID: i.rec.ID, Cluster: i.rec.Cluster})
 	t.waiters.Go(func() { t.awaitExit(i, handle) })
 	if err := i.label(); err != nil {
-		t.logger.Warn("cannot label the output pipes of an instance; if its record is lost, it may not be found", "instance", i.rec.ID, "error", err)
+		t.logger.Warn("cannot label the output pipes of an instance; if its record is lost, it may not be found",
+			"instance", i.rec.ID, "error", err)
 	}
 	return nil
 }

@@ -42,7 +42,8 @@ func TestExits(t *testing.T) {
 		spec := n.spec("/bin/sh", "-c", c.script)
 		n.create(spec)
 		exit := n.exited(spec.ID)
-		if exit.Code != c.code || exit.Signal != c.signal || !strings.HasPrefix(exit.Message, c.message) || exit.OOM || strings.Contains(exit.Message, "foreground") {
+		if exit.Code != c.code || exit.Signal != c.signal || !strings.HasPrefix(exit.Message, c.message) || exit.OOM ||
+			strings.Contains(exit.Message, "foreground") {
 			t.Errorf("%q: exit is %+v", c.script, exit)
 		}
 		n.reopen()
@@ -131,8 +132,8 @@ func TestEndWhileAway(t *testing.T) {
 	}
 }
 
-// family is a script that starts a child, a child in its own session that ignores signals, and a grandchild whose parent
-// is init.
+// family is a script that starts a child, a child in its own session that ignores signals, and a grandchild whose
+// parent is init.
 func family(n *node) string {
 	return `cd ` + n.shared + `
 		(trap '' TERM HUP; while :; do sleep 0.05; done) & echo $! >>pids
@@ -206,7 +207,10 @@ func TestGrace(t *testing.T) {
 		atLeast      time.Duration
 	}{
 		{"obeys at once", "trap 'exit 0' TERM", "SIGTERM", time.Minute, 0},
-		{"needs a moment", "trap 'sleep 0.3; echo bye >" + n.shared + "/bye; exit 0' TERM", "SIGTERM", time.Minute, 300 * time.Millisecond},
+		{
+			"needs a moment", "trap 'sleep 0.3; echo bye >" + n.shared + "/bye; exit 0' TERM", "SIGTERM", time.Minute,
+			300 * time.Millisecond,
+		},
 		{"ignores it", "trap '' TERM", "SIGTERM", 400 * time.Millisecond, 400 * time.Millisecond},
 		{"wants another signal", "trap '' TERM; trap 'exit 0' QUIT", "quit", time.Minute, 0},
 		{"gets none", "trap '' TERM", "SIGTERM", 0, 0},
@@ -325,7 +329,8 @@ func TestUsage(t *testing.T) {
 	if last[busy.ID].CPUNanos <= uint64(200*time.Millisecond) {
 		t.Fatalf("the busy instance used %+v: %v", last[busy.ID], err)
 	}
-	if idle := last[idle.ID]; idle.CPUNanos > uint64(150*time.Millisecond) || idle.Memory < 64<<10 || idle.Memory > 64<<20 {
+	if idle := last[idle.ID]; idle.CPUNanos > uint64(150*time.Millisecond) || idle.Memory < 64<<10 ||
+		idle.Memory > 64<<20 {
 		t.Errorf("the idle instance used %+v", idle)
 	}
 }

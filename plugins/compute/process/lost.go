@@ -47,13 +47,14 @@ func (t *target) findLost(cluster string) error {
 		if err != nil {
 			return fmt.Errorf("create a record for instance %s (process %d): %w", c.id, c.stat.PID, err)
 		}
-		t.logger.Warn("found a running instance without a record; its fingerprint is reported as lost", "instance", c.id, "pid", c.stat.PID)
+		t.logger.Warn("found a running instance without a record; its fingerprint is reported as lost",
+			"instance", c.id, "pid", c.stat.PID)
 	}
 	return nil
 }
 
-// findCandidates returns the candidates sorted by instance, the best one first: proven by the kernel, then the leader of
-// the session, then the oldest process.
+// findCandidates returns the candidates sorted by instance, the best one first: proven by the kernel, then the leader
+// of the session, then the oldest process.
 func (t *target) findCandidates(cluster string) ([]candidate, error) {
 	var found []candidate
 	users := t.instanceUsers()
@@ -72,7 +73,8 @@ func (t *target) findCandidates(cluster string) ([]candidate, error) {
 		}
 	})
 	slices.SortStableFunc(found, func(a, b candidate) int {
-		return cmp.Or(strings.Compare(a.id, b.id), -compareBool(a.sure, b.sure), -compareBool(a.isSessionLeader(), b.isSessionLeader()), cmp.Compare(a.stat.Start, b.stat.Start))
+		return cmp.Or(strings.Compare(a.id, b.id), -compareBool(a.sure, b.sure),
+			-compareBool(a.isSessionLeader(), b.isSessionLeader()), cmp.Compare(a.stat.Start, b.stat.Start))
 	})
 	return found, err
 }
@@ -89,9 +91,9 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// examine checks whether a process belongs to an instance of this target. Its log file or its control group proves that.
-// A log file that still exists belongs to another state directory, at the same path in a container. The environment is
-// weaker evidence, because any parent process can set it.
+// examine checks whether a process belongs to an instance of this target. Its log file or its control group proves
+// that. A log file that still exists belongs to another state directory, at the same path in a container. The
+// environment is weaker evidence, because any parent process can set it.
 func (t *target) examine(s procfs.Stat, group, cluster string) (candidate, bool) {
 	owner, file, theirs := t.outputOf(s.PID)
 	if theirs {
@@ -105,15 +107,16 @@ func (t *target) examine(s procfs.Stat, group, cluster string) (candidate, bool)
 		return candidate{id: group, sure: true, labels: labels}, true
 	}
 	id := labels["INSTAR_INSTANCE"]
-	if statedir.CheckID(id) != nil || labels["INSTAR_CLUSTER"] != cluster || labels["INSTAR_DIR"] != rootIn(t.instanceDir(id)) {
+	if statedir.CheckID(id) != nil || labels["INSTAR_CLUSTER"] != cluster ||
+		labels["INSTAR_DIR"] != rootIn(t.instanceDir(id)) {
 		return candidate{}, false
 	}
 	return candidate{id: id, labels: labels}, true
 }
 
 // outputOf returns the instance whose log file is the process's standard output or error, and a path to the file. Only
-// the launcher can have opened it, because it was in the driver's directory and belongs to the driver. theirs is true if
-// it belongs to another state directory.
+// the launcher can have opened it, because it was in the driver's directory and belongs to the driver. theirs is true
+// if it belongs to another state directory.
 func (t *target) outputOf(pid int) (id, file string, theirs bool) {
 	var own syscall.Stat_t
 	if syscall.Stat(t.dir, &own) != nil {
@@ -131,7 +134,8 @@ func (t *target) outputOf(pid int) (id, file string, theirs bool) {
 		}
 		candidate, rest, _ := strings.Cut(inside, "/")
 		var st syscall.Stat_t
-		if strings.TrimSuffix(rest, logfile.PipeSuffix) != logfile.Folder+"/"+name || statedir.CheckID(candidate) != nil || syscall.Stat(link, &st) != nil {
+		if strings.TrimSuffix(rest, logfile.PipeSuffix) != logfile.Folder+"/"+name ||
+			statedir.CheckID(candidate) != nil || syscall.Stat(link, &st) != nil {
 			continue
 		}
 		if st.Dev != own.Dev || int(st.Uid) != os.Geteuid() || st.Nlink > 0 {
@@ -185,8 +189,10 @@ func (t *target) recordLost(c candidate, cluster string) error {
 // lostRecord returns a record with the data that can still be found.
 func (t *target) lostRecord(c candidate, cluster string) record {
 	rec := record{
-		Format: recordFormat, ID: c.id, Cluster: cluster, Service: c.labels["INSTAR_SERVICE"], RevisionDigest: c.labels["INSTAR_REVISION_DIGEST"],
-		Address: string(t.settings().Address), StopSignal: int(syscall.SIGTERM), LogBytes: minLogBytes, Found: true, Ports: map[string]int{},
+		Format: recordFormat, ID: c.id, Cluster: cluster, Service: c.labels["INSTAR_SERVICE"],
+		RevisionDigest: c.labels["INSTAR_REVISION_DIGEST"],
+		Address:        string(t.settings().Address), StopSignal: int(syscall.SIGTERM), LogBytes: minLogBytes, Found: true,
+		Ports: map[string]int{},
 	}
 	if c.labels["INSTAR_INSTANCE"] == c.id && c.labels["INSTAR_CLUSTER"] != "" {
 		rec.Cluster = c.labels["INSTAR_CLUSTER"]
@@ -213,5 +219,6 @@ func (t *target) lostRecord(c candidate, cluster string) record {
 
 // errLost is the error of Create for an instance whose definition is lost.
 func errLost(id string) error {
-	return sdk.Conflict("instance %s runs, but its definition was lost with the driver's state: it can only be destroyed", id)
+	return sdk.Conflict("instance %s runs, but its definition was lost with the driver's state: it can only be destroyed",
+		id)
 }

@@ -69,8 +69,8 @@ func (i *instance) owns(s procfs.Stat) bool {
 	return procfs.HasEnv(s.PID, "INSTAR_INSTANCE="+i.rec.ID) && procfs.HasEnv(s.PID, "INSTAR_CLUSTER="+i.rec.Cluster)
 }
 
-// isNumberOurs reports whether no other process has the pid of the instance's main process. The kernel does not re-use a
-// pid while a session or a process group has it.
+// isNumberOurs reports whether no other process has the pid of the instance's main process. The kernel does not re-use
+// a pid while a session or a process group has it.
 func isNumberOurs(main procfs.Identity) bool {
 	s, err := procfs.ReadStat(main.PID)
 	if errors.Is(err, os.ErrNotExist) {

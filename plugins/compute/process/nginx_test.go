@@ -11,16 +11,19 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Runs nginx of the distribution, a typical server: its port is in a mounted configuration. It has files in its directory and worker
-// processes, opens its logs as /dev/stdout, and changes its command line.
+// Runs nginx of the distribution, a typical server: its port is in a mounted configuration. It has files in its
+// directory and worker processes, opens its logs as /dev/stdout, and changes its command line.
 func TestNginx(t *testing.T) {
 	n := newNode(t)
 	spec := n.spec()
 	spec.Config = config(t, map[string]any{
-		"command":     []string{need.Program(t, "nginx"), "-p", ".", "-e", "stderr", "-c", "etc/site.conf", "-g", "daemon off;"},
+		"command": []string{
+			need.Program(t, "nginx"), "-p", ".", "-e", "stderr", "-c", "etc/site.conf", "-g", "daemon off;",
+		},
 		"stop_signal": "SIGQUIT",
 	})
 	spec.Ports = []sdk.Port{{Name: "http"}}
+	//nolint:lll // the lines are data
 	spec.Mounts = []sdk.Mount{{Path: "etc/site.conf", Expand: true, Data: []byte(`
 		pid nginx.pid;
 		worker_processes 2;

@@ -38,7 +38,8 @@ func (n *node) collectors() []int {
 // A program may open its output again with O_TRUNC. All lines of a stream must be kept in order.
 func TestOutputOpenedAnew(t *testing.T) {
 	n := newNode(t)
-	spec := n.spec("/bin/sh", "-c", `echo 1; echo 2 >/dev/stderr; echo 3 >/dev/stdout; echo 4 >>/dev/stderr; echo 5 >/proc/self/fd/1
+	spec := n.spec("/bin/sh",
+		"-c", `echo 1; echo 2 >/dev/stderr; echo 3 >/dev/stdout; echo 4 >>/dev/stderr; echo 5 >/proc/self/fd/1
 		(echo 6 >/dev/stderr) 2>&1; echo 7 | tee /dev/stderr >/dev/null; printf 8`)
 	n.output(spec)
 	streams := map[string]string{}
@@ -54,7 +55,8 @@ func TestOutputOpenedAnew(t *testing.T) {
 // If the driver is replaced or the collector is killed, an instance loses no line and keeps running.
 func TestOutputOutlivesItsReaders(t *testing.T) {
 	n := newNode(t)
-	spec := n.spec("/bin/sh", "-c", `n=0; while [ ! -e `+n.shared+`/stop ]; do n=$((n+1)); echo $n; sleep 0.002; done; echo $n > `+n.shared+`/last`)
+	spec := n.spec("/bin/sh",
+		"-c", `n=0; while [ ! -e `+n.shared+`/stop ]; do n=$((n+1)); echo $n; sleep 0.002; done; echo $n > `+n.shared+`/last`)
 	n.create(spec)
 	for round := range 3 {
 		n.killCollectors()
@@ -87,7 +89,8 @@ func TestOutputOutlivesItsReaders(t *testing.T) {
 func TestOutputWithoutDriver(t *testing.T) {
 	const lines = 400_000 // 2.6 MiB
 	n := newNode(t)
-	spec := n.spec("/bin/sh", "-c", "while [ ! -e "+n.shared+"/go ]; do sleep 0.01; done; seq "+strconv.Itoa(lines)+"; touch "+n.shared+"/written; exec sleep 3600")
+	spec := n.spec("/bin/sh", "-c", "while [ ! -e "+n.shared+"/go ]; do sleep 0.01; done; seq "+strconv.Itoa(lines)+
+		"; touch "+n.shared+"/written; exec sleep 3600")
 	n.create(spec)
 	n.close()
 	n.touch("go")
@@ -140,8 +143,11 @@ func TestOutputOfLostState(t *testing.T) {
 	for _, dies := range []bool{false, true} {
 		t.Run(fmt.Sprintf("collector dies %t", dies), func(t *testing.T) {
 			n := newNode(t)
-			write := "echo first; while [ ! -e " + n.shared + "/go ]; do sleep 0.01; done; seq " + strconv.Itoa(lines) + "; exec sleep 3600"
-			writers := []sdk.InstanceSpec{n.spec("/bin/sh", "-c", write), n.spec("/bin/bash", "-c", "("+write+") & "+closeAll+"wait")}
+			write := "echo first; while [ ! -e " + n.shared + "/go ]; do sleep 0.01; done; seq " + strconv.Itoa(lines) +
+				"; exec sleep 3600"
+			writers := []sdk.InstanceSpec{
+				n.spec("/bin/sh", "-c", write), n.spec("/bin/bash", "-c", "("+write+") & "+closeAll+"wait"),
+			}
 			silent := n.spec("/bin/bash", "-c", "echo first; "+closeAll+"exec sleep 3600")
 			for _, spec := range append(writers, silent) {
 				n.create(spec)
@@ -194,13 +200,15 @@ func (n *node) killCollectors() {
 func TestOutputAtTheEnd(t *testing.T) {
 	n := newNode(t)
 	for range 5 {
-		spec := n.spec("/bin/sh", "-c", `trap 'echo stopping; echo bye; exit 0' TERM; echo ready; while :; do sleep 0.01; done`)
+		spec := n.spec("/bin/sh",
+			"-c", `trap 'echo stopping; echo bye; exit 0' TERM; echo ready; while :; do sleep 0.01; done`)
 		n.create(spec)
 		var got []string
 		ready, done := make(chan struct{}), make(chan error, 1)
 		go func() {
 			done <- n.driver.Logs(t.Context(), spec.ID, sdk.LogOptions{Follow: true}, func(l sdk.LogLine) error {
-				if got = append(got, l.Text); l.Text == "ready" {
+				got = append(got, l.Text)
+				if l.Text == "ready" {
 					close(ready)
 				}
 				return nil

@@ -35,7 +35,8 @@ func (t *target) decideRecord(spec sdk.InstanceSpec, cfg workloadConfig) (_ reco
 		Address: string(t.settings().Address), Resources: spec.Resources, Grace: spec.Grace,
 		StopSignal: int(cfg.StopSignal), LogBytes: cfg.LogBytes,
 	}
-	if rec.Plan.UID, rec.Plan.GID, rec.OwnUser, err = t.chooseUser(spec.ID, cfg.User, ownerOfVolumes(spec.Volumes)); err != nil {
+	rec.Plan.UID, rec.Plan.GID, rec.OwnUser, err = t.chooseUser(spec.ID, cfg.User, ownerOfVolumes(spec.Volumes))
+	if err != nil {
 		return record{}, err
 	}
 	if err = checkPorts(spec.Ports, rec.Plan.UID); err == nil {
@@ -62,7 +63,8 @@ func (c *workloadConfig) read(config json.RawMessage, command []string) error {
 	case c.LogBytes < minLogBytes:
 		return sdk.InvalidConfig("log_max_bytes", "it must be at least %d", minLogBytes)
 	case !filepath.IsLocal(c.WorkingDir):
-		return sdk.InvalidConfig("working_dir", "%q is not a valid path: it must be relative to the instance's directory, without ..", c.WorkingDir)
+		return sdk.InvalidConfig("working_dir",
+			"%q is not a valid path: it must be relative to the instance's directory, without ..", c.WorkingDir)
 	}
 	return nil
 }
@@ -75,8 +77,9 @@ func checkPorts(ports []sdk.Port, uid *int) error {
 	}
 	for _, p := range ports {
 		if first := unprivilegedPort(); p.Number != 0 && p.Number < first && user != 0 {
-			return sdk.InvalidConfig("port."+p.Name, "port %d is privileged, and instances cannot listen on it: choose one from %d on, or none; "+
-				"a route can listen on %d", p.Number, first, p.Number)
+			return sdk.InvalidConfig("port."+p.Name,
+				"port %d is privileged, and instances cannot listen on it: choose one from %d on, or none; "+
+					"a route can listen on %d", p.Number, first, p.Number)
 		}
 	}
 	return nil
@@ -100,19 +103,22 @@ func (t *target) plan(i *instance, filled string, spec sdk.InstanceSpec, cfg wor
 	p := &i.rec.Plan
 	var err error
 	for n, arg := range cfg.Command {
-		if arg, err = sdk.Expand(arg, i.rec.Ports, spec.ID); err != nil {
+		arg, err = sdk.Expand(arg, i.rec.Ports, spec.ID)
+		if err != nil {
 			return at(fmt.Sprintf("command[%d]", n), err)
 		}
 		p.Args = append(p.Args, arg)
 	}
-	if p.Env, err = t.environment(i, spec, tree); err != nil {
+	p.Env, err = t.environment(i, spec, tree)
+	if err != nil {
 		return err
 	}
 	if _, err := i.secretEnvironment(spec); err != nil {
 		return err // check it before anything is started
 	}
 	var isOutside bool
-	if p.Path, isOutside, err = i.findProgram(rootIn(filled), p.Args[0], spec.Env["PATH"]); err != nil {
+	p.Path, isOutside, err = i.findProgram(rootIn(filled), p.Args[0], spec.Env["PATH"])
+	if err != nil {
 		return err
 	}
 	if isOutside {
@@ -126,7 +132,8 @@ func (t *target) plan(i *instance, filled string, spec sdk.InstanceSpec, cfg wor
 		p.Group = i.group.ProcsFile()
 	}
 	p.Limits = i.group.LimitFiles()
-	if p.View, err = t.planView(p.UID, p.GID, i.root(), tree.Dir); err != nil {
+	p.View, err = t.planView(p.UID, p.GID, i.root(), tree.Dir)
+	if err != nil {
 		return err
 	}
 	return showVolumes(p.View, spec.Volumes)
@@ -216,7 +223,8 @@ func (i *instance) secretEnvironment(spec sdk.InstanceSpec) ([]string, error) {
 	return list, nil
 }
 
-// findProgram returns the file of a command, and whether it is outside of the artifact. root has the files of the instance.
+// findProgram returns the file of a command, and whether it is outside of the artifact. root has the files of the
+// instance.
 func (i *instance) findProgram(root, program, search string) (file string, isOutside bool, err error) {
 	if strings.ContainsRune(program, 0) {
 		return "", false, sdk.InvalidConfig("command", "%q has a zero byte", program)
@@ -234,7 +242,8 @@ func (i *instance) findProgram(root, program, search string) (file string, isOut
 		return filepath.Join(i.root(), program), false, nil
 	}
 	if strings.Contains(program, "/") {
-		return "", false, sdk.InvalidConfig("command", "no file %q in the instance's directory, which has: %s", path.Clean(program), names(root))
+		return "", false, sdk.InvalidConfig("command", "no file %q in the instance's directory, which has: %s",
+			path.Clean(program), names(root))
 	}
 	if search == "" {
 		search = searchPath
@@ -246,6 +255,7 @@ func (i *instance) findProgram(root, program, search string) (file string, isOut
 			return found, true, nil
 		}
 	}
-	return "", false, sdk.InvalidConfig("command", "no file %q in the instance's directory, which has: %s; nor in PATH (%s), which is not that of your shell: "+
-		"write the program's whole path, or set PATH in env", program, names(root), search)
+	return "", false, sdk.InvalidConfig("command",
+		"no file %q in the instance's directory, which has: %s; nor in PATH (%s), which is not that of your shell: "+
+			"write the program's whole path, or set PATH in env", program, names(root), search)
 }

@@ -33,7 +33,8 @@ func (t *target) health() sdk.Health {
 		Healthy:  true,
 		Capacity: sdk.Resources{CPU: int64(runtime.NumCPU()) * 1000, Memory: totalMemory()},
 		Attributes: map[string]string{
-			"kernel": kernel(), "cgroup": t.groups.String(), "user": t.userAttribute(), "isolation": "mount namespace for each instance",
+			"kernel": kernel(), "cgroup": t.groups.String(), "user": t.userAttribute(),
+			"isolation":  "mount namespace for each instance",
 			"port_range": t.settings().PortRange.String(),
 		},
 	}
@@ -41,7 +42,8 @@ func (t *target) health() sdk.Health {
 		h.Attributes["isolation"] = "file permissions only: " + t.view.reason
 	}
 	if both, overlap := t.settings().PortRange.Overlap(); overlap {
-		h.Attributes["port_range"] += fmt.Sprintf("; %s is also used for outgoing connections (net.ipv4.ip_local_port_range), which may take an instance's port", both)
+		h.Attributes["port_range"] += fmt.Sprintf(
+			"; %s is also used for outgoing connections (net.ipv4.ip_local_port_range), which may take an instance's port", both)
 	}
 	for controller, name := range map[string]string{"cpu": sdk.UnlimitedCPU, "memory": sdk.UnlimitedMemory} {
 		if why := t.groups.Lacks(controller); why != "" {

@@ -81,7 +81,8 @@ func readRecord(dir string) (record, error) {
 		return record{}, err
 	}
 	if r.Format != recordFormat {
-		return record{}, fmt.Errorf("%s has format %d, but this driver supports %d: use the driver version that wrote it, or a newer one",
+		return record{}, fmt.Errorf(
+			"%s has format %d, but this driver supports %d: use the driver version that wrote it, or a newer one",
 			path, r.Format, recordFormat)
 	}
 	if r.ID != filepath.Base(dir) {

@@ -40,7 +40,8 @@ func (t *target) restoreInstances(cluster string) error {
 		}
 		rec, err := readRecord(dir)
 		if err != nil {
-			return fmt.Errorf("cannot read the record of an instance; repair it, or end its processes and remove %s: %w", dir, err)
+			return fmt.Errorf("cannot read the record of an instance; repair it, or end its processes and remove %s: %w",
+				dir, err)
 		}
 		if err := t.restoreInstance(rec); err != nil {
 			return err
@@ -145,7 +146,8 @@ func (t *target) awaitLauncher(ctx context.Context, i *instance) error {
 	}
 	release, err := launch.AwaitStage(i.dir, deadline)
 	if err != nil {
-		return sdk.Unavailable(time.Second, "instance %s: a launcher from before the driver's restart still runs: %w", i.rec.ID, err)
+		return sdk.Unavailable(time.Second, "instance %s: a launcher from before the driver's restart still runs: %w",
+			i.rec.ID, err)
 	}
 	defer release()
 	return t.readOutcome(i)

@@ -49,7 +49,8 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "artifact_sources", Type: cty.List(cty.String),
-		Doc: "Directories and URLs that may have artifacts. Default: all URLs and all files that every user of the node may read. An administrator at the node's socket may also use all files that the driver can read.",
+		Doc: "Directories and URLs that may have artifacts. Default: all URLs and all files that every user of the " +
+			"node may read. An administrator at the node's socket may also use all files that the driver can read.",
 	},
 	{
 		Name: "artifact_max_bytes", Type: cty.Number, Default: cty.NumberIntVal(defaultMaxBytes),
@@ -64,7 +65,8 @@ var targetSchema = sdk.Schema{
 var workloadSchema = sdk.Schema{
 	{
 		Name: "command", Type: cty.List(cty.String), Required: true,
-		Doc: "Program and arguments. A relative path starts at the instance's directory, which has the artifact. A name without a slash is also searched in PATH.",
+		Doc: "Program and arguments. A relative path starts at the instance's directory, which has the artifact. A " +
+			"name without a slash is also searched in PATH.",
 	},
 	{
 		Name: "working_dir", Type: cty.String, Default: cty.StringVal("."),

@@ -68,7 +68,8 @@ func openTarget(
 	if err != nil {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
-	if dir, err = filepath.Abs(dir); err != nil {
+	dir, err = filepath.Abs(dir)
+	if err != nil {
 		return nil, err
 	}
 	t := &target{
@@ -84,17 +85,20 @@ func openTarget(
 	if err := t.makeFolders(); err != nil {
 		return nil, durable.Explain(err, dir)
 	}
-	if t.logs, err = logfile.New(); err != nil {
+	t.logs, err = logfile.New()
+	if err != nil {
 		return nil, err
 	}
 	t.output = collector.New(dir, t.logger)
-	if t.store, err = artifact.Open(filepath.Join(dir, "artifacts"), cfg.limits()); err != nil {
+	t.store, err = artifact.Open(filepath.Join(dir, "artifacts"), cfg.limits())
+	if err != nil {
 		return nil, err
 	}
 	t.ports = port.NewPool()
 	t.groups = cgroup.Open(t.groupName(req.Target))
 	t.view = probeView()
-	if t.secrets, err = inmemory.Open(dir); err != nil {
+	t.secrets, err = inmemory.Open(dir)
+	if err != nil {
 		t.logger.Warn("secret files of instances are stored in the state directory", "error", err)
 		t.secrets = nil
 	}

@@ -23,8 +23,9 @@ import (
 func TestConfigure(t *testing.T) {
 	n := newNode(t)
 	for attribute, value := range map[string]string{
-		"port_range": `"5-4"`, "address": `"0.0.0.0"`, "uid_range": `"0-10"`, "artifact_max_bytes": "0", "artifact_max_entries": "0",
-		"user": `"no-such-user"`, "no_such_attribute": "1",
+		"port_range": `"5-4"`, "address": `"0.0.0.0"`, "uid_range": `"0-10"`, "artifact_max_bytes": "0",
+		"artifact_max_entries": "0",
+		"user":                 `"no-such-user"`, "no_such_attribute": "1",
 	} {
 		req := n.req
 		req.Config = json.RawMessage(fmt.Sprintf("{%q: %s}", attribute, value))
@@ -57,7 +58,9 @@ func TestForeignFormat(t *testing.T) {
 	spec := n.spec("/bin/sleep", "3600")
 	n.create(spec)
 	n.close()
-	for file, content := range map[string]string{"format": "99\n", "instances/" + spec.ID + "/instance.json": `{"format": 99}`} {
+	for file, content := range map[string]string{
+		"format": "99\n", "instances/" + spec.ID + "/instance.json": `{"format": 99}`,
+	} {
 		path := filepath.Join(n.req.StateDir, file)
 		old, err := os.ReadFile(path)
 		if err != nil {
@@ -240,7 +243,8 @@ func TestMemoryLimit(t *testing.T) {
 		spec := n.spec("/bin/sh", "-c", script)
 		spec.Resources.Memory = 32 << 20
 		n.create(spec)
-		if exit := n.exited(spec.ID); !exit.OOM || exit.Signal != "SIGKILL" || !strings.Contains(exit.Message, "ran out of memory (limit 33554432 bytes)") {
+		if exit := n.exited(spec.ID); !exit.OOM || exit.Signal != "SIGKILL" ||
+			!strings.Contains(exit.Message, "ran out of memory (limit 33554432 bytes)") {
 			t.Errorf("exit is %+v", exit)
 		}
 	}

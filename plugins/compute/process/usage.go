@@ -64,13 +64,15 @@ func (t *target) sample() ([]sdk.Usage, error) {
 		samples = append(samples, sample)
 	}
 	more, err := measureByTable(ungrouped)
-	if samples = append(samples, more...); len(samples) > 0 {
+	samples = append(samples, more...)
+	if len(samples) > 0 {
 		return samples, nil
 	}
 	return nil, cmp.Or(failure, err)
 }
 
-// measure reads the usage from the control group. If that does not count all memory, it sums up the memory of the processes.
+// measure reads the usage from the control group. If that does not count all memory, it sums up the memory of the
+// processes.
 func (i *instance) measure() (sdk.Usage, error) {
 	cpu, err := i.group.CPU()
 	if err != nil {

@@ -29,7 +29,8 @@ func (u *users) assign(owner string) (int, error) {
 	defer u.mu.Unlock()
 	for range u.within.last - u.within.first + 1 {
 		id := u.next
-		if u.next++; u.next > u.within.last {
+		u.next++
+		if u.next > u.within.last {
 			u.next = u.within.first
 		}
 		if u.owners[id] == "" {
@@ -37,7 +38,8 @@ func (u *users) assign(owner string) (int, error) {
 			return id, nil
 		}
 	}
-	return 0, sdk.Unavailable(0, "no free user id in %d-%d: enlarge uid_range of the target", u.within.first, u.within.last)
+	return 0, sdk.Unavailable(0, "no free user id in %d-%d: enlarge uid_range of the target",
+		u.within.first, u.within.last)
 }
 
 // claim assigns a certain id to an instance, unless another one has it.
@@ -80,7 +82,8 @@ func (t *target) chooseUser(id, asked string, usual int) (uid, gid *int, own boo
 	cfg := t.settings()
 	if asked != "" && asked != cfg.User && !slices.Contains(cfg.AllowedUsers, asked) {
 		return nil, nil, false, sdk.InvalidConfig("user",
-			"the target %q does not allow the user %q; an administrator can add it to allowed_users in the block compute \"process\" %q of "+
+			"the target %q does not allow the user %q; an administrator can add it to allowed_users in the block "+
+				"compute \"process\" %q of "+
 				"instard's configuration on this node, and restart instard", t.name, asked, t.name)
 	}
 	if asked == "" {
@@ -123,11 +126,13 @@ func findUser(name string) (uid, gid int, err error) {
 		if _, convErr := strconv.Atoi(name); convErr != nil {
 			return 0, 0, fmt.Errorf("this node has no user %q: %w", name, err)
 		}
-		if u, err = user.LookupId(name); err != nil {
+		u, err = user.LookupId(name)
+		if err != nil {
 			return 0, 0, fmt.Errorf("this node has no user with number %s: %w", name, err)
 		}
 	}
-	if uid, err = strconv.Atoi(u.Uid); err != nil {
+	uid, err = strconv.Atoi(u.Uid)
+	if err != nil {
 		return 0, 0, err
 	}
 	gid, err = strconv.Atoi(u.Gid)

@@ -54,8 +54,9 @@ func (t *target) planView(uid, gid *int, own, tree string) (*launch.View, error)
 		return v, nil
 	}
 	if hide != t.dir {
-		return nil, sdk.Unavailable(0, "instances run as user %d, which cannot pass through %s to the state directory, and %s: "+
-			"give it the right to (chmod o+x), or set user of the target", *uid, hide, t.view.reason)
+		return nil, sdk.Unavailable(0,
+			"instances run as user %d, which cannot pass through %s to the state directory, and %s: "+
+				"give it the right to (chmod o+x), or set user of the target", *uid, hide, t.view.reason)
 	}
 	return nil, nil
 }

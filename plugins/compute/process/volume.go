@@ -49,8 +49,8 @@ func (f *filler) volume(v sdk.Volume) error {
 	return f.root.Symlink(v.Source, v.Path)
 }
 
-// ownerOfVolumes returns the user that owns the instance's volumes, or -1. If the instance gets the same user, the owner
-// need not change.
+// ownerOfVolumes returns the user that owns the instance's volumes, or -1. If the instance gets the same user, the
+// owner need not change.
 func ownerOfVolumes(volumes []sdk.Volume) int {
 	for _, v := range volumes {
 		if v.Own {
@@ -70,7 +70,8 @@ func showVolumes(view *launch.View, volumes []sdk.Volume) error {
 		case view != nil && isWithin(v.Source, view.Hide):
 			view.Writable = append(view.Writable, v.Source)
 		case view == nil && v.ReadOnly:
-			return sdk.InvalidConfig(fmt.Sprintf("volume[%d]", n), "this target does not support read-only volumes: its driver is not root, or cannot create mount namespaces")
+			return sdk.InvalidConfig(fmt.Sprintf("volume[%d]", n),
+				"this target does not support read-only volumes: its driver is not root, or cannot create mount namespaces")
 		}
 	}
 	return nil

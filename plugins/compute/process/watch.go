@@ -16,7 +16,8 @@ func (t *target) Watch(ctx context.Context, event func(sdk.Instance) error) erro
 		if err != nil {
 			return nil //nolint:nilerr // it was destroyed, and that event follows
 		}
-		if i, err = newInspector(t).read(found); err != nil {
+		i, err = newInspector(t).read(found)
+		if err != nil {
 			return err
 		}
 		return event(i)

@@ -21,8 +21,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// With a backend, each instance has a workspace. Its state has everything that another node needs to find, read and destroy
-// the instance: two resources of terraform itself. The first is applied before the module, the second after it.
+// With a backend, each instance has a workspace. Its state has everything that another node needs to find, read and
+// destroy the instance: two resources of terraform itself. The first is applied before the module, the second after it.
 const (
 	workspacePrefix = "instar-"
 	recordResource  = "instar_record"
@@ -53,7 +53,9 @@ func (t *target) writeBackend(ctx context.Context, work string, rec *record) err
 	if err := writeOverride(work, backend); err != nil {
 		return err
 	}
-	return writeResource(work, recordResource, remoteRecord{Record: *rec, Folder: base64.StdEncoding.EncodeToString(packed.Bytes())})
+	return writeResource(work, recordResource, remoteRecord{
+		Record: *rec, Folder: base64.StdEncoding.EncodeToString(packed.Bytes()),
+	})
 }
 
 func writeOverride(dir string, backend map[string]string) error {
@@ -111,8 +113,8 @@ func (j *job) endRemote(ctx context.Context, tf *tfexec.Terraform, out *output, 
 	return tf.ApplyJSON(ctx, out, tfexec.Target("terraform_data."+resultResource))
 }
 
-// selectRemote selects the workspace of an instance, which another node may have created. It returns false if there is none.
-// If terraform could not store its state there, it has left a file, and only that has all resources.
+// selectRemote selects the workspace of an instance, which another node may have created. It returns false if there is
+// none. If terraform could not store its state there, it has left a file, and only that has all resources.
 func (j *job) selectRemote(ctx context.Context, tf *tfexec.Terraform) (bool, error) {
 	if len(j.Backend) == 0 {
 		return true, nil
@@ -169,7 +171,8 @@ func (t *target) adopt(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	wasDown := t.backendDown != nil
-	if t.backendDown = nil; sdk.CodeOf(err) == sdk.CodeUnavailable {
+	t.backendDown = nil
+	if sdk.CodeOf(err) == sdk.CodeUnavailable {
 		t.backendDown = err
 	}
 	if wasDown != (t.backendDown != nil) {
@@ -240,8 +243,8 @@ func (t *target) readBackend(ctx context.Context) error {
 	return nil
 }
 
-// forgetRemoved forgets an instance that another node has destroyed. One whose state is elsewhere, because it was created before the
-// target's configuration has changed, stays.
+// forgetRemoved forgets an instance that another node has destroyed. One whose state is elsewhere, because it was
+// created before the target's configuration has changed, stays.
 func (t *target) forgetRemoved(ctx context.Context, i *instance, workspaces []string) error {
 	if slices.Contains(workspaces, workspacePrefix+i.record.Spec.ID) {
 		return nil
@@ -306,11 +309,13 @@ func (t *target) adoptOne(ctx context.Context, tf *tfexec.Terraform, workspace, 
 		return nil
 	}
 	return t.write(ctx, &remote.Record, func(dir, work string) error {
-		return errors.Join(unpack(archive, work), durable.WriteFile(filepath.Join(dir, beganFile), nil, 0o600), durable.WriteJSON(filepath.Join(dir, appliedFile), r))
+		return errors.Join(unpack(archive, work), durable.WriteFile(filepath.Join(dir, beganFile), nil, 0o600),
+			durable.WriteJSON(filepath.Join(dir, appliedFile), r))
 	})
 }
 
-// readResource reads the value of a resource that writeResource has declared. It returns false if the state does not have it.
+// readResource reads the value of a resource that writeResource has declared. It returns false if the state does not
+// have it.
 func readResource(state, name string, into any) (bool, error) {
 	if strings.TrimSpace(state) == "" {
 		return false, nil

@@ -23,7 +23,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/statedir"
 )
 
-// CheckWorkload implements sdk.WorkloadChecker. It checks the names and placeholders of the inputs, and that none is missing.
+// CheckWorkload implements sdk.WorkloadChecker. It checks the names and placeholders of the inputs, and that none is
+// missing.
 func (t *target) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
 	var w workload
 	if err := sdk.Decode(workloadSchema, spec.Config, &w); err != nil {
@@ -75,7 +76,8 @@ func (t *target) begin(ctx context.Context, spec sdk.InstanceSpec) (*instance, *
 	}
 	i := t.find(spec.ID)
 	if i == nil {
-		if i, err = t.prepare(ctx, spec); err != nil {
+		i, err = t.prepare(ctx, spec)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -168,8 +170,8 @@ func (t *target) prepare(ctx context.Context, spec sdk.InstanceSpec) (*instance,
 	return t.find(spec.ID), err
 }
 
-// write writes the folder of an instance. fill writes the module into work, which is a folder in dir. The caller holds the
-// instance's id.
+// write writes the folder of an instance. fill writes the module into work, which is a folder in dir. The caller holds
+// the instance's id.
 func (t *target) write(ctx context.Context, rec *record, fill func(dir, work string) error) error {
 	dir, err := os.MkdirTemp(filepath.Join(t.StateDir, "instances"), ".new-")
 	if err != nil {
@@ -215,7 +217,8 @@ func variablesOf(module string, inputs map[string]json.RawMessage, rec *record) 
 	values := map[string]any{}
 	for name, input := range inputs {
 		if declared.Variables[name] == nil || isReserved(name) {
-			return nil, sdk.InvalidConfig("inputs."+name, "the module has no variable %q for inputs; it has %s", name, known(declared))
+			return nil, sdk.InvalidConfig("inputs."+name, "the module has no variable %q for inputs; it has %s",
+				name, known(declared))
 		}
 		value, err := expanded(input, rec)
 		if err != nil {
@@ -243,8 +246,12 @@ func variablesOf(module string, inputs map[string]json.RawMessage, rec *record) 
 	}
 	if declared.Variables[aboutVariable] != nil {
 		values[aboutVariable] = map[string]any{
-			"instance": rec.Spec.ID, "service": rec.Spec.Service, "revision": rec.Spec.Revision, "ports": rec.Ports, "env": env, "files": files,
-			"files_base64": encoded, "resources": map[string]float64{"cpu": float64(rec.Spec.Resources.CPU) / 1000, "memory": float64(rec.Spec.Resources.Memory)},
+			"instance": rec.Spec.ID, "service": rec.Spec.Service, "revision": rec.Spec.Revision, "ports": rec.Ports,
+			"env": env, "files": files,
+			"files_base64": encoded,
+			"resources": map[string]float64{
+				"cpu": float64(rec.Spec.Resources.CPU) / 1000, "memory": float64(rec.Spec.Resources.Memory),
+			},
 		}
 	} else if len(env)+len(encoded) > 0 {
 		return nil, sdk.InvalidConfig("env", `the module would not get env and files: it has no variable "instar"`)
@@ -279,13 +286,15 @@ func expand(value any, rec *record) (any, error) {
 		return sdk.Expand(v, rec.Ports, rec.Spec.ID)
 	case []any:
 		for i := range v {
-			if v[i], err = expand(v[i], rec); err != nil {
+			v[i], err = expand(v[i], rec)
+			if err != nil {
 				return nil, err
 			}
 		}
 	case map[string]any:
 		for name := range v {
-			if v[name], err = expand(v[name], rec); err != nil {
+			v[name], err = expand(v[name], rec)
+			if err != nil {
 				return nil, err
 			}
 		}

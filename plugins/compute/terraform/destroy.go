@@ -38,7 +38,8 @@ func (t *target) Destroy(ctx context.Context, id string, _ time.Duration) error 
 		return err
 	}
 	defer unlock()
-	if i = t.find(id); i == nil || t.isForeign(i) {
+	i = t.find(id)
+	if i == nil || t.isForeign(i) {
 		return nil
 	}
 	i.mu.Lock()
@@ -60,7 +61,8 @@ func (t *target) Destroy(ctx context.Context, id string, _ time.Duration) error 
 		if !created {
 			return t.forget(i)
 		}
-		if r, err = t.startDestroy(i); err != nil {
+		r, err = t.startDestroy(i)
+		if err != nil {
 			return err
 		}
 	}

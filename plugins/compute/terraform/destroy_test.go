@@ -132,7 +132,8 @@ func TestTargetIsUnhealthyWhileTheBackendRefuses(t *testing.T) {
 	var reasons []string
 	recovered := errors.New("healthy")
 	err := d.Probe(t.Context(), func(h sdk.Health) error {
-		if reasons = append(reasons, h.Reason); h.Healthy {
+		reasons = append(reasons, h.Reason)
+		if h.Healthy {
 			return recovered
 		}
 		return nil

@@ -31,7 +31,8 @@ func TestDrift(t *testing.T) {
 	target["env"] = map[string]string{"TF_CLI_CONFIG_FILE": installProvider(t)}
 	first := open(t, t.TempDir(), target)
 	s := spec(t, first, "file", "w-1")
-	s.Config = fmt.Appendf(nil, `{"inputs": {"paths": {"changed": "%[1]s/changed", "removed": "%[1]s/removed", "same": "%[1]s/same"}}}`, dir)
+	s.Config = fmt.Appendf(nil,
+		`{"inputs": {"paths": {"changed": "%[1]s/changed", "removed": "%[1]s/removed", "same": "%[1]s/same"}}}`, dir)
 	run(t, first, s)
 	must(t, os.WriteFile(dir+"/changed", nil, 0o600))
 	must(t, os.Remove(dir+"/removed"))
@@ -44,14 +45,17 @@ func TestDrift(t *testing.T) {
 		drift = i.Drift
 		return drift != nil
 	})
-	if want := []string{`test_file.all["changed"] has changed`, `test_file.all["removed"] does not exist any more`}; !slices.Equal(drift.Changes, want) {
+	if want := []string{
+		`test_file.all["changed"] has changed`, `test_file.all["removed"] does not exist any more`,
+	}; !slices.Equal(drift.Changes, want) {
 		t.Errorf("%q, want %q", drift.Changes, want)
 	}
 }
 
 const providerAddress = "example.test/instar/test"
 
-// installProvider puts this program into a mirror of providers, and returns a configuration of terraform that uses only that.
+// installProvider puts this program into a mirror of providers, and returns a configuration of terraform that uses only
+// that.
 func installProvider(t *testing.T) string {
 	t.Helper()
 	mirror := t.TempDir()
@@ -60,12 +64,14 @@ func installProvider(t *testing.T) string {
 	must(t, err)
 	must(t, os.MkdirAll(dir, 0o700))
 	must(t, os.WriteFile(dir+"/terraform-provider-test", fmt.Appendf(nil, "#!/bin/sh\nexec '%s' provider\n", self), 0o700))
-	must(t, os.WriteFile(mirror+"/rc", fmt.Appendf(nil, "provider_installation {\n filesystem_mirror { path = %q }\n}\n", mirror), 0o600))
+	must(t, os.WriteFile(mirror+"/rc",
+		fmt.Appendf(nil, "provider_installation {\n filesystem_mirror { path = %q }\n}\n", mirror), 0o600))
 	return mirror + "/rc"
 }
 
 func serveProvider() error {
-	return providerserver.Serve(context.Background(), func() provider.Provider { return testProvider{} }, providerserver.ServeOpts{Address: providerAddress})
+	return providerserver.Serve(context.Background(), func() provider.Provider { return testProvider{} },
+		providerserver.ServeOpts{Address: providerAddress})
 }
 
 type testProvider struct{}
@@ -98,7 +104,9 @@ func (testFile) Metadata(_ context.Context, _ resource.MetadataRequest, resp *re
 
 func (testFile) Schema(_ context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
 	required := schema.StringAttribute{Required: true}
-	resp.Schema.Attributes = map[string]schema.Attribute{"path": required, "content": required, "read_at": schema.StringAttribute{Computed: true}}
+	resp.Schema.Attributes = map[string]schema.Attribute{
+		"path": required, "content": required, "read_at": schema.StringAttribute{Computed: true},
+	}
 }
 
 func (testFile) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {

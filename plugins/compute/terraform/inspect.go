@@ -49,11 +49,13 @@ func parseFiles(dir string, extensions ...string) (files []*hcl.File) {
 	return files
 }
 
-// checkRequired refuses inputs that lack a variable without a default. If other files may have a value, only terraform can tell.
+// checkRequired refuses inputs that lack a variable without a default. If other files may have a value, only terraform
+// can tell.
 func checkRequired(dir string, inputs map[string]json.RawMessage) error {
 	entries, _ := os.ReadDir(dir)
 	if slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return e.Name() != outsideOverride && (strings.Contains(e.Name(), ".tfvars") || strings.Contains(e.Name(), "override."))
+		return e.Name() != outsideOverride &&
+			(strings.Contains(e.Name(), ".tfvars") || strings.Contains(e.Name(), "override."))
 	}) {
 		return nil
 	}
@@ -66,10 +68,12 @@ func checkRequired(dir string, inputs map[string]json.RawMessage) error {
 	return nil
 }
 
-// installedModules returns the directories of a module and of all modules that it uses, by their names: "", "network", "network.subnet".
+// installedModules returns the directories of a module and of all modules that it uses, by their names: "", "network",
+// "network.subnet".
 func installedModules(dir string) map[string]string {
 	var manifest struct{ Modules []struct{ Key, Dir string } }
-	_ = durable.ReadJSON(filepath.Join(dir, ".terraform", "modules", "modules.json"), &manifest) // it is missing without other modules
+	// it is missing without other modules
+	_ = durable.ReadJSON(filepath.Join(dir, ".terraform", "modules", "modules.json"), &manifest)
 	dirs := map[string]string{"": dir}
 	for _, m := range manifest.Modules {
 		dirs[m.Key] = filepath.Join(dir, m.Dir)
@@ -109,7 +113,9 @@ func findProtected(dir string, addresses []string) string {
 }
 
 func blocksOf(body hcl.Body, kind string, labels ...string) hcl.Blocks {
-	content, _, _ := body.PartialContent(&hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{{Type: kind, LabelNames: labels}}})
+	content, _, _ := body.PartialContent(&hcl.BodySchema{
+		Blocks: []hcl.BlockHeaderSchema{{Type: kind, LabelNames: labels}},
+	})
 	return content.Blocks
 }
 

@@ -69,8 +69,9 @@ func (i *instance) view() sdk.Instance {
 	defer i.mu.Unlock()
 	s := &i.record.Spec
 	v := sdk.Instance{
-		ID: s.ID, Cluster: s.Cluster, Generation: s.Generation, Service: s.Service, Revision: s.Revision, RevisionDigest: s.RevisionDigest,
-		State: sdk.StateCreating, Fingerprint: i.record.Fingerprint, Created: i.record.Created,
+		ID: s.ID, Cluster: s.Cluster, Generation: s.Generation, Service: s.Service, Revision: s.Revision,
+		RevisionDigest: s.RevisionDigest,
+		State:          sdk.StateCreating, Fingerprint: i.record.Fingerprint, Created: i.record.Created,
 	}
 	switch {
 	case i.applied != nil && i.applied.Error == "":
@@ -107,7 +108,8 @@ func (t *target) clusterID() string {
 	return t.cluster
 }
 
-// isForeign reports whether an instance is of another cluster, and was only found in the backend: no job of it has run here.
+// isForeign reports whether an instance is of another cluster, and was only found in the backend: no job of it has run
+// here.
 func (t *target) isForeign(i *instance) bool {
 	_, err := os.Stat(filepath.Join(i.dir, logFile))
 	return i.record.Spec.Cluster != t.clusterID() && errors.Is(err, fs.ErrNotExist)

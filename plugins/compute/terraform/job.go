@@ -48,8 +48,8 @@ type job struct {
 	Plugins string            `json:"plugins"`
 	Backend map[string]string `json:"backend"`
 	Secrets secrets           `json:"secrets"` // only for the application
-	// Alone: every other job of the instance ran on this node, and has ended. So a lock of its state is left from one that was
-	// killed.
+	// Alone: every other job of the instance ran on this node, and has ended. So a lock of its state is left from one
+	// that was killed.
 	Alone bool `json:"alone"`
 }
 
@@ -162,7 +162,8 @@ func (j *job) apply(ctx context.Context, log io.Writer) result {
 	if err := durable.ReadJSON(filepath.Join(j.Dir, recordFile), &rec); err != nil {
 		return result{Error: err.Error()}
 	}
-	if r.Addresses, err = addresses(outputs, rec.Ports); err != nil {
+	r.Addresses, err = addresses(outputs, rec.Ports)
+	if err != nil {
 		return result{Error: err.Error()}
 	}
 	if err := j.endRemote(ctx, tf, out, r); err != nil {
@@ -172,7 +173,8 @@ func (j *job) apply(ctx context.Context, log io.Writer) result {
 }
 
 // errProtected refuses a module whose instances would stay for ever.
-var errProtected = errors.New("has prevent_destroy, but instar destroys every instance: keep the resource outside this module, and pass its id in inputs")
+var errProtected = errors.New("has prevent_destroy, but instar destroys every instance: keep the resource outside " +
+	"this module, and pass its id in inputs")
 
 // plan writes the plan of the application.
 func (j *job) plan(ctx context.Context, tf *tfexec.Terraform, out *output) error {
@@ -224,7 +226,8 @@ func (j *job) destroyAll(ctx context.Context, tf *tfexec.Terraform, out *output)
 	if err == nil || len(out.planned) > 0 || leftLock.MatchString(out.explain(err)) {
 		return err
 	}
-	// The plan has failed, for example because a data source does not find an old image any more. The state has what it found then.
+	// The plan has failed, for example because a data source does not find an old image any more. The state has what it
+	// found then.
 	if tf.DestroyJSON(ctx, &output{log: out.log}, tfexec.Refresh(false)) != nil {
 		return err
 	}
@@ -280,7 +283,8 @@ func checkEnv(env map[string]string) error {
 	return nil
 }
 
-// addresses reads the address of each port from the outputs: "addresses" has them by port, or "address" has the host of all.
+// addresses reads the address of each port from the outputs: "addresses" has them by port, or "address" has the host of
+// all.
 func addresses(outputs map[string]tfexec.OutputMeta, ports map[string]int) (map[string]string, error) {
 	found := map[string]string{}
 	if all, ok := outputs["addresses"]; ok {
@@ -301,7 +305,8 @@ func addresses(outputs map[string]tfexec.OutputMeta, ports map[string]int) (map[
 			address = join(host, number)
 		}
 		if address == "" {
-			return nil, fmt.Errorf(`the module has no address for port %q: it needs the output "address" with a host, or "addresses" with { %s = "host:port" }`, name, name)
+			return nil, fmt.Errorf(`the module has no address for port %q: it needs the output "address" with a `+
+				`host, or "addresses" with { %s = "host:port" }`, name, name)
 		}
 		if err := sdk.CheckAddress(address); err != nil {
 			return nil, fmt.Errorf("port %q: %q is not host:port: %w", name, address, err)

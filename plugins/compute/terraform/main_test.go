@@ -72,7 +72,9 @@ func configure(t *testing.T, d *terraform.Driver, dir string, more map[string]an
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Configure(t.Context(), sdk.ConfigureRequest{Target: "local", Node: "n1", Cluster: "c1", Generation: 1, StateDir: dir, Config: text}); err != nil {
+	if err := d.Configure(t.Context(), sdk.ConfigureRequest{
+		Target: "local", Node: "n1", Cluster: "c1", Generation: 1, StateDir: dir, Config: text,
+	}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -87,7 +89,9 @@ func spec(t *testing.T, d *terraform.Driver, module, id string, ports ...sdk.Por
 	if err != nil {
 		t.Fatal(err)
 	}
-	return sdk.InstanceSpec{ID: id, Cluster: "c1", Generation: 1, Service: "w", Revision: 1, RevisionDigest: "d", Artifact: a, Ports: ports}
+	return sdk.InstanceSpec{
+		ID: id, Cluster: "c1", Generation: 1, Service: "w", Revision: 1, RevisionDigest: "d", Artifact: a, Ports: ports,
+	}
 }
 
 // create applies a module of testdata.
@@ -116,18 +120,23 @@ func must(t *testing.T, err error) {
 // sharedBackend returns attributes of a target whose states are in a directory.
 func sharedBackend(t *testing.T) map[string]any {
 	dir := t.TempDir()
-	return map[string]any{"backend": map[string]string{"type": "local", "path": filepath.Join(dir, "default"), "workspace_dir": dir}}
+	return map[string]any{
+		"backend": map[string]string{"type": "local", "path": filepath.Join(dir, "default"), "workspace_dir": dir},
+	}
 }
 
 // s3Backend returns attributes of a target whose states are in the bucket "states" of a server.
 func s3Backend(url string) map[string]any {
 	return map[string]any{
 		"backend": map[string]string{
-			"type": "s3", "bucket": "states", "key": "instar", "region": "us-east-1", "use_lockfile": "true", "use_path_style": "true",
-			"skip_credentials_validation": "true", "skip_requesting_account_id": "true", "skip_metadata_api_check": "true", "skip_s3_checksum": "true",
+			"type": "s3", "bucket": "states", "key": "instar", "region": "us-east-1", "use_lockfile": "true",
+			"use_path_style":              "true",
+			"skip_credentials_validation": "true", "skip_requesting_account_id": "true",
+			"skip_metadata_api_check": "true", "skip_s3_checksum": "true",
 		},
 		"env": map[string]string{
-			"AWS_ENDPOINT_URL": url, "AWS_ENDPOINT_URL_S3": url, "AWS_EC2_METADATA_DISABLED": "true", "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test",
+			"AWS_ENDPOINT_URL": url, "AWS_ENDPOINT_URL_S3": url, "AWS_EC2_METADATA_DISABLED": "true",
+			"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test",
 		},
 	}
 }

@@ -62,7 +62,8 @@ func (t *target) get(ctx context.Context, source, dir string, rule sdk.SourceRul
 	if err != nil {
 		return err
 	}
-	// Terraform writes a cached provider again unless the lock file has its hash. That fails while a job runs the provider.
+	// Terraform writes a cached provider again unless the lock file has its hash. That fails while a job runs the
+	// provider.
 	plugins := filepath.Join(t.StateDir, "pinning")
 	open := func(dir string) (*tfexec.Terraform, error) { return terraformIn(dir, binary, config.Env, plugins) }
 	tf, err := open(dir)
@@ -128,7 +129,9 @@ func download(ctx context.Context, tf *tfexec.Terraform, source string) error {
 	}
 	out := &output{log: io.Discard}
 	err := tf.InitJSON(ctx, out, tfexec.FromModule(source), tfexec.Backend(false))
-	if slices.ContainsFunc(out.errors, func(d *diagnostic) bool { return d.Summary == "Root module references parent directory" }) {
+	if slices.ContainsFunc(out.errors, func(d *diagnostic) bool {
+		return d.Summary == "Root module references parent directory"
+	}) {
 		return errUsesParent
 	}
 	// Terraform does not say that of a module in a subdirectory.
@@ -145,8 +148,8 @@ func download(ctx context.Context, tf *tfexec.Terraform, source string) error {
 // errUsesParent says that a module uses others from the same repository or archive.
 var errUsesParent = errors.New("the module refers to its parent directory")
 
-// downloadPackage gets a module that download cannot. Terraform keeps the whole repository or archive only for a module that another
-// one calls.
+// downloadPackage gets a module that download cannot. Terraform keeps the whole repository or archive only for a module
+// that another one calls.
 func downloadPackage(ctx context.Context, open func(dir string) (*tfexec.Terraform, error), source, dir string) error {
 	caller, err := os.MkdirTemp(filepath.Dir(dir), ".new-")
 	if err != nil {
@@ -154,7 +157,8 @@ func downloadPackage(ctx context.Context, open func(dir string) (*tfexec.Terrafo
 	}
 	defer func() { _ = os.RemoveAll(caller) }() // prune removes it otherwise
 	call := map[string]any{"module": map[string]any{"root": map[string]string{"source": source}}}
-	if err := errors.Join(durable.WriteJSON(filepath.Join(caller, "main.tf.json"), call), os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+	if err := errors.Join(durable.WriteJSON(filepath.Join(caller, "main.tf.json"), call), os.RemoveAll(dir),
+		os.Mkdir(dir, 0o700)); err != nil {
 		return err
 	}
 	tf, err := open(caller)
@@ -215,7 +219,8 @@ func (t *target) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fe
 			return err
 		}
 		if got.Digest != a.Digest {
-			return sdk.Conflict("module %s has changed since it was pinned: it is %s now, and was %s", a.Source, got.Digest, a.Digest)
+			return sdk.Conflict("module %s has changed since it was pinned: it is %s now, and was %s",
+				a.Source, got.Digest, a.Digest)
 		}
 	}
 	if progress != nil {

@@ -28,7 +28,9 @@ func pin(t *testing.T, d *terraform.Driver, source string) sdk.InstanceSpec {
 	t.Helper()
 	a, err := d.Resolve(t.Context(), sdk.Artifact{Source: source})
 	must(t, err)
-	return sdk.InstanceSpec{ID: "w-1", Cluster: "c1", Generation: 1, Service: "w", Revision: 1, RevisionDigest: "d", Artifact: a}
+	return sdk.InstanceSpec{
+		ID: "w-1", Cluster: "c1", Generation: 1, Service: "w", Revision: 1, RevisionDigest: "d", Artifact: a,
+	}
 }
 
 func wantInvalid(t *testing.T, err error, text string) {
@@ -42,14 +44,18 @@ func wantInvalid(t *testing.T, err error, text string) {
 func TestModulesOutsideTheDirectory(t *testing.T) {
 	t.Parallel()
 	top := writeFiles(t, map[string]string{
-		"live/web/main.tf":            "module \"inner\" { source = \"./inner\" }\noutput \"address\" { value = module.inner.host }\n",
-		"live/web/inner/main.tf":      "module \"server\" { source = \"../../../modules/server\" }\noutput \"host\" { value = module.server.host }\n",
-		"live/broken/main.tf":         "module \"gone\" { source = \"../gone\" }\n",
-		"modules/server/main.tf":      "module \"net\" { source = \"../net\" }\noutput \"host\" { value = module.net.host }\n",
+		"live/web/main.tf": "module \"inner\" { source = \"./inner\" }\n" +
+			"output \"address\" { value = module.inner.host }\n",
+		"live/web/inner/main.tf": "module \"server\" { source = \"../../../modules/server\" }\n" +
+			"output \"host\" { value = module.server.host }\n",
+		"live/broken/main.tf": "module \"gone\" { source = \"../gone\" }\n",
+		"modules/server/main.tf": "module \"net\" { source = \"../net\" }\n" +
+			"output \"host\" { value = module.net.host }\n",
 		"modules/net/main.tf":         "output \"host\" { value = \"127.0.0.9\" }\n",
 		"modules/net/ex/.terraform/x": "of a terraform init by hand",
 	})
-	git := exec.CommandContext(t.Context(), "sh", "-c", "git init -q && git add . && git -c user.name=t -c user.email=t@example.com -c commit.gpgsign=false commit -qm one")
+	git := exec.CommandContext(t.Context(), "sh", "-c",
+		"git init -q && git add . && git -c user.name=t -c user.email=t@example.com -c commit.gpgsign=false commit -qm one")
 	git.Dir = top
 	must(t, git.Run())
 	d := open(t, t.TempDir(), map[string]any{"modules": []string{top, "git::file://" + top}})
@@ -65,7 +71,8 @@ func TestModulesOutsideTheDirectory(t *testing.T) {
 	_, err := d.Resolve(t.Context(), sdk.Artifact{Source: top + "/live/broken"})
 	wantInvalid(t, err, `"../gone", which does not exist`)
 
-	_, err = open(t, t.TempDir(), map[string]any{"modules": []string{top + "/live"}}).Resolve(t.Context(), sdk.Artifact{Source: top + "/live/web"})
+	_, err = open(t, t.TempDir(), map[string]any{"modules": []string{top + "/live"}}).Resolve(t.Context(),
+		sdk.Artifact{Source: top + "/live/web"})
 	wantInvalid(t, err, "modules/server is not among the modules")
 }
 
@@ -73,7 +80,8 @@ func TestModulesOutsideTheDirectory(t *testing.T) {
 func TestRefusedBeforeAnythingExists(t *testing.T) {
 	t.Parallel()
 	top := writeFiles(t, map[string]string{
-		"main.tofu":  "\ufeffvariable \"disks\" {}\r\nmodule \"db\" {\r\n source = \"./db\"\r\n for_each = toset(var.disks)\r\n}\r\n",
+		"main.tofu": "\ufeffvariable \"disks\" {}\r\nmodule \"db\" {\r\n source = \"./db\"\r\n" +
+			" for_each = toset(var.disks)\r\n}\r\n",
 		"db/main.tf": "resource \"terraform_data\" \"disk\" {\n lifecycle { prevent_destroy = true }\n}\n",
 	})
 	d := open(t, t.TempDir(), map[string]any{"modules": []string{top}})
@@ -89,7 +97,8 @@ func TestRefusedBeforeAnythingExists(t *testing.T) {
 	run(t, d, s)
 }
 
-// TestI4DestroyWithoutItsDataSource destroys an instance whose data source finds nothing any more, like an image that was deleted.
+// TestI4DestroyWithoutItsDataSource destroys an instance whose data source finds nothing any more, like an image that
+// was deleted.
 func TestI4DestroyWithoutItsDataSource(t *testing.T) {
 	t.Parallel()
 	top := writeFiles(t, map[string]string{
@@ -120,7 +129,8 @@ resource "terraform_data" "machine" {
 func TestOldTerraform(t *testing.T) {
 	t.Parallel()
 	top := writeFiles(t, map[string]string{"web/main.tf": ""})
-	write := exec.CommandContext(t.Context(), "sh", "-c", "cat > old && chmod +x old") // a file that this process writes may be busy
+	// a file that this process writes may be busy
+	write := exec.CommandContext(t.Context(), "sh", "-c", "cat > old && chmod +x old")
 	write.Dir, write.Stdin = top, strings.NewReader("#!/bin/sh\necho '{\"terraform_version\": \"1.5.7\"}'\n")
 	must(t, write.Run())
 	d := open(t, t.TempDir(), map[string]any{"modules": []string{top}, "binary": top + "/old"})
@@ -142,7 +152,9 @@ func TestClustersShareABackend(t *testing.T) {
 	config, err := json.Marshal(target)
 	must(t, err)
 	other := terraform.New()
-	must(t, other.Configure(t.Context(), sdk.ConfigureRequest{Target: "local", Node: "n1", Cluster: "c2", Generation: 1, StateDir: t.TempDir(), Config: config}))
+	must(t, other.Configure(t.Context(), sdk.ConfigureRequest{
+		Target: "local", Node: "n1", Cluster: "c2", Generation: 1, StateDir: t.TempDir(), Config: config,
+	}))
 	defer func() { must(t, other.Close(t.Context())) }()
 	must(t, other.Destroy(t.Context(), "w-1", 0))
 	if list, err := d.List(t.Context(), "c1"); len(list) != 1 {

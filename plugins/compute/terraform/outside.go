@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// A module may use modules outside its directory, such as "../shared". The pinned module has copies of them, and override files that
-// point to the copies.
+// A module may use modules outside its directory, such as "../shared". The pinned module has copies of them, and
+// override files that point to the copies.
 const (
 	outsideDir      = "instar_modules"
 	outsideOverride = "instar_modules_override.tf.json"

@@ -14,7 +14,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
 
-// usePlugins locks terraform's cache of providers, which allows only one `terraform init` at a time. The caller must call done.
+// usePlugins locks terraform's cache of providers, which allows only one `terraform init` at a time. The caller must
+// call done.
 func usePlugins(ctx context.Context, dir string) (done func(), err error) {
 	for {
 		lock, err := tryLock(dir)
@@ -30,7 +31,8 @@ func usePlugins(ctx context.Context, dir string) (done func(), err error) {
 	}
 }
 
-// pruneProviders removes the cached versions of providers that no module and no instance uses. The caller holds t.fetch.
+// pruneProviders removes the cached versions of providers that no module and no instance uses. The caller holds
+// t.fetch.
 func (t *target) pruneProviders() (freed int64, err error) {
 	lock, err := tryLock(filepath.Join(t.StateDir, "plugins"))
 	if errors.Is(err, errBusy) {
@@ -41,7 +43,8 @@ func (t *target) pruneProviders() (freed int64, err error) {
 	}
 	defer func() { _ = lock.Close() }() // and so unlocks it
 	used := map[string]bool{}
-	if err := errors.Join(readLocks(filepath.Join(t.StateDir, "modules"), used), readLocks(filepath.Join(t.StateDir, "instances"), used)); err != nil {
+	if err := errors.Join(readLocks(filepath.Join(t.StateDir, "modules"), used),
+		readLocks(filepath.Join(t.StateDir, "instances"), used)); err != nil {
 		return 0, err
 	}
 	for _, name := range []string{"plugins", "pinning"} {

@@ -88,8 +88,8 @@ func (t *target) ended(i *instance, r *run, err error) {
 	}
 }
 
-// resume follows the job that a previous process of the driver has started. If that was killed with its job, it encrypts the
-// state that is left.
+// resume follows the job that a previous process of the driver has started. If that was killed with its job, it
+// encrypts the state that is left.
 func (t *target) resume(i *instance) error {
 	lock, err := tryLock(i.dir)
 	if err == nil {

@@ -11,16 +11,35 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-const doc = "Each instance is one application of a Terraform or OpenTofu module, with a state of its own. A change is a new application, " +
+const doc = "Each instance is one application of a Terraform or OpenTofu module, with a state of its own. A change " +
+	"is a new application, " +
 	"and the old one is destroyed."
 
 var targetSchema = sdk.Schema{
-	{Name: "modules", Type: cty.List(cty.String), Required: true, Doc: "Modules that may run here, because a module can start any program on this node. An entry allows this source and everything below it."},
+	{
+		Name: "modules", Type: cty.List(cty.String), Required: true,
+		Doc: "Modules that may run here, because a module can start any program on this node. An entry allows this " +
+			"source and everything below it.",
+	},
 	{Name: "binary", Type: cty.String, Doc: "Path of terraform or tofu. By default the first of them in PATH."},
-	{Name: "env", Type: cty.Map(cty.String), Sensitive: true, Doc: "Environment variables for terraform, such as credentials of providers and of the backend."},
-	{Name: "backend", Type: cty.Map(cty.String), Sensitive: true, Doc: "Where the states are: type, and the settings of that backend. It must support workspaces. By default they are encrypted files on this node."},
-	{Name: "key_file", Type: cty.String, Doc: "File with an age identity that encrypts the states on this node. By default the driver generates one beside them."},
-	{Name: "drift_every", Type: cty.String, Default: cty.StringVal("15m"), Doc: "How often each instance is compared with what its provider has. 0s: never."},
+	{
+		Name: "env", Type: cty.Map(cty.String), Sensitive: true,
+		Doc: "Environment variables for terraform, such as credentials of providers and of the backend.",
+	},
+	{
+		Name: "backend", Type: cty.Map(cty.String), Sensitive: true,
+		Doc: "Where the states are: type, and the settings of that backend. It must support workspaces. By default " +
+			"they are encrypted files on this node.",
+	},
+	{
+		Name: "key_file", Type: cty.String,
+		Doc: "File with an age identity that encrypts the states on this node. By default the driver generates one " +
+			"beside them.",
+	},
+	{
+		Name: "drift_every", Type: cty.String, Default: cty.StringVal("15m"),
+		Doc: "How often each instance is compared with what its provider has. 0s: never.",
+	},
 }
 
 var workloadSchema = sdk.Schema{
@@ -52,7 +71,8 @@ func (c *targetConfig) check() error {
 	}
 	for _, m := range c.Modules {
 		if m == "" || hasParent(m) {
-			return sdk.InvalidConfig("modules", "%q is not a source; valid are /srv/modules or git::https://git.example.com/infra", m)
+			return sdk.InvalidConfig("modules",
+				"%q is not a source; valid are /srv/modules or git::https://git.example.com/infra", m)
 		}
 	}
 	if c.Binary != "" && !filepath.IsAbs(c.Binary) {
@@ -84,7 +104,8 @@ func (c *targetConfig) binary() (string, error) {
 			return path, nil
 		}
 	}
-	return "", sdk.Unavailable(time.Minute, "neither terraform nor tofu is in PATH: install one of them, or set binary in the target's configuration")
+	return "", sdk.Unavailable(time.Minute,
+		"neither terraform nor tofu is in PATH: install one of them, or set binary in the target's configuration")
 }
 
 // workload is a decoded compute block.

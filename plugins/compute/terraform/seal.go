@@ -129,5 +129,6 @@ func readKey(file, stateDir string) (string, error) {
 	if one, ok := identities[0].(*age.X25519Identity); ok {
 		return one.String(), nil
 	}
-	return "", fmt.Errorf("%s has a %s, but this driver needs an X25519 identity: `age-keygen` makes one", path, strings.TrimPrefix(fmt.Sprintf("%T", identities[0]), "*age."))
+	return "", fmt.Errorf("%s has a %s, but this driver needs an X25519 identity: `age-keygen` makes one",
+		path, strings.TrimPrefix(fmt.Sprintf("%T", identities[0]), "*age."))
 }

@@ -50,7 +50,8 @@ func secretsOf(spec sdk.InstanceSpec, ports map[string]int) (secrets, error) {
 	for _, values := range []map[string]string{s.Env, s.Files} {
 		for name, value := range values {
 			if !utf8.ValidString(value) {
-				return s, sdk.InvalidConfig("secrets", "%s is not UTF-8 text, which terraform needs; store the secret in base64", name)
+				return s, sdk.InvalidConfig("secrets",
+					"%s is not UTF-8 text, which terraform needs; store the secret in base64", name)
 			}
 		}
 	}

@@ -56,5 +56,6 @@ func isInside(path, dir string) bool {
 }
 
 func (c *targetConfig) notAllowed(source string) error {
-	return sdk.InvalidConfig("artifact.source", "%s is not among the modules that the target's configuration allows: %s", source, strings.Join(c.Modules, ", "))
+	return sdk.InvalidConfig("artifact.source", "%s is not among the modules that the target's configuration allows: %s",
+		source, strings.Join(c.Modules, ", "))
 }

@@ -63,7 +63,8 @@ func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, config targ
 
 // configure applies a configuration. Jobs that run keep the previous one.
 func (t *target) configure(req sdk.ConfigureRequest, config targetConfig) error {
-	key, err := readKey(config.KeyFile, t.StateDir) // also with a backend: instances from before may have their states here
+	// also with a backend: instances from before may have their states here
+	key, err := readKey(config.KeyFile, t.StateDir)
 	if err != nil {
 		return sdk.InvalidConfig("key_file", "%w", err)
 	}

@@ -42,7 +42,8 @@ func TestConformanceInShort(t *testing.T) {
 func conforms(t *testing.T, only *regexp.Regexp) {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "instar-compute-terraform")
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", binary, "../../../cmd/instar-compute-terraform")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", binary,
+		"../../../cmd/instar-compute-terraform")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in a release
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -103,7 +104,9 @@ func TestBackend(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
 	shared := t.TempDir()
-	backend := map[string]any{"backend": map[string]string{"type": "local", "path": filepath.Join(shared, "default"), "workspace_dir": shared}}
+	backend := map[string]any{
+		"backend": map[string]string{"type": "local", "path": filepath.Join(shared, "default"), "workspace_dir": shared},
+	}
 	first, second := open(t, t.TempDir(), backend), open(t, t.TempDir(), backend)
 	made := create(t, first, "module", "w-1", sdk.Port{Name: "http", Number: 8080})
 	if made.Addresses["http"] != "127.0.0.1:8080" {
@@ -126,8 +129,8 @@ func TestBackend(t *testing.T) {
 	}
 }
 
-// TestBackendIsAdded creates an instance, and then gives the target a backend. The instance stays, and its resources are destroyed with the
-// state that is on the node.
+// TestBackendIsAdded creates an instance, and then gives the target a backend. The instance stays, and its resources
+// are destroyed with the state that is on the node.
 func TestBackendIsAdded(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -142,7 +145,9 @@ func TestBackendIsAdded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	configure(t, d, dir, map[string]any{"backend": map[string]string{"type": "local", "path": filepath.Join(shared, "default"), "workspace_dir": shared}})
+	configure(t, d, dir, map[string]any{
+		"backend": map[string]string{"type": "local", "path": filepath.Join(shared, "default"), "workspace_dir": shared},
+	})
 	if got := list(t, d); len(got) != 1 || got[0].State != sdk.StateRunning {
 		t.Fatalf("the target has %+v", got)
 	}
@@ -180,8 +185,10 @@ func TestOnlyAllowedModules(t *testing.T) {
 	}
 	d := open(t, t.TempDir(), map[string]any{"modules": []string{top + "/allowed", "git::https://git.example/infra"}})
 	for _, source := range []string{
-		top + "/other", top + "/allowed/../other", top + "/allowed/link", top + "/allowed/good", top + "/allowedtoo", top + "/nothing",
-		"git::https://git.example/infrastructure", "git::https://git.example/infra/../other", "git::https://git.example/infra/%2e%2e/other",
+		top + "/other", top + "/allowed/../other", top + "/allowed/link", top + "/allowed/good", top + "/allowedtoo",
+		top + "/nothing",
+		"git::https://git.example/infrastructure", "git::https://git.example/infra/../other",
+		"git::https://git.example/infra/%2e%2e/other",
 		"git::https://other.example/infra", "hashicorp/consul/aws", "",
 	} {
 		_, err := d.Resolve(t.Context(), sdk.Artifact{Source: source})
@@ -209,8 +216,8 @@ func TestDocumentedAttributes(t *testing.T) {
 	}
 }
 
-// TestKilledWithALock kills terraform while it applies a module whose state is in S3. The lock stays there, and must not keep the
-// instance from being destroyed.
+// TestKilledWithALock kills terraform while it applies a module whose state is in S3. The lock stays there, and must
+// not keep the instance from being destroyed.
 func TestKilledWithALock(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -249,13 +256,17 @@ func TestKilledWithALock(t *testing.T) {
 	if i := <-created; i.State != sdk.StateExited || !strings.Contains(i.Exit.Message, "interrupted") {
 		t.Errorf("%+v", i)
 	}
-	if keys := objects(t, store); !slices.ContainsFunc(keys, func(key string) bool { return strings.HasSuffix(key, ".tflock") }) {
+	if keys := objects(t, store); !slices.ContainsFunc(keys, func(key string) bool {
+		return strings.HasSuffix(key, ".tflock")
+	}) {
 		t.Errorf("there is no lock, so this test has tested nothing: %q", keys)
 	}
 	if err := d.Destroy(t.Context(), "w-1", 0); err != nil {
 		t.Fatal(err)
 	}
-	if keys := objects(t, store); slices.ContainsFunc(keys, func(key string) bool { return strings.HasSuffix(key, "/instar") }) {
+	if keys := objects(t, store); slices.ContainsFunc(keys, func(key string) bool {
+		return strings.HasSuffix(key, "/instar")
+	}) {
 		t.Errorf("the backend still has %q", keys)
 	}
 }

@@ -20,8 +20,8 @@ import (
 // maxModule is the maximum size of a module's files.
 const maxModule = 64 << 20
 
-// isOfModule reports whether a file belongs to a module: not what terraform or git have made beside it. The modules that it
-// uses do, because their versions are not in terraform's lock file.
+// isOfModule reports whether a file belongs to a module: not what terraform or git have made beside it. The modules
+// that it uses do, because their versions are not in terraform's lock file.
 func isOfModule(name string) bool {
 	for _, part := range strings.Split(name, "/") {
 		if part == ".git" {
@@ -29,7 +29,8 @@ func isOfModule(name string) bool {
 		}
 	}
 	base := path.Base(name)
-	return (name != ".terraform/providers" && name != ".terraform/terraform.tfstate" && name != ".terraform/environment") &&
+	return (name != ".terraform/providers" && name != ".terraform/terraform.tfstate" &&
+		name != ".terraform/environment") &&
 		!strings.HasPrefix(base, "terraform.tfstate") && !strings.HasPrefix(base, ".terraform.tfstate")
 }
 
@@ -61,14 +62,17 @@ func pack(ctx context.Context, dir string, w io.Writer) error {
 		if !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is not a file", name)
 		}
-		if size += info.Size(); size > maxModule {
+		size += info.Size()
+		if size > maxModule {
 			return fmt.Errorf("the module has more than %d MiB", maxModule>>20)
 		}
 		mode := int64(0o644)
 		if info.Mode()&0o100 != 0 {
 			mode = 0o755
 		}
-		if err := archive.WriteHeader(&tar.Header{Name: name, Mode: mode, Size: info.Size(), Format: tar.FormatPAX}); err != nil {
+		if err := archive.WriteHeader(&tar.Header{
+			Name: name, Mode: mode, Size: info.Size(), Format: tar.FormatPAX,
+		}); err != nil {
 			return err
 		}
 		f, err := files.Open(name)
@@ -162,7 +166,8 @@ func copyLocal(ctx context.Context, from, to string, allowed func(path string) e
 		if !info.Mode().IsRegular() {
 			return sdk.InvalidConfig("artifact.source", "%s is neither a file nor a directory", path)
 		}
-		if size += info.Size(); size > maxModule {
+		size += info.Size()
+		if size > maxModule {
 			return sdk.InvalidConfig("artifact.source", "the module has more than %d MiB", maxModule>>20)
 		}
 		return copyFile(target, filepath.Join(to, name), info.Mode()&0o100|0o600)

@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// TestInputsArriveUnchanged passes a number that a float cannot hold, a value that the module's own tfvars also have, a binary
-// file, and limits.
+// TestInputsArriveUnchanged passes a number that a float cannot hold, a value that the module's own tfvars also have, a
+// binary file, and limits.
 func TestInputsArriveUnchanged(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -22,15 +22,17 @@ func TestInputsArriveUnchanged(t *testing.T) {
 	s.Mounts, s.Resources = []sdk.Mount{{Path: "logo", Data: []byte{0xff, 0xfe}}}, sdk.Resources{CPU: 1500, Memory: 1024}
 	run(t, d, s)
 	got := content(filepath.Join(dir, "instances", "w-1", "work", "values"))
-	for _, want := range []string{"9007199254740993", "groß ${x} %{y}", `"files_base64":{"logo":"//4="}`, `"resources":{"cpu":1.5,"memory":1024}`} {
+	for _, want := range []string{
+		"9007199254740993", "groß ${x} %{y}", `"files_base64":{"logo":"//4="}`, `"resources":{"cpu":1.5,"memory":1024}`,
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the module has not got %s: %s", want, got)
 		}
 	}
 }
 
-// TestSecrets checks that a module gets secrets, that neither the node nor the backend stores them, and that a module cannot
-// put them into its state.
+// TestSecrets checks that a module gets secrets, that neither the node nor the backend stores them, and that a module
+// cannot put them into its state.
 func TestSecrets(t *testing.T) {
 	t.Parallel()
 	dir, out, target := t.TempDir(), filepath.Join(t.TempDir(), "out"), sharedBackend(t)
@@ -56,7 +58,8 @@ func TestSecrets(t *testing.T) {
 	}
 	must(t, d.Destroy(t.Context(), "w-1", 0))
 	for module, want := range map[string]string{"secret": "instar_secrets", "leak": "ephemeral"} {
-		if _, err := d.Create(t.Context(), withSecrets(spec(t, d, module, "w-"+module))); err == nil || !strings.Contains(strings.ToLower(err.Error()), want) {
+		if _, err := d.Create(t.Context(), withSecrets(spec(t, d, module, "w-"+module))); err == nil ||
+			!strings.Contains(strings.ToLower(err.Error()), want) {
 			t.Errorf("module %s: %v", module, err)
 		}
 	}

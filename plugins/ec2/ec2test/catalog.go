@@ -62,7 +62,9 @@ type instanceType struct {
 	MiB          int    `xml:"memoryInfo>sizeInMiB"`
 }
 
-var instanceTypes = []instanceType{{"t3.micro", "x86_64", 2, 1024}, {"t3a.micro", "x86_64", 2, 1024}, {"t4g.micro", "arm64", 2, 1024}}
+var instanceTypes = []instanceType{
+	{"t3.micro", "x86_64", 2, 1024}, {"t3a.micro", "x86_64", 2, 1024}, {"t4g.micro", "arm64", 2, 1024},
+}
 
 func (c *Cloud) describeTypes(q query, out *response) *failure {
 	names := q.list("InstanceType.%d")
@@ -75,7 +77,8 @@ func (c *Cloud) describeTypes(q query, out *response) *failure {
 	return nil
 }
 
-// Image is an AMI of the owner "amazon". Its root disk is not deleted with a machine, as in many images of the marketplace.
+// Image is an AMI of the owner "amazon". Its root disk is not deleted with a machine, as in many images of the
+// marketplace.
 type Image struct {
 	ID           string `xml:"imageId"`
 	Name         string `xml:"name"`
@@ -141,7 +144,8 @@ func (c *Cloud) describeTemplates(q query, out *response) *failure {
 	}
 	out.Templates = page(c, q, out, c.templates, func(t Template) bool {
 		v := q.Get("LaunchTemplateVersion.1")
-		return v == "" || v == strconv.Itoa(t.Version) || v == "$Default" && t.Version == 1 || v == "$Latest" && t.Version == len(c.templates)
+		return v == "" || v == strconv.Itoa(t.Version) || v == "$Default" && t.Version == 1 ||
+			v == "$Latest" && t.Version == len(c.templates)
 	})
 	return nil
 }

@@ -1,6 +1,6 @@
-// Package ec2test is a stand-in for EC2, and for the parts of S3 and CloudWatch that the driver uses. It follows the API
-// reference and the developer guide of EC2: throttling, pages, eventual consistency, zonal client tokens, spot notices and
-// error codes. It does not check signatures.
+// Package ec2test is a stand-in for EC2, and for the parts of S3 and CloudWatch that the driver uses. It follows the
+// API reference and the developer guide of EC2: throttling, pages, eventual consistency, zonal client tokens, spot
+// notices and error codes. It does not check signatures.
 //
 // A machine is a directory and a loopback address of this host. It really runs its user data.
 package ec2test
@@ -144,7 +144,9 @@ func (c *Cloud) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			_ = xml.NewEncoder(w).Encode(f) // fails only if the client has disconnected
 			return
 		}
-		_ = xml.NewEncoder(w).EncodeElement(out, xml.StartElement{Name: xml.Name{Local: r.PostForm.Get("Action") + "Response"}})
+		_ = xml.NewEncoder(w).EncodeElement(out, xml.StartElement{
+			Name: xml.Name{Local: r.PostForm.Get("Action") + "Response"},
+		})
 	}
 }
 
@@ -152,9 +154,11 @@ func (c *Cloud) act(q query, out *response) *failure {
 	name := q.Get("Action")
 	action := map[string]func(query, *response) *failure{
 		"RunInstances": c.runInstances, "DescribeInstances": c.describeInstances, "TerminateInstances": c.terminateInstances,
-		"GetConsoleOutput": c.getConsoleOutput, "DescribeSpotInstanceRequests": c.describeNotices, "DescribeImages": c.describeImages,
-		"DescribeLaunchTemplateVersions": c.describeTemplates, "DescribeSubnets": c.describeSubnets, "DescribeInstanceTypes": c.describeTypes,
-		"DescribeVolumes": c.describeVolumes, "AttachVolume": c.attachVolume,
+		"GetConsoleOutput": c.getConsoleOutput, "DescribeSpotInstanceRequests": c.describeNotices,
+		"DescribeImages":                 c.describeImages,
+		"DescribeLaunchTemplateVersions": c.describeTemplates, "DescribeSubnets": c.describeSubnets,
+		"DescribeInstanceTypes": c.describeTypes,
+		"DescribeVolumes":       c.describeVolumes, "AttachVolume": c.attachVolume,
 	}[name]
 	c.calls[name]++
 	switch {
@@ -163,7 +167,8 @@ func (c *Cloud) act(q query, out *response) *failure {
 	case c.isNth(name, c.behavior.ThrottleEach):
 		return fail("RequestLimitExceeded", "Request limit exceeded.")
 	case slices.Contains(c.behavior.Denied, name):
-		return fail("UnauthorizedOperation", "You are not authorized to perform this operation. Encoded authorization failure message: x%d", c.calls[name])
+		return fail("UnauthorizedOperation",
+			"You are not authorized to perform this operation. Encoded authorization failure message: x%d", c.calls[name])
 	}
 	return action(q, out)
 }
@@ -189,7 +194,8 @@ func (q query) filters() map[string][]string {
 	return filters
 }
 
-// page returns the matching items of one page. Like EC2 it filters after paging, so a page can be empty and have a next one.
+// page returns the matching items of one page. Like EC2 it filters after paging, so a page can be empty and have a next
+// one.
 func page[T any](c *Cloud, q query, out *response, all []T, matches func(T) bool) []T {
 	from, _ := strconv.Atoi(q.Get("NextToken")) // absent: 0
 	requested, _ := strconv.Atoi(q.Get("MaxResults"))

@@ -59,13 +59,16 @@ func (c *Cloud) live(ctx context.Context, m *Machine, userData []byte) {
 	if _, err := os.Stat(g.path("poweroff")); err == nil {
 		const reason = "Client.InstanceInitiatedShutdown"
 		from("running", func() {
-			if m.State, m.Reason, m.Message = "stopped", reason, reason; m.Lifecycle == "spot" {
+			m.State, m.Reason, m.Message = "stopped", reason, reason
+			if m.Lifecycle == "spot" {
 				m.Terminate(reason)
 			}
 		})
 	}
 	<-ctx.Done()
-	from("shutting-down", func() { m.State, m.Address, m.Public, m.Groups, m.hasVolume = "terminated", "", "", nil, false })
+	from("shutting-down", func() {
+		m.State, m.Address, m.Public, m.Groups, m.hasVolume = "terminated", "", "", nil, false
+	})
 }
 
 // guest is the operating system of a machine.
@@ -148,7 +151,9 @@ func (g guest) runPart(ctx context.Context, header textproto.MIMEHeader, body io
 func (g guest) run(ctx context.Context, grace time.Duration, command ...string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir, cmd.SysProcAttr = g.root, &syscall.SysProcAttr{Setpgid: true}
-	cmd.Env = []string{"PATH=" + g.path("bin"), "INSTAR_ROOT=" + g.root, "INSTAR_CONSOLE_DELAY=0", "MACHINE_ADDRESS=" + g.address}
+	cmd.Env = []string{
+		"PATH=" + g.path("bin"), "INSTAR_ROOT=" + g.root, "INSTAR_CONSOLE_DELAY=0", "MACHINE_ADDRESS=" + g.address,
+	}
 	cmd.Cancel, cmd.WaitDelay = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }, grace
 	if err := cmd.Start(); err != nil {
 		return err

@@ -98,10 +98,12 @@ func (c *Cloud) Change(instance string, change func(*Machine)) {
 func (c *Cloud) newMachine(q query, template Template) *Machine {
 	m := &Machine{
 		ID: fmt.Sprintf("i-%017x", len(c.machines)+1), Image: q.Get("ImageId"), Type: q.Get("InstanceType"), State: "pending",
-		Launched: time.Now().UTC().Truncate(time.Millisecond), Subnet: cmp.Or(q.Get("SubnetId"), q.Get("NetworkInterface.1.SubnetId")),
-		Address: fmt.Sprintf("127.%d.%d.%d", 100+rand.N(100), rand.N(256), 1+len(c.machines)%250),
-		Token:   q.Get("ClientToken"), Lifecycle: q.Get("InstanceMarketOptions.MarketType"), Profile: q.Get("IamInstanceProfile.Arn"),
-		Cores: 1, Threads: 2, Request: q.Values, Protected: template.Protected && q.Get("DisableApiTermination") != "false",
+		Launched: time.Now().UTC().Truncate(time.Millisecond),
+		Subnet:   cmp.Or(q.Get("SubnetId"), q.Get("NetworkInterface.1.SubnetId")),
+		Address:  fmt.Sprintf("127.%d.%d.%d", 100+rand.N(100), rand.N(256), 1+len(c.machines)%250),
+		Token:    q.Get("ClientToken"), Lifecycle: q.Get("InstanceMarketOptions.MarketType"),
+		Profile: q.Get("IamInstanceProfile.Arn"),
+		Cores:   1, Threads: 2, Request: q.Values, Protected: template.Protected && q.Get("DisableApiTermination") != "false",
 	}
 	m.Protected = m.Protected || template.Unstoppable && q.Get("DisableApiStop") != "false"
 	m.Zone, m.Root = zoneOf(m.Subnet), filepath.Join(c.dir, m.ID)
@@ -130,9 +132,11 @@ func (c *Cloud) runInstances(q query, out *response) *failure {
 		switch {
 		case c.behavior.IgnoreTokens || earlier.Token != m.Token || earlier.Zone != m.Zone:
 		case earlier.Request.Encode() != q.Encode():
-			return fail("IdempotentParameterMismatch", "Arguments on this idempotent request are inconsistent with arguments used in previous request(s).")
+			return fail("IdempotentParameterMismatch",
+				"Arguments on this idempotent request are inconsistent with arguments used in previous request(s).")
 		case earlier.State == "terminated":
-			return fail("IdempotentInstanceTerminated", "The client token you have provided is associated with a terminated instance.")
+			return fail("IdempotentInstanceTerminated",
+				"The client token you have provided is associated with a terminated instance.")
 		default:
 			out.Instances = []*Machine{earlier}
 			return nil
@@ -142,16 +146,21 @@ func (c *Cloud) runInstances(q query, out *response) *failure {
 	switch {
 	case err != nil || len(userData) > 16384:
 		return fail("InvalidParameterValue", "User data is limited to 16384 bytes")
-	case len(m.Token) > 64 || slices.ContainsFunc(m.Tags, func(t Tag) bool { return len(t.Key) > 128 || len(t.Value) > 256 }):
+	case len(m.Token) > 64 ||
+		slices.ContainsFunc(m.Tags, func(t Tag) bool { return len(t.Key) > 128 || len(t.Value) > 256 }):
 		return fail("InvalidParameterValue", "A tag or the client token exceeds the maximum length")
 	case len(template.Interfaces) > 0 && (q.Has("SubnetId") || q.Has("SecurityGroupId.1")):
-		return fail("InvalidParameterCombination", "Network interfaces and an instance-level subnet ID may not be specified on the same request")
+		return fail("InvalidParameterCombination",
+			"Network interfaces and an instance-level subnet ID may not be specified on the same request")
 	case q.Has("BlockDeviceMapping.1.DeviceName") && !q.Has("BlockDeviceMapping.1.Ebs.VolumeSize"):
 		return fail("MissingParameter", "The request must contain the parameter size or snapshotId")
 	case q.Has("KeyName"):
 		return fail("InvalidKeyPair.NotFound", "The key pair '%s' does not exist", q.Get("KeyName"))
-	case slices.ContainsFunc(c.behavior.Full, func(full string) bool { return full == m.Zone || full == m.Type || full == m.Lifecycle }):
-		return fail("InsufficientInstanceCapacity", "We currently do not have sufficient %s capacity in the Availability Zone you requested (%s).", m.Type, m.Zone)
+	case slices.ContainsFunc(c.behavior.Full, func(full string) bool {
+		return full == m.Zone || full == m.Type || full == m.Lifecycle
+	}):
+		return fail("InsufficientInstanceCapacity",
+			"We currently do not have sufficient %s capacity in the Availability Zone you requested (%s).", m.Type, m.Zone)
 	}
 	m.Token = cmp.Or(c.behavior.Token, m.Token)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -192,7 +201,9 @@ func (c *Cloud) terminateInstances(q query, _ *response) *failure {
 		return f
 	}
 	if m.Protected {
-		return fail("OperationNotPermitted", "The instance '%s' may not be terminated. Modify its 'disableApiTermination' instance attribute and try again.", m.ID)
+		return fail("OperationNotPermitted",
+			"The instance '%s' may not be terminated. Modify its 'disableApiTermination' instance attribute and try again.",
+			m.ID)
 	}
 	m.Terminate("Client.UserInitiatedShutdown")
 	return nil
@@ -208,7 +219,8 @@ func (c *Cloud) getConsoleOutput(q query, out *response) *failure {
 	}
 	data, _ := os.ReadFile(filepath.Join(m.Root, "dev/console")) // missing before the boot
 	text := strings.ReplaceAll(string(data), "\n", "\r\n")
-	out.Output = base64.StdEncoding.EncodeToString([]byte(text[max(0, len(text)-cmp.Or(c.behavior.ConsoleBytes, 64<<10)):]))
+	out.Output = base64.StdEncoding.EncodeToString([]byte(text[max(0,
+		len(text)-cmp.Or(c.behavior.ConsoleBytes, 64<<10)):]))
 	return nil
 }
 

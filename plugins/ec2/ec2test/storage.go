@@ -78,7 +78,8 @@ func (c *Cloud) serveObject(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodDelete:
 		delete(c.objects, key)
 		w.WriteHeader(http.StatusNoContent)
-	case c.objects[key] == nil || r.Form.Get("X-Amz-SignedHeaders") != "host": // curl sends no other header that could be signed
+	case c.objects[key] == nil || r.Form.Get("X-Amz-SignedHeaders") != "host":
+		// curl sends no other header that could be signed
 		refuse(http.StatusForbidden, "AccessDenied")
 	default:
 		_, _ = w.Write(c.objects[key]) // fails only if the client has disconnected

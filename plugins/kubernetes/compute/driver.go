@@ -1,8 +1,8 @@
 // Package compute runs each instance as a Pod.
 //
-// An object of the kind Instance owns the Pod and its Secrets. It is created first and deleted last, and it records that the Pod
-// was created. So a Pod that was evicted is an exited instance, and is never created again. The state directory has only the
-// cluster's generation and the destroyed ids.
+// An object of the kind Instance owns the Pod and its Secrets. It is created first and deleted last, and it records
+// that the Pod was created. So a Pod that was evicted is an exited instance, and is never created again. The state
+// directory has only the cluster's generation and the destroyed ids.
 package compute
 
 import (
@@ -51,9 +51,13 @@ func New() *Driver { return &Driver{} }
 func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "kubernetes", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeCluster,
-		Doc:          "Runs each instance as a Pod of an image that is pinned by its digest. Kubernetes never restarts it: instar replaces it.",
-		Capabilities: []sdk.Capability{sdk.CapCheck, sdk.CapLogs, sdk.CapUsage, sdk.CapVersions, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapEngineVolumes},
-		Target:       targetSchema, Workload: workloadSchema, Guide: kube.Guide,
+		Doc: "Runs each instance as a Pod of an image that is pinned by its digest. Kubernetes never " +
+			"restarts it: instar replaces it.",
+		Capabilities: []sdk.Capability{
+			sdk.CapCheck, sdk.CapLogs, sdk.CapUsage, sdk.CapVersions, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes,
+			sdk.CapEngineVolumes,
+		},
+		Target: targetSchema, Workload: workloadSchema, Guide: kube.Guide,
 	}, nil
 }
 
@@ -68,13 +72,15 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) (err err
 			return sdk.InvalidConfig("pull_secrets", "%q is not a valid name of a Secret", name)
 		}
 	}
-	if t.client, err = kube.NewClient(t.Config); err != nil {
+	t.client, err = kube.NewClient(t.Config)
+	if err != nil {
 		return err
 	}
 	if err := statedir.RaiseGeneration(t.dir, req.Cluster, req.Generation); err != nil {
 		return err
 	}
-	if t.clusters, err = statedir.Clusters(t.dir); err != nil {
+	t.clusters, err = statedir.Clusters(t.dir)
+	if err != nil {
 		return err
 	}
 	t.owners = kube.Namespaced[owner](t.client, "/apis/"+ownerType.APIVersion, "instances")
@@ -102,14 +108,19 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 		if err != nil {
 			return sdk.Health{Reason: err.Error()}
 		}
-		h := sdk.Health{Attributes: map[string]string{"server": t.client.Server, "namespace": t.Namespace, sdk.NodeAddress: sdk.NoNodeAddress}}
+		h := sdk.Health{
+			Attributes: map[string]string{
+				"server": t.client.Server, "namespace": t.Namespace, sdk.NodeAddress: sdk.NoNodeAddress,
+			},
+		}
 		if t.NodeAddress.IsValid() {
 			h.Attributes[sdk.NodeAddress] = t.NodeAddress.String()
 		}
 		if err = t.checkSetup(ctx); err == nil {
 			h.Capacity, err = t.readCapacity(ctx)
 		}
-		if h.Healthy = err == nil; err != nil {
+		h.Healthy = err == nil
+		if err != nil {
 			h.Reason = err.Error()
 		}
 		return h
@@ -119,7 +130,8 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 func (t *target) checkSetup(ctx context.Context) error {
 	_, err := t.owners.Version(ctx)
 	if apierrors.IsNotFound(err) {
-		return fmt.Errorf("the API server %s does not know the kind Instance: run `kubectl apply -f examples/kubernetes/setup.yaml`", t.client.Server)
+		return fmt.Errorf("the API server %s does not know the kind Instance: run `kubectl apply -f "+
+			"examples/kubernetes/setup.yaml`", t.client.Server)
 	}
 	if err == nil {
 		_, err = t.readDefaultAccount(ctx)
@@ -136,8 +148,8 @@ func (t *target) readDefaultAccount(ctx context.Context) (*corev1.ServiceAccount
 	return account, err
 }
 
-// readCapacity returns the smallest quotas of the namespace. It does not subtract what other Pods use, because the daemon stores
-// each change of the capacity. The API server refuses a Pod that does not fit.
+// readCapacity returns the smallest quotas of the namespace. It does not subtract what other Pods use, because the
+// daemon stores each change of the capacity. The API server refuses a Pod that does not fit.
 func (t *target) readCapacity(ctx context.Context) (sdk.Resources, error) {
 	quotas, err := kube.Namespaced[corev1.ResourceQuota](t.client, "/api/v1", "resourcequotas").List(ctx, nil)
 	var room sdk.Resources

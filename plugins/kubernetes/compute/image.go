@@ -28,7 +28,8 @@ const registryTimeout = time.Minute
 func parseImage(source string) (reference.Named, error) {
 	image, err := reference.ParseDockerRef(source)
 	if err != nil {
-		return nil, sdk.InvalidConfig("artifact.source", "%q is not a valid image (example: registry.example.com/shop:1): %w", source, err)
+		return nil, sdk.InvalidConfig("artifact.source",
+			"%q is not a valid image (example: registry.example.com/shop:1): %w", source, err)
 	}
 	return image, nil
 }
@@ -110,7 +111,8 @@ func (d *Driver) openRepository(ctx context.Context, image reference.Named) (*re
 	}
 	registry := reference.Domain(image)
 	host := (&url.URL{Host: registry}).Hostname()
-	repository.PlainHTTP = host == "localhost" || net.ParseIP(host).IsLoopback() || slices.Contains(t.PlainRegistries, registry)
+	repository.PlainHTTP = host == "localhost" || net.ParseIP(host).IsLoopback() ||
+		slices.Contains(t.PlainRegistries, registry)
 	repository.Client = &auth.Client{Credential: auth.StaticCredential(registry, credential)}
 	return repository, nil
 }
@@ -135,7 +137,9 @@ func (t *target) findCredential(ctx context.Context, image string) (found auth.C
 		}
 		logins, ok := parseLogins(secret)
 		if !ok && len(t.PullSecrets) > 0 {
-			return found, sdk.InvalidConfig("pull_secrets", "namespace %s has no valid pull secret %q: create it with `kubectl create secret docker-registry`", t.Namespace, name)
+			return found, sdk.InvalidConfig("pull_secrets",
+				"namespace %s has no valid pull secret %q: create it with `kubectl create secret docker-registry`",
+				t.Namespace, name)
 		}
 		for server, login := range logins {
 			if scope := scopeOf(server); len(scope) > len(best) && isInScope(image, scope) {
@@ -160,7 +164,8 @@ func parseLogins(secret *corev1.Secret) (logins map[string]login, ok bool) {
 		return nil, false
 	}
 	var file struct{ Auths map[string]login }
-	ok = json.Unmarshal(secret.Data[corev1.DockerConfigJsonKey], &file) == nil || json.Unmarshal(secret.Data[corev1.DockerConfigKey], &file.Auths) == nil
+	ok = json.Unmarshal(secret.Data[corev1.DockerConfigJsonKey], &file) == nil ||
+		json.Unmarshal(secret.Data[corev1.DockerConfigKey], &file.Auths) == nil
 	return file.Auths, ok
 }
 
@@ -193,7 +198,9 @@ func explainRegistry(source string, err error) error {
 	case errors.Is(err, errdef.ErrNotFound), has(http.StatusNotFound):
 		return sdk.NotFound("the registry has no image %s", source)
 	case errors.Is(err, auth.ErrBasicCredentialNotFound), has(http.StatusUnauthorized), has(http.StatusForbidden):
-		return sdk.InvalidConfig("artifact.source", "the registry denies access to %s: check the name and the target's pull_secrets, or name the image by digest", source)
+		return sdk.InvalidConfig("artifact.source",
+			"the registry denies access to %s: check the name and the target's pull_secrets, or name the image by digest",
+			source)
 	}
 	return sdk.Unavailable(0, "cannot read image %s: %w", source, err)
 }

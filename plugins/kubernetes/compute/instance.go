@@ -24,8 +24,8 @@ const (
 	annotationIdentity = "instar.identity"
 )
 
-// sidecarRunsFor is how long a sidecar must have run for its failure to be drift. Kubernetes does not restart it in these Pods. One
-// that fails at its start would fail in each replacement, too.
+// sidecarRunsFor is how long a sidecar must have run for its failure to be drift. Kubernetes does not restart it in
+// these Pods. One that fails at its start would fail in each replacement, too.
 const sidecarRunsFor = time.Minute
 
 var ownerType = metav1.TypeMeta{APIVersion: kube.Group + "/v1", Kind: "Instance"}
@@ -42,7 +42,8 @@ type owner struct {
 
 func newOwner(pod *corev1.Pod) *owner {
 	return &owner{TypeMeta: ownerType, ObjectMeta: metav1.ObjectMeta{
-		Name: pod.Name, Labels: pod.Labels, Annotations: map[string]string{annotationIdentity: pod.Annotations[annotationIdentity]},
+		Name: pod.Name, Labels: pod.Labels,
+		Annotations: map[string]string{annotationIdentity: pod.Annotations[annotationIdentity]},
 	}}
 }
 
@@ -72,7 +73,8 @@ func (o objects) metadata() *metav1.ObjectMeta {
 }
 
 func (o objects) identity() (id identity) {
-	_ = json.Unmarshal([]byte(o.metadata().Annotations[annotationIdentity]), &id) // without it, the object belongs to no cluster
+	// without it, the object belongs to no cluster
+	_ = json.Unmarshal([]byte(o.metadata().Annotations[annotationIdentity]), &id)
 	return id
 }
 
@@ -80,8 +82,10 @@ func (o objects) identity() (id identity) {
 func (o objects) instance(cordoned []string) sdk.Instance {
 	id, m := o.identity(), o.metadata()
 	i := sdk.Instance{
-		ID: m.Name, Cluster: id.Cluster, Generation: id.Generation, Service: id.Service, Revision: id.Revision, RevisionDigest: id.RevisionDigest,
-		State: sdk.StateCreating, Created: m.CreationTimestamp.UTC(), Fingerprint: string(m.UID), Drift: &sdk.Drift{},
+		ID: m.Name, Cluster: id.Cluster, Generation: id.Generation, Service: id.Service, Revision: id.Revision,
+		RevisionDigest: id.RevisionDigest,
+		State:          sdk.StateCreating, Created: m.CreationTimestamp.UTC(), Fingerprint: string(m.UID),
+		Drift: &sdk.Drift{},
 	}
 	switch {
 	case o.owner == nil:
@@ -98,7 +102,8 @@ func (o objects) instance(cordoned []string) sdk.Instance {
 			i.Addresses[name] = net.JoinHostPort(o.pod.Status.PodIP, strconv.Itoa(number))
 		}
 	}
-	if i.Exit = exitOf(o.pod); i.Exit != nil {
+	i.Exit = exitOf(o.pod)
+	if i.Exit != nil {
 		i.State = sdk.StateExited
 	} else if stateOf(o.pod).Running != nil && i.Addresses != nil {
 		i.State, i.Drift.Changes = sdk.StateRunning, o.findChanges(cordoned)
@@ -121,7 +126,10 @@ func stateOf(pod *corev1.Pod) corev1.ContainerState {
 func exitOf(pod *corev1.Pod) *sdk.Exit {
 	exit := &sdk.Exit{Code: -1, Message: "its Pod has ended"}
 	if end := stateOf(pod).Terminated; end != nil {
-		exit = &sdk.Exit{Code: int(end.ExitCode), OOM: end.Reason == "OOMKilled", At: end.FinishedAt.UTC(), Message: fmt.Sprintf("exited with status %d", end.ExitCode)}
+		exit = &sdk.Exit{
+			Code: int(end.ExitCode), OOM: end.Reason == "OOMKilled", At: end.FinishedAt.UTC(),
+			Message: fmt.Sprintf("exited with status %d", end.ExitCode),
+		}
 	} else if pod.Status.Phase != corev1.PodFailed && pod.Status.Phase != corev1.PodSucceeded {
 		return nil
 	}

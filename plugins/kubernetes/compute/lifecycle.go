@@ -23,7 +23,8 @@ func newPoll() retry.Backoff {
 	return retry.Backoff{First: 100 * time.Millisecond, Most: 400 * time.Millisecond}
 }
 
-// CheckWorkload implements sdk.WorkloadChecker. A dry run applies the validation and the admission policies of the cluster.
+// CheckWorkload implements sdk.WorkloadChecker. A dry run applies the validation and the admission policies of the
+// cluster.
 func (d *Driver) CheckWorkload(ctx context.Context, spec sdk.InstanceSpec) error {
 	t, err := d.target()
 	if err != nil {
@@ -54,7 +55,8 @@ func (d *Driver) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.Instanc
 	err = d.changes.Do(ctx, spec.ID, func() error { return t.create(ctx, p) })
 	if err == nil {
 		var made sdk.Instance
-		if made, err = t.awaitStart(ctx, spec.ID); err == nil {
+		made, err = t.awaitStart(ctx, spec.ID)
+		if err == nil {
 			return made, nil
 		}
 	}
@@ -85,7 +87,8 @@ func (t *target) create(ctx context.Context, p *plan) error {
 		return nil
 	}
 	if o.pod == nil {
-		if o.pod, err = t.createPod(ctx, p, o.owner); err != nil {
+		o.pod, err = t.createPod(ctx, p, o.owner)
+		if err != nil {
 			return err
 		}
 	}
@@ -97,7 +100,9 @@ func (t *target) create(ctx context.Context, p *plan) error {
 func (t *target) createPod(ctx context.Context, p *plan, by *owner) (*corev1.Pod, error) {
 	p.setOwner(by.UID)
 	for _, secret := range p.secrets {
-		secret.OwnerReferences, secret.Labels = p.pod.OwnerReferences, map[string]string{labelInstance: t.secretLabel(by.Name)}
+		secret.OwnerReferences, secret.Labels = p.pod.OwnerReferences, map[string]string{
+			labelInstance: t.secretLabel(by.Name),
+		}
 		if _, err := t.secrets.Create(ctx, secret); err != nil && !apierrors.IsAlreadyExists(err) {
 			return nil, err
 		}
@@ -135,8 +140,8 @@ func (t *target) awaitStart(ctx context.Context, id string) (sdk.Instance, error
 	}
 }
 
-// checkStart returns why a Pod does not start. After Unavailable the Pod stays, because a cluster autoscaler adds nodes only for
-// pending Pods.
+// checkStart returns why a Pod does not start. After Unavailable the Pod stays, because a cluster autoscaler adds nodes
+// only for pending Pods.
 func checkStart(pod *corev1.Pod) error {
 	if pod == nil {
 		return nil
@@ -159,9 +164,11 @@ func checkStart(pod *corev1.Pod) error {
 	return nil
 }
 
-// findWarning returns a Pod's last event if it is a warning. Failures of volumes, networks and containers are often brief.
+// findWarning returns a Pod's last event if it is a warning. Failures of volumes, networks and containers are often
+// brief.
 func (t *target) findWarning(ctx context.Context, pod *corev1.Pod) error {
-	events, err := kube.Namespaced[corev1.Event](t.client, "/api/v1", "events").List(ctx, kube.Query{"fieldSelector": "involvedObject.uid=" + string(pod.UID)})
+	events, err := kube.Namespaced[corev1.Event](t.client, "/api/v1", "events").List(ctx,
+		kube.Query{"fieldSelector": "involvedObject.uid=" + string(pod.UID)})
 	if len(events) == 0 {
 		return err
 	}
@@ -219,7 +226,9 @@ func (t *target) awaitDeletion(ctx context.Context, deleted *corev1.Pod, limit t
 			return err
 		}
 		if time.Since(began) > limit {
-			return sdk.Unavailable(0, "Pod %s is still terminating on node %s (finalizers: %q); if the node is down for good, delete the node", pod.Name, pod.Spec.NodeName, pod.Finalizers)
+			return sdk.Unavailable(0,
+				"Pod %s is still terminating on node %s (finalizers: %q); if the node is down for good, delete the node",
+				pod.Name, pod.Spec.NodeName, pod.Finalizers)
 		}
 	}
 	return ctx.Err()

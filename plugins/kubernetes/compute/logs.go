@@ -67,7 +67,10 @@ func (d *Driver) Logs(ctx context.Context, id string, opts sdk.LogOptions, line 
 func (t *target) mergeLogs(ctx context.Context, id string, tail int, line func(sdk.LogLine) error) error {
 	var lines []sdk.LogLine
 	for _, stream := range []string{corev1.LogStreamStdout, corev1.LogStreamStderr} {
-		if err := t.readLog(ctx, id, kube.Query{"stream": stream}, func(l sdk.LogLine) error { lines = append(lines, l); return nil }); err != nil {
+		if err := t.readLog(ctx, id, kube.Query{"stream": stream}, func(l sdk.LogLine) error {
+			lines = append(lines, l)
+			return nil
+		}); err != nil {
 			return err
 		}
 	}
@@ -101,7 +104,9 @@ func (t *target) readLog(ctx context.Context, id string, query kube.Query, line 
 		}
 		// A line without a time is a message of the kubelet.
 		if at, invalid := time.Parse(time.RFC3339Nano, stamp); invalid == nil {
-			if err := line(sdk.LogLine{Time: at, Stream: stream, Text: strings.ToValidUTF8(text[:min(len(text), maxLine)], "?")}); err != nil {
+			if err := line(sdk.LogLine{
+				Time: at, Stream: stream, Text: strings.ToValidUTF8(text[:min(len(text), maxLine)], "?"),
+			}); err != nil {
 				return err
 			}
 		}

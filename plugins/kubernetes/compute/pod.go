@@ -59,7 +59,9 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (*plan, error) {
 	p.container = &p.pod.Spec.Containers[0]
 	p.container.Image = image.Name() + "@" + spec.Artifact.Digest
 	p.addPorts()
-	id, err := json.Marshal(identity{spec.Cluster, spec.Generation, spec.Service, spec.Revision, spec.RevisionDigest, p.ports})
+	id, err := json.Marshal(identity{
+		spec.Cluster, spec.Generation, spec.Service, spec.Revision, spec.RevisionDigest, p.ports,
+	})
 	p.pod.Annotations[annotationIdentity] = string(id)
 	for _, dir := range w.Scratch {
 		p.mount(corev1.VolumeMount{MountPath: dir}, corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}})
@@ -68,7 +70,9 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (*plan, error) {
 }
 
 func (p *plan) setOwner(uid types.UID) {
-	p.pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: ownerType.APIVersion, Kind: ownerType.Kind, Name: p.spec.ID, UID: uid, Controller: new(true)}}
+	p.pod.OwnerReferences = []metav1.OwnerReference{
+		{APIVersion: ownerType.APIVersion, Kind: ownerType.Kind, Name: p.spec.ID, UID: uid, Controller: new(true)},
+	}
 }
 
 func isID(id string) bool { return statedir.IsID(id) && kube.IsName(id) }
@@ -96,20 +100,26 @@ func (t *target) newPod(spec sdk.InstanceSpec, w *workloadConfig) *corev1.Pod {
 		limits[corev1.ResourceMemory] = *resource.NewQuantity(spec.Resources.Memory, resource.BinarySI)
 	}
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: spec.ID, Labels: merge(w.Labels, revision), Annotations: merge(w.Annotations, nil)},
+		ObjectMeta: metav1.ObjectMeta{
+			Name: spec.ID, Labels: merge(w.Labels, revision), Annotations: merge(w.Annotations, nil),
+		},
 		Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever, TerminationGracePeriodSeconds: graceSeconds(spec.Grace),
 			ServiceAccountName: w.ServiceAccount, AutomountServiceAccountToken: new(w.ServiceAccount != ""),
 			EnableServiceLinks: new(false), // a Service named shop would set SHOP_PORT
 			NodeSelector:       merge(w.NodeSelector, t.NodeSelector),
-			SecurityContext:    &corev1.PodSecurityContext{FSGroup: w.Group, SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}},
+			SecurityContext: &corev1.PodSecurityContext{
+				FSGroup: w.Group, SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
+			},
 			TopologySpreadConstraints: []corev1.TopologySpreadConstraint{{
-				MaxSkew: 1, TopologyKey: corev1.LabelHostname, WhenUnsatisfiable: corev1.ScheduleAnyway, LabelSelector: &metav1.LabelSelector{MatchLabels: revision},
+				MaxSkew: 1, TopologyKey: corev1.LabelHostname, WhenUnsatisfiable: corev1.ScheduleAnyway,
+				LabelSelector: &metav1.LabelSelector{MatchLabels: revision},
 			}},
 			Containers: []corev1.Container{{
 				Name: containerName, WorkingDir: w.WorkingDir, Resources: corev1.ResourceRequirements{Limits: limits},
 				SecurityContext: &corev1.SecurityContext{
-					RunAsUser: w.User, RunAsGroup: w.Group, RunAsNonRoot: new(w.User != nil && *w.User != 0), ReadOnlyRootFilesystem: &w.ReadOnly,
+					RunAsUser: w.User, RunAsGroup: w.Group, RunAsNonRoot: new(w.User != nil && *w.User != 0),
+					ReadOnlyRootFilesystem:   &w.ReadOnly,
 					AllowPrivilegeEscalation: new(false), Capabilities: &corev1.Capabilities{Drop: w.CapDrop},
 				},
 			}},
@@ -145,7 +155,9 @@ func (p *plan) addPorts() {
 		if len(validation.IsValidPortName(port.Name)) > 0 {
 			port.Name = "" // Kubernetes allows only 15 characters
 		}
-		p.container.Ports = append(p.container.Ports, corev1.ContainerPort{Name: port.Name, ContainerPort: int32(port.Number)})
+		p.container.Ports = append(p.container.Ports, corev1.ContainerPort{
+			Name: port.Name, ContainerPort: int32(port.Number),
+		})
 	}
 	if len(p.container.Ports) > 0 { // disruption budgets must not count a Pod that is still starting
 		listens := &corev1.TCPSocketAction{Port: intstr.FromInt32(p.container.Ports[0].ContainerPort)}
@@ -174,7 +186,9 @@ func (p *plan) addCommand(w *workloadConfig) error {
 }
 
 func (p *plan) addEnv() error {
-	env := merge(p.spec.Env, map[string]string{"INSTAR_INSTANCE": p.spec.ID, "INSTAR_SERVICE": p.spec.Service, "INSTAR_REVISION": strconv.Itoa(p.spec.Revision)})
+	env := merge(p.spec.Env, map[string]string{
+		"INSTAR_INSTANCE": p.spec.ID, "INSTAR_SERVICE": p.spec.Service, "INSTAR_REVISION": strconv.Itoa(p.spec.Revision),
+	})
 	for name, number := range p.ports {
 		env["INSTAR_PORT_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))] = strconv.Itoa(number)
 	}
@@ -207,7 +221,8 @@ func (p *plan) store(data []byte) *corev1.SecretKeySelector {
 	}
 	if len(p.secrets) == 0 || size > corev1.MaxSecretSize {
 		p.secrets = append(p.secrets, &corev1.Secret{
-			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s.%d", p.spec.ID, len(p.secrets))}, Immutable: new(true), Data: map[string][]byte{},
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s.%d", p.spec.ID, len(p.secrets))}, Immutable: new(true),
+			Data: map[string][]byte{},
 		})
 	}
 	secret := p.secrets[len(p.secrets)-1]
@@ -218,10 +233,14 @@ func (p *plan) store(data []byte) *corev1.SecretKeySelector {
 
 func (p *plan) mount(at corev1.VolumeMount, source corev1.VolumeSource) {
 	// The kubelet never starts a Pod that has two volumes of one claim.
-	n := slices.IndexFunc(p.pod.Spec.Volumes, func(v corev1.Volume) bool { return v.EmptyDir == nil && reflect.DeepEqual(v.VolumeSource, source) })
+	n := slices.IndexFunc(p.pod.Spec.Volumes, func(v corev1.Volume) bool {
+		return v.EmptyDir == nil && reflect.DeepEqual(v.VolumeSource, source)
+	})
 	if n < 0 {
 		n = len(p.pod.Spec.Volumes)
-		p.pod.Spec.Volumes = append(p.pod.Spec.Volumes, corev1.Volume{Name: fmt.Sprintf("volume-%d", n), VolumeSource: source})
+		p.pod.Spec.Volumes = append(p.pod.Spec.Volumes, corev1.Volume{
+			Name: fmt.Sprintf("volume-%d", n), VolumeSource: source,
+		})
 	}
 	at.Name = p.pod.Spec.Volumes[n].Name
 	p.container.VolumeMounts = append(p.container.VolumeMounts, at)
@@ -234,7 +253,8 @@ func (p *plan) addFiles() error {
 			return sdk.InvalidConfig("mount.path", "%q is not a path inside the instance (example: etc/shop.json)", m.Path)
 		}
 		if len(m.Data) > corev1.MaxSecretSize {
-			return sdk.InvalidConfig("mount", "%s has %d bytes, and Kubernetes allows 1 MiB; add it to the image", m.Path, len(m.Data))
+			return sdk.InvalidConfig("mount", "%s has %d bytes, and Kubernetes allows 1 MiB; add it to the image",
+				m.Path, len(m.Data))
 		}
 		mode := int32(cmp.Or(m.Mode, 0o444) & 0o777)
 		switch hasGroup := p.pod.Spec.SecurityContext.FSGroup != nil; {
@@ -245,7 +265,9 @@ func (p *plan) addFiles() error {
 		}
 		stored := p.store(m.Data)
 		p.mount(corev1.VolumeMount{MountPath: path.Join("/", m.Path), SubPath: "file", ReadOnly: true}, corev1.VolumeSource{
-			Secret: &corev1.SecretVolumeSource{SecretName: stored.Name, Items: []corev1.KeyToPath{{Key: stored.Key, Path: "file", Mode: &mode}}},
+			Secret: &corev1.SecretVolumeSource{
+				SecretName: stored.Name, Items: []corev1.KeyToPath{{Key: stored.Key, Path: "file", Mode: &mode}},
+			},
 		})
 	}
 	return nil
@@ -260,7 +282,8 @@ func (p *plan) addVolumes(allowDirectories bool) error {
 		case !isClaim && allowDirectories && !v.Own:
 			source.HostPath = &corev1.HostPathVolumeSource{Path: v.Source, Type: new(corev1.HostPathDirectory)}
 		default:
-			return sdk.InvalidConfig("volume.source", `the volume at %s must name a PersistentVolumeClaim (example: source = "engine:data")`, v.Path)
+			return sdk.InvalidConfig("volume.source",
+				`the volume at %s must name a PersistentVolumeClaim (example: source = "engine:data")`, v.Path)
 		}
 		p.mount(corev1.VolumeMount{MountPath: path.Join("/", v.Path), ReadOnly: v.ReadOnly}, source)
 	}

@@ -23,7 +23,8 @@ func (t *target) selector() string { return kube.LabelTarget + "=" + kube.LabelV
 
 // isOwn reports whether objects belong to this target.
 func (t *target) isOwn(o objects) bool {
-	return o.exists() && o.metadata().Labels[kube.LabelTarget] == kube.LabelValue(t.name) && slices.Contains(t.clusters, o.identity().Cluster)
+	return o.exists() && o.metadata().Labels[kube.LabelTarget] == kube.LabelValue(t.name) &&
+		slices.Contains(t.clusters, o.identity().Cluster)
 }
 
 // read returns the objects of an instance, but no objects of others that have its name.
@@ -32,10 +33,12 @@ func (t *target) read(ctx context.Context, id string) (o objects, err error) {
 		return o, nil
 	}
 	// The owner is read first. If it names a Pod that is missing afterwards, the Pod was deleted.
-	if o.owner, err = t.owners.Get(ctx, id); err != nil {
+	o.owner, err = t.owners.Get(ctx, id)
+	if err != nil {
 		return o, err
 	}
-	if o.pod, err = t.pods.Get(ctx, id); err != nil || !t.isOwn(o) {
+	o.pod, err = t.pods.Get(ctx, id)
+	if err != nil || !t.isOwn(o) {
 		return objects{}, err
 	}
 	if o.owner != nil && o.pod != nil && o.pod.UID != o.owner.Spec.Pod && !t.isOwn(objects{pod: o.pod}) {
@@ -46,7 +49,8 @@ func (t *target) read(ctx context.Context, id string) (o objects, err error) {
 
 // listCordoned returns the names of the cordoned nodes. The right to read nodes is optional.
 func (t *target) listCordoned(ctx context.Context) (names []string, err error) {
-	nodes, err := kube.At[metav1.PartialObjectMetadata](t.client, "/api/v1/nodes").List(ctx, kube.Query{"fieldSelector": "spec.unschedulable=true"})
+	nodes, err := kube.At[metav1.PartialObjectMetadata](t.client, "/api/v1/nodes").List(ctx,
+		kube.Query{"fieldSelector": "spec.unschedulable=true"})
 	if apierrors.IsForbidden(err) {
 		return nil, nil
 	}
@@ -110,7 +114,8 @@ func (t *target) readAll(ctx context.Context) (map[string]objects, error) {
 	}
 	for id, o := range all {
 		if t.isOwn(o) && (o.owner == nil || o.pod == nil) { // it has changed between the lists, or has lost a label
-			if all[id], err = t.read(ctx, id); err != nil {
+			all[id], err = t.read(ctx, id)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -143,13 +148,14 @@ func (d *Driver) Watch(ctx context.Context, event func(sdk.Instance) error) erro
 	}
 }
 
-// follow reports the current state, and then the changes until the next list is due. Events only say which instance to read, so
-// a lost or late event cannot cause a wrong report.
+// follow reports the current state, and then the changes until the next list is due. Events only say which instance to
+// read, so a lost or late event cannot cause a wrong report.
 func (w *watcher) follow(ctx context.Context, t *target) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changed, ended := make(chan string), make(chan error, 2)
-	if err := cmp.Or(notify(ctx, t.pods, t.selector(), changed, ended), notify(ctx, t.owners, t.selector(), changed, ended)); err != nil {
+	if err := cmp.Or(notify(ctx, t.pods, t.selector(), changed, ended),
+		notify(ctx, t.owners, t.selector(), changed, ended)); err != nil {
 		return err
 	}
 	err := w.reportAll(ctx, t)
@@ -161,7 +167,8 @@ func (w *watcher) follow(ctx context.Context, t *target) error {
 			return err
 		case id := <-changed:
 			var o objects
-			if o, err = t.read(ctx, id); err == nil {
+			o, err = t.read(ctx, id)
+			if err == nil {
 				err = w.report(id, o)
 			}
 		}
@@ -170,7 +177,9 @@ func (w *watcher) follow(ctx context.Context, t *target) error {
 }
 
 // notify sends the names of the objects that change from now on.
-func notify[T any](ctx context.Context, r kube.Resource[T], selector string, changed chan<- string, ended chan<- error) error {
+func notify[T any](
+	ctx context.Context, r kube.Resource[T], selector string, changed chan<- string, ended chan<- error,
+) error {
 	since, err := r.Version(ctx)
 	if err != nil {
 		return err
@@ -191,7 +200,8 @@ func (w *watcher) reportAll(ctx context.Context, t *target) error {
 	if err != nil {
 		return err
 	}
-	if w.cordoned, err = t.listCordoned(ctx); err != nil {
+	w.cordoned, err = t.listCordoned(ctx)
+	if err != nil {
 		return err
 	}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(all)), maps.Keys(w.reported)) {
@@ -206,7 +216,8 @@ func (w *watcher) reportAll(ctx context.Context, t *target) error {
 func (w *watcher) report(id string, o objects) error {
 	last, known := w.reported[id]
 	if o.exists() {
-		if w.reported[id] = o.instance(w.cordoned); !reflect.DeepEqual(last, w.reported[id]) {
+		w.reported[id] = o.instance(w.cordoned)
+		if !reflect.DeepEqual(last, w.reported[id]) {
 			return w.event(w.reported[id])
 		}
 	} else if known {

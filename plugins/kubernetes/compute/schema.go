@@ -15,13 +15,25 @@ import (
 )
 
 var targetSchema = slices.Concat(kube.Schema, sdk.Schema{
-	{Name: "pull_secrets", Type: cty.List(cty.String), Doc: "Secrets of the namespace with credentials of registries. Default: those of the service account."},
-	{Name: "plain_registries", Type: cty.List(cty.String), Doc: "Registries without TLS, as host:port. Those on the loopback interface need no entry."},
+	{
+		Name: "pull_secrets", Type: cty.List(cty.String),
+		Doc: "Secrets of the namespace with credentials of registries. Default: those of the service account.",
+	},
+	{
+		Name: "plain_registries", Type: cty.List(cty.String),
+		Doc: "Registries without TLS, as host:port. Those on the loopback interface need no entry.",
+	},
 	{Name: "node_selector", Type: cty.Map(cty.String), Doc: "Labels that the node of every Pod must have."},
 	{Name: "allowed_service_accounts", Type: cty.List(cty.String), Doc: "Service accounts that services may use."},
 	{Name: "node_address", Type: cty.String, Doc: "IP address at which Pods reach this machine, to call other services."},
-	{Name: "host_volumes", Type: cty.Bool, Default: cty.False, Doc: "Allow volumes whose source is a directory. Every node must have it, for example by NFS."},
-	{Name: "split_logs", Type: cty.Bool, Default: cty.False, Doc: "Read stdout and stderr separately. The cluster needs the feature gate PodLogsQuerySplitStreams."},
+	{
+		Name: "host_volumes", Type: cty.Bool, Default: cty.False,
+		Doc: "Allow volumes whose source is a directory. Every node must have it, for example by NFS.",
+	},
+	{
+		Name: "split_logs", Type: cty.Bool, Default: cty.False,
+		Doc: "Read stdout and stderr separately. The cluster needs the feature gate PodLogsQuerySplitStreams.",
+	},
 })
 
 type targetConfig struct {
@@ -36,19 +48,39 @@ type targetConfig struct {
 }
 
 var workloadSchema = sdk.Schema{
-	{Name: "command", Type: cty.List(cty.String), Doc: "Arguments of the image's entrypoint, or program and arguments. Default: those of the image."},
-	{Name: "entrypoint", Type: cty.List(cty.String), Doc: "Program and first arguments, which replace the image's entrypoint."},
+	{
+		Name: "command", Type: cty.List(cty.String),
+		Doc: "Arguments of the image's entrypoint, or program and arguments. Default: those of the image.",
+	},
+	{
+		Name: "entrypoint", Type: cty.List(cty.String),
+		Doc: "Program and first arguments, which replace the image's entrypoint.",
+	},
 	{Name: "working_dir", Type: cty.String, Doc: "Absolute path of the working directory. Default: that of the image."},
 	{Name: "user", Type: cty.Number, Doc: "Number of the user. Default: that of the image."},
-	{Name: "group", Type: cty.Number, Doc: "Number of the group, which also owns the volumes. Default: that of the image."},
+	{
+		Name: "group", Type: cty.Number, Doc: "Number of the group, which also owns the volumes. Default: that of the image.",
+	},
 	{Name: "read_only", Type: cty.Bool, Default: cty.False, Doc: "Make the root file system read-only."},
-	{Name: "scratch", Type: cty.List(cty.String), Doc: "Absolute paths of empty, writable directories that end with the instance."},
+	{
+		Name: "scratch", Type: cty.List(cty.String),
+		Doc: "Absolute paths of empty, writable directories that end with the instance.",
+	},
 	{Name: "cap_drop", Type: cty.List(cty.String), Doc: "Capabilities to remove, or ALL."},
-	{Name: "service_account", Type: cty.String, Doc: "Service account whose token the Pod gets. The target must allow it. Default: no token."},
-	{Name: "node_selector", Type: cty.Map(cty.String), Doc: "Labels that the Pod's node must have, in addition to those of the target."},
+	{
+		Name: "service_account", Type: cty.String,
+		Doc: "Service account whose token the Pod gets. The target must allow it. Default: no token.",
+	},
+	{
+		Name: "node_selector", Type: cty.Map(cty.String),
+		Doc: "Labels that the Pod's node must have, in addition to those of the target.",
+	},
 	{Name: "tolerations", Type: cty.List(cty.String), Doc: "Taints that the Pod tolerates, as KEY[=VALUE][:EFFECT]."},
 	{Name: "labels", Type: cty.Map(cty.String), Doc: "Labels of the Pod. Names that begin with instar. are reserved."},
-	{Name: "annotations", Type: cty.Map(cty.String), Doc: "Annotations of the Pod. Names that begin with instar. are reserved."},
+	{
+		Name: "annotations", Type: cty.Map(cty.String),
+		Doc: "Annotations of the Pod. Names that begin with instar. are reserved.",
+	},
 }
 
 type workloadConfig struct {
@@ -70,7 +102,8 @@ type workloadConfig struct {
 // check refuses what the target does not allow. The API server validates the rest.
 func (w *workloadConfig) check(target *targetConfig) error {
 	if w.ServiceAccount != "" && !slices.Contains(target.ServiceAccounts, w.ServiceAccount) {
-		return sdk.InvalidConfig("service_account", "the target does not allow %q; an administrator can add it to allowed_service_accounts", w.ServiceAccount)
+		return sdk.InvalidConfig("service_account",
+			"the target does not allow %q; an administrator can add it to allowed_service_accounts", w.ServiceAccount)
 	}
 	for key, value := range w.NodeSelector {
 		if fixed, ok := target.NodeSelector[key]; ok && fixed != value {

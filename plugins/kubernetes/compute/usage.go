@@ -46,8 +46,8 @@ type nodeSummary struct {
 // rate is the current usage of a container.
 type rate struct{ nanoCores, memory int64 }
 
-// Usage implements sdk.Compute. Kubernetes measures only about every 15 seconds. The driver adds up the measured rates, because
-// a counter that grows in such steps would look like idle times and bursts.
+// Usage implements sdk.Compute. Kubernetes measures only about every 15 seconds. The driver adds up the measured rates,
+// because a counter that grows in such steps would look like idle times and bursts.
 func (d *Driver) Usage(ctx context.Context, interval time.Duration, report func([]sdk.Usage) error) error {
 	var before map[string]sdk.Usage
 	for {
@@ -106,7 +106,8 @@ func (t *target) askKubelets(ctx context.Context, query kube.Query) (map[string]
 	for node := range nodes {
 		summary, err := t.readSummary(ctx, node)
 		if apierrors.IsForbidden(err) {
-			return nil, sdk.Unavailable(time.Minute, "cannot measure Pods: install metrics-server, or grant the right to get nodes/proxy")
+			return nil, sdk.Unavailable(time.Minute,
+				"cannot measure Pods: install metrics-server, or grant the right to get nodes/proxy")
 		}
 		for _, pod := range summary.Pods { // none if the node is unreachable
 			for _, c := range pod.Containers {
@@ -122,7 +123,8 @@ func (t *target) askKubelets(ctx context.Context, query kube.Query) (map[string]
 func (t *target) readSummary(ctx context.Context, node string) (summary nodeSummary, err error) {
 	ctx, cancel := context.WithTimeout(ctx, kubeletTimeout)
 	defer cancel()
-	body, err := kube.At[corev1.Node](t.client, "/api/v1/nodes").Stream(ctx, node+"/proxy/stats/summary", kube.Query{"only_cpu_and_memory": "true"})
+	body, err := kube.At[corev1.Node](t.client, "/api/v1/nodes").Stream(ctx, node+"/proxy/stats/summary",
+		kube.Query{"only_cpu_and_memory": "true"})
 	if err == nil {
 		err = errors.Join(json.NewDecoder(body).Decode(&summary), body.Close())
 	}

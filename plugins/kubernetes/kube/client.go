@@ -34,14 +34,18 @@ const (
 )
 
 // Guide says how to prepare a cluster.
-const Guide = "Run `kubectl apply -f examples/kubernetes/setup.yaml` once. It creates the kind Instance, a namespace, and an account " +
+const Guide = "Run `kubectl apply -f examples/kubernetes/setup.yaml` once. It creates the kind Instance, a " +
+	"namespace, and an account " +
 	"with the rights that the drivers need. instard must reach the addresses of Pods."
 
 // Schema has the attributes that the targets of both drivers share.
 var Schema = sdk.Schema{
 	{Name: "kubeconfig", Type: cty.String, Doc: "Path of the kubeconfig file. Default: ~/.kube/config."},
 	{Name: "context", Type: cty.String, Doc: "Context of the kubeconfig. Required if the file has more than one."},
-	{Name: "namespace", Type: cty.String, Default: cty.StringVal("instar"), Doc: "Namespace of all objects of this target. It must exist."},
+	{
+		Name: "namespace", Type: cty.String, Default: cty.StringVal("instar"),
+		Doc: "Namespace of all objects of this target. It must exist.",
+	},
 }
 
 // Config is what Schema describes.
@@ -72,14 +76,15 @@ func NewClient(config Config) (*Client, error) {
 	c := &Client{Namespace: config.Namespace, config: config}
 	c.content, _ = os.ReadFile(config.Kubeconfig) // load reports the error
 	var err error
-	if c.rest, c.Server, err = c.config.load(); err != nil {
+	c.rest, c.Server, err = c.config.load()
+	if err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// current returns a client for the latest valid kubeconfig. It never changes the server: in another cluster, all instances would
-// be missing.
+// current returns a client for the latest valid kubeconfig. It never changes the server: in another cluster, all
+// instances would be missing.
 func (c *Client) current() *rest.RESTClient {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,7 +96,8 @@ func (c *Client) current() *rest.RESTClient {
 	if err == nil && server != c.Server {
 		err = fmt.Errorf("it names the server %s; restart instard to use that one", server)
 	}
-	if c.content, c.ignored = content, err; err == nil {
+	c.content, c.ignored = content, err
+	if err == nil {
 		c.rest = client
 	}
 	return c.rest
@@ -123,7 +129,8 @@ func (c *Config) load() (client *rest.RESTClient, server string, err error) {
 		return nil, "", sdk.InvalidConfig("context", "set it to one of the contexts of %s: %q", c.Kubeconfig, contexts)
 	}
 	// With the rules, the provider oidc stores refreshed tokens in the file.
-	config, err := clientcmd.NewNonInteractiveClientConfig(*file, c.Context, &clientcmd.ConfigOverrides{}, rules).ClientConfig()
+	config, err := clientcmd.NewNonInteractiveClientConfig(*file, c.Context, &clientcmd.ConfigOverrides{},
+		rules).ClientConfig()
 	if err != nil {
 		return nil, "", sdk.InvalidConfig("kubeconfig", "%s: %w", c.Kubeconfig, err)
 	}
@@ -132,7 +139,8 @@ func (c *Config) load() (client *rest.RESTClient, server string, err error) {
 	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
 	config.UserAgent = "instar"
 	config.QPS = -1 // the server limits its clients; the default of 5 calls a second would stall a rollout
-	if client, err = rest.UnversionedRESTClientFor(config); err != nil {
+	client, err = rest.UnversionedRESTClientFor(config)
+	if err != nil {
 		return nil, "", sdk.InvalidConfig("kubeconfig", "%s: %w", c.Kubeconfig, err)
 	}
 	return client, config.Host, nil

@@ -22,8 +22,8 @@ const callTimeout = 25 * time.Second
 // Query has the parameters of a call.
 type Query map[string]string
 
-// Resource reads and writes the objects of one kind. Its errors have a code of the sdk, and wrap the server's error. It is used
-// instead of the clientset of client-go, which links every API group.
+// Resource reads and writes the objects of one kind. Its errors have a code of the sdk, and wrap the server's error. It
+// is used instead of the clientset of client-go, which links every API group.
 type Resource[T any] struct {
 	client *Client
 	path   string
@@ -38,7 +38,8 @@ func Namespaced[T any](c *Client, api, plural string) Resource[T] {
 func At[T any](c *Client, path string) Resource[T] { return Resource[T]{c, path} }
 
 func (r Resource[T]) request(method, name string, query Query) *rest.Request {
-	request := r.client.current().Verb(method).AbsPath(r.path, name).SetHeader("Content-Type", "application/json").MaxRetries(2)
+	request := r.client.current().Verb(method).AbsPath(r.path, name).SetHeader("Content-Type",
+		"application/json").MaxRetries(2)
 	for key, value := range query {
 		request.Param(key, value)
 	}
@@ -73,12 +74,14 @@ type page[T any] struct {
 func (r Resource[T]) List(ctx context.Context, query Query) ([]*T, error) {
 	var all []*T
 	for next := ""; ; {
-		p, err := call[page[T]](ctx, r.client, r.request(http.MethodGet, "", query).Param("limit", "500").Param("continue", next))
+		p, err := call[page[T]](ctx, r.client,
+			r.request(http.MethodGet, "", query).Param("limit", "500").Param("continue", next))
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, p.Items...)
-		if next = p.Metadata.Continue; next == "" {
+		next = p.Metadata.Continue
+		if next == "" {
 			return all, nil
 		}
 	}
@@ -145,8 +148,8 @@ func (r Resource[T]) Stream(ctx context.Context, name string, query Query) (io.R
 	return body, nil
 }
 
-// Watch reports the name of each selected object that changes after a version. It returns nil when the server ends the watch,
-// which is normal.
+// Watch reports the name of each selected object that changes after a version. It returns nil when the server ends the
+// watch, which is normal.
 func (r Resource[T]) Watch(ctx context.Context, selector, version string, changed func(name string)) error {
 	body, err := r.Stream(ctx, "", Query{"watch": "true", "labelSelector": selector, "resourceVersion": version})
 	if err != nil {
@@ -170,25 +173,28 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// explain gives an error its code. Only the API server's own answer about an object proves that the object is missing: a proxy,
-// or a server that is starting, answers 404, too.
+// explain gives an error its code. Only the API server's own answer about an object proves that the object is missing:
+// a proxy, or a server that is starting, answers 404, too.
 func (c *Client) explain(err error) error {
 	var status *apierrors.StatusError
 	says := func(text string) bool { return strings.Contains(err.Error(), text) }
 	switch {
 	case !errors.As(err, &status):
 		return sdk.Unavailable(0, "the API server %s is unreachable: %w", c.Server, c.explainIgnored(err))
-	case apierrors.IsNotFound(err) && !apierrors.IsUnexpectedServerError(err) && status.ErrStatus.Details != nil && status.ErrStatus.Details.Name != "":
+	case apierrors.IsNotFound(err) && !apierrors.IsUnexpectedServerError(err) && status.ErrStatus.Details != nil &&
+		status.ErrStatus.Details.Name != "":
 		return sdk.NotFound("%w", err)
 	case apierrors.IsAlreadyExists(err):
 		return sdk.Conflict("%w in namespace %s", err, c.Namespace)
 	case apierrors.IsUnauthorized(err):
-		return sdk.Unavailable(0, "the API server %s refuses the credentials of the kubeconfig: %w", c.Server, c.explainIgnored(err))
+		return sdk.Unavailable(0, "the API server %s refuses the credentials of the kubeconfig: %w",
+			c.Server, c.explainIgnored(err))
 	case apierrors.IsForbidden(err) && says(" in API group "):
 		return sdk.Unavailable(0, "%w; examples/kubernetes/setup.yaml has the necessary rights", err)
 	case says("exceeded quota"), says("status unknown for quota"):
 		return sdk.Unavailable(2*time.Second, "%w", err)
-	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err), apierrors.IsForbidden(err), apierrors.IsRequestEntityTooLargeError(err):
+	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err), apierrors.IsForbidden(err),
+		apierrors.IsRequestEntityTooLargeError(err):
 		return sdk.InvalidConfig("", "%w", err)
 	}
 	return sdk.Unavailable(0, "the API server %s: %w", c.Server, err)

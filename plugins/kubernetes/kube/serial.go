@@ -15,8 +15,8 @@ type Serial struct {
 	running sync.RWMutex // each change is a reader
 }
 
-// Do runs an idempotent change under the lock of a key. If ctx ends, Do returns immediately, but the lock is held until the server has
-// answered the current write. So after an error the caller must not read variables that the change sets.
+// Do runs an idempotent change under the lock of a key. If ctx ends, Do returns immediately, but the lock is held until
+// the server has answered the current write. So after an error the caller must not read variables that the change sets.
 func (s *Serial) Do(ctx context.Context, key string, change func() error) error {
 	unlock, err := s.locks.Lock(ctx, key)
 	if err != nil {
@@ -37,8 +37,8 @@ func (s *Serial) Do(ctx context.Context, key string, change func() error) error 
 	}
 }
 
-// retryConflicts repeats a change that has collided with another write: that of a controller, of a quota, or the last one of a
-// killed driver.
+// retryConflicts repeats a change that has collided with another write: that of a controller, of a quota, or the last
+// one of a killed driver.
 func retryConflicts(change func() error) (err error) {
 	for range 5 {
 		if err = change(); !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {

@@ -1,8 +1,8 @@
 // Package traffic writes routes as Services with EndpointSlices, and as routes of the Gateway API.
 //
-// A route is several objects, and Kubernetes has no transactions. So the driver first stores the route in a ConfigMap, where the
-// resource version fences older generations of any node. Each call then makes the objects match that record. This completes an
-// interrupted change, and reverts the changes of others.
+// A route is several objects, and Kubernetes has no transactions. So the driver first stores the route in a ConfigMap,
+// where the resource version fences older generations of any node. Each call then makes the objects match that record.
+// This completes an interrupted change, and reverts the changes of others.
 package traffic
 
 import (
@@ -35,8 +35,14 @@ const (
 )
 
 var targetSchema = slices.Concat(kube.Schema, sdk.Schema{
-	{Name: "gateway", Type: cty.String, Doc: "Gateway of all routes, as NAME or NAMESPACE/NAME. Default: none, each route is a Service."},
-	{Name: "propagation", Type: cty.String, Default: cty.StringVal("2s"), Doc: "Time until all nodes and gateways follow a change, at most 10s. The driver waits for it."},
+	{
+		Name: "gateway", Type: cty.String,
+		Doc: "Gateway of all routes, as NAME or NAMESPACE/NAME. Default: none, each route is a Service.",
+	},
+	{
+		Name: "propagation", Type: cty.String, Default: cty.StringVal("2s"),
+		Doc: "Time until all nodes and gateways follow a change, at most 10s. The driver waits for it.",
+	},
 })
 
 type targetConfig struct {
@@ -73,7 +79,8 @@ func New() *Driver { return &Driver{} }
 func (*Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "kubernetes", Version: version, Kind: sdk.KindTraffic, Scope: sdk.ScopeCluster,
-		Doc:          "Writes each route as a Service with EndpointSlices, or as an HTTPRoute of a gateway. It cannot count requests.",
+		Doc: "Writes each route as a Service with EndpointSlices, or as an HTTPRoute of a gateway. It " +
+			"cannot count requests.",
 		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP},
 		Target:       targetSchema, Workload: routeSchema, Guide: kube.Guide,
 	}, nil
@@ -88,7 +95,8 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	if wait := t.Propagation.Duration; wait < 0 || wait > maxPropagation {
 		return sdk.InvalidConfig("propagation", "%s is not between 0s and %s", wait, maxPropagation)
 	}
-	if parts := strings.SplitN(t.Gateway, "/", 2); t.Gateway != "" && (!kube.IsName(parts[0]) || !kube.IsName(parts[len(parts)-1])) {
+	if parts := strings.SplitN(t.Gateway, "/", 2); t.Gateway != "" &&
+		(!kube.IsName(parts[0]) || !kube.IsName(parts[len(parts)-1])) {
 		return sdk.InvalidConfig("gateway", "%q is not a valid gateway (examples: edge, infrastructure/edge)", t.Gateway)
 	}
 	client, err := kube.NewClient(t.Config)
@@ -131,7 +139,8 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 			return sdk.Health{Reason: err.Error()}
 		}
 		h := sdk.Health{Healthy: true, Attributes: map[string]string{
-			"server": t.server, "namespace": t.Namespace, sdk.UnsupportedCounts: "use a query of a metrics driver, or the traffic driver proxy or haproxy",
+			"server": t.server, "namespace": t.Namespace,
+			sdk.UnsupportedCounts: "use a query of a metrics driver, or the traffic driver proxy or haproxy",
 		}}
 		if t.Gateway == "" {
 			h.Attributes[sdk.UnsupportedSplit] = "use a target with a gateway"
@@ -157,7 +166,8 @@ func (d *Driver) update(ctx context.Context, id string, edit func(*record) (chan
 	}
 	var r *record
 	err = d.changes.Do(ctx, id, func() (err error) {
-		if r, err = t.load(ctx, id); err != nil {
+		r, err = t.load(ctx, id)
+		if err != nil {
 			return err
 		}
 		changed, err := edit(r)

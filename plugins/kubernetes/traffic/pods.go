@@ -12,16 +12,16 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// pod is the Pod of an endpoint. Load balancers and meshes ignore an endpoint without its Pod or its node, and so does kube-proxy
-// for a Service whose traffic policy is Local.
+// pod is the Pod of an endpoint. Load balancers and meshes ignore an endpoint without its Pod or its node, and so does
+// kube-proxy for a Service whose traffic policy is Local.
 type pod struct {
 	Namespace string    `json:"namespace"`
 	UID       types.UID `json:"uid"`
 	Node      string    `json:"node"`
 }
 
-// findPods returns the Pods of a route's endpoints, by the id of the instance. Instances of other drivers and namespaces have none.
-// The right to list Pods is optional.
+// findPods returns the Pods of a route's endpoints, by the id of the instance. Instances of other drivers and
+// namespaces have none. The right to list Pods is optional.
 func (t *target) findPods(ctx context.Context, route *sdk.Route) (map[string]pod, error) {
 	isEndpoint := map[string]bool{}
 	for _, pool := range route.Pools {
@@ -44,7 +44,9 @@ func (t *target) findPods(ctx context.Context, route *sdk.Route) (map[string]pod
 
 // newEndpoint returns the entry of an instance in an EndpointSlice.
 func (t *translation) newEndpoint(id, ip string) discoveryv1.Endpoint {
-	e := discoveryv1.Endpoint{Addresses: []string{ip}, Conditions: discoveryv1.EndpointConditions{Ready: new(true), Serving: new(true)}}
+	e := discoveryv1.Endpoint{
+		Addresses: []string{ip}, Conditions: discoveryv1.EndpointConditions{Ready: new(true), Serving: new(true)},
+	}
 	if p, ok := t.pods[id]; ok {
 		e.NodeName, e.TargetRef = &p.Node, &corev1.ObjectReference{Kind: "Pod", Namespace: p.Namespace, Name: id, UID: p.UID}
 	}

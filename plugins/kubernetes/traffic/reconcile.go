@@ -37,7 +37,8 @@ func (p *pass) do(step func() error) {
 	}
 }
 
-// reconcile makes the objects match the record. Backends exist before the gateway uses them, and until it has stopped using them.
+// reconcile makes the objects match the record. Backends exist before the gateway uses them, and until it has stopped
+// using them.
 func (t *target) reconcile(ctx context.Context, r *record) error {
 	want, err := translate(r.Route, r.Pods, t.Gateway, t.labels(r.ID))
 	if err != nil {
@@ -53,11 +54,14 @@ func (t *target) reconcile(ctx context.Context, r *record) error {
 	var p pass
 	propagate := func() error { return retry.Pause(ctx, t.Propagation.Duration) }
 	put(ctx, &p, t.services, have.services, want.services, copyService)
-	put(ctx, &p, t.slices, have.slices, want.slices, func(to, from *discoveryv1.EndpointSlice) { to.Endpoints, to.Ports = from.Endpoints, from.Ports })
+	put(ctx, &p, t.slices, have.slices, want.slices, func(to, from *discoveryv1.EndpointSlice) {
+		to.Endpoints, to.Ports = from.Endpoints, from.Ports
+	})
 	if len(p.changes) > 0 && len(want.httpRoutes) > 0 {
 		p.do(propagate)
 	}
-	put(ctx, &p, t.httpRoutes, have.httpRoutes, want.httpRoutes, func(to, from *gatewayv1.HTTPRoute) { to.Spec = from.Spec })
+	put(ctx, &p, t.httpRoutes, have.httpRoutes, want.httpRoutes,
+		func(to, from *gatewayv1.HTTPRoute) { to.Spec = from.Spec })
 	prune(ctx, &p, t.httpRoutes, have.httpRoutes, want.httpRoutes)
 	if len(want.httpRoutes) > 0 {
 		p.do(func() error { return t.awaitGateway(ctx, r.ID) })
@@ -82,19 +86,22 @@ func (t *target) reconcile(ctx context.Context, r *record) error {
 	return t.save(ctx, r)
 }
 
-// readObjects reads the objects, and then checks that the record is still current. Updates and deletions name the version that
-// was read, so they cannot undo what another node has written for a newer record.
+// readObjects reads the objects, and then checks that the record is still current. Updates and deletions name the
+// version that was read, so they cannot undo what another node has written for a newer record.
 func (t *target) readObjects(ctx context.Context, r *record) (have objects, err error) {
 	query := kube.Query{"labelSelector": t.selector() + "," + labelRoute + "=" + kube.LabelValue(r.ID)}
-	if have.services, err = t.services.List(ctx, query); err != nil {
+	have.services, err = t.services.List(ctx, query)
+	if err != nil {
 		return have, err
 	}
-	if have.slices, err = t.slices.List(ctx, query); err != nil {
+	have.slices, err = t.slices.List(ctx, query)
+	if err != nil {
 		return have, err
 	}
 	if r.UsesGateway || t.Gateway != "" {
 		// A route that has failed for lack of the Gateway API must be removable.
-		if have.httpRoutes, err = t.httpRoutes.List(ctx, query); err != nil && !apierrors.IsNotFound(err) {
+		have.httpRoutes, err = t.httpRoutes.List(ctx, query)
+		if err != nil && !apierrors.IsNotFound(err) {
 			return have, err
 		}
 	}
@@ -122,7 +129,9 @@ func find[T any, P object[T]](list []P, name string) P {
 func describe[T any, P object[T]](o P) string { return reflect.TypeFor[T]().Name() + " " + o.GetName() }
 
 // put creates and updates objects. copyFields copies the fields that instar owns; the others stay as they are.
-func put[T any, P object[T]](ctx context.Context, p *pass, api kube.Resource[T], have, want []P, copyFields func(to, from P)) {
+func put[T any, P object[T]](
+	ctx context.Context, p *pass, api kube.Resource[T], have, want []P, copyFields func(to, from P),
+) {
 	for _, desired := range want {
 		p.do(func() error {
 			current := find(have, desired.GetName())
@@ -138,7 +147,8 @@ func put[T any, P object[T]](ctx context.Context, p *pass, api kube.Resource[T],
 				return nil
 			}
 			stored, err := api.Update(ctx, next.GetName(), next)
-			if err == nil && P(stored).GetResourceVersion() != current.GetResourceVersion() { // otherwise the difference is a default
+			if err == nil && P(stored).GetResourceVersion() != current.GetResourceVersion() {
+				// otherwise the difference is a default
 				p.changes = append(p.changes, describe(desired)+" was changed")
 			}
 			return err
@@ -215,9 +225,12 @@ func refusalOf(route *gatewayv1.HTTPRoute) string {
 		if accepted == nil || accepted.ObservedGeneration != route.Generation {
 			continue
 		}
-		for _, c := range []*metav1.Condition{accepted, meta.FindStatusCondition(parent.Conditions, string(gatewayv1.RouteConditionResolvedRefs))} {
+		for _, c := range []*metav1.Condition{
+			accepted, meta.FindStatusCondition(parent.Conditions, string(gatewayv1.RouteConditionResolvedRefs)),
+		} {
 			if c != nil && c.Status != metav1.ConditionTrue {
-				return strings.TrimSpace(c.Reason+" "+c.Message) + "; check that it has a listener for this port, host and namespace"
+				return strings.TrimSpace(c.Reason+" "+c.Message) +
+					"; check that it has a listener for this port, host and namespace"
 			}
 		}
 		return ""

@@ -34,8 +34,8 @@ type record struct {
 	version string // of the ConfigMap; empty: it does not exist
 }
 
-// draining is an endpoint that was removed from the route. Kubernetes does not report requests in flight, so the endpoint drains
-// for the whole drain time.
+// draining is an endpoint that was removed from the route. Kubernetes does not report requests in flight, so the
+// endpoint drains for the whole drain time.
 type draining struct {
 	sdk.Endpoint
 	Until time.Time // zero until the route has settled

@@ -16,7 +16,8 @@ import (
 
 // raiseBacklog lets a forwarded port take many new connections at a time. QEMU listens with a backlog of 1, and has no
 // setting for it. In a burst the kernel then delays connections by a second, and resets some after their clients have
-// sent data. So the driver borrows QEMU's socket and calls listen again. This needs Linux 5.6 and the right to trace QEMU.
+// sent data. So the driver borrows QEMU's socket and calls listen again. This needs Linux 5.6 and the right to trace
+// QEMU.
 func raiseBacklog(domain string, address netip.AddrPort) error {
 	var problem error
 	for _, pid := range findQEMU(domain) {
@@ -59,7 +60,8 @@ func raiseBacklogIn(pid int, address netip.AddrPort) (found bool, err error) {
 		if err != nil {
 			return false, os.NewSyscallError("pidfd_getfd", err)
 		}
-		if found = isListeningOn(socket, address); found {
+		found = isListeningOn(socket, address)
+		if found {
 			err = os.NewSyscallError("listen", unix.Listen(socket, math.MaxInt32)) // the kernel lowers it to net.core.somaxconn
 		}
 		_ = unix.Close(socket)

@@ -16,7 +16,8 @@ import (
 
 // needLinux are the checks that run a program in the guest. The others boot a disk that halts.
 var needLinux = []string{
-	"create/exited", "destroy/exited", "destroy/stubborn", "watch/exit", "logs/in-order", "logs/after-restart", "logs/callback-error",
+	"create/exited", "destroy/exited", "destroy/stubborn", "watch/exit", "logs/in-order", "logs/after-restart",
+	"logs/callback-error",
 	"env/unchanged", "mount/unchanged", "volume/given", "secrets/given", "command/replaces", "limits/env",
 }
 
@@ -25,7 +26,9 @@ func TestConformance(t *testing.T) {
 	for _, c := range sdktest.ComputeChecks(newFixture) {
 		t.Run(c.Name, func(t *testing.T) {
 			// These stop libvirtd, count the files of this process, or have a time limit for libvirtd.
-			if !strings.Contains(c.Name, "backend") && !slices.Contains([]string{"leaks/process", "watch/create-destroy", "watch/independent", "logs/follow-ends"}, c.Name) {
+			if !strings.Contains(c.Name, "backend") && !slices.Contains([]string{
+				"leaks/process", "watch/create-destroy", "watch/independent", "logs/follow-ends",
+			}, c.Name) {
 				t.Parallel()
 			}
 			c.Run(t)

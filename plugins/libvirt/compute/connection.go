@@ -26,8 +26,8 @@ const (
 // maxIdle is the number of unused connections that stay open.
 const maxIdle = 4
 
-// pool has the connections to libvirt. Each call has a connection of its own, because a request can only be cancelled by
-// closing its connection, and because libvirt answers only five requests of a connection at a time.
+// pool has the connections to libvirt. Each call has a connection of its own, because a request can only be cancelled
+// by closing its connection, and because libvirt answers only five requests of a connection at a time.
 type pool struct {
 	mu   sync.Mutex
 	idle []*connection
@@ -123,7 +123,8 @@ func (s handshakeSocket) Read(p []byte) (int, error) {
 // carry out its last request.
 func (t *target) call(ctx context.Context, limit time.Duration, f func(*libvirt.Libvirt) error) error {
 	path := findSocket(t.config.Socket)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, sdk.Unavailable(0, "libvirt at %s has not answered within %s", path, limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit,
+		sdk.Unavailable(0, "libvirt at %s has not answered within %s", path, limit))
 	defer cancel()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -146,7 +147,8 @@ func (t *target) call(ctx context.Context, limit time.Duration, f func(*libvirt.
 		return nil
 	}
 	c.close()
-	if errors.Is(err, libvirt.ErrInterrupted) || errors.Is(err, syscall.EINVAL) { // how the library reports a closed connection
+	if errors.Is(err, libvirt.ErrInterrupted) || errors.Is(err, syscall.EINVAL) {
+		// how the library reports a closed connection
 		return sdk.Unavailable(0, "libvirt at %s has closed the connection", path)
 	}
 	if sdk.CodeOf(err) == sdk.CodeInternal {

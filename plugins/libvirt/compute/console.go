@@ -10,8 +10,8 @@ import (
 // kernelLine matches a message of Linux, which begins with the time since the boot.
 var kernelLine = regexp.MustCompile(`^\[ *\d+\.\d+\] `)
 
-// lastConsoleLine returns the end of a message about a guest that has failed, or "" if its console is empty. It quotes the
-// line that names the cause. If the guest's programs have ended it, that is their last line, not the kernel's.
+// lastConsoleLine returns the end of a message about a guest that has failed, or "" if its console is empty. It quotes
+// the line that names the cause. If the guest's programs have ended it, that is their last line, not the kernel's.
 func lastConsoleLine(dir string) string {
 	f := newLogFile(dir, consoleFile)
 	defer f.close()

@@ -82,7 +82,8 @@ func (t *target) createOnce(ctx context.Context, spec sdk.InstanceSpec) (sdk.Ins
 		return sdk.Instance{}, sdk.Conflict("instance %s exists with another revision", spec.ID)
 	}
 	if m == nil || !m.record.Started {
-		if m, err = t.startPaused(ctx, spec); err != nil {
+		m, err = t.startPaused(ctx, spec)
+		if err != nil {
 			return sdk.Instance{}, err
 		}
 	}
@@ -120,19 +121,23 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (p *plan, err error) {
 	if len(spec.Command) == 0 {
 		spec.Command = p.workload.Command
 	}
-	if p.seed, err = seed.New(spec, p.ports, p.workload.UserData); err != nil {
+	p.seed, err = seed.New(spec, p.ports, p.workload.UserData)
+	if err != nil {
 		return nil, err
 	}
-	if p.workload.KernelArgs, err = sdk.Expand(p.workload.KernelArgs, p.ports, spec.ID); err != nil {
+	p.workload.KernelArgs, err = sdk.Expand(p.workload.KernelArgs, p.ports, spec.ID)
+	if err != nil {
 		return nil, sdk.InvalidConfig("kernel_args", "%w", err)
 	}
 	if p.memory < minMemory {
 		return nil, sdk.InvalidConfig("resources.memory", "a virtual machine needs at least %s", humanize.IBytes(minMemory))
 	}
 	if spec.Artifact == (sdk.Artifact{}) {
-		return nil, sdk.InvalidConfig("artifact", `a virtual machine needs an image (example: artifact { source = "./web.qcow2" })`)
+		return nil, sdk.InvalidConfig("artifact",
+			`a virtual machine needs an image (example: artifact { source = "./web.qcow2" })`)
 	}
-	if p.image, err = t.images.Open(spec.Artifact.Digest); err != nil {
+	p.image, err = t.images.Open(spec.Artifact.Digest)
+	if err != nil {
 		return nil, sdk.Unavailable(0, "%w", err) // the daemon fetches it again
 	}
 	err = p.checkImage()
@@ -142,11 +147,13 @@ func (t *target) newPlan(spec sdk.InstanceSpec) (p *plan, err error) {
 func (p *plan) checkImage() error {
 	switch w := p.workload; {
 	case w.KernelArgs != "" && p.image.Kernel == "":
-		return sdk.InvalidConfig("kernel_args", "the image has no separate kernel; the boot loader of its disk sets the arguments")
+		return sdk.InvalidConfig("kernel_args",
+			"the image has no separate kernel; the boot loader of its disk sets the arguments")
 	case w.DiskSize != 0 && p.image.Disk == "":
 		return sdk.InvalidConfig("disk_size", "the image has no disk")
 	case w.DiskSize != 0 && int64(w.DiskSize) < p.image.DiskSize:
-		return sdk.InvalidConfig("disk_size", "it is smaller than the disk of the image, which has %s", humanize.IBytes(uint64(p.image.DiskSize)))
+		return sdk.InvalidConfig("disk_size", "it is smaller than the disk of the image, which has %s",
+			humanize.IBytes(uint64(p.image.DiskSize)))
 	}
 	return nil
 }
@@ -212,8 +219,10 @@ func writeOverlay(ctx context.Context, p *plan, h *host) error {
 func (t *target) domainXML(p *plan, h *host) (string, error) {
 	s := p.spec
 	r := record{
-		ID: s.ID, Cluster: s.Cluster, Generation: s.Generation, Service: s.Service, Revision: s.Revision, RevisionDigest: s.RevisionDigest,
-		Created: time.Now().UTC(), Node: t.node, Target: t.name, StateDir: t.StateDir, Dir: p.dir, Image: s.Artifact.Digest,
+		ID: s.ID, Cluster: s.Cluster, Generation: s.Generation, Service: s.Service, Revision: s.Revision,
+		RevisionDigest: s.RevisionDigest,
+		Created:        time.Now().UTC(), Node: t.node, Target: t.name, StateDir: t.StateDir, Dir: p.dir,
+		Image: s.Artifact.Digest,
 		Ports: p.ports, Addresses: map[string]string{},
 	}
 	text, err := r.text()
@@ -221,7 +230,9 @@ func (t *target) domainXML(p *plan, h *host) (string, error) {
 		return "", err
 	}
 	d := t.defineDomain(p, h)
-	d.Metadata = &libvirtxml.DomainMetadata{XML: fmt.Sprintf("<instar:instance xmlns:instar=%q>%s</instar:instance>", namespace, text)}
+	d.Metadata = &libvirtxml.DomainMetadata{
+		XML: fmt.Sprintf("<instar:instance xmlns:instar=%q>%s</instar:instance>", namespace, text),
+	}
 	return d.Marshal()
 }
 
@@ -234,7 +245,8 @@ func (t *target) startDomain(api *libvirt.Libvirt, p *plan, h *host) (*machine, 
 	if err != nil {
 		return nil, explainRefusal("define the virtual machine", err)
 	}
-	if domain, err = api.DomainCreateWithFlags(domain, uint32(libvirt.DomainStartPaused)); err != nil {
+	domain, err = api.DomainCreateWithFlags(domain, uint32(libvirt.DomainStartPaused))
+	if err != nil {
 		return nil, explainRefusal("start the virtual machine", err)
 	}
 	m, err := readMachine(api, domain)
@@ -243,7 +255,8 @@ func (t *target) startDomain(api *libvirt.Libvirt, p *plan, h *host) (*machine, 
 	}
 	if t.config.isForwarding() {
 		for name, number := range p.ports {
-			if m.record.Addresses[name], err = t.forwardPort(api, domain, number); err != nil {
+			m.record.Addresses[name], err = t.forwardPort(api, domain, number)
+			if err != nil {
 				return nil, err
 			}
 		}

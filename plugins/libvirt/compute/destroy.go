@@ -45,7 +45,9 @@ func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) er
 		return err
 	}
 	if m != nil && m.state == libvirt.DomainRunning && grace > 0 {
-		err := t.call(ctx, grace+changeTimeout, func(api *libvirt.Libvirt) error { return shutDown(ctx, api, m.domain, grace) })
+		err := t.call(ctx, grace+changeTimeout, func(api *libvirt.Libvirt) error {
+			return shutDown(ctx, api, m.domain, grace)
+		})
 		if err != nil {
 			return err
 		}

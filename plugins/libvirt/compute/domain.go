@@ -68,11 +68,14 @@ func (t *target) defineDomain(p *plan, h *host) *libvirtxml.Domain {
 	}
 	if p.workload.UEFI {
 		d.OS.Firmware = "efi"
-		d.OS.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{Features: []libvirtxml.DomainOSFirmwareFeature{{Name: "secure-boot", Enabled: "no"}}}
+		d.OS.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{
+			Features: []libvirtxml.DomainOSFirmwareFeature{{Name: "secure-boot", Enabled: "no"}},
+		}
 	}
 	d.Devices.Interfaces = []libvirtxml.DomainInterface{t.defineInterface(d.Name)}
 	d.Devices.RNGs = []libvirtxml.DomainRNG{{
-		Model: "virtio", Backend: &libvirtxml.DomainRNGBackend{Random: &libvirtxml.DomainRNGBackendRandom{Device: "/dev/urandom"}},
+		Model:   "virtio",
+		Backend: &libvirtxml.DomainRNGBackend{Random: &libvirtxml.DomainRNGBackendRandom{Device: "/dev/urandom"}},
 	}}
 	addDisks(d, p)
 	addVolumes(d, p)
@@ -117,7 +120,8 @@ func addVolumes(d *libvirtxml.Domain, p *plan) {
 	}
 	if len(p.spec.Volumes) > 0 { // virtiofsd needs access to the memory of the guest
 		d.MemoryBacking = &libvirtxml.DomainMemoryBacking{
-			MemorySource: &libvirtxml.DomainMemorySource{Type: "memfd"}, MemoryAccess: &libvirtxml.DomainMemoryAccess{Mode: "shared"},
+			MemorySource: &libvirtxml.DomainMemorySource{Type: "memfd"},
+			MemoryAccess: &libvirtxml.DomainMemoryAccess{Mode: "shared"},
 		}
 	}
 }
@@ -135,7 +139,9 @@ func addOutputs(d *libvirtxml.Domain, dir string) {
 		})
 	}
 	for _, name := range []string{stdoutFile, stderrFile, statusFile} {
-		add("org.instar."+name, libvirtxml.DomainChardevSource{File: &libvirtxml.DomainChardevSourceFile{Path: filepath.Join(dir, name)}})
+		add("org.instar."+name, libvirtxml.DomainChardevSource{
+			File: &libvirtxml.DomainChardevSourceFile{Path: filepath.Join(dir, name)},
+		})
 	}
 	add("org.qemu.guest_agent.0", libvirtxml.DomainChardevSource{UNIX: &libvirtxml.DomainChardevSourceUNIX{Mode: "bind"}})
 }

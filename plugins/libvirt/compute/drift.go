@@ -75,5 +75,6 @@ func (m *machine) drift() (changes []string) {
 }
 
 func (m *machine) fingerprint(changes []string) string {
-	return fmt.Sprintf("sha256:%x", sha256.Sum256(fmt.Appendln(nil, m.definition.UUID, m.record.Image, m.record.Hardware, changes)))
+	return fmt.Sprintf("sha256:%x",
+		sha256.Sum256(fmt.Appendln(nil, m.definition.UUID, m.record.Image, m.record.Hardware, changes)))
 }

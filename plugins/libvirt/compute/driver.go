@@ -29,8 +29,10 @@ func New() *Driver { return &Driver{} }
 func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: "libvirt", Version: version, Kind: sdk.KindCompute, Scope: sdk.ScopeNode, Doc: doc,
-		Capabilities: []sdk.Capability{sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck},
-		Target:       targetSchema, Workload: workloadSchema,
+		Capabilities: []sdk.Capability{
+			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapCommand, sdk.CapSecrets, sdk.CapVolumes, sdk.CapCheck,
+		},
+		Target: targetSchema, Workload: workloadSchema,
 	}, nil
 }
 
@@ -53,7 +55,8 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 
 // Probe implements shell.Target.
 func (t *target) Probe(ctx context.Context, report func(sdk.Health) error) error {
-	return t.Probes.Probe(ctx, healthEvery, func(ctx context.Context) sdk.Health { return t.Current().health(ctx) }, report)
+	return t.Probes.Probe(ctx, healthEvery, func(ctx context.Context) sdk.Health { return t.Current().health(ctx) },
+		report)
 }
 
 // Resolve implements shell.Target.
@@ -91,5 +94,6 @@ func (t *target) List(ctx context.Context, cluster string) ([]sdk.Instance, erro
 // Watch implements shell.Target.
 func (t *target) Watch(ctx context.Context, event func(sdk.Instance) error) error {
 	var p poller
-	return t.Watchers.Watch(ctx, pollEvery, func(ctx context.Context) ([]sdk.Instance, error) { return p.list(ctx, t.Current()) }, event)
+	return t.Watchers.Watch(ctx, pollEvery,
+		func(ctx context.Context) ([]sdk.Instance, error) { return p.list(ctx, t.Current()) }, event)
 }

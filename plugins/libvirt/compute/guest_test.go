@@ -107,7 +107,8 @@ func TestGuestOnNetwork(t *testing.T) {
 	dir, volume := t.TempDir(), t.TempDir()
 	failOn(t, os.CopyFS(dir, os.DirFS(bed.linux)))
 	failOn(t, exec.Command("qemu-img", "convert", "-O", "qcow2", bed.halting, dir+"/root.qcow2").Run())
-	failOn(t, os.WriteFile(dir+"/network.xml", []byte(`<network><name>guests</name><forward mode="open"/><bridge stp="off"/><dns enable="no"/>
+	failOn(t, os.WriteFile(dir+"/network.xml",
+		[]byte(`<network><name>guests</name><forward mode="open"/><bridge stp="off"/><dns enable="no"/>
 		<ip address="192.0.2.1" prefix="24"><dhcp><range start="192.0.2.7" end="192.0.2.7"/></dhcp></ip></network>`), 0o600))
 	virsh(t, "net-define", dir+"/network.xml")
 	t.Cleanup(func() { virsh(t, "net-destroy guests; net-undefine guests") })
@@ -138,12 +139,15 @@ func TestGuestOnNetwork(t *testing.T) {
 	})
 	wantMatch(t, virsh(t, "schedinfo", r.domain), `vcpu_quota *: 90000\n`)
 	wantMatch(t, virsh(t, "dominfo", r.domain), `Max memory: *163840 KiB`)
-	if used, err := new(poller).sample(t.Context(), r.target()); len(used) != 1 || used[0].CPUNanos == 0 || used[0].Memory < 10<<20 {
+	if used, err := new(poller).sample(t.Context(), r.target()); len(used) != 1 || used[0].CPUNanos == 0 ||
+		used[0].Memory < 10<<20 {
 		t.Errorf("usage is %+v, %v", used, err)
 	}
 
 	failOn(t, r.driver.Destroy(t.Context(), r.spec.ID, patience))
-	waittest.Until(t, "the only address of the network is free", func() bool { return !strings.Contains(virsh(t, "net-dhcp-leases", "guests"), "192.0.2.7") })
+	waittest.Until(t, "the only address of the network is free", func() bool {
+		return !strings.Contains(virsh(t, "net-dhcp-leases", "guests"), "192.0.2.7")
+	})
 	last, err := os.ReadFile(filepath.Join(volume, "last"))
 	failOn(t, err)
 	wantMatch(t, string(last), "stopped")
@@ -160,7 +164,8 @@ func TestAddressFromAgent(t *testing.T) {
 	wantMatch(t, r.health().Reason, `bridge "br0"`)
 	failOn(t, exec.Command("ip", "link", "add", "br0", "up", "type", "bridge").Run())
 	t.Cleanup(func() { failOn(t, exec.Command("ip", "link", "delete", "br0").Run()) })
-	entry := `{"name": %q, "hardware-address": %q, "ip-addresses": [{"ip-address-type": "ipv6", "ip-address": "fe80::1", "prefix": 64}, ` +
+	entry := `{"name": %q, "hardware-address": %q, "ip-addresses": [{"ip-address-type": "ipv6", "ip-address": ` +
+		`"fe80::1", "prefix": 64}, ` +
 		`{"ip-address-type": "ipv4", "ip-address": %q, "prefix": 24}]}`
 	answerOf := func(id string) map[string]string {
 		return map[string]string{"ANSWER": fmt.Sprintf(`{"return": [`+entry+","+entry+"]}",
@@ -283,10 +288,13 @@ func TestInvalidWorkloads(t *testing.T) {
 
 func TestInvalidTargets(t *testing.T) {
 	for attribute, value := range map[string]string{
-		"socket": `"qemu:///system"`, "storage": `"images"`, "accelerator": `"xen"`, "address": `"0.0.0.0"`, "port_range": `"9-1"`,
-		"bridge": `"br0", "network": "default"`, "address_timeout": `"5"`, "max_image_size": `"-1"`,
+		"socket": `"qemu:///system"`, "storage": `"images"`, "accelerator": `"xen"`, "address": `"0.0.0.0"`,
+		"port_range": `"9-1"`,
+		"bridge":     `"br0", "network": "default"`, "address_timeout": `"5"`, "max_image_size": `"-1"`,
 	} {
-		err := newDriver(t).Configure(t.Context(), sdk.ConfigureRequest{StateDir: t.TempDir(), Config: fmt.Appendf(nil, `{%q: %s}`, attribute, value)})
+		err := newDriver(t).Configure(t.Context(), sdk.ConfigureRequest{
+			StateDir: t.TempDir(), Config: fmt.Appendf(nil, `{%q: %s}`, attribute, value),
+		})
 		wantMatch(t, fmt.Sprint(err), "^"+attribute+": ")
 	}
 }

@@ -50,7 +50,8 @@ func (t *target) probeHost(ctx context.Context) (*host, error) {
 	}
 	var h host
 	err = t.call(ctx, readTimeout, func(api *libvirt.Libvirt) (err error) {
-		if h, err = readHost(api); err != nil {
+		h, err = readHost(api)
+		if err != nil {
 			return err
 		}
 		switch {
@@ -110,7 +111,9 @@ func readHost(api *libvirt.Libvirt) (host, error) {
 }
 
 // tryFirmware starts a machine without disks, whose firmware ends it at once. It returns the problem if that fails.
-func tryFirmware(ctx context.Context, api *libvirt.Libvirt, domainType string, budget time.Duration) (problem string, err error) {
+func tryFirmware(
+	ctx context.Context, api *libvirt.Libvirt, domainType string, budget time.Duration,
+) (problem string, err error) {
 	definition := baseDomain("probe-instar-"+strings.ToLower(rand.Text()), domainType, minMemory)
 	text, err := definition.Marshal()
 	if err != nil {

@@ -17,8 +17,9 @@ import (
 
 const dhcpPort = 67
 
-// releaseLeases gives the addresses of an ended guest back to the DHCP server of its network. libvirt does not do that, and each
-// instance has a new MAC address, so replacements would use up the network's range. After a failure the lease expires by itself.
+// releaseLeases gives the addresses of an ended guest back to the DHCP server of its network. libvirt does not do that,
+// and each instance has a new MAC address, so replacements would use up the network's range. After a failure the lease
+// expires by itself.
 func releaseLeases(ctx context.Context, api *libvirt.Libvirt, m *machine) {
 	for _, i := range m.definition.Devices.Interfaces {
 		if i.Source == nil || i.Source.Network == nil || i.MAC == nil {
@@ -72,15 +73,17 @@ func releaseLease(ctx context.Context, mac string, lease libvirt.NetworkDhcpLeas
 	return errors.Join(err, conn.Close())
 }
 
-// checkAddressIsFree refuses a guest that has got the address of a running one. The checks of the new instance could reach the
-// old one, and the requests for the old one the new one.
+// checkAddressIsFree refuses a guest that has got the address of a running one. The checks of the new instance could
+// reach the old one, and the requests for the old one the new one.
 func (t *target) checkAddressIsFree(ctx context.Context, m *machine, ip netip.Addr) error {
 	all, err := t.listAll(ctx)
 	for _, other := range all {
 		for _, address := range other.record.Addresses {
-			if other.record.ID != m.record.ID && other.state == libvirt.DomainRunning && strings.HasPrefix(address, ip.String()+":") {
-				return sdk.InvalidConfig("artifact.source", "the guest has got the address %s, which the instance %s has: the image must not "+
-					"have a fixed address, and its /etc/machine-id must be empty (virt-sysprep empties it)", ip, other.record.ID)
+			if other.record.ID != m.record.ID && other.state == libvirt.DomainRunning &&
+				strings.HasPrefix(address, ip.String()+":") {
+				return sdk.InvalidConfig("artifact.source",
+					"the guest has got the address %s, which the instance %s has: the image must not "+
+						"have a fixed address, and its /etc/machine-id must be empty (virt-sysprep empties it)", ip, other.record.ID)
 			}
 		}
 	}

@@ -31,7 +31,9 @@ func (t *target) Logs(ctx context.Context, id string, opts sdk.LogOptions, line 
 	if err != nil {
 		return err
 	}
-	files := []*logFile{newLogFile(m.record.Dir, consoleFile), newLogFile(m.record.Dir, stdoutFile), newLogFile(m.record.Dir, stderrFile)}
+	files := []*logFile{
+		newLogFile(m.record.Dir, consoleFile), newLogFile(m.record.Dir, stdoutFile), newLogFile(m.record.Dir, stderrFile),
+	}
 	defer func() {
 		for _, f := range files {
 			f.close()
@@ -124,7 +126,8 @@ func (f *logFile) read(hasEnded bool) ([]sdk.LogLine, error) {
 	var lines []sdk.LogLine
 	for text := range bytes.Lines(data.Bytes()) {
 		text, isComplete := bytes.CutSuffix(text, []byte("\n"))
-		if text = text[:min(len(text), maxLine)]; isComplete || hasEnded {
+		text = text[:min(len(text), maxLine)]
+		if isComplete || hasEnded {
 			lines = append(lines, f.lineOf(text))
 		} else {
 			f.rest = bytes.Clone(text)

@@ -31,6 +31,7 @@ func TestLogSurvivesRotation(t *testing.T) {
 
 func TestKernelPanicIsReported(t *testing.T) {
 	dir := t.TempDir()
-	failOn(t, os.WriteFile(dir+"/"+consoleFile, []byte("[ 0.9] Kernel panic - not syncing: no init\r\n[ 0.9] Call Trace:\r\n"), 0o600))
+	failOn(t, os.WriteFile(dir+"/"+consoleFile,
+		[]byte("[ 0.9] Kernel panic - not syncing: no init\r\n[ 0.9] Call Trace:\r\n"), 0o600))
 	wantMatch(t, lastConsoleLine(dir), `"Kernel panic - not syncing: no init"$`)
 }

@@ -115,7 +115,8 @@ func (m *machine) saveRecord(api *libvirt.Libvirt) error {
 	if err != nil {
 		return err
 	}
-	return api.DomainSetMetadata(m.domain, int32(libvirt.DomainMetadataElement), libvirt.OptString{"<instance>" + text + "</instance>"},
+	return api.DomainSetMetadata(m.domain, int32(libvirt.DomainMetadataElement),
+		libvirt.OptString{"<instance>" + text + "</instance>"},
 		libvirt.OptString{"instar"}, libvirt.OptString{namespace}, libvirt.DomainAffectLive|libvirt.DomainAffectConfig)
 }
 

@@ -58,7 +58,8 @@ func runWithLibvirt(m *testing.M) (err error) {
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		return cmd
 	}
-	if bed.dir = os.Getenv(variable); bed.dir == "" {
+	bed.dir = os.Getenv(variable)
+	if bed.dir == "" {
 		dir, err := os.MkdirTemp("", "libvirt-")
 		if err != nil {
 			return err
@@ -68,7 +69,8 @@ func runWithLibvirt(m *testing.M) (err error) {
 			return err
 		}
 		again := run(os.Args[0], os.Args[1:]...)
-		again.Env, again.SysProcAttr = append(os.Environ(), variable+"="+dir), &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+		again.Env, again.SysProcAttr = append(os.Environ(),
+			variable+"="+dir), &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		return again.Run()
 	}
 	bed.linux, bed.halting = bed.dir+"/linux", bed.dir+"/halting.raw"
@@ -77,7 +79,8 @@ func runWithLibvirt(m *testing.M) (err error) {
 	copy(disk[510:], "\x55\xaa")
 	daemon := exec.Command("../../../.ci/libvirtd", bed.dir, "cpu", "cpuacct")
 	daemon.Stderr = os.Stderr
-	if bed.input, err = daemon.StdinPipe(); err != nil {
+	bed.input, err = daemon.StdinPipe()
+	if err != nil {
 		return err
 	}
 	output, err := daemon.StdoutPipe()
@@ -85,7 +88,8 @@ func runWithLibvirt(m *testing.M) (err error) {
 		return err
 	}
 	bed.answers = bufio.NewScanner(output)
-	if err := errors.Join(os.WriteFile(bed.halting, disk, 0o644), run("ip", "link", "set", "lo", "up").Run(), daemon.Start(), control("start")); err != nil {
+	if err := errors.Join(os.WriteFile(bed.halting, disk, 0o644), run("ip", "link", "set", "lo", "up").Run(),
+		daemon.Start(), control("start")); err != nil {
 		return err
 	}
 	m.Run()
@@ -122,14 +126,16 @@ func failOn(t sdktest.T, err error) {
 
 func virsh(t sdktest.T, args ...string) string {
 	t.Helper()
-	output, err := exec.Command("virsh", append([]string{"-q", "-c", "qemu:///system?socket=" + bed.dir + "/libvirt-sock"}, args...)...).CombinedOutput()
+	output, err := exec.Command("virsh",
+		append([]string{"-q", "-c", "qemu:///system?socket=" + bed.dir + "/libvirt-sock"}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("virsh %s: %v\n%s", args, err, output)
 	}
 	return string(output)
 }
 
-// newRequest returns the configuration of a target in a cluster of its own. more are further members of the JSON object.
+// newRequest returns the configuration of a target in a cluster of its own. more are further members of the JSON
+// object.
 func newRequest(t sdktest.T, more string) sdk.ConfigureRequest {
 	dir := t.TempDir()
 	storage := filepath.Join(bed.dir, "disks, größe & more "+shortHash(dir))
@@ -158,5 +164,6 @@ func domainsOf(t sdktest.T, cluster string) (names []string) {
 
 // script returns a workload of bed.linux with a silent console.
 func script(text string) json.RawMessage {
-	return fmt.Appendf(nil, `{"kernel_args": "loglevel=0 edd=off mitigations=off cryptomgr.notests", "command": ["sh", "-c", %q]}`, text)
+	return fmt.Appendf(nil,
+		`{"kernel_args": "loglevel=0 edd=off mitigations=off cryptomgr.notests", "command": ["sh", "-c", %q]}`, text)
 }

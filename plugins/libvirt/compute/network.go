@@ -72,14 +72,16 @@ func (t *target) forwardPort(api *libvirt.Libvirt, domain libvirt.Domain, guestP
 	ports := t.config.PortRange
 	for _, n := range rand.Perm(ports.last - ports.first + 1) {
 		address := netip.AddrPortFrom(t.config.Address, uint16(ports.first+n))
-		problem, err := api.QEMUDomainMonitorCommand(domain, fmt.Sprintf("hostfwd_add hostnet0 tcp:%s-:%d", address, guestPort), humanMonitor)
+		problem, err := api.QEMUDomainMonitorCommand(domain,
+			fmt.Sprintf("hostfwd_add hostnet0 tcp:%s-:%d", address, guestPort), humanMonitor)
 		if err != nil {
 			return "", err
 		}
 		if problem == "" {
 			if err := raiseBacklog(domain.Name, address); err != nil {
-				serve.Logger("libvirt").Warn("a forwarded port may reset connections that arrive together; give the target a network or a bridge",
-					"domain", domain.Name, "address", address, "error", err)
+				serve.Logger("libvirt").
+					Warn("a forwarded port may reset connections that arrive together; give the target a network or a bridge",
+						"domain", domain.Name, "address", address, "error", err)
 			}
 			return address.String(), nil
 		}
@@ -96,11 +98,13 @@ func (t *target) awaitAddress(ctx context.Context, m *machine) error {
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {
 		var done bool
 		err := t.call(ctx, readTimeout, func(api *libvirt.Libvirt) error {
-			ip, err := findAddress(api, m.domain, libvirt.DomainInterfaceAddressesSrcLease, libvirt.DomainInterfaceAddressesSrcAgent)
+			ip, err := findAddress(api, m.domain, libvirt.DomainInterfaceAddressesSrcLease,
+				libvirt.DomainInterfaceAddressesSrcAgent)
 			if err != nil {
 				return err
 			}
-			if done = ip.IsValid(); !done {
+			done = ip.IsValid()
+			if !done {
 				done, err = hasEnded(api, m.domain)
 				return err
 			}
@@ -120,13 +124,16 @@ func (t *target) awaitAddress(ctx context.Context, m *machine) error {
 			return err
 		}
 	}
-	return sdk.InvalidConfig("", "the guest has no IPv4 address after %s: it needs a DHCP lease of a libvirt network, or qemu-guest-agent%s",
+	return sdk.InvalidConfig("",
+		"the guest has no IPv4 address after %s: it needs a DHCP lease of a libvirt network, or qemu-guest-agent%s",
 		limit, lastConsoleLine(m.record.Dir))
 }
 
-// findAddress returns the IPv4 address of the interface that the driver has defined, or the zero address. The agent also
-// reports other interfaces of the guest, such as docker0.
-func findAddress(api *libvirt.Libvirt, domain libvirt.Domain, sources ...libvirt.DomainInterfaceAddressesSource) (netip.Addr, error) {
+// findAddress returns the IPv4 address of the interface that the driver has defined, or the zero address. The agent
+// also reports other interfaces of the guest, such as docker0.
+func findAddress(
+	api *libvirt.Libvirt, domain libvirt.Domain, sources ...libvirt.DomainInterfaceAddressesSource,
+) (netip.Addr, error) {
 	for _, source := range sources {
 		interfaces, err := api.DomainInterfaceAddresses(domain, uint32(source), 0)
 		if err != nil && !isAnswer(err) { // the agent may not run yet

@@ -16,8 +16,8 @@ const (
 	driftEvery = 10 * time.Second
 )
 
-// poller lists instances for a caller that asks often. One request shows whether a domain has appeared, started or ended.
-// The definitions are read only then, and regularly for drift.
+// poller lists instances for a caller that asks often. One request shows whether a domain has appeared, started or
+// ended. The definitions are read only then, and regularly for drift.
 type poller struct {
 	domains   []libvirt.Domain
 	changes   int64
@@ -35,7 +35,8 @@ func (p *poller) list(ctx context.Context, t *target) ([]sdk.Instance, error) {
 		return nil, err
 	}
 	if now.changes != p.changes || !slices.Equal(now.domains, p.domains) || time.Since(p.read) > driftEvery {
-		if now.instances, err = t.list(ctx, t.clusters...); err != nil {
+		now.instances, err = t.list(ctx, t.clusters...)
+		if err != nil {
 			return nil, err
 		}
 		*p = now
@@ -96,7 +97,8 @@ func (p *poller) sample(ctx context.Context, t *target) (samples []sdk.Usage, er
 }
 
 func readUsage(api *libvirt.Libvirt, domain libvirt.Domain) (u sdk.Usage, err error) {
-	if _, _, _, _, u.CPUNanos, err = api.DomainGetInfo(domain); err != nil {
+	_, _, _, _, u.CPUNanos, err = api.DomainGetInfo(domain)
+	if err != nil {
 		return u, err
 	}
 	u.At = time.Now()

@@ -16,25 +16,55 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-const doc = "Each instance is a virtual machine of libvirt and QEMU on this node. It boots a pinned image, and gets its " +
+const doc = "Each instance is a virtual machine of libvirt and QEMU on this node. It boots a pinned image, and " +
+	"gets its " +
 	"environment, files and command through cloud-init."
 
 var targetSchema = sdk.Schema{
 	{Name: "socket", Type: cty.String, Doc: "Unix socket of libvirtd or virtqemud. By default the one in /run/libvirt."},
-	{Name: "storage", Type: cty.String, Default: cty.StringVal("/var/lib/libvirt/images/instar"), Doc: "Directory for images, disks and logs. QEMU's user must be able to enter it."},
-	{Name: "accelerator", Type: cty.String, Default: cty.StringVal("auto"), Doc: "kvm, emulation, or auto: KVM if a test machine runs with it, otherwise emulation."},
-	{Name: "network", Type: cty.String, Doc: "Name of a libvirt network for the guests. Without network and bridge, each guest has QEMU's NAT with forwarded ports."},
-	{Name: "bridge", Type: cty.String, Doc: "Name of a bridge of this node for the guests. They need qemu-guest-agent, which reports their address."},
-	{Name: "address_timeout", Type: cty.String, Default: cty.StringVal("5m"), Doc: "Time in which a guest on a network or bridge must get an address."},
-	{Name: "address", Type: cty.String, Default: cty.StringVal("127.0.0.1"), Doc: "IPv4 address of this node on which forwarded ports listen."},
-	{Name: "port_range", Type: cty.String, Default: cty.StringVal("61000-65535"), Doc: "Ports of this node for forwarding."},
+	{
+		Name: "storage", Type: cty.String, Default: cty.StringVal("/var/lib/libvirt/images/instar"),
+		Doc: "Directory for images, disks and logs. QEMU's user must be able to enter it.",
+	},
+	{
+		Name: "accelerator", Type: cty.String, Default: cty.StringVal("auto"),
+		Doc: "kvm, emulation, or auto: KVM if a test machine runs with it, otherwise emulation.",
+	},
+	{
+		Name: "network", Type: cty.String,
+		Doc: "Name of a libvirt network for the guests. Without network and bridge, each guest has QEMU's NAT with " +
+			"forwarded ports.",
+	},
+	{
+		Name: "bridge", Type: cty.String,
+		Doc: "Name of a bridge of this node for the guests. They need qemu-guest-agent, which reports their address.",
+	},
+	{
+		Name: "address_timeout", Type: cty.String, Default: cty.StringVal("5m"),
+		Doc: "Time in which a guest on a network or bridge must get an address.",
+	},
+	{
+		Name: "address", Type: cty.String, Default: cty.StringVal("127.0.0.1"),
+		Doc: "IPv4 address of this node on which forwarded ports listen.",
+	},
+	{
+		Name: "port_range", Type: cty.String, Default: cty.StringVal("61000-65535"),
+		Doc: "Ports of this node for forwarding.",
+	},
 	{Name: "max_image_size", Type: cty.String, Default: cty.StringVal("64GiB"), Doc: "Largest size of an unpacked image."},
-	{Name: "registry_config", Type: cty.String, Doc: "File in the format of Docker's config.json, with credentials or credential helpers of registries."},
+	{
+		Name: "registry_config", Type: cty.String,
+		Doc: "File in the format of Docker's config.json, with credentials or credential helpers of registries.",
+	},
 	{Name: "insecure_registries", Type: cty.List(cty.String), Doc: "Registries without TLS, as host:port."},
 }
 
 var workloadSchema = sdk.Schema{
-	{Name: "command", Type: cty.List(cty.String), Doc: "Program and arguments that the guest runs as root. The instance exits with it. By default only the services of the image run."},
+	{
+		Name: "command", Type: cty.List(cty.String),
+		Doc: "Program and arguments that the guest runs as root. The instance exits with it. By default only the " +
+			"services of the image run.",
+	},
 	{Name: "user_data", Type: cty.String, Doc: "Configuration for cloud-init: a #cloud-config document or a script."},
 	{Name: "disk_size", Type: cty.String, Doc: "Size of the guest's disk, such as 20GiB. By default that of the image."},
 	{Name: "uefi", Type: cty.Bool, Default: cty.False, Doc: "Boot with UEFI instead of BIOS."},

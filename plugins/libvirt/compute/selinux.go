@@ -12,8 +12,8 @@ import (
 // selinuxSwitch exists if SELinux is on.
 const selinuxSwitch = "/sys/fs/selinux/enforce"
 
-// labelFiles gives the directories of an instance their types of SELinux. libvirt labels the files that a domain names, but
-// not the way to them.
+// labelFiles gives the directories of an instance their types of SELinux. libvirt labels the files that a domain names,
+// but not the way to them.
 func (t *target) labelFiles(p *plan) error {
 	if _, err := os.Stat(selinuxSwitch); err != nil {
 		return nil //nolint:nilerr // SELinux is off

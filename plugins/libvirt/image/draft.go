@@ -54,7 +54,8 @@ func partOf(name string) string {
 		return partKernel
 	case strings.HasPrefix(base, "initramfs"), strings.HasPrefix(base, "initrd"):
 		return partInitramfs
-	case base == "disk", path.Dir(path.Join("/", name)) == "/disk", slices.Contains([]string{".qcow2", ".img", ".raw"}, path.Ext(base)):
+	case base == "disk", path.Dir(path.Join("/", name)) == "/disk",
+		slices.Contains([]string{".qcow2", ".img", ".raw"}, path.Ext(base)):
 		return partDisk
 	}
 	return ""
@@ -144,7 +145,8 @@ func (d *draft) copySparse(ctx context.Context, file *os.File, r io.Reader) erro
 		if err != nil {
 			return readError(err)
 		}
-		if d.size += n; d.size > d.limit {
+		d.size += n
+		if d.size > d.limit {
 			return invalid("the image is larger than %s, the max_image_size of the target", humanize.IBytes(uint64(d.limit)))
 		}
 		if bytes.Count(block.Bytes(), []byte{0}) < block.Len() {

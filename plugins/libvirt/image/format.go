@@ -65,19 +65,21 @@ func (i *Image) inspectDisk() error {
 	case isLinux(head):
 		return invalid("the file is a kernel: use a directory or a tar archive with the files kernel and initramfs")
 	case i.Kernel == "" && !hasMagic(head, 510, "\x55\xaa"):
-		return invalid("the file is neither a qcow2 image nor a raw disk with a boot sector; convert other formats with qemu-img convert -O qcow2")
+		return invalid("the file is neither a qcow2 image nor a raw disk with a boot sector; convert other formats " +
+			"with qemu-img convert -O qcow2")
 	}
 	i.DiskFormat, i.DiskSize = "raw", size
 	return nil
 }
 
-// checkQcow refuses a disk that refers to another file. The digest would not cover that file, and it could be any file of
-// the node.
+// checkQcow refuses a disk that refers to another file. The digest would not cover that file, and it could be any file
+// of the node.
 func checkQcow(head []byte) error {
 	be := binary.BigEndian
 	hasExternalData := be.Uint32(head[qcowVersion:]) >= 3 && be.Uint64(head[qcowFeatures:])&qcowExternalData != 0
 	if be.Uint64(head[qcowBacking:]) != 0 || hasExternalData {
-		return invalid("the disk refers to a backing file or a data file: make one file of them with qemu-img convert -O qcow2")
+		return invalid(
+			"the disk refers to a backing file or a data file: make one file of them with qemu-img convert -O qcow2")
 	}
 	if be.Uint32(head[qcowEncryption:]) != 0 {
 		return invalid("the disk is encrypted, which the driver does not support")

@@ -100,7 +100,8 @@ func TestPackagingDoesNotChangeTheImage(t *testing.T) {
 		for _, source := range []string{writeFile(t, data), server.URL} {
 			s := newStore(t)
 			a := must(s.Resolve(t.Context(), sdk.Artifact{Source: source, Checksum: digest.FromBytes(data).String()}))
-			if a.Digest != digest.FromBytes(disk).String() || !bytes.Equal(must(os.ReadFile(must(s.Open(a.Digest)).Disk)), disk) {
+			if a.Digest != digest.FromBytes(disk).String() ||
+				!bytes.Equal(must(os.ReadFile(must(s.Open(a.Digest)).Disk)), disk) {
 				t.Errorf("packaging %d at %s gives another image", n, source)
 			}
 		}
@@ -133,7 +134,8 @@ func TestUnusableImagesAreRefused(t *testing.T) {
 func TestBzip2(t *testing.T) {
 	sector := disk[:512]
 	packed := must(base64.StdEncoding.DecodeString("QlpoOTFBWSZTWQYhwr8AAABCEMAAAgAAEAAIIAAwzTQYyCS5JxdyRThQkAYhwr8="))
-	if a := must(newStore(t).Resolve(t.Context(), sdk.Artifact{Source: writeFile(t, packed)})); a.Digest != digest.FromBytes(sector).String() {
+	if a := must(newStore(t).Resolve(t.Context(),
+		sdk.Artifact{Source: writeFile(t, packed)})); a.Digest != digest.FromBytes(sector).String() {
 		t.Errorf("the digest is %s, want that of the unpacked disk", a.Digest)
 	}
 }
@@ -144,7 +146,9 @@ func TestTruncatedQcowIsRefused(t *testing.T) {
 		noise[n] = byte(rand.N(16)) // it can be compressed, but not to nothing
 	}
 	raw := writeFile(t, noise)
-	for _, options := range []string{"-ocompat=0.10", "-c", "-oextended_l2=on", "-ocluster_size=512", "-opreallocation=metadata"} {
+	for _, options := range []string{
+		"-ocompat=0.10", "-c", "-oextended_l2=on", "-ocluster_size=512", "-opreallocation=metadata",
+	} {
 		path := filepath.Join(t.TempDir(), "web.qcow2")
 		check(exec.Command("qemu-img", "convert", "-fraw", "-Oqcow2", options, raw, path).Run())
 		if _, err := newStore(t).Resolve(t.Context(), sdk.Artifact{Source: path}); err != nil {
@@ -191,14 +195,17 @@ func TestSourceRule(t *testing.T) {
 func TestRegistry(t *testing.T) {
 	content := map[string][]byte{} // by tag or digest
 	put := func(name string, data []byte) oci.Descriptor {
-		d := oci.Descriptor{Digest: digest.FromBytes(data), Size: int64(len(data)), Annotations: map[string]string{oci.AnnotationTitle: name}}
+		d := oci.Descriptor{
+			Digest: digest.FromBytes(data), Size: int64(len(data)), Annotations: map[string]string{oci.AnnotationTitle: name},
+		}
 		content[name], content[d.Digest.String()] = data, data
 		return d
 	}
 	push := func(tag string, layers ...oci.Descriptor) oci.Descriptor {
 		return put(tag, must(json.Marshal(oci.Manifest{Layers: layers})))
 	}
-	files := push("files", put("vmlinuz", kernel), put("initrd.img", compress("gzip", []byte("cpio"))), put("README.md", []byte("x")))
+	files := push("files", put("vmlinuz", kernel), put("initrd.img", compress("gzip", []byte("cpio"))),
+		put("README.md", []byte("x")))
 	container := push("container", put("", compress("gzip", archive(map[string][]byte{"disk/downloaded": disk}))))
 	files.Platform, container.Platform = &oci.Platform{Architecture: "arm64"}, &oci.Platform{Architecture: "amd64"}
 	index := put("latest", must(json.Marshal(oci.Index{Manifests: []oci.Descriptor{files, container}})))
@@ -232,10 +239,13 @@ func TestRegistry(t *testing.T) {
 	wantError(t, err, sdk.CodeNotFound, "does not exist")
 	_, err = resolve("/web:damaged")
 	wantError(t, err, sdk.CodeInvalidConfig, "damaged")
-	if i := must(s.Open(must(resolve("/web:files")).Digest)); !bytes.Equal(must(os.ReadFile(i.Initramfs)), content["initrd.img"]) {
+	if i := must(s.Open(must(resolve("/web:files")).Digest)); !bytes.Equal(must(os.ReadFile(i.Initramfs)),
+		content["initrd.img"]) {
 		t.Errorf("the initramfs has changed")
 	}
-	if a := must(s.Resolve(t.Context(), sdk.Artifact{Source: "oci://" + host + "/web", Checksum: index.Digest.String()})); a.Digest != digest.FromBytes(disk).String() {
+	if a := must(s.Resolve(t.Context(), sdk.Artifact{
+		Source: "oci://" + host + "/web", Checksum: index.Digest.String(),
+	})); a.Digest != digest.FromBytes(disk).String() {
 		t.Errorf("the index gives %s, want the disk for amd64", a.Digest)
 	}
 }

@@ -36,7 +36,9 @@ func (s Store) readRegistry(ctx context.Context, d *draft, reference string) (st
 	}
 	m, checksum, err := fetchManifest(ctx, repo, cmp.Or(repo.Reference.Reference, "latest"))
 	if err == nil && len(m.Manifests) > 0 {
-		n := slices.IndexFunc(m.Manifests, func(m oci.Descriptor) bool { return m.Platform == nil || m.Platform.Architecture == "amd64" })
+		n := slices.IndexFunc(m.Manifests, func(m oci.Descriptor) bool {
+			return m.Platform == nil || m.Platform.Architecture == "amd64"
+		})
 		if n < 0 {
 			return "", invalid("%s has no image for amd64", reference)
 		}
@@ -74,7 +76,9 @@ func (s Store) openRepository(reference string) (*remote.Repository, error) {
 	return repo, nil
 }
 
-func fetchManifest(ctx context.Context, repo *remote.Repository, reference string) (m manifest, checksum string, err error) {
+func fetchManifest(
+	ctx context.Context, repo *remote.Repository, reference string,
+) (m manifest, checksum string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
 	found, data, err := oras.FetchBytes(ctx, repo, reference, oras.DefaultFetchBytesOptions)

@@ -32,7 +32,8 @@ var webClient = &http.Client{Transport: &http.Transport{
 // read adds the content of a source to a draft, and returns the checksum of the source.
 func (s Store) read(ctx context.Context, d *draft, source string, rule sdk.SourceRule) (checksum string, err error) {
 	scheme, rest, hasScheme := strings.Cut(source, "://")
-	switch scheme = strings.ToLower(scheme); {
+	scheme = strings.ToLower(scheme)
+	switch {
 	case filepath.IsAbs(source):
 		return readPath(ctx, d, source, rule)
 	case scheme == "http", scheme == "https":
@@ -42,7 +43,8 @@ func (s Store) read(ctx context.Context, d *draft, source string, rule sdk.Sourc
 	case !hasScheme && strings.Contains(source, "/") && !strings.HasPrefix(source, "."):
 		return s.readRegistry(ctx, d, source)
 	}
-	return "", invalid("the source must be a path (./web.qcow2), an http or https URL, or an image in a registry (registry.example/web:1.2)")
+	return "", invalid(
+		"the source must be a path (./web.qcow2), an http or https URL, or an image in a registry (registry.example/web:1.2)")
 }
 
 func readPath(ctx context.Context, d *draft, path string, rule sdk.SourceRule) (string, error) {

@@ -107,7 +107,8 @@ func (s Store) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fetc
 			return err
 		}
 		if d.digest() != a.Digest {
-			return sdk.NotFound("the source no longer has the image %s: apply the service again to use its new content", a.Digest)
+			return sdk.NotFound("the source no longer has the image %s: apply the service again to use its new content",
+				a.Digest)
 		}
 		return nil
 	})

@@ -23,8 +23,8 @@ const (
 
 var errTruncated = invalid("the disk is damaged or incomplete: its tables point beyond the end of the file")
 
-// checkComplete refuses a qcow2 file whose download or copy was interrupted. QEMU would boot it, and read zeros in place of the
-// missing clusters. qemu-img check finds that, too, but must not parse an image as root.
+// checkComplete refuses a qcow2 file whose download or copy was interrupted. QEMU would boot it, and read zeros in
+// place of the missing clusters. qemu-img check finds that, too, but must not parse an image as root.
 func checkComplete(path string) error {
 	head, size, err := readHead(path)
 	if err != nil {
@@ -51,7 +51,8 @@ func checkComplete(path string) error {
 		if be.Uint64(l1)&qcowOffsetMask == 0 {
 			continue
 		}
-		if room -= int64(len(l2)); room < 0 { // also limits the work if many entries name one table
+		room -= int64(len(l2))
+		if room < 0 { // also limits the work if many entries name one table
 			return errTruncated
 		}
 		if err := readTable(file, l2, be.Uint64(l1)); err != nil {

@@ -1,5 +1,6 @@
-// Package seed makes the disk that gives a guest its environment, files, volumes and command. The disk is a NoCloud data
-// source of cloud-init. A guest without cloud-init mounts it at /run/instar/seed, and runs the scripts prepare and run.
+// Package seed makes the disk that gives a guest its environment, files, volumes and command. The disk is a NoCloud
+// data source of cloud-init. A guest without cloud-init mounts it at /run/instar/seed, and runs the scripts prepare and
+// run.
 package seed
 
 import (
@@ -46,7 +47,8 @@ func New(spec sdk.InstanceSpec, ports map[string]int, userData string) (Seed, er
 		"meta-data": fmt.Appendf(nil, "instance-id: %q\nlocal-hostname: %q\n", spec.ID, hostname),
 		"run":       []byte(runScript),
 	}
-	return s, cmp.Or(s.addEnv(spec, ports), s.addCommand(spec, ports), s.addMounts(spec), s.addUserData(userData, ports, spec.ID))
+	return s, cmp.Or(s.addEnv(spec, ports), s.addCommand(spec, ports), s.addMounts(spec),
+		s.addUserData(userData, ports, spec.ID))
 }
 
 // addEnv adds the environment in a format that both sh and systemd's EnvironmentFile read.
@@ -62,7 +64,8 @@ func (s Seed) addEnv(spec sdk.InstanceSpec, ports map[string]int) error {
 		}
 		env[name] = value
 	}
-	env["INSTAR_INSTANCE"], env["INSTAR_SERVICE"], env["INSTAR_REVISION"] = spec.ID, spec.Service, strconv.Itoa(spec.Revision)
+	env["INSTAR_INSTANCE"], env["INSTAR_SERVICE"], env["INSTAR_REVISION"] = spec.ID, spec.Service,
+		strconv.Itoa(spec.Revision)
 	for name, number := range ports {
 		variable := "INSTAR_PORT_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 		if !variableName.MatchString(variable) {

@@ -12,7 +12,10 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// The user data only calls the scripts of the seed. It has no secrets, because cloud-init copies it to the guest's disk.
+// The user data only calls the scripts of the seed. It has no secrets, because cloud-init copies it to the guest's
+// disk.
+//
+//nolint:lll // the lines are data
 const (
 	// prepareHook runs early, so that the services of the image find their files and volumes.
 	prepareHook = `#!/bin/sh
@@ -38,7 +41,8 @@ func (s Seed) addUserData(text string, ports map[string]int, id string) error {
 	message := []byte("Content-Type: multipart/mixed; boundary=instar\nMIME-Version: 1.0\n\n")
 	add := func(kind, name, content string) {
 		message = fmt.Appendf(message, "--instar\nContent-Type: text/%s; charset=utf-8\nContent-Transfer-Encoding: base64\n"+
-			"Content-Disposition: attachment; filename=%s\n\n%s\n", kind, name, base64.StdEncoding.EncodeToString([]byte(content)))
+			"Content-Disposition: attachment; filename=%s\n\n%s\n", kind, name,
+			base64.StdEncoding.EncodeToString([]byte(content)))
 	}
 	add("cloud-boothook", "instar-prepare", prepareHook)
 	text = strings.TrimLeft(strings.ReplaceAll(text, "\r\n", "\n"), "\ufeff \t\n")
@@ -63,7 +67,8 @@ func (s Seed) addUserData(text string, ports map[string]int, id string) error {
 // kindOf returns the MIME subtype of user data. It refuses what cloud-init would ignore.
 func kindOf(text string) (string, error) {
 	first, _, _ := strings.Cut(text, "\n")
-	switch first = strings.TrimSpace(first); {
+	first = strings.TrimSpace(first)
+	switch {
 	case strings.HasPrefix(first, "#!"):
 		return "x-shellscript", nil
 	case first == "## template: jinja":

@@ -81,7 +81,9 @@ func rangeOf(q sdk.Query) (Range, error) {
 	if count >= maxPoints {
 		return Range{}, sdk.InvalidConfig("step", "a window of %s has more than %d steps of %s", q.Window, maxPoints, step)
 	}
-	return Range{Start: end.Add(-time.Duration(count) * step), End: end, Step: step, Lookback: min(lookback, max(q.Window, step))}, nil
+	return Range{
+		Start: end.Add(-time.Duration(count) * step), End: end, Step: step, Lookback: min(lookback, max(q.Window, step)),
+	}, nil
 }
 
 // dropInfinite removes infinite samples, such as the results of a division by zero.

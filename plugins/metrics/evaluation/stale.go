@@ -16,9 +16,9 @@ const maxStaleAge = time.Hour
 
 var grammar = parser.NewParser(parser.Options{})
 
-// queryStale answers a query that has no result in its window. If the newest sample is older than the window, the answer
-// is the result at that time. Otherwise it is "no data": a comparison, for example, may have no result although there
-// are samples.
+// queryStale answers a query that has no result in its window. If the newest sample is older than the window, the
+// answer is the result at that time. Otherwise it is "no data": a comparison, for example, may have no result although
+// there are samples.
 func queryStale(ctx context.Context, backend Backend, q sdk.Query, r Range) (sdk.Result, error) {
 	none := sdk.Result{Status: sdk.ResultNoData}
 	newest := newestSampleOf(q.Text)
@@ -40,7 +40,8 @@ func queryStale(ctx context.Context, backend Backend, q sdk.Query, r Range) (sdk
 	if err != nil {
 		return sdk.Result{}, err
 	}
-	if old = dropInfinite(old); len(old.Series) == 0 {
+	old = dropInfinite(old)
+	if len(old.Series) == 0 {
 		return none, nil
 	}
 	return sortSeries(sdk.Result{Status: sdk.ResultStale, Series: old.Series}, q), nil

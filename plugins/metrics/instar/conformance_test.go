@@ -43,12 +43,15 @@ func TestConformance(t *testing.T) {
 	sdktest.Metrics(t, func(t sdktest.T) sdktest.MetricsFixture {
 		req, now, want := request(t), time.Now().UTC().Truncate(time.Second), 4.5
 		d := configured(t, req, time.Now)
-		if err := d.Write(t.Context(), []sdk.Series{metric("load", want, now, 12), metric("old", 1, now.Add(-20*time.Minute), 3)}); err != nil {
+		if err := d.Write(t.Context(),
+			[]sdk.Series{metric("load", want, now, 12), metric("old", 1, now.Add(-20*time.Minute), 3)}); err != nil {
 			t.Fatalf("Write: %v", err)
 		}
 		return sdktest.MetricsFixture{
 			Driver: sdktest.ServeMetrics(t, d), Configure: req, Want: &want, Stale: "old", Empty: "load > 5", Invalid: "sum(",
-			Query:        sdk.Query{Text: "sum by (instance) (load)", At: now, Window: time.Minute, Step: 10 * time.Second, InstanceLabel: "instance"},
+			Query: sdk.Query{
+				Text: "sum by (instance) (load)", At: now, Window: time.Minute, Step: 10 * time.Second, InstanceLabel: "instance",
+			},
 			Unconfigured: func(t sdktest.T) sdk.Metrics { return sdktest.ServeMetrics(t, New()) },
 		}
 	})

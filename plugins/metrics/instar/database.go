@@ -59,7 +59,8 @@ type handle struct {
 // open opens the database in the background, and waits for it up to openWithin.
 func open(stateDir string, l limits, now func() time.Time, logger hclog.Logger) *database {
 	d := &database{
-		dir: filepath.Join(stateDir, "samples"), now: now, logger: logger, engine: newEngine(), turns: make(chan struct{}, queriesAtOnce), minFree: minFreeDisk,
+		dir: filepath.Join(stateDir, "samples"), now: now, logger: logger, engine: newEngine(),
+		turns: make(chan struct{}, queriesAtOnce), minFree: minFreeDisk,
 		reason: sdk.Unavailable(time.Second, "the newest samples are being read"),
 	}
 	d.limits.Store(&l)
@@ -159,7 +160,8 @@ func (d *database) openFiles() (*tsdb.DB, error) {
 	begun := d.dir + ".opening" // one byte for each attempt that has not ended
 	defer func() { _ = os.Remove(begun) }()
 	if former, err := os.ReadFile(begun); err == nil && len(former) >= maxFatalOpenings {
-		d.logger.Error("the driver has crashed each time it read the samples of the last hours; continuing without them", "times", len(former))
+		d.logger.Error("the driver has crashed each time it read the samples of the last hours; continuing without them",
+			"times", len(former))
 		if err := d.dropNewest(); err != nil {
 			return nil, err
 		}

@@ -51,9 +51,19 @@ func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 }
 
 var targetSchema = sdk.Schema{
-	{Name: "retention", Type: cty.String, Default: cty.StringVal("15d"), Doc: "How long samples are kept (examples: 12h, 30d)."},
-	{Name: "max_size", Type: cty.String, Default: cty.StringVal("4Gi"), Doc: "Disk space for samples (examples: 500Mi, 10Gi). The oldest samples are deleted first."},
-	{Name: "max_series", Type: cty.Number, Default: cty.NumberIntVal(250_000), Doc: "Maximum number of series with samples within two hours. Each takes about 4 KiB of memory. Further series are refused."},
+	{
+		Name: "retention", Type: cty.String, Default: cty.StringVal("15d"),
+		Doc: "How long samples are kept (examples: 12h, 30d).",
+	},
+	{
+		Name: "max_size", Type: cty.String, Default: cty.StringVal("4Gi"),
+		Doc: "Disk space for samples (examples: 500Mi, 10Gi). The oldest samples are deleted first.",
+	},
+	{
+		Name: "max_series", Type: cty.Number, Default: cty.NumberIntVal(250_000),
+		Doc: "Maximum number of series with samples within two hours. Each takes about 4 KiB of memory. Further " +
+			"series are refused.",
+	},
 }
 
 // Configure implements sdk.Driver.
@@ -74,7 +84,8 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 		return nil
 	}
 	if d.unlock == nil {
-		if d.unlock, err = statedir.Lock(ctx, req.StateDir); err != nil {
+		d.unlock, err = statedir.Lock(ctx, req.StateDir)
+		if err != nil {
 			return err
 		}
 	}

@@ -50,7 +50,8 @@ func (e *expiry) selectExpired(blocks []*tsdb.Block) map[ulid.ULID]struct{} {
 				continue
 			}
 		}
-		if size += b.Size(); size > allowed.size {
+		size += b.Size()
+		if size > allowed.size {
 			gone[id] = struct{}{}
 		}
 	}
@@ -64,7 +65,8 @@ var recent = []string{"wal", "wbl", "chunks_head"}
 // recentSize returns the size of the samples that are not in blocks yet.
 func (e *expiry) recentSize() (size int64) {
 	for _, name := range recent {
-		if n, err := fileutil.DirSize(filepath.Join(e.dir, name)); err == nil { // an error means that it does not exist, or changes just now
+		if n, err := fileutil.DirSize(filepath.Join(e.dir, name)); err == nil {
+			// an error means that it does not exist, or changes just now
 			size += n
 		}
 	}

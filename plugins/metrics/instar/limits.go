@@ -34,7 +34,8 @@ func decodeLimits(config json.RawMessage) (limits, error) {
 	}
 	retention, err := model.ParseDuration(given.Retention)
 	if err != nil || time.Duration(retention) < minRetention {
-		return limits{}, sdk.InvalidConfig("retention", "%q is not a duration of an hour or more (example: 30d)", given.Retention)
+		return limits{}, sdk.InvalidConfig("retention", "%q is not a duration of an hour or more (example: 30d)",
+			given.Retention)
 	}
 	size, err := humanize.ParseBytes(given.MaxSize)
 	if err != nil || size < minSize || size > math.MaxInt64 {

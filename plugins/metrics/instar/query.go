@@ -43,7 +43,8 @@ func (d *database) Evaluate(ctx context.Context, expression string, r evaluation
 		return evaluation.Answer{}, err
 	}
 	defer release()
-	query, err := d.engine.NewRangeQuery(ctx, h, promql.NewPrometheusQueryOpts(false, r.Lookback, nil), expression, r.Start, r.End, r.Step)
+	query, err := d.engine.NewRangeQuery(ctx, h, promql.NewPrometheusQueryOpts(false, r.Lookback, nil), expression,
+		r.Start, r.End, r.Step)
 	if err != nil {
 		return evaluation.Answer{}, sdk.InvalidConfig("query", "%w", err)
 	}
@@ -78,7 +79,8 @@ func queryError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.As(err, &many):
-		return sdk.InvalidConfig("query", "the query reads more than %d samples: select fewer series or a shorter window", querySamples)
+		return sdk.InvalidConfig("query",
+			"the query reads more than %d samples: select fewer series or a shorter window", querySamples)
 	case errors.As(err, &late):
 		return sdk.Unavailable(0, "the query takes longer than %s: select fewer series or a shorter window", queryTime)
 	case errors.As(err, &storage):

@@ -48,7 +48,9 @@ func store(dir string) error {
 
 // one returns a series with one sample, whose value is its time.
 func one(name string, at time.Time) sdk.Series {
-	return sdk.Series{Labels: map[string]string{sdk.LabelName: name}, Samples: []sdk.Sample{{At: at, Value: float64(at.UnixMilli())}}}
+	return sdk.Series{
+		Labels: map[string]string{sdk.LabelName: name}, Samples: []sdk.Sample{{At: at, Value: float64(at.UnixMilli())}},
+	}
 }
 
 // kept returns the times of all samples of "numbers".
@@ -185,7 +187,9 @@ func TestClocks(t *testing.T) {
 	clock := func() time.Time { return truth.Add(wrong) }
 	d := configured(t, req, clock)
 	taken := map[int64]bool{}
-	for _, wrong = range []time.Duration{0, -3 * time.Hour, 0, 400 * 24 * time.Hour, 0, -5 * 24 * time.Hour, 2 * time.Hour, 0} {
+	for _, wrong = range []time.Duration{
+		0, -3 * time.Hour, 0, 400 * 24 * time.Hour, 0, -5 * 24 * time.Hour, 2 * time.Hour, 0,
+	} {
 		for range 300 { // five hours
 			truth = truth.Add(time.Minute)
 			at := clock()
@@ -258,7 +262,8 @@ func TestDamaged(t *testing.T) {
 		req, now := request(t), time.Now().Truncate(time.Second)
 		d := configured(t, req, time.Now)
 		for n := range 1200 {
-			if err := d.Write(t.Context(), []sdk.Series{one("numbers", now.Add(time.Duration(n-1200)*20*time.Second))}); err != nil {
+			if err := d.Write(t.Context(),
+				[]sdk.Series{one("numbers", now.Add(time.Duration(n-1200)*20*time.Second))}); err != nil {
 				t.Fatal(err)
 			}
 		}

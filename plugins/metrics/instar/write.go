@@ -42,7 +42,8 @@ func (d *database) checkFreeDisk(least uint64) error {
 		return sdk.Unavailable(retryFull, "the file system of %s: %w", d.dir, err)
 	}
 	if free := disk.Bavail * uint64(disk.Bsize); free < least {
-		return sdk.Unavailable(retryFull, "the file system of %s is full: less than %d MiB are free, so no samples are stored", d.dir, least>>20)
+		return sdk.Unavailable(retryFull,
+			"the file system of %s is full: less than %d MiB are free, so no samples are stored", d.dir, least>>20)
 	}
 	return nil
 }
@@ -58,9 +59,12 @@ func (r refusals) err() error {
 	case r.nameless > 0:
 		return sdk.InvalidConfig("series", "%d of %d series have no valid label %s", r.nameless, r.all, sdk.LabelName)
 	case r.ahead > 0:
-		return sdk.InvalidConfig("series", "%d of %d series are more than %s ahead of this node's clock: one of the clocks is wrong", r.ahead, r.all, maxAhead)
+		return sdk.InvalidConfig("series",
+			"%d of %d series are more than %s ahead of this node's clock: one of the clocks is wrong", r.ahead, r.all, maxAhead)
 	case r.many > 0:
-		return sdk.InvalidConfig("series", "%d of %d series are new, and the limit is %d: raise max_series, or use labels with fewer values", r.many, r.all, r.limit)
+		return sdk.InvalidConfig("series",
+			"%d of %d series are new, and the limit is %d: raise max_series, or use labels with fewer values",
+			r.many, r.all, r.limit)
 	}
 	return nil
 }

@@ -77,7 +77,9 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 			ctx, cancel := context.WithTimeout(ctx, probeTime)
 			defer cancel()
 			now := time.Now().Truncate(time.Millisecond)
-			_, err = s.Evaluate(ctx, "vector(1)", evaluation.Range{Start: now, End: now, Step: time.Second, Lookback: time.Second})
+			_, err = s.Evaluate(ctx, "vector(1)", evaluation.Range{
+				Start: now, End: now, Step: time.Second, Lookback: time.Second,
+			})
 		}
 		if err != nil {
 			return sdk.Health{Reason: err.Error()}

@@ -37,11 +37,14 @@ func (s server) Evaluate(ctx context.Context, expression string, r evaluation.Ra
 	}
 	matrix, ok := value.(model.Matrix)
 	if !ok {
-		return evaluation.Answer{}, sdk.Unavailable(0, "%s has answered a range query with a %s instead of a matrix", s.url, value.Type())
+		return evaluation.Answer{}, sdk.Unavailable(0, "%s has answered a range query with a %s instead of a matrix",
+			s.url, value.Type())
 	}
 	answer := evaluation.Answer{Partial: len(warnings) > 0}
 	for _, stream := range matrix {
-		series := sdk.Series{Labels: make(map[string]string, len(stream.Metric)), Samples: make([]sdk.Sample, len(stream.Values))}
+		series := sdk.Series{
+			Labels: make(map[string]string, len(stream.Metric)), Samples: make([]sdk.Sample, len(stream.Values)),
+		}
 		for name, value := range stream.Metric {
 			series.Labels[string(name)] = string(value)
 		}
@@ -66,7 +69,8 @@ func (s server) explain(ctx context.Context, err error) error {
 	)
 	switch {
 	case errors.As(err, &long):
-		return sdk.InvalidConfig("query", "the answer is larger than %d MiB: select fewer series or a shorter window", maxAnswer>>20)
+		return sdk.InvalidConfig("query", "the answer is larger than %d MiB: select fewer series or a shorter window",
+			maxAnswer>>20)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded), errors.As(err, &late) && late.Timeout():
 		return sdk.Unavailable(0, "%s does not answer in time", s.url)
 	case errors.As(err, &answered):

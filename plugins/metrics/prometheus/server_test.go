@@ -47,12 +47,15 @@ func newBackend(t testing.TB) *backend {
 	}
 	fmt.Fprintf(&text, "# TYPE old gauge\nold 1 %d\n# EOF\n", b.now.Add(-20*time.Minute).Unix())
 	input := filepath.Join(b.dir, "samples")
-	for path, content := range map[string]string{input: text.String(), filepath.Join(b.dir, "prometheus.yml"): "global: {}\n"} {
+	for path, content := range map[string]string{
+		input: text.String(), filepath.Join(b.dir, "prometheus.yml"): "global: {}\n",
+	} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if out, err := exec.Command("promtool", "tsdb", "create-blocks-from", "openmetrics", input, filepath.Join(b.dir, "data")).CombinedOutput(); err != nil {
+	if out, err := exec.Command("promtool", "tsdb", "create-blocks-from", "openmetrics", input,
+		filepath.Join(b.dir, "data")).CombinedOutput(); err != nil {
 		t.Fatalf("promtool: %v: %s", err, out)
 	}
 	b.start(t)
@@ -98,7 +101,9 @@ func configuration(t sdktest.T, target map[string]any) sdk.ConfigureRequest {
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
-	return sdk.ConfigureRequest{Target: "main", Node: "n1", Cluster: "c1", Generation: 1, StateDir: t.TempDir(), Config: config}
+	return sdk.ConfigureRequest{
+		Target: "main", Node: "n1", Cluster: "c1", Generation: 1, StateDir: t.TempDir(), Config: config,
+	}
 }
 
 func configured(t sdktest.T, req sdk.ConfigureRequest) *Driver {
@@ -111,7 +116,9 @@ func configured(t sdktest.T, req sdk.ConfigureRequest) *Driver {
 }
 
 func (b *backend) query() sdk.Query {
-	return sdk.Query{Text: "sum by (instance) (load)", At: b.now, Window: time.Minute, Step: 10 * time.Second, InstanceLabel: "instance"}
+	return sdk.Query{
+		Text: "sum by (instance) (load)", At: b.now, Window: time.Minute, Step: 10 * time.Second, InstanceLabel: "instance",
+	}
 }
 
 func TestConformance(t *testing.T) {
@@ -139,7 +146,8 @@ func TestCredentials(t *testing.T) {
 	proxy := httputil.NewSingleHostReverseProxy(to)
 	front := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, password, _ := r.BasicAuth()
-		if r.Header.Get("Authorization") != "Bearer t0ken" && (user != "ops" || password != "s3cret") || r.Header.Get("X-Scope-Orgid") != "shop" {
+		if r.Header.Get("Authorization") != "Bearer t0ken" && (user != "ops" || password != "s3cret") ||
+			r.Header.Get("X-Scope-Orgid") != "shop" {
 			http.Error(w, "<html>log in</html>", http.StatusUnauthorized)
 			return
 		}
@@ -161,17 +169,22 @@ func TestCredentials(t *testing.T) {
 		target map[string]any
 		fails  string
 	}{
-		"token":          {map[string]any{"ca_file": ca, "token_file": token}, ""},
-		"password":       {map[string]any{"ca_file": ca, "username": "ops", "password_file": file("password", []byte("s3cret\n"))}, ""},
-		"from Windows":   {map[string]any{"ca_file": ca, "token_file": file("saved", []byte("\ufefft0ken\r\n"))}, ""},
-		"wrong password": {map[string]any{"ca_file": ca, "username": "ops", "password_file": file("wrong", []byte("other"))}, "401"},
+		"token": {map[string]any{"ca_file": ca, "token_file": token}, ""},
+		"password": {
+			map[string]any{"ca_file": ca, "username": "ops", "password_file": file("password", []byte("s3cret\n"))}, "",
+		},
+		"from Windows": {map[string]any{"ca_file": ca, "token_file": file("saved", []byte("\ufefft0ken\r\n"))}, ""},
+		"wrong password": {
+			map[string]any{"ca_file": ca, "username": "ops", "password_file": file("wrong", []byte("other"))}, "401",
+		},
 		"no credentials": {map[string]any{"ca_file": ca}, "401"},
 		"no authority":   {map[string]any{"token_file": token}, "certificate"},
 	} {
 		c.target["url"], c.target["headers"] = front.URL+"/metrics", headers
 		d := configured(t, configuration(t, c.target))
 		r, err := d.Query(t.Context(), b.query())
-		if c.fails == "" && (err != nil || r.Status != sdk.ResultOK) || c.fails != "" && (sdk.CodeOf(err) != sdk.CodeUnavailable || !strings.Contains(err.Error(), c.fails)) {
+		if c.fails == "" && (err != nil || r.Status != sdk.ResultOK) ||
+			c.fails != "" && (sdk.CodeOf(err) != sdk.CodeUnavailable || !strings.Contains(err.Error(), c.fails)) {
 			t.Errorf("%s: %+v, %v; want an error with %q", name, r.Status, err, c.fails)
 		}
 		if err != nil && (strings.Contains(err.Error(), "s3cret") || strings.Contains(err.Error(), "t0ken")) {
@@ -179,7 +192,9 @@ func TestCredentials(t *testing.T) {
 		}
 	}
 	// A replaced token is used at once.
-	d := configured(t, configuration(t, map[string]any{"url": front.URL + "/metrics/", "headers": headers, "ca_file": ca, "token_file": token}))
+	d := configured(t, configuration(t, map[string]any{
+		"url": front.URL + "/metrics/", "headers": headers, "ca_file": ca, "token_file": token,
+	}))
 	for content, want := range map[string]sdk.Code{"expired": sdk.CodeUnavailable, "t0ken": ""} {
 		file("token", []byte(content))
 		if _, err := d.Query(t.Context(), b.query()); sdk.CodeOf(err) != want {

@@ -21,12 +21,22 @@ import (
 )
 
 var targetSchema = sdk.Schema{
-	{Name: "url", Type: cty.String, Required: true, Doc: "URL of the server (example: https://prometheus.example:9090), with the path in front of /api/v1 if there is one."},
-	{Name: "ca_file", Type: cty.String, Doc: "PEM file of the CAs for the server's certificate. Default: the CAs of the machine."},
+	{
+		Name: "url", Type: cty.String, Required: true,
+		Doc: "URL of the server (example: https://prometheus.example:9090), with the path in front of /api/v1 if " +
+			"there is one.",
+	},
+	{
+		Name: "ca_file", Type: cty.String,
+		Doc: "PEM file of the CAs for the server's certificate. Default: the CAs of the machine.",
+	},
 	{Name: "token_file", Type: cty.String, Doc: "File with a bearer token."},
 	{Name: "username", Type: cty.String, Doc: "User for basic authentication."},
 	{Name: "password_file", Type: cty.String, Doc: "File with the user's password."},
-	{Name: "headers", Type: cty.Map(cty.String), Doc: "Additional request headers, such as X-Scope-OrgID for a tenant. Do not put secrets here."},
+	{
+		Name: "headers", Type: cty.Map(cty.String),
+		Doc: "Additional request headers, such as X-Scope-OrgID for a tenant. Do not put secrets here.",
+	},
 }
 
 // target is the decoded configuration.

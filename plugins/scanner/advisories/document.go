@@ -29,7 +29,8 @@ func (i *importing) document(name string, r io.Reader) error {
 	switch {
 	case bytes.HasPrefix(start, []byte("SQLite format 3\x00")):
 		return i.grypeDatabase(name, raw)
-	case len(start) == 24 && bytes.Equal(start[16:20], []byte{0xED, 0xDA, 0x0C, 0xED}): // little-endian, as on all supported machines
+	case len(start) == 24 && bytes.Equal(start[16:20], []byte{0xED, 0xDA, 0x0C, 0xED}):
+		// little-endian, as on all supported machines
 		return i.trivyDatabase(name, raw)
 	}
 	// Programs on Windows may write a byte order mark and UTF-16.
@@ -128,7 +129,8 @@ func (i *importing) json(name string, r *bufio.Reader) error {
 
 func (i *importing) lines(name string, line []byte, r *bufio.Reader) error {
 	for number := 1; ; number++ {
-		if line = bytes.TrimSpace(line); len(line) > 0 {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 {
 			if !json.Valid(line) {
 				if err := i.damaged(fmt.Sprintf("%s, line %d", name, number), errors.New("it is not valid JSON")); err != nil {
 					return err
@@ -138,7 +140,8 @@ func (i *importing) lines(name string, line []byte, r *bufio.Reader) error {
 			}
 		}
 		var err error
-		if line, err = r.ReadBytes('\n'); err != nil && !errors.Is(err, io.EOF) {
+		line, err = r.ReadBytes('\n')
+		if err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("%s cannot be read: %w", name, err)
 		} else if err != nil && len(line) == 0 {
 			return nil

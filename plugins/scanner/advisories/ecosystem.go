@@ -44,7 +44,8 @@ var languages = map[string]ecosystem{
 	// Grype's own reader reads these.
 	"Bitnami": {none: true}, "Wolfi": {none: true}, "Chainguard": {none: true}, "Root": {none: true},
 	// Source code, and packages that cannot run in instances.
-	"": {none: true}, "GIT": {none: true}, "OSS-Fuzz": {none: true}, "Linux": {none: true}, "Android": {none: true}, "VSCode": {none: true},
+	"": {none: true}, "GIT": {none: true}, "OSS-Fuzz": {none: true}, "Linux": {none: true}, "Android": {none: true},
+	"VSCode": {none: true},
 }
 
 // enterprise matches the release in SUSE's product names, such as "Linux Enterprise Server 15 SP5-LTSS".
@@ -71,7 +72,8 @@ func ecosystemOf(text string) (ecosystem, error) {
 		return of(deb, "debian", release)
 	case "Ubuntu":
 		if pro, ok := strings.CutPrefix(release, "Pro:"); ok {
-			if release, _, _ = strings.Cut(pro, ":"); release == "" || release[0] < '0' || release[0] > '9' {
+			release, _, _ = strings.Cut(pro, ":")
+			if release == "" || release[0] < '0' || release[0] > '9' {
 				return ecosystem{none: true}, nil // certified variants, which images do not have
 			}
 			return of(deb, "ubuntu", release+proChannel)
@@ -113,7 +115,8 @@ func (e ecosystem) withoutPro() (base ecosystem, ok bool) {
 	return e, ok
 }
 
-// withoutFixes returns rules of Ubuntu Pro for systems without a subscription: the same versions are affected, but they get no fix.
+// withoutFixes returns rules of Ubuntu Pro for systems without a subscription: the same versions are affected, but they
+// get no fix.
 func withoutFixes(rules []grypedb.Range) []grypedb.Range {
 	out := make([]grypedb.Range, len(rules))
 	for n := range rules {

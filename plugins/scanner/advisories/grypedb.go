@@ -24,7 +24,8 @@ func (i *importing) grypeDatabase(name string, r io.Reader) error {
 	// is not changed.
 	reader, err := grypedb.NewReader(grypedb.Config{DBDirPath: i.dir})
 	if err != nil {
-		return fmt.Errorf("%s is not a database of Grype's format %d, which Grype has from version 0.88 on: %w", name, grypedb.ModelVersion, err)
+		return fmt.Errorf("%s is not a database of Grype's format %d, which Grype has from version 0.88 on: %w",
+			name, grypedb.ModelVersion, err)
 	}
 	metadata, err := reader.GetDBMetadata()
 	if err := errors.Join(err, reader.Close()); err != nil {

@@ -68,7 +68,9 @@ func (i *importing) grypeReport(name string, raw json.RawMessage) error {
 			return i.damaged(name, fmt.Errorf("it is not a report of Grype: %w", err))
 		}
 	}
-	report := Report{Scanner: "grype " + r.Descriptor.Version, Digests: digests(append(target.Digests, target.ID, target.Manifest)...)}
+	report := Report{
+		Scanner: "grype " + r.Descriptor.Version, Digests: digests(append(target.Digests, target.ID, target.Manifest)...),
+	}
 	if len(report.Digests) == 0 {
 		return fmt.Errorf("%s: %w", name, errNoDigest)
 	}
@@ -86,7 +88,8 @@ func (i *importing) grypeReport(name string, raw json.RawMessage) error {
 		}
 		v := scan.Vulnerability{
 			Package: m.Artifact.Name, Version: m.Artifact.Version, Type: m.Artifact.Type,
-			Fixed: m.Vulnerability.Fix.Versions, Severity: SeverityOf(m.Vulnerability.Severity), Exploited: len(m.Vulnerability.Exploited) > 0,
+			Fixed: m.Vulnerability.Fix.Versions, Severity: SeverityOf(m.Vulnerability.Severity),
+			Exploited: len(m.Vulnerability.Exploited) > 0,
 		}
 		v.ID, v.Aliases = Identify(ids)
 		for _, e := range m.Vulnerability.Exploited {
@@ -105,7 +108,8 @@ func (r *grypeReport) covers() []string {
 	has := func(provider string) bool { _, ok := r.Descriptor.DB.Providers[provider]; return ok }
 	var covers []string
 	if has("github") {
-		covers = append(covers, "npm", "python", "java-archive", "gem", "go-module", "dotnet", "php-composer", "rust-crate", "hex", "dart-pub", "swift", "github-action")
+		covers = append(covers, "npm", "python", "java-archive", "gem", "go-module", "dotnet", "php-composer",
+			"rust-crate", "hex", "dart-pub", "swift", "github-action")
 	}
 	if has("nvd") {
 		covers = append(covers, "binary")
@@ -131,7 +135,8 @@ func (r *grypeReport) covers() []string {
 	return covers
 }
 
-var errNoDigest = errors.New("the report has no digest, so it cannot be assigned to an artifact: scan an image by its name in a registry, or as an archive")
+var errNoDigest = errors.New("the report has no digest, so it cannot be assigned to an artifact: scan an image by " +
+	"its name in a registry, or as an archive")
 
 func (i *importing) report(r Report) {
 	i.told.Records += len(r.Vulnerabilities)

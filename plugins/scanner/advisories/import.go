@@ -131,8 +131,8 @@ func (i *importing) close() error {
 }
 
 // finish creates the indexes. For some distributions grype uses the advisories of the distribution that they derive
-// from, because its published database has none of their own. If this database has their own advisories, finish disables
-// that replacement.
+// from, because its published database has none of their own. If this database has their own advisories, finish
+// disables that replacement.
 func (i *importing) finish() error {
 	db, err := grypedb.NewLowLevelDB(filepath.Join(i.dir, grypedb.VulnerabilityDBFileName), false, true, false)
 	if err != nil {
@@ -149,7 +149,9 @@ func (i *importing) finish() error {
 				aliases = append(aliases, id)
 			}
 		}
-		err = errors.Join(err, db.Exec("DELETE FROM operating_system_specifier_overrides WHERE alias IN ? AND replacement = 'rhel' AND version_pattern = ''", aliases).Error)
+		err = errors.Join(err,
+			db.Exec("DELETE FROM operating_system_specifier_overrides WHERE alias IN ? AND replacement = 'rhel' AND "+
+				"version_pattern = ''", aliases).Error)
 	}
 	return errors.Join(err, raw.Close())
 }
@@ -160,7 +162,9 @@ func (i *importing) result(file string) (scan.Advisories, error) {
 		if len(i.told.Examples) > 0 {
 			return scan.Advisories{}, fmt.Errorf("%s has no readable advisories: %s", file, i.told.Examples[0])
 		}
-		return scan.Advisories{}, fmt.Errorf("%s has no advisories in a supported format: OSV, databases and reports of Grype and Trivy, CISA's KEV catalogue, OpenVEX, CycloneDX VEX", file)
+		return scan.Advisories{},
+			fmt.Errorf("%s has no advisories in a supported format: OSV, databases and reports of Grype and Trivy, "+
+				"CISA's KEV catalogue, OpenVEX, CycloneDX VEX", file)
 	}
 	i.told.Format = strings.Join(slices.Sorted(maps.Keys(i.formats)), "+")
 	return i.told, nil

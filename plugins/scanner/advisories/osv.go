@@ -165,7 +165,8 @@ func (i *importing) affected(r *osvRecord) error {
 		}
 	}
 	for _, key := range order {
-		if err := i.write(transformers.NewEntries(append([]any{i.vulnerability(r, key)}, packages[key]...)...)...); err != nil {
+		if err := i.write(transformers.NewEntries(append([]any{i.vulnerability(r, key)},
+			packages[key]...)...)...); err != nil {
 			return err
 		}
 	}
@@ -221,7 +222,9 @@ func (i *importing) vulnerability(r *osvRecord, key about) grypedb.Vulnerability
 	case scheme == "word":
 		blob.Severities = []grypedb.Severity{{Scheme: grypedb.SeveritySchemeCHMLN, Value: value, Rank: 1}}
 	default:
-		blob.Severities = []grypedb.Severity{{Scheme: grypedb.SeveritySchemeCVSS, Value: grypedb.CVSSSeverity{Vector: value, Version: scheme}, Rank: 1}}
+		blob.Severities = []grypedb.Severity{
+			{Scheme: grypedb.SeveritySchemeCVSS, Value: grypedb.CVSSSeverity{Vector: value, Version: scheme}, Rank: 1},
+		}
 	}
 	return grypedb.VulnerabilityHandle{
 		Name: key.name, Status: grypedb.VulnerabilityActive, ModifiedDate: &modified, PublishedDate: &published,
@@ -236,7 +239,8 @@ func (i *importing) handles(a *osvAffected, e ecosystem, ranges []grypedb.Range,
 	var release *grypedb.OperatingSystem
 	if e.release != "" && len(ranges) > 0 {
 		var err error
-		if release, err = i.release(e.release); err != nil {
+		release, err = i.release(e.release)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -274,7 +278,8 @@ func severityOf(r *osvRecord, a *osvAffected) string {
 			word = s.Score // Ubuntu's own severity
 		}
 	}
-	switch word = strings.ToLower(strings.TrimSpace(word)); word {
+	word = strings.ToLower(strings.TrimSpace(word))
+	switch word {
 	case "critical", "high", "medium", "low", "negligible":
 		return "word " + word
 	case "moderate", "important":

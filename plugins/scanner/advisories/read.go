@@ -17,8 +17,8 @@ import (
 	"github.com/instarhq/instar/sdk/scan"
 )
 
-// Read imports a file of any supported format into the folder dir. If dir is a folder of an earlier Read, it is replaced
-// after the import has finished.
+// Read imports a file of any supported format into the folder dir. If dir is a folder of an earlier Read, it is
+// replaced after the import has finished.
 func Read(file, dir string) (scan.Advisories, error) {
 	if err := replaceable(dir); err != nil {
 		return scan.Advisories{}, err
@@ -117,11 +117,13 @@ var (
 	packedExtensions = []string{".zip", ".tar", ".tgz", ".gz", ".zst", ".xz", ".bz2"}
 )
 
-// entry reads a file of an archive. The client sends a folder as an archive, so the file may be a dump that is an archive itself.
+// entry reads a file of an archive. The client sends a folder as an archive, so the file may be a dump that is an
+// archive itself.
 func (i *importing) entry(entry archives.FileInfo) error {
 	name := strings.ToLower(path.Base(entry.NameInArchive))
 	packed := !i.nested && isPacked(name)
-	if !entry.Mode().IsRegular() || strings.HasPrefix(name, ".") || !packed && !slices.Contains(plainExtensions, path.Ext(name)) {
+	if !entry.Mode().IsRegular() || strings.HasPrefix(name, ".") ||
+		!packed && !slices.Contains(plainExtensions, path.Ext(name)) {
 		return nil
 	}
 	r, err := entry.Open()
@@ -147,7 +149,8 @@ func (i *importing) entry(entry archives.FileInfo) error {
 	return errors.Join(err, copied.Close(), os.Remove(copied.Name()))
 }
 
-// isPacked reports whether a name is that of an archive or of compressed advisories. It is false for "changelog.txt.gz".
+// isPacked reports whether a name is that of an archive or of compressed advisories. It is false for
+// "changelog.txt.gz".
 func isPacked(name string) bool {
 	extension := path.Ext(name)
 	inner := path.Ext(strings.TrimSuffix(name, extension))

@@ -66,7 +66,8 @@ func Open(dir string) (Source, error) {
 		return Source{}, fmt.Errorf("%s is damaged, import its advisories again: %w", filepath.Join(dir, sourceFile), err)
 	}
 	if s.Format != sourceFormat {
-		return Source{}, fmt.Errorf("%s has format %d, but this scanner reads format %d: import its advisories again", dir, s.Format, sourceFormat)
+		return Source{}, fmt.Errorf("%s has format %d, but this scanner reads format %d: import its advisories again",
+			dir, s.Format, sourceFormat)
 	}
 	return s, nil
 }

@@ -43,7 +43,8 @@ var trivySystems = map[string]string{
 	"Photon OS ": "Photon OS:", "Azure Linux ": "Azure Linux:", "openSUSE Leap ": "openSUSE:Leap ",
 }
 
-// trivyOwnSystems are the distributions that OSV has not, or in another form, by the prefixes of Trivy's names. Trivy's version follows their release.
+// trivyOwnSystems are the distributions that OSV has not, or in another form, by the prefixes of Trivy's names. Trivy's
+// version follows their release.
 var trivyOwnSystems = map[string]ecosystem{
 	"amazon linux ": {pkg: syftpkg.RpmPkg, format: version.RpmFormat, release: "amzn:"},
 	"CBL-Mariner ":  {pkg: syftpkg.RpmPkg, format: version.RpmFormat, release: "mariner:"},
@@ -53,7 +54,8 @@ var trivyOwnSystems = map[string]ecosystem{
 
 // trivyLanguages maps Trivy's ecosystem names to those of OSV.
 var trivyLanguages = map[string]string{
-	"npm": "npm", "pip": "PyPI", "go": "Go", "cargo": "crates.io", "maven": "Maven", "nuget": "NuGet", "rubygems": "RubyGems",
+	"npm": "npm", "pip": "PyPI", "go": "Go", "cargo": "crates.io", "maven": "Maven", "nuget": "NuGet",
+	"rubygems": "RubyGems",
 	"composer": "Packagist", "pub": "Pub", "erlang": "Hex", "swift": "SwiftURL", "conan": "ConanCenter",
 }
 
@@ -82,7 +84,10 @@ func (i *importing) trivyDatabase(name string, r io.Reader) error {
 			if !ok {
 				return nil
 			}
-			source := trivySource{ecosystem: e, vendor: trivyVendor(tx, name), details: details, base: tx.Bucket(bytes.TrimSuffix(name, []byte(trivyPro)))}
+			source := trivySource{
+				ecosystem: e, vendor: trivyVendor(tx, name), details: details,
+				base: tx.Bucket(bytes.TrimSuffix(name, []byte(trivyPro))),
+			}
 			return packages.ForEachBucket(func(pkg []byte) error {
 				return packages.Bucket(pkg).ForEach(func(id, value []byte) error {
 					return i.trivyAdvisory(&source, string(pkg), string(id), value)
@@ -192,7 +197,8 @@ func (i *importing) trivyAdvisory(source *trivySource, pkg, id string, value []b
 		blob.Severities = []grypedb.Severity{{Scheme: grypedb.SeveritySchemeCHMLN, Value: severity, Rank: 1}}
 	}
 	vulnerability := grypedb.VulnerabilityHandle{
-		Name: id, Status: grypedb.VulnerabilityActive, ProviderID: i.provider.Provider, Provider: provider.Model(i.provider), BlobValue: blob,
+		Name: id, Status: grypedb.VulnerabilityActive, ProviderID: i.provider.Provider,
+		Provider: provider.Model(i.provider), BlobValue: blob,
 	}
 	return i.write(transformers.NewEntries(append([]any{vulnerability}, handles...)...)...)
 }
@@ -204,9 +210,11 @@ type trivyDetails struct {
 	VendorSeverity   map[string]int
 }
 
-// severity returns the severity as Trivy chooses it: that of the package, then that of the publisher of the advisory, then others. Empty: it is unknown.
+// severity returns the severity as Trivy chooses it: that of the package, then that of the publisher of the advisory,
+// then others. Empty: it is unknown.
 func (d *trivyDetails) severity(ofPackage int, vendor string) string {
-	number := cmp.Or(ofPackage, d.VendorSeverity[vendor], d.VendorSeverity["ghsa"], d.VendorSeverity["nvd"], d.VendorSeverity["redhat"],
+	number := cmp.Or(ofPackage, d.VendorSeverity[vendor], d.VendorSeverity["ghsa"], d.VendorSeverity["nvd"],
+		d.VendorSeverity["redhat"],
 		slices.Index(trivySeverities, strings.ToLower(d.Severity)))
 	if number < 0 || number >= len(trivySeverities) {
 		return ""
@@ -248,7 +256,9 @@ func (a *trivyAdvisory) rules(e ecosystem) ([]grypedb.Range, error) {
 		if _, err := version.GetConstraint(constraint, e.format); err != nil {
 			return nil, fmt.Errorf("the range %q cannot be compared: %w", constraint, err)
 		}
-		rules = append(rules, grypedb.Range{Version: grypedb.Version{Type: e.format.String(), Constraint: constraint}, Fix: a.fixOf(constraint)})
+		rules = append(rules, grypedb.Range{
+			Version: grypedb.Version{Type: e.format.String(), Constraint: constraint}, Fix: a.fixOf(constraint),
+		})
 	}
 	return rules, nil
 }

@@ -54,7 +54,9 @@ func (i *importing) trivyReport(name string, raw json.RawMessage) error {
 	if err := json.Unmarshal(raw, &r); err != nil {
 		return i.damaged(name, fmt.Errorf("it is not a report of Trivy: %w", err))
 	}
-	report := Report{Scanner: "trivy", Digests: digests(append(r.Metadata.RepoDigests, r.Metadata.ImageID)...), At: timestamp(r.Created)}
+	report := Report{
+		Scanner: "trivy", Digests: digests(append(r.Metadata.RepoDigests, r.Metadata.ImageID)...), At: timestamp(r.Created),
+	}
 	if len(report.Digests) == 0 {
 		return fmt.Errorf("%s: %w", name, errNoDigest)
 	}
@@ -63,14 +65,16 @@ func (i *importing) trivyReport(name string, raw json.RawMessage) error {
 		var t string
 		switch result.Class {
 		case "os-pkgs":
-			if t = trivyTypes[result.Type]; t == "" {
+			t = trivyTypes[result.Type]
+			if t == "" {
 				t = "rpm"
 			}
 			if !r.Metadata.OS.Ended { // a distribution after its end of life gets no new advisories
 				report.Covers = append(report.Covers, systems...)
 			}
 		case "lang-pkgs":
-			if t = trivyTypes[result.Type]; t == "" {
+			t = trivyTypes[result.Type]
+			if t == "" {
 				t = result.Type
 			}
 			report.Covers = append(report.Covers, t)
@@ -78,10 +82,13 @@ func (i *importing) trivyReport(name string, raw json.RawMessage) error {
 			continue
 		}
 		for _, found := range result.Vulnerabilities {
-			v := scan.Vulnerability{Package: found.Package, Version: found.Version, Type: t, Severity: SeverityOf(found.Severity)}
+			v := scan.Vulnerability{
+				Package: found.Package, Version: found.Version, Type: t, Severity: SeverityOf(found.Severity),
+			}
 			v.ID, v.Aliases = Identify(append([]string{found.ID}, found.VendorIDs...))
 			for fixed := range strings.SplitSeq(found.Fixed, ",") {
-				if fixed = strings.TrimSpace(fixed); fixed != "" {
+				fixed = strings.TrimSpace(fixed)
+				if fixed != "" {
 					v.Fixed = append(v.Fixed, fixed)
 				}
 			}

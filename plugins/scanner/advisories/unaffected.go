@@ -20,13 +20,14 @@ type bound struct {
 // span is a range of versions that are not affected.
 type span struct{ from, to bound }
 
-// rulesOutside returns the rules for all versions outside of some ranges. The Ruby Advisory Database names only the versions that are
-// not affected: "~> 2.0.9, >= 2.0.9.2".
+// rulesOutside returns the rules for all versions outside of some ranges. The Ruby Advisory Database names only the
+// versions that are not affected: "~> 2.0.9, >= 2.0.9.2".
 func rulesOutside(ranges []string, format version.Format) ([]grypedb.Range, error) {
 	spans := make([]span, len(ranges))
 	for n, text := range ranges {
 		var err error
-		if spans[n], err = spanOf(text, format); err != nil {
+		spans[n], err = spanOf(text, format)
+		if err != nil {
 			return nil, err
 		}
 	}

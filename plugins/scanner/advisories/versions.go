@@ -41,7 +41,10 @@ func (a *osvAffected) constraints(e ecosystem) ([]grypedb.Range, error) {
 	}
 	listed, err := a.listed(rules, e.format)
 	if listed != "" {
-		rules = append(rules, grypedb.Range{Version: grypedb.Version{Type: e.format.String(), Constraint: listed}, Fix: &grypedb.Fix{State: grypedb.UnknownFixStatus}})
+		rules = append(rules, grypedb.Range{
+			Version: grypedb.Version{Type: e.format.String(), Constraint: listed},
+			Fix:     &grypedb.Fix{State: grypedb.UnknownFixStatus},
+		})
 	}
 	if !usable && len(a.Versions) == 0 {
 		err = errNoVersions
@@ -178,7 +181,10 @@ func (a *osvAffected) listed(rules []grypedb.Range, format version.Format) (stri
 	var errs []error
 	for _, v := range a.Versions {
 		one := version.New(string(v), format)
-		if slices.ContainsFunc(covers, func(c version.Constraint) bool { ok, err := c.Satisfied(one); return ok && err == nil }) {
+		if slices.ContainsFunc(covers, func(c version.Constraint) bool {
+			ok, err := c.Satisfied(one)
+			return ok && err == nil
+		}) {
 			continue
 		}
 		rule := "= " + string(v)

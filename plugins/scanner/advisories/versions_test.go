@@ -15,23 +15,49 @@ func TestRanges(t *testing.T) {
 	}{
 		"several windows in one range": {
 			ecosystem: "Go",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "SEMVER", Events: []osvEvent{{Introduced: "0"}, {Fixed: "1.4.13"}, {Introduced: "1.5.0"}, {Fixed: "1.5.10"}, {Introduced: "1.6.0"}, {Fixed: "1.6.1"}}}}},
-			has:       []string{"v0.1.0", "v1.4.12", "v1.5.0", "v1.6.0"}, lack: []string{"v1.4.13", "v1.5.10", "v1.6.1", "v2.0.0"},
+			affected: osvAffected{
+				Ranges: []osvRange{
+					{
+						Type: "SEMVER", Events: []osvEvent{
+							{Introduced: "0"},
+							{Fixed: "1.4.13"},
+							{Introduced: "1.5.0"},
+							{Fixed: "1.5.10"},
+							{Introduced: "1.6.0"},
+							{Fixed: "1.6.1"},
+						},
+					},
+				},
+			},
+			has:  []string{"v0.1.0", "v1.4.12", "v1.5.0", "v1.6.0"},
+			lack: []string{"v1.4.13", "v1.5.10", "v1.6.1", "v2.0.0"},
 		},
 		"events in any order": {
 			ecosystem: "npm",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "SEMVER", Events: []osvEvent{{Fixed: "10.0.0"}, {Introduced: "9.0.0"}, {Fixed: "2.0.0"}, {Introduced: "0"}}}}},
-			has:       []string{"1.9.9", "9.1.0"}, lack: []string{"2.0.0", "8.0.0", "10.0.0"},
+			affected: osvAffected{
+				Ranges: []osvRange{
+					{
+						Type: "SEMVER", Events: []osvEvent{{Fixed: "10.0.0"}, {Introduced: "9.0.0"}, {Fixed: "2.0.0"}, {Introduced: "0"}},
+					},
+				},
+			},
+			has: []string{"1.9.9", "9.1.0"}, lack: []string{"2.0.0", "8.0.0", "10.0.0"},
 		},
 		"a fix that is older than the first version": {
 			ecosystem: "Go",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "SEMVER", Events: []osvEvent{{Introduced: "0"}, {Fixed: "0.0.0-20220412211240-33da011f77ad"}}}}},
-			has:       []string{"v0.0.0-20210101000000-aaaaaaaaaaaa"}, lack: []string{"v0.47.0", "v0.1.0"},
+			affected: osvAffected{
+				Ranges: []osvRange{
+					{Type: "SEMVER", Events: []osvEvent{{Introduced: "0"}, {Fixed: "0.0.0-20220412211240-33da011f77ad"}}},
+				},
+			},
+			has: []string{"v0.0.0-20210101000000-aaaaaaaaaaaa"}, lack: []string{"v0.47.0", "v0.1.0"},
 		},
 		"the last affected version": {
 			ecosystem: "PyPI",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "ECOSYSTEM", Events: []osvEvent{{Introduced: "1.0rc1"}, {Last: "1.2.post1"}}}}},
-			has:       []string{"1.0", "1.2", "1.2.post1"}, lack: []string{"0.9", "1.3", "1.0b1"},
+			affected: osvAffected{
+				Ranges: []osvRange{{Type: "ECOSYSTEM", Events: []osvEvent{{Introduced: "1.0rc1"}, {Last: "1.2.post1"}}}},
+			},
+			has: []string{"1.0", "1.2", "1.2.post1"}, lack: []string{"0.9", "1.3", "1.0b1"},
 		},
 		"versions one by one": {
 			ecosystem: "npm",
@@ -40,8 +66,11 @@ func TestRanges(t *testing.T) {
 		},
 		"versions beside a range": {
 			ecosystem: "Debian:12",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "ECOSYSTEM", Events: []osvEvent{{Introduced: "0"}, {Fixed: "2:1.0~rc1+dfsg-1"}}}}, Versions: []loose{"2:0.9-1", "2:1.5-1"}},
-			has:       []string{"2:0.9-1", "1:9.9-1", "2:1.5-1"}, lack: []string{"2:1.0-1", "2:1.6-1"},
+			affected: osvAffected{
+				Ranges:   []osvRange{{Type: "ECOSYSTEM", Events: []osvEvent{{Introduced: "0"}, {Fixed: "2:1.0~rc1+dfsg-1"}}}},
+				Versions: []loose{"2:0.9-1", "2:1.5-1"},
+			},
+			has: []string{"2:0.9-1", "1:9.9-1", "2:1.5-1"}, lack: []string{"2:1.0-1", "2:1.6-1"},
 		},
 		"all versions": {
 			ecosystem: "crates.io",
@@ -50,8 +79,10 @@ func TestRanges(t *testing.T) {
 		},
 		"an empty window": {
 			ecosystem: "npm",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "SEMVER", Events: []osvEvent{{Introduced: "1.0.0"}, {Fixed: "1.0.0"}}}}},
-			lack:      []string{"0.9.0", "1.0.0", "1.1.0"},
+			affected: osvAffected{
+				Ranges: []osvRange{{Type: "SEMVER", Events: []osvEvent{{Introduced: "1.0.0"}, {Fixed: "1.0.0"}}}},
+			},
+			lack: []string{"0.9.0", "1.0.0", "1.1.0"},
 		},
 		"commits only": {
 			ecosystem: "npm",
@@ -63,8 +94,10 @@ func TestRanges(t *testing.T) {
 		},
 		"words": {
 			ecosystem: "RubyGems",
-			affected:  osvAffected{Ranges: []osvRange{{Type: "ECOSYSTEM", Events: []osvEvent{{Introduced: "0"}, {Fixed: "see the announcement"}}}}},
-			fails:     true,
+			affected: osvAffected{
+				Ranges: []osvRange{{Type: "ECOSYSTEM", Events: []osvEvent{{Introduced: "0"}, {Fixed: "see the announcement"}}}},
+			},
+			fails: true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -106,10 +139,14 @@ func TestRanges(t *testing.T) {
 
 func TestEcosystems(t *testing.T) {
 	for text, want := range map[string]string{
-		"Debian:12": "debian:12", "Ubuntu:22.04:LTS": "ubuntu:22.04", "Ubuntu:Pro:18.04:LTS": "ubuntu:18.04+esm", "Alpine:v3.18": "alpine:3.18",
-		"Rocky Linux:9": "rocky:9", "AlmaLinux:8": "almalinux:8", "Red Hat:enterprise_linux:9::appstream": "rhel:9", "Red Hat:rhel_eus:9.2::baseos": "rhel:9.2+eus",
-		"SUSE:Linux Enterprise Module for Basesystem 15 SP5": "sles:15.5", "SUSE:Linux Enterprise Server 12 SP5-LTSS": "sles:12.5", "openSUSE:Leap 15.5": "opensuse-leap:15.5",
-		"SUSE:Linux Enterprise Micro 5.3": "", "Ubuntu:Pro:FIPS:20.04:LTS": "", "Red Hat:openshift:4.12::el8": "", "npm": "", "": "", "Android:14": "",
+		"Debian:12": "debian:12", "Ubuntu:22.04:LTS": "ubuntu:22.04", "Ubuntu:Pro:18.04:LTS": "ubuntu:18.04+esm",
+		"Alpine:v3.18":  "alpine:3.18",
+		"Rocky Linux:9": "rocky:9", "AlmaLinux:8": "almalinux:8", "Red Hat:enterprise_linux:9::appstream": "rhel:9",
+		"Red Hat:rhel_eus:9.2::baseos":                       "rhel:9.2+eus",
+		"SUSE:Linux Enterprise Module for Basesystem 15 SP5": "sles:15.5",
+		"SUSE:Linux Enterprise Server 12 SP5-LTSS":           "sles:12.5", "openSUSE:Leap 15.5": "opensuse-leap:15.5",
+		"SUSE:Linux Enterprise Micro 5.3": "", "Ubuntu:Pro:FIPS:20.04:LTS": "", "Red Hat:openshift:4.12::el8": "",
+		"npm": "", "": "", "Android:14": "",
 	} {
 		if e, err := ecosystemOf(text); err != nil || e.release != want {
 			t.Errorf("%s is %q, error %v, not %q", text, e.release, err, want)

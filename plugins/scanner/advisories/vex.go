@@ -47,7 +47,8 @@ func (i *importing) statements(name string, doc vex.VEX) {
 		case err != nil:
 			i.invalid(fmt.Sprintf("%s, %s", name, s.Vulnerability.Name), err)
 		case len(s.Products) == 0:
-			i.invalid(fmt.Sprintf("%s, %s", name, s.Vulnerability.Name), errors.New("it does not name a product, or none with an exact version"))
+			i.invalid(fmt.Sprintf("%s, %s", name, s.Vulnerability.Name),
+				errors.New("it does not name a product, or none with an exact version"))
 		default:
 			kept = append(kept, s)
 		}
@@ -80,7 +81,8 @@ func (i *importing) cycloneDecode(name string, r io.Reader, format cyclonedx.BOM
 	}
 	doc := openVEXOf(&bom)
 	if len(doc.Statements) == 0 && !i.archive {
-		return fmt.Errorf("%s has findings of a scanner, but no VEX statements: import the report in the scanner's own JSON format", name)
+		return fmt.Errorf(
+			"%s has findings of a scanner, but no VEX statements: import the report in the scanner's own JSON format", name)
 	}
 	i.formats["cyclonedx-vex"] = true
 	i.statements(name, doc)
@@ -165,7 +167,8 @@ func statementOf(v *cyclonedx.Vulnerability) (vex.Statement, bool) {
 		case "":
 		case cyclonedx.IAJCodeNotPresent:
 			s.Justification = vex.VulnerableCodeNotPresent
-		case cyclonedx.IAJCodeNotReachable, cyclonedx.IAJRequiresConfiguration, cyclonedx.IAJRequiresDependency, cyclonedx.IAJRequiresEnvironment:
+		case cyclonedx.IAJCodeNotReachable, cyclonedx.IAJRequiresConfiguration, cyclonedx.IAJRequiresDependency,
+			cyclonedx.IAJRequiresEnvironment:
 			s.Justification = vex.VulnerableCodeNotInExecutePath
 		default:
 			s.Justification = vex.InlineMitigationsAlreadyExist
@@ -190,7 +193,8 @@ func productOf(ref string, subject *cyclonedx.Component, parts map[string]*cyclo
 	if c := parts[ref]; c != nil {
 		part, known = componentOf(c)
 	} else if _, fragment, ok := strings.Cut(ref, "#"); ok && strings.HasPrefix(ref, "urn:cdx:") {
-		if plain, err := url.PathUnescape(fragment); err == nil && parts[fragment] == nil && !strings.HasPrefix(fragment, "pkg:") {
+		if plain, err := url.PathUnescape(fragment); err == nil && parts[fragment] == nil &&
+			!strings.HasPrefix(fragment, "pkg:") {
 			fragment = plain // a link must encode some characters
 		}
 		if c := parts[fragment]; c != nil {
@@ -209,10 +213,14 @@ func productOf(ref string, subject *cyclonedx.Component, parts map[string]*cyclo
 	return vex.Product{Component: whole, Subcomponents: []vex.Subcomponent{{Component: part}}}, true
 }
 
-// limitToVersions returns the versions of a product that a statement clears, if it lists versions. A range clears nothing, because the
-// rules for comparing versions are not known here. Statements that clear nothing apply to the whole product.
-func limitToVersions(p vex.Product, s *vex.Statement, affected *cyclonedx.Affects, parts map[string]*cyclonedx.Component) (products []vex.Product) {
-	if affected.Range == nil || len(*affected.Range) == 0 || s.Status != vex.StatusNotAffected && s.Status != vex.StatusFixed {
+// limitToVersions returns the versions of a product that a statement clears, if it lists versions. A range clears
+// nothing, because the rules for comparing versions are not known here. Statements that clear nothing apply to the
+// whole product.
+func limitToVersions(
+	p vex.Product, s *vex.Statement, affected *cyclonedx.Affects, parts map[string]*cyclonedx.Component,
+) (products []vex.Product) {
+	if affected.Range == nil || len(*affected.Range) == 0 ||
+		s.Status != vex.StatusNotAffected && s.Status != vex.StatusFixed {
 		return []vex.Product{p}
 	}
 	id := p.ID
@@ -262,7 +270,8 @@ func componentOf(c *cyclonedx.Component) (vex.Component, bool) {
 	return out, out.ID != "" || len(out.Hashes) > 0
 }
 
-// When returns the time of a statement. It does not inherit the last update of its document, which may have added another statement.
+// When returns the time of a statement. It does not inherit the last update of its document, which may have added
+// another statement.
 func When(doc *vex.VEX, s *vex.Statement) time.Time {
 	for _, at := range []*time.Time{s.LastUpdated, s.Timestamp, doc.Timestamp} {
 		if at != nil && !at.IsZero() {

@@ -30,8 +30,8 @@ func Predicates(data []byte) (documents []json.RawMessage) {
 	}
 }
 
-// document returns the content of a predicate. Some versions of cosign put it into the field Data, and formats other than
-// JSON are strings.
+// document returns the content of a predicate. Some versions of cosign put it into the field Data, and formats other
+// than JSON are strings.
 func document(predicate json.RawMessage) []byte {
 	var nested struct{ Data json.RawMessage }
 	if json.Unmarshal(predicate, &nested) == nil && len(nested.Data) > 0 {

@@ -18,9 +18,10 @@ const Format = 1
 // Content is the content of a bill. It has only the data that matching needs, because the cluster stores it for every
 // artifact.
 type Content struct {
-	Format        int            `json:"format"`
-	Digests       []string       `json:"digests,omitempty"` // digests that reports and VEX statements may use for the artifact
-	Names         []string       `json:"names,omitempty"`   // references to images
+	Format int `json:"format"`
+	// digests that reports and VEX statements may use for the artifact
+	Digests       []string       `json:"digests,omitempty"`
+	Names         []string       `json:"names,omitempty"` // references to images
 	Distributions []Distribution `json:"distributions,omitempty"`
 	Packages      []Package      `json:"packages"`
 	// Unread lists files that may contain further packages: "lib/app.jar: not a valid zip file".
@@ -103,12 +104,14 @@ func Parse(data []byte) (Content, error) {
 		return Content{}, fmt.Errorf("the content of the bill is not valid: %w", err)
 	}
 	if c.Format < 1 || c.Format > Format {
-		return Content{}, fmt.Errorf("the content of the bill has format %d, but this scanner supports only formats up to %d: upgrade the scanner", c.Format, Format)
+		return Content{}, fmt.Errorf("the content of the bill has format %d, but this scanner supports only formats "+
+			"up to %d: upgrade the scanner", c.Format, Format)
 	}
 	for i := range c.Packages {
 		p := &c.Packages[i]
 		if p.Distribution != nil && (*p.Distribution < 0 || *p.Distribution >= len(c.Distributions)) {
-			return Content{}, fmt.Errorf("package %s refers to distribution %d, which the bill does not have", p.Name, *p.Distribution)
+			return Content{}, fmt.Errorf("package %s refers to distribution %d, which the bill does not have",
+				p.Name, *p.Distribution)
 		}
 		for _, owner := range p.Owners {
 			if owner < 0 || owner >= len(c.Packages) {
@@ -168,7 +171,8 @@ func (p *Package) metadata() any {
 		return pkg.JavaMetadata{PomGroupID: p.Java.Group, PomArtifactID: p.Java.Artifact, ManifestName: p.Java.Manifest}
 	case p.JVM != nil:
 		return pkg.JavaVMInstallationMetadata{Release: pkg.JavaVMReleaseMetadata{
-			JavaRuntimeVersion: p.JVM.Runtime, JavaVersion: p.JVM.Version, FullVersion: p.JVM.Full, SemanticVersion: p.JVM.Semantic,
+			JavaRuntimeVersion: p.JVM.Runtime, JavaVersion: p.JVM.Version, FullVersion: p.JVM.Full,
+			SemanticVersion: p.JVM.Semantic,
 		}}
 	case p.RPM != nil:
 		return pkg.RpmMetadata{Epoch: p.RPM.Epoch, ModularityLabel: p.RPM.Module, Arch: p.RPM.Arch}

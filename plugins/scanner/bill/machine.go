@@ -30,14 +30,15 @@ func readKernel(dir string) (kernel, error) {
 	return kernel{release, version}, nil
 }
 
-// ofRelease matches packages of Debian and Ubuntu that belong to one kernel release, such as linux-image-6.1.0-31-amd64 and
-// linux-aws-6.5-tools-6.5.0-1020.
-var ofRelease = regexp.MustCompile(`^linux-(?:.+-)?(?:image|image-unsigned|modules|modules-extra|headers|buildinfo|tools)-\d+\.\d`)
+// ofRelease matches packages of Debian and Ubuntu that belong to one kernel release, such as linux-image-6.1.0-31-amd64
+// and linux-aws-6.5-tools-6.5.0-1020.
+var ofRelease = regexp.MustCompile(
+	`^linux-(?:.+-)?(?:image|image-unsigned|modules|modules-extra|headers|buildinfo|tools)-\d+\.\d`)
 
 // alone removes the kernels that are installed but not running. Package managers keep the previous kernel, and its
 // vulnerabilities do not affect the machine. The running kernel gets the version that is in memory: until a restart, it
-// is older than the installed one. Its modules and tools are removed, too: each would repeat the thousands of findings of
-// their source package.
+// is older than the installed one. Its modules and tools are removed, too: each would repeat the thousands of findings
+// of their source package.
 func (k kernel) alone(packages []pkg.Package) []pkg.Package {
 	if k.release == "" {
 		return packages
@@ -58,7 +59,9 @@ func (k kernel) alone(packages []pkg.Package) []pkg.Package {
 		}
 	}
 	if debian >= 0 && !found && k.version != "" { // it is running, but not installed any more
-		p := pkg.Package{ID: "running-kernel", Name: "linux-image-" + k.release, Type: syftpkg.DebPkg, Distro: packages[debian].Distro}
+		p := pkg.Package{
+			ID: "running-kernel", Name: "linux-image-" + k.release, Type: syftpkg.DebPkg, Distro: packages[debian].Distro,
+		}
 		p.Upstreams = []pkg.UpstreamPackage{{Name: "linux"}}
 		k.correct(&p)
 		packages = append(packages, p)
@@ -69,7 +72,9 @@ func (k kernel) alone(packages []pkg.Package) []pkg.Package {
 
 // isImage reports whether a Debian package has the running kernel.
 func (k kernel) isImage(name string) bool {
-	return slices.Contains([]string{"linux-image-" + k.release, "linux-image-unsigned-" + k.release, "linux-image-" + k.release + "-unsigned"}, name)
+	return slices.Contains([]string{
+		"linux-image-" + k.release, "linux-image-unsigned-" + k.release, "linux-image-" + k.release + "-unsigned",
+	}, name)
 }
 
 var signed = regexp.MustCompile(`-signed(?:-(?:amd64|arm64|i386))?`)
@@ -86,7 +91,8 @@ func (k kernel) correct(p *pkg.Package) {
 	}
 }
 
-// alpineRelease matches the release of an Alpine kernel: "6.6.100-0-lts" is the package linux-lts in version 6.6.100-r0.
+// alpineRelease matches the release of an Alpine kernel: "6.6.100-0-lts" is the package linux-lts in version
+// 6.6.100-r0.
 var alpineRelease = regexp.MustCompile(`^(\d[\d.]*)-(\d+)-([a-z]\w*)$`)
 
 // correctAlpine sets the version of the running kernel. apk replaces a kernel, and does not keep the previous one.
@@ -105,11 +111,13 @@ func (k kernel) correctAlpine(packages []pkg.Package) {
 	}
 }
 
-// bootable matches the RPM packages of a kernel in all its flavours. Tools such as kernel-tools do not depend on the running kernel.
-var bootable = regexp.MustCompile(`^kernel[\d.]*(?:-(?:uek|rt|64k|debug|default|azure|lt|ml|core|modules|extra|optional|devel|base))*$`)
+// bootable matches the RPM packages of a kernel in all its flavours. Tools such as kernel-tools do not depend on the
+// running kernel.
+var bootable = regexp.MustCompile(
+	`^kernel[\d.]*(?:-(?:uek|rt|64k|debug|default|azure|lt|ml|core|modules|extra|optional|devel|base))*$`)
 
-// aloneOfRPM does the same for RPM packages, which can be installed in several versions. If no package has the running kernel, all
-// of them count.
+// aloneOfRPM does the same for RPM packages, which can be installed in several versions. If no package has the running
+// kernel, all of them count.
 func (k kernel) aloneOfRPM(packages []pkg.Package) []pkg.Package {
 	release := k.release
 	if at := strings.LastIndexAny(release, ".-"); at > 0 { // without the architecture, or SUSE's kernel flavour
@@ -130,8 +138,8 @@ func (k kernel) aloneOfRPM(packages []pkg.Package) []pkg.Package {
 	})
 }
 
-// withoutOwnModules removes the modules of instar that were built from the same checkout as their program. They have no version of their own,
-// which would make every machine unknown.
+// withoutOwnModules removes the modules of instar that were built from the same checkout as their program. They have no
+// version of their own, which would make every machine unknown.
 func withoutOwnModules(packages []pkg.Package) []pkg.Package {
 	return slices.DeleteFunc(packages, func(p pkg.Package) bool {
 		return strings.HasPrefix(p.Name, "github.com/instarhq/instar/") && !strings.HasPrefix(p.Version, "v")

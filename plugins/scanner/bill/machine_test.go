@@ -50,7 +50,8 @@ func machineAt(t *testing.T, kernel string) string {
 	t.Helper()
 	return machineWith(t, map[string]string{
 		"var/lib/dpkg/status": debian, scan.KernelFile: kernel,
-		"etc/os-release": "ID=debian\nVERSION_ID=\"12\"\nVERSION_CODENAME=bookworm\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n",
+		"etc/os-release": "ID=debian\nVERSION_ID=\"12\"\nVERSION_CODENAME=bookworm\n" +
+			"PRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n",
 	})
 }
 
@@ -120,15 +121,20 @@ func TestKernelsOfRPM(t *testing.T) {
 	installed := func() []pkg.Package {
 		var all []pkg.Package
 		for _, p := range [][2]string{
-			{"kernel-core", "5.14.0-362.8.1.el9_3"}, {"kernel-core", "5.14.0-427.13.1.el9_4"}, {"kernel-tools", "5.14.0-427.13.1.el9_4"}, {"glibc", "2.34-100.el9"},
+			{"kernel-core", "5.14.0-362.8.1.el9_3"},
+			{"kernel-core", "5.14.0-427.13.1.el9_4"},
+			{"kernel-tools", "5.14.0-427.13.1.el9_4"},
+			{"glibc", "2.34-100.el9"},
 		} {
 			all = append(all, pkg.Package{Name: p[0], Version: p[1], Type: syftpkg.RpmPkg})
 		}
 		return all
 	}
 	for release, want := range map[string]string{
-		"5.14.0-362.8.1.el9_3.x86_64":  "kernel-core 5.14.0-362.8.1.el9_3, kernel-tools 5.14.0-427.13.1.el9_4, glibc 2.34-100.el9",
-		"5.14.0-427.13.1.el9_4.x86_64": "kernel-core 5.14.0-427.13.1.el9_4, kernel-tools 5.14.0-427.13.1.el9_4, glibc 2.34-100.el9",
+		"5.14.0-362.8.1.el9_3.x86_64": "kernel-core 5.14.0-362.8.1.el9_3, kernel-tools 5.14.0-427.13.1.el9_4, glibc " +
+			"2.34-100.el9",
+		"5.14.0-427.13.1.el9_4.x86_64": "kernel-core 5.14.0-427.13.1.el9_4, kernel-tools 5.14.0-427.13.1.el9_4, " +
+			"glibc 2.34-100.el9",
 	} {
 		var found []string
 		for _, p := range (kernel{release: release}).alone(installed()) {
@@ -157,7 +163,11 @@ func TestOtherKernels(t *testing.T) {
 			[]string{"kernel-uek-core 0:5.15.0-204.147.6.2.el9uek", "kernel-tools 0:5.14.0-362.8.1.el9_3"},
 			[]string{"kernel-core 0:5.14.0-362.8.1.el9_3", "kernel-modules-core 0:5.14.0-362.8.1.el9_3"},
 		},
-		{"5.14.21-150500.55.7-default", syftpkg.RpmPkg, []string{"kernel-default 5.14.21-150500.55.7.1"}, []string{"kernel-default 5.14.21-150500.55.73.1"}},
+		{
+			"5.14.21-150500.55.7-default", syftpkg.RpmPkg,
+			[]string{"kernel-default 5.14.21-150500.55.7.1"},
+			[]string{"kernel-default 5.14.21-150500.55.73.1"},
+		},
 	} {
 		var installed []pkg.Package
 		for _, text := range slices.Concat(c.kept, c.other) {
@@ -188,7 +198,8 @@ func TestKernelOfAlpine(t *testing.T) {
 		for _, p := range content.Packages {
 			found = append(found, p.Name+" "+p.Version)
 		}
-		if want := []string{"linux-virt 6.6.58-r1", "musl 1.2.5-r1"}; !slices.Equal(found, want) || strings.Contains(fmt.Sprint(content.Packages), "6.6.100") {
+		if want := []string{"linux-virt 6.6.58-r1", "musl 1.2.5-r1"}; !slices.Equal(found, want) ||
+			strings.Contains(fmt.Sprint(content.Packages), "6.6.100") {
 			t.Errorf("%s: %+v, want %q, and the installed kernel nowhere", database, content.Packages, want)
 		}
 	}

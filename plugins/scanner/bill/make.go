@@ -115,13 +115,14 @@ func check(kind scan.Kind, path string) error {
 func isDirectory(kind scan.Kind) bool { return kind == scan.KindDirectory || kind == scan.KindMachine }
 
 // config is the configuration of grype's own command, so that both find the same packages. There are three differences.
-// Packages without a version are kept, because they make an artifact unknown instead of clean. In directories, syft also
-// searches for installed packages and not only for declared dependencies, because instances run the installed ones.
-// Workflows of GitHub are left out: many libraries contain theirs, but no instance runs them.
+// Packages without a version are kept, because they make an artifact unknown instead of clean. In directories, syft
+// also searches for installed packages and not only for declared dependencies, because instances run the installed
+// ones. Workflows of GitHub are left out: many libraries contain theirs, but no instance runs them.
 func config(kind scan.Kind, symbols cataloging.SymbolScope) pkg.ProviderConfig {
 	options := syft.DefaultCreateSBOMConfig()
 	if isDirectory(kind) || kind == scan.KindFile {
-		options.CatalogerSelection = options.CatalogerSelection.WithDefaults(pkgcataloging.DirectoryTag, pkgcataloging.ImageTag, filecataloging.FileTag)
+		options.CatalogerSelection = options.CatalogerSelection.WithDefaults(pkgcataloging.DirectoryTag,
+			pkgcataloging.ImageTag, filecataloging.FileTag)
 	}
 	options.CatalogerSelection = options.CatalogerSelection.WithRemovals("github-actions")
 	if kind == scan.KindMachine { // its only programs are those of instar
@@ -149,7 +150,10 @@ func content(packages []pkg.Package, context pkg.Context, inventory *sbom.SBOM) 
 		p := &packages[i]
 		out := Package{Name: p.Name, Version: p.Version, Type: string(p.Type), Language: string(p.Language), PURL: p.PURL}
 		if p.Distro != nil {
-			d := Distribution{Type: string(p.Distro.Type), Version: p.Distro.Version, Codename: p.Distro.Codename, Like: p.Distro.IDLike, Channels: p.Distro.Channels}
+			d := Distribution{
+				Type: string(p.Distro.Type), Version: p.Distro.Version, Codename: p.Distro.Codename,
+				Like: p.Distro.IDLike, Channels: p.Distro.Channels,
+			}
 			key := fmt.Sprint(d)
 			at, ok := distributions[key]
 			if !ok {
@@ -188,7 +192,10 @@ func (p *Package) setMetadata(metadata any) {
 	case pkg.JavaMetadata:
 		p.Java = &Java{Group: m.PomGroupID, Artifact: m.PomArtifactID, Manifest: m.ManifestName}
 	case pkg.JavaVMInstallationMetadata:
-		p.JVM = &JVM{Runtime: m.Release.JavaRuntimeVersion, Version: m.Release.JavaVersion, Full: m.Release.FullVersion, Semantic: m.Release.SemanticVersion}
+		p.JVM = &JVM{
+			Runtime: m.Release.JavaRuntimeVersion, Version: m.Release.JavaVersion, Full: m.Release.FullVersion,
+			Semantic: m.Release.SemanticVersion,
+		}
 	case pkg.RpmMetadata:
 		p.RPM = &RPM{Epoch: m.Epoch, Module: m.ModularityLabel, Arch: m.Arch}
 	case pkg.ApkMetadata:
@@ -255,7 +262,9 @@ func identity(from *source.Description) (digests, names []string) {
 // unread returns the files of package formats that syft could not read.
 func unread(files map[file.Coordinates][]string) []string {
 	var out []string
-	for _, at := range slices.SortedFunc(maps.Keys(files), func(a, b file.Coordinates) int { return cmp.Compare(a.RealPath, b.RealPath) }) {
+	for _, at := range slices.SortedFunc(maps.Keys(files), func(a, b file.Coordinates) int {
+		return cmp.Compare(a.RealPath, b.RealPath)
+	}) {
 		out = append(out, at.RealPath+": "+strings.Join(files[at], "; "))
 	}
 	const most = 20

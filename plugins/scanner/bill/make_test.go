@@ -12,8 +12,11 @@ import (
 func TestWorkflowsAreNotPackages(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
-		"node_modules/ms/package.json":             {Data: []byte(`{"name": "ms", "version": "2.1.3"}`)},
-		"node_modules/ms/.github/workflows/ci.yml": {Data: []byte("jobs:\n  shared:\n    uses: org/ci/.github/workflows/node.yml@v1\n  test:\n    steps:\n      - uses: actions/checkout@v4\n")},
+		"node_modules/ms/package.json": {Data: []byte(`{"name": "ms", "version": "2.1.3"}`)},
+		"node_modules/ms/.github/workflows/ci.yml": {
+			Data: []byte("jobs:\n  shared:\n    uses: org/ci/.github/workflows/node.yml@v1\n  test:\n    steps:\n" +
+				"      - uses: actions/checkout@v4\n"),
+		},
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -76,16 +76,18 @@ func explain(data []byte, err error) error {
 // plainName returns the name of a package without the ecosystem that GitHub adds: "npm:lodash".
 func plainName(p *pkg.Package) string {
 	switch p.Type {
-	case syftpkg.NpmPkg, syftpkg.PythonPkg, syftpkg.GoModulePkg, syftpkg.GemPkg, syftpkg.DotnetPkg, syftpkg.PhpComposerPkg, syftpkg.RustPkg, syftpkg.JavaPkg:
-		if prefix, name, ok := strings.Cut(p.Name, ":"); ok && slices.Contains([]string{"npm", "pip", "go", "rubygems", "nuget", "composer", "rust", "maven"}, prefix) {
+	case syftpkg.NpmPkg, syftpkg.PythonPkg, syftpkg.GoModulePkg, syftpkg.GemPkg, syftpkg.DotnetPkg,
+		syftpkg.PhpComposerPkg, syftpkg.RustPkg, syftpkg.JavaPkg:
+		if prefix, name, ok := strings.Cut(p.Name, ":"); ok &&
+			slices.Contains([]string{"npm", "pip", "go", "rubygems", "nuget", "composer", "rust", "maven"}, prefix) {
 			return name
 		}
 	}
 	return p.Name
 }
 
-// followPURL takes the name and a missing version of a package from its package URL. CycloneDX and SPDX allow any text as the name,
-// such as a title or the name of a file, and no advisory would match that.
+// followPURL takes the name and a missing version of a package from its package URL. CycloneDX and SPDX allow any text
+// as the name, such as a title or the name of a file, and no advisory would match that.
 func followPURL(p *pkg.Package) {
 	purl, err := packageurl.FromString(p.PURL)
 	if err != nil {
@@ -103,7 +105,8 @@ func followPURL(p *pkg.Package) {
 			return // the URL has the path in lower case, or only a part of it
 		}
 		name = path.Join(purl.Namespace, name)
-	case packageurl.TypePyPi, packageurl.TypeGem, packageurl.TypeNuget, packageurl.TypeCargo, packageurl.TypeDebian, packageurl.TypeRPM, packageurl.TypeApk:
+	case packageurl.TypePyPi, packageurl.TypeGem, packageurl.TypeNuget, packageurl.TypeCargo, packageurl.TypeDebian,
+		packageurl.TypeRPM, packageurl.TypeApk:
 	default:
 		return
 	}
@@ -118,8 +121,8 @@ func IsVersion(text string) bool {
 		!strings.ContainsAny(text[:1], "^~=") && !strings.ContainsAny(text, "<>*|") && !strings.HasSuffix(text, ".x")
 }
 
-// withAllPackages returns a CycloneDX document in which runtimes and files with a package URL are libraries, because syft ignores
-// their types. It returns other documents unchanged.
+// withAllPackages returns a CycloneDX document in which runtimes and files with a package URL are libraries, because
+// syft ignores their types. It returns other documents unchanged.
 func withAllPackages(data []byte) []byte {
 	var bom cyclonedx.BOM
 	syntax := cyclonedx.BOMFileFormatJSON
@@ -140,7 +143,9 @@ func makeLibraries(components *[]cyclonedx.Component) (changed bool) {
 	if components == nil {
 		return false
 	}
-	ignored := []cyclonedx.ComponentType{cyclonedx.ComponentTypePlatform, cyclonedx.ComponentTypeFile, cyclonedx.ComponentTypeDeviceDriver}
+	ignored := []cyclonedx.ComponentType{
+		cyclonedx.ComponentTypePlatform, cyclonedx.ComponentTypeFile, cyclonedx.ComponentTypeDeviceDriver,
+	}
 	for i := range *components {
 		c := &(*components)[i]
 		if slices.Contains(ignored, c.Type) && (c.PackageURL != "" || c.CPE != "") {

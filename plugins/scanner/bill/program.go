@@ -11,8 +11,8 @@ import (
 	syftpkg "github.com/anchore/syft/syft/pkg"
 )
 
-// noteOpaqueProgram marks a compiled program in which no package was found, so that it counts as unknown and not as clean.
-// Some builds of Go programs have no list of modules, but still name the version of their standard library.
+// noteOpaqueProgram marks a compiled program in which no package was found, so that it counts as unknown and not as
+// clean. Some builds of Go programs have no list of modules, but still name the version of their standard library.
 func noteOpaqueProgram(c *Content, path string) {
 	if len(c.Packages) > 0 || !isELF(path) {
 		return

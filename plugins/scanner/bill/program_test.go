@@ -13,7 +13,9 @@ import (
 
 // Gitea from conda-forge is such a program. A script has no packages inside.
 func TestProgramWithoutPackagesIsUnknown(t *testing.T) {
-	for data, want := range map[string]bool{"\x7fELF\x02\x01\x01" + string(make([]byte, 121)): true, "#!/bin/sh\n": false} {
+	for data, want := range map[string]bool{
+		"\x7fELF\x02\x01\x01" + string(make([]byte, 121)): true, "#!/bin/sh\n": false,
+	} {
 		path := filepath.Join(t.TempDir(), "server")
 		if err := os.WriteFile(path, []byte(data), 0o600); err != nil {
 			t.Fatal(err)
@@ -35,8 +37,14 @@ func TestGoProgramWithoutModulesHasAStandardLibrary(t *testing.T) {
 		elf.Header64
 		elf.Prog64
 	}{
-		elf.Header64{Ident: [16]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, Type: uint16(elf.ET_EXEC), Version: 1, Phoff: 64, Phentsize: 56, Phnum: 1},
-		elf.Prog64{Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_W), Off: headers, Vaddr: 4096, Filesz: uint64(len(info)), Memsz: uint64(len(info))},
+		elf.Header64{
+			Ident: [16]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, Type: uint16(elf.ET_EXEC), Version: 1, Phoff: 64,
+			Phentsize: 56, Phnum: 1,
+		},
+		elf.Prog64{
+			Type: uint32(elf.PT_LOAD), Flags: uint32(elf.PF_R | elf.PF_W), Off: headers, Vaddr: 4096,
+			Filesz: uint64(len(info)), Memsz: uint64(len(info)),
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +54,8 @@ func TestGoProgramWithoutModulesHasAStandardLibrary(t *testing.T) {
 		t.Fatal(err)
 	}
 	content, err := Make(scan.KindFile, path)
-	if err != nil || len(content.Packages) != 1 || content.Packages[0].PURL != "pkg:golang/stdlib@1.25.6" || len(content.Unread) == 0 {
+	if err != nil || len(content.Packages) != 1 || content.Packages[0].PURL != "pkg:golang/stdlib@1.25.6" ||
+		len(content.Unread) == 0 {
 		t.Errorf("%+v, %v", content, err)
 	}
 }

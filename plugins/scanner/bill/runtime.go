@@ -15,11 +15,13 @@ import (
 var runtime = []string{"/dev", "/run", "/sys", "/proc", "/var/run", "/var/lock"}
 
 func isRuntime(path string) bool {
-	return slices.ContainsFunc(runtime, func(place string) bool { return path == place || strings.HasPrefix(path, place+"/") })
+	return slices.ContainsFunc(runtime, func(place string) bool {
+		return path == place || strings.HasPrefix(path, place+"/")
+	})
 }
 
-// outsideRuntime returns a path at which syft can read an artifact, and a function that removes the copy, if it made one.
-// It copies a directory below runtime. For archives, it makes sure that temporary files are outside of runtime.
+// outsideRuntime returns a path at which syft can read an artifact, and a function that removes the copy, if it made
+// one. It copies a directory below runtime. For archives, it makes sure that temporary files are outside of runtime.
 func outsideRuntime(kind scan.Kind, path string) (readable string, done func(), err error) {
 	done = func() {}
 	if at, err := filepath.EvalSymlinks(os.TempDir()); err == nil && isRuntime(at) {
@@ -27,7 +29,8 @@ func outsideRuntime(kind scan.Kind, path string) (readable string, done func(), 
 			return "", done, err
 		}
 	}
-	if path, err = filepath.Abs(path); err != nil {
+	path, err = filepath.Abs(path)
+	if err != nil {
 		return "", done, err
 	}
 	at, err := filepath.EvalSymlinks(path)

@@ -35,7 +35,10 @@ type Matcher struct {
 
 // Open reads folders of advisories.
 func Open(dirs []string) (*Matcher, error) {
-	m := &Matcher{provider: &provider{}, matchers: matchers(), statements: statements{}, exploited: map[string]exploit{}, covered: map[string]bool{}}
+	m := &Matcher{
+		provider: &provider{}, matchers: matchers(), statements: statements{}, exploited: map[string]exploit{},
+		covered: map[string]bool{},
+	}
 	for _, dir := range dirs {
 		source, err := advisories.Open(dir)
 		if err != nil {
@@ -67,19 +70,34 @@ func matchers() []match.Matcher {
 	})
 }
 
-// headers are the ignore rules of grype's own command for kernel headers, which do not have the kernel's vulnerabilities.
+// headers are the ignore rules of grype's own command for kernel headers, which do not have the kernel's
+// vulnerabilities.
 var headers = []match.IgnoreRule{
-	{Package: match.IgnoreRulePackage{Name: "kernel-headers", UpstreamName: "kernel", Type: string(syftpkg.RpmPkg)}, MatchType: match.ExactIndirectMatch},
-	{Package: match.IgnoreRulePackage{Name: "linux(-.*)?-headers-.*", UpstreamName: "linux.*", Type: string(syftpkg.DebPkg)}, MatchType: match.ExactIndirectMatch},
-	{Package: match.IgnoreRulePackage{Name: "linux-libc-dev", UpstreamName: "linux", Type: string(syftpkg.DebPkg)}, MatchType: match.ExactIndirectMatch},
-	{Package: match.IgnoreRulePackage{Name: "linux-kbuild-.*", UpstreamName: "linux.*", Type: string(syftpkg.DebPkg)}, MatchType: match.ExactIndirectMatch},
+	{
+		Package:   match.IgnoreRulePackage{Name: "kernel-headers", UpstreamName: "kernel", Type: string(syftpkg.RpmPkg)},
+		MatchType: match.ExactIndirectMatch,
+	},
+	{
+		Package: match.IgnoreRulePackage{
+			Name: "linux(-.*)?-headers-.*", UpstreamName: "linux.*", Type: string(syftpkg.DebPkg),
+		}, MatchType: match.ExactIndirectMatch,
+	},
+	{
+		Package:   match.IgnoreRulePackage{Name: "linux-libc-dev", UpstreamName: "linux", Type: string(syftpkg.DebPkg)},
+		MatchType: match.ExactIndirectMatch,
+	},
+	{
+		Package:   match.IgnoreRulePackage{Name: "linux-kbuild-.*", UpstreamName: "linux.*", Type: string(syftpkg.DebPkg)},
+		MatchType: match.ExactIndirectMatch,
+	},
 }
 
 // Match returns the findings of an artifact. If its bill cannot be read, the reason is in Unknown.
 func (m *Matcher) Match(ctx context.Context, subject scan.Subject) (scan.Findings, error) {
 	content, err := bill.Parse(subject.Content)
 	if err != nil {
-		return scan.Findings{ID: subject.ID, Unknown: []string{err.Error()}}, nil //nolint:nilerr // continue with the other bills
+		//nolint:nilerr // continue with the other bills
+		return scan.Findings{ID: subject.ID, Unknown: []string{err.Error()}}, nil
 	}
 	packages := content.Matchable()
 	for i := range packages {
@@ -126,7 +144,8 @@ func vulnerabilityOf(hit match.Match) scan.Vulnerability {
 		ids = append(ids, *others...)
 	}
 	v := scan.Vulnerability{
-		Package: hit.Package.Name, Version: hit.Package.Version, Type: string(hit.Package.Type), Fixed: hit.Vulnerability.Fix.Versions,
+		Package: hit.Package.Name, Version: hit.Package.Version, Type: string(hit.Package.Type),
+		Fixed:    hit.Vulnerability.Fix.Versions,
 		Severity: scan.SeverityUnknown,
 	}
 	if hit.Vulnerability.Metadata != nil {
@@ -202,18 +221,21 @@ func union(a, b []string) []string {
 }
 
 var severities = []scan.Severity{
-	scan.SeverityCritical, scan.SeverityHigh, scan.SeverityMedium, scan.SeverityLow, scan.SeverityNegligible, scan.SeverityUnknown,
+	scan.SeverityCritical, scan.SeverityHigh, scan.SeverityMedium, scan.SeverityLow, scan.SeverityNegligible,
+	scan.SeverityUnknown,
 }
 
 func rank(s scan.Severity) int { return slices.Index(severities, s) }
 
 func worstFirst(a, b scan.Vulnerability) int {
-	return cmp.Or(rank(a.Severity)-rank(b.Severity), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Package, b.Package), cmp.Compare(a.Version, b.Version))
+	return cmp.Or(rank(a.Severity)-rank(b.Severity), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Package, b.Package),
+		cmp.Compare(a.Version, b.Version))
 }
 
 func purlOf(packages []pkg.Package, v scan.Vulnerability) string {
 	for i := range packages {
-		if p := &packages[i]; string(p.Type) == v.Type && strings.EqualFold(p.Name, v.Package) && strings.TrimPrefix(p.Version, "v") == strings.TrimPrefix(v.Version, "v") {
+		if p := &packages[i]; string(p.Type) == v.Type && strings.EqualFold(p.Name, v.Package) &&
+			strings.TrimPrefix(p.Version, "v") == strings.TrimPrefix(v.Version, "v") {
 			return p.PURL
 		}
 	}

@@ -30,7 +30,8 @@ func openDatabase(dir string, cpes bool) (*database, error) {
 		return nil, fmt.Errorf("%s is damaged, import its advisories again: %w", dir, err)
 	}
 	d := &database{reader: reader, rules: grypedb.NewVulnerabilityProvider(reader), cpes: cpes}
-	if d.names, err = names(dir); err != nil {
+	d.names, err = names(dir)
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s is damaged, import its advisories again: %w", dir, err), reader.Close())
 	}
 	return d, nil
@@ -66,8 +67,8 @@ func list(db *gorm.DB) (map[string]bool, error) {
 	return names, rows.Err()
 }
 
-// provider gives grype's matchers the rules of all databases. It caches the answers, because the bills of a cluster have
-// many packages in common.
+// provider gives grype's matchers the rules of all databases. It caches the answers, because the bills of a cluster
+// have many packages in common.
 type provider struct {
 	databases []*database
 	known     map[string][]vulnerability.Vulnerability
@@ -96,7 +97,8 @@ func (p *provider) FindVulnerabilities(criteria ...vulnerability.Criteria) ([]vu
 		var lookup, others []vulnerability.Criteria
 		for _, c := range all {
 			switch c.(type) {
-			case *search.PackageNameCriteria, *search.UnaffectedCriteria, *search.EcosystemCriteria, *search.IDCriteria, *search.CPECriteria, *search.DistroCriteria:
+			case *search.PackageNameCriteria, *search.UnaffectedCriteria, *search.EcosystemCriteria, *search.IDCriteria,
+				*search.CPECriteria, *search.DistroCriteria:
 				lookup = append(lookup, c)
 			default:
 				others = append(others, c)
@@ -109,7 +111,8 @@ func (p *provider) FindVulnerabilities(criteria ...vulnerability.Criteria) ([]vu
 		for _, v := range found {
 			fits := true
 			for _, c := range others {
-				if fits, _, err = c.MatchesVulnerability(v); err != nil {
+				fits, _, err = c.MatchesVulnerability(v)
+				if err != nil {
 					return nil, err
 				}
 				if !fits {
@@ -134,7 +137,8 @@ func (p *provider) concerned(packages []pkg.Package) []int {
 			names = append(names, upstream.Name)
 		}
 		if slices.ContainsFunc(p.databases, func(d *database) bool {
-			return d.cpes && len(packages[i].CPEs) > 0 || slices.ContainsFunc(names, func(name string) bool { return d.names[indexed(name, packages[i].Type)] })
+			return d.cpes && len(packages[i].CPEs) > 0 ||
+				slices.ContainsFunc(names, func(name string) bool { return d.names[indexed(name, packages[i].Type)] })
 		}) {
 			some = append(some, i)
 		}
@@ -162,7 +166,8 @@ func (p *provider) find(lookup []vulnerability.Criteria) ([]vulnerability.Vulner
 	for i := range found {
 		lighten(&found[i])
 	}
-	if p.kept += len(found) + 1; p.kept > mostKept || p.known == nil {
+	p.kept += len(found) + 1
+	if p.kept > mostKept || p.known == nil {
 		p.known, p.kept = map[string][]vulnerability.Vulnerability{}, len(found)+1
 	}
 	p.known[key] = found

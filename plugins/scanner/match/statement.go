@@ -39,8 +39,8 @@ func (s statements) add(documents []vex.VEX) {
 	}
 }
 
-// exclude reports whether the latest statement about a finding says that the artifact is not affected. Of statements with the same time,
-// the last one counts.
+// exclude reports whether the latest statement about a finding says that the artifact is not affected. Of statements
+// with the same time, the last one counts.
 func (s statements) exclude(f *finding, about artifact) (scan.Exclusion, bool) {
 	var newest *statement
 	for _, id := range slices.Concat([]string{f.ID}, f.Aliases) {
@@ -53,7 +53,10 @@ func (s statements) exclude(f *finding, about artifact) (scan.Exclusion, bool) {
 	if newest == nil || newest.Status != vex.StatusNotAffected && newest.Status != vex.StatusFixed {
 		return scan.Exclusion{}, false
 	}
-	e := scan.Exclusion{Vulnerability: f.Vulnerability, Justification: string(newest.Justification), Statement: newest.ImpactStatement, By: newest.by}
+	e := scan.Exclusion{
+		Vulnerability: f.Vulnerability, Justification: string(newest.Justification), Statement: newest.ImpactStatement,
+		By: newest.by,
+	}
 	if newest.Status == vex.StatusFixed {
 		e.Justification = string(vex.StatusFixed)
 	}
@@ -63,8 +66,8 @@ func (s statements) exclude(f *finding, about artifact) (scan.Exclusion, bool) {
 	return e, true
 }
 
-// concerns reports whether a statement is about a finding. Its product is either the package itself, or the artifact. In
-// the second case, the statement may name parts of the artifact, and the package must be one of them.
+// concerns reports whether a statement is about a finding. Its product is either the package itself, or the artifact.
+// In the second case, the statement may name parts of the artifact, and the package must be one of them.
 func (s *statement) concerns(f *finding, about artifact) bool {
 	for n := range s.Products {
 		p := &s.Products[n]
@@ -74,7 +77,9 @@ func (s *statement) concerns(f *finding, about artifact) bool {
 		if !about.is(&p.Component) {
 			continue
 		}
-		if len(p.Subcomponents) == 0 || slices.ContainsFunc(p.Subcomponents, func(part vex.Subcomponent) bool { return f.purl != "" && part.Matches(f.purl) }) {
+		if len(p.Subcomponents) == 0 || slices.ContainsFunc(p.Subcomponents, func(part vex.Subcomponent) bool {
+			return f.purl != "" && part.Matches(f.purl)
+		}) {
 			return true
 		}
 	}

@@ -42,8 +42,9 @@ func (m *Matcher) covers(d *distro.Distro) (bool, error) {
 		return has, nil
 	}
 	spec := grypedb.OSSpecifier{
-		Name: d.Name(), MajorVersion: d.MajorVersion(), MinorVersion: d.MinorVersion(), RemainingVersion: d.RemainingVersion(),
-		LabelVersion: d.LabelVersion(), DisableFallback: true,
+		Name: d.Name(), MajorVersion: d.MajorVersion(), MinorVersion: d.MinorVersion(),
+		RemainingVersion: d.RemainingVersion(),
+		LabelVersion:     d.LabelVersion(), DisableFallback: true,
 	}
 	specs := []grypedb.OSSpecifier{spec}
 	if spec.MinorVersion != "" { // accept advisories for all minor releases, but not for another minor release

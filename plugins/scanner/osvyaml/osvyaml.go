@@ -26,15 +26,15 @@ const (
 // recordKey matches a key of an OSV record at the top of a document, or of a list of records.
 var recordKey = regexp.MustCompile(`(?m)^(- +)?["']?(id|affected|aliases|modified|schema_version)["']?[ \t]*:`)
 
-// HasRecords reports whether a UTF-8 text that begins with start is YAML with OSV records. It is false for other YAML, such as the
-// workflows of a repository.
+// HasRecords reports whether a UTF-8 text that begins with start is YAML with OSV records. It is false for other YAML,
+// such as the workflows of a repository.
 func HasRecords(start []byte) bool {
 	start = bytes.TrimSpace(bytes.TrimPrefix(start, []byte("\uFEFF")))
 	return len(start) > 0 && !strings.ContainsRune("{[<", rune(start[0])) && recordKey.Match(start)
 }
 
-// Convert returns the records of all documents as JSON. A document is a record, or a list of them. With an error, it returns the
-// records before it.
+// Convert returns the records of all documents as JSON. A document is a record, or a list of them. With an error, it
+// returns the records before it.
 func Convert(r io.Reader) (records []json.RawMessage, err error) {
 	text, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
 	if err != nil {
@@ -102,7 +102,8 @@ func (c *converter) value(node *yaml.Node, at place) (any, error) {
 		list := make([]any, len(node.Content))
 		for i, item := range node.Content {
 			var err error
-			if list[i], err = c.value(item, at.below("")); err != nil {
+			list[i], err = c.value(item, at.below(""))
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -143,8 +144,8 @@ func (c *converter) object(node *yaml.Node, at place) (map[string]any, error) {
 	return object, nil
 }
 
-// scalar returns a scalar as the text that was written. All scalars of the OSV schema are strings, and as a number the version 1.10
-// would be 1.1.
+// scalar returns a scalar as the text that was written. All scalars of the OSV schema are strings, and as a number the
+// version 1.10 would be 1.1.
 func scalar(node *yaml.Node, at place) any {
 	var stamp time.Time
 	switch tag := node.ShortTag(); {

@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/routing"
 )
 
-// Apply implements sdk.Traffic. It checks the route by itself at once, and then submits it: calls that wait together are
-// applied together.
+// Apply implements sdk.Traffic. It checks the route by itself at once, and then submits it: calls that wait together
+// are applied together.
 func (d *Driver) Apply(ctx context.Context, spec sdk.Route) error {
 	if err := validateRoute(spec); err != nil {
 		return err

@@ -27,7 +27,8 @@ func (d *Driver) runBackground() {
 			return
 		case <-converge.C:
 			// Checking thousands of slots each second would cost too much, so large states are checked less often.
-			if round++; d.needsReload.Swap(false) || round%(1+d.store.state().Slots()/500) == 0 {
+			round++
+			if d.needsReload.Swap(false) || round%(1+d.store.state().Slots()/500) == 0 {
 				d.convergeAndReport()
 			}
 		case <-d.wake:
@@ -116,12 +117,17 @@ func (d *Driver) drainSlotsLocked(ctx context.Context, t *target) error {
 	if !changed {
 		return nil
 	}
-	next.Gone = slices.DeleteFunc(next.Gone, func(r *layout.Route) bool { return len(findPlaces(r, (*layout.Slot).Leaving)) == 0 })
+	next.Gone = slices.DeleteFunc(next.Gone, func(r *layout.Route) bool {
+		return len(findPlaces(r, (*layout.Slot).Leaving)) == 0
+	})
 	return d.store.save(next) // the next converge disables the servers of free slots
 }
 
-// endOverdue adds the draining endpoints with sessions in one worker to busy, and ends sessions after the drain deadline.
-func endOverdue(ctx context.Context, m socket.Master, w socket.Worker, rows table, leaving []place, busy map[*layout.Slot]bool) error {
+// endOverdue adds the draining endpoints with sessions in one worker to busy, and ends sessions after the drain
+// deadline.
+func endOverdue(
+	ctx context.Context, m socket.Master, w socket.Worker, rows table, leaving []place, busy map[*layout.Slot]bool,
+) error {
 	overdue := make(map[[2]string]bool)
 	for _, at := range leaving {
 		row := rows[[2]string{at.backend, at.server}]
@@ -158,7 +164,8 @@ func endExpired(ctx context.Context, m socket.Master, w socket.Worker, rows tabl
 			ids, questions = append(ids, id), append(questions, "show sess "+id)
 		}
 	}
-	if answers, err = m.Ask(ctx, w.PID, questions...); err != nil {
+	answers, err = m.Ask(ctx, w.PID, questions...)
+	if err != nil {
 		return err
 	}
 	for i, id := range ids {
@@ -170,8 +177,8 @@ func endExpired(ctx context.Context, m socket.Master, w socket.Worker, rows tabl
 	return err
 }
 
-// endSessions ends all sessions of some servers, given by backend and name, in one worker. A worker that was replaced by
-// a reload accepts this only for single sessions.
+// endSessions ends all sessions of some servers, given by backend and name, in one worker. A worker that was replaced
+// by a reload accepts this only for single sessions.
 func endSessions(ctx context.Context, m socket.Master, w socket.Worker, overdue map[[2]string]bool) error {
 	var commands []string
 	switch {

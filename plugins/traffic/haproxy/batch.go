@@ -151,7 +151,8 @@ func (d *Driver) splitByReload(t *target, all []*request) (quick, slow []*reques
 	state := d.store.state()
 	for _, r := range all {
 		old := state.Routes[r.spec.ID]
-		if old != nil && old.Spec.Listen == r.spec.Listen && t.renderer.SameShape(old, layout.Place(old, r.spec, t.sizes, time.Now(), r.addresses)) {
+		if old != nil && old.Spec.Listen == r.spec.Listen &&
+			t.renderer.SameShape(old, layout.Place(old, r.spec, t.sizes, time.Now(), r.addresses)) {
 			quick = append(quick, r)
 		} else {
 			slow = append(slow, r)
@@ -202,7 +203,8 @@ func (d *Driver) applyTogether(t *target, all []*request, left *tries) {
 		left.cuts--
 		d.applyTogether(t, c.requests, left) // repeats it from the saved state
 		return
-	case n > 1 && errors.As(err, &rejection) && rejection.unclear && left.reloads > 0 && (left.canReload || d.canReload(ctx, t)):
+	case n > 1 && errors.As(err, &rejection) && rejection.unclear && left.reloads > 0 &&
+		(left.canReload || d.canReload(ctx, t)):
 		left.reloads--
 		left.canReload = true
 		d.applyTogether(t, c.requests[:n/2], left)

@@ -38,8 +38,8 @@ func (b *balancer) hold(ctx context.Context, d *haproxy.Driver, routes ...sdk.Ro
 	return func() applying { free(); return calls }
 }
 
-// TestNewRoutesShareAReload: routes that wait together need one reload. Invalid ones are refused without the others, and
-// Remove and Observe work in between.
+// TestNewRoutesShareAReload: routes that wait together need one reload. Invalid ones are refused without the others,
+// and Remove and Observe work in between.
 func TestNewRoutesShareAReload(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -57,7 +57,8 @@ func TestNewRoutesShareAReload(t *testing.T) {
 	apply(t, d, gone)
 
 	routes := b.manyRoutes(40, blue)
-	inUse, uncertified, twin, away := b.route("in-use", blue), b.route("uncertified", blue), b.route("twin", blue), b.route("away", blue)
+	inUse, uncertified, twin, away := b.route("in-use", blue), b.route("uncertified", blue), b.route("twin",
+		blue), b.route("away", blue)
 	inUse.Listen, uncertified.Listen, away.Listen = taken.Addr().String(), broken, "192.0.2.1:80"
 	twin.Listen, twin.Host = routes[0].Listen, strings.ToUpper(routes[0].Host)
 	old = next(old, pool(2, 1, blue))
@@ -185,7 +186,8 @@ func TestMapFollows(t *testing.T) {
 		i := random.IntN(len(routes))
 		r := &routes[i]
 		if step >= len(routes) {
-			*r = next(*r, pool(1, random.IntN(4), blue), pool(2, 1+random.IntN(4), blue, blue), sdk.Pool{Revision: 3, Preview: random.IntN(2) == 0, Endpoints: pool(3, 0, blue).Endpoints})
+			*r = next(*r, pool(1, random.IntN(4), blue), pool(2, 1+random.IntN(4), blue, blue),
+				sdk.Pool{Revision: 3, Preview: random.IntN(2) == 0, Endpoints: pool(3, 0, blue).Endpoints})
 		} else {
 			r = &routes[step]
 		}
@@ -275,12 +277,14 @@ func TestLongPaths(t *testing.T) {
 			t.Errorf("%s: %d %q", r.ID, status, body)
 		}
 	}
-	if l := observe(t, d, routes[0].ID).Pools[0].Endpoints[0].Latency; l.Count != 1 || l.P50 <= 0 || l.P50 > 10*time.Second {
+	if l := observe(t, d, routes[0].ID).Pools[0].Endpoints[0].Latency; l.Count != 1 || l.P50 <= 0 ||
+		l.P50 > 10*time.Second {
 		t.Errorf("after one request the latencies are %+v", l)
 	}
 	before := b.reloads()
 	applyTogether(t, d, routes) // as they are
-	for id, result := range b.hold(t.Context(), d, next(routes[3], pool(2, 1, blue)), next(routes[4], pool(1, 1, blue, blue)))() {
+	for id, result := range b.hold(t.Context(), d, next(routes[3], pool(2, 1, blue)),
+		next(routes[4], pool(1, 1, blue, blue)))() {
 		if err := <-result; err != nil {
 			t.Errorf("Apply %s again: %v", id, err)
 		}

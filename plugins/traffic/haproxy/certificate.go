@@ -53,15 +53,16 @@ func bundle(files *sdk.TLS) ([]byte, error) {
 	}
 	var lines bytes.Buffer
 	for line := range bytes.Lines(all) {
-		if line = bytes.TrimSpace(line); len(line) > 0 {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 {
 			lines.Write(append(line, '\n'))
 		}
 	}
 	return lines.Bytes(), nil
 }
 
-// placeCertificate writes the certificate of a new route into HAProxy's directory, where it finds it also when no driver runs. One that is
-// there already is brought up to date by renewCertificates.
+// placeCertificate writes the certificate of a new route into HAProxy's directory, where it finds it also when no
+// driver runs. One that is there already is brought up to date by renewCertificates.
 func (t *target) placeCertificate(files *sdk.TLS) error {
 	if files == nil {
 		return nil
@@ -90,7 +91,8 @@ func (t *target) certificateFile(files *sdk.TLS) string {
 	return filepath.Join(t.settings.Directory, layout.CertificateFile(files))
 }
 
-// renewCertificates gives HAProxy the certificates whose files have changed, without a reload, and removes those that no route uses.
+// renewCertificates gives HAProxy the certificates whose files have changed, without a reload, and removes those that
+// no route uses.
 func (d *Driver) renewCertificates(ctx context.Context, p plane, state layout.State) error {
 	t, used := p.target, map[string]bool{}
 	for _, r := range state.Routes {
@@ -131,7 +133,8 @@ func (p plane) renewCertificate(ctx context.Context, files *sdk.TLS) error {
 	if has, err := os.ReadFile(path); err == nil && bytes.Equal(has, data) {
 		return nil
 	}
-	if answer, err := p.master.Send(ctx, p.pid, "set ssl cert "+path, string(data)); err != nil || !strings.Contains(answer, "Transaction") {
+	if answer, err := p.master.Send(ctx, p.pid, "set ssl cert "+path, string(data)); err != nil ||
+		!strings.Contains(answer, "Transaction") {
 		return errors.Join(err, fmt.Errorf("HAProxy does not take it: %s", strings.TrimSpace(answer)))
 	}
 	answers, err := p.ask(ctx, "commit ssl cert "+path)

@@ -17,10 +17,12 @@ func (b *balancer) serveAll(status int, text string) (address string) {
 	if err != nil {
 		b.Fatalf("%v", err)
 	}
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(status)
-		_, _ = w.Write([]byte(text))
-	})}
+	server := &http.Server{
+		ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			_, _ = w.Write([]byte(text))
+		}),
+	}
 	go func() { _ = server.Serve(l) }() // ends with Close
 	b.Cleanup(func() { _ = server.Close() })
 	return l.Addr().String()
@@ -56,7 +58,8 @@ func TestCheckPathOfTheNextRevision(t *testing.T) {
 	apply(t, d, r) // like instar before it verifies the revision: with the old route
 	bad := r
 	bad.Config = []byte(`{"check_path":"/fail"}`)
-	wantCode(t, d.Apply(t.Context(), next(bad, pool(1, 0, blue), pool(3, 1, blue))), sdk.CodeConflict, "revision 3", "L7STS")
+	wantCode(t, d.Apply(t.Context(), next(bad, pool(1, 0, blue), pool(3, 1, blue))), sdk.CodeConflict,
+		"revision 3", "L7STS")
 	wantText(t, r, "blue")
 	url, stop, failed := "http://"+r.Listen+"/", make(chan struct{}), make(chan int)
 	go func() {

@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// Also without trusted_proxies, a client cannot name another one. The instance supports only HTTP/2, which HAProxy's check
-// must use, too.
+// Also without trusted_proxies, a client cannot name another one. The instance supports only HTTP/2, which HAProxy's
+// check must use, too.
 func TestClientsCannotNameAnotherClient(t *testing.T) {
 	t.Parallel()
 	const forged = "198.51.100.7"
@@ -24,16 +24,22 @@ func TestClientsCannotNameAnotherClient(t *testing.T) {
 	instance.Config.Protocols = cleartext
 	instance.Start()
 	t.Cleanup(instance.Close)
-	names := []string{"X-Real-Ip", "X_Real_Ip", "X.Real.Ip", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "Forwarded", "True-Client-Ip"}
+	names := []string{
+		"X-Real-Ip", "X_Real_Ip", "X.Real.Ip", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "Forwarded",
+		"True-Client-Ip",
+	}
 	for proxies, want := range map[string]string{
-		"": "[127.0.0.1] [7] 0", "192.0.2.1": "[127.0.0.1] [7] 0", "127.0.0.1": fmt.Sprintf("[%s] [7] %d", forged, len(names)),
+		"": "[127.0.0.1] [7] 0", "192.0.2.1": "[127.0.0.1] [7] 0",
+		"127.0.0.1": fmt.Sprintf("[%s] [7] %d", forged, len(names)),
 	} {
 		b := startBalancer(t)
 		route := b.route("web", instance.Listener.Addr().String())
 		route.Config = []byte(`{"http2": true, "check_path": "/"}`)
 		d := b.driver("trusted_proxies", strings.Fields(proxies))
 		apply(t, d, route)
-		b.await("HAProxy's check passes", func() bool { return observe(t, d, "web").Pools[0].Endpoints[0].State == sdk.EndpointUp })
+		b.await("HAProxy's check passes", func() bool {
+			return observe(t, d, "web").Pools[0].Endpoints[0].State == sdk.EndpointUp
+		})
 		for _, protocols := range []*http.Protocols{nil, cleartext} {
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+route.Listen, nil)
 			if err != nil {

@@ -17,7 +17,8 @@ import (
 const (
 	upgrading = "GET /ws HTTP/1.1\r\nHost: shop\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
-	upgraded = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
+	upgraded = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+		"Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n"
 )
 
 // serveConnections echoes upgraded connections. It answers /slow when the test allows it, and other requests with their
@@ -36,7 +37,8 @@ func (b *balancer) serveConnections(mayAnswer <-chan struct{}) string {
 			var head strings.Builder
 			for line := ""; line != "\r\n"; head.WriteString(line) {
 				var err error
-				if line, err = in.ReadString('\n'); err != nil {
+				line, err = in.ReadString('\n')
+				if err != nil {
 					return
 				}
 			}
@@ -49,7 +51,10 @@ func (b *balancer) serveConnections(mayAnswer <-chan struct{}) string {
 				<-mayAnswer
 				fallthrough
 			default:
-				answer := http.Response{StatusCode: http.StatusOK, ProtoMajor: 1, ProtoMinor: 1, ContentLength: int64(len(text)), Body: io.NopCloser(strings.NewReader(text))}
+				answer := http.Response{
+					StatusCode: http.StatusOK, ProtoMajor: 1, ProtoMinor: 1, ContentLength: int64(len(text)),
+					Body: io.NopCloser(strings.NewReader(text)),
+				}
 				if answer.Write(c) != nil {
 					return
 				}
@@ -111,7 +116,8 @@ func TestConnectionsAfterASwitch(t *testing.T) {
 	open()
 	_, slow := connect(t, "127.0.0.1", web.Listen, "GET /slow HTTP/1.1\r\nHost: shop\r\n\r\n")
 	b.await("all are under way", func() bool {
-		return observe(t, d, "db").Pools[0].Endpoints[0].InFlight == 2 && observe(t, d, "web").Pools[0].Endpoints[0].InFlight == 3
+		return observe(t, d, "db").Pools[0].Endpoints[0].InFlight == 2 &&
+			observe(t, d, "web").Pools[0].Endpoints[0].InFlight == 3
 	})
 	apply(t, d, next(db, pool(1, 0, blue), pool(2, 1, green)))
 	apply(t, d, next(web, pool(1, 0, blue), pool(2, 1, green)))
@@ -140,21 +146,38 @@ func TestTrustedProxies(t *testing.T) {
 	b := startBalancer(t)
 	blue := b.serveConnections(nil)
 	behind := b.free()
-	d := b.driver("trusted_proxies", []string{"192.0.2.0/24", "127.0.0.9"}, "binds", map[string]string{behind: "accept-proxy"})
+	d := b.driver("trusted_proxies", []string{"192.0.2.0/24", "127.0.0.9"}, "binds",
+		map[string]string{behind: "accept-proxy"})
 	direct, wrapped := b.route("direct", blue), b.route("wrapped", blue)
 	wrapped.Listen = behind
 	apply(t, d, direct)
 	apply(t, d, wrapped)
-	const request = "GET / HTTP/1.1\r\nHost: shop\r\nX-Forwarded-Proto: https\r\nX-Forwarded-For: 198.51.100.7\r\nx_forwarded_proto: https\r\n\r\n"
+	const request = "GET / HTTP/1.1\r\nHost: shop\r\nX-Forwarded-Proto: https\r\nX-Forwarded-For: 198.51.100.7\r\n" +
+		"x_forwarded_proto: https\r\n\r\n"
 	type front struct {
 		from, to, begin string
 		want            []string // fields that reach the instance
 	}
 	fronts := []front{
-		{"127.0.0.9", direct.Listen, "", []string{"x-forwarded-for: 127.0.0.9", "x-forwarded-for: 198.51.100.7", "x-forwarded-proto: https", "x_forwarded_proto: https"}},
+		{
+			"127.0.0.9", direct.Listen, "",
+			[]string{
+				"x-forwarded-for: 127.0.0.9", "x-forwarded-for: 198.51.100.7", "x-forwarded-proto: https",
+				"x_forwarded_proto: https",
+			},
+		},
 		{"127.0.0.8", direct.Listen, "", []string{"x-forwarded-for: 127.0.0.8", "x-forwarded-proto: http"}},
-		{"127.0.0.9", behind, "PROXY TCP4 203.0.113.5 127.0.0.1 7 8\r\n", []string{"x-forwarded-for: 198.51.100.7", "x-forwarded-for: 203.0.113.5", "x-forwarded-proto: https", "x_forwarded_proto: https"}},
-		{"127.0.0.8", behind, "PROXY TCP4 192.0.2.5 127.0.0.1 7 8\r\n", []string{"x-forwarded-for: 192.0.2.5", "x-forwarded-proto: http"}},
+		{
+			"127.0.0.9", behind, "PROXY TCP4 203.0.113.5 127.0.0.1 7 8\r\n",
+			[]string{
+				"x-forwarded-for: 198.51.100.7", "x-forwarded-for: 203.0.113.5", "x-forwarded-proto: https",
+				"x_forwarded_proto: https",
+			},
+		},
+		{
+			"127.0.0.8", behind, "PROXY TCP4 192.0.2.5 127.0.0.1 7 8\r\n",
+			[]string{"x-forwarded-for: 192.0.2.5", "x-forwarded-proto: http"},
+		},
 	}
 	var idle []func(when string)
 	for _, f := range fronts {
@@ -169,11 +192,13 @@ func TestTrustedProxies(t *testing.T) {
 			head, _ := io.ReadAll(answer.Body)
 			var got []string
 			for line := range strings.Lines(string(head)) {
-				if line = strings.TrimSpace(strings.ToLower(line)); strings.HasPrefix(line, "x") {
+				line = strings.TrimSpace(strings.ToLower(line))
+				if strings.HasPrefix(line, "x") {
 					got = append(got, line)
 				}
 			}
-			if slices.Sort(got); !slices.Equal(got, f.want) {
+			slices.Sort(got)
+			if !slices.Equal(got, f.want) {
 				t.Errorf("%s, from %s to %s: the instance gets %q, want %q", when, f.from, f.to, got, f.want)
 			}
 		}

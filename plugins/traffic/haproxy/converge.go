@@ -65,7 +65,8 @@ func (d *Driver) convergeOnce(ctx context.Context) error {
 		return unavailable(err)
 	}
 	if !loaded {
-		if p, err = d.reload(ctx, t, rendering.Marker); err != nil {
+		p, err = d.reload(ctx, t, rendering.Marker)
+		if err != nil {
 			return err
 		}
 	}
@@ -110,7 +111,8 @@ func (d *Driver) repair(ctx context.Context, p plane, state layout.State, edited
 			}
 			switch s := at.slot; {
 			case !ok:
-				return sdk.Unavailable(time.Second, "HAProxy has no server %s/%s, though it has loaded the configuration with it", at.backend, at.server)
+				return sdk.Unavailable(time.Second, "HAProxy has no server %s/%s, though it has loaded the configuration with it",
+					at.backend, at.server)
 			case s.Serving() && (!here || row.Maintenance()):
 				joining = append(joining, at)
 			case s.Serving() && row.Draining():

@@ -70,8 +70,8 @@ func (d *Driver) recordCounts(ctx context.Context, t *target) {
 	}
 }
 
-// saveCounts writes the counters of ended workers into the state file, for the next process, and gives up this process's
-// claim to the state.
+// saveCounts writes the counters of ended workers into the state file, for the next process, and gives up this
+// process's claim to the state.
 func (d *Driver) saveCounts(ctx context.Context) error {
 	t, unlock, err := d.lock(ctx)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 // dialsAtATime bounds how many instances are dialled at the same time.
 const dialsAtATime = 64
 
-// markUnreachable dials the instances of revisions that are about to get their first requests. HAProxy's latest check of
-// them may be an interval old, and they may have died since. Those that accept no connection are marked as down in rows
-// and in HAProxy, until HAProxy's next check succeeds.
+// markUnreachable dials the instances of revisions that are about to get their first requests. HAProxy's latest check
+// of them may be an interval old, and they may have died since. Those that accept no connection are marked as down in
+// rows and in HAProxy, until HAProxy's next check succeeds.
 func (p plane) markUnreachable(ctx context.Context, before, after *layout.Route, rows table) error {
 	var waited []place
 	for _, pool := range after.Spec.Pools {

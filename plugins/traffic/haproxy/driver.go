@@ -86,7 +86,8 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 	defer unlock()
 	state := d.store.state()
 	if old := state.Configure; old != nil && req.Generation < old.Generation {
-		return sdk.Conflict("cluster generation %d is older than %d, for which this target was configured", req.Generation, old.Generation)
+		return sdk.Conflict("cluster generation %d is older than %d, for which this target was configured",
+			req.Generation, old.Generation)
 	}
 	sum := sha256.Sum256([]byte(req.StateDir))
 	t.settings.Token = hex.EncodeToString(sum[:4])

@@ -21,12 +21,14 @@ func (b *balancer) serveChecked(text string, failing *atomic.Bool) (address stri
 	if err != nil {
 		b.Fatalf("%v", err)
 	}
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/healthz" && failing.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-		_, _ = io.WriteString(w, text)
-	})}
+	server := &http.Server{
+		ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/healthz" && failing.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+			_, _ = io.WriteString(w, text)
+		}),
+	}
 	go func() { _ = server.Serve(l) }() // ends with Close
 	b.Cleanup(func() { _ = server.Close() })
 	return l.Addr().String()
@@ -44,7 +46,9 @@ func TestFailingChecksEmptyNoPool(t *testing.T) {
 	apply(t, d, r)
 	failing.Store(true)
 	b.await("HAProxy finds none up", func() bool {
-		return !slices.ContainsFunc(observe(t, d, "web").Pools[0].Endpoints, func(e sdk.EndpointObservation) bool { return e.State != sdk.EndpointDown })
+		return !slices.ContainsFunc(observe(t, d, "web").Pools[0].Endpoints, func(e sdk.EndpointObservation) bool {
+			return e.State != sdk.EndpointDown
+		})
 	})
 	if e := observe(t, d, "web").Pools[0].Endpoints[0]; !strings.HasSuffix(e.Reason, "L7STS") {
 		t.Errorf("the reason is %q", e.Reason)
@@ -62,7 +66,8 @@ func TestFailingChecksEmptyNoPool(t *testing.T) {
 	}
 	failing.Store(false)
 	b.await("HAProxy finds all up", func() bool {
-		return !slices.ContainsFunc(observe(t, d, "web").Pools[0].Endpoints, func(e sdk.EndpointObservation) bool { return e.State != sdk.EndpointUp })
+		return !slices.ContainsFunc(observe(t, d, "web").Pools[0].Endpoints,
+			func(e sdk.EndpointObservation) bool { return e.State != sdk.EndpointUp })
 	})
 	wantStatus := func(status int, _ string) {
 		if status != http.StatusOK {
@@ -82,9 +87,12 @@ func TestHTTP2Instances(t *testing.T) {
 	}
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	server := &http.Server{Protocols: protocols, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, r.Proto)
-	})}
+	server := &http.Server{
+		Protocols: protocols, ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.WriteString(w, r.Proto)
+		}),
+	}
 	go func() { _ = server.Serve(l) }() // ends with Close
 	t.Cleanup(func() { _ = server.Close() })
 	d := b.driver()
@@ -101,8 +109,9 @@ func TestCarelessAnswers(t *testing.T) {
 	d := b.driver()
 	r := b.route("web")
 	for name, answer := range map[string]string{
-		"the same length twice":      "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\nhello",
-		"a length beside chunked":    "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
+		"the same length twice": "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\nhello",
+		"a length beside chunked": "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n" +
+			"5\r\nhello\r\n0\r\n\r\n",
 		"a folded field":             "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nX-Note: one\r\n two\r\n\r\nhello",
 		"lines that end in LF":       "HTTP/1.1 200 OK\nContent-Length: 5\n\nhello",
 		"chunked in HTTP/1.0":        "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",

@@ -33,18 +33,20 @@ func (b *balancer) serveText(text string) (address string, stop func()) {
 	if err != nil {
 		b.Fatalf("%v", err)
 	}
-	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/slow":
-			select {
-			case <-time.After(time.Minute):
-			case <-r.Context().Done():
+	server := &http.Server{
+		ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case "/slow":
+				select {
+				case <-time.After(time.Minute):
+				case <-r.Context().Done():
+				}
+			case "/fail":
+				w.WriteHeader(http.StatusInternalServerError)
 			}
-		case "/fail":
-			w.WriteHeader(http.StatusInternalServerError)
-		}
-		fmt.Fprint(w, text)
-	})}
+			fmt.Fprint(w, text)
+		}),
+	}
 	go func() { _ = server.Serve(l) }() // ends with Close
 	stop = func() { _ = server.Close() }
 	b.Cleanup(stop)
@@ -238,7 +240,8 @@ func TestEditedByHand(t *testing.T) {
 			o := observe(t, d, "web")
 			status, body := get(t, "http://"+r.Listen+"/")
 			return o.Generation == r.Generation && o.Pools[0].Weight == 100 && o.Pools[1].Weight == 0 &&
-				o.Pools[0].Endpoints[0].State == sdk.EndpointUp && o.Pools[0].Endpoints[0].Address == blue && status == 200 && body == "blue"
+				o.Pools[0].Endpoints[0].State == sdk.EndpointUp && o.Pools[0].Endpoints[0].Address == blue &&
+				status == 200 && body == "blue"
 		})
 	}
 	drift := observe(t, d, "web").Drift
@@ -274,7 +277,8 @@ func TestEditsAreSeen(t *testing.T) {
 	}
 	w, _ := procs.Current()
 	file := filepath.Join(b.Directory(), "instar.map")
-	if _, err := master.Ask(t.Context(), w.PID, "set map "+file+" web/1 instar-web-p2", "set map "+file+" web/generation 1"); err != nil {
+	if _, err := master.Ask(t.Context(), w.PID, "set map "+file+" web/1 instar-web-p2",
+		"set map "+file+" web/generation 1"); err != nil {
 		t.Fatal(err)
 	}
 	if o := observe(t, d, "web"); o.Generation != 1 || o.Pools[0].Weight != 0 || o.Pools[1].Weight == 0 {
@@ -289,7 +293,9 @@ func (b *balancer) busy() (release func()) {
 	if err != nil {
 		b.Fatalf("%v", err)
 	}
-	b.await("the lock is free", func() bool { return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil })
+	b.await("the lock is free", func() bool {
+		return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
+	})
 	return func() { _ = file.Close() }
 }
 
@@ -306,7 +312,9 @@ func TestDeadGreen(t *testing.T) {
 	apply(t, d, r)
 	wantText(t, r, "green", sdk.PreviewHeader, "2")
 	kill()
-	b.await("HAProxy has noticed", func() bool { return observe(t, d, "web").Pools[1].Endpoints[0].State == sdk.EndpointDown })
+	b.await("HAProxy has noticed", func() bool {
+		return observe(t, d, "web").Pools[1].Endpoints[0].State == sdk.EndpointDown
+	})
 	wantCode(t, d.Apply(t.Context(), next(r, pool(1, 0, blue), pool(2, 1, green))), sdk.CodeConflict, "revision 2", green)
 	// The same with a revision that HAProxy does not know yet.
 	wantCode(t, d.Apply(t.Context(), next(r, pool(3, 1, b.free()))), sdk.CodeConflict, "revision 3")
@@ -332,7 +340,8 @@ func TestJustDeadGreen(t *testing.T) {
 	r := next(b.route("web"), pool(1, 1, blue), pool(2, 0, green), pool(3, 0, green, half))
 	apply(t, d, r)
 	kill()
-	wantCode(t, d.Apply(t.Context(), next(r, pool(1, 0, blue), pool(2, 1, green), r.Pools[2])), sdk.CodeConflict, "revision 2", green)
+	wantCode(t, d.Apply(t.Context(), next(r, pool(1, 0, blue), pool(2, 1, green), r.Pools[2])), sdk.CodeConflict,
+		"revision 2", green)
 	for range 20 {
 		wantText(t, r, "blue")
 	}
@@ -395,7 +404,8 @@ func TestTwoProcesses(t *testing.T) {
 	apply(t, young, r)
 	wantCode(t, old.Apply(t.Context(), next(r, pool(3, 1, blue))), sdk.CodeUnavailable, "taken over")
 	b.shut(young)
-	wantCode(t, old.Apply(t.Context(), b.withGeneration(r, 1)), sdk.CodeConflict, "older") // it reads the state of the other one
+	// it reads the state of the other one
+	wantCode(t, old.Apply(t.Context(), b.withGeneration(r, 1)), sdk.CodeConflict, "older")
 	apply(t, old, next(r, pool(3, 1, blue)))
 	wantText(t, r, "blue")
 }
@@ -451,7 +461,8 @@ func TestMissing(t *testing.T) {
 		var text string
 		enough := fmt.Errorf("enough")
 		if err := d.Probe(t.Context(), func(h sdk.Health) error {
-			if text = h.Reason; h.Healthy {
+			text = h.Reason
+			if h.Healthy {
 				t.Errorf("with %v the target is healthy", more)
 			}
 			return enough

@@ -21,7 +21,9 @@ type failingService struct {
 	healthpb.UnimplementedHealthServer
 }
 
-func (failingService) Check(ctx context.Context, req *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+func (failingService) Check(
+	ctx context.Context, req *healthpb.HealthCheckRequest,
+) (*healthpb.HealthCheckResponse, error) {
 	code, err := strconv.ParseUint(req.GetService(), 10, 32)
 	if err == nil {
 		err = grpc.SetTrailer(ctx, metadata.Pairs("detail", "kept"))
@@ -48,7 +50,8 @@ func serveFailing(t *testing.T) string {
 // callWith makes a call that ends with a status, and checks that the client gets the answer unchanged.
 func callWith(t *testing.T, address string, code codes.Code) {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithNoProxy())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +59,8 @@ func callWith(t *testing.T, address string, code codes.Code) {
 	var trailer metadata.MD
 	req := &healthpb.HealthCheckRequest{Service: strconv.Itoa(int(code))}
 	_, err = healthpb.NewHealthClient(conn).Check(t.Context(), req, grpc.Trailer(&trailer))
-	if status.Code(err) != code || err != nil && status.Convert(err).Message() != "as requested" || len(trailer["detail"]) != 1 {
+	if status.Code(err) != code || err != nil && status.Convert(err).Message() != "as requested" ||
+		len(trailer["detail"]) != 1 {
 		t.Fatalf("the call ends with %v and the trailer %v, want %v", err, trailer, code)
 	}
 }
@@ -81,7 +85,8 @@ func TestServerErrorsOfGRPCCount(t *testing.T) {
 		}
 	}
 	blamed := map[codes.Code]uint64{
-		codes.Unknown: 1, codes.DeadlineExceeded: 1, codes.Unimplemented: 1, codes.Internal: 1, codes.Unavailable: 1, codes.DataLoss: 1,
+		codes.Unknown: 1, codes.DeadlineExceeded: 1, codes.Unimplemented: 1, codes.Internal: 1, codes.Unavailable: 1,
+		codes.DataLoss: 1,
 	}
 	for code := codes.OK; code <= codes.Unauthenticated; code++ {
 		callWith(t, route.Listen, code)

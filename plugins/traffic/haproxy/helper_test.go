@@ -121,7 +121,9 @@ func (b *balancer) configure(more ...any) sdk.ConfigureRequest {
 	if err != nil {
 		b.Fatalf("%v", err)
 	}
-	return sdk.ConfigureRequest{Target: "local", Node: "n1", Cluster: "c1", Generation: 1, StateDir: b.state, Config: config}
+	return sdk.ConfigureRequest{
+		Target: "local", Node: "n1", Cluster: "c1", Generation: 1, StateDir: b.state, Config: config,
+	}
 }
 
 // driver makes a driver for this HAProxy; it is closed after the test.

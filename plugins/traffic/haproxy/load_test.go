@@ -23,7 +23,8 @@ var shopDir string
 
 // buildShop builds the example shop, once for all tests.
 var buildShop = sync.OnceValues(func() (path string, err error) {
-	if shopDir, err = os.MkdirTemp("", "instar-shop-"); err != nil {
+	shopDir, err = os.MkdirTemp("", "instar-shop-")
+	if err != nil {
 		return "", err
 	}
 	path = filepath.Join(shopDir, "shop")
@@ -139,7 +140,8 @@ func (m *market) satisfied() {
 	if result.Lost != 0 {
 		m.t.Errorf("I8: %d of %d WebSocket sessions were lost", result.Lost, result.Sessions)
 	}
-	m.t.Logf("%d requests, %d failed; %d WebSocket sessions, %d lost", len(result.Records), result.Failed(), result.Sessions, result.Lost)
+	m.t.Logf("%d requests, %d failed; %d WebSocket sessions, %d lost",
+		len(result.Records), result.Failed(), result.Sessions, result.Lost)
 }
 
 func TestI8SwitchesUnderLoad(t *testing.T) {

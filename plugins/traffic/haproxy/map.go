@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/haproxy/socket"
 )
 
-// commitMap writes the map of a state to disk, and then to HAProxy's memory. When it returns, every request that the old
-// map has routed is included in the counters of its server.
+// commitMap writes the map of a state to disk, and then to HAProxy's memory. When it returns, every request that the
+// old map has routed is included in the counters of its server.
 //
 // If the map in HAProxy's memory is known, only the lines that differ are changed. Otherwise the whole map is read, and
 // replaced in one step if it differs.
@@ -179,7 +179,8 @@ func (p plane) replaceMap(ctx context.Context, entries []socket.Entry) error {
 	}
 	for len(entries) > 0 {
 		var payload strings.Builder
-		for ; len(entries) > 0 && (payload.Len() == 0 || payload.Len()+len(entries[0].Key)+len(entries[0].Value) < socket.LineLimit); entries = entries[1:] {
+		for ; len(entries) > 0 && (payload.Len() == 0 ||
+			payload.Len()+len(entries[0].Key)+len(entries[0].Value) < socket.LineLimit); entries = entries[1:] {
 			payload.WriteString(entries[0].Key + " " + entries[0].Value + "\n")
 		}
 		answer, err := p.master.Send(ctx, p.pid, "add map @"+version+" "+file, payload.String())

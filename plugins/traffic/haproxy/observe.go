@@ -54,7 +54,9 @@ func isGenerationOf(state layout.State, o sdk.Observation) bool {
 }
 
 // observeDuringReload is observe, repeated while a reload interrupts it.
-func (d *Driver) observeDuringReload(ctx context.Context, t *target, id string, state layout.State) (o sdk.Observation, err error) {
+func (d *Driver) observeDuringReload(
+	ctx context.Context, t *target, id string, state layout.State,
+) (o sdk.Observation, err error) {
 	err = retryWhileCut(ctx, func() error {
 		o, err = d.observe(ctx, t, id, state)
 		return err
@@ -109,7 +111,9 @@ func (d *Driver) observe(ctx context.Context, t *target, id string, state layout
 
 // readServersWhenIdle reads the servers of routes again, a few times, while any has a session: HAProxy counts a request
 // as ended a moment after the client has the whole response, and the client must not find it in flight.
-func (t *target) readServersWhenIdle(ctx context.Context, procs socket.Processes, routes []*layout.Route) (map[int]table, error) {
+func (t *target) readServersWhenIdle(
+	ctx context.Context, procs socket.Processes, routes []*layout.Route,
+) (map[int]table, error) {
 	for round := 1; ; round++ {
 		all, err := t.readServers(ctx, procs, routes)
 		if err != nil || round == maxIdleRounds || !hasSessions(all) {
@@ -140,7 +144,9 @@ func hasSessions(all map[int]table) bool {
 }
 
 // readServers reads the servers of routes from all workers, by process id.
-func (t *target) readServers(ctx context.Context, procs socket.Processes, routes []*layout.Route) (map[int]table, error) {
+func (t *target) readServers(
+	ctx context.Context, procs socket.Processes, routes []*layout.Route,
+) (map[int]table, error) {
 	all := make(map[int]table)
 	for _, w := range procs.Workers {
 		rows, err := t.readServersOfWorker(ctx, w, routes)
@@ -181,7 +187,9 @@ func (t *target) readServersOfWorker(ctx context.Context, w socket.Worker, route
 	return rows, nil
 }
 
-func (d *Driver) observeRoute(ctx context.Context, p plane, route *layout.Route, all map[int]table, o *sdk.Observation) error {
+func (d *Driver) observeRoute(
+	ctx context.Context, p plane, route *layout.Route, all map[int]table, o *sdk.Observation,
+) error {
 	entries, err := p.readLines(ctx, route.Decisions())
 	if err != nil {
 		return err
@@ -191,7 +199,9 @@ func (d *Driver) observeRoute(ctx context.Context, p plane, route *layout.Route,
 	for _, pool := range route.Spec.Pools {
 		at := route.BackendIndex(pool.Revision)
 		backend := route.BackendName(at)
-		po := sdk.PoolObservation{Revision: pool.Revision, Weight: weights[pool.Revision], Preview: layout.Previews(route, pool.Revision, entries)}
+		po := sdk.PoolObservation{
+			Revision: pool.Revision, Weight: weights[pool.Revision], Preview: layout.Previews(route, pool.Revision, entries),
+		}
 		var rates map[int]uint64
 		if route.Spec.Protocol == sdk.ProtocolHTTP && len(pool.Endpoints) > 0 {
 			answers, err := p.ask(ctx, "show table "+backend+" data.gpc0_rate gt 0")
@@ -211,7 +221,8 @@ func (d *Driver) observeRoute(ctx context.Context, p plane, route *layout.Route,
 			if row.Address != slot.Address {
 				e.Address = row.Address // changed manually
 			}
-			if e.State = sdk.EndpointDown; row.Up() && !row.Draining() {
+			e.State = sdk.EndpointDown
+			if row.Up() && !row.Draining() {
 				e.State = sdk.EndpointUp
 			} else if row.Down() {
 				e.Reason = "HAProxy's check of it has failed: " + row.Check

@@ -27,7 +27,8 @@ type plane struct {
 
 // unavailable gives errors without a code the code Unavailable.
 func unavailable(err error) error {
-	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || sdk.CodeOf(err) != sdk.CodeInternal {
+	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
+		sdk.CodeOf(err) != sdk.CodeInternal {
 		return err
 	}
 	return sdk.Unavailable(time.Second, "%w", err)
@@ -41,7 +42,8 @@ func (t *target) plane(ctx context.Context) (plane, error) {
 	}
 	w, ok := t.master().CurrentWorker(ctx, procs)
 	if !ok {
-		return plane{}, sdk.Unavailable(time.Second, "HAProxy's master at %s has no worker: its log says why it could not start one", t.MasterSocket)
+		return plane{}, sdk.Unavailable(time.Second,
+			"HAProxy's master at %s has no worker: its log says why it could not start one", t.MasterSocket)
 	}
 	if !layout.Supported(w.Version) {
 		return plane{}, sdk.Unavailable(time.Minute, "HAProxy is version %s; the driver needs 2.4 or later", w.Version)
@@ -65,7 +67,8 @@ func (p plane) hasShape(ctx context.Context, marker string) (bool, error) {
 		return false, err
 	}
 	if level := strings.TrimSpace(answers[1]); level != "admin" {
-		return false, sdk.Unavailable(time.Minute, "the master socket %s has level %s: give -S level admin, or leave the level out", p.target.MasterSocket, level)
+		return false, sdk.Unavailable(time.Minute,
+			"the master socket %s has level %s: give -S level admin, or leave the level out", p.target.MasterSocket, level)
 	}
 	return strings.Contains(answers[0], "\n"+marker+","), nil
 }

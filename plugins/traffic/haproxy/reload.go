@@ -79,7 +79,8 @@ func (p plane) explainOpenFiles(ctx context.Context, c *change) string {
 	if need <= limit {
 		return ""
 	}
-	return fmt.Sprintf("; HAProxy needs %d open files, and its limit is %d: raise LimitNOFILE of its service, or lower slots or pools of the target", need, limit)
+	return fmt.Sprintf("; HAProxy needs %d open files, and its limit is %d: raise LimitNOFILE of its service, or "+
+		"lower slots or pools of the target", need, limit)
 }
 
 var (
@@ -87,8 +88,8 @@ var (
 	maxFiles   = regexp.MustCompile(`(?m)^Max open files +\d+ +(\d+)`) // the hard limit
 )
 
-// isListening reports whether HAProxy has a listener at an address. The listener of a removed route stays until the next
-// reload.
+// isListening reports whether HAProxy has a listener at an address. The listener of a removed route stays until the
+// next reload.
 func (p plane) isListening(ctx context.Context, address string) bool {
 	answers, err := p.ask(ctx, "show stat "+layout.Listener(address)+" 1 -1")
 	if err != nil {
@@ -138,7 +139,9 @@ func (p plane) checkFree(ctx context.Context, address string) error {
 	case err == nil:
 		_ = ln.Close() // it was only opened for this test
 	case errors.Is(err, syscall.EADDRINUSE) && !p.isListening(ctx, address):
-		return sdk.Unavailable(0, "HAProxy cannot listen at %s: the address is in use by another program, or by another part of its configuration", address)
+		return sdk.Unavailable(0,
+			"HAProxy cannot listen at %s: the address is in use by another program, or by another part of its configuration",
+			address)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return sdk.Unavailable(0, "HAProxy cannot listen at %s: this machine does not have the address", address)
 	}
@@ -151,7 +154,8 @@ const reloadTimeout = 60 * time.Second
 // reload makes HAProxy load the files, and returns when a new worker with the marker serves, and the old workers route
 // no new requests.
 func (d *Driver) reload(ctx context.Context, t *target, marker string) (plane, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, reloadTimeout, sdk.Unavailable(time.Second, "HAProxy has not reloaded its configuration within %s", reloadTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, reloadTimeout,
+		sdk.Unavailable(time.Second, "HAProxy has not reloaded its configuration within %s", reloadTimeout))
 	defer cancel()
 	before, err := t.master().Processes(ctx)
 	if err != nil {
@@ -180,13 +184,15 @@ func (t *target) requestReload(ctx context.Context) error {
 	if len(t.ReloadCommand) > 0 {
 		out, err := exec.CommandContext(ctx, t.ReloadCommand[0], t.ReloadCommand[1:]...).CombinedOutput()
 		if err != nil {
-			return sdk.Unavailable(time.Second, "the reload command %q: %w: %s", strings.Join(t.ReloadCommand, " "), err, lastLines(string(out)))
+			return sdk.Unavailable(time.Second, "the reload command %q: %w: %s",
+				strings.Join(t.ReloadCommand, " "), err, lastLines(string(out)))
 		}
 		return nil
 	}
 	said, err := t.master().Reload(ctx)
 	if strings.HasPrefix(said, "Success=0") {
-		return sdk.Unavailable(time.Second, "HAProxy's reload failed, and it keeps its previous configuration: %w", &rejectionError{text: lastLines(said), unclear: true})
+		return sdk.Unavailable(time.Second, "HAProxy's reload failed, and it keeps its previous configuration: %w",
+			&rejectionError{text: lastLines(said), unclear: true})
 	}
 	// The master executes its program again, and may close the connection before it answers.
 	if err != nil && errors.Is(err, socket.ErrAbsent) {
@@ -215,7 +221,8 @@ func (t *target) awaitReload(ctx context.Context, before socket.Processes, marke
 					return p, t.explainNotLoaded(p.hasAnyShape(ctx))
 				}
 			} else if hasFailed(before, now) {
-				return plane{}, sdk.Unavailable(time.Second, "HAProxy's reload failed, and it keeps its previous configuration: %w", &rejectionError{text: "its log says why", unclear: true})
+				return plane{}, sdk.Unavailable(time.Second, "HAProxy's reload failed, and it keeps its previous configuration: %w",
+					&rejectionError{text: "its log says why", unclear: true})
 			}
 		}
 		select {
@@ -239,7 +246,9 @@ func (t *target) explainNotLoaded(other bool) error {
 	if other {
 		hint = "; what it has loaded is from another directory, or from another driver that writes to the same one"
 	}
-	return sdk.Unavailable(time.Second, "HAProxy does not load %s: give it a last -f %s (with Debian's service, add that to EXTRAOPTS in /etc/default/haproxy) and restart it once%s",
+	return sdk.Unavailable(time.Second,
+		"HAProxy does not load %s: give it a last -f %s (with Debian's service, add that to EXTRAOPTS in "+
+			"/etc/default/haproxy) and restart it once%s",
 		t.settings.Directory, t.settings.Directory, hint)
 }
 

@@ -68,7 +68,8 @@ func TestHostAndPath(t *testing.T) {
 			t.Errorf("%s%s: %d %q, want %s", c.host, c.path, status, body, c.want)
 		}
 	}
-	if status := raw(t, listen, "GET /x/../api HTTP/1.1\r\nHost: other\r\nConnection: close\r\n\r\n"); !strings.Contains(status, "400") {
+	if status := raw(t, listen,
+		"GET /x/../api HTTP/1.1\r\nHost: other\r\nConnection: close\r\n\r\n"); !strings.Contains(status, "400") {
 		t.Errorf("dot segments got %q, want 400", status)
 	}
 	twin := b.route("twin", listen)
@@ -275,7 +276,9 @@ func TestTLS(t *testing.T) {
 	r := b.route("web", blue)
 	r.Listen = listen
 	apply(t, d, r)
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "shop.example"}, ForceAttemptHTTP2: true}
+	transport := &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "shop.example"}, ForceAttemptHTTP2: true,
+	}
 	defer transport.CloseIdleConnections()
 	res, err := (&http.Client{Transport: transport}).Get("https://" + listen + "/")
 	if err != nil {
@@ -312,12 +315,14 @@ func TestCertificatesOfRoutes(t *testing.T) {
 	blue, _ := b.serveText("blue")
 	d, listen := b.driver(), b.free()
 	shown := func(host string) string {
-		conn, err := tls.Dial("tcp", listen, &tls.Config{ServerName: host, InsecureSkipVerify: true}) //nolint:gosec // which certificate it is, is the question
+		// which certificate it is, is the question
+		conn, err := tls.Dial("tcp", listen, &tls.Config{ServerName: host, InsecureSkipVerify: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = conn.Close() }() // nothing was sent
-		return conn.ConnectionState().PeerCertificates[0].SerialNumber.String() + " " + conn.ConnectionState().PeerCertificates[0].DNSNames[0]
+		return conn.ConnectionState().PeerCertificates[0].SerialNumber.String() + " " +
+			conn.ConnectionState().PeerCertificates[0].DNSNames[0]
 	}
 	files := map[string]string{}
 	for i, host := range []string{"shop.example", "news.example"} {
@@ -338,7 +343,8 @@ func TestCertificatesOfRoutes(t *testing.T) {
 	reloads := b.reloads()
 	writeCertificate(t, files["shop.example"], "shop.example", 3)
 	b.await("the renewed certificate", func() bool { return shown("shop.example") == "3 shop.example" })
-	if err := os.Remove(files["news.example"]); err != nil { // as after a restart of the machine, until the file is there again
+	if err := os.Remove(files["news.example"]); err != nil {
+		// as after a restart of the machine, until the file is there again
 		t.Fatal(err)
 	}
 	if n := b.reloads(); n != reloads {
@@ -356,7 +362,8 @@ func TestCertificatesOfRoutes(t *testing.T) {
 	wantCode(t, d.Apply(t.Context(), missing), sdk.CodeInvalidConfig, "/nonexistent.pem")
 }
 
-// TestManyCertificates: a listener has more certificates than a line has words, also after the bind line of an older version.
+// TestManyCertificates: a listener has more certificates than a line has words, also after the bind line of an older
+// version.
 func TestManyCertificates(t *testing.T) {
 	soak.Slow(t)
 	t.Parallel()
@@ -392,8 +399,10 @@ func TestManyCertificates(t *testing.T) {
 	b.shut(d)
 	config := filepath.Join(b.Directory(), layout.ConfigFile)
 	text, err := os.ReadFile(config)
-	older := strings.NewReplacer("crt-list "+lists()[0], "crt "+filepath.Join(b.Directory(), layout.CertificateFile(first.TLS)), "instar-shape-", "instar-shape-0")
-	if err := errors.Join(err, os.WriteFile(config, []byte(older.Replace(string(text))), 0o644), os.Remove(lists()[0]), b.Reload(t.Context())); err != nil {
+	older := strings.NewReplacer("crt-list "+lists()[0],
+		"crt "+filepath.Join(b.Directory(), layout.CertificateFile(first.TLS)), "instar-shape-", "instar-shape-0")
+	if err := errors.Join(err, os.WriteFile(config, []byte(older.Replace(string(text))), 0o644), os.Remove(lists()[0]),
+		b.Reload(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 
@@ -448,7 +457,8 @@ func writeCertificate(t *testing.T, file, host string, serial int64) *x509.Certi
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 	if err := os.WriteFile(file+".new", text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -496,7 +506,9 @@ func TestHostileNames(t *testing.T) {
 	b := startBalancer(t)
 	blue, _ := b.serveText("blue")
 	d := b.driver()
-	for _, id := range []string{"läden/straße", "a b\nbackend evil", strings.Repeat("x", 300), "web--0123456789ab", "-", `"'#\`} {
+	for _, id := range []string{
+		"läden/straße", "a b\nbackend evil", strings.Repeat("x", 300), "web--0123456789ab", "-", `"'#\`,
+	} {
 		r := b.route(id, blue)
 		apply(t, d, r)
 		wantText(t, r, "blue")

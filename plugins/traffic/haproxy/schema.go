@@ -30,18 +30,21 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "binds", Type: cty.Map(cty.String),
-		Doc: `More parameters for bind lines, by the address of the listener: { ":443" = "ssl crt /etc/haproxy/certs alpn h2,http/1.1" }.`,
+		Doc: `More parameters for bind lines, by the address of the listener: { ":443" = "ssl crt /etc/haproxy/certs ` +
+			`alpn h2,http/1.1" }.`,
 	},
 	{
 		Name: trusted.Attribute, Type: cty.List(cty.String),
-		Doc: "Networks (CIDR) of trusted proxies in front of HAProxy, such as one that terminates TLS. Their X-Forwarded-*, Forwarded, " +
+		Doc: "Networks (CIDR) of trusted proxies in front of HAProxy, such as one that terminates TLS. Their " +
+			"X-Forwarded-*, Forwarded, " +
 			"X-Real-Ip and similar headers are passed on, and those of other clients are replaced or dropped. " +
 			"The address that connects to HAProxy counts, also where bind lines have accept-proxy. " +
 			"Without this attribute, X-Forwarded-Proto is the protocol of the listener.",
 	},
 	{
 		Name: "reload_command", Type: cty.List(cty.String),
-		Doc: "The command that reloads HAProxy, such as systemctl reload haproxy. By default the driver reloads it through the master socket.",
+		Doc: "The command that reloads HAProxy, such as systemctl reload haproxy. By default the driver reloads it " +
+			"through the master socket.",
 	},
 	{
 		Name: "slots", Type: cty.Number, Default: cty.NumberIntVal(16),
@@ -80,15 +83,18 @@ var routeSchema = sdk.Schema{
 	},
 	{
 		Name: "balance", Type: cty.String, Default: cty.StringVal("least_in_flight"),
-		Doc: "How an instance is chosen: least_in_flight (the fewest requests in flight, in turn among equals) or round_robin.",
+		Doc: "How an instance is chosen: least_in_flight (the fewest requests in flight, in turn among equals) or " +
+			"round_robin.",
 	},
 	{
 		Name: "check_path", Type: cty.String, Default: cty.StringVal(""),
-		Doc: "The path of HAProxy's HTTP check: an instance is healthy if it answers 2xx or 3xx. If empty, HAProxy only opens a TCP connection.",
+		Doc: "The path of HAProxy's HTTP check: an instance is healthy if it answers 2xx or 3xx. If empty, HAProxy " +
+			"only opens a TCP connection.",
 	},
 	{
 		Name: "http2", Type: cty.Bool, Default: cty.False,
-		Doc: "Instances support only HTTP/2 without TLS, as gRPC servers do. gRPC clients need HTTP/2, too: a route's tls block enables it. " +
+		Doc: "Instances support only HTTP/2 without TLS, as gRPC servers do. gRPC clients need HTTP/2, too: a " +
+			"route's tls block enables it. " +
 			"Without such a block, add alpn h2 (with ssl) or proto h2 (without TLS) to binds.",
 	},
 }
@@ -128,7 +134,8 @@ func decodeTarget(config json.RawMessage) (*target, error) {
 	}
 	for name, path := range map[string]string{"master_socket": t.MasterSocket, "directory": t.Directory} {
 		if !plainPath.MatchString(path) {
-			return nil, sdk.InvalidConfig(name, "%q: it must be an absolute path of letters, digits and any of / . _ + @ : -", path)
+			return nil, sdk.InvalidConfig(name,
+				"%q: it must be an absolute path of letters, digits and any of / . _ + @ : -", path)
 		}
 	}
 	if t.Slots < 1 || t.Slots > 1000 {
@@ -149,7 +156,8 @@ func decodeTarget(config json.RawMessage) (*target, error) {
 		t.settings.Binds[address] = strings.TrimSpace(parameters)
 	}
 	var err error
-	if t.settings.TrustedProxies, err = trusted.Networks(t.TrustedProxies); err != nil {
+	t.settings.TrustedProxies, err = trusted.Networks(t.TrustedProxies)
+	if err != nil {
 		return nil, err
 	}
 	if err := t.parseDurations(); err != nil {
@@ -170,7 +178,8 @@ func (t *target) parseDurations() error {
 		{"tunnel_timeout", t.TunnelTimeout, &t.settings.TunnelTimeout},
 	} {
 		var err error
-		if *a.into, err = parseDuration(a.name, a.text); err != nil {
+		*a.into, err = parseDuration(a.name, a.text)
+		if err != nil {
 			return err
 		}
 	}
@@ -198,9 +207,12 @@ func decodeRoute(config json.RawMessage) (layout.Options, error) {
 		return layout.Options{}, sdk.InvalidConfig("balance", "%q is neither least_in_flight nor round_robin", c.Balance)
 	}
 	if c.CheckPath != "" && !plainPath.MatchString(c.CheckPath) {
-		return layout.Options{}, sdk.InvalidConfig("check_path", "%q: it must begin with / and have only letters, digits and any of / . _ + @ : -", c.CheckPath)
+		return layout.Options{}, sdk.InvalidConfig("check_path",
+			"%q: it must begin with / and have only letters, digits and any of / . _ + @ : -", c.CheckPath)
 	}
-	return layout.Options{ResponseTimeout: timeout, RoundRobin: c.Balance == "round_robin", CheckPath: c.CheckPath, HTTP2: c.HTTP2}, nil
+	return layout.Options{
+		ResponseTimeout: timeout, RoundRobin: c.Balance == "round_robin", CheckPath: c.CheckPath, HTTP2: c.HTTP2,
+	}, nil
 }
 
 // maxDuration is the longest duration that HAProxy accepts.
@@ -224,9 +236,11 @@ var guide string
 func describe() sdk.Description {
 	return sdk.Description{
 		Name: "haproxy", Version: Version, Kind: sdk.KindTraffic, Scope: sdk.ScopeNode,
-		Doc: "HAProxy 2.4 and later on the same machine, through its master socket. The driver owns a generated part of the " +
+		Doc: "HAProxy 2.4 and later on the same machine, through its master socket. The driver owns a generated " +
+			"part of the " +
 			"configuration beside yours. Switches, weights, and instances that come and go are runtime commands; HAProxy is " +
-			"reloaded, without losing a request, only for a new or removed route or listener. Certificates come from the tls blocks of routes, or from your own parameters in binds.",
+			"reloaded, without losing a request, only for a new or removed route or listener. Certificates come from " +
+			"the tls blocks of routes, or from your own parameters in binds.",
 		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapLatencies, sdk.CapSticky},
 		Target:       targetSchema,
 		Workload:     routeSchema,

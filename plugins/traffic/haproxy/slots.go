@@ -74,7 +74,8 @@ func (p plane) fillSlots(ctx context.Context, places []place) (faults, error) {
 	for _, at := range places {
 		row, ok := rows[[2]string{at.backend, at.server}]
 		if !ok {
-			return nil, fmt.Errorf("HAProxy has no server %s/%s, though it has loaded the configuration with it", at.backend, at.server)
+			return nil, fmt.Errorf("HAProxy has no server %s/%s, though it has loaded the configuration with it",
+				at.backend, at.server)
 		}
 		if at.slot.Base == nil { // a new endpoint; one whose server was disabled manually keeps its counters
 			at.slot.Base = map[int]layout.Count{p.pid: {Requests: row.Total, Errors: row.Errors}}
@@ -92,7 +93,8 @@ func (p plane) fillSlots(ctx context.Context, places []place) (faults, error) {
 		}
 		commands = append(commands, "set server "+name+" state drain")
 	}
-	if _, err := p.ask(ctx, commands...); err != nil { // HAProxy also answers when it has changed an address; awaitChecks verifies the result
+	if _, err := p.ask(ctx, commands...); err != nil {
+		// HAProxy also answers when it has changed an address; awaitChecks verifies the result
 		return nil, err
 	}
 	if err := p.clearLatencies(ctx, rows, places); err != nil {
@@ -157,7 +159,8 @@ func (p plane) awaitChecks(ctx context.Context, places []place) (faults, error) 
 			row := rows[[2]string{at.backend, at.server}]
 			at.slot.Checked = row.Up()
 			if row.Address != at.slot.Address {
-				found[at.slot] = fmt.Errorf("HAProxy's server %s/%s has address %s instead of %s", at.backend, at.server, row.Address, at.slot.Address)
+				found[at.slot] = fmt.Errorf("HAProxy's server %s/%s has address %s instead of %s",
+					at.backend, at.server, row.Address, at.slot.Address)
 			} else if !row.Up() && !row.Down() {
 				if !late {
 					return false
@@ -179,7 +182,8 @@ func (p plane) awaitChecks(ctx context.Context, places []place) (faults, error) 
 // once.
 const checkPoll = 25 * time.Millisecond
 
-var errUnchecked = sdk.Unavailable(time.Second, "HAProxy has not checked the new instances in time: it is overloaded, or the checks time out")
+var errUnchecked = sdk.Unavailable(time.Second,
+	"HAProxy has not checked the new instances in time: it is overloaded, or the checks time out")
 
 // cause returns the cause of the end of ctx, or err if ctx has not ended.
 func cause(ctx context.Context, err error) error {
@@ -212,7 +216,8 @@ func (p plane) checkAvailable(ctx context.Context, before, after *layout.Route) 
 		if weightOf(before, pool.Revision) > 0 && !hasInstanceUp(before, pool.Revision, rows) {
 			continue
 		}
-		return sdk.Conflict("revision %d would get requests, and according to HAProxy none of its %d instances is up: %s; nothing was changed",
+		return sdk.Conflict(
+			"revision %d would get requests, and according to HAProxy none of its %d instances is up: %s; nothing was changed",
 			pool.Revision, len(pool.Endpoints), describeChecks(after, pool.Revision, rows))
 	}
 	return nil

@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// store has the state, on disk and in memory. Changes need a lock that works between processes, because two processes of
-// the driver run for a moment during an upgrade.
+// store has the state, on disk and in memory. Changes need a lock that works between processes, because two processes
+// of the driver run for a moment during an upgrade.
 type store struct {
 	turn    chan struct{} // held while something in this process changes the state
 	current atomic.Pointer[layout.State]

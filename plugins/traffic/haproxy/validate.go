@@ -49,7 +49,8 @@ func checkListener(address string) error {
 
 // checkConflicts refuses a route that conflicts with another one at the same listener.
 func checkConflicts(routes map[string]*layout.Route, r sdk.Route) error {
-	if now := routes[r.ID]; now != nil && now.Spec.Listen == r.Listen && now.Spec.Protocol == r.Protocol && now.Spec.Host == r.Host && now.Spec.Path == r.Path && (now.Spec.TLS == nil) == (r.TLS == nil) {
+	if now := routes[r.ID]; now != nil && now.Spec.Listen == r.Listen && now.Spec.Protocol == r.Protocol &&
+		now.Spec.Host == r.Host && now.Spec.Path == r.Path && (now.Spec.TLS == nil) == (r.TLS == nil) {
 		return nil // these fields are unchanged, so it was checked before
 	}
 	for id, other := range routes {
@@ -63,7 +64,8 @@ func checkConflicts(routes map[string]*layout.Route, r sdk.Route) error {
 	return nil
 }
 
-// resolveAddresses returns the IP:port of each endpoint's address, because HAProxy's runtime commands accept no host names.
+// resolveAddresses returns the IP:port of each endpoint's address, because HAProxy's runtime commands accept no host
+// names.
 func resolveAddresses(ctx context.Context, pools []sdk.Pool) (map[string]string, error) {
 	addresses := make(map[string]string)
 	for _, p := range pools {

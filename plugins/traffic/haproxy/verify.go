@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// commandLine returns the arguments of the master process; nil if they cannot be read, for lack of permission or because
-// HAProxy runs in another container.
+// commandLine returns the arguments of the master process; nil if they cannot be read, for lack of permission or
+// because HAProxy runs in another container.
 func commandLine(master int) []string {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", master))
 	if err != nil || len(data) == 0 {
@@ -46,7 +46,8 @@ func configArguments(args []string) (kept []string) {
 // reserved are the variables that HAProxy sets itself. A program that is started with them behaves as a part of the
 // running HAProxy. Other variables that begin with HAPROXY_ may be the admin's own.
 var reserved = map[string]bool{
-	"HAPROXY_BRANCH": true, "HAPROXY_CFGFILES": true, "HAPROXY_CLI": true, "HAPROXY_LOAD_SUCCESS": true, "HAPROXY_LOCALPEER": true,
+	"HAPROXY_BRANCH": true, "HAPROXY_CFGFILES": true, "HAPROXY_CLI": true, "HAPROXY_LOAD_SUCCESS": true,
+	"HAPROXY_LOCALPEER":  true,
 	"HAPROXY_MASTER_CLI": true, "HAPROXY_MWORKER": true, "HAPROXY_MWORKER_REEXEC": true, "HAPROXY_MWORKER_WAIT_ONLY": true,
 	"HAPROXY_PROCESSES": true, "HAPROXY_STARTUPLOGS_FD": true, "HAPROXY_STARTUP_VERSION": true, "NOTIFY_SOCKET": true,
 }
@@ -85,7 +86,8 @@ func verifyConfig(ctx context.Context, master int) error {
 		line, _ := strconv.Atoi(found[1]) // digits
 		rejection.lines = append(rejection.lines, line)
 	}
-	return sdk.Unavailable(time.Second, "HAProxy was not reloaded, because it would not load its configuration: %w", rejection)
+	return sdk.Unavailable(time.Second, "HAProxy was not reloaded, because it would not load its configuration: %w",
+		rejection)
 }
 
 // rejectionError has HAProxy's messages about a configuration that it does not load.

@@ -16,9 +16,11 @@ import (
 
 // carelessAnswers are invalid answers of real servers that HAProxy accepts, too. All have the body "hello".
 var carelessAnswers = map[string]string{
-	"chunked twice":              "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
-	"the same length twice":      "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\nhello",
-	"a length beside chunked":    "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
+	"chunked twice": "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n" +
+		"\r\n5\r\nhello\r\n0\r\n\r\n",
+	"the same length twice": "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\nhello",
+	"a length beside chunked": "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n" +
+		"hello\r\n0\r\n\r\n",
 	"a folded field":             "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nX-Note: one\r\n two\r\n\r\nhello",
 	"lines that end in LF":       "HTTP/1.1 200 OK\nContent-Length: 5\n\nhello",
 	"chunked in HTTP/1.0":        "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
@@ -55,7 +57,10 @@ func TestReasonOfBadAnswers(t *testing.T) {
 		for _, bad := range []struct{ answer, reason string }{
 			{"", "it closed the connection without an answer"},
 			{"SSH-2.0-OpenSSH_9.2\r\n", `its answer begins with "SSH-2.0-OpenSSH_9.2\r\n", which is not HTTP`},
-			{"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", "its answer is malformed: malformed Content-Length, or several that differ"},
+			{
+				"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n",
+				"its answer is malformed: malformed Content-Length, or several that differ",
+			},
 			{"HTTP/1.1 200 OK\r\nContent-Le", "it closed the connection in the middle of its answer"},
 		} {
 			answer.Store(bad.answer)

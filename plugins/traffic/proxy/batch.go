@@ -121,7 +121,8 @@ func (c *change) add(r *request) (err error) {
 	foreign := c.next.Foreign[r.id]
 	c.next = c.next.Adopted(r.id)
 	if r.remove != nil {
-		if changed, err = c.next.Remove(r.id, r.remove.Generation); changed {
+		changed, err = c.next.Remove(r.id, r.remove.Generation)
+		if changed {
 			delete(c.routes, r.id)
 			c.next, _ = c.next.WithHold(r.id, nil)
 		}
@@ -151,7 +152,8 @@ func (d *Driver) prepareListeners(c *change) (err error) {
 		if byAddress == nil {
 			byAddress = byListener(c.next.Routes)
 		}
-		if c.rules[address], err = d.listenerRules(byAddress[address], c.routes); err != nil {
+		c.rules[address], err = d.listenerRules(byAddress[address], c.routes)
+		if err != nil {
 			return err
 		}
 		socket, err := d.openSocket(r.id, address)

@@ -58,7 +58,8 @@ func TestChangesTogether(t *testing.T) {
 		if a.err == nil {
 			continue
 		}
-		if refused++; sdk.CodeOf(a.err) != sdk.CodeConflict {
+		refused++
+		if sdk.CodeOf(a.err) != sdk.CodeConflict {
 			t.Errorf("refused with %v, want a conflict", a.err)
 		}
 	}

@@ -14,7 +14,10 @@ import (
 // BenchmarkRequest sends one small request after the other through the proxy. cpu-µs/op is the processor's time for
 // client, proxy and server together: it is worth comparing also on a machine that is busy with something else.
 func BenchmarkRequest(b *testing.B) {
-	r := &rig{t: b, driver: newDriver(b, b.TempDir()), route: sdk.Route{ID: "web", Listen: sdktest.FreeAddress(b), Protocol: sdk.ProtocolHTTP}}
+	r := &rig{
+		t: b, driver: newDriver(b, b.TempDir()),
+		route: sdk.Route{ID: "web", Listen: sdktest.FreeAddress(b), Protocol: sdk.ProtocolHTTP},
+	}
 	r.apply(pool(1, thrifty(b)))
 	c, _ := r.dial()
 	if err := c.SetDeadline(time.Time{}); err != nil {

@@ -9,7 +9,8 @@ import (
 
 var forgeableFields = []string{
 	"X-Real-Ip", "X_Real_IP", "X.Real.Ip", "X-Forwarded-Port", "X-Forwarded-Prefix", "X_Forwarded_Ssl", "X.Forwarded.For",
-	"True-Client-Ip", "X-Client-Ip", "Client-Ip", "X-Cluster-Client-Ip", "Cf-Connecting-Ip", "Fastly-Client-Ip", "Forwarded-For",
+	"True-Client-Ip", "X-Client-Ip", "Client-Ip", "X-Cluster-Client-Ip", "Cf-Connecting-Ip", "Fastly-Client-Ip",
+	"Forwarded-For",
 }
 
 func TestOnlyTrustedProxiesNameTheClient(t *testing.T) {
@@ -17,7 +18,8 @@ func TestOnlyTrustedProxiesNameTheClient(t *testing.T) {
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
 		r.serve(func(w http.ResponseWriter, req *http.Request) {
 			w.Header().Set("X-Client-Ip", "in an answer")
-			_, _ = fmt.Fprint(w, req.Header["X-Real-Ip"], req.Header["X-Request-Id"], strings.Count(fmt.Sprint(req.Header), forged))
+			_, _ = fmt.Fprint(w, req.Header["X-Real-Ip"], req.Header["X-Request-Id"],
+				strings.Count(fmt.Sprint(req.Header), forged))
 		})
 		ask := func() string {
 			defer c.CloseIdleConnections() // a connection keeps the settings of its beginning

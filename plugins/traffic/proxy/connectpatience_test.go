@@ -47,8 +47,8 @@ func listenLater(t *testing.T, address string, after time.Duration, h http.Handl
 	})
 }
 
-// sendRequests sends n concurrent requests with different bodies, and returns the number of answers by status. A request
-// with a chunked body cannot be repeated.
+// sendRequests sends n concurrent requests with different bodies, and returns the number of answers by status. A
+// request with a chunked body cannot be repeated.
 func (r *rig) sendRequests(c *http.Client, n int) map[int]int {
 	var mu sync.Mutex
 	statuses := make(map[int]int)
@@ -93,7 +93,8 @@ func TestRequestsWaitForEndpoint(t *testing.T) {
 		var received atomic.Int64
 		listenLater(t, first, 300*time.Millisecond, func(_ http.ResponseWriter, req *http.Request) {
 			received.Add(1)
-			if data, err := io.ReadAll(req.Body); err != nil || req.Method == http.MethodPost && req.ContentLength < 0 && string(data) != "chunked" {
+			if data, err := io.ReadAll(req.Body); err != nil ||
+				req.Method == http.MethodPost && req.ContentLength < 0 && string(data) != "chunked" {
 				t.Errorf("received %q, %v", data, err)
 			}
 		})

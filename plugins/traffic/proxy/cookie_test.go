@@ -39,7 +39,9 @@ func TestCookies(t *testing.T) {
 
 		r.route.Sticky = &sdk.Sticky{Revision: 2, MaxAge: time.Hour}
 		r.apply(blue, green)
-		for cookie, want := range map[string][]string{"a=b": {"max-age=60", "private"}, sdk.ClientCookie + "=12345": {"max-age=60"}} {
+		for cookie, want := range map[string][]string{
+			"a=b": {"max-age=60", "private"}, sdk.ClientCookie + "=12345": {"max-age=60"},
+		} {
 			if _, header := get("Cookie", cookie); !slices.Equal(header.Values("Cache-Control"), want) {
 				t.Errorf("with the cookie %s the answer has %v, want Cache-Control %q", cookie, header, want)
 			}

@@ -13,7 +13,8 @@ func TestAllocationsPerRequest(t *testing.T) {
 	r := newRig(t)
 	r.apply(pool(1, thrifty(t)))
 	c, _ := r.dial()
-	request := []byte("GET /path?query HTTP/1.1\r\nHost: shop.example\r\nUser-Agent: test\r\nAccept: */*\r\nX-Forwarded-For: 1.1.1.1\r\n\r\n")
+	request := []byte("GET /path?query HTTP/1.1\r\nHost: shop.example\r\nUser-Agent: test\r\nAccept: */*\r\n" +
+		"X-Forwarded-For: 1.1.1.1\r\n\r\n")
 	answer := make([]byte, 4096)
 	one := func() {
 		if _, err := c.Write(request); err != nil {
@@ -64,7 +65,8 @@ func thrifty(t testing.TB) string {
 			if err != nil {
 				return
 			}
-			if n += m; !bytes.HasSuffix(buf[:n], []byte("\r\n\r\n")) {
+			n += m
+			if !bytes.HasSuffix(buf[:n], []byte("\r\n\r\n")) {
 				continue
 			}
 			n = 0

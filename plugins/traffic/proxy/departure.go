@@ -86,7 +86,8 @@ func decodeDeparture(c *targetConfig) (front.Departure, time.Duration, error) {
 	}
 	grace, err := time.ParseDuration(c.CheckGrace)
 	if err != nil || grace < 0 || grace > maxCheckGrace {
-		return out, 0, sdk.InvalidConfig("check_grace", "%q is not a duration from 0s to %s (example: 10s)", c.CheckGrace, maxCheckGrace)
+		return out, 0, sdk.InvalidConfig("check_grace", "%q is not a duration from 0s to %s (example: 10s)",
+			c.CheckGrace, maxCheckGrace)
 	}
 	return out, grace, nil
 }

@@ -17,7 +17,8 @@ import (
 // reconfigure configures the driver's target again.
 func reconfigure(t *testing.T, d *proxy.Driver, dir, config string) {
 	t.Helper()
-	if err := d.Configure(context.Background(), sdk.ConfigureRequest{Target: "local", StateDir: dir, Config: []byte(config)}); err != nil {
+	if err := d.Configure(context.Background(),
+		sdk.ConfigureRequest{Target: "local", StateDir: dir, Config: []byte(config)}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -31,7 +32,8 @@ func TestLeave(t *testing.T) {
 		t.Helper()
 		for name, c := range map[string]*http.Client{"HTTP/1.1": client(t), "HTTP/2": h2client(t)} {
 			resp, err := c.Get(r.url("/check"))
-			if text(t, resp, err); resp.StatusCode != want {
+			text(t, resp, err)
+			if resp.StatusCode != want {
 				t.Errorf("%s: the check answers %d, want %d", name, resp.StatusCode, want)
 			}
 		}

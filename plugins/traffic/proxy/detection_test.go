@@ -23,7 +23,9 @@ func cleartextBackend(t *testing.T, http1 bool, h http.HandlerFunc) string {
 // Such a server closes connections of HTTP/1.1 without any answer.
 func TestGoServerWithOnlyHTTP2(t *testing.T) {
 	both(t, func(t *testing.T, r *rig, c *http.Client) {
-		r.apply(pool(1, cleartextBackend(t, false, func(w http.ResponseWriter, req *http.Request) { _, _ = io.WriteString(w, req.Proto) })))
+		r.apply(pool(1, cleartextBackend(t, false, func(w http.ResponseWriter, req *http.Request) {
+			_, _ = io.WriteString(w, req.Proto)
+		})))
 		for range 3 {
 			resp, err := c.Get(r.url("/"))
 			if got := text(t, resp, err); got != "HTTP/2.0" {

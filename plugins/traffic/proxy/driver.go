@@ -126,7 +126,8 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	}
 	old := d.state.Configure
 	if old != nil && req.Cluster == old.Cluster && req.Generation < old.Generation {
-		return sdk.Conflict("cluster generation %d is older than %d, for which this target was configured", req.Generation, old.Generation)
+		return sdk.Conflict("cluster generation %d is older than %d, for which this target was configured",
+			req.Generation, old.Generation)
 	}
 	req.StateDir = ""
 	if old == nil || !sameConfiguration(*old, req) {

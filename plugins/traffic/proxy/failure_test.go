@@ -33,7 +33,8 @@ func TestRefusedDialsGoToOthers(t *testing.T) {
 		// A client may have its answer a moment before the request counts as ended.
 		waittest.Until(t, "nothing is in flight", func() bool { return r.observe().Pools[0].Endpoints[1].InFlight == 0 })
 		e := r.observe().Pools[0].Endpoints
-		if e[0].State != sdk.EndpointDown || e[0].Errors == 0 || e[0].Errors > 10 || e[1].State != sdk.EndpointUp || e[1].Errors != 0 || e[1].Requests != 20 {
+		if e[0].State != sdk.EndpointDown || e[0].Errors == 0 || e[0].Errors > 10 || e[1].State != sdk.EndpointUp ||
+			e[1].Errors != 0 || e[1].Requests != 20 {
 			t.Errorf("observed %+v", e)
 		}
 	})
@@ -274,9 +275,12 @@ func TestEarlyAnswer(t *testing.T) {
 		status                         int
 	}{
 		{"limit", sized, `{"max_body":1000000}`, refuse(""), http.StatusRequestEntityTooLarge},
-		{"limit of chunks", "Transfer-Encoding: chunked\r\n", `{"max_body":5000000}`, rawBackend(t, func(_ net.Conn, in *bufio.Reader) {
-			_, _ = io.Copy(io.Discard, in)
-		}), http.StatusRequestEntityTooLarge},
+		{
+			"limit of chunks", "Transfer-Encoding: chunked\r\n", `{"max_body":5000000}`,
+			rawBackend(t, func(_ net.Conn, in *bufio.Reader) {
+				_, _ = io.Copy(io.Discard, in)
+			}), http.StatusRequestEntityTooLarge,
+		},
 		{"instance that closes", sized, "{}", refuse("Connection: close\r\n"), http.StatusUnauthorized},
 		{"instance that reads on", sized, "{}", refuse(""), http.StatusUnauthorized},
 		{"instance that closes without a word", sized, "{}", rawBackend(t, func(conn net.Conn, in *bufio.Reader) {
@@ -302,7 +306,8 @@ func TestEarlyAnswer(t *testing.T) {
 				t.Fatalf("sending the request: %v", err)
 			}
 			resp, err := http.ReadResponse(in, nil)
-			if text(t, resp, err); resp.StatusCode != c.status || resp.Close != (c.status >= 400) {
+			text(t, resp, err)
+			if resp.StatusCode != c.status || resp.Close != (c.status >= 400) {
 				t.Errorf("answered %s, close %v; want %d", resp.Status, resp.Close, c.status)
 			}
 			if rest, err := io.ReadAll(in); len(rest) > 0 || err != nil {

@@ -54,11 +54,13 @@ func TestForwarding(t *testing.T) {
 		if got := text(t, resp, err); got != "short and stout" || resp.StatusCode != http.StatusTeapot {
 			t.Errorf("answered %s %q", resp.Status, got)
 		}
-		if body != "tea" || seen.Method != http.MethodPut || seen.RequestURI != "/a%2Fb/../c?q=%zz&r=1" || seen.Host != "shop.example:8080" {
+		if body != "tea" || seen.Method != http.MethodPut || seen.RequestURI != "/a%2Fb/../c?q=%zz&r=1" ||
+			seen.Host != "shop.example:8080" {
 			t.Errorf("the backend saw %s %s for %s with %q", seen.Method, seen.RequestURI, seen.Host, body)
 		}
 		for k, want := range map[string]string{
-			"X-Forwarded-For": "127.0.0.1", "X-Forwarded-Proto": "http", "X-Forwarded-Host": "shop.example:8080", "Forwarded": "",
+			"X-Forwarded-For": "127.0.0.1", "X-Forwarded-Proto": "http", "X-Forwarded-Host": "shop.example:8080",
+			"Forwarded":           "",
 			"Proxy-Authorization": "", "Te": "trailers", "X-Own": "kept", "User-Agent": "test", "Content-Length": "3",
 		} {
 			if got := strings.Join(seen.Header[k], "|"); got != want {
@@ -89,7 +91,8 @@ func TestTrustedProxies(t *testing.T) {
 		})
 		get, _ := http.NewRequest(http.MethodGet, r.url("/"), nil)
 		get.Header = http.Header{
-			"X-Forwarded-For": {"1.1.1.1, 2.2.2.2", "3.3.3.3"}, "X-Forwarded-Proto": {"https"}, "X-Forwarded-Host": {"h"}, "Forwarded": {"for=1"},
+			"X-Forwarded-For": {"1.1.1.1, 2.2.2.2", "3.3.3.3"}, "X-Forwarded-Proto": {"https"},
+			"X-Forwarded-Host": {"h"}, "Forwarded": {"for=1"},
 		}
 		resp, err := c.Do(get)
 		if got := text(t, resp, err); got != "[1.1.1.1, 2.2.2.2, 3.3.3.3, 127.0.0.1] [https] [h] [for=1]" {
@@ -145,12 +148,13 @@ func TestTrailersAndInterimAnswers(t *testing.T) {
 			w.Header().Set("X-Sum", "42")
 		})
 		hints := 0
-		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got1xxResponse: func(code int, h textproto.MIMEHeader) error {
-			if code == http.StatusEarlyHints && h.Get("Link") == "</style.css>" {
-				hints++
-			}
-			return nil
-		}})
+		ctx := httptrace.WithClientTrace(t.Context(),
+			&httptrace.ClientTrace{Got1xxResponse: func(code int, h textproto.MIMEHeader) error {
+				if code == http.StatusEarlyHints && h.Get("Link") == "</style.css>" {
+					hints++
+				}
+				return nil
+			}})
 		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, r.url("/"), io.MultiReader(strings.NewReader("body")))
 		req.Trailer = http.Header{"X-Check": {"sent"}}
 		resp, err := c.Do(req)
@@ -254,7 +258,13 @@ func TestStatusesWithoutBody(t *testing.T) {
 			method, path string
 			status       int
 			length       int64
-		}{{"GET", "/304", 304, 0}, {"GET", "/204", 204, 0}, {"HEAD", "/", 200, 1234}, {"GET", "/", 200, 1234}, {"HEAD", "/", 200, 1234}} {
+		}{
+			{"GET", "/304", 304, 0},
+			{"GET", "/204", 204, 0},
+			{"HEAD", "/", 200, 1234},
+			{"GET", "/", 200, 1234},
+			{"HEAD", "/", 200, 1234},
+		} {
 			req, _ := http.NewRequest(want.method, r.url(want.path), nil)
 			resp, err := c.Do(req)
 			body := text(t, resp, err)
@@ -284,14 +294,23 @@ func TestPreview(t *testing.T) {
 		for _, c2 := range []struct {
 			header, body, revision string
 			status                 int
-		}{{"", "blue", "", 200}, {"2", "green", "2", 200}, {"next", "green", "2", 200}, {"1", "", "", 404}, {"3", "", "", 404}, {"x", "", "", 404}, {"-1", "", "", 404}} {
+		}{
+			{"", "blue", "", 200},
+			{"2", "green", "2", 200},
+			{"next", "green", "2", 200},
+			{"1", "", "", 404},
+			{"3", "", "", 404},
+			{"x", "", "", 404},
+			{"-1", "", "", 404},
+		} {
 			req, _ := http.NewRequest(http.MethodGet, r.url("/"), nil)
 			if c2.header != "" {
 				req.Header.Set(sdk.PreviewHeader, c2.header)
 			}
 			resp, err := c.Do(req)
 			body := text(t, resp, err)
-			if resp.StatusCode != c2.status || c2.status == 200 && body != c2.body || resp.Header.Get("Instar-Revision") != c2.revision {
+			if resp.StatusCode != c2.status || c2.status == 200 && body != c2.body ||
+				resp.Header.Get("Instar-Revision") != c2.revision {
 				t.Errorf("preview %q: %s %q, revision %q", c2.header, resp.Status, body, resp.Header.Get("Instar-Revision"))
 			}
 		}
@@ -303,7 +322,9 @@ func TestRoutesShareAListener(t *testing.T) {
 	add := func(id, host, path string) {
 		route := r.route
 		route.ID, route.Host, route.Path, route.Generation = id, host, path, 1
-		route.Pools = []sdk.Pool{pool(1, backend(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, id) }))}
+		route.Pools = []sdk.Pool{
+			pool(1, backend(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, id) })),
+		}
 		if err := r.driver.Apply(t.Context(), route); err != nil {
 			t.Fatal(err)
 		}
@@ -312,7 +333,10 @@ func TestRoutesShareAListener(t *testing.T) {
 	add("api", "shop.example", "/api")
 	for _, c := range []*http.Client{client(t), h2client(t)} {
 		for _, want := range []struct{ host, path, body string }{
-			{"shop.example", "/", "shop"}, {"shop.example:81", "/api/x", "api"}, {"SHOP.example", "/apix", "shop"}, {"other", "/", "no route matches this host and path\n"},
+			{"shop.example", "/", "shop"},
+			{"shop.example:81", "/api/x", "api"},
+			{"SHOP.example", "/apix", "shop"},
+			{"other", "/", "no route matches this host and path\n"},
 		} {
 			req, _ := http.NewRequest(http.MethodGet, r.url(want.path), nil)
 			req.Host = want.host
@@ -341,7 +365,8 @@ func TestHTTP10(t *testing.T) {
 		_, _ = io.WriteString(w, "b")
 	})
 	got := r.raw("GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
-	if !strings.HasSuffix(got, "\r\n\r\nab") || !strings.Contains(got, "Connection: close\r\n") || strings.Contains(got, "chunked") {
+	if !strings.HasSuffix(got, "\r\n\r\nab") || !strings.Contains(got, "Connection: close\r\n") ||
+		strings.Contains(got, "chunked") {
 		t.Errorf("an HTTP/1.0 client got %q", got)
 	}
 	r.serve(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "sized") })

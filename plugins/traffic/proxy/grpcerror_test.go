@@ -31,7 +31,9 @@ func statusOf(req *healthpb.HealthCheckRequest) error {
 }
 
 // Check has its status in the head of the answer.
-func (failingService) Check(_ context.Context, req *healthpb.HealthCheckRequest) (*healthpb.HealthCheckResponse, error) {
+func (failingService) Check(
+	_ context.Context, req *healthpb.HealthCheckRequest,
+) (*healthpb.HealthCheckResponse, error) {
 	return &healthpb.HealthCheckResponse{}, statusOf(req)
 }
 
@@ -56,7 +58,8 @@ func TestServerErrorsOfGRPCCount(t *testing.T) {
 	r.apply(pool(1, ln.Addr().String()))
 	c := r.grpcClient()
 	blamed := map[codes.Code]uint64{
-		codes.Unknown: 2, codes.DeadlineExceeded: 2, codes.Unimplemented: 2, codes.Internal: 2, codes.Unavailable: 2, codes.DataLoss: 2,
+		codes.Unknown: 2, codes.DeadlineExceeded: 2, codes.Unimplemented: 2, codes.Internal: 2, codes.Unavailable: 2,
+		codes.DataLoss: 2,
 	}
 	for code := codes.OK; code <= codes.Unauthenticated; code++ {
 		before, req := r.endpoint(), &healthpb.HealthCheckRequest{Service: strconv.Itoa(int(code))}
@@ -73,7 +76,8 @@ func TestServerErrorsOfGRPCCount(t *testing.T) {
 		waittest.Until(t, "the end of both calls", func() bool { return r.endpoint().InFlight == 0 })
 		after := r.endpoint()
 		if after.Requests-before.Requests != 2 || after.Errors-before.Errors != blamed[code] {
-			t.Errorf("%v: %d errors in %d requests, want %d in 2", code, after.Errors-before.Errors, after.Requests-before.Requests, blamed[code])
+			t.Errorf("%v: %d errors in %d requests, want %d in 2",
+				code, after.Errors-before.Errors, after.Requests-before.Requests, blamed[code])
 		}
 	}
 }

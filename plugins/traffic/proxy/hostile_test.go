@@ -29,9 +29,13 @@ func TestSmugglingIsRefused(t *testing.T) {
 		send   string
 		status int
 	}{
-		"length and chunked":     {"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400},
-		"two lengths":            {"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nContent-Length: 4\r\n\r\n", 400},
-		"chunked twice":          {"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: identity\r\n\r\n", 400},
+		"length and chunked": {
+			"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400,
+		},
+		"two lengths": {"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nContent-Length: 4\r\n\r\n", 400},
+		"chunked twice": {
+			"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: identity\r\n\r\n", 400,
+		},
 		"chunked, not last":      {"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked, identity\r\n\r\n", 501},
 		"space before the colon": {"POST / HTTP/1.1\r\nHost: x\r\nContent-Length : 4\r\n\r\n", 400},
 		"folded":                 {"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding:\r\n chunked\r\n\r\n", 400},
@@ -70,7 +74,10 @@ func TestMalformedChunksAreRefused(t *testing.T) {
 			whole.Add(1)
 		}
 	})
-	for _, body := range []string{"zz\r\n", "-1\r\n", "3\r\nabcX", "1\nA\r\n0\r\n\r\n", "0\r\nbad trailer\r\n\r\n", "fffffffffffffffff\r\n", "0x1\r\na\r\n"} {
+	for _, body := range []string{
+		"zz\r\n", "-1\r\n", "3\r\nabcX", "1\nA\r\n0\r\n\r\n", "0\r\nbad trailer\r\n\r\n", "fffffffffffffffff\r\n",
+		"0x1\r\na\r\n",
+	} {
 		got := r.raw("POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n" + body + "\r\n\r\n")
 		if !strings.HasPrefix(got, "HTTP/1.1 400 ") {
 			t.Errorf("%q: answered %q", body, got)
@@ -198,7 +205,8 @@ func TestSlowHeadsEnd(t *testing.T) {
 		}
 	}()
 	got, _ := io.ReadAll(in) // the end may be a reset: bytes keep coming
-	if took := time.Since(began); took > parsePatience || len(got) > 0 && !strings.HasPrefix(string(got), "HTTP/1.1 408 ") {
+	if took := time.Since(began); took > parsePatience ||
+		len(got) > 0 && !strings.HasPrefix(string(got), "HTTP/1.1 408 ") {
 		t.Errorf("a slow head got %q after %s", got, took)
 	}
 }

@@ -110,19 +110,23 @@ func TestDeclaredHTTP2(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server := &http.Server{Protocols: protocols, ReadHeaderTimeout: parsePatience, Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			w.Header().Set("Trailer", "X-Sum")
-			w.Header().Set("X-Client", req.Header.Get("X-Forwarded-For")+" "+req.Header.Get("X-Forwarded-Proto"))
-			_, _ = io.Copy(w, req.Body)
-			w.Header().Set("X-Sum", req.Proto)
-		})}
+		server := &http.Server{
+			Protocols: protocols, ReadHeaderTimeout: parsePatience,
+			Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+				w.Header().Set("Trailer", "X-Sum")
+				w.Header().Set("X-Client", req.Header.Get("X-Forwarded-For")+" "+req.Header.Get("X-Forwarded-Proto"))
+				_, _ = io.Copy(w, req.Body)
+				w.Header().Set("X-Sum", req.Proto)
+			}),
+		}
 		go func() { _ = server.Serve(ln) }()
 		t.Cleanup(func() { _ = server.Close() })
 		r.route.Config = []byte(`{"http2": true}`)
 		r.apply(pool(1, ln.Addr().String()))
 		for range 5 {
 			resp, err := c.Post(r.url("/"), "text/plain", io.MultiReader(strings.NewReader("hello")))
-			if got := text(t, resp, err); got != "hello" || resp.Trailer.Get("X-Sum") != "HTTP/2.0" || resp.Header.Get("X-Client") != "127.0.0.1 http" {
+			if got := text(t, resp, err); got != "hello" || resp.Trailer.Get("X-Sum") != "HTTP/2.0" ||
+				resp.Header.Get("X-Client") != "127.0.0.1 http" {
 				t.Errorf("%s %q, trailer %v, header %v", resp.Status, got, resp.Trailer, resp.Header)
 			}
 		}

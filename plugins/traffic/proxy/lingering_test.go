@@ -36,7 +36,9 @@ func TestConnectionsOutliveUpgrades(t *testing.T) {
 
 	// A connection to another route shows when a much longer drain time has passed.
 	clock := *r
-	clock.route = sdk.Route{ID: "clock", Listen: sdktest.FreeAddress(t), Protocol: sdk.ProtocolHTTP, Drain: 20 * r.route.Drain}
+	clock.route = sdk.Route{
+		ID: "clock", Listen: sdktest.FreeAddress(t), Protocol: sdk.ProtocolHTTP, Drain: 20 * r.route.Drain,
+	}
 	clock.apply(pool(1, blue))
 	ticking := clock.socket()
 	clock.apply()
@@ -83,7 +85,8 @@ func TestSilentPredecessorIsNotQuiet(t *testing.T) {
 	dir, program := t.TempDir(), program(t)
 	old := start(t, program, dir)
 	r := &rig{t: t, route: sdk.Route{
-		ID: "web", Generation: 1, Listen: sdktest.FreeAddress(t), Protocol: sdk.ProtocolHTTP, Pools: []sdk.Pool{pool(1, echoSocket(t, "blue"))},
+		ID: "web", Generation: 1, Listen: sdktest.FreeAddress(t), Protocol: sdk.ProtocolHTTP,
+		Pools: []sdk.Pool{pool(1, echoSocket(t, "blue"))},
 	}}
 	waittest.For(t, "the route", func() error { return old.Apply(t.Context(), r.route) })
 	ws := r.socket()

@@ -35,11 +35,13 @@ func (d *Driver) listen(address string) (*net.TCPListener, error) {
 	return ln.(*net.TCPListener), nil
 }
 
-// allowMissingAddress lets a socket listen at the address of a bridge that does not exist yet. Podman creates its bridge for
-// the first container, and removes it with the last one.
+// allowMissingAddress lets a socket listen at the address of a bridge that does not exist yet. Podman creates its
+// bridge for the first container, and removes it with the last one.
 func allowMissingAddress(_, _ string, socket syscall.RawConn) error {
 	var failed error
-	err := socket.Control(func(fd uintptr) { failed = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1) })
+	err := socket.Control(func(fd uintptr) {
+		failed = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1)
+	})
 	return errors.Join(err, failed)
 }
 
@@ -49,7 +51,8 @@ func listenError(address string, err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return sdk.Unavailable(0, "cannot listen at %s: the address is in use by another program or listener", address)
 	case errors.Is(err, syscall.EACCES):
-		return sdk.InvalidConfig("listen", "cannot listen at %s: permission denied; ports under 1024 need CAP_NET_BIND_SERVICE", address)
+		return sdk.InvalidConfig("listen",
+			"cannot listen at %s: permission denied; ports under 1024 need CAP_NET_BIND_SERVICE", address)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return sdk.Unavailable(0, "cannot listen at %s: this machine does not have the address", address)
 	}
@@ -129,7 +132,8 @@ func (d *Driver) pruneUnused() {
 				kept = append(kept, r)
 			}
 		}
-		if d.removed[id] = kept; len(kept) == 0 {
+		d.removed[id] = kept
+		if len(kept) == 0 {
 			delete(d.removed, id)
 		}
 	}

@@ -142,7 +142,8 @@ func (l *load) client(request func(n int) (string, error)) {
 			to := l.coming.Load()
 			l.sent.Add(1)
 			number, _, _ := strings.Cut(got, ":")
-			if answered, perr := strconv.ParseInt(number, 10, 64); err != nil || perr != nil || answered < from || answered > to {
+			if answered, perr := strconv.ParseInt(number, 10, 64); err != nil || perr != nil || answered < from ||
+				answered > to {
 				l.shot.Do(func() {
 					l.t.Errorf("a request begun with revision %d active and ended with %d got %.60q, %v", from, to, got, err)
 				})

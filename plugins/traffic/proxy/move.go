@@ -10,8 +10,9 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 )
 
-// A route may move between 127.0.0.1:P and :P. The kernel lets both sockets listen only if both have SO_REUSEPORT, so they have it while
-// the new one is opened. At all other times the option is off, and no other program can share the port.
+// A route may move between 127.0.0.1:P and :P. The kernel lets both sockets listen only if both have SO_REUSEPORT, so
+// they have it while the new one is opened. At all other times the option is off, and no other program can share the
+// port.
 
 // predecessorListener returns the listener that a route leaves for another address with the same port, or nil.
 func (d *Driver) predecessorListener(id, address string) *front.Listener {
@@ -30,7 +31,9 @@ func listenBeside(old *net.TCPListener, address string) (*net.TCPListener, error
 		return nil, listenError(address, err)
 	}
 	defer func() { _ = sharePort(old, false) }() // it fails only for a closed socket
-	config := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error { return setReusePort(socket, true) }}
+	config := net.ListenConfig{
+		Control: func(_, _ string, socket syscall.RawConn) error { return setReusePort(socket, true) },
+	}
 	config.SetMultipathTCP(false)
 	ln, err := config.Listen(context.Background(), "tcp", address)
 	if err != nil {
@@ -55,13 +58,16 @@ func setReusePort(socket syscall.RawConn, on bool) error {
 		value = 1
 	}
 	var failed error
-	if err := socket.Control(func(fd uintptr) { failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, value) }); err != nil {
+	if err := socket.Control(func(fd uintptr) {
+		failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, value)
+	}); err != nil {
 		return err
 	}
 	return failed
 }
 
-// closeMoved closes a listener whose last routes have moved to another listener with the same port. Its open connections follow them.
+// closeMoved closes a listener whose last routes have moved to another listener with the same port. Its open
+// connections follow them.
 func (d *Driver) closeMoved(address string, rules front.Rules) {
 	for _, r := range d.state.Routes {
 		if r.Listen == address {

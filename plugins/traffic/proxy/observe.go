@@ -147,7 +147,8 @@ func (d *Driver) health() sdk.Health {
 		}
 	}
 	slices.Sort(reasons)
-	if h.Reason = strings.Join(reasons, "; "); h.Reason != "" {
+	h.Reason = strings.Join(reasons, "; ")
+	if h.Reason != "" {
 		h.Healthy = false
 	}
 	return h

@@ -98,7 +98,8 @@ func (p *predecessor) ask(o command) (r report, ok bool, err error) {
 			return r, false, nil
 		case <-timer.C:
 			p.noteSilence()
-			return r, false, sdk.Unavailable(time.Second, "the previous process of the proxy does not answer; its open connections may still use the old routes")
+			return r, false, sdk.Unavailable(time.Second,
+				"the previous process of the proxy does not answer; its open connections may still use the old routes")
 		}
 	}
 }

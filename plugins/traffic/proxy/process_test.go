@@ -29,11 +29,13 @@ var built string
 
 // build builds the driver's binary, once for all tests.
 var build = sync.OnceValues(func() (path string, err error) {
-	if built, err = os.MkdirTemp("", "instar-proxy-"); err != nil {
+	built, err = os.MkdirTemp("", "instar-proxy-")
+	if err != nil {
 		return "", err
 	}
 	path = filepath.Join(built, "instar-traffic-proxy")
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, "github.com/instarhq/instar/cmd/instar-traffic-proxy")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", path,
+		"github.com/instarhq/instar/cmd/instar-traffic-proxy")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // as in a release
 	if !testing.Short() {
 		cmd.Args, cmd.Env = slices.Insert(cmd.Args, 2, "-race"), append(cmd.Env, "CGO_ENABLED=1")
@@ -81,7 +83,8 @@ func start(t *testing.T, program, dir string) *process {
 	t.Cleanup(func() { _ = os.RemoveAll(private) })
 	log := filepath.Join(private, "log")
 	p, err := launch.Start(t.Context(), launch.Options{
-		Path: program, Dir: filepath.Join(private, "launch"), SocketDir: private, Log: log, Env: []string{proxy.EnvStateDir + "=" + dir},
+		Path: program, Dir: filepath.Join(private, "launch"), SocketDir: private, Log: log,
+		Env: []string{proxy.EnvStateDir + "=" + dir},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -240,7 +243,9 @@ func TestKilledSuccessors(t *testing.T) {
 	took := 0
 	for i := range 20 {
 		cmd := exec.Command(binary)
-		cmd.Env = []string{proxy.EnvStateDir + "=" + dir, wire.Handshake.MagicCookieKey + "=" + wire.Handshake.MagicCookieValue}
+		cmd.Env = []string{
+			proxy.EnvStateDir + "=" + dir, wire.Handshake.MagicCookieKey + "=" + wire.Handshake.MagicCookieValue,
+		}
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

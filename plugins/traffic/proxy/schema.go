@@ -22,7 +22,8 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: trusted.Attribute, Type: cty.List(cty.String),
-		Doc: "Networks (CIDR) of trusted proxies in front of this one. Only their X-Forwarded-*, Forwarded, X-Real-Ip and similar " +
+		Doc: "Networks (CIDR) of trusted proxies in front of this one. Only their X-Forwarded-*, Forwarded, " +
+			"X-Real-Ip and similar " +
 			"fields are forwarded.",
 	},
 	{
@@ -35,18 +36,21 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "connect_patience", Type: cty.String, Default: cty.StringVal("1s"),
-		Doc: "How long a request waits if all instances of its route refuse connections, for example while dockerd restarts. " +
+		Doc: "How long a request waits if all instances of its route refuse connections, for example while dockerd " +
+			"restarts. " +
 			"After that, the client gets 503. At most 1000 requests of a route wait at a time. Requests to a route without " +
 			"instances do not wait. 0: no request waits; at most 1m.",
 	},
 	{
 		Name: "check_path", Type: cty.String,
-		Doc: "Path of the health check for load balancers in front, on every HTTP listener. It returns 200 while this node serves, and 503 before its listeners " +
+		Doc: "Path of the health check for load balancers in front, on every HTTP listener. It returns 200 while " +
+			"this node serves, and 503 before its listeners " +
 			"close because the node leaves the cluster. Instances do not get these requests. By default, there is no such path.",
 	},
 	{
 		Name: "check_grace", Type: cty.String, Default: cty.StringVal("10s"),
-		Doc: "How long check_path returns 503 before the listeners close. It must be longer than load balancers need to detect it. At most 5m.",
+		Doc: "How long check_path returns 503 before the listeners close. It must be longer than load balancers need " +
+			"to detect it. At most 5m.",
 	},
 	{
 		Name: "leaving", Type: cty.Bool, Default: cty.False,
@@ -54,12 +58,14 @@ var targetSchema = sdk.Schema{
 	},
 	{
 		Name: "bridge_only", Type: cty.Bool,
-		Doc: "A listener at the address of a bridge for containers or virtual machines serves only clients on such bridges of this machine. " +
+		Doc: "A listener at the address of a bridge for containers or virtual machines serves only clients on such " +
+			"bridges of this machine. " +
 			"instard sets it for calls between services.",
 	},
 	{
 		Name: "open_routes", Type: cty.List(cty.String),
-		Doc: "If it is set, only the listeners of these routes serve, and the others reset each connection. The routes must have no host " +
+		Doc: "If it is set, only the listeners of these routes serve, and the others reset each connection. The " +
+			"routes must have no host " +
 			"and no path. instard sets it for calls between services.",
 	},
 }
@@ -79,7 +85,8 @@ var routeSchema = sdk.Schema{
 	},
 	{
 		Name: "http2", Type: cty.Bool, Default: cty.False,
-		Doc: "Instances support only HTTP/2 without TLS, such as gRPC servers. Without this attribute, the proxy detects that from the first " +
+		Doc: "Instances support only HTTP/2 without TLS, such as gRPC servers. Without this attribute, the proxy " +
+			"detects that from the first " +
 			"answer of an instance. gRPC requests always use HTTP/2.",
 	},
 }
@@ -91,9 +98,11 @@ func (d *Driver) describe() sdk.Description {
 		Doc: "A reverse proxy inside the driver itself: HTTP/1.1, HTTP/2 with and without TLS, WebSocket, TLS termination " +
 			"with certificate files that are read again when they change, and plain TCP. A request is in flight on exactly " +
 			"one revision; a switch loses none. It needs no other program.",
-		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky},
-		Target:       targetSchema,
-		Workload:     routeSchema,
+		Capabilities: []sdk.Capability{
+			sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky,
+		},
+		Target:   targetSchema,
+		Workload: routeSchema,
 	}
 }
 
@@ -123,16 +132,20 @@ func decodeTarget(config json.RawMessage) (front.Settings, error) {
 	s.MaxConnections = c.MaxConnections
 	s.Access = front.Access{BridgeOnly: c.BridgeOnly, Routes: c.OpenRoutes}
 	var err error
-	if s.ReadHeaderTimeout, err = parseDuration("read_header_timeout", c.ReadHeaderTimeout); err != nil {
+	s.ReadHeaderTimeout, err = parseDuration("read_header_timeout", c.ReadHeaderTimeout)
+	if err != nil {
 		return s, err
 	}
-	if s.IdleTimeout, err = parseDuration("idle_timeout", c.IdleTimeout); err != nil {
+	s.IdleTimeout, err = parseDuration("idle_timeout", c.IdleTimeout)
+	if err != nil {
 		return s, err
 	}
-	if s.ConnectPatience, err = parsePatience(c.ConnectPatience); err != nil {
+	s.ConnectPatience, err = parsePatience(c.ConnectPatience)
+	if err != nil {
 		return s, err
 	}
-	if s.Departure, s.CheckGrace, err = decodeDeparture(&c); err != nil {
+	s.Departure, s.CheckGrace, err = decodeDeparture(&c)
+	if err != nil {
 		return s, err
 	}
 	s.TrustedProxies, err = trusted.Networks(c.TrustedProxies)
@@ -154,7 +167,8 @@ func decodeRoute(config json.RawMessage) (*route.Options, error) {
 	}
 	o := &route.Options{MaxBody: c.MaxBody, HTTP2: c.HTTP2}
 	var err error
-	if o.ResponseTimeout, err = parseDuration("response_timeout", c.ResponseTimeout); err != nil {
+	o.ResponseTimeout, err = parseDuration("response_timeout", c.ResponseTimeout)
+	if err != nil {
 		return nil, err
 	}
 	if c.MaxBody < 0 {

@@ -39,7 +39,8 @@ func (d *Driver) start(dir string) error {
 			_ = link.Close()
 		case errors.Is(err, handover.ErrNoProcess):
 			var lock *handover.Lock
-			if lock, err = handover.TakeLock(dir); err == nil {
+			lock, err = handover.TakeLock(dir)
+			if err == nil {
 				return d.restore(dir, lock)
 			}
 			if !errors.Is(err, handover.ErrLocked) {
@@ -111,7 +112,8 @@ func (d *Driver) loadState(s state.State) {
 		if settings, err := decodeTarget(s.Configure.Config); err == nil {
 			d.server.Set(settings)
 		} else {
-			d.logger.Error("the stored configuration is not valid for this version; using defaults until Configure", "error", err)
+			d.logger.Error("the stored configuration is not valid for this version; using defaults until Configure",
+				"error", err)
 		}
 	}
 	d.routes = make(map[string]*route.Route)
@@ -126,8 +128,10 @@ func (d *Driver) loadState(s state.State) {
 func (d *Driver) optionsOf(spec sdk.Route) *route.Options {
 	options, err := decodeRoute(spec.Config)
 	if err != nil {
-		d.logger.Error("the stored options of the route are not valid for this version; using defaults", "route", spec.ID, "error", err)
-		if options, err = decodeRoute(nil); err != nil {
+		d.logger.Error("the stored options of the route are not valid for this version; using defaults",
+			"route", spec.ID, "error", err)
+		options, err = decodeRoute(nil)
+		if err != nil {
 			options = &route.Options{ResponseTimeout: time.Minute}
 		}
 	}
@@ -164,7 +168,8 @@ func (d *Driver) takeOver(dir string, link *handover.Link) error {
 	}
 	sockets := make(map[string]*net.TCPListener)
 	for _, address := range got.Listeners {
-		if sockets[address], err = link.ReceiveSocket(); err != nil {
+		sockets[address], err = link.ReceiveSocket()
+		if err != nil {
 			break
 		}
 	}
@@ -234,7 +239,8 @@ func (d *Driver) replacePredecessor(dir string, link *handover.Link) error {
 	var lock *handover.Lock
 	var err error
 	for deadline := time.Now().Add(startTimeout); ; <-time.After(startPoll) {
-		if lock, err = handover.TakeLock(dir); err == nil {
+		lock, err = handover.TakeLock(dir)
+		if err == nil {
 			break
 		}
 		if !errors.Is(err, handover.ErrLocked) || time.Now().After(deadline) {

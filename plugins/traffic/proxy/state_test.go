@@ -107,7 +107,8 @@ func TestHoldsAgainAfterRestart(t *testing.T) {
 
 func TestBrokenStateFileIsNotIgnored(t *testing.T) {
 	for name, content := range map[string]string{
-		"cut": `{"format": 1, "rou`, "empty": "", "other format": `{"format": 9, "routes": {}, "removed": {}}`, "no routes": `{"format": 1, "routes": null}`,
+		"cut": `{"format": 1, "rou`, "empty": "", "other format": `{"format": 9, "routes": {}, "removed": {}}`,
+		"no routes": `{"format": 1, "routes": null}`,
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, "state.json")
@@ -217,7 +218,8 @@ func TestAddressTakenAtRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.driver = newDriver(t, r.dir)
-	if resp, err := http.Get("http://" + other.Listen); err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusOK {
+	if resp, err := http.Get("http://" + other.Listen); err != nil || resp.Body.Close() != nil ||
+		resp.StatusCode != http.StatusOK {
 		t.Errorf("the other listener: %v, %v", resp, err)
 	}
 	if r.observe().Listening {
@@ -227,7 +229,8 @@ func TestAddressTakenAtRestart(t *testing.T) {
 	defer cancel()
 	var seen []sdk.Health
 	err = r.driver.Probe(ctx, func(h sdk.Health) error {
-		if seen = append(seen, h); h.Healthy {
+		seen = append(seen, h)
+		if h.Healthy {
 			return errors.New("enough")
 		}
 		_ = ln.Close()
@@ -261,26 +264,44 @@ func TestInvalidRoutes(t *testing.T) {
 		code      sdk.Code
 		attribute string
 	}{
-		"no id":              {change(func(r *sdk.Route) { r.ID = "" }), sdk.CodeInvalidConfig, "id"},
-		"no port":            {change(func(r *sdk.Route) { r.Listen = "127.0.0.1" }), sdk.CodeInvalidConfig, "listen"},
-		"port 0":             {change(func(r *sdk.Route) { r.Listen = "127.0.0.1:0" }), sdk.CodeInvalidConfig, "listen"},
-		"protocol":           {change(func(r *sdk.Route) { r.Protocol = "udp" }), sdk.CodeInvalidConfig, "protocol"},
-		"host with port":     {change(func(r *sdk.Route) { r.Host = "a:80" }), sdk.CodeInvalidConfig, "host"},
-		"wildcard":           {change(func(r *sdk.Route) { r.Host = "*.example" }), sdk.CodeInvalidConfig, "host"},
-		"relative path":      {change(func(r *sdk.Route) { r.Path = "a" }), sdk.CodeInvalidConfig, "path"},
-		"path with query":    {change(func(r *sdk.Route) { r.Path = "/a?b" }), sdk.CodeInvalidConfig, "path"},
-		"tcp with host":      {change(func(r *sdk.Route) { r.Protocol, r.Host = sdk.ProtocolTCP, "a" }), sdk.CodeInvalidConfig, "protocol"},
-		"same match":         {change(func(*sdk.Route) {}), sdk.CodeConflict, ""},
-		"same match, spelt":  {change(func(r *sdk.Route) { r.Path = "/" }), sdk.CodeConflict, ""},
-		"tcp on a shared":    {change(func(r *sdk.Route) { r.Protocol = sdk.ProtocolTCP }), sdk.CodeConflict, ""},
-		"negative weight":    {change(func(r *sdk.Route) { r.Pools = []sdk.Pool{{Revision: 1, Weight: -1}} }), sdk.CodeInvalidConfig, "pools"},
-		"two pools":          {change(func(r *sdk.Route) { r.Pools = []sdk.Pool{{Revision: 1}, {Revision: 1}} }), sdk.CodeInvalidConfig, "pools"},
-		"bad endpoint":       {change(func(r *sdk.Route) { r.Pools = []sdk.Pool{pool(1, "nowhere")} }), sdk.CodeInvalidConfig, "pools"},
-		"unknown attribute":  {change(func(r *sdk.Route) { r.Config = []byte(`{"x":1}`) }), sdk.CodeInvalidConfig, "x"},
-		"bad balance":        {change(func(r *sdk.Route) { r.Config = []byte(`{"balance":"best"}`) }), sdk.CodeInvalidConfig, "balance"},
-		"bad duration":       {change(func(r *sdk.Route) { r.Config = []byte(`{"response_timeout":"soon"}`) }), sdk.CodeInvalidConfig, "response_timeout"},
-		"negative max_body":  {change(func(r *sdk.Route) { r.Config = []byte(`{"max_body":-1}`) }), sdk.CodeInvalidConfig, "max_body"},
-		"TLS on a plain one": {change(func(r *sdk.Route) { r.Host, r.TLS = "a", &sdk.TLS{CertificateFile: "a", KeyFile: "b"} }), sdk.CodeConflict, ""},
+		"no id":           {change(func(r *sdk.Route) { r.ID = "" }), sdk.CodeInvalidConfig, "id"},
+		"no port":         {change(func(r *sdk.Route) { r.Listen = "127.0.0.1" }), sdk.CodeInvalidConfig, "listen"},
+		"port 0":          {change(func(r *sdk.Route) { r.Listen = "127.0.0.1:0" }), sdk.CodeInvalidConfig, "listen"},
+		"protocol":        {change(func(r *sdk.Route) { r.Protocol = "udp" }), sdk.CodeInvalidConfig, "protocol"},
+		"host with port":  {change(func(r *sdk.Route) { r.Host = "a:80" }), sdk.CodeInvalidConfig, "host"},
+		"wildcard":        {change(func(r *sdk.Route) { r.Host = "*.example" }), sdk.CodeInvalidConfig, "host"},
+		"relative path":   {change(func(r *sdk.Route) { r.Path = "a" }), sdk.CodeInvalidConfig, "path"},
+		"path with query": {change(func(r *sdk.Route) { r.Path = "/a?b" }), sdk.CodeInvalidConfig, "path"},
+		"tcp with host": {
+			change(func(r *sdk.Route) { r.Protocol, r.Host = sdk.ProtocolTCP, "a" }), sdk.CodeInvalidConfig, "protocol",
+		},
+		"same match":        {change(func(*sdk.Route) {}), sdk.CodeConflict, ""},
+		"same match, spelt": {change(func(r *sdk.Route) { r.Path = "/" }), sdk.CodeConflict, ""},
+		"tcp on a shared":   {change(func(r *sdk.Route) { r.Protocol = sdk.ProtocolTCP }), sdk.CodeConflict, ""},
+		"negative weight": {
+			change(func(r *sdk.Route) { r.Pools = []sdk.Pool{{Revision: 1, Weight: -1}} }), sdk.CodeInvalidConfig, "pools",
+		},
+		"two pools": {
+			change(func(r *sdk.Route) { r.Pools = []sdk.Pool{{Revision: 1}, {Revision: 1}} }), sdk.CodeInvalidConfig, "pools",
+		},
+		"bad endpoint": {
+			change(func(r *sdk.Route) { r.Pools = []sdk.Pool{pool(1, "nowhere")} }), sdk.CodeInvalidConfig, "pools",
+		},
+		"unknown attribute": {change(func(r *sdk.Route) { r.Config = []byte(`{"x":1}`) }), sdk.CodeInvalidConfig, "x"},
+		"bad balance": {
+			change(func(r *sdk.Route) { r.Config = []byte(`{"balance":"best"}`) }), sdk.CodeInvalidConfig, "balance",
+		},
+		"bad duration": {
+			change(func(r *sdk.Route) { r.Config = []byte(`{"response_timeout":"soon"}`) }), sdk.CodeInvalidConfig,
+			"response_timeout",
+		},
+		"negative max_body": {
+			change(func(r *sdk.Route) { r.Config = []byte(`{"max_body":-1}`) }), sdk.CodeInvalidConfig, "max_body",
+		},
+		"TLS on a plain one": {
+			change(func(r *sdk.Route) { r.Host, r.TLS = "a", &sdk.TLS{CertificateFile: "a", KeyFile: "b"} }),
+			sdk.CodeConflict, "",
+		},
 	} {
 		err := r.driver.Apply(t.Context(), c.route)
 		var typed *sdk.Error
@@ -289,7 +310,8 @@ func TestInvalidRoutes(t *testing.T) {
 		}
 	}
 	for attribute, config := range map[string]string{
-		"max_connections": `{"max_connections":0}`, "trusted_proxies": `{"trusted_proxies":["all"]}`, "idle_timeout": `{"idle_timeout":"0s"}`, "connect_patience": `{"connect_patience":"-1s"}`, "y": `{"y":1}`,
+		"max_connections": `{"max_connections":0}`, "trusted_proxies": `{"trusted_proxies":["all"]}`,
+		"idle_timeout": `{"idle_timeout":"0s"}`, "connect_patience": `{"connect_patience":"-1s"}`, "y": `{"y":1}`,
 	} {
 		req := configure(r.dir)
 		req.Config = []byte(config)

@@ -92,7 +92,9 @@ func TestTLS(t *testing.T) {
 		c.CloseIdleConnections()
 	}
 	// Sessions are resumed, also after an Apply.
-	sessions := &tls.Config{InsecureSkipVerify: true, ServerName: "shop.example", ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+	sessions := &tls.Config{
+		InsecureSkipVerify: true, ServerName: "shop.example", ClientSessionCache: tls.NewLRUClientSessionCache(1),
+	}
 	for _, resumed := range []bool{false, true} {
 		c, err := tls.Dial("tcp", r.route.Listen, sessions)
 		if err != nil {
@@ -108,7 +110,9 @@ func TestTLS(t *testing.T) {
 	}
 	// A certificate that was replaced is shown without a restart.
 	certify(t, dir, "shop", 2, "shop.example")
-	waittest.Until(t, "the new certificate is shown", func() bool { return r.shown("shop.example").SerialNumber.Int64() == 2 })
+	waittest.Until(t, "the new certificate is shown", func() bool {
+		return r.shown("shop.example").SerialNumber.Int64() == 2
+	})
 	// An unreadable certificate does not replace the loaded one.
 	if err := os.WriteFile(files.KeyFile, []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)

@@ -77,9 +77,9 @@ func TestMachinesThatAreOff(t *testing.T) {
 // the instances.
 const vanishEnv = "INSTAR_TEST_VANISH"
 
-// A machine that disappears does not acknowledge data on its open connections. Requests that change nothing are repeated
-// at another instance, and later requests go there immediately. The proxy runs on a host of its own, whose network has
-// only the instances.
+// A machine that disappears does not acknowledge data on its open connections. Requests that change nothing are
+// repeated at another instance, and later requests go there immediately. The proxy runs on a host of its own, whose
+// network has only the instances.
 func TestMachineVanishes(t *testing.T) {
 	if addresses := os.Getenv(vanishEnv); addresses != "" {
 		beforeAndAfter(t, strings.Split(addresses, " "))

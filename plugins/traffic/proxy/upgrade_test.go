@@ -33,8 +33,8 @@ func (r *rig) upgrade() (before *proxy.Driver, exited <-chan struct{}) {
 	return before, exited
 }
 
-// Twenty upgrades under load must lose no connection, request or WebSocket. In between, the active revision changes, and
-// every process must follow.
+// Twenty upgrades under load must lose no connection, request or WebSocket. In between, the active revision changes,
+// and every process must follow.
 func TestUpgradesUnderLoad(t *testing.T) {
 	r := newRig(t)
 	r.route.Drain = 10 * time.Minute // longer than the test, also on a slow machine
@@ -189,7 +189,9 @@ func TestPredecessorAloneServesNothingNew(t *testing.T) {
 func TestHalfAHandOverIsTakenBack(t *testing.T) {
 	r := newRig(t)
 	r.apply(pool(1, backend(t, ok)))
-	for _, send := range []string{"", "\x00\x00\x00\x0c{\"format\":1}", "\x00\x00\x00\x0c{\"format\":9}", "\xff\xff\xff\xff", "rubbish"} {
+	for _, send := range []string{
+		"", "\x00\x00\x00\x0c{\"format\":1}", "\x00\x00\x00\x0c{\"format\":9}", "\xff\xff\xff\xff", "rubbish",
+	} {
 		sendToControl(t, r.dir, send)
 		resp, err := client(t).Get(r.url("/"))
 		if got := text(t, resp, err); got != "ok" {

@@ -27,8 +27,14 @@ const Version = "0.1.0"
 const checkEvery = time.Second
 
 var targetSchema = sdk.Schema{
-	{Name: "identity", Type: cty.String, Required: true, Doc: "Directory with the node's certificate and key, and the cluster's CA. instard sets it."},
-	{Name: "listen", Type: cty.String, Required: true, Doc: "Address for the relays of other members. instard sets it from relay in the cluster block."},
+	{
+		Name: "identity", Type: cty.String, Required: true,
+		Doc: "Directory with the node's certificate and key, and the cluster's CA. instard sets it.",
+	},
+	{
+		Name: "listen", Type: cty.String, Required: true,
+		Doc: "Address for the relays of other members. instard sets it from relay in the cluster block.",
+	},
 }
 
 var _ sdk.Traffic = (*Driver)(nil)
@@ -49,14 +55,17 @@ type Driver struct {
 
 // New makes the driver.
 func New() *Driver {
-	return &Driver{log: serve.Logger("relay"), changed: make(chan struct{}), health: sdk.Health{Reason: "the relay is starting"}}
+	return &Driver{
+		log: serve.Logger("relay"), changed: make(chan struct{}), health: sdk.Health{Reason: "the relay is starting"},
+	}
 }
 
 // Describe implements sdk.Driver.
 func (d *Driver) Describe(context.Context) (sdk.Description, error) {
 	return sdk.Description{
 		Name: plan.Driver, Version: Version, Kind: sdk.KindTraffic, Scope: sdk.ScopeNode,
-		Doc: "Forwards connections between the members of a cluster, so that every node reaches instances that listen on 127.0.0.1 " +
+		Doc: "Forwards connections between the members of a cluster, so that every node reaches instances that " +
+			"listen on 127.0.0.1 " +
 			"of another node. instard configures it on the members of a cluster; routes do not name it.",
 		Capabilities: []sdk.Capability{sdk.CapTCP},
 		Target:       targetSchema,
@@ -169,7 +178,8 @@ func (d *Driver) Apply(_ context.Context, route sdk.Route) error {
 		return err
 	}
 	if route.Generation < desired.Generation {
-		return sdk.Conflict("generation %d of the plan is older than %d, which is in effect", route.Generation, desired.Generation)
+		return sdk.Conflict("generation %d of the plan is older than %d, which is in effect",
+			route.Generation, desired.Generation)
 	}
 	if route.Generation == desired.Generation {
 		return nil
@@ -221,14 +231,17 @@ func (d *Driver) Observe(_ context.Context, route string) (sdk.Observation, erro
 		}
 		pool.Endpoints = append(pool.Endpoints, sdk.EndpointObservation{ID: r.ID, Address: r.Address, State: state})
 	}
-	members := sdk.PoolObservation{Revision: 2, Endpoints: []sdk.EndpointObservation{{ID: plan.Inlet, Address: report.Listen}}}
+	members := sdk.PoolObservation{
+		Revision: 2, Endpoints: []sdk.EndpointObservation{{ID: plan.Inlet, Address: report.Listen}},
+	}
 	for _, node := range slices.Sorted(maps.Keys(report.Unreached)) {
 		members.Endpoints = append(members.Endpoints, sdk.EndpointObservation{
 			ID: plan.UnreachedID(node), State: sdk.EndpointDown, Reason: report.Unreached[node],
 		})
 	}
 	return sdk.Observation{
-		Route: route, Generation: report.Generation, Listening: report.Listen != "", Held: 0, Pools: []sdk.PoolObservation{pool, members},
+		Route: route, Generation: report.Generation, Listening: report.Listen != "", Held: 0,
+		Pools: []sdk.PoolObservation{pool, members},
 	}, nil
 }
 

@@ -125,8 +125,8 @@ func newFarRelay(t *testing.T, a *authority, endpoint string, cuts int64) *farRe
 	return f
 }
 
-// accept leaves the second connection without a handshake until the test ends. The first one is the watch and the second
-// one a spare, so all requests use new connections.
+// accept leaves the second connection without a handshake until the test ends. The first one is the watch and the
+// second one a spare, so all requests use new connections.
 func (f *farRelay) accept(ctx context.Context) {
 	for n := 1; ; n++ {
 		raw, err := f.listener.Accept()

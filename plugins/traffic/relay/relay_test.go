@@ -45,7 +45,10 @@ type node struct {
 
 func newNode(t *testing.T, a *authority, name string) *node {
 	t.Helper()
-	n := &node{t: t, name: name, driver: relay.New(), dir: t.TempDir(), identity: t.TempDir(), plan: plan.Plan{Members: map[string]plan.Member{}}}
+	n := &node{
+		t: t, name: name, driver: relay.New(), dir: t.TempDir(), identity: t.TempDir(),
+		plan: plan.Plan{Members: map[string]plan.Member{}},
+	}
 	n.serial = a.identify(n.identity, name)
 	n.configure()
 	t.Cleanup(func() {
@@ -62,7 +65,8 @@ func (n *node) configure() {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if err := n.driver.Configure(n.t.Context(), sdk.ConfigureRequest{Target: plan.Target, Node: n.name, StateDir: n.dir, Config: config}); err != nil {
+	if err := n.driver.Configure(n.t.Context(),
+		sdk.ConfigureRequest{Target: plan.Target, Node: n.name, StateDir: n.dir, Config: config}); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -75,7 +79,8 @@ func (n *node) apply() {
 		n.t.Fatal(err)
 	}
 	n.generation++
-	if err := n.driver.Apply(n.t.Context(), sdk.Route{ID: plan.Route, Generation: n.generation, Config: config}); err != nil {
+	if err := n.driver.Apply(n.t.Context(),
+		sdk.Route{ID: plan.Route, Generation: n.generation, Config: config}); err != nil {
 		n.t.Fatal(err)
 	}
 }
@@ -236,7 +241,8 @@ func TestUnreachableInstanceRefusesConnections(t *testing.T) {
 		t.Errorf("the endpoint is %+v", e)
 	}
 	var err error
-	if p.program, err = net.Listen("tcp", address); err != nil {
+	p.program, err = net.Listen("tcp", address)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = p.program.Close() }()
@@ -326,7 +332,8 @@ func TestCrashKeepsAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		waittest.Until(t, "another process serves", func() bool { now := n.pid(); return now != 0 && now != pid })
-		p.n1.plan.Members["n2"] = plan.Member{Relay: p.n2.endpoint(plan.Inlet).Address} // in tests a new process has another port
+		// in tests a new process has another port
+		p.n1.plan.Members["n2"] = plan.Member{Relay: p.n2.endpoint(plan.Inlet).Address}
 		p.n1.apply()
 	}
 	waittest.Until(t, "the program is reachable again", func() bool { return p.n1.endpoint(p.id).State == sdk.EndpointUp })

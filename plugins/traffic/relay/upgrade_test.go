@@ -183,7 +183,8 @@ func TestReplacedProcessClosesIdleConnections(t *testing.T) {
 	wanted := message{"instance": "web-1", "address": p.program.Addr().String()}
 
 	// This end closes none of its connections.
-	idle, watch, next := newPeer(t, p.n1.identity, address), newPeer(t, p.n1.identity, address), newPeer(t, p.n1.identity, address)
+	idle, watch, next := newPeer(t, p.n1.identity, address), newPeer(t, p.n1.identity, address), newPeer(t,
+		p.n1.identity, address)
 	watch.send(message{"watch": true})
 	watch.receive()
 	next.send(wanted)
@@ -313,7 +314,8 @@ func TestRetriesCutRequests(t *testing.T) {
 		t.Errorf("%d more requests should have been closed", left)
 	}
 	far.cuts.Store(1 << 20)
-	if conn, err = dial(found.Address); err != nil {
+	conn, err = dial(found.Address)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()

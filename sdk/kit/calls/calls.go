@@ -32,8 +32,8 @@ func New() *Group {
 // Context returns a context for background goroutines. It ends when Close is called.
 func (g *Group) Context() context.Context { return g.ctx }
 
-// Begin registers a call. It returns a context for the call, which ends with ctx or when Close is called. The call must run
-// done at its end. After Close, Begin returns an error.
+// Begin registers a call. It returns a context for the call, which ends with ctx or when Close is called. The call must
+// run done at its end. After Close, Begin returns an error.
 func (g *Group) Begin(ctx context.Context) (_ context.Context, done func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -49,8 +49,8 @@ func (g *Group) Begin(ctx context.Context) (_ context.Context, done func(), err 
 // Go runs f in the background, and Close waits for it. Use it before Close, or in a registered call or another f.
 func (g *Group) Go(f func()) { g.running.Go(f) }
 
-// Close cancels all calls with an Unavailable error. It returns when they and all background goroutines have ended, or with
-// an error when ctx ends.
+// Close cancels all calls with an Unavailable error. It returns when they and all background goroutines have ended, or
+// with an error when ctx ends.
 func (g *Group) Close(ctx context.Context) error {
 	g.mu.Lock()
 	g.cancel(errEnding)

@@ -46,7 +46,8 @@ func TestWriteFrom(t *testing.T) {
 		t.Fatalf("wrote %d bytes, %v", n, err)
 	}
 	broken := errors.New("broken")
-	if _, err := durable.WriteFrom(path, io.MultiReader(strings.NewReader("new"), iotest.ErrReader(broken)), 0o600); !errors.Is(err, broken) {
+	if _, err := durable.WriteFrom(path, io.MultiReader(strings.NewReader("new"), iotest.ErrReader(broken)),
+		0o600); !errors.Is(err, broken) {
 		t.Errorf("writing ends with %v, want %v", err, broken)
 	}
 	if data, err := os.ReadFile(path); string(data) != "old" {
@@ -112,7 +113,8 @@ func TestExplain(t *testing.T) {
 		{fmt.Errorf("x: %w", context.Canceled), sdk.CodeInternal, "canceled"},
 	} {
 		got := durable.Explain(c.err, "/state")
-		if sdk.CodeOf(got) != c.code || !strings.Contains(got.Error(), c.part) || !errors.Is(got, c.err) && c.code != sdk.CodeUnavailable {
+		if sdk.CodeOf(got) != c.code || !strings.Contains(got.Error(), c.part) ||
+			!errors.Is(got, c.err) && c.code != sdk.CodeUnavailable {
 			t.Errorf("%v becomes %s: %v", c.err, sdk.CodeOf(got), got)
 		}
 	}

@@ -14,7 +14,8 @@ const (
 
 func isMemory(path string) bool {
 	var s syscall.Statfs_t
-	return syscall.Statfs(path, &s) == nil && (uint32(s.Type) == typeTmpfs || uint32(s.Type) == typeRamfs) //nolint:gosec // 32 bits on every processor
+	// 32 bits on every processor
+	return syscall.Statfs(path, &s) == nil && (uint32(s.Type) == typeTmpfs || uint32(s.Type) == typeRamfs)
 }
 
 func isOwn(info fs.FileInfo) bool {

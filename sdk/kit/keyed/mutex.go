@@ -43,7 +43,8 @@ func (m *Mutex) Lock(ctx context.Context, key string) (unlock func(), err error)
 func (m *Mutex) leave(key string, l *lock) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if l.users--; l.users == 0 {
+	l.users--
+	if l.users == 0 {
 		delete(m.locks, key)
 	}
 }

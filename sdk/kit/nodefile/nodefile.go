@@ -1,8 +1,8 @@
-// Package nodefile opens files of the node for users who may not read all of them. The driver runs with more permissions
-// than the user who gives the path, so it must check what that user may read.
+// Package nodefile opens files of the node for users who may not read all of them. The driver runs with more
+// permissions than the user who gives the path, so it must check what that user may read.
 //
-// Open follows a path one name at a time, and checks each directory through the file descriptor that the next step uses.
-// So the checked file is the one that is read, even if links change at the same time.
+// Open follows a path one name at a time, and checks each directory through the file descriptor that the next step
+// uses. So the checked file is the one that is read, even if links change at the same time.
 package nodefile
 
 import (
@@ -49,8 +49,8 @@ const (
 	passable = 0o1
 )
 
-// Reader opens the files that a rule allows. Make a new one for each operation, because it reads the list of mounts only
-// once.
+// Reader opens the files that a rule allows. Make a new one for each operation, because it reads the list of mounts
+// only once.
 type Reader struct {
 	rule    Rule
 	private privateFiles
@@ -89,7 +89,8 @@ func (r *Reader) Open(path string) (_ *os.File, place string, err error) {
 	if err != nil {
 		return nil, "", pathError(path, err)
 	}
-	if place, err = os.Readlink(handle(file)); err == nil {
+	place, err = os.Readlink(handle(file))
+	if err == nil {
 		err = r.checkFile(file, place)
 	}
 	if err != nil {
@@ -166,19 +167,22 @@ func (r *Reader) walk(path string) (at *os.File, err error) {
 		target, isLink, err := linkOf(next)
 		if err != nil || !isLink {
 			_ = at.Close() // nothing was written to it
-			if at = next; err != nil {
+			at = next
+			if err != nil {
 				return at, err
 			}
 			continue
 		}
 		_ = next.Close() // the link; nothing was written to it
-		if links++; links > maxLinks {
+		links++
+		if links > maxLinks {
 			return at, pathError(path, unix.ELOOP)
 		}
 		rest = append(names(target), rest...)
 		if filepath.IsAbs(target) {
 			_ = at.Close()
-			if at, err = step(nil, "/"); err != nil {
+			at, err = step(nil, "/")
+			if err != nil {
 				return nil, err
 			}
 		}

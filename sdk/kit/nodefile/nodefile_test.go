@@ -14,8 +14,8 @@ import (
 	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
-// tree creates files below a directory that every user may enter. Names that end with / are directories, and a text that
-// begins with -> creates a link.
+// tree creates files below a directory that every user may enter. Names that end with / are directories, and a text
+// that begins with -> creates a link.
 func tree(t *testing.T, files [][3]string) string {
 	t.Helper()
 	top, err := os.MkdirTemp("", "nodefile-") //nolint:usetesting // t.TempDir is not for everyone
@@ -27,7 +27,8 @@ func tree(t *testing.T, files [][3]string) string {
 			t.Error(err)
 		}
 	})
-	if top, err = filepath.EvalSymlinks(top); err != nil {
+	top, err = filepath.EvalSymlinks(top)
+	if err != nil {
 		t.Fatal(err)
 	}
 	modes := map[string]fs.FileMode{"open": 0o755, "closed": 0o700, "read": 0o644, "secret": 0o600, "pass": 0o711}
@@ -93,15 +94,22 @@ func TestOpen(t *testing.T) {
 	}
 	const ok, daemon, others, missing = "", "belongs to the daemon", "not every user", "no such file"
 	for path, want := range map[string][2]string{ // for an administrator, for everyone else
-		"srv/app": {ok, ok}, "srv/link": {ok, ok}, "srv": {ok, ok}, "srv/pass/app": {ok, ok}, "srv/pass/../app": {ok, ok}, "srv/up/../srv/app": {ok, ok},
-		"srv/env": {ok, others}, "srv/pass": {ok, others}, "home/app": {ok, others}, "srv/home/app": {ok, others}, "home": {ok, others},
-		"data": {daemon, daemon}, "data/pub": {daemon, daemon}, "srv/up": {daemon, daemon}, "srv/up/pub": {daemon, daemon}, "srv/pub": {daemon, daemon},
-		"srv/hard": {daemon, daemon}, "data/identity": {daemon, daemon}, "srv/key": {daemon, daemon}, "data/identity/ca.key": {daemon, daemon},
-		"srv/none": {missing, missing}, "home/none": {missing, others}, "data/identity/none": {missing, daemon},
-		"srv/loop": {"too many levels", "too many levels"}, "srv/pipe": {"neither a file", "neither a file"}, "srv/app/x": {"not a directory", "not a directory"},
+		"srv/app": {ok, ok}, "srv/link": {ok, ok}, "srv": {ok, ok}, "srv/pass/app": {ok, ok},
+		"srv/pass/../app": {ok, ok}, "srv/up/../srv/app": {ok, ok},
+		"srv/env": {ok, others}, "srv/pass": {ok, others}, "home/app": {ok, others}, "srv/home/app": {ok, others},
+		"home": {ok, others},
+		"data": {daemon, daemon}, "data/pub": {daemon, daemon}, "srv/up": {daemon, daemon},
+		"srv/up/pub": {daemon, daemon}, "srv/pub": {daemon, daemon},
+		"srv/hard": {daemon, daemon}, "data/identity": {daemon, daemon}, "srv/key": {daemon, daemon},
+		"data/identity/ca.key": {daemon, daemon},
+		"srv/none":             {missing, missing}, "home/none": {missing, others}, "data/identity/none": {missing, daemon},
+		"srv/loop": {"too many levels", "too many levels"}, "srv/pipe": {"neither a file", "neither a file"},
+		"srv/app/x": {"not a directory", "not a directory"},
 	} {
 		for i, public := range []bool{false, true} {
-			reader, err := nodefile.NewReader(nodefile.Rule{Private: []string{filepath.Join(top, "data"), filepath.Join(top, "none")}, Public: public})
+			reader, err := nodefile.NewReader(nodefile.Rule{
+				Private: []string{filepath.Join(top, "data"), filepath.Join(top, "none")}, Public: public,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -131,7 +139,9 @@ func TestCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, ok := range map[string]bool{"srv/app": true, "srv/env": false, "srv/pass": false, "srv/link": true, "srv/key": true, "data/pub": false} {
+	for path, ok := range map[string]bool{
+		"srv/app": true, "srv/env": false, "srv/pass": false, "srv/link": true, "srv/key": true, "data/pub": false,
+	} {
 		info, err := os.Lstat(filepath.Join(top, path))
 		if err != nil {
 			t.Fatal(err)
@@ -197,7 +207,8 @@ func TestMounts(t *testing.T) {
 	cmd.Env = append(os.Environ(), mountedEnv+"="+top)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWNS | syscall.CLONE_NEWUSER, // a user may mount in a namespace of its own
-		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}, GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
+		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
+		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -222,7 +233,8 @@ func mounted(t *testing.T, top string) {
 		t.Fatal(err)
 	}
 	for path, ok := range map[string]bool{
-		"srv/whole": false, "srv/whole/pub": false, "srv/part/ca.key": false, "srv/above/data/pub": false, "srv/with space/pub": false,
+		"srv/whole": false, "srv/whole/pub": false, "srv/part/ca.key": false, "srv/above/data/pub": false,
+		"srv/with space/pub": false,
 		"srv/above/home/app": true, "srv/above": true, "srv/app": true,
 	} {
 		file, _, err := reader.Open(filepath.Join(top, path))

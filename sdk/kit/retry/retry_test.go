@@ -50,7 +50,8 @@ func TestBackoff(t *testing.T) {
 	if got := take(&retry.Backoff{}, 12); got[0] != 100*time.Millisecond || got[11] != time.Minute {
 		t.Errorf("pauses of the zero Backoff are %v", got)
 	}
-	if got := take(&retry.Backoff{First: time.Hour, Most: time.Second}, 2); !slices.Equal(got, []time.Duration{time.Second, time.Second}) {
+	if got := take(&retry.Backoff{First: time.Hour, Most: time.Second}, 2); !slices.Equal(got,
+		[]time.Duration{time.Second, time.Second}) {
 		t.Errorf("pauses with a first one over the limit are %v", got)
 	}
 }

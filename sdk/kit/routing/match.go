@@ -59,17 +59,20 @@ func CheckShared(routes ...sdk.Route) error {
 }
 
 func errSameMatch(a, b *sdk.Route) error {
-	return sdk.Conflict("routes %s and %s both have host %q and path %q at %s", min(a.ID, b.ID), max(a.ID, b.ID), b.Host, b.Path, b.Listen)
+	return sdk.Conflict("routes %s and %s both have host %q and path %q at %s",
+		min(a.ID, b.ID), max(a.ID, b.ID), b.Host, b.Path, b.Listen)
 }
 
 // checkKinds compares the protocols and TLS of two routes with the same address.
 func checkKinds(a, b *sdk.Route) error {
 	first, second := min(a.ID, b.ID), max(a.ID, b.ID)
 	if a.Protocol == sdk.ProtocolTCP || b.Protocol == sdk.ProtocolTCP {
-		return sdk.Conflict("routes %s and %s both listen at %s, but a tcp route cannot share its address", first, second, a.Listen)
+		return sdk.Conflict("routes %s and %s both listen at %s, but a tcp route cannot share its address",
+			first, second, a.Listen)
 	}
 	if (a.TLS == nil) != (b.TLS == nil) {
-		return sdk.Conflict("routes %s and %s share the address %s: either both must have TLS or none", first, second, a.Listen)
+		return sdk.Conflict("routes %s and %s share the address %s: either both must have TLS or none",
+			first, second, a.Listen)
 	}
 	return nil
 }

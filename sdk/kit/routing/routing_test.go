@@ -48,7 +48,8 @@ func TestGenerations(t *testing.T) {
 		if err != nil && (sdk.CodeOf(err) != sdk.CodeConflict || !strings.Contains(err.Error(), c.conflict)) {
 			t.Errorf("step %d: %v, want a conflict with %q", n, err, c.conflict)
 		}
-		if now = next; len(now.Routes)+len(now.Removed) > 1 {
+		now = next
+		if len(now.Routes)+len(now.Removed) > 1 {
 			t.Errorf("step %d: a route is there and removed: %+v", n, now)
 		}
 	}
@@ -66,17 +67,27 @@ func TestCheckShared(t *testing.T) {
 		routes []sdk.Route
 		want   string // part of the error; empty: none
 	}{
-		"none":                  {nil, ""},
-		"hosts and paths":       {[]sdk.Route{http("a", "", ""), http("b", "h", ""), http("c", "h", "/x"), http("d", "", "/x")}, ""},
-		"the same, in any form": {[]sdk.Route{http("b", "Shop.example.", "/x/"), http("a", "shop.EXAMPLE", "/x")}, `routes a and b both have host "shop.EXAMPLE"`},
-		"elsewhere":             {[]sdk.Route{http("a", "", ""), with(http("b", "", ""), elsewhere)}, ""},
-		"tcp beside http":       {[]sdk.Route{http("a", "h", ""), with(http("b", "", ""), tcp)}, "routes a and b both listen at :80"},
-		"tcp elsewhere":         {[]sdk.Route{http("a", "", ""), with(with(http("b", "", ""), tcp), elsewhere)}, ""},
-		"some TLS":              {[]sdk.Route{http("a", "h", ""), with(http("b", "", ""), tls)}, "both must have TLS or none"},
-		"all TLS":               {[]sdk.Route{with(http("a", "h", ""), tls), with(http("b", "", ""), tls)}, ""},
+		"none": {nil, ""},
+		"hosts and paths": {
+			[]sdk.Route{http("a", "", ""), http("b", "h", ""), http("c", "h", "/x"), http("d", "", "/x")}, "",
+		},
+		"the same, in any form": {
+			[]sdk.Route{http("b", "Shop.example.", "/x/"), http("a", "shop.EXAMPLE", "/x")},
+			`routes a and b both have host "shop.EXAMPLE"`,
+		},
+		"elsewhere": {[]sdk.Route{http("a", "", ""), with(http("b", "", ""), elsewhere)}, ""},
+		"tcp beside http": {
+			[]sdk.Route{http("a", "h", ""), with(http("b", "", ""), tcp)}, "routes a and b both listen at :80",
+		},
+		"tcp elsewhere": {[]sdk.Route{http("a", "", ""), with(with(http("b", "", ""), tcp), elsewhere)}, ""},
+		"some TLS": {
+			[]sdk.Route{http("a", "h", ""), with(http("b", "", ""), tls)}, "both must have TLS or none",
+		},
+		"all TLS": {[]sdk.Route{with(http("a", "h", ""), tls), with(http("b", "", ""), tls)}, ""},
 	} {
 		err := routing.CheckShared(c.routes...)
-		if c.want == "" && err != nil || c.want != "" && (sdk.CodeOf(err) != sdk.CodeConflict || !strings.Contains(err.Error(), c.want)) {
+		if c.want == "" && err != nil ||
+			c.want != "" && (sdk.CodeOf(err) != sdk.CodeConflict || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}

@@ -39,8 +39,8 @@ func (s State) Apply(r sdk.Route) (changed bool, err error) {
 	return changed, err
 }
 
-// Remove removes a route and records the generation, also for an unknown route. changed is false if nothing has changed.
-// A generation that is older than the route's is sdk.Conflict. s must come from Clone.
+// Remove removes a route and records the generation, also for an unknown route. changed is false if nothing has
+// changed. A generation that is older than the route's is sdk.Conflict. s must come from Clone.
 func (s State) Remove(id string, generation uint64) (changed bool, err error) {
 	changed, err = CheckRemove(id, generation, s.Routes[id].Generation, s.Removed[id])
 	if changed {
@@ -50,12 +50,13 @@ func (s State) Remove(id string, generation uint64) (changed bool, err error) {
 	return changed, err
 }
 
-// CheckApply is the rule of State.Apply, for drivers with another kind of state. applied is the route's generation, or 0
-// if it does not exist. removed is the generation of its last removal, or 0.
+// CheckApply is the rule of State.Apply, for drivers with another kind of state. applied is the route's generation, or
+// 0 if it does not exist. removed is the generation of its last removal, or 0.
 func CheckApply(id string, generation, applied, removed uint64) (changed bool, err error) {
 	switch {
 	case generation <= removed:
-		return false, sdk.Conflict("route %s was removed with generation %d; generation %d is not newer", id, removed, generation)
+		return false, sdk.Conflict("route %s was removed with generation %d; generation %d is not newer",
+			id, removed, generation)
 	case generation < applied:
 		return false, sdk.Conflict("route %s has generation %d; generation %d is older", id, applied, generation)
 	}

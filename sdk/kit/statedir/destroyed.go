@@ -16,8 +16,8 @@ import (
 // remembered is how long a driver must remember a destroyed id.
 const remembered = 30 * 24 * time.Hour
 
-// MarkDestroyed records for 30 days that an instance's id must not be created again. Destroy calls it first, also for an
-// unknown id, because its Create may arrive later. The id may be any text. If dir is empty because the driver is not
+// MarkDestroyed records for 30 days that an instance's id must not be created again. Destroy calls it first, also for
+// an unknown id, because its Create may arrive later. The id may be any text. If dir is empty because the driver is not
 // configured yet, the error is sdk.Unavailable.
 func MarkDestroyed(dir, id string) error {
 	if dir == "" {

@@ -24,7 +24,8 @@ func CheckFormat(dir string, number int) error {
 	case err != nil:
 		return err
 	case string(data) != want:
-		return fmt.Errorf("%s has format %q, but this driver supports %d: use the driver version that wrote it, or a newer one", path, strings.TrimSpace(string(data)), number)
+		return fmt.Errorf("%s has format %q, but this driver supports %d: use the driver version that wrote it, or a "+
+			"newer one", path, strings.TrimSpace(string(data)), number)
 	}
 	return nil
 }

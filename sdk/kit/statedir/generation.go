@@ -18,8 +18,8 @@ type generations map[string]uint64
 // raising protects the file.
 var raising sync.Mutex
 
-// RaiseGeneration records the cluster's generation. If it is lower than before, the daemon has been restored from an old
-// state, and the error is sdk.Conflict. A driver calls it in every Configure, before it changes anything.
+// RaiseGeneration records the cluster's generation. If it is lower than before, the daemon has been restored from an
+// old state, and the error is sdk.Conflict. A driver calls it in every Configure, before it changes anything.
 func RaiseGeneration(dir, cluster string, generation uint64) error {
 	raising.Lock()
 	defer raising.Unlock()
@@ -29,7 +29,8 @@ func RaiseGeneration(dir, cluster string, generation uint64) error {
 	}
 	highest, known := seen[cluster]
 	if len(seen) == 0 {
-		if highest, err = earlierGeneration(dir); err != nil {
+		highest, err = earlierGeneration(dir)
+		if err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,8 @@ func TestCheckID(t *testing.T) {
 	t.Parallel()
 	for id, valid := range map[string]bool{
 		"web-1": true, "A.b_c-1": true, strings.Repeat("x", 128): true,
-		"": false, ".": false, "..": false, "-rf": false, "a/b": false, "a\nb": false, "web-1\n": false, "ż": false, strings.Repeat("x", 129): false,
+		"": false, ".": false, "..": false, "-rf": false, "a/b": false, "a\nb": false, "web-1\n": false, "ż": false,
+		strings.Repeat("x", 129): false,
 	} {
 		err := statedir.CheckID(id)
 		if (err == nil) != valid || err != nil && sdk.CodeOf(err) != sdk.CodeInvalidConfig {

@@ -28,8 +28,8 @@ const (
 // lock, Lock waits a few seconds for its end, and then returns sdk.Unavailable. A driver calls it once, in its first
 // Configure.
 //
-// Only compute and metrics drivers can use it. The new version of a traffic driver is configured while the old one still
-// serves.
+// Only compute and metrics drivers can use it. The new version of a traffic driver is configured while the old one
+// still serves.
 func Lock(ctx context.Context, dir string) (unlock func() error, err error) {
 	path := filepath.Join(dir, "lock")
 	// Do not use an os.File here: the garbage collector would close it and so unlock the directory.
@@ -52,7 +52,8 @@ func await(ctx context.Context, file int, dir string) error {
 		case !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR):
 			return fmt.Errorf("lock %s: %w", dir, err)
 		case time.Now().After(deadline):
-			return sdk.Unavailable(time.Second, "another process of this driver uses %s; end it, or wait until it has ended", dir)
+			return sdk.Unavailable(time.Second,
+				"another process of this driver uses %s; end it, or wait until it has ended", dir)
 		}
 		if err := retry.Pause(ctx, lockPoll); err != nil {
 			return err

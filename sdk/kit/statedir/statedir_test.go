@@ -53,7 +53,8 @@ func TestLockOfABusyDirectory(t *testing.T) {
 	if _, err := statedir.Lock(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := statedir.Lock(t.Context(), dir); sdk.CodeOf(err) != sdk.CodeUnavailable || !strings.Contains(err.Error(), dir) {
+	if _, err := statedir.Lock(t.Context(), dir); sdk.CodeOf(err) != sdk.CodeUnavailable ||
+		!strings.Contains(err.Error(), dir) {
 		t.Errorf("the second lock: %v, want Unavailable with the directory", err)
 	}
 }
@@ -91,13 +92,20 @@ func TestRaiseGeneration(t *testing.T) {
 				generation uint64
 				want       sdk.Code
 			}{
-				{"c1", 4, ""}, {"c1", 4, ""}, {"c1", 3, sdk.CodeConflict}, {"c1", 6, ""}, {"c1", 5, sdk.CodeConflict}, {"c2", 1, ""}, {"c1", 6, ""},
+				{"c1", 4, ""},
+				{"c1", 4, ""},
+				{"c1", 3, sdk.CodeConflict},
+				{"c1", 6, ""},
+				{"c1", 5, sdk.CodeConflict},
+				{"c2", 1, ""},
+				{"c1", 6, ""},
 			} {
 				if err := statedir.RaiseGeneration(dir, c.cluster, c.generation); sdk.CodeOf(err) != c.want {
 					t.Errorf("generation %d of %s: %v, want code %q", c.generation, c.cluster, err, c.want)
 				}
 			}
-			if clusters, err := statedir.Clusters(dir); err != nil || !slices.Contains(clusters, "c1") || !slices.Contains(clusters, "c2") {
+			if clusters, err := statedir.Clusters(dir); err != nil || !slices.Contains(clusters, "c1") ||
+				!slices.Contains(clusters, "c2") {
 				t.Errorf("clusters are %v, %v", clusters, err)
 			}
 		})
@@ -129,7 +137,8 @@ func TestADamagedFileIsAnError(t *testing.T) {
 func TestDestroyed(t *testing.T) {
 	dir := t.TempDir()
 	ids := []string{
-		"web-1", "", ".", "..", "../outside", "a/b", "-rf", "=x", " ", "a\nb", "żółw", strings.Repeat("x", 128), strings.Repeat("x", 1000),
+		"web-1", "", ".", "..", "../outside", "a/b", "-rf", "=x", " ", "a\nb", "żółw", strings.Repeat("x", 128),
+		strings.Repeat("x", 1000),
 	}
 	for n, id := range ids {
 		if statedir.IsDestroyed(dir, id) {
@@ -159,7 +168,9 @@ func TestDestroyedIdsAreKeptFor30Days(t *testing.T) {
 	if err := statedir.PruneDestroyed(dir); err != nil {
 		t.Errorf("nothing was destroyed yet: %v", err)
 	}
-	for id, age := range map[string]time.Duration{"young": 29 * 24 * time.Hour, "old": 31 * 24 * time.Hour, "repeated": 31 * 24 * time.Hour} {
+	for id, age := range map[string]time.Duration{
+		"young": 29 * 24 * time.Hour, "old": 31 * 24 * time.Hour, "repeated": 31 * 24 * time.Hour,
+	} {
 		if err := statedir.MarkDestroyed(dir, id); err != nil {
 			t.Fatal(err)
 		}

@@ -38,7 +38,9 @@ func (h *Health) nextChange() <-chan struct{} {
 
 // Probe reports the result of look immediately and then whenever it differs, until ctx ends. It calls look every
 // interval, or only after Changed if the interval is 0. look must return soon, also if the backend does not answer.
-func (h *Health) Probe(ctx context.Context, every time.Duration, look func(context.Context) sdk.Health, report func(sdk.Health) error) error {
+func (h *Health) Probe(
+	ctx context.Context, every time.Duration, look func(context.Context) sdk.Health, report func(sdk.Health) error,
+) error {
 	tick, stop := ticker(every)
 	defer stop()
 	var last sdk.Health
@@ -64,7 +66,8 @@ func (h *Health) Probe(ctx context.Context, every time.Duration, look func(conte
 }
 
 func isSame(a, b sdk.Health) bool {
-	return a.Healthy == b.Healthy && a.Reason == b.Reason && a.Capacity == b.Capacity && maps.Equal(a.Attributes, b.Attributes)
+	return a.Healthy == b.Healthy && a.Reason == b.Reason && a.Capacity == b.Capacity &&
+		maps.Equal(a.Attributes, b.Attributes)
 }
 
 // ticker returns a ticker that never ticks if the interval is 0.

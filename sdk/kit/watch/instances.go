@@ -77,7 +77,10 @@ func (w *Instances) next(one *watcher) (i sdk.Instance, ok bool) {
 // calling list again every interval: another state or fingerprint, or a missing instance. If the interval is 0, list is
 // called once. list must return the instances of this target, and none of another cluster at the same backend. If it
 // fails, Watch returns its error, and the caller must call Watch again.
-func (w *Instances) Watch(ctx context.Context, every time.Duration, list func(context.Context) ([]sdk.Instance, error), event func(sdk.Instance) error) error {
+func (w *Instances) Watch(
+	ctx context.Context, every time.Duration, list func(context.Context) ([]sdk.Instance, error),
+	event func(sdk.Instance) error,
+) error {
 	one := w.join() // before the first list, so that no change in between is lost
 	defer w.leave(one)
 	tick, stop := ticker(every)

@@ -61,7 +61,9 @@ func TestProbe(t *testing.T) {
 		ended := make(chan error, 2)
 		for every, r := range map[time.Duration]*recorder{time.Minute: &polls, 0: &waits} {
 			go func() {
-				ended <- health.Probe(ctx, every, look, func(h sdk.Health) error { return r.note("%t %s %s", h.Healthy, h.Reason, h.Attributes["version"]) })
+				ended <- health.Probe(ctx, every, look, func(h sdk.Health) error {
+					return r.note("%t %s %s", h.Healthy, h.Reason, h.Attributes["version"])
+				})
 			}()
 		}
 		polls.want(t, "true  1")
@@ -122,7 +124,9 @@ func TestWatch(t *testing.T) {
 		ended := make(chan error, 2)
 		for every, r := range map[time.Duration]*recorder{time.Second: &polls, 0: &hears} {
 			go func() {
-				ended <- instances.Watch(t.Context(), every, b.list, func(i sdk.Instance) error { return r.note("%s %s %s", i.ID, i.State, i.Fingerprint) })
+				ended <- instances.Watch(t.Context(), every, b.list, func(i sdk.Instance) error {
+					return r.note("%s %s %s", i.ID, i.State, i.Fingerprint)
+				})
 			}()
 		}
 		polls.want(t, "a running f", "b exited f")
@@ -164,7 +168,8 @@ func TestSlowWatch(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() {
 			ended <- instances.Watch(t.Context(), 0, b.list, func(i sdk.Instance) error {
-				if <-proceed; i.State == sdk.StateDestroyed {
+				<-proceed
+				if i.State == sdk.StateDestroyed {
 					return errEnough
 				}
 				return r.note("%s %s", i.ID, i.State)

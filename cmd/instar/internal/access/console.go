@@ -22,7 +22,8 @@ func (u commands) consoleCommand() *cli.Command {
 	return &cli.Command{
 		Name: "console", Usage: "open the web console with your access to the cluster",
 		Description: "Example:\n  instar console\n\n" +
-			"The command prints an address for your browser, and serves it until you press Ctrl-C. Do not share the address: it has a\n" +
+			"The command prints an address for your browser, and serves it until you press Ctrl-C. Do not share the " +
+			"address: it has a\n" +
 			"password. On another machine, forward the port: ssh -t -L 4750:127.0.0.1:4750 HOST instar console -port 4750",
 		Flags:  []cli.Flag{&cli.UintFlag{Name: "port", Usage: "listen on `PORT` of 127.0.0.1", DefaultText: "a free one"}},
 		Action: connect.NoArgument(u.console),
@@ -41,24 +42,30 @@ func (u commands) console(c *cli.Context, api *client.Client) error {
 	password := rand.Text()
 	// The command starts no browser, because other users of the machine could read the password in its command line.
 	address := fmt.Sprintf("http://%s/console/#token=%s", listener.Addr(), password)
-	if err := u.Show(c, map[string]string{"url": address}, func() error { u.Say("%s\n", address); return nil }); err != nil {
+	if err := u.Show(c, map[string]string{"url": address}, func() error {
+		u.Say("%s\n", address)
+		return nil
+	}); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	u.SayErr("Open this address in a browser. You are %s (%s) there. Ctrl-C closes the console.\n", who.Principal, who.Role)
+	u.SayErr("Open this address in a browser. You are %s (%s) there. Ctrl-C closes the console.\n",
+		who.Principal, who.Role)
 	return serveUntilDone(c.Context, listener, requirePassword(password, api.Proxy()))
 }
 
 // requirePassword protects the API from other users of the machine, and from other web pages.
 func requirePassword(password string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		isPage := r.Method == http.MethodGet && r.URL.RawPath == "" && (r.URL.Path == "/" || strings.HasPrefix(path.Clean(r.URL.Path)+"/", "/console/"))
+		isPage := r.Method == http.MethodGet && r.URL.RawPath == "" &&
+			(r.URL.Path == "/" || strings.HasPrefix(path.Clean(r.URL.Path)+"/", "/console/"))
 		if isPage || subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+password)) == 1 {
 			next.ServeHTTP(w, r)
 			return
 		}
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusUnauthorized)
-		fmt.Fprint(w, `{"status":401,"code":"denied","detail":"the password is missing or wrong","hint":"open the address that instar console has printed"}`)
+		fmt.Fprint(w, `{"status":401,"code":"denied","detail":"the password is missing or wrong","hint":"open the `+
+			`address that instar console has printed"}`)
 	})
 }
 
@@ -73,7 +80,9 @@ func listenLocally(port uint) (net.Listener, error) {
 
 // serveUntilDone answers requests until ctx ends.
 func serveUntilDone(ctx context.Context, listener net.Listener, handler http.Handler) error {
-	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
+	server := &http.Server{
+		Handler: handler, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx },
+	}
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(listener) }()
 	select {

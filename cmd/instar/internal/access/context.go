@@ -9,18 +9,28 @@ import (
 )
 
 func (u commands) contextCommand() *cli.Command {
-	return &cli.Command{Name: "context", Usage: "saved logins, one for each cluster: list, use, show, remove", Subcommands: []*cli.Command{
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list contexts", Description: "Example:\n  instar context list", Action: u.contextList},
-		{
-			Name: "use", Usage: "make a context the current one", ArgsUsage: "NAME",
-			Description: "Example:\n  instar context use prod\n\n-context, INSTAR_CONTEXT, -address and INSTAR_ADDR take precedence over it.", Action: u.contextUse,
+	return &cli.Command{
+		Name: "context", Usage: "saved logins, one for each cluster: list, use, show, remove", Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list contexts",
+				Description: "Example:\n  instar context list", Action: u.contextList,
+			},
+			{
+				Name: "use", Usage: "make a context the current one", ArgsUsage: "NAME",
+				Description: "Example:\n  instar context use prod\n\n-context, INSTAR_CONTEXT, -address and INSTAR_ADDR " +
+					"take precedence over it.", Action: u.contextUse,
+			},
+			{
+				Name: "show", Usage: "show a context, without its secrets", ArgsUsage: "[NAME]",
+				Description: "Example:\n  instar context show prod", Action: u.contextShow,
+			},
+			{
+				Name: "remove", Aliases: []string{"rm"}, Usage: "delete a context from this machine", ArgsUsage: "NAME",
+				Description: "Example:\n  instar context remove prod\n\n" +
+					"Its token stays valid until you revoke it: instar token revoke.", Action: u.contextRemove,
+			},
 		},
-		{Name: "show", Usage: "show a context, without its secrets", ArgsUsage: "[NAME]", Description: "Example:\n  instar context show prod", Action: u.contextShow},
-		{
-			Name: "remove", Aliases: []string{"rm"}, Usage: "delete a context from this machine", ArgsUsage: "NAME",
-			Description: "Example:\n  instar context remove prod\n\nIts token stays valid until you revoke it: instar token revoke.", Action: u.contextRemove,
-		},
-	}}
+	}
 }
 
 // contextView is what users see of a context.
@@ -40,7 +50,8 @@ func viewContext(s connect.Contexts, name string) (contextView, error) {
 	}
 	current, err := s.Current()
 	return contextView{
-		Name: name, Address: c.Address, Current: name == current, CA: c.CA != "", Token: c.Token != "", Certificate: c.Certificate != "",
+		Name: name, Address: c.Address, Current: name == current, CA: c.CA != "", Token: c.Token != "",
+		Certificate: c.Certificate != "",
 	}, err
 }
 
@@ -115,7 +126,8 @@ func (u commands) contextShow(c *cli.Context) error {
 	}
 	name := c.Args().First()
 	if name == "" {
-		if name, err = store.Current(); err != nil {
+		name, err = store.Current()
+		if err != nil {
 			return err
 		}
 	}

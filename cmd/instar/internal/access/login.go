@@ -18,8 +18,10 @@ func (u commands) loginCommand() *cli.Command {
 	return &cli.Command{
 		Name: "login", Usage: "log in to a cluster, and make it the default of later commands", ArgsUsage: "ADDRESS",
 		Description: "Example:\n  instar login https://n1.example.org:4747 -token-file ci.token -ca-digest sha256:1f3a…\n\n" +
-			"instar cluster init prints the digest of the CA. Without -ca-digest, the command shows the digest of the server and asks\n" +
-			"you to confirm it. The token comes from -token-file, from INSTAR_TOKEN, or from a prompt. With -sso, you sign in with\n" +
+			"instar cluster init prints the digest of the CA. Without -ca-digest, the command shows the digest of " +
+			"the server and asks\n" +
+			"you to confirm it. The token comes from -token-file, from INSTAR_TOKEN, or from a prompt. With -sso, " +
+			"you sign in with\n" +
 			"a browser instead.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "token-file", Usage: "the `FILE` with the API token; - is standard input"},
@@ -27,7 +29,9 @@ func (u commands) loginCommand() *cli.Command {
 			&cli.StringFlag{Name: "cert", Usage: "the `FILE` with a client certificate, instead of a token; needs -key"},
 			&cli.StringFlag{Name: "key", Usage: "the `FILE` with the key of the certificate"},
 			&cli.BoolFlag{Name: "sso", Usage: "sign in with the identity provider of the cluster, instead of a token"},
-			&cli.UintFlag{Name: "port", Value: signInPort, Usage: "with -sso: the `PORT` of localhost to which the browser comes back"},
+			&cli.UintFlag{
+				Name: "port", Value: signInPort, Usage: "with -sso: the `PORT` of localhost to which the browser comes back",
+			},
 			&cli.StringFlag{Name: "name", Usage: "the `NAME` of the saved context (default: that of the cluster)"},
 		},
 		Action: u.login,
@@ -44,7 +48,8 @@ func (u commands) login(c *cli.Context) error {
 	}
 	s := connect.Login{Address: address}
 	if strings.HasPrefix(address, "https://") {
-		if s.CA, err = u.pin(c, address); err != nil {
+		s.CA, err = u.pin(c, address)
+		if err != nil {
 			return err
 		}
 	}
@@ -95,8 +100,10 @@ func (u commands) pin(c *cli.Context, address string) (string, error) {
 		return "", ui.Denied("the CA of %s has the digest %s, not %s", address, authority.Digest, want).
 			WithHint("the address belongs to another cluster, or another machine intercepts the connection")
 	case !u.CanPrompt:
-		return "", ui.Usage("the CA of %s has the digest %s, which is not confirmed, but the input is not a terminal", address, authority.Digest).
-			WithHint("compare it with the output of instar cluster init, then repeat the command with -ca-digest %s", authority.Digest)
+		return "", ui.Usage("the CA of %s has the digest %s, which is not confirmed, but the input is not a terminal",
+			address, authority.Digest).
+			WithHint("compare it with the output of instar cluster init, then repeat the command with -ca-digest %s",
+				authority.Digest)
 	}
 	u.Say("The CA of %s has the digest\n  %s\n", address, authority.Digest)
 	yes, err := u.Ask("Did instar cluster init print the same digest? (instar whoami on a node shows it, too)")
@@ -159,7 +166,8 @@ func (u commands) readToken(c *cli.Context, needed bool) (string, error) {
 	}
 	f, ok := u.In.(*os.File)
 	if !ok || !u.CanPrompt {
-		return "", ui.Usage("no token was given").WithHint("give -token-file FILE, -token-file - for standard input, or %s", connect.EnvToken)
+		return "", ui.Usage("no token was given").
+			WithHint("give -token-file FILE, -token-file - for standard input, or %s", connect.EnvToken)
 	}
 	data, err := ui.ReadHidden(f, u.Out, "Token: ")
 	if err != nil {
@@ -170,7 +178,8 @@ func (u commands) readToken(c *cli.Context, needed bool) (string, error) {
 
 func (u commands) whoamiCommand() *cli.Command {
 	return &cli.Command{
-		Name: "whoami", Usage: "show your user name, role and permissions in the cluster", Description: "Example:\n  instar whoami",
+		Name: "whoami", Usage: "show your user name, role and permissions in the cluster",
+		Description: "Example:\n  instar whoami",
 		Action: func(c *cli.Context) error {
 			if err := ui.NoArgument(c); err != nil {
 				return err

@@ -52,7 +52,10 @@ func (u commands) signIn(c *cli.Context, options client.Options) (string, error)
 		return "", err
 	}
 	state := rand.Text()
-	code := client.SignInCode{Verifier: oauth2.GenerateVerifier(), Nonce: rand.Text(), RedirectURI: fmt.Sprintf("http://localhost:%d/callback", listener.Addr().(*net.TCPAddr).Port)}
+	code := client.SignInCode{
+		Verifier: oauth2.GenerateVerifier(), Nonce: rand.Text(),
+		RedirectURI: fmt.Sprintf("http://localhost:%d/callback", listener.Addr().(*net.TCPAddr).Port),
+	}
 	page.RawQuery += "&" + url.Values{
 		"redirect_uri": {code.RedirectURI}, "state": {state}, "nonce": {code.Nonce},
 		"code_challenge": {oauth2.S256ChallengeFromVerifier(code.Verifier)}, "code_challenge_method": {"S256"},
@@ -61,7 +64,8 @@ func (u commands) signIn(c *cli.Context, options client.Options) (string, error)
 	if u.CanPrompt {
 		go openBrowser(page.String())
 	}
-	if code.Code, err = awaitCode(c.Context, listener, state); err != nil {
+	code.Code, err = awaitCode(c.Context, listener, state)
+	if err != nil {
 		return "", err
 	}
 	signedIn, err := api.SignIn(c.Context, code)
@@ -83,7 +87,8 @@ func awaitCode(ctx context.Context, listener net.Listener, state string) (string
 	answers := make(chan url.Values, 1)
 	err := serveUntilDone(ctx, listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("state") != state {
-			http.Error(w, "This page belongs to another sign-in. Open the address that instar login has printed.", http.StatusBadRequest)
+			http.Error(w,
+				"This page belongs to another sign-in. Open the address that instar login has printed.", http.StatusBadRequest)
 			return
 		}
 		fmt.Fprintln(w, "You can close this page. The terminal shows the result.")
@@ -101,7 +106,8 @@ func awaitCode(ctx context.Context, listener net.Listener, state string) (string
 	}
 	answer := <-answers
 	if answer.Get("code") == "" {
-		return "", ui.Denied("the identity provider refused the sign-in: %q %q", answer.Get("error"), answer.Get("error_description"))
+		return "", ui.Denied("the identity provider refused the sign-in: %q %q",
+			answer.Get("error"), answer.Get("error_description"))
 	}
 	return answer.Get("code"), nil
 }

@@ -24,40 +24,56 @@ import (
 
 func (u commands) tokenCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "token", Usage: "tokens and client certificates for the API: create, list, revoke", Subcommands: []*cli.Command{
-		{
-			Name: "create", Usage: "create a token or a client certificate for a user or a pipeline", ArgsUsage: "NAME",
-			Description: "Example:\n  instar token create ci -role deployer -service shop -service 'web-*' -expires 2160h\n\n" +
-				"The token is shown once. The audit log names its user as token:NAME or cert:NAME.\n" +
-				"docs/security.md describes the roles. A deployer may change only the services of -service.\n" +
-				"With -limit-reads, a deployer or a viewer also reads only what belongs to them.",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Usage: "admin, operator, deployer, auditor or viewer"},
-				&cli.StringSliceFlag{Name: "service", Usage: "a `SERVICE` that a deployer may change, or a prefix with * (may be repeated)"},
-				&cli.BoolFlag{Name: "limit-reads", Usage: "read only the output, revisions, events and measurements of the token's services"},
-				&cli.StringSliceFlag{Name: "allow", Usage: "an additional `PERMISSION`: policy-exceptions, vulnerability-triage, sessions"},
-				&cli.DurationFlag{Name: "expires", Usage: "how long it is valid (default: a token without limit, a certificate 720h)"},
-				&cli.BoolFlag{Name: "certificate", Usage: "create a client certificate instead of a token: NAME.crt and NAME.key"},
-				&cli.StringFlag{Name: "out", Value: ".", Usage: "the `DIR` for the certificate and its key"},
-				&cli.BoolFlag{Name: "q", Usage: "print only the token"},
-				reason,
+	return &cli.Command{
+		Name: "token", Usage: "tokens and client certificates for the API: create, list, revoke", Subcommands: []*cli.Command{
+			{
+				Name: "create", Usage: "create a token or a client certificate for a user or a pipeline", ArgsUsage: "NAME",
+				Description: "Example:\n  instar token create ci -role deployer -service shop -service 'web-*' -expires 2160h\n\n" +
+					"The token is shown once. The audit log names its user as token:NAME or cert:NAME.\n" +
+					"docs/security.md describes the roles. A deployer may change only the services of -service.\n" +
+					"With -limit-reads, a deployer or a viewer also reads only what belongs to them.",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "role", Usage: "admin, operator, deployer, auditor or viewer"},
+					&cli.StringSliceFlag{
+						Name: "service", Usage: "a `SERVICE` that a deployer may change, or a prefix with * (may be repeated)",
+					},
+					&cli.BoolFlag{
+						Name: "limit-reads", Usage: "read only the output, revisions, events and measurements of the token's services",
+					},
+					&cli.StringSliceFlag{
+						Name: "allow", Usage: "an additional `PERMISSION`: policy-exceptions, vulnerability-triage, sessions",
+					},
+					&cli.DurationFlag{
+						Name: "expires", Usage: "how long it is valid (default: a token without limit, a certificate 720h)",
+					},
+					&cli.BoolFlag{Name: "certificate", Usage: "create a client certificate instead of a token: NAME.crt and NAME.key"},
+					&cli.StringFlag{Name: "out", Value: ".", Usage: "the `DIR` for the certificate and its key"},
+					&cli.BoolFlag{Name: "q", Usage: "print only the token"},
+					reason,
+				},
+				Action: connect.OneArgument("name", u.apiTokenCreate),
 			},
-			Action: connect.OneArgument("name", u.apiTokenCreate),
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list tokens and client certificates",
+				Description: "Example:\n  instar token list", Action: connect.NoArgument(u.apiTokenList),
+			},
+			{
+				Name: "revoke", Usage: "revoke a token or a client certificate; it stops working at once", ArgsUsage: "NAME|ID",
+				Description: "Example:\n  instar token revoke ci", Flags: []cli.Flag{reason},
+				Action: connect.OneArgument("token", u.apiTokenRevoke),
+			},
 		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list tokens and client certificates", Description: "Example:\n  instar token list", Action: connect.NoArgument(u.apiTokenList)},
-		{
-			Name: "revoke", Usage: "revoke a token or a client certificate; it stops working at once", ArgsUsage: "NAME|ID",
-			Description: "Example:\n  instar token revoke ci", Flags: []cli.Flag{reason}, Action: connect.OneArgument("token", u.apiTokenRevoke),
-		},
-	}}
+	}
 }
 
 func (u commands) apiTokenCreate(c *cli.Context, api *client.Client, name string) error {
 	if c.String("role") == "" {
-		return ui.Usage("the flag -role is missing").WithHint("admin, operator, deployer, auditor or viewer; choose the one with the fewest rights that suffices")
+		return ui.Usage("the flag -role is missing").
+			WithHint("admin, operator, deployer, auditor or viewer; choose the one with the fewest rights that suffices")
 	}
 	want := client.NewToken{
-		Name: name, Role: core.AccessRole(c.String("role")), Services: ui.ListFlag(c, "service"), Expires: core.Duration(c.Duration("expires")),
+		Name: name, Role: core.AccessRole(c.String("role")), Services: ui.ListFlag(c, "service"),
+		Expires:    core.Duration(c.Duration("expires")),
 		LimitReads: c.Bool("limit-reads"),
 	}
 	for _, permission := range ui.ListFlag(c, "allow") {
@@ -66,7 +82,8 @@ func (u commands) apiTokenCreate(c *cli.Context, api *client.Client, name string
 	files := certificateFiles{dir: c.String("out"), name: name}
 	if c.Bool("certificate") {
 		var err error
-		if want.CSR, err = files.request(); err != nil {
+		want.CSR, err = files.request()
+		if err != nil {
 			return err
 		}
 	}
@@ -92,7 +109,8 @@ func (u commands) apiTokenCreate(c *cli.Context, api *client.Client, name string
 			u.Say("%s\n", made.Text)
 		default:
 			u.Say("%s\n", made.Text)
-			u.SayErr("the token of %s (%s); it is not shown again. Use it with instar login ADDRESS, or in INSTAR_TOKEN\n", made.Token.Principal, made.Token.Role)
+			u.SayErr("the token of %s (%s); it is not shown again. Use it with instar login ADDRESS, or in INSTAR_TOKEN\n",
+				made.Token.Principal, made.Token.Role)
 		}
 		return nil
 	})
@@ -119,12 +137,14 @@ func (f certificateFiles) request() (string, error) {
 	}
 	file, err := os.OpenFile(f.path("key"), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return "", ui.Usage("%s exists", f.path("key")).WithHint("remove it if it is not in use, or choose another directory: -out DIR")
+		return "", ui.Usage("%s exists", f.path("key")).
+			WithHint("remove it if it is not in use, or choose another directory: -out DIR")
 	}
 	if err != nil {
 		return "", fmt.Errorf("the key: %w", err)
 	}
-	if err := errors.Join(pem.Encode(file, &pem.Block{Type: "PRIVATE KEY", Bytes: der}), file.Sync(), file.Close()); err != nil {
+	if err := errors.Join(pem.Encode(file, &pem.Block{Type: "PRIVATE KEY", Bytes: der}), file.Sync(),
+		file.Close()); err != nil {
 		return "", fmt.Errorf("the key: %w", err)
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})), nil
@@ -182,7 +202,8 @@ func (u commands) apiTokenRevoke(c *cli.Context, api *client.Client, name string
 	}
 	var found []client.Token
 	for _, k := range items {
-		if k.ID == name || k.Principal == name || k.Principal == "token:"+name || k.Principal == "cert:"+name || k.Principal == "sso:"+name {
+		if k.ID == name || k.Principal == name || k.Principal == "token:"+name || k.Principal == "cert:"+name ||
+			k.Principal == "sso:"+name {
 			found = append(found, k)
 		}
 	}
@@ -191,7 +212,8 @@ func (u commands) apiTokenRevoke(c *cli.Context, api *client.Client, name string
 	}
 	for _, k := range found {
 		if k.Principal != found[0].Principal {
-			return ui.Usage("%q matches %s and %s", name, found[0].Principal, k.Principal).WithHint("give the id or the full name")
+			return ui.Usage("%q matches %s and %s", name, found[0].Principal, k.Principal).
+				WithHint("give the id or the full name")
 		}
 	}
 	for _, k := range found { // a user has a token for each sign-in

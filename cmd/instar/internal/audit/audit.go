@@ -18,38 +18,58 @@ import (
 )
 
 func (u commands) auditCommand() *cli.Command {
-	key := &cli.StringSliceFlag{Name: "key", Usage: "the public `KEY` of a node that must have signed, or a file with it (may be repeated)"}
-	return &cli.Command{Name: "audit", Usage: "the audit log: list, show, verify, export, prove, stream", Subcommands: []*cli.Command{
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list records, newest first", Description: "Example:\n  instar audit list -object service/shop -since 24h",
-			Flags: []cli.Flag{
-				&cli.IntFlag{Name: "n", Usage: "the number of records", Value: 50},
-				&cli.StringFlag{Name: "principal", Usage: "only records of this `PRINCIPAL`"},
-				&cli.StringFlag{Name: "verb", Usage: "only this `VERB`, or group of verbs, for example service"},
-				&cli.StringFlag{Name: "object", Usage: "only records that write this object: KIND/ID, or KIND"},
-				&cli.StringFlag{Name: "since", Usage: "a time, or a duration before now"}, &cli.StringFlag{Name: "until", Usage: "likewise; a day means its start"},
-			}, Action: connect.NoArgument(u.auditList),
+	key := &cli.StringSliceFlag{
+		Name: "key", Usage: "the public `KEY` of a node that must have signed, or a file with it (may be repeated)",
+	}
+	return &cli.Command{
+		Name: "audit", Usage: "the audit log: list, show, verify, export, prove, stream", Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list records, newest first",
+				Description: "Example:\n  instar audit list -object service/shop -since 24h",
+				Flags: []cli.Flag{
+					&cli.IntFlag{Name: "n", Usage: "the number of records", Value: 50},
+					&cli.StringFlag{Name: "principal", Usage: "only records of this `PRINCIPAL`"},
+					&cli.StringFlag{Name: "verb", Usage: "only this `VERB`, or group of verbs, for example service"},
+					&cli.StringFlag{Name: "object", Usage: "only records that write this object: KIND/ID, or KIND"},
+					&cli.StringFlag{Name: "since", Usage: "a time, or a duration before now"},
+					&cli.StringFlag{Name: "until", Usage: "likewise; a day means its start"},
+				}, Action: connect.NoArgument(u.auditList),
+			},
+			{
+				Name: "show", Usage: "show a record with everything that it wrote", ArgsUsage: "SEQ",
+				Description: "Example:\n  instar audit show 17", Action: connect.OneArgument("record", u.auditShow),
+			},
+			{
+				Name: "verify", Usage: "verify the whole log: hashes, root, signatures, and order", ArgsUsage: "[FILE]",
+				Description: "With a FILE from instar audit export, it needs no daemon. -against compares the log with " +
+					"copies outside the cluster:\n" +
+					"checkpoints and records that instar audit stream has sent, an earlier export, or a report. Only " +
+					"that detects a log that was rewritten.\n\n" +
+					"Examples:\n  instar audit verify log.instar -key node.pub\n  instar audit verify -against /archive/checkpoints",
+				Flags: []cli.Flag{
+					key, &cli.StringSliceFlag{
+						Name: "against", Usage: "a file, folder or URL with published checkpoints or records (may be repeated)",
+					},
+				}, Action: u.auditVerify,
+			},
+			u.streamCommand(),
+			{
+				Name: "export", Usage: "write the whole log to a file, which can be verified offline", ArgsUsage: "FILE",
+				Description: "Example:\n  instar audit export log.instar", Action: connect.OneArgument("file", u.auditExport),
+			},
+			{
+				Name: "prove", Usage: "prove that a record is in the log, or check such a proof", ArgsUsage: "SEQ | PROOF-FILE",
+				Description: "With the number of a record, it writes a proof as JSON, from the daemon or, with -file, " +
+					"from an export.\n" +
+					"With a file, it checks the proof in it, offline.\n\nExample:\n  instar audit prove 17 > proof.json\n" +
+					"  instar audit prove proof.json",
+				Flags: []cli.Flag{
+					key, &cli.StringFlag{Name: "file", Usage: "make the proof from an export instead of the daemon"},
+				},
+				Action: u.auditProve,
+			},
 		},
-		{Name: "show", Usage: "show a record with everything that it wrote", ArgsUsage: "SEQ", Description: "Example:\n  instar audit show 17", Action: connect.OneArgument("record", u.auditShow)},
-		{
-			Name: "verify", Usage: "verify the whole log: hashes, root, signatures, and order", ArgsUsage: "[FILE]",
-			Description: "With a FILE from instar audit export, it needs no daemon. -against compares the log with copies outside the cluster:\n" +
-				"checkpoints and records that instar audit stream has sent, an earlier export, or a report. Only that detects a log that was rewritten.\n\n" +
-				"Examples:\n  instar audit verify log.instar -key node.pub\n  instar audit verify -against /archive/checkpoints",
-			Flags: []cli.Flag{key, &cli.StringSliceFlag{Name: "against", Usage: "a file, folder or URL with published checkpoints or records (may be repeated)"}}, Action: u.auditVerify,
-		},
-		u.streamCommand(),
-		{
-			Name: "export", Usage: "write the whole log to a file, which can be verified offline", ArgsUsage: "FILE",
-			Description: "Example:\n  instar audit export log.instar", Action: connect.OneArgument("file", u.auditExport),
-		},
-		{
-			Name: "prove", Usage: "prove that a record is in the log, or check such a proof", ArgsUsage: "SEQ | PROOF-FILE",
-			Description: "With the number of a record, it writes a proof as JSON, from the daemon or, with -file, from an export.\n" +
-				"With a file, it checks the proof in it, offline.\n\nExample:\n  instar audit prove 17 > proof.json\n  instar audit prove proof.json",
-			Flags: []cli.Flag{key, &cli.StringFlag{Name: "file", Usage: "make the proof from an export instead of the daemon"}}, Action: u.auditProve,
-		},
-	}}
+	}
 }
 
 func (u commands) auditList(c *cli.Context, api *client.Client) error {
@@ -62,7 +82,8 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	if !until.IsZero() && !since.Before(until) {
-		return ui.Usage("the period is empty: -since %s -until %s", c.String("since"), c.String("until")).WithHint("a day means its start, so give -until the next day")
+		return ui.Usage("the period is empty: -since %s -until %s", c.String("since"), c.String("until")).
+			WithHint("a day means its start, so give -until the next day")
 	}
 	filter := client.Records{
 		Principal: c.String("principal"), Verb: c.String("verb"), Object: c.String("object"), Since: since, Until: until,
@@ -75,7 +96,8 @@ func (u commands) auditList(c *cli.Context, api *client.Client) error {
 		t := table.New("SEQ", "TIME", "PRINCIPAL", "VERB", "WRITES", "REASON")
 		for i := range records {
 			m := &records[i].Txn.Meta
-			t.Row(strconv.FormatUint(records[i].Seq, 10), m.Time.Local().Format("2006-01-02 15:04:05.000"), table.Clean(m.Principal), m.Verb,
+			t.Row(strconv.FormatUint(records[i].Seq, 10), m.Time.Local().Format("2006-01-02 15:04:05.000"),
+				table.Clean(m.Principal), m.Verb,
 				writes(&records[i]), table.Abbreviate(m.Reason))
 		}
 		if len(records) == 0 && filter.Principal+filter.Verb+filter.Object != "" {
@@ -98,7 +120,8 @@ func (u commands) records(c *cli.Context, api *client.Client, filter client.Reco
 		if p.Next == "" {
 			break
 		}
-		if filter.Before, err = strconv.ParseUint(p.Next, 10, 64); err != nil {
+		filter.Before, err = strconv.ParseUint(p.Next, 10, 64)
+		if err != nil {
 			return nil, core.Errorf(core.CodeInternal, "the cursor %q of the daemon is not a number", p.Next)
 		}
 	}
@@ -135,7 +158,8 @@ func (u commands) auditShow(c *cli.Context, api *client.Client, text string) err
 	}
 	return u.Show(c, r, func() error {
 		m := &r.Txn.Meta
-		u.Say("%s   %s\n  %s by %s   %s\n  leaf %s\n", u.Style.Bold(fmt.Sprintf("record %d", r.Seq)), m.Time.Local().Format(time.RFC3339Nano),
+		u.Say("%s   %s\n  %s by %s   %s\n  leaf %s\n",
+			u.Style.Bold(fmt.Sprintf("record %d", r.Seq)), m.Time.Local().Format(time.RFC3339Nano),
 			m.Verb, table.Clean(m.Principal), table.Clean(m.Reason), r.LeafHash)
 		for i := range r.Txn.Ops {
 			o := &r.Txn.Ops[i]
@@ -163,7 +187,8 @@ func (u commands) auditShow(c *cli.Context, api *client.Client, text string) err
 
 func (u commands) auditExport(c *cli.Context, api *client.Client, path string) error {
 	if path == "-" && ui.ForPrograms(c) {
-		return ui.Usage("an export has its own format, so - does not work with -o %s", ui.GlobalFlag(c, "o")).WithHint("name a file, or omit -o")
+		return ui.Usage("an export has its own format, so - does not work with -o %s", ui.GlobalFlag(c, "o")).
+			WithHint("name a file, or omit -o")
 	}
 	body, err := api.Export(c.Context)
 	if err != nil {

@@ -18,35 +18,50 @@ import (
 )
 
 func (u commands) reportCommand() *cli.Command {
-	key := &cli.StringSliceFlag{Name: "key", Usage: "the public `KEY` of a node that must have signed, or a file with it (may be repeated)"}
-	against := &cli.StringSliceFlag{Name: "against", Usage: "an earlier report, or a file, folder or URL with published checkpoints or records of the log (may be repeated)"}
-	return &cli.Command{Name: "report", Usage: "compliance reports for auditors: create, verify", Subcommands: []*cli.Command{
-		{
-			Name: "create", Usage: "create a signed report for the controls of a framework",
-			Description: "The report is an HTML page without scripts, or JSON if the file name ends with .json. It contains the audit records that prove\n" +
-				"each line, with all declarations; -hashes replaces them by hashes. The last day is included: -to 2026-03-31 ends at midnight\n" +
-				"after that day.\n\n" +
-				"Examples:\n  instar report create -framework soc2 -from 2026-01-01 -to 2026-03-31 -out q1.html\n" +
-				"  instar report create -framework iso27001 -from 2026-01-01 -zone Europe/Berlin -o json",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "framework", Usage: "soc2 or iso27001", Required: true},
-				&cli.StringFlag{Name: "from", Usage: "the begin: a day, a time, or a duration before now", Required: true},
-				&cli.StringFlag{Name: "to", Usage: "the end, likewise (default: now)"},
-				&cli.StringFlag{Name: "zone", Usage: "the time `ZONE` of days and of the page", Value: "UTC"},
-				&cli.StringSliceFlag{Name: "out", Usage: "the `FILE` to write; - is standard output (may be repeated)"},
-				&cli.BoolFlag{Name: "hashes", Usage: "include only hashes of the records, for readers who may not see the declarations"},
-				against,
+	key := &cli.StringSliceFlag{
+		Name: "key", Usage: "the public `KEY` of a node that must have signed, or a file with it (may be repeated)",
+	}
+	against := &cli.StringSliceFlag{
+		Name: "against",
+		Usage: "an earlier report, or a file, folder or URL with published checkpoints or records of the log (may be " +
+			"repeated)",
+	}
+	return &cli.Command{
+		Name: "report", Usage: "compliance reports for auditors: create, verify", Subcommands: []*cli.Command{
+			{
+				Name: "create", Usage: "create a signed report for the controls of a framework",
+				Description: "The report is an HTML page without scripts, or JSON if the file name ends with .json. It " +
+					"contains the audit records that prove\n" +
+					"each line, with all declarations; -hashes replaces them by hashes. The last day is included: -to " +
+					"2026-03-31 ends at midnight\n" +
+					"after that day.\n\n" +
+					"Examples:\n  instar report create -framework soc2 -from 2026-01-01 -to 2026-03-31 -out q1.html\n" +
+					"  instar report create -framework iso27001 -from 2026-01-01 -zone Europe/Berlin -o json",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "framework", Usage: "soc2 or iso27001", Required: true},
+					&cli.StringFlag{Name: "from", Usage: "the begin: a day, a time, or a duration before now", Required: true},
+					&cli.StringFlag{Name: "to", Usage: "the end, likewise (default: now)"},
+					&cli.StringFlag{Name: "zone", Usage: "the time `ZONE` of days and of the page", Value: "UTC"},
+					&cli.StringSliceFlag{Name: "out", Usage: "the `FILE` to write; - is standard output (may be repeated)"},
+					&cli.BoolFlag{
+						Name: "hashes", Usage: "include only hashes of the records, for readers who may not see the declarations",
+					},
+					against,
+				},
+				Action: u.reportCreate,
 			},
-			Action: u.reportCreate,
+			{
+				Name: "verify", Usage: "verify a report without the cluster", ArgsUsage: "FILE",
+				Description: "Checks the signature, that the cited records are in the log, and that every line follows " +
+					"from them. -against also detects a log that\n" +
+					"was rewritten since an earlier report or checkpoint. -log computes the whole report again from a " +
+					"file of instar audit export.\n\n" +
+					"Examples:\n  instar report verify q1.html -key node.pub\n  instar report verify q2.html -against q1.html",
+				Flags:  []cli.Flag{key, against, &cli.StringFlag{Name: "log", Usage: "the `FILE` of an export of the log"}},
+				Action: u.reportVerify,
+			},
 		},
-		{
-			Name: "verify", Usage: "verify a report without the cluster", ArgsUsage: "FILE",
-			Description: "Checks the signature, that the cited records are in the log, and that every line follows from them. -against also detects a log that\n" +
-				"was rewritten since an earlier report or checkpoint. -log computes the whole report again from a file of instar audit export.\n\n" +
-				"Examples:\n  instar report verify q1.html -key node.pub\n  instar report verify q2.html -against q1.html",
-			Flags: []cli.Flag{key, against, &cli.StringFlag{Name: "log", Usage: "the `FILE` of an export of the log"}}, Action: u.reportVerify,
-		},
-	}}
+	}
 }
 
 func reportRequest(c *cli.Context) (client.ReportRequest, error) {
@@ -58,10 +73,12 @@ func reportRequest(c *cli.Context) (client.ReportRequest, error) {
 	if err != nil || r.Zone == "Local" {
 		return r, ui.Usage("unknown time zone %q", r.Zone).WithHint("UTC, or a name such as Europe/Berlin")
 	}
-	if r.From, err = ui.ParseDayOrTime(c.String("from"), zone, false); err != nil {
+	r.From, err = ui.ParseDayOrTime(c.String("from"), zone, false)
+	if err != nil {
 		return r, err
 	}
-	if r.To, err = ui.ParseDayOrTime(c.String("to"), zone, true); err != nil {
+	r.To, err = ui.ParseDayOrTime(c.String("to"), zone, true)
+	if err != nil {
 		return r, err
 	}
 	if !r.To.IsZero() && !r.From.Before(r.To) {
@@ -91,7 +108,8 @@ func (u commands) reportVerify(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if known.Published, err = evidence.ReadAgainst(u.UI, c, known); err != nil {
+	known.Published, err = evidence.ReadAgainst(u.UI, c, known)
+	if err != nil {
 		return err
 	}
 	file, err := evidence.ReadReport(path)
@@ -143,6 +161,7 @@ func (u commands) printVerified(path string, r *compliance.Result) {
 		warn("not compared: %s from a part of the log that a restore has discarded", english.Count(r.Lost, "checkpoint"))
 	}
 	if len(r.Unproven) > 0 {
-		warn("not compared: %s, because the report has no proof for them; instar report create -against adds the proofs", english.Count(len(r.Unproven), "checkpoint"))
+		warn("not compared: %s, because the report has no proof for them; instar report create -against adds the proofs",
+			english.Count(len(r.Unproven), "checkpoint"))
 	}
 }

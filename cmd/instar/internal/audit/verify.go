@@ -20,7 +20,8 @@ import (
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
-// trust reads the keys that must have signed, from the flags or from the files that they name. A file may have several keys.
+// trust reads the keys that must have signed, from the flags or from the files that they name. A file may have several
+// keys.
 func trust(c *cli.Context) (audit.Trust, error) {
 	var texts []string
 	for _, k := range c.StringSlice("key") {
@@ -45,7 +46,8 @@ func (u commands) auditVerify(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if known.Published, err = evidence.ReadAgainst(u.UI, c, known); err != nil {
+	known.Published, err = evidence.ReadAgainst(u.UI, c, known)
+	if err != nil {
 		return err
 	}
 	known.Live = c.NArg() == 0
@@ -96,8 +98,10 @@ func (u commands) printReport(name string, r *audit.Report, took time.Duration) 
 	if r.Signed {
 		signed = "signed by the given keys"
 	}
-	u.Say("%s %s\n  origin   %s\n  records  %d, without gaps, from %s to %s\n  root     %s\n  objects  %d, every write continues the one before\n  %s\n  %s in %d ms\n",
-		u.Style.Good("VERIFIED"), name, table.Clean(r.Origin), r.Records, r.First.Local().Format(time.DateTime), r.Last.Local().Format(time.DateTime),
+	u.Say("%s %s\n  origin   %s\n  records  %d, without gaps, from %s to %s\n  root     %s\n"+
+		"  objects  %d, every write continues the one before\n  %s\n  %s in %d ms\n",
+		u.Style.Good("VERIFIED"), name, table.Clean(r.Origin), r.Records, r.First.Local().Format(time.DateTime),
+		r.Last.Local().Format(time.DateTime),
 		r.Root, r.Objects, signed, table.Size(r.Bytes), took.Milliseconds())
 	if r.Published != nil {
 		u.printComparison(r.Published)
@@ -106,12 +110,16 @@ func (u commands) printReport(name string, r *audit.Report, took time.Duration) 
 }
 
 func (u commands) printComparison(c *audit.Comparison) {
-	u.Say("  %s the first %d records match what was published: %d checkpoints and %d records\n", u.Style.Good("✔"), c.Through, c.Checkpoints, c.Records)
+	u.Say("  %s the first %d records match what was published: %d checkpoints and %d records\n",
+		u.Style.Good("✔"), c.Through, c.Checkpoints, c.Records)
 	if c.Newer > 0 {
-		u.Say("  %s\n", u.Style.Warn(fmt.Sprintf("not compared: %d published checkpoints and records are newer than the export", c.Newer)))
+		u.Say("  %s\n",
+			u.Style.Warn(fmt.Sprintf("not compared: %d published checkpoints and records are newer than the export", c.Newer)))
 	}
 	if c.Lost > 0 {
-		u.Say("  %s\n", u.Style.Warn(fmt.Sprintf("not compared: %d published checkpoints and records were written before a restore discarded that part of the log", c.Lost)))
+		u.Say("  %s\n",
+			u.Style.Warn(fmt.Sprintf("not compared: %d published checkpoints and records were written before a "+
+				"restore discarded that part of the log", c.Lost)))
 	}
 	for _, origin := range c.Others {
 		u.Say("  %s\n", u.Style.Warn("not compared: the published log "+table.Clean(origin)))
@@ -166,7 +174,8 @@ func (u commands) checkProof(c *cli.Context, path string) error {
 	}
 	var proof audit.Proof
 	if err := json.Unmarshal(data, &proof); err != nil {
-		return core.Errorf(core.CodeInvalid, "%s is not a proof: %w", path, err).WithHint("to create a proof: instar audit prove SEQ")
+		return core.Errorf(core.CodeInvalid, "%s is not a proof: %w", path, err).
+			WithHint("to create a proof: instar audit prove SEQ")
 	}
 	record, signedHead, err := proof.Verify(known)
 	if err != nil {
@@ -178,7 +187,8 @@ func (u commands) checkProof(c *cli.Context, path string) error {
 			signed = "signed by a given key"
 		}
 		u.Say("%s record %d is in the log %s of %d records\n  %s by %s at %s\n  %s\n", u.Style.Good("VERIFIED"), record.Seq,
-			table.Clean(signedHead.Head.Origin), signedHead.Head.Size, record.Txn.Meta.Verb, table.Clean(record.Txn.Meta.Principal), record.Txn.Meta.Time, signed)
+			table.Clean(signedHead.Head.Origin), signedHead.Head.Size, record.Txn.Meta.Verb,
+			table.Clean(record.Txn.Meta.Principal), record.Txn.Meta.Time, signed)
 		return nil
 	})
 }

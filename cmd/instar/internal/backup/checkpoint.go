@@ -18,24 +18,41 @@ import (
 
 func (u commands) checkpointCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "checkpoint", Usage: "named states of all services, for a rollback: create, list, restore, delete", Subcommands: []*cli.Command{
-		{
-			Name: "create", Usage: "name the current state, or an earlier one", ArgsUsage: "NAME",
-			Description: "Examples:\n  instar checkpoint create before-the-sale\n  instar checkpoint create monday -at 2026-11-23T08:00:00Z",
-			Flags:       []cli.Flag{&cli.StringFlag{Name: "at", Usage: "the `POINT` in the log: the number of a record or an RFC 3339 time (default: now)"}, reason}, Action: connect.OneArgument("checkpoint", u.checkpointCreate),
+	return &cli.Command{
+		Name: "checkpoint", Usage: "named states of all services, for a rollback: create, list, restore, delete",
+		Subcommands: []*cli.Command{
+			{
+				Name: "create", Usage: "name the current state, or an earlier one", ArgsUsage: "NAME",
+				Description: "Examples:\n  instar checkpoint create before-the-sale\n" +
+					"  instar checkpoint create monday -at 2026-11-23T08:00:00Z",
+				Flags: []cli.Flag{
+					&cli.StringFlag{
+						Name: "at", Usage: "the `POINT` in the log: the number of a record or an RFC 3339 time (default: now)",
+					}, reason,
+				}, Action: connect.OneArgument("checkpoint", u.checkpointCreate),
+			},
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list checkpoints",
+				Description: "Example:\n  instar checkpoint list", Action: connect.NoArgument(u.checkpointList),
+			},
+			{
+				Name: "restore", Usage: "roll all services back to a checkpoint", ArgsUsage: "NAME|SEQ|TIME",
+				Description: "Starts a rollout for each service that has changed since, and follows them until the " +
+					"earlier revisions serve.\n\nExamples:\n  instar checkpoint restore before-the-sale\n" +
+					"  instar checkpoint restore 2026-11-23T08:00:00Z -plan",
+				Flags: append(follow.RolloutFlags(),
+					&cli.BoolFlag{Name: "plan", Usage: "only show the changes"},
+					&cli.BoolFlag{Name: "delete-newer", Usage: "also delete services that did not exist then"},
+					ui.YesFlag(), reason),
+				Action: connect.OneArgument("checkpoint, record or time", u.checkpointRestore),
+			},
+			{
+				Name: "delete", Usage: "delete a checkpoint; the log keeps its records", ArgsUsage: "NAME",
+				Description: "Example:\n  instar checkpoint delete before-the-sale",
+				Action:      connect.OneArgument("checkpoint", u.checkpointDelete),
+			},
 		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list checkpoints", Description: "Example:\n  instar checkpoint list", Action: connect.NoArgument(u.checkpointList)},
-		{
-			Name: "restore", Usage: "roll all services back to a checkpoint", ArgsUsage: "NAME|SEQ|TIME",
-			Description: "Starts a rollout for each service that has changed since, and follows them until the earlier revisions serve.\n\nExamples:\n  instar checkpoint restore before-the-sale\n  instar checkpoint restore 2026-11-23T08:00:00Z -plan",
-			Flags: append(follow.RolloutFlags(),
-				&cli.BoolFlag{Name: "plan", Usage: "only show the changes"},
-				&cli.BoolFlag{Name: "delete-newer", Usage: "also delete services that did not exist then"},
-				ui.YesFlag(), reason),
-			Action: connect.OneArgument("checkpoint, record or time", u.checkpointRestore),
-		},
-		{Name: "delete", Usage: "delete a checkpoint; the log keeps its records", ArgsUsage: "NAME", Description: "Example:\n  instar checkpoint delete before-the-sale", Action: connect.OneArgument("checkpoint", u.checkpointDelete)},
-	}}
+	}
 }
 
 // point reads a checkpoint's name, a record's number, or a time.
@@ -52,7 +69,8 @@ func point(text string) core.Point {
 func (u commands) checkpointCreate(c *cli.Context, api *client.Client, name string) error {
 	var at core.Point
 	if text := c.String("at"); text != "" {
-		if at = point(text); at.Checkpoint != "" {
+		at = point(text)
+		if at.Checkpoint != "" {
 			return ui.Usage("-at %s is neither the number of a record nor an RFC 3339 time", text)
 		}
 	}
@@ -72,7 +90,8 @@ func (u commands) checkpointList(c *cli.Context, api *client.Client) error {
 		t := table.New("NAME", "RECORD", "TIME", "CREATED", "BY", "REASON")
 		for i := range items {
 			p := &items[i]
-			t.Row(p.Name, strconv.FormatUint(p.Seq, 10), p.Time.Local().Format(time.DateTime), table.Ago(p.Created), p.By, table.Clean(p.Reason))
+			t.Row(p.Name, strconv.FormatUint(p.Seq, 10), p.Time.Local().Format(time.DateTime), table.Ago(p.Created),
+				p.By, table.Clean(p.Reason))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -108,7 +127,8 @@ func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text str
 		case len(back.Rollouts) == 0:
 			u.SayDone("done, without a rollout (record %d)\n", back.Receipt.Seq)
 		case c.Bool("detach"):
-			u.SayDone("started rollouts: %s\n  follow one with: instar rollout watch %s\n", strings.Join(back.Rollouts, ", "), back.Rollouts[0])
+			u.SayDone("started rollouts: %s\n  follow one with: instar rollout watch %s\n",
+				strings.Join(back.Rollouts, ", "), back.Rollouts[0])
 		}
 		return nil
 	})

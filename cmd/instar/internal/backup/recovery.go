@@ -24,13 +24,20 @@ import (
 func (u commands) recoveryCommand() *cli.Command {
 	return &cli.Command{Name: "recovery", Usage: "after a restore: show, approve", Subcommands: []*cli.Command{
 		{
-			Name: "show", Usage: "compare the running instances with the restored state", Description: "Example:\n  instar recovery show", Action: connect.NoArgument(u.recoveryShow),
+			Name: "show", Usage: "compare the running instances with the restored state",
+			Description: "Example:\n  instar recovery show", Action: connect.NoArgument(u.recoveryShow),
 		},
 		{
-			Name: "approve", Usage: "let the restored cluster start and stop instances", Description: "Example:\n  instar recovery approve",
+			Name: "approve", Usage: "let the restored cluster start and stop instances",
+			Description: "Example:\n  instar recovery approve",
 			Flags: []cli.Flag{
-				&cli.BoolFlag{Name: "missing", Usage: "approve although some targets have not reported; their instances are replaced on others"},
-				&cli.BoolFlag{Name: "destroy-unknown", Usage: "also stop instances that are not in the snapshot, after traffic has moved; also works after the approval"},
+				&cli.BoolFlag{
+					Name: "missing", Usage: "approve although some targets have not reported; their instances are replaced on others",
+				},
+				&cli.BoolFlag{
+					Name:  "destroy-unknown",
+					Usage: "also stop instances that are not in the snapshot, after traffic has moved; also works after the approval",
+				},
 				ui.YesFlag(),
 				ui.ReasonFlag(),
 			},
@@ -45,7 +52,8 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("rebuild") && c.Bool("approve") {
-		return ui.Usage("-rebuild and -approve exclude each other").WithHint("-rebuild approves without asking, -approve asks first")
+		return ui.Usage("-rebuild and -approve exclude each other").
+			WithHint("-rebuild approves without asking, -approve asks first")
 	}
 	if err := u.Confirm(c, "Replace the state of the cluster with "+path+"?"); err != nil {
 		return err
@@ -58,12 +66,14 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := follow.UntilReady(u.UI, c, api, follow.InitTimeout); err != nil { // a node without a cluster starts its API only now
+	if _, err := follow.UntilReady(u.UI, c, api, follow.InitTimeout); err != nil {
+		// a node without a cluster starts its API only now
 		return err
 	}
 	// Only now, because a node without a cluster reads no buckets for the client.
 	if strings.Contains(path, "://") && !c.Bool("without-secrets") && len(keys) == 0 {
-		if keys, err = secretkeys.ReadAfterRestore(u.UI, c, api, path); err != nil {
+		keys, err = secretkeys.ReadAfterRestore(u.UI, c, api, path)
+		if err != nil {
 			return err
 		}
 	}
@@ -76,7 +86,8 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 		return u.Show(c, receipt, nil)
 	}
 	u.SayDone("restored (record %d of %s)\n", receipt.Seq, receipt.Origin)
-	if view, err := api.Recovery(c.Context); err == nil && !c.Bool("approve") { // after an error, recovery show has the same
+	if view, err := api.Recovery(c.Context); err == nil && !c.Bool("approve") {
+		// after an error, recovery show has the same
 		u.printLeftToDo(&view)
 	}
 	if c.Bool("rebuild") {
@@ -94,9 +105,11 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 	return u.approve(c, api, &view, core.ApproveRequest{})
 }
 
-// restoreState restores a snapshot, and returns the keys of its secrets if it has read them. A running cluster refuses a
-// snapshot whose keys it lacks, unless the client has them or the operator accepts the loss.
-func (u commands) restoreState(c *cli.Context, api *client.Client, path string) (receipt core.Receipt, keys []core.SecretKey, err error) {
+// restoreState restores a snapshot, and returns the keys of its secrets if it has read them. A running cluster refuses
+// a snapshot whose keys it lacks, unless the client has them or the operator accepts the loss.
+func (u commands) restoreState(
+	c *cli.Context, api *client.Client, path string,
+) (receipt core.Receipt, keys []core.SecretKey, err error) {
 	inBucket, withSecrets, hasAllKeys := strings.Contains(path, "://"), !c.Bool("without-secrets"), false
 	if !inBucket && withSecrets {
 		keys, hasAllKeys, err = secretkeys.Read(u.UI, c, api, path)
@@ -109,7 +122,8 @@ func (u commands) restoreState(c *cli.Context, api *client.Client, path string) 
 	if !inBucket || !withSecrets || refusal == nil || !strings.HasPrefix(refusal.Object, string(core.KindSecret)+"/") {
 		return receipt, keys, err
 	}
-	keys, hasAllKeys, err = secretkeys.Read(u.UI, c, api, path) // the node is in a cluster, so it reads the bucket for the client
+	// the node is in a cluster, so it reads the bucket for the client
+	keys, hasAllKeys, err = secretkeys.Read(u.UI, c, api, path)
 	if err != nil {
 		return receipt, nil, err
 	}
@@ -134,7 +148,9 @@ func (u commands) restore(c *cli.Context, api *client.Client, path string, mayLa
 	}
 	done := u.Waiting("restoring " + path)
 	defer done()
-	return api.RestoreWith(c.Context, write, file, from, client.RestoreOptions{Rebuild: c.Bool("rebuild"), AcceptLostSecrets: mayLackKeys})
+	return api.RestoreWith(c.Context, write, file, from, client.RestoreOptions{
+		Rebuild: c.Bool("rebuild"), AcceptLostSecrets: mayLackKeys,
+	})
 }
 
 // reports waits until every target has reported its instances, or until timeout.
@@ -179,7 +195,8 @@ var outcomes = map[core.Class]string{
 // printLeftToDo shows what an approval does not bring back.
 func (u commands) printLeftToDo(v *core.RecoveryView) {
 	for _, name := range v.LostSecrets {
-		u.Say("%s secret %s is lost: its key is missing. Use instar secret recover, or set it again\n", u.Style.Bad("!"), name)
+		u.Say("%s secret %s is lost: its key is missing. Use instar secret recover, or set it again\n",
+			u.Style.Bad("!"), name)
 	}
 	for _, name := range v.PausedSources {
 		u.Say("%s source %s is paused, also after the approval. To apply its branch again: instar source resume %s\n",
@@ -189,11 +206,14 @@ func (u commands) printLeftToDo(v *core.RecoveryView) {
 
 func (u commands) recovery(v *core.RecoveryView) error {
 	if v.Restored != nil {
-		u.Say("restored from %s\n  from %s with %d records, root %s\n", v.Restored.Snapshot, v.Restored.Previous.Origin, v.Restored.Previous.Size, v.Restored.Previous.Root)
+		u.Say("restored from %s\n  from %s with %d records, root %s\n",
+			v.Restored.Snapshot, v.Restored.Previous.Origin, v.Restored.Previous.Size, v.Restored.Previous.Root)
 		u.Say("  later changes (after record %d) are lost\n", v.Restored.Previous.Size)
 	}
 	if v.Tokens > 0 {
-		u.Say("%s\n", u.Style.Warn(fmt.Sprintf("%d API tokens were restored, including those that were revoked after the snapshot", v.Tokens)))
+		u.Say("%s\n",
+			u.Style.Warn(fmt.Sprintf("%d API tokens were restored, including those that were revoked after the snapshot",
+				v.Tokens)))
 		u.Say("  check instar token list, and revoke them again: instar token revoke NAME\n")
 	}
 	u.printLeftToDo(v)
@@ -213,10 +233,13 @@ func (u commands) recovery(v *core.RecoveryView) error {
 			stopped = append(stopped, v.Findings[i].Instance)
 		}
 	}
-	for _, class := range []core.Class{core.ClassAdopt, core.ClassExcess, core.ClassMissing, core.ClassDrifted, core.ClassUnknown, core.ClassForeign} {
+	for _, class := range []core.Class{
+		core.ClassAdopt, core.ClassExcess, core.ClassMissing, core.ClassDrifted, core.ClassUnknown, core.ClassForeign,
+	} {
 		n := v.Classes[class]
 		if class == core.ClassUnknown && len(stopped) > 0 {
-			u.Say("  %4d %-8s stopped first, because the service must run once: %s\n", len(stopped), class, strings.Join(stopped, ", "))
+			u.Say("  %4d %-8s stopped first, because the service must run once: %s\n",
+				len(stopped), class, strings.Join(stopped, ", "))
 			n -= len(stopped)
 		}
 		if n > 0 {
@@ -242,7 +265,9 @@ func (u commands) recoveryApprove(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return u.approve(c, api, &view, core.ApproveRequest{Missing: c.Bool("missing"), DestroyUnknown: c.Bool("destroy-unknown")})
+	return u.approve(c, api, &view, core.ApproveRequest{
+		Missing: c.Bool("missing"), DestroyUnknown: c.Bool("destroy-unknown"),
+	})
 }
 
 // destroyUnknown stops the unknown instances that an earlier approval has left running.

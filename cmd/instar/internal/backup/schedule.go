@@ -18,25 +18,37 @@ func (u commands) scheduleCommand(artifacts, keep, keepFor cli.Flag) *cli.Comman
 	return &cli.Command{Name: "schedule", Usage: "automatic snapshots: set, list, delete", Subcommands: []*cli.Command{
 		{
 			Name: "set", Usage: "create or change a schedule", ArgsUsage: "NAME",
-			Description: "Example:\n  instar snapshot schedule set nightly -every 24h -to s3://backups?region=eu-central-1 -keep 30 -artifacts",
+			Description: "Example:\n  instar snapshot schedule set nightly -every 24h -to " +
+				"s3://backups?region=eu-central-1 -keep 30 -artifacts",
 			Flags: []cli.Flag{
 				&cli.DurationFlag{Name: "every", Usage: "the interval between snapshots", Required: true},
 				&cli.StringFlag{Name: "to", Usage: "a directory that exists on every voter, or a bucket", Required: true},
 				artifacts, keep, keepFor,
-				&cli.BoolFlag{Name: "volumes", Usage: "include the data of services, not encrypted; each time, a snapshot of their volumes is taken first"},
+				&cli.BoolFlag{
+					Name:  "volumes",
+					Usage: "include the data of services, not encrypted; each time, a snapshot of their volumes is taken first",
+				},
 				acceptMissingFlag(),
 			},
 			Action: connect.OneArgument("schedule", u.scheduleSet),
 		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list schedules, with their last snapshot", Description: "Example:\n  instar snapshot schedule list", Action: connect.NoArgument(u.scheduleList)},
-		{Name: "delete", Usage: "delete a schedule; its snapshots stay", ArgsUsage: "NAME", Description: "Example:\n  instar snapshot schedule delete nightly", Action: connect.OneArgument("schedule", u.scheduleDelete)},
+		{
+			Name: "list", Aliases: []string{"ls"}, Usage: "list schedules, with their last snapshot",
+			Description: "Example:\n  instar snapshot schedule list", Action: connect.NoArgument(u.scheduleList),
+		},
+		{
+			Name: "delete", Usage: "delete a schedule; its snapshots stay", ArgsUsage: "NAME",
+			Description: "Example:\n  instar snapshot schedule delete nightly",
+			Action:      connect.OneArgument("schedule", u.scheduleDelete),
+		},
 	}}
 }
 
 func (u commands) scheduleSet(c *cli.Context, api *client.Client, name string) error {
 	schedule := core.Schedule{
 		Format: core.Format, Name: name, Every: core.Duration(c.Duration("every")), URL: c.String("to"),
-		Keep: c.Int("keep"), KeepFor: core.Duration(c.Duration("keep-for")), Artifacts: c.Bool("artifacts"), Volumes: c.Bool("volumes"),
+		Keep: c.Int("keep"), KeepFor: core.Duration(c.Duration("keep-for")), Artifacts: c.Bool("artifacts"),
+		Volumes: c.Bool("volumes"),
 	}
 	if accepted := ui.ListFlag(c, "accept-missing"); len(accepted) > 0 {
 		schedule.Accepted = &core.AcceptedMissing{Volumes: accepted}
@@ -68,7 +80,8 @@ func (u commands) scheduleList(c *cli.Context, api *client.Client) error {
 				state += ", without " + table.Clean(strings.Join(s.Accepted.Volumes, ", "))
 			}
 			if s.Failing != nil {
-				state = u.Style.Bad("failing since " + s.Failing.Since.Local().Format(time.DateTime) + ": " + table.Clean(s.Failing.Error))
+				state = u.Style.Bad("failing since " + s.Failing.Since.Local().Format(time.DateTime) + ": " +
+					table.Clean(s.Failing.Error))
 			}
 			t.Row(s.Name, s.Every.String(), s.URL, keeps(s), last, state)
 		}

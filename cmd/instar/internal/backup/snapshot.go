@@ -27,69 +27,104 @@ import (
 
 func (u commands) snapshotCommand() *cli.Command {
 	artifacts := &cli.BoolFlag{Name: "artifacts", Usage: "include the artifacts of all revisions in use"}
-	volumes := &cli.BoolFlag{Name: "volumes", Usage: "include the latest snapshot of the volumes of each service, not encrypted"}
+	volumes := &cli.BoolFlag{
+		Name: "volumes", Usage: "include the latest snapshot of the volumes of each service, not encrypted",
+	}
 	keys := &cli.StringSliceFlag{Name: "key", Usage: "the trusted public `KEY` of a node (may be repeated)"}
-	place := &cli.StringFlag{Name: "in", Usage: "a directory of the node, or a bucket (s3://NAME?region=…, azblob://NAME)", Required: true}
-	keep := &cli.IntFlag{Name: "keep", Usage: "keep the latest `N` snapshots of each generation of the log (a restore starts a new generation)"}
+	place := &cli.StringFlag{
+		Name: "in", Usage: "a directory of the node, or a bucket (s3://NAME?region=…, azblob://NAME)", Required: true,
+	}
+	keep := &cli.IntFlag{
+		Name:  "keep",
+		Usage: "keep the latest `N` snapshots of each generation of the log (a restore starts a new generation)",
+	}
 	keepFor := &cli.DurationFlag{Name: "keep-for", Usage: "keep snapshots that are younger, for example 720h"}
-	return &cli.Command{Name: "snapshot", Usage: "backups of the cluster: save, restore, verify, drill, schedule, …", Subcommands: []*cli.Command{
-		{
-			Name: "save", Usage: "save a snapshot of the current state", ArgsUsage: "[FILE]",
-			Description: "Examples:\n  instar snapshot save before-the-move.instar\n  instar snapshot save -to s3://backups?region=eu-central-1 -artifacts",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "to", Usage: "save it to a directory of the node, or to a bucket, instead of a local file"},
-				artifacts, volumes, acceptMissingFlag(),
+	return &cli.Command{
+		Name: "snapshot", Usage: "backups of the cluster: save, restore, verify, drill, schedule, …",
+		Subcommands: []*cli.Command{
+			{
+				Name: "save", Usage: "save a snapshot of the current state", ArgsUsage: "[FILE]",
+				Description: "Examples:\n  instar snapshot save before-the-move.instar\n" +
+					"  instar snapshot save -to s3://backups?region=eu-central-1 -artifacts",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "to", Usage: "save it to a directory of the node, or to a bucket, instead of a local file"},
+					artifacts, volumes, acceptMissingFlag(),
+				},
+				Action: connect.Action(u.snapshotSave),
 			},
-			Action: connect.Action(u.snapshotSave),
-		},
-		{
-			Name: "inspect", Usage: "show the contents of a snapshot file", ArgsUsage: "FILE", Description: "Example:\n  instar snapshot inspect before-the-move.instar\n\nReads only the beginning of the file; instar snapshot verify reads all of it.",
-			Flags: []cli.Flag{keys}, Action: u.snapshotInspect,
-		},
-		{
-			Name: "verify", Usage: "verify a snapshot file", ArgsUsage: "FILE",
-			Description: "Examples:\n  instar snapshot verify before-the-move.instar -key main/n1+…\n  instar snapshot verify s3://backups/main-g1-s2041-….instar -deep\n\n" +
-				"A local file is verified without a daemon. With -deep, the node restores the snapshot into a temporary directory, which verifies every record.",
-			Flags: []cli.Flag{keys, &cli.BoolFlag{Name: "deep", Usage: "restore it into a temporary directory of the node"}}, Action: u.snapshotVerify,
-		},
-		{
-			Name: "restore", Usage: "restore the state of a cluster from a snapshot", ArgsUsage: "FILE",
-			Description: "Examples:\n  instar snapshot restore main-g1-s2041-20261123T015000Z.instar\n  instar snapshot restore s3://backups/main-g1-….instar -rebuild\n\n" +
-				"On a node that has not joined a cluster yet, this creates the cluster from the snapshot. In a running cluster, connect to the leader:\n" +
-				"the snapshot replaces the state. In both cases, running instances are not changed before you approve the recovery.",
-			Flags: []cli.Flag{
-				&cli.BoolFlag{Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances"},
-				&cli.BoolFlag{Name: "approve", Usage: "wait for the reports of all nodes, show them, and ask for approval"},
-				ui.YesFlag(),
-				secretkeys.Flag(),
-				&cli.BoolFlag{Name: "without-secrets", Usage: "do not read the keys of secrets from the snapshot: the cluster still has them"},
-				&cli.BoolFlag{Name: "accept-lost-secrets", Usage: "restore although secrets cannot be decrypted afterwards; you must set them again"},
-				&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "with -approve: how long to wait for the reports"},
-				ui.ReasonFlag(),
+			{
+				Name: "inspect", Usage: "show the contents of a snapshot file", ArgsUsage: "FILE",
+				Description: "Example:\n  instar snapshot inspect before-the-move.instar\n\n" +
+					"Reads only the beginning of the file; instar snapshot verify reads all of it.",
+				Flags: []cli.Flag{keys}, Action: u.snapshotInspect,
 			},
-			Action: u.snapshotRestore,
+			{
+				Name: "verify", Usage: "verify a snapshot file", ArgsUsage: "FILE",
+				Description: "Examples:\n  instar snapshot verify before-the-move.instar -key main/n1+…\n" +
+					"  instar snapshot verify s3://backups/main-g1-s2041-….instar -deep\n\n" +
+					"A local file is verified without a daemon. With -deep, the node restores the snapshot into a " +
+					"temporary directory, which verifies every record.",
+				Flags:  []cli.Flag{keys, &cli.BoolFlag{Name: "deep", Usage: "restore it into a temporary directory of the node"}},
+				Action: u.snapshotVerify,
+			},
+			{
+				Name: "restore", Usage: "restore the state of a cluster from a snapshot", ArgsUsage: "FILE",
+				Description: "Examples:\n  instar snapshot restore main-g1-s2041-20261123T015000Z.instar\n" +
+					"  instar snapshot restore s3://backups/main-g1-….instar -rebuild\n\n" +
+					"On a node that has not joined a cluster yet, this creates the cluster from the snapshot. In a " +
+					"running cluster, connect to the leader:\n" +
+					"the snapshot replaces the state. In both cases, running instances are not changed before you " +
+					"approve the recovery.",
+				Flags: []cli.Flag{
+					&cli.BoolFlag{
+						Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances",
+					},
+					&cli.BoolFlag{Name: "approve", Usage: "wait for the reports of all nodes, show them, and ask for approval"},
+					ui.YesFlag(),
+					secretkeys.Flag(),
+					&cli.BoolFlag{
+						Name: "without-secrets", Usage: "do not read the keys of secrets from the snapshot: the cluster still has them",
+					},
+					&cli.BoolFlag{
+						Name:  "accept-lost-secrets",
+						Usage: "restore although secrets cannot be decrypted afterwards; you must set them again",
+					},
+					&cli.DurationFlag{
+						Name: "timeout", Value: 2 * time.Minute, Usage: "with -approve: how long to wait for the reports",
+					},
+					ui.ReasonFlag(),
+				},
+				Action: u.snapshotRestore,
+			},
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list the snapshots in a directory or bucket",
+				Description: "Example:\n  instar snapshot list -in /backup",
+				Flags:       []cli.Flag{place, &cli.BoolFlag{Name: "all", Usage: "include snapshots of other clusters"}},
+				Action:      connect.NoArgument(u.snapshotList),
+			},
+			{
+				Name: "prune", Usage: "delete old snapshots of this cluster; the latest always stays",
+				Description: "Example:\n  instar snapshot prune -in /backup -keep 14",
+				Flags:       []cli.Flag{place, keep, keepFor}, Action: connect.NoArgument(u.snapshotPrune),
+			},
+			{
+				Name: "drill", Usage: "test the latest snapshot: restore it into a temporary directory",
+				Description: "Example:\n  instar snapshot drill -in /backup",
+				Flags:       []cli.Flag{place, keys}, Action: connect.NoArgument(u.snapshotDrill),
+			},
+			u.scheduleCommand(artifacts, keep, keepFor),
 		},
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list the snapshots in a directory or bucket", Description: "Example:\n  instar snapshot list -in /backup",
-			Flags: []cli.Flag{place, &cli.BoolFlag{Name: "all", Usage: "include snapshots of other clusters"}}, Action: connect.NoArgument(u.snapshotList),
-		},
-		{
-			Name: "prune", Usage: "delete old snapshots of this cluster; the latest always stays", Description: "Example:\n  instar snapshot prune -in /backup -keep 14",
-			Flags: []cli.Flag{place, keep, keepFor}, Action: connect.NoArgument(u.snapshotPrune),
-		},
-		{
-			Name: "drill", Usage: "test the latest snapshot: restore it into a temporary directory", Description: "Example:\n  instar snapshot drill -in /backup",
-			Flags: []cli.Flag{place, keys}, Action: connect.NoArgument(u.snapshotDrill),
-		},
-		u.scheduleCommand(artifacts, keep, keepFor),
-	}}
+	}
 }
 
 // notEncrypted is shown wherever a snapshot gets or has the data of volumes.
-const notEncrypted = "the data of volumes is not encrypted, also not with a recovery key: anyone who can read the snapshot can read it"
+const notEncrypted = "the data of volumes is not encrypted, also not with a recovery key: anyone who can read the " +
+	"snapshot can read it"
 
 func acceptMissingFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "accept-missing", Usage: "with -volumes: a `SERVICE/VOLUME` that the snapshot may lack (may be repeated)"}
+	return &cli.StringSliceFlag{
+		Name: "accept-missing", Usage: "with -volumes: a `SERVICE/VOLUME` that the snapshot may lack (may be repeated)",
+	}
 }
 
 func snapshotParts(c *cli.Context) core.SnapshotParts {
@@ -154,7 +189,8 @@ func (u commands) download(c *cli.Context, api *client.Client, path string) erro
 func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
 	m, accepted := &s.Manifest, ui.ListFlag(c, "accept-missing")
 	err := u.Show(c, s, func() error {
-		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, table.Size(s.File.Bytes), m.Head.Size, m.Head.Origin)
+		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, table.Size(s.File.Bytes),
+			m.Head.Size, m.Head.Origin)
 		u.printMissing(m)
 		return nil
 	})
@@ -166,7 +202,8 @@ func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
 		return err
 	}
 	return ui.Failed("the snapshot is saved, but lacks data: %s", table.Clean(strings.Join(lacks, ", "))).
-		WithHint("take the missing snapshots of volumes; for a volume that you save in another way, add -accept-missing SERVICE/VOLUME")
+		WithHint("take the missing snapshots of volumes; for a volume that you save in another way, add " +
+			"-accept-missing SERVICE/VOLUME")
 }
 
 // completeMark is green only for a snapshot that lacks no data of volumes, except the accepted ones.
@@ -193,7 +230,8 @@ func (u commands) printMissing(manifest *core.Manifest) {
 			u.Say("  %s the data of a service is not included: %s\n", u.Style.Warn("!"), table.Clean(m.Reason))
 			continue
 		}
-		u.Say("  %s artifact %s of driver %s is not included: %s\n", u.Style.Warn("!"), m.Digest, m.Driver, table.Clean(m.Reason))
+		u.Say("  %s artifact %s of driver %s is not included: %s\n",
+			u.Style.Warn("!"), m.Digest, m.Driver, table.Clean(m.Reason))
 	}
 }
 
@@ -262,7 +300,8 @@ func (u commands) examine(c *cli.Context, whole bool) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	report := core.SnapshotReport{
-		File: path, Manifest: manifest, SignedBy: signed, Records: manifest.Head.Size, Took: core.Duration(time.Since(began).Round(time.Millisecond)),
+		File: path, Manifest: manifest, SignedBy: signed, Records: manifest.Head.Size,
+		Took: core.Duration(time.Since(began).Round(time.Millisecond)),
 	}
 	return u.Show(c, report, func() error {
 		if whole {
@@ -285,7 +324,9 @@ func (u commands) report(r *core.SnapshotReport) error {
 			volumes++
 		}
 	}
-	missing := slices.DeleteFunc(slices.Clone(m.Missing), func(a core.MissingArtifact) bool { return a.Driver == core.VolumesDriver })
+	missing := slices.DeleteFunc(slices.Clone(m.Missing), func(a core.MissingArtifact) bool {
+		return a.Driver == core.VolumesDriver
+	})
 	t.Row("artifacts", fmt.Sprintf("%d, and %d missing", len(m.Artifacts)-volumes, len(missing)))
 	if volumes > 0 {
 		t.Row("data", "of "+english.Count(volumes, "service"))
@@ -328,7 +369,8 @@ func (u commands) files(files []core.SnapshotFile) error {
 }
 
 func (u commands) snapshotPrune(c *cli.Context, api *client.Client) error {
-	files, err := api.PruneSnapshots(c.Context, client.Write{}, c.String("in"), c.Int("keep"), core.Duration(c.Duration("keep-for")))
+	files, err := api.PruneSnapshots(c.Context, client.Write{}, c.String("in"), c.Int("keep"),
+		core.Duration(c.Duration("keep-for")))
 	if err != nil {
 		return err
 	}

@@ -18,36 +18,49 @@ import (
 
 func (u commands) clusterCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "cluster", Usage: "members of the cluster: init, join, token, certificate, status, leave, remove", Subcommands: []*cli.Command{
-		{
-			Name: "init", Usage: "create a cluster with this node as its first voter",
-			Description: "Example:\n  instar cluster init -name main\n\nOn a node that already runs alone, it only enables other nodes to join.",
-			Flags:       []cli.Flag{&cli.StringFlag{Name: "name", Usage: "the `NAME` of the cluster (default: the configured one, or main)"}}, Action: connect.NoArgument(u.clusterInit),
+	return &cli.Command{
+		Name: "cluster", Usage: "members of the cluster: init, join, token, certificate, status, leave, remove",
+		Subcommands: []*cli.Command{
+			{
+				Name: "init", Usage: "create a cluster with this node as its first voter",
+				Description: "Example:\n  instar cluster init -name main\n\n" +
+					"On a node that already runs alone, it only enables other nodes to join.",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "name", Usage: "the `NAME` of the cluster (default: the configured one, or main)"},
+				}, Action: connect.NoArgument(u.clusterInit),
+			},
+			{
+				Name: "join", Usage: "add this node to a cluster", ArgsUsage: "TOKEN",
+				Description: "Example:\n  instar cluster join instarjoin_aeaq…\n\n" +
+					"The token comes from instar cluster token create on a member. With - it is read from standard input.",
+				Flags: []cli.Flag{
+					&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "how long to wait until the node has caught up"},
+				}, Action: connect.OneArgument("token", u.clusterJoin),
+			},
+			u.clusterTokenCommand(), u.clusterCertificateCommand(),
+			{
+				Name: "status", Usage: "show the leader, the members with their lag, and risks",
+				Description: "Example:\n  instar cluster status", Action: connect.NoArgument(u.clusterStatus),
+			},
+			{
+				Name: "leave", Usage: "remove this node from its cluster",
+				Description: "Example:\n  instar cluster leave -drain\n\n" +
+					"Hands over leadership, revokes the node's certificate and stops instard. Without -drain, the " +
+					"instances on the node keep\n" +
+					"running; instard teardown ends them.",
+				Flags:  []cli.Flag{&cli.BoolFlag{Name: "drain", Usage: "move the node's instances to other nodes first"}, reason},
+				Action: connect.NoArgument(u.clusterLeave),
+			},
+			{
+				Name: "remove", Usage: "remove a lost node from the cluster", ArgsUsage: "NODE",
+				Description: "Example:\n  instar cluster remove n3\n\nRevokes its certificate and replaces its instances " +
+					"on other nodes. The node can join again with an empty data\n" +
+					"directory. If most voters are lost, use instard cluster recover instead.",
+				Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason},
+				Action: connect.OneArgument("node", u.clusterRemove),
+			},
 		},
-		{
-			Name: "join", Usage: "add this node to a cluster", ArgsUsage: "TOKEN",
-			Description: "Example:\n  instar cluster join instarjoin_aeaq…\n\nThe token comes from instar cluster token create on a member. With - it is read from standard input.",
-			Flags:       []cli.Flag{&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "how long to wait until the node has caught up"}}, Action: connect.OneArgument("token", u.clusterJoin),
-		},
-		u.clusterTokenCommand(), u.clusterCertificateCommand(),
-		{
-			Name: "status", Usage: "show the leader, the members with their lag, and risks", Description: "Example:\n  instar cluster status", Action: connect.NoArgument(u.clusterStatus),
-		},
-		{
-			Name: "leave", Usage: "remove this node from its cluster",
-			Description: "Example:\n  instar cluster leave -drain\n\nHands over leadership, revokes the node's certificate and stops instard. Without -drain, the instances on the node keep\n" +
-				"running; instard teardown ends them.",
-			Flags:  []cli.Flag{&cli.BoolFlag{Name: "drain", Usage: "move the node's instances to other nodes first"}, reason},
-			Action: connect.NoArgument(u.clusterLeave),
-		},
-		{
-			Name: "remove", Usage: "remove a lost node from the cluster", ArgsUsage: "NODE",
-			Description: "Example:\n  instar cluster remove n3\n\nRevokes its certificate and replaces its instances on other nodes. The node can join again with an empty data\n" +
-				"directory. If most voters are lost, use instard cluster recover instead.",
-			Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason},
-			Action: connect.OneArgument("node", u.clusterRemove),
-		},
-	}}
+	}
 }
 
 func (u commands) clusterInit(c *cli.Context, api *client.Client) error {
@@ -55,7 +68,8 @@ func (u commands) clusterInit(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if _, err := follow.UntilReady(u.UI, c, api, follow.InitTimeout); err != nil { // the next command needs the API, which starts last
+	if _, err := follow.UntilReady(u.UI, c, api, follow.InitTimeout); err != nil {
+		// the next command needs the API, which starts last
 		return err
 	}
 	return u.Show(c, joined, func() error {
@@ -71,7 +85,8 @@ func (u commands) clusterInit(c *cli.Context, api *client.Client) error {
 func (u commands) clusterJoin(c *cli.Context, api *client.Client, text string) error {
 	if text == "-" {
 		var err error
-		if text, err = u.readJoinToken(); err != nil {
+		text, err = u.readJoinToken()
+		if err != nil {
 			return err
 		}
 	}
@@ -84,7 +99,8 @@ func (u commands) clusterJoin(c *cli.Context, api *client.Client, text string) e
 		return err
 	}
 	return u.Show(c, joined, func() error {
-		u.SayDone("%s has joined cluster %q as a %s, at %s, with all %d records\n", joined.Node, joined.Cluster, joined.Role, joined.Address, seq)
+		u.SayDone("%s has joined cluster %q as a %s, at %s, with all %d records\n",
+			joined.Node, joined.Cluster, joined.Role, joined.Address, seq)
 		if joined.Role == core.RoleVoter {
 			u.Say("  it becomes a voter when it has kept up for a few seconds: instar cluster status\n")
 		}
@@ -119,7 +135,8 @@ func (u commands) clusterRemove(c *cli.Context, api *client.Client, node string)
 	}
 	return u.Show(c, a, func() error {
 		u.SayDone("%s is being removed; its certificate is revoked\n", node)
-		u.Say("  if the machine still runs, its proxies keep their last routes: remove it from load balancers, then run instard teardown there\n")
+		u.Say("  if the machine still runs, its proxies keep their last routes: remove it from load balancers, then " +
+			"run instard teardown there\n")
 		return nil
 	})
 }
@@ -137,7 +154,8 @@ func (u commands) printCluster(s *core.ClusterStatus) error {
 	if leader == "" {
 		leader = u.Style.Bad("none (writes wait for one)")
 	}
-	u.Say("%s %s   leader %s   term %d   record %d   level %d\n", u.Style.Bold("cluster"), s.Origin, leader, s.Term, s.Seq, s.Level)
+	u.Say("%s %s   leader %s   term %d   record %d   level %d\n",
+		u.Style.Bold("cluster"), s.Origin, leader, s.Term, s.Seq, s.Level)
 	u.Say("%s, quorum %d, %s\n\n", english.Count(s.Voters, "voter"), s.Quorum, u.tolerates(s))
 	t := table.New("NODE", "ROLE", "STATE", "LAG", "INSTANCES", "VERSION", "ADDRESS", "CERTIFICATE")
 	for i := range s.Members {
@@ -150,7 +168,8 @@ func (u commands) printCluster(s *core.ClusterStatus) error {
 		if !m.Expires.IsZero() {
 			expires = table.Span(time.Until(m.Expires))
 		}
-		t.Row(m.Member.Name, u.role(m), u.memberState(m), u.lag(m), fmt.Sprint(m.Instances), version, m.Member.Address, expires)
+		t.Row(m.Member.Name, u.role(m), u.memberState(m), u.lag(m), fmt.Sprint(m.Instances), version,
+			m.Member.Address, expires)
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
@@ -216,8 +235,8 @@ func (u commands) lag(m *core.MemberView) string {
 	return u.Style.Warn(fmt.Sprint(m.Lag))
 }
 
-// afterLeaving says what happens to the instances and routes of the connected node when it has left its cluster. The caller must ask
-// before the node leaves, because instard stops then.
+// afterLeaving says what happens to the instances and routes of the connected node when it has left its cluster. The
+// caller must ask before the node leaves, because instard stops then.
 func afterLeaving(ctx context.Context, api *client.Client, drained bool) string {
 	const end = "instard teardown on that machine ends"
 	health, err := api.Health(ctx)
@@ -248,10 +267,14 @@ func afterLeaving(ctx context.Context, api *client.Client, drained bool) string 
 func (u commands) clusterCertificateCommand() *cli.Command {
 	return &cli.Command{Name: "certificate", Usage: "certificates of members: renew", Subcommands: []*cli.Command{{
 		Name: "renew", Usage: "renew the certificate of a node, or replace the CA of the cluster", ArgsUsage: "[NODE]",
-		Description: "Example:\n  instar cluster certificate renew n2\n  instar cluster certificate renew -ca -reason \"a backup was lost\"\n\n" +
-			"Certificates are also renewed automatically: before they expire, and when the address of a node changes. Without NODE,\n" +
-			"the command renews that of the connected node. With -ca, the cluster gets a new CA and then new certificates. The old CA\n" +
-			"is trusted until its last certificate is replaced; instar cluster status shows the progress. Users must log in again.",
+		Description: "Example:\n  instar cluster certificate renew n2\n" +
+			"  instar cluster certificate renew -ca -reason \"a backup was lost\"\n\n" +
+			"Certificates are also renewed automatically: before they expire, and when the address of a node " +
+			"changes. Without NODE,\n" +
+			"the command renews that of the connected node. With -ca, the cluster gets a new CA and then new " +
+			"certificates. The old CA\n" +
+			"is trusted until its last certificate is replaced; instar cluster status shows the progress. Users must " +
+			"log in again.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "ca", Usage: "replace the CA and all certificates"},
 			ui.ReasonFlag(),

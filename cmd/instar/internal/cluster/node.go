@@ -42,7 +42,8 @@ func (u commands) nodeTable(items []core.NodeView) error {
 	t := table.New("NODE", "ROLE", "STATE", "INSTANCES", "VERSION", "ADDRESS", "KERNEL", "TARGETS")
 	for i := range items {
 		v := &items[i]
-		t.Row(v.Name, u.nodeRole(v), u.nodeState(v), fmt.Sprint(v.Instances), nodeVersion(v), nodeAddress(v), u.kernel(v), u.targets(v))
+		t.Row(v.Name, u.nodeRole(v), u.nodeState(v), fmt.Sprint(v.Instances), nodeVersion(v), nodeAddress(v),
+			u.kernel(v), u.targets(v))
 	}
 	return t.Write(u.Out, u.Style)
 }
@@ -175,7 +176,8 @@ func (u commands) printNode(v *core.NodeView, instances []core.InstanceView) err
 		u.printMachine(v.Machine)
 	}
 	if n := v.Node; n != nil {
-		u.Say("instard %s since %s   reads stored formats up to level %d", n.Version, n.Started.Local().Format(time.DateTime), max(n.Level, 1))
+		u.Say("instard %s since %s   reads stored formats up to level %d",
+			n.Version, n.Started.Local().Format(time.DateTime), max(n.Level, 1))
 		if n.API != "" {
 			u.Say("   API %s", n.API)
 		}
@@ -185,7 +187,8 @@ func (u commands) printNode(v *core.NodeView, instances []core.InstanceView) err
 		u.Say("\n\n")
 		t := table.New("KIND", "DRIVER", "TARGET", "SCOPE", "STATE", "CAPACITY")
 		for _, target := range n.Targets {
-			t.Row(string(target.Kind), target.Driver, target.Name, string(target.Scope), u.Health(target), ui.Capacity(target.Capacity))
+			t.Row(string(target.Kind), target.Driver, target.Name, string(target.Scope), u.Health(target),
+				ui.Capacity(target.Capacity))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err
@@ -198,8 +201,8 @@ func (u commands) printNode(v *core.NodeView, instances []core.InstanceView) err
 	return u.PrintInstances(instances)
 }
 
-// nodeOutput is a node in JSON and YAML: the view of the API, and the fields of the node's own description at the top level, where
-// scripts for the first version expect them.
+// nodeOutput is a node in JSON and YAML: the view of the API, and the fields of the node's own description at the top
+// level, where scripts for the first version expect them.
 type nodeOutput struct {
 	core.NodeView
 	Format  int               `json:"format,omitempty"`

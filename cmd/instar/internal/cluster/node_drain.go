@@ -21,13 +21,18 @@ import (
 func (u commands) nodeDrainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "drain", Usage: "move the instances of a node to other nodes", ArgsUsage: "NODE",
-		Description: "The node gets no new instances. Each of its instances serves until a replacement on another node does.\n" +
+		Description: "The node gets no new instances. Each of its instances serves until a replacement on another " +
+			"node does.\n" +
 			"An instance that cannot move, for example because of its volume, goes on running unless you give -interrupt.\n" +
-			"The node stays a member of the cluster, and its proxies keep working.\n\nExample:\n  instar node drain n2 -reason \"new disks\" -wait",
+			"The node stays a member of the cluster, and its proxies keep working.\n\nExample:\n" +
+			"  instar node drain n2 -reason \"new disks\" -wait",
 		Flags: []cli.Flag{
 			ui.ReasonFlag(),
 			&cli.BoolFlag{Name: "undo", Usage: "let the node take instances again"},
-			&cli.BoolFlag{Name: "interrupt", Usage: "stop the instances that cannot move, after the others have left; -undo starts them again"},
+			&cli.BoolFlag{
+				Name:  "interrupt",
+				Usage: "stop the instances that cannot move, after the others have left; -undo starts them again",
+			},
 			&cli.BoolFlag{Name: "wait", Usage: "wait until the node has no instances"},
 			&cli.DurationFlag{Name: "timeout", Usage: "with -wait: how long to wait (exit code 3)", Value: 30 * time.Minute},
 		},

@@ -16,9 +16,12 @@ import (
 func (u commands) clusterTokenCommand() *cli.Command {
 	return &cli.Command{Name: "token", Usage: "join tokens: create, list, revoke", Subcommands: []*cli.Command{
 		{
-			Name: "create", Usage: "create a token with which machines join", Description: "Example:\n  instar cluster token create -role worker -uses 20 -expires 24h",
+			Name: "create", Usage: "create a token with which machines join",
+			Description: "Example:\n  instar cluster token create -role worker -uses 20 -expires 24h",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "role", Value: string(core.RoleVoter), Usage: "voter, or worker (a replica that does not vote)"},
+				&cli.StringFlag{
+					Name: "role", Value: string(core.RoleVoter), Usage: "voter, or worker (a replica that does not vote)",
+				},
 				&cli.DurationFlag{Name: "expires", Usage: "how long the token is valid (default: 1h)"},
 				&cli.IntFlag{Name: "uses", Usage: "how many machines may join with the token (default: 10)"},
 				&cli.StringFlag{Name: "node", Usage: "only the node `NAME` may join with the token, once"},
@@ -26,14 +29,22 @@ func (u commands) clusterTokenCommand() *cli.Command {
 			},
 			Action: connect.NoArgument(u.tokenCreate),
 		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list valid join tokens", Description: "Example:\n  instar cluster token list", Action: connect.NoArgument(u.tokenList)},
-		{Name: "revoke", Usage: "revoke a join token", ArgsUsage: "ID", Description: "Example:\n  instar cluster token revoke 5f0c1a2b3c4d5e6f", Action: connect.OneArgument("token, by its id", u.tokenRevoke)},
+		{
+			Name: "list", Aliases: []string{"ls"}, Usage: "list valid join tokens",
+			Description: "Example:\n  instar cluster token list", Action: connect.NoArgument(u.tokenList),
+		},
+		{
+			Name: "revoke", Usage: "revoke a join token", ArgsUsage: "ID",
+			Description: "Example:\n  instar cluster token revoke 5f0c1a2b3c4d5e6f",
+			Action:      connect.OneArgument("token, by its id", u.tokenRevoke),
+		},
 	}}
 }
 
 func (u commands) tokenCreate(c *cli.Context, api *client.Client) error {
 	made, err := api.CreateJoinToken(c.Context, client.Write{}, core.JoinTokenRequest{
-		Role: core.Role(c.String("role")), Expires: core.Duration(c.Duration("expires")), Uses: c.Int("uses"), Node: c.String("node"),
+		Role: core.Role(c.String("role")), Expires: core.Duration(c.Duration("expires")), Uses: c.Int("uses"),
+		Node: c.String("node"),
 	})
 	if err != nil {
 		return err
@@ -44,7 +55,8 @@ func (u commands) tokenCreate(c *cli.Context, api *client.Client) error {
 			return nil
 		}
 		t := &made.Token
-		u.SayErr("This token lets %s join%s until %s. It is not shown again.\n", roles(t.Role, t.Uses), underName(t.Node), t.Expires.Local().Format("15:04 on 2 January"))
+		u.SayErr("This token lets %s join%s until %s. It is not shown again.\n",
+			roles(t.Role, t.Uses), underName(t.Node), t.Expires.Local().Format("15:04 on 2 January"))
 		u.Say("%s\n", made.Text)
 		u.SayErr("On each machine: instar cluster join TOKEN\n")
 		return nil
@@ -77,7 +89,8 @@ func (u commands) tokenList(c *cli.Context, api *client.Client) error {
 		}
 		t := table.New("ID", "ROLE", "NODE", "USES LEFT", "EXPIRES IN", "MADE BY", "JOINED")
 		for _, v := range tokens {
-			t.Row(v.ID, string(v.Role), v.Node, fmt.Sprint(v.Uses), table.Span(time.Until(v.Expires)), v.CreatedBy, strings.Join(v.Joined, " "))
+			t.Row(v.ID, string(v.Role), v.Node, fmt.Sprint(v.Uses), table.Span(time.Until(v.Expires)), v.CreatedBy,
+				strings.Join(v.Joined, " "))
 		}
 		return t.Write(u.Out, u.Style)
 	})

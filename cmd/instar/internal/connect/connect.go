@@ -34,8 +34,8 @@ func Client(c *cli.Context) (*client.Client, error) {
 	return client.Open(options)
 }
 
-// target finds the address of the daemon and the credentials for it: flags first, then the environment, then the current
-// context, then the usual sockets. The secrets of a context are sent only to the address of that context.
+// target finds the address of the daemon and the credentials for it: flags first, then the environment, then the
+// current context, then the usual sockets. The secrets of a context are sent only to the address of that context.
 func target(c *cli.Context) (client.Options, error) {
 	name, options, err := chosen(c)
 	if err != nil {

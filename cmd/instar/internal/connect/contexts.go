@@ -30,8 +30,8 @@ func (s Login) Options() client.Options {
 	return client.Options{Address: s.Address, CA: s.CA, Token: s.Token, Certificate: s.Certificate, Key: s.Key}
 }
 
-// Contexts is the directory of saved logins: a file for each, which only its owner can read, and a file with the name of
-// the current one.
+// Contexts is the directory of saved logins: a file for each, which only its owner can read, and a file with the name
+// of the current one.
 //
 //	CONFIG/instar/contexts/NAME.json
 //	CONFIG/instar/context
@@ -50,7 +50,8 @@ var contextName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$`)
 
 func (s Contexts) file(name string) (string, error) {
 	if !contextName.MatchString(name) {
-		return "", ui.Usage("%q is not a valid name for a context", name).WithHint("use letters, digits, dots, hyphens and underscores")
+		return "", ui.Usage("%q is not a valid name for a context", name).
+			WithHint("use letters, digits, dots, hyphens and underscores")
 	}
 	return filepath.Join(s.dir, "contexts", name+".json"), nil
 }
@@ -64,7 +65,8 @@ func (s Contexts) Load(name string) (Login, error) {
 	}
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return out, ui.Usage("no context named %q", name).WithHint("instar context list shows them, instar login ADDRESS makes one")
+		return out, ui.Usage("no context named %q", name).
+			WithHint("instar context list shows them, instar login ADDRESS makes one")
 	}
 	if err != nil {
 		return out, fmt.Errorf("context %s: %w", name, err)

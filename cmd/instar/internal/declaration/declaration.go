@@ -45,7 +45,8 @@ func FetchDrivers(ctx context.Context, c *client.Client) (Drivers, error) {
 // Evaluate reads the declarations that the command line names. Without schemas, driver blocks are not checked.
 func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) {
 	if !c.Args().Present() {
-		return core.Set{}, ui.Usage("expected a file or directory with declarations").WithHint("instar %s shop.hcl", c.Command.Name)
+		return core.Set{}, ui.Usage("expected a file or directory with declarations").
+			WithHint("instar %s shop.hcl", c.Command.Name)
 	}
 	variables, err := Variables(c)
 	if err != nil {

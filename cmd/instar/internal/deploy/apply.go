@@ -20,7 +20,8 @@ import (
 func (u commands) applyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "apply", Usage: "declare services, and wait for their rollouts", ArgsUsage: "FILE|DIR…",
-		Description: "Shows the changes, asks for confirmation, and follows the rollouts until the new revisions serve. If a rollout fails,\n" +
+		Description: "Shows the changes, asks for confirmation, and follows the rollouts until the new revisions " +
+			"serve. If a rollout fails,\n" +
 			"the exit code is 1 and the previous revision keeps serving.\n\n" +
 			"Example:\n  instar apply shop.hcl -var version=2",
 		Flags: append(declaration.Flags(), append(follow.RolloutFlags(),
@@ -33,9 +34,13 @@ func (u commands) applyCommand() *cli.Command {
 func (u commands) planCommand() *cli.Command {
 	return &cli.Command{
 		Name: "plan", Usage: "show what apply would change, and why", ArgsUsage: "FILE|DIR…",
-		Description: "Exit code 0: no change, 2: changes, 1: error. A service keeps its number of instances if its declaration has no count.\n" +
-			"-o markdown prints the plan, or its error, for a comment on a merge request.\n\nExample:\n  instar plan shop.hcl -var version=2",
-		Flags: append(declaration.Flags(), &cli.StringFlag{Name: "reason", Usage: "the reason that apply will have: policies may require one"}), Action: connect.Action(u.plan),
+		Description: "Exit code 0: no change, 2: changes, 1: error. A service keeps its number of instances if its " +
+			"declaration has no count.\n" +
+			"-o markdown prints the plan, or its error, for a comment on a merge request.\n\nExample:\n" +
+			"  instar plan shop.hcl -var version=2",
+		Flags: append(declaration.Flags(), &cli.StringFlag{
+			Name: "reason", Usage: "the reason that apply will have: policies may require one",
+		}), Action: connect.Action(u.plan),
 	}
 }
 
@@ -62,7 +67,8 @@ func (u commands) validate(c *cli.Context) error {
 		return err
 	}
 	return u.Show(c, set, func() error {
-		u.Say("%s %s, %s\n", u.Style.Good("valid:"), english.Count(len(set.Services), "service"), english.Count(len(set.Configs), "config"))
+		u.Say("%s %s, %s\n", u.Style.Good("valid:"), english.Count(len(set.Services), "service"),
+			english.Count(len(set.Configs), "config"))
 		if schemas == nil {
 			u.Say("%s the attributes of driver blocks were not checked: %v\n", u.Style.Warn("but:"), reached)
 		}
@@ -95,7 +101,8 @@ func refusedPlan(plan *core.Plan) error {
 		for j := range plan.Services[i].Policies {
 			if v := &plan.Services[i].Policies[j]; v.Refuses() {
 				return core.Errorf(core.CodeRefused, "service %q: %s", v.Service, v.Sentence()).WithHint(
-					"`instar policy show %s` shows the policy; to allow an exception: `instar policy except %s %s -for 24h -reason TEXT`", v.Policy, v.Policy, v.Service)
+					"`instar policy show %s` shows the policy; to allow an exception: `instar policy except %s %s "+
+						"-for 24h -reason TEXT`", v.Policy, v.Policy, v.Service)
 			}
 		}
 	}
@@ -177,7 +184,8 @@ func readSecrets(ctx context.Context, set *core.Set) error {
 			continue
 		}
 		var err error
-		if d.Value, err = secretsource.Read(ctx, d.From); err != nil {
+		d.Value, err = secretsource.Read(ctx, d.From)
+		if err != nil {
 			return ui.Failed("secret %q: %v", d.Name, err)
 		}
 		if len(d.Value) == 0 {
@@ -187,8 +195,8 @@ func readSecrets(ctx context.Context, set *core.Set) error {
 	return nil
 }
 
-// untilRolledBack waits for rollouts of the plan's services that are rolling back, because no other rollout can start before. waited
-// reports whether there were any.
+// untilRolledBack waits for rollouts of the plan's services that are rolling back, because no other rollout can start
+// before. waited reports whether there were any.
 func (u commands) untilRolledBack(c *cli.Context, api *client.Client, plan *core.Plan) (waited bool, err error) {
 	for i := range plan.Services {
 		v, err := api.Service(c.Context, plan.Services[i].Service, 0)
@@ -214,8 +222,8 @@ func (u commands) untilRolledBack(c *cli.Context, api *client.Client, plan *core
 	return waited, nil
 }
 
-// untilDeleted waits for services of the set that are being deleted, because they are created again. waited reports whether there
-// were any.
+// untilDeleted waits for services of the set that are being deleted, because they are created again. waited reports
+// whether there were any.
 func (u commands) untilDeleted(c *cli.Context, api *client.Client, set *core.Set) (waited bool, err error) {
 	for i := range set.Services {
 		name := set.Services[i].Name

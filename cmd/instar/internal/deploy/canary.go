@@ -28,29 +28,38 @@ func (u commands) canaryCommands() []*cli.Command {
 		},
 		{
 			Name: "promote", Usage: "end the current step of a canary now", ArgsUsage: "SERVICE",
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}, reason},
+			Flags: []cli.Flag{
+				&cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}, reason,
+			},
 			Description: "Examples:\n  instar rollout promote shop\n  instar rollout promote shop -full",
 			Action: func(c *cli.Context) error {
-				return u.changeCanary(c, "promoted", func(api *client.Client, ctx context.Context, w client.Write, id string) (core.Applied, error) {
-					return api.PromoteRollout(ctx, w, id, c.Bool("full"))
-				})
+				return u.changeCanary(c, "promoted",
+					func(api *client.Client, ctx context.Context, w client.Write, id string) (core.Applied, error) {
+						return api.PromoteRollout(ctx, w, id, c.Bool("full"))
+					})
 			},
 		},
 		{
-			Name: "approve", Usage: "approve the new revision of a rollout that waits for it", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Name: "approve", Usage: "approve the new revision of a rollout that waits for it", ArgsUsage: "SERVICE",
+			Flags:       []cli.Flag{reason},
 			Description: "Example:\n  instar rollout approve shop -reason 'tested with the sales team'",
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "approved", (*client.Client).ApproveRollout) },
 		},
 		{
-			Name: "reject", Usage: "reject the new revision of a rollout that waits for an approval", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
-			Description: "The old revision keeps its requests, or gets them again.\n\nExample:\n  instar rollout reject shop -reason 'the prices are wrong'",
-			Action:      func(c *cli.Context) error { return u.changeCanary(c, "rejected", (*client.Client).RejectRollout) },
+			Name: "reject", Usage: "reject the new revision of a rollout that waits for an approval",
+			ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Description: "The old revision keeps its requests, or gets them again.\n\nExample:\n" +
+				"  instar rollout reject shop -reason 'the prices are wrong'",
+			Action: func(c *cli.Context) error { return u.changeCanary(c, "rejected", (*client.Client).RejectRollout) },
 		},
 	}
 }
 
 // changeCanary changes the newest rollout of a service, or the one that is named as SERVICE/NUMBER.
-func (u commands) changeCanary(c *cli.Context, outcome string, change func(*client.Client, context.Context, client.Write, string) (core.Applied, error)) error {
+func (u commands) changeCanary(
+	c *cli.Context, outcome string,
+	change func(*client.Client, context.Context, client.Write, string) (core.Applied, error),
+) error {
 	id, err := ui.OneArgument(c, "service")
 	if err != nil {
 		return err

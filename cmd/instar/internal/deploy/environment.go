@@ -15,44 +15,62 @@ import (
 )
 
 func (u commands) environmentCommand() *cli.Command {
-	return &cli.Command{Name: "environment", Aliases: []string{"env"}, Usage: "services that switch together: list, show, copy, remove", Subcommands: []*cli.Command{
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list environments with their services",
-			Description: "An environment is declared with environment \"shop\" { services = [\"web\", \"api\"] }.\n\nExample:\n  instar environment list",
-			Action:      connect.NoArgument(u.environmentList),
+	return &cli.Command{
+		Name: "environment", Aliases: []string{"env"}, Usage: "services that switch together: list, show, copy, remove",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list environments with their services",
+				Description: "An environment is declared with environment \"shop\" { services = [\"web\", \"api\"] }.\n\n" +
+					"Example:\n  instar environment list",
+				Action: connect.NoArgument(u.environmentList),
+			},
+			{
+				Name: "show", Usage: "show an environment and its newest rollout", ArgsUsage: "ENVIRONMENT",
+				Description: "Example:\n  instar environment show shop",
+				Action:      connect.OneArgument("environment", u.environmentShow),
+			},
+			{
+				Name: "copy", Usage: "make a parallel environment, for example for a branch", ArgsUsage: "ENVIRONMENT",
+				Description: "The copy has services, configs and routes of its own, whose names begin with its name, and " +
+					"one instance of each service.\n" +
+					"It answers at the hosts of the original with its name before them: review-42.shop.example. If there " +
+					"is a secret review-42-db,\n" +
+					"the copy uses it instead of db. It calls the same services outside the environment as the original, " +
+					"except those named\n" +
+					"with -with. Its tasks use such a service, or a secret of the original, only with -share.\n" +
+					"The command shows a plan, and asks on a terminal.\n" +
+					"Repeat it to extend the time; with -update, the copy also gets the versions that serve in the original.\n\n" +
+					"Example:\n  instar environment copy shop -as review-42 -with db -ttl 3d",
+				Flags: append(follow.RolloutFlags(),
+					&cli.StringFlag{Name: "as", Usage: "the `NAME` of the copy", Required: true},
+					&cli.DurationFlag{
+						Name: "ttl", Usage: "remove the copy after this `TIME`, for example 8h or 3d (0 or default: never)",
+					},
+					&cli.StringFlag{Name: "host", Usage: "the `HOST` name of its routes"},
+					&cli.IntFlag{Name: "count", Usage: "the `NUMBER` of instances of each service", Value: 1},
+					&cli.StringSliceFlag{
+						Name: "with", Usage: "also copy this `SERVICE` outside the environment, with new volumes (may be repeated)",
+					},
+					&cli.StringSliceFlag{
+						Name: "share", Usage: "let tasks of the copy use this `SERVICE` outside it, or secret.NAME (may be repeated)",
+					},
+					&cli.BoolFlag{
+						Name: "update", Usage: "replace the services of a copy that exists by those that serve in the original",
+					},
+					&cli.BoolFlag{Name: "plan", Usage: "only show the plan"},
+					ui.YesFlag(), ui.ReasonFlag()),
+				Action: connect.OneArgument("environment", u.environmentCopy),
+			},
+			{
+				Name: "remove", Aliases: []string{"rm"}, Usage: "remove an environment", ArgsUsage: "ENVIRONMENT",
+				Description: "Its services stay, and switch on their own from then on. With -services they are deleted, " +
+					"too.\n\nExample:\n  instar environment remove review-42 -services",
+				Flags: append(follow.RolloutFlags(),
+					&cli.BoolFlag{Name: "services", Usage: "delete its services, too"}, ui.YesFlag(), ui.ReasonFlag()),
+				Action: connect.OneArgument("environment", u.environmentRemove),
+			},
 		},
-		{
-			Name: "show", Usage: "show an environment and its newest rollout", ArgsUsage: "ENVIRONMENT",
-			Description: "Example:\n  instar environment show shop", Action: connect.OneArgument("environment", u.environmentShow),
-		},
-		{
-			Name: "copy", Usage: "make a parallel environment, for example for a branch", ArgsUsage: "ENVIRONMENT",
-			Description: "The copy has services, configs and routes of its own, whose names begin with its name, and one instance of each service.\n" +
-				"It answers at the hosts of the original with its name before them: review-42.shop.example. If there is a secret review-42-db,\n" +
-				"the copy uses it instead of db. It calls the same services outside the environment as the original, except those named\n" +
-				"with -with. Its tasks use such a service, or a secret of the original, only with -share.\n" +
-				"The command shows a plan, and asks on a terminal.\n" +
-				"Repeat it to extend the time; with -update, the copy also gets the versions that serve in the original.\n\n" +
-				"Example:\n  instar environment copy shop -as review-42 -with db -ttl 3d",
-			Flags: append(follow.RolloutFlags(),
-				&cli.StringFlag{Name: "as", Usage: "the `NAME` of the copy", Required: true},
-				&cli.DurationFlag{Name: "ttl", Usage: "remove the copy after this `TIME`, for example 8h or 3d (0 or default: never)"},
-				&cli.StringFlag{Name: "host", Usage: "the `HOST` name of its routes"},
-				&cli.IntFlag{Name: "count", Usage: "the `NUMBER` of instances of each service", Value: 1},
-				&cli.StringSliceFlag{Name: "with", Usage: "also copy this `SERVICE` outside the environment, with new volumes (may be repeated)"},
-				&cli.StringSliceFlag{Name: "share", Usage: "let tasks of the copy use this `SERVICE` outside it, or secret.NAME (may be repeated)"},
-				&cli.BoolFlag{Name: "update", Usage: "replace the services of a copy that exists by those that serve in the original"},
-				&cli.BoolFlag{Name: "plan", Usage: "only show the plan"},
-				ui.YesFlag(), ui.ReasonFlag()),
-			Action: connect.OneArgument("environment", u.environmentCopy),
-		},
-		{
-			Name: "remove", Aliases: []string{"rm"}, Usage: "remove an environment", ArgsUsage: "ENVIRONMENT",
-			Description: "Its services stay, and switch on their own from then on. With -services they are deleted, too.\n\nExample:\n  instar environment remove review-42 -services",
-			Flags:       append(follow.RolloutFlags(), &cli.BoolFlag{Name: "services", Usage: "delete its services, too"}, ui.YesFlag(), ui.ReasonFlag()),
-			Action:      connect.OneArgument("environment", u.environmentRemove),
-		},
-	}}
+	}
 }
 
 func (u commands) environmentList(c *cli.Context, api *client.Client) error {
@@ -78,7 +96,8 @@ func (u commands) environmentList(c *cli.Context, api *client.Client) error {
 	})
 }
 
-// environmentState describes the newest rollout of an environment: "shop/3 verifying", or the phase that most of its services must still leave.
+// environmentState describes the newest rollout of an environment: "shop/3 verifying", or the phase that most of its
+// services must still leave.
 func environmentState(v *core.EnvironmentView) string {
 	if len(v.Rollouts) == 0 {
 		return ""
@@ -135,7 +154,8 @@ func (u commands) environmentCopy(c *cli.Context, api *client.Client, name strin
 	}
 	planned, err := api.CopyEnvironment(c.Context, connect.Write(c), name, asked)
 	switch {
-	case core.CodeOf(err) == core.CodeRefused && !c.Bool("plan"): // by a policy: the daemon refuses the copy, too, and records that
+	case core.CodeOf(err) == core.CodeRefused && !c.Bool("plan"):
+		// by a policy: the daemon refuses the copy, too, and records that
 	case err != nil:
 		return err
 	case c.Bool("plan"):
@@ -153,7 +173,8 @@ func (u commands) environmentCopy(c *cli.Context, api *client.Client, name strin
 	return follow.Applied(u.UI, c, api, a, "environment "+asked.As+" is changed", nil)
 }
 
-// confirmCopy shows the plan of a copy. It asks only on a terminal: scripts need no -yes, because each risk has a flag of its own.
+// confirmCopy shows the plan of a copy. It asks only on a terminal: scripts need no -yes, because each risk has a flag
+// of its own.
 func (u commands) confirmCopy(c *cli.Context, plan *core.Plan) error {
 	if ui.ForPrograms(c) {
 		return nil
@@ -174,7 +195,8 @@ func (u commands) environmentRemove(c *cli.Context, api *client.Client, name str
 		if err != nil {
 			return err
 		}
-		if err := u.Confirm(c, fmt.Sprintf("Delete the services %s?", strings.Join(v.Environment.AllServices(), ", "))); err != nil {
+		if err := u.Confirm(c,
+			fmt.Sprintf("Delete the services %s?", strings.Join(v.Environment.AllServices(), ", "))); err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,8 @@ import (
 func (u commands) initCommand() *cli.Command {
 	return &cli.Command{
 		Name: "init", Usage: "write a first declaration for the program in a folder", ArgsUsage: "[FOLDER|BINARY]",
-		Description: "Recognises binaries, package.json, manage.py, app.py, main.py, server.py and Dockerfile. Needs no daemon, and never overwrites a file.\n\n" +
+		Description: "Recognises binaries, package.json, manage.py, app.py, main.py, server.py and Dockerfile. Needs " +
+			"no daemon, and never overwrites a file.\n\n" +
 			"Example:\n  instar init\n  instar init ./build/shop -file shop.hcl -listen :8080",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Usage: "write the declaration to `FILE` (default: instar.hcl in the folder)"},
@@ -31,7 +32,8 @@ func (u commands) init(c *cli.Context) error {
 	path := "."
 	if c.Args().Present() {
 		var err error
-		if path, err = ui.OneArgument(c, "folder or binary"); err != nil {
+		path, err = ui.OneArgument(c, "folder or binary")
+		if err != nil {
 			return err
 		}
 	}
@@ -42,7 +44,8 @@ func (u commands) init(c *cli.Context) error {
 	if driver := c.String("driver"); driver != "" {
 		programs = slices.DeleteFunc(programs, func(p project.Program) bool { return p.Driver != driver })
 		if len(programs) == 0 {
-			return ui.Usage("%s has no program for the driver %q", path, driver).WithHint("-driver process or -driver docker; without the flag, instar init chooses")
+			return ui.Usage("%s has no program for the driver %q", path, driver).
+				WithHint("-driver process or -driver docker; without the flag, instar init chooses")
 		}
 	}
 	o := project.Options{Name: c.String("name"), Listen: c.String("listen"), File: c.String("file")}

@@ -19,16 +19,22 @@ func (u commands) instanceCommand() *cli.Command {
 		{
 			Name: "list", Aliases: []string{"ls"}, Usage: "list the instances of one or all services", ArgsUsage: "[SERVICE]",
 			Description: "Example:\n  instar instance list shop -revision 2",
-			Flags:       []cli.Flag{&cli.StringFlag{Name: "node", Usage: "only on this `NODE`"}, &cli.IntFlag{Name: "revision", Usage: "only of this `REVISION`"}}, Action: connect.Action(u.instanceList),
+			Flags: []cli.Flag{
+				&cli.StringFlag{Name: "node", Usage: "only on this `NODE`"},
+				&cli.IntFlag{Name: "revision", Usage: "only of this `REVISION`"},
+			}, Action: connect.Action(u.instanceList),
 		},
 		{
-			Name: "show", Usage: "show an instance", ArgsUsage: "INSTANCE", Description: "Example:\n  instar instance show shop-7f3k2m",
-			Flags: []cli.Flag{atFlag()}, Action: connect.OneArgument("instance", u.instanceShow),
+			Name: "show", Usage: "show an instance", ArgsUsage: "INSTANCE",
+			Description: "Example:\n  instar instance show shop-7f3k2m",
+			Flags:       []cli.Flag{atFlag()}, Action: connect.OneArgument("instance", u.instanceShow),
 		},
 		{
 			Name: "replace", Usage: "replace an instance with a new one of the same revision", ArgsUsage: "INSTANCE",
-			Description: "The old instance serves until the new one does.\n\nExample:\n  instar instance replace shop-7f3k2m -wait",
-			Flags:       append(follow.WaitFlags("the old instance has stopped"), ui.ReasonFlag()), Action: connect.OneArgument("instance", u.instanceReplace),
+			Description: "The old instance serves until the new one does.\n\nExample:\n" +
+				"  instar instance replace shop-7f3k2m -wait",
+			Flags:  append(follow.WaitFlags("the old instance has stopped"), ui.ReasonFlag()),
+			Action: connect.OneArgument("instance", u.instanceReplace),
 		},
 	}}
 }
@@ -37,7 +43,9 @@ func (u commands) instanceList(c *cli.Context, api *client.Client) error {
 	if c.NArg() > 1 {
 		return ui.Usage("expected at most one service")
 	}
-	items, err := connect.All(c.Context, api.InstancesWithUnknown, client.List{Service: c.Args().First(), Node: c.String("node"), Revision: c.Int("revision")})
+	items, err := connect.All(c.Context, api.InstancesWithUnknown, client.List{
+		Service: c.Args().First(), Node: c.String("node"), Revision: c.Int("revision"),
+	})
 	if err != nil {
 		return err
 	}
@@ -57,7 +65,8 @@ func (u commands) instanceReplace(c *cli.Context, api *client.Client, id string)
 	if err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("instance %s will stop when its replacement serves", id), nil); err != nil || !c.Bool("wait") {
+	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("instance %s will stop when its replacement serves", id),
+		nil); err != nil || !c.Bool("wait") {
 		return err
 	}
 	err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
@@ -82,7 +91,8 @@ func (u commands) instanceReplace(c *cli.Context, api *client.Client, id string)
 func (u commands) restartCommand(reason cli.Flag) *cli.Command {
 	return &cli.Command{
 		Name: "restart", Usage: "replace all instances with new ones of the same revision", ArgsUsage: "SERVICE",
-		Description: "Replaces a few at a time. A new instance serves before an old one stops. Only a service that must run once\n" +
+		Description: "Replaces a few at a time. A new instance serves before an old one stops. Only a service that " +
+			"must run once\n" +
 			"stops first; requests wait until the new instance serves.\n\nExample:\n  instar service restart shop -wait",
 		Flags:  append(follow.WaitFlags("all instances are replaced"), reason),
 		Action: connect.OneArgument("service", u.serviceRestart),
@@ -98,7 +108,8 @@ func (u commands) serviceRestart(c *cli.Context, api *client.Client, name string
 	if err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s: replacing %s", name, english.Count(len(old), "instance")), nil); err != nil || !c.Bool("wait") {
+	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s: replacing %s",
+		name, english.Count(len(old), "instance")), nil); err != nil || !c.Bool("wait") {
 		return err
 	}
 	err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {

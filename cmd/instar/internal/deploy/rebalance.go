@@ -19,7 +19,8 @@ import (
 func (u commands) rebalanceCommand() *cli.Command {
 	return &cli.Command{
 		Name: "rebalance", Usage: "move instances to nodes with more free capacity", ArgsUsage: "[SERVICE…]",
-		Description: "Shows the moves, and asks for confirmation. A new instance serves on the other node before the old one stops.\n" +
+		Description: "Shows the moves, and asks for confirmation. A new instance serves on the other node before the " +
+			"old one stops.\n" +
 			"Without names: all services.\n\n" +
 			"Example:\n  instar service rebalance\n  instar service rebalance shop -yes -wait",
 		Flags: []cli.Flag{
@@ -73,7 +74,8 @@ func (u commands) rebalance(c *cli.Context, api *client.Client) error {
 		if c.Bool("wait") {
 			u.SayDone("moved %s\n", english.Count(len(plan.Moves), "instance"))
 		} else {
-			u.Say("moving %s, a few of each service at a time; instar instance list shows them\n", english.Count(len(plan.Moves), "instance"))
+			u.Say("moving %s, a few of each service at a time; instar instance list shows them\n",
+				english.Count(len(plan.Moves), "instance"))
 		}
 		return nil
 	})

@@ -15,7 +15,10 @@ import (
 
 func (u commands) revisionCommand() *cli.Command {
 	return &cli.Command{Name: "revision", Usage: "revisions: show", Subcommands: []*cli.Command{
-		{Name: "show", Usage: "show a revision", ArgsUsage: "SERVICE NUMBER", Description: "Example:\n  instar revision show shop 2 -o json", Action: connect.Action(u.revisionShow)},
+		{
+			Name: "show", Usage: "show a revision", ArgsUsage: "SERVICE NUMBER",
+			Description: "Example:\n  instar revision show shop 2 -o json", Action: connect.Action(u.revisionShow),
+		},
 	}}
 }
 
@@ -29,8 +32,10 @@ func (u commands) revisionShow(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.Show(c, r, func() error {
-		u.Say("%s revision %d\n  digest    %s\n  created   %s\n  artifact  %s\n            %s\n  compute   %s\n", u.Style.Bold(r.Service), r.Number,
-			r.Digest, r.Created.Local().Format("2006-01-02 15:04:05"), table.Clean(r.Spec.Artifact.Source), r.Spec.Artifact.Digest, r.Spec.Compute.Driver)
+		u.Say("%s revision %d\n  digest    %s\n  created   %s\n  artifact  %s\n            %s\n  compute   %s\n",
+			u.Style.Bold(r.Service), r.Number,
+			r.Digest, r.Created.Local().Format("2006-01-02 15:04:05"), table.Clean(r.Spec.Artifact.Source),
+			r.Spec.Artifact.Digest, r.Spec.Compute.Driver)
 		u.Say("\n")
 		return u.PrintYAML(r.Spec)
 	})
@@ -48,7 +53,8 @@ func (u commands) serviceHistory(c *cli.Context, api *client.Client, name string
 	return u.Show(c, revisions.Items, func() error {
 		t := table.New("REVISION", "STATE", "DIGEST", "ARTIFACT", "CREATED")
 		for _, r := range revisions.Items {
-			t.Row(strconv.Itoa(r.Number), u.revisionState(&svc.Service, r.Number), r.Digest.Short(), r.Spec.Artifact.Digest.Short(), table.Ago(r.Created))
+			t.Row(strconv.Itoa(r.Number), u.revisionState(&svc.Service, r.Number), r.Digest.Short(),
+				r.Spec.Artifact.Digest.Short(), table.Ago(r.Created))
 		}
 		return t.Write(u.Out, u.Style)
 	})

@@ -12,15 +12,24 @@ import (
 
 func (u commands) rollbackCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rollback", Usage: "undo the latest deploy of a service, or roll it back to a given revision", ArgsUsage: "SERVICE",
-		Description: "Without -to, the revision that the latest apply replaced serves again. If that apply has failed or was already rolled back,\n" +
+		Name: "rollback", Usage: "undo the latest deploy of a service, or roll it back to a given revision",
+		ArgsUsage: "SERVICE",
+		Description: "Without -to, the revision that the latest apply replaced serves again. If that apply has " +
+			"failed or was already rolled back,\n" +
 			"nothing changes and the exit code is 0, so the command is safe to repeat, also after a failed apply.\n" +
 			"For an older revision, use -to; instar service history lists the numbers.\n" +
 			"A rollback takes less than a second while the instances of the previous revision still run.\n\n" +
-			"Examples:\n  instar rollback shop\n  instar apply shop.hcl -yes || instar rollback shop\n  instar rollback shop -to 3\n  instar rollback redis -restore-data\n  instar rollback -environment shop",
-		Flags: append(follow.RolloutFlags(), &cli.IntFlag{Name: "to", Usage: "the `REVISION` to serve (default: the one that the latest apply replaced)"},
-			&cli.BoolFlag{Name: "restore-data", Usage: "also restore the volumes as that revision has left them; the current data is saved first"},
-			&cli.StringFlag{Name: "environment", Usage: "undo the latest deploy of all services of the `ENVIRONMENT`, at the same moment"},
+			"Examples:\n  instar rollback shop\n  instar apply shop.hcl -yes || instar rollback shop\n" +
+			"  instar rollback shop -to 3\n  instar rollback redis -restore-data\n  instar rollback -environment shop",
+		Flags: append(follow.RolloutFlags(),
+			&cli.IntFlag{Name: "to", Usage: "the `REVISION` to serve (default: the one that the latest apply replaced)"},
+			&cli.BoolFlag{
+				Name:  "restore-data",
+				Usage: "also restore the volumes as that revision has left them; the current data is saved first",
+			},
+			&cli.StringFlag{
+				Name: "environment", Usage: "undo the latest deploy of all services of the `ENVIRONMENT`, at the same moment",
+			},
 			ui.ReasonFlag()),
 		Action: func(c *cli.Context) error {
 			if c.IsSet("environment") {
@@ -60,7 +69,8 @@ func (u commands) rolledBack(c *cli.Context, api *client.Client, a core.Applied)
 
 func (u commands) rollbackEnvironment(c *cli.Context, api *client.Client) error {
 	if c.IsSet("to") || c.IsSet("restore-data") {
-		return ui.Usage("-to and -restore-data are for one service, not for an environment").WithHint("instar rollback -environment %s", c.String("environment"))
+		return ui.Usage("-to and -restore-data are for one service, not for an environment").
+			WithHint("instar rollback -environment %s", c.String("environment"))
 	}
 	a, err := api.RollbackEnvironment(c.Context, connect.Write(c), c.String("environment"))
 	if err != nil {

@@ -16,24 +16,35 @@ import (
 )
 
 func (u commands) rolloutCommand() *cli.Command {
-	return &cli.Command{Name: "rollout", Usage: "rollouts: list, show, watch, abort, pause, resume, promote, approve, reject", Subcommands: append([]*cli.Command{
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list the rollouts of one or all services", ArgsUsage: "[SERVICE]",
-			Description: "Example:\n  instar rollout list shop",
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "active", Usage: "only rollouts in progress"}}, Action: connect.Action(u.rolloutList),
-		},
-		{Name: "show", Usage: "show a rollout with its history", ArgsUsage: "SERVICE/NUMBER", Description: "Example:\n  instar rollout show shop/3", Action: oneRollout(u.rolloutShow)},
-		{
-			Name: "watch", Usage: "follow a rollout to its end", ArgsUsage: "SERVICE/NUMBER", Description: "Example:\n  instar rollout watch shop/3",
-			Flags: []cli.Flag{&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3)"}}, Action: oneRollout(u.rolloutWatch),
-		},
-		{
-			Name: "abort", Usage: "stop a rollout and return all traffic to the revision before it", ArgsUsage: "SERVICE[/NUMBER]",
-			Description: "Waits until the previous revision has all traffic. The exit code is also 0 if the rollout has already failed or is rolling back.\n\n" +
-				"Example:\n  instar rollout abort shop/3",
-			Flags: append(follow.RolloutFlags(), ui.ReasonFlag()), Action: connect.OneArgument("rollout", u.abortNamed),
-		},
-	}, u.canaryCommands()...)}
+	return &cli.Command{
+		Name: "rollout", Usage: "rollouts: list, show, watch, abort, pause, resume, promote, approve, reject",
+		Subcommands: append([]*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list the rollouts of one or all services", ArgsUsage: "[SERVICE]",
+				Description: "Example:\n  instar rollout list shop",
+				Flags:       []cli.Flag{&cli.BoolFlag{Name: "active", Usage: "only rollouts in progress"}},
+				Action:      connect.Action(u.rolloutList),
+			},
+			{
+				Name: "show", Usage: "show a rollout with its history", ArgsUsage: "SERVICE/NUMBER",
+				Description: "Example:\n  instar rollout show shop/3", Action: oneRollout(u.rolloutShow),
+			},
+			{
+				Name: "watch", Usage: "follow a rollout to its end", ArgsUsage: "SERVICE/NUMBER",
+				Description: "Example:\n  instar rollout watch shop/3",
+				Flags:       []cli.Flag{&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3)"}},
+				Action:      oneRollout(u.rolloutWatch),
+			},
+			{
+				Name: "abort", Usage: "stop a rollout and return all traffic to the revision before it",
+				ArgsUsage: "SERVICE[/NUMBER]",
+				Description: "Waits until the previous revision has all traffic. The exit code is also 0 if the rollout " +
+					"has already failed or is rolling back.\n\n" +
+					"Example:\n  instar rollout abort shop/3",
+				Flags: append(follow.RolloutFlags(), ui.ReasonFlag()), Action: connect.OneArgument("rollout", u.abortNamed),
+			},
+		}, u.canaryCommands()...),
+	}
 }
 
 var rolloutID = regexp.MustCompile(`^[a-z0-9-]+/[1-9][0-9]*$`)
@@ -42,7 +53,8 @@ var rolloutID = regexp.MustCompile(`^[a-z0-9-]+/[1-9][0-9]*$`)
 func oneRollout(do func(c *cli.Context, api *client.Client, id string) error) cli.ActionFunc {
 	return connect.OneArgument("rollout", func(c *cli.Context, api *client.Client, id string) error {
 		if !rolloutID.MatchString(id) {
-			return ui.Usage("%q is not the id of a rollout", id).WithHint("an id is SERVICE/NUMBER, for example shop/3; instar rollout list shows them")
+			return ui.Usage("%q is not the id of a rollout", id).
+				WithHint("an id is SERVICE/NUMBER, for example shop/3; instar rollout list shows them")
 		}
 		return do(c, api, id)
 	})
@@ -58,7 +70,8 @@ func (u commands) abortNamed(c *cli.Context, api *client.Client, name string) er
 		return err
 	}
 	if service.Rollout == nil || service.Rollout.Rollout.Phase.Done() {
-		return ui.Usage("service %q has no rollout in progress", name).WithHint("to undo the latest one: instar rollback %s", name)
+		return ui.Usage("service %q has no rollout in progress", name).
+			WithHint("to undo the latest one: instar rollback %s", name)
 	}
 	return u.rolloutAbort(c, api, service.Rollout.Rollout.ID())
 }
@@ -79,7 +92,8 @@ func (u commands) rolloutList(c *cli.Context, api *client.Client) error {
 			if r.Failure != nil {
 				why = r.Failure.Message
 			}
-			t.Row(r.ID(), string(r.Kind), fmt.Sprintf("%s → %d", table.Number(r.From), r.To), rolloutPhase(u.Style, r.Phase), table.Ago(r.Started), table.Abbreviate(why))
+			t.Row(r.ID(), string(r.Kind), fmt.Sprintf("%s → %d", table.Number(r.From), r.To),
+				rolloutPhase(u.Style, r.Phase), table.Ago(r.Started), table.Abbreviate(why))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -99,7 +113,8 @@ func (u commands) rolloutShow(c *cli.Context, api *client.Client, id string) err
 		}
 		for i := range v.Rollout.Verdicts {
 			verdict := &v.Rollout.Verdicts[i]
-			u.Say("    analysis %s: %s: %s\n", verdict.At.Local().Format(time.TimeOnly), verdict.Outcome, table.Clean(verdict.Text))
+			u.Say("    analysis %s: %s: %s\n",
+				verdict.At.Local().Format(time.TimeOnly), verdict.Outcome, table.Clean(verdict.Text))
 		}
 		u.Say("\n")
 		t := table.New("PHASE", "AT", "NOTE")

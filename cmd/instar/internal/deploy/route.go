@@ -16,7 +16,10 @@ import (
 
 func (u commands) routeCommand() *cli.Command {
 	return &cli.Command{Name: "route", Usage: "routes: list, show", Subcommands: []*cli.Command{
-		{Name: "list", Aliases: []string{"ls"}, Usage: "every route with its pools", Description: "Example:\n  instar route list", Action: connect.NoArgument(u.routeList)},
+		{
+			Name: "list", Aliases: []string{"ls"}, Usage: "every route with its pools",
+			Description: "Example:\n  instar route list", Action: connect.NoArgument(u.routeList),
+		},
 		{
 			Name: "show", Usage: "one route with its endpoints and what the data planes have", ArgsUsage: "ROUTE",
 			Description: "Example:\n  instar route show shop", Action: connect.OneArgument("route", u.routeShow),
@@ -37,7 +40,8 @@ func (u commands) routeList(c *cli.Context, api *client.Client) error {
 			if r.Spec.Link != nil {
 				listen = "for " + strings.Join(r.Spec.Link.Callers, ", ")
 			}
-			t.Row(r.Name, r.Service, listen, r.Spec.Host+r.Spec.Path, u.pools(r), strconv.FormatUint(r.Generation, 10), u.confirmed(&items[i]))
+			t.Row(r.Name, r.Service, listen, r.Spec.Host+r.Spec.Path, u.pools(r), strconv.FormatUint(r.Generation, 10),
+				u.confirmed(&items[i]))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -100,7 +104,8 @@ func (u commands) routeShow(c *cli.Context, api *client.Client, name string) err
 			return err
 		}
 		for _, s := range v.Statuses {
-			u.Say("%s/%s %s has generation %d since %s", s.Node, s.Target, s.Driver, s.Generation, s.AppliedAt.Local().Format("15:04:05.000"))
+			u.Say("%s/%s %s has generation %d since %s",
+				s.Node, s.Target, s.Driver, s.Generation, s.AppliedAt.Local().Format("15:04:05.000"))
 			if s.Failure != "" {
 				u.Say("   %s", u.Style.Bad(table.Clean(s.Failure)))
 			}
@@ -127,7 +132,8 @@ func (u commands) observed(all []core.RouteObservation) error {
 			if state == "down" {
 				state = u.Style.Bad(state)
 			}
-			t.Row(e.Instance, state, strconv.Itoa(e.InFlight), strconv.FormatUint(e.Requests, 10), strconv.FormatUint(e.Errors, 10), table.Clean(e.Reason))
+			t.Row(e.Instance, state, strconv.Itoa(e.InFlight), strconv.FormatUint(e.Requests, 10),
+				strconv.FormatUint(e.Errors, 10), table.Clean(e.Reason))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err

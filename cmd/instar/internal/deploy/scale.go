@@ -22,28 +22,35 @@ const pause = time.Hour
 
 func (u commands) scaleCommand() *cli.Command {
 	reason := &cli.StringFlag{Name: "reason", Usage: "why; shown with the pause, and kept in the audit log"}
-	return &cli.Command{Name: "scale", Usage: "automatic scaling: explain, list, simulate, pause, resume", Subcommands: []*cli.Command{
-		{
-			Name: "explain", Usage: "show why a service has its current number of instances", ArgsUsage: "SERVICE",
-			Description: "Shows the latest measurements, how many instances they require, which limits apply, and at which load the\n" +
-				"number would change.\n\nExample:\n  instar scale explain web",
-			Action: connect.OneArgument("service", u.scaleExplain),
+	return &cli.Command{
+		Name: "scale", Usage: "automatic scaling: explain, list, simulate, pause, resume", Subcommands: []*cli.Command{
+			{
+				Name: "explain", Usage: "show why a service has its current number of instances", ArgsUsage: "SERVICE",
+				Description: "Shows the latest measurements, how many instances they require, which limits apply, and at " +
+					"which load the\n" +
+					"number would change.\n\nExample:\n  instar scale explain web",
+				Action: connect.OneArgument("service", u.scaleExplain),
+			},
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list services that scale automatically",
+				Description: "Example:\n  instar scale list",
+				Action:      connect.NoArgument(u.scaleList),
+			},
+			u.simulateCommand(),
+			{
+				Name: "pause", Usage: "stop automatic scaling for a while", ArgsUsage: "SERVICE",
+				Description: "The number of instances stays as it is. To set another one: instar service scale SERVICE " +
+					"COUNT -for 1h\n\nExample:\n  instar scale pause web -for 2h -reason \"load test\"",
+				Flags:  []cli.Flag{&cli.DurationFlag{Name: "for", Usage: "how long", Value: pause}, reason},
+				Action: connect.OneArgument("service", u.scalePause),
+			},
+			{
+				Name: "resume", Usage: "end a pause, or a number that was set with -for", ArgsUsage: "SERVICE",
+				Description: "Example:\n  instar scale resume web",
+				Flags:       []cli.Flag{reason}, Action: connect.OneArgument("service", u.scaleResume),
+			},
 		},
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list services that scale automatically", Description: "Example:\n  instar scale list",
-			Action: connect.NoArgument(u.scaleList),
-		},
-		u.simulateCommand(),
-		{
-			Name: "pause", Usage: "stop automatic scaling for a while", ArgsUsage: "SERVICE",
-			Description: "The number of instances stays as it is. To set another one: instar service scale SERVICE COUNT -for 1h\n\nExample:\n  instar scale pause web -for 2h -reason \"load test\"",
-			Flags:       []cli.Flag{&cli.DurationFlag{Name: "for", Usage: "how long", Value: pause}, reason}, Action: connect.OneArgument("service", u.scalePause),
-		},
-		{
-			Name: "resume", Usage: "end a pause, or a number that was set with -for", ArgsUsage: "SERVICE", Description: "Example:\n  instar scale resume web",
-			Flags: []cli.Flag{reason}, Action: connect.OneArgument("service", u.scaleResume),
-		},
-	}}
+	}
 }
 
 func (u commands) scaleList(c *cli.Context, api *client.Client) error {
@@ -83,7 +90,8 @@ func follows(s *core.ScaleSpec) []string {
 	return out
 }
 
-// scales returns the range in which a service scales, and whether scaling is paused: "2–40", "2–40, paused until 14:03".
+// scales returns the range in which a service scales, and whether scaling is paused: "2–40", "2–40, paused until
+// 14:03".
 func (u commands) scales(v *core.ScalingView) string {
 	if v == nil {
 		return ""
@@ -113,10 +121,12 @@ func (u commands) scaleExplain(c *cli.Context, api *client.Client, name string) 
 
 func (u commands) printExplanation(e *core.ScalingExplanation) error {
 	d := &e.Decision
-	u.Say("%s   %s   scales %s\n", u.Style.Bold("service "+e.Scaling.Service), english.Count(e.Scaling.Count, "instance"), u.scales(&e.Scaling))
+	u.Say("%s   %s   scales %s\n",
+		u.Style.Bold("service "+e.Scaling.Service), english.Count(e.Scaling.Count, "instance"), u.scales(&e.Scaling))
 	u.Say("%s\n", table.Clean(d.Text))
 	if d.Start > 0 && e.Scaling.Spec.CanBeEmpty() {
-		u.Say("at zero instances, the first request waits about %s until an instance serves\n", d.Start.Std().Round(100*time.Millisecond))
+		u.Say("at zero instances, the first request waits about %s until an instance serves\n",
+			d.Start.Std().Round(100*time.Millisecond))
 	}
 	if len(d.Readings) > 0 {
 		u.Say("\n")
@@ -136,7 +146,8 @@ func (u commands) printExplanation(e *core.ScalingExplanation) error {
 			} else if r.Missing > 0 {
 				now += u.Style.Warn(fmt.Sprintf(" (%d of %d known)", r.Instances, r.Instances+r.Missing))
 			}
-			t.Row(r.Name, now, amount(measure, r.Value), strconv.Itoa(r.Wants), threshold(measure, r.OutAbove), threshold(measure, r.InBelow))
+			t.Row(r.Name, now, amount(measure, r.Value), strconv.Itoa(r.Wants), threshold(measure, r.OutAbove),
+				threshold(measure, r.InBelow))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err
@@ -153,7 +164,8 @@ func (u commands) printExplanation(e *core.ScalingExplanation) error {
 		if o.Reason != "" {
 			why = ": " + table.Clean(o.Reason)
 		}
-		u.Say("\n%s %s by %s at %s%s; to resume: instar scale resume %s\n", u.Style.Warn("!"), what, table.Clean(o.By), table.Clock(o.Since), why, e.Scaling.Service)
+		u.Say("\n%s %s by %s at %s%s; to resume: instar scale resume %s\n",
+			u.Style.Warn("!"), what, table.Clean(o.By), table.Clock(o.Since), why, e.Scaling.Service)
 	}
 	if l := e.Last; l != nil {
 		u.Say("\nlast change %s, %d → %d: %s\n", table.Ago(l.At), l.From, l.To, table.Clean(l.Text))
@@ -210,7 +222,8 @@ func (u commands) scalePause(c *cli.Context, api *client.Client, name string) er
 	if err != nil {
 		return err
 	}
-	return u.Done(c, a, "service %s does not scale automatically until %s (record %d); to resume earlier: instar scale resume %s", name, table.Clock(time.Now().Add(lasts)), a.Receipt.Seq, name)
+	return u.Done(c, a, "service %s does not scale automatically until %s (record %d); to resume earlier: instar "+
+		"scale resume %s", name, table.Clock(time.Now().Add(lasts)), a.Receipt.Seq, name)
 }
 
 func (u commands) scaleResume(c *cli.Context, api *client.Client, name string) error {

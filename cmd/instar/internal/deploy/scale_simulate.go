@@ -20,7 +20,8 @@ func (u commands) simulateCommand() *cli.Command {
 	return &cli.Command{
 		Name: "simulate", Usage: "simulate a scale block with past measurements", ArgsUsage: "FILE|DIR…",
 		Description: "Shows how the services would have scaled with the scale blocks of the files. Changes nothing.\n" +
-			"Nodes keep measurements for one hour; a metrics driver keeps them longer.\n\nExamples:\n  instar scale simulate shop.hcl -since 30m\n  instar scale simulate shop.hcl -since 7d",
+			"Nodes keep measurements for one hour; a metrics driver keeps them longer.\n\nExamples:\n" +
+			"  instar scale simulate shop.hcl -since 30m\n  instar scale simulate shop.hcl -since 7d",
 		Flags:  append(declaration.Flags(), &cli.DurationFlag{Name: "since", Usage: "how far back", Value: time.Hour}),
 		Action: connect.Action(u.simulate),
 	}
@@ -78,7 +79,8 @@ func (u commands) printSimulation(s *simulated, since time.Duration) error {
 		most = max(most, load[i], count[i], was[i])
 	}
 	from, to := s.Steps[0].At, s.Steps[len(s.Steps)-1].At
-	u.Say("%s   %s to %s, 0 to %s instances\n", u.Style.Bold("service "+s.Service), table.Clock(from), table.Clock(to), digits(math.Ceil(most)))
+	u.Say("%s   %s to %s, 0 to %s instances\n", u.Style.Bold("service "+s.Service), table.Clock(from), table.Clock(to),
+		digits(math.Ceil(most)))
 	source := "the measurements of nodes"
 	if len(s.Sources) > 0 {
 		source = strings.Join(s.Sources, ", ")

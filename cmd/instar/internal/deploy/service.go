@@ -20,34 +20,51 @@ import (
 
 func (u commands) serviceCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "service", Usage: "services: list, show, history, diff, scale, restart, rebalance, delete", Subcommands: []*cli.Command{
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list services with their state", Description: "Example:\n  instar service list -o json", Action: connect.NoArgument(u.serviceList)},
-		{
-			Name: "show", Usage: "show a service with its instances", ArgsUsage: "SERVICE", Description: "Example:\n  instar service show shop",
-			Flags: []cli.Flag{atFlag()}, Action: connect.OneArgument("service", u.serviceShow),
+	return &cli.Command{
+		Name: "service", Usage: "services: list, show, history, diff, scale, restart, rebalance, delete",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list services with their state",
+				Description: "Example:\n  instar service list -o json", Action: connect.NoArgument(u.serviceList),
+			},
+			{
+				Name: "show", Usage: "show a service with its instances", ArgsUsage: "SERVICE",
+				Description: "Example:\n  instar service show shop",
+				Flags:       []cli.Flag{atFlag()}, Action: connect.OneArgument("service", u.serviceShow),
+			},
+			{
+				Name: "history", Usage: "list the revisions of a service, newest first", ArgsUsage: "SERVICE",
+				Description: "Example:\n  instar service history shop", Action: connect.OneArgument("service", u.serviceHistory),
+			},
+			{
+				Name: "diff", Usage: "compare two revisions of a service", ArgsUsage: "SERVICE [FROM [TO]]",
+				Description: "Without numbers: the desired revision and the one before it.\n\nExample:\n" +
+					"  instar service diff shop 1 3", Action: connect.Action(u.serviceDiff),
+			},
+			{
+				Name: "scale", Usage: "change the number of instances", ArgsUsage: "SERVICE COUNT",
+				Description: "Creates no revision. The number stays until a declaration has another count; an apply " +
+					"without a count keeps it.\n" +
+					"For a service that scales automatically, -for says how long the number is fixed.\n\nExample:\n" +
+					"  instar service scale shop 5 -wait\n  instar service scale web 12 -for 1h",
+				Flags: append(follow.WaitFlags("all of them are healthy"), reason,
+					&cli.DurationFlag{
+						Name: "for", Usage: "for a service that scales automatically: how long it keeps this number, for example 2h",
+					}),
+				Action: connect.Action(u.serviceScale),
+			},
+			{
+				Name: "delete", Usage: "delete a service", ArgsUsage: "SERVICE",
+				Description: "Removes its routes first, then stops its instances. The audit log keeps its history. An " +
+					"apply of a service with the same name waits until the deletion is complete.\n\n" +
+					"Example:\n  instar service delete shop -wait",
+				Flags:  append(follow.WaitFlags("nothing is left of it"), reason, ui.YesFlag()),
+				Action: connect.OneArgument("service", u.serviceDelete),
+			},
+			u.restartCommand(reason),
+			u.rebalanceCommand(),
 		},
-		{Name: "history", Usage: "list the revisions of a service, newest first", ArgsUsage: "SERVICE", Description: "Example:\n  instar service history shop", Action: connect.OneArgument("service", u.serviceHistory)},
-		{
-			Name: "diff", Usage: "compare two revisions of a service", ArgsUsage: "SERVICE [FROM [TO]]",
-			Description: "Without numbers: the desired revision and the one before it.\n\nExample:\n  instar service diff shop 1 3", Action: connect.Action(u.serviceDiff),
-		},
-		{
-			Name: "scale", Usage: "change the number of instances", ArgsUsage: "SERVICE COUNT",
-			Description: "Creates no revision. The number stays until a declaration has another count; an apply without a count keeps it.\n" +
-				"For a service that scales automatically, -for says how long the number is fixed.\n\nExample:\n  instar service scale shop 5 -wait\n  instar service scale web 12 -for 1h",
-			Flags: append(follow.WaitFlags("all of them are healthy"), reason,
-				&cli.DurationFlag{Name: "for", Usage: "for a service that scales automatically: how long it keeps this number, for example 2h"}),
-			Action: connect.Action(u.serviceScale),
-		},
-		{
-			Name: "delete", Usage: "delete a service", ArgsUsage: "SERVICE",
-			Description: "Removes its routes first, then stops its instances. The audit log keeps its history. An apply of a service with the same name waits until the deletion is complete.\n\n" +
-				"Example:\n  instar service delete shop -wait",
-			Flags: append(follow.WaitFlags("nothing is left of it"), reason, ui.YesFlag()), Action: connect.OneArgument("service", u.serviceDelete),
-		},
-		u.restartCommand(reason),
-		u.rebalanceCommand(),
-	}}
+	}
 }
 
 func atFlag() cli.Flag {
@@ -197,7 +214,8 @@ func (u commands) serviceDelete(c *cli.Context, api *client.Client, name string)
 	if err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s is being deleted", name), nil); err != nil || !c.Bool("wait") {
+	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s is being deleted", name), nil); err != nil ||
+		!c.Bool("wait") {
 		return err
 	}
 	if err := follow.Until(u.UI, c, deletion(api, name)); err != nil || ui.ForPrograms(c) {

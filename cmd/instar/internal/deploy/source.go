@@ -21,41 +21,61 @@ import (
 const sourcePollEvery = 200 * time.Millisecond
 
 func (u commands) sourceCommand() *cli.Command {
-	return &cli.Command{Name: "source", Usage: "follow Git repositories: apply, plan, list, show, sync, pause, resume, delete", Subcommands: []*cli.Command{
-		{
-			Name: "apply", Usage: "declare sources, and wait until their branches are applied", ArgsUsage: "FILE|DIR…",
-			Description: "Shows what the branches would change, and asks for confirmation.\n\nExample:\n  instar source apply source.hcl",
-			Flags:       append(declaration.Flags(), append(follow.RolloutFlags(), ui.YesFlag(), ui.ReasonFlag())...), Action: connect.Action(u.sourceApply),
+	return &cli.Command{
+		Name: "source", Usage: "follow Git repositories: apply, plan, list, show, sync, pause, resume, delete",
+		Subcommands: []*cli.Command{
+			{
+				Name: "apply", Usage: "declare sources, and wait until their branches are applied", ArgsUsage: "FILE|DIR…",
+				Description: "Shows what the branches would change, and asks for confirmation.\n\nExample:\n" +
+					"  instar source apply source.hcl",
+				Flags:  append(declaration.Flags(), append(follow.RolloutFlags(), ui.YesFlag(), ui.ReasonFlag())...),
+				Action: connect.Action(u.sourceApply),
+			},
+			{
+				Name: "plan", Usage: "show what sources and their branches would change", ArgsUsage: "FILE|DIR…",
+				Description: "Exit code 0: no change, 2: changes, 1: error.\n\nExample:\n  instar source plan source.hcl",
+				Flags:       declaration.Flags(), Action: connect.Action(u.sourcePlan),
+			},
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list sources with their commits",
+				Description: "Example:\n  instar source list", Action: connect.NoArgument(u.sourceList),
+			},
+			{
+				Name: "show", Usage: "show a source with its errors", ArgsUsage: "NAME",
+				Description: "Example:\n  instar source show prod", Action: connect.OneArgument("source", u.sourceShow),
+			},
+			{
+				Name: "sync", Usage: "apply the branch now, and wait for its rollouts", ArgsUsage: "NAME",
+				Description: "It also applies a commit that was applied before: it undoes manual changes, and repeats " +
+					"failed rollouts.\n\nExample:\n  instar source sync prod",
+				Flags: append(follow.RolloutFlags(), ui.ReasonFlag()), Action: u.changeSource((*client.Client).SyncSource, ""),
+			},
+			{
+				Name: "pause", Usage: "stop applying the branch", ArgsUsage: "NAME",
+				Description: "Rollouts in progress continue.\n\nExample:\n  instar source pause prod -reason incident",
+				Flags:       []cli.Flag{ui.ReasonFlag()}, Action: u.changeSource((*client.Client).PauseSource, "is paused"),
+			},
+			{
+				Name: "resume", Usage: "apply the branch again, and wait for its rollouts", ArgsUsage: "NAME",
+				Description: "It undoes manual changes.\n\nExample:\n  instar source resume prod",
+				Flags:       append(follow.RolloutFlags(), ui.ReasonFlag()),
+				Action:      u.changeSource((*client.Client).ResumeSource, ""),
+			},
+			{
+				Name: "delete", Aliases: []string{"rm"}, Usage: "delete a source; its services keep running",
+				ArgsUsage: "NAME", Description: "Example:\n  instar source delete prod",
+				Flags:  []cli.Flag{ui.ReasonFlag()},
+				Action: u.changeSource((*client.Client).DeleteSource, "is deleted; its services keep running"),
+			},
 		},
-		{
-			Name: "plan", Usage: "show what sources and their branches would change", ArgsUsage: "FILE|DIR…",
-			Description: "Exit code 0: no change, 2: changes, 1: error.\n\nExample:\n  instar source plan source.hcl",
-			Flags:       declaration.Flags(), Action: connect.Action(u.sourcePlan),
-		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list sources with their commits", Description: "Example:\n  instar source list", Action: connect.NoArgument(u.sourceList)},
-		{Name: "show", Usage: "show a source with its errors", ArgsUsage: "NAME", Description: "Example:\n  instar source show prod", Action: connect.OneArgument("source", u.sourceShow)},
-		{
-			Name: "sync", Usage: "apply the branch now, and wait for its rollouts", ArgsUsage: "NAME",
-			Description: "It also applies a commit that was applied before: it undoes manual changes, and repeats failed rollouts.\n\nExample:\n  instar source sync prod",
-			Flags:       append(follow.RolloutFlags(), ui.ReasonFlag()), Action: u.changeSource((*client.Client).SyncSource, ""),
-		},
-		{
-			Name: "pause", Usage: "stop applying the branch", ArgsUsage: "NAME", Description: "Rollouts in progress continue.\n\nExample:\n  instar source pause prod -reason incident",
-			Flags: []cli.Flag{ui.ReasonFlag()}, Action: u.changeSource((*client.Client).PauseSource, "is paused"),
-		},
-		{
-			Name: "resume", Usage: "apply the branch again, and wait for its rollouts", ArgsUsage: "NAME", Description: "It undoes manual changes.\n\nExample:\n  instar source resume prod",
-			Flags: append(follow.RolloutFlags(), ui.ReasonFlag()), Action: u.changeSource((*client.Client).ResumeSource, ""),
-		},
-		{
-			Name: "delete", Aliases: []string{"rm"}, Usage: "delete a source; its services keep running", ArgsUsage: "NAME", Description: "Example:\n  instar source delete prod",
-			Flags: []cli.Flag{ui.ReasonFlag()}, Action: u.changeSource((*client.Client).DeleteSource, "is deleted; its services keep running"),
-		},
-	}}
+	}
 }
 
-// changeSource returns the action of a command that changes a source. It prints done; if that is empty, it waits for the branch.
-func (u commands) changeSource(change func(*client.Client, context.Context, client.Write, string) (core.Receipt, error), done string) cli.ActionFunc {
+// changeSource returns the action of a command that changes a source. It prints done; if that is empty, it waits for
+// the branch.
+func (u commands) changeSource(
+	change func(*client.Client, context.Context, client.Write, string) (core.Receipt, error), done string,
+) cli.ActionFunc {
 	return connect.OneArgument("source", func(c *cli.Context, api *client.Client, name string) error {
 		receipt, err := change(api, c.Context, connect.Write(c), name)
 		switch {
@@ -72,7 +92,8 @@ func (u commands) changeSource(change func(*client.Client, context.Context, clie
 func (u commands) followSource(c *cli.Context, api *client.Client, name string) error {
 	v, err := u.awaitSource(c, api, name)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return core.Errorf(core.CodeTimeout, "the leader has not applied the branch of source %q yet", name).WithHint("it continues; see `instar source show %s`", name)
+		return core.Errorf(core.CodeTimeout, "the leader has not applied the branch of source %q yet", name).
+			WithHint("it continues; see `instar source show %s`", name)
 	}
 	if err != nil {
 		return err
@@ -128,7 +149,8 @@ func (u commands) sourceList(c *cli.Context, api *client.Client) error {
 			if v.Status.Applied != nil {
 				applied = *v.Status.Applied
 			}
-			t.Row(v.Source.Name, u.sourceState(v.State), applied.Commit.Short(), table.Ago(applied.At), table.Clean(v.Source.Spec.Branch), table.Clean(v.Source.Spec.URL))
+			t.Row(v.Source.Name, u.sourceState(v.State), applied.Commit.Short(), table.Ago(applied.At),
+				table.Clean(v.Source.Spec.Branch), table.Clean(v.Source.Spec.URL))
 		}
 		return t.Write(u.Out, u.Style)
 	})

@@ -28,7 +28,9 @@ func (u commands) readSources(c *cli.Context) (declared []core.DeclaredSource, _
 	}
 	files, diags := spec.Load(c.Args().Slice())
 	if !diags.HasErrors() {
-		declared, diags = files.GitSources(spec.Options{Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ()})
+		declared, diags = files.GitSources(spec.Options{
+			Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(),
+		})
 	}
 	if len(diags) > 0 {
 		if err := u.Diagnose(c, files, diags); err != nil {
@@ -52,7 +54,8 @@ func (u commands) planSources(c *cli.Context, api *client.Client) ([]core.Declar
 	}
 	plans := make([]core.SourcePlan, len(declared))
 	for i := range declared {
-		if plans[i], err = api.PlanSource(c.Context, declared[i]); err == nil && !ui.ForPrograms(c) {
+		plans[i], err = api.PlanSource(c.Context, declared[i])
+		if err == nil && !ui.ForPrograms(c) {
 			err = u.printSourcePlan(&plans[i])
 		}
 		if err != nil {

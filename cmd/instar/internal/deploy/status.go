@@ -88,7 +88,8 @@ func (u commands) printTroubles(v *core.ServiceView) {
 			why = ": " + table.Clean(b.Reason)
 		}
 		u.Say("%s revision %d of %s has failed %s; next attempt in %s%s\n",
-			u.Style.Warn("!"), b.Revision, v.Service.Name, english.Count(b.Failures, "time"), table.Span(time.Until(b.Until)), why)
+			u.Style.Warn("!"), b.Revision, v.Service.Name, english.Count(b.Failures, "time"),
+			table.Span(time.Until(b.Until)), why)
 	}
 }
 

@@ -15,30 +15,38 @@ import (
 )
 
 func (u commands) volumeCommand() *cli.Command {
-	return &cli.Command{Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, rename, remove", Subcommands: []*cli.Command{
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list volumes with their node and instances",
-			Description: "A volume stays when its service is deleted.\n\nExample:\n  instar volume list", Action: connect.NoArgument(u.volumeList),
+	return &cli.Command{
+		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, rename, remove",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list volumes with their node and instances",
+				Description: "A volume stays when its service is deleted.\n\nExample:\n  instar volume list",
+				Action:      connect.NoArgument(u.volumeList),
+			},
+			{
+				Name: "show", Usage: "show a volume", ArgsUsage: "SERVICE/VOLUME",
+				Description: "Example:\n  instar volume show redis/data", Action: oneVolume(u.volumeShow),
+			},
+			{
+				Name: "remove", Aliases: []string{"rm"}, Usage: "delete a volume with its data", ArgsUsage: "SERVICE/VOLUME",
+				Description: "Refuses while an instance uses the volume. A directory that the declaration names with " +
+					"source is not deleted.\n\n" +
+					"Example:\n  instar volume remove redis/data",
+				Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
+				Action: oneVolume(u.volumeRemove),
+			},
+			{
+				Name: "rename", Usage: "give the data of a volume to another name or another service",
+				ArgsUsage: "SERVICE/VOLUME SERVICE/VOLUME",
+				Description: "Refuses while an instance uses the volume. Apply the declaration with the new name afterwards.\n\n" +
+					"Example:\n  instar service scale db 0 -wait\n  instar volume rename db/data postgres/data\n" +
+					"  instar apply postgres.hcl",
+				Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
+				Action: connect.Action(u.volumeRename),
+			},
+			u.volumeSnapshotCommand(), u.volumeRestoreCommand(),
 		},
-		{
-			Name: "show", Usage: "show a volume", ArgsUsage: "SERVICE/VOLUME", Description: "Example:\n  instar volume show redis/data", Action: oneVolume(u.volumeShow),
-		},
-		{
-			Name: "remove", Aliases: []string{"rm"}, Usage: "delete a volume with its data", ArgsUsage: "SERVICE/VOLUME",
-			Description: "Refuses while an instance uses the volume. A directory that the declaration names with source is not deleted.\n\n" +
-				"Example:\n  instar volume remove redis/data",
-			Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
-			Action: oneVolume(u.volumeRemove),
-		},
-		{
-			Name: "rename", Usage: "give the data of a volume to another name or another service", ArgsUsage: "SERVICE/VOLUME SERVICE/VOLUME",
-			Description: "Refuses while an instance uses the volume. Apply the declaration with the new name afterwards.\n\n" +
-				"Example:\n  instar service scale db 0 -wait\n  instar volume rename db/data postgres/data\n  instar apply postgres.hcl",
-			Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
-			Action: connect.Action(u.volumeRename),
-		},
-		u.volumeSnapshotCommand(), u.volumeRestoreCommand(),
-	}}
+	}
 }
 
 func (u commands) volumeList(c *cli.Context, api *client.Client) error {
@@ -94,14 +102,16 @@ func oneVolume(do func(c *cli.Context, api *client.Client, service, name string)
 func parseVolumeID(id string) (service, name string, err error) {
 	service, name, ok := strings.Cut(id, "/")
 	if !ok || service == "" || name == "" {
-		return "", "", ui.Usage("%q is not the id of a volume", id).WithHint("an id is SERVICE/VOLUME, for example redis/data; instar volume list shows them")
+		return "", "", ui.Usage("%q is not the id of a volume", id).
+			WithHint("an id is SERVICE/VOLUME, for example redis/data; instar volume list shows them")
 	}
 	return service, name, nil
 }
 
 func (u commands) volumeRename(c *cli.Context, api *client.Client) error {
 	if c.NArg() != 2 {
-		return ui.Usage("expected two arguments (the old and the new id of the volume), got %d", c.NArg()).WithHint("instar volume rename db/data postgres/data")
+		return ui.Usage("expected two arguments (the old and the new id of the volume), got %d", c.NArg()).
+			WithHint("instar volume rename db/data postgres/data")
 	}
 	from, to := c.Args().First(), c.Args().Get(1)
 	service, name, err := parseVolumeID(from)
@@ -112,7 +122,8 @@ func (u commands) volumeRename(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, a, fmt.Sprintf("volume %s is %s now; apply the declaration with that name", from, to), nil)
+	return follow.Applied(u.UI, c, api, a,
+		fmt.Sprintf("volume %s is %s now; apply the declaration with that name", from, to), nil)
 }
 
 func (u commands) volumeShow(c *cli.Context, api *client.Client, service, name string) error {
@@ -131,5 +142,6 @@ func (u commands) volumeRemove(c *cli.Context, api *client.Client, service, name
 	if err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, a, fmt.Sprintf("volume %s/%s is removed; the node deletes its data", service, name), nil)
+	return follow.Applied(u.UI, c, api, a,
+		fmt.Sprintf("volume %s/%s is removed; the node deletes its data", service, name), nil)
 }

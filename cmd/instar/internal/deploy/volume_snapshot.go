@@ -21,9 +21,11 @@ import (
 func (u commands) volumeSnapshotCommand() *cli.Command {
 	return &cli.Command{
 		Name: "snapshot", Usage: "take a snapshot of a volume, or of all volumes of a service", ArgsUsage: "SERVICE[/VOLUME]",
-		Description: "The service's instance is replaced by a new one, and the copy is made between the two, so it is exact. Requests wait meanwhile.\n" +
+		Description: "The service's instance is replaced by a new one, and the copy is made between the two, so it " +
+			"is exact. Requests wait meanwhile.\n" +
 			"If the service has tasks with when = \"before_snapshot\", these make the data ready, and the instance stays.\n\n" +
-			"Examples:\n  instar volume snapshot redis\n  instar volume snapshot list redis\n  instar volume snapshot remove redis 20261223t041502z",
+			"Examples:\n  instar volume snapshot redis\n  instar volume snapshot list redis\n" +
+			"  instar volume snapshot remove redis 20261223t041502z",
 		Flags: dataFlags(), Action: u.volumeSave,
 		Subcommands: []*cli.Command{
 			{
@@ -31,9 +33,10 @@ func (u commands) volumeSnapshotCommand() *cli.Command {
 				Description: "Example:\n  instar volume snapshot list redis", Action: u.volumeSnapshotList,
 			},
 			{
-				Name: "remove", Aliases: []string{"rm"}, Usage: "delete a snapshot", ArgsUsage: "SERVICE SNAPSHOT", Description: "Example:\n  instar volume snapshot remove redis r12",
-				Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
-				Action: u.volumeSnapshotRemove,
+				Name: "remove", Aliases: []string{"rm"}, Usage: "delete a snapshot", ArgsUsage: "SERVICE SNAPSHOT",
+				Description: "Example:\n  instar volume snapshot remove redis r12",
+				Flags:       []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
+				Action:      u.volumeSnapshotRemove,
 			},
 		},
 	}
@@ -41,8 +44,10 @@ func (u commands) volumeSnapshotCommand() *cli.Command {
 
 func (u commands) volumeRestoreCommand() *cli.Command {
 	return &cli.Command{
-		Name: "restore", Usage: "put a volume back to a snapshot, or all volumes of a service", ArgsUsage: "SERVICE[/VOLUME] SNAPSHOT",
-		Description: "The data of today is saved as a snapshot first. The service's instance is replaced by a new one, which finds the data of the snapshot.\n\n" +
+		Name: "restore", Usage: "put a volume back to a snapshot, or all volumes of a service",
+		ArgsUsage: "SERVICE[/VOLUME] SNAPSHOT",
+		Description: "The data of today is saved as a snapshot first. The service's instance is replaced by a new " +
+			"one, which finds the data of the snapshot.\n\n" +
 			"Example:\n  instar volume restore redis r12",
 		Flags: append(dataFlags(), ui.YesFlag()), Action: u.volumeRestore,
 	}
@@ -59,7 +64,8 @@ func dataFlags() []cli.Flag {
 func volumesOf(arg string) (service string, names []string, err error) {
 	service, name, one := strings.Cut(arg, "/")
 	if service == "" || one && name == "" {
-		return "", nil, ui.Usage("%q is neither a service nor a volume: write SERVICE or SERVICE/VOLUME", arg).WithHint("instar volume list shows those there are")
+		return "", nil, ui.Usage("%q is neither a service nor a volume: write SERVICE or SERVICE/VOLUME", arg).
+			WithHint("instar volume list shows those there are")
 	}
 	if one {
 		names = []string{name}
@@ -140,7 +146,8 @@ func (u commands) volumeSnapshotList(c *cli.Context) error {
 	slices.SortStableFunc(items, func(a, b core.VolumeSnapshot) int { return b.Created.Compare(a.Created) })
 	return u.Show(c, items, func() error {
 		if len(items) == 0 {
-			u.Say("no snapshots of volumes; take one with instar volume snapshot SERVICE, or with snapshot = true in a volume block\n")
+			u.Say("no snapshots of volumes; take one with instar volume snapshot SERVICE, or with snapshot = true in " +
+				"a volume block\n")
 			return nil
 		}
 		t := table.New("SERVICE", "SNAPSHOT", "VOLUMES", "REVISION", "NODE", "SIZE", "STATE", "TAKEN", "REASON")
@@ -155,7 +162,8 @@ func (u commands) volumeSnapshotList(c *cli.Context) error {
 			if s.State == core.VolumeFailed {
 				how, why = u.Style.Bad(how), s.Failure
 			}
-			t.Row(s.Service, s.Name, table.List(names), fmt.Sprint(s.Revision), s.Node, table.Size(bytes), how, table.Ago(s.Created), table.Clean(why))
+			t.Row(s.Service, s.Name, table.List(names), fmt.Sprint(s.Revision), s.Node, table.Size(bytes), how,
+				table.Ago(s.Created), table.Clean(why))
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -177,13 +185,15 @@ func (u commands) volumeSnapshotRemove(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, a, fmt.Sprintf("snapshot %s of %s is removed; its node deletes the data", name, service), nil)
+	return follow.Applied(u.UI, c, api, a,
+		fmt.Sprintf("snapshot %s of %s is removed; its node deletes the data", name, service), nil)
 }
 
 // volumeSnapshotName reads the arguments SERVICE SNAPSHOT.
 func volumeSnapshotName(c *cli.Context) (service, name string, err error) {
 	if c.NArg() != 2 {
-		return "", "", ui.Usage("expected two arguments (service and snapshot), got %d", c.NArg()).WithHint("instar volume snapshot list shows the snapshots")
+		return "", "", ui.Usage("expected two arguments (service and snapshot), got %d", c.NArg()).
+			WithHint("instar volume snapshot list shows the snapshots")
 	}
 	return c.Args().First(), c.Args().Get(1), nil
 }
@@ -218,7 +228,8 @@ func (u commands) rollbackWithData(c *cli.Context, api *client.Client, service s
 		return err
 	}
 	if r := a.Restore; r != nil && !ui.ForPrograms(c) {
-		u.Say("restoring %s of %s from snapshot %s, which has the data of the switch\n", table.List(r.Volumes), service, r.Snapshot)
+		u.Say("restoring %s of %s from snapshot %s, which has the data of the switch\n",
+			table.List(r.Volumes), service, r.Snapshot)
 		if r.Saved != "" {
 			u.Say("  the current data is saved first, as snapshot %s\n", r.Saved)
 		}
@@ -237,7 +248,8 @@ func (u commands) awaitRestore(c *cli.Context, api *client.Client, r *core.Volum
 		if err != nil {
 			return "", err
 		}
-		if *r = now; now.Name != name || now.State.Over() {
+		*r = now
+		if now.Name != name || now.State.Over() {
 			return "", nil
 		}
 		return "data of " + r.Service + ": " + stateText(r.State), nil

@@ -17,26 +17,34 @@ import (
 )
 
 func (u commands) driverCommand() *cli.Command {
-	return &cli.Command{Name: "driver", Usage: "drivers: list, show, docs, new, verify, install, remove", Subcommands: []*cli.Command{
-		u.driverListCommand(),
-		{Name: "show", Usage: "show a driver with its targets", ArgsUsage: "NAME", Description: "Example:\n  instar driver show process", Action: u.driverShow},
-		{
-			Name: "docs", Usage: "show the attributes of a driver", ArgsUsage: "NAME",
-			Description: "Without a daemon, or before the driver is configured, it asks the binary on this machine.\n\n" +
-				"Example:\n  instar driver docs process",
-			Action: u.driverDocs,
+	return &cli.Command{
+		Name: "driver", Usage: "drivers: list, show, docs, new, verify, install, remove", Subcommands: []*cli.Command{
+			u.driverListCommand(),
+			{
+				Name: "show", Usage: "show a driver with its targets", ArgsUsage: "NAME",
+				Description: "Example:\n  instar driver show process", Action: u.driverShow,
+			},
+			{
+				Name: "docs", Usage: "show the attributes of a driver", ArgsUsage: "NAME",
+				Description: "Without a daemon, or before the driver is configured, it asks the binary on this machine.\n\n" +
+					"Example:\n  instar driver docs process",
+				Action: u.driverDocs,
+			},
+			u.driverNewCommand(), u.driverVerifyCommand(), u.driverInstallCommand(), u.driverRemoveCommand(),
 		},
-		u.driverNewCommand(), u.driverVerifyCommand(), u.driverInstallCommand(), u.driverRemoveCommand(),
-	}}
+	}
 }
 
 func (u commands) driverListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "list", Aliases: []string{"ls"}, Usage: "list the drivers of all nodes, or with -installed those of this machine",
-		Description: "With -installed, it reads the lock file and the driver directories of this machine, with or without a daemon. It shows\n" +
+		Name: "list", Aliases: []string{"ls"},
+		Usage: "list the drivers of all nodes, or with -installed those of this machine",
+		Description: "With -installed, it reads the lock file and the driver directories of this machine, with or " +
+			"without a daemon. It shows\n" +
 			"whether each binary is still the accepted one, and what uses it.\n\n" +
 			"Example:\n  instar driver list\n  instar driver list -installed -o json",
-		Flags:  append([]cli.Flag{&cli.BoolFlag{Name: "installed", Usage: "list the driver binaries of this machine"}}, machineFlags()...),
+		Flags: append([]cli.Flag{&cli.BoolFlag{Name: "installed", Usage: "list the driver binaries of this machine"}},
+			machineFlags()...),
 		Action: u.driverList,
 	}
 }
@@ -68,7 +76,8 @@ func (u commands) driverList(c *cli.Context) error {
 				}
 				targets = append(targets, name)
 			}
-			t.Row(d.Name, string(d.Kind), d.Version, d.Node, string(d.Scope), strings.Join(targets, " "), d.SHA256[:min(12, len(d.SHA256))])
+			t.Row(d.Name, string(d.Kind), d.Version, d.Node, string(d.Scope), strings.Join(targets, " "),
+				d.SHA256[:min(12, len(d.SHA256))])
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -109,8 +118,10 @@ func (u commands) driverShow(c *cli.Context) error {
 	return u.Show(c, []core.DriverView(drivers), func() error {
 		for i := range drivers {
 			d := &drivers[i].Driver
-			u.Say("%s   %s driver, version %s, protocol %d, scope %s\n", u.Style.Bold(d.Name), d.Kind, d.Version, d.Protocol, d.Scope)
-			u.Say("  node %s   %s\n  sha256 %s\n  capabilities: %s\n", d.Node, table.Clean(d.Path), d.SHA256, table.List(d.Capabilities))
+			u.Say("%s   %s driver, version %s, protocol %d, scope %s\n",
+				u.Style.Bold(d.Name), d.Kind, d.Version, d.Protocol, d.Scope)
+			u.Say("  node %s   %s\n  sha256 %s\n  capabilities: %s\n",
+				d.Node, table.Clean(d.Path), d.SHA256, table.List(d.Capabilities))
 			for _, nt := range drivers[i].Targets {
 				u.Say("  target %q   %s   %s\n", nt.Target.Name, u.Health(nt.Target), ui.Capacity(nt.Target.Capacity))
 			}
@@ -140,8 +151,8 @@ func (u commands) driverDocs(c *cli.Context) error {
 	})
 }
 
-// bundled asks the driver binaries of this machine, for when the cluster has no description: there is no daemon yet, or no target of
-// the driver is configured. why is the error of the cluster.
+// bundled asks the driver binaries of this machine, for when the cluster has no description: there is no daemon yet, or
+// no target of the driver is configured. why is the error of the cluster.
 func (u commands) bundled(c *cli.Context, why error) declaration.Drivers {
 	drivers, err := installed.Bundled(c.Context, c.Args().First())
 	if err != nil || len(drivers) == 0 {
@@ -190,7 +201,8 @@ func (u commands) printSchema(where string, attributes []core.Attribute) {
 		if text := string(a.Default); text != "" && text != "null" {
 			facts = append(facts, "default "+text)
 		}
-		u.Say("  %s   %s\n      %s\n", a.Name, u.Style.Faint(strings.Join(facts, ", ")), strings.ReplaceAll(wrap(table.Clean(a.Doc), 84), "\n", "\n      "))
+		u.Say("  %s   %s\n      %s\n",
+			a.Name, u.Style.Faint(strings.Join(facts, ", ")), strings.ReplaceAll(wrap(table.Clean(a.Doc), 84), "\n", "\n      "))
 	}
 }
 

@@ -23,15 +23,19 @@ import (
 func (u commands) driverInstallCommand() *cli.Command {
 	return &cli.Command{
 		Name: "install", Usage: "install a driver binary on this machine", ArgsUsage: "PATH|URL",
-		Description: "Checks the digest, if one is given. Starts the binary once to read its name and version. Copies it into the driver\n" +
-			"directory, and adds its SHA-256 to the lock file: instard starts only drivers that are listed there. A running instard\n" +
+		Description: "Checks the digest, if one is given. Starts the binary once to read its name and version. " +
+			"Copies it into the driver\n" +
+			"directory, and adds its SHA-256 to the lock file: instard starts only drivers that are listed there. A " +
+			"running instard\n" +
 			"finds the driver within seconds. Run this command as root, or as the user of instard.\n\n" +
 			"Example:\n  instar driver install ./instar-compute-example\n" +
 			"  instar driver install https://example.com/instar-compute-example_1.2.0_linux_amd64 -sha256 9f86d081…\n" +
 			"  instar driver install ./instar-compute-example -upgrade",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "sha256", Usage: "the `DIGEST` that the binary must have; required for http URLs"},
-			&cli.BoolFlag{Name: "upgrade", Usage: "replace another version of the same driver; a running instard switches to it"},
+			&cli.BoolFlag{
+				Name: "upgrade", Usage: "replace another version of the same driver; a running instard switches to it",
+			},
 		}, machineFlags()...),
 		Action: u.driverInstall,
 	}
@@ -46,7 +50,9 @@ func (u commands) driverInstall(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	out, err := m.Install(c.Context, installed.Request{Source: from, SHA256: c.String("sha256"), Upgrade: c.Bool("upgrade")})
+	out, err := m.Install(c.Context, installed.Request{
+		Source: from, SHA256: c.String("sha256"), Upgrade: c.Bool("upgrade"),
+	})
 	if err != nil {
 		return err
 	}
@@ -62,16 +68,19 @@ func (u commands) printInstallation(out *installed.Outcome, hasTarget bool) erro
 	case out.Replaced != "":
 		outcome = "replaced " + table.Clean(out.Replaced) + " by"
 	}
-	u.Say("%s %s driver %s, version %s, protocol %d\n", outcome, out.Kind, u.Style.Bold(out.Name), table.Clean(out.Version), out.Protocol)
+	u.Say("%s %s driver %s, version %s, protocol %d\n",
+		outcome, out.Kind, u.Style.Bold(out.Name), table.Clean(out.Version), out.Protocol)
 	u.Say("  %s\n  %s   %s\n", out.Path, out.Digest, table.Size(out.Size))
 	if !out.Searched {
-		u.Say("instard does not search this directory: add plugin_dirs = [%q] to its configuration, and restart it.\n", filepath.Dir(out.Path))
+		u.Say("instard does not search this directory: add plugin_dirs = [%q] to its configuration, and restart it.\n",
+			filepath.Dir(out.Path))
 	}
 	if out.Already || out.Replaced != "" || hasTarget {
 		return nil
 	}
-	_, err := fmt.Fprintf(u.Out, "To use it, add a target to the configuration of instard and restart instard. Instances keep running:\n"+
-		"  %s %q \"NAME\" { }      # attributes: instar driver docs %s\n", out.Kind, out.Name, out.Name)
+	_, err := fmt.Fprintf(u.Out,
+		"To use it, add a target to the configuration of instard and restart instard. Instances keep running:\n"+
+			"  %s %q \"NAME\" { }      # attributes: instar driver docs %s\n", out.Kind, out.Name, out.Name)
 	return err
 }
 
@@ -131,11 +140,17 @@ func orDash(text string) string {
 
 func (u commands) driverRemoveCommand() *cli.Command {
 	return &cli.Command{
-		Name: "remove", Aliases: []string{"rm"}, Usage: "remove a driver that was installed with instar driver install", ArgsUsage: "NAME",
-		Description: "Removes the binary and its entry in the lock file. Refuses while a target or an instance of this node uses the driver.\n" +
+		Name: "remove", Aliases: []string{"rm"}, Usage: "remove a driver that was installed with instar driver install",
+		ArgsUsage: "NAME",
+		Description: "Removes the binary and its entry in the lock file. Refuses while a target or an instance of " +
+			"this node uses the driver.\n" +
 			"If instard does not answer, the targets of its last start count.\n\n" +
 			"Example:\n  instar driver remove example\n  instar driver remove instar-compute-example -force",
-		Flags:  append([]cli.Flag{&cli.BoolFlag{Name: "force", Usage: "remove it also while it is in use: running processes continue, but cannot be restarted"}}, machineFlags()...),
+		Flags: append([]cli.Flag{
+			&cli.BoolFlag{
+				Name: "force", Usage: "remove it also while it is in use: running processes continue, but cannot be restarted",
+			},
+		}, machineFlags()...),
 		Action: u.driverRemove,
 	}
 }
@@ -169,9 +184,16 @@ const defaultConfig = "/etc/instar/instard.hcl"
 // machineFlags tell where the instard of this machine keeps its data.
 func machineFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "config", Usage: "instard's configuration `FILE`, or a directory of *.hcl files (default: " + defaultConfig + ", if there is no -data-dir)"},
+		&cli.StringFlag{
+			Name: "config", Usage: "instard's configuration `FILE`, or a directory of *.hcl files (default: " +
+				defaultConfig + ", if there is no -data-dir)",
+		},
 		&cli.StringFlag{Name: "data-dir", Usage: "instard's data directory `DIR`"},
-		&cli.StringFlag{Name: "dir", Usage: "the driver directory `DIR` (default: the first of the configuration's plugin_dirs, or plugins in the data directory)"},
+		&cli.StringFlag{
+			Name: "dir",
+			Usage: "the driver directory `DIR` (default: the first of the configuration's plugin_dirs, or plugins in " +
+				"the data directory)",
+		},
 	}
 }
 
@@ -181,7 +203,8 @@ func localNode(c *cli.Context) (installed.Machine, error) {
 	path := c.String("config")
 	if path == "" && m.DataDir == "" {
 		if _, err := os.Stat(defaultConfig); err != nil {
-			return m, ui.Usage("the data directory of instard is unknown").WithHint("give the same -config FILE or -data-dir DIR as to instard")
+			return m, ui.Usage("the data directory of instard is unknown").
+				WithHint("give the same -config FILE or -data-dir DIR as to instard")
 		}
 		path = defaultConfig
 	}
@@ -199,7 +222,8 @@ func localNode(c *cli.Context) (installed.Machine, error) {
 		return m, ui.Usage("%s has no data_dir", path).WithHint("give the same -data-dir DIR as to instard")
 	}
 	var err error
-	if m.DataDir, err = filepath.Abs(m.DataDir); err != nil {
+	m.DataDir, err = filepath.Abs(m.DataDir)
+	if err != nil {
 		return m, err
 	}
 	if m.Address == "" {
@@ -212,8 +236,8 @@ func localNode(c *cli.Context) (installed.Machine, error) {
 	return m, nil
 }
 
-// use asks the daemon of this machine which of its drivers are in use. If it does not answer, the targets of its last start are
-// returned.
+// use asks the daemon of this machine which of its drivers are in use. If it does not answer, the targets of its last
+// start are returned.
 func use(ctx context.Context, m installed.Machine) (installed.Use, error) {
 	u, err := m.Recorded()
 	if err != nil {
@@ -235,7 +259,8 @@ func use(ctx context.Context, m installed.Machine) (installed.Use, error) {
 		return u, nil // it has not joined a cluster yet, and has no state
 	}
 	if u.Node != "" && health.Node != u.Node {
-		return u, core.Errorf(core.CodeInvalid, "%s is node %s, but the data directory %s belongs to node %s", m.Address, health.Node, m.DataDir, u.Node)
+		return u, core.Errorf(core.CodeInvalid, "%s is node %s, but the data directory %s belongs to node %s",
+			m.Address, health.Node, m.DataDir, u.Node)
 	}
 	drivers, err := declaration.FetchDrivers(ctx, api)
 	if err != nil {

@@ -20,16 +20,25 @@ import (
 func (u commands) driverNewCommand() *cli.Command {
 	return &cli.Command{
 		Name: "new", Usage: "create the source of a new driver", ArgsUsage: "NAME",
-		Description: "The new Go module contains a small working driver, the conformance suite as its test, continuous integration and a\n" +
+		Description: "The new Go module contains a small working driver, the conformance suite as its test, " +
+			"continuous integration and a\n" +
 			"release configuration. Replace the parts that are about the backend.\n\n" +
 			"Example:\n  instar driver new example -kind compute -module github.com/acme/instar-compute-example",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "kind", Usage: "compute, traffic or metrics"},
-			&cli.StringFlag{Name: "template", Usage: "for -kind traffic: with nginx, the driver writes the configuration of an existing proxy, such as nginx or HAProxy, and reloads it"},
+			&cli.StringFlag{
+				Name: "template",
+				Usage: "for -kind traffic: with nginx, the driver writes the configuration of an existing proxy, " +
+					"such as nginx or HAProxy, and reloads it",
+			},
 			&cli.BoolFlag{Name: "proto", Usage: "write only the .proto files, for a driver in a language other than Go"},
 			&cli.StringFlag{Name: "module", Usage: "`PATH` of the Go module (default: example.com/instar-KIND-NAME)"},
 			&cli.StringFlag{Name: "dir", Usage: "the new or empty `DIR` for the module (default: instar-KIND-NAME)"},
-			&cli.StringFlag{Name: "sdk", Usage: "the `VERSION` of the sdk, or the folder of a checkout (default: the version of this instar, or the checkout that contains the current folder)"},
+			&cli.StringFlag{
+				Name: "sdk",
+				Usage: "the `VERSION` of the sdk, or the folder of a checkout (default: the version of this instar, " +
+					"or the checkout that contains the current folder)",
+			},
 		},
 		Action: u.driverNew,
 	}
@@ -41,14 +50,19 @@ func (u commands) driverNew(c *cli.Context) error {
 		return err
 	}
 	if c.String("kind") == "" {
-		return ui.Usage("the flag -kind is missing").WithHint("-kind compute runs instances, -kind traffic moves requests to them, -kind metrics answers queries")
+		return ui.Usage("the flag -kind is missing").
+			WithHint("-kind compute runs instances, -kind traffic moves requests to them, -kind metrics answers queries")
 	}
-	o := scaffold.Options{Name: name, Kind: core.DriverKind(c.String("kind")), Module: c.String("module"), Dir: c.String("dir"), Template: c.String("template"), Proto: c.Bool("proto")}
+	o := scaffold.Options{
+		Name: name, Kind: core.DriverKind(c.String("kind")), Module: c.String("module"), Dir: c.String("dir"),
+		Template: c.String("template"), Proto: c.Bool("proto"),
+	}
 	if o.Dir == "" {
 		o.Dir = o.Binary()
 	}
 	if !o.Proto {
-		if o.SDK, err = chooseSDK(c.String("sdk"), c.App.Version, o.Dir); err != nil {
+		o.SDK, err = chooseSDK(c.String("sdk"), c.App.Version, o.Dir)
+		if err != nil {
 			return err
 		}
 	}
@@ -70,7 +84,9 @@ func (u commands) printNew(o scaffold.Options, files int) error {
 	if o.SDK.Replace != "" {
 		tidy = "make              # with the sdk in " + o.SDK.Replace
 	}
-	_, err := fmt.Fprintf(u.Out, "%s: %d files of a working %s driver. Next:\n  cd %s\n  %s\n  make test         # the conformance suite\n  less README.md\n",
+	_, err := fmt.Fprintf(u.Out,
+		"%s: %d files of a working %s driver. Next:\n  cd %s\n  %s\n  make test         # the conformance suite\n"+
+			"  less README.md\n",
 		o.Dir, files, o.Kind, o.Dir, tidy)
 	return err
 }
@@ -92,7 +108,8 @@ func chooseSDK(given, version, dir string) (scaffold.SDK, error) {
 				return replacement(folder, dir)
 			}
 		}
-		return scaffold.SDK{}, ui.Usage("%s is neither a version nor the folder of instar's sdk", given).WithHint("examples: -sdk v1.2.3, -sdk ../instar/sdk")
+		return scaffold.SDK{}, ui.Usage("%s is neither a version nor the folder of instar's sdk", given).
+			WithHint("examples: -sdk v1.2.3, -sdk ../instar/sdk")
 	}
 	if around, err := checkout(); err != nil || around != "" {
 		if err != nil {

@@ -25,15 +25,21 @@ import (
 func (u commands) driverVerifyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "verify", Usage: "run the conformance suite on a driver binary", ArgsUsage: "BINARY",
-		Description: "Starts the binary like instard does; needs no daemon. The exit code is 1 if a check fails. A check that needs a missing\n" +
-			"flag is skipped, and names the flag. The names of checks are stable, so reports of different versions can be compared.\n\n" +
-			"Commands (CMD) run in sh, in the current directory. The environment variables VERIFY_CLUSTER, VERIFY_TARGET, VERIFY_NODE,\n" +
-			"VERIFY_GENERATION, VERIFY_STATE_DIR and VERIFY_CONFIG (JSON) contain the configuration of the driver. Each command is tried\n" +
+		Description: "Starts the binary like instard does; needs no daemon. The exit code is 1 if a check fails. A " +
+			"check that needs a missing\n" +
+			"flag is skipped, and names the flag. The names of checks are stable, so reports of different versions " +
+			"can be compared.\n\n" +
+			"Commands (CMD) run in sh, in the current directory. The environment variables VERIFY_CLUSTER, " +
+			"VERIFY_TARGET, VERIFY_NODE,\n" +
+			"VERIFY_GENERATION, VERIFY_STATE_DIR and VERIFY_CONFIG (JSON) contain the configuration of the driver. " +
+			"Each command is tried\n" +
 			"before the first check. The backend must be running at the start, and runs again at the end.\n\n" +
-			"Example:\n  instar driver verify ./instar-compute-process -artifact ./app.tar.gz -workload '{\"command\":[\"./app\"]}' -port http\n" +
+			"Example:\n  instar driver verify ./instar-compute-process -artifact ./app.tar.gz -workload " +
+			"'{\"command\":[\"./app\"]}' -port http\n" +
 			"  instar driver verify ./instar-traffic-proxy -data-plane -junit report.xml\n" +
 			"  instar driver verify ./instar-compute-mine -options verify.json \\\n" +
-			"    -backend-stop 'systemctl stop mine' -backend-start 'systemctl start mine' -holds 'mine list --label cluster=$VERIFY_CLUSTER'",
+			"    -backend-stop 'systemctl stop mine' -backend-start 'systemctl start mine' -holds 'mine list --label " +
+			"cluster=$VERIFY_CLUSTER'",
 		Flags:  verifyFlags(),
 		Action: u.driverVerify,
 	}
@@ -132,38 +138,66 @@ func verifyFlags() []cli.Flag {
 		return &cli.StringFlag{Name: name, Usage: strings.Replace(what, "CMD", "`CMD`", 1)}
 	}
 	return []cli.Flag{
-		&cli.StringFlag{Name: optionsFlag, Usage: "the `FILE` with other flags as a JSON object, for example {\"port\": [\"http\"]}; flags on the command line take precedence"},
+		&cli.StringFlag{
+			Name: optionsFlag,
+			Usage: "the `FILE` with other flags as a JSON object, for example {\"port\": [\"http\"]}; flags on the " +
+				"command line take precedence",
+		},
 		jsonFlag("target", "configuration of the target"),
 		jsonFlag("workload", "compute: an instance that runs until it is stopped; traffic: every route"),
 		jsonFlag("exits", "compute: an instance that exits at once with a status other than 0"),
 		jsonFlag("talks", `compute: an instance that writes "out 1" to "out 5" to stdout, "err 1" to stderr, and runs on`),
 		jsonFlag("fails", "compute: an instance whose program does not exist"),
-		jsonFlag("stubborn", `compute: an instance that ignores the signal to stop, and writes "stubborn" to stdout when it is ready`),
-		jsonFlag("shows", "compute: an instance that writes its variable CONFORMANCE to stdout, then the mounted file conformance/data.txt if it is there, and runs on"),
+		jsonFlag("stubborn",
+			`compute: an instance that ignores the signal to stop, and writes "stubborn" to stdout when it is ready`),
+		jsonFlag("shows", "compute: an instance that writes its variable CONFORMANCE to stdout, then the mounted "+
+			"file conformance/data.txt if it is there, and runs on"),
 		&cli.StringFlag{Name: "artifact", Usage: "compute: the artifact of the instances, if they have one"},
 		&cli.StringFlag{Name: "missing", Usage: "compute: an artifact source that does not exist"},
-		&cli.StringFlag{Name: "attested", Usage: "compute: source of an artifact with an attached signature or bill of materials"},
+		&cli.StringFlag{
+			Name: "attested", Usage: "compute: source of an artifact with an attached signature or bill of materials",
+		},
 		&cli.StringSliceFlag{Name: "port", Usage: "compute: a port that instances listen on (may be repeated)"},
 		&cli.BoolFlag{Name: "mounts", Usage: "compute: also check mounts"},
-		command("holds", "compute: CMD prints one line for each instance of cluster $VERIFY_CLUSTER in the backend, in any state, without the driver"),
-		command("written", "compute: CMD prints the stdout of the running instance $VERIFY_INSTANCE; for drivers without logs. $VERIFY_ADDRESS_HTTP is the address of its port http"),
-		command("change", "compute: CMD changes the running instance $VERIFY_INSTANCE without the driver, so that the driver must report drift"),
+		command("holds", "compute: CMD prints one line for each instance of cluster $VERIFY_CLUSTER in the backend, "+
+			"in any state, without the driver"),
+		command("written", "compute: CMD prints the stdout of the running instance $VERIFY_INSTANCE; for drivers "+
+			"without logs. $VERIFY_ADDRESS_HTTP is the address of its port http"),
+		command("change", "compute: CMD changes the running instance $VERIFY_INSTANCE without the driver, so that "+
+			"the driver must report drift"),
 		&cli.BoolFlag{Name: "data-plane", Usage: "traffic: send requests through the routes"},
 		&cli.StringFlag{Name: "query", Usage: "metrics: a query that has data"},
 		&cli.StringFlag{Name: "empty-query", Usage: "metrics: a query without data"},
 		&cli.StringFlag{Name: "invalid-query", Usage: "metrics: a query that the backend refuses"},
 		&cli.StringFlag{Name: "stale-query", Usage: "metrics: a query whose latest sample is older than the window"},
 		&cli.Float64Flag{Name: "want", Usage: "metrics: the value of every sample of -query"},
-		&cli.TimestampFlag{Name: "at", Layout: time.RFC3339, Usage: "metrics: the end of the window, for example 2026-11-23T05:00:00Z (default: now)"},
+		&cli.TimestampFlag{
+			Name: "at", Layout: time.RFC3339,
+			Usage: "metrics: the end of the window, for example 2026-11-23T05:00:00Z (default: now)",
+		},
 		&cli.DurationFlag{Name: "window", Usage: "metrics: the length of the window", Value: time.Minute},
-		command("backend-stop", "CMD stops the backend, so that it no longer answers. Its instances may keep running or stop"),
-		command("backend-start", "CMD starts the backend again, and ends when it answers; it may leave a process in the background"),
-		command("backend-slow", "CMD delays every answer of the backend by $VERIFY_DELAY_MS milliseconds; 0 ends the delay. To pause it with kill -STOP and kill -CONT is enough"),
+		command("backend-stop",
+			"CMD stops the backend, so that it no longer answers. Its instances may keep running or stop"),
+		command("backend-start",
+			"CMD starts the backend again, and ends when it answers; it may leave a process in the background"),
+		command("backend-slow",
+			"CMD delays every answer of the backend by $VERIFY_DELAY_MS milliseconds; 0 ends the delay. To pause it "+
+				"with kill -STOP and kill -CONT is enough"),
 		&cli.DurationFlag{Name: "command-timeout", Usage: "how long a command (CMD) may take", Value: time.Minute},
 		&cli.StringFlag{Name: "run", Usage: "run only checks whose name matches this `REGEXP`, for example '^create/'"},
-		&cli.IntFlag{Name: "rounds", Usage: "how often a check interrupts a call, each time at a different moment; higher numbers find more and take longer", Value: 5},
-		&cli.DurationFlag{Name: "patience", Usage: "how long the backend may take, for example to start an instance", Value: 30 * time.Second, DefaultText: "30s, longer on a busy machine"},
-		&cli.DurationFlag{Name: "soon", Usage: "how long the driver may take to react, for example to a cancellation", Value: 2 * time.Second, DefaultText: "2s, longer on a busy machine"},
+		&cli.IntFlag{
+			Name: "rounds",
+			Usage: "how often a check interrupts a call, each time at a different moment; higher numbers find more " +
+				"and take longer", Value: 5,
+		},
+		&cli.DurationFlag{
+			Name: "patience", Usage: "how long the backend may take, for example to start an instance",
+			Value: 30 * time.Second, DefaultText: "30s, longer on a busy machine",
+		},
+		&cli.DurationFlag{
+			Name: "soon", Usage: "how long the driver may take to react, for example to a cancellation",
+			Value: 2 * time.Second, DefaultText: "2s, longer on a busy machine",
+		},
 		&cli.DurationFlag{Name: "start-timeout", Usage: "how long the binary may take to start", Value: 10 * time.Second},
 		&cli.StringFlag{Name: "junit", Usage: "also write a JUnit report to this `FILE`"},
 	}
@@ -177,13 +211,16 @@ func verifyOptions(c *cli.Context) (verify.Options, error) {
 		}
 	}
 	o := verify.Options{
-		Artifact: c.String("artifact"), Missing: c.String("missing"), Attested: c.String("attested"), Ports: ui.ListFlag(c, "port"), Mounts: c.Bool("mounts"),
-		DataPlane: c.Bool("data-plane"), Query: c.String("query"), Empty: c.String("empty-query"), Invalid: c.String("invalid-query"),
-		Stale: c.String("stale-query"), Window: c.Duration("window"), Rounds: c.Int("rounds"),
+		Artifact: c.String("artifact"), Missing: c.String("missing"), Attested: c.String("attested"),
+		Ports: ui.ListFlag(c, "port"), Mounts: c.Bool("mounts"),
+		DataPlane: c.Bool("data-plane"), Query: c.String("query"), Empty: c.String("empty-query"),
+		Invalid: c.String("invalid-query"),
+		Stale:   c.String("stale-query"), Window: c.Duration("window"), Rounds: c.Int("rounds"),
 		Patience: c.Duration("patience"), Soon: c.Duration("soon"), StartTimeout: c.Duration("start-timeout"),
 		Backend: verify.Commands{
 			Stop: c.String("backend-stop"), Start: c.String("backend-start"), Slow: c.String("backend-slow"),
-			Holds: c.String("holds"), Written: c.String("written"), Change: c.String("change"), Limit: c.Duration("command-timeout"),
+			Holds: c.String("holds"), Written: c.String("written"), Change: c.String("change"),
+			Limit: c.Duration("command-timeout"),
 		}.Backend(),
 	}
 	if err := checkVerifyNumbers(c, o); err != nil {
@@ -222,7 +259,8 @@ func verifyOptions(c *cli.Context) (verify.Options, error) {
 		"stubborn": &o.Stubborn, "shows": &o.Shows,
 	} {
 		var err error
-		if *into, err = configuration(name, c.String(name)); err != nil {
+		*into, err = configuration(name, c.String(name))
+		if err != nil {
 			return o, err
 		}
 	}
@@ -265,7 +303,8 @@ func configuration(name, text string) (json.RawMessage, error) {
 		if !json.Valid([]byte(text)) {
 			what = "is not valid JSON"
 		}
-		return nil, ui.Usage("-%s %.200q %s", name, text, what).WithHint("write -%s '{\"attribute\": \"value\"}', or -%s @FILE", name, name)
+		return nil, ui.Usage("-%s %.200q %s", name, text, what).
+			WithHint("write -%s '{\"attribute\": \"value\"}', or -%s @FILE", name, name)
 	}
 	return json.RawMessage(text), nil
 }
@@ -278,7 +317,8 @@ func readVerifyOptions(c *cli.Context, path string) error {
 	}
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(data, &members); err != nil {
-		return ui.Usage("-%s %s: %v", optionsFlag, path, err).WithHint("it is a JSON object with flags as its members: {\"artifact\": \"./app\", \"port\": [\"http\"]}")
+		return ui.Usage("-%s %s: %v", optionsFlag, path, err).
+			WithHint("it is a JSON object with flags as its members: {\"artifact\": \"./app\", \"port\": [\"http\"]}")
 	}
 	known := map[string]bool{}
 	for _, f := range c.Command.Flags {
@@ -286,7 +326,8 @@ func readVerifyOptions(c *cli.Context, path string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if !known[name] {
-			return ui.Usage("-%s %s: unknown flag -%s", optionsFlag, path, name).WithHint("instar driver verify -h lists the flags")
+			return ui.Usage("-%s %s: unknown flag -%s", optionsFlag, path, name).
+				WithHint("instar driver verify -h lists the flags")
 		}
 		if c.IsSet(name) {
 			continue

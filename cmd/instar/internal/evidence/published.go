@@ -17,8 +17,11 @@ import (
 	compliance "github.com/instarhq/instar/core/audit/report"
 )
 
-// publishedAt reads published tree heads and records of a log from files, folders and URLs. skipped are files without any.
-func publishedAt(ctx context.Context, places []string, trust audit.Trust) (all *audit.Published, skipped []string, err error) {
+// publishedAt reads published tree heads and records of a log from files, folders and URLs. skipped are files without
+// any.
+func publishedAt(
+	ctx context.Context, places []string, trust audit.Trust,
+) (all *audit.Published, skipped []string, err error) {
 	all = audit.NewPublished()
 	found := 0
 	for _, place := range places {
@@ -47,7 +50,8 @@ func publishedAt(ctx context.Context, places []string, trust audit.Trust) (all *
 		found, skipped = found+n, append(skipped, others...)
 	}
 	if found == 0 {
-		return nil, nil, core.Errorf(core.CodeNotFound, "%s contains neither checkpoints nor records of the audit log", strings.Join(places, ", ")).
+		return nil, nil, core.Errorf(core.CodeNotFound, "%s contains neither checkpoints nor records of the audit log",
+			strings.Join(places, ", ")).
 			WithHint("to publish checkpoints: instar audit stream set NAME -checkpoints -to FOLDER")
 	}
 	return all, skipped, nil
@@ -96,7 +100,8 @@ func fetchPublished(ctx context.Context, all *audit.Published, address string, t
 	return all.Add(address, answer.Body, trust)
 }
 
-// ReadAgainst reads the flag -against: reports, tree heads, records of streams, and exports. It returns nil if the flag is not set.
+// ReadAgainst reads the flag -against: reports, tree heads, records of streams, and exports. It returns nil if the flag
+// is not set.
 func ReadAgainst(u *ui.UI, c *cli.Context, trust audit.Trust) (*audit.Published, error) {
 	var places []string
 	var heads []string
@@ -119,7 +124,8 @@ func ReadAgainst(u *ui.UI, c *cli.Context, trust audit.Trust) (*audit.Published,
 	if len(places) > 0 {
 		var skipped []string
 		var err error
-		if all, skipped, err = publishedAt(c.Context, places, trust); err != nil {
+		all, skipped, err = publishedAt(c.Context, places, trust)
+		if err != nil {
 			return nil, err
 		}
 		for _, file := range skipped {
@@ -134,8 +140,8 @@ func ReadAgainst(u *ui.UI, c *cli.Context, trust audit.Trust) (*audit.Published,
 	return all, nil
 }
 
-// reportAt returns the report in a file; nil: it is something else. It does not read pipes, which can be read only once, or files that are
-// larger than any report, such as the export of years.
+// reportAt returns the report in a file; nil: it is something else. It does not read pipes, which can be read only
+// once, or files that are larger than any report, such as the export of years.
 func reportAt(path string) *compliance.File {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxReport {
 		return nil

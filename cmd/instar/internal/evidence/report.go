@@ -17,7 +17,8 @@ import (
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
-// maxReport is the largest file that is read as a report, in bytes. Reports limit their rows and records, and are much smaller.
+// maxReport is the largest file that is read as a report, in bytes. Reports limit their rows and records, and are much
+// smaller.
 const maxReport = 256 << 20
 
 // MakeReport gets a report, verifies it and writes it where the flags say, or else to a file of the given name.
@@ -64,13 +65,14 @@ func MakeReport(u *ui.UI, c *cli.Context, request client.ReportRequest, name str
 		return file, u.Show(c, result, nil)
 	}
 	if !slices.Contains(paths, "-") {
-		u.SayErr("%s wrote %s with %d proven records; verify it with: instar report verify %s\n", u.Style.Good("✔"), strings.Join(paths, ", "), result.Records, paths[0])
+		u.SayErr("%s wrote %s with %d proven records; verify it with: instar report verify %s\n",
+			u.Style.Good("✔"), strings.Join(paths, ", "), result.Records, paths[0])
 	}
 	return file, nil
 }
 
-// newestSizes returns the log sizes of the latest tree heads, as many as a report can have proofs for. Older ones were compared when
-// these were made.
+// newestSizes returns the log sizes of the latest tree heads, as many as a report can have proofs for. Older ones were
+// compared when these were made.
 func newestSizes(kept *audit.Published) []uint64 {
 	var sizes []uint64
 	for _, head := range kept.Heads() {
@@ -84,7 +86,8 @@ func writeReport(u *ui.UI, file *compliance.File, path string) error {
 	data := file.HTML()
 	if strings.EqualFold(filepath.Ext(path), ".json") {
 		var err error
-		if data, err = file.MarshalJSON(); err != nil {
+		data, err = file.MarshalJSON()
+		if err != nil {
 			return err
 		}
 	}

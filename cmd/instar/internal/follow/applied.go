@@ -19,8 +19,8 @@ func RolloutFlags() []cli.Flag {
 	}
 }
 
-// Applied prints the result of a change and follows its rollouts. done is what to print if there are none. want is nil if every
-// rollout must succeed.
+// Applied prints the result of a change and follows its rollouts. done is what to print if there are none. want is nil
+// if every rollout must succeed.
 func Applied(u *ui.UI, c *cli.Context, api *client.Client, a core.Applied, done string, want Expectation) error {
 	switch {
 	case ui.ForPrograms(c):

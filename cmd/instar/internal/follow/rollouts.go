@@ -46,8 +46,8 @@ func AsPlanned(plan *core.Plan) Expectation {
 	}
 }
 
-// Rollouts follows rollouts until all of them are done. It returns an error if one does not end as expected, and one with exit code 3
-// after -timeout (0: none) or when the user interrupts.
+// Rollouts follows rollouts until all of them are done. It returns an error if one does not end as expected, and one
+// with exit code 3 after -timeout (0: none) or when the user interrupts.
 func Rollouts(u *ui.UI, c *cli.Context, api *client.Client, ids []string, want Expectation) error {
 	ctx, timeout, quiet := c.Context, c.Duration("timeout"), ui.ForPrograms(c)
 	waiting := ctx
@@ -56,7 +56,10 @@ func Rollouts(u *ui.UI, c *cli.Context, api *client.Client, ids []string, want E
 		waiting, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	w := &waiter{UI: u, client: api, ids: ids, want: want, quiet: quiet, began: time.Now(), seen: map[string]bool{}, troubles: map[string][]core.Trouble{}}
+	w := &waiter{
+		UI: u, client: api, ids: ids, want: want, quiet: quiet, began: time.Now(), seen: map[string]bool{},
+		troubles: map[string][]core.Trouble{},
+	}
 	w.answered = w.began
 	if !quiet {
 		w.screen = progress.NewScreen(u.Out, u.IsTerminal, ui.TerminalWidth, u.Style)

@@ -25,7 +25,9 @@ const (
 func WaitFlags(what string) []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "wait", Usage: "wait until " + what},
-		&cli.DurationFlag{Name: "timeout", Usage: "with -wait: how long to wait (exit code 3); the work continues", Value: waitLimit},
+		&cli.DurationFlag{
+			Name: "timeout", Usage: "with -wait: how long to wait (exit code 3); the work continues", Value: waitLimit,
+		},
 	}
 }
 
@@ -91,7 +93,8 @@ func UntilReady(u *ui.UI, c *cli.Context, api *client.Client, timeout time.Durat
 			if c.Err() != nil {
 				return 0, c.Err()
 			}
-			return 0, ui.StoppedWaiting("the node is a member, but is not ready after %s: it waits for %s", timeout, health.Waiting).
+			return 0, ui.StoppedWaiting("the node is a member, but is not ready after %s: it waits for %s",
+				timeout, health.Waiting).
 				WithHint("it continues in the background; see instar cluster status and the log of instard")
 		}
 	}

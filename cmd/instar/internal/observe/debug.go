@@ -17,8 +17,10 @@ func (u commands) debugCommand() *cli.Command {
 	return &cli.Command{
 		Name: "debug", Usage: "write diagnostics of a node to a file, without secrets",
 		Description: "Examples:\n  instar debug\n  instar debug -o n2.tar.gz -address unix:///run/instar/instar.sock\n\n" +
-			"The file contains versions, configuration, state, metrics, the latest log lines of instard and its drivers, goroutines, a\n" +
-			"heap profile, and recent audit records. Tokens, keys, environment variables and sensitive driver settings are masked.\n" +
+			"The file contains versions, configuration, state, metrics, the latest log lines of instard and its " +
+			"drivers, goroutines, a\n" +
+			"heap profile, and recent audit records. Tokens, keys, environment variables and sensitive driver " +
+			"settings are masked.\n" +
 			"Output of instances is not included. -o names the file; - is standard output. Requires the role admin.",
 		Action: u.debug,
 	}
@@ -53,6 +55,7 @@ func (u commands) debug(c *cli.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("diagnostics: %w", err)
 	}
-	u.SayDone("wrote %s, %s\n  known secrets are masked; check the contents before you share it\n", name, table.Size(info.Size()))
+	u.SayDone("wrote %s, %s\n  known secrets are masked; check the contents before you share it\n",
+		name, table.Size(info.Size()))
 	return nil
 }

@@ -18,7 +18,8 @@ func (u commands) eventsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "events", Usage: "show what has happened in the cluster",
 		Description: "Examples:\n  instar events -since 24h\n  instar events -f -service shop\n\n" +
-			"Events report rollouts, failed instances, nodes, drivers, members and snapshots. Each comes from a record of the audit\n" +
+			"Events report rollouts, failed instances, nodes, drivers, members and snapshots. Each comes from a " +
+			"record of the audit\n" +
 			"log: instar audit show SEQ. With -f, -o json prints one object per line.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "f", Aliases: []string{"follow"}, Usage: "keep printing new events"},
@@ -33,7 +34,8 @@ func (u commands) eventsCommand() *cli.Command {
 
 func (u commands) events(c *cli.Context, api *client.Client) error {
 	want := client.Events{
-		After: c.Uint64("after"), FromStart: c.Bool("all"), Since: c.Duration("since"), Follow: c.Bool("f"), Service: c.String("service"),
+		After: c.Uint64("after"), FromStart: c.Bool("all"), Since: c.Duration("since"), Follow: c.Bool("f"),
+		Service: c.String("service"),
 	}
 	if want.Since <= 0 {
 		return ui.Usage("-since %s must be greater than 0 (example: -since 24h)", want.Since)
@@ -79,6 +81,7 @@ func (u commands) notice(n *core.Notice) error {
 	default: // no mark
 	}
 	_, err := fmt.Fprintf(u.Out, "%s  %s %s %s\n",
-		u.Style.Faint(n.Time.Local().Format("2006-01-02 15:04:05")), mark, table.Pad(string(n.Topic), len("instance")), table.Clean(n.Message))
+		u.Style.Faint(n.Time.Local().Format("2006-01-02 15:04:05")), mark, table.Pad(string(n.Topic), len("instance")),
+		table.Clean(n.Message))
 	return err
 }

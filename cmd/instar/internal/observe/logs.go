@@ -20,8 +20,10 @@ import (
 
 func (u commands) logsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "logs", Usage: "show the output of an instance, or of all instances of a service", ArgsUsage: "INSTANCE|SERVICE",
-		Description: "With -f, a service is followed through its rollouts. The last 1,000 lines of destroyed instances stay for a day.\n\n" +
+		Name: "logs", Usage: "show the output of an instance, or of all instances of a service",
+		ArgsUsage: "INSTANCE|SERVICE",
+		Description: "With -f, a service is followed through its rollouts. The last 1,000 lines of destroyed " +
+			"instances stay for a day.\n\n" +
 			"Examples:\n  instar logs shop -f -tail 20\n  instar logs shop -ended -timestamps",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "f", Aliases: []string{"follow"}, Usage: "keep printing new output"},
@@ -87,7 +89,8 @@ func (r *logReader) read(name string) error {
 	case isService && err != nil:
 		return err
 	case !isService && len(ended.Instances) == 0:
-		return core.Errorf(core.CodeNotFound, "%q is neither an instance nor a service", name).WithHint("instar instance list shows both")
+		return core.Errorf(core.CodeNotFound, "%q is neither an instance nor a service", name).
+			WithHint("instar instance list shows both")
 	}
 	return r.printEnded(name, ended)
 }
@@ -155,7 +158,9 @@ func (r *logReader) readService(service string) error {
 
 // watchStarts calls started for the instances of a service that report after a record that they were created.
 func (r *logReader) watchStarts(ctx context.Context, service string, after uint64, started func(id string)) error {
-	for event, err := range r.api.Watch(ctx, client.Watch{After: after, Kinds: []core.Kind{core.KindInstanceStatus}, Service: service}) {
+	for event, err := range r.api.Watch(ctx, client.Watch{
+		After: after, Kinds: []core.Kind{core.KindInstanceStatus}, Service: service,
+	}) {
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,8 @@ import (
 func (u commands) metricsCommand() *cli.Command {
 	return &cli.Command{Name: "metrics", Usage: "metrics of nodes and services: query", Subcommands: []*cli.Command{{
 		Name: "query", Usage: "run a PromQL query and draw the result", ArgsUsage: "PROMQL",
-		Description: "Queries the metrics targets of all nodes, and shows the most complete answer. A – means that the value is missing.\n\n" +
+		Description: "Queries the metrics targets of all nodes, and shows the most complete answer. A – means that " +
+			"the value is missing.\n\n" +
 			"Examples:\n  instar metrics query 'sum by (service) (instar_instance_requests_per_second)'\n" +
 			"  instar metrics query 'sum(rate(http_requests_total[5m]))' -since 24h -target prometheus/main",
 		Flags: []cli.Flag{
@@ -55,11 +56,14 @@ const drawn = 6
 var marks = []string{"•", "+", "x", "o", "#", "*"}
 
 // paints are the colours of the lines.
-var paints = []asciigraph.AnsiColor{asciigraph.Green, asciigraph.Yellow, asciigraph.Blue, asciigraph.Red, asciigraph.Magenta, asciigraph.Cyan}
+var paints = []asciigraph.AnsiColor{
+	asciigraph.Green, asciigraph.Yellow, asciigraph.Blue, asciigraph.Red, asciigraph.Magenta, asciigraph.Cyan,
+}
 
 func (u commands) metricsAnswer(a *core.MetricsAnswer) error {
 	if len(a.Series) == 0 {
-		u.Say("no data from %s to %s in %s on %s\n", a.From.Local().Format(time.DateTime), a.To.Local().Format(time.DateTime), a.Target, a.Node)
+		u.Say("no data from %s to %s in %s on %s\n",
+			a.From.Local().Format(time.DateTime), a.To.Local().Format(time.DateTime), a.Target, a.Node)
 		return nil
 	}
 	switch a.Status {
@@ -91,7 +95,10 @@ type line struct {
 }
 
 func newLine(s *core.MetricsSeries) line {
-	l := line{name: seriesName(s.Labels), samples: s.Samples, last: math.NaN(), least: math.NaN(), mean: math.NaN(), most: math.NaN()}
+	l := line{
+		name: seriesName(s.Labels), samples: s.Samples, last: math.NaN(), least: math.NaN(), mean: math.NaN(),
+		most: math.NaN(),
+	}
 	sum, count := 0.0, 0
 	for _, p := range s.Samples {
 		if p.Value == nil {
@@ -180,8 +187,8 @@ func (u commands) chart(a *core.MetricsAnswer, lines []line) string {
 	return u.Style.Own(asciigraph.PlotMany(data, options...))
 }
 
-// spread distributes samples over columns of equal time. A column has the last sample before its end, or NaN if that sample is older
-// than the usual interval.
+// spread distributes samples over columns of equal time. A column has the last sample before its end, or NaN if that
+// sample is older than the usual interval.
 func spread(samples []core.MetricsSample, from, to time.Time, columns int) []float64 {
 	distance := to.Sub(from) / time.Duration(columns)
 	for n := 1; n < len(samples); n++ {

@@ -42,10 +42,13 @@ func (u commands) topCommand() *cli.Command {
 	return &cli.Command{
 		Name: "top", Usage: "show the load of services and instances, live",
 		Description: "CPU is in cores, LATENCY is the 99th percentile. A – means that the measurement is missing.\n" +
-			"Ctrl-C ends the display. Without a terminal, and with -o json or yaml, it prints once.\n\nExample:\n  instar top -service shop -sort requests",
+			"Ctrl-C ends the display. Without a terminal, and with -o json or yaml, it prints once.\n\nExample:\n" +
+			"  instar top -service shop -sort requests",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "service", Usage: "only this `SERVICE`"},
-			&cli.StringFlag{Name: "sort", Usage: "sort by " + strings.Join(slices.Sorted(maps.Keys(orders)), ", "), Value: "cpu"},
+			&cli.StringFlag{
+				Name: "sort", Usage: "sort by " + strings.Join(slices.Sorted(maps.Keys(orders)), ", "), Value: "cpu",
+			},
 			&cli.BoolFlag{Name: "once", Usage: "print once and end"},
 		},
 		Action: connect.NoArgument(u.top),
@@ -55,7 +58,8 @@ func (u commands) topCommand() *cli.Command {
 func (u commands) top(c *cli.Context, api *client.Client) error {
 	order := orders[c.String("sort")]
 	if order == nil {
-		return ui.Usage("instar top cannot sort by %q", c.String("sort")).WithHint("-sort takes one of %s", strings.Join(slices.Sorted(maps.Keys(orders)), ", "))
+		return ui.Usage("instar top cannot sort by %q", c.String("sort")).
+			WithHint("-sort takes one of %s", strings.Join(slices.Sorted(maps.Keys(orders)), ", "))
 	}
 	if u.IsTerminal && !ui.ForPrograms(c) && !c.Bool("once") {
 		return u.topLive(c.Context, api, c.String("service"), order)
@@ -69,7 +73,9 @@ func (u commands) top(c *cli.Context, api *client.Client) error {
 }
 
 // topLive shows the latest figures on an alternate screen until the user interrupts.
-func (u commands) topLive(ctx context.Context, api *client.Client, service string, order func(*core.Figures) *float64) error {
+func (u commands) topLive(
+	ctx context.Context, api *client.Client, service string, order func(*core.Figures) *float64,
+) error {
 	load, err := api.Load(ctx, service) // errors of the command line appear before the screen is cleared
 	if err != nil {
 		return err
@@ -82,7 +88,8 @@ func (u commands) topLive(ctx context.Context, api *client.Client, service strin
 		sortLoad(&load, order)
 		var page bytes.Buffer
 		if err != nil {
-			fmt.Fprintf(&page, "%s no answer since %s: %s\n", u.Style.Bad("!"), load.At.Local().Format(time.TimeOnly), table.Clean(err.Error()))
+			fmt.Fprintf(&page, "%s no answer since %s: %s\n",
+				u.Style.Bad("!"), load.At.Local().Format(time.TimeOnly), table.Clean(err.Error()))
 		}
 		if err := u.topTables(&page, &load); err != nil {
 			return err
@@ -94,7 +101,8 @@ func (u commands) topLive(ctx context.Context, api *client.Client, service strin
 			return nil
 		}
 		var next core.Load
-		if next, err = api.Load(ctx, service); err == nil {
+		next, err = api.Load(ctx, service)
+		if err == nil {
 			load = next
 		} else if ctx.Err() != nil || core.IsNotFound(err) {
 			return errors.Join(ctx.Err(), err)
@@ -107,7 +115,8 @@ func (u commands) onScreen(page string) string {
 	lines := strings.Split(strings.TrimSuffix(page, "\n"), "\n")
 	if _, height, err := term.GetSize(int(os.Stdout.Fd())); err == nil && height > 2 && len(lines) > height-1 {
 		more := len(lines) - height + 2
-		lines = append(lines[:height-2], fmt.Sprintf("… and %d more lines: -service shows one service, -once everything", more))
+		lines = append(lines[:height-2],
+			fmt.Sprintf("… and %d more lines: -service shows one service, -once everything", more))
 	}
 	return u.Style.Own("\x1b[H") + strings.Join(lines, u.Style.Own("\x1b[K\n")) + u.Style.Own("\x1b[K\x1b[J")
 }

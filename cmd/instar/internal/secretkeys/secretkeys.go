@@ -114,7 +114,8 @@ func readRecoveryKey(u *ui.UI, c *cli.Context, sealed *core.SnapshotSecrets) ([]
 		return nil, ui.Usage("the snapshot has %d secrets, which need the recovery key", sealed.Values).
 			WithHint("give -recovery-key FILE, or -without-secrets to restore without them")
 	}
-	text, err := ui.ReadHidden(f, u.Out, fmt.Sprintf("The snapshot has %d secrets. Recovery key (%s): ", sealed.Values, sealed.Recipient))
+	text, err := ui.ReadHidden(f, u.Out,
+		fmt.Sprintf("The snapshot has %d secrets. Recovery key (%s): ", sealed.Values, sealed.Recipient))
 	if err != nil {
 		return nil, fmt.Errorf("read the recovery key: %w", err)
 	}
@@ -130,7 +131,8 @@ func retryAfterRestore(ctx context.Context, request func() error) error {
 	for {
 		err := request()
 		code := core.CodeOf(err)
-		if err == nil || !core.Retryable(err) && code != core.CodeUnsupported && code != core.CodeNotFound || time.Now().After(deadline) {
+		if err == nil || !core.Retryable(err) && code != core.CodeUnsupported && code != core.CodeNotFound ||
+			time.Now().After(deadline) {
 			return err
 		}
 		select {

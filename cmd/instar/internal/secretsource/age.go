@@ -32,7 +32,8 @@ func ageFile(path string) ([]byte, error) {
 	}
 	out, err := age.Decrypt(in, identities...)
 	if err != nil && !errors.As(err, new(*age.NoIdentityMatchError)) {
-		return nil, fmt.Errorf("%s is damaged, or not encrypted with age; create it with `age -a -o FILE`", path) // the cause quotes the file
+		// the cause quotes the file
+		return nil, fmt.Errorf("%s is damaged, or not encrypted with age; create it with `age -a -o FILE`", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -72,8 +73,8 @@ func identities() ([]age.Identity, error) {
 
 var identityPattern = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(PQ-)?1[0-9A-Z]+`)
 
-// ParseIdentities returns the age identities in a text. It ignores all other text, because keys come from notes, password
-// managers and JSON. The error never contains a key.
+// ParseIdentities returns the age identities in a text. It ignores all other text, because keys come from notes,
+// password managers and JSON. The error never contains a key.
 func ParseIdentities(text []byte) ([]age.Identity, error) {
 	matches := identityPattern.FindAll(text, -1)
 	if len(matches) == 0 {

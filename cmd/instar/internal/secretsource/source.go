@@ -1,5 +1,6 @@
-// Package secretsource reads the values of secrets from the sources that a declaration names. It runs on the machine of the user or
-// pipeline that applies the declaration, with their permissions. The cluster needs no access to the sources.
+// Package secretsource reads the values of secrets from the sources that a declaration names. It runs on the machine of
+// the user or pipeline that applies the declaration, with their permissions. The cluster needs no access to the
+// sources.
 package secretsource
 
 import (
@@ -37,20 +38,23 @@ func Read(ctx context.Context, s *core.SecretSource) ([]byte, error) {
 	return nil, fmt.Errorf("a secret comes from a file, age, sops or vault, not from %q", s.Kind)
 }
 
-// Text removes what editors add to a single line: the newline at its end, and the byte order mark of Windows. note says what it removed.
+// Text removes what editors add to a single line: the newline at its end, and the byte order mark of Windows. note says
+// what it removed.
 func Text(value []byte) (text []byte, note string) {
 	text, changes := value, []string(nil)
 	if decoded, err := textfile.Decode(value); err == nil && !bytes.Equal(decoded, value) {
 		text, changes = decoded, append(changes, "the value was converted to UTF-8 without a byte order mark")
 	}
 	line := bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r"))
-	if len(line) < len(text) && len(line) > 0 && !bytes.ContainsFunc(line, isControl) && bytes.HasSuffix(text, []byte("\n")) {
+	if len(line) < len(text) && len(line) > 0 && !bytes.ContainsFunc(line, isControl) &&
+		bytes.HasSuffix(text, []byte("\n")) {
 		text, changes = line, append(changes, "the line break at the end was removed")
 	}
 	return text, strings.Join(changes, ", and ")
 }
 
-// isControl reports whether a character is not part of a line of text. The last byte of a binary key may be a newline, too.
+// isControl reports whether a character is not part of a line of text. The last byte of a binary key may be a newline,
+// too.
 func isControl(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }
 
 func file(path string) ([]byte, error) {
@@ -96,8 +100,8 @@ func sops(ctx context.Context, s *core.SecretSource) ([]byte, error) {
 	return value, err
 }
 
-// sopsPath converts a field such as db.password to the syntax of sops. A field in that syntax can name items of lists, and
-// keys that contain dots.
+// sopsPath converts a field such as db.password to the syntax of sops. A field in that syntax can name items of lists,
+// and keys that contain dots.
 func sopsPath(field string) string {
 	if strings.HasPrefix(field, "[") {
 		return field

@@ -33,7 +33,8 @@ func wants(t *testing.T, s core.SecretSource, want string) {
 
 func refuses(t *testing.T, s core.SecretSource, why string) {
 	t.Helper()
-	if got, err := Read(t.Context(), &s); err == nil || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), "hunter2") {
+	if got, err := Read(t.Context(), &s); err == nil || !strings.Contains(err.Error(), why) ||
+		strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("%+v: %q, %v, want %q", s, got, err, why)
 	}
 }
@@ -41,8 +42,10 @@ func refuses(t *testing.T, s core.SecretSource, why string) {
 // Text removes the newline of programs and the byte order mark of editors, but changes nothing else.
 func TestText(t *testing.T) {
 	for value, want := range map[string]string{
-		"hunter2": "hunter2", "hunter2\n": "hunter2", "hunter2\r\n": "hunter2", "hunter2\n\n": "hunter2\n\n", "\x20x \n": " x ",
-		"a\nb\n": "a\nb\n", "a\r\nb\r\n": "a\r\nb\r\n", "\n": "\n", "": "", "\x00\xff\n": "\x00\xff\n", "a\x00\n": "a\x00\n",
+		"hunter2": "hunter2", "hunter2\n": "hunter2", "hunter2\r\n": "hunter2", "hunter2\n\n": "hunter2\n\n",
+		"\x20x \n": " x ",
+		"a\nb\n":   "a\nb\n", "a\r\nb\r\n": "a\r\nb\r\n", "\n": "\n", "": "", "\x00\xff\n": "\x00\xff\n",
+		"a\x00\n":         "a\x00\n",
 		"\x9c\x13\xe7k\n": "\x9c\x13\xe7k\n", "p\xe4ss\n": "p\xe4ss", // a binary key, and Latin-1
 		"\xEF\xBB\xBFhunter2\n": "hunter2", "\xFF\xFEh\x00i\x00\r\x00\n\x00": "hi", // PowerShell writes UTF-16
 	} {
@@ -87,9 +90,15 @@ func TestAgeFiles(t *testing.T) {
 	wants(t, core.SecretSource{Kind: core.SecretFromAge, Path: write(t, "db.age", encrypt(false), 0o600)}, "hunter2")
 	armored := encrypt(true)
 	wants(t, core.SecretSource{Kind: core.SecretFromAge, Path: write(t, "db.age", armored, 0o600)}, "hunter2")
-	wants(t, core.SecretSource{Kind: core.SecretFromAge, Path: write(t, "db.age", strings.ReplaceAll(armored, "\n", "\r\n"), 0o600)}, "hunter2")
-	wants(t, core.SecretSource{Kind: core.SecretFromAge, Path: write(t, "db.age", "\xFF\xFE"+strings.Join(strings.Split(armored, ""), "\x00")+"\x00", 0o600)}, "hunter2")
-	refuses(t, core.SecretSource{Kind: core.SecretFromAge, Path: write(t, "db.age", "hunter2\n", 0o600)}, "not encrypted with age")
+	wants(t, core.SecretSource{
+		Kind: core.SecretFromAge, Path: write(t, "db.age", strings.ReplaceAll(armored, "\n", "\r\n"), 0o600),
+	}, "hunter2")
+	wants(t, core.SecretSource{
+		Kind: core.SecretFromAge,
+		Path: write(t, "db.age", "\xFF\xFE"+strings.Join(strings.Split(armored, ""), "\x00")+"\x00", 0o600),
+	}, "hunter2")
+	refuses(t, core.SecretSource{Kind: core.SecretFromAge, Path: write(t, "db.age", "hunter2\n", 0o600)},
+		"not encrypted with age")
 	other, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -107,12 +116,17 @@ func TestParseIdentities(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := identity.String()
-	for _, text := range []string{"  " + key + " \r\n", "# recovery key " + key, `{"key":"` + key + `"}`, strings.ToLower(key)} {
-		if got, err := ParseIdentities([]byte(text)); err != nil || len(got) != 1 || got[0].(*age.X25519Identity).String() != key {
+	for _, text := range []string{
+		"  " + key + " \r\n", "# recovery key " + key, `{"key":"` + key + `"}`, strings.ToLower(key),
+	} {
+		if got, err := ParseIdentities([]byte(text)); err != nil || len(got) != 1 ||
+			got[0].(*age.X25519Identity).String() != key {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
-	for text, want := range map[string]string{key[:len(key)-1]: "incomplete", identity.Recipient().String(): "no key begins"} {
+	for text, want := range map[string]string{
+		key[:len(key)-1]: "incomplete", identity.Recipient().String(): "no key begins",
+	} {
 		if _, err := ParseIdentities([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
@@ -141,7 +155,8 @@ esac
 func TestVault(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answers := map[string]string{
-			"/v1/secret/data/web":                    `{"data":{"data":{"password":"hunter2","port":5432},"metadata":{"version":3}}}`,
+			"/v1/secret/data/web": `{"data":{"data":{"password":"hunter2","port":5432},` +
+				`"metadata":{"version":3}}}`,
 			"/v1/sys/internal/ui/mounts/team/kv/web": `{"data":{"path":"team/kv/","options":{"version":"2"}}}`,
 			"/v1/team/kv/data/web":                   `{"data":{"data":{"password":"hunter2"},"metadata":{"version":1}}}`,
 			"/v1/old/web":                            `{"data":{"password":"hunter2","data":"x"}}`,
@@ -166,7 +181,8 @@ func TestVault(t *testing.T) {
 	wants(t, core.SecretSource{Kind: core.SecretFromVault, Path: "secret/web", Field: "port"}, "5432")
 	refuses(t, core.SecretSource{Kind: core.SecretFromVault, Path: "secret/web", Field: "pass"}, `only password, port`)
 	refuses(t, core.SecretSource{Kind: core.SecretFromVault, Path: "secret/none", Field: "x"}, "vault has no secret/none")
-	refuses(t, core.SecretSource{Kind: core.SecretFromVault, Path: "sealed/web", Field: "x"}, "status 503: Vault is sealed")
+	refuses(t, core.SecretSource{Kind: core.SecretFromVault, Path: "sealed/web", Field: "x"},
+		"status 503: Vault is sealed")
 	t.Setenv("VAULT_TOKEN", "wrong")
 	refuses(t, core.SecretSource{Kind: core.SecretFromVault, Path: "secret/web", Field: "password"}, "VAULT_TOKEN")
 	t.Setenv("VAULT_ADDR", "")

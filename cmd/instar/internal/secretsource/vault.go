@@ -25,8 +25,8 @@ import (
 // vaultLimit bounds one request.
 const vaultLimit = 30 * time.Second
 
-// vault reads a field from the key-value engine of HashiCorp Vault or OpenBao, with the same settings as their command line
-// clients. It makes the HTTP requests itself: their client library has two dozen dependencies.
+// vault reads a field from the key-value engine of HashiCorp Vault or OpenBao, with the same settings as their command
+// line clients. It makes the HTTP requests itself: their client library has two dozen dependencies.
 func vault(ctx context.Context, s *core.SecretSource) ([]byte, error) {
 	client, err := newVaultClient()
 	if err != nil {
@@ -39,7 +39,8 @@ func vault(ctx context.Context, s *core.SecretSource) ([]byte, error) {
 	}
 	value, there := fields[s.Field]
 	if !there {
-		return nil, fmt.Errorf("%s in vault has no field %q, only %s", path, s.Field, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+		return nil, fmt.Errorf("%s in vault has no field %q, only %s",
+			path, s.Field, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
 	}
 	var text string
 	if json.Unmarshal(value, &text) == nil {
@@ -70,7 +71,8 @@ func (e *vaultError) Error() string {
 	case http.StatusNotFound:
 		return "vault has no " + e.path
 	}
-	return fmt.Sprintf("vault answers with status %d: %s", e.status, cmp.Or(strings.Join(e.Reasons, "; "), http.StatusText(e.status)))
+	return fmt.Sprintf("vault answers with status %d: %s",
+		e.status, cmp.Or(strings.Join(e.Reasons, "; "), http.StatusText(e.status)))
 }
 
 // readSecret returns the fields of a secret, for both versions of the engine.
@@ -90,8 +92,9 @@ func (c *vaultClient) readSecret(ctx context.Context, path string) (vaultFields,
 	return nil, first
 }
 
-// findAPIPaths returns the paths of the API that may have a secret. Users write the path as for `vault kv get`, without the
-// "data" that version 2 of the engine needs after its mount point. Only the server knows where the mount point ends.
+// findAPIPaths returns the paths of the API that may have a secret. Users write the path as for `vault kv get`, without
+// the "data" that version 2 of the engine needs after its mount point. Only the server knows where the mount point
+// ends.
 func (c *vaultClient) findAPIPaths(ctx context.Context, path string) []string {
 	var mount struct {
 		Path    string `json:"path"`
@@ -161,7 +164,8 @@ func newVaultClient() (*vaultClient, error) {
 		return nil, err
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	if transport.TLSClientConfig, err = vaultTLS(); err != nil {
+	transport.TLSClientConfig, err = vaultTLS()
+	if err != nil {
 		return nil, err
 	}
 	return &vaultClient{http: &http.Client{Transport: transport, Timeout: vaultLimit}, address: address, token: token}, nil
@@ -189,7 +193,8 @@ func vaultTLS() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("VAULT_CACERT: %w", err)
 		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("VAULT_CACERT: %s has no certificate", path)
 		}
 	}

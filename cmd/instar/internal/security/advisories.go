@@ -23,23 +23,31 @@ import (
 
 func (u commands) advisoriesCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "advisories", Usage: "data about vulnerabilities: import, list, remove", Subcommands: []*cli.Command{
-		{
-			Name: "import", Usage: "import advisories; they replace the set with the same name", ArgsUsage: "FILE|FOLDER|URL",
-			Description: "Reads OSV, databases and reports of Grype and Trivy, CISA's list of exploited vulnerabilities, OpenVEX and CycloneDX VEX.\n" +
-				"Files and folders are read on this machine, without a network. URLs are read by the cluster.\n\n" +
-				"Examples:\n  instar advisories import debian.zip\n  instar advisories import https://advisories.example.com/all.zip -name all -every 6h",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "name", Usage: "the `NAME` of the set (default: the name of the file)"},
-				&cli.DurationFlag{Name: "every", Usage: "import the URL again at this interval"}, reason,
-			}, Action: connect.OneArgument("file, folder or URL", u.advisoriesImport),
+	return &cli.Command{
+		Name: "advisories", Usage: "data about vulnerabilities: import, list, remove", Subcommands: []*cli.Command{
+			{
+				Name: "import", Usage: "import advisories; they replace the set with the same name", ArgsUsage: "FILE|FOLDER|URL",
+				Description: "Reads OSV, databases and reports of Grype and Trivy, CISA's list of exploited " +
+					"vulnerabilities, OpenVEX and CycloneDX VEX.\n" +
+					"Files and folders are read on this machine, without a network. URLs are read by the cluster.\n\n" +
+					"Examples:\n  instar advisories import debian.zip\n" +
+					"  instar advisories import https://advisories.example.com/all.zip -name all -every 6h",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "name", Usage: "the `NAME` of the set (default: the name of the file)"},
+					&cli.DurationFlag{Name: "every", Usage: "import the URL again at this interval"}, reason,
+				}, Action: connect.OneArgument("file, folder or URL", u.advisoriesImport),
+			},
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list the sets of advisories, with their age",
+				Description: "Example:\n  instar advisories list", Action: connect.NoArgument(u.advisoriesList),
+			},
+			{
+				Name: "remove", Usage: "delete a set of advisories", ArgsUsage: "NAME",
+				Description: "Example:\n  instar advisories remove debian",
+				Flags:       []cli.Flag{reason}, Action: connect.OneArgument("set of advisories", u.advisoriesRemove),
+			},
 		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list the sets of advisories, with their age", Description: "Example:\n  instar advisories list", Action: connect.NoArgument(u.advisoriesList)},
-		{
-			Name: "remove", Usage: "delete a set of advisories", ArgsUsage: "NAME", Description: "Example:\n  instar advisories remove debian",
-			Flags: []cli.Flag{reason}, Action: connect.OneArgument("set of advisories", u.advisoriesRemove),
-		},
-	}}
+	}
 }
 
 var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
@@ -48,7 +56,9 @@ var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
 func setName(from string) string {
 	from, _, _ = strings.Cut(from, "?")
 	base := strings.ToLower(filepath.Base(from))
-	for _, ending := range []string{".gz", ".zst", ".xz", ".bz2", ".tar", ".tgz", ".zip", ".json", ".jsonl", ".yaml", ".yml", ".db"} {
+	for _, ending := range []string{
+		".gz", ".zst", ".xz", ".bz2", ".tar", ".tgz", ".zip", ".json", ".jsonl", ".yaml", ".yml", ".db",
+	} {
 		base = strings.TrimSuffix(base, ending)
 	}
 	return strings.Trim(notInNames.ReplaceAllString(base, "-"), "-")
@@ -57,7 +67,8 @@ func setName(from string) string {
 func (u commands) advisoriesImport(c *cli.Context, api *client.Client, from string) error {
 	every, isURL := c.Duration("every"), strings.HasPrefix(from, "https://") || strings.HasPrefix(from, "http://")
 	if every != 0 && !isURL {
-		return ui.Usage("-every works only with a URL, and %s is a local path", from).WithHint("import it again when it has changed")
+		return ui.Usage("-every works only with a URL, and %s is a local path", from).
+			WithHint("import it again when it has changed")
 	}
 	name := c.String("name")
 	if name == "" {
@@ -65,7 +76,8 @@ func (u commands) advisoriesImport(c *cli.Context, api *client.Client, from stri
 		if abs, err := filepath.Abs(from); !isURL && err == nil {
 			path = abs
 		}
-		if name = setName(path); core.CheckName("set of advisories", name) != nil {
+		name = setName(path)
+		if core.CheckName("set of advisories", name) != nil {
 			return ui.Usage("cannot derive a name for the advisories from %s", from).WithHint("give one: -name NAME")
 		}
 	}
@@ -86,7 +98,9 @@ func (u commands) advisoriesImport(c *cli.Context, api *client.Client, from stri
 }
 
 // sendAdvisories sends a local file or folder to the cluster, or the URL that the cluster imports.
-func (u commands) sendAdvisories(c *cli.Context, api *client.Client, name, from string, isURL bool) (core.AdvisorySource, error) {
+func (u commands) sendAdvisories(
+	c *cli.Context, api *client.Client, name, from string, isURL bool,
+) (core.AdvisorySource, error) {
 	if isURL {
 		return api.FollowAdvisories(c.Context, connect.Write(c), name, from, core.Duration(c.Duration("every")))
 	}
@@ -139,7 +153,8 @@ func (u commands) addFiles(archive *tar.Writer, folder fs.FS) error {
 			return nil
 		}
 		if info, err := fs.Stat(folder, name); err != nil || !info.Mode().IsRegular() {
-			u.SayErr("%s\n", u.Style.Warn("not imported: "+table.Clean(name)+" is neither a file nor a relative link to a file in the folder"))
+			u.SayErr("%s\n",
+				u.Style.Warn("not imported: "+table.Clean(name)+" is neither a file nor a relative link to a file in the folder"))
 			return nil // the other files are imported
 		}
 		file, err := folder.Open(name)
@@ -152,7 +167,9 @@ func (u commands) addFiles(archive *tar.Writer, folder fs.FS) error {
 			return err
 		}
 		// Times and owners stay out: the same folder is the same document.
-		if err := archive.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: info.Size()}); err != nil {
+		if err := archive.WriteHeader(&tar.Header{
+			Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: info.Size(),
+		}); err != nil {
 			return err
 		}
 		_, err = io.CopyN(archive, file, info.Size())
@@ -192,10 +209,12 @@ func (u commands) advisoriesList(c *cli.Context, api *client.Client) error {
 			return err
 		}
 		if view.Missing > 0 {
-			u.Say("\n%s the contents of %d of %d artifacts are unknown: instar sbom list\n", u.Style.Warn("!"), view.Missing, view.Bills)
+			u.Say("\n%s the contents of %d of %d artifacts are unknown: instar sbom list\n",
+				u.Style.Warn("!"), view.Missing, view.Bills)
 		}
 		if view.Matching.Failure != "" {
-			u.Say("\n%s artifacts have not been compared with the latest advisories: %s\n", u.Style.Bad("✘"), table.Clean(view.Matching.Failure))
+			u.Say("\n%s artifacts have not been compared with the latest advisories: %s\n",
+				u.Style.Bad("✘"), table.Clean(view.Matching.Failure))
 		}
 		return nil
 	})

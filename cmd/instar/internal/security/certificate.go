@@ -14,23 +14,31 @@ import (
 )
 
 func (u commands) certificateCommand() *cli.Command {
-	return &cli.Command{Name: "certificate", Aliases: []string{"cert"}, Usage: "certificates of routes: list, show, renew", Subcommands: []*cli.Command{
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list certificates with their expiry and last error",
-			Description: "A route gets one with tls { acme = \"ops@example.com\" }. instar cluster status shows the certificates of the nodes.\n\nExample:\n  instar certificate list",
-			Action:      connect.NoArgument(u.certificateList),
+	return &cli.Command{
+		Name: "certificate", Aliases: []string{"cert"}, Usage: "certificates of routes: list, show, renew",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list certificates with their expiry and last error",
+				Description: "A route gets one with tls { acme = \"ops@example.com\" }. instar cluster status shows the " +
+					"certificates of the nodes.\n\nExample:\n  instar certificate list",
+				Action: connect.NoArgument(u.certificateList),
+			},
+			{
+				Name: "show", Usage: "show a certificate", ArgsUsage: "HOST",
+				Description: "Example:\n  instar certificate show shop.example.com",
+				Action:      connect.OneArgument("host", u.certificateShow),
+			},
+			{
+				Name: "renew", Usage: "order a new certificate now", ArgsUsage: "HOST",
+				Description: "instar renews certificates automatically. Use this after you have fixed the reason for a " +
+					"failure, or to replace a leaked key.\n" +
+					"The old certificate stays in use until the new one is issued.\n\nExample:\n" +
+					"  instar certificate renew shop.example.com",
+				Flags:  []cli.Flag{ui.ReasonFlag()},
+				Action: connect.OneArgument("host", u.hostCertificateRenew),
+			},
 		},
-		{
-			Name: "show", Usage: "show a certificate", ArgsUsage: "HOST", Description: "Example:\n  instar certificate show shop.example.com", Action: connect.OneArgument("host", u.certificateShow),
-		},
-		{
-			Name: "renew", Usage: "order a new certificate now", ArgsUsage: "HOST",
-			Description: "instar renews certificates automatically. Use this after you have fixed the reason for a failure, or to replace a leaked key.\n" +
-				"The old certificate stays in use until the new one is issued.\n\nExample:\n  instar certificate renew shop.example.com",
-			Flags:  []cli.Flag{ui.ReasonFlag()},
-			Action: connect.OneArgument("host", u.hostCertificateRenew),
-		},
-	}}
+	}
 }
 
 func (u commands) certificateList(c *cli.Context, api *client.Client) error {
@@ -53,7 +61,8 @@ func (u commands) certificateTable(items []core.HostCertificateView) error {
 		v := &items[i].Certificate
 		until, renewal := u.Style.Bad("none yet"), ""
 		if v.Value != 0 {
-			if until = v.Until.Local().Format("2006-01-02 15:04"); !v.Valid(time.Now()) {
+			until = v.Until.Local().Format("2006-01-02 15:04")
+			if !v.Valid(time.Now()) {
 				until = u.Style.Bad(until)
 			}
 			renewal = v.Renew.Local().Format(time.DateOnly)
@@ -91,5 +100,6 @@ func (u commands) hostCertificateRenew(c *cli.Context, api *client.Client, host 
 	if err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, a, "a new certificate for "+host+" is being ordered; instar certificate show "+host+" shows the result", nil)
+	return follow.Applied(u.UI, c, api, a,
+		"a new certificate for "+host+" is being ordered; instar certificate show "+host+" shows the result", nil)
 }

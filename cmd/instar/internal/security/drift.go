@@ -15,8 +15,10 @@ import (
 func (u commands) driftCommand() *cli.Command {
 	return &cli.Command{
 		Name: "drift", Usage: "list instances and routes that have changed outside instar",
-		Description: "Causes are a changed file or package of the host, a manual change of a container, or a driver that has lost its state.\n" +
-			"instar replaces such instances; they serve until the new ones do. It repairs changed routes in place, and lists them for a day.\n\n" +
+		Description: "Causes are a changed file or package of the host, a manual change of a container, or a driver " +
+			"that has lost its state.\n" +
+			"instar replaces such instances; they serve until the new ones do. It repairs changed routes in place, " +
+			"and lists them for a day.\n\n" +
 			"Example:\n  instar drift",
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "service", Usage: "only of this `SERVICE`"}},
 		Action: connect.NoArgument(u.drift),
@@ -36,7 +38,8 @@ func (u commands) drift(c *cli.Context, api *client.Client) error {
 		t := table.New("SERVICE", "CAUSE", "SINCE", "WHAT", "NODES", "NEXT")
 		for i := range p.Items {
 			d := &p.Items[i]
-			t.Row(d.Service, u.Style.Warn(table.Clean(d.Message)), table.Ago(d.Since), driftedParts(d), table.List(nodesOf(d)), d.Next)
+			t.Row(d.Service, u.Style.Warn(table.Clean(d.Message)), table.Ago(d.Since), driftedParts(d),
+				table.List(nodesOf(d)), d.Next)
 		}
 		return t.Write(u.Out, u.Style)
 	})

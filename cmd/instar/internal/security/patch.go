@@ -20,17 +20,22 @@ import (
 )
 
 func (u commands) patchCommand() *cli.Command {
-	return &cli.Command{Name: "patch", Usage: "replace vulnerable artifacts and patch machines: plan, run, list, show, cancel, report", Subcommands: []*cli.Command{
-		u.patchReportCommand(),
-		u.patchPlanCommand(), u.patchRunCommand(), u.patchListCommand(), u.patchShowCommand(), u.patchCancelCommand(),
-	}}
+	return &cli.Command{
+		Name: "patch", Usage: "replace vulnerable artifacts and patch machines: plan, run, list, show, cancel, report",
+		Subcommands: []*cli.Command{
+			u.patchReportCommand(),
+			u.patchPlanCommand(), u.patchRunCommand(), u.patchListCommand(), u.patchShowCommand(), u.patchCancelCommand(),
+		},
+	}
 }
 
 func (u commands) patchPlanCommand() *cli.Command {
 	return &cli.Command{
-		Name: "plan", Usage: "find and scan replacements for vulnerable artifacts", ArgsUsage: "[SERVICE|CVE…] | -nodes [NODE|CVE…]",
+		Name: "plan", Usage: "find and scan replacements for vulnerable artifacts",
+		ArgsUsage: "[SERVICE|CVE…] | -nodes [NODE|CVE…]",
 		Description: "Without arguments: for all services. Rolls nothing out.\n\n" +
-			"Example:\n  instar patch plan\n  instar patch plan CVE-2021-44228\n  instar patch plan shop\n  instar patch plan -nodes",
+			"Example:\n  instar patch plan\n  instar patch plan CVE-2021-44228\n  instar patch plan shop\n" +
+			"  instar patch plan -nodes",
 		Flags: []cli.Flag{
 			nodesFlag(),
 			&cli.DurationFlag{Name: "timeout", Usage: "how long to wait for the scans", Value: 30 * time.Minute},
@@ -47,15 +52,23 @@ func (u commands) patchPlanCommand() *cli.Command {
 
 func (u commands) patchRunCommand() *cli.Command {
 	return &cli.Command{
-		Name: "run", Usage: "roll out replacements for vulnerable artifacts, or patch machines", ArgsUsage: "[ID|SERVICE|CVE…] | -nodes [NODE|CVE…]",
-		Description: "Begins with one service, then patches two at a time, then four, and so on. If new instances fail, the service is rolled back.\n" +
-			"With -nodes, it patches machines, one after the other: each node is drained, runs the maintenance command of its configuration, and\n" +
+		Name: "run", Usage: "roll out replacements for vulnerable artifacts, or patch machines",
+		ArgsUsage: "[ID|SERVICE|CVE…] | -nodes [NODE|CVE…]",
+		Description: "Begins with one service, then patches two at a time, then four, and so on. If new instances " +
+			"fail, the service is rolled back.\n" +
+			"With -nodes, it patches machines, one after the other: each node is drained, runs the maintenance " +
+			"command of its configuration, and\n" +
 			"gets instances again when it is healthy. With the ID of a running patch, it adds the flags to that patch.\n" +
 			"The exit code is 1 if a service or node was not patched.\n\n" +
-			"Example:\n  instar patch run CVE-2021-44228 -reason SEC-17\n  instar patch run 3f2a9c1e\n  instar patch run -nodes\n  instar patch run -nodes n2",
+			"Example:\n  instar patch run CVE-2021-44228 -reason SEC-17\n  instar patch run 3f2a9c1e\n" +
+			"  instar patch run -nodes\n  instar patch run -nodes n2",
 		Flags: []cli.Flag{
 			nodesFlag(),
-			&cli.BoolFlag{Name: "interrupt", Usage: "with -nodes: also patch a node that is the only one with a route or with the data of a service; that service is down meanwhile"},
+			&cli.BoolFlag{
+				Name: "interrupt",
+				Usage: "with -nodes: also patch a node that is the only one with a route or with the data of a " +
+					"service; that service is down meanwhile",
+			},
 			ui.YesFlag(),
 			&cli.BoolFlag{Name: "any-time", Usage: "ignore the maintenance windows of services"},
 			&cli.IntFlag{Name: "at-once", Usage: "the maximum number of services to patch at the same time", Value: 8},
@@ -83,7 +96,8 @@ func (u commands) patchRun(c *cli.Context) error {
 			if c.IsSet("at-once") {
 				options.AtOnce = c.Int("at-once")
 			}
-			if p, err = api.RunPatchWith(c.Context, connect.Write(c), p.ID, options); err != nil {
+			p, err = api.RunPatchWith(c.Context, connect.Write(c), p.ID, options)
+			if err != nil {
 				return err
 			}
 			return u.followPatch(c, api, p, over)
@@ -109,15 +123,19 @@ func (u commands) patchRun(c *cli.Context) error {
 	if err := u.Confirm(c, fmt.Sprintf("Patch %s?", what)); err != nil {
 		return err
 	}
-	request.Run, request.AnyTime, request.AtOnce, request.Interrupt = true, c.Bool("any-time"), c.Int("at-once"), c.Bool("interrupt")
+	request.Run, request.AnyTime, request.AtOnce, request.Interrupt = true, c.Bool("any-time"), c.Int("at-once"),
+		c.Bool("interrupt")
 	return u.startPatch(c, request, over)
 }
 
 func nodesFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "nodes", Usage: "patch the machines of nodes instead of services: the named ones, or all that need it"}
+	return &cli.BoolFlag{
+		Name: "nodes", Usage: "patch the machines of nodes instead of services: the named ones, or all that need it",
+	}
 }
 
-// patchRequest reads the arguments. Names of services and nodes have no capital letters, and do not begin like the id of an advisory.
+// patchRequest reads the arguments. Names of services and nodes have no capital letters, and do not begin like the id
+// of an advisory.
 func patchRequest(c *cli.Context) (core.PatchRequest, error) {
 	var out core.PatchRequest
 	for _, arg := range c.Args().Slice() {
@@ -152,7 +170,9 @@ func (u commands) startPatch(c *cli.Context, request core.PatchRequest, settled 
 }
 
 // followPatch prints each change of a step until all steps are settled, then shows the patch.
-func (u commands) followPatch(c *cli.Context, api *client.Client, p core.Patch, settled func(core.PatchStepState) bool) error {
+func (u commands) followPatch(
+	c *cli.Context, api *client.Client, p core.Patch, settled func(core.PatchStepState) bool,
+) error {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	tick := time.NewTicker(follow.Redraw)
@@ -201,7 +221,8 @@ func (u commands) followPatch(c *cli.Context, api *client.Client, p core.Patch, 
 	return patchFailure(&p, c.Command.Name == "run" && !c.Bool("detach"))
 }
 
-// patchFailure returns an error if a step has failed. After a run, it also does if a step was refused, because the vulnerability remains.
+// patchFailure returns an error if a step has failed. After a run, it also does if a step was refused, because the
+// vulnerability remains.
 func patchFailure(p *core.Patch, hasRun bool) error {
 	var refused []string
 	for i := range p.Steps {
@@ -244,7 +265,8 @@ func (u commands) printPatchNodes(p *core.Patch) error {
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
 		ready = ready || n.State == core.StepReady
-		t.Row(n.Node, table.Clean(cmp.Or(strings.Join(n.Restart, "; "), "not needed")), table.Some(n.Fixes), table.Clean(table.List(english.Shorten(n.Left, 3))), table.Clean(stepText(n.State, n.Note)))
+		t.Row(n.Node, table.Clean(cmp.Or(strings.Join(n.Restart, "; "), "not needed")), table.Some(n.Fixes),
+			table.Clean(table.List(english.Shorten(n.Left, 3))), table.Clean(stepText(n.State, n.Note)))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
@@ -289,7 +311,8 @@ func artifactText(a *core.Artifact) string {
 
 func (u commands) patchListCommand() *cli.Command {
 	return &cli.Command{
-		Name: "list", Aliases: []string{"ls"}, Usage: "list patches, newest first", Description: "Example:\n  instar patch list",
+		Name: "list", Aliases: []string{"ls"}, Usage: "list patches, newest first",
+		Description: "Example:\n  instar patch list",
 		Action: func(c *cli.Context) error {
 			api, err := connect.Client(c)
 			if err != nil {
@@ -332,7 +355,8 @@ func (u commands) patchListCommand() *cli.Command {
 
 func (u commands) patchShowCommand() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "show the state of a patch for each service or node", ArgsUsage: "ID", Description: "Example:\n  instar patch show 3f2a9c1e",
+		Name: "show", Usage: "show the state of a patch for each service or node", ArgsUsage: "ID",
+		Description: "Example:\n  instar patch show 3f2a9c1e",
 		Action: func(c *cli.Context) error {
 			return u.onePatch(c, func(api *client.Client, id string) (core.Patch, error) { return api.Patch(c.Context, id) })
 		},
@@ -341,8 +365,9 @@ func (u commands) patchShowCommand() *cli.Command {
 
 func (u commands) patchCancelCommand() *cli.Command {
 	return &cli.Command{
-		Name: "cancel", Usage: "cancel a patch; rollouts in progress continue", ArgsUsage: "ID", Description: "Example:\n  instar patch cancel 3f2a9c1e",
-		Flags: []cli.Flag{ui.ReasonFlag()},
+		Name: "cancel", Usage: "cancel a patch; rollouts in progress continue", ArgsUsage: "ID",
+		Description: "Example:\n  instar patch cancel 3f2a9c1e",
+		Flags:       []cli.Flag{ui.ReasonFlag()},
 		Action: func(c *cli.Context) error {
 			return u.onePatch(c, func(api *client.Client, id string) (core.Patch, error) {
 				return api.CancelPatch(c.Context, connect.Write(c), id)

@@ -18,14 +18,21 @@ import (
 func (u commands) patchReportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "report", Usage: "create a signed report on the removal of a vulnerability", ArgsUsage: "ID",
-		Description: "The report shows which services and instances were affected, since when, and when each was replaced. It is an HTML page, or JSON if\n" +
+		Description: "The report shows which services and instances were affected, since when, and when each was " +
+			"replaced. It is an HTML page, or JSON if\n" +
 			"the file name ends with .json. instar report verify checks it without the cluster.\n\n" +
 			"Example:\n  instar patch report CVE-2021-44228",
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "out", Usage: "the `FILE` to write; - is standard output (may be repeated)"},
 			&cli.StringFlag{Name: "zone", Usage: "the time zone of the page", Value: "UTC"},
-			&cli.BoolFlag{Name: "hashes", Usage: "include only hashes of the records, for readers who may not see the declarations"},
-			&cli.StringSliceFlag{Name: "against", Usage: "an earlier report, or a file, folder or URL with published checkpoints or records of the log (may be repeated)"},
+			&cli.BoolFlag{
+				Name: "hashes", Usage: "include only hashes of the records, for readers who may not see the declarations",
+			},
+			&cli.StringSliceFlag{
+				Name: "against",
+				Usage: "an earlier report, or a file, folder or URL with published checkpoints or records of the log " +
+					"(may be repeated)",
+			},
 		},
 		Action: u.patchReport,
 	}
@@ -36,7 +43,9 @@ func (u commands) patchReport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	file, err := evidence.MakeReport(u.UI, c, client.ReportRequest{Framework: compliance.Patching.ID, Subject: id, Zone: c.String("zone"), Hashes: c.Bool("hashes")}, "patch-"+fileName(id)+".html")
+	file, err := evidence.MakeReport(u.UI, c, client.ReportRequest{
+		Framework: compliance.Patching.ID, Subject: id, Zone: c.String("zone"), Hashes: c.Bool("hashes"),
+	}, "patch-"+fileName(id)+".html")
 	if err != nil || ui.ForPrograms(c) {
 		return err
 	}
@@ -48,15 +57,18 @@ func (u commands) patchReport(c *cli.Context) error {
 	return nil
 }
 
-// reportText says what a report about a vulnerability comes to: how many had it, how many are left, and of what it is not known.
+// reportText says what a report about a vulnerability comes to: how many had it, how many are left, and of what it is
+// not known.
 func reportText(r *compliance.Report) string {
 	var known, unknown []string
 	for i := range r.Topics {
 		switch t := &r.Topics[i]; {
 		case t.ID == "instances" && t.Count > 0:
-			known = append(known, fmt.Sprintf("%s affected, %d remaining", english.Count(t.Count, "instance"), t.Figures[0].Count))
+			known = append(known,
+				fmt.Sprintf("%s affected, %d remaining", english.Count(t.Count, "instance"), t.Figures[0].Count))
 		case t.ID == "machines" && t.Count > 0:
-			known = append(known, fmt.Sprintf("%s affected, %d remaining", english.Count(t.Count, "machine"), t.Figures[0].Count))
+			known = append(known,
+				fmt.Sprintf("%s affected, %d remaining", english.Count(t.Count, "machine"), t.Figures[0].Count))
 		case t.ID == "unknown":
 			for _, row := range t.Rows {
 				unknown = append(unknown, row.Values["what"])

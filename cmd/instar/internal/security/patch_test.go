@@ -24,7 +24,9 @@ func TestPatchFailure(t *testing.T) {
 		"two refused":         {services(core.StepRefused, core.StepRefused), true, "not patched: service web, service api"},
 		"refused in a plan":   {services(core.StepRefused), false, ""},
 		"refused, and failed": {services(core.StepRefused, core.StepFailed), true, "service api was rolled back"},
-		"a node refused":      {core.Patch{Nodes: []core.PatchNode{{Node: "n2", State: core.StepRefused}}}, true, "not patched: node n2"},
+		"a node refused": {
+			core.Patch{Nodes: []core.PatchNode{{Node: "n2", State: core.StepRefused}}}, true, "not patched: node n2",
+		},
 	} {
 		err := patchFailure(&c.patch, c.hasRun)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

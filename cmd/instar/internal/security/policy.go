@@ -24,43 +24,73 @@ import (
 
 func (u commands) policyCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "policy", Usage: "rules for services: apply, test, list, violations, except, replay, …", Subcommands: []*cli.Command{
-		{
-			Name: "apply", Usage: "create or change policies", ArgsUsage: "FILE|DIR…",
-			Description: "Shows the changes and which running services violate the new policies, and asks for confirmation. These services keep\n" +
-				"running. Policies that are not in the files stay in force.\n\nExample:\n  instar policy apply policies/",
-			Flags:  append(declaration.Flags(), ui.YesFlag(), &cli.BoolFlag{Name: "plan", Usage: "only show the changes"}, reason),
-			Action: connect.Action(u.policyApply),
+	return &cli.Command{
+		Name: "policy", Usage: "rules for services: apply, test, list, violations, except, replay, …",
+		Subcommands: []*cli.Command{
+			{
+				Name: "apply", Usage: "create or change policies", ArgsUsage: "FILE|DIR…",
+				Description: "Shows the changes and which running services violate the new policies, and asks for " +
+					"confirmation. These services keep\n" +
+					"running. Policies that are not in the files stay in force.\n\nExample:\n  instar policy apply policies/",
+				Flags: append(declaration.Flags(), ui.YesFlag(),
+					&cli.BoolFlag{Name: "plan", Usage: "only show the changes"}, reason),
+				Action: connect.Action(u.policyApply),
+			},
+			u.policyTestCommand(), u.policyEvalCommand(), u.policyDocsCommand(),
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list policies, with the number of services that violate each",
+				Description: "Example:\n  instar policy list", Action: connect.NoArgument(u.policyList),
+			},
+			{
+				Name: "show", Usage: "show a policy, its violations, and the changes it has refused", ArgsUsage: "NAME",
+				Description: "Example:\n  instar policy show own-images", Action: connect.OneArgument("policy", u.policyShow),
+			},
+			{
+				Name: "history", Usage: "list the versions of a policy, with author and reason", ArgsUsage: "NAME",
+				Description: "Example:\n  instar policy history own-images", Action: connect.OneArgument("policy", u.policyHistory),
+			},
+			{
+				Name: "delete", Usage: "delete a policy and its exceptions", ArgsUsage: "NAME",
+				Description: "Example:\n  instar policy delete own-images",
+				Flags:       []cli.Flag{reason}, Action: connect.OneArgument("policy", u.policyDelete),
+			},
+			{
+				Name: "violations", Usage: "list running services that violate a policy",
+				Description: "The exit code is 1 if a service violates a policy of the level deny without an " +
+					"exception.\n\nExample:\n  instar policy violations",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "policy", Usage: "only of this `POLICY`"},
+					&cli.StringFlag{Name: "service", Usage: "only of this `SERVICE`"},
+				}, Action: connect.NoArgument(u.policyViolations),
+			},
+			{
+				Name: "except", Usage: "allow a service to violate a policy for a while", ArgsUsage: "POLICY SERVICE",
+				Description: "Requires the role admin, or a token with -allow policy-exceptions.\n\nExample:\n" +
+					"  instar policy except own-images web -for 24h -reason \"hotfix of the vendor\"",
+				Flags:  []cli.Flag{&cli.DurationFlag{Name: "for", Usage: "how long the exception is valid"}, reason},
+				Action: connect.Action(u.policyExcept),
+			},
+			{
+				Name: "exceptions", Usage: "list valid exceptions", Description: "Example:\n  instar policy exceptions",
+				Action: connect.NoArgument(u.policyExceptions),
+			},
+			{
+				Name: "revoke", Usage: "revoke an exception", ArgsUsage: "ID",
+				Description: "Example:\n  instar policy revoke 3f9a1c07",
+				Flags:       []cli.Flag{reason}, Action: connect.OneArgument("exception", u.policyRevoke),
+			},
+			{
+				Name: "replay", Usage: "show which past changes a policy would have refused", ArgsUsage: "NAME|FILE|DIR",
+				Description: "Reads the changes from the audit log. A FILE contains policies that need not be in force. " +
+					"Without an argument, all policies in\n" +
+					"force are evaluated.\n\nExamples:\n  instar policy replay own-images -since 90d\n" +
+					"  instar policy replay policies/new.hcl -since 90d",
+				Flags: append(declaration.Flags(), &cli.DurationFlag{
+					Name: "since", Usage: "how far back", Value: 30 * 24 * time.Hour,
+				}), Action: connect.Action(u.policyReplay),
+			},
 		},
-		u.policyTestCommand(), u.policyEvalCommand(), u.policyDocsCommand(),
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list policies, with the number of services that violate each", Description: "Example:\n  instar policy list", Action: connect.NoArgument(u.policyList)},
-		{Name: "show", Usage: "show a policy, its violations, and the changes it has refused", ArgsUsage: "NAME", Description: "Example:\n  instar policy show own-images", Action: connect.OneArgument("policy", u.policyShow)},
-		{Name: "history", Usage: "list the versions of a policy, with author and reason", ArgsUsage: "NAME", Description: "Example:\n  instar policy history own-images", Action: connect.OneArgument("policy", u.policyHistory)},
-		{
-			Name: "delete", Usage: "delete a policy and its exceptions", ArgsUsage: "NAME", Description: "Example:\n  instar policy delete own-images",
-			Flags: []cli.Flag{reason}, Action: connect.OneArgument("policy", u.policyDelete),
-		},
-		{
-			Name: "violations", Usage: "list running services that violate a policy", Description: "The exit code is 1 if a service violates a policy of the level deny without an exception.\n\nExample:\n  instar policy violations",
-			Flags: []cli.Flag{&cli.StringFlag{Name: "policy", Usage: "only of this `POLICY`"}, &cli.StringFlag{Name: "service", Usage: "only of this `SERVICE`"}}, Action: connect.NoArgument(u.policyViolations),
-		},
-		{
-			Name: "except", Usage: "allow a service to violate a policy for a while", ArgsUsage: "POLICY SERVICE",
-			Description: "Requires the role admin, or a token with -allow policy-exceptions.\n\nExample:\n  instar policy except own-images web -for 24h -reason \"hotfix of the vendor\"",
-			Flags:       []cli.Flag{&cli.DurationFlag{Name: "for", Usage: "how long the exception is valid"}, reason}, Action: connect.Action(u.policyExcept),
-		},
-		{Name: "exceptions", Usage: "list valid exceptions", Description: "Example:\n  instar policy exceptions", Action: connect.NoArgument(u.policyExceptions)},
-		{
-			Name: "revoke", Usage: "revoke an exception", ArgsUsage: "ID", Description: "Example:\n  instar policy revoke 3f9a1c07",
-			Flags: []cli.Flag{reason}, Action: connect.OneArgument("exception", u.policyRevoke),
-		},
-		{
-			Name: "replay", Usage: "show which past changes a policy would have refused", ArgsUsage: "NAME|FILE|DIR",
-			Description: "Reads the changes from the audit log. A FILE contains policies that need not be in force. Without an argument, all policies in\n" +
-				"force are evaluated.\n\nExamples:\n  instar policy replay own-images -since 90d\n  instar policy replay policies/new.hcl -since 90d",
-			Flags: append(declaration.Flags(), &cli.DurationFlag{Name: "since", Usage: "how far back", Value: 30 * 24 * time.Hour}), Action: connect.Action(u.policyReplay),
-		},
-	}}
+	}
 }
 
 // policies reads the policies that files or directories declare.
@@ -74,7 +104,9 @@ func (u commands) policies(c *cli.Context, paths []string) ([]core.DeclaredPolic
 	var declared []core.DeclaredPolicy
 	if !diags.HasErrors() {
 		var more hcl.Diagnostics
-		declared, more = sources.Policies(spec.Options{Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ()})
+		declared, more = sources.Policies(spec.Options{
+			Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(),
+		})
 		diags = append(diags, more...)
 	}
 	if len(diags) > 0 {
@@ -96,9 +128,12 @@ func (u commands) warnOfSubdirectories(paths []string) {
 		for _, file := range files {
 			file = filepath.Join(path, file)
 			dir := filepath.Dir(file)
-			if named := slices.ContainsFunc(paths, func(p string) bool { return filepath.Clean(p) == dir || filepath.Clean(p) == file }); !named && !slices.Contains(told, dir) {
+			if named := slices.ContainsFunc(paths, func(p string) bool {
+				return filepath.Clean(p) == dir || filepath.Clean(p) == file
+			}); !named && !slices.Contains(told, dir) {
 				told = append(told, dir)
-				u.SayErr("%s\n", u.Style.Warn("not read: the subdirectory "+table.Clean(dir)+"; add it to the arguments if it has policies"))
+				u.SayErr("%s\n",
+					u.Style.Warn("not read: the subdirectory "+table.Clean(dir)+"; add it to the arguments if it has policies"))
 			}
 		}
 	}
@@ -173,7 +208,8 @@ func (u commands) printPolicyPlan(plan *core.PolicyPlan) {
 			u.Say("    no running service violates it\n")
 			continue
 		}
-		u.Say("  %s %s, and will keep running:\n", u.Style.Warn("!"), english.CountOf(len(p.Broken), "service violates it", "services violate it"))
+		u.Say("  %s %s, and will keep running:\n",
+			u.Style.Warn("!"), english.CountOf(len(p.Broken), "service violates it", "services violate it"))
 		for j := range p.Broken {
 			u.Say("      %s\n", u.broken(&p.Broken[j]))
 		}
@@ -209,7 +245,8 @@ func (u commands) policyList(c *cli.Context, api *client.Client) error {
 			if n := len(items[i].Violations); n > 0 {
 				by = u.Style.Warn(english.Count(n, "service"))
 			}
-			t.Row(p.Name, strconv.Itoa(p.Version), string(p.Spec.Level), by, table.Number(len(items[i].Exceptions)), table.Ago(p.Declared), p.By)
+			t.Row(p.Name, strconv.Itoa(p.Version), string(p.Spec.Level), by, table.Number(len(items[i].Exceptions)),
+				table.Ago(p.Declared), p.By)
 		}
 		return t.Write(u.Out, u.Style)
 	})
@@ -221,7 +258,8 @@ func (u commands) policyShow(c *cli.Context, api *client.Client, name string) er
 		return err
 	}
 	return u.Show(c, v, func() error {
-		u.Say("%s   version %d   %s   declared %s by %s\n\n", u.Style.Bold("policy "+v.Policy.Name), v.Policy.Version, v.Policy.Spec.Level, table.Ago(v.Policy.Declared), v.Policy.By)
+		u.Say("%s   version %d   %s   declared %s by %s\n\n", u.Style.Bold("policy "+v.Policy.Name), v.Policy.Version,
+			v.Policy.Spec.Level, table.Ago(v.Policy.Declared), v.Policy.By)
 		if err := u.PrintYAML(v.Policy.Spec); err != nil {
 			return err
 		}
@@ -260,10 +298,12 @@ func (u commands) policyHistory(c *cli.Context, api *client.Client, name string)
 		for i := range p.Items {
 			v := &p.Items[i]
 			if at := v.Policy.Deleted; !at.IsZero() {
-				t.Row(strconv.Itoa(v.Policy.Version), u.Style.Faint("deleted"), at.Local().Format(time.DateTime), "", strconv.FormatUint(v.Seq, 10), table.Clean(v.Reason))
+				t.Row(strconv.Itoa(v.Policy.Version), u.Style.Faint("deleted"), at.Local().Format(time.DateTime), "",
+					strconv.FormatUint(v.Seq, 10), table.Clean(v.Reason))
 				continue
 			}
-			t.Row(strconv.Itoa(v.Policy.Version), string(v.Policy.Spec.Level), v.Policy.Declared.Local().Format(time.DateTime), v.Policy.By, strconv.FormatUint(v.Seq, 10), table.Clean(v.Reason))
+			t.Row(strconv.Itoa(v.Policy.Version), string(v.Policy.Spec.Level),
+				v.Policy.Declared.Local().Format(time.DateTime), v.Policy.By, strconv.FormatUint(v.Seq, 10), table.Clean(v.Reason))
 		}
 		return t.Write(u.Out, u.Style)
 	})

@@ -43,13 +43,16 @@ func (u commands) policyViolations(c *cli.Context, api *client.Client) error {
 
 func (u commands) policyExcept(c *cli.Context, api *client.Client) error {
 	if c.NArg() != 2 {
-		return ui.Usage("expected two arguments (policy and service), got %d", c.NArg()).WithHint("instar policy except POLICY SERVICE -for 24h -reason TEXT")
+		return ui.Usage("expected two arguments (policy and service), got %d", c.NArg()).
+			WithHint("instar policy except POLICY SERVICE -for 24h -reason TEXT")
 	}
 	if c.Duration("for") <= 0 {
-		return ui.Usage("the flag -for is missing: how long the exception is valid").WithHint("instar policy except %s %s -for 24h -reason TEXT", c.Args().Get(0), c.Args().Get(1))
+		return ui.Usage("the flag -for is missing: how long the exception is valid").
+			WithHint("instar policy except %s %s -for 24h -reason TEXT", c.Args().Get(0), c.Args().Get(1))
 	}
 	if c.String("reason") == "" {
-		return ui.Usage("the flag -reason is missing").WithHint("the reason is kept in the audit log, and shown with the exception")
+		return ui.Usage("the flag -reason is missing").
+			WithHint("the reason is kept in the audit log, and shown with the exception")
 	}
 	made, err := api.Except(c.Context, connect.Write(c), c.Args().Get(0), c.Args().Get(1), c.Duration("for"))
 	if err != nil {
@@ -57,7 +60,8 @@ func (u commands) policyExcept(c *cli.Context, api *client.Client) error {
 	}
 	return u.Show(c, made, func() error {
 		e := &made.Exception
-		u.SayDone("service %s may violate policy %s until %s (record %d); to end that earlier: instar policy revoke %s\n", e.Service, e.Policy, table.Clock(e.Until), made.Receipt.Seq, e.ID)
+		u.SayDone("service %s may violate policy %s until %s (record %d); to end that earlier: instar policy revoke %s\n",
+			e.Service, e.Policy, table.Clock(e.Until), made.Receipt.Seq, e.ID)
 		return nil
 	})
 }
@@ -132,7 +136,8 @@ func (u commands) printReplay(r *core.PolicyReplay) error {
 		u.Say("no service was changed in that time (%d records)\n", r.Records)
 		return nil
 	}
-	u.Say("%d of %s since %s would have been refused\n", r.Refused, english.Count(r.Changes, "change"), r.Since.Local().Format(time.DateTime))
+	u.Say("%d of %s since %s would have been refused\n",
+		r.Refused, english.Count(r.Changes, "change"), r.Since.Local().Format(time.DateTime))
 	if len(r.Found) == 0 {
 		return nil
 	}
@@ -150,7 +155,9 @@ func (u commands) printReplay(r *core.PolicyReplay) error {
 		if f.Verdict.Failure != "" {
 			why = f.Verdict.Failure
 		}
-		t.Row(f.Time.Local().Format(time.DateTime), f.Verdict.Service, f.Verb, f.By, f.Verdict.Policy, what, table.Clean(why), table.Number(int(f.Seq))) //nolint:gosec // a record's number
+		// a record's number
+		t.Row(f.Time.Local().Format(time.DateTime), f.Verdict.Service, f.Verb, f.By, f.Verdict.Policy, what,
+			table.Clean(why), table.Number(int(f.Seq)))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err

@@ -21,7 +21,8 @@ import (
 func (u commands) policyTestCommand() *cli.Command {
 	return &cli.Command{
 		Name: "test", Usage: "run the tests of policies, without a daemon", ArgsUsage: "[FILE|DIR…]",
-		Description: "Reads policies and test blocks, by default from the current directory. The exit code is 1 if a test fails.\n\n" +
+		Description: "Reads policies and test blocks, by default from the current directory. The exit code is 1 if a " +
+			"test fails.\n\n" +
 			"Example:\n  instar policy test policies/",
 		Flags: declaration.Flags(), Action: u.policyTest,
 	}
@@ -30,12 +31,16 @@ func (u commands) policyTestCommand() *cli.Command {
 func (u commands) policyEvalCommand() *cli.Command {
 	return &cli.Command{
 		Name: "eval", Usage: "evaluate policies for declared services, without a daemon", ArgsUsage: "FILE|DIR…",
-		Description: "Reads policies and services, and shows which policies the services would violate. The exit code is 1 if a policy refuses one.\n\n" +
+		Description: "Reads policies and services, and shows which policies the services would violate. The exit " +
+			"code is 1 if a policy refuses one.\n\n" +
 			"Example:\n  instar policy eval policies/ shop.hcl",
 		Flags: append(declaration.Flags(),
 			&cli.StringFlag{Name: "at", Usage: "evaluate at this `TIME`, for example 2026-12-19T18:00:00+01:00 (default: now)"},
 			&cli.StringFlag{Name: "reason", Usage: "the `REASON` of the change"},
-			&cli.StringFlag{Name: "principal", Usage: "the `PRINCIPAL` that makes the change, for example token:ci", Value: "user:" + os.Getenv("USER")},
+			&cli.StringFlag{
+				Name: "principal", Usage: "the `PRINCIPAL` that makes the change, for example token:ci",
+				Value: "user:" + os.Getenv("USER"),
+			},
 			&cli.StringFlag{Name: "role", Usage: "the `ROLE` of the principal", Value: string(core.AccessOperator)},
 		),
 		Action: u.policyEval,
@@ -44,7 +49,8 @@ func (u commands) policyEvalCommand() *cli.Command {
 
 func (u commands) policyDocsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "docs", Usage: "print the reference of conditions and built-in rules", Description: "Example:\n  instar policy docs",
+		Name: "docs", Usage: "print the reference of conditions and built-in rules",
+		Description: "Example:\n  instar policy docs",
 		Action: func(c *cli.Context) error {
 			if err := ui.NoArgument(c); err != nil {
 				return err
@@ -76,7 +82,8 @@ func (u commands) policyTest(c *cli.Context) error {
 		return err
 	}
 	if len(cases) == 0 {
-		return ui.Usage("no tests in %s", strings.Join(paths, ", ")).WithHint("a test is a block in a file with policies: test \"a foreign image\" { … }; docs/policies.md shows one")
+		return ui.Usage("no tests in %s", strings.Join(paths, ", ")).
+			WithHint("a test is a block in a file with policies: test \"a foreign image\" { … }; docs/policies.md shows one")
 	}
 	set := policy.Compile(policies)
 	results, failed, untried := make([]tried, len(cases)), 0, names(policies)
@@ -86,7 +93,8 @@ func (u commands) policyTest(c *cli.Context) error {
 		if results[i].Problems == nil {
 			results[i].Problems = set.Try(one)
 		}
-		if results[i].Passed = len(results[i].Problems) == 0; !results[i].Passed {
+		results[i].Passed = len(results[i].Problems) == 0
+		if !results[i].Passed {
 			failed++
 		}
 		untried = slices.DeleteFunc(untried, func(name string) bool { return slices.Contains(one.Breaks, name) })
@@ -133,12 +141,17 @@ func unknownPolicies(c *policy.Case, declared []string) (problems []string) {
 }
 
 // readPolicies reads the policies of files. more reads other blocks from them.
-func (u commands) readPolicies(c *cli.Context, paths []string, more func(*spec.Sources, spec.Options) hcl.Diagnostics) ([]core.Policy, error) {
+func (u commands) readPolicies(
+	c *cli.Context, paths []string, more func(*spec.Sources, spec.Options) hcl.Diagnostics,
+) ([]core.Policy, error) {
 	variables, err := declaration.Variables(c)
 	if err != nil {
 		return nil, err
 	}
-	opts := spec.Options{Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(), Beside: []string{"service", "config", "policy", "test"}}
+	opts := spec.Options{
+		Variables: variables, VarFiles: c.StringSlice("var-file"), Environ: os.Environ(),
+		Beside: []string{"service", "config", "policy", "test"},
+	}
 	u.warnOfSubdirectories(paths)
 	sources, diags := spec.Load(paths)
 	var declared []core.DeclaredPolicy
@@ -175,26 +188,31 @@ func (u commands) policyEval(c *cli.Context) error {
 	now := time.Now()
 	if at := c.String("at"); at != "" {
 		var err error
-		if now, err = time.Parse(time.RFC3339, at); err != nil {
+		now, err = time.Parse(time.RFC3339, at)
+		if err != nil {
 			return ui.Usage("%q is not a valid time", at).WithHint("example: 2026-12-19T18:00:00+01:00")
 		}
 	}
 	var set core.Set
-	policies, err := u.readPolicies(c, c.Args().Slice(), func(sources *spec.Sources, opts spec.Options) (diags hcl.Diagnostics) {
-		set, diags = sources.Evaluate(opts)
-		return diags
-	})
+	policies, err := u.readPolicies(c, c.Args().Slice(),
+		func(sources *spec.Sources, opts spec.Options) (diags hcl.Diagnostics) {
+			set, diags = sources.Evaluate(opts)
+			return diags
+		})
 	if err != nil {
 		return err
 	}
 	if len(set.Services) == 0 {
-		return ui.Usage("no services in %s", strings.Join(c.Args().Slice(), ", ")).WithHint("also name the files with services")
+		return ui.Usage("no services in %s", strings.Join(c.Args().Slice(), ", ")).
+			WithHint("also name the files with services")
 	}
 	question := &policy.Question{Now: now, Change: &policy.Change{
 		Verb: "apply", Principal: c.String("principal"), Role: core.AccessRole(c.String("role")), Reason: c.String("reason"),
 	}}
 	for i := range set.Services {
-		question.Services = append(question.Services, policy.Service{Name: set.Services[i].Name, Declared: *spec.Pinned(&set.Services[i])})
+		question.Services = append(question.Services, policy.Service{
+			Name: set.Services[i].Name, Declared: *spec.Pinned(&set.Services[i]),
+		})
 	}
 	verdicts := policy.Compile(policies).Evaluate(question)
 	err = u.Show(c, map[string]any{"verdicts": slices.Concat([]core.PolicyVerdict{}, verdicts)}, func() error {

@@ -18,23 +18,30 @@ import (
 
 func (u commands) sbomCommand() *cli.Command {
 	revision := &cli.IntFlag{Name: "revision", Usage: "the `REVISION` of the service (default: the serving one)"}
-	return &cli.Command{Name: "sbom", Usage: "packages in the artifacts of services: list, show, import", Subcommands: []*cli.Command{
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list the artifacts in use, with their bills of materials", Description: "Example:\n  instar sbom list", Action: connect.NoArgument(u.sbomList)},
-		{
-			Name: "show", Usage: "list the packages in an artifact", ArgsUsage: "SERVICE|DIGEST",
-			Description: "Examples:\n  instar sbom show web\n  instar sbom show web -cyclonedx > web.cdx.json",
-			Flags:       []cli.Flag{revision, &cli.BoolFlag{Name: "cyclonedx", Usage: "print it in the CycloneDX format"}}, Action: connect.OneArgument("service or digest", u.sbomShow),
+	return &cli.Command{
+		Name: "sbom", Usage: "packages in the artifacts of services: list, show, import", Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list the artifacts in use, with their bills of materials",
+				Description: "Example:\n  instar sbom list", Action: connect.NoArgument(u.sbomList),
+			},
+			{
+				Name: "show", Usage: "list the packages in an artifact", ArgsUsage: "SERVICE|DIGEST",
+				Description: "Examples:\n  instar sbom show web\n  instar sbom show web -cyclonedx > web.cdx.json",
+				Flags:       []cli.Flag{revision, &cli.BoolFlag{Name: "cyclonedx", Usage: "print it in the CycloneDX format"}},
+				Action:      connect.OneArgument("service or digest", u.sbomShow),
+			},
+			{
+				Name: "import", Usage: "import a bill of materials from your build", ArgsUsage: "FILE",
+				Description: "Reads CycloneDX, SPDX and syft's JSON. The bill replaces the one that instar has made.\n\n" +
+					"Examples:\n  instar sbom import web.cdx.json -of web\n" +
+					"  instar sbom import web.spdx.json -of docker@sha256:0123…   (before it is deployed)",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "of", Usage: "the artifact: a `SERVICE`, a digest, or DRIVER@DIGEST"}, revision,
+					ui.ReasonFlag(),
+				}, Action: connect.OneArgument("file", u.sbomImport),
+			},
 		},
-		{
-			Name: "import", Usage: "import a bill of materials from your build", ArgsUsage: "FILE",
-			Description: "Reads CycloneDX, SPDX and syft's JSON. The bill replaces the one that instar has made.\n\n" +
-				"Examples:\n  instar sbom import web.cdx.json -of web\n  instar sbom import web.spdx.json -of docker@sha256:0123…   (before it is deployed)",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "of", Usage: "the artifact: a `SERVICE`, a digest, or DRIVER@DIGEST"}, revision,
-				ui.ReasonFlag(),
-			}, Action: connect.OneArgument("file", u.sbomImport),
-		},
-	}}
+	}
 }
 
 func (u commands) sbomList(c *cli.Context, api *client.Client) error {
@@ -74,14 +81,16 @@ func (u commands) sbomShow(c *cli.Context, api *client.Client, name string) erro
 	}
 	if c.Bool("cyclonedx") {
 		if sbom.Document == "" {
-			return core.Errorf(core.CodeNotFound, "the contents of %s are unknown", sbom.Source).WithHint("for the reason: instar sbom show %s", name)
+			return core.Errorf(core.CodeNotFound, "the contents of %s are unknown", sbom.Source).
+				WithHint("for the reason: instar sbom show %s", name)
 		}
 		return u.ShowJSON(c, cycloneDX(&sbom))
 	}
 	return u.Show(c, sbom, func() error {
 		switch {
 		case sbom.Failure != "":
-			u.Say("the contents of %s are %s: %s\n", table.Clean(sbom.Source), u.Style.Warn("unknown"), table.Clean(sbom.Failure))
+			u.Say("the contents of %s are %s: %s\n",
+				table.Clean(sbom.Source), u.Style.Warn("unknown"), table.Clean(sbom.Failure))
 			return nil
 		case sbom.Document == "":
 			u.Say("the contents of %s are %s: it has not been scanned yet\n", table.Clean(sbom.Source), u.Style.Warn("unknown"))
@@ -94,7 +103,8 @@ func (u commands) sbomShow(c *cli.Context, api *client.Client, name string) erro
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err
 		}
-		u.Say("\n%d packages in %s, found %s by %s\n", sbom.Packages, table.Clean(sbom.Source), table.Ago(sbom.Made), table.Clean(sbom.By))
+		u.Say("\n%d packages in %s, found %s by %s\n",
+			sbom.Packages, table.Clean(sbom.Source), table.Ago(sbom.Made), table.Clean(sbom.By))
 		return nil
 	})
 }
@@ -112,7 +122,9 @@ type component struct {
 func cycloneDX(sbom *core.BillContent) any {
 	components := make([]component, len(sbom.Contains))
 	for i, p := range sbom.Contains {
-		components[i] = component{Type: "library", Ref: fmt.Sprintf("package-%d", i+1), Name: p.Name, Version: p.Version, PURL: p.PURL}
+		components[i] = component{
+			Type: "library", Ref: fmt.Sprintf("package-%d", i+1), Name: p.Name, Version: p.Version, PURL: p.PURL,
+		}
 	}
 	type metadata struct {
 		Timestamp string    `json:"timestamp"`
@@ -124,7 +136,16 @@ func cycloneDX(sbom *core.BillContent) any {
 		Revision   int         `json:"version"`
 		Metadata   metadata    `json:"metadata"`
 		Components []component `json:"components"`
-	}{"CycloneDX", "1.6", 1, metadata{sbom.Made.Format("2006-01-02T15:04:05Z07:00"), component{Type: "application", Ref: "artifact", Name: cmp.Or(sbom.Source, sbom.Driver), Version: string(sbom.Digest)}}, components}
+	}{
+		"CycloneDX", "1.6", 1,
+		metadata{
+			sbom.Made.Format("2006-01-02T15:04:05Z07:00"),
+			component{
+				Type: "application", Ref: "artifact", Name: cmp.Or(sbom.Source, sbom.Driver), Version: string(sbom.Digest),
+			},
+		},
+		components,
+	}
 }
 
 func (u commands) sbomImport(c *cli.Context, api *client.Client, path string) error {

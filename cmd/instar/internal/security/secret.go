@@ -22,42 +22,65 @@ import (
 func (u commands) secretCommand() *cli.Command {
 	reason := ui.ReasonFlag()
 	yes := ui.YesFlag()
-	return &cli.Command{Name: "secret", Usage: "passwords and keys for services: set, list, history, remove, rotate-key, recovery-key, recover", Subcommands: []*cli.Command{
-		{
-			Name: "set", Usage: "set the value of a secret, and roll it out to the services that use it", ArgsUsage: "NAME < FILE",
-			Description: "Reads the value from standard input or from a prompt, never from the command line, which other users can see. If the value is a\n" +
-				"single line of text, the newline at its end is removed; -exact keeps it.\n" +
-				"Every service that uses the secret gets a new revision. The command follows the rollouts. The same value again\n" +
-				"is rolled out to the services that still have an older one.\n" +
-				"If another deployer has chosen the services of the secret, the command asks, unless -service names them.\n\n" +
-				"Examples:\n  instar secret set db -service web < db.password\n  openssl rand -hex 32 | instar secret set session-key",
-			Flags: append([]cli.Flag{
-				&cli.StringSliceFlag{Name: "service", Usage: "a `SERVICE` that may use the secret; the list replaces the current one (may be repeated)"},
-				&cli.BoolFlag{Name: "later", Usage: "only store the value; services get it at their next apply"},
-				&cli.BoolFlag{Name: "exact", Usage: "keep the newline at the end"},
-				yes, reason,
-			}, follow.RolloutFlags()...),
-			Action: connect.OneArgument("secret", u.secretSet),
+	return &cli.Command{
+		Name:  "secret",
+		Usage: "passwords and keys for services: set, list, history, remove, rotate-key, recovery-key, recover",
+		Subcommands: []*cli.Command{
+			{
+				Name: "set", Usage: "set the value of a secret, and roll it out to the services that use it",
+				ArgsUsage: "NAME < FILE",
+				Description: "Reads the value from standard input or from a prompt, never from the command line, which " +
+					"other users can see. If the value is a\n" +
+					"single line of text, the newline at its end is removed; -exact keeps it.\n" +
+					"Every service that uses the secret gets a new revision. The command follows the rollouts. The " +
+					"same value again\n" +
+					"is rolled out to the services that still have an older one.\n" +
+					"If another deployer has chosen the services of the secret, the command asks, unless -service names them.\n\n" +
+					"Examples:\n  instar secret set db -service web < db.password\n" +
+					"  openssl rand -hex 32 | instar secret set session-key",
+				Flags: append([]cli.Flag{
+					&cli.StringSliceFlag{
+						Name:  "service",
+						Usage: "a `SERVICE` that may use the secret; the list replaces the current one (may be repeated)",
+					},
+					&cli.BoolFlag{Name: "later", Usage: "only store the value; services get it at their next apply"},
+					&cli.BoolFlag{Name: "exact", Usage: "keep the newline at the end"},
+					yes, reason,
+				}, follow.RolloutFlags()...),
+				Action: connect.OneArgument("secret", u.secretSet),
+			},
+			{
+				Name: "list", Aliases: []string{"ls"},
+				Usage:       "list secrets, and the services that use them; values are never shown",
+				Description: "Example:\n  instar secret list", Action: connect.NoArgument(u.secretList),
+			},
+			{
+				Name: "history", Usage: "list the versions of a secret, without the values", ArgsUsage: "NAME",
+				Description: "Example:\n  instar secret history db", Action: connect.OneArgument("secret", u.secretHistory),
+			},
+			{
+				Name: "remove", Aliases: []string{"rm"}, Usage: "delete a secret, or one version of it", ArgsUsage: "NAME",
+				Description: "Deletes the encryption keys on every voter. The encrypted values in the audit log and in " +
+					"snapshots can then never be read again.\n\n" +
+					"Examples:\n  instar secret remove old-token\n  instar secret remove db -value 2",
+				Flags: []cli.Flag{
+					&cli.IntFlag{Name: "value", Usage: "only the version `N`; instar secret history shows the numbers"}, yes, reason,
+				}, Action: connect.OneArgument("secret", u.secretRemove),
+			},
+			{
+				Name: "rotate-key", Usage: "encrypt all values with new keys, and delete the old keys",
+				Description: "Services are not affected. If a voter was stolen, its old keys still decrypt old copies of " +
+					"the data: then also set new values.\n\nExample:\n  instar secret rotate-key",
+				Flags: []cli.Flag{reason}, Action: connect.NoArgument(u.secretRotate),
+			},
+			u.recoveryKeyCommand(), u.recoverCommand(),
 		},
-		{Name: "list", Aliases: []string{"ls"}, Usage: "list secrets, and the services that use them; values are never shown", Description: "Example:\n  instar secret list", Action: connect.NoArgument(u.secretList)},
-		{Name: "history", Usage: "list the versions of a secret, without the values", ArgsUsage: "NAME", Description: "Example:\n  instar secret history db", Action: connect.OneArgument("secret", u.secretHistory)},
-		{
-			Name: "remove", Aliases: []string{"rm"}, Usage: "delete a secret, or one version of it", ArgsUsage: "NAME",
-			Description: "Deletes the encryption keys on every voter. The encrypted values in the audit log and in snapshots can then never be read again.\n\n" +
-				"Examples:\n  instar secret remove old-token\n  instar secret remove db -value 2",
-			Flags: []cli.Flag{&cli.IntFlag{Name: "value", Usage: "only the version `N`; instar secret history shows the numbers"}, yes, reason}, Action: connect.OneArgument("secret", u.secretRemove),
-		},
-		{
-			Name: "rotate-key", Usage: "encrypt all values with new keys, and delete the old keys",
-			Description: "Services are not affected. If a voter was stolen, its old keys still decrypt old copies of the data: then also set new values.\n\nExample:\n  instar secret rotate-key",
-			Flags:       []cli.Flag{reason}, Action: connect.NoArgument(u.secretRotate),
-		},
-		u.recoveryKeyCommand(), u.recoverCommand(),
-	}}
+	}
 }
 
 func (u commands) secretSet(c *cli.Context, api *client.Client, name string) error {
-	known, _ := api.Secret(c.Context, name) // a new secret has no services; the daemon checks again, and reports other errors
+	// a new secret has no services; the daemon checks again, and reports other errors
+	known, _ := api.Secret(c.Context, name)
 	services, err := u.secretServices(c, &known)
 	if err != nil {
 		return err
@@ -110,7 +133,8 @@ func (u commands) printSecretSet(name string, a *core.Applied, later, isUsed boo
 	switch {
 	case later:
 		u.Say("services get the new value of %s at their next apply\n", name)
-	case a.Plan == nil, len(a.Plan.Services) == 0 && len(a.Rollouts) > 0: // the request is repeated, or the rollouts have begun before
+	case a.Plan == nil, len(a.Plan.Services) == 0 && len(a.Rollouts) > 0:
+		// the request is repeated, or the rollouts have begun before
 	case len(a.Plan.Services) == 0 && isUsed:
 		u.Say("no service needs a new revision\n")
 	case len(a.Plan.Services) == 0:
@@ -130,7 +154,8 @@ func (u commands) secretValue(c *cli.Context, name string) ([]byte, error) {
 			return nil, fmt.Errorf("read the value: %w", err)
 		}
 		if bytes.ContainsRune(value, '\n') { // its end is not known, so a slow paste would be cut
-			return nil, ui.Usage("the value has several lines, and was not stored").WithHint("give it as a file: instar secret set %s < FILE", name)
+			return nil, ui.Usage("the value has several lines, and was not stored").
+				WithHint("give it as a file: instar secret set %s < FILE", name)
 		}
 		return value, nil
 	}

@@ -15,8 +15,10 @@ import (
 func (u commands) recoveryKeyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "recovery-key", Usage: "create the key that is needed to restore secrets from snapshots",
-		Description: "From now on, snapshots contain the secrets, encrypted for this key. The key is printed once and not stored, so keep it, and keep it\n" +
-			"apart from the snapshots. The cluster stores only the public key. A new key is for later snapshots; older ones need the older key.\n\n" +
+		Description: "From now on, snapshots contain the secrets, encrypted for this key. The key is printed once " +
+			"and not stored, so keep it, and keep it\n" +
+			"apart from the snapshots. The cluster stores only the public key. A new key is for later snapshots; " +
+			"older ones need the older key.\n\n" +
 			"Examples:\n  instar secret recovery-key > recovery.key\n  instar secret recovery-key -recipient age1…",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "recipient", Usage: "the public part of an existing age `KEY`"},
@@ -47,7 +49,8 @@ func (u commands) recoveryKey(c *cli.Context, api *client.Client) error {
 			return fmt.Errorf("the new key is in use, but could not be saved; run the command again: %w", err)
 		}
 	}
-	u.SayErr("snapshots now contain the secrets, encrypted for this key. Keep it apart from the snapshots; it is not shown again\n")
+	u.SayErr("snapshots now contain the secrets, encrypted for this key. Keep it apart from the snapshots; it is not " +
+		"shown again\n")
 	return nil
 }
 

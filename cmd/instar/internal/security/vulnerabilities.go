@@ -18,9 +18,12 @@ import (
 
 func (u commands) vulnerabilitiesCommand() *cli.Command {
 	return &cli.Command{
-		Name: "vulnerabilities", Aliases: []string{"vulns"}, Usage: "list known vulnerabilities of running services, with patch deadlines", ArgsUsage: "[ID]",
-		Description: "Without an ID, it lists open vulnerabilities, and then the services whose contents are not fully known.\n\n" +
-			"Examples:\n  instar vulnerabilities\n  instar vulnerabilities -service web\n  instar vulnerabilities CVE-2021-44228",
+		Name: "vulnerabilities", Aliases: []string{"vulns"},
+		Usage: "list known vulnerabilities of running services, with patch deadlines", ArgsUsage: "[ID]",
+		Description: "Without an ID, it lists open vulnerabilities, and then the services whose contents are not " +
+			"fully known.\n\n" +
+			"Examples:\n  instar vulnerabilities\n  instar vulnerabilities -service web\n" +
+			"  instar vulnerabilities CVE-2021-44228",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "service", Usage: "only of this `SERVICE`"},
 			&cli.BoolFlag{Name: "all", Usage: "include accepted ones, and those that do not affect a service"},
@@ -63,7 +66,8 @@ func (u commands) vulnerabilityTable(all *core.Vulnerabilities, whole bool) erro
 			continue
 		}
 		rows++
-		t.Row(v.ID, u.severity(v.Severity), u.standing(v), table.List(english.Shorten(fixes(v.Services), 3)), table.List(english.Shorten(having(v), 3)), table.Number(v.Instances),
+		t.Row(v.ID, u.severity(v.Severity), u.standing(v), table.List(english.Shorten(fixes(v.Services), 3)),
+			table.List(english.Shorten(having(v), 3)), table.Number(v.Instances),
 			table.Ago(v.Since), u.due(v.Due), dataAge(v.Services[0].Data))
 	}
 	if rows > 0 {
@@ -158,7 +162,8 @@ func (u commands) printVulnerability(all *core.Vulnerabilities, id string) error
 		t := table.New("SERVICE", "REVISION", "PACKAGE", "VERSION", "FIXED IN", "INSTANCES", "KNOWN", "DUE", "STATUS", "DATA")
 		for j := range v.Services {
 			s := &v.Services[j]
-			t.Row(s.Where(), strings.Trim(fmt.Sprint(s.Revisions), "[]"), table.Clean(s.Package), table.Clean(s.Version), table.List(s.Fixed), table.Number(len(s.Instances)),
+			t.Row(s.Where(), strings.Trim(fmt.Sprint(s.Revisions), "[]"), table.Clean(s.Package),
+				table.Clean(s.Version), table.List(s.Fixed), table.Number(len(s.Instances)),
 				table.Ago(s.Since), u.due(s.Due), table.Clean(status(s)), dataAge(s.Data))
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
@@ -195,11 +200,13 @@ func status(s *core.AffectedService) string {
 func (u commands) printUnknown(all *core.Vulnerabilities) {
 	for i := range all.Artifacts {
 		if a := &all.Artifacts[i]; len(a.Unknown) > 0 {
-			u.Say("%s %s may have more vulnerabilities: %s\n", u.Style.Warn("!"), a.Where(), table.Clean(strings.Join(a.Unknown, "; ")))
+			u.Say("%s %s may have more vulnerabilities: %s\n",
+				u.Style.Warn("!"), a.Where(), table.Clean(strings.Join(a.Unknown, "; ")))
 		}
 	}
 	for i := range all.Sources {
 		s := &all.Sources[i]
-		u.Say("%s\n", u.Style.Faint(fmt.Sprintf("advisories %s: %s, imported %s", table.Clean(s.Name), dataAge(s.Built), table.Ago(s.Imported))))
+		u.Say("%s\n", u.Style.Faint(fmt.Sprintf("advisories %s: %s, imported %s",
+			table.Clean(s.Name), dataAge(s.Built), table.Ago(s.Imported))))
 	}
 }

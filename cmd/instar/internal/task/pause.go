@@ -27,13 +27,16 @@ func pauseText(p *core.TaskPause) string {
 }
 
 // scheduleChange pauses or resumes a task.
-type scheduleChange func(api *client.Client, ctx context.Context, w client.Write, service, task string) (core.Task, error)
+type scheduleChange func(
+	api *client.Client, ctx context.Context, w client.Write, service, task string,
+) (core.Task, error)
 
 // changeSchedules returns the action of a command that changes one task, or all scheduled tasks of a service.
 func (u commands) changeSchedules(change scheduleChange) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.NArg() < 1 || c.NArg() > 2 {
-			return ui.Usage("give the name of a service, and optionally of one of its tasks").WithHint("%s -h shows an example", c.Command.HelpName)
+			return ui.Usage("give the name of a service, and optionally of one of its tasks").
+				WithHint("%s -h shows an example", c.Command.HelpName)
 		}
 		return connect.Action(func(c *cli.Context, api *client.Client) error {
 			service := c.Args().First()
@@ -46,11 +49,13 @@ func (u commands) changeSchedules(change scheduleChange) cli.ActionFunc {
 				names = scheduledTasks(views)
 			}
 			if len(names) == 0 {
-				return core.Errorf(core.CodeNotFound, "no service named %q has a task with a schedule", service).WithHint("`instar task list` lists the tasks")
+				return core.Errorf(core.CodeNotFound, "no service named %q has a task with a schedule", service).
+					WithHint("`instar task list` lists the tasks")
 			}
 			changed := make([]core.Task, len(names))
 			for i, name := range names {
-				if changed[i], err = change(api, c.Context, connect.Write(c), service, name); err != nil {
+				changed[i], err = change(api, c.Context, connect.Write(c), service, name)
+				if err != nil {
 					return err
 				}
 				if !ui.ForPrograms(c) {
@@ -81,7 +86,8 @@ func (u commands) printSchedule(t *core.Task, views []core.TaskView) {
 	u.SayDone("task %s of %s is paused; to continue: instar task resume %s %s\n", t.Name, t.Service, t.Service, t.Name)
 	for i := range views {
 		if run := views[i].Last; run != nil && run.Task == t.Name && !run.State.Over() && run.Attempt() != nil {
-			u.Say("%s its run %s continues; to end it: instar task cancel %s %s\n", u.Style.Warn("!"), run.Run, t.Service, t.Name)
+			u.Say("%s its run %s continues; to end it: instar task cancel %s %s\n",
+				u.Style.Warn("!"), run.Run, t.Service, t.Name)
 		}
 	}
 }

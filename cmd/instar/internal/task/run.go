@@ -22,8 +22,10 @@ import (
 func (u commands) runCommand() *cli.Command {
 	return &cli.Command{
 		Name: "run", Usage: "run a command in a new instance of a service, with a terminal", ArgsUsage: "SERVICE -- COMMAND…",
-		Description: "The instance has the same artifact, environment and mounts as the serving ones, but gets no traffic. It stops with the session.\n" +
-			"The audit log records the user and the command, not the input. The exit code is that of the command.\n\nExample:\n  instar run shop -- sh",
+		Description: "The instance has the same artifact, environment and mounts as the serving ones, but gets no " +
+			"traffic. It stops with the session.\n" +
+			"The audit log records the user and the command, not the input. The exit code is that of the command.\n\n" +
+			"Example:\n  instar run shop -- sh",
 		Flags: []cli.Flag{ui.ReasonFlag()}, Action: connect.Action(u.session),
 	}
 }
@@ -33,7 +35,8 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	if len(args) > 1 && args[1] == "--" {
 		args = append(args[:1:1], args[2:]...)
 	} else if c.IsSet("yes") { // it may be meant for the command
-		return ui.Usage("with -yes or -y, the command must follow --").WithHint("instar run SERVICE -- apt-get install -y curl")
+		return ui.Usage("with -yes or -y, the command must follow --").
+			WithHint("instar run SERVICE -- apt-get install -y curl")
 	}
 	if len(args) < 2 {
 		return ui.Usage("expected a service and a command").WithHint("instar run SERVICE -- sh")
@@ -45,7 +48,8 @@ func (u commands) session(c *cli.Context, api *client.Client) error {
 	if err := u.attach(c.Context, api, &run); err != nil {
 		return err
 	}
-	if run, err = u.awaitTask(c.Context, api, &run); err != nil {
+	run, err = u.awaitTask(c.Context, api, &run)
+	if err != nil {
 		return err
 	}
 	switch result := run.Result(); {

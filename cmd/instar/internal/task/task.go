@@ -18,41 +18,55 @@ import (
 
 func (u commands) taskCommand() *cli.Command {
 	reason := ui.ReasonFlag()
-	return &cli.Command{Name: "task", Usage: "tasks of services, such as migrations and nightly jobs: list, run, history, logs, cancel, pause, resume", Subcommands: []*cli.Command{
-		{
-			Name: "list", Aliases: []string{"ls"}, Usage: "list tasks, with their next and last run", ArgsUsage: "[SERVICE]",
-			Description: "Example:\n  instar task list shop", Action: connect.Action(u.taskList),
+	return &cli.Command{
+		Name:  "task",
+		Usage: "tasks of services, such as migrations and nightly jobs: list, run, history, logs, cancel, pause, resume",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list tasks, with their next and last run", ArgsUsage: "[SERVICE]",
+				Description: "Example:\n  instar task list shop", Action: connect.Action(u.taskList),
+			},
+			{
+				Name: "run", Usage: "run a task now, and wait until it ends", ArgsUsage: "SERVICE TASK",
+				Description: "It runs with the artifact and settings of the serving revision. The exit code is 1 if the " +
+					"task fails.\n\nExample:\n  instar task run shop migrate",
+				Flags:  []cli.Flag{&cli.BoolFlag{Name: "detach", Usage: "do not wait until it ends"}, reason},
+				Action: oneTask(2, u.taskRun),
+			},
+			{
+				Name: "history", Usage: "list the latest runs; the audit log has all", ArgsUsage: "[SERVICE [TASK]]",
+				Description: "Example:\n  instar task history shop migrate", Action: connect.Action(u.taskHistory),
+			},
+			{
+				Name: "logs", Usage: "show the output of a run, by default of the latest one", ArgsUsage: "SERVICE TASK [RUN]",
+				Description: "The last three runs have their full output, older ones only the last lines.\n\nExample:\n" +
+					"  instar task logs shop migrate -f",
+				Flags: []cli.Flag{
+					&cli.BoolFlag{Name: "f", Aliases: []string{"follow"}, Usage: "keep printing until the run ends"},
+				}, Action: oneTask(3, u.taskLogs),
+			},
+			{
+				Name: "cancel", Usage: "cancel a run, by default the current one", ArgsUsage: "SERVICE TASK [RUN]",
+				Description: "The run gets a signal to stop, and is killed after the grace period of the service.\n\n" +
+					"Example:\n  instar task cancel shop migrate -reason \"wrong database\"",
+				Flags: []cli.Flag{reason}, Action: oneTask(3, u.taskCancel),
+			},
+			{
+				Name: "pause", Usage: "pause the schedule of a task, by default of all tasks of the service",
+				ArgsUsage: "SERVICE [TASK]",
+				Description: "A run that has begun continues, and `instar task run` still works.\n\nExample:\n" +
+					"  instar task pause shop -reason maintenance",
+				Flags: []cli.Flag{reason}, Action: u.changeSchedules((*client.Client).PauseTask),
+			},
+			{
+				Name: "resume", Usage: "resume the schedule of a task, by default of all tasks of the service",
+				ArgsUsage: "SERVICE [TASK]",
+				Description: "The task runs at its next time. The runs of the pause are not made up.\n\nExample:\n" +
+					"  instar task resume shop",
+				Flags: []cli.Flag{reason}, Action: u.changeSchedules((*client.Client).ResumeTask),
+			},
 		},
-		{
-			Name: "run", Usage: "run a task now, and wait until it ends", ArgsUsage: "SERVICE TASK",
-			Description: "It runs with the artifact and settings of the serving revision. The exit code is 1 if the task fails.\n\nExample:\n  instar task run shop migrate",
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "detach", Usage: "do not wait until it ends"}, reason}, Action: oneTask(2, u.taskRun),
-		},
-		{
-			Name: "history", Usage: "list the latest runs; the audit log has all", ArgsUsage: "[SERVICE [TASK]]",
-			Description: "Example:\n  instar task history shop migrate", Action: connect.Action(u.taskHistory),
-		},
-		{
-			Name: "logs", Usage: "show the output of a run, by default of the latest one", ArgsUsage: "SERVICE TASK [RUN]",
-			Description: "The last three runs have their full output, older ones only the last lines.\n\nExample:\n  instar task logs shop migrate -f",
-			Flags:       []cli.Flag{&cli.BoolFlag{Name: "f", Aliases: []string{"follow"}, Usage: "keep printing until the run ends"}}, Action: oneTask(3, u.taskLogs),
-		},
-		{
-			Name: "cancel", Usage: "cancel a run, by default the current one", ArgsUsage: "SERVICE TASK [RUN]",
-			Description: "The run gets a signal to stop, and is killed after the grace period of the service.\n\nExample:\n  instar task cancel shop migrate -reason \"wrong database\"",
-			Flags:       []cli.Flag{reason}, Action: oneTask(3, u.taskCancel),
-		},
-		{
-			Name: "pause", Usage: "pause the schedule of a task, by default of all tasks of the service", ArgsUsage: "SERVICE [TASK]",
-			Description: "A run that has begun continues, and `instar task run` still works.\n\nExample:\n  instar task pause shop -reason maintenance",
-			Flags:       []cli.Flag{reason}, Action: u.changeSchedules((*client.Client).PauseTask),
-		},
-		{
-			Name: "resume", Usage: "resume the schedule of a task, by default of all tasks of the service", ArgsUsage: "SERVICE [TASK]",
-			Description: "The task runs at its next time. The runs of the pause are not made up.\n\nExample:\n  instar task resume shop",
-			Flags:       []cli.Flag{reason}, Action: u.changeSchedules((*client.Client).ResumeTask),
-		},
-	}}
+	}
 }
 
 func (u commands) taskList(c *cli.Context, api *client.Client) error {
@@ -91,7 +105,8 @@ func (u commands) taskList(c *cli.Context, api *client.Client) error {
 		}
 		for i := range items {
 			if k := items[i].Task; k != nil && k.Missed > 0 {
-				u.Say("%s %s/%s missed its run of %s: %s\n", u.Style.Warn("!"), k.Service, k.Name, table.Clock(k.LastMissed), table.Clean(k.WhyMissed))
+				u.Say("%s %s/%s missed its run of %s: %s\n",
+					u.Style.Warn("!"), k.Service, k.Name, table.Clock(k.LastMissed), table.Clean(k.WhyMissed))
 			}
 			if k := items[i].Task; isPaused(&items[i]) {
 				u.Say("%s %s/%s was paused %s\n", u.Style.Warn("!"), k.Service, k.Name, table.Clean(pauseText(k.Paused)))
@@ -116,11 +131,15 @@ func (u commands) runState(r *core.TaskRun) string {
 	return u.Style.Bad(string(r.State)) + " " + table.Ago(r.Ended)
 }
 
-// oneTask makes the action of a command that takes a service, a task and, if arguments is 3, a run: the latest one if it is left out.
-func oneTask(arguments int, do func(c *cli.Context, api *client.Client, service, task, run string) error) cli.ActionFunc {
+// oneTask makes the action of a command that takes a service, a task and, if arguments is 3, a run: the latest one if
+// it is left out.
+func oneTask(
+	arguments int, do func(c *cli.Context, api *client.Client, service, task, run string) error,
+) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if c.NArg() < 2 || c.NArg() > arguments {
-			return ui.Usage("give the name of a service and of one of its tasks").WithHint("%s -h shows an example", c.Command.HelpName)
+			return ui.Usage("give the name of a service and of one of its tasks").
+				WithHint("%s -h shows an example", c.Command.HelpName)
 		}
 		run := client.LatestRun
 		if c.NArg() > 2 {
@@ -138,14 +157,16 @@ func (u commands) taskRun(c *cli.Context, api *client.Client, service, task, _ s
 		return err
 	}
 	if c.Bool("detach") {
-		return u.Done(c, run, "task %s of %s is scheduled; to follow it: instar task logs -f %s %s %s", task, service, service, task, run.Run)
+		return u.Done(c, run, "task %s of %s is scheduled; to follow it: instar task logs -f %s %s %s",
+			task, service, service, task, run.Run)
 	}
 	if !ui.ForPrograms(c) {
 		if err := u.followTask(c.Context, api, &run); err != nil {
 			return err
 		}
 	}
-	if run, err = u.awaitTask(c.Context, api, &run); err != nil {
+	run, err = u.awaitTask(c.Context, api, &run)
+	if err != nil {
 		return err
 	}
 	if err := u.Show(c, run, func() error { return nil }); err != nil || run.State == core.TaskSucceeded {
@@ -225,7 +246,8 @@ func (u commands) taskHistory(c *cli.Context, api *client.Client) error {
 				begun, node = table.Clock(a.Begun), a.Node
 			}
 			if !r.State.Over() {
-				if note = r.Cancel; note == "" && r.Waiting != "" {
+				note = r.Cancel
+				if note == "" && r.Waiting != "" {
 					note = "waits for " + r.Waiting
 				}
 			}
@@ -264,5 +286,6 @@ func (u commands) taskCancel(c *cli.Context, api *client.Client, service, task, 
 	if err != nil {
 		return err
 	}
-	return u.Done(c, cancelled, "cancelling run %s of task %s; for its state: instar task history %s %s", cancelled.Run, task, service, task)
+	return u.Done(c, cancelled, "cancelling run %s of task %s; for its state: instar task history %s %s",
+		cancelled.Run, task, service, task)
 }

@@ -33,7 +33,8 @@ func GlobalFlag(c *cli.Context, name string) string {
 // OneArgument returns the single positional argument.
 func OneArgument(c *cli.Context, what string) (string, error) {
 	if c.NArg() != 1 {
-		return "", Usage("expected one argument (%s), got %d", what, c.NArg()).WithHint("%s -h shows an example", c.Command.HelpName)
+		return "", Usage("expected one argument (%s), got %d", what, c.NArg()).
+			WithHint("%s -h shows an example", c.Command.HelpName)
 	}
 	return c.Args().First(), nil
 }
@@ -46,10 +47,12 @@ func NoArgument(c *cli.Context) error {
 	return nil
 }
 
-// ListFlag reads a repeatable flag whose values contain neither commas nor spaces, such as names. One value may also be a list
-// of them.
+// ListFlag reads a repeatable flag whose values contain neither commas nor spaces, such as names. One value may also be
+// a list of them.
 func ListFlag(c *cli.Context, name string) []string {
-	return strings.FieldsFunc(strings.Join(c.StringSlice(name), ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	return strings.FieldsFunc(strings.Join(c.StringSlice(name), ","), func(r rune) bool {
+		return r == ',' || unicode.IsSpace(r)
+	})
 }
 
 // ParseTime reads a time, or a duration before now. A time without an offset is in zone.
@@ -60,12 +63,15 @@ func ParseTime(text string, zone *time.Location) (time.Time, error) {
 	if d, err := spec.ParseDuration(text); err == nil {
 		return time.Now().Add(-d), nil
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04", time.DateOnly} {
+	for _, layout := range []string{
+		time.RFC3339, "2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04", time.DateOnly,
+	} {
 		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
 			return t, nil
 		}
 	}
-	return time.Time{}, Usage("%q is not a valid time", text).WithHint("examples: 24h or 90d (ago), 2026-03-01, 2026-03-01T15:04:05Z")
+	return time.Time{}, Usage("%q is not a valid time", text).
+		WithHint("examples: 24h or 90d (ago), 2026-03-01, 2026-03-01T15:04:05Z")
 }
 
 // ParseDayOrTime reads a time in a zone. For a day, it returns the start, or with last the end of the day.

@@ -70,7 +70,8 @@ func (u *UI) Emit(v any) error {
 	return nil
 }
 
-// Finish prints the document of a command that has returned failure: its result, a list of its results, or else its error.
+// Finish prints the document of a command that has returned failure: its result, a list of its results, or else its
+// error.
 func (u *UI) Finish(failure error) error {
 	r := &u.Result
 	var document any
@@ -120,7 +121,8 @@ func (u *UI) printDocument(v any) error {
 		out = table.Guard(out)
 	}
 	if u.Result.format == "yaml" {
-		if data, err = ToYAML(data); err != nil {
+		data, err = ToYAML(data)
+		if err != nil {
 			return err
 		}
 		if u.Result.isStream {
@@ -167,10 +169,12 @@ func escapeControls(data []byte) []byte {
 	return out.Bytes()
 }
 
-// withEmptyLists returns a copy of v in which nil slices and maps are empty, so that JSON has [] and {} instead of null.
+// withEmptyLists returns a copy of v in which nil slices and maps are empty, so that JSON has [] and {} instead of
+// null.
 func withEmptyLists(v reflect.Value) reflect.Value {
 	t := v.Type()
-	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) || t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 {
+	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) ||
+		t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 {
 		return v
 	}
 	out := reflect.New(t).Elem()

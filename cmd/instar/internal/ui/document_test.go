@@ -14,7 +14,8 @@ func TestListsInsideDocumentsAreNotNull(t *testing.T) {
 	original := &item{}
 	r := result{isStream: true}
 	got, err := r.encode(map[string]any{"items": []*item{original, {Raw: json.RawMessage("1")}}})
-	if want := `{"items":[{"names":[]},{"names":[],"raw":1}]}`; err != nil || string(got) != want || original.Names != nil {
+	if want := `{"items":[{"names":[]},{"names":[],"raw":1}]}`; err != nil || string(got) != want ||
+		original.Names != nil {
 		t.Errorf("got %s, %v; want %s, and the original unchanged", got, err, want)
 	}
 }

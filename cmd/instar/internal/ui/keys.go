@@ -17,8 +17,9 @@ import (
 // pasteGap is the longest pause within pasted text.
 const pasteGap = 100 * time.Millisecond
 
-// ReadHidden asks for text at a terminal without an echo. It reads a line, and all further lines that were pasted with it: the shell would
-// run them as commands. The line may be longer than the 4,095 bytes that a terminal keeps when it edits lines itself.
+// ReadHidden asks for text at a terminal without an echo. It reads a line, and all further lines that were pasted with
+// it: the shell would run them as commands. The line may be longer than the 4,095 bytes that a terminal keeps when it
+// edits lines itself.
 func ReadHidden(terminal *os.File, out io.Writer, prompt string) ([]byte, error) {
 	fd := int(terminal.Fd())
 	before, err := term.MakeRaw(fd)

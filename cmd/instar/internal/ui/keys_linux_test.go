@@ -48,7 +48,8 @@ func TestReadHidden(t *testing.T) {
 	}
 }
 
-// A program reads a file from the terminal of its session without a change: long lines, Windows line ends, and all bytes.
+// A program reads a file from the terminal of its session without a change: long lines, Windows line ends, and all
+// bytes.
 func TestFileReachesSessionUnchanged(t *testing.T) {
 	master, slave := clitest.OpenTerminal(t)
 	file := []byte("a\r\n" + strings.Repeat("x", 3*maxLine) + "\n")

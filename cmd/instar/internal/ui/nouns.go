@@ -38,7 +38,8 @@ func (u *UI) PrintInstances(items []core.InstanceView) error {
 			t.Row(i.ID, "", i.Node, u.Style.Warn("unknown"), "", addresses(v.Status), "", note(v))
 			continue
 		}
-		t.Row(i.ID, strconv.Itoa(i.Revision), i.Node, phase(u.Style, v), string(i.Desired), addresses(v.Status), table.Span(time.Since(i.Created)), note(v))
+		t.Row(i.ID, strconv.Itoa(i.Revision), i.Node, phase(u.Style, v), string(i.Desired), addresses(v.Status),
+			table.Span(time.Since(i.Created)), note(v))
 	}
 	if t.Len() == 0 {
 		u.Say("no instances\n")

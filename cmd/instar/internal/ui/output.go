@@ -13,7 +13,8 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
-// Show prints v in the format that the flag -o names: the JSON of the API, the same as YAML, or a table, which human prints.
+// Show prints v in the format that the flag -o names: the JSON of the API, the same as YAML, or a table, which human
+// prints.
 func (u *UI) Show(c *cli.Context, v any, human func() error) error {
 	if ForPrograms(c) {
 		return u.Emit(v)

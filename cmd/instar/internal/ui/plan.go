@@ -20,7 +20,8 @@ func (u *UI) PrintPlan(plan *core.Plan) error {
 	for i := range plan.Services {
 		p := &plan.Services[i]
 		if p.Action == core.ActionNone && p.Rollout == "" && len(p.Warnings) == 0 {
-			if unchanged++; len(plan.Services) > manyServices {
+			unchanged++
+			if len(plan.Services) > manyServices {
 				continue
 			}
 		}
@@ -91,7 +92,9 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 		u.Say("%s   new, revision %d   %s\n", name, p.To, p.Strategy)
 	case core.ActionScale:
 		what := "scale"
-		if p.FromCount == p.Count && !slices.ContainsFunc(p.Diff, func(d core.Diff) bool { return strings.HasPrefix(d.Path, "scale.") }) && len(p.Diff) > 0 {
+		if p.FromCount == p.Count && !slices.ContainsFunc(p.Diff, func(d core.Diff) bool {
+			return strings.HasPrefix(d.Path, "scale.")
+		}) && len(p.Diff) > 0 {
 			what = "settings"
 		}
 		u.Say("%s   revision %d   %s%s\n", name, p.To, what, inProgress(p))
@@ -128,11 +131,14 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 		u.Say("    %s will be created, %d replaced step by step (max_surge %s, max_unavailable %s): %s\n",
 			english.Count(p.Creates, "instance"), len(p.Replaces), p.MaxSurge, p.MaxUnavailable, table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0 && p.Strategy == core.StrategyRecreate:
-		u.Say("    %s will be created after %s stopped, and requests wait until then: %s\n", english.Count(p.Creates, "instance"), english.CountOf(len(p.Replaces), "has", "have"), table.Some(p.Replaces))
+		u.Say("    %s will be created after %s stopped, and requests wait until then: %s\n",
+			english.Count(p.Creates, "instance"), english.CountOf(len(p.Replaces), "has", "have"), table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0 && len(p.Canary) > 0:
-		u.Say("    %s will be created and get %s. %d replaced after that: %s\n", english.Count(p.Creates, "instance"), canaryPlan(p.Canary), len(p.Replaces), table.Some(p.Replaces))
+		u.Say("    %s will be created and get %s. %d replaced after that: %s\n",
+			english.Count(p.Creates, "instance"), canaryPlan(p.Canary), len(p.Replaces), table.Some(p.Replaces))
 	case p.Creates > 0 && len(p.Replaces) > 0:
-		u.Say("    %s will be created, %d replaced after the switch: %s\n", english.Count(p.Creates, "instance"), len(p.Replaces), table.Some(p.Replaces))
+		u.Say("    %s will be created, %d replaced after the switch: %s\n",
+			english.Count(p.Creates, "instance"), len(p.Replaces), table.Some(p.Replaces))
 	case p.Creates > 0:
 		u.Say("    %s will be created\n", english.Count(p.Creates, "instance"))
 	}
@@ -234,8 +240,8 @@ func excerpt(text []rune, begin, end int) string {
 	return out
 }
 
-// canaryPlan says what part of the requests the new revision gets, and for how long: "5 % of the requests for 5m0s, 50 % until
-// you promote it, then all".
+// canaryPlan says what part of the requests the new revision gets, and for how long: "5 % of the requests for 5m0s, 50
+// % until you promote it, then all".
 func canaryPlan(steps []core.CanaryStep) string {
 	var text strings.Builder
 	for i, step := range steps {
@@ -252,11 +258,13 @@ func canaryPlan(steps []core.CanaryStep) string {
 	return text.String() + "then all"
 }
 
-// stepTimes lists the approval, and the steps of a canary with their earliest times after its start, and says which ones compare the revisions.
+// stepTimes lists the approval, and the steps of a canary with their earliest times after its start, and says which
+// ones compare the revisions.
 func stepTimes(p *core.ServicePlan) []string {
 	var lines []string
 	if a := p.Approval; a != nil {
-		lines = append(lines, fmt.Sprintf("the new revision gets requests only after its approval (%d needed, within %s)", a.By, a.Within))
+		lines = append(lines,
+			fmt.Sprintf("the new revision gets requests only after its approval (%d needed, within %s)", a.By, a.Within))
 	}
 	if len(p.Canary) == 0 {
 		if p.Analysis != nil {

@@ -12,11 +12,13 @@ import (
 )
 
 func TestStepTimes(t *testing.T) {
-	got := stepTimes(&core.ServicePlan{Approval: &core.ApprovalSpec{By: 2, Within: core.Duration(time.Hour)}, Canary: []core.CanaryStep{
-		{Weight: 5, Pause: core.Duration(10 * time.Minute), Analysis: &core.AnalysisSpec{}},
-		{Weight: 25, Pause: core.Duration(5 * time.Minute), Approval: &core.ApprovalSpec{By: 1}},
-		{Weight: 50, Manual: true},
-	}})
+	got := stepTimes(&core.ServicePlan{
+		Approval: &core.ApprovalSpec{By: 2, Within: core.Duration(time.Hour)}, Canary: []core.CanaryStep{
+			{Weight: 5, Pause: core.Duration(10 * time.Minute), Analysis: &core.AnalysisSpec{}},
+			{Weight: 25, Pause: core.Duration(5 * time.Minute), Approval: &core.ApprovalSpec{By: 1}},
+			{Weight: 50, Manual: true},
+		},
+	})
 	want := []string{
 		"the new revision gets requests only after its approval (2 needed, within 1h0m0s)",
 		"5 %   after 0s at the earliest; ends only if the analysis passes",
@@ -46,7 +48,8 @@ func TestChangedShowsTheDifference(t *testing.T) {
 			t.Errorf("changed(%.20q…, %.20q…)\n got %s\nwant %s", c.before, c.after, got, c.want)
 		}
 	}
-	if got := changed(long, strings.ToUpper(long)); !strings.HasPrefix(got, "abcdefghij") || len(got) > 3*table.LongestValue {
+	if got := changed(long, strings.ToUpper(long)); !strings.HasPrefix(got, "abcdefghij") ||
+		len(got) > 3*table.LongestValue {
 		t.Errorf("two long values that have nothing in common: %s", got)
 	}
 }
@@ -69,7 +72,9 @@ func TestPlanOfManyServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := out.String()
-	for _, want := range []string{`service "new"   new`, `service "s2"   no change   revision 1   in progress`, "19 of 21 services   no change"} {
+	for _, want := range []string{
+		`service "new"   new`, `service "s2"   no change   revision 1   in progress`, "19 of 21 services   no change",
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the plan has no %q:\n%s", want, text)
 		}

@@ -126,8 +126,8 @@ func TerminalWidth() int {
 // explainAfter is how long a plan or an apply may take without output.
 const explainAfter = 3 * time.Second
 
-// ExplainDelay tells the user of a terminal that the node reads the artifacts of a set, if stop is not called soon. A directory with
-// tens of thousands of files takes a while.
+// ExplainDelay tells the user of a terminal that the node reads the artifacts of a set, if stop is not called soon. A
+// directory with tens of thousands of files takes a while.
 func (u *UI) ExplainDelay(set *core.Set) (stop func()) {
 	var sources []string
 	for i := range set.Services {

@@ -36,7 +36,8 @@ func TestExampleAuditor(t *testing.T) {
 	store := coretest.NewStore()
 	for i := range 3 {
 		op := core.Op{Kind: core.KindService, ID: fmt.Sprint(i), Value: []byte(`{"format":1}`)}
-		if _, err := store.Propose(t.Context(), core.Txn{Meta: core.Meta{Principal: "test", Verb: "test.put"}, Ops: []core.Op{op}}); err != nil {
+		if _, err := store.Propose(t.Context(),
+			core.Txn{Meta: core.Meta{Principal: "test", Verb: "test.put"}, Ops: []core.Op{op}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -52,7 +53,9 @@ func TestExampleAuditor(t *testing.T) {
 		}
 		d.Records = append(d.Records, Describe(head.Origin, &rec, noSchema))
 	}
-	stream := core.Stream{Name: "auditor", Content: core.StreamRecords, URL: "http://" + address, Every: core.Duration(time.Second)}
+	stream := core.Stream{
+		Name: "auditor", Content: core.StreamRecords, URL: "http://" + address, Every: core.Duration(time.Second),
+	}
 	open := func(secret string) Receiver {
 		r, err := Open(stream, credentialsFor(t, nil, map[string]string{fileSecret: secret}))
 		if err != nil {

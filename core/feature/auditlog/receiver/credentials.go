@@ -55,7 +55,8 @@ func (c Credentials) Lacks(known []string) error {
 	have := c.Names()
 	for _, name := range known {
 		if !slices.Contains(have, name) {
-			return core.Errorf(core.CodeDenied, "node %s has no %s, which the leader before had", c.Node, filepath.Join(c.Dir, name)).
+			return core.Errorf(core.CodeDenied, "node %s has no %s, which the leader before had",
+				c.Node, filepath.Join(c.Dir, name)).
 				WithHint("put the same files on every voter; if it is no longer needed, set the stream again")
 		}
 	}
@@ -87,7 +88,8 @@ func (c Credentials) tls(host string) (*tls.Config, error) {
 	if authority != nil {
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(authority) {
-			return nil, core.Errorf(core.CodeInvalid, "node %s: %s holds no certificate in PEM", c.Node, filepath.Join(c.Dir, fileCA))
+			return nil, core.Errorf(core.CodeInvalid, "node %s: %s holds no certificate in PEM",
+				c.Node, filepath.Join(c.Dir, fileCA))
 		}
 	}
 	cert, err := c.read(fileCert)
@@ -100,7 +102,8 @@ func (c Credentials) tls(host string) (*tls.Config, error) {
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return nil, core.Errorf(core.CodeInvalid, "node %s: %s and %s in %s do not belong together: %w", c.Node, fileCert, fileKey, c.Dir, err)
+		return nil, core.Errorf(core.CodeInvalid, "node %s: %s and %s in %s do not belong together: %w",
+			c.Node, fileCert, fileKey, c.Dir, err)
 	}
 	config.Certificates = []tls.Certificate{pair}
 	return config, nil

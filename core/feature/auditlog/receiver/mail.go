@@ -37,7 +37,8 @@ func newMailer(target *url.URL, c Credentials) *mailer {
 func checkMail(target *url.URL) error {
 	for name := range target.Query() {
 		if name != "from" && name != "to" && name != "user" {
-			return core.Errorf(core.CodeInvalid, "%s: %q is not an option of a mail server", target.Redacted(), name).WithHint("from, to and user are")
+			return core.Errorf(core.CodeInvalid, "%s: %q is not an option of a mail server", target.Redacted(), name).
+				WithHint("from, to and user are")
 		}
 	}
 	for _, name := range []string{"from", "to"} {
@@ -89,8 +90,8 @@ func (m *mailer) Send(ctx context.Context, d *Delivery) error {
 	return nil
 }
 
-// address names the sender and the receivers. A receiver that the server refuses permanently must not keep the message from the others:
-// refused has a sentence about each.
+// address names the sender and the receivers. A receiver that the server refuses permanently must not keep the message
+// from the others: refused has a sentence about each.
 func (m *mailer) address(client *smtp.Client) (refused []string, err error) {
 	if err := client.Mail(m.from.Address); err != nil {
 		return nil, err
@@ -111,8 +112,8 @@ func (m *mailer) address(client *smtp.Client) (refused []string, err error) {
 	return refused, nil
 }
 
-// connect returns an encrypted connection, with the user logged in if there is one. Only a server on this machine may do without
-// encryption.
+// connect returns an encrypted connection, with the user logged in if there is one. Only a server on this machine may
+// do without encryption.
 func (m *mailer) connect(ctx context.Context) (*smtp.Client, error) {
 	host, port := m.target.Hostname(), m.target.Port()
 	config, err := m.credentials.tls(host)
@@ -123,7 +124,8 @@ func (m *mailer) connect(ctx context.Context) (*smtp.Client, error) {
 	config.InsecureSkipVerify = isLoopback(host) && config.RootCAs == nil
 	direct := m.target.Scheme == "smtps"
 	if port == "" {
-		if port = "587"; direct {
+		port = "587"
+		if direct {
 			port = "465"
 		}
 	}
@@ -166,7 +168,8 @@ func (m *mailer) domain() string { return m.from.Address[strings.LastIndex(m.fro
 // chooseAuth returns the mechanism PLAIN, or LOGIN for servers that offer only that one, like those of Microsoft.
 func chooseAuth(client *smtp.Client, user, password, host string) smtp.Auth {
 	_, offered := client.Extension("AUTH")
-	if mechanisms := strings.Fields(strings.ToUpper(offered)); slices.Contains(mechanisms, "LOGIN") && !slices.Contains(mechanisms, "PLAIN") {
+	if mechanisms := strings.Fields(strings.ToUpper(offered)); slices.Contains(mechanisms, "LOGIN") &&
+		!slices.Contains(mechanisms, "PLAIN") {
 		return &loginAuth{answers: []string{user, password}}
 	}
 	return smtp.PlainAuth("", user, password, host)

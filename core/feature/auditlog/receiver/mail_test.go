@@ -12,7 +12,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// mailServer accepts one message. It refuses the greeting localhost, like Google's relay, and receivers whose name is gone or full.
+// mailServer accepts one message. It refuses the greeting localhost, like Google's relay, and receivers whose name is
+// gone or full.
 type mailServer struct {
 	auth string      // the mechanisms that it offers; empty: it needs no login
 	tls  *tls.Config // nil: no STARTTLS
@@ -98,27 +99,41 @@ func TestNoticesByMail(t *testing.T) {
 	}{
 		"the message": {options: "to=ops@example.com,ann@example.com", want: []string{
 			"EHLO example.com\n", "Subject: prod: rollout shop/3 waits for an approval Bcc: all@example.com (and 1 more)\n",
-			"To: <ops@example.com>, <ann@example.com>\n", "Message-ID: <prod-g1-000000000017-000000000018@example.com>\n", "zweite =C3=84nderung",
+			"To: <ops@example.com>, <ann@example.com>\n",
+			"Message-ID: <prod-g1-000000000017-000000000018@example.com>\n", "zweite =C3=84nderung",
 		}},
-		"a plus, and the option twice": {options: "to=ops+alerts@example.com&to=ann@example.com", want: []string{"TO:<ops+alerts@example.com>", "TO:<ann@example.com>"}},
-		"one receiver has left":        {options: "to=gone@example.com,ann@example.com", want: []string{"refuses gone@example.com: 550 no such user"}},
+		"a plus, and the option twice": {
+			options: "to=ops+alerts@example.com&to=ann@example.com",
+			want:    []string{"TO:<ops+alerts@example.com>", "TO:<ann@example.com>"},
+		},
+		"one receiver has left": {
+			options: "to=gone@example.com,ann@example.com", want: []string{"refuses gone@example.com: 550 no such user"},
+		},
 		"all receivers have left":      {options: "to=gone@example.com", failure: "550 no such user"},
 		"a receiver fails for a while": {options: "to=ann@example.com,full@example.com", failure: "452 not now"},
-		"only LOGIN":                   {server: mailServer{auth: "LOGIN XOAUTH2"}, options: "to=a@example.com&user=a+b", want: []string{"AUTH LOGIN\na+b\nsesame\n"}},
-		"PLAIN":                        {server: mailServer{auth: "LOGIN PLAIN"}, options: "to=a@example.com&user=ann", want: []string{"\x00ann\x00sesame\n"}},
+		"only LOGIN": {
+			server: mailServer{auth: "LOGIN XOAUTH2"}, options: "to=a@example.com&user=a+b",
+			want: []string{"AUTH LOGIN\na+b\nsesame\n"},
+		},
+		"PLAIN": {
+			server: mailServer{auth: "LOGIN PLAIN"}, options: "to=a@example.com&user=ann", want: []string{"\x00ann\x00sesame\n"},
+		},
 		"a self-signed certificate on this machine": {
 			server: mailServer{tls: selfSigned.TLS}, options: "to=a@example.com", want: []string{"STARTTLS\n", "Subject: "},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address, heard := c.server.serve(t)
-			stream := core.Stream{Name: "mail", URL: "smtp://" + address + "?from=instar@example.com&" + c.options, Content: core.StreamNotices}
+			stream := core.Stream{
+				Name: "mail", URL: "smtp://" + address + "?from=instar@example.com&" + c.options, Content: core.StreamNotices,
+			}
 			Complete(&stream)
 			to, err := Open(stream, credentialsFor(t, nil, map[string]string{"password": "sesame"}))
 			if err != nil {
 				t.Fatal(err)
 			}
-			err = to.Send(t.Context(), noticesOf("rollout shop/3 waits for an approval\r\nBcc: all@example.com", "zweite Änderung"))
+			err = to.Send(t.Context(),
+				noticesOf("rollout shop/3 waits for an approval\r\nBcc: all@example.com", "zweite Änderung"))
 			if (err == nil) != (c.failure == "") || err != nil && !strings.Contains(err.Error(), c.failure) {
 				t.Fatalf("the error is %v, want %q", err, c.failure)
 			}

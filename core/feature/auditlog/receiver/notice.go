@@ -30,10 +30,12 @@ func textOf(notices []Notice) string {
 	return strings.Join(lines, "\n")
 }
 
-// maxChatText is the longest text in a message to a chat system. Discord refuses over 2,000 characters, and templates have text of their own.
+// maxChatText is the longest text in a message to a chat system. Discord refuses over 2,000 characters, and templates
+// have text of their own.
 const maxChatText = 1800
 
-// SplitNotices divides notices into deliveries whose text a chat system accepts. A notice that is too long by itself is shortened.
+// SplitNotices divides notices into deliveries whose text a chat system accepts. A notice that is too long by itself is
+// shortened.
 func SplitNotices(notices []Notice) (parts [][]Notice) {
 	room := 0
 	for _, n := range notices {
@@ -55,8 +57,8 @@ func shorten(text string, most int) string {
 	return strings.ToValidUTF8(text[:most], "") + "…"
 }
 
-// These variables stand for the text of notices in a template. In htmlVariable, &, < and > are escaped, because some chat systems
-// interpret them.
+// These variables stand for the text of notices in a template. In htmlVariable, &, < and > are escaped, because some
+// chat systems interpret them.
 const (
 	textVariable = "$text"
 	htmlVariable = "$html"

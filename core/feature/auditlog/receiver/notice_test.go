@@ -16,7 +16,8 @@ func noticesOf(messages ...string) *Delivery {
 	d := &Delivery{Name: "prod-g1-000000000017-000000000018"}
 	for _, message := range messages {
 		d.Notices = append(d.Notices, NewNotice("prod/4f/1", core.Notice{
-			Seq: 17, Time: time.Unix(1_800_000_000, 0), Topic: core.TopicRollout, Severity: core.SeverityWarning, Service: "shop", Message: message,
+			Seq: 17, Time: time.Unix(1_800_000_000, 0), Topic: core.TopicRollout, Severity: core.SeverityWarning,
+			Service: "shop", Message: message,
 		}))
 	}
 	return d
@@ -68,12 +69,15 @@ func TestNoticesByWebhook(t *testing.T) {
 		if !works {
 			address = "http://127.0.0.1:1/elsewhere"
 		}
-		to, err := Open(core.Stream{Name: "chat", URL: server.URL, Content: core.StreamNotices, Every: core.Duration(time.Second)}, credentialsFor(t, nil, map[string]string{"url": address}))
+		to, err := Open(core.Stream{
+			Name: "chat", URL: server.URL, Content: core.StreamNotices, Every: core.Duration(time.Second),
+		}, credentialsFor(t, nil, map[string]string{"url": address}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		err = to.Send(t.Context(), noticesOf("x"))
-		if works && (err != nil || !strings.HasPrefix(string(<-bodies), path+" ")) || !works && (err == nil || strings.Contains(err.Error(), "elsewhere")) {
+		if works && (err != nil || !strings.HasPrefix(string(<-bodies), path+" ")) ||
+			!works && (err == nil || strings.Contains(err.Error(), "elsewhere")) {
 			t.Errorf("address %s: %v", address, err)
 		}
 	}

@@ -16,14 +16,15 @@ import (
 
 // Delivery is one message to a receiver. It has consecutive records, a tree head or notices.
 type Delivery struct {
-	Name     string // "prod-g1-000000000017-000000000042": the name depends only on the records, so receivers can recognize repetitions
+	// "prod-g1-000000000017-000000000042": the name depends only on the records, so receivers can recognize repetitions
+	Name     string
 	Records  []Record
 	TreeHead string // a signed note, as `instar audit verify` reads it
 	Notices  []Notice
 }
 
-// Receiver is a system outside of the cluster. Send returns nil only when it has confirmed the whole delivery. After an error the
-// same delivery is sent again; after CodeTooLarge with fewer records.
+// Receiver is a system outside of the cluster. Send returns nil only when it has confirmed the whole delivery. After an
+// error the same delivery is sent again; after CodeTooLarge with fewer records.
 type Receiver interface {
 	Send(ctx context.Context, d *Delivery) error
 }
@@ -81,17 +82,21 @@ func Check(s *core.Stream) (*url.URL, error) {
 	remote := target.Scheme == "syslog" || target.Scheme == "https" || target.Scheme == "http" || mail
 	switch {
 	case s.Content != core.StreamRecords && s.Content != core.StreamCheckpoints && s.Content != core.StreamNotices:
-		return nil, core.Errorf(core.CodeInvalid, "stream %q: content %q is neither records, checkpoints nor notices", s.Name, s.Content)
+		return nil, core.Errorf(core.CodeInvalid, "stream %q: content %q is neither records, checkpoints nor notices",
+			s.Name, s.Content)
 	case mail && s.Content != core.StreamNotices:
 		return nil, core.Errorf(core.CodeInvalid, "stream %q: only notices are sent by e-mail", s.Name)
 	case s.Content == core.StreamNotices && !mail && target.Scheme != "https" && target.Scheme != "http":
-		return nil, core.Errorf(core.CodeInvalid, "stream %q: notices are sent to a webhook or by e-mail, not to %s", s.Name, target.Scheme)
+		return nil, core.Errorf(core.CodeInvalid, "stream %q: notices are sent to a webhook or by e-mail, not to %s",
+			s.Name, target.Scheme)
 	case s.Template != "" && (s.Content != core.StreamNotices || mail):
 		return nil, core.Errorf(core.CodeInvalid, "stream %q: a template is for notices to a webhook", s.Name)
 	case s.Every.Std() < shortestEvery || s.Every.Std() > longestEvery:
-		return nil, core.Errorf(core.CodeInvalid, "stream %q: every %s is not between %s and %s", s.Name, s.Every, shortestEvery, core.Duration(longestEvery))
+		return nil, core.Errorf(core.CodeInvalid, "stream %q: every %s is not between %s and %s",
+			s.Name, s.Every, shortestEvery, core.Duration(longestEvery))
 	case s.Records < 0 || s.Records > 0 && s.Content != core.StreamCheckpoints:
-		return nil, core.Errorf(core.CodeInvalid, "stream %q: a number of records is for checkpoints, and not negative", s.Name)
+		return nil, core.Errorf(core.CodeInvalid, "stream %q: a number of records is for checkpoints, and not negative",
+			s.Name)
 	case s.Content == core.StreamCheckpoints && target.Scheme == "syslog":
 		return nil, core.Errorf(core.CodeInvalid, "stream %q: checkpoints are files, which syslog does not take", s.Name).
 			WithHint("send them to a directory, a bucket or a URL, where the auditor finds them")
@@ -112,7 +117,8 @@ func address(text string) (*url.URL, error) {
 	target, err := url.Parse(text)
 	if err != nil || target.Scheme == "" {
 		return nil, core.Errorf(core.CodeInvalid, "%q is not a valid address of a receiver", text).
-			WithHint("give syslog://host:6514, https://host/path, s3://bucket?region=…, azblob://container, or an absolute directory")
+			WithHint(
+				"give syslog://host:6514, https://host/path, s3://bucket?region=…, azblob://container, or an absolute directory")
 	}
 	switch target.Scheme {
 	case "file", "s3", "azblob":
@@ -123,7 +129,8 @@ func address(text string) (*url.URL, error) {
 			WithHint("syslog, https, s3, azblob and file are, and smtp and smtps for notices")
 	}
 	if target.User != nil {
-		return nil, core.Errorf(core.CodeInvalid, "the address of a receiver must not hold a password: addresses are stored and shown").
+		return nil, core.Errorf(core.CodeInvalid,
+			"the address of a receiver must not hold a password: addresses are stored and shown").
 			WithHint("put a token into the directory of the stream's credentials, on every voter")
 	}
 	if target.Hostname() == "" {
@@ -156,7 +163,8 @@ const (
 func maxMessage(target *url.URL) (int, error) {
 	for name := range target.Query() {
 		if name != "max" {
-			return 0, core.Errorf(core.CodeInvalid, "%s: %q is not an option of a syslog server", target.Redacted(), name).WithHint("max is, as in ?max=65536")
+			return 0, core.Errorf(core.CodeInvalid, "%s: %q is not an option of a syslog server",
+				target.Redacted(), name).WithHint("max is, as in ?max=65536")
 		}
 	}
 	text := target.Query().Get("max")
@@ -165,7 +173,8 @@ func maxMessage(target *url.URL) (int, error) {
 	}
 	size, err := strconv.Atoi(text)
 	if err != nil || size < shortestMessage || size > longestMessage {
-		return 0, core.Errorf(core.CodeInvalid, "%s: max is the longest message in bytes, from %d to %d", target.Redacted(), shortestMessage, longestMessage)
+		return 0, core.Errorf(core.CodeInvalid, "%s: max is the longest message in bytes, from %d to %d",
+			target.Redacted(), shortestMessage, longestMessage)
 	}
 	return size, nil
 }

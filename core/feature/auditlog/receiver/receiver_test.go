@@ -33,8 +33,11 @@ func record(t *testing.T, seq uint64, kind core.Kind, value any) core.Record {
 		t.Fatal(err)
 	}
 	return core.Record{Seq: seq, Txn: core.Txn{
-		Meta: core.Meta{Principal: `token:"ci"]`, Verb: "service.apply", Time: time.Unix(1_800_000_000, 5), Reason: "a\nb, Bearer abcdefgh12345", Origin: "n1"},
-		Ops:  []core.Op{{Kind: kind, ID: "x", Value: data}},
+		Meta: core.Meta{
+			Principal: `token:"ci"]`, Verb: "service.apply", Time: time.Unix(1_800_000_000, 5),
+			Reason: "a\nb, Bearer abcdefgh12345", Origin: "n1",
+		},
+		Ops: []core.Op{{Kind: kind, ID: "x", Value: data}},
 	}}
 }
 
@@ -42,22 +45,30 @@ func record(t *testing.T, seq uint64, kind core.Kind, value any) core.Record {
 func TestDescribeHidesSecrets(t *testing.T) {
 	token := "instar_" + strings.Repeat("a2", 20)
 	for name, rec := range map[string]core.Record{
-		"env": record(t, 1, core.KindRevision, core.Revision{Format: 1, Service: "shop", Spec: core.Spec{Env: map[string]string{"PASSWORD": "hunter2"}}}),
+		"env": record(t, 1, core.KindRevision, core.Revision{
+			Format: 1, Service: "shop", Spec: core.Spec{Env: map[string]string{"PASSWORD": "hunter2"}},
+		}),
 		"driver": record(t, 1, core.KindRevision, core.Revision{Format: 1, Service: "shop", Spec: core.Spec{
 			Compute: core.Compute{Driver: "x", Config: json.RawMessage(`{"key":"hunter2"}`)},
 		}}),
-		"route":  record(t, 1, core.KindRoute, core.Route{Format: 1, Service: "shop", Spec: core.RouteSpec{Driver: "y", Config: json.RawMessage(`{"key":"hunter2"}`)}}),
+		"route": record(t, 1, core.KindRoute, core.Route{
+			Format: 1, Service: "shop", Spec: core.RouteSpec{Driver: "y", Config: json.RawMessage(`{"key":"hunter2"}`)},
+		}),
 		"config": record(t, 1, core.KindConfig, core.Config{Format: 1, Name: "x", Data: []byte("hunter2")}),
 		"token":  record(t, 1, core.KindToken, core.Token{Format: 1, Secret: "hunter2"}),
-		"output": record(t, 1, core.KindInstanceStatus, core.InstanceStatus{Format: 1, Phase: core.InstanceFailed, Failure: &core.Failure{Message: "exited" + core.Excerpt("hunter2"), Logs: []string{"hunter2"}}}),
-		"text":   record(t, 1, core.KindService, map[string]any{"format": 1, "reason": "with " + token}),
+		"output": record(t, 1, core.KindInstanceStatus, core.InstanceStatus{
+			Format: 1, Phase: core.InstanceFailed,
+			Failure: &core.Failure{Message: "exited" + core.Excerpt("hunter2"), Logs: []string{"hunter2"}},
+		}),
+		"text": record(t, 1, core.KindService, map[string]any{"format": 1, "reason": "with " + token}),
 	} {
 		out := Describe("dev/4f/1", &rec, noSchema)
 		data := string(encode(out))
 		if !strings.Contains(out.Reason, "(masked)") {
 			t.Errorf("reason %q", out.Reason)
 		}
-		if strings.Contains(data, "hunter2") || strings.Contains(data, token) || strings.Contains(data, "aHVudGVyMg") || strings.Contains(data, "\n") {
+		if strings.Contains(data, "hunter2") || strings.Contains(data, token) || strings.Contains(data, "aHVudGVyMg") ||
+			strings.Contains(data, "\n") {
 			t.Errorf("%s: %s", name, data)
 		}
 		if len(out.Writes[0].Value) < 10 {
@@ -69,13 +80,16 @@ func TestDescribeHidesSecrets(t *testing.T) {
 func TestWithin(t *testing.T) {
 	rec := record(t, 7, core.KindService, core.Service{Format: 1, Name: "shop"})
 	for i := range 2000 {
-		rec.Txn.Ops = append(rec.Txn.Ops, core.Op{Kind: core.KindService, ID: fmt.Sprintf("service-%d", i), Value: []byte(`{"format":1}`)})
+		rec.Txn.Ops = append(rec.Txn.Ops, core.Op{
+			Kind: core.KindService, ID: fmt.Sprintf("service-%d", i), Value: []byte(`{"format":1}`),
+		})
 	}
 	out := Describe("dev/4f/1", &rec, noSchema)
 	for _, most := range []int{1200, 8000, 70_000, 10 << 20} {
 		data := out.encodeWithin(most)
 		var got Record
-		if err := json.Unmarshal(data, &got); err != nil || len(data) > most || got.Seq != 7 || got.Principal != rec.Txn.Meta.Principal || got.Shortened != (most < 1<<20) {
+		if err := json.Unmarshal(data, &got); err != nil || len(data) > most || got.Seq != 7 ||
+			got.Principal != rec.Txn.Meta.Principal || got.Shortened != (most < 1<<20) {
 			t.Errorf("within %d: %d bytes, %.300s, %v", most, len(data), data, err)
 		}
 	}
@@ -86,21 +100,27 @@ func TestWithin(t *testing.T) {
 
 func TestCheck(t *testing.T) {
 	for address, want := range map[string]string{
-		"syslog://logs.example:6514": "", "syslog://logs.example?max=65536": "", "https://siem.example/in": "", "http://127.0.0.1:8080/": "",
+		"syslog://logs.example:6514": "", "syslog://logs.example?max=65536": "", "https://siem.example/in": "",
+		"http://127.0.0.1:8080/":         "",
 		"s3://audit?region=eu-central-1": "", "azblob://audit": "", "/var/log/audit": "", "file:///var/log/audit": "",
-		"http://siem.example/in": "encrypted only", "https://u:secretword@siem.example": "must not hold a password", "syslog://": "names no host", "logs": "not a valid address",
-		"tcp://logs.example": "tcp is not supported", "syslog://logs.example?max=10": "longest message", "syslog://logs.example?tls=no": "not an option", "s3://": "names no bucket",
+		"http://siem.example/in": "encrypted only", "https://u:secretword@siem.example": "must not hold a password",
+		"syslog://": "names no host", "logs": "not a valid address",
+		"tcp://logs.example": "tcp is not supported", "syslog://logs.example?max=10": "longest message",
+		"syslog://logs.example?tls=no": "not an option", "s3://": "names no bucket",
 	} {
 		s := core.Stream{Name: "x", URL: address}
 		Complete(&s)
 		_, err := Check(&s)
-		if want == "" && err != nil || want != "" && (core.CodeOf(err) != core.CodeInvalid || !strings.Contains(err.Error(), want)) || strings.Contains(fmt.Sprint(err), "secretword") {
+		if want == "" && err != nil ||
+			want != "" && (core.CodeOf(err) != core.CodeInvalid || !strings.Contains(err.Error(), want)) ||
+			strings.Contains(fmt.Sprint(err), "secretword") {
 			t.Errorf("%s: %v, want %q", address, err, want)
 		}
 	}
 	for name, s := range map[string]core.Stream{
-		"often": {URL: "/a", Every: 1}, "records of records": {URL: "/a", Records: 5}, "checkpoints by syslog": {URL: "syslog://a", Content: core.StreamCheckpoints},
-		"retained directory": {URL: "/a", Retain: 5}, "content": {URL: "/a", Content: "all"},
+		"often": {URL: "/a", Every: 1}, "records of records": {URL: "/a", Records: 5},
+		"checkpoints by syslog": {URL: "syslog://a", Content: core.StreamCheckpoints},
+		"retained directory":    {URL: "/a", Retain: 5}, "content": {URL: "/a", Content: "all"},
 	} {
 		Complete(&s)
 		if _, err := Check(&s); core.CodeOf(err) != core.CodeInvalid {
@@ -154,12 +174,17 @@ func TestWebhook(t *testing.T) {
 	}))
 	defer server.Close()
 	const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
-	r, err := Open(core.Stream{Name: "siem", Content: core.StreamRecords, URL: server.URL, Every: core.Duration(time.Second)},
-		credentialsFor(t, server.Certificate(), map[string]string{fileSecret: "\ufeff" + secret + "\r\n", fileToken: "\xff\xfet\x000\x00k\x00e\x00n\x00\n\x00"}))
+	r, err := Open(core.Stream{
+		Name: "siem", Content: core.StreamRecords, URL: server.URL, Every: core.Duration(time.Second),
+	},
+		credentialsFor(t, server.Certificate(), map[string]string{
+			fileSecret: "\ufeff" + secret + "\r\n", fileToken: "\xff\xfet\x000\x00k\x00e\x00n\x00\n\x00",
+		}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := deliveryOf(t, record(t, 17, core.KindService, core.Service{Format: 1}), record(t, 18, core.KindService, core.Service{Format: 1}))
+	d := deliveryOf(t, record(t, 17, core.KindService, core.Service{Format: 1}),
+		record(t, 18, core.KindService, core.Service{Format: 1}))
 	if err := r.Send(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
@@ -169,20 +194,24 @@ func TestWebhook(t *testing.T) {
 		t.Fatal(err)
 	}
 	var records []Record
-	if err := verifier.Verify(seen.body, seen.header); err != nil || json.Unmarshal(seen.body, &records) != nil || len(records) != 2 || records[1].Seq != 18 {
+	if err := verifier.Verify(seen.body, seen.header); err != nil || json.Unmarshal(seen.body, &records) != nil ||
+		len(records) != 2 || records[1].Seq != 18 {
 		t.Errorf("%v: %s", err, seen.body)
 	}
-	if seen.header.Get("Authorization") != "Bearer t0ken" || seen.header.Get("Webhook-Id") != "dev-g1-000000000017-000000000018" {
+	if seen.header.Get("Authorization") != "Bearer t0ken" ||
+		seen.header.Get("Webhook-Id") != "dev-g1-000000000017-000000000018" {
 		t.Errorf("header %v", seen.header)
 	}
 	if err := r.Send(t.Context(), &Delivery{Name: "x", TreeHead: "note\n"}); err != nil {
 		t.Fatal(err)
 	}
-	if seen = <-got; string(seen.body) != "note\n" || !strings.HasPrefix(seen.header.Get("Content-Type"), "text/plain") {
+	seen = <-got
+	if string(seen.body) != "note\n" || !strings.HasPrefix(seen.header.Get("Content-Type"), "text/plain") {
 		t.Errorf("a checkpoint came as %q, %v", seen.body, seen.header)
 	}
 	for code, want := range map[int]core.Code{
-		401: core.CodeDenied, 413: core.CodeTooLarge, 302: core.CodeInvalid, 500: core.CodeUnavailable, 429: core.CodeUnavailable,
+		401: core.CodeDenied, 413: core.CodeTooLarge, 302: core.CodeInvalid, 500: core.CodeUnavailable,
+		429: core.CodeUnavailable,
 	} {
 		status = code
 		if err := r.Send(t.Context(), d); core.CodeOf(err) != want {
@@ -242,7 +271,10 @@ func TestSyslog(t *testing.T) {
 			got <- all
 		}
 	}()
-	r, err := Open(core.Stream{Name: "siem", Content: core.StreamRecords, URL: "syslog://" + listener.Addr().String(), Every: core.Duration(time.Second)},
+	r, err := Open(core.Stream{
+		Name: "siem", Content: core.StreamRecords, URL: "syslog://" + listener.Addr().String(),
+		Every: core.Duration(time.Second),
+	},
 		credentialsFor(t, certificate.Certificate(), nil))
 	if err != nil {
 		t.Fatal(err)
@@ -256,8 +288,10 @@ func TestSyslog(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := <-got
-	const head = `<109>1 2027-01-15T08:00:00.000000Z n1 instar - service.apply [instar@32473 origin="dev/4f/1" seq="17" principal="token:\"ci\"\]" verb="service.apply" service="x"] {"origin":`
-	if len(all) != 2 || !strings.HasPrefix(all[0], head) || len(all[1]) > defaultMessage || !strings.Contains(all[1], `"shortened":true`) {
+	const head = `<109>1 2027-01-15T08:00:00.000000Z n1 instar - service.apply [instar@32473 origin="dev/4f/1" ` +
+		`seq="17" principal="token:\"ci\"\]" verb="service.apply" service="x"] {"origin":`
+	if len(all) != 2 || !strings.HasPrefix(all[0], head) || len(all[1]) > defaultMessage ||
+		!strings.Contains(all[1], `"shortened":true`) {
 		t.Errorf("messages %.600q", all)
 	}
 	_, text, _ := strings.Cut(all[0], "] {")
@@ -268,11 +302,13 @@ func TestSyslog(t *testing.T) {
 
 func TestDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "audit")
-	r, err := Open(core.Stream{Name: "a", Content: core.StreamRecords, URL: dir, Every: core.Duration(time.Second)}, Credentials{})
+	r, err := Open(core.Stream{Name: "a", Content: core.StreamRecords, URL: dir, Every: core.Duration(time.Second)},
+		Credentials{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := deliveryOf(t, record(t, 1, core.KindService, core.Service{Format: 1}), record(t, 2, core.KindService, core.Service{Format: 1}))
+	d := deliveryOf(t, record(t, 1, core.KindService, core.Service{Format: 1}),
+		record(t, 2, core.KindService, core.Service{Format: 1}))
 	for range 2 { // the same again is the same file
 		if err := r.Send(t.Context(), d); err != nil {
 			t.Fatal(err)
@@ -282,11 +318,13 @@ func TestDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	files, err := os.ReadDir(dir)
-	if err != nil || len(files) != 2 || files[0].Name() != "dev-g1-000000000001-000000000002.jsonl" || files[1].Name() != "dev-g1-000000000002.checkpoint" {
+	if err != nil || len(files) != 2 || files[0].Name() != "dev-g1-000000000001-000000000002.jsonl" ||
+		files[1].Name() != "dev-g1-000000000002.checkpoint" {
 		t.Fatalf("%v, %v", files, err)
 	}
 	data, err := os.ReadFile(filepath.Join(dir, files[0].Name()))
-	if err != nil || bytes.Count(data, []byte("\n")) != 2 || !bytes.HasPrefix(data, []byte(`{"origin":"dev/4f/1","seq":1,`)) {
+	if err != nil || bytes.Count(data, []byte("\n")) != 2 ||
+		!bytes.HasPrefix(data, []byte(`{"origin":"dev/4f/1","seq":1,`)) {
 		t.Errorf("%s, %v", data, err)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state/redact"
 )
 
-// Record is a record of the log as receivers get it: one JSON object without line breaks. It has the fields of the API, without
-// nesting. The values have neither secrets nor output of instances.
+// Record is a record of the log as receivers get it: one JSON object without line breaks. It has the fields of the API,
+// without nesting. The values have neither secrets nor output of instances.
 type Record struct {
 	Origin    string    `json:"origin"` // of the log: name/cluster-id/generation; with Seq it names the record
 	Seq       uint64    `json:"seq"`
@@ -42,8 +42,10 @@ type Write struct {
 func Describe(origin string, rec *core.Record, schema redact.Schema) Record {
 	m := &rec.Txn.Meta
 	out := Record{
-		Origin: origin, Seq: rec.Seq, Time: m.Time, Principal: m.Principal, Verb: m.Verb, Reason: string(secretPatterns.Bytes([]byte(core.WithoutExcerpts(m.Reason)))),
-		RequestID: m.RequestID, Cause: m.Cause, Node: m.Origin, LeafHash: rec.LeafHash, Writes: make([]Write, len(rec.Txn.Ops)),
+		Origin: origin, Seq: rec.Seq, Time: m.Time, Principal: m.Principal, Verb: m.Verb,
+		Reason:    string(secretPatterns.Bytes([]byte(core.WithoutExcerpts(m.Reason)))),
+		RequestID: m.RequestID, Cause: m.Cause, Node: m.Origin, LeafHash: rec.LeafHash,
+		Writes: make([]Write, len(rec.Txn.Ops)),
 	}
 	for i := range rec.Txn.Ops {
 		op := &rec.Txn.Ops[i]
@@ -128,8 +130,8 @@ func (r Record) Short() Record {
 	return r
 }
 
-// encodeWithin returns the record as JSON of at most maxBytes. If it is too long, it leaves out the values, then some of the
-// writes, and then the services and the reason.
+// encodeWithin returns the record as JSON of at most maxBytes. If it is too long, it leaves out the values, then some
+// of the writes, and then the services and the reason.
 func (r Record) encodeWithin(maxBytes int) []byte {
 	data := encode(r)
 	if len(data) <= maxBytes {

@@ -26,9 +26,9 @@ const (
 	element = "instar@32473"
 )
 
-// syslog sends messages of RFC 5424 over TLS (RFC 5425). The protocol has no confirmations. So Send uses one connection per
-// delivery and closes its half at the end. The server closes the other half after it has read everything, and Send waits for
-// that.
+// syslog sends messages of RFC 5424 over TLS (RFC 5425). The protocol has no confirmations. So Send uses one connection
+// per delivery and closes its half at the end. The server closes the other half after it has read everything, and Send
+// waits for that.
 type syslog struct {
 	address     string
 	host        string
@@ -40,7 +40,8 @@ type syslog struct {
 func newSyslog(target *url.URL, c Credentials) *syslog {
 	longest, _ := maxMessage(target) // Check has returned the error
 	return &syslog{
-		address: net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), syslogPort)), host: target.Hostname(), maxMessage: longest, credentials: c,
+		address: net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), syslogPort)), host: target.Hostname(),
+		maxMessage: longest, credentials: c,
 		sessions: tls.NewLRUClientSessionCache(1),
 	}
 }
@@ -59,11 +60,13 @@ func (s *syslog) Send(ctx context.Context, d *Delivery) error {
 	return nil
 }
 
-// explain adds a hint if the server has closed the connection immediately. Usually it then requires a client certificate.
+// explain adds a hint if the server has closed the connection immediately. Usually it then requires a client
+// certificate.
 func (s *syslog) explain(err error) error {
 	own, ok := core.AsError(err)
 	if ok && errors.Is(err, syscall.ECONNRESET) && !slices.Contains(s.credentials.Names(), fileCert) {
-		return own.WithHint("the server closed the connection; if it wants a client certificate, put %s and %s into %s on every voter",
+		return own.WithHint(
+			"the server closed the connection; if it wants a client certificate, put %s and %s into %s on every voter",
 			fileCert, fileKey, s.credentials.Dir)
 	}
 	return err
@@ -114,8 +117,8 @@ func (s *syslog) awaitClose(conn *tls.Conn) error {
 	return err
 }
 
-// refusalOf returns the error that the server has sent before it closed the connection. Without one it returns the error of the
-// write.
+// refusalOf returns the error that the server has sent before it closed the connection. Without one it returns the
+// error of the write.
 func (s *syslog) refusalOf(conn *tls.Conn, err error) error {
 	var alert *net.OpError
 	if _, said := conn.Read(make([]byte, 1)); errors.As(said, &alert) && alert.Op == "remote error" {

@@ -33,7 +33,8 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 		return err
 	}
 	if d.Notices != nil {
-		if body, err = noticesBody(w.template, d.Notices); err != nil {
+		body, err = noticesBody(w.template, d.Notices)
+		if err != nil {
 			return err
 		}
 		kind = "application/json"
@@ -42,7 +43,8 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
-		return core.Errorf(core.CodeInvalid, "node %s: the address of the webhook is not valid", w.credentials.Node) // the error would repeat the address
+		// the error would repeat the address
+		return core.Errorf(core.CodeInvalid, "node %s: the address of the webhook is not valid", w.credentials.Node)
 	}
 	request.Header.Set("Content-Type", kind)
 	request.Header.Set("User-Agent", "instard")
@@ -55,11 +57,13 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 	}
 	// With a new connection for each delivery, renewed certificates are used immediately.
 	client := http.Client{
-		Timeout:       2 * idleTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // a redirect would send the token to another server
+		Timeout: 2 * idleTimeout,
+		// a redirect would send the token to another server
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true, ForceAttemptHTTP2: true,
-			DialContext: (&net.Dialer{Timeout: idleTimeout}).DialContext, TLSHandshakeTimeout: idleTimeout, ResponseHeaderTimeout: idleTimeout,
+			DialContext: (&net.Dialer{Timeout: idleTimeout}).DialContext, TLSHandshakeTimeout: idleTimeout,
+			ResponseHeaderTimeout: idleTimeout,
 		},
 	}
 	answer, err := client.Do(request)
@@ -71,14 +75,16 @@ func (w *webhook) Send(ctx context.Context, d *Delivery) error {
 	return w.checkStatus(answer, said)
 }
 
-// address returns the address of the webhook. If a part of it is secret, the whole address is in a file, and the stream has its beginning.
+// address returns the address of the webhook. If a part of it is secret, the whole address is in a file, and the stream
+// has its beginning.
 func (w *webhook) address() (string, error) {
 	secret, err := w.credentials.read(fileURL)
 	if err != nil || len(secret) == 0 {
 		return w.url, err
 	}
 	if !strings.HasPrefix(string(secret), strings.TrimSuffix(w.url, "/")+"/") {
-		return "", core.Errorf(core.CodeInvalid, "node %s: the address in the file %s in %s does not begin with %s", w.credentials.Node, fileURL, w.credentials.Dir, w.url)
+		return "", core.Errorf(core.CodeInvalid, "node %s: the address in the file %s in %s does not begin with %s",
+			w.credentials.Node, fileURL, w.credentials.Dir, w.url)
 	}
 	return string(secret), nil
 }
@@ -107,7 +113,8 @@ func (w *webhook) authorize(request *http.Request, name string, body []byte) err
 		signer, err = standardwebhooks.NewWebhook(string(secret))
 	}
 	if err != nil {
-		return core.Errorf(core.CodeInvalid, "node %s: the file %s in %s is not a valid webhook key", w.credentials.Node, fileSecret, w.credentials.Dir).
+		return core.Errorf(core.CodeInvalid, "node %s: the file %s in %s is not a valid webhook key",
+			w.credentials.Node, fileSecret, w.credentials.Dir).
 			WithHint("whsec_ is followed by base64; anything else is used as it is")
 	}
 	signature, err := signer.Sign(name, at, body)
@@ -115,7 +122,8 @@ func (w *webhook) authorize(request *http.Request, name string, body []byte) err
 	return err
 }
 
-// reasonPattern matches the reasons that Slack gives, such as channel_is_archived. Other bodies can repeat secrets, or differ each time.
+// reasonPattern matches the reasons that Slack gives, such as channel_is_archived. Other bodies can repeat secrets, or
+// differ each time.
 var reasonPattern = regexp.MustCompile(`^[a-z]{1,20}(_[a-z]{1,20}){1,5}$`)
 
 // checkStatus returns the error for the status of an answer.
@@ -131,9 +139,11 @@ func (w *webhook) checkStatus(answer *http.Response, body []byte) error {
 		return core.Errorf(core.CodeTooLarge, "%s answers %s", hostOf(w.url), said)
 	case code == http.StatusUnauthorized || code == http.StatusForbidden:
 		return core.Errorf(core.CodeDenied, "%s answers %s", hostOf(w.url), said).
-			WithHint("node %s has these files in %s: %s", w.credentials.Node, w.credentials.Dir, joinNames(w.credentials.Names()))
+			WithHint("node %s has these files in %s: %s",
+				w.credentials.Node, w.credentials.Dir, joinNames(w.credentials.Names()))
 	case code >= 300 && code < 400:
-		return core.Errorf(core.CodeInvalid, "%s answers %s: redirects are not followed", hostOf(w.url), said).WithHint("give the address that it names")
+		return core.Errorf(core.CodeInvalid, "%s answers %s: redirects are not followed", hostOf(w.url), said).
+			WithHint("give the address that it names")
 	default:
 		err := core.Errorf(core.CodeUnavailable, "%s answers %s", hostOf(w.url), said)
 		err.RetryAfter = retryAfter(answer.Header.Get("Retry-After"))
@@ -170,7 +180,8 @@ func hostOf(address string) string {
 	return target.Host
 }
 
-// unreachable explains why nothing was sent. It leaves out the local port, so that repeated failures have the same text.
+// unreachable explains why nothing was sent. It leaves out the local port, so that repeated failures have the same
+// text.
 func unreachable(address string, err error) error {
 	var broken *net.OpError
 	var slow net.Error

@@ -29,8 +29,8 @@ type Commands struct {
 	Now     func() time.Time
 }
 
-// Create names a point of the log; the zero Point is the newest record. A checkpoint cannot be changed: an existing name is
-// CodeConflict.
+// Create names a point of the log; the zero Point is the newest record. A checkpoint cannot be changed: an existing
+// name is CodeConflict.
 func (c *Commands) Create(ctx context.Context, meta core.Meta, name string, at core.Point) (core.Receipt, error) {
 	if err := core.CheckName("checkpoint", name); err != nil {
 		return core.Receipt{}, err
@@ -44,10 +44,12 @@ func (c *Commands) Create(ctx context.Context, meta core.Meta, name string, at c
 	}
 	return c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
 		if old, exists := state.Checkpoints.Get(tx, name); exists {
-			return core.Errorf(core.CodeConflict, "checkpoint %q already exists, at record %d", name, old.Seq).WithObject(core.KindCheckpoint, name)
+			return core.Errorf(core.CodeConflict, "checkpoint %q already exists, at record %d", name, old.Seq).
+				WithObject(core.KindCheckpoint, name)
 		}
 		state.Checkpoints.Put(tx, name, core.Checkpoint{
-			Format: core.Format, Name: name, Seq: seq, Time: when, Created: c.Now().UTC().Round(0), By: meta.Principal, Reason: meta.Reason,
+			Format: core.Format, Name: name, Seq: seq, Time: when, Created: c.Now().UTC().Round(0), By: meta.Principal,
+			Reason: meta.Reason,
 		})
 		return nil
 	})
@@ -88,8 +90,9 @@ type ReturnOptions struct {
 	CurrentSecrets bool // a service gets the current value of a secret if its value has been destroyed since
 }
 
-// Return returns all services to their revision and count at a point of the log, also those that were deleted since. It is one transaction that begins
-// ordinary rollouts. The artifacts are pinned already. Newer services stay, or are deleted afterwards, each in its own transaction.
+// Return returns all services to their revision and count at a point of the log, also those that were deleted since. It
+// is one transaction that begins ordinary rollouts. The artifacts are pinned already. Newer services stay, or are
+// deleted afterwards, each in its own transaction.
 func (c *Commands) Return(
 	ctx context.Context, meta core.Meta, to core.Point, options ReturnOptions,
 ) (core.Return, error) {
@@ -104,7 +107,9 @@ func (c *Commands) Return(
 	if len(replaced) > 0 && !options.CurrentSecrets {
 		return core.Return{}, errDestroyedValues(replaced)
 	}
-	applied, err := c.Engine.Submit(ctx, deploy.Change{Meta: meta, Set: set, Reason: "return to " + pointText(to), Derived: true})
+	applied, err := c.Engine.Submit(ctx, deploy.Change{
+		Meta: meta, Set: set, Reason: "return to " + pointText(to), Derived: true,
+	})
 	if err != nil {
 		return core.Return{}, err
 	}
@@ -145,22 +150,28 @@ func newerThan(r state.Reader, set core.Set) []string {
 	return out
 }
 
-// replaceDestroyedValues gives the services of an earlier set the current value of each secret whose value has been destroyed since.
+// replaceDestroyedValues gives the services of an earlier set the current value of each secret whose value has been
+// destroyed since.
 func replaceDestroyedValues(r state.Reader, set *core.Set) (replaced []core.ReplacedValue, err error) {
 	for i := range set.Services {
 		d := &set.Services[i]
 		for j := range d.Spec.Secrets {
 			pin := &d.Spec.Secrets[j]
-			if then, exists := state.SecretValues.Get(r, core.SecretValueID(pin.Name, pin.Number)); exists && then.Destroyed.IsZero() {
+			if then, exists := state.SecretValues.Get(r, core.SecretValueID(pin.Name, pin.Number)); exists &&
+				then.Destroyed.IsZero() {
 				continue
 			}
 			secret, _ := state.Secrets.Get(r, pin.Name)
 			current, exists := state.SecretValues.Get(r, core.SecretValueID(pin.Name, secret.Value))
 			if !exists {
-				return nil, core.Errorf(core.CodeNotFound, "service %q used the secret %q then, which has no value any more", d.Name, pin.Name).
-					WithObject(core.KindSecret, pin.Name).WithHint("set it first: instar secret set %s -service %s < FILE", pin.Name, d.Name)
+				return nil, core.Errorf(core.CodeNotFound, "service %q used the secret %q then, which has no value any more",
+					d.Name, pin.Name).
+					WithObject(core.KindSecret, pin.Name).
+					WithHint("set it first: instar secret set %s -service %s < FILE", pin.Name, d.Name)
 			}
-			replaced = append(replaced, core.ReplacedValue{Service: d.Name, Secret: pin.Name, Destroyed: pin.Number, Current: current.Number})
+			replaced = append(replaced, core.ReplacedValue{
+				Service: d.Name, Secret: pin.Name, Destroyed: pin.Number, Current: current.Number,
+			})
 			pin.Number, pin.ID = current.Number, current.ID
 		}
 	}

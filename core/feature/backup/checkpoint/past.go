@@ -20,7 +20,8 @@ func (c *Commands) locate(ctx context.Context, p core.Point) (uint64, time.Time,
 		}
 	}
 	if set != 1 {
-		return 0, time.Time{}, core.Errorf(core.CodeInvalid, "a point needs exactly one of: name of a checkpoint, number of a record, time")
+		return 0, time.Time{}, core.Errorf(core.CodeInvalid,
+			"a point needs exactly one of: name of a checkpoint, number of a record, time")
 	}
 	if p.Checkpoint != "" {
 		named, err := state.Checkpoints.Find(c.State.View(), p.Checkpoint)
@@ -52,7 +53,8 @@ func withHint(err error, format string, args ...any) error {
 
 // setAt returns the declarations of all services at a point.
 func (c *Commands) setAt(ctx context.Context, p core.Point) (seq uint64, set core.Set, err error) {
-	if seq, _, err = c.locate(ctx, p); err != nil {
+	seq, _, err = c.locate(ctx, p)
+	if err != nil {
 		return 0, set, err
 	}
 	services, err := c.History.List(ctx, core.KindService, "", seq)
@@ -95,7 +97,9 @@ func (c *Commands) setAt(ctx context.Context, p core.Point) (seq uint64, set cor
 	return seq, set, nil
 }
 
-func (c *Commands) declaredAt(ctx context.Context, service *core.Service, number int, seq uint64) (core.Declared, error) {
+func (c *Commands) declaredAt(
+	ctx context.Context, service *core.Service, number int, seq uint64,
+) (core.Declared, error) {
 	revision, err := valueAt[core.Revision](ctx, c.History, core.KindRevision, core.RevisionID(service.Name, number), seq)
 	if err != nil {
 		return core.Declared{}, err
@@ -132,8 +136,8 @@ func valueAt[T any](ctx context.Context, h core.Reader, kind core.Kind, id strin
 	return value, nil
 }
 
-// removedOfCopies returns the services that belonged to a copy as of a record, and are deleted now. A return leaves them out: they have
-// lost their secrets and volumes, and would come back without the end and the guards of their copy.
+// removedOfCopies returns the services that belonged to a copy as of a record, and are deleted now. A return leaves
+// them out: they have lost their secrets and volumes, and would come back without the end and the guards of their copy.
 func (c *Commands) removedOfCopies(ctx context.Context, seq uint64) (map[string]bool, error) {
 	stored, err := c.History.List(ctx, core.KindEnvironment, "", seq)
 	if err != nil {

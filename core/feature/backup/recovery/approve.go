@@ -15,11 +15,13 @@ import (
 // batchBytes keeps the transactions of an approval well under the store's limit.
 const batchBytes = core.MaxTxnBytes / 2
 
-// Approve changes the restored state so that it matches the findings of the agents. Then it approves the recovery, so that
-// the leader and the agents act on the state. It can be repeated. CodeConflict means that no recovery needs an approval. The
-// request id of meta is used for the last transaction, which approves. While unknown instances run, DestroyUnknown is also
-// accepted after the approval.
-func Approve(ctx context.Context, s *state.State, meta core.Meta, opts core.ApproveRequest, now func() time.Time) (core.Receipt, error) {
+// Approve changes the restored state so that it matches the findings of the agents. Then it approves the recovery, so
+// that the leader and the agents act on the state. It can be repeated. CodeConflict means that no recovery needs an
+// approval. The request id of meta is used for the last transaction, which approves. While unknown instances run,
+// DestroyUnknown is also accepted after the approval.
+func Approve(
+	ctx context.Context, s *state.State, meta core.Meta, opts core.ApproveRequest, now func() time.Time,
+) (core.Receipt, error) {
 	if view := s.View(); opts.DestroyUnknown && !state.IsFrozen(view) && len(findings.Unknown(view)) > 0 {
 		return destroyUnknownLater(ctx, s, meta)
 	}
@@ -58,8 +60,8 @@ func Approve(ctx context.Context, s *state.State, meta core.Meta, opts core.Appr
 	})
 }
 
-// isAnswered reports whether this is a repeated request whose first attempt has approved the recovery. Then there is nothing
-// to prepare, and the last transaction returns the receipt of the first attempt.
+// isAnswered reports whether this is a repeated request whose first attempt has approved the recovery. Then there is
+// nothing to prepare, and the last transaction returns the receipt of the first attempt.
 func isAnswered(s *state.State, meta core.Meta, err error) bool {
 	r, ok := state.Recoveries.Get(s.View(), core.RecoveryObject)
 	return meta.RequestID != "" && core.CodeOf(err) == core.CodeConflict && (!ok || !r.Approved.IsZero())
@@ -73,13 +75,15 @@ func checkApprovable(r state.Reader, opts core.ApproveRequest) error {
 			WithHint("one begins with a restore: instar snapshot restore")
 	}
 	if !recovery.Approved.IsZero() {
-		return core.Errorf(core.CodeConflict, "the recovery has been approved by %s at %s", recovery.By, recovery.Approved.Format(time.RFC3339))
+		return core.Errorf(core.CodeConflict, "the recovery has been approved by %s at %s",
+			recovery.By, recovery.Approved.Format(time.RFC3339))
 	}
 	if opts.Missing {
 		return nil
 	}
 	if silent := Unreported(r); len(silent) > 0 {
-		e := core.Errorf(core.CodeUnavailable, "%s has not reported its instances yet: %s", english.Count(len(silent), "target"), silent[0]).
+		e := core.Errorf(core.CodeUnavailable, "%s has not reported its instances yet: %s",
+			english.Count(len(silent), "target"), silent[0]).
 			WithHint("wait for it, or approve with -missing: what the state has there is then replaced elsewhere")
 		e.RetryAfter = 2 * time.Second
 		return e
@@ -122,8 +126,8 @@ func applyFindings(tx *state.Tx, now time.Time) (more bool) {
 	return false
 }
 
-// addInstance adds an instance that the state lacks, as one that has served. So if it is surplus, it is drained before it
-// ends. It returns false if the state lacks the instance's revision.
+// addInstance adds an instance that the state lacks, as one that has served. So if it is surplus, it is drained before
+// it ends. It returns false if the state lacks the instance's revision.
 func addInstance(tx *state.Tx, f *core.Finding, now time.Time) bool {
 	if _, known := state.Instances.Get(tx, f.Instance); known {
 		return true
@@ -149,15 +153,16 @@ func addInstance(tx *state.Tx, f *core.Finding, now time.Time) bool {
 	return true
 }
 
-// updateStatus updates the status of a running instance from its finding: the instance may have become healthy and served
-// after the snapshot was taken.
+// updateStatus updates the status of a running instance from its finding: the instance may have become healthy and
+// served after the snapshot was taken.
 func updateStatus(tx *state.Tx, status core.InstanceStatus, f *core.Finding) {
 	if status.Phase < core.InstanceRunning || status.Phase >= core.InstanceDestroying {
 		return // its agent repeats the creation or the end, and reports the result
 	}
 	next := status
 	next.Verified = true
-	if next.Addresses = f.Addresses; f.Addresses == nil {
+	next.Addresses = f.Addresses
+	if f.Addresses == nil {
 		next.Addresses = status.Addresses
 	}
 	next.Drift = driftOf(f, status.Drift)
@@ -184,8 +189,8 @@ func setHealth(s *core.InstanceStatus, f *core.Finding, since time.Time) {
 	}
 }
 
-// abortTaskRollouts aborts rollouts that have tasks and have not switched. Their tasks may have run since the snapshot, and
-// must not run twice without a request. Another apply is such a request.
+// abortTaskRollouts aborts rollouts that have tasks and have not switched. Their tasks may have run since the snapshot,
+// and must not run twice without a request. Another apply is such a request.
 func abortTaskRollouts(tx *state.Tx) {
 	for id, r := range state.Rollouts.All(tx) {
 		hasTasks := slices.ContainsFunc(r.Steps, func(s core.Step) bool { return len(s.Tasks) > 0 })
@@ -197,15 +202,16 @@ func abortTaskRollouts(tx *state.Tx) {
 	}
 }
 
-// markLost marks a missing instance as lost, so that it is replaced. If its node returns with the instance, the node destroys it.
+// markLost marks a missing instance as lost, so that it is replaced. If its node returns with the instance, the node
+// destroys it.
 func markLost(tx *state.Tx, status core.InstanceStatus, now time.Time) {
 	status.Phase, status.Healthy, status.HealthySince, status.Updated = core.InstanceLost, false, time.Time{}, now
 	status.Failure = &core.Failure{Message: "missing or changed after the restore"}
 	state.InstanceStatuses.Put(tx, status.ID, status)
 }
 
-// failVolumeJobs ends snapshots and restores of volumes that were in progress when the cluster's snapshot was taken. They
-// may have ended since, and instances may use the data now.
+// failVolumeJobs ends snapshots and restores of volumes that were in progress when the cluster's snapshot was taken.
+// They may have ended since, and instances may use the data now.
 func failVolumeJobs(tx *state.Tx, now time.Time) {
 	const why = "the cluster has been restored from a snapshot that was taken meanwhile"
 	for id, s := range state.VolumeSnapshots.All(tx) {

@@ -88,7 +88,8 @@ func (c *controller) finishMove(ctx context.Context) error {
 }
 
 // sweep deletes the findings, and then the recovery. A finding of an unknown instance that must end stays until its
-// agent has destroyed the instance. That of another running unknown instance outlasts the recovery, so that it stays visible.
+// agent has destroyed the instance. That of another running unknown instance outlasts the recovery, so that it stays
+// visible.
 func (c *controller) sweep(ctx context.Context) error {
 	meta := core.VerbRecoveryEnd.By(loop.Principal, "the running instances match the restored state")
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {

@@ -14,13 +14,16 @@ func Show(r state.Reader) (core.RecoveryView, error) {
 	recovery, err := state.Recoveries.Find(r, core.RecoveryObject)
 	if err != nil && len(findings.Unknown(r)) > 0 {
 		return core.RecoveryView{}, core.Errorf(core.CodeNotFound, "no recovery is in progress").
-			WithHint("`instar instance list` shows the unknown instances that the last one has left; to stop them: %s", findings.StopUnknownCommand)
+			WithHint("`instar instance list` shows the unknown instances that the last one has left; to stop them: %s",
+				findings.StopUnknownCommand)
 	}
 	if err != nil {
 		return core.RecoveryView{}, core.Errorf(core.CodeNotFound, "no recovery is in progress").
 			WithHint("one begins with a restore: instar snapshot restore")
 	}
-	v := core.RecoveryView{Recovery: recovery, Silent: Unreported(r), Classes: map[core.Class]int{}, PausedSources: findings.PausedSources(r)}
+	v := core.RecoveryView{
+		Recovery: recovery, Silent: Unreported(r), Classes: map[core.Class]int{}, PausedSources: findings.PausedSources(r),
+	}
 	var newest uint64
 	for id, l := range state.Lineages.All(r) {
 		if seq := state.Lineages.Seq(r, id); seq > newest {
@@ -38,9 +41,9 @@ func Show(r state.Reader) (core.RecoveryView, error) {
 	return v, nil
 }
 
-// Unreported lists the compute targets that have not reported their instances yet. It includes the targets of all active members
-// that are not down, because these may have instances that the state lacks. It also includes each target that has an
-// instance in the state, even if its node is down.
+// Unreported lists the compute targets that have not reported their instances yet. It includes the targets of all
+// active members that are not down, because these may have instances that the state lacks. It also includes each target
+// that has an instance in the state, even if its node is down.
 func Unreported(r state.Reader) []string {
 	listed, nodes := map[findings.Target]bool{}, map[string]bool{}
 	for _, f := range state.Findings.All(r) {

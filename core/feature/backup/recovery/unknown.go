@@ -29,7 +29,8 @@ func stopUnknown(tx *state.Tx, selects func(state.Reader, *core.Finding) bool) {
 	}
 }
 
-// destroyUnknownLater handles DestroyUnknown after the approval. Instances that may still get traffic end when it has moved.
+// destroyUnknownLater handles DestroyUnknown after the approval. Instances that may still get traffic end when it has
+// moved.
 func destroyUnknownLater(ctx context.Context, s *state.State, meta core.Meta) (core.Receipt, error) {
 	return s.Update(ctx, meta, func(tx *state.Tx) error {
 		if err := state.CheckLevel(tx, "stopping unknown instances after the approval", core.LevelGuards); err != nil {

@@ -32,8 +32,11 @@ type Store interface {
 	ClusterID() string
 	Generation() uint64
 	Origin() string
-	// RestoreAnd replaces the content by that of a snapshot, and writes the operations that corrections returns in the next record.
-	RestoreAnd(ctx context.Context, content io.Reader, meta core.Meta, corrections func(snapshot Lister) ([]core.Op, error)) (core.Receipt, error)
+	// RestoreAnd replaces the content by that of a snapshot, and writes the operations that corrections returns in the
+	// next record.
+	RestoreAnd(
+		ctx context.Context, content io.Reader, meta core.Meta, corrections func(snapshot Lister) ([]core.Op, error),
+	) (core.Receipt, error)
 }
 
 // Lister lists the objects of a kind.
@@ -57,7 +60,8 @@ type Begun struct {
 	Record  *cluster.Record // nil: the node is standalone
 }
 
-// Begin restores the staged snapshot, if there is one, into the new store. After a crash it is repeated, and skips what was done.
+// Begin restores the staged snapshot, if there is one, into the new store. After a crash it is repeated, and skips what
+// was done.
 func (n *Node) Begin(ctx context.Context) (begun Begun, err error) {
 	request, err := Pending(n.Dir)
 	if err != nil || request == nil {
@@ -70,7 +74,8 @@ func (n *Node) Begin(ctx context.Context) (begun Begun, err error) {
 		}
 		begun.Receipt = &receipt
 	}
-	if begun.Record, err = n.saveRecord(ctx); err != nil {
+	begun.Record, err = n.saveRecord(ctx)
+	if err != nil {
 		return begun, err
 	}
 	return begun, Forget(n.Dir)
@@ -83,17 +88,20 @@ func (n *Node) restoreStaged(ctx context.Context, request *Staged) (core.Receipt
 	}
 	defer func() { _ = file.Close() }() // only read
 	meta := core.Meta{
-		Principal: request.Principal, Verb: string(core.VerbSnapshotRestore), Reason: request.Reason, RequestID: request.RequestID,
+		Principal: request.Principal, Verb: string(core.VerbSnapshotRestore), Reason: request.Reason,
+		RequestID: request.RequestID,
 	}
 	receipt, err := n.replace(ctx, meta, file, request.Rebuild, n.newMembership)
 	if err == nil {
-		n.Logger.Info("restored from a snapshot; nothing changes before the recovery is approved", "origin", receipt.Origin, "record", receipt.Seq,
+		n.Logger.Info("restored from a snapshot; nothing changes before the recovery is approved",
+			"origin", receipt.Origin, "record", receipt.Seq,
 			"records", request.Manifest.Head.Size, "rebuild", request.Rebuild)
 	}
 	return receipt, err
 }
 
-// saveRecord makes this node a member of the restored cluster, which removes all other members: their stores have another history.
+// saveRecord makes this node a member of the restored cluster, which removes all other members: their stores have
+// another history.
 func (n *Node) saveRecord(ctx context.Context) (*cluster.Record, error) {
 	if n.Address == "" {
 		return nil, nil
@@ -134,7 +142,9 @@ func (n *Node) newMembership(ctx context.Context, snapshot Lister) ([]core.Op, e
 }
 
 // replace restores a checked snapshot file. It stores the artifacts after the last check, and before the state changes.
-func (n *Node) replace(ctx context.Context, meta core.Meta, file *os.File, rebuild bool, correct corrections) (core.Receipt, error) {
+func (n *Node) replace(
+	ctx context.Context, meta core.Meta, file *os.File, rebuild bool, correct corrections,
+) (core.Receipt, error) {
 	r, err := snapshotfile.Open(file, audit.Trust{})
 	if err != nil {
 		return core.Receipt{}, err
@@ -164,7 +174,8 @@ func (n *Node) replace(ctx context.Context, meta core.Meta, file *os.File, rebui
 		}
 		ops = slices.Concat(ops, moved, paused)
 		recovery := core.Recovery{Format: core.Format, Since: time.Now().UTC().Round(0), Rebuild: rebuild}
-		if recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops); err != nil {
+		recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops)
+		if err != nil {
 			return nil, err
 		}
 		value, err := json.Marshal(recovery)

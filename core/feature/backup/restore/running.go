@@ -59,9 +59,12 @@ func (r *Running) awaitOrigin(origin string) {
 	}
 }
 
-func (n *Node) restoreRunning(ctx context.Context, meta core.Meta, snapshot io.Reader, rebuild bool) (core.Receipt, error) {
+func (n *Node) restoreRunning(
+	ctx context.Context, meta core.Meta, snapshot io.Reader, rebuild bool,
+) (core.Receipt, error) {
 	if !n.Store.IsLeader() {
-		return core.Receipt{}, core.Errorf(core.CodeUnsupported, "node %q is not the leader; a running cluster is restored on its leader, %q", n.Name, n.Store.Leader()).
+		return core.Receipt{}, core.Errorf(core.CodeUnsupported,
+			"node %q is not the leader; a running cluster is restored on its leader, %q", n.Name, n.Store.Leader()).
 			WithHint("run the same command against %s", n.Store.Leader())
 	}
 	scratch := n.Dir.File(datadir.Scratch)

@@ -15,7 +15,8 @@ type Keys interface {
 	WithoutKeys(ctx context.Context, values []core.SecretValue) []core.SecretValue
 }
 
-// checkSecrets refuses a snapshot whose secrets the cluster cannot decrypt, because their keys were rotated or destroyed since.
+// checkSecrets refuses a snapshot whose secrets the cluster cannot decrypt, because their keys were rotated or
+// destroyed since.
 func (n *Node) checkSecrets(ctx context.Context, snapshot Lister) error {
 	values, err := decodeAll[core.SecretValue](ctx, snapshot, core.KindSecretValue)
 	if err != nil {
@@ -41,9 +42,11 @@ func (n *Node) checkSecrets(ctx context.Context, snapshot Lister) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return core.Errorf(core.CodeConflict, "the restore would lose secrets, because the cluster no longer has their keys: %s; nothing was changed",
+	return core.Errorf(core.CodeConflict,
+		"the restore would lose secrets, because the cluster no longer has their keys: %s; nothing was changed",
 		strings.Join(names, ", ")).WithObject(core.KindSecret, names[0]).
-		WithHint("give -recovery-key FILE if the snapshot was taken with one; or restore with -accept-lost-secrets, and set them again")
+		WithHint("give -recovery-key FILE if the snapshot was taken with one; or restore with -accept-lost-secrets, " +
+			"and set them again")
 }
 
 // specsInUse returns the specs of the active and the desired revision of each service in a snapshot.

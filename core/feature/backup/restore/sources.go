@@ -8,7 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// pauseSources returns the writes that pause the Git sources of a snapshot. Their branches would undo the restore within seconds.
+// pauseSources returns the writes that pause the Git sources of a snapshot. Their branches would undo the restore
+// within seconds.
 func pauseSources(ctx context.Context, snapshot Lister) (ops []core.Op, err error) {
 	sources, err := decodeAll[core.Source](ctx, snapshot, core.KindSource)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/instarhq/instar/core/platform/snapshotfile"
 )
 
-// A restore at the next start is staged in stageDir: first the checked file, and then the request, whose existence means
-// that both are complete.
+// A restore at the next start is staged in stageDir: first the checked file, and then the request, whose existence
+// means that both are complete.
 const (
 	stageDir     = "restore"
 	stageFile    = "snapshot.instar"
@@ -59,7 +59,8 @@ func Stage(ctx context.Context, dataDir, address string, meta core.Meta, rebuild
 func Keep(d *datadir.Dir, file io.Reader, meta core.Meta, rebuild bool) (*Staged, error) {
 	if d.HasStore() {
 		return nil, core.Errorf(core.CodeConflict, "%s has a state already", d.Path()).
-			WithHint("a running cluster is restored by its leader: instar snapshot restore; a machine that begins anew needs an empty data directory")
+			WithHint("a running cluster is restored by its leader: instar snapshot restore; a machine that begins " +
+				"anew needs an empty data directory")
 	}
 	if err := os.MkdirAll(d.File(stageDir), 0o700); err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
@@ -70,7 +71,8 @@ func Keep(d *datadir.Dir, file io.Reader, meta core.Meta, rebuild bool) (*Staged
 		return nil, err
 	}
 	request := &Staged{
-		Format: core.Format, Rebuild: rebuild, Principal: meta.Principal, Reason: meta.Reason, RequestID: meta.RequestID, Manifest: manifest,
+		Format: core.Format, Rebuild: rebuild, Principal: meta.Principal, Reason: meta.Reason,
+		RequestID: meta.RequestID, Manifest: manifest,
 	}
 	data, err := json.MarshalIndent(request, "", "  ")
 	if err != nil {
@@ -116,7 +118,8 @@ func Pending(d *datadir.Dir) (*Staged, error) {
 	}
 	var request Staged
 	if err := json.Unmarshal(data, &request); err != nil || request.Format != core.Format {
-		return nil, core.Errorf(core.CodeCorrupt, "%s does not decode", path).WithHint("remove %s and restore again", filepath.Dir(path))
+		return nil, core.Errorf(core.CodeCorrupt, "%s does not decode", path).
+			WithHint("remove %s and restore again", filepath.Dir(path))
 	}
 	return &request, nil
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// moveVolumeSnapshots returns the writes that assign snapshots of volumes to this node, because the restored snapshot file
-// contains their data.
+// moveVolumeSnapshots returns the writes that assign snapshots of volumes to this node, because the restored snapshot
+// file contains their data.
 func (n *Node) moveVolumeSnapshots(ctx context.Context, snapshot Lister, manifest *core.Manifest) ([]core.Op, error) {
 	here := map[core.Digest]bool{}
 	for _, a := range manifest.Artifacts {

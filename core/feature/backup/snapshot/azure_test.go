@@ -19,8 +19,8 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// azureServer implements the parts of Azure's blob storage that snapshots need. It has one container, and lists two files
-// per page.
+// azureServer implements the parts of Azure's blob storage that snapshots need. It has one container, and lists two
+// files per page.
 type azureServer struct {
 	url    string
 	meddle func(http.ResponseWriter, *http.Request) (done bool)
@@ -33,8 +33,10 @@ type azureServer struct {
 func newAzure(t *testing.T, meddle func(http.ResponseWriter, *http.Request) bool) *azureServer {
 	t.Helper()
 	for name, value := range map[string]string{
-		"AZURE_STORAGE_ACCOUNT": "instar", "AZURE_STORAGE_KEY": "c2VjcmV0", "AZURE_STORAGE_SAS_TOKEN": "", "AZURE_STORAGE_CONNECTION_STRING": "",
-		"AZURE_STORAGE_DOMAIN": "", "AZURE_STORAGE_PROTOCOL": "", "AZURE_STORAGE_IS_CDN": "", "AZURE_STORAGE_IS_LOCAL_EMULATOR": "",
+		"AZURE_STORAGE_ACCOUNT": "instar", "AZURE_STORAGE_KEY": "c2VjcmV0", "AZURE_STORAGE_SAS_TOKEN": "",
+		"AZURE_STORAGE_CONNECTION_STRING": "",
+		"AZURE_STORAGE_DOMAIN":            "", "AZURE_STORAGE_PROTOCOL": "", "AZURE_STORAGE_IS_CDN": "",
+		"AZURE_STORAGE_IS_LOCAL_EMULATOR": "",
 	} {
 		t.Setenv(name, value)
 	}
@@ -56,7 +58,8 @@ func (s *azureServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // refuses an incomplete upload because of its length
 	name, ours := strings.CutPrefix(r.URL.Path, "/instar/backups")
 	name = strings.TrimPrefix(name, "/")
-	if !ours || !strings.HasPrefix(r.Header.Get("Authorization"), "SharedKey instar:") || int64(len(body)) != max(0, r.ContentLength) {
+	if !ours || !strings.HasPrefix(r.Header.Get("Authorization"), "SharedKey instar:") ||
+		int64(len(body)) != max(0, r.ContentLength) {
 		refuseAzure(w, http.StatusForbidden, "AuthenticationFailed")
 		return
 	}
@@ -101,15 +104,18 @@ func (s *azureServer) join(list []byte) []byte {
 }
 
 func (s *azureServer) list(w io.Writer, prefix, marker string) {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.blobs)), func(name string) bool { return !strings.HasPrefix(name, prefix) || name < marker })
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.blobs)), func(name string) bool {
+		return !strings.HasPrefix(name, prefix) || name < marker
+	})
 	next := ""
 	if len(names) > 2 {
 		names, next = names[:2], names[2]
 	}
 	_, _ = fmt.Fprint(w, `<?xml version="1.0" encoding="utf-8"?><EnumerationResults><Blobs>`)
 	for _, name := range names {
-		_, _ = fmt.Fprintf(w, `<Blob><Name>%s</Name><Properties><Last-Modified>Mon, 23 Nov 2026 00:00:00 GMT</Last-Modified><Etag>1</Etag>`+
-			`<Content-Length>%d</Content-Length></Properties></Blob>`, name, len(s.blobs[name]))
+		_, _ = fmt.Fprintf(w,
+			`<Blob><Name>%s</Name><Properties><Last-Modified>Mon, 23 Nov 2026 00:00:00 GMT</Last-Modified><Etag>1</Etag>`+
+				`<Content-Length>%d</Content-Length></Properties></Blob>`, name, len(s.blobs[name]))
 	}
 	_, _ = fmt.Fprintf(w, `</Blobs><NextMarker>%s</NextMarker></EnumerationResults>`, next)
 }
@@ -138,13 +144,16 @@ func TestAzure(t *testing.T) {
 	if len(server.blocks) == 0 {
 		t.Error("it was not uploaded in parts")
 	}
-	if files, err := f.repository.List(t.Context(), server.address(), "dev"); err != nil || len(files) != 5 || files[0].Name != last.Name {
+	if files, err := f.repository.List(t.Context(), server.address(), "dev"); err != nil || len(files) != 5 ||
+		files[0].Name != last.Name {
 		t.Errorf("files %+v, %v", files, err)
 	}
-	if file, report, err := f.repository.Drill(t.Context(), server.address(), "dev", f.trust); err != nil || file.Name != last.Name || !report.Restored {
+	if file, report, err := f.repository.Drill(t.Context(), server.address(), "dev", f.trust); err != nil ||
+		file.Name != last.Name || !report.Restored {
 		t.Errorf("drill of %s: %+v, %v", file.Name, report, err)
 	}
-	if gone, err := f.repository.Prune(t.Context(), server.address(), "dev", 2, 0); err != nil || len(gone) != 3 || len(server.blobs) != 2 {
+	if gone, err := f.repository.Prune(t.Context(), server.address(), "dev", 2, 0); err != nil || len(gone) != 3 ||
+		len(server.blobs) != 2 {
 		t.Errorf("pruned %+v, %v; %d files are left", gone, err, len(server.blobs))
 	}
 }
@@ -164,16 +173,21 @@ func TestAzureThatFails(t *testing.T) {
 			<-r.Context().Done()
 			return true
 		}, core.CodeUnavailable, "does not answer", "endpoint"},
-		"no container": {refuses(http.StatusNotFound, "ContainerNotFound"), core.CodeNotFound, "ContainerNotFound", "create the container"},
-		"wrong key":    {refuses(http.StatusForbidden, "AuthenticationFailed"), core.CodeDenied, "AuthenticationFailed", "AZURE_STORAGE_KEY"},
-		"busy":         {refuses(http.StatusServiceUnavailable, "ServerBusy"), core.CodeUnavailable, "ServerBusy", ""},
+		"no container": {
+			refuses(http.StatusNotFound, "ContainerNotFound"), core.CodeNotFound, "ContainerNotFound", "create the container",
+		},
+		"wrong key": {
+			refuses(http.StatusForbidden, "AuthenticationFailed"), core.CodeDenied, "AuthenticationFailed", "AZURE_STORAGE_KEY",
+		},
+		"busy": {refuses(http.StatusServiceUnavailable, "ServerBusy"), core.CodeUnavailable, "ServerBusy", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, server := newFixture(t), newAzure(t, test.meddle)
 			if name == "silent" {
 				f.repository.Patience = 200 * time.Millisecond
 			}
-			once := policy.WithRetryOptions(t.Context(), policy.RetryOptions{MaxRetries: -1}) // without the SDK's pauses between attempts
+			// without the SDK's pauses between attempts
+			once := policy.WithRetryOptions(t.Context(), policy.RetryOptions{MaxRetries: -1})
 			for what, call := range map[string]func(context.Context) error{
 				"save": func(ctx context.Context) error {
 					_, _, err := f.repository.Save(ctx, server.address(), core.SnapshotParts{})

@@ -34,7 +34,9 @@ func TestS3(t *testing.T) {
 		}
 		names = append(names, file.Name)
 	}
-	others := []string{"dev-g1-s9-20200101T000000Z.instar", "prod/dev-notes.txt", "prod/other-g1-s1-20200101T000000Z.instar"}
+	others := []string{
+		"dev-g1-s9-20200101T000000Z.instar", "prod/dev-notes.txt", "prod/other-g1-s1-20200101T000000Z.instar",
+	}
 	for _, name := range others {
 		server.put(t, name)
 	}
@@ -98,7 +100,8 @@ func TestS3OfManyPages(t *testing.T) {
 		stored.ServeHTTP(w, r)
 		return true
 	})
-	if _, err := f.repository.List(t.Context(), server.address(bucketName), "dev"); core.CodeOf(err) != core.CodeUnavailable || !strings.Contains(err.Error(), "first page again") {
+	if _, err := f.repository.List(t.Context(), server.address(bucketName),
+		"dev"); core.CodeOf(err) != core.CodeUnavailable || !strings.Contains(err.Error(), "first page again") {
 		t.Errorf("of a server that begins again: %v", err)
 	}
 }
@@ -112,7 +115,8 @@ func TestS3InParts(t *testing.T) {
 	if requests := strings.Join(server.seen(), "\n"); !strings.Contains(requests, "partNumber=3") {
 		t.Errorf("it was not uploaded in parts: %s", requests)
 	}
-	if _, report, err := f.repository.Drill(t.Context(), server.address(bucketName), "dev", f.trust); err != nil || !report.Restored {
+	if _, report, err := f.repository.Drill(t.Context(), server.address(bucketName), "dev", f.trust); err != nil ||
+		!report.Restored {
 		t.Errorf("%+v, %v", report, err)
 	}
 }
@@ -123,11 +127,13 @@ func TestS3OverTLS(t *testing.T) {
 	secure := httptest.NewTLSServer(server.handler)
 	defer secure.Close()
 	address := strings.Replace(server.address(bucketName), server.url, secure.URL, 1)
-	if _, err := f.repository.List(t.Context(), address, "dev"); core.CodeOf(err) != core.CodeUnavailable || !strings.Contains(err.Error(), "certificate") {
+	if _, err := f.repository.List(t.Context(), address, "dev"); core.CodeOf(err) != core.CodeUnavailable ||
+		!strings.Contains(err.Error(), "certificate") {
 		t.Errorf("a server with an unknown certificate authority: %v", err)
 	}
 	authority := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
+	if err := os.WriteFile(authority,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("AWS_CA_BUNDLE", authority)
@@ -164,12 +170,14 @@ func TestS3ThatFails(t *testing.T) {
 			says: "SignatureDoesNotMatch", hint: "AWS_SECRET_ACCESS_KEY",
 		},
 		{
-			name: "no credentials", env: map[string]string{"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}, code: core.CodeDenied,
+			name: "no credentials", env: map[string]string{"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""},
+			code: core.CodeDenied,
 			says: "no credentials", hint: "AWS_ACCESS_KEY_ID",
 		},
 		{
-			name: "not allowed", meddle: func(w http.ResponseWriter, _ *http.Request) bool { refuse(w, "AccessDenied"); return true },
-			code: core.CodeDenied, says: "AccessDenied: No", hint: "must be allowed",
+			name:   "not allowed",
+			meddle: func(w http.ResponseWriter, _ *http.Request) bool { refuse(w, "AccessDenied"); return true },
+			code:   core.CodeDenied, says: "AccessDenied: No", hint: "must be allowed",
 		},
 		{name: "silent", meddle: func(_ http.ResponseWriter, r *http.Request) bool {
 			_, _ = io.Copy(io.Discard, r.Body) // the server notices the disconnected client only then

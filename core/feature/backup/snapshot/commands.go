@@ -51,7 +51,8 @@ func (s *Service) Verify(ctx context.Context, address string, keys []string, dee
 	report, err := s.verifyFile(ctx, address, trust, deep)
 	if core.CodeOf(err) == core.CodeDenied && len(keys) == 0 {
 		// A cluster that is restored on new machines does not know the key that has signed its own snapshot.
-		if unsigned, err := s.verifyFile(ctx, address, audit.Trust{}, deep); err == nil && s.isRestoredFrom(&unsigned.Manifest) {
+		if unsigned, err := s.verifyFile(ctx, address, audit.Trust{}, deep); err == nil &&
+			s.isRestoredFrom(&unsigned.Manifest) {
 			return unsigned, nil
 		}
 	}
@@ -68,7 +69,9 @@ func (s *Service) isRestoredFrom(m *core.Manifest) bool {
 	return false
 }
 
-func (s *Service) verifyFile(ctx context.Context, address string, trust audit.Trust, deep bool) (core.SnapshotReport, error) {
+func (s *Service) verifyFile(
+	ctx context.Context, address string, trust audit.Trust, deep bool,
+) (core.SnapshotReport, error) {
 	file, err := bucket.OpenFile(ctx, address)
 	if err != nil {
 		return core.SnapshotReport{}, err
@@ -80,7 +83,9 @@ func (s *Service) verifyFile(ctx context.Context, address string, trust audit.Tr
 }
 
 // Drill restores the newest snapshot at an address into a scratch directory, and writes a record with the result.
-func (s *Service) Drill(ctx context.Context, meta core.Meta, address string, keys []string) (core.SnapshotReport, error) {
+func (s *Service) Drill(
+	ctx context.Context, meta core.Meta, address string, keys []string,
+) (core.SnapshotReport, error) {
 	trust, err := s.trust(keys)
 	if err != nil {
 		return core.SnapshotReport{}, err
@@ -99,14 +104,19 @@ func (s *Service) Drill(ctx context.Context, meta core.Meta, address string, key
 const noteLimit = 10 * time.Second
 
 // noteDrill records the result of a drill in the log.
-func (s *Service) noteDrill(ctx context.Context, meta core.Meta, address string, report *core.SnapshotReport, failure error) error {
+func (s *Service) noteDrill(
+	ctx context.Context, meta core.Meta, address string, report *core.SnapshotReport, failure error,
+) error {
 	place, err := url.Parse(address)
 	if err != nil || bucket.CheckAddress(address) != nil {
 		return nil // there was no drill, because the address is invalid
 	}
 	ctx, cancel := context.WithTimeout(ctx, noteLimit)
 	defer cancel()
-	drill := core.Drill{Format: core.Format, At: s.Repository.Maker.Now().UTC().Round(0), Place: place.Redacted(), File: report.File, Records: report.Records, Took: report.Took}
+	drill := core.Drill{
+		Format: core.Format, At: s.Repository.Maker.Now().UTC().Round(0), Place: place.Redacted(), File: report.File,
+		Records: report.Records, Took: report.Took,
+	}
 	if failure != nil {
 		drill.Failure = failure.Error()
 	}
@@ -126,7 +136,8 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Schedu
 		return core.Receipt{}, err
 	}
 	if want.Every.Std() < shortestEvery {
-		return core.Receipt{}, core.Errorf(core.CodeInvalid, "schedule %q: every %s is too often, at least %s is needed", want.Name, want.Every, shortestEvery)
+		return core.Receipt{}, core.Errorf(core.CodeInvalid, "schedule %q: every %s is too often, at least %s is needed",
+			want.Name, want.Every, shortestEvery)
 	}
 	if want.Keep < 0 || want.KeepFor < 0 {
 		return core.Receipt{}, core.Errorf(core.CodeInvalid, "schedule %q: the retention cannot be negative", want.Name)
@@ -156,7 +167,8 @@ func checkAccepted(r state.Reader, schedule *core.Schedule) error {
 		return nil
 	}
 	if !schedule.Volumes {
-		return core.Errorf(core.CodeInvalid, "schedule %q accepts missing volumes, but includes no volumes", schedule.Name).WithHint("add -volumes")
+		return core.Errorf(core.CodeInvalid, "schedule %q accepts missing volumes, but includes no volumes",
+			schedule.Name).WithHint("add -volumes")
 	}
 	for _, id := range schedule.Accepted.Volumes {
 		if service, name, _ := strings.Cut(id, "/"); service == "" || name == "" {

@@ -58,7 +58,8 @@ func TestDrillIsRecorded(t *testing.T) {
 	}
 }
 
-// A node with a new key reads the snapshot from which its cluster was restored, for the keys of secrets. It refuses others.
+// A node with a new key reads the snapshot from which its cluster was restored, for the keys of secrets. It refuses
+// others.
 func TestVerifyAfterRestore(t *testing.T) {
 	f, dir := newFixture(t), t.TempDir()
 	st, _ := scheduling(t, f)
@@ -85,7 +86,8 @@ func TestVerifyAfterRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if report, err := s.Verify(t.Context(), path, nil, false); err != nil || report.Manifest.Head != manifest.Head || len(report.SignedBy) != 0 {
+	if report, err := s.Verify(t.Context(), path, nil, false); err != nil || report.Manifest.Head != manifest.Head ||
+		len(report.SignedBy) != 0 {
 		t.Errorf("the restored snapshot: %+v, %v", report, err)
 	}
 }

@@ -37,7 +37,8 @@ func TestPruneKeepsTheLastCompleteSnapshot(t *testing.T) {
 	wantPruned := func(want ...string) {
 		t.Helper()
 		files, err := f.repository.Prune(t.Context(), dir, "dev", 1, 0)
-		if err != nil || !slices.EqualFunc(files, want, func(f core.SnapshotFile, name string) bool { return f.Name == name }) {
+		if err != nil ||
+			!slices.EqualFunc(files, want, func(f core.SnapshotFile, name string) bool { return f.Name == name }) {
 			t.Errorf("pruned %v, %v; want %v", files, err, want)
 		}
 	}

@@ -12,6 +12,6 @@
 // in this order, so that a reader knows the next part and keeps nothing in memory. The manifest has the digests of all
 // parts, and is signed. A file that is incomplete, changed, or followed by other data is refused.
 //
-// Files have names of the form CLUSTER-GENERATION-SEQ-TIME.instar. So a listing describes them, and pruning affects only
-// files of one cluster.
+// Files have names of the form CLUSTER-GENERATION-SEQ-TIME.instar. So a listing describes them, and pruning affects
+// only files of one cluster.
 package snapshot

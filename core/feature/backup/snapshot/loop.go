@@ -129,8 +129,8 @@ func (s *scheduler) run(ctx context.Context, name string, schedule core.Schedule
 	s.note(ctx, name, file, err)
 }
 
-// checkPlace repeats a snapshot that could not be stored, with the copies of volumes that exist. A new copy stops its service for a
-// moment, so none is taken while the place fails.
+// checkPlace repeats a snapshot that could not be stored, with the copies of volumes that exist. A new copy stops its
+// service for a moment, so none is taken while the place fails.
 func (s *scheduler) checkPlace(ctx context.Context, name string, schedule *core.Schedule) error {
 	if !schedule.Volumes || !s.failed[name].unwritten {
 		return nil
@@ -139,8 +139,8 @@ func (s *scheduler) checkPlace(ctx context.Context, name string, schedule *core.
 	return err
 }
 
-// prune deletes the old snapshots at the place of a schedule, unless another schedule that writes there fails: the old ones
-// may be its last complete snapshots.
+// prune deletes the old snapshots at the place of a schedule, unless another schedule that writes there fails: the old
+// ones may be its last complete snapshots.
 func (s *scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
 	all := s.schedulesAt(schedule.Place())
 	keep, keepFor := retention(all)
@@ -152,8 +152,8 @@ func (s *scheduler) prune(ctx context.Context, schedule *core.Schedule) error {
 	return err
 }
 
-// checkComplete returns an error if a snapshot lacks data of services or keys of secrets. Then older snapshots may be the
-// only ones that have them, and must stay.
+// checkComplete returns an error if a snapshot lacks data of services or keys of secrets. Then older snapshots may be
+// the only ones that have them, and must stay.
 func checkComplete(m *core.Manifest, accepted *core.AcceptedMissing) (failures error) {
 	if accepted == nil {
 		accepted = &core.AcceptedMissing{}

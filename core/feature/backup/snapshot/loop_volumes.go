@@ -13,8 +13,8 @@ import (
 	"github.com/instarhq/instar/core/state/loop"
 )
 
-// saveVolumes takes a snapshot of the volumes of each service that can have one. Where that fails, the error says so, and the newest one
-// that is there goes into the snapshot of the cluster.
+// saveVolumes takes a snapshot of the volumes of each service that can have one. Where that fails, the error says so,
+// and the newest one that is there goes into the snapshot of the cluster.
 func (s *scheduler) saveVolumes(ctx context.Context, schedule string) (failures error) {
 	services := map[string]bool{}
 	for _, vol := range state.Volumes.All(s.State.View()) {
@@ -49,7 +49,8 @@ func (s *scheduler) saveVolumesOf(ctx context.Context, meta core.Meta, service s
 			return context.Cause(ctx)
 		case <-time.After(time.Second / 4):
 		}
-		if taken, err = state.VolumeSnapshots.Find(s.State.View(), taken.ID()); err != nil {
+		taken, err = state.VolumeSnapshots.Find(s.State.View(), taken.ID())
+		if err != nil {
 			return err
 		}
 	}

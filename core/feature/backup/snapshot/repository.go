@@ -26,7 +26,9 @@ type Repository struct {
 }
 
 // Save creates a snapshot and stores it at address.
-func (k *Repository) Save(ctx context.Context, address string, parts core.SnapshotParts) (core.SnapshotFile, core.Manifest, error) {
+func (k *Repository) Save(
+	ctx context.Context, address string, parts core.SnapshotParts,
+) (core.SnapshotFile, core.Manifest, error) {
 	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return core.SnapshotFile{}, core.Manifest{}, err
@@ -55,7 +57,9 @@ func (k *Repository) Save(ctx context.Context, address string, parts core.Snapsh
 	if err != nil {
 		return core.SnapshotFile{}, manifest, fmt.Errorf("snapshot: %w", err)
 	}
-	file := core.SnapshotFile{Name: Name(&manifest), Bytes: size, Time: manifest.Created.Truncate(time.Second), Seq: manifest.Head.Size}
+	file := core.SnapshotFile{
+		Name: Name(&manifest), Bytes: size, Time: manifest.Created.Truncate(time.Second), Seq: manifest.Head.Size,
+	}
 	return file, manifest, place.Put(ctx, file.Name, size, spool)
 }
 
@@ -69,18 +73,24 @@ func (k *Repository) List(ctx context.Context, address, cluster string) ([]core.
 	return listFiles(ctx, place, cluster)
 }
 
-// Prune deletes the snapshots that exceed the retention, and returns them. If the newest one lacks the data of a volume, the
-// newest one with all data stays.
-func (k *Repository) Prune(ctx context.Context, address, cluster string, keep int, keepFor time.Duration) ([]core.SnapshotFile, error) {
+// Prune deletes the snapshots that exceed the retention, and returns them. If the newest one lacks the data of a
+// volume, the newest one with all data stays.
+func (k *Repository) Prune(
+	ctx context.Context, address, cluster string, keep int, keepFor time.Duration,
+) ([]core.SnapshotFile, error) {
 	return k.prune(ctx, address, cluster, keep, keepFor, true)
 }
 
 // PruneAfterComplete is Prune for a caller that has just saved a snapshot with all the data that the operator needs.
-func (k *Repository) PruneAfterComplete(ctx context.Context, address, cluster string, keep int, keepFor time.Duration) ([]core.SnapshotFile, error) {
+func (k *Repository) PruneAfterComplete(
+	ctx context.Context, address, cluster string, keep int, keepFor time.Duration,
+) ([]core.SnapshotFile, error) {
 	return k.prune(ctx, address, cluster, keep, keepFor, false)
 }
 
-func (k *Repository) prune(ctx context.Context, address, cluster string, keep int, keepFor time.Duration, spare bool) ([]core.SnapshotFile, error) {
+func (k *Repository) prune(
+	ctx context.Context, address, cluster string, keep int, keepFor time.Duration, spare bool,
+) ([]core.SnapshotFile, error) {
 	if cluster == "" || (keep <= 0 && keepFor <= 0) {
 		return nil, core.Errorf(core.CodeInvalid, "the retention is empty").
 			WithHint("give -keep N, -keep-for DURATION, or both")
@@ -109,16 +119,20 @@ func (k *Repository) prune(ctx context.Context, address, cluster string, keep in
 	return expired, nil
 }
 
-// Verify reads a complete snapshot. With deep it also restores the snapshot into a scratch directory, which checks every
-// record, the Merkle tree, and every object.
-func (k *Repository) Verify(ctx context.Context, r io.Reader, trust audit.Trust, deep bool) (core.SnapshotReport, error) {
+// Verify reads a complete snapshot. With deep it also restores the snapshot into a scratch directory, which checks
+// every record, the Merkle tree, and every object.
+func (k *Repository) Verify(
+	ctx context.Context, r io.Reader, trust audit.Trust, deep bool,
+) (core.SnapshotReport, error) {
 	began := k.Maker.Now()
 	snapshot, err := snapshotfile.Open(r, trust)
 	if err != nil {
 		return core.SnapshotReport{}, err
 	}
 	defer snapshot.Close()
-	report := core.SnapshotReport{Manifest: snapshot.Manifest, SignedBy: snapshot.SignedBy, Records: snapshot.Manifest.Head.Size}
+	report := core.SnapshotReport{
+		Manifest: snapshot.Manifest, SignedBy: snapshot.SignedBy, Records: snapshot.Manifest.Head.Size,
+	}
 	if deep {
 		if err := k.restore(ctx, snapshot, &report); err != nil {
 			return report, err
@@ -160,7 +174,9 @@ func (k *Repository) restore(ctx context.Context, snapshot *snapshotfile.Reader,
 }
 
 // Drill restores the newest snapshot at address into a scratch directory, and returns a report.
-func (k *Repository) Drill(ctx context.Context, address, cluster string, trust audit.Trust) (core.SnapshotFile, core.SnapshotReport, error) {
+func (k *Repository) Drill(
+	ctx context.Context, address, cluster string, trust audit.Trust,
+) (core.SnapshotFile, core.SnapshotReport, error) {
 	place, err := bucket.Open(ctx, address, k.Patience)
 	if err != nil {
 		return core.SnapshotFile{}, core.SnapshotReport{}, err
@@ -171,7 +187,8 @@ func (k *Repository) Drill(ctx context.Context, address, cluster string, trust a
 		return core.SnapshotFile{}, core.SnapshotReport{}, err
 	}
 	if len(files) == 0 {
-		return core.SnapshotFile{}, core.SnapshotReport{}, core.Errorf(core.CodeNotFound, "no snapshot of cluster %q in %s", cluster, place).
+		return core.SnapshotFile{}, core.SnapshotReport{}, core.Errorf(core.CodeNotFound,
+			"no snapshot of cluster %q in %s", cluster, place).
 			WithHint("make one: instar snapshot save -to %s", place)
 	}
 	file, err := place.Get(ctx, files[0].Name)

@@ -29,10 +29,12 @@ func TestPutRetained(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := headers[len(headers)-1]
-		if h.Get("X-Amz-Checksum-Sha256") != "yj0WO6sFU4GCciYUBWjzvvfqrBh869doeOC2Pp5EI1Y=" || h.Get("Content-Type") != "application/x-ndjson" {
+		if h.Get("X-Amz-Checksum-Sha256") != "yj0WO6sFU4GCciYUBWjzvvfqrBh869doeOC2Pp5EI1Y=" ||
+			h.Get("Content-Type") != "application/x-ndjson" {
 			t.Errorf("headers %v", h)
 		}
-		if mode := h.Get("X-Amz-Object-Lock-Mode"); (mode == "COMPLIANCE") == at.IsZero() || !at.IsZero() && !strings.HasPrefix(h.Get("X-Amz-Object-Lock-Retain-Until-Date"), "2030-01-02T03:04:05") {
+		if mode := h.Get("X-Amz-Object-Lock-Mode"); (mode == "COMPLIANCE") == at.IsZero() ||
+			!at.IsZero() && !strings.HasPrefix(h.Get("X-Amz-Object-Lock-Retain-Until-Date"), "2030-01-02T03:04:05") {
 			t.Errorf("until %v: headers %v", at, h)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // Expired returns the files that exceed a retention: all but the newest keep files of each generation, and all that are
-// older than keepFor. Zero means no limit, and the newest file always stays. A restore starts another generation: earlier
-// snapshots may be needed again if the restore was a mistake.
+// older than keepFor. Zero means no limit, and the newest file always stays. A restore starts another generation:
+// earlier snapshots may be needed again if the restore was a mistake.
 func Expired(files []core.SnapshotFile, keep int, keepFor time.Duration, now time.Time) []core.SnapshotFile {
 	newest := slices.Clone(files)
 	slices.SortFunc(newest, func(a, b core.SnapshotFile) int {
@@ -36,8 +36,8 @@ func Expired(files []core.SnapshotFile, keep int, keepFor time.Duration, now tim
 	return out
 }
 
-// retention returns how many snapshots of a place stay, and for how long. Zero means no limit. A file does not name its schedule, so all files
-// stay as long as those of the schedule that reaches back furthest.
+// retention returns how many snapshots of a place stay, and for how long. Zero means no limit. A file does not name its
+// schedule, so all files stay as long as those of the schedule that reaches back furthest.
 func retention(schedules []core.Schedule) (keep int, keepFor time.Duration) {
 	if len(schedules) == 1 {
 		return schedules[0].Keep, schedules[0].KeepFor.Std()
@@ -64,8 +64,8 @@ func retention(schedules []core.Schedule) (keep int, keepFor time.Duration) {
 	return keep, keepFor
 }
 
-// findLastComplete returns the newest snapshot with the data of all volumes, if a newer one lacks some; otherwise an empty
-// string. files are sorted, the newest first.
+// findLastComplete returns the newest snapshot with the data of all volumes, if a newer one lacks some; otherwise an
+// empty string. files are sorted, the newest first.
 func findLastComplete(ctx context.Context, place *bucket.Bucket, files []core.SnapshotFile) (string, error) {
 	for i, f := range files {
 		file, err := place.Get(ctx, f.Name)
@@ -90,7 +90,9 @@ func findLastComplete(ctx context.Context, place *bucket.Bucket, files []core.Sn
 }
 
 // spareLastComplete removes the result of findLastComplete from the expired files.
-func spareLastComplete(ctx context.Context, place *bucket.Bucket, files, expired []core.SnapshotFile) ([]core.SnapshotFile, error) {
+func spareLastComplete(
+	ctx context.Context, place *bucket.Bucket, files, expired []core.SnapshotFile,
+) ([]core.SnapshotFile, error) {
 	if len(expired) == 0 {
 		return expired, nil
 	}

@@ -109,7 +109,8 @@ func (s *s3Server) put(t *testing.T, name string) {
 func refuse(w http.ResponseWriter, code string) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.WriteHeader(http.StatusForbidden)
-	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code><Message>No.</Message><RequestId>%d</RequestId></Error>", code, time.Now().UnixNano())
+	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code><Message>No.</Message><RequestId>%d</RequestId></Error>",
+		code, time.Now().UnixNano())
 }
 
 // unsigned returns the error in the signature of a request. It computes the signature again with the secret.
@@ -136,7 +137,8 @@ func unsigned(r *http.Request) (code string) {
 		}
 	}
 	err = v4.NewSigner().SignHTTP(context.Background(), aws.Credentials{AccessKeyID: key, SecretAccessKey: secret}, again,
-		r.Header.Get("X-Amz-Content-Sha256"), "s3", "eu-central-1", at, func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
+		r.Header.Get("X-Amz-Content-Sha256"), "s3", "eu-central-1", at,
+		func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true })
 	if err != nil || again.Header.Get("Authorization") != given {
 		return "SignatureDoesNotMatch"
 	}

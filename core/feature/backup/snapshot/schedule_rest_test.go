@@ -25,7 +25,8 @@ func (c *countedCopies) SaveVolumes(context.Context, core.Meta, string, []string
 	return core.VolumeSnapshot{State: core.VolumeSaved}, nil
 }
 
-// I14: while the place of a schedule fails, nothing is written and no service is stopped. Afterwards the data is copied again.
+// I14: while the place of a schedule fails, nothing is written and no service is stopped. Afterwards the data is copied
+// again.
 func TestFailingScheduleLeavesVolumesAlone(t *testing.T) {
 	f, place := newFixture(t), filepath.Join(t.TempDir(), "backup")
 	if err := os.WriteFile(place, nil, 0o600); err != nil {
@@ -41,7 +42,9 @@ func TestFailingScheduleLeavesVolumesAlone(t *testing.T) {
 		group.Go(func() { looptest.Run(t.Context(), t, st, service.Loop()) })
 		synctest.Wait()
 		if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-			state.Volumes.Put(tx, "db/data", core.Volume{Format: core.Format, Service: "db", Name: "data", Node: "n1", Number: 1})
+			state.Volumes.Put(tx, "db/data", core.Volume{
+				Format: core.Format, Service: "db", Name: "data", Node: "n1", Number: 1,
+			})
 			state.Schedules.Put(tx, "nightly", core.Schedule{
 				Format: core.Format, Name: "nightly", URL: place, Every: core.Duration(24 * time.Hour), Volumes: true,
 			})

@@ -85,7 +85,8 @@ func TestScheduleOverS3(t *testing.T) {
 		t.Fatal(err)
 	}
 	failing := until(t, st, "failing", func(s core.Schedule) bool { return s.Failing != nil })
-	if failing.Last != nil || !strings.Contains(failing.Failing.Error, "s3://backups?") || !strings.Contains(failing.Failing.Error, "AccessDenied") {
+	if failing.Last != nil || !strings.Contains(failing.Failing.Error, "s3://backups?") ||
+		!strings.Contains(failing.Failing.Error, "AccessDenied") {
 		t.Errorf("%+v, failing %+v", failing, failing.Failing)
 	}
 	if got := server.inBucket(t); len(got) != 1 || got[0] != old {
@@ -101,7 +102,8 @@ func TestScheduleOverS3(t *testing.T) {
 	}
 }
 
-// A restored cluster takes no snapshot before the approval. One without the keys of its secrets deletes no old snapshot.
+// A restored cluster takes no snapshot before the approval. One without the keys of its secrets deletes no old
+// snapshot.
 func TestScheduleOfRestoredClusterKeepsGoodSnapshots(t *testing.T) {
 	f, dir := newFixture(t), t.TempDir()
 	old := filepath.Join(dir, "dev-g1-s9-20200101T000000Z.instar")
@@ -114,7 +116,8 @@ func TestScheduleOfRestoredClusterKeepsGoodSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st, _ := scheduling(t, f)
 		afterUpdate := func(change func(tx *state.Tx)) core.Schedule {
-			if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { change(tx); return nil }); err != nil {
+			if _, err := st.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"},
+				func(tx *state.Tx) error { change(tx); return nil }); err != nil {
 				t.Fatal(err)
 			}
 			<-time.After(time.Minute)
@@ -124,7 +127,8 @@ func TestScheduleOfRestoredClusterKeepsGoodSnapshots(t *testing.T) {
 		got := afterUpdate(func(tx *state.Tx) {
 			state.Recoveries.Put(tx, core.RecoveryObject, core.Recovery{Format: core.Format})
 			state.Schedules.Put(tx, "nightly", core.Schedule{
-				Format: core.Format, Name: "nightly", URL: dir, Every: core.Duration(24 * time.Hour), KeepFor: core.Duration(time.Hour),
+				Format: core.Format, Name: "nightly", URL: dir, Every: core.Duration(24 * time.Hour),
+				KeepFor: core.Duration(time.Hour),
 			})
 		})
 		if got.Last != nil {

@@ -90,7 +90,8 @@ func newFixture(t *testing.T) *fixture {
 		now:   time.Date(2026, 11, 23, 1, 2, 3, 0, time.UTC),
 	}
 	f.repository = &snapshot.Repository{Patience: bucket.Patience, Maker: snapshot.Maker{
-		State: f.state.Snapshot, Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public}, TempDir: t.TempDir(),
+		State: f.state.Snapshot, Artifacts: f.shelf, Signers: []note.Signer{signer}, Keys: []string{public},
+		TempDir: t.TempDir(),
 		Manifest: func() core.Manifest {
 			return core.Manifest{Cluster: "dev", ClusterID: "1234", Generation: 1, Node: "n1"}
 		},
@@ -279,7 +280,10 @@ func TestEachGenerationKeepsItsOwn(t *testing.T) {
 		if day >= 4 {
 			generation = 1
 		}
-		m := core.Manifest{Cluster: "main", Generation: generation, Created: now.AddDate(0, 0, -day), Head: core.TreeHead{Size: uint64(100 - day)}}
+		m := core.Manifest{
+			Cluster: "main", Generation: generation, Created: now.AddDate(0, 0, -day),
+			Head: core.TreeHead{Size: uint64(100 - day)},
+		}
 		files = append(files, core.SnapshotFile{Name: snapshot.Name(&m), Time: m.Created})
 	}
 	var got []string

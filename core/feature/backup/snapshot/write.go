@@ -62,7 +62,8 @@ func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts
 	manifest.Secrets = m.Secrets(ctx) // after the state, so that it has the keys of new secrets
 	var files []string
 	if parts != (core.SnapshotParts{}) {
-		if files, err = m.collect(ctx, dir, parts, &manifest); err != nil {
+		files, err = m.collect(ctx, dir, parts, &manifest)
+		if err != nil {
 			return manifest, err
 		}
 	}
@@ -71,7 +72,9 @@ func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts
 }
 
 // collect exports the artifacts. It records failures, because a snapshot without an artifact is better than none.
-func (m *Maker) collect(ctx context.Context, dir string, parts core.SnapshotParts, manifest *core.Manifest) ([]string, error) {
+func (m *Maker) collect(
+	ctx context.Context, dir string, parts core.SnapshotParts, manifest *core.Manifest,
+) ([]string, error) {
 	var files []string
 	if parts.Volumes {
 		manifest.Missing = m.Artifacts.UnsavedVolumes()
@@ -83,7 +86,9 @@ func (m *Maker) collect(ctx context.Context, dir string, parts core.SnapshotPart
 			return nil, fmt.Errorf("snapshot: %w", ctx.Err())
 		}
 		if err != nil {
-			manifest.Missing = append(manifest.Missing, core.MissingArtifact{Driver: a.Driver, Digest: a.Digest, Reason: err.Error()})
+			manifest.Missing = append(manifest.Missing, core.MissingArtifact{
+				Driver: a.Driver, Digest: a.Digest, Reason: err.Error(),
+			})
 			_ = os.Remove(file)
 			continue
 		}

@@ -25,7 +25,8 @@ const (
 func newClient() *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSHandshakeTimeout: 10 * time.Second,
+			Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+			TLSHandshakeTimeout:   10 * time.Second,
 			ResponseHeaderTimeout: stall, IdleConnTimeout: 5 * time.Second, ForceAttemptHTTP2: true,
 		},
 		CheckRedirect: func(next *http.Request, before []*http.Request) error {
@@ -44,9 +45,11 @@ func checkLocation(location string) error {
 	u, err := url.Parse(location)
 	switch {
 	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
-		return core.Errorf(core.CodeInvalid, "%q is not a URL that advisories can be read from (example: https://advisories.example.com/all.zip)", location)
+		return core.Errorf(core.CodeInvalid,
+			"%q is not a URL that advisories can be read from (example: https://advisories.example.com/all.zip)", location)
 	case u.User != nil:
-		return core.Errorf(core.CodeInvalid, "a URL of advisories must not hold a password: everybody who reads the log would see it").
+		return core.Errorf(core.CodeInvalid,
+			"a URL of advisories must not hold a password: everybody who reads the log would see it").
 			WithHint("fetch the file yourself, and import it")
 	}
 	return nil

@@ -62,7 +62,10 @@ func (l *Library) Import(ctx context.Context, meta core.Meta, want core.Advisory
 	if err := state.CheckLevel(l.State.View(), "a set of advisories", core.LevelApplications); err != nil {
 		return want, err
 	}
-	want = core.AdvisorySource{Format: core.Format, Name: want.Name, Location: want.Location, Interval: want.Interval, Digest: want.Digest, By: meta.Principal}
+	want = core.AdvisorySource{
+		Format: core.Format, Name: want.Name, Location: want.Location, Interval: want.Interval, Digest: want.Digest,
+		By: meta.Principal,
+	}
 	if want.Location != "" {
 		got, err := l.download(ctx, want.Location, "")
 		if err != nil {
@@ -93,7 +96,8 @@ func check(want *core.AdvisorySource) error {
 		return core.Errorf(core.CodeInvalid, "advisories %q: only a URL can be read again", want.Name).
 			WithHint("import the file again whenever it has changed; it replaces the set with the same name")
 	case want.Interval != 0 && want.Interval.Std() < shortestInterval:
-		return core.Errorf(core.CodeInvalid, "advisories %q: every %s is too often, at least %s is needed", want.Name, want.Interval, shortestInterval)
+		return core.Errorf(core.CodeInvalid, "advisories %q: every %s is too often, at least %s is needed",
+			want.Name, want.Interval, shortestInterval)
 	case want.Location != "":
 		return checkLocation(want.Location)
 	}
@@ -117,9 +121,11 @@ func (l *Library) describe(ctx context.Context, source *core.AdvisorySource) err
 		}
 		source.Size = info.Size()
 	}
-	source.Contains, source.Records, source.Unreadable, source.Built, source.Imported = told.Format, told.Records, told.Unreadable, told.Built.UTC(), l.now()
+	source.Contains, source.Records, source.Unreadable, source.Built, source.Imported = told.Format, told.Records,
+		told.Unreadable, told.Built.UTC(), l.now()
 	if told.Unreadable > 0 {
-		l.log.Warn("some advisories cannot be read: what they are about counts as unknown", "name", source.Name, "unreadable", told.Unreadable, "for_example", strings.Join(told.Examples, "; "))
+		l.log.Warn("some advisories cannot be read: what they are about counts as unknown", "name", source.Name,
+			"unreadable", told.Unreadable, "for_example", strings.Join(told.Examples, "; "))
 	}
 	return nil
 }
@@ -165,7 +171,8 @@ func (l *Library) folder(ctx context.Context, digest core.Digest) (string, scan.
 		return "", scan.Advisories{}, err
 	}
 	now := read{Build: l.Scanner.Build()}
-	if now.Told, err = l.Scanner.Advisories(ctx, file.Name(), dir); err != nil {
+	now.Told, err = l.Scanner.Advisories(ctx, file.Name(), dir)
+	if err != nil {
 		return "", scan.Advisories{}, errors.Join(err, os.RemoveAll(dir))
 	}
 	return dir, now.Told, durable.WriteJSON(note, now)
@@ -213,7 +220,8 @@ func (l *Library) refresh(ctx context.Context, name string) (bool, error) {
 	next := source
 	if err == nil {
 		next.Failure, next.Checked = "", l.now()
-		if next.Validator = cmp.Or(got.validator, source.Validator); got.digest != "" && got.digest != source.Digest {
+		next.Validator = cmp.Or(got.validator, source.Validator)
+		if got.digest != "" && got.digest != source.Digest {
 			next.Digest, next.Size = got.digest, got.size
 			err = l.describe(ctx, &next)
 		}
@@ -229,7 +237,8 @@ func (l *Library) refresh(ctx context.Context, name string) (bool, error) {
 	}
 	_, updateErr := l.State.Update(ctx, meta, func(tx *state.Tx) error {
 		now, there := state.Advisories.Get(tx, name)
-		if !there || now.Location != source.Location || now.Digest != source.Digest || err != nil && cause.IsSame(now.Failure, next.Failure) {
+		if !there || now.Location != source.Location || now.Digest != source.Digest ||
+			err != nil && cause.IsSame(now.Failure, next.Failure) {
 			return nil // it was imported again or removed, or the failure is the same
 		}
 		state.Advisories.Put(tx, name, next)
@@ -253,11 +262,12 @@ func (l *Library) reload(ctx context.Context, source *core.AdvisorySource) error
 	if err := l.describe(ctx, &next); err != nil {
 		return err
 	}
-	_, err = l.State.Update(ctx, core.VerbAdvisoriesRefresh.By(loop.Principal, "no node had its file"), func(tx *state.Tx) error {
-		if now, there := state.Advisories.Get(tx, source.Name); there && now.Digest == source.Digest {
-			state.Advisories.Put(tx, source.Name, next)
-		}
-		return nil
-	})
+	_, err = l.State.Update(ctx, core.VerbAdvisoriesRefresh.By(loop.Principal, "no node had its file"),
+		func(tx *state.Tx) error {
+			if now, there := state.Advisories.Get(tx, source.Name); there && now.Digest == source.Digest {
+				state.Advisories.Put(tx, source.Name, next)
+			}
+			return nil
+		})
 	return err
 }

@@ -76,11 +76,13 @@ func (c *controller) compare(ctx context.Context) error {
 	if len(due) > 0 {
 		began := c.Now()
 		err = c.library.compare(ctx, sources, due,
-			func(sbom *core.Bill, a core.Assessment) error { return w.add(ctx, sbom, a) }, func(sbom *core.Bill) error { return c.markLost(ctx, sbom) })
+			func(sbom *core.Bill, a core.Assessment) error { return w.add(ctx, sbom, a) },
+			func(sbom *core.Bill) error { return c.markLost(ctx, sbom) })
 		if flushed := w.flush(ctx); err == nil {
 			err = flushed
 		}
-		c.Log.Debug("compared bills with advisories", "bills", len(due), "changed", w.changed, "took", c.Now().Sub(began).Round(time.Millisecond), "error", err)
+		c.Log.Debug("compared bills with advisories", "bills", len(due), "changed", w.changed,
+			"took", c.Now().Sub(began).Round(time.Millisecond), "error", err)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -139,14 +141,15 @@ func (c *controller) conclude(ctx context.Context, sources map[string]core.Diges
 // markLost stores that no node has the document of an SBOM, so that the SBOM is made again.
 func (c *controller) markLost(ctx context.Context, sbom *core.Bill) error {
 	id := core.BillID(sbom.Driver, sbom.Digest)
-	_, err := c.State.Update(ctx, core.VerbSBOMLose.By(loop.Principal, "no node has its document"), func(tx *state.Tx) error {
-		if now, there := state.SBOMs.Get(tx, id); there && now.Document == sbom.Document {
-			now.Document, now.Size, now.Packages = "", 0, 0
-			now.Failure, now.Again = "the node that had the bill is gone", c.Now().UTC().Round(0)
-			state.SBOMs.Put(tx, id, now)
-		}
-		return nil
-	})
+	_, err := c.State.Update(ctx, core.VerbSBOMLose.By(loop.Principal, "no node has its document"),
+		func(tx *state.Tx) error {
+			if now, there := state.SBOMs.Get(tx, id); there && now.Document == sbom.Document {
+				now.Document, now.Size, now.Packages = "", 0, 0
+				now.Failure, now.Again = "the node that had the bill is gone", c.Now().UTC().Round(0)
+				state.SBOMs.Put(tx, id, now)
+			}
+			return nil
+		})
 	return err
 }
 
@@ -170,16 +173,17 @@ func (c *controller) deleteUnused(ctx context.Context) error {
 	if len(unused(c.State.View())) == 0 {
 		return nil
 	}
-	_, err := c.State.Update(ctx, core.VerbSBOMForget.By(loop.Principal, "no service needs the artifacts"), func(tx *state.Tx) error {
-		for _, id := range unused(tx) {
-			if _, there := state.SBOMs.Get(tx, id); there {
-				state.SBOMs.Delete(tx, id)
+	_, err := c.State.Update(ctx, core.VerbSBOMForget.By(loop.Principal, "no service needs the artifacts"),
+		func(tx *state.Tx) error {
+			for _, id := range unused(tx) {
+				if _, there := state.SBOMs.Get(tx, id); there {
+					state.SBOMs.Delete(tx, id)
+				}
+				if _, there := state.Assessments.Get(tx, id); there {
+					state.Assessments.Delete(tx, id)
+				}
 			}
-			if _, there := state.Assessments.Get(tx, id); there {
-				state.Assessments.Delete(tx, id)
-			}
-		}
-		return nil
-	})
+			return nil
+		})
 	return err
 }

@@ -58,11 +58,15 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	var err error
-	if c.documents, err = artifacts.New(artifacts.Config{DataDir: c.dir, State: c.state, Logger: hclog.NewNullLogger()}); err != nil {
+	c.documents, err = artifacts.New(artifacts.Config{DataDir: c.dir, State: c.state, Logger: hclog.NewNullLogger()})
+	if err != nil {
 		t.Fatal(err)
 	}
 	c.scanner = scanner.New(scannertest.Install(t, t.TempDir()), filepath.Join(c.dir, "scan"))
-	c.library = advisories.New(advisories.Config{State: c.state, Documents: c.documents, Scanner: c.scanner, Dir: filepath.Join(c.dir, "advisories"), Now: c.now, Logger: hclog.NewNullLogger()})
+	c.library = advisories.New(advisories.Config{
+		State: c.state, Documents: c.documents, Scanner: c.scanner, Dir: filepath.Join(c.dir, "advisories"), Now: c.now,
+		Logger: hclog.NewNullLogger(),
+	})
 	return c
 }
 
@@ -106,7 +110,9 @@ func (c *cluster) runs(service, packages string) {
 	listed.Format, listed.Driver, listed.Digest, listed.Source, listed.Made = 1, "docker", digest, service, time.Now()
 	c.put(func(tx *state.Tx) {
 		spec := core.Spec{Artifact: core.Artifact{Source: service, Digest: digest}, Compute: core.Compute{Driver: "docker"}}
-		state.Revisions.Put(tx, core.RevisionID(service, 1), core.Revision{Format: 1, Service: service, Number: 1, Spec: spec})
+		state.Revisions.Put(tx, core.RevisionID(service, 1), core.Revision{
+			Format: 1, Service: service, Number: 1, Spec: spec,
+		})
 		state.Services.Put(tx, service, core.Service{Format: 1, Name: service, Revision: 1, Active: 1, Revisions: 1})
 		state.SBOMs.Put(tx, core.BillID("docker", digest), listed)
 	})
@@ -154,7 +160,8 @@ func (c *cluster) assessment(service string) core.Assessment {
 }
 
 func advisory(id, name, fixed, severity string) string {
-	return fmt.Sprintf(`{"id": %q, "package": %q, "fixed": [%q], "severity": %q, "modified": "2026-01-02T00:00:00Z"}`+"\n", id, name, fixed, severity)
+	return fmt.Sprintf(`{"id": %q, "package": %q, "fixed": [%q], "severity": %q, "modified": "2026-01-02T00:00:00Z"}`+"\n",
+		id, name, fixed, severity)
 }
 
 // New advisories are compared with all SBOMs, and new SBOMs with all advisories. The time since when a vulnerability is
@@ -176,7 +183,8 @@ func TestAdvisoriesMeetSBOMs(t *testing.T) {
 	c.lead()
 	c.compared()
 	later := c.assessment("web")
-	if v := later.Vulnerabilities; len(v) != 2 || v[0].ID != "CVE-2" || !v[1].Since.Equal(web.Vulnerabilities[0].Since) || !v[0].Since.After(v[1].Since) {
+	if v := later.Vulnerabilities; len(v) != 2 || v[0].ID != "CVE-2" ||
+		!v[1].Since.Equal(web.Vulnerabilities[0].Since) || !v[0].Since.After(v[1].Since) {
 		t.Errorf("web has %+v", v)
 	}
 	if now := c.assessment("api"); !now.At.Equal(api.At) {
@@ -204,14 +212,15 @@ func TestSBOMThatEndsTheScanner(t *testing.T) {
 	c.compared()
 	for _, service := range []string{"a", "b", "c", "d", "e"} {
 		a := c.assessment(service)
-		if poisoned := service == "b" || service == "e"; poisoned != (len(a.Unknown) == 1) || poisoned == (len(a.Vulnerabilities) == 1) {
+		if poisoned := service == "b" || service == "e"; poisoned != (len(a.Unknown) == 1) ||
+			poisoned == (len(a.Vulnerabilities) == 1) {
 			t.Errorf("%s: %+v", service, a)
 		}
 	}
 }
 
-// Documents that were lost with a node are created or imported again, and the results so far stay. Unknown does not mean
-// free of vulnerabilities.
+// Documents that were lost with a node are created or imported again, and the results so far stay. Unknown does not
+// mean free of vulnerabilities.
 func TestLostDocuments(t *testing.T) {
 	c := newCluster(t)
 	c.runs("web", "package openssl 3.0.1 deb\n")
@@ -220,7 +229,8 @@ func TestLostDocuments(t *testing.T) {
 	c.compared()
 	stop()
 	source, _ := state.Advisories.Get(c.state.View(), "osv")
-	for _, dir := range []string{"artifacts", "advisories"} { // as on a machine that was restored from a snapshot without artifacts
+	for _, dir := range []string{"artifacts", "advisories"} {
+		// as on a machine that was restored from a snapshot without artifacts
 		if err := os.RemoveAll(filepath.Join(c.dir, dir)); err != nil {
 			t.Fatal(err)
 		}
@@ -279,7 +289,9 @@ func TestAdvisoriesFromAURL(t *testing.T) {
 	later := func() {
 		c.ahead.Add(int64(7 * time.Hour))
 		c.put(func(tx *state.Tx) { // a change makes the loop check its clock
-			state.Advisories.Put(tx, "other", core.AdvisorySource{Format: 1, Name: "other", Digest: first.Digest, By: c.now().String()})
+			state.Advisories.Put(tx, "other", core.AdvisorySource{
+				Format: 1, Name: "other", Digest: first.Digest, By: c.now().String(),
+			})
 		})
 	}
 	c.lead()
@@ -290,13 +302,17 @@ func TestAdvisoriesFromAURL(t *testing.T) {
 	}
 	broken.Store(true)
 	later()
-	c.await("the failure is known", func(v *state.View) bool { return strings.Contains(source(v).Failure, "502 Bad Gateway") })
+	c.await("the failure is known", func(v *state.View) bool {
+		return strings.Contains(source(v).Failure, "502 Bad Gateway")
+	})
 	if now := source(c.state.View()); now.Digest != first.Digest || now.Records != 1 {
 		t.Errorf("while the URL fails there is %+v", now)
 	}
 	broken.Store(false)
 	text.Store(advisory("CVE-1", "openssl", "3.0.2", "high") + advisory("CVE-2", "openssl", "3.0.2", "low"))
 	later()
-	c.await("the new advisories are there", func(v *state.View) bool { return source(v).Records == 2 && source(v).Failure == "" })
+	c.await("the new advisories are there", func(v *state.View) bool {
+		return source(v).Records == 2 && source(v).Failure == ""
+	})
 	c.await("they have met the artifact", func(*state.View) bool { return len(c.assessment("web").Vulnerabilities) == 2 })
 }

@@ -22,7 +22,10 @@ const maxAssessment = core.MaxValueBytes - 64<<10
 
 // compare compares sets of advisories, given by their names and digests, with SBOMs. It calls found for each readable
 // SBOM, and lost for each one whose document no node has. An error of either function ends it.
-func (l *Library) compare(ctx context.Context, sources map[string]core.Digest, all []core.Bill, found func(*core.Bill, core.Assessment) error, lost func(*core.Bill) error) error {
+func (l *Library) compare(
+	ctx context.Context, sources map[string]core.Digest, all []core.Bill, found func(*core.Bill, core.Assessment) error,
+	lost func(*core.Bill) error,
+) error {
 	var folders []string
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
 		folder, _, err := l.folder(ctx, sources[name])
@@ -51,7 +54,8 @@ func (l *Library) compare(ctx context.Context, sources map[string]core.Digest, a
 		}
 		if c.answered == 0 {
 			// Find out whether the cause is the first SBOM, the advisories, or the scanner itself.
-			if err := l.Scanner.Match(ctx, folders, func(func(scan.Subject) error) error { return nil }, func(scan.Findings) error { return nil }); err != nil {
+			if err := l.Scanner.Match(ctx, folders, func(func(scan.Subject) error) error { return nil },
+				func(scan.Findings) error { return nil }); err != nil {
 				l.distrust(sources)
 				return err
 			}
@@ -60,7 +64,8 @@ func (l *Library) compare(ctx context.Context, sources map[string]core.Digest, a
 		failures++
 		blamed := c.sent[c.answered]
 		l.log.Warn("a bill cannot be compared with advisories", "artifact", all[blamed].Source, "error", err)
-		if err := found(&all[blamed], core.Assessment{Unknown: []string{"it cannot be compared with advisories: " + err.Error()}}); err != nil {
+		if err := found(&all[blamed],
+			core.Assessment{Unknown: []string{"it cannot be compared with advisories: " + err.Error()}}); err != nil {
 			return err
 		}
 		all = all[blamed+1:]
@@ -150,7 +155,8 @@ func assessment(f *scan.Findings) core.Assessment {
 		a.Vulnerabilities = append(a.Vulnerabilities, vulnerability(&f.Vulnerabilities[i]))
 	}
 	slices.SortFunc(a.Vulnerabilities, order)
-	a.Vulnerabilities = slices.CompactFunc(a.Vulnerabilities, func(a, b core.Vulnerability) bool { return order(a, b) == 0 })
+	a.Vulnerabilities = slices.CompactFunc(a.Vulnerabilities,
+		func(a, b core.Vulnerability) bool { return order(a, b) == 0 })
 	for i := range f.NotAffected {
 		e := &f.NotAffected[i]
 		a.NotAffected = append(a.NotAffected, core.Exclusion{
@@ -175,8 +181,8 @@ func order(a, b core.Vulnerability) int {
 	)
 }
 
-// urgency orders the vulnerabilities that an assessment keeps: exploited, high and critical, those with a fix, the rest. The kernel of a
-// machine has thousands without a fix, which must not hide those that an update removes.
+// urgency orders the vulnerabilities that an assessment keeps: exploited, high and critical, those with a fix, the
+// rest. The kernel of a machine has thousands without a fix, which must not hide those that an update removes.
 func urgency(a, b core.Vulnerability) int {
 	class := func(v *core.Vulnerability) int {
 		switch {
@@ -196,16 +202,19 @@ func urgency(a, b core.Vulnerability) int {
 func shortened(a core.Assessment) core.Assessment {
 	size := 0
 	for i := range a.NotAffected {
-		if size += sizeOf(a.NotAffected[i]); size > maxAssessment/2 {
+		size += sizeOf(a.NotAffected[i])
+		if size > maxAssessment/2 {
 			a.NotAffected = a.NotAffected[:i]
 			break
 		}
 	}
 	urgent := slices.SortedFunc(slices.Values(a.Vulnerabilities), urgency)
 	for i := range urgent {
-		if size += sizeOf(urgent[i]); size > maxAssessment {
+		size += sizeOf(urgent[i])
+		if size > maxAssessment {
 			worst := slices.MinFunc(urgent[i:], order).Severity
-			a.Unknown = append(slices.Clone(a.Unknown), fmt.Sprintf("%d more vulnerabilities, none more severe than %s, are not listed", len(urgent)-i, worst))
+			a.Unknown = append(slices.Clone(a.Unknown),
+				fmt.Sprintf("%d more vulnerabilities, none more severe than %s, are not listed", len(urgent)-i, worst))
 			a.Vulnerabilities = slices.SortedFunc(slices.Values(urgent[:i]), order)
 			break
 		}

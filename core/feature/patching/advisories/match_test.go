@@ -11,7 +11,8 @@ import (
 	"github.com/instarhq/instar/sdk/scan"
 )
 
-// A kernel has more vulnerabilities than an object can hold. The exploited and the fixed ones stay, even if their severity is lower.
+// A kernel has more vulnerabilities than an object can hold. The exploited and the fixed ones stay, even if their
+// severity is lower.
 func TestTooManyVulnerabilities(t *testing.T) {
 	found := scan.Findings{Vulnerabilities: []scan.Vulnerability{
 		{ID: "CVE-exploited", Severity: scan.SeverityUnknown, Exploited: true},
@@ -19,7 +20,9 @@ func TestTooManyVulnerabilities(t *testing.T) {
 		{ID: "CVE-high", Severity: scan.SeverityHigh},
 	}}
 	for i := range 8000 {
-		found.Vulnerabilities = append(found.Vulnerabilities, scan.Vulnerability{ID: fmt.Sprint("CVE-2025-", i), Package: "linux-image", Severity: scan.SeverityMedium})
+		found.Vulnerabilities = append(found.Vulnerabilities, scan.Vulnerability{
+			ID: fmt.Sprint("CVE-2025-", i), Package: "linux-image", Severity: scan.SeverityMedium,
+		})
 	}
 	a := assessment(&found)
 	for _, v := range found.Vulnerabilities[:3] {
@@ -27,8 +30,10 @@ func TestTooManyVulnerabilities(t *testing.T) {
 			t.Errorf("%s is not listed", v.ID)
 		}
 	}
-	want := fmt.Sprintf("%d more vulnerabilities, none more severe than medium, are not listed", len(found.Vulnerabilities)-len(a.Vulnerabilities))
-	if data, err := json.Marshal(a); err != nil || len(data) > core.MaxValueBytes || strings.Join(a.Unknown, "; ") != want || !slices.IsSortedFunc(a.Vulnerabilities, order) {
+	want := fmt.Sprintf("%d more vulnerabilities, none more severe than medium, are not listed",
+		len(found.Vulnerabilities)-len(a.Vulnerabilities))
+	if data, err := json.Marshal(a); err != nil || len(data) > core.MaxValueBytes ||
+		strings.Join(a.Unknown, "; ") != want || !slices.IsSortedFunc(a.Vulnerabilities, order) {
 		t.Errorf("%d bytes, unknown %q, error %v", len(data), a.Unknown, err)
 	}
 }

@@ -40,7 +40,8 @@ func (d *downloader) Round(ctx context.Context, _ loop.Due) (time.Duration, erro
 			}
 			wait := d.failed[name].pause.Next()
 			d.failed[name].next = began.Add(wait)
-			d.Log.Warn("cannot download advisories, the old ones stay in use", "name", name, "trying_again_in", wait, "error", err)
+			d.Log.Warn("cannot download advisories, the old ones stay in use", "name", name,
+				"trying_again_in", wait, "error", err)
 		default:
 			delete(d.failed, name)
 			d.Log.Info("advisories downloaded", "name", name, "changed", fresh)

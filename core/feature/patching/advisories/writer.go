@@ -21,7 +21,8 @@ type writer struct {
 func (w *writer) add(ctx context.Context, sbom *core.Bill, a core.Assessment) error {
 	a.Format, a.Driver, a.Digest, a.Bill = core.Format, sbom.Driver, sbom.Digest, sbom.Document
 	view := w.controller.State.View()
-	if before, there := state.Assessments.Get(view, core.BillID(a.Driver, a.Digest)); there && !w.controller.follows(&before, &a) {
+	if before, there := state.Assessments.Get(view, core.BillID(a.Driver, a.Digest)); there &&
+		!w.controller.follows(&before, &a) {
 		return nil
 	}
 	data, err := json.Marshal(a)
@@ -29,7 +30,8 @@ func (w *writer) add(ctx context.Context, sbom *core.Bill, a core.Assessment) er
 		return err
 	}
 	w.waiting = append(w.waiting, a)
-	if w.size += len(data); w.size < maxBytes && len(w.waiting) < most {
+	w.size += len(data)
+	if w.size < maxBytes && len(w.waiting) < most {
 		return nil
 	}
 	return w.flush(ctx)

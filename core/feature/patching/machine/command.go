@@ -26,8 +26,8 @@ const (
 	neededRestartDelay = 2 * time.Minute
 )
 
-// advanceCommand starts the update command if a patch requests it for this node, and returns its run. run is nil if no patch
-// does; runs: the command has not ended. For each patch, the command is started only once.
+// advanceCommand starts the update command if a patch requests it for this node, and returns its run. run is nil if no
+// patch does; runs: the command has not ended. For each patch, the command is started only once.
 func (r *Reporter) advanceCommand(ctx context.Context, view *state.View) (run *core.MachineRun, runs bool, err error) {
 	patch, node := r.findPatch(view)
 	if patch == nil {
@@ -45,11 +45,14 @@ func (r *Reporter) advanceCommand(ctx context.Context, view *state.View) (run *c
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, false, err
 	case known:
-		return r.newResult(before.Run.Began, patch.ID, false, "what the command has done is not known: "+dir+" is gone"), false, nil
+		return r.newResult(before.Run.Began, patch.ID, false,
+			"what the command has done is not known: "+dir+" is gone"), false, nil
 	case len(r.Command) == 0 || len(r.Runner) == 0:
-		return r.newResult(r.Now(), patch.ID, false, "the configuration of the node has no command that brings its machine up to date"), false, nil
+		return r.newResult(r.Now(), patch.ID, false,
+			"the configuration of the node has no command that brings its machine up to date"), false, nil
 	default:
-		if j, err = r.prepareCommand(dir, patch, node); err != nil {
+		j, err = r.prepareCommand(dir, patch, node)
+		if err != nil {
 			return nil, false, err
 		}
 	}
@@ -93,11 +96,16 @@ func (r *Reporter) prepareCommand(dir string, patch *core.Patch, node *core.Patc
 	if r.Leave != nil {
 		r.Leave()
 	}
-	if err := errors.Join(os.RemoveAll(r.Dir), os.MkdirAll(dir, 0o700)); err != nil { // deletes the files of earlier patches
+	if err := errors.Join(os.RemoveAll(r.Dir), os.MkdirAll(dir, 0o700)); err != nil {
+		// deletes the files of earlier patches
 		return nil, err
 	}
-	j := &job{Command: r.Command, Timeout: core.Duration(r.Timeout), Boot: systemd.BootID(r.Root), Began: r.Now().UTC().Round(0)}
-	for _, name := range []string{"PATH", "HOME", "LANG", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy"} {
+	j := &job{
+		Command: r.Command, Timeout: core.Duration(r.Timeout), Boot: systemd.BootID(r.Root), Began: r.Now().UTC().Round(0),
+	}
+	for _, name := range []string{
+		"PATH", "HOME", "LANG", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy", "https_proxy", "no_proxy",
+	} {
 		if value := os.Getenv(name); value != "" {
 			j.Env = append(j.Env, name+"="+value)
 		}
@@ -107,7 +115,8 @@ func (r *Reporter) prepareCommand(dir string, patch *core.Patch, node *core.Patc
 	return j, durable.WriteJSON(filepath.Join(dir, jobFile), j)
 }
 
-// checkCommand returns the result of a command; nil: it has not ended. It starts a prepared command that was never started.
+// checkCommand returns the result of a command; nil: it has not ended. It starts a prepared command that was never
+// started.
 func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	patch := filepath.Base(dir)
 	if boot := systemd.BootID(r.Root); boot != j.Boot {
@@ -122,7 +131,8 @@ func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	case err == nil && how.Terminated && time.Since(how.Ended) < r.restart:
 		return nil, nil //nolint:nilnil // a shutdown can end the command before it ends the daemon
 	case err == nil && how.Failure != "":
-		run := r.newResult(j.Began, patch, false, how.Failure+core.Excerpt(how.lastLine())+"; all that it wrote is in "+filepath.Join(dir, outputFile))
+		run := r.newResult(j.Began, patch, false,
+			how.Failure+core.Excerpt(how.lastLine())+"; all that it wrote is in "+filepath.Join(dir, outputFile))
 		run.Failure.Logs = how.Logs
 		return run, nil
 	case err == nil:
@@ -143,7 +153,8 @@ func (r *Reporter) checkCommand(dir string, j *job) (*core.MachineRun, error) {
 	if _, err := os.Stat(filepath.Join(dir, resultFile)); err == nil {
 		return nil, nil //nolint:nilnil // it has ended just now
 	}
-	return r.newResult(j.Began, patch, false, "the command was interrupted, and is not begun again: what it wrote is in "+filepath.Join(dir, outputFile)), nil
+	return r.newResult(j.Began, patch, false,
+		"the command was interrupted, and is not begun again: what it wrote is in "+filepath.Join(dir, outputFile)), nil
 }
 
 // mayRestart reports whether a command that has ended may have requested a restart of the machine. Then the restart
@@ -211,8 +222,8 @@ func (o *outcome) lastLine() string {
 	return o.Logs[len(o.Logs)-1]
 }
 
-// Supervise runs the command that a Reporter has prepared in a directory, and writes the result there. It runs the command
-// only once. Its process has its own session, so the command may restart the daemon.
+// Supervise runs the command that a Reporter has prepared in a directory, and writes the result there. It runs the
+// command only once. Its process has its own session, so the command may restart the daemon.
 func Supervise(ctx context.Context, dir string) error {
 	j, err := readJob(dir)
 	if err != nil {
@@ -263,16 +274,22 @@ func (j *job) run(ctx context.Context, output string) outcome {
 	case !errors.As(err, &exit):
 		return outcome{Failure: startFailure(cmd.Path, err)}
 	case exit.ExitCode() >= 0: // a shell adds 128 to the signal that has ended a program
-		return outcome{Failure: fmt.Sprintf("the command has ended with status %d", exit.ExitCode()), Terminated: exit.ExitCode() == 128+int(syscall.SIGTERM)}
+		return outcome{
+			Failure:    fmt.Sprintf("the command has ended with status %d", exit.ExitCode()),
+			Terminated: exit.ExitCode() == 128+int(syscall.SIGTERM),
+		}
 	}
 	status, _ := exit.Sys().(syscall.WaitStatus)
 	return outcome{Failure: "the command was ended by a " + err.Error(), Terminated: status.Signal() == syscall.SIGTERM}
 }
 
-// startFailure explains why a program cannot start. If the first line of a script is wrong, the error of the kernel names the wrong cause.
+// startFailure explains why a program cannot start. If the first line of a script is wrong, the error of the kernel
+// names the wrong cause.
 func startFailure(program string, err error) string {
-	if _, missing := os.Stat(program); missing == nil && (errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOEXEC)) {
-		return program + " cannot start: a script must begin with #! and an installed interpreter, and have neither a byte order mark nor Windows line ends"
+	if _, missing := os.Stat(program); missing == nil &&
+		(errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOEXEC)) {
+		return program + " cannot start: a script must begin with #! and an installed interpreter, and have neither " +
+			"a byte order mark nor Windows line ends"
 	}
 	return strings.TrimPrefix(err.Error(), "fork/exec ")
 }

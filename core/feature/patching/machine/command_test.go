@@ -18,7 +18,9 @@ import (
 // supervised runs a command to its end.
 func supervised(t *testing.T, command ...string) (*Reporter, *job) {
 	t.Helper()
-	r := New(Config{Dir: t.TempDir(), IsStopping: func() bool { return false }, Now: time.Now, Logger: hclog.NewNullLogger()})
+	r := New(Config{
+		Dir: t.TempDir(), IsStopping: func() bool { return false }, Now: time.Now, Logger: hclog.NewNullLogger(),
+	})
 	j := &job{Command: command, Timeout: core.Duration(time.Minute), Boot: systemd.BootID(r.Root)}
 	if err := errors.Join(durable.WriteJSON(filepath.Join(r.Dir, jobFile), j), Supervise(t.Context(), r.Dir)); err != nil {
 		t.Fatal(err)
@@ -26,7 +28,8 @@ func supervised(t *testing.T, command ...string) (*Reporter, *job) {
 	return r, j
 }
 
-// A shutdown can end the command while the daemon still runs. The command has failed only if the machine does not restart.
+// A shutdown can end the command while the daemon still runs. The command has failed only if the machine does not
+// restart.
 func TestShutdownEndsTheCommandFirst(t *testing.T) {
 	for _, script := range []string{"kill $$", "exit 143"} {
 		r, j := supervised(t, "/bin/sh", "-c", script)
@@ -47,7 +50,8 @@ func TestScriptWithWrongFirstLine(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, j := supervised(t, script)
-		if run, err := r.checkCommand(r.Dir, j); err != nil || run == nil || run.Failure == nil || !strings.Contains(run.Failure.Message, "must begin with #!") {
+		if run, err := r.checkCommand(r.Dir, j); err != nil || run == nil || run.Failure == nil ||
+			!strings.Contains(run.Failure.Message, "must begin with #!") {
 			t.Errorf("%q: %+v, %v", text, run, err)
 		}
 	}

@@ -50,7 +50,8 @@ func readStatus(root string) dpkgStatus {
 	return out
 }
 
-// describeInterruption describes an installation that dpkg has not finished; empty: there is none, or it is still running.
+// describeInterruption describes an installation that dpkg has not finished; empty: there is none, or it is still
+// running.
 func describeInterruption(root string, unfinished []string) string {
 	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(unfinished, readJournal(root)))))
 	if len(names) == 0 || isDpkgRunning(root) {
@@ -59,8 +60,8 @@ func describeInterruption(root string, unfinished []string) string {
 	return fmt.Sprintf("the installation of %s was interrupted: `dpkg --configure -a` finishes it", english.Some(names, 3))
 }
 
-// readJournal returns the packages in dpkg's journal. dpkg moves the journal into its database when it ends, so after a kill or a
-// loss of power the database does not show the interruption.
+// readJournal returns the packages in dpkg's journal. dpkg moves the journal into its database when it ends, so after a
+// kill or a loss of power the database does not show the interruption.
 func readJournal(root string) (names []string) {
 	files, _ := filepath.Glob(filepath.Join(root, dpkgDir, "updates", "[0-9]*")) // the pattern is valid
 	for _, file := range files {

@@ -17,13 +17,14 @@ type facts struct {
 	status         dpkgStatus
 }
 
-// readFacts reads the facts of the machine whose file system is at root. changed: the package databases have changed since
-// before was read.
+// readFacts reads the facts of the machine whose file system is at root. changed: the package databases have changed
+// since before was read.
 func readFacts(root string, changed bool, before facts, programs ...program) (f facts, err error) {
 	f = facts{system: systemName(root), kernel: runningKernel(root), packages: before.packages, status: before.status}
 	if changed {
 		f.status = readStatus(root)
-		if f.packages, err = digestOf(root, programs...); err != nil {
+		f.packages, err = digestOf(root, programs...)
+		if err != nil {
 			return before, err
 		}
 	}

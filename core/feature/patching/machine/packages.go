@@ -23,7 +23,8 @@ var releaseFiles = []string{"etc/os-release", "usr/lib/os-release"}
 var databases = []string{
 	"var/lib/dpkg/status", "var/lib/dpkg/status.d/*",
 	"var/lib/rpm/rpmdb.sqlite", "var/lib/rpm/Packages", "var/lib/rpm/Packages.db",
-	"usr/lib/sysimage/rpm/rpmdb.sqlite", "usr/lib/sysimage/rpm/Packages", "usr/lib/sysimage/rpm/Packages.db", "usr/share/rpm/rpmdb.sqlite",
+	"usr/lib/sysimage/rpm/rpmdb.sqlite", "usr/lib/sysimage/rpm/Packages", "usr/lib/sysimage/rpm/Packages.db",
+	"usr/share/rpm/rpmdb.sqlite",
 	"lib/apk/db/installed", "usr/lib/apk/db/installed",
 	"var/lib/pacman/local/*/desc",
 }
@@ -36,7 +37,8 @@ func databaseFiles(root string) []string {
 		found, _ := filepath.Glob(filepath.Join(root, pattern)) // the patterns are valid
 		for _, file := range found {
 			info, err := os.Stat(file)
-			if err != nil || !info.Mode().IsRegular() || slices.ContainsFunc(seen, func(s fs.FileInfo) bool { return os.SameFile(s, info) }) {
+			if err != nil || !info.Mode().IsRegular() ||
+				slices.ContainsFunc(seen, func(s fs.FileInfo) bool { return os.SameFile(s, info) }) {
 				continue
 			}
 			name, err := filepath.Rel(root, file)
@@ -48,12 +50,14 @@ func databaseFiles(root string) []string {
 	return names
 }
 
-// digestOf returns a digest of the package databases, the running kernel and the programs; empty: no known package manager.
+// digestOf returns a digest of the package databases, the running kernel and the programs; empty: no known package
+// manager.
 func digestOf(root string, programs ...program) (core.Digest, error) {
 	return copyPackages(root, "", programs...)
 }
 
-// databaseSignature returns a text that changes with the package databases and the programs. It needs less time than digestOf.
+// databaseSignature returns a text that changes with the package databases and the programs. It needs less time than
+// digestOf.
 func databaseSignature(root string, programs ...program) string {
 	sum := sha256.New()
 	for _, p := range programs {
@@ -67,8 +71,8 @@ func databaseSignature(root string, programs ...program) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// copyPackages copies the files that a scanner needs into a directory, with the same paths, and returns their digest. If
-// into is empty, it copies nothing.
+// copyPackages copies the files that a scanner needs into a directory, with the same paths, and returns their digest.
+// If into is empty, it copies nothing.
 func copyPackages(root, into string, programs ...program) (core.Digest, error) {
 	names := databaseFiles(root)
 	if len(names) == 0 {

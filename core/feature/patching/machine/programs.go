@@ -12,7 +12,8 @@ import (
 // programsDir is the directory of instar's own programs in the SBOM of a machine.
 const programsDir = "instar"
 
-// program is one of instar's own programs. Package databases do not list the Go modules in it, so the scanner reads the file.
+// program is one of instar's own programs. Package databases do not list the Go modules in it, so the scanner reads the
+// file.
 type program struct {
 	name, path string
 	build      string // the version of Go and the modules
@@ -27,8 +28,8 @@ func ownPrograms() []program {
 	return programsBeside(self)
 }
 
-// programsBeside returns the Go programs in the directory of self whose names begin with "instar". For self it returns the running version,
-// which is older than the file between an upgrade and the restart.
+// programsBeside returns the Go programs in the directory of self whose names begin with "instar". For self it returns
+// the running version, which is older than the file between an upgrade and the restart.
 func programsBeside(self string) (programs []program) {
 	entries, _ := os.ReadDir(filepath.Dir(self)) // after an error it has those that were read
 	for _, entry := range entries {
@@ -49,8 +50,8 @@ func programsBeside(self string) (programs []program) {
 	return programs
 }
 
-// copy adds the build information of the program to a digest, which is much faster than its content. If into is not empty, it also copies
-// the program below that directory.
+// copy adds the build information of the program to a digest, which is much faster than its content. If into is not
+// empty, it also copies the program below that directory.
 func (p *program) copy(into string, sum io.Writer) error {
 	_, _ = fmt.Fprintln(sum, p.name, p.build) // it cannot fail
 	if into == "" {

@@ -11,7 +11,8 @@ import (
 func TestOwnProgramsAreScanned(t *testing.T) {
 	bin := rootWith(t, map[string]string{"instard": "replaced by an upgrade", "instard.hcl": "not a program"})
 	self, err := os.Executable()
-	if err := errors.Join(err, os.Symlink(self, filepath.Join(bin, "instar-traffic-proxy")), os.Symlink(self, filepath.Join(bin, "other"))); err != nil {
+	if err := errors.Join(err, os.Symlink(self, filepath.Join(bin, "instar-traffic-proxy")),
+		os.Symlink(self, filepath.Join(bin, "other"))); err != nil {
 		t.Fatal(err)
 	}
 	programs := programsBeside(filepath.Join(bin, "instard"))
@@ -30,7 +31,8 @@ func TestOwnProgramsAreScanned(t *testing.T) {
 	}
 	before := databaseSignature(root, programs...)
 	programs[0].build += "dep\texample.com/module\tv1.0.1\n"
-	if digest, err := digestOf(root, programs...); err != nil || digest == copied || databaseSignature(root, programs...) == before {
+	if digest, err := digestOf(root, programs...); err != nil || digest == copied ||
+		databaseSignature(root, programs...) == before {
 		t.Errorf("another version of a program is not noticed, error %v", err)
 	}
 }

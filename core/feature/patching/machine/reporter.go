@@ -35,7 +35,8 @@ type Config struct {
 	// Command is the update command, which must end within Timeout; nil: there is none.
 	Command []string
 	Timeout time.Duration
-	// Runner is a command line that calls Supervise. The directory is appended to it. Its process continues when this one ends.
+	// Runner is a command line that calls Supervise. The directory is appended to it. Its process continues when this
+	// one ends.
 	Runner []string
 	Dir    string // has the files with which Runner and this process communicate
 	// Leave transfers the leadership of the cluster, if this node has it.
@@ -64,7 +65,9 @@ func New(config Config) *Reporter {
 	if config.Root == "" {
 		config.Root = "/"
 	}
-	return &Reporter{Config: config, log: config.Logger.Named("machine"), settle: restartDelay, restart: neededRestartDelay}
+	return &Reporter{
+		Config: config, log: config.Logger.Named("machine"), settle: restartDelay, restart: neededRestartDelay,
+	}
 }
 
 // Run runs until ctx ends, and returns its error.
@@ -131,7 +134,9 @@ func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	now := r.describe(&before, run)
-	err = r.SBOMs.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) { return copyPackages(r.Root, dir, programs...) })
+	err = r.SBOMs.MakeMachine(ctx, &now, func(dir string) (core.Digest, error) {
+		return copyPackages(r.Root, dir, programs...)
+	})
 	if core.CodeOf(err) == core.CodeConflict {
 		r.signature = "" // the packages have changed again
 		return quiet, nil
@@ -166,7 +171,8 @@ func (r *Reporter) readMachine(now bool, programs []program) time.Duration {
 // describe returns the machine's object with the known facts and a run of the command; nil: the run in before.
 func (r *Reporter) describe(before *core.Machine, run *core.MachineRun) core.Machine {
 	m := core.Machine{
-		Format: core.Format, Node: r.Node, System: r.known.system, Kernel: r.known.kernel, Restart: r.known.restart, Broken: r.known.broken,
+		Format: core.Format, Node: r.Node, System: r.known.system, Kernel: r.known.kernel, Restart: r.known.restart,
+		Broken:   r.known.broken,
 		Packages: r.known.packages, Before: before.Before, Run: run,
 	}
 	if len(r.Command) > 0 {
@@ -183,7 +189,8 @@ func (r *Reporter) publish(ctx context.Context, run *core.MachineRun) error {
 	write := func(r2 state.Reader) (core.Machine, bool) {
 		before, there := state.Machines.Get(r2, r.Node)
 		now := r.describe(&before, run)
-		if _, assessed := state.Assessments.Get(r2, before.Bill()); before.Packages != now.Packages && (assessed || before.Before == "") {
+		if _, assessed := state.Assessments.Get(r2, before.Bill()); before.Packages != now.Packages &&
+			(assessed || before.Before == "") {
 			now.Before = before.Packages
 		}
 		return now, !there || !isEqual(&before, &now)

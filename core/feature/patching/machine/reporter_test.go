@@ -51,7 +51,9 @@ func newNode(t *testing.T, command string) *node {
 	running.Go(func() { _ = s.Run(ctx) })
 	t.Cleanup(func() { cancel(); running.Wait() })
 	n := &node{t: t, state: s, dir: t.TempDir(), command: command}
-	n.root = rootWith(t, debianWith("6.1.0-30-amd64", "6.1.126-1", "installed", map[string]string{"run/reboot-required": "", "proc/sys/kernel/random/boot_id": "first\n"}))
+	n.root = rootWith(t, debianWith("6.1.0-30-amd64", "6.1.126-1", "installed", map[string]string{
+		"run/reboot-required": "", "proc/sys/kernel/random/boot_id": "first\n",
+	}))
 	n.start()
 	t.Cleanup(func() { n.stop() })
 	return n
@@ -70,7 +72,8 @@ func (n *node) start() {
 		n.t.Fatal(err)
 	}
 	r := New(Config{
-		Node: "n1", State: n.state, SBOMs: noSBOMs{}, Root: n.root, Command: []string{"/bin/sh", "-c", "cd " + n.root + "; " + n.command}, Timeout: time.Minute,
+		Node: "n1", State: n.state, SBOMs: noSBOMs{}, Root: n.root,
+		Command: []string{"/bin/sh", "-c", "cd " + n.root + "; " + n.command}, Timeout: time.Minute,
 		Runner: []string{self, "supervise"}, Dir: n.dir, IsStopping: func() bool { return false },
 		Now: time.Now, Logger: hclog.NewNullLogger(),
 	})
@@ -89,7 +92,10 @@ func (n *node) start() {
 func (n *node) wantsUpdate() {
 	n.t.Helper()
 	_, err := n.state.Update(n.t.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error {
-		state.Patches.Put(tx, "p1", core.Patch{Format: 1, ID: "p1", State: core.PatchRunning, Reason: "SEC-17", Nodes: []core.PatchNode{{Node: "n1", State: core.StepUpdating, Fixes: []string{"CVE-1", "CVE-2"}}}})
+		state.Patches.Put(tx, "p1", core.Patch{
+			Format: 1, ID: "p1", State: core.PatchRunning, Reason: "SEC-17",
+			Nodes: []core.PatchNode{{Node: "n1", State: core.StepUpdating, Fixes: []string{"CVE-1", "CVE-2"}}},
+		})
 		return nil
 	})
 	if err != nil {
@@ -120,7 +126,8 @@ func (n *node) read(name string) string {
 
 // The command gets the reason for the patch, and its end is reported with its effects.
 func TestCommand(t *testing.T) {
-	n := newNode(t, `echo "$INSTAR_NODE $INSTAR_PATCH $INSTAR_REASON $INSTAR_VULNERABILITIES" >> ran; rm run/reboot-required`)
+	n := newNode(t,
+		`echo "$INSTAR_NODE $INSTAR_PATCH $INSTAR_REASON $INSTAR_VULNERABILITIES" >> ran; rm run/reboot-required`)
 	n.until("the machine is known", func(m *core.Machine) bool {
 		return m.Kernel == "6.1.0-30-amd64" && len(m.Restart) == 1 && m.Timeout == core.Duration(time.Minute)
 	})
@@ -133,7 +140,9 @@ func TestCommand(t *testing.T) {
 
 // A run has not ended while the machine is about to restart.
 func TestPlannedShutdown(t *testing.T) {
-	root := rootWith(t, debianWith("6.1.0-30-amd64", "6.1.126-1", "installed", map[string]string{"run/systemd/shutdown/scheduled": "MODE=reboot\n"}))
+	root := rootWith(t, debianWith("6.1.0-30-amd64", "6.1.126-1", "installed", map[string]string{
+		"run/systemd/shutdown/scheduled": "MODE=reboot\n",
+	}))
 	r := New(Config{Root: root, Logger: hclog.NewNullLogger()})
 	if ended := time.Now().Add(-time.Hour); !r.mayRestart(ended) {
 		t.Error("a shutdown is scheduled")
@@ -146,7 +155,8 @@ func TestCommandFails(t *testing.T) {
 	n := newNode(t, `echo "E: no space left"; exit 3`)
 	n.wantsUpdate()
 	m := n.until("the command has ended", ended)
-	if f := m.Run.Failure; f == nil || !strings.Contains(f.Message, "status 3") || len(f.Logs) != 1 || strings.Contains(core.WithoutExcerpts(f.Message), "no space") {
+	if f := m.Run.Failure; f == nil || !strings.Contains(f.Message, "status 3") || len(f.Logs) != 1 ||
+		strings.Contains(core.WithoutExcerpts(f.Message), "no space") {
 		t.Errorf("%+v", m.Run.Failure)
 	}
 }
@@ -155,7 +165,9 @@ func TestCommandFails(t *testing.T) {
 func TestCommandRestartsTheMachine(t *testing.T) {
 	n := newNode(t, `echo x >> ran; echo $$ > pid; exec sleep 600`)
 	n.wantsUpdate()
-	n.until("the command runs", func(m *core.Machine) bool { return m.Run != nil && strings.HasSuffix(n.read("pid"), "\n") })
+	n.until("the command runs", func(m *core.Machine) bool {
+		return m.Run != nil && strings.HasSuffix(n.read("pid"), "\n")
+	})
 	n.stop()
 	pid, err := strconv.Atoi(strings.TrimSpace(n.read("pid")))
 	if err != nil {
@@ -164,7 +176,8 @@ func TestCommandRestartsTheMachine(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil { // as a shutdown does
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(n.root, "proc/sys/kernel/random/boot_id"), []byte("second\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.root, "proc/sys/kernel/random/boot_id"), []byte("second\n"),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(filepath.Join(n.root, "run/reboot-required")); err != nil {
@@ -181,7 +194,8 @@ func TestCommandRestartsTheMachine(t *testing.T) {
 func TestCommandIsLost(t *testing.T) {
 	n := newNode(t, `echo x >> ran; kill -9 $PPID`)
 	n.wantsUpdate()
-	if m := n.until("it is known to be lost", ended); m.Run.Failure == nil || !strings.Contains(m.Run.Failure.Message, "was interrupted") || n.read("ran") != "x\n" {
+	if m := n.until("it is known to be lost", ended); m.Run.Failure == nil ||
+		!strings.Contains(m.Run.Failure.Message, "was interrupted") || n.read("ran") != "x\n" {
 		t.Errorf("%+v, it ran %q", m.Run, n.read("ran"))
 	}
 }

@@ -34,7 +34,8 @@ func restartReasons(root, kernel string, status *dpkgStatus) []string {
 	}
 	if newest := newestKernel(root, kernel); newest != "" {
 		out = append(out, "kernel "+newest+" is installed, and "+kernel+" runs")
-	} else if installed, runs := status.versions[imagePrefix+kernel], kernelBuild(root); installed != "" && runs != "" && !isSameBuild(installed, runs) {
+	} else if installed, runs := status.versions[imagePrefix+kernel], kernelBuild(root); installed != "" &&
+		runs != "" && !isSameBuild(installed, runs) {
 		out = append(out, "kernel "+kernel+" is installed in version "+installed+", and "+runs+" runs")
 	}
 	if replaced := replacedFiles(root); len(replaced) > 0 {
@@ -53,8 +54,8 @@ func readWords(name string) []string {
 }
 
 // newestKernel returns the newest installed kernel of the running kernel's flavor, if it is newer than the running one;
-// empty: there is none. In some clouds the running kernel is not from the machine's disk. Then no installed kernel has its
-// flavor.
+// empty: there is none. In some clouds the running kernel is not from the machine's disk. Then no installed kernel has
+// its flavor.
 func newestKernel(root, running string) string {
 	newest := running
 	for _, release := range installedKernels(root) {
@@ -94,11 +95,12 @@ var (
 	// versionPart matches the version at the start of a kernel's release.
 	versionPart = regexp.MustCompile(`^\d+(?:[.-]\d+)*`)
 	// distributionPart matches the distribution's release that a kernel was built for.
-	distributionPart = regexp.MustCompile(`^(?:[.+~](?:el|fc|amzn|deb|bpo|ph|cm|azl|mga|oe)\d*(?:(?:[._+]|sp)\d+)*|-arch\d+(?:-\d+)?)+`)
+	distributionPart = regexp.MustCompile(
+		`^(?:[.+~](?:el|fc|amzn|deb|bpo|ph|cm|azl|mga|oe)\d*(?:(?:[._+]|sp)\d+)*|-arch\d+(?:-\d+)?)+`)
 )
 
-// flavorOf returns the flavor of a kernel's release. Kernels replace only kernels of the same flavor. Examples: "-amd64" and
-// "-cloud-amd64" of Debian, ".x86_64" and ".x86_64+debug" of Fedora, "uek.x86_64" of Oracle.
+// flavorOf returns the flavor of a kernel's release. Kernels replace only kernels of the same flavor. Examples:
+// "-amd64" and "-cloud-amd64" of Debian, ".x86_64" and ".x86_64+debug" of Fedora, "uek.x86_64" of Oracle.
 func flavorOf(release string) string {
 	rest := release[len(versionPart.FindString(release)):]
 	return rest[len(distributionPart.FindString(rest)):]
@@ -106,8 +108,8 @@ func flavorOf(release string) string {
 
 var number = regexp.MustCompile(`\d+`)
 
-// compareReleases compares two releases by their versions, and then by the numbers of the distribution. These are not part
-// of the version: 4.18.0-348.el8 is older than 4.18.0-348.7.1.el8_5.
+// compareReleases compares two releases by their versions, and then by the numbers of the distribution. These are not
+// part of the version: 4.18.0-348.el8 is older than 4.18.0-348.7.1.el8_5.
 func compareReleases(a, b string) int {
 	return cmp.Or(compareNumbers(versionPart.FindString(a), versionPart.FindString(b)),
 		compareNumbers(strings.TrimSuffix(a, flavorOf(a)), strings.TrimSuffix(b, flavorOf(b))))
@@ -122,7 +124,8 @@ func compareNumbers(a, b string) int {
 	})
 }
 
-// builds match the package version of the running kernel. The keys are the files of /proc in which distributions write it.
+// builds match the package version of the running kernel. The keys are the files of /proc in which distributions write
+// it.
 var builds = map[string]*regexp.Regexp{
 	"version":           regexp.MustCompile(`#\d+ .*\bDebian (\d\S*)`),
 	"version_signature": regexp.MustCompile(`^Ubuntu (\d\S*?)-[a-z]\S* `),
@@ -146,8 +149,8 @@ func kernelBuild(root string) string {
 	return ""
 }
 
-// replacedFiles returns the files of systemd and the C library that process 1 still uses, although they were replaced on
-// disk. Other programs can be restarted without a restart of the machine.
+// replacedFiles returns the files of systemd and the C library that process 1 still uses, although they were replaced
+// on disk. Other programs can be restarted without a restart of the machine.
 func replacedFiles(root string) []string {
 	data, err := os.ReadFile(filepath.Join(root, "proc/1/maps"))
 	if err != nil {
@@ -161,7 +164,8 @@ func replacedFiles(root string) []string {
 			continue
 		}
 		name := path.Base(file[at:])
-		if slices.ContainsFunc([]string{"libc.so", "libc-2", "ld-linux", "ld-2", "ld-musl", "systemd", "libsystemd"}, func(known string) bool { return strings.HasPrefix(name, known) }) &&
+		if slices.ContainsFunc([]string{"libc.so", "libc-2", "ld-linux", "ld-2", "ld-musl", "systemd", "libsystemd"},
+			func(known string) bool { return strings.HasPrefix(name, known) }) &&
 			!slices.Contains(out, name) {
 			out = append(out, name)
 		}

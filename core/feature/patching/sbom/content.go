@@ -13,7 +13,9 @@ import (
 )
 
 // Convert runs the scanner for an artifact, or for an SBOM from another program, and stores the result as a document.
-func Convert(ctx context.Context, program *scanner.Scanner, documents Documents, kind scan.Kind, path string) (core.Bill, error) {
+func Convert(
+	ctx context.Context, program *scanner.Scanner, documents Documents, kind scan.Kind, path string,
+) (core.Bill, error) {
 	found, err := program.SBOM(ctx, kind, path)
 	if err != nil {
 		return core.Bill{}, err
@@ -45,7 +47,8 @@ func Content(ctx context.Context, documents Documents, sbom *core.Bill) (json.Ra
 	}
 	data, err := io.ReadAll(io.LimitReader(packed, maxContent+1))
 	if err != nil || len(data) > maxContent {
-		return nil, core.Errorf(core.CodeCorrupt, "document %s cannot be unpacked: %w", sbom.Document, errors.Join(err, packed.Close()))
+		return nil, core.Errorf(core.CodeCorrupt, "document %s cannot be unpacked: %w",
+			sbom.Document, errors.Join(err, packed.Close()))
 	}
 	return data, nil
 }

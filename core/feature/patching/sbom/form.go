@@ -48,7 +48,11 @@ func recognise(file, source string) (scan.Kind, string, error) {
 
 // magic has the first bytes of archive formats.
 var magic = []struct{ begins, ending string }{
-	{"\x1f\x8b", ".tar.gz"}, {"PK\x03\x04", ".zip"}, {"\x28\xb5\x2f\xfd", ".tar.zst"}, {"BZh", ".tar.bz2"}, {"\xfd7zXZ\x00", ".tar.xz"},
+	{"\x1f\x8b", ".tar.gz"},
+	{"PK\x03\x04", ".zip"},
+	{"\x28\xb5\x2f\xfd", ".tar.zst"},
+	{"BZh", ".tar.bz2"},
+	{"\xfd7zXZ\x00", ".tar.xz"},
 }
 
 func endingOf(head []byte) string {
@@ -92,7 +96,8 @@ func imageIn(r io.Reader) scan.Kind {
 				Layers []string
 			}
 			data, err := io.ReadAll(io.LimitReader(archive, 1<<20))
-			if err == nil && json.Unmarshal(data, &images) == nil && len(images) > 0 && images[0].Config != "" && len(images[0].Layers) > 0 {
+			if err == nil && json.Unmarshal(data, &images) == nil && len(images) > 0 && images[0].Config != "" &&
+				len(images[0].Layers) > 0 {
 				return scan.KindDockerArchive
 			}
 		case "oci-layout":

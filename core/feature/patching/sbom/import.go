@@ -20,7 +20,9 @@ type Importer struct {
 
 // Import stores the SBOM of an artifact from a document in CycloneDX, SPDX or syft's JSON. It replaces the previous
 // SBOM.
-func (i *Importer) Import(ctx context.Context, meta core.Meta, driver string, artifact core.Artifact, document core.Digest) (core.Bill, error) {
+func (i *Importer) Import(
+	ctx context.Context, meta core.Meta, driver string, artifact core.Artifact, document core.Digest,
+) (core.Bill, error) {
 	if err := state.CheckLevel(i.State.View(), "a bill of materials", core.LevelApplications); err != nil {
 		return core.Bill{}, err
 	}

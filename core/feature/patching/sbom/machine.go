@@ -14,7 +14,9 @@ import (
 // MakeMachine creates the SBOM of this node's machine, unless there is one or it is too early to retry.
 // gather copies the files that the scanner needs into a directory, because the machine can change during the scan, and
 // returns the digest of the directory.
-func (m *Maker) MakeMachine(ctx context.Context, machine *core.Machine, gather func(dir string) (core.Digest, error)) error {
+func (m *Maker) MakeMachine(
+	ctx context.Context, machine *core.Machine, gather func(dir string) (core.Digest, error),
+) error {
 	before, there := state.SBOMs.Get(m.State.View(), machine.Bill())
 	switch {
 	case machine.Packages == "" || before.Document != "":
@@ -32,11 +34,15 @@ func (m *Maker) MakeMachine(ctx context.Context, machine *core.Machine, gather f
 	if core.CodeOf(err) == core.CodeConflict {
 		return err
 	}
-	artifact := core.Artifact{Digest: machine.Packages, Source: cmp.Or(machine.System, "the operating system") + " on node " + m.Node}
+	artifact := core.Artifact{
+		Digest: machine.Packages, Source: cmp.Or(machine.System, "the operating system") + " on node " + m.Node,
+	}
 	return m.store(ctx, core.MachineBills, artifact, sbom, err, m.Now().Sub(began))
 }
 
-func (m *Maker) readMachine(ctx context.Context, digest core.Digest, gather func(dir string) (core.Digest, error)) (core.Bill, error) {
+func (m *Maker) readMachine(
+	ctx context.Context, digest core.Digest, gather func(dir string) (core.Digest, error),
+) (core.Bill, error) {
 	if !m.Scanner.Installed() {
 		return core.Bill{}, core.Errorf(core.CodeUnsupported, "%w on node %s", scanner.ErrMissing, m.Node)
 	}

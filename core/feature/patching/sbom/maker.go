@@ -136,13 +136,16 @@ func (m *Maker) make(ctx context.Context, w *wanted) error {
 }
 
 // store writes an SBOM, or the reason why there is none.
-func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact, sbom core.Bill, err error, took time.Duration) error {
+func (m *Maker) store(
+	ctx context.Context, driver string, artifact core.Artifact, sbom core.Bill, err error, took time.Duration,
+) error {
 	meta := core.VerbSBOMMake.By("agent:"+m.Node, "")
 	if err != nil {
 		meta = meta.WithVerb(core.VerbSBOMFail)
 		m.log.Warn("the content of an artifact is not known", "driver", driver, "artifact", artifact.Source, "error", err)
 	} else {
-		m.log.Info("made a bill of materials", "driver", driver, "artifact", artifact.Source, "packages", sbom.Packages, "took", took.Round(time.Millisecond))
+		m.log.Info("made a bill of materials", "driver", driver, "artifact", artifact.Source, "packages", sbom.Packages,
+			"took", took.Round(time.Millisecond))
 	}
 	id := core.BillID(driver, artifact.Digest)
 	_, updateErr := m.State.Update(ctx, meta, func(tx *state.Tx) error {
@@ -154,7 +157,8 @@ func (m *Maker) store(ctx context.Context, driver string, artifact core.Artifact
 		if err != nil {
 			now = failed(&before, err, m.Now())
 		}
-		now.Format, now.Driver, now.Digest, now.Source, now.Node = core.Format, driver, artifact.Digest, artifact.Source, m.Node
+		now.Format, now.Driver, now.Digest, now.Source, now.Node = core.Format, driver, artifact.Digest,
+			artifact.Source, m.Node
 		now.Made = m.Now().UTC().Round(0)
 		state.SBOMs.Put(tx, id, now)
 		return nil

@@ -51,7 +51,8 @@ func newCluster(t *testing.T) *cluster {
 
 func (c *cluster) put(fn func(tx *state.Tx)) {
 	c.Helper()
-	if _, err := c.state.Update(c.Context(), core.Meta{Principal: "test", Verb: "test"}, func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
+	if _, err := c.state.Update(c.Context(), core.Meta{Principal: "test", Verb: "test"},
+		func(tx *state.Tx) error { fn(tx); return nil }); err != nil {
 		c.Fatal(err)
 	}
 }
@@ -59,20 +60,30 @@ func (c *cluster) put(fn func(tx *state.Tx)) {
 func (c *cluster) node(name string, scans bool) {
 	c.Helper()
 	c.put(func(tx *state.Tx) {
-		state.Nodes.Put(tx, name, core.Node{Format: 1, Name: name, Scans: scans, Targets: []core.Target{{Kind: core.DriverCompute, Driver: "docker", Name: "local", Healthy: true}}})
+		state.Nodes.Put(tx, name, core.Node{
+			Format: 1, Name: name, Scans: scans,
+			Targets: []core.Target{{Kind: core.DriverCompute, Driver: "docker", Name: "local", Healthy: true}},
+		})
 	})
 }
 
 func (c *cluster) service(name, digest string, nodes ...string) {
 	c.Helper()
 	c.put(func(tx *state.Tx) {
-		spec := core.Spec{Artifact: core.Artifact{Source: "example/" + name, Digest: core.Digest(digest)}, Compute: core.Compute{Driver: "docker"}}
+		spec := core.Spec{
+			Artifact: core.Artifact{Source: "example/" + name, Digest: core.Digest(digest)},
+			Compute:  core.Compute{Driver: "docker"},
+		}
 		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: 1, Service: name, Number: 1, Spec: spec})
 		state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Revision: 1, Active: 1, Revisions: 1})
 		for _, node := range nodes {
 			id := name + "-" + node
-			state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: name, Revision: 1, Node: node, Desired: core.DesiredRun})
-			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{Format: 1, ID: id, Service: name, Node: node, Phase: core.InstanceRunning})
+			state.Instances.Put(tx, id, core.Instance{
+				Format: 1, ID: id, Service: name, Revision: 1, Node: node, Desired: core.DesiredRun,
+			})
+			state.InstanceStatuses.Put(tx, id, core.InstanceStatus{
+				Format: 1, ID: id, Service: name, Node: node, Phase: core.InstanceRunning,
+			})
 		}
 	})
 }
@@ -119,8 +130,10 @@ func TestSBOMsAreMade(t *testing.T) {
 		"web": "package openssl 3.0.1 deb\npackage zlib 1.2 deb\n", "bad": "scanner: fail\n", "signed": "package wrong 1 deb",
 	}, map[string]string{"signed": attached}}
 	maker := NewMaker(Config{
-		Node: "n1", State: c.state, Artifacts: found, Scanner: scanner.New(scannertest.Install(t, t.TempDir()), filepath.Join(dir, "scan")), Scratch: filepath.Join(dir, "scan"),
-		Now: time.Now, Logger: hclog.NewNullLogger(),
+		Node: "n1", State: c.state, Artifacts: found,
+		Scanner: scanner.New(scannertest.Install(t, t.TempDir()), filepath.Join(dir, "scan")),
+		Scratch: filepath.Join(dir, "scan"),
+		Now:     time.Now, Logger: hclog.NewNullLogger(),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -129,19 +142,23 @@ func TestSBOMsAreMade(t *testing.T) {
 
 	c.service("web", "sha256:1", "n1")
 	sbom := c.await("sha256:1", func(core.Bill) bool { return true })
-	if sbom.Packages != 2 || sbom.Failure != "" || sbom.Origin != core.BillScanned || sbom.Source != "example/web" || sbom.Node != "n1" {
+	if sbom.Packages != 2 || sbom.Failure != "" || sbom.Origin != core.BillScanned || sbom.Source != "example/web" ||
+		sbom.Node != "n1" {
 		t.Errorf("the bill is %+v", sbom)
 	}
 	shown, err := show(t.Context(), exchange, c.state.View(), "web", 0)
-	if err != nil || len(shown.Contains) != 2 || shown.Contains[1].Name != "zlib" || shown.Contains[1].PURL != "pkg:deb/zlib@1.2" {
+	if err != nil || len(shown.Contains) != 2 || shown.Contains[1].Name != "zlib" ||
+		shown.Contains[1].PURL != "pkg:deb/zlib@1.2" {
 		t.Errorf("it shows %+v, %v", shown, err)
 	}
 	c.service("bad", "sha256:2", "n1")
-	if sbom := c.await("sha256:2", func(core.Bill) bool { return true }); sbom.Document != "" || !strings.Contains(sbom.Failure, "cannot be read") || sbom.Failures != 1 || sbom.Again.IsZero() {
+	if sbom := c.await("sha256:2", func(core.Bill) bool { return true }); sbom.Document != "" ||
+		!strings.Contains(sbom.Failure, "cannot be read") || sbom.Failures != 1 || sbom.Again.IsZero() {
 		t.Errorf("the bill of what cannot be read is %+v", sbom)
 	}
 	c.service("signed", "sha256:3", "n1")
-	if sbom := c.await("sha256:3", func(core.Bill) bool { return true }); sbom.Origin != core.BillAttached || sbom.Packages != 1 {
+	if sbom := c.await("sha256:3", func(core.Bill) bool { return true }); sbom.Origin != core.BillAttached ||
+		sbom.Packages != 1 {
 		t.Errorf("the bill that was attached is %+v", sbom)
 	}
 }
@@ -172,14 +189,20 @@ func TestFormsOfArtifacts(t *testing.T) {
 		kind         scan.Kind
 		name         string
 	}{
-		"image":               {archive("l.tar", "manifest.json"), "web:1", scan.KindDockerArchive, "artifact"},
-		"image of new engine": {archive("blobs/sha256/1", "oci-layout", "manifest.json"), "web:1", scan.KindDockerArchive, "artifact"},
-		"OCI layout":          {archive("blobs/sha256/1", "oci-layout", "index.json"), "web:1", scan.KindOCIArchive, "artifact"},
-		"web application":     {archive("app/manifest.json", "index.html"), "https://example.com/shop.tar?v=1", scan.KindFile, "shop.tar"},
-		"folder":              {archive("shop"), "/srv/shop", scan.KindFile, "shop.tar"},
-		"zip":                 {"PK\x03\x04", "https://example.com/download", scan.KindFile, "download.zip"},
-		"program":             {"\x7fELF", "/srv/redis-server", scan.KindFile, "redis-server"},
-		"odd name":            {"\x7fELF", "/srv/..", scan.KindFile, "program"},
+		"image": {archive("l.tar", "manifest.json"), "web:1", scan.KindDockerArchive, "artifact"},
+		"image of new engine": {
+			archive("blobs/sha256/1", "oci-layout", "manifest.json"), "web:1", scan.KindDockerArchive, "artifact",
+		},
+		"OCI layout": {
+			archive("blobs/sha256/1", "oci-layout", "index.json"), "web:1", scan.KindOCIArchive, "artifact",
+		},
+		"web application": {
+			archive("app/manifest.json", "index.html"), "https://example.com/shop.tar?v=1", scan.KindFile, "shop.tar",
+		},
+		"folder":   {archive("shop"), "/srv/shop", scan.KindFile, "shop.tar"},
+		"zip":      {"PK\x03\x04", "https://example.com/download", scan.KindFile, "download.zip"},
+		"program":  {"\x7fELF", "/srv/redis-server", scan.KindFile, "redis-server"},
+		"odd name": {"\x7fELF", "/srv/..", scan.KindFile, "program"},
 	} {
 		path := filepath.Join(t.TempDir(), "artifact")
 		if err := os.WriteFile(path, []byte(test.text), 0o600); err != nil {

@@ -20,7 +20,10 @@ func views(r state.Reader) map[string]core.BillView {
 	for id, w := range wantedOf(r) {
 		view, there := all[id]
 		if !there {
-			view = core.BillView{ID: id, Bill: core.Bill{Format: core.Format, Driver: w.driver, Digest: w.artifact.Digest, Source: w.artifact.Source}}
+			view = core.BillView{
+				ID:   id,
+				Bill: core.Bill{Format: core.Format, Driver: w.driver, Digest: w.artifact.Digest, Source: w.artifact.Source},
+			}
 		}
 		view.Source = cmp.Or(view.Source, w.artifact.Source) // an SBOM can be older than the first deployment
 		view.Nodes = slices.Sorted(slices.Values(w.nodes))
@@ -62,16 +65,18 @@ func inUse(r state.Reader) map[string]core.Revision {
 	return used
 }
 
-// findArtifact returns the artifact for a name. The name is the id of an SBOM, a digest or its beginning, a service (its serving
-// revision, unless a revision is given), or a node (its machine).
+// findArtifact returns the artifact for a name. The name is the id of an SBOM, a digest or its beginning, a service
+// (its serving revision, unless a revision is given), or a node (its machine).
 func findArtifact(r state.Reader, name string, revision int) (driver string, artifact core.Artifact, err error) {
 	if svc, there := state.Services.Get(r, name); there {
 		pinned, there := state.Revisions.Get(r, core.RevisionID(name, cmp.Or(revision, svc.Active, svc.Revision)))
 		switch {
 		case !there:
-			return "", core.Artifact{}, core.Errorf(core.CodeNotFound, "service %q has no revision %d", name, revision).WithHint("instar revision list %s", name)
+			return "", core.Artifact{}, core.Errorf(core.CodeNotFound, "service %q has no revision %d", name, revision).
+				WithHint("instar revision list %s", name)
 		case pinned.Spec.Artifact.Digest == "":
-			return "", core.Artifact{}, core.Errorf(core.CodeNotFound, "service %q has no artifact: its program is on the nodes", name)
+			return "", core.Artifact{}, core.Errorf(core.CodeNotFound,
+				"service %q has no artifact: its program is on the nodes", name)
 		}
 		return pinned.Spec.Compute.Driver, pinned.Spec.Artifact, nil
 	}
@@ -83,7 +88,8 @@ func findArtifact(r state.Reader, name string, revision int) (driver string, art
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		view := all[id]
 		digest := string(view.Digest)
-		if id == name || digest == name || len(name) >= 8 && (strings.HasPrefix(digest, name) || strings.HasPrefix(digest, "sha256:"+name)) {
+		if id == name || digest == name ||
+			len(name) >= 8 && (strings.HasPrefix(digest, name) || strings.HasPrefix(digest, "sha256:"+name)) {
 			found = append(found, view)
 		}
 	}
@@ -91,14 +97,19 @@ func findArtifact(r state.Reader, name string, revision int) (driver string, art
 	case 1:
 		return found[0].Driver, core.Artifact{Source: found[0].Source, Digest: found[0].Digest}, nil
 	case 0:
-		return "", core.Artifact{}, core.Errorf(core.CodeNotFound, "%q is neither a service nor an artifact of one, nor a node", name).
-			WithHint("instar sbom list shows them; an artifact that is not deployed yet is named by its driver and digest: docker@sha256:…")
+		return "", core.Artifact{}, core.Errorf(core.CodeNotFound,
+			"%q is neither a service nor an artifact of one, nor a node", name).
+			WithHint("instar sbom list shows them; an artifact that is not deployed yet is named by its driver and " +
+				"digest: docker@sha256:…")
 	}
-	return "", core.Artifact{}, core.Errorf(core.CodeInvalid, "%q is the beginning of %d digests", name, len(found)).WithHint("write more of it")
+	return "", core.Artifact{}, core.Errorf(core.CodeInvalid, "%q is the beginning of %d digests", name, len(found)).
+		WithHint("write more of it")
 }
 
 // show reads an SBOM with all packages.
-func show(ctx context.Context, documents Documents, r state.Reader, name string, revision int) (core.BillContent, error) {
+func show(
+	ctx context.Context, documents Documents, r state.Reader, name string, revision int,
+) (core.BillContent, error) {
 	driver, artifact, err := findArtifact(r, name, revision)
 	if err != nil {
 		return core.BillContent{}, err

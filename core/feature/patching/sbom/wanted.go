@@ -28,7 +28,8 @@ var wantedKinds = []core.Kind{
 }
 
 // derivedArtifacts does not depend on statuses, which are most changes.
-var derivedArtifacts = state.Derive(state.Artifacts, core.KindService, core.KindRevision, core.KindRollout, core.KindInstance, core.KindPatch)
+var derivedArtifacts = state.Derive(state.Artifacts, core.KindService, core.KindRevision, core.KindRollout,
+	core.KindInstance, core.KindPatch)
 
 // wantedOf returns the artifacts that services need, by the ids of their SBOMs.
 func wantedOf(r state.Reader) map[string]*wanted {
@@ -85,8 +86,8 @@ func addNodes(r state.Reader, artifacts map[string]*wanted) {
 }
 
 // maker returns the node that creates the SBOM: one that runs the artifact, otherwise one that could run it. All nodes
-// compute the same result. After a failure it is the next node. scans reports whether this node has a scanner. If no node
-// has one, a node is still chosen, to report that. Empty: no node can create it now.
+// compute the same result. After a failure it is the next node. scans reports whether this node has a scanner. If no
+// node has one, a node is still chosen, to report that. Empty: no node can create it now.
 func (w *wanted) maker(r state.Reader, failures int) (node string, scans bool) {
 	var runs, could []core.Node
 	for name, n := range state.Nodes.All(r) {

@@ -46,7 +46,9 @@ func TestOneNodeMakesAnSBOM(t *testing.T) {
 		t.Errorf("after a failure of %s the bill is made by %v, want %s", first[0], got, other)
 	}
 	c.put(func(tx *state.Tx) {
-		state.SBOMs.Put(tx, "docker@sha256:1", core.Bill{Format: 1, Driver: "docker", Digest: "sha256:1", Document: "sha256:2"})
+		state.SBOMs.Put(tx, "docker@sha256:1", core.Bill{
+			Format: 1, Driver: "docker", Digest: "sha256:1", Document: "sha256:2",
+		})
 	})
 	if got := makers(); len(got) != 0 {
 		t.Errorf("there is a bill, and %v make another", got)
@@ -71,7 +73,8 @@ func TestScannerIsInstalledLater(t *testing.T) {
 	c.put(func(tx *state.Tx) {
 		state.SBOMs.Put(tx, "docker@sha256:1", failed(&core.Bill{}, scanner.ErrMissing, now))
 	})
-	if now = now.Add(365 * 24 * time.Hour); due("n1") || due("n2") {
+	now = now.Add(365 * 24 * time.Hour)
+	if due("n1") || due("n2") {
 		t.Error("reported again without a change")
 	}
 	c.node("n2", true)

@@ -16,8 +16,8 @@ const (
 	// minDelay is the minimum delay between two probes, and awaitedDelay the one while requests wait for the instance.
 	minDelay     = 10 * time.Millisecond
 	awaitedDelay = 2 * time.Millisecond
-	// onePass is the longest healthy_for for which the first response is sufficient while requests wait for the instance. It
-	// is the default of such services.
+	// onePass is the longest healthy_for for which the first response is sufficient while requests wait for the
+	// instance. It is the default of such services.
 	onePass = 20 * time.Millisecond
 	// reasonEvery is the minimum time between changes of the verdict that change only the reason.
 	reasonEvery = 30 * time.Second
@@ -83,8 +83,8 @@ func (m *Machine) pass(at time.Time) bool {
 	return true
 }
 
-// healthyFor returns how long the check must pass until the instance is healthy. One connection is not enough: databases
-// accept connections some time before they answer.
+// healthyFor returns how long the check must pass until the instance is healthy. One connection is not enough:
+// databases accept connections some time before they answer.
 func (m *Machine) healthyFor() time.Duration {
 	if d := m.check.HealthyFor.Std(); !m.awaited || m.check.Type == core.CheckTCP || d > onePass {
 		return d
@@ -106,8 +106,8 @@ func (m *Machine) fail(at time.Time, reason string) bool {
 	return false
 }
 
-// starting reports whether the instance may still be starting: it has never passed, and the time in which a running instance
-// would become unhealthy is not over. Failures are not reported then.
+// starting reports whether the instance may still be starting: it has never passed, and the time in which a running
+// instance would become unhealthy is not over. Failures are not reported then.
 func (m *Machine) starting(at time.Time) bool {
 	return at.Sub(m.started) < time.Duration(m.check.Failures)*m.check.Interval.Std()
 }

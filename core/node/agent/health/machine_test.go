@@ -101,12 +101,20 @@ func TestMachineAwaitedPasses(t *testing.T) {
 		check      core.CheckType
 		healthyFor time.Duration
 		enough     bool
-	}{{core.CheckHTTP, 20 * time.Millisecond, true}, {core.CheckHTTP, 21 * time.Millisecond, false}, {core.CheckTCP, 20 * time.Millisecond, false}} {
-		m := health.NewAwaited(core.HealthCheck{Type: c.check, Interval: core.Duration(time.Second), HealthyFor: core.Duration(c.healthyFor)}, start)
-		if m.Observe(start, nil); m.Verdict().Healthy != c.enough {
+	}{
+		{core.CheckHTTP, 20 * time.Millisecond, true},
+		{core.CheckHTTP, 21 * time.Millisecond, false},
+		{core.CheckTCP, 20 * time.Millisecond, false},
+	} {
+		m := health.NewAwaited(core.HealthCheck{
+			Type: c.check, Interval: core.Duration(time.Second), HealthyFor: core.Duration(c.healthyFor),
+		}, start)
+		m.Observe(start, nil)
+		if m.Verdict().Healthy != c.enough {
 			t.Errorf("%+v: after the first pass the verdict is %+v", c, m.Verdict())
 		}
-		if m.Observe(start.Add(c.healthyFor), nil); !m.Verdict().Healthy {
+		m.Observe(start.Add(c.healthyFor), nil)
+		if !m.Verdict().Healthy {
 			t.Errorf("%+v: after that time the verdict is %+v", c, m.Verdict())
 		}
 	}
@@ -127,11 +135,13 @@ func TestMachineReasonsAreRare(t *testing.T) {
 	}
 }
 
-// A driver that restarts cannot run health commands. That must not take instances out of traffic (I10), nor let new ones in (I1).
+// A driver that restarts cannot run health commands. That must not take instances out of traffic (I10), nor let new
+// ones in (I1).
 func TestUnknownResultsChangeNoHealth(t *testing.T) {
 	for _, healthy := range []bool{true, false} {
 		now := time.Unix(0, 0)
-		m := health.NewMachine(core.HealthCheck{Type: core.CheckCommand, Interval: core.Duration(time.Second)}, health.Verdict{Healthy: healthy}, now)
+		m := health.NewMachine(core.HealthCheck{Type: core.CheckCommand, Interval: core.Duration(time.Second)},
+			health.Verdict{Healthy: healthy}, now)
 		for range 10 {
 			now = now.Add(time.Second)
 			m.Observe(now, health.ErrUnknown)

@@ -28,15 +28,15 @@ const (
 	answerLimit = 256 << 10
 )
 
-// Prober performs one probe; nil: it passed. The error describes the request and the response. Its text does not change while
-// the cause is the same.
+// Prober performs one probe; nil: it passed. The error describes the request and the response. Its text does not change
+// while the cause is the same.
 type Prober func(ctx context.Context) error
 
 // ErrUnknown is the error of a probe that says nothing about the instance, for example because its driver restarts.
 var ErrUnknown = errors.New("the result is unknown")
 
-// NewProber returns the prober of a check. Every probe opens a new connection, because an old one can work on an instance that
-// accepts no new ones.
+// NewProber returns the prober of a check. Every probe opens a new connection, because an old one can work on an
+// instance that accepts no new ones.
 func NewProber(check core.HealthCheck, subject Subject) (Prober, error) {
 	if check.Type == core.CheckCommand && subject.Command != nil {
 		return func(ctx context.Context) error { return subject.Command(ctx, check) }, nil
@@ -67,7 +67,8 @@ func NewProber(check core.HealthCheck, subject Subject) (Prober, error) {
 	}, nil
 }
 
-// whyRefused explains a refused connection. Some programs, such as those for Node.js, listen only on the IPv6 address of "localhost".
+// whyRefused explains a refused connection. Some programs, such as those for Node.js, listen only on the IPv6 address
+// of "localhost".
 func whyRefused(ctx context.Context, port, address string) string {
 	host, number, err := net.SplitHostPort(address)
 	if err == nil && host == "127.0.0.1" {
@@ -81,22 +82,24 @@ func whyRefused(ctx context.Context, port, address string) string {
 }
 
 const (
-	// staysOpen is the time for which a connection without data must stay open. Proxies such as docker's accept connections
-	// first, and close them at once if no program listens behind them.
+	// staysOpen is the time for which a connection without data must stay open. Proxies such as docker's accept
+	// connections first, and close them at once if no program listens behind them.
 	staysOpen = 200 * time.Millisecond
 	// staysOpenAfter is the same after a connection that was closed. On a busy machine the end comes later.
 	staysOpenAfter = time.Second
 )
 
 // errNothingBehind means that a connection was accepted and closed at once.
-var errNothingBehind = errors.New("the connection was accepted and closed at once: nothing listens behind it, or only on the instance's own loopback")
+var errNothingBehind = errors.New(
+	"the connection was accepted and closed at once: nothing listens behind it, or only on the instance's own loopback")
 
 // newTCPProber returns a prober that passes if the connection stays open, or if the server sends data.
 func newTCPProber(address string, timeout time.Duration) Prober {
 	wait := staysOpen
 	return func(ctx context.Context) error {
 		err := probeTCP(ctx, address, timeout, min(wait, timeout))
-		if wait = staysOpen; errors.Is(err, errNothingBehind) {
+		wait = staysOpen
+		if errors.Is(err, errNothingBehind) {
 			wait = staysOpenAfter
 		}
 		if err != nil {
@@ -122,8 +125,8 @@ func probeTCP(ctx context.Context, address string, timeout, wait time.Duration) 
 	return nil
 }
 
-// hostsOf returns the values for the header Host that a check may use. Some programs answer only to the host names of their
-// routes, like Django with ALLOWED_HOSTS. Others serve the path of the check only in their default host.
+// hostsOf returns the values for the header Host that a check may use. Some programs answer only to the host names of
+// their routes, like Django with ALLOWED_HOSTS. Others serve the path of the check only in their default host.
 func hostsOf(check core.HealthCheck, address string, routes []core.RouteSpec) []string {
 	if host, ok := check.Headers["Host"]; ok {
 		return []string{host}
@@ -155,7 +158,8 @@ func newHTTPProber(check core.HealthCheck, address string, hosts []string) (Prob
 	return func(ctx context.Context) (err error) {
 		var status int
 		for _, host := range hosts {
-			status, err = client.send(ctx, &http.Request{Method: http.MethodGet, URL: target, Host: host, Header: header, Close: true}, timeout)
+			status, err = client.send(ctx,
+				&http.Request{Method: http.MethodGet, URL: target, Host: host, Header: header, Close: true}, timeout)
 			if err != nil {
 				return fmt.Errorf("GET %s on %s: %w", path, address, causeOf(err, timeout))
 			}
@@ -168,8 +172,8 @@ func newHTTPProber(check core.HealthCheck, address string, hosts []string) (Prob
 	}, nil
 }
 
-// requester speaks HTTP/1.1 on its own connection. The client of net/http would need three times the CPU time, because of
-// connection pools that a probe must not use.
+// requester speaks HTTP/1.1 on its own connection. The client of net/http would need three times the CPU time, because
+// of connection pools that a probe must not use.
 type requester struct {
 	http2 bool // detected by the first probe, as traffic drivers detect it by the first request
 }
@@ -183,7 +187,8 @@ func (r *requester) send(ctx context.Context, req *http.Request, timeout time.Du
 		return status, err
 	}
 	status, second := roundTripHTTP2(ctx, req, timeout)
-	if r.http2 = second == nil || errors.Is(err, errHTTP2); r.http2 {
+	r.http2 = second == nil || errors.Is(err, errHTTP2)
+	if r.http2 {
 		return status, second
 	}
 	return 0, err

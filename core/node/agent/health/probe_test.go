@@ -140,12 +140,28 @@ func TestProbes(t *testing.T) {
 		{"accepted 503", core.CheckHTTP, serve(t, status(503)), []int{503}, ""},
 		{"200 not accepted", core.CheckHTTP, serve(t, status(200)), []int{204}, ": 200 OK"},
 		{"timeout", core.CheckHTTP, serve(t, slow), nil, "no answer within 200ms"},
-		{"refused", core.CheckHTTP, need.ClosedPort(t), nil, ": connection refused: the program does not listen on port.http"},
+		{
+			"refused", core.CheckHTTP, need.ClosedPort(t), nil, ": connection refused: the program does not listen on port.http",
+		},
 		{"closed", core.CheckHTTP, raw(t, "", false), nil, "closed before an answer came"},
-		{"interim answers", core.CheckHTTP, raw(t, "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n", true), nil, ""},
-		{"chunked twice", core.CheckHTTP, raw(t, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", false), nil, ""},
-		{"chunked twice with 503", core.CheckHTTP, raw(t, "HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", false), nil, ": 503"},
-		{"endless headers", core.CheckHTTP, raw(t, "HTTP/1.1 200 OK\r\nX: "+strings.Repeat("x", 1<<20), true), nil, "closed before"},
+		{
+			"interim answers", core.CheckHTTP,
+			raw(t, "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n", true), nil, "",
+		},
+		{
+			"chunked twice", core.CheckHTTP,
+			raw(t, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", false), nil,
+			"",
+		},
+		{
+			"chunked twice with 503", core.CheckHTTP,
+			raw(t, "HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", false), nil,
+			": 503",
+		},
+		{
+			"endless headers", core.CheckHTTP, raw(t, "HTTP/1.1 200 OK\r\nX: "+strings.Repeat("x", 1<<20), true), nil,
+			"closed before",
+		},
 		{"no HTTP", core.CheckHTTP, raw(t, "SSH-2.0-OpenSSH\r\n\r\n", true), nil, "malformed HTTP"},
 		{"HTTP/2 only", core.CheckHTTP, http2Only(t, status(200)), nil, ""},
 		{"503 in HTTP/2", core.CheckHTTP, http2Only(t, status(503)), nil, ": 503 Service Unavailable"},
@@ -192,7 +208,9 @@ func TestProgramOnTheOtherLoopback(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	address := fmt.Sprintf("127.0.0.1:%d", l.Addr().(*net.TCPAddr).Port)
-	probe, err := health.NewProber(core.HealthCheck{Type: core.CheckTCP, Port: "http", Timeout: core.Duration(time.Minute)}, at(address))
+	probe, err := health.NewProber(core.HealthCheck{
+		Type: core.CheckTCP, Port: "http", Timeout: core.Duration(time.Minute),
+	}, at(address))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +221,9 @@ func TestProgramOnTheOtherLoopback(t *testing.T) {
 
 func TestProberRefusesWhatItCannotCheck(t *testing.T) {
 	for _, c := range []core.HealthCheck{
-		{Type: core.CheckTCP, Port: "admin"}, {Type: "smtp", Port: "http"}, {Type: core.CheckHTTP, Port: "http", Path: "/%zz"},
+		{Type: core.CheckTCP, Port: "admin"},
+		{Type: "smtp", Port: "http"},
+		{Type: core.CheckHTTP, Port: "http", Path: "/%zz"},
 	} {
 		if _, err := health.NewProber(c, at("127.0.0.1:1")); err == nil {
 			t.Errorf("a prober was made for %+v", c)
@@ -222,19 +242,30 @@ func TestHostAndHeaders(t *testing.T) {
 		"only the address":    {func(r *http.Request) bool { return strings.HasPrefix(r.Host, "127.") }, nil, 2},
 		"only the route":      {func(r *http.Request) bool { return r.Host == "shop.example" }, nil, 3},
 		"only another port's": {func(r *http.Request) bool { return r.Host == "admin.example" }, nil, 0},
-		"a declared host":     {func(r *http.Request) bool { return r.Host == "x.example" }, map[string]string{"Host": "x.example"}, 2},
-		"no other than that":  {func(r *http.Request) bool { return r.Host == "shop.example" }, map[string]string{"Host": "x.example"}, 0},
-		"a header":            {func(r *http.Request) bool { return r.Header.Get("X-Forwarded-Proto") == "https" }, map[string]string{"X-Forwarded-Proto": "https"}, 2},
+		"a declared host": {
+			func(r *http.Request) bool { return r.Host == "x.example" }, map[string]string{"Host": "x.example"}, 2,
+		},
+		"no other than that": {
+			func(r *http.Request) bool { return r.Host == "shop.example" }, map[string]string{"Host": "x.example"}, 0,
+		},
+		"a header": {
+			func(r *http.Request) bool { return r.Header.Get("X-Forwarded-Proto") == "https" },
+			map[string]string{"X-Forwarded-Proto": "https"},
+			2,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var requests atomic.Int64
 			subject := at(serve(t, func(w http.ResponseWriter, r *http.Request) {
-				if requests.Add(1); !tt.accepts(r) {
+				requests.Add(1)
+				if !tt.accepts(r) {
 					w.WriteHeader(http.StatusBadRequest)
 				}
 			}))
 			subject.Routes = routes
-			probe, err := health.NewProber(core.HealthCheck{Type: core.CheckHTTP, Port: "http", Headers: tt.headers, Timeout: core.Duration(time.Minute)}, subject)
+			probe, err := health.NewProber(core.HealthCheck{
+				Type: core.CheckHTTP, Port: "http", Headers: tt.headers, Timeout: core.Duration(time.Minute),
+			}, subject)
 			if err != nil {
 				t.Fatal(err)
 			}

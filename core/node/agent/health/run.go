@@ -23,8 +23,8 @@ type Subject struct {
 	Awaited bool    // requests wait for it, so it is probed often until a probe passes
 }
 
-// Run performs the checks of an instance until ctx ends. It calls changed with every new verdict, one call at a time. The
-// instance is healthy when all checks pass.
+// Run performs the checks of an instance until ctx ends. It calls changed with every new verdict, one call at a time.
+// The instance is healthy when all checks pass.
 func Run(ctx context.Context, subject Subject, changed func(Verdict)) {
 	if len(subject.Checks) == 0 {
 		runUnchecked(ctx, subject.Last, changed)
@@ -64,8 +64,8 @@ func runCheck(ctx context.Context, check core.HealthCheck, subject Subject, chan
 	loop(ctx, m, probe, changed)
 }
 
-// loop probes until ctx ends. After a restart, the first probe of a healthy instance is at a random time in the interval, so
-// that the probes of many instances are spread.
+// loop probes until ctx ends. After a restart, the first probe of a healthy instance is at a random time in the
+// interval, so that the probes of many instances are spread.
 func loop(ctx context.Context, m *Machine, probe Prober, changed func(Verdict)) {
 	var delay time.Duration
 	if m.Verdict().Healthy {
@@ -98,9 +98,9 @@ func loop(ctx context.Context, m *Machine, probe Prober, changed func(Verdict)) 
 // epoch is the start of the common times for probes of healthy instances.
 var epoch = time.Now()
 
-// shared moves a probe to the nearest common time. There are four in an interval, at most one every 250 ms. An idle daemon
-// spends more on waking up than on probes: with common times, ten instances wake it four times a second instead of ten. The
-// first probe of each instance is at a random time, which spreads them.
+// shared moves a probe to the nearest common time. There are four in an interval, at most one every 250 ms. An idle
+// daemon spends more on waking up than on probes: with common times, ten instances wake it four times a second instead
+// of ten. The first probe of each instance is at a random time, which spreads them.
 func shared(since, delay time.Duration) time.Duration {
 	beat := min(delay/4, 250*time.Millisecond)
 	if beat < minDelay {

@@ -112,9 +112,10 @@ func TestRunEndsDuringAProbe(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		health.Run(ctx, health.Subject{Checks: []core.HealthCheck{slow}, Addresses: map[string]string{"http": address}}, func(v health.Verdict) {
-			t.Errorf("verdict %+v of a probe that was cut off", v)
-		})
+		health.Run(ctx, health.Subject{Checks: []core.HealthCheck{slow}, Addresses: map[string]string{"http": address}},
+			func(v health.Verdict) {
+				t.Errorf("verdict %+v of a probe that was cut off", v)
+			})
 	}()
 	<-asked
 	cancel()

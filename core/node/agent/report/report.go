@@ -1,9 +1,9 @@
 // Package report writes the observations of a node's agent to the store.
 //
-// An observation is a whole object. Of several observations of an object, the latest is written. While one transaction is
-// written, the next one collects. So a single observation is written immediately, and ten thousand at the same time need
-// only a few transactions. While the store is not available, nothing is lost, and the memory depends on the number of
-// objects.
+// An observation is a whole object. Of several observations of an object, the latest is written. While one transaction
+// is written, the next one collects. So a single observation is written immediately, and ten thousand at the same time
+// need only a few transactions. While the store is not available, nothing is lost, and the memory depends on the number
+// of objects.
 package report
 
 import (
@@ -38,7 +38,8 @@ type Observation struct {
 	ID   string
 	// Size is the approximate size of the object's JSON in bytes.
 	Size int
-	// Write puts or deletes the object in tx, or does nothing if the observation is obsolete. It can be called several times.
+	// Write puts or deletes the object in tx, or does nothing if the observation is obsolete. It can be called several
+	// times.
 	Write func(tx *state.Tx)
 }
 
@@ -68,8 +69,8 @@ func New(store Updater, node string, logger hclog.Logger) *Reporter {
 	}
 }
 
-// Report queues observations and returns immediately. The observations of one call are written in one transaction if they fit,
-// so that one cause leads to one record.
+// Report queues observations and returns immediately. The observations of one call are written in one transaction if
+// they fit, so that one cause leads to one record.
 func (r *Reporter) Report(observations ...Observation) {
 	if len(observations) == 0 {
 		return
@@ -141,8 +142,8 @@ func (r *Reporter) take() []Observation {
 	return batch
 }
 
-// commit retries until a batch is written. If the store refuses a batch permanently, commit divides it until the refused
-// observation is alone, logs an error and drops it.
+// commit retries until a batch is written. If the store refuses a batch permanently, commit divides it until the
+// refused observation is alone, logs an error and drops it.
 func (r *Reporter) commit(ctx context.Context, batch []Observation) {
 	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for len(batch) > 0 {

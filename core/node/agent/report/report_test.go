@@ -140,7 +140,8 @@ func TestUnknownOutcomeIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		attempts := 0
 		r := newRig(t, coretest.WithFault(func(core.Txn) error {
-			if attempts++; attempts < 5 {
+			attempts++
+			if attempts < 5 {
 				return errors.Join(core.Errorf(core.CodeTimeout, "lost the leader"))
 			}
 			return nil

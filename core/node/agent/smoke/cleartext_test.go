@@ -14,7 +14,8 @@ func TestListenerWithOnlyHTTP2(t *testing.T) {
 	server.Config.Protocols.SetUnencryptedHTTP2(true)
 	server.Start()
 	t.Cleanup(server.Close)
-	if err := smoke.RunImpatiently(t.Context(), check(server.Listener.Addr().String(), func(c *smoke.Check) { c.Timeout = 0 })); err != nil {
+	if err := smoke.RunImpatiently(t.Context(),
+		check(server.Listener.Addr().String(), func(c *smoke.Check) { c.Timeout = 0 })); err != nil {
 		t.Error(err)
 	}
 }

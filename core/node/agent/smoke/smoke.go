@@ -1,5 +1,5 @@
-// Package smoke checks a revision before it gets traffic. It sends one request to the listener of the route, with the preview
-// header, which selects the new revision.
+// Package smoke checks a revision before it gets traffic. It sends one request to the listener of the route, with the
+// preview header, which selects the new revision.
 package smoke
 
 import (
@@ -128,8 +128,8 @@ func (c *Check) failed(address string, err error) error {
 	return fmt.Errorf("%s %s through route %q on %s: %w", c.method(), c.Path, c.Route.Name, address, err)
 }
 
-// transportTo returns a transport for one request to a listener. It does not verify the certificate: the connection does not
-// leave the machine, and the certificate is for the name that clients use.
+// transportTo returns a transport for one request to a listener. It does not verify the certificate: the connection
+// does not leave the machine, and the certificate is for the name that clients use.
 func transportTo(address, host string) *http.Transport {
 	serverName, _, err := net.SplitHostPort(host)
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 func check(address string, change func(*smoke.Check)) *smoke.Check {
 	c := &smoke.Check{
 		SmokeCheck: core.SmokeCheck{Route: "shop", Method: "GET", Path: "/", Timeout: core.Duration(5 * time.Second)},
-		Route:      core.RouteSpec{Name: "shop", Listen: address, Protocol: core.ProtocolHTTP, Host: "shop.example"}, Revision: 7,
+		Route:      core.RouteSpec{Name: "shop", Listen: address, Protocol: core.ProtocolHTTP, Host: "shop.example"},
+		Revision:   7,
 	}
 	if change != nil {
 		change(c)
@@ -60,8 +61,14 @@ func TestRun(t *testing.T) {
 		{"accepted status", false, func(c *smoke.Check) { c.Path, c.Status = "/missing", []int{404} }, ""},
 		{"redirects are answers", false, func(c *smoke.Check) { c.Path, c.Status = "/moved", []int{302} }, ""},
 		{"status", false, func(c *smoke.Check) { c.Path = "/missing" }, "404 Not Found; it says \"no such page\""},
-		{"does not contain", false, func(c *smoke.Check) { c.Contains = "goodbye" }, `does not contain "goodbye"; it says "welcome`},
-		{"timeout", false, func(c *smoke.Check) { c.Path, c.Timeout = "/slow", core.Duration(50*time.Millisecond) }, "no answer within 50ms"},
+		{
+			"does not contain", false, func(c *smoke.Check) { c.Contains = "goodbye" },
+			`does not contain "goodbye"; it says "welcome`,
+		},
+		{
+			"timeout", false, func(c *smoke.Check) { c.Path, c.Timeout = "/slow", core.Duration(50*time.Millisecond) },
+			"no answer within 50ms",
+		},
 		{"TCP route", false, func(c *smoke.Check) { c.Route.Protocol = core.ProtocolTCP }, "speaks TCP"},
 		{"not listening", false, func(c *smoke.Check) { c.Route.Listen = "127.0.0.1:1" }, "connection refused"},
 		{"not a valid address", false, func(c *smoke.Check) { c.Route.Listen = "nowhere" }, "not a valid address"},
@@ -105,7 +112,8 @@ func TestFailureIsRetriedBeforeItIsFinal(t *testing.T) {
 
 func TestAddress(t *testing.T) {
 	for listen, want := range map[string]string{
-		":80": "127.0.0.1:80", "0.0.0.0:80": "127.0.0.1:80", "[::]:80": "[::1]:80", "10.0.0.1:80": "10.0.0.1:80", "shop:80": "shop:80",
+		":80": "127.0.0.1:80", "0.0.0.0:80": "127.0.0.1:80", "[::]:80": "[::1]:80", "10.0.0.1:80": "10.0.0.1:80",
+		"shop:80": "shop:80",
 	} {
 		if got, err := smoke.Address(listen); err != nil || got != want {
 			t.Errorf("listener %s is reached at %s (%v), want %s", listen, got, err, want)

@@ -39,7 +39,8 @@ func (p *crowdedPlane) Observe(_ context.Context, route string) (sdk.Observation
 	for n := range perRoute {
 		id := fmt.Sprintf("%s-%06d", route, n)
 		pool.Endpoints = append(pool.Endpoints, sdk.EndpointObservation{
-			ID: id, Address: "127.0.0.1:8080", State: sdk.EndpointUp, Requests: p.counted, Latency: sdk.Latency{P99: time.Millisecond, Count: 1},
+			ID: id, Address: "127.0.0.1:8080", State: sdk.EndpointUp, Requests: p.counted,
+			Latency: sdk.Latency{P99: time.Millisecond, Count: 1},
 		})
 	}
 	return sdk.Observation{Route: route, Generation: 1, Listening: true, Pools: []sdk.PoolObservation{pool}}, nil
@@ -57,19 +58,22 @@ func (crowdedHost) Usage(_ context.Context, _ time.Duration, report func([]sdk.U
 	return report(samples)
 }
 
-// BenchmarkMeasuring measures the work of a node with 1,000 instances and 100 routes in each measure.Step, including the
-// drivers' side of the wire.
+// BenchmarkMeasuring measures the work of a node with 1,000 instances and 100 routes in each measure.Step, including
+// the drivers' side of the wire.
 func BenchmarkMeasuring(b *testing.B) {
 	c, _ := newCollector(b)
-	_, err := c.cfg.State.Update(b.Context(), core.Meta{Principal: "controller", Verb: "test.put"}, func(tx *state.Tx) error {
-		for n := range crowd {
-			route := fmt.Sprintf("service-%03d", n/perRoute)
-			id := fmt.Sprintf("%s-%06d", route, n%perRoute)
-			state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: route, Revision: 1, Node: "n1"})
-			state.Routes.Put(tx, route, core.Route{Format: 1, Name: route, Service: route, Generation: 1, Spec: core.RouteSpec{Name: route, Driver: "proxy"}})
-		}
-		return nil
-	})
+	_, err := c.cfg.State.Update(b.Context(), core.Meta{Principal: "controller", Verb: "test.put"},
+		func(tx *state.Tx) error {
+			for n := range crowd {
+				route := fmt.Sprintf("service-%03d", n/perRoute)
+				id := fmt.Sprintf("%s-%06d", route, n%perRoute)
+				state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: route, Revision: 1, Node: "n1"})
+				state.Routes.Put(tx, route, core.Route{
+					Format: 1, Name: route, Service: route, Generation: 1, Spec: core.RouteSpec{Name: route, Driver: "proxy"},
+				})
+			}
+			return nil
+		})
 	if err != nil {
 		b.Fatal(err)
 	}

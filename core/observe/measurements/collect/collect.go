@@ -47,7 +47,9 @@ const maxAnswers = 4
 
 // New returns a Collector. From then on it also answers other nodes. Call its Run once.
 func New(cfg Config) *Collector {
-	c := &Collector{cfg: cfg, history: measure.NewHistory(), answers: make(chan struct{}, maxAnswers), counters: map[counterKey]counter{}}
+	c := &Collector{
+		cfg: cfg, history: measure.NewHistory(), answers: make(chan struct{}, maxAnswers), counters: map[counterKey]counter{},
+	}
 	if cfg.Mesh != nil {
 		cfg.Mesh.HandleFunc("POST "+path, c.answer)
 	}

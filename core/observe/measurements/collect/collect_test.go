@@ -57,7 +57,9 @@ func newCollector(t testing.TB) (*Collector, *plane) {
 			state.Instances.Put(tx, id, core.Instance{Format: 1, ID: id, Service: "shop", Revision: 1, Node: "n1"})
 		}
 		for _, name := range []string{"one", "two"} {
-			state.Routes.Put(tx, name, core.Route{Format: 1, Name: name, Service: "shop", Generation: 1, Spec: core.RouteSpec{Name: name, Driver: "proxy"}})
+			state.Routes.Put(tx, name, core.Route{
+				Format: 1, Name: name, Service: "shop", Generation: 1, Spec: core.RouteSpec{Name: name, Driver: "proxy"},
+			})
 		}
 		return nil
 	})
@@ -115,7 +117,13 @@ func TestCountersThatBeginAgain(t *testing.T) {
 					}
 					seen := sdk.Observation{Route: route}
 					if joined[route] {
-						seen.Pools = []sdk.PoolObservation{{Revision: 1, Endpoints: []sdk.EndpointObservation{{ID: "a", Address: "x", Requests: counted[route], Errors: counted[route] / 2}}}}
+						seen.Pools = []sdk.PoolObservation{
+							{
+								Revision: 1, Endpoints: []sdk.EndpointObservation{
+									{ID: "a", Address: "x", Requests: counted[route], Errors: counted[route] / 2},
+								},
+							},
+						}
 					}
 					p.seen[route] = seen
 				}
@@ -154,8 +162,8 @@ func TestCountersThatBeginAgain(t *testing.T) {
 	}
 }
 
-// The usage of instances is the difference between samples, for any interval between them. A driver that measures rarely
-// causes no gaps, and a clock change causes no false peaks.
+// The usage of instances is the difference between samples, for any interval between them. A driver that measures
+// rarely causes no gaps, and a clock change causes no false peaks.
 func TestUsageOfSamples(t *testing.T) {
 	c, _ := newCollector(t)
 	begin := time.Now().Truncate(measure.Step).Add(-5 * time.Minute)
@@ -167,11 +175,13 @@ func TestUsageOfSamples(t *testing.T) {
 		samples []sample
 		want    map[int]float64 // by point
 	}{
-		"every step":          {[]sample{{0, 0, 1}, {5, 5, 2}, {10, 10, 7}}, map[int]float64{1: .2, 2: 1}},
-		"a moment late":       {[]sample{{0, 0, 0}, {6, 6, 6}, {10, 10, 10}}, map[int]float64{1: 1, 2: 1}},
-		"seldom":              {[]sample{{0, 0, 0}, {20, 20, 10}}, map[int]float64{1: .5, 2: .5, 3: .5, 4: .5}},
-		"too seldom to know":  {[]sample{{0, 0, 0}, {100, 100, 100}, {105, 105, 105}}, map[int]float64{21: 1}},
-		"more often":          {[]sample{{0, 0, 0}, {1, 1, 1}, {2, 2, 2}, {5, 5, 5}, {6, 6, 6}, {10, 10, 10}}, map[int]float64{1: 1, 2: 1}},
+		"every step":         {[]sample{{0, 0, 1}, {5, 5, 2}, {10, 10, 7}}, map[int]float64{1: .2, 2: 1}},
+		"a moment late":      {[]sample{{0, 0, 0}, {6, 6, 6}, {10, 10, 10}}, map[int]float64{1: 1, 2: 1}},
+		"seldom":             {[]sample{{0, 0, 0}, {20, 20, 10}}, map[int]float64{1: .5, 2: .5, 3: .5, 4: .5}},
+		"too seldom to know": {[]sample{{0, 0, 0}, {100, 100, 100}, {105, 105, 105}}, map[int]float64{21: 1}},
+		"more often": {
+			[]sample{{0, 0, 0}, {1, 1, 1}, {2, 2, 2}, {5, 5, 5}, {6, 6, 6}, {10, 10, 10}}, map[int]float64{1: 1, 2: 1},
+		},
 		"counts from 0 again": {[]sample{{0, 0, 100}, {5, 5, 1}, {10, 10, 6}}, map[int]float64{2: 1}},
 		"clock set forward":   {[]sample{{0, 0, 0}, {5, 30, 5}, {10, 35, 10}}, map[int]float64{7: 1}},
 		"clock set back":      {[]sample{{0, 20, 0}, {5, 21, 5}, {10, 26, 10}, {15, 31, 15}}, map[int]float64{6: 1}},

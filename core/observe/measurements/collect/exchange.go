@@ -96,7 +96,9 @@ func (c *Collector) others(view *state.View, services []string) []string {
 		}
 	}
 	for name, node := range state.Nodes.All(view) {
-		if slices.ContainsFunc(node.Targets, func(t core.Target) bool { return t.Kind == core.DriverTraffic && drivers[t.Driver] }) {
+		if slices.ContainsFunc(node.Targets, func(t core.Target) bool {
+			return t.Kind == core.DriverTraffic && drivers[t.Driver]
+		}) {
 			nodes[name] = true
 		}
 	}

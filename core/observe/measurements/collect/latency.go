@@ -17,8 +17,8 @@ type latencies struct {
 	at     time.Time // monotonic
 }
 
-// passLatencies reads the latencies of all routes whose service compares revisions now. Few services do that at a time, so
-// the others cost nothing.
+// passLatencies reads the latencies of all routes whose service compares revisions now. Few services do that at a time,
+// so the others cost nothing.
 func (c *Collector) passLatencies(ctx context.Context, at time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, passTime)
 	defer cancel()
@@ -49,8 +49,8 @@ func (c *Collector) passLatencies(ctx context.Context, at time.Time) {
 	}
 }
 
-// isCompared reports whether a service has a rollout in progress with an analysis, or its active revision declares one: the bake of the
-// next rollout is compared with the time before its switch.
+// isCompared reports whether a service has a rollout in progress with an analysis, or its active revision declares one:
+// the bake of the next rollout is compared with the time before its switch.
 func isCompared(view *state.View, service string) bool {
 	svc, exists := state.Services.Get(view, service)
 	if !exists {
@@ -65,7 +65,10 @@ func isCompared(view *state.View, service string) bool {
 }
 
 // countLatencies adds what was answered through a route since the last pass.
-func (c *Collector) countLatencies(ctx context.Context, view *state.View, key routeKey, next map[counterKey]latencies, sent map[string]map[int]*measure.Histogram) {
+func (c *Collector) countLatencies(
+	ctx context.Context, view *state.View, key routeKey, next map[counterKey]latencies,
+	sent map[string]map[int]*measure.Histogram,
+) {
 	driver, err := c.cfg.Drivers.Traffic(key.driver, key.target)
 	if err != nil {
 		return

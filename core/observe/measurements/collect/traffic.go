@@ -48,7 +48,8 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 	var group sync.WaitGroup
 	carried := map[routeKey]bool{}
 	for _, t := range c.cfg.Drivers.Targets() {
-		if t.Kind != core.DriverTraffic || t.Driver == plan.Driver || !c.isOurs(view, &t) { // requests through a relay were already counted at the sending node
+		if t.Kind != core.DriverTraffic || t.Driver == plan.Driver || !c.isOurs(view, &t) {
+			// requests through a relay were already counted at the sending node
 			continue
 		}
 		routes := make(chan routeKey, observers)
@@ -98,7 +99,9 @@ func (c *Collector) observe(ctx context.Context, key routeKey) (map[counterKey]c
 			e := &endpoints[i]
 			at := counterKey{key, e.ID, e.Address}
 			sum := counters[at] // an endpoint can be in one pool and drain from another
-			counters[at] = counter{sum.requests + e.Requests, sum.errors + e.Errors, sum.inFlight + e.InFlight, slower(sum.latency, e.Latency), now}
+			counters[at] = counter{
+				sum.requests + e.Requests, sum.errors + e.Errors, sum.inFlight + e.InFlight, slower(sum.latency, e.Latency), now,
+			}
 		}
 	}
 	for i := range seen.Pools {
@@ -116,7 +119,9 @@ func slower(a, b sdk.Latency) sdk.Latency {
 }
 
 // noteTraffic stores the result of a pass in the history.
-func (c *Collector) noteTraffic(view *state.View, index int64, carried map[routeKey]bool, read map[routeKey]map[counterKey]counter) {
+func (c *Collector) noteTraffic(
+	view *state.View, index int64, carried map[routeKey]bool, read map[routeKey]map[counterKey]counter,
+) {
 	next := make(map[counterKey]counter, len(c.counters))
 	sent := map[string]measure.Traffic{}
 	for _, counters := range read {
@@ -148,13 +153,15 @@ func (c *Collector) noteTraffic(view *state.View, index int64, carried map[route
 // because the counters may include earlier traffic.
 func between(before, now counter, known bool) measure.Traffic {
 	out := measure.Traffic{
-		Requests: float32(math.NaN()), Errors: float32(math.NaN()), InFlight: float32(now.inFlight), Latency: float32(math.NaN()),
+		Requests: float32(math.NaN()), Errors: float32(math.NaN()), InFlight: float32(now.inFlight),
+		Latency: float32(math.NaN()),
 	}
 	if now.latency.Count > 0 {
 		out.Latency = float32(now.latency.P99.Seconds())
 	}
 	passed := now.at.Sub(before.at).Seconds()
-	if !known || now.requests < before.requests || now.errors < before.errors || passed <= 0 || passed > bridged.Seconds() {
+	if !known || now.requests < before.requests || now.errors < before.errors || passed <= 0 ||
+		passed > bridged.Seconds() {
 		return out
 	}
 	out.Requests = float32(float64(now.requests-before.requests) / passed)
@@ -174,6 +181,7 @@ func add(sent map[string]measure.Traffic, instance string, row measure.Traffic) 
 		latency = row.Latency
 	}
 	sent[instance] = measure.Traffic{
-		Requests: sum.Requests + row.Requests, Errors: sum.Errors + row.Errors, InFlight: sum.InFlight + row.InFlight, Latency: latency,
+		Requests: sum.Requests + row.Requests, Errors: sum.Errors + row.Errors, InFlight: sum.InFlight + row.InFlight,
+		Latency: latency,
 	}
 }

@@ -75,7 +75,8 @@ func (c *Collector) noteUsage(last map[string]used, samples []sdk.Usage, now tim
 		}
 		cpu, after := math.NaN(), next.index-1
 		if known {
-			if cpu = cores(&before, &next); !math.IsNaN(cpu) {
+			cpu = cores(&before, &next)
+			if !math.IsNaN(cpu) {
 				after = before.index
 			}
 		}

@@ -91,7 +91,8 @@ func (e *Exporter) Risks(ctx context.Context) []core.Risk {
 	sums := map[string]Broken{}
 	for _, b := range all {
 		sum := sums[b.Service]
-		if b.Instances += sum.Instances; sum.Reason != "" {
+		b.Instances += sum.Instances
+		if sum.Reason != "" {
 			b.Reason = min(b.Reason, sum.Reason) // the same reason, in whatever order the nodes answer
 		}
 		sums[b.Service] = b

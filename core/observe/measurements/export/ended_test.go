@@ -30,8 +30,8 @@ func (d *database) values(key string) string {
 	return strings.Join(out, " ")
 }
 
-// A series ends when its page does not have it any more, or when its instance ends. It continues while the page cannot be
-// read.
+// A series ends when its page does not have it any more, or when its instance ends. It continues while the page cannot
+// be read.
 func TestSeriesOfPagesEnd(t *testing.T) {
 	page := "depth{queue=\"mail\"} 7\nworkers 2\n"
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -45,7 +45,9 @@ func TestSeriesOfPagesEnd(t *testing.T) {
 	db := &database{stored: map[string][]sdk.Sample{}, labels: map[string]map[string]string{}}
 	st := newState(t, func(tx *state.Tx) {
 		putNode(tx, "n1", true, "write")
-		state.Revisions.Put(tx, core.RevisionID("mail", 1), core.Revision{Format: 1, Service: "mail", Number: 1, Spec: core.Spec{Metrics: &core.MetricsSpec{Port: "http", Path: "/"}}})
+		state.Revisions.Put(tx, core.RevisionID("mail", 1), core.Revision{
+			Format: 1, Service: "mail", Number: 1, Spec: core.Spec{Metrics: &core.MetricsSpec{Port: "http", Path: "/"}},
+		})
 		state.Instances.Put(tx, "a", core.Instance{Format: 1, ID: "a", Service: "mail", Revision: 1, Node: "n1"})
 		state.InstanceStatuses.Put(tx, "a", core.InstanceStatus{
 			Format: 1, ID: "a", Service: "mail", Node: "n1", Phase: core.InstanceRunning, Healthy: true,
@@ -79,14 +81,19 @@ func TestMeasurementsEnd(t *testing.T) {
 		inst := measure.Instance{ID: "a", Service: "shop", Revision: 3, Node: "n1"}
 		for _, n := range points {
 			none := math.NaN()
-			inst.Points = append(inst.Points, measure.Point{At: begin.Add(time.Duration(n) * measure.Step), CPU: float64(n), Memory: none, Requests: none, Errors: none, InFlight: none, Latency: none})
+			inst.Points = append(inst.Points, measure.Point{
+				At: begin.Add(time.Duration(n) * measure.Step), CPU: float64(n), Memory: none, Requests: none,
+				Errors: none, InFlight: none, Latency: none,
+			})
 		}
 		return []measure.Instance{inst}
 	}
 	s, is := &stored{}, false
 	gone := func(string) bool { return is }
 	var got []string
-	for round, instances := range [][]measure.Instance{with(1, 2), with(1, 2), with(1, 2, 3), with(2, 3), with(2, 3), with(3, 5), with(3, 5), nil, nil} {
+	for round, instances := range [][]measure.Instance{
+		with(1, 2), with(1, 2), with(1, 2, 3), with(2, 3), with(2, 3), with(3, 5), with(3, 5), nil, nil,
+	} {
 		is = round >= 2
 		series, last := s.next(instances, gone)
 		s = &stored{last: last}

@@ -54,9 +54,14 @@ func (d drivers) Targets() []core.Target {
 func (d drivers) Metrics(string, string) (sdk.Metrics, error) { return d.database, nil }
 
 func putNode(tx *state.Tx, name string, healthy bool, capabilities ...string) {
-	state.Nodes.Put(tx, name, core.Node{Format: 1, Name: name, Targets: []core.Target{{Kind: core.DriverMetrics, Driver: "db", Name: "local", Healthy: healthy}}})
+	state.Nodes.Put(tx, name, core.Node{
+		Format: 1, Name: name,
+		Targets: []core.Target{{Kind: core.DriverMetrics, Driver: "db", Name: "local", Healthy: healthy}},
+	})
 	id := core.DriverID(name, core.DriverMetrics, "db")
-	state.Drivers.Put(tx, id, core.Driver{Format: 1, Name: "db", Kind: core.DriverMetrics, Node: name, Capabilities: capabilities})
+	state.Drivers.Put(tx, id, core.Driver{
+		Format: 1, Name: "db", Kind: core.DriverMetrics, Node: name, Capabilities: capabilities,
+	})
 }
 
 func newState(t *testing.T, fn func(tx *state.Tx)) *state.State {
@@ -76,7 +81,8 @@ func newState(t *testing.T, fn func(tx *state.Tx)) *state.State {
 
 func put(t *testing.T, st *state.State, fn func(tx *state.Tx)) {
 	t.Helper()
-	_, err := st.Update(t.Context(), core.Meta{Principal: "controller", Verb: "test.put"}, func(tx *state.Tx) error { fn(tx); return nil })
+	_, err := st.Update(t.Context(), core.Meta{Principal: "controller", Verb: "test.put"},
+		func(tx *state.Tx) error { fn(tx); return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,24 +120,32 @@ func TestSamplesAreStoredOnce(t *testing.T) {
 	st := newState(t, func(tx *state.Tx) { putNode(tx, "n1", true, "write") })
 	begin := time.Now().Truncate(measure.Step).Add(-5 * time.Minute)
 	known := 0 // measured points
-	e := New(Config{Node: "n1", State: st, Drivers: drivers{db}, Logger: hclog.NewNullLogger(), Load: func(_ context.Context, _ []string, from, to time.Time) (measure.Load, error) {
-		inst := measure.Instance{ID: "a", Service: "shop", Revision: 3, Node: "n1"}
-		for n := range known {
-			p := measure.Point{At: begin.Add(time.Duration(n) * measure.Step), CPU: math.NaN(), Memory: float64(n), Requests: 1, Errors: math.NaN(), InFlight: 0, Latency: math.NaN()}
-			if n < known-3 { // CPU is three points late
-				p.CPU = float64(n)
+	e := New(Config{
+		Node: "n1", State: st, Drivers: drivers{db}, Logger: hclog.NewNullLogger(),
+		Load: func(_ context.Context, _ []string, from, to time.Time) (measure.Load, error) {
+			inst := measure.Instance{ID: "a", Service: "shop", Revision: 3, Node: "n1"}
+			for n := range known {
+				p := measure.Point{
+					At: begin.Add(time.Duration(n) * measure.Step), CPU: math.NaN(), Memory: float64(n), Requests: 1,
+					Errors: math.NaN(), InFlight: 0, Latency: math.NaN(),
+				}
+				if n < known-3 { // CPU is three points late
+					p.CPU = float64(n)
+				}
+				if p.At.After(from) && !p.At.After(to) {
+					inst.Points = append(inst.Points, p)
+				}
 			}
-			if p.At.After(from) && !p.At.After(to) {
-				inst.Points = append(inst.Points, p)
-			}
-		}
-		return measure.Load{Instances: []measure.Instance{inst}}, nil
-	}})
+			return measure.Load{Instances: []measure.Instance{inst}}, nil
+		},
+	})
 	for _, known = range []int{10, 13, 20, 30, 43} {
 		db.fails = known == 20
 		e.store(t.Context(), st.View(), begin.Add(time.Duration(known)*measure.Step+settled))
 	}
-	for name, want := range map[string]int{"instar_instance_memory_bytes a": 43, "instar_instance_cpu_cores a": 40, "instar_instance_errors_per_second a": 0} {
+	for name, want := range map[string]int{
+		"instar_instance_memory_bytes a": 43, "instar_instance_cpu_cores a": 40, "instar_instance_errors_per_second a": 0,
+	} {
 		got := db.stored[name]
 		times := map[time.Time]int{}
 		for _, s := range got {
@@ -144,7 +158,8 @@ func TestSamplesAreStoredOnce(t *testing.T) {
 			t.Errorf("%s: %d points, want %d", name, len(times), want)
 		}
 	}
-	if got := fmt.Sprint(db.labels["instar_instance_memory_bytes a"]); got != "map[__name__:instar_instance_memory_bytes instance:a node:n1 revision:3 service:shop]" {
+	if got := fmt.Sprint(db.labels["instar_instance_memory_bytes a"]); got !=
+		"map[__name__:instar_instance_memory_bytes instance:a node:n1 revision:3 service:shop]" {
 		t.Error(got)
 	}
 }
@@ -182,7 +197,9 @@ func TestPages(t *testing.T) {
 	st := newState(t, func(tx *state.Tx) {
 		putNode(tx, "n1", true, "write")
 		for name := range pagesOf {
-			state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{Format: 1, Service: name, Number: 1, Spec: core.Spec{Metrics: &core.MetricsSpec{Port: "http", Path: "/" + name}}})
+			state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{
+				Format: 1, Service: name, Number: 1, Spec: core.Spec{Metrics: &core.MetricsSpec{Port: "http", Path: "/" + name}},
+			})
 			state.Services.Put(tx, name, core.Service{Format: 1, Name: name, Revision: 1, Active: 1})
 			state.Instances.Put(tx, name+"-a", core.Instance{Format: 1, ID: name + "-a", Service: name, Revision: 1, Node: "n1"})
 			state.InstanceStatuses.Put(tx, name+"-a", core.InstanceStatus{
@@ -197,7 +214,8 @@ func TestPages(t *testing.T) {
 		t.Errorf("after one look: %v", risks)
 	}
 	e.scrape(t.Context(), st.View(), []string{"n1"})
-	if got := fmt.Sprint(db.labels["queue_depth good-a"]); got != "map[__name__:queue_depth exported_service:own instance:good-a node:n1 queue:mail revision:1 service:good]" {
+	if got := fmt.Sprint(db.labels["queue_depth good-a"]); got !=
+		"map[__name__:queue_depth exported_service:own instance:good-a node:n1 queue:mail revision:1 service:good]" {
 		t.Error(got)
 	}
 	if jobs := db.stored["jobs_total good-a"]; len(jobs) != 2 || jobs[1].Value != 3 || time.Since(jobs[1].At) > time.Hour {
@@ -216,7 +234,8 @@ func TestPages(t *testing.T) {
 		t.Error("a redirect was followed")
 	}
 	sentences := map[string]string{
-		"crowded": "more than 5000 series", "endless": "more than 8 MiB", "garbage": "not in Prometheus' text format", "missing": "404 Not Found", "redirect": "302 Found",
+		"crowded": "more than 5000 series", "endless": "more than 8 MiB", "garbage": "not in Prometheus' text format",
+		"missing": "404 Not Found", "redirect": "302 Found",
 		"cut": "is incomplete",
 	}
 	risks := e.Risks(t.Context())
@@ -225,7 +244,8 @@ func TestPages(t *testing.T) {
 	}
 	for _, r := range risks {
 		name, _, _ := strings.Cut(strings.TrimPrefix(r.Message, "service "), ":")
-		if sentences[name] == "" || !strings.Contains(r.Message, sentences[name]) || strings.Contains(core.WithoutExcerpts(r.Message), "hunter2") {
+		if sentences[name] == "" || !strings.Contains(r.Message, sentences[name]) ||
+			strings.Contains(core.WithoutExcerpts(r.Message), "hunter2") {
 			t.Errorf("%+v", r)
 		}
 	}

@@ -45,7 +45,8 @@ type latest struct {
 	ended  bool
 }
 
-// store passes the cluster's measurements to this node's drivers. A node that starts to store also gets the last minutes.
+// store passes the cluster's measurements to this node's drivers. A node that starts to store also gets the last
+// minutes.
 func (e *Exporter) store(ctx context.Context, view *state.View, now time.Time) {
 	from := now.Add(-belated)
 	if e.stored.from.Before(from) {
@@ -66,11 +67,16 @@ func (e *Exporter) store(ctx context.Context, view *state.View, now time.Time) {
 }
 
 // next returns the new samples, and the state after they have been stored.
-func (s *stored) next(instances []measure.Instance, gone func(id string) bool) (out []sdk.Series, present map[string]latest) {
+func (s *stored) next(
+	instances []measure.Instance, gone func(id string) bool,
+) (out []sdk.Series, present map[string]latest) {
 	present = make(map[string]latest, len(instances))
 	for i := range instances {
 		inst := &instances[i]
-		last := latest{at: make([]float64, len(metrics)), labels: labelsOf(inst.ID, inst.Service, inst.Revision, inst.Node), ended: s.last[inst.ID].ended}
+		last := latest{
+			at: make([]float64, len(metrics)), labels: labelsOf(inst.ID, inst.Service, inst.Revision, inst.Node),
+			ended: s.last[inst.ID].ended,
+		}
 		copy(last.at, s.last[inst.ID].at)
 		before := len(out)
 		for m, metric := range metrics {

@@ -27,8 +27,8 @@ const (
 	scrapers   = 8 // at a time
 )
 
-// pages reads the metrics pages of this node's instances. It follows no redirect, so that an instance cannot make instard
-// read another address.
+// pages reads the metrics pages of this node's instances. It follows no redirect, so that an instance cannot make
+// instard read another address.
 var pages = &http.Client{
 	Timeout:       pageTime,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -77,7 +77,8 @@ func (e *Exporter) scrape(ctx context.Context, view *state.View, to []string) {
 			mu.Lock()
 			defer mu.Unlock()
 			series = append(series, found...)
-			if p.series = found; err != nil {
+			p.series = found
+			if err != nil {
 				p.reason = err.Error()
 			}
 		})
@@ -121,11 +122,15 @@ func read(ctx context.Context, p *page) ([]sdk.Series, error) {
 			}
 			labels[string(name)] = string(value)
 		}
-		out = append(out, sdk.Series{Labels: labels, Instance: p.instance.ID, Samples: []sdk.Sample{{At: now, Value: float64(sample.Value)}}})
+		out = append(out, sdk.Series{
+			Labels: labels, Instance: p.instance.ID, Samples: []sdk.Sample{{At: now, Value: float64(sample.Value)}},
+		})
 	}
 	labels := origin()
 	labels[sdk.LabelName] = "up"
-	return append(out, sdk.Series{Labels: labels, Instance: p.instance.ID, Samples: []sdk.Sample{{At: now, Value: up}}}), err
+	return append(out, sdk.Series{
+		Labels: labels, Instance: p.instance.ID, Samples: []sdk.Sample{{At: now, Value: up}},
+	}), err
 }
 
 // fetch reads a page in Prometheus' text format.
@@ -175,7 +180,8 @@ func decode(r io.Reader) (model.Vector, error) {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, samples...); len(all) > pageSeries {
+		all = append(all, samples...)
+		if len(all) > pageSeries {
 			return nil, errTooMany
 		}
 	}

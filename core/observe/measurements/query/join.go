@@ -10,9 +10,9 @@ import (
 	"github.com/instarhq/instar/sdk"
 )
 
-// joined returns the series of the best answer. Where it has a gap, the databases of other nodes for the same target fill
-// it: each database lacks the time when its node was down, or did not store samples yet. For each time, all values come
-// from one answer.
+// joined returns the series of the best answer. Where it has a gap, the databases of other nodes for the same target
+// fill it: each database lacks the time when its node was down, or did not store samples yet. For each time, all values
+// come from one answer.
 func joined(best *reply, all []reply) []sdk.Series {
 	var others []reply
 	for _, r := range all {

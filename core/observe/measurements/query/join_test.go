@@ -21,7 +21,9 @@ func TestJoinedDatabases(t *testing.T) {
 			s := sdk.Series{Labels: map[string]string{"service": name}}
 			for minute, digit := range values {
 				if digit != '.' {
-					s.Samples = append(s.Samples, sdk.Sample{At: begin.Add(time.Duration(minute) * time.Minute), Value: float64(digit - '0')})
+					s.Samples = append(s.Samples, sdk.Sample{
+						At: begin.Add(time.Duration(minute) * time.Minute), Value: float64(digit - '0'),
+					})
 				}
 			}
 			r.result.Series = append(r.result.Series, s)
@@ -44,11 +46,23 @@ func TestJoinedDatabases(t *testing.T) {
 		others []reply
 		want   string
 	}{
-		"down in the middle":       {from("n1", "local", "web: 12..56"), []reply{from("n2", "local", "web: ..345.")}, "web: 123456"},
-		"the other one came later": {from("n2", "local", "web: ..3456"), []reply{from("n1", "local", "web: 123...")}, "web: 123456"},
-		"a service that is gone":   {from("n1", "local", "web: ...456"), []reply{from("n2", "local", "api: 12....", "web: .23...")}, "web: .23456, api: 12...."},
-		"nothing is mixed":         {from("n1", "local", "web: 123456"), []reply{from("n2", "local", "api: 123456")}, "web: 123456"},
-		"another target":           {from("n1", "local", "web: 12.456"), []reply{from("n2", "other", "web: ..3...")}, "web: 12.456"},
+		"down in the middle": {
+			from("n1", "local", "web: 12..56"), []reply{from("n2", "local", "web: ..345.")}, "web: 123456",
+		},
+		"the other one came later": {
+			from("n2", "local", "web: ..3456"), []reply{from("n1", "local", "web: 123...")}, "web: 123456",
+		},
+		"a service that is gone": {
+			from("n1", "local", "web: ...456"),
+			[]reply{from("n2", "local", "api: 12....", "web: .23...")},
+			"web: .23456, api: 12....",
+		},
+		"nothing is mixed": {
+			from("n1", "local", "web: 123456"), []reply{from("n2", "local", "api: 123456")}, "web: 123456",
+		},
+		"another target": {
+			from("n1", "local", "web: 12.456"), []reply{from("n2", "other", "web: ..3...")}, "web: 12.456",
+		},
 	} {
 		if got := text(joined(&c.best, append([]reply{c.best}, c.others...))); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)

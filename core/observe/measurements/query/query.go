@@ -148,7 +148,8 @@ func choose(ctx context.Context, all []reply) (reply, error) {
 func rank(r *reply) int {
 	switch {
 	case r.err == nil:
-		return slices.Index([]sdk.ResultStatus{sdk.ResultOK, sdk.ResultPartial, sdk.ResultStale, sdk.ResultNoData}, r.result.Status)
+		return slices.Index([]sdk.ResultStatus{sdk.ResultOK, sdk.ResultPartial, sdk.ResultStale, sdk.ResultNoData},
+			r.result.Status)
 	case sdk.CodeOf(r.err) == sdk.CodeInvalidConfig:
 		return 10
 	}
@@ -162,8 +163,8 @@ func samples(r *sdk.Result) (n int) {
 	return n
 }
 
-// places returns the healthy targets with a matching name, or all matching ones if none is healthy. away has the reasons
-// for the unhealthy targets of other names.
+// places returns the healthy targets with a matching name, or all matching ones if none is healthy. away has the
+// reasons for the unhealthy targets of other names.
 func (a *Asker) places(ctx context.Context, name string) (places []place, away map[string]string, err error) {
 	if err := a.cfg.State.Ready(ctx); err != nil {
 		return nil, nil, err
@@ -190,7 +191,8 @@ func (a *Asker) places(ctx context.Context, name string) (places []place, away m
 				continue
 			}
 			others = append(others, p)
-			if away[p.String()] = t.Reason; t.Healthy {
+			away[p.String()] = t.Reason
+			if t.Healthy {
 				away[p.String()] = "node " + node + " does not answer"
 			}
 		}

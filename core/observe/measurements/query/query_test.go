@@ -92,12 +92,22 @@ func TestBestAnswer(t *testing.T) {
 		from          string
 		fails         core.Code
 	}{
-		"the only one with data":       {"", result(sdk.ResultNoData), result(sdk.ResultOK, []float64{1}), core.MetricsOK, "noop/second", ""},
-		"the longer past":              {"", result(sdk.ResultOK, []float64{1}), result(sdk.ResultOK, []float64{1, 2}), core.MetricsOK, "noop/second", ""},
-		"all rather than more":         {"", result(sdk.ResultOK, []float64{1}), result(sdk.ResultPartial, []float64{1, 2}), core.MetricsOK, "noop/first", ""},
-		"the one that answers":         {"", down, result(sdk.ResultNoData), core.MetricsNoData, "noop/second", ""},
-		"the requested one":            {"first", result(sdk.ResultNoData), result(sdk.ResultOK, []float64{1}), core.MetricsNoData, "noop/first", ""},
-		"that by its whole name":       {"noop/first", result(sdk.ResultNoData), result(sdk.ResultOK, []float64{1}), core.MetricsNoData, "noop/first", ""},
+		"the only one with data": {
+			"", result(sdk.ResultNoData), result(sdk.ResultOK, []float64{1}), core.MetricsOK, "noop/second", "",
+		},
+		"the longer past": {
+			"", result(sdk.ResultOK, []float64{1}), result(sdk.ResultOK, []float64{1, 2}), core.MetricsOK, "noop/second", "",
+		},
+		"all rather than more": {
+			"", result(sdk.ResultOK, []float64{1}), result(sdk.ResultPartial, []float64{1, 2}), core.MetricsOK, "noop/first", "",
+		},
+		"the one that answers": {"", down, result(sdk.ResultNoData), core.MetricsNoData, "noop/second", ""},
+		"the requested one": {
+			"first", result(sdk.ResultNoData), result(sdk.ResultOK, []float64{1}), core.MetricsNoData, "noop/first", "",
+		},
+		"that by its whole name": {
+			"noop/first", result(sdk.ResultNoData), result(sdk.ResultOK, []float64{1}), core.MetricsNoData, "noop/first", "",
+		},
 		"a query that is wrong":        {"", down, wrong, "", "", core.CodeInvalid},
 		"none answers":                 {"", down, down, "", "", core.CodeUnavailable},
 		"one that is not healthy":      {"away", down, down, "", "", core.CodeUnavailable},
@@ -121,27 +131,36 @@ func TestNumber(t *testing.T) {
 		want          float64
 		fails         string
 	}{
-		"the newest sample":                  {"first", result(sdk.ResultOK, []float64{3, 4, 7}), down, 7, ""},
-		"no data":                            {"first", none, down, 0, "no data"},
-		"a part":                             {"first", result(sdk.ResultPartial, []float64{3}), down, 3, "a part"},
-		"old data":                           {"first", result(sdk.ResultStale, []float64{3}), down, 0, "over 2m0s old"},
-		"several series":                     {"first", result(sdk.ResultOK, []float64{1}, []float64{2}), down, 0, "2 series"},
-		"0/0":                                {"first", result(sdk.ResultOK, []float64{math.NaN()}), down, 0, "not a number"},
-		"an error":                           {"first", reply{err: errors.New("broken")}, down, 0, "broken"},
-		"below 0":                            {"first", result(sdk.ResultOK, []float64{-3}), down, -3, ""},
-		"the largest of two targets":         {"", result(sdk.ResultOK, []float64{0}), result(sdk.ResultOK, []float64{50}), 50, "away is not healthy: driver exited"},
-		"one of two does not have it":        {"", none, result(sdk.ResultOK, []float64{50}), 50, "away is not healthy: driver exited"},
+		"the newest sample": {"first", result(sdk.ResultOK, []float64{3, 4, 7}), down, 7, ""},
+		"no data":           {"first", none, down, 0, "no data"},
+		"a part":            {"first", result(sdk.ResultPartial, []float64{3}), down, 3, "a part"},
+		"old data":          {"first", result(sdk.ResultStale, []float64{3}), down, 0, "over 2m0s old"},
+		"several series": {
+			"first", result(sdk.ResultOK, []float64{1}, []float64{2}), down, 0, "2 series",
+		},
+		"0/0":      {"first", result(sdk.ResultOK, []float64{math.NaN()}), down, 0, "not a number"},
+		"an error": {"first", reply{err: errors.New("broken")}, down, 0, "broken"},
+		"below 0":  {"first", result(sdk.ResultOK, []float64{-3}), down, -3, ""},
+		"the largest of two targets": {
+			"", result(sdk.ResultOK, []float64{0}), result(sdk.ResultOK, []float64{50}), 50,
+			"away is not healthy: driver exited",
+		},
+		"one of two does not have it": {
+			"", none, result(sdk.ResultOK, []float64{50}), 50, "away is not healthy: driver exited",
+		},
 		"one of two does not answer":         {"", result(sdk.ResultOK, []float64{0}), down, 0, "noop/second: it is down"},
 		"none of several has it":             {"", none, none, 0, "away is not healthy: driver exited"},
 		"the only one is not healthy":        {"away", none, none, 0, "it is down"},
 		"the one that should does not exist": {"other", none, none, 0, "no metrics target"},
 	} {
 		a := asker(t, drivers{"first": c.first, "second": c.second, "away": down})
-		got, err := a.Number(t.Context(), core.Measured{Measure: core.MeasureQuery, Query: "sum(queue)", Source: c.source}, now)
+		got, err := a.Number(t.Context(),
+			core.Measured{Measure: core.MeasureQuery, Query: "sum(queue)", Source: c.source}, now)
 		if got != c.want || (err == nil) != (c.fails == "") || err != nil && !strings.Contains(err.Error(), c.fails) {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
-		if partial := (*measure.PartialError)(nil); errors.As(err, &partial) != (err != nil && c.want != 0 || name == "one of two does not answer") {
+		if partial := (*measure.PartialError)(nil); errors.As(err,
+			&partial) != (err != nil && c.want != 0 || name == "one of two does not answer") {
 			t.Errorf("%s: %#v", name, err)
 		}
 	}

@@ -36,10 +36,12 @@ func openAzure(ctx context.Context, address *url.URL, patience time.Duration) (*
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	impatient(transport, patience)
 	options := azcore.ClientOptions{Transport: &http.Client{Transport: bodyGuard{transport}}}
-	if client, err = azureClient(client.URL(), plain.Host, options); err != nil {
+	client, err = azureClient(client.URL(), plain.Host, options)
+	if err != nil {
 		return nil, err
 	}
-	if bucket, err = azureblob.OpenBucket(ctx, client, nil); err != nil {
+	bucket, err = azureblob.OpenBucket(ctx, client, nil)
+	if err != nil {
 		return nil, err
 	}
 	if prefix != "" {
@@ -65,7 +67,9 @@ func azureClient(address, name string, options azcore.ClientOptions) (*container
 	case connection != "":
 		return container.NewClientFromConnectionString(connection, name, clientOptions)
 	}
-	credential, err := azidentity.NewDefaultAzureCredential(&azidentity.DefaultAzureCredentialOptions{ClientOptions: options})
+	credential, err := azidentity.NewDefaultAzureCredential(&azidentity.DefaultAzureCredentialOptions{
+		ClientOptions: options,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -21,20 +21,32 @@ func TestAzureCredentials(t *testing.T) {
 		w.WriteHeader(http.StatusForbidden)
 	}))
 	defer server.Close()
-	connection := "DefaultEndpointsProtocol=http;AccountName=other;AccountKey=c2VjcmV0;BlobEndpoint=" + server.URL + "/other"
+	connection := "DefaultEndpointsProtocol=http;AccountName=other;AccountKey=c2VjcmV0;BlobEndpoint=" +
+		server.URL + "/other"
 	for name, test := range map[string]struct {
 		env  map[string]string
 		want string
 	}{
-		"key":                        {map[string]string{"AZURE_STORAGE_KEY": "c2VjcmV0"}, "SharedKey instar /instar/"},
-		"key before SAS":             {map[string]string{"AZURE_STORAGE_KEY": "c2VjcmV0", "AZURE_STORAGE_SAS_TOKEN": "sig=x"}, "SharedKey instar /instar/"},
-		"SAS":                        {map[string]string{"AZURE_STORAGE_SAS_TOKEN": "sig=x"}, " /instar/"},
-		"SAS before a connection":    {map[string]string{"AZURE_STORAGE_SAS_TOKEN": "sig=x", "AZURE_STORAGE_CONNECTION_STRING": connection}, " /instar/"},
-		"connection":                 {map[string]string{"AZURE_STORAGE_CONNECTION_STRING": connection}, "SharedKey other /other/"},
-		"connection by another name": {map[string]string{"AZURE_STORAGEBLOB_CONNECTIONSTRING": connection}, "SharedKey other /other/"},
+		"key": {map[string]string{"AZURE_STORAGE_KEY": "c2VjcmV0"}, "SharedKey instar /instar/"},
+		"key before SAS": {
+			map[string]string{"AZURE_STORAGE_KEY": "c2VjcmV0", "AZURE_STORAGE_SAS_TOKEN": "sig=x"}, "SharedKey instar /instar/",
+		},
+		"SAS": {map[string]string{"AZURE_STORAGE_SAS_TOKEN": "sig=x"}, " /instar/"},
+		"SAS before a connection": {
+			map[string]string{"AZURE_STORAGE_SAS_TOKEN": "sig=x", "AZURE_STORAGE_CONNECTION_STRING": connection}, " /instar/",
+		},
+		"connection": {
+			map[string]string{"AZURE_STORAGE_CONNECTION_STRING": connection}, "SharedKey other /other/",
+		},
+		"connection by another name": {
+			map[string]string{"AZURE_STORAGEBLOB_CONNECTIONSTRING": connection}, "SharedKey other /other/",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, name := range []string{"AZURE_STORAGE_KEY", "AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_CONNECTION_STRING", "AZURE_STORAGEBLOB_CONNECTIONSTRING"} {
+			for _, name := range []string{
+				"AZURE_STORAGE_KEY", "AZURE_STORAGE_SAS_TOKEN", "AZURE_STORAGE_CONNECTION_STRING",
+				"AZURE_STORAGEBLOB_CONNECTIONSTRING",
+			} {
 				t.Setenv(name, test.env[name])
 			}
 			t.Setenv("AZURE_STORAGE_ACCOUNT", "instar")

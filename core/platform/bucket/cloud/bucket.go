@@ -33,8 +33,8 @@ type Bucket struct {
 	bucket *blob.Bucket
 }
 
-// Open opens an address with the scheme s3 or azblob. It sends no request yet. A request is repeated if the server neither
-// receives nor sends data for the time of patience.
+// Open opens an address with the scheme s3 or azblob. It sends no request yet. A request is repeated if the server
+// neither receives nor sends data for the time of patience.
 func Open(ctx context.Context, address *url.URL, patience time.Duration) (*Bucket, error) {
 	open := openS3
 	if address.Scheme == "azblob" {
@@ -63,7 +63,8 @@ func (b *Bucket) List(ctx context.Context, prefix string) (map[string]int64, err
 			return nil, b.failed("list", "", err)
 		}
 		if object.Key == first { // a server without support for pages would repeat the first one forever
-			return nil, core.Errorf(core.CodeUnavailable, "list in %s: the server returns the first page again instead of the next one", b.url).
+			return nil, core.Errorf(core.CodeUnavailable,
+				"list in %s: the server returns the first page again instead of the next one", b.url).
 				WithHint("keep snapshots in a bucket, or below a prefix, with fewer files")
 		}
 		first = cmp.Or(first, object.Key)

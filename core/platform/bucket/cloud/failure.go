@@ -26,21 +26,50 @@ var refusals = map[string]struct {
 	code core.Code
 	hint string
 }{
-	"NoSuchBucket":                 {core.CodeNotFound, "create the bucket, or correct its name, region or endpoint: instard makes no buckets"},
+	"NoSuchBucket": {
+		core.CodeNotFound, "create the bucket, or correct its name, region or endpoint: instard makes no buckets",
+	},
 	"PermanentRedirect":            {core.CodeInvalid, "the bucket is in another region: give that one as region=…"},
 	"AuthorizationHeaderMalformed": {core.CodeInvalid, "the bucket is in another region: give that one as region=…"},
-	"AccessDenied":                 {core.CodeDenied, "the credentials that instard has must be allowed to list the bucket, and to read, write and delete in it"},
-	"Forbidden":                    {core.CodeDenied, "the credentials that instard has must be allowed to list the bucket, and to read, write and delete in it"},
-	"InvalidAccessKeyId":           {core.CodeDenied, "the server does not know this key: correct AWS_ACCESS_KEY_ID in instard's environment"},
-	"SignatureDoesNotMatch":        {core.CodeDenied, "the secret is not that of the key: correct AWS_SECRET_ACCESS_KEY in instard's environment"},
-	"ExpiredToken":                 {core.CodeDenied, "the credentials have expired: renew AWS_SESSION_TOKEN in instard's environment, or use a role"},
-	"InvalidToken":                 {core.CodeDenied, "correct AWS_SESSION_TOKEN in instard's environment; keys that last have none"},
-	"RequestTimeTooSkewed":         {core.CodeDenied, "the clock of this machine, or of the server, is wrong"},
+	"AccessDenied": {
+		core.CodeDenied,
+		"the credentials that instard has must be allowed to list the bucket, and to read, write and delete in it",
+	},
+	"Forbidden": {
+		core.CodeDenied,
+		"the credentials that instard has must be allowed to list the bucket, and to read, write and delete in it",
+	},
+	"InvalidAccessKeyId": {
+		core.CodeDenied, "the server does not know this key: correct AWS_ACCESS_KEY_ID in instard's environment",
+	},
+	"SignatureDoesNotMatch": {
+		core.CodeDenied, "the secret is not that of the key: correct AWS_SECRET_ACCESS_KEY in instard's environment",
+	},
+	"ExpiredToken": {
+		core.CodeDenied, "the credentials have expired: renew AWS_SESSION_TOKEN in instard's environment, or use a role",
+	},
+	"InvalidToken": {
+		core.CodeDenied, "correct AWS_SESSION_TOKEN in instard's environment; keys that last have none",
+	},
+	"RequestTimeTooSkewed": {core.CodeDenied, "the clock of this machine, or of the server, is wrong"},
 	// Azure's
-	"ContainerNotFound":               {core.CodeNotFound, "create the container, or correct its name or the account: instard makes none"},
-	"AuthenticationFailed":            {core.CodeDenied, "the credentials are wrong or have expired, or the clock of this machine is wrong: correct AZURE_STORAGE_KEY, or what takes its place, in instard's environment"},
-	"AuthorizationFailure":            {core.CodeDenied, "the credentials that instard has must be allowed to list the container, and to read, write and delete in it, from the address of this node"},
-	"AuthorizationPermissionMismatch": {core.CodeDenied, "the credentials that instard has must be allowed to list the container, and to read, write and delete in it"},
+	"ContainerNotFound": {
+		core.CodeNotFound, "create the container, or correct its name or the account: instard makes none",
+	},
+	"AuthenticationFailed": {
+		core.CodeDenied,
+		"the credentials are wrong or have expired, or the clock of this machine is wrong: correct " +
+			"AZURE_STORAGE_KEY, or what takes its place, in instard's environment",
+	},
+	"AuthorizationFailure": {
+		core.CodeDenied,
+		"the credentials that instard has must be allowed to list the container, and to read, write and delete in " +
+			"it, from the address of this node",
+	},
+	"AuthorizationPermissionMismatch": {
+		core.CodeDenied,
+		"the credentials that instard has must be allowed to list the container, and to read, write and delete in it",
+	},
 }
 
 // refusalOf returns the server's error response in an error chain; nil: none.
@@ -66,7 +95,8 @@ func (b *Bucket) failed(what, name string, err error) error {
 	refused := refusalOf(err)
 	if refused != nil {
 		if known, ok := refusals[refused.ErrorCode()]; ok {
-			return core.Errorf(known.code, "%s in %s: the server answers %s", where, b.url, said(refused)).WithHint("%s", known.hint)
+			return core.Errorf(known.code, "%s in %s: the server answers %s", where, b.url, said(refused)).
+				WithHint("%s", known.hint)
 		}
 	}
 	switch gcerrors.Code(err) {

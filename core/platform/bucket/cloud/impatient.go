@@ -44,7 +44,8 @@ func (c *impatientConn) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 		wrote, err := c.Conn.Write(p[n:min(len(p), n+stride)])
-		if n += wrote; err != nil || n == len(p) {
+		n += wrote
+		if err != nil || n == len(p) {
 			return n, err
 		}
 	}

@@ -30,7 +30,8 @@ func (b *Bucket) PutRetained(ctx context.Context, name, contentType string, cont
 				WithHint("only S3 does; for Azure, give the container a policy")
 		}
 		// A bucket with object lock requires a checksum.
-		upload.ChecksumAlgorithm, upload.ChecksumSHA256 = types.ChecksumAlgorithmSha256, aws.String(base64.StdEncoding.EncodeToString(sum[:]))
+		upload.ChecksumAlgorithm, upload.ChecksumSHA256 = types.ChecksumAlgorithmSha256,
+			aws.String(base64.StdEncoding.EncodeToString(sum[:]))
 		if !until.IsZero() {
 			upload.ObjectLockMode, upload.ObjectLockRetainUntilDate = types.ObjectLockModeCompliance, aws.Time(until)
 		}

@@ -45,10 +45,12 @@ func openS3(ctx context.Context, address *url.URL, patience time.Duration) (*blo
 	options.HTTPClient = buildable.WithTransportOptions(func(t *http.Transport) { impatient(t, patience) })
 	options.RetryMaxAttempts = environment.RetryMaxAttempts // the opener's own retryer ignores this setting
 	if query.Get("endpoint") != "" || options.BaseEndpoint != nil {
-		chosen := query.Has("request_checksum_calculation") || environment.RequestChecksumCalculation != aws.RequestChecksumCalculationUnset
+		chosen := query.Has("request_checksum_calculation") ||
+			environment.RequestChecksumCalculation != aws.RequestChecksumCalculationUnset
 		compatible(&options, &opener.Options, chosen)
 	}
-	if bucket, err = s3blob.OpenBucket(ctx, s3.New(options), plain.Host, &opener.Options); err != nil {
+	bucket, err = s3blob.OpenBucket(ctx, s3.New(options), plain.Host, &opener.Options)
+	if err != nil {
 		return nil, err
 	}
 	if prefix != "" {
@@ -73,7 +75,8 @@ func compatible(options *s3.Options, bucket *s3blob.Options, checksumsChosen boo
 // signer signs everything except Accept-Encoding.
 type signer struct{ s3.HTTPSignerV4 }
 
-func (s signer) SignHTTP(ctx context.Context, credentials aws.Credentials, r *http.Request, payloadHash, service, region string,
+func (s signer) SignHTTP(ctx context.Context, credentials aws.Credentials, r *http.Request,
+	payloadHash, service, region string,
 	at time.Time, options ...func(*v4.SignerOptions),
 ) error {
 	const name = "Accept-Encoding"

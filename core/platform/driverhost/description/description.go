@@ -43,7 +43,8 @@ func attributes(schema sdk.Schema) ([]core.Attribute, error) {
 		}
 		c := core.Attribute{Name: a.Name, Type: typ, Required: a.Required, Sensitive: a.Sensitive, Doc: a.Doc}
 		if a.Default != cty.NilVal {
-			if c.Default, err = ctyjson.Marshal(a.Default, a.Type); err != nil {
+			c.Default, err = ctyjson.Marshal(a.Default, a.Type)
+			if err != nil {
 				return nil, fmt.Errorf("attribute %q: default: %w", a.Name, err)
 			}
 		}

@@ -90,7 +90,8 @@ func TestInstallReplacesAndRemoves(t *testing.T) {
 			Path: binary, Kind: core.DriverCompute, Name: "x", Version: version, Protocol: 1,
 			Digest: core.DigestBytes([]byte(version)), Origin: "/somewhere/" + version,
 		}
-		if err := f.Install(put(t, filepath.Join(dir, ".new"), version), i, func(lockfile.Content) error { return nil }); err != nil {
+		if err := f.Install(put(t, filepath.Join(dir, ".new"), version), i,
+			func(lockfile.Content) error { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := f.Verify(binary); err != nil {
@@ -149,7 +150,8 @@ func TestARefusedInstallationChangesNothing(t *testing.T) {
 	i := lockfile.Installation{Path: filepath.Join(dir, "instar-compute-x"), Digest: core.DigestBytes([]byte("x"))}
 	temporary := put(t, filepath.Join(dir, ".new"), "x")
 	refusal := core.Errorf(core.CodeConflict, "no")
-	if err := f.Install(temporary, i, func(lockfile.Content) error { return refusal }); core.CodeOf(err) != core.CodeConflict {
+	if err := f.Install(temporary, i,
+		func(lockfile.Content) error { return refusal }); core.CodeOf(err) != core.CodeConflict {
 		t.Errorf("error is %v", err)
 	}
 	if _, err := os.Stat(i.Path); !os.IsNotExist(err) {

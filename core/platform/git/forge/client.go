@@ -1,5 +1,5 @@
-// Package forge calls the HTTP APIs of GitHub, GitLab and Gitea for merge requests, comments and statuses of commits, and authenticates
-// their webhooks.
+// Package forge calls the HTTP APIs of GitHub, GitLab and Gitea for merge requests, comments and statuses of commits,
+// and authenticates their webhooks.
 package forge
 
 import (
@@ -71,7 +71,8 @@ func (c *Client) call(ctx context.Context, method, path string, fields map[strin
 		return nil, nil, err
 	}
 	request.Header = http.Header{
-		"Authorization": {"Bearer " + c.Token}, "Accept": {"application/json"}, "Content-Type": {"application/json"}, "User-Agent": {"instar"},
+		"Authorization": {"Bearer " + c.Token}, "Accept": {"application/json"}, "Content-Type": {"application/json"},
+		"User-Agent": {"instar"},
 	}
 	response, err := c.HTTP.Do(request)
 	if err != nil {
@@ -84,7 +85,9 @@ func (c *Client) call(ctx context.Context, method, path string, fields map[strin
 	case err != nil:
 		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	case response.StatusCode >= http.StatusMultipleChoices:
-		return nil, nil, &Error{Request: name, Status: response.StatusCode, RetryAfter: retryAfter(response), body: string(answer)}
+		return nil, nil, &Error{
+			Request: name, Status: response.StatusCode, RetryAfter: retryAfter(response), body: string(answer),
+		}
 	case len(answer) > 0 && !json.Valid(answer):
 		return nil, nil, fmt.Errorf("%s: the answer is not JSON: check the attribute api", name)
 	}
@@ -95,7 +98,8 @@ func retryAfter(response *http.Response) time.Duration {
 	if seconds, err := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 31); err == nil {
 		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 	}
-	if reset, err := strconv.ParseInt(response.Header.Get("X-Ratelimit-Reset"), 10, 64); err == nil && response.Header.Get("X-Ratelimit-Remaining") == "0" {
+	if reset, err := strconv.ParseInt(response.Header.Get("X-Ratelimit-Reset"), 10, 64); err == nil &&
+		response.Header.Get("X-Ratelimit-Remaining") == "0" {
 		return min(max(time.Until(time.Unix(reset, 0)), time.Second), maxRetryAfter)
 	}
 	if response.StatusCode == http.StatusTooManyRequests {
@@ -104,7 +108,8 @@ func retryAfter(response *http.Response) time.Duration {
 	return 0
 }
 
-// list reads the pages of a list. It counts the pages itself, so that a link in an answer cannot send the token elsewhere.
+// list reads the pages of a list. It counts the pages itself, so that a link in an answer cannot send the token
+// elsewhere.
 func list[T any](ctx context.Context, c *Client, path string, query url.Values) (all []T, _ error) {
 	if c.Spec.Kind == core.ForgeGitea {
 		query.Set("limit", "50")
@@ -121,7 +126,8 @@ func list[T any](ctx context.Context, c *Client, path string, query url.Values) 
 		if err := json.Unmarshal(answer, &items); err != nil {
 			return nil, fmt.Errorf("GET %s: %w", path, err)
 		}
-		if all = append(all, items...); !strings.Contains(header.Get("Link"), `rel="next"`) {
+		all = append(all, items...)
+		if !strings.Contains(header.Get("Link"), `rel="next"`) {
 			break
 		}
 	}

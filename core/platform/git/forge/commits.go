@@ -31,7 +31,8 @@ type Status struct {
 	Name        string
 	State       State
 	Description string
-	// Branch is where GitLab shows the status. Without it, GitLab takes any branch with the commit, and fails if there is none.
+	// Branch is where GitLab shows the status. Without it, GitLab takes any branch with the commit, and fails if there
+	// is none.
 	Branch string
 	// Pipeline is the pipeline of GitLab that gets the status; 0: the newest one of the commit in Branch.
 	Pipeline int64
@@ -56,7 +57,8 @@ func (c *Client) SetStatus(ctx context.Context, commit string, s Status) error {
 		}
 	}
 	_, _, err := c.call(ctx, http.MethodPost, "/statuses/"+url.PathEscape(commit), fields)
-	if e, is := errors.AsType[*Error](err); is && s.State == Pending && strings.Contains(e.body, "Cannot transition status") {
+	if e, is := errors.AsType[*Error](err); is && s.State == Pending &&
+		strings.Contains(e.body, "Cannot transition status") {
 		return nil // GitLab has this state already
 	}
 	return err
@@ -72,7 +74,9 @@ func (c *Client) CommentOnCommit(ctx context.Context, commit string, comment Com
 		path, field = "/repository"+path, "note"
 	}
 	all, err := list[storedComment](ctx, c, path, url.Values{})
-	if err != nil || slices.ContainsFunc(all, func(s storedComment) bool { return strings.HasPrefix(s.Body+s.Note, comment.marker()) }) {
+	if err != nil || slices.ContainsFunc(all, func(s storedComment) bool {
+		return strings.HasPrefix(s.Body+s.Note, comment.marker())
+	}) {
 		return err
 	}
 	_, _, err = c.call(ctx, http.MethodPost, path, map[string]string{field: comment.body()})

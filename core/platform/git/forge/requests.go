@@ -41,8 +41,8 @@ type gitLabRequest struct {
 	Target int64  `json:"target_project_id"`
 }
 
-// MergeRequests returns the open merge requests into a branch whose authors have write access: not those from forks, and not those that
-// Gitea creates from a push without a branch (AGit).
+// MergeRequests returns the open merge requests into a branch whose authors have write access: not those from forks,
+// and not those that Gitea creates from a push without a branch (AGit).
 func (c *Client) MergeRequests(ctx context.Context, branch string) (open []MergeRequest, _ error) {
 	if c.isGitLab() {
 		// Without the recheck, GitLab updates the result of a merge only when a user opens the merge request.
@@ -50,7 +50,9 @@ func (c *Client) MergeRequests(ctx context.Context, branch string) (open []Merge
 		all, err := list[gitLabRequest](ctx, c, "/merge_requests", query)
 		for _, r := range all {
 			if r.Source != 0 && r.Source == r.Target && r.SHA != "" {
-				open = append(open, MergeRequest{r.IID, r.Title, r.SHA, fmt.Sprintf("refs/merge-requests/%d/merge", r.IID), "", r.Branch})
+				open = append(open, MergeRequest{
+					r.IID, r.Title, r.SHA, fmt.Sprintf("refs/merge-requests/%d/merge", r.IID), "", r.Branch,
+				})
 			}
 		}
 		return open, err
@@ -59,7 +61,9 @@ func (c *Client) MergeRequests(ctx context.Context, branch string) (open []Merge
 	for _, r := range all {
 		hasBranch := r.Head.Ref != "" && !strings.HasPrefix(r.Head.Ref, "refs/")
 		if r.Base.Ref == branch && r.Head.Repo.ID != 0 && r.Head.Repo.ID == r.Base.Repo.ID && hasBranch {
-			open = append(open, MergeRequest{r.Number, r.Title, r.Head.SHA, fmt.Sprintf("refs/pull/%d/merge", r.Number), r.MergeBase, ""})
+			open = append(open, MergeRequest{
+				r.Number, r.Title, r.Head.SHA, fmt.Sprintf("refs/pull/%d/merge", r.Number), r.MergeBase, "",
+			})
 		}
 	}
 	return open, err
@@ -73,8 +77,8 @@ type Place struct {
 
 // PlaceOf returns where the status of a merge request goes. merge is the commit of its trial merge, if there is one.
 //
-// GitLab lets only the head pipeline decide about a merge. A status without its id may go to another pipeline of the commit, or
-// start one that replaces the head pipeline.
+// GitLab lets only the head pipeline decide about a merge. A status without its id may go to another pipeline of the
+// commit, or start one that replaces the head pipeline.
 func (c *Client) PlaceOf(ctx context.Context, request MergeRequest, merge string) (Place, error) {
 	place := Place{Commit: request.Head, Ref: request.Branch}
 	if !c.isGitLab() {
@@ -116,7 +120,8 @@ type storedComment struct {
 
 // CommentOnRequest creates or edits a comment on a merge request.
 func (c *Client) CommentOnRequest(ctx context.Context, number int, comment Comment) error {
-	path, editPath, edit, query := fmt.Sprintf("/issues/%d/comments", number), "/issues/comments", http.MethodPatch, url.Values{}
+	path, editPath, edit, query := fmt.Sprintf("/issues/%d/comments",
+		number), "/issues/comments", http.MethodPatch, url.Values{}
 	if c.isGitLab() {
 		path = fmt.Sprintf("/merge_requests/%d/notes", number)
 		editPath, edit, query = path, http.MethodPut, url.Values{"sort": {"asc"}}

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// Webhook is a request of a forge. Its body is only authenticated, never parsed: the repository itself tells what has changed. So a
-// replayed request causes only a poll.
+// Webhook is a request of a forge. Its body is only authenticated, never parsed: the repository itself tells what has
+// changed. So a replayed request causes only a poll.
 type Webhook struct {
 	Signature string // GitHub and Gitea: the HMAC-SHA256 of the body, in hexadecimal digits
 	Token     string // GitLab with a secret token: the secret itself
@@ -52,7 +52,9 @@ func (w Webhook) hasStandardSignature(secret string) bool {
 		return false
 	}
 	want := "v1," + base64.StdEncoding.EncodeToString(sign(key, []byte(w.ID+"."+w.Timestamp+"."), w.Body))
-	return slices.ContainsFunc(strings.Fields(w.Signatures), func(sent string) bool { return hmac.Equal([]byte(sent), []byte(want)) })
+	return slices.ContainsFunc(strings.Fields(w.Signatures), func(sent string) bool {
+		return hmac.Equal([]byte(sent), []byte(want))
+	})
 }
 
 func sign(key []byte, parts ...[]byte) []byte {

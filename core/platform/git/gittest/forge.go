@@ -100,7 +100,8 @@ func (f *Forge) register(mux *http.ServeMux) {
 				case f.Limited.Load():
 					w.Header().Set("Retry-After", "1")
 					w.WriteHeader(http.StatusTooManyRequests)
-				case method != http.MethodGet && json.NewDecoder(r.Body).Decode(&in) != nil, utf8.RuneCountInString(in.Body) > 65536:
+				case method != http.MethodGet && json.NewDecoder(r.Body).Decode(&in) != nil,
+					utf8.RuneCountInString(in.Body) > 65536:
 					w.WriteHeader(http.StatusUnprocessableEntity)
 				default:
 					handler(w, r, in)
@@ -140,9 +141,11 @@ func (f *Forge) listRequests(w http.ResponseWriter, r *http.Request, _ fields) {
 		if m.Fork {
 			project = 8
 		}
-		format, target := `{"number":%d,"head":{"ref":"topic","sha":%q,"repo":{"id":%d}},"base":{"ref":%q,"repo":{"id":7}}}`, r.FormValue("base")
+		format, target := `{"number":%d,"head":{"ref":"topic","sha":%q,"repo":{"id":%d}},"base":{"ref":%q,"repo":{"id":7}}}`,
+			r.FormValue("base")
 		if isGitLab(r) {
-			format, target = `{"id":900,"source_branch":"topic","iid":%d,"sha":%q,"source_project_id":%d,"target_branch":%q,"target_project_id":7}`, r.FormValue("target_branch")
+			format, target = `{"id":900,"source_branch":"topic","iid":%d,"sha":%q,"source_project_id":%d,`+
+				`"target_branch":%q,"target_project_id":7}`, r.FormValue("target_branch")
 		}
 		if strings.HasPrefix(r.URL.Path, gitea) {
 			format = `{"merge_base":"` + m.Base + `",` + format[1:]

@@ -1,4 +1,5 @@
-// Package gittest runs a Git server on loopback for tests: the real git http-backend, and stand-ins for the APIs of forges.
+// Package gittest runs a Git server on loopback for tests: the real git http-backend, and stand-ins for the APIs of
+// forges.
 package gittest
 
 import (
@@ -52,9 +53,11 @@ func New(t T) *Server {
 	root := t.TempDir()
 	s := &Server{t: t, Work: t.TempDir(), Bare: filepath.Join(root, "team", "infra.git"), Env: []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + root, "GIT_CONFIG_NOSYSTEM=1",
-		"GIT_AUTHOR_NAME=Test", "GIT_AUTHOR_EMAIL=test@example.com", "GIT_COMMITTER_NAME=Test", "GIT_COMMITTER_EMAIL=test@example.com",
+		"GIT_AUTHOR_NAME=Test", "GIT_AUTHOR_EMAIL=test@example.com", "GIT_COMMITTER_NAME=Test",
+		"GIT_COMMITTER_EMAIL=test@example.com",
 	}}
-	config := "[init]\ndefaultBranch = main\n[gc]\nauto = 0\n[maintenance]\nauto = false\n[uploadpack]\nallowFilter = true\nallowAnySHA1InWant = true\n"
+	config := "[init]\ndefaultBranch = main\n[gc]\nauto = 0\n[maintenance]\nauto = false\n[uploadpack]\n" +
+		"allowFilter = true\nallowAnySHA1InWant = true\n"
 	s.must(os.WriteFile(filepath.Join(root, ".gitconfig"), []byte(config), 0o600))
 	s.Git("init", "--bare", s.Bare)
 	s.Git("init")
@@ -63,11 +66,13 @@ func New(t T) *Server {
 	quiet := log.New(io.Discard, "", 0)
 	mux := http.NewServeMux()
 	mux.Handle("/", s.authenticate(&cgi.Handler{
-		Path: program, Args: []string{"http-backend"}, Env: append([]string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1"}, s.Env...),
+		Path: program, Args: []string{"http-backend"},
+		Env:    append([]string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1"}, s.Env...),
 		Logger: quiet, Stderr: io.Discard,
 	}))
 	s.isOnBranch = func(commit string) bool {
-		branches, _ := exec.Command(program, "--git-dir", s.Bare, "branch", "--contains", commit).Output() // fails for an unknown commit
+		// fails for an unknown commit
+		branches, _ := exec.Command(program, "--git-dir", s.Bare, "branch", "--contains", commit).Output()
 		return len(branches) > 0
 	}
 	s.register(mux)
@@ -75,7 +80,8 @@ func New(t T) *Server {
 	server.Config.ErrorLog = quiet
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	s.URL, s.CA = server.URL+"/team/infra.git", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	s.URL, s.CA = server.URL+
+		"/team/infra.git", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	return s
 }
 
@@ -139,7 +145,8 @@ type Files map[string]string
 func (s *Server) Commit(subject string, files Files) string {
 	s.t.Helper()
 	for name, content := range files {
-		if name = filepath.Join(s.Work, name); content == "" {
+		name = filepath.Join(s.Work, name)
+		if content == "" {
 			s.must(os.Remove(name))
 			continue
 		}

@@ -54,7 +54,9 @@ func New(name, id string, now time.Time) (*CA, error) {
 	template := &x509.Certificate{
 		SerialNumber: serial,
 		// The serial number distinguishes the CAs of one cluster, for readers and in the search for a chain.
-		Subject:   pkix.Name{Organization: []string{"instar " + name}, CommonName: "instar CA " + id, SerialNumber: identity.Serial(serial)},
+		Subject: pkix.Name{
+			Organization: []string{"instar " + name}, CommonName: "instar CA " + id, SerialNumber: identity.Serial(serial),
+		},
 		NotBefore: now.Add(-Skew), NotAfter: now.Add(Lifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLen: 0, MaxPathLenZero: true,
 		KeyUsage:                    x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -98,7 +100,8 @@ func Parse(data []byte) (*CA, error) {
 		return nil, core.Errorf(core.CodeCorrupt, "the CA's key does not belong to its certificate")
 	}
 	if !c.cert.IsCA || len(c.cert.PermittedURIDomains) != 1 {
-		return nil, core.Errorf(core.CodeCorrupt, "certificate %s is not the CA of an instar cluster", identity.Serial(c.cert.SerialNumber))
+		return nil, core.Errorf(core.CodeCorrupt, "certificate %s is not the CA of an instar cluster",
+			identity.Serial(c.cert.SerialNumber))
 	}
 	c.cluster = c.cert.PermittedURIDomains[0]
 	return c, nil
@@ -162,7 +165,8 @@ func ParseBundle(pems ...string) ([]*x509.Certificate, error) {
 		rest := []byte(text)
 		for {
 			var block *pem.Block
-			if block, rest = pem.Decode(rest); block == nil {
+			block, rest = pem.Decode(rest)
+			if block == nil {
 				break
 			}
 			cert, err := x509.ParseCertificate(block.Bytes)
@@ -170,7 +174,8 @@ func ParseBundle(pems ...string) ([]*x509.Certificate, error) {
 				return nil, core.Errorf(core.CodeInvalid, "a CA's certificate does not decode: %w", err)
 			}
 			if block.Type != certBlock || !cert.IsCA {
-				return nil, core.Errorf(core.CodeInvalid, "certificate %s is not a CA certificate", identity.Serial(cert.SerialNumber))
+				return nil, core.Errorf(core.CodeInvalid, "certificate %s is not a CA certificate",
+					identity.Serial(cert.SerialNumber))
 			}
 			out = append(out, cert)
 		}

@@ -179,7 +179,8 @@ func TestCertificateDoesNotOutliveItsAuthority(t *testing.T) {
 	if err != nil || !issued.NotAfter.Equal(c.NotAfter()) {
 		t.Errorf("valid until %s, the CA until %s; %v", issued.NotAfter, c.NotAfter(), err)
 	}
-	if _, err := c.SignNode(request(t, &x509.CertificateRequest{}), "n1", noon.Add(ca.Lifetime+time.Hour)); core.CodeOf(err) != core.CodeUnavailable {
+	if _, err := c.SignNode(request(t, &x509.CertificateRequest{}), "n1",
+		noon.Add(ca.Lifetime+time.Hour)); core.CodeOf(err) != core.CodeUnavailable {
 		t.Errorf("an expired CA signs: %v", err)
 	}
 }

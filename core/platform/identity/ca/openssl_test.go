@@ -90,7 +90,8 @@ func TestOpenSSLVerifies(t *testing.T) {
 	if err != nil || !strings.Contains(text, "URI:instar://"+cluster+"/node/n1") {
 		t.Errorf("openssl shows %q, %v", text, err)
 	}
-	if serial := strings.TrimLeft(strings.ToLower(text[strings.Index(text, "serial=")+7:strings.Index(text, "\n")]), "0"); serial != node.Serial {
+	if serial := strings.TrimLeft(strings.ToLower(text[strings.Index(text, "serial=")+7:strings.Index(text, "\n")]),
+		"0"); serial != node.Serial {
 		t.Errorf("serial %s, but openssl prints %s", node.Serial, serial)
 	}
 	fingerprint, err := openssl(t, "x509", "-in", mine, "-noout", "-fingerprint", "-sha256")

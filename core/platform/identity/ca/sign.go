@@ -39,13 +39,14 @@ func (i Issued) Record() core.Certificate {
 	return core.Certificate{Serial: i.Serial, NotAfter: i.NotAfter, CA: i.CA}
 }
 
-// SignNode signs a node's certificate request (PEM, see credentials.Store.Request), for servers and clients. DNS names and IP
-// addresses come from the request. The node's name does not: the caller must have verified it.
+// SignNode signs a node's certificate request (PEM, see credentials.Store.Request), for servers and clients. DNS names
+// and IP addresses come from the request. The node's name does not: the caller must have verified it.
 func (c *CA) SignNode(csr []byte, node string, now time.Time) (Issued, error) {
 	return c.signNode(csr, node, now, NodeLifetime)
 }
 
-// SignInterim is SignNode for a certificate that the store does not know. It is needed only until the cluster has a leader again.
+// SignInterim is SignNode for a certificate that the store does not know. It is needed only until the cluster has a
+// leader again.
 func (c *CA) SignInterim(csr []byte, node string, now time.Time) (Issued, error) {
 	return c.signNode(csr, node, now, InterimLifetime)
 }
@@ -56,21 +57,24 @@ func (c *CA) signNode(csr []byte, node string, now time.Time, lifetime time.Dura
 		return Issued{}, err
 	}
 	if len(req.DNSNames)+len(req.IPAddresses) > maxAddresses {
-		return Issued{}, core.Errorf(core.CodeInvalid, "the certificate request of %q has more than %d addresses", node, maxAddresses)
+		return Issued{}, core.Errorf(core.CodeInvalid, "the certificate request of %q has more than %d addresses",
+			node, maxAddresses)
 	}
 	for _, name := range req.DNSNames {
 		if !isHostName(name) {
-			return Issued{}, core.Errorf(core.CodeInvalid, "the certificate request of %q has %q, which is not a valid DNS name (example: api.example.org)", node, name)
+			return Issued{}, core.Errorf(core.CodeInvalid,
+				"the certificate request of %q has %q, which is not a valid DNS name (example: api.example.org)", node, name)
 		}
 	}
-	return c.sign(req, identity.Name{Cluster: c.cluster, Kind: identity.KindNode, ID: node}, now, lifetime, &x509.Certificate{
-		DNSNames: req.DNSNames, IPAddresses: req.IPAddresses,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	})
+	return c.sign(req, identity.Name{Cluster: c.cluster, Kind: identity.KindNode, ID: node}, now, lifetime,
+		&x509.Certificate{
+			DNSNames: req.DNSNames, IPAddresses: req.IPAddresses,
+			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		})
 }
 
-// SignClient signs the certificate request of an API client. token is the id of the Token object with the client's role. Deleting the
-// object revokes the certificate.
+// SignClient signs the certificate request of an API client. token is the id of the Token object with the client's
+// role. Deleting the object revokes the certificate.
 func (c *CA) SignClient(csr []byte, token string, now time.Time, lifetime time.Duration) (Issued, error) {
 	req, err := parseRequest(csr)
 	if err != nil {
@@ -79,18 +83,22 @@ func (c *CA) SignClient(csr []byte, token string, now time.Time, lifetime time.D
 	if lifetime <= 0 {
 		return Issued{}, core.Errorf(core.CodeInvalid, "a certificate must be valid for longer than %s", lifetime)
 	}
-	return c.sign(req, identity.Name{Cluster: c.cluster, Kind: identity.KindClient, ID: token}, now, lifetime, &x509.Certificate{
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	})
+	return c.sign(req, identity.Name{Cluster: c.cluster, Kind: identity.KindClient, ID: token}, now, lifetime,
+		&x509.Certificate{
+			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		})
 }
 
 // sign completes a template and signs it. The certificate is valid only within the lifetime of the CA's.
-func (c *CA) sign(req *x509.CertificateRequest, name identity.Name, now time.Time, lifetime time.Duration, template *x509.Certificate) (Issued, error) {
+func (c *CA) sign(
+	req *x509.CertificateRequest, name identity.Name, now time.Time, lifetime time.Duration, template *x509.Certificate,
+) (Issued, error) {
 	if err := name.Check(); err != nil {
 		return Issued{}, err
 	}
 	if now.After(c.cert.NotAfter) {
-		return Issued{}, core.Errorf(core.CodeUnavailable, "the cluster's CA expired on %s", c.cert.NotAfter.Format(time.DateOnly)).
+		return Issued{}, core.Errorf(core.CodeUnavailable, "the cluster's CA expired on %s",
+			c.cert.NotAfter.Format(time.DateOnly)).
 			WithHint("docs/security.md describes how to replace it")
 	}
 	serial, err := newSerial()
@@ -101,7 +109,8 @@ func (c *CA) sign(req *x509.CertificateRequest, name identity.Name, now time.Tim
 	template.Subject = pkix.Name{Organization: c.cert.Subject.Organization, CommonName: name.ID}
 	template.URIs = []*url.URL{name.URI()}
 	template.NotBefore, template.NotAfter = now.Add(-Skew), now.Add(lifetime).Truncate(time.Second)
-	if template.NotBefore.Before(c.cert.NotBefore) { // the clock of this voter is behind the clock of the one that made the CA
+	if template.NotBefore.Before(c.cert.NotBefore) {
+		// the clock of this voter is behind the clock of the one that made the CA
 		template.NotBefore = c.cert.NotBefore
 	}
 	if template.NotAfter.After(c.cert.NotAfter) {
@@ -113,7 +122,9 @@ func (c *CA) sign(req *x509.CertificateRequest, name identity.Name, now time.Tim
 	if err != nil {
 		return Issued{}, fmt.Errorf("sign the certificate of %s: %w", name, err)
 	}
-	return Issued{PEM: encode(der), Serial: identity.Serial(serial), NotAfter: template.NotAfter.UTC(), CA: c.Digest()}, nil
+	return Issued{
+		PEM: encode(der), Serial: identity.Serial(serial), NotAfter: template.NotAfter.UTC(), CA: c.Digest(),
+	}, nil
 }
 
 // parseRequest accepts one request, signed with its own ECDSA P-256 key.

@@ -5,6 +5,6 @@
 //	node.crt       the certificate
 //	ca.crt         the CAs that are trusted: first the one that signs, then older ones
 //
-// It also makes TLS configurations of them and renews the certificate. The TLS configurations read the store at every handshake,
-// so that a renewal, another CA and a revocation take effect with the next connection, without a restart.
+// It also makes TLS configurations of them and renews the certificate. The TLS configurations read the store at every
+// handshake, so that a renewal, another CA and a revocation take effect with the next connection, without a restart.
 package credentials

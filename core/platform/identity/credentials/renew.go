@@ -16,8 +16,8 @@ import (
 const (
 	firstRetry = 10 * time.Second
 	lastRetry  = 10 * time.Minute
-	// longestWait is the longest time until the loop reads the clock again: timers stop while a machine is suspended, and clocks
-	// are set.
+	// longestWait is the longest time until the loop reads the clock again: timers stop while a machine is suspended,
+	// and clocks are set.
 	longestWait = 10 * time.Minute
 )
 
@@ -34,8 +34,8 @@ type Renewal struct {
 	Random func() float64
 }
 
-// Renew renews the certificate until ctx ends: at a random point between 50 and 80 percent of its lifetime, or at once when the
-// node's addresses or the CA have changed. It retries with back-off.
+// Renew renews the certificate until ctx ends: at a random point between 50 and 80 percent of its lifetime, or at once
+// when the node's addresses or the CA have changed. It retries with back-off.
 func (s *Store) Renew(ctx context.Context, r Renewal) error {
 	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	due := s.nextRenewal(&r)
@@ -76,7 +76,8 @@ func (s *Store) Renew(ctx context.Context, r Renewal) error {
 		case <-r.Now: // requested for the old certificate
 		default:
 		}
-		if due = s.nextRenewal(&r); due.After(s.Now()) {
+		due = s.nextRenewal(&r)
+		if due.After(s.Now()) {
 			pause.Reset()
 		} else { // the signer still uses the old CA
 			due = s.Now().Add(pause.Next())
@@ -145,8 +146,8 @@ func (s *Store) renewOnce(ctx context.Context, r Renewal) error {
 	return s.Install(cert, bundle)
 }
 
-// checkValidNow refuses a certificate that is not valid yet, because the signer's clock is ahead. Other nodes would refuse it, while
-// they still accept the current one.
+// checkValidNow refuses a certificate that is not valid yet, because the signer's clock is ahead. Other nodes would
+// refuse it, while they still accept the current one.
 func (s *Store) checkValidNow(cert string) error {
 	block, _ := pem.Decode([]byte(cert))
 	if block == nil {
@@ -157,7 +158,8 @@ func (s *Store) checkValidNow(cert string) error {
 		return core.Errorf(core.CodeInvalid, "the signed certificate: %w", err)
 	}
 	if s.Now().Before(leaf.NotBefore) {
-		return core.Errorf(core.CodeUnavailable, "the new certificate is not valid before %s", leaf.NotBefore.Format(time.RFC3339)).
+		return core.Errorf(core.CodeUnavailable, "the new certificate is not valid before %s",
+			leaf.NotBefore.Format(time.RFC3339)).
 			WithHint("compare the clocks of this machine and of the leader")
 	}
 	return nil

@@ -48,8 +48,8 @@ type material struct {
 	pool   *x509.CertPool
 }
 
-// Open reads a directory. It may be empty or missing: see Installed. If a crash interrupted a renewal, Open completes it when the
-// new certificate is there.
+// Open reads a directory. It may be empty or missing: see Installed. If a crash interrupted a renewal, Open completes
+// it when the new certificate is there.
 func Open(dir string) (*Store, error) {
 	s := &Store{dir: dir, Now: time.Now, changed: make(chan struct{})}
 	certPEM, err := os.ReadFile(s.file(certFile))
@@ -67,7 +67,8 @@ func Open(dir string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.current, err = assemble(certPEM, key, string(bundle)); err != nil {
+	s.current, err = assemble(certPEM, key, string(bundle))
+	if err != nil {
 		return nil, core.Errorf(core.CodeCorrupt, "the credentials of the node in %s: %w", dir, err).
 			WithHint("restore the directory, or remove it and join the cluster again")
 	}
@@ -113,7 +114,8 @@ func assemble(certPEM, key []byte, bundle string) (*material, error) {
 		m.pool.AddCert(a)
 		m.cert.Certificate = append(m.cert.Certificate, a.Raw)
 	}
-	// Verified at its NotBefore: a certificate that has expired since is still this node's, and is refused when it is used.
+	// Verified at its NotBefore: a certificate that has expired since is still this node's, and is refused when it is
+	// used.
 	if err := m.verify(pair.Leaf, pair.Leaf.NotBefore, x509.ExtKeyUsageServerAuth); err != nil {
 		return nil, err
 	}
@@ -160,8 +162,8 @@ func (s *Store) Changed() <-chan struct{} {
 	return s.changed
 }
 
-// SetCheck sets a function that may refuse a peer with a valid certificate, because its serial number was revoked. Every handshake
-// calls it.
+// SetCheck sets a function that may refuse a peer with a valid certificate, because its serial number was revoked.
+// Every handshake calls it.
 func (s *Store) SetCheck(check func(identity.Peer) error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

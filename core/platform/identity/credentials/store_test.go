@@ -137,8 +137,12 @@ func TestDamageIsRecognised(t *testing.T) {
 		damage func(t *testing.T, dir string)
 		code   core.Code
 	}{
-		"key cut off":      {func(t *testing.T, dir string) { truncate(t, filepath.Join(dir, "node.key")) }, core.CodeCorrupt},
-		"cert cut off":     {func(t *testing.T, dir string) { truncate(t, filepath.Join(dir, "node.crt")) }, core.CodeCorrupt},
+		"key cut off": {
+			func(t *testing.T, dir string) { truncate(t, filepath.Join(dir, "node.key")) }, core.CodeCorrupt,
+		},
+		"cert cut off": {
+			func(t *testing.T, dir string) { truncate(t, filepath.Join(dir, "node.crt")) }, core.CodeCorrupt,
+		},
 		"CA cut off":       {func(t *testing.T, dir string) { truncate(t, filepath.Join(dir, "ca.crt")) }, core.CodeCorrupt},
 		"key for everyone": {func(t *testing.T, dir string) { chmod(t, filepath.Join(dir, "node.key")) }, core.CodeDenied},
 	}
@@ -213,7 +217,8 @@ func TestPeerIsChecked(t *testing.T) {
 	if id, err := s.VerifyClient(client); err != nil || id != "00112233445566aa" {
 		t.Errorf("client %q, %v", id, err)
 	}
-	if _, err := s.VerifyClient(n2.Leaf()); core.CodeOf(err) != core.CodeDenied || !strings.Contains(err.Error(), "accepts client certificates only") {
+	if _, err := s.VerifyClient(n2.Leaf()); core.CodeOf(err) != core.CodeDenied ||
+		!strings.Contains(err.Error(), "accepts client certificates only") {
 		t.Errorf("a node as a client: %v", err)
 	}
 	if _, err := s.VerifyClient(member(t, other, "n2", time.Now()).Leaf()); core.CodeOf(err) != core.CodeDenied {

@@ -57,7 +57,8 @@ func shake(t *testing.T, server, client *tls.Config) (serverErr, clientErr error
 	conn, err := dialer.DialContext(t.Context(), "tcp", l.Addr().String())
 	if err == nil {
 		var got []byte
-		if got, err = io.ReadAll(conn); err == nil && string(got) != "hello" {
+		got, err = io.ReadAll(conn)
+		if err == nil && string(got) != "hello" {
 			err = errors.New("the server has sent nothing")
 		}
 		_ = conn.Close()
@@ -83,25 +84,31 @@ func TestHandshake(t *testing.T) {
 		server, client *tls.Config
 		refusal        string // part of the error of one side; empty: it works
 	}{
-		"members":                      {n1.Server(alpn), n2.Client("n1", alpn), ""},
-		"any member":                   {n1.Server(alpn), n2.Client("", alpn), ""},
-		"clocks four minutes apart":    {n1.Server(alpn), skewed.Client("n1", alpn), ""},
-		"another node answers":         {n1.Server(alpn), n2.Client("n3", alpn), `node "n3" was called, "n1" answers`},
-		"expired client":               {n1.Server(alpn), expired.Client("n1", alpn), "expired on"},
-		"expired server":               {expired.Server(alpn), n1.Client("n2", alpn), "expired on"},
-		"not valid yet":                {n1.Server(alpn), future.Client("n1", alpn), "is not valid before"},
-		"forged client":                {n1.Server(alpn), forged.Client("", alpn), "not signed by this cluster's CA"},
-		"forged server":                {forged.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
-		"another cluster's client":     {n1.Server(alpn), foreign.Client("", alpn), "not signed by this cluster's CA"},
-		"another cluster's server":     {foreign.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
-		"no certificate":               {n1.Server(alpn), credentials.Pinned(authority.Digest(), nil, alpn), "didn't provide a certificate"},
-		"client without an identity":   {n1.Server(alpn), none.Client("n1", alpn), "this node has no certificate yet"},
-		"server without an identity":   {none.Server(alpn), n2.Client("n1", alpn), "this node has no certificate yet"},
-		"another protocol":             {n1.Server(alpn), n2.Client("n1", "instar-raft/1"), "no application protocol"},
-		"TLS 1.2":                      {n1.Server(alpn), old, "protocol version"},
-		"joining":                      {n1.Joining(alpn), credentials.Pinned(authority.Digest(), nil, alpn), ""},
-		"joining another cluster":      {n1.Joining(alpn), credentials.Pinned(sameID.Digest(), nil, alpn), "of another cluster"},
-		"joining at an expired member": {expired.Joining(alpn), credentials.Pinned(authority.Digest(), nil, alpn), "expired on"},
+		"members":                   {n1.Server(alpn), n2.Client("n1", alpn), ""},
+		"any member":                {n1.Server(alpn), n2.Client("", alpn), ""},
+		"clocks four minutes apart": {n1.Server(alpn), skewed.Client("n1", alpn), ""},
+		"another node answers":      {n1.Server(alpn), n2.Client("n3", alpn), `node "n3" was called, "n1" answers`},
+		"expired client":            {n1.Server(alpn), expired.Client("n1", alpn), "expired on"},
+		"expired server":            {expired.Server(alpn), n1.Client("n2", alpn), "expired on"},
+		"not valid yet":             {n1.Server(alpn), future.Client("n1", alpn), "is not valid before"},
+		"forged client":             {n1.Server(alpn), forged.Client("", alpn), "not signed by this cluster's CA"},
+		"forged server":             {forged.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
+		"another cluster's client":  {n1.Server(alpn), foreign.Client("", alpn), "not signed by this cluster's CA"},
+		"another cluster's server":  {foreign.Server(alpn), n1.Client("n2", alpn), "not signed by this cluster's CA"},
+		"no certificate": {
+			n1.Server(alpn), credentials.Pinned(authority.Digest(), nil, alpn), "didn't provide a certificate",
+		},
+		"client without an identity": {n1.Server(alpn), none.Client("n1", alpn), "this node has no certificate yet"},
+		"server without an identity": {none.Server(alpn), n2.Client("n1", alpn), "this node has no certificate yet"},
+		"another protocol":           {n1.Server(alpn), n2.Client("n1", "instar-raft/1"), "no application protocol"},
+		"TLS 1.2":                    {n1.Server(alpn), old, "protocol version"},
+		"joining":                    {n1.Joining(alpn), credentials.Pinned(authority.Digest(), nil, alpn), ""},
+		"joining another cluster": {
+			n1.Joining(alpn), credentials.Pinned(sameID.Digest(), nil, alpn), "of another cluster",
+		},
+		"joining at an expired member": {
+			expired.Joining(alpn), credentials.Pinned(authority.Digest(), nil, alpn), "expired on",
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -142,7 +149,8 @@ func TestPinnedLearnsTheCA(t *testing.T) {
 	authority := newCA(t, cluster)
 	n1 := member(t, authority, "n1", time.Now())
 	got := ""
-	if _, err := shake(t, n1.Joining(alpn), credentials.Pinned(authority.Digest(), func(pem string) { got = pem }, alpn)); err != nil {
+	if _, err := shake(t, n1.Joining(alpn),
+		credentials.Pinned(authority.Digest(), func(pem string) { got = pem }, alpn)); err != nil {
 		t.Fatal(err)
 	}
 	if got != authority.PEM() {

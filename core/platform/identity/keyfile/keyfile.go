@@ -1,5 +1,5 @@
-// Package keyfile reads and writes the files of keys and certificates. After a crash a file has its old content or the new
-// one, and a key that other users could read is refused.
+// Package keyfile reads and writes the files of keys and certificates. After a crash a file has its old content or the
+// new one, and a key that other users could read is refused.
 package keyfile
 
 import (

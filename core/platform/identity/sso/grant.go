@@ -49,7 +49,8 @@ func (c *Config) authorize(user claims) (identity.Caller, error) {
 		if caller.Role == "" {
 			caller.Role, caller.Permissions, caller.LimitReads = grant.Role, permissions, grant.LimitReads
 		}
-		if caller.Role == grant.Role && slices.Equal(caller.Permissions, permissions) && caller.LimitReads == grant.LimitReads {
+		if caller.Role == grant.Role && slices.Equal(caller.Permissions, permissions) &&
+			caller.LimitReads == grant.LimitReads {
 			caller.Services = append(caller.Services, grant.Services...)
 		}
 	}
@@ -62,11 +63,13 @@ func (c *Config) authorize(user claims) (identity.Caller, error) {
 		return identity.Caller{}, core.Errorf(core.CodeDenied, "%s has too many groups for an ID token", name).
 			WithHint("let the provider send only the groups that are assigned to the application")
 	case len(groups) == 0:
-		return identity.Caller{}, core.Errorf(core.CodeDenied, "%s has no role: the provider sent no groups in the claim %q", name, c.GroupsClaim).
+		return identity.Caller{}, core.Errorf(core.CodeDenied, "%s has no role: the provider sent no groups in the claim %q",
+			name, c.GroupsClaim).
 			WithHint("check groups_claim and scopes in the sso block, and that the provider adds the claim to the ID token, "+
 				"not only to the access token; the claims are %s", user.names())
 	}
-	return identity.Caller{}, core.Errorf(core.CodeDenied, "%s has no role: no role block names this user or one of the groups %q", name, groups).
+	return identity.Caller{}, core.Errorf(core.CodeDenied,
+		"%s has no role: no role block names this user or one of the groups %q", name, groups).
 		WithHint("an administrator can add one to the sso block")
 }
 
@@ -78,12 +81,15 @@ func (c *Config) nameOf(user claims) (string, error) {
 			WithHint("check user_claim and scopes in the sso block; the claims are %s", user.names())
 	}
 	if len(name) > maxName || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return "", core.Errorf(core.CodeDenied, "%q is not a valid user name: it must have at most %d bytes of printable text", name, maxName)
+		return "", core.Errorf(core.CodeDenied,
+			"%q is not a valid user name: it must have at most %d bytes of printable text", name, maxName)
 	}
 	// Some providers send this claim as a string, and some send none.
-	if verified := user.find("email_verified"); c.UserClaim == "email" && verified != nil && strings.Trim(string(verified), `"`) != "true" {
+	if verified := user.find("email_verified"); c.UserClaim == "email" && verified != nil &&
+		strings.Trim(string(verified), `"`) != "true" {
 		return "", core.Errorf(core.CodeDenied, "the identity provider has not verified the address %s", name).
-			WithHint("verify it there (authentik needs a scope mapping: docs/sign-in.md), or set user_claim in the sso block to a claim that users cannot choose")
+			WithHint("verify it there (authentik needs a scope mapping: docs/sign-in.md), or set user_claim in the " +
+				"sso block to a claim that users cannot choose")
 	}
 	return c.normalize(name), nil
 }

@@ -116,7 +116,8 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 	ctx = oidc.ClientContext(ctx, p.http)
 	found, err := oidc.NewProvider(ctx, p.config.Issuer)
 	// The names of some providers end with a slash, and those of others must not.
-	if other, ok := errors.AsType[*oidc.IssuerMismatchError](err); ok && strings.TrimSuffix(other.Discovered, "/") == strings.TrimSuffix(other.Provided, "/") {
+	if other, ok := errors.AsType[*oidc.IssuerMismatchError](err); ok &&
+		strings.TrimSuffix(other.Discovered, "/") == strings.TrimSuffix(other.Provided, "/") {
 		found, err = oidc.NewProvider(ctx, other.Discovered)
 	}
 	if err != nil {
@@ -153,7 +154,9 @@ func (p *Provider) Identify(ctx context.Context, code Code) (identity.Caller, er
 		return identity.Caller{}, err
 	}
 	ctx = oidc.ClientContext(ctx, p.http)
-	client := oauth2.Config{ClientID: p.config.ClientID, ClientSecret: secret, Endpoint: found.Endpoint(), RedirectURL: code.RedirectURI}
+	client := oauth2.Config{
+		ClientID: p.config.ClientID, ClientSecret: secret, Endpoint: found.Endpoint(), RedirectURL: code.RedirectURI,
+	}
 	if secret == "" {
 		client.Endpoint.AuthStyle = oauth2.AuthStyleInParams
 	}
@@ -168,7 +171,8 @@ func (p *Provider) Identify(ctx context.Context, code Code) (identity.Caller, er
 	user, err := p.verify(ctx, found, tokens, code.Nonce)
 	if _, isExpired := errors.AsType[*oidc.TokenExpiredError](err); isExpired {
 		return identity.Caller{}, core.Errorf(core.CodeDenied, "the identity provider has sent an expired token: %w", err).
-			WithHint("compare the clocks of the provider and of the leader, where it is %s", time.Now().UTC().Format(time.RFC3339))
+			WithHint("compare the clocks of the provider and of the leader, where it is %s",
+				time.Now().UTC().Format(time.RFC3339))
 	}
 	if err != nil {
 		return identity.Caller{}, core.Errorf(core.CodeDenied, "the answer of the identity provider is not valid: %w", err)
@@ -178,7 +182,9 @@ func (p *Provider) Identify(ctx context.Context, code Code) (identity.Caller, er
 
 // verify checks the ID token, and returns its claims. If the name or the groups are missing, it adds the claims of the
 // UserInfo endpoint: providers differ in where they put them.
-func (p *Provider) verify(ctx context.Context, found *oidc.Provider, tokens *oauth2.Token, nonce string) (claims, error) {
+func (p *Provider) verify(
+	ctx context.Context, found *oidc.Provider, tokens *oauth2.Token, nonce string,
+) (claims, error) {
 	raw, _ := tokens.Extra("id_token").(string)
 	id, err := found.Verifier(&oidc.Config{ClientID: p.config.ClientID}).Verify(ctx, raw)
 	if err != nil {

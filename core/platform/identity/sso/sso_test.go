@@ -33,17 +33,22 @@ func start(t *testing.T, change func(*sso.Config)) (*ssotest.Provider, *sso.Prov
 	t.Helper()
 	server := ssotest.Start(t, httptest.NewTLSServer)
 	config := sso.Config{
-		Issuer: server.URL, ClientID: ssotest.ClientID, ClientSecretFile: server.SecretFile, Root: filepath.Join(t.TempDir(), "root.pem"),
+		Issuer: server.URL, ClientID: ssotest.ClientID, ClientSecretFile: server.SecretFile,
+		Root:      filepath.Join(t.TempDir(), "root.pem"),
 		UserClaim: "email", GroupsClaim: "groups",
 		Grants: []sso.Grant{
 			{Role: core.AccessAdmin, Users: []string{"Key@example.com"}},
 			{Role: core.AccessOperator, Groups: []string{"ops"}},
 			{Role: core.AccessDeployer, Groups: []string{"shop"}, Services: []string{"shop"}},
 			{Role: core.AccessDeployer, Groups: []string{"web"}, Services: []string{"web-*"}},
-			{Role: core.AccessDeployer, Groups: []string{"lab"}, Services: []string{"lab"}, Permissions: []core.Permission{core.PermissionSessions}},
+			{
+				Role: core.AccessDeployer, Groups: []string{"lab"}, Services: []string{"lab"},
+				Permissions: []core.Permission{core.PermissionSessions},
+			},
 		},
 	}
-	failOn(t, os.WriteFile(config.Root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	failOn(t, os.WriteFile(config.Root,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	if change != nil {
 		change(&config)
 	}
@@ -82,33 +87,54 @@ func TestIdentify(t *testing.T) {
 		config       func(*sso.Config)
 		want, denied string
 	}{
-		"the first role counts":      {id: claims{"email": user, "groups": []string{"shop", "ops"}}, want: operator},
-		"two teams":                  {id: claims{"email": user, "groups": []string{"web", "shop"}}, want: "sso:" + user + " deployer [shop web-*] []"},
-		"permissions do not spread":  {id: claims{"email": user, "groups": []string{"lab", "shop"}}, want: "sso:" + user + " deployer [shop] []"},
-		"a user without groups":      {id: claims{"email": "kEY@example.com"}, want: "sso:key@example.com admin [] []"},
-		"one group as a string":      {id: claims{"email": user, "groups": "ops"}, want: operator},
-		"lists in a list":            {id: claims{"email": user, "groups": [][]string{{"x", "ops"}}}, want: operator},
-		"groups only in UserInfo":    {id: claims{"email": user}, info: claims{"groups": []string{"ops"}}, want: operator},
-		"UserInfo has other groups":  {id: claims{"groups": "ops"}, info: claims{"email": user, "groups": []string{`["ops"]`}}, want: operator},
-		"a nested claim":             {id: claims{"email": user, "realm": claims{"roles": "ops"}}, config: groupsIn("realm.roles"), want: operator},
-		"a claim with dots":          {id: claims{"email": user, "https://example.com/g": "ops"}, config: groupsIn("https://example.com/g"), want: operator},
-		"verified as a string":       {id: claims{"email": user, "email_verified": "true", "groups": "ops"}, want: operator},
-		"the provider has a slash":   {id: claims{"email": user, "groups": "ops"}, suffix: "/", want: operator},
-		"the operator typed a slash": {id: claims{"email": user, "groups": "ops"}, config: func(c *sso.Config) { c.Issuer += "/" }, want: operator},
+		"the first role counts": {id: claims{"email": user, "groups": []string{"shop", "ops"}}, want: operator},
+		"two teams": {
+			id: claims{"email": user, "groups": []string{"web", "shop"}}, want: "sso:" + user + " deployer [shop web-*] []",
+		},
+		"permissions do not spread": {
+			id: claims{"email": user, "groups": []string{"lab", "shop"}}, want: "sso:" + user + " deployer [shop] []",
+		},
+		"a user without groups":   {id: claims{"email": "kEY@example.com"}, want: "sso:key@example.com admin [] []"},
+		"one group as a string":   {id: claims{"email": user, "groups": "ops"}, want: operator},
+		"lists in a list":         {id: claims{"email": user, "groups": [][]string{{"x", "ops"}}}, want: operator},
+		"groups only in UserInfo": {id: claims{"email": user}, info: claims{"groups": []string{"ops"}}, want: operator},
+		"UserInfo has other groups": {
+			id: claims{"groups": "ops"}, info: claims{"email": user, "groups": []string{`["ops"]`}}, want: operator,
+		},
+		"a nested claim": {
+			id: claims{"email": user, "realm": claims{"roles": "ops"}}, config: groupsIn("realm.roles"), want: operator,
+		},
+		"a claim with dots": {
+			id: claims{"email": user, "https://example.com/g": "ops"}, config: groupsIn("https://example.com/g"), want: operator,
+		},
+		"verified as a string":     {id: claims{"email": user, "email_verified": "true", "groups": "ops"}, want: operator},
+		"the provider has a slash": {id: claims{"email": user, "groups": "ops"}, suffix: "/", want: operator},
+		"the operator typed a slash": {
+			id: claims{"email": user, "groups": "ops"}, config: func(c *sso.Config) { c.Issuer += "/" }, want: operator,
+		},
 
-		"a Kelvin sign for a K":   {id: claims{"email": "\u212aey@example.com"}, denied: "has no role"},
-		"an unverified address":   {id: claims{"email": "key@example.com", "email_verified": false}, denied: "has not verified"},
-		"other groups":            {id: claims{"email": user, "groups": []string{"ops,sales"}}, denied: `the groups ["ops,sales"]`},
-		"no groups":               {id: claims{"email": user}, denied: `no groups in the claim "groups"`},
-		"too many groups":         {id: claims{"email": user, "_claim_names": claims{"groups": "a"}, "_claim_sources": claims{"a": claims{}}}, denied: "too many groups"},
-		"no name":                 {id: claims{"groups": "ops"}, denied: `no name in the claim "email"`},
-		"a name with two lines":   {id: claims{"email": "a\nb", "groups": "ops"}, denied: "not a valid user name"},
-		"another client's token":  {id: claims{"aud": "wiki"}, denied: "audience"},
-		"an expired token":        {id: claims{"exp": 1}, denied: "sent an expired token"},
-		"another nonce":           {id: claims{"nonce": "x"}, denied: "another sign-in"},
-		"an unknown key":          {forged: true, denied: "signature"},
-		"another user's UserInfo": {id: claims{"email": user}, info: claims{"sub": "2", "groups": "ops"}, denied: "another user"},
-		"no client secret":        {config: func(c *sso.Config) { c.ClientSecretFile = "" }, denied: "invalid_client"},
+		"a Kelvin sign for a K": {id: claims{"email": "\u212aey@example.com"}, denied: "has no role"},
+		"an unverified address": {
+			id: claims{"email": "key@example.com", "email_verified": false}, denied: "has not verified",
+		},
+		"other groups": {
+			id: claims{"email": user, "groups": []string{"ops,sales"}}, denied: `the groups ["ops,sales"]`,
+		},
+		"no groups": {id: claims{"email": user}, denied: `no groups in the claim "groups"`},
+		"too many groups": {
+			id:     claims{"email": user, "_claim_names": claims{"groups": "a"}, "_claim_sources": claims{"a": claims{}}},
+			denied: "too many groups",
+		},
+		"no name":                {id: claims{"groups": "ops"}, denied: `no name in the claim "email"`},
+		"a name with two lines":  {id: claims{"email": "a\nb", "groups": "ops"}, denied: "not a valid user name"},
+		"another client's token": {id: claims{"aud": "wiki"}, denied: "audience"},
+		"an expired token":       {id: claims{"exp": 1}, denied: "sent an expired token"},
+		"another nonce":          {id: claims{"nonce": "x"}, denied: "another sign-in"},
+		"an unknown key":         {forged: true, denied: "signature"},
+		"another user's UserInfo": {
+			id: claims{"email": user}, info: claims{"sub": "2", "groups": "ops"}, denied: "another user",
+		},
+		"no client secret": {config: func(c *sso.Config) { c.ClientSecretFile = "" }, denied: "invalid_client"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server, p := start(t, c.config)
@@ -121,7 +147,8 @@ func TestIdentify(t *testing.T) {
 				return
 			}
 			failOn(t, err)
-			if got := fmt.Sprintf("%s %s %v %v", caller.Principal, caller.Role, caller.Services, caller.Permissions); got != c.want {
+			if got := fmt.Sprintf("%s %s %v %v",
+				caller.Principal, caller.Role, caller.Services, caller.Permissions); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 		})

@@ -1,6 +1,6 @@
-// Package token makes and reads the text of join tokens, by which machines become members, and of API tokens. Each is one word of
-// letters, digits and underscores, so that a double click selects it and a shell needs no quotes. A checksum finds mistyped and
-// truncated ones.
+// Package token makes and reads the text of join tokens, by which machines become members, and of API tokens. Each is
+// one word of letters, digits and underscores, so that a double click selects it and a shell needs no quotes. A
+// checksum finds mistyped and truncated ones.
 //
 //	instar_…      API token      base32(version, id, secret, checksum)
 //	instarjoin_…  join token     base32(version, id, secret, digest of the CA, addresses, checksum)
@@ -147,7 +147,8 @@ func decode(what, prefix, text string) ([]byte, error) {
 		return nil, errDamaged(what)
 	}
 	if data[0] != version {
-		return nil, core.Errorf(core.CodeUnsupported, "this %s has version %d, this instar knows version %d", what, data[0], version).
+		return nil, core.Errorf(core.CodeUnsupported, "this %s has version %d, this instar knows version %d",
+			what, data[0], version).
 			WithHint("use the version of instar that made it, or a newer one")
 	}
 	return data[1:], nil

@@ -103,7 +103,10 @@ func newJoin(t *testing.T) token.Join {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return token.Join{ID: id, Secret: secret, CA: core.DigestBytes([]byte("ca")), Addresses: []string{"10.0.0.1:4748", "[2001:db8::1]:4748", "n3.example:4748"}}
+	return token.Join{
+		ID: id, Secret: secret, CA: core.DigestBytes([]byte("ca")),
+		Addresses: []string{"10.0.0.1:4748", "[2001:db8::1]:4748", "n3.example:4748"},
+	}
 }
 
 func TestJoinTokenIsReadBack(t *testing.T) {
@@ -116,7 +119,8 @@ func TestJoinTokenIsReadBack(t *testing.T) {
 		t.Errorf("the text is %q", text)
 	}
 	read, err := token.ParseJoin(text + "\n")
-	if err != nil || read.ID != made.ID || read.Secret != made.Secret || read.CA != made.CA || !slices.Equal(read.Addresses, made.Addresses) {
+	if err != nil || read.ID != made.ID || read.Secret != made.Secret || read.CA != made.CA ||
+		!slices.Equal(read.Addresses, made.Addresses) {
 		t.Errorf("reads as %+v, %v", read, err)
 	}
 	if _, err := token.ParseAPI(text); err == nil || !strings.Contains(err.Error(), "not a valid API token") {
@@ -130,9 +134,11 @@ func TestJoinTokenIsRefused(t *testing.T) {
 		"no port":                func(j *token.Join) { j.Addresses = []string{"10.0.0.1"} },
 		"a comma in the address": func(j *token.Join) { j.Addresses = []string{"a,b:1"} },
 		"too many addresses":     func(j *token.Join) { j.Addresses = slices.Repeat([]string{"a:1"}, 17) },
-		"too long addresses":     func(j *token.Join) { j.Addresses = slices.Repeat([]string{strings.Repeat("a", 250) + ":1"}, 16) },
-		"no digest":              func(j *token.Join) { j.CA = "" },
-		"a short digest":         func(j *token.Join) { j.CA = "sha256:00" },
+		"too long addresses": func(j *token.Join) {
+			j.Addresses = slices.Repeat([]string{strings.Repeat("a", 250) + ":1"}, 16)
+		},
+		"no digest":      func(j *token.Join) { j.CA = "" },
+		"a short digest": func(j *token.Join) { j.CA = "sha256:00" },
 	}
 	for name, change := range tests {
 		t.Run(name, func(t *testing.T) {

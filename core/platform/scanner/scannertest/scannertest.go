@@ -1,8 +1,9 @@
-// Package scannertest is a small scanner for tests. It implements the contract of sdk/scan, and reads formats of its own:
-// an artifact is any file with lines such as "package openssl 3.0.1 deb", or a CycloneDX document; a machine has the
-// database of dpkg; and advisories are JSON objects, one per line:
+// Package scannertest is a small scanner for tests. It implements the contract of sdk/scan, and reads formats of its
+// own: an artifact is any file with lines such as "package openssl 3.0.1 deb", or a CycloneDX document; a machine has
+// the database of dpkg; and advisories are JSON objects, one per line:
 //
-//	{"id": "CVE-2026-1", "package": "openssl", "fixed": ["3.0.2"], "severity": "high", "modified": "2026-01-02T00:00:00Z"}
+//	{"id": "CVE-2026-1", "package": "openssl", "fixed": ["3.0.2"], "severity": "high",
+//	 "modified": "2026-01-02T00:00:00Z"}
 //
 // A line "scanner: hang", "scanner: memory" or "scanner: fail" in an artifact has it do so.
 package scannertest
@@ -37,7 +38,8 @@ func Run() {
 	}
 }
 
-// Install makes the scanner in a directory, out of the test binary, and returns its path. The binary's TestMain calls Run.
+// Install makes the scanner in a directory, out of the test binary, and returns its path. The binary's TestMain calls
+// Run.
 func Install(t testing.TB, dir string) string {
 	t.Helper()
 	self, err := os.Executable()
@@ -98,7 +100,9 @@ func sbom(what string, out io.Writer) error {
 	c := content{Packages: []scan.Package{}}
 	for _, m := range line.FindAllSubmatch(data, -1) {
 		name, version, kind := string(m[1]), string(m[2]), string(m[3])
-		c.Packages = append(c.Packages, scan.Package{Name: name, Version: version, Type: kind, PURL: "pkg:" + kind + "/" + name + "@" + version})
+		c.Packages = append(c.Packages, scan.Package{
+			Name: name, Version: version, Type: kind, PURL: "pkg:" + kind + "/" + name + "@" + version,
+		})
 	}
 	for _, m := range debian.FindAllSubmatch(data, -1) {
 		c.Packages = append(c.Packages, scan.Package{Name: string(m[1]), Version: string(m[2]), Type: "deb"})

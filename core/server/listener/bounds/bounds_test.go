@@ -80,7 +80,9 @@ func serve(t *testing.T, limit int, handler http.HandlerFunc) (address string, c
 		t.Fatal(err)
 	}
 	connections = bounds.LimitConnections(limit)
-	server := &http.Server{Handler: bounds.LimitTimes(handler, nil), ConnState: connections.ConnState, ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{
+		Handler: bounds.LimitTimes(handler, nil), ConnState: connections.ConnState, ReadHeaderTimeout: 10 * time.Second,
+	}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
 	return l.Addr().String(), connections

@@ -7,7 +7,8 @@ import (
 )
 
 // LimitLog returns a writer that passes on at most a few lines a second and drops the others. Without it, clients that
-// are not authenticated could fill the disk by failing TLS handshakes. Each Write must be one line, as package log does.
+// are not authenticated could fill the disk by failing TLS handshakes. Each Write must be one line, as package log
+// does.
 func LimitLog(w io.Writer) io.Writer { return &limitedLog{w: w, limit: rate.NewLimiter(2, 10)} }
 
 type limitedLog struct {

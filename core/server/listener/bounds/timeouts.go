@@ -13,9 +13,9 @@ const (
 	bodyTimeout = 5 * time.Minute
 )
 
-// LimitTimes ends requests whose body does not arrive or whose response the client does not read. Unlike the timeouts of
-// http.Server, it allows a stream that sends nothing for hours. hasLongBody selects the requests whose whole body may
-// take any time; nil: none.
+// LimitTimes ends requests whose body does not arrive or whose response the client does not read. Unlike the timeouts
+// of http.Server, it allows a stream that sends nothing for hours. hasLongBody selects the requests whose whole body
+// may take any time; nil: none.
 func LimitTimes(next http.Handler, hasLongBody func(*http.Request) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		control := http.NewResponseController(w)
@@ -35,8 +35,8 @@ func LimitTimes(next http.Handler, hasLongBody func(*http.Request) bool) http.Ha
 	})
 }
 
-// timedBody renews the read deadline with every read, and removes it at the end of the body: while the handler works, the
-// server continues to read, to notice when the client disconnects.
+// timedBody renews the read deadline with every read, and removes it at the end of the body: while the handler works,
+// the server continues to read, to notice when the client disconnects.
 type timedBody struct {
 	io.ReadCloser
 	control *http.ResponseController

@@ -38,7 +38,8 @@ func run(ctx context.Context) error {
 		return err
 	}
 	begin := cpuTime()
-	query, err := rego.New(rego.Query("data.bench.violations"), rego.Module("bench.rego", given.Module)).PrepareForEval(ctx)
+	query, err := rego.New(rego.Query("data.bench.violations"), rego.Module("bench.rego", given.Module)).
+		PrepareForEval(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,8 @@ func run(ctx context.Context) error {
 	}
 	inputs := make([]ast.Value, len(given.Services))
 	for i, service := range given.Services {
-		if inputs[i], err = ast.InterfaceToValue(service); err != nil {
+		inputs[i], err = ast.InterfaceToValue(service)
+		if err != nil {
 			return err
 		}
 	}
@@ -60,7 +62,8 @@ func run(ctx context.Context) error {
 		begin := cpuTime()
 		results := make([]rego.ResultSet, len(inputs))
 		for i := range inputs {
-			if results[i], err = query.Eval(ctx, rego.EvalParsedInput(inputs[i])); err != nil {
+			results[i], err = query.Eval(ctx, rego.EvalParsedInput(inputs[i]))
+			if err != nil {
 				return err
 			}
 		}

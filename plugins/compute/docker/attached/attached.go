@@ -53,7 +53,8 @@ func (s *Search) Run(ctx context.Context, image digest.Digest) error {
 		return err
 	}
 	for _, entry := range index {
-		if entry.Platform == nil || entry.Platform.OS != s.Platform.OS || entry.Platform.Architecture != s.Platform.Architecture {
+		if entry.Platform == nil || entry.Platform.OS != s.Platform.OS ||
+			entry.Platform.Architecture != s.Platform.Architecture {
 			continue
 		}
 		bills := *s
@@ -104,14 +105,15 @@ func (s *Search) about(ctx context.Context, subject digest.Digest) error {
 	return nil
 }
 
-// referrers returns the manifests that refer to a manifest, sorted. If the registry has no list, or an empty one because
-// it did not support referrers when they were pushed, they may be in an index with a tag.
+// referrers returns the manifests that refer to a manifest, sorted. If the registry has no list, or an empty one
+// because it did not support referrers when they were pushed, they may be in an index with a tag.
 func (s *Search) referrers(ctx context.Context, subject digest.Digest, tag string) ([]ocispec.Descriptor, error) {
 	var all []ocispec.Descriptor
 	of := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageManifest, Digest: subject}
 	// The types in the list are unreliable: cosign writes application/vnd.oci.empty.v1+json there.
 	err := s.Repository.Referrers(ctx, of, "", func(some []ocispec.Descriptor) error {
-		if all = append(all, some...); len(all) > maxManifests {
+		all = append(all, some...)
+		if len(all) > maxManifests {
 			return fmt.Errorf("more than %d manifests refer to %s", maxManifests, subject)
 		}
 		return nil
@@ -120,12 +122,15 @@ func (s *Search) referrers(ctx context.Context, subject digest.Digest, tag strin
 		return nil, err
 	}
 	if len(all) == 0 {
-		if all, err = s.index(ctx, tag); err != nil {
+		all, err = s.index(ctx, tag)
+		if err != nil {
 			return nil, err
 		}
 	}
 	all = slices.DeleteFunc(all, func(d ocispec.Descriptor) bool { return d.Digest == subject })
-	slices.SortFunc(all, func(a, b ocispec.Descriptor) int { return strings.Compare(a.Digest.String(), b.Digest.String()) })
+	slices.SortFunc(all, func(a, b ocispec.Descriptor) int {
+		return strings.Compare(a.Digest.String(), b.Digest.String())
+	})
 	return slices.CompactFunc(all, func(a, b ocispec.Descriptor) bool { return a.Digest == b.Digest }), nil
 }
 
@@ -136,7 +141,8 @@ func (s *Search) index(ctx context.Context, reference string) ([]ocispec.Descrip
 	if errors.Is(err, errdef.ErrNotFound) {
 		return nil, nil
 	}
-	if err != nil || at.MediaType != ocispec.MediaTypeImageIndex && at.MediaType != "application/vnd.docker.distribution.manifest.list.v2+json" {
+	if err != nil || at.MediaType != ocispec.MediaTypeImageIndex &&
+		at.MediaType != "application/vnd.docker.distribution.manifest.list.v2+json" {
 		return nil, err
 	}
 	var index ocispec.Index

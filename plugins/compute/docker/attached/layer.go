@@ -24,8 +24,8 @@ const (
 	buildkitPredicate = "in-toto.io/predicate-type"
 )
 
-// signPredicate is the predicate of `cosign sign`. Other statements about an image, such as its provenance or the result
-// of a scan, are not signatures of it.
+// signPredicate is the predicate of `cosign sign`. Other statements about an image, such as its provenance or the
+// result of a scan, are not signatures of it.
 const signPredicate = "https://sigstore.dev/cosign/sign/v1"
 
 // manifest reads the layers of a manifest that is attached to subject.
@@ -45,10 +45,13 @@ func (s *Search) manifest(ctx context.Context, subject digest.Digest, at ocispec
 }
 
 // layer calls Found if a layer is evidence of a wanted kind.
-func (s *Search) layer(ctx context.Context, subject digest.Digest, m *ocispec.Manifest, layer ocispec.Descriptor) error {
+func (s *Search) layer(
+	ctx context.Context, subject digest.Digest, m *ocispec.Manifest, layer ocispec.Descriptor,
+) error {
 	mediaType, _, _ := strings.Cut(layer.MediaType, ";")
 	found := sdk.Evidence{Type: mediaType, Digest: subject.String()}
-	predicate := cmp.Or(layer.Annotations[cosignPredicate], layer.Annotations[buildkitPredicate], m.Annotations[bundlePredicate])
+	predicate := cmp.Or(layer.Annotations[cosignPredicate], layer.Annotations[buildkitPredicate],
+		m.Annotations[bundlePredicate])
 	switch {
 	case mediaType == sdk.TypeSimpleSigning:
 		found.Kind = sdk.EvidenceSignature
@@ -82,7 +85,8 @@ func (s *Search) layer(ctx context.Context, subject digest.Digest, m *ocispec.Ma
 	if err != nil {
 		return err
 	}
-	if found.Data = data; found.Kind == "" {
+	found.Data = data
+	if found.Kind == "" {
 		found.Kind = kindOf(predicateOf(data))
 	}
 	if !s.wants(found.Kind) {
@@ -96,7 +100,8 @@ func kindOf(predicate string) sdk.EvidenceKind {
 	switch {
 	case predicate == signPredicate:
 		return sdk.EvidenceSignature
-	case strings.HasPrefix(predicate, "https://spdx.dev/Document"), strings.HasPrefix(predicate, "https://cyclonedx.org/"), predicate == "https://syft.dev/bom":
+	case strings.HasPrefix(predicate, "https://spdx.dev/Document"),
+		strings.HasPrefix(predicate, "https://cyclonedx.org/"), predicate == "https://syft.dev/bom":
 		return sdk.EvidenceBill
 	}
 	return ""

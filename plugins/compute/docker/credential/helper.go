@@ -68,7 +68,8 @@ func (f File) ask(ctx context.Context, name, key string) (Credential, error) {
 	}
 	var answer struct{ Username, Secret string }
 	if err := json.Unmarshal(out.Bytes(), &answer); err != nil {
-		return Credential{}, fmt.Errorf("%s get for %s: the output is not a JSON object with Username and Secret", program, key)
+		return Credential{}, fmt.Errorf("%s get for %s: the output is not a JSON object with Username and Secret",
+			program, key)
 	}
 	if answer.Username == "<token>" {
 		return Credential{Token: answer.Secret}, nil

@@ -2,6 +2,6 @@
 // socket and network namespace, so that its containers and packet filter rules do not affect the machine's own engine.
 //
 // The test reaches published ports at Engine.Address, over a pair of virtual interfaces, and the engine reaches servers
-// of the test at Engine.Gateway. Images are built from a static busybox, without a registry. StartRegistry starts a real
-// registry for tests that need one.
+// of the test at Engine.Gateway. Images are built from a static busybox, without a registry. StartRegistry starts a
+// real registry for tests that need one.
 package dockertest

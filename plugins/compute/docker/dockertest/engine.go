@@ -21,7 +21,8 @@ import (
 // startWithin is the time limit for the start of dockerd on a busy machine.
 const startWithin = 90 * time.Second
 
-// stopWithin is the time limit for the end of dockerd, after which it is killed. dockerd gives its containers 5 seconds.
+// stopWithin is the time limit for the end of dockerd, after which it is killed. dockerd gives its containers 5
+// seconds.
 const stopWithin = 45 * time.Second
 
 // Engine is a private dockerd.
@@ -62,7 +63,8 @@ func Start(ctx context.Context, options ...string) (*Engine, error) {
 // milliseconds, and would spend a third of that time on garbage collection.
 var sparing = []string{"GOGC=800"}
 
-// StartSparing starts an engine that uses less CPU time and more memory. It is for tests that do not measure the engine.
+// StartSparing starts an engine that uses less CPU time and more memory. It is for tests that do not measure the
+// engine.
 func StartSparing(ctx context.Context, options ...string) (*Engine, error) {
 	return start(ctx, &Engine{options: options, env: sparing})
 }
@@ -91,7 +93,8 @@ func start(ctx context.Context, e *Engine) (_ *Engine, err error) {
 			err = errors.Join(err, e.Stop())
 		}
 	}()
-	if e.net, err = newNetwork(ctx); err != nil {
+	e.net, err = newNetwork(ctx)
+	if err != nil {
 		return nil, err
 	}
 	e.Address, e.Gateway = e.net.inside, e.net.outside
@@ -100,7 +103,8 @@ func start(ctx context.Context, e *Engine) (_ *Engine, err error) {
 			return nil, err
 		}
 	}
-	if e.API, err = client.New(client.WithHost(e.Endpoint)); err != nil {
+	e.API, err = client.New(client.WithHost(e.Endpoint))
+	if err != nil {
 		return nil, err
 	}
 	err = e.Run(ctx)
@@ -129,7 +133,8 @@ func (e *Engine) Run(ctx context.Context, options ...string) error {
 	}
 	args := e.dockerd(pidfile)
 	if e.podman {
-		if args, err = e.podmanService(); err != nil {
+		args, err = e.podmanService()
+		if err != nil {
 			return err
 		}
 	}
@@ -185,7 +190,8 @@ func (e *Engine) podmanService() ([]string, error) {
 		fmt.Fprintf(&registries, "[[registry]]\nlocation = %q\ninsecure = true\n", r.Host)
 	}
 	command := []string{
-		"podman", "--root", filepath.Join(e.Dir, "data"), "--runroot", filepath.Join(e.Dir, "run"), "--cgroup-manager", "cgroupfs",
+		"podman", "--root", filepath.Join(e.Dir, "data"), "--runroot", filepath.Join(e.Dir, "run"),
+		"--cgroup-manager", "cgroupfs",
 		"system", "service", "--time", "0", e.Endpoint,
 	}
 	return command, errors.Join(

@@ -21,10 +21,13 @@ type File struct {
 }
 
 // applets are the commands of Busybox images.
-var applets = []string{"sh", "sleep", "cat", "echo", "id", "httpd", "touch", "rm", "mv", "env", "true", "kill", "ls", "dd", "head", "nc", "wget"}
+var applets = []string{
+	"sh", "sleep", "cat", "echo", "id", "httpd", "touch", "rm", "mv", "env", "true", "kill", "ls", "dd",
+	"head", "nc", "wget",
+}
 
-// Busybox imports an image with a static busybox and additional files, and returns its id. changes are instructions of a
-// Dockerfile, such as `CMD ["sleep", "3600"]`.
+// Busybox imports an image with a static busybox and additional files, and returns its id. changes are instructions of
+// a Dockerfile, such as `CMD ["sleep", "3600"]`.
 func (e *Engine) Busybox(ctx context.Context, name string, files []File, changes ...string) (string, error) {
 	path, err := exec.LookPath("busybox")
 	if err != nil {
@@ -65,7 +68,8 @@ func (e *Engine) Import(ctx context.Context, name string, files []File, changes 
 	if err := w.Close(); err != nil {
 		return "", err
 	}
-	answer, err := e.API.ImageImport(ctx, client.ImageImportSource{Source: &archive, SourceName: "-"}, name, client.ImageImportOptions{Changes: changes})
+	answer, err := e.API.ImageImport(ctx, client.ImageImportSource{Source: &archive, SourceName: "-"}, name,
+		client.ImageImportOptions{Changes: changes})
 	if err != nil {
 		return "", fmt.Errorf("import %s: %w", name, err)
 	}

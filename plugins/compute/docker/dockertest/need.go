@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Need ends a test whose engine did not start. If the user cannot run one (ErrNotRoot), the test is skipped, or fails if
-// the variable CI is set.
+// Need ends a test whose engine did not start. If the user cannot run one (ErrNotRoot), the test is skipped, or fails
+// if the variable CI is set.
 func Need(t testing.TB, err error) {
 	t.Helper()
 	switch {

@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// StartNewest starts the newest engine that Debian has, with the containerd image store and the settings of StartSparing.
+// StartNewest starts the newest engine that Debian has, with the containerd image store and the settings of
+// StartSparing.
 func StartNewest(ctx context.Context, options ...string) (*Engine, error) {
 	if os.Geteuid() != 0 {
 		return nil, ErrNotRoot
@@ -44,16 +45,18 @@ var newestPrograms = sync.OnceValues(func() (string, error) {
 	return strings.TrimSpace(string(folder)), nil
 })
 
-// goOffline gives the engine a proxy that refuses every request, except for those to the registries of tests. The driver
-// uses the engine's proxy. With the containerd store it asks Docker Hub about local images, and a test must not.
+// goOffline gives the engine a proxy that refuses every request, except for those to the registries of tests. The
+// driver uses the engine's proxy. With the containerd store it asks Docker Hub about local images, and a test must not.
 func (e *Engine) goOffline() error {
 	listener, err := net.Listen("tcp", e.Gateway+":0")
 	if err != nil {
 		return err
 	}
-	e.proxy = &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "tests are offline", http.StatusBadGateway)
-	})}
+	e.proxy = &http.Server{
+		ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "tests are offline", http.StatusBadGateway)
+		}),
+	}
 	go func() { _ = e.proxy.Serve(listener) }() // until Stop
 	address := "http://" + listener.Addr().String()
 	e.options = append(e.options, "--http-proxy", address, "--https-proxy", address, "--no-proxy", subnet)
@@ -67,5 +70,6 @@ func (e *Engine) RemoveBlob(ctx context.Context, digest string) error {
 		return err
 	}
 	socket := filepath.Join(e.Dir, "exec", "containerd", "containerd.sock")
-	return run(ctx, filepath.Join(programs, "ctr"), "--address", socket, "--namespace", "moby", "content", "remove", digest)
+	return run(ctx, filepath.Join(programs, "ctr"), "--address", socket, "--namespace", "moby", "content",
+		"remove", digest)
 }

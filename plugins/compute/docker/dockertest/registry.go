@@ -64,13 +64,15 @@ func (e *Engine) StartRegistry(ctx context.Context, credentials bool) (_ *Regist
 		if err := os.WriteFile(users, []byte(User+":"+hash+"\n"), 0o600); err != nil {
 			return nil, err
 		}
-		if r.auth, err = authconfig.Encode(registryapi.AuthConfig{Username: User, Password: Password}); err != nil {
+		r.auth, err = authconfig.Encode(registryapi.AuthConfig{Username: User, Password: Password})
+		if err != nil {
 			return nil, err
 		}
 	}
 	if r.auth == "" {
 		// Older engines need this header even without credentials.
-		if r.auth, err = authconfig.Encode(registryapi.AuthConfig{}); err != nil {
+		r.auth, err = authconfig.Encode(registryapi.AuthConfig{})
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -153,7 +155,9 @@ func (r *Registry) Push(ctx context.Context, e *Engine, image, name string) (str
 
 // PushIndex pushes a manifest list, as images for several platforms have. entries are names such as "web:1" by
 // architecture. It returns the full name and the digest of the list.
-func (r *Registry) PushIndex(ctx context.Context, name string, entries map[string]string) (full, digest string, err error) {
+func (r *Registry) PushIndex(
+	ctx context.Context, name string, entries map[string]string,
+) (full, digest string, err error) {
 	type platform struct {
 		Architecture string `json:"architecture"`
 		OS           string `json:"os"`
@@ -164,7 +168,8 @@ func (r *Registry) PushIndex(ctx context.Context, name string, entries map[strin
 		Digest    string   `json:"digest"`
 		Platform  platform `json:"platform"`
 	}
-	const one, list = "application/vnd.docker.distribution.manifest.v2+json", "application/vnd.docker.distribution.manifest.list.v2+json"
+	const one = "application/vnd.docker.distribution.manifest.v2+json"
+const list = "application/vnd.docker.distribution.manifest.list.v2+json"
 	var manifests []manifest
 	for architecture, entry := range entries {
 		found, err := r.manifest(ctx, http.MethodHead, entry, one+", "+ocispec.MediaTypeImageManifest, nil)
@@ -194,9 +199,12 @@ type stored struct {
 }
 
 // manifest makes a request for the manifest of a name such as "web:1".
-func (r *Registry) manifest(ctx context.Context, method, name, mediaType string, body []byte) (found stored, err error) {
+func (r *Registry) manifest(
+	ctx context.Context, method, name, mediaType string, body []byte,
+) (found stored, err error) {
 	repository, tag, _ := strings.Cut(name, ":")
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+r.Host+"/v2/"+repository+"/manifests/"+tag, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+r.Host+"/v2/"+repository+"/manifests/"+tag,
+		bytes.NewReader(body))
 	if err != nil {
 		return found, err
 	}

@@ -50,9 +50,12 @@ var emptyConfig = []byte("{}")
 
 const emptyType = "application/vnd.oci.empty.v1+json"
 
-// SignTagged signs an image of a repository as cosign did until version 2: in a tag that is named after the image's digest.
+// SignTagged signs an image of a repository as cosign did until version 2: in a tag that is named after the image's
+// digest.
 func (r *Registry) SignTagged(ctx context.Context, k *Key, repository, image string) error {
-	payload := fmt.Appendf(nil, `{"critical":{"identity":{"docker-reference":"%s/%s"},"image":{"docker-manifest-digest":"%s"},"type":"cosign container image signature"},"optional":null}`,
+	payload := fmt.Appendf(nil,
+		`{"critical":{"identity":{"docker-reference":"%s/%s"},"image":{"docker-manifest-digest":"%s"},"type":"cosign `+
+			`container image signature"},"optional":null}`,
 		r.Host, repository, image)
 	signature, err := k.Sign(payload)
 	if err != nil {
@@ -64,13 +67,16 @@ func (r *Registry) SignTagged(ctx context.Context, k *Key, repository, image str
 	})
 }
 
-// SignBundled signs an image of a repository as cosign does since version 3: in a bundle that refers to the image. The registry has
-// no list of referrers, so the bundle's manifest is in an index with a tag.
+// SignBundled signs an image of a repository as cosign does since version 3: in a bundle that refers to the image. The
+// registry has no list of referrers, so the bundle's manifest is in an index with a tag.
 func (r *Registry) SignBundled(ctx context.Context, k *Key, repository, image string) error {
-	statement := fmt.Appendf(nil, `{"_type":"https://in-toto.io/Statement/v1", "subject":[{"digest":{"sha256":"%s"}, "annotations":{}}], "predicateType":"https://sigstore.dev/cosign/sign/v1"}`,
+	statement := fmt.Appendf(nil,
+		`{"_type":"https://in-toto.io/Statement/v1", "subject":[{"digest":{"sha256":"%s"}, "annotations":{}}], `+
+			`"predicateType":"https://sigstore.dev/cosign/sign/v1"}`,
 		strings.TrimPrefix(image, "sha256:"))
 	const statementType = "application/vnd.in-toto+json"
-	signature, err := k.Sign(fmt.Appendf(nil, "DSSEv1 %d %s %d %s", len(statementType), statementType, len(statement), statement))
+	signature, err := k.Sign(fmt.Appendf(nil, "DSSEv1 %d %s %d %s",
+		len(statementType), statementType, len(statement), statement))
 	if err != nil {
 		return err
 	}
@@ -78,7 +84,9 @@ func (r *Registry) SignBundled(ctx context.Context, k *Key, repository, image st
 	bundle, err := json.Marshal(map[string]any{
 		"mediaType":            bundleType,
 		"verificationMaterial": map[string]any{"publicKey": map[string]string{"hint": "a key of the test"}},
-		"dsseEnvelope":         map[string]any{"payload": statement, "payloadType": statementType, "signatures": []map[string][]byte{{"sig": signature}}},
+		"dsseEnvelope": map[string]any{
+			"payload": statement, "payloadType": statementType, "signatures": []map[string][]byte{{"sig": signature}},
+		},
 	})
 	if err != nil {
 		return err
@@ -93,7 +101,11 @@ func (r *Registry) SignBundled(ctx context.Context, k *Key, repository, image st
 	}
 	index, err := json.Marshal(map[string]any{
 		"schemaVersion": 2, "mediaType": ocispec.MediaTypeImageIndex,
-		"manifests": []ocispec.Descriptor{{MediaType: ocispec.MediaTypeImageManifest, Digest: digest.Digest(at.digest), Size: at.size, ArtifactType: emptyType}},
+		"manifests": []ocispec.Descriptor{
+			{
+				MediaType: ocispec.MediaTypeImageManifest, Digest: digest.Digest(at.digest), Size: at.size, ArtifactType: emptyType,
+			},
+		},
 	})
 	if err != nil {
 		return err
@@ -112,19 +124,28 @@ func (r *Registry) Attach(ctx context.Context, repository, tag string, data []by
 		return err
 	}
 	at.PlainHTTP = true
-	at.Client = &auth.Client{Credential: auth.StaticCredential(r.Host, auth.Credential{Username: User, Password: Password})}
+	at.Client = &auth.Client{
+		Credential: auth.StaticCredential(r.Host, auth.Credential{Username: User, Password: Password}),
+	}
 	layer.Digest, layer.Size = digest.FromBytes(data), int64(len(data))
-	config := ocispec.Descriptor{MediaType: emptyType, Digest: digest.FromBytes(emptyConfig), Size: int64(len(emptyConfig))}
+	config := ocispec.Descriptor{
+		MediaType: emptyType, Digest: digest.FromBytes(emptyConfig), Size: int64(len(emptyConfig)),
+	}
 	if err := at.Blobs().Push(ctx, layer, bytes.NewReader(data)); err != nil {
 		return err
 	}
 	if err := at.Blobs().Push(ctx, config, bytes.NewReader(emptyConfig)); err != nil {
 		return err
 	}
-	manifest, err := json.Marshal(map[string]any{"schemaVersion": 2, "mediaType": ocispec.MediaTypeImageManifest, "config": config, "layers": []ocispec.Descriptor{layer}})
+	manifest, err := json.Marshal(map[string]any{
+		"schemaVersion": 2, "mediaType": ocispec.MediaTypeImageManifest, "config": config,
+		"layers": []ocispec.Descriptor{layer},
+	})
 	if err != nil {
 		return err
 	}
-	described := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageManifest, Digest: digest.FromBytes(manifest), Size: int64(len(manifest))}
+	described := ocispec.Descriptor{
+		MediaType: ocispec.MediaTypeImageManifest, Digest: digest.FromBytes(manifest), Size: int64(len(manifest)),
+	}
 	return at.Manifests().PushReference(ctx, described, bytes.NewReader(manifest), tag)
 }

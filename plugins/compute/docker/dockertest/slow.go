@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Slow serves what a registry has a second time, at a host of its own, where blobs come slowly and stop halfway until they
-// are released.
+// Slow serves what a registry has a second time, at a host of its own, where blobs come slowly and stop halfway until
+// they are released.
 type Slow struct {
 	Host string
 
@@ -24,7 +24,8 @@ type Slow struct {
 	once     sync.Once
 }
 
-// StartSlow starts one that gives blobs at so many bytes per second, the second half only after Release. It ends with Stop.
+// StartSlow starts one that gives blobs at so many bytes per second, the second half only after Release. It ends with
+// Stop.
 func (r *Registry) StartSlow(rate int) (*Slow, error) {
 	own, _, err := net.SplitHostPort(r.Host)
 	if err != nil {
@@ -42,7 +43,9 @@ func (r *Registry) StartSlow(rate int) (*Slow, error) {
 	}
 	proxy.ModifyResponse = func(resp *http.Response) error {
 		if strings.Contains(resp.Request.URL.Path, "/blobs/") {
-			resp.Body = &trickle{ReadCloser: resp.Body, ctx: resp.Request.Context(), rate: rate, left: resp.ContentLength / 2, more: s.released}
+			resp.Body = &trickle{
+				ReadCloser: resp.Body, ctx: resp.Request.Context(), rate: rate, left: resp.ContentLength / 2, more: s.released,
+			}
 		}
 		return nil
 	}

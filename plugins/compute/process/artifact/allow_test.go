@@ -33,9 +33,11 @@ func TestSources(t *testing.T) {
 	s.SetLimits(limits)
 	for source, ok := range map[string]bool{
 		program: true, filepath.Join(allowed, "inside"): true, url + "/app/web": true,
-		secret: false, filepath.Join(allowed, "link"): false, filepath.Join(allowed, "dir", "key"): false, filepath.Dir(secret): false,
+		secret: false, filepath.Join(allowed, "link"): false, filepath.Join(allowed, "dir", "key"): false,
+		filepath.Dir(secret):       false,
 		allowed + "/../secret/key": false, filepath.Join(top, "allowed-not", "web"): false, top: false, "/etc/passwd": false,
-		url + "/other": false, url + "/app/../other": false, url + "/app/%2e%2e/other": false, url + "/apple": false, "https://elsewhere/app/web": false,
+		url + "/other": false, url + "/app/../other": false, url + "/app/%2e%2e/other": false, url + "/apple": false,
+		"https://elsewhere/app/web": false,
 	} {
 		checksum := ""
 		if strings.HasPrefix(source, "http") {
@@ -47,7 +49,10 @@ func TestSources(t *testing.T) {
 			t.Errorf("%s: %v; allowed is %v", source, err, ok)
 		}
 	}
-	for base, ok := range map[string]bool{"/srv": true, "https://host/path": true, "relative": false, "ftp://host": false, "https://": false, "https://host/?a": false} {
+	for base, ok := range map[string]bool{
+		"/srv": true, "https://host/path": true, "relative": false, "ftp://host": false, "https://": false,
+		"https://host/?a": false,
+	} {
 		if err := artifact.CheckBase(base); (err == nil) != ok {
 			t.Errorf("%s: %v", base, err)
 		}
@@ -57,7 +62,8 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// If a directory changes while it is read, no file outside of it is read, and the result is not a mixture of both states.
+// If a directory changes while it is read, no file outside of it is read, and the result is not a mixture of both
+// states.
 func TestDirectoryChanges(t *testing.T) {
 	dir := t.TempDir()
 	secret := write(t, filepath.Join(t.TempDir(), "key"), "secret", 0o600)

@@ -44,7 +44,8 @@ func (s *Store) Sum(name string) (string, error) {
 	if known.quick == d.quick {
 		return known.full, nil
 	}
-	if d, err = digestTree(dir, func(file string) (string, error) { return fileSum(filepath.Join(dir, file)) }); err != nil {
+	d, err = digestTree(dir, func(file string) (string, error) { return fileSum(filepath.Join(dir, file)) })
+	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			return Missing, nil
 		}

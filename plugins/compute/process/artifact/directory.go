@@ -16,9 +16,9 @@ import (
 	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
 
-// directory is a source that is stored as a canonical tar file: sorted entries, with only the metadata that a tree keeps
-// (kind, name, executable or not, target of a link). So the digest of a directory is that of its tar file, and does not
-// depend on owners or times.
+// directory is a source that is stored as a canonical tar file: sorted entries, with only the metadata that a tree
+// keeps (kind, name, executable or not, target of a link). So the digest of a directory is that of its tar file, and
+// does not depend on owners or times.
 type directory struct{ local }
 
 func (d directory) isLocal() bool { return true }
@@ -40,7 +40,10 @@ func (d directory) stream(ctx context.Context, w io.Writer, progress Progress) e
 		return err
 	}
 	buffered := bufio.NewWriterSize(w, copyBuffer)
-	p := &packer{directory: d, top: top, ignored: ignored, progress: progress, out: tar.NewWriter(buffered), buffer: make([]byte, copyBuffer)}
+	p := &packer{
+		directory: d, top: top, ignored: ignored, progress: progress, out: tar.NewWriter(buffered),
+		buffer: make([]byte, copyBuffer),
+	}
 	if err := p.addChildren(ctx, root, "."); err != nil {
 		return err
 	}
@@ -105,7 +108,8 @@ func (p *packer) descend(ctx context.Context, parent *os.Root, name string) erro
 // addCounted adds an entry, reports the progress and checks the limit.
 func (p *packer) addCounted(dir *os.Root, name string, entry fs.DirEntry) error {
 	n, err := p.add(dir, name, entry)
-	if p.done += n; p.progress != nil && n > 0 {
+	p.done += n
+	if p.progress != nil && n > 0 {
 		p.progress(p.done, 0)
 	}
 	if err == nil && p.done > p.limits.Bytes {
@@ -134,7 +138,8 @@ func (p *packer) add(dir *os.Root, name string, entry fs.DirEntry) (_ int64, err
 		return 0, p.out.WriteHeader(h)
 	case fs.ModeSymlink:
 		h.Typeflag, h.Mode = tar.TypeSymlink, 0o777
-		if h.Linkname, err = dir.Readlink(entry.Name()); err != nil {
+		h.Linkname, err = dir.Readlink(entry.Name())
+		if err != nil {
 			return 0, sourceError(path, err)
 		}
 		if leadsOut(h) {
@@ -185,5 +190,6 @@ func (p *packer) addFile(dir *os.Root, path string, h *tar.Header) (int64, error
 }
 
 func changing(path string, err error) error {
-	return sdk.Unavailable(0, "artifact source %s has changed while it was read (%w): wait until it is complete", path, err)
+	return sdk.Unavailable(0, "artifact source %s has changed while it was read (%w): wait until it is complete",
+		path, err)
 }

@@ -74,8 +74,8 @@ func (d download) stream(ctx context.Context, w io.Writer, progress Progress) er
 	return nil
 }
 
-// failed adds the code Unavailable to errors of the network, which can be retried. It does not change errors of the disk
-// or of the artifact.
+// failed adds the code Unavailable to errors of the network, which can be retried. It does not change errors of the
+// disk or of the artifact.
 func (d download) failed(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause

@@ -44,7 +44,8 @@ func (s *Store) Import(ctx context.Context, digest string, r io.Reader) (err err
 		return err
 	}
 	if !exists(s.blob(digest)) {
-		if _, err := s.copyIn(ctx, "the imported artifact", imported{from: r, limits: s.currentLimits()}, digest, nil); err != nil {
+		if _, err := s.copyIn(ctx, "the imported artifact", imported{from: r, limits: s.currentLimits()}, digest,
+			nil); err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,8 @@ func open(content io.Reader, size int64, limits Limits) (entries *tar.Reader, er
 	head, _ := in.Peek(512)
 	for _, f := range foreign {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
-			return nil, refuse("this is %s, which is not supported: use tar, tar.gz, tar.zst, a directory or a single program", f.name)
+			return nil, refuse("this is %s, which is not supported: use tar, tar.gz, tar.zst, a directory or a single program",
+				f.name)
 		}
 	}
 	switch {

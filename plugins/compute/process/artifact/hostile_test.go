@@ -114,7 +114,9 @@ func TestHostileArchives(t *testing.T) {
 		"unknown kind":                {[]entry{special("odd", 'Z')}, "special entry"},
 		"too many entries":            {many, "more than 1000 entries"},
 		"too many directories":        {[]entry{file(strings.Repeat("d/", 1001)+"f", "x")}, "more than 1000 entries"},
-		"large file":                  {[]entry{{Header: tar.Header{Name: "a", Size: small.Bytes + 1, Typeflag: tar.TypeReg}}}, "limit"},
+		"large file": {
+			[]entry{{Header: tar.Header{Name: "a", Size: small.Bytes + 1, Typeflag: tar.TypeReg}}}, "limit",
+		},
 		"large together": {[]entry{
 			{Header: tar.Header{Name: "a", Size: small.Bytes/2 + 1, Typeflag: tar.TypeReg}},
 			{Header: tar.Header{Name: "b", Size: small.Bytes/2 + 1, Typeflag: tar.TypeReg}},
@@ -152,7 +154,8 @@ func refused(t *testing.T, limits artifact.Limits, content []byte, reason string
 		t.Fatal(err)
 	}
 	_, err = store.Ingest(t.Context(), artifact.Ref{Source: source}, nil)
-	if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.HasPrefix(err.Error(), "artifact.source: ") || !strings.Contains(err.Error(), reason) {
+	if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.HasPrefix(err.Error(), "artifact.source: ") ||
+		!strings.Contains(err.Error(), reason) {
 		t.Errorf("Ingest: %v\nwant InvalidConfig at artifact.source with %q", err, reason)
 	}
 	for _, folder := range []string{"blobs", "trees", "tmp"} {
@@ -202,7 +205,8 @@ func TestDamagedArchives(t *testing.T) {
 		"gzip of text":   {gzipped(t, "just text"), "does not contain a tar archive"},
 		"zstd of text":   {zs.EncodeAll([]byte("just text"), nil), "does not contain a tar archive"},
 		"truncated zstd": {zs.EncodeAll(plain.Bytes(), nil)[:30], ""},
-		"xz":             {[]byte("\xfd7zXZ\x00 and so on"), "xz"}, "bzip2": {[]byte("BZh91AY"), "bzip2"}, "deb": {[]byte("!<arch>\ndebian"), "ar"},
+		"xz":             {[]byte("\xfd7zXZ\x00 and so on"), "xz"}, "bzip2": {[]byte("BZh91AY"), "bzip2"},
+		"deb": {[]byte("!<arch>\ndebian"), "ar"},
 	} {
 		t.Run(name, func(t *testing.T) { refused(t, small, c.content, c.reason) })
 	}

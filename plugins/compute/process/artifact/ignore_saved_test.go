@@ -10,7 +10,8 @@ func TestIgnoreFileAsSaved(t *testing.T) {
 	s, _ := open(t)
 	want := ingest(t, s, sample(t))
 	for name, rules := range map[string]string{
-		"UTF-16": "\xff\xfe.\x00e\x00n\x00v\x00\r\x00\n\x00", "byte-order mark": "\ufeff.env \r\n", "old Mac": "# private\r.env\r", "code page": "# gr\xf6\xdfe\n.env",
+		"UTF-16": "\xff\xfe.\x00e\x00n\x00v\x00\r\x00\n\x00", "byte-order mark": "\ufeff.env \r\n",
+		"old Mac": "# private\r.env\r", "code page": "# gr\xf6\xdfe\n.env",
 	} {
 		dir := sample(t)
 		write(t, filepath.Join(dir, ".env"), "KEY=1", 0o644)

@@ -54,7 +54,10 @@ func TestExceptionsInIgnoredDirectories(t *testing.T) {
 	s, _ := open(t)
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, ".instarignore"), "lang\nvendor\ncache\n!lang/*/en.json\n!vendor/**/LICENSE\n", 0o644)
-	kept := map[string]bool{"lang/core/en.json": true, "lang/core/de.json": false, "vendor/a/b/LICENSE": true, "vendor/a/x": false, "cache/en.json": false}
+	kept := map[string]bool{
+		"lang/core/en.json": true, "lang/core/de.json": false, "vendor/a/b/LICENSE": true, "vendor/a/x": false,
+		"cache/en.json": false,
+	}
 	for name := range kept {
 		write(t, filepath.Join(dir, name), name, 0o644)
 	}
@@ -71,7 +74,9 @@ func TestAllLinksOutsideAreNamed(t *testing.T) {
 	s, _ := open(t)
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "lib/index.php"), "x", 0o644)
-	for name, target := range map[string]string{"config": "/etc/wiki", "lib/inside": "../lib/index.php", "lib/jquery": "../../javascript", "up": ".."} {
+	for name, target := range map[string]string{
+		"config": "/etc/wiki", "lib/inside": "../lib/index.php", "lib/jquery": "../../javascript", "up": "..",
+	} {
 		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}

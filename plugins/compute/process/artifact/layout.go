@@ -17,7 +17,8 @@ const copyLinked = "list such links in " + ignoreFile + ", or deploy a copy that
 	"(rsync -a --copy-unsafe-links DIR/ COPY/)"
 
 // copyPython is the advice for a link to the interpreter of a Python environment.
-const copyPython = "create the environment again with `python3 -m venv --copies`, or leave it out with a line in " + ignoreFile
+const copyPython = "create the environment again with `python3 -m venv --copies`, or leave it out with a line in " +
+	ignoreFile
 
 func remedyFor(link string) string {
 	if strings.HasPrefix(path.Base(link), "python") {
@@ -26,9 +27,11 @@ func remedyFor(link string) string {
 	return copyLinked
 }
 
-// leadsOut reports whether a link certainly leads out of the tree. checkLinks also finds those that do so through other links.
+// leadsOut reports whether a link certainly leads out of the tree. checkLinks also finds those that do so through other
+// links.
 func leadsOut(link *tar.Header) bool {
-	return path.IsAbs(link.Linkname) || strings.HasPrefix(link.Linkname+"/", strings.Repeat("../", strings.Count(link.Name, "/")+1))
+	return path.IsAbs(link.Linkname) ||
+		strings.HasPrefix(link.Linkname+"/", strings.Repeat("../", strings.Count(link.Name, "/")+1))
 }
 
 // refuseLinks names the links of a directory that lead out of it, so that the user can handle all of them at once.
@@ -38,7 +41,8 @@ func refuseLinks(links []*tar.Header) error {
 		list = append(list, fmt.Sprintf("%q links to %q", link.Name, link.Linkname))
 	}
 	list = english.Shorten(list, 10)
-	return refuse("links must be relative and stay in the tree, but %s; %s", strings.Join(list, ", "), remedyFor(links[0].Name))
+	return refuse("links must be relative and stay in the tree, but %s; %s",
+		strings.Join(list, ", "), remedyFor(links[0].Name))
 }
 
 // node is one entry of an archive.
@@ -85,7 +89,8 @@ func (l *layout) add(h *tar.Header) (string, node, error) {
 	if len(l.nodes) > l.limits.Entries {
 		return "", node{}, refuse("the archive has more than %d entries", l.limits.Entries)
 	}
-	if l.bytes += n.size; l.bytes > l.limits.Bytes {
+	l.bytes += n.size
+	if l.bytes > l.limits.Bytes {
 		return "", node{}, refuse("the archive's files take more than %d bytes", l.limits.Bytes)
 	}
 	return name, n, nil
@@ -102,7 +107,8 @@ func (l *layout) checkEntry(h *tar.Header) (node, error) {
 		return node{kind: tar.TypeReg, exec: h.Mode&0o111 != 0, size: h.Size}, nil
 	case tar.TypeSymlink:
 		if h.Linkname == "" || path.IsAbs(h.Linkname) {
-			return node{}, refuse("entry %q links to %q: links must be relative and stay in the tree; "+remedyFor(h.Name), h.Name, h.Linkname)
+			return node{}, refuse("entry %q links to %q: links must be relative and stay in the tree; "+remedyFor(h.Name),
+				h.Name, h.Linkname)
 		}
 		return node{kind: tar.TypeSymlink, target: h.Linkname}, nil
 	case tar.TypeLink:
@@ -111,11 +117,13 @@ func (l *layout) checkEntry(h *tar.Header) (node, error) {
 			return node{}, err
 		}
 		if old := l.nodes[target]; old.kind != tar.TypeReg && old.kind != tar.TypeLink {
-			return node{}, refuse("entry %q is a hard link to %q, which is not an earlier file of the archive", h.Name, h.Linkname)
+			return node{}, refuse("entry %q is a hard link to %q, which is not an earlier file of the archive",
+				h.Name, h.Linkname)
 		}
 		return node{kind: tar.TypeLink, target: target}, nil
 	}
-	return node{}, refuse("entry %q is a %s: only files, directories and links can be in an artifact; pack it without that", h.Name, typeName(h.Typeflag))
+	return node{}, refuse("entry %q is a %s: only files, directories and links can be in an artifact; pack it "+
+		"without that", h.Name, typeName(h.Typeflag))
 }
 
 // addParents adds the parent directories of name to the tree, because an archive may not have entries for them.
@@ -149,8 +157,8 @@ func cleanName(name string) (string, error) {
 	return path.Clean(name), nil
 }
 
-// checkLinks refuses symbolic links that lead out of the tree, directly or through other links. A link to a missing file
-// is allowed.
+// checkLinks refuses symbolic links that lead out of the tree, directly or through other links. A link to a missing
+// file is allowed.
 func (l *layout) checkLinks() error {
 	for name, n := range l.nodes {
 		if n.kind != tar.TypeSymlink {
@@ -188,7 +196,8 @@ func (l *layout) resolve(name string, budget *int) (string, bool) {
 			at = next
 			continue
 		}
-		if *budget--; *budget < 0 {
+		*budget--
+		if *budget < 0 {
 			return "", false
 		}
 		todo = append(strings.Split(n.target, "/"), todo...)

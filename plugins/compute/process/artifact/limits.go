@@ -44,7 +44,8 @@ func guard(from io.Reader, size int64, limits Limits) io.Reader {
 // Read implements io.Reader.
 func (g *bombGuard) Read(p []byte) (int, error) {
 	n, err := g.from.Read(p)
-	if g.left -= int64(n); g.left < 0 {
+	g.left -= int64(n)
+	if g.left < 0 {
 		return 0, refuse("the archive's %d bytes unpack to more than %d times its size, or to more than the limit",
 			g.size, maxRatio)
 	}

@@ -75,7 +75,8 @@ func sourceError(path string, err error) error {
 	case errors.As(err, &forbidden) && forbidden.Private:
 		return refuse("%s is in instard's data directory, which cannot be deployed", path)
 	case errors.As(err, &forbidden):
-		return refuse("only an administrator at the node's socket can deploy %s, because %w: let all users read it (chmod o+rX), "+
+		return refuse("only an administrator at the node's socket can deploy %s, because %w: let all users read it "+
+			"(chmod o+rX), "+
 			"or put its directory into artifact_sources of the target", path, forbidden)
 	case errors.Is(err, nodefile.ErrNotFile):
 		return refuse("%s is not a file or directory", path)

@@ -35,7 +35,8 @@ func (s *Store) Prune(keep, used []string) (freed int64, err error) {
 			continue
 		}
 		n, err := s.removeTree(name)
-		if freed += n; err != nil {
+		freed += n
+		if err != nil {
 			return freed, err
 		}
 	}

@@ -32,12 +32,15 @@ func TestSourceRule(t *testing.T) {
 	}
 	const everyone, admin, nobody = 2, 1, 0
 	for source, who := range map[string]int{
-		"srv/app": everyone, "srv/app/web": everyone, "srv/mixed": admin, "srv/mixed/env": admin, "home/app": admin, "home/app/web": admin,
-		"data": nobody, "data/identity": nobody, "data/identity/ca.key": nobody, "": nobody, // that holds all of them
+		"srv/app": everyone, "srv/app/web": everyone, "srv/mixed": admin, "srv/mixed/env": admin, "home/app": admin,
+		"home/app/web": admin,
+		"data":         nobody, "data/identity": nobody, "data/identity/ca.key": nobody, "": nobody, // that holds all of them
 	} {
 		for i, public := range []bool{true, false} {
 			s, state := open(t)
-			ctx, asked := sdk.WithSourceRule(t.Context(), sdk.SourceRule{Private: []string{filepath.Join(top, "data")}, Public: public})
+			ctx, asked := sdk.WithSourceRule(t.Context(), sdk.SourceRule{
+				Private: []string{filepath.Join(top, "data")}, Public: public,
+			})
 			digest, err := s.Ingest(ctx, artifact.Ref{Source: filepath.Join(top, source)}, nil)
 			if want := who >= everyone-i; (err == nil) != want || err != nil && sdk.CodeOf(err) != sdk.CodeInvalidConfig {
 				t.Errorf("%q, public %v: %s, %v; allowed is %v", source, public, digest, err, want)
@@ -60,8 +63,8 @@ func TestSourceRule(t *testing.T) {
 	}
 }
 
-// A checksum is not a secret, so it alone gives no access to an artifact in the store. Under a rule for public sources, the
-// caller must already have the artifact (Held).
+// A checksum is not a secret, so it alone gives no access to an artifact in the store. Under a rule for public sources,
+// the caller must already have the artifact (Held).
 func TestChecksumIsNoKey(t *testing.T) {
 	s, _ := open(t)
 	private := write(t, filepath.Join(t.TempDir(), "app"), "#!/bin/sh\n# private", 0o700)

@@ -35,7 +35,8 @@ func find(text, checksum string, limits Limits, rule sdk.SourceRule) (source, er
 		}
 	}
 	if !filepath.IsAbs(text) {
-		return nil, refuse("%q is not a valid path: write %q for a file beside the declaration, or an absolute path", text, "./"+text)
+		return nil, refuse("%q is not a valid path: write %q for a file beside the declaration, or an absolute path",
+			text, "./"+text)
 	}
 	return findLocal(local{path: text, limits: limits, rule: rule})
 }
@@ -75,7 +76,8 @@ func copyLimited(ctx context.Context, w io.Writer, r io.Reader, total int64, lim
 				return err
 			}
 		}
-		if done += int64(n); done > limits.Bytes {
+		done += int64(n)
+		if done > limits.Bytes {
 			return refuse("the artifact is larger than the limit of %d bytes (artifact_max_bytes of the target)", limits.Bytes)
 		}
 		if progress != nil {

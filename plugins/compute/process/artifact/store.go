@@ -83,7 +83,8 @@ func (s *Store) Ingest(ctx context.Context, ref Ref, progress Progress) (digest 
 	defer func() { err = durable.Explain(err, s.dir) }()
 	want := strings.ToLower(ref.Checksum)
 	if want != "" && !digestRE.MatchString(want) {
-		return "", sdk.InvalidConfig("artifact.checksum", "%q is not a valid digest: it needs sha256: and 64 hexadecimal digits", ref.Checksum)
+		return "", sdk.InvalidConfig("artifact.checksum",
+			"%q is not a valid digest: it needs sha256: and 64 hexadecimal digits", ref.Checksum)
 	}
 	rule := sdk.SourceRuleOf(ctx)
 	// A checksum does not prove access to the artifact, because everyone who can read services sees it.
@@ -165,7 +166,8 @@ func (s *Store) fetch(ctx context.Context, ref Ref, progress Progress) error {
 	}
 	if got != ref.Digest {
 		// NotFound, because another node may still have the pinned artifact.
-		return sdk.NotFound("%s has changed since it was pinned: it was %s and is %s; apply the service again, or restore the old file",
+		return sdk.NotFound(
+			"%s has changed since it was pinned: it was %s and is %s; apply the service again, or restore the old file",
 			ref.Source, ref.Digest, got)
 	}
 	return nil
@@ -195,5 +197,6 @@ func CheckDigest(digest string) error {
 	if digest == "" {
 		return sdk.InvalidConfig("artifact.digest", "the artifact is not pinned: it has no digest")
 	}
-	return sdk.InvalidConfig("artifact.digest", "%s", fmt.Sprintf("%q is not a valid digest: it needs sha256: and 64 hexadecimal digits", digest))
+	return sdk.InvalidConfig("artifact.digest", "%s",
+		fmt.Sprintf("%q is not a valid digest: it needs sha256: and 64 hexadecimal digits", digest))
 }

@@ -92,7 +92,9 @@ func TestDirectoryDigest(t *testing.T) {
 	}
 	base := ingest(t, s, sample(t))
 	for name, change := range map[string]func(dir string) error{
-		"content":    func(dir string) error { return os.WriteFile(filepath.Join(dir, "etc", "web.conf"), []byte("x"), 0o600) },
+		"content": func(dir string) error {
+			return os.WriteFile(filepath.Join(dir, "etc", "web.conf"), []byte("x"), 0o600)
+		},
 		"executable": func(dir string) error { return os.Chmod(filepath.Join(dir, "etc", "web.conf"), 0o755) },
 		"name":       func(dir string) error { return os.Rename(filepath.Join(dir, "logs"), filepath.Join(dir, "log")) },
 		"target": func(dir string) error {
@@ -117,7 +119,8 @@ func TestDirectoryDigest(t *testing.T) {
 	}
 }
 
-// A tree has the files of the source. All users can read them, and no user can write them. Special mode bits are removed.
+// A tree has the files of the source. All users can read them, and no user can write them. Special mode bits are
+// removed.
 func TestTree(t *testing.T) {
 	s, _ := open(t)
 	tree := unpack(t, s, ingest(t, s, sample(t)))
@@ -163,7 +166,8 @@ func TestSourceChangesLater(t *testing.T) {
 	digest := ingest(t, s, source)
 	write(t, source, "something else\n", 0o755)
 	tree := unpack(t, s, digest)
-	if data, err := os.ReadFile(filepath.Join(tree.Dir, artifact.Single)); err != nil || string(data) != "#!/bin/sh\n" || !tree.Single {
+	if data, err := os.ReadFile(filepath.Join(tree.Dir, artifact.Single)); err != nil ||
+		string(data) != "#!/bin/sh\n" || !tree.Single {
 		t.Errorf("the tree has %q, %v", data, err)
 	}
 	elsewhere, _ := open(t)
@@ -231,9 +235,13 @@ func TestRefusalsHaveARemedy(t *testing.T) {
 		make   func(path string) error
 		remedy string
 	}{
-		"venv/bin/python":          {func(path string) error { return os.Symlink("/usr/bin/python3", path) }, "venv --copies"},
-		"node_modules/@shop/money": {func(path string) error { return os.Symlink("../../../packages/money", path) }, "--copy-unsafe-links"},
-		"run/control":              {func(path string) error { return syscall.Mkfifo(path, 0o600) }, "remove it"},
+		"venv/bin/python": {
+			func(path string) error { return os.Symlink("/usr/bin/python3", path) }, "venv --copies",
+		},
+		"node_modules/@shop/money": {
+			func(path string) error { return os.Symlink("../../../packages/money", path) }, "--copy-unsafe-links",
+		},
+		"run/control": {func(path string) error { return syscall.Mkfifo(path, 0o600) }, "remove it"},
 	} {
 		dir := t.TempDir()
 		write(t, filepath.Join(dir, filepath.Dir(name), "other"), "x", 0o644)
@@ -241,7 +249,8 @@ func TestRefusalsHaveARemedy(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := s.Ingest(t.Context(), artifact.Ref{Source: dir}, nil)
-		if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), c.remedy) {
+		if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), name) ||
+			!strings.Contains(err.Error(), c.remedy) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -271,13 +280,15 @@ func TestChangedTree(t *testing.T) {
 	tree := unpack(t, s, digest)
 	for name, change := range map[string]func(dir string) error{
 		"content": func(dir string) error {
-			return errors.Join(os.Chmod(filepath.Join(dir, "bin", "web"), 0o755), os.WriteFile(filepath.Join(dir, "bin", "web"), []byte("evil\n"), 0))
+			return errors.Join(os.Chmod(filepath.Join(dir, "bin", "web"), 0o755),
+				os.WriteFile(filepath.Join(dir, "bin", "web"), []byte("evil\n"), 0))
 		},
 		"file removed": func(dir string) error {
 			return errors.Join(os.Chmod(filepath.Join(dir, "etc"), 0o755), os.Remove(filepath.Join(dir, "etc", "web.conf")))
 		},
 		"file added": func(dir string) error {
-			return errors.Join(os.Chmod(filepath.Join(dir, "logs"), 0o755), os.WriteFile(filepath.Join(dir, "logs", "x"), nil, 0o600))
+			return errors.Join(os.Chmod(filepath.Join(dir, "logs"), 0o755),
+				os.WriteFile(filepath.Join(dir, "logs", "x"), nil, 0o600))
 		},
 		"tree removed": func(dir string) error { return os.Rename(dir, filepath.Join(t.TempDir(), "gone")) },
 	} {
@@ -311,7 +322,8 @@ func TestDamagedBlob(t *testing.T) {
 		t.Fatal(err)
 	}
 	ref := artifact.Ref{Source: source, Digest: digest}
-	if _, err := s.Tree(t.Context(), ref, nil); sdk.CodeOf(err) != sdk.CodeUnavailable || !strings.Contains(err.Error(), "damaged") {
+	if _, err := s.Tree(t.Context(), ref, nil); sdk.CodeOf(err) != sdk.CodeUnavailable ||
+		!strings.Contains(err.Error(), "damaged") {
 		t.Errorf("a damaged blob: %v", err)
 	}
 	if _, err := s.Tree(t.Context(), ref, nil); err != nil {
@@ -367,7 +379,9 @@ func server(t *testing.T, content string, requests *atomic.Int64) string {
 		w.Header().Set("Content-Length", "1000")
 		fmt.Fprint(w, content)
 	})
-	mux.HandleFunc("/busy", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "busy", http.StatusServiceUnavailable) })
+	mux.HandleFunc("/busy", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "busy", http.StatusServiceUnavailable)
+	})
 	mux.HandleFunc("/private", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusForbidden) })
 	mux.HandleFunc("/large", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", fmt.Sprint(small.Bytes+1))
@@ -402,8 +416,10 @@ func TestDownload(t *testing.T) {
 		code sdk.Code
 		part string
 	}{
-		"/app/web": {sdk.CodeInvalidConfig, "artifact.checksum"}, "/none": {sdk.CodeNotFound, "404"}, "/busy": {sdk.CodeUnavailable, "503"},
-		"/private": {sdk.CodeInvalidConfig, "403"}, "/short": {sdk.CodeUnavailable, "unexpected EOF"}, "/large": {sdk.CodeInvalidConfig, "the limit is"},
+		"/app/web": {sdk.CodeInvalidConfig, "artifact.checksum"}, "/none": {sdk.CodeNotFound, "404"},
+		"/busy":    {sdk.CodeUnavailable, "503"},
+		"/private": {sdk.CodeInvalidConfig, "403"}, "/short": {sdk.CodeUnavailable, "unexpected EOF"},
+		"/large": {sdk.CodeInvalidConfig, "the limit is"},
 	} {
 		_, err := elsewhere.Ingest(t.Context(), artifact.Ref{Source: url + path, Checksum: other}, nil)
 		if sdk.CodeOf(err) != c.code || !strings.Contains(err.Error(), c.part) {
@@ -412,7 +428,8 @@ func TestDownload(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := elsewhere.Ingest(ctx, artifact.Ref{Source: url + "/hangs", Checksum: other}, nil); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := elsewhere.Ingest(ctx, artifact.Ref{Source: url + "/hangs", Checksum: other}, nil); !errors.Is(err,
+		context.DeadlineExceeded) {
 		t.Errorf("a cancelled download: %v", err)
 	}
 }

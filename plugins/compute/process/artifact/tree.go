@@ -94,7 +94,8 @@ func (s *Store) readManifest(name string) (manifest, error) {
 		return manifest{}, err
 	}
 	if m.Format != manifestFormat {
-		return manifest{}, fmt.Errorf("%s has format %d, but this driver supports %d", s.manifest(name), m.Format, manifestFormat)
+		return manifest{}, fmt.Errorf("%s has format %d, but this driver supports %d",
+			s.manifest(name), m.Format, manifestFormat)
 	}
 	return m, nil
 }
@@ -166,7 +167,8 @@ func (s *Store) checkBlob(digest, got string) error {
 		return nil
 	}
 	blob := s.blob(digest)
-	return errors.Join(sdk.Unavailable(0, "%s is damaged and was removed: its digest is %s now", blob, got), os.Remove(blob))
+	return errors.Join(sdk.Unavailable(0, "%s is damaged and was removed: its digest is %s now", blob, got),
+		os.Remove(blob))
 }
 
 // syncFS syncs the whole file system of dir with one call, which is faster than one call for each file.

@@ -68,7 +68,8 @@ func inspect(ctx context.Context, blob *os.File, limits Limits) error {
 }
 
 func rewind(blob *os.File) (size int64, err error) {
-	if size, err = blob.Seek(0, io.SeekEnd); err != nil {
+	size, err = blob.Seek(0, io.SeekEnd)
+	if err != nil {
 		return 0, err
 	}
 	_, err = blob.Seek(0, io.SeekStart)
@@ -84,7 +85,9 @@ type unpacker struct {
 
 // unpack writes the blob's tree into dir, which is empty, and returns the digests of its files and
 // whether it is a single program.
-func unpack(ctx context.Context, blob *os.File, dir string, limits Limits) (sums map[string]string, single bool, err error) {
+func unpack(
+	ctx context.Context, blob *os.File, dir string, limits Limits,
+) (sums map[string]string, single bool, err error) {
 	size, err := rewind(blob)
 	if err != nil {
 		return nil, false, err

@@ -22,7 +22,8 @@ func TestLocate(t *testing.T) {
 		}
 		return path
 	}
-	unified := write("unified", "24 1 0:21 / /proc rw - proc proc rw\n31 23 0:27 / /sys/fs/cgroup rw shared:9 - cgroup2 cgroup2 rw,nsdelegate\n")
+	unified := write("unified",
+		"24 1 0:21 / /proc rw - proc proc rw\n31 23 0:27 / /sys/fs/cgroup rw shared:9 - cgroup2 cgroup2 rw,nsdelegate\n")
 	spaces := write("spaces", `31 23 0:27 / /my\040groups rw - cgroup2 cgroup2 rw`+"\n")
 	legacy := write("legacy", "30 23 0:26 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n")
 	own := write("own", "4:memory:/x\n0::/system.slice/instard.service\n")
@@ -34,13 +35,15 @@ func TestLocate(t *testing.T) {
 		{unified, none, "", "", "has no cgroup v2 group"},
 	} {
 		mount, path, err := locate(c.mounts, c.own)
-		if mount != c.mount || path != c.path || (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {
+		if mount != c.mount || path != c.path || (err == nil) != (c.fault == "") ||
+			err != nil && !strings.Contains(err.Error(), c.fault) {
 			t.Errorf("%s, %s: %q, %q, %v", c.mounts, c.own, mount, path, err)
 		}
 	}
 }
 
 func TestBases(t *testing.T) {
+	//nolint:lll // the lines are data
 	for own, want := range map[string]string{
 		"/":                                    "/g",
 		"/system.slice/instard.service":        "/g /g/system.slice/instard.service",
@@ -122,7 +125,8 @@ func TestLegacyBases(t *testing.T) {
 	mounts, own := filepath.Join(dir, "mounts"), filepath.Join(dir, "own")
 	for path, text := range map[string]string{
 		mounts: "30 23 0:26 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct\n" +
-			"31 23 0:27 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n32 23 0:28 / /sys/fs/cgroup/memory rw shared:9 - cgroup cgroup rw,memory\n",
+			"31 23 0:27 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n" +
+			"32 23 0:28 / /sys/fs/cgroup/memory rw shared:9 - cgroup cgroup rw,memory\n",
 		own: "5:memory:/system.slice/instard.service\n4:cpu,cpuacct:/\n0::/x\n",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -130,7 +134,8 @@ func TestLegacyBases(t *testing.T) {
 		}
 	}
 	for controller, want := range map[string]string{
-		"cpu": "/sys/fs/cgroup/cpu,cpuacct", "memory": "/sys/fs/cgroup/memory /sys/fs/cgroup/memory/system.slice/instard.service", "io": "",
+		"cpu":    "/sys/fs/cgroup/cpu,cpuacct",
+		"memory": "/sys/fs/cgroup/memory /sys/fs/cgroup/memory/system.slice/instard.service", "io": "",
 	} {
 		if got := strings.Join(legacyBases(controller, mounts, own), " "); got != want {
 			t.Errorf("%s: %q, want %q", controller, got, want)
@@ -140,7 +145,8 @@ func TestLegacyBases(t *testing.T) {
 
 func TestLimitFiles(t *testing.T) {
 	got := Limits{CPU: 250, Memory: 64 << 20}.files()
-	if got["cpu.max"] != "25000 100000" || got["memory.max"] != "67108864" || got["memory.swap.max"] != "0" || got["memory.oom.group"] != "1" {
+	if got["cpu.max"] != "25000 100000" || got["memory.max"] != "67108864" || got["memory.swap.max"] != "0" ||
+		got["memory.oom.group"] != "1" {
 		t.Errorf("files are %v", got)
 	}
 	if got := (Limits{CPU: 1}).files(); got["cpu.max"] != "1000 100000" || len(got) != 1 {
@@ -155,7 +161,8 @@ func TestLimitFiles(t *testing.T) {
 func TestWithoutGroups(t *testing.T) {
 	r := &Root{missing: controllers, reason: "not here"}
 	g := r.Group("x")
-	if r.Available() || r.Has("cpu") || !strings.Contains(r.Lacks("cpu"), "cpu control group: ") || g.Exists() || r.String() != "no: not here" {
+	if r.Available() || r.Has("cpu") || !strings.Contains(r.Lacks("cpu"), "cpu control group: ") || g.Exists() ||
+		r.String() != "no: not here" {
 		t.Errorf("%+v, %s", r, r)
 	}
 	if err := g.Create(Limits{Memory: 1}); err != nil {
@@ -187,9 +194,11 @@ func TestGroup(t *testing.T) {
 	}
 	settings := g.Settings()
 	for controller, either := range map[string][]string{
-		"cpu": {"cpu.max=50000 100000\n", "cpu.cfs_quota_us=50000\n"}, "memory": {"memory.max=33554432\n", "memory.limit_in_bytes=33554432\n"},
+		"cpu":    {"cpu.max=50000 100000\n", "cpu.cfs_quota_us=50000\n"},
+		"memory": {"memory.max=33554432\n", "memory.limit_in_bytes=33554432\n"},
 	} {
-		if limited := strings.Contains(settings, either[0]) || strings.Contains(settings, either[1]); limited != r.Has(controller) {
+		if limited := strings.Contains(settings, either[0]) ||
+			strings.Contains(settings, either[1]); limited != r.Has(controller) {
 			t.Errorf("settings are %q; the root says %s", settings, r)
 		}
 	}
@@ -200,7 +209,8 @@ func TestGroup(t *testing.T) {
 	waittest.Until(t, "both processes are in the group and have used some time", func() bool {
 		pids, err := g.Processes()
 		cpu, cpuErr := g.CPU()
-		return err == nil && cpuErr == nil && len(pids) == 2 && cpu > 10*time.Millisecond && slices.Contains(pids, cmd.Process.Pid)
+		return err == nil && cpuErr == nil && len(pids) == 2 && cpu > 10*time.Millisecond &&
+			slices.Contains(pids, cmd.Process.Pid)
 	})
 	if !g.Contains(cmd.Process.Pid) || g.Contains(os.Getpid()) {
 		t.Error("Contains does not tell members from others")

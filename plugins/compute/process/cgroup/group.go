@@ -39,8 +39,8 @@ func (g Group) Exists() bool {
 	return err == nil
 }
 
-// At returns the group with another ProcsFile: an earlier version of the driver, or a daemon that was started in another
-// way, may have created it elsewhere.
+// At returns the group with another ProcsFile: an earlier version of the driver, or a daemon that was started in
+// another way, may have created it elsewhere.
 func (g Group) At(procsFile string) Group {
 	g.dir = filepath.Dir(procsFile)
 	return g

@@ -45,7 +45,8 @@ func legacyBases(controller, mountinfo, membership string) []string {
 	for lines := bufio.NewScanner(mounts); lines.Scan(); {
 		before, after, _ := strings.Cut(lines.Text(), " - ")
 		fields, what := strings.Fields(before), strings.Fields(after)
-		if len(fields) < 5 || len(what) < 3 || what[0] != "cgroup" || !slices.Contains(strings.Split(what[2], ","), controller) {
+		if len(fields) < 5 || len(what) < 3 || what[0] != "cgroup" ||
+			!slices.Contains(strings.Split(what[2], ","), controller) {
 			continue
 		}
 		top := unescape(fields[4])

@@ -1,6 +1,6 @@
 // Package cgroup creates a control group (cgroup v2) for every instance. It limits the instance, counts its usage, and
-// has all its processes. If the machine does not support that, or only a part of it, the package reports what is missing
-// and why.
+// has all its processes. If the machine does not support that, or only a part of it, the package reports what is
+// missing and why.
 package cgroup
 
 import (
@@ -66,8 +66,8 @@ func openFirst(bases []string, name string) *Root {
 }
 
 // bases returns the groups that may contain those of instances, in order of preference: instard's scope, or else its
-// systemd service, whose limits then also apply to the instances; the top of the hierarchy; and the group of this process, which may be
-// the only one that an unprivileged daemon can use.
+// systemd service, whose limits then also apply to the instances; the top of the hierarchy; and the group of this
+// process, which may be the only one that an unprivileged daemon can use.
 func bases(mount, own string) []string {
 	list := []string{mount, filepath.Join(mount, own)}
 	if service := filepath.Dir(own); service == scopePath || isDelegated(service, filepath.Base(own)) {
@@ -80,13 +80,15 @@ func bases(mount, own string) []string {
 // (DelegateSubgroup=, from systemd 254 on). Otherwise the group has processes, and limits below it do not work.
 // Subgroups with the name of a unit belong to systemd.
 func isDelegated(service, subgroup string) bool {
-	return filepath.Ext(service) == ".service" && !slices.Contains([]string{".service", ".scope", ".slice"}, filepath.Ext(subgroup))
+	return filepath.Ext(service) == ".service" &&
+		!slices.Contains([]string{".service", ".scope", ".slice"}, filepath.Ext(subgroup))
 }
 
 func openAt(base, name string) (*Root, error) {
 	r := &Root{base: base, dir: filepath.Join(base, parent, name)}
 	var err error
-	if r.missing, r.reason, err = r.build(); err != nil {
+	r.missing, r.reason, err = r.build()
+	if err != nil {
 		return nil, err
 	}
 	// Check that processes can be moved there: the file must be writable.
@@ -143,9 +145,11 @@ func (r *Root) Lacks(controller string) string {
 	case r.Has(controller):
 		return ""
 	case os.Geteuid() != 0:
-		return "instard is not root and was given no " + controller + " control group: run it as root, or in a unit with Delegate=yes"
+		return "instard is not root and was given no " + controller +
+			" control group: run it as root, or in a unit with Delegate=yes"
 	}
-	return "the machine offers no " + controller + " control group: boot it with cgroup v2, and in a container pass /sys/fs/cgroup on writable"
+	return "the machine offers no " + controller +
+		" control group: boot it with cgroup v2, and in a container pass /sys/fs/cgroup on writable"
 }
 
 // String describes the available groups and limits for people.
@@ -160,7 +164,8 @@ func (r *Root) String() string {
 		return "groups without " + strings.Join(r.missing, " and ") + " limits: " + r.reason
 	}
 	if len(r.legacy) > 0 {
-		return "yes, at " + r.dir + ", with " + strings.Join(slices.Sorted(maps.Keys(r.legacy)), " and ") + " limits by cgroup v1"
+		return "yes, at " + r.dir + ", with " + strings.Join(slices.Sorted(maps.Keys(r.legacy)), " and ") +
+			" limits by cgroup v1"
 	}
 	return "yes, with cpu and memory limits, at " + r.dir
 }
@@ -239,7 +244,8 @@ func (r *Root) Close() {
 
 // locate returns the mount point of cgroup v2, and the group of this process.
 func locate(mountinfo, membership string) (mount, own string, err error) {
-	if mount, err = findMount(mountinfo); err != nil {
+	mount, err = findMount(mountinfo)
+	if err != nil {
 		return "", "", err
 	}
 	data, err := os.ReadFile(membership)

@@ -41,8 +41,8 @@ func (r *Root) current() *Root {
 	return r.moved.Load()
 }
 
-// movedDir returns the directory to which MoveInstances moves an instance's group. It returns "" if the group is not in a
-// service.
+// movedDir returns the directory to which MoveInstances moves an instance's group. It returns "" if the group is not in
+// a service.
 func movedDir(dir string) string {
 	service, instance, ok := strings.Cut(dir, ".service/"+parent+"/")
 	if !ok {
@@ -64,8 +64,8 @@ func (g Group) path() string {
 	return g.dir
 }
 
-// IsMoved reports whether MoveInstances has moved the group. The kernel does not count the memory that its processes had
-// before.
+// IsMoved reports whether MoveInstances has moved the group. The kernel does not count the memory that its processes
+// had before.
 func (g Group) IsMoved() bool { return g.path() != g.dir }
 
 func isDir(path string) bool {
@@ -73,8 +73,8 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// MoveInstances moves the groups of all instances from the directory of a service to the scope, with their limits. The scope
-// must exist.
+// MoveInstances moves the groups of all instances from the directory of a service to the scope, with their limits. The
+// scope must exist.
 func MoveInstances(service string) error {
 	top := filepath.Join(service, parent)
 	if !isDir(top) {
@@ -93,8 +93,8 @@ func MoveInstances(service string) error {
 	return os.Remove(top)
 }
 
-// DisableControllers undoes what the driver has enabled for the groups below a service. systemd 258 and later cannot start
-// a service that has controllers enabled.
+// DisableControllers undoes what the driver has enabled for the groups below a service. systemd 258 and later cannot
+// start a service that has controllers enabled.
 func DisableControllers(service string) error {
 	var errs []error
 	for _, c := range controllers {

@@ -45,7 +45,8 @@ func TestMoveInstances(t *testing.T) {
 		t.Errorf("the service still has %v", left)
 	}
 	pids, err := g.Processes()
-	if err != nil || !slices.Equal(pids, []int{cmd.Process.Pid}) || !g.Contains(cmd.Process.Pid) || !g.IsMoved() || g.Settings() != before {
+	if err != nil || !slices.Equal(pids, []int{cmd.Process.Pid}) || !g.Contains(cmd.Process.Pid) || !g.IsMoved() ||
+		g.Settings() != before {
 		t.Errorf("%s has %v (%v) and the limits %q, which were %q", g.path(), pids, err, g.Settings(), before)
 	}
 	if _, err := g.CPU(); err != nil {

@@ -2,8 +2,8 @@
 //
 // Each target has one collector process. It survives the driver, because a program blocks when its pipe is full. It
 // needs no configuration, and communicates only with the driver that has started it. It can be killed at any time
-// without losing output: what it has not written is still in the pipe, which the instance itself keeps open for reading,
-// too.
+// without losing output: what it has not written is still in the pipe, which the instance itself keeps open for
+// reading, too.
 package collector
 
 import (
@@ -25,8 +25,8 @@ const ExitFile = "exit.json"
 // portion is how much is read from one pipe before the others are read.
 const portion = 1 << 20
 
-// fdDriver is a pipe from the driver. It has the ids of started and ended instances, one per line. When the driver ends,
-// the pipe is closed.
+// fdDriver is a pipe from the driver. It has the ids of started and ended instances, one per line. When the driver
+// ends, the pipe is closed.
 const fdDriver = 0
 
 // collector is the process that reads the pipes of a target.
@@ -123,7 +123,8 @@ func (c *collector) updateInstance(id string) {
 		path := logfile.PipePath(dir, name)
 		p := c.pipes[c.open[path]]
 		if p == nil {
-			if p = c.add(path, logfile.Path(dir, name)); p == nil {
+			p = c.add(path, logfile.Path(dir, name))
+			if p == nil {
 				continue // the instance was removed, or is of an earlier version, which writes to its files
 			}
 		}

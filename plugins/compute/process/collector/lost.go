@@ -75,7 +75,8 @@ func (c *collector) findLost(path string) (int, error) {
 	err := errNotLost
 	for _, link := range c.lost()[path] {
 		var fd int
-		if fd, err = openLost(link, path); err == nil {
+		fd, err = openLost(link, path)
+		if err == nil {
 			return fd, nil
 		}
 	}
@@ -101,5 +102,6 @@ func openLost(link, path string) (int, error) {
 // other users and cannot create such a pipe.
 func isOwnPipe(fd int) bool {
 	var st unix.Stat_t
-	return unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO && st.Nlink == 0 && int(st.Uid) == os.Geteuid()
+	return unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO && st.Nlink == 0 &&
+		int(st.Uid) == os.Geteuid()
 }

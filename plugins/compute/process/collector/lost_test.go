@@ -33,8 +33,14 @@ func TestOpenLost(t *testing.T) {
 	}{
 		{name: "lost", make: makePipe, change: os.Remove, found: true},
 		{name: "named", make: makePipe, change: nothing, want: errNotLost},
-		{name: "moved", make: makePipe, change: func(path string) error { return os.Rename(path, path+"x") }, want: errNotLost},
-		{name: "file", make: func(path string) error { return os.WriteFile(path, nil, 0o600) }, change: os.Remove, found: true, want: errNotLost},
+		{
+			name: "moved", make: makePipe, change: func(path string) error { return os.Rename(path, path+"x") },
+			want: errNotLost,
+		},
+		{
+			name: "file", make: func(path string) error { return os.WriteFile(path, nil, 0o600) }, change: os.Remove,
+			found: true, want: errNotLost,
+		},
 		{name: "stranger", make: makePipe, change: func(path string) error {
 			return errors.Join(os.Chown(path, 65534, 65534), os.Remove(path))
 		}, found: true, want: errNotLost},
@@ -45,7 +51,8 @@ func TestOpenLost(t *testing.T) {
 			}
 			dir := filepath.Join(instances, tt.name)
 			path := logfile.PipePath(dir, logfile.Stdout)
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), tt.make(path), durable.WriteJSON(filepath.Join(dir, launch.MarkerFile), self)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), tt.make(path),
+				durable.WriteJSON(filepath.Join(dir, launch.MarkerFile), self)); err != nil {
 				t.Fatal(err)
 			}
 			held, err := os.OpenFile(path, os.O_RDWR, 0)

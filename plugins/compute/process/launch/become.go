@@ -70,8 +70,8 @@ func enterGroups(p Plan) *StageError {
 }
 
 // keepReaders is the first descriptor that keeps the workload's output pipes open for reading. Otherwise SIGPIPE would
-// end the workload if it wrote while neither the driver nor the collector had the pipes open. Programs and shells do not
-// use such high numbers.
+// end the workload if it wrote while neither the driver nor the collector had the pipes open. Programs and shells do
+// not use such high numbers.
 const keepReaders = 250
 
 // openOutput opens the output pipes as standard output and error. Plans of earlier versions have log files instead.
@@ -100,8 +100,8 @@ func openStream(path string, as int, gid *int) error {
 	return errors.Join(unix.Fchown(as, os.Getuid(), *gid), unix.Fchmod(as, 0o620))
 }
 
-// openAs opens a file as a certain descriptor that the workload inherits. It does not use package os, which would make a
-// pipe non-blocking.
+// openAs opens a file as a certain descriptor that the workload inherits. It does not use package os, which would make
+// a pipe non-blocking.
 func openAs(path string, flags, as int) error {
 	fd, err := unix.Open(path, flags|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -110,8 +110,8 @@ func openAs(path string, flags, as int) error {
 	return errors.Join(unix.Dup3(fd, as, 0), unix.Close(fd))
 }
 
-// setLimits sets the same limits for every workload: no core dumps, because they may contain secrets; enough open files;
-// the default OOM score instead of the daemon's; and no ignored signals.
+// setLimits sets the same limits for every workload: no core dumps, because they may contain secrets; enough open
+// files; the default OOM score instead of the daemon's; and no ignored signals.
 func setLimits() *StageError {
 	if err := syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}); err != nil {
 		return fail(StepLimit, "forbid core dumps", err)

@@ -24,9 +24,9 @@ type besideInput struct {
 	Env  [][]byte `json:"env"` // replaces that of Plan
 }
 
-// RunBeside runs the program of a plan like a workload, but without a marker, and waits for its end. dir is the directory of the
-// instance. When ctx ends, the program and its children are killed. The error is a *StageError if the program has not run, and an
-// *exec.ExitError if it has failed.
+// RunBeside runs the program of a plan like a workload, but without a marker, and waits for its end. dir is the
+// directory of the instance. When ctx ends, the program and its children are killed. The error is a *StageError if the
+// program has not run, and an *exec.ExitError if it has failed.
 func RunBeside(ctx context.Context, dir string, p Plan, output io.Writer) error {
 	var input bytes.Buffer
 	if err := json.NewEncoder(&input).Encode(besideInput{Plan: p, Env: asBytes(p.Env)}); err != nil {

@@ -21,7 +21,8 @@ func prepare(t *testing.T, change func(*Plan)) string {
 	t.Helper()
 	dir := t.TempDir()
 	p := Plan{
-		Path: "/bin/sh", Args: []string{"sh", "-c", "echo $$ >>ran; exec sleep 3600"}, Env: []string{"PATH=/usr/bin:/bin"}, Dir: dir,
+		Path: "/bin/sh", Args: []string{"sh", "-c", "echo $$ >>ran; exec sleep 3600"},
+		Env: []string{"PATH=/usr/bin:/bin"}, Dir: dir,
 		Stdout: filepath.Join(dir, "stdout"), Stderr: filepath.Join(dir, "stderr"),
 	}
 	if change != nil {
@@ -100,8 +101,8 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// I4: the stage is killed at every step. Before it has written the marker, the start may be repeated. Afterwards it must
-// not be, even if the program has not run.
+// I4: the stage is killed at every step. Before it has written the marker, the start may be repeated. Afterwards it
+// must not be, even if the program has not run.
 func TestI4StageIsKilledAtEveryStep(t *testing.T) {
 	for _, step := range []string{"begin", "locked"} {
 		dir := prepare(t, nil)

@@ -2,8 +2,8 @@
 //
 // The driver does not start a workload directly. It starts its own binary as a stage, which takes the instance's lock,
 // writes a marker file with its pid, isolates itself, and then executes the workload. Once the marker is on the disk,
-// the instance counts as started for ever. So after any crash it is certain whether the workload may have run: without a
-// marker it has not, and otherwise the marker identifies the only process that was allowed to run it.
+// the instance counts as started for ever. So after any crash it is certain whether the workload may have run: without
+// a marker it has not, and otherwise the marker identifies the only process that was allowed to run it.
 package launch
 
 import (

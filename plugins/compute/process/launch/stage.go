@@ -147,8 +147,8 @@ func asStrings(variables [][]byte) []string {
 	return out
 }
 
-// closeOnExec sets close-on-exec for all files, including those that the driver has inherited, so that the workload does
-// not get them.
+// closeOnExec sets close-on-exec for all files, including those that the driver has inherited, so that the workload
+// does not get them.
 func closeOnExec() error {
 	err := unix.CloseRange(fdDir, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC)
 	if err == nil {
@@ -210,9 +210,9 @@ func unmark(f *StageError) {
 
 // Start starts the instance whose record is in dir, and returns when its program runs. Otherwise the error is a
 // *StageError or ErrStarted. The process is a child of the caller, who must wait for it. secret has additional
-// environment variables (NAME=VALUE) that are not in the record. terminal is the program's terminal or nil. group is the
-// directory of the workload's control group, or nil: then the stage enters the group itself, which takes the kernel up to
-// 30 ms. Start closes both.
+// environment variables (NAME=VALUE) that are not in the record. terminal is the program's terminal or nil. group is
+// the directory of the workload's control group, or nil: then the stage enters the group itself, which takes the kernel
+// up to 30 ms. Start closes both.
 func Start(dir string, terminal, group *os.File, secret ...string) (procfs.Identity, error) {
 	defer func() { _ = errors.Join(terminal.Close(), group.Close()) }() // nil files return an error
 	read, write, err := os.Pipe()
@@ -243,7 +243,9 @@ func Start(dir string, terminal, group *os.File, secret ...string) (procfs.Ident
 	case ok:
 		return procfs.Identity{}, ErrStarted // by another stage
 	}
-	return procfs.Identity{}, &StageError{Step: stepPlan, Message: "the launcher was killed before it started the workload"}
+	return procfs.Identity{}, &StageError{
+		Step: stepPlan, Message: "the launcher was killed before it started the workload",
+	}
 }
 
 func decode(data []byte) error {
@@ -298,7 +300,8 @@ func spawn(dir string, terminal, group, report *os.File, secret []string) (pid i
 	return pid, p.Release()
 }
 
-// Environment returns the environment for helper processes of this binary. GORACE configures the race detector in tests.
+// Environment returns the environment for helper processes of this binary. GORACE configures the race detector in
+// tests.
 func Environment() []string {
 	env := []string{"GOMAXPROCS=1", "GOTRACEBACK=none"}
 	if race, ok := os.LookupEnv("GORACE"); ok {

@@ -69,7 +69,8 @@ func showAccounts() {
 }
 
 func mountEmpty(path string) error {
-	if err := unix.Mount("instar", path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0711,size=64k,nr_inodes=256"); err != nil {
+	if err := unix.Mount("instar", path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
+		"mode=0711,size=64k,nr_inodes=256"); err != nil {
 		return fmt.Errorf("hide %s: %w", path, err)
 	}
 	return nil

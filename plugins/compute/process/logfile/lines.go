@@ -45,7 +45,8 @@ func (l *lines) refresh() {
 		return
 	}
 	if info, err := l.file.Stat(); err == nil {
-		if l.end = info.Size(); l.end < l.pos {
+		l.end = info.Size()
+		if l.end < l.pos {
 			l.pos, l.buf, l.cut = 0, nil, false
 		}
 	}
@@ -57,8 +58,8 @@ func (l *lines) close() {
 	}
 }
 
-// peek returns the next line without taking it. It returns nil if there was no further line at the last refresh, so that
-// a reader ends even if the instance writes continuously.
+// peek returns the next line without taking it. It returns nil if there was no further line at the last refresh, so
+// that a reader ends even if the instance writes continuously.
 func (l *lines) peek() (*sdk.LogLine, error) {
 	for l.next == nil && l.file != nil {
 		if line, ok := l.split(); ok {

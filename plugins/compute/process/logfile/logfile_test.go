@@ -177,7 +177,8 @@ func TestFastWriter(t *testing.T) {
 		}
 	})
 	// The writer is a separate process, like an instance, and must not be affected.
-	cmd := exec.Command("/bin/sh", "-c", `n=0; while [ $n -lt 300 ]; do n=$((n+1)); printf "line %07d "; head -c 99986 /dev/zero | tr '\0' x; echo; done`)
+	cmd := exec.Command("/bin/sh", "-c",
+		`n=0; while [ $n -lt 300 ]; do n=$((n+1)); printf "line %07d "; head -c 99986 /dev/zero | tr '\0' x; echo; done`)
 	cmd.Stdout = l.out
 	if err := cmd.Run(); err != nil {
 		t.Errorf("the writer: %v", err)
@@ -253,7 +254,9 @@ func TestWithoutHoles(t *testing.T) {
 		})
 	}
 	fmt.Fprintln(l.out, "after")
-	l.eventually("the line is there", func() bool { return slices.Equal(texts(l.read(sdk.LogOptions{})), []string{"after"}) })
+	l.eventually("the line is there", func() bool {
+		return slices.Equal(texts(l.read(sdk.LogOptions{})), []string{"after"})
+	})
 }
 
 // inUserNamespace runs the test again as root of a user namespace, which may mount file systems.
@@ -327,7 +330,8 @@ func TestReadOfFastWriterEnds(t *testing.T) {
 		err := l.logs.Read(t.Context(), "i", opts, func() bool { return true }, func(line sdk.LogLine) error {
 			fmt.Fprintln(l.out, "new")
 			fmt.Fprintln(l.err, "new")
-			if got = append(got, line.Text); len(got) > 100 {
+			got = append(got, line.Text)
+			if len(got) > 100 {
 				return errors.New("it does not end")
 			}
 			return nil
@@ -353,7 +357,8 @@ func TestReaderGivesUp(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	err = l.logs.Read(ctx, "i", sdk.LogOptions{Follow: true}, func() bool { return true }, func(sdk.LogLine) error { return nil })
+	err = l.logs.Read(ctx, "i", sdk.LogOptions{Follow: true}, func() bool { return true },
+		func(sdk.LogLine) error { return nil })
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("the read ends with %v", err)
 	}

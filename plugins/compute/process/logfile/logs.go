@@ -1,9 +1,9 @@
 // Package logfile limits, times and reads the logs of instances.
 //
-// Instances write to pipes, and package collector appends the output to plain files, also while the driver does not run.
-// To limit the disk usage, the driver punches holes: it frees the oldest blocks of a file. The writer does not notice
-// that, and all offsets stay valid. So the apparent size of a file grows, but not its disk usage. On file systems
-// without holes the file is truncated. Instances of earlier versions write directly to the files.
+// Instances write to pipes, and package collector appends the output to plain files, also while the driver does not
+// run. To limit the disk usage, the driver punches holes: it frees the oldest blocks of a file. The writer does not
+// notice that, and all offsets stay valid. So the apparent size of a file grows, but not its disk usage. On file
+// systems without holes the file is truncated. Instances of earlier versions write directly to the files.
 //
 // The driver writes an index beside the files with the times of the lines. It also defines the order of the lines of
 // both streams (order.go). Lines that were written while no driver was running have no time.
@@ -94,8 +94,9 @@ func newLogs() (*Logs, error) {
 		return nil, fmt.Errorf("start inotify (see /proc/sys/fs/inotify): %w", err)
 	}
 	return &Logs{
-		events: os.NewFile(uintptr(fd), "inotify"), fd: fd, done: make(chan struct{}), buffer: make([]byte, 64<<10), written: map[*instanceLog]bool{},
-		logs: map[string]*instanceLog{}, watches: map[int32]watch{},
+		events: os.NewFile(uintptr(fd), "inotify"), fd: fd, done: make(chan struct{}), buffer: make([]byte, 64<<10),
+		written: map[*instanceLog]bool{},
+		logs:    map[string]*instanceLog{}, watches: map[int32]watch{},
 	}, nil
 }
 

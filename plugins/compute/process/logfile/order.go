@@ -18,7 +18,8 @@ func (l *instanceLog) measure() bool {
 	return grown
 }
 
-// writer returns the stream of an event for a file in the directory. It returns "" if the collector has written the file.
+// writer returns the stream of an event for a file in the directory. It returns "" if the collector has written the
+// file.
 func (l *instanceLog) writer(file string) string {
 	for _, s := range l.streams {
 		if s.name == file && s.pipe < 0 {

@@ -25,7 +25,8 @@ func TestOrderWithoutPause(t *testing.T) {
 		}
 		files := map[string]*os.File{}
 		for _, stream := range []string{Stdout, Stderr} {
-			if files[stream], err = os.OpenFile(Path(dir, stream), os.O_WRONLY|os.O_APPEND, 0); err != nil {
+			files[stream], err = os.OpenFile(Path(dir, stream), os.O_WRONLY|os.O_APPEND, 0)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -31,8 +31,8 @@ type stream struct {
 	expected    int64 // the size that the file will have with the content of the pipe
 }
 
-// mark is an entry of the index: lines that end after the previous entry's offset, and up to this one's, were written at
-// time. 0 means unknown.
+// mark is an entry of the index: lines that end after the previous entry's offset, and up to this one's, were written
+// at time. 0 means unknown.
 type mark struct {
 	time   int64 // nanoseconds since 1970
 	offset int64
@@ -43,7 +43,9 @@ func indexPath(dir, name string) string { return filepath.Join(dir, name+".times
 
 // openStream continues the index of an earlier driver process. Lines that were written since then have no time.
 func openStream(dir, name string, most int64) *stream {
-	s := &stream{name: name, path: Path(dir, name), index: indexPath(dir, name), most: most, pipe: holdPipe(PipePath(dir, name))}
+	s := &stream{
+		name: name, path: Path(dir, name), index: indexPath(dir, name), most: most, pipe: holdPipe(PipePath(dir, name)),
+	}
 	if marks := readMarks(s.index); len(marks) > 0 {
 		s.marks, s.size = len(marks), marks[len(marks)-1].offset
 		s.seen = s.size
@@ -64,8 +66,8 @@ func (s *stream) measure() bool {
 	return true
 }
 
-// update adds the data up to the last measure to the index, and frees the disk space above the limit. ends has the times
-// of parts of the new data.
+// update adds the data up to the last measure to the index, and frees the disk space above the limit. ends has the
+// times of parts of the new data.
 func (s *stream) update(now time.Time, ends ...mark) {
 	if s.seen == s.size {
 		return

@@ -118,7 +118,8 @@ func (p *Pool) take(port sdk.Port) (int, error) {
 	}
 	for range p.within.Last - p.within.First + 1 {
 		n := p.next
-		if p.next++; p.next > p.within.Last {
+		p.next++
+		if p.next > p.within.Last {
 			p.next = p.within.First
 		}
 		if p.owners[n] == "" && p.reserve(n) {
@@ -159,7 +160,8 @@ func (p *Pool) claim(attribute string, number int) error {
 		return sdk.InvalidConfig(attribute, "%d is not a valid port (example: 8080)", number)
 	}
 	if owner := p.owners[number]; owner != "" {
-		return conflict(attribute, "port %d belongs to instance %s; without a number each instance gets its own", number, owner)
+		return conflict(attribute, "port %d belongs to instance %s; without a number each instance gets its own",
+			number, owner)
 	}
 	err := free(number)
 	switch {

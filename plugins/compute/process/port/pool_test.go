@@ -25,8 +25,8 @@ func TestRange(t *testing.T) {
 	}
 }
 
-// newPool returns a pool that ends with the test. The ranges of the tests are outside the default, from which the instances
-// of other tests get their ports.
+// newPool returns a pool that ends with the test. The ranges of the tests are outside the default, from which the
+// instances of other tests get their ports.
 func newPool(t *testing.T) *port.Pool {
 	t.Helper()
 	p := port.NewPool()
@@ -73,7 +73,8 @@ func TestPool(t *testing.T) {
 	for number, owner := range owners {
 		p.Release("somebody else", map[string]int{"a": number})
 		_, err := p.Take("x", []sdk.Port{{Name: "a", Number: number}})
-		if sdk.CodeOf(err) != sdk.CodeConflict || !strings.Contains(err.Error(), owner) || !strings.HasPrefix(err.Error(), "port.a: ") {
+		if sdk.CodeOf(err) != sdk.CodeConflict || !strings.Contains(err.Error(), owner) ||
+			!strings.HasPrefix(err.Error(), "port.a: ") {
 			t.Errorf("a port of %s: %v", owner, err)
 		}
 		p.Release(owner, map[string]int{"a": number})
@@ -92,7 +93,9 @@ func TestPoolRefuses(t *testing.T) {
 	if sdk.CodeOf(err) != sdk.CodeUnavailable || !strings.Contains(err.Error(), "port_range") {
 		t.Errorf("a range without a free port: %v", err)
 	}
-	for number, code := range map[int]sdk.Code{busy: sdk.CodeConflict, -1: sdk.CodeInvalidConfig, 65536: sdk.CodeInvalidConfig} {
+	for number, code := range map[int]sdk.Code{
+		busy: sdk.CodeConflict, -1: sdk.CodeInvalidConfig, 65536: sdk.CodeInvalidConfig,
+	} {
 		_, err := p.Take("x", []sdk.Port{{Name: "ok", Number: 0}, {Name: "web", Number: number}}[1:])
 		if sdk.CodeOf(err) != code || !strings.HasPrefix(err.Error(), "port.web: ") {
 			t.Errorf("port %d: %v, want %s", number, err, code)

@@ -13,15 +13,19 @@ import (
 )
 
 func TestParseStat(t *testing.T) {
-	line := "1234 (a (strange) name) S 1 1234 1200 0 -1 4194560 100 0 0 0 7 3 2 1 20 0 1 0 98765 1000000 250 18446744073709551615 0 0"
+	line := "1234 (a (strange) name) S 1 1234 1200 0 -1 4194560 100 0 0 0 7 3 2 1 20 0 1 0 98765 1000000 250 " +
+		"18446744073709551615 0 0"
 	got, err := parseStat([]byte(line))
 	want := Stat{
-		PID: 1234, State: 'S', PPID: 1, Group: 1234, Session: 1200, CPU: 130 * time.Millisecond, Start: 98765, RSS: 250 * int64(os.Getpagesize()),
+		PID: 1234, State: 'S', PPID: 1, Group: 1234, Session: 1200, CPU: 130 * time.Millisecond, Start: 98765,
+		RSS: 250 * int64(os.Getpagesize()),
 	}
 	if err != nil || got != want {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
 	}
-	for _, bad := range []string{"", "1 (x", "x (y) S", "1 (x) S 1 2", "1 (x) S a b c d e f g h i j k l m n o p q r s t u v"} {
+	for _, bad := range []string{
+		"", "1 (x", "x (y) S", "1 (x) S 1 2", "1 (x) S a b c d e f g h i j k l m n o p q r s t u v",
+	} {
 		if got, err := parseStat([]byte(bad)); err == nil {
 			t.Errorf("%q is read as %+v", bad, got)
 		}

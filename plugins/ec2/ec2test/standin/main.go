@@ -1,5 +1,6 @@
-// Command standin serves package ec2test on a loopback port for tests of whole programs: standin DIRECTORY. It prints its
-// URL, and ends with its standard input. It throttles, has small pages, lists new machines late, and ignores client tokens.
+// Command standin serves package ec2test on a loopback port for tests of whole programs: standin DIRECTORY. It prints
+// its URL, and ends with its standard input. It throttles, has small pages, lists new machines late, and ignores client
+// tokens.
 package main
 
 import (
@@ -24,12 +25,16 @@ func main() {
 	cloud.Behave(usual)
 	mux := http.NewServeMux()
 	mux.Handle("/", cloud)
-	mux.HandleFunc("POST /control/stop", func(http.ResponseWriter, *http.Request) { cloud.Behave(ec2test.Behavior{Down: true}) })
+	mux.HandleFunc("POST /control/stop", func(http.ResponseWriter, *http.Request) {
+		cloud.Behave(ec2test.Behavior{Down: true})
+	})
 	mux.HandleFunc("POST /control/start", func(http.ResponseWriter, *http.Request) { cloud.Behave(usual) })
 	mux.HandleFunc("POST /control/notice/{instance}", func(_ http.ResponseWriter, r *http.Request) {
 		cloud.Change(r.PathValue("instance"), func(m *ec2test.Machine) { m.Noticed = time.Now() })
 	})
-	mux.HandleFunc("POST /control/count", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, len(cloud.Machines())) })
+	mux.HandleFunc("POST /control/count", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, len(cloud.Machines()))
+	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	fmt.Println(server.URL)

@@ -58,7 +58,8 @@ func (w workshop) run(dir, program string, args ...string) string {
 	w.t.Helper()
 	cmd := exec.Command(program, args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod -trimpath -buildvcs=false")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off",
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -mod=mod -trimpath -buildvcs=false")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		w.t.Fatalf("%s %v: %v\n%s", program, args, err, out)
@@ -69,7 +70,8 @@ func (w workshop) run(dir, program string, args ...string) string {
 // debian installs packages with the versions that Debian 12 first had.
 func (w workshop) debian() string {
 	root := w.files("debian", map[string]string{
-		"etc/os-release":            "ID=debian\nNAME=\"Debian GNU/Linux\"\nVERSION_ID=\"12\"\nVERSION=\"12 (bookworm)\"\nVERSION_CODENAME=bookworm\n",
+		"etc/os-release": "ID=debian\nNAME=\"Debian GNU/Linux\"\nVERSION_ID=\"12\"\n" +
+			"VERSION=\"12 (bookworm)\"\nVERSION_CODENAME=bookworm\n",
 		"var/lib/dpkg/status":       "",
 		"var/lib/dpkg/available":    "",
 		"var/lib/dpkg/info/format":  "1\n",
@@ -79,9 +81,12 @@ func (w workshop) debian() string {
 		w.t.Fatal(err)
 	}
 	architecture := w.run(w.dir, "dpkg", "--print-architecture")
-	for _, p := range []struct{ name, source, version string }{{"libssl3", "openssl", "3.0.9-1"}, {"zlib1g", "zlib", "1:1.2.13.dfsg-1"}} {
+	for _, p := range []struct{ name, source, version string }{
+		{"libssl3", "openssl", "3.0.9-1"}, {"zlib1g", "zlib", "1:1.2.13.dfsg-1"},
+	} {
 		built := w.files(p.name, map[string]string{
-			"DEBIAN/control": fmt.Sprintf("Package: %s\nSource: %s\nVersion: %s\nArchitecture: %s\nMaintainer: Nobody <nobody@example.com>\nDescription: a library\n",
+			"DEBIAN/control": fmt.Sprintf("Package: %s\nSource: %s\nVersion: %s\nArchitecture: %s\n"+
+				"Maintainer: Nobody <nobody@example.com>\nDescription: a library\n",
 				p.name, p.source, p.version, architecture),
 			"usr/share/doc/" + p.name + "/copyright": "none\n",
 		})
@@ -93,16 +98,20 @@ func (w workshop) debian() string {
 
 func (w workshop) alpine() string {
 	return w.files("alpine", map[string]string{
-		"etc/os-release":       "ID=alpine\nNAME=\"Alpine Linux\"\nVERSION_ID=3.18.4\n",
-		"lib/apk/db/installed": "C:Q1pgwqvjfEyPkVmDHkwUb7xgCFfZQ=\nP:libssl3\nV:3.1.3-r0\nA:x86_64\nS:1\nI:1\nT:SSL shared libraries\nU:https://www.openssl.org/\nL:Apache-2.0\no:openssl\nm:Nobody <nobody@example.com>\nt:1695160000\nF:lib\nR:libssl.so.3\n\n",
+		"etc/os-release": "ID=alpine\nNAME=\"Alpine Linux\"\nVERSION_ID=3.18.4\n",
+		"lib/apk/db/installed": "C:Q1pgwqvjfEyPkVmDHkwUb7xgCFfZQ=\nP:libssl3\nV:3.1.3-r0\nA:x86_64\nS:1\nI:1\n" +
+			"T:SSL shared libraries\nU:https://www.openssl.org/\nL:Apache-2.0\no:openssl\n" +
+			"m:Nobody <nobody@example.com>\nt:1695160000\nF:lib\nR:libssl.so.3\n\n",
 	})
 }
 
-// program builds one in Go with an old module. It reads languages, in which the module is wrong, or only writes numbers.
+// program builds one in Go with an old module. It reads languages, in which the module is wrong, or only writes
+// numbers.
 func (w workshop) program(name, use string) string {
 	dir := w.files(name, map[string]string{
-		"go.mod":  "module example.com/" + name + "\n\ngo 1.26\n\nrequire golang.org/x/text v0.3.5\n",
-		"main.go": "package main\n\nimport (\n\t\"fmt\"\n\t\"os\"\n\n\t\"golang.org/x/text/language\"\n)\n\nfunc main() {\n\t" + use + "\n}\n",
+		"go.mod": "module example.com/" + name + "\n\ngo 1.26\n\nrequire golang.org/x/text v0.3.5\n",
+		"main.go": "package main\n\nimport (\n\t\"fmt\"\n\t\"os\"\n\n\t\"golang.org/x/text/language\"\n)\n\n" +
+			"func main() {\n\t" + use + "\n}\n",
 	})
 	w.run(dir, "go", "build", "-o", name, ".")
 	return filepath.Join(dir, name)
@@ -121,8 +130,10 @@ func (w workshop) npm() string {
 
 func (w workshop) python() string {
 	return w.files("python", map[string]string{
-		"lib/python3.11/site-packages/requests-2.19.0.dist-info/METADATA": "Metadata-Version: 2.1\nName: requests\nVersion: 2.19.0\n",
-		"lib/python3.11/site-packages/Jinja2-2.11.2.dist-info/METADATA":   "Metadata-Version: 2.1\nName: Jinja2\nVersion: 2.11.2\n",
+		"lib/python3.11/site-packages/requests-2.19.0.dist-info/METADATA": "Metadata-Version: 2.1\nName: requests\n" +
+			"Version: 2.19.0\n",
+		"lib/python3.11/site-packages/Jinja2-2.11.2.dist-info/METADATA": "Metadata-Version: 2.1\nName: Jinja2\n" +
+			"Version: 2.11.2\n",
 		"requirements.txt": "requests==2.19.0\nJinja2==2.11.2\n",
 	})
 }
@@ -135,8 +146,14 @@ func (w workshop) java() string {
 	}
 	jar := zip.NewWriter(f)
 	for _, file := range [][2]string{
-		{"META-INF/MANIFEST.MF", "Manifest-Version: 1.0\r\nImplementation-Title: Apache Log4j Core\r\nImplementation-Version: 2.14.1\r\n\r\n"},
-		{"META-INF/maven/org.apache.logging.log4j/log4j-core/pom.properties", "version=2.14.1\ngroupId=org.apache.logging.log4j\nartifactId=log4j-core\n"},
+		{
+			"META-INF/MANIFEST.MF",
+			"Manifest-Version: 1.0\r\nImplementation-Title: Apache Log4j Core\r\nImplementation-Version: 2.14.1\r\n\r\n",
+		},
+		{
+			"META-INF/maven/org.apache.logging.log4j/log4j-core/pom.properties",
+			"version=2.14.1\ngroupId=org.apache.logging.log4j\nartifactId=log4j-core\n",
+		},
 	} {
 		entry, err := jar.Create(file[0])
 		if err != nil {
@@ -157,7 +174,9 @@ func (w workshop) java() string {
 
 // bill is one of another program, with little in it.
 func (w workshop) bill() string {
-	return filepath.Join(w.files("bill", map[string]string{"bom.json": `{"bomFormat": "CycloneDX", "specVersion": "1.4", "version": 1, "components": [
+	//nolint:lll // the lines are data
+	return filepath.Join(w.files("bill",
+		map[string]string{"bom.json": `{"bomFormat": "CycloneDX", "specVersion": "1.4", "version": 1, "components": [
 		{"type": "library", "name": "log4j-core", "group": "org.apache.logging.log4j", "version": "2.13.3", "purl": "pkg:maven/org.apache.logging.log4j/log4j-core@2.13.3?type=jar"},
 		{"type": "library", "name": "libssl3", "version": "3.0.9-1", "purl": "pkg:deb/debian/libssl3@3.0.9-1?arch=amd64&upstream=openssl&distro=debian-12"},
 		{"type": "library", "name": "lodash", "version": "4.17.20", "purl": "pkg:npm/lodash@4.17.20"}]}`}), "bom.json")
@@ -174,7 +193,9 @@ func (w workshop) image(root string) v1.Image {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	image, err = mutate.ConfigFile(image, &v1.ConfigFile{Architecture: "amd64", OS: "linux", RootFS: v1.RootFS{Type: "layers", DiffIDs: diffs(w.t, image)}})
+	image, err = mutate.ConfigFile(image, &v1.ConfigFile{
+		Architecture: "amd64", OS: "linux", RootFS: v1.RootFS{Type: "layers", DiffIDs: diffs(w.t, image)},
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 // Bills of materials are read as other programs write them, and as people store them.
 func TestBillsOfOthers(t *testing.T) {
+	//nolint:lll // the lines are data
 	const spdx = `{"spdxVersion": "SPDX-2.3", "dataLicense": "CC0-1.0", "SPDXID": "SPDXRef-DOCUMENT", "name": "shop", "documentNamespace": "https://example.com/shop",
 		"creationInfo": {"creators": ["Tool: GitHub.com-Dependency-Graph"], "created": "2025-01-01T00:00:00Z"},
 		"packages": [{"SPDXID": "SPDXRef-1", "name": "npm:lodash", "versionInfo": "4.17.20", "downloadLocation": "NOASSERTION", "filesAnalyzed": false,
@@ -23,7 +24,9 @@ func TestBillsOfOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"a file": spdx, "an answer of GitHub": `{"sbom": ` + spdx + `}`, "stored by PowerShell": wide} {
+	for name, text := range map[string]string{
+		"a file": spdx, "an answer of GitHub": `{"sbom": ` + spdx + `}`, "stored by PowerShell": wide,
+	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "bill.json")
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {

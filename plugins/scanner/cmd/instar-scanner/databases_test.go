@@ -27,6 +27,7 @@ func TestDamagedDatabase(t *testing.T) {
 	if _, err := advisories.Read(records, folder); err != nil {
 		t.Fatal(err)
 	}
+	//nolint:lll // the lines are data
 	const subject = `{"id": "a", "content": {"format": 1, "distributions": [{"type": "debian", "version": "12", "codename": "bookworm"}], "packages": [
 		{"name": "libssl3", "version": "3.0.9-1", "type": "deb", "distribution": 0, "upstreams": [{"name": "openssl"}]},
 		{"name": "lodash", "version": "4.17.20", "type": "npm", "language": "javascript"}]}}`

@@ -57,7 +57,10 @@ func TestAsGrype(t *testing.T) {
 		{"npm, an image", scan.KindDockerArchive, w.dockerArchive(npm), 2},
 		{"python, a folder", scan.KindDirectory, w.python(), 2},
 		{"java, an archive", scan.KindFile, w.java(), 2},
-		{"go, with the function that is wrong", scan.KindFile, w.program("reads", "fmt.Println(language.ParseAcceptLanguage(os.Args[1]))"), 1},
+		{
+			"go, with the function that is wrong", scan.KindFile,
+			w.program("reads", "fmt.Println(language.ParseAcceptLanguage(os.Args[1]))"), 1,
+		},
 		{"go, without it", scan.KindFile, w.program("writes", "fmt.Println(language.English.String(), len(os.Args))"), 0},
 		{"a bill of another program", scan.KindBill, w.bill(), 4},
 	} {
@@ -68,7 +71,8 @@ func TestAsGrype(t *testing.T) {
 				t.Errorf("found\n  %s\nand grype\n  %s", strings.Join(ours, "\n  "), strings.Join(theirs, "\n  "))
 			}
 			if again := findings(t, imported, artifact.kind, artifact.path); !slices.Equal(again, theirs) {
-				t.Errorf("with grype's database, found\n  %s\nand grype\n  %s", strings.Join(again, "\n  "), strings.Join(theirs, "\n  "))
+				t.Errorf("with grype's database, found\n  %s\nand grype\n  %s",
+					strings.Join(again, "\n  "), strings.Join(theirs, "\n  "))
 			}
 			if len(theirs) != artifact.hits {
 				t.Errorf("grype found %d vulnerabilities, not %d: %v", len(theirs), artifact.hits, theirs)
@@ -115,7 +119,8 @@ func grypeFindings(t *testing.T, grype, database, artifact string) []string {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, grype, "-q", "-o", "json", artifact)
-	cmd.Env = append(os.Environ(), "TMPDIR=/var/tmp", "GRYPE_DB_CACHE_DIR="+database, "GRYPE_DB_AUTO_UPDATE=false", "GRYPE_DB_VALIDATE_AGE=false",
+	cmd.Env = append(os.Environ(), "TMPDIR=/var/tmp", "GRYPE_DB_CACHE_DIR="+database, "GRYPE_DB_AUTO_UPDATE=false",
+		"GRYPE_DB_VALIDATE_AGE=false",
 		"GRYPE_CHECK_FOR_APP_UPDATE=false")
 	var complaints bytes.Buffer
 	cmd.Stderr = &complaints
@@ -143,7 +148,8 @@ func grypeFindings(t *testing.T, grype, database, artifact string) []string {
 			ids = append(ids, related.ID)
 		}
 		id, _ := advisories.Identify(ids)
-		lines = append(lines, fmt.Sprintf("%s %s %s fixed in %v", id, m.Artifact.Name, m.Artifact.Version, m.Vulnerability.Fix.Versions))
+		lines = append(lines,
+			fmt.Sprintf("%s %s %s fixed in %v", id, m.Artifact.Name, m.Artifact.Version, m.Vulnerability.Fix.Versions))
 	}
 	slices.Sort(lines)
 	return slices.Compact(lines) // the same package in several places
@@ -172,7 +178,8 @@ func referenceDatabase(t *testing.T, w workshop) string {
 		w.files("published", map[string]string{provider + "/results/" + filepath.Base(file): string(envelope)})
 	}
 	database := w.path("database")
-	testdb.BuildFromFlatFileDir(t, time.Date(2025, 12, 1, 0, 0, 0, 0, time.UTC), filepath.Join(database, "6"), w.path("published"), "**")
+	testdb.BuildFromFlatFileDir(t, time.Date(2025, 12, 1, 0, 0, 0, 0, time.UTC), filepath.Join(database, "6"),
+		w.path("published"), "**")
 	if _, err := grypedb.WriteImportMetadata(afero.NewOsFs(), filepath.Join(database, "6"), "test"); err != nil {
 		t.Fatal(err)
 	}
@@ -222,17 +229,20 @@ func published(t *testing.T, data []byte) (provider, schema string, item any) {
 			})
 			provider = strings.ToLower(family)
 			item = map[string]any{"Vulnerability": map[string]any{
-				"Name": r.Upstream[0], "NamespaceName": namespace, "Severity": "Unknown", "FixedIn": fixes, "Link": "https://example.com",
+				"Name": r.Upstream[0], "NamespaceName": namespace, "Severity": "Unknown", "FixedIn": fixes,
+				"Link": "https://example.com",
 			}}
 			continue
 		}
 		ecosystem := map[string]string{"npm": "npm", "PyPI": "python", "Maven": "java"}[family]
 		fixes = append(fixes, map[string]any{
-			"ecosystem": ecosystem, "identifier": fixed, "name": a.Package.Name, "namespace": "github:" + ecosystem, "range": strings.Join(parts, ","),
+			"ecosystem": ecosystem, "identifier": fixed, "name": a.Package.Name, "namespace": "github:" + ecosystem,
+			"range": strings.Join(parts, ","),
 		})
 		provider = "github"
 		item = map[string]any{"Vulnerability": map[string]any{}, "Advisory": map[string]any{
-			"CVE": r.Aliases, "FixedIn": fixes, "Severity": r.Specific.Severity, "ghsaId": r.ID, "published": r.Published, "updated": r.Modified,
+			"CVE": r.Aliases, "FixedIn": fixes, "Severity": r.Specific.Severity, "ghsaId": r.ID,
+			"published": r.Published, "updated": r.Modified,
 			"url": "https://github.com/advisories/" + r.ID,
 		}}
 	}

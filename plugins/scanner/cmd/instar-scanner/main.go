@@ -80,7 +80,8 @@ func makeBill(args []string, out io.Writer) error {
 	}
 	kind, path, ok := strings.Cut(flags.Arg(0), ":")
 	if !ok || path == "" {
-		return fmt.Errorf("%q does not say what kind of artifact it is: write dir:, file:, docker-archive:, oci-archive:, sbom: or machine: before the path", flags.Arg(0))
+		return fmt.Errorf("%q does not say what kind of artifact it is: write dir:, file:, docker-archive:, "+
+			"oci-archive:, sbom: or machine: before the path", flags.Arg(0))
 	}
 	if *standard {
 		return bill.Export(scan.Kind(kind), path, out)
@@ -130,7 +131,8 @@ func matchBills(ctx context.Context, args []string, in io.Reader, out io.Writer)
 		return err
 	}
 	if len(from) == 0 || flags.NArg() != 0 {
-		return errors.New("match takes folders of advisories, and bills on standard input: instar-scanner match -advisories DIR")
+		return errors.New(
+			"match takes folders of advisories, and bills on standard input: instar-scanner match -advisories DIR")
 	}
 	m, err := match.Open(from)
 	if err != nil {

@@ -41,7 +41,8 @@ func Latency(rates map[int]uint64, server int) sdk.Latency {
 	at := func(share float64) time.Duration {
 		rank, seen := uint64(share*float64(l.Count)+0.999999), uint64(0)
 		for _, key := range buckets {
-			if seen += rates[key]; seen >= max(rank, 1) {
+			seen += rates[key]
+			if seen >= max(rank, 1) {
 				least, most := bounds(key % keysOfServer)
 				return least + (most-least)/2
 			}

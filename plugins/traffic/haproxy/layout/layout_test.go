@@ -13,13 +13,17 @@ import (
 )
 
 func route(id string, pools ...sdk.Pool) sdk.Route {
-	return sdk.Route{ID: id, Generation: 1, Listen: "127.0.0.1:8080", Protocol: sdk.ProtocolHTTP, Drain: time.Minute, Pools: pools}
+	return sdk.Route{
+		ID: id, Generation: 1, Listen: "127.0.0.1:8080", Protocol: sdk.ProtocolHTTP, Drain: time.Minute, Pools: pools,
+	}
 }
 
 func pool(revision, weight, from, to int) sdk.Pool {
 	p := sdk.Pool{Revision: revision, Weight: weight}
 	for n := from; n < to; n++ {
-		p.Endpoints = append(p.Endpoints, sdk.Endpoint{ID: fmt.Sprintf("i-%d-%d", revision, n), Address: address(revision, n)})
+		p.Endpoints = append(p.Endpoints, sdk.Endpoint{
+			ID: fmt.Sprintf("i-%d-%d", revision, n), Address: address(revision, n),
+		})
 	}
 	return p
 }
@@ -50,7 +54,16 @@ func pick(entries []socket.Entry, route string, number int) string {
 // TestShares: each of the ten thousand numbers belongs to exactly one backend, and each backend has its share.
 func TestShares(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	for _, weights := range [][]int{{1}, {100, 0}, {99, 1}, {3, 1}, {1, 1, 1}, {1_000_000, 1}, {0, 7, 13, 80}, {random.IntN(1000) + 1, random.IntN(1000) + 1, random.IntN(10) + 1}} {
+	for _, weights := range [][]int{
+		{1},
+		{100, 0},
+		{99, 1},
+		{3, 1},
+		{1, 1, 1},
+		{1_000_000, 1},
+		{0, 7, 13, 80},
+		{random.IntN(1000) + 1, random.IntN(1000) + 1, random.IntN(10) + 1},
+	} {
 		var pools []sdk.Pool
 		total := 0
 		for i, w := range weights {
@@ -204,7 +217,8 @@ func TestNothingStale(t *testing.T) {
 			delete(state.Routes, id)
 		case action == 7:
 			clone := state.Clone()
-			if clone.Reuse(state); clone.Routes[id] != old {
+			clone.Reuse(state)
+			if clone.Routes[id] != old {
 				t.Fatalf("step %d: a clone that was not changed is another route", step)
 			}
 		default:
@@ -219,7 +233,8 @@ func TestNothingStale(t *testing.T) {
 		}
 		got, want := renderer.Render(state), NewRenderer(settings, options).Render(read)
 		if got.Marker != want.Marker || !slices.Equal(got.Text, want.Text) {
-			t.Fatalf("step %d: the configuration is\n%s\nwant\n%s", step, strings.Join(got.Text, ""), strings.Join(want.Text, ""))
+			t.Fatalf("step %d: the configuration is\n%s\nwant\n%s",
+				step, strings.Join(got.Text, ""), strings.Join(want.Text, ""))
 		}
 		if got, want := state.MapText(), read.MapText(); !slices.Equal(got, want) {
 			t.Fatalf("step %d: the map is %q, want %q", step, got, want)
@@ -237,7 +252,8 @@ func TestLatency(t *testing.T) {
 		2*keysOfServer + 699:     1000,
 	}
 	l := Latency(rates, 0)
-	if l.Count != 100 || l.P50 > 43*time.Microsecond || l.P99 < 1500*time.Microsecond || l.P99 > 1600*time.Microsecond || l.Max < 7*time.Second || l.Max > 8*time.Second {
+	if l.Count != 100 || l.P50 > 43*time.Microsecond || l.P99 < 1500*time.Microsecond ||
+		l.P99 > 1600*time.Microsecond || l.Max < 7*time.Second || l.Max > 8*time.Second {
 		t.Errorf("latency is %+v", l)
 	}
 	if keys := Keys(rates, 1); !slices.Equal(keys, []int{2*keysOfServer + 699}) {
@@ -259,7 +275,10 @@ func TestVersions(t *testing.T) {
 // TestNames: different ids have different names, and HAProxy accepts all of them.
 func TestNames(t *testing.T) {
 	seen := make(map[string]string)
-	for _, id := range []string{"web", "Web", "web.1", "we b", "we_b", "wé", "w--1", "-w", "", strings.Repeat("a", 48), strings.Repeat("a", 49), strings.Repeat("ä", 300)} {
+	for _, id := range []string{
+		"web", "Web", "web.1", "we b", "we_b", "wé", "w--1", "-w", "", strings.Repeat("a", 48), strings.Repeat("a", 49),
+		strings.Repeat("ä", 300),
+	} {
 		name := RouteName(id)
 		if other, ok := seen[name]; ok {
 			t.Errorf("%q and %q are both called %s", id, other, name)

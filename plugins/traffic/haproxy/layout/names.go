@@ -45,8 +45,8 @@ func CertificateFile(files *sdk.TLS) string {
 // ListFiles matches the names of all lists of certificates.
 const ListFiles = "instar-*.crtlist"
 
-// listFile is the name of the list of some certificates. It follows from the content, so a configuration on disk always has
-// its own lists, and another list is another shape.
+// listFile is the name of the list of some certificates. It follows from the content, so a configuration on disk always
+// has its own lists, and another list is another shape.
 func listFile(certificates string) string {
 	sum := sha256.Sum256([]byte(certificates))
 	return "instar-" + hex.EncodeToString(sum[:8]) + ".crtlist"

@@ -64,15 +64,17 @@ func weight(old *Route, revision int) int {
 	return 0
 }
 
-// configure gives the route's configuration to the backend of a pool that gets its first requests, or all requests. If a
-// pool without requests had another configuration, its endpoints must be checked again.
+// configure gives the route's configuration to the backend of a pool that gets its first requests, or all requests. If
+// a pool without requests had another configuration, its endpoints must be checked again.
 func (r *Route) configure(pool sdk.Pool, before int) {
 	b := &r.Backends[r.BackendIndex(pool.Revision)]
 	config := r.Spec.Config
 	if len(config) == 0 {
 		config = json.RawMessage("{}")
 	}
-	alone := !slices.ContainsFunc(r.Spec.Pools, func(p sdk.Pool) bool { return p.Weight > 0 && p.Revision != pool.Revision })
+	alone := !slices.ContainsFunc(r.Spec.Pools, func(p sdk.Pool) bool {
+		return p.Weight > 0 && p.Revision != pool.Revision
+	})
 	if b.Config != nil && (pool.Weight == 0 || before > 0 && !alone) || bytes.Equal(b.Config, config) {
 		return
 	}

@@ -14,7 +14,8 @@ func Weights(r *Route, entries []socket.Entry) map[int]int {
 	have, want := Shares(r.Name, entries), Shares(r.Name, r.Decisions())
 	for _, p := range r.Spec.Pools {
 		backend := r.BackendName(r.BackendIndex(p.Revision))
-		if weights[p.Revision] = p.Weight; have[backend] != want[backend] {
+		weights[p.Revision] = p.Weight
+		if have[backend] != want[backend] {
 			weights[p.Revision] = have[backend]
 		}
 	}

@@ -47,8 +47,8 @@ type Options struct {
 type Rendering struct {
 	// Text has one part for each subject. A part stays the same string until its subject changes.
 	Text []string
-	// Marker is the name of a backend that identifies the shape of the configuration: everything that HAProxy must reload to change. The
-	// content of the slots is not part of the shape.
+	// Marker is the name of a backend that identifies the shape of the configuration: everything that HAProxy must
+	// reload to change. The content of the slots is not part of the shape.
 	Marker string
 	// Lists has the content of the files that name the certificates of a listener, by the name of the file.
 	Lists map[string]string
@@ -62,7 +62,8 @@ type Subject struct{ Listener, Route string }
 // Subject gives the subject of a line of the file. The first line is 1.
 func (r Rendering) Subject(line int) Subject {
 	for i, subject := range r.subjects {
-		if line -= strings.Count(r.Text[i], "\n"); line <= 0 {
+		line -= strings.Count(r.Text[i], "\n")
+		if line <= 0 {
 			return subject
 		}
 	}
@@ -151,8 +152,12 @@ func (c *Renderer) renderBackends(r *Route) *backendText {
 }
 
 func (c *Renderer) newWriter() *writer {
-	// While HAProxy's version is unknown, the configuration must work with every version. The driver reloads HAProxy when it knows the version.
-	w := &writer{settings: c.settings, options: c.options, lacksIdleClose: c.version == "" || !knowsIdleClose(c.version), peerRule: "connection"}
+	// While HAProxy's version is unknown, the configuration must work with every version. The driver reloads HAProxy
+	// when it knows the version.
+	w := &writer{
+		settings: c.settings, options: c.options, lacksIdleClose: c.version == "" || !knowsIdleClose(c.version),
+		peerRule: "connection",
+	}
 	if c.version == "" || !knowsPeerVariables(c.version) {
 		w.peerRule = "session" // these rules run after the PROXY header, if there is one
 	}
@@ -188,12 +193,13 @@ const poolDefaults = "instar-pool"
 
 // frontend has the inputs of the part of the configuration for one listener.
 type frontend struct {
-	address      string
-	protocol     sdk.Protocol
-	route        string // the name of the route of a TCP listener
-	paths        bool   // any of its routes has a path
-	sticky       bool   // clients of any of its routes stay at a revision
-	certificates string // the certificate files of its routes, sorted and separated by spaces; empty: only binds can set TLS
+	address  string
+	protocol sdk.Protocol
+	route    string // the name of the route of a TCP listener
+	paths    bool   // any of its routes has a path
+	sticky   bool   // clients of any of its routes stay at a revision
+	// the certificate files of its routes, sorted and separated by spaces; empty: only binds can set TLS
+	certificates string
 }
 
 // listFrontends gives the frontends for the listeners of routes, sorted by address.
@@ -202,7 +208,8 @@ func listFrontends(routes []*Route) []frontend {
 	for _, r := range routes {
 		before := at[r.Spec.Listen]
 		f := frontend{
-			address: r.Spec.Listen, protocol: r.Spec.Protocol, paths: before.paths || r.Spec.Path != "", sticky: before.sticky || r.Spec.Sticky != nil,
+			address: r.Spec.Listen, protocol: r.Spec.Protocol, paths: before.paths || r.Spec.Path != "",
+			sticky: before.sticky || r.Spec.Sticky != nil,
 		}
 		if f.protocol == sdk.ProtocolTCP {
 			f.route = r.Name
@@ -258,13 +265,14 @@ func (w *writer) writeDefaults() {
 	}
 }
 
-// writeBind writes the two bind lines of a frontend: its address, and the inner address, to which a worker that a reload has replaced
-// forwards the requests that it still gets.
+// writeBind writes the two bind lines of a frontend: its address, and the inner address, to which a worker that a
+// reload has replaced forwards the requests that it still gets.
 func (w *writer) writeBind(f frontend) {
 	address := f.address
 	at := address
 	if strings.HasPrefix(address, ":") {
-		if at = "*" + address; w.settings.DualStack {
+		at = "*" + address
+		if w.settings.DualStack {
 			at = "[::]" + address + " v4v6"
 		}
 	}
@@ -281,8 +289,8 @@ func (w *writer) writeBind(f frontend) {
 // innerName is the name of the inner bind line. It identifies connections from a replaced worker.
 const innerName = "instar-next"
 
-// writeForwardedRules writes the rules that drop the headers that only trusted proxies may send, and replace X-Real-Ip of other clients.
-// Requests from a replaced worker have passed these rules already.
+// writeForwardedRules writes the rules that drop the headers that only trusted proxies may send, and replace X-Real-Ip
+// of other clients. Requests from a replaced worker have passed these rules already.
 func (w *writer) writeForwardedRules() {
 	const perLine = 16 // HAProxy accepts 64 words in a line
 	for networks := range slices.Chunk(w.settings.TrustedProxies, perLine) {
@@ -296,13 +304,14 @@ func (w *writer) writeForwardedRules() {
 	if len(w.settings.TrustedProxies) > 0 {
 		untrusted += " !{ var(sess.instar_front) -m bool }"
 	}
-	w.line("    http-request set-var(txn.instar_real) bool(true) if { req.fhdr(%s) -m found } %s", trusted.RealIP, untrusted)
+	w.line("    http-request set-var(txn.instar_real) bool(true) if { req.fhdr(%s) -m found } %s",
+		trusted.RealIP, untrusted)
 	w.line("    http-request del-header '%s' -m reg if %s", trusted.Pattern(), untrusted)
 	w.line("    http-request set-header %s %%[src] if { var(txn.instar_real) -m found }", trusted.RealIP)
 }
 
-// findInnerAddress gives the inner address of a listener: a loopback address of its own, with the listener's port. An abstract socket does
-// not work: HAProxy 2.6 cannot pause it, and exits if a reload fails because an address is in use.
+// findInnerAddress gives the inner address of a listener: a loopback address of its own, with the listener's port. An
+// abstract socket does not work: HAProxy 2.6 cannot pause it, and exits if a reload fails because an address is in use.
 func (w *writer) findInnerAddress(address string) string {
 	sum := sha256.Sum256([]byte(w.settings.Token + " " + address))
 	port := address[strings.LastIndexByte(address, ':')+1:]
@@ -324,46 +333,57 @@ func (w *writer) writeFrontend(f frontend) {
 	w.line("    server next %s send-proxy-v2", w.findInnerAddress(f.address))
 }
 
-// writeHTTPRules writes the rules that choose the backend of a request by the map. Each decision is one lookup in the map, so no request sees
-// half of a change.
+// writeHTTPRules writes the rules that choose the backend of a request by the map. Each decision is one lookup in the
+// map, so no request sees half of a change.
 func (w *writer) writeHTTPRules(name, address string, paths, sticky bool) {
 	file := filepath.Join(w.settings.Directory, MapFile)
 	rule := func(format string, args ...any) { w.line("    http-request "+format, args...) }
-	const open, unrouted = "unless { var(txn.instar_to) -m found }", "unless { var(txn.instar_to) -m found } || { var(txn.instar_route) -m found }"
+	const open, unrouted = "unless { var(txn.instar_to) -m found }", "unless { var(txn.instar_to) -m found } || { " +
+		"var(txn.instar_route) -m found }"
 	rule("set-var(txn.instar_to) str(%s-next) if { stopping }", name)
 	if paths {
-		rule("return status 400 content-type text/plain string \"The path has dot segments.\\n\" if { path,url_dec,concat(/) -m sub /../ /./ } !{ var(txn.instar_to) -m found }")
+		rule("return status 400 content-type text/plain string \"The path has dot segments.\\n\" if { " +
+			"path,url_dec,concat(/) -m sub /../ /./ } !{ var(txn.instar_to) -m found }")
 		rule("set-var(txn.instar_path) path,url_dec,concat(/) %s", open)
 	} else {
 		rule("set-var(txn.instar_path) str(/) %s", open)
 	}
 	rule(`set-var(txn.instar_host) 'req.hdr(host),lower,regsub("[.]?(:[0-9]*)?$","")' %s`, open)
-	rule("set-var(txn.instar_route) str(@%s/),concat(,txn.instar_host),concat(,txn.instar_path),map_beg(%s) %s", address, file, open)
+	rule("set-var(txn.instar_route) str(@%s/),concat(,txn.instar_host),concat(,txn.instar_path),map_beg(%s) %s",
+		address, file, open)
 	rule("set-var(txn.instar_route) str(@%s/*),concat(,txn.instar_path),map_beg(%s) %s", address, file, unrouted)
 	rule("return status 404 content-type text/plain string \"No route.\\n\" %s", unrouted)
 	rule("set-var(txn.instar_preview) req.hdr(%s) %s", sdk.PreviewHeader, open)
-	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/preview-,txn.instar_preview),map_str(%s) if { var(txn.instar_preview) -m found }", file)
-	rule("return status 404 content-type text/plain string \"No such preview.\\n\" if { var(txn.instar_preview) -m found } !{ var(txn.instar_preview) -m str %s } !{ var(txn.instar_to) -m found }", nextPreview)
+	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/preview-,txn.instar_preview),map_str(%s) if { "+
+		"var(txn.instar_preview) -m found }", file)
+	rule("return status 404 content-type text/plain string \"No such preview.\\n\" if { var(txn.instar_preview) -m "+
+		"found } !{ var(txn.instar_preview) -m str %s } !{ var(txn.instar_to) -m found }", nextPreview)
 	rule("set-var(txn.instar_tester) req.cook(%s) %s", sdk.PreviewHeader, open)
-	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/preview-,txn.instar_tester),map_str(%s) if { var(txn.instar_tester) -m found }", file)
+	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/preview-,txn.instar_tester),map_str(%s) if { "+
+		"var(txn.instar_tester) -m found }", file)
 	if sticky {
 		w.writeStickyRules(file)
 	}
-	rule("set-var(txn.instar_draw) rand(%d),add(%d) unless { var(txn.instar_to) -m found } || { var(txn.instar_draw) -m found }", parts, parts)
+	rule("set-var(txn.instar_draw) rand(%d),add(%d) unless { var(txn.instar_to) -m found } || { var(txn.instar_draw) "+
+		"-m found }", parts, parts)
 	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/,txn.instar_draw),map_beg(%s) %s", file, open)
 	rule("return status 503 content-type text/plain string \"No instance.\\n\" %s", open)
 }
 
-// writeStickyRules writes the rules that use the cookies of clients instead of a draw for each request. The first answer to a client sets
-// its cookie. The map says which routes are sticky, and for how long.
+// writeStickyRules writes the rules that use the cookies of clients instead of a draw for each request. The first
+// answer to a client sets its cookie. The map says which routes are sticky, and for how long.
 func (w *writer) writeStickyRules(file string) {
 	rule := func(format string, args ...any) { w.line("    http-request "+format, args...) }
 	const sticky, open = "{ var(txn.instar_sticky) -m found }", "!{ var(txn.instar_to) -m found }"
 	rule("set-var(txn.instar_sticky) var(txn.instar_route),concat(%s),map_str(%s) if %s", stickyKey, file, open)
-	rule("set-var(txn.instar_draw) req.cook(%s) if %s %s { req.cook(%s) -m reg ^1[0-9][0-9][0-9][0-9]$ }", sdk.ClientCookie, sticky, open, sdk.ClientCookie)
+	rule("set-var(txn.instar_draw) req.cook(%s) if %s %s { req.cook(%s) -m reg ^1[0-9][0-9][0-9][0-9]$ }",
+		sdk.ClientCookie, sticky, open, sdk.ClientCookie)
 	rule("set-var(txn.instar_new) bool(true) if %s %s !{ var(txn.instar_draw) -m found }", sticky, open)
-	w.line("    http-response add-header Set-Cookie \"%s=%%[var(txn.instar_draw)]; Max-Age=%%[var(txn.instar_sticky)]; Path=/; HttpOnly; SameSite=Lax\" if { var(txn.instar_new) -m found }", sdk.ClientCookie)
-	w.line("    http-response add-header Cache-Control private if { var(txn.instar_new) -m found }") // else a shared cache could give all its clients the same number
+	w.line("    http-response add-header Set-Cookie \"%s=%%[var(txn.instar_draw)]; "+
+		"Max-Age=%%[var(txn.instar_sticky)]; Path=/; HttpOnly; SameSite=Lax\" if { var(txn.instar_new) -m found }",
+		sdk.ClientCookie)
+	// else a shared cache could give all its clients the same number
+	w.line("    http-response add-header Cache-Control private if { var(txn.instar_new) -m found }")
 }
 
 // writeTCPRules writes the rules that choose the backend of a TCP connection by the map.
@@ -420,20 +440,21 @@ func (w *writer) writeBackend(r *Route, index int) {
 	// With thousands of servers, checks are less frequent, so that they do not overload HAProxy.
 	interval := milliseconds(max(w.settings.CheckInterval, time.Duration(len(b.Slots))*time.Millisecond))
 	// Ports that Docker publishes refuse connections for some 200 ms while dockerd starts, all of them at the same time.
-	// A server that was marked down then would stay down until its next check. So it takes four failed checks in a row, which is three
-	// quarters of an interval.
+	// A server that was marked down then would stay down until its next check. So it takes four failed checks in a row,
+	// which is three quarters of an interval.
 	protocol := ""
 	if options.HTTP2 && r.Spec.Protocol == sdk.ProtocolHTTP {
 		protocol = " proto h2"
 	}
-	w.line("    default-server check inter %dms fastinter %dms downinter %dms rise 1 fall 4%s", interval, max(interval/4, 1), interval, protocol)
+	w.line("    default-server check inter %dms fastinter %dms downinter %dms rise 1 fall 4%s",
+		interval, max(interval/4, 1), interval, protocol)
 	for j := range b.Slots {
 		w.writeServer(SlotName(j), &b.Slots[j])
 	}
 }
 
-// writeFailOpen writes the rules that send a request to any server of the backend while HAProxy's checks find all of them down. A late or
-// wrong check must not stop a pool whose instances still work.
+// writeFailOpen writes the rules that send a request to any server of the backend while HAProxy's checks find all of
+// them down. A late or wrong check must not stop a pool whose instances still work.
 func (w *writer) writeFailOpen(backend string, protocol sdk.Protocol) {
 	rule := "http-request"
 	if protocol == sdk.ProtocolTCP {
@@ -464,7 +485,8 @@ func findCheckHost(r sdk.Route) string {
 	return r.Host
 }
 
-// writeServer writes the line of a slot. Its server starts disabled if the slot is empty or no check of its endpoint has succeeded yet.
+// writeServer writes the line of a slot. Its server starts disabled if the slot is empty or no check of its endpoint
+// has succeeded yet.
 func (w *writer) writeServer(name string, s *Slot) {
 	switch {
 	case w.emptySlots, !s.Serving():
@@ -476,8 +498,8 @@ func (w *writer) writeServer(name string, s *Slot) {
 	}
 }
 
-// writeLatency writes the rules that count responses by server and duration in the backend's table. The result is a histogram of the last
-// minute. Its buckets have a precision of two digits: see Bounds.
+// writeLatency writes the rules that count responses by server and duration in the backend's table. The result is a
+// histogram of the last minute. Its buckets have a precision of two digits: see Bounds.
 func (w *writer) writeLatency(slots int) {
 	w.line("    stick-table type integer size %d expire 2m store gpc0,gpc0_rate(60s)", computeTableSize(slots))
 	if !w.canShareRules {
@@ -498,7 +520,8 @@ func (w *writer) writeTiming() {
 		if class == classes-1 {
 			condition = " unless { var(txn.instar_key) -m found }"
 		}
-		w.line("    http-response set-var(txn.instar_key) var(txn.instar_us),div(%d),add(%d)%s", divisor, class*100, condition)
+		w.line("    http-response set-var(txn.instar_key) var(txn.instar_us),div(%d),add(%d)%s",
+			divisor, class*100, condition)
 		limit, divisor = limit*10, divisor*10
 	}
 }

@@ -50,7 +50,9 @@ func (r *Route) Decisions() []socket.Entry {
 	var backends []string
 	var weights, revisions []int
 	if i := slices.IndexFunc(r.Spec.Pools, func(p sdk.Pool) bool { return p.Preview }); i >= 0 {
-		entries = append(entries, socket.Entry{Key: r.Name + "/preview-" + nextPreview, Value: r.BackendName(r.BackendIndex(r.Spec.Pools[i].Revision))})
+		entries = append(entries, socket.Entry{
+			Key: r.Name + "/preview-" + nextPreview, Value: r.BackendName(r.BackendIndex(r.Spec.Pools[i].Revision)),
+		})
 	}
 	for _, p := range r.Spec.Pools {
 		backend := r.BackendName(r.BackendIndex(p.Revision))
@@ -131,8 +133,8 @@ func divide(weights []int) []int {
 	return shares
 }
 
-// toPrefixes expresses shares as prefixes of the numbers from 10000 to 19999. The largest share gets the prefix 1, which
-// matches all numbers; the longer prefixes of the others are exceptions from it.
+// toPrefixes expresses shares as prefixes of the numbers from 10000 to 19999. The largest share gets the prefix 1,
+// which matches all numbers; the longer prefixes of the others are exceptions from it.
 func toPrefixes(backends []string, shares []int) []socket.Entry {
 	if len(backends) == 0 {
 		return nil
@@ -205,7 +207,8 @@ func matchKey(r *Route) string {
 	return "@" + r.Spec.Listen + "/" + host + m.Path + "/"
 }
 
-// MapText is the content of the map file, in parts that stay the same strings for as long as their routes do not change.
+// MapText is the content of the map file, in parts that stay the same strings for as long as their routes do not
+// change.
 func (s State) MapText() []string {
 	text := []string{"# Written by instar's haproxy driver, which keeps it the same as in HAProxy's memory.\n"}
 	for _, r := range s.Ordered() {

@@ -95,7 +95,8 @@ func (s State) Clone() State {
 	return next
 }
 
-// Change replaces a route of the state, which may be a removed one, by a copy that can be modified, and returns the copy.
+// Change replaces a route of the state, which may be a removed one, by a copy that can be modified, and returns the
+// copy.
 func (s State) Change(r *Route) *Route {
 	next := r.Clone()
 	if at := slices.Index(s.Gone, r); at >= 0 {
@@ -110,7 +111,8 @@ func (s State) Change(r *Route) *Route {
 // come from old.Clone.
 func (s State) Reuse(old State) {
 	for id, r := range s.Routes {
-		if was := old.Routes[id]; was != nil && reflect.DeepEqual(was.Backends, r.Backends) && reflect.DeepEqual(was.Spec, r.Spec) {
+		if was := old.Routes[id]; was != nil && reflect.DeepEqual(was.Backends, r.Backends) &&
+			reflect.DeepEqual(was.Spec, r.Spec) {
 			s.Routes[id] = was
 		}
 	}

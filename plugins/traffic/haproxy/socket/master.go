@@ -115,13 +115,16 @@ func (m Master) explainExchange(ctx context.Context, err error) error {
 func (m Master) explainDial(err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOENT):
-		return fmt.Errorf("%w: no master socket at %s; HAProxy does not run, or runs without -W -S %s", ErrAbsent, m.Path, m.Path)
+		return fmt.Errorf("%w: no master socket at %s; HAProxy does not run, or runs without -W -S %s",
+			ErrAbsent, m.Path, m.Path)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("%w: no process listens on the master socket %s", ErrAbsent, m.Path)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("no permission for the master socket %s: run the driver as its owner, or start HAProxy with -S %s,mode,660,gid,GROUP", m.Path, m.Path)
+		return fmt.Errorf("no permission for the master socket %s: run the driver as its owner, or start HAProxy "+
+			"with -S %s,mode,660,gid,GROUP", m.Path, m.Path)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("HAProxy does not take connections at %s within %s: is it stopped or overloaded?", m.Path, exchangeTimeout)
+		return fmt.Errorf("HAProxy does not take connections at %s within %s: is it stopped or overloaded?",
+			m.Path, exchangeTimeout)
 	}
 	return fmt.Errorf("HAProxy's master socket %s: %w", m.Path, err)
 }
@@ -168,7 +171,8 @@ func split(text string, n int) ([]string, error) {
 		return nil, fmt.Errorf("%w: it has ended", ErrCut)
 	}
 	if strings.HasPrefix(text, "Permission denied") || strings.Contains(text, "\nPermission denied") {
-		return nil, errors.New("permission denied: the master socket needs level admin, which it has unless -S says otherwise")
+		return nil, errors.New(
+			"permission denied: the master socket needs level admin, which it has unless -S says otherwise")
 	}
 	var answers []string
 	var lines []string

@@ -92,7 +92,8 @@ func parseProcesses(text string) (Processes, error) {
 		}
 	}
 	if p.Master == 0 {
-		return p, fmt.Errorf("not a master socket of HAProxy: it answers %.100q to show proc; use the socket of the option -S, not a stats socket", text)
+		return p, fmt.Errorf("not a master socket of HAProxy: it answers %.100q to show proc; use the socket of the "+
+			"option -S, not a stats socket", text)
 	}
 	return p, nil
 }

@@ -15,11 +15,13 @@ func TestProcesses(t *testing.T) {
 		"2.4": "#<PID>          <type>          <relative PID>  <reloads>       <uptime>        <version>      \n" +
 			"18957           master          0               1               0d00h10m57s     2.4.0\n" +
 			"# workers\n30694           worker          1               0               0d00h00m00s     2.4.0\n" +
-			"# old workers\n18960           worker          [was: 1]        1               0d00h10m57s     2.4.0\n# programs\n\n",
+			"# old workers\n18960           worker          [was: 1]        1               0d00h10m57s     2.4.0\n" +
+			"# programs\n\n",
 	} {
 		p, err := parseProcesses(text)
 		w, ok := p.Current()
-		if err != nil || !ok || w.PID != 30694 || p.Master != 18957 || len(p.Workers) != 2 || p.Reloads != 1 || !p.Workers[1].Old {
+		if err != nil || !ok || w.PID != 30694 || p.Master != 18957 || len(p.Workers) != 2 || p.Reloads != 1 ||
+			!p.Workers[1].Old {
 			t.Errorf("%s: %+v, %v", version, p, err)
 		}
 		if version == "2.6" && (p.Failed != 2 || w.Version != "2.6.12-1+deb12u3") {
@@ -33,7 +35,8 @@ func TestProcesses(t *testing.T) {
 
 // FuzzAnswers: no answer of HAProxy makes the parsers crash.
 func FuzzAnswers(f *testing.F) {
-	f.Add("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,mode\nb,s1,1,2,UP,0,0,0,* L7OK,127.0.0.1:1,http\n")
+	f.Add("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,mode\n" +
+		"b,s1,1,2,UP,0,0,0,* L7OK,127.0.0.1:1,http\n")
 	f.Add("# table: b, type: integer, size:10240, used:1\n0x7f: key=10300 use=0 exp=119968 gpc0=4 gpc0_rate(60000)=4\n")
 	f.Add("0x55: proto=tcpv4 src=127.0.0.1:5 fe=f be=b srv=s1 ts=00\n")
 	f.Add("0x7f6b5c03f750 generation 8\n")
@@ -82,13 +85,15 @@ func TestTables(t *testing.T) {
 	}
 	quoted, err := Servers("# pxname,svname,scur,stot,status,econ,eresp,hrsp_5xx,check_status,addr,mode,\n" +
 		"\"a \"\"b\"\", c\",s1,1,7,UP,0,0,0,\"\",127.0.0.1:80,http,\nb,s2,0,\n")
-	if err != nil || len(quoted) != 1 || quoted[0].Backend != `a "b", c` || quoted[0].Check != "" || quoted[0].Address != "127.0.0.1:80" {
+	if err != nil || len(quoted) != 1 || quoted[0].Backend != `a "b", c` || quoted[0].Check != "" ||
+		quoted[0].Address != "127.0.0.1:80" {
 		t.Errorf("%+v, %v", quoted, err)
 	}
 	if rates := Rates("# table: b\n0x1: key=10300 use=0 exp=1 gpc0=9 gpc0_rate(60000)=4\n"); rates[10300] != 4 {
 		t.Errorf("%v", rates)
 	}
-	if sessions := Sessions("0x55d: proto=tcpv4 src=1 fe=f be=b srv=s1 ts=00\n"); sessions["0x55d"] != [2]string{"b", "s1"} {
+	if sessions := Sessions(
+		"0x55d: proto=tcpv4 src=1 fe=f be=b srv=s1 ts=00\n"); sessions["0x55d"] != [2]string{"b", "s1"} {
 		t.Errorf("%v", sessions)
 	}
 }

@@ -43,14 +43,16 @@ func Servers(text string) ([]Server, error) {
 	names := fields(nil, head)
 	at := make([]int, len(columns))
 	for i, name := range columns {
-		if at[i] = slices.Index(names, name); at[i] < 0 {
+		at[i] = slices.Index(names, name)
+		if at[i] < 0 {
 			return nil, fmt.Errorf("show stat has no column %s: %.100q", name, text)
 		}
 	}
 	var servers []Server
 	var row []string
 	for line := range strings.Lines(rest) {
-		if row = fields(row[:0], strings.TrimSuffix(line, "\n")); len(row) < len(names)-1 || len(row) <= slices.Max(at) {
+		row = fields(row[:0], strings.TrimSuffix(line, "\n"))
+		if len(row) < len(names)-1 || len(row) <= slices.Max(at) {
 			continue
 		}
 		cell := func(c column) string { return row[at[c]] }
@@ -88,7 +90,9 @@ const (
 	mode
 )
 
-var columns = []string{"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr", "mode"}
+var columns = []string{
+	"pxname", "svname", "scur", "stot", "status", "econ", "eresp", "hrsp_5xx", "check_status", "addr", "mode",
+}
 
 // fields splits a line of comma-separated values. Values with a comma or a quote are in quotes.
 func fields(into []string, line string) []string {

@@ -29,7 +29,8 @@ func (l *Listener) admit(c *client, rules *Rules) bool {
 	}
 	now, last := time.Now(), l.refusalLogged.Load()
 	if (last == nil || now.Sub(*last) > refusalLogEvery) && l.refusalLogged.CompareAndSwap(last, &now) {
-		l.server.logger.Warn("refusing a connection", "listener", c.LocalAddr().String(), "client", c.RemoteAddr().String(), "reason", err)
+		l.server.logger.Warn("refusing a connection", "listener", c.LocalAddr().String(),
+			"client", c.RemoteAddr().String(), "reason", err)
 	}
 	_ = c.SetLinger(0) // if it fails, the connection is closed without a reset
 	_ = c.Close()

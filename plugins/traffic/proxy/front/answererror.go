@@ -46,7 +46,8 @@ func (s *Server) reportFailure(x *exchange, err error) {
 	reason := x.describeFailure(err)
 	f := &x.flight
 	if f.RecordProblem(reason) {
-		s.logger.Warn("an instance gave no valid answer", "route", f.RouteID(), "instance", f.Endpoint.ID, "address", f.Endpoint.Address, "reason", reason)
+		s.logger.Warn("an instance gave no valid answer", "route", f.RouteID(), "instance", f.Endpoint.ID,
+			"address", f.Endpoint.Address, "reason", reason)
 	}
 }
 

@@ -106,8 +106,8 @@ func (p *attempt) relay() error {
 	return nil
 }
 
-// relayBody sends the head, which is in out, and the body. Body bytes that have arrived go out with the head, the others
-// as soon as they arrive.
+// relayBody sends the head, which is in out, and the body. Body bytes that have arrived go out with the head, the
+// others as soon as they arrive.
 func (p *attempt) relayBody(out []byte, chunked bool, now time.Time) error {
 	body := p.x.body()
 	n, err := 0, error(nil)
@@ -151,8 +151,8 @@ func (p *attempt) first(body *http1.Body, room []byte) (n int, err error) {
 	return n, err
 }
 
-// next waits for more of the body. It returns the large buffer to the pool while it waits, unless data arrives steadily,
-// so that slow streams use little memory.
+// next waits for more of the body. It returns the large buffer to the pool while it waits, unless data arrives
+// steadily, so that slow streams use little memory.
 func (p *attempt) next(body *http1.Body, flowing bool) (int, error) {
 	if !body.Ready() && (!flowing || body.Raw() == 0) {
 		p.returnBuffer()

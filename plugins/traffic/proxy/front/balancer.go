@@ -37,7 +37,8 @@ const handshakeTime = 300 * time.Millisecond
 // not accepted yet: it first blocks new connections, and then accepts the rest. No other process may use the socket.
 func (l *Listener) CloseGracefully() {
 	if err := l.dropNewConnections(); err != nil {
-		l.server.logger.Warn("cannot block new connections before the listener closes; some may be reset", "listener", l.ln.Addr().String(), "error", err)
+		l.server.logger.Warn("cannot block new connections before the listener closes; some may be reset",
+			"listener", l.ln.Addr().String(), "error", err)
 	} else {
 		<-time.After(handshakeTime)
 	}

@@ -44,7 +44,8 @@ func LoadCertificate(certFile, keyFile string) (*Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.pair, err = c.load(); err != nil {
+	c.pair, err = c.load()
+	if err != nil {
 		return nil, err
 	}
 	c.stamp, c.checked = stamps, time.Now()
@@ -57,7 +58,8 @@ func (c *Certificate) load() (*tls.Certificate, error) {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", c.CertFile, c.KeyFile, err)
 	}
 	if pair.Leaf == nil {
-		if pair.Leaf, err = x509.ParseCertificate(pair.Certificate[0]); err != nil {
+		pair.Leaf, err = x509.ParseCertificate(pair.Certificate[0])
+		if err != nil {
 			return nil, fmt.Errorf("certificate %s: %w", c.CertFile, err)
 		}
 	}
@@ -85,7 +87,8 @@ func (c *Certificate) current(logger hclog.Logger) *tls.Certificate {
 		stamps, err := c.stamps()
 		if err == nil && stamps != c.stamp {
 			var pair *tls.Certificate
-			if pair, err = c.load(); err == nil {
+			pair, err = c.load()
+			if err == nil {
 				c.pair, c.stamp = pair, stamps
 				logger.Info("certificate loaded again", "file", c.CertFile)
 			}
@@ -107,7 +110,9 @@ var challengeExtension = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 31}
 func (c *Certificate) IsChallenge() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.pair.Leaf.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(challengeExtension) })
+	return slices.ContainsFunc(c.pair.Leaf.Extensions, func(e pkix.Extension) bool {
+		return e.Id.Equal(challengeExtension)
+	})
 }
 
 // Certificates are those of one listener, by host.
@@ -138,8 +143,8 @@ func (c *Certificates) answerChallenge(hello *tls.ClientHelloInfo) (*tls.Certifi
 
 var errNoCertificate = errors.New("no certificate for this name")
 
-// Choose returns the certificate for a handshake: that of the route with exactly this host, else that of a route for any
-// host, else one that is valid for the name. A client that sends no name gets the first certificate.
+// Choose returns the certificate for a handshake: that of the route with exactly this host, else that of a route for
+// any host, else one that is valid for the name. A client that sends no name gets the first certificate.
 func (c *Certificates) Choose(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	name := strings.TrimSuffix(strings.ToLower(hello.ServerName), ".")
 	if cert, ok := c.byHost[name]; ok {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// watch detects that the client disconnects while the endpoint has not answered yet, and ends the request then. Data that
-// the client sends during that time belongs to the next request: it is buffered, and ends the watch. Only the goroutine
-// that serves the connection calls watch.
+// watch detects that the client disconnects while the endpoint has not answered yet, and ends the request then. Data
+// that the client sends during that time belongs to the next request: it is buffered, and ends the watch. Only the
+// goroutine that serves the connection calls watch.
 func (c *conn) watch() {
 	if c.watching != nil || c.x.sending.Load() || len(c.in.Spare()) == 0 {
 		return

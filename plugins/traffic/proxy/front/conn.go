@@ -181,8 +181,8 @@ func (c *conn) reply(a *answer, end bool) bool {
 	return err == nil
 }
 
-// linger closes the sending side and discards the rest of the request. Many clients read the answer only after they have
-// sent the whole request, and closing a connection with unread input would reset it, so that the answer is lost.
+// linger closes the sending side and discards the rest of the request. Many clients read the answer only after they
+// have sent the whole request, and closing a connection with unread input would reset it, so that the answer is lost.
 func (c *conn) linger() {
 	if half, ok := c.nc.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return
@@ -198,8 +198,8 @@ func (c *conn) linger() {
 	}
 }
 
-// refuse answers a request that is not sent to an endpoint, or whose endpoint failed before its answer began. It reports
-// whether the connection can be used for another request.
+// refuse answers a request that is not sent to an endpoint, or whose endpoint failed before its answer began. It
+// reports whether the connection can be used for another request.
 func (c *conn) refuse(a *answer) bool {
 	rest := c.req.Length
 	if c.taken { // part of the body was read, so the rest may not have arrived yet
@@ -238,8 +238,8 @@ func (c *conn) serveRequest() bool {
 	return c.pass(r, ask)
 }
 
-// pass sends the request to an endpoint and returns its answer to the client. It tries another endpoint if the first one
-// has certainly not received the request.
+// pass sends the request to an endpoint and returns its answer to the client. It tries another endpoint if the first
+// one has certainly not received the request.
 func (c *conn) pass(r *route.Route, ask route.ClaimOptions) bool {
 	options := r.Options()
 	if options.MaxBody > 0 && c.req.Length > options.MaxBody {

@@ -15,7 +15,8 @@ import (
 // nextPreview is the value of the preview header or cookie that is valid for all services and rollouts.
 const nextPreview = "next"
 
-// cookieCaching is added to answers that set the cookie. Else a shared cache could give all its clients the same number (RFC 9111, 7.3).
+// cookieCaching is added to answers that set the cookie. Else a shared cache could give all its clients the same number
+// (RFC 9111, 7.3).
 const cookieCaching = "private"
 
 // askPreview adds the preview header of a request to a claim, and reports whether its value is valid.
@@ -32,8 +33,8 @@ func askPreview(ask *route.ClaimOptions, header []byte) bool {
 	return err == nil && ask.Preview > 0
 }
 
-// askCookies adds what the cookies of a request say to a claim. A client of a sticky route that has no number gets one, in a cookie of the
-// answer.
+// askCookies adds what the cookies of a request say to a claim. A client of a sticky route that has no number gets one,
+// in a cookie of the answer.
 func (x *exchange) askCookies(ask *route.ClaimOptions, r *http1.Request, options *route.Options) {
 	if options.HasPreview && ask.Preview == 0 && ask.Tester == 0 {
 		if value := cookieOf(r, sdk.PreviewHeader); value == nextPreview {
@@ -43,7 +44,8 @@ func (x *exchange) askCookies(ask *route.ClaimOptions, r *http1.Request, options
 		}
 	}
 	sticky := options.Sticky
-	if x.cookie = ""; sticky == nil || ask.Preview != 0 {
+	x.cookie = ""
+	if sticky == nil || ask.Preview != 0 {
 		return
 	}
 	if ask.Client != 0 {
@@ -52,7 +54,8 @@ func (x *exchange) askCookies(ask *route.ClaimOptions, r *http1.Request, options
 	ask.Client, _ = strconv.Atoi(cookieOf(r, sdk.ClientCookie))
 	if ask.Client < sdk.FirstClient || ask.Client > sdk.LastClient {
 		ask.Client = sdk.FirstClient + rand.IntN(sdk.LastClient-sdk.FirstClient+1) //nolint:gosec // not for security
-		x.cookie = fmt.Sprintf("%s=%d; Max-Age=%d; Path=/; HttpOnly; SameSite=Lax", sdk.ClientCookie, ask.Client, int(sticky.MaxAge/time.Second))
+		x.cookie = fmt.Sprintf("%s=%d; Max-Age=%d; Path=/; HttpOnly; SameSite=Lax",
+			sdk.ClientCookie, ask.Client, int(sticky.MaxAge/time.Second))
 	}
 }
 

@@ -114,8 +114,8 @@ var errAborted = errors.New("aborted")
 // lastDial is how long a dial may continue after the patience has ended.
 const lastDial = 100 * time.Millisecond
 
-// reach claims an endpoint of r that accepts a connection. If none does, it waits for one until the patience ends. once:
-// the request cannot be sent twice.
+// reach claims an endpoint of r that accepts a connection. If none does, it waits for one until the patience ends.
+// once: the request cannot be sent twice.
 func (x *exchange) reach(ctx context.Context, r *route.Route, ask route.ClaimOptions, once bool) error {
 	err := x.connect(ctx, r, ask, once)
 	if x.patience <= 0 || !errors.Is(err, route.ErrUnreachable) {
@@ -147,7 +147,8 @@ func (x *exchange) connect(ctx context.Context, r *route.Route, ask route.ClaimO
 		up := x.flight.Endpoint.Idle(http2).Get(ask.Now, once)
 		if up == nil {
 			var err error
-			if up, err = x.dial(ctx, http2); err != nil {
+			up, err = x.dial(ctx, http2)
+			if err != nil {
 				ask.Now = time.Now()
 				if upstream.LocalFailure(err) {
 					x.flight.Unreached("")
@@ -184,7 +185,8 @@ func (x *exchange) unreached(err error) {
 	f := &x.flight
 	id, e := f.RouteID(), f.Endpoint
 	if f.Unreached(err.Error()) {
-		x.server.logger.Warn("an instance accepts no connection; it gets requests again when it does, or when no other instance is left",
+		x.server.logger.Warn(
+			"an instance accepts no connection; it gets requests again when it does, or when no other instance is left",
 			"route", id, "instance", e.ID, "address", e.Address, "error", err)
 	}
 }
@@ -226,12 +228,13 @@ func (x *exchange) Read(p []byte) (int, error) {
 // errUnacknowledged means that the endpoint's machine is unreachable.
 var errUnacknowledged = &answerError{"its machine does not acknowledge what is sent there"}
 
-// reportUnreachable records that the endpoint's machine is unreachable. It reports whether the request may go to another
-// endpoint: there must be one, and the request must be safe, because it may have arrived.
+// reportUnreachable records that the endpoint's machine is unreachable. It reports whether the request may go to
+// another endpoint: there must be one, and the request must be safe, because it may have arrived.
 func (x *exchange) reportUnreachable() bool {
 	f := &x.flight
 	if f.MarkUnreachable(errUnacknowledged.reason) {
-		x.server.logger.Warn("an instance is unreachable; it gets requests again when it accepts a connection, or when no other instance is left",
+		x.server.logger.Warn(
+			"an instance is unreachable; it gets requests again when it accepts a connection, or when no other instance is left",
 			"route", f.RouteID(), "instance", f.Endpoint.ID, "address", f.Endpoint.Address, "reason", errUnacknowledged.reason)
 	}
 	return x.safe && f.HasOther()

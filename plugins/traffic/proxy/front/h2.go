@@ -248,12 +248,14 @@ func (s *stream) sendBody(up *upstream.Conn, limit int64) error {
 			_ = s.control.SetReadDeadline(s.readBy)
 		}
 		n, err := s.r.Body.Read(buf[http1.ChunkRoom : len(buf)-http1.ChunkTail])
-		if total += int64(n); limit > 0 && total > limit {
+		total += int64(n)
+		if limit > 0 && total > limit {
 			return errTooLarge
 		}
 		out := buf[http1.ChunkRoom : http1.ChunkRoom+n]
 		if s.req.Chunked {
-			if out = out[:0]; n > 0 {
+			out = out[:0]
+			if n > 0 {
 				out = http1.Chunk(buf[:], n)
 			}
 			if errors.Is(err, io.EOF) {

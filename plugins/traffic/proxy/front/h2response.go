@@ -162,9 +162,9 @@ func (s *stream) end(err error) {
 	}
 }
 
-// linger discards the rest of a request that has been answered, for the same reason as conn.linger: net/http would reset
-// the stream. An answer without a length ends only with the stream, so the wait is shorter for those, and there is none
-// for gRPC, whose status comes last.
+// linger discards the rest of a request that has been answered, for the same reason as conn.linger: net/http would
+// reset the stream. An answer without a length ends only with the stream, so the wait is shorter for those, and there
+// is none for gRPC, whose status comes last.
 func (s *stream) linger() {
 	pause := lingerPause
 	if s.w.Header().Get("Content-Length") == "" {

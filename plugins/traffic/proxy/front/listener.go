@@ -44,9 +44,12 @@ type Listener struct {
 // Listen makes a listener for a listening socket. It accepts connections after Start.
 func (s *Server) Listen(ln *net.TCPListener, rules Rules) *Listener {
 	l := &Listener{server: s, ln: ln, done: make(chan struct{})}
-	challenge := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{challengeProtocol}, GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return l.rules.Load().Certs.answerChallenge(hello)
-	}}
+	challenge := &tls.Config{
+		MinVersion: tls.VersionTLS12, NextProtos: []string{challengeProtocol},
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return l.rules.Load().Certs.answerChallenge(hello)
+		},
+	}
 	l.tcp = &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {

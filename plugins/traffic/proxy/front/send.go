@@ -67,7 +67,8 @@ func (p *attempt) sendBody() error {
 		buf := buffers.Get().(*buffer)
 		n, err := gather(&p.reqBody, buf[http1.ChunkRoom:len(buf)-http1.ChunkTail], true)
 		flowing = n >= bulk
-		if total += int64(n); p.options.MaxBody > 0 && total > p.options.MaxBody {
+		total += int64(n)
+		if p.options.MaxBody > 0 && total > p.options.MaxBody {
 			buffers.Put(buf)
 			return errTooLarge // before the last part is sent: the endpoint must not process an incomplete request
 		}
@@ -89,7 +90,8 @@ func (p *attempt) sendBody() error {
 func (p *attempt) sendPart(buf *buffer, n int, last bool) error {
 	out := buf[http1.ChunkRoom : http1.ChunkRoom+n]
 	if p.req.Chunked {
-		if out = out[:0]; n > 0 {
+		out = out[:0]
+		if n > 0 {
 			out = http1.Chunk(buf[:], n)
 		}
 		if last {

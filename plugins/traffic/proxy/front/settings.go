@@ -11,16 +11,18 @@ type Settings struct {
 	TrustedProxies    []netip.Prefix
 	ReadHeaderTimeout time.Duration // for a request's head, and for a TLS handshake
 	IdleTimeout       time.Duration // of a keep-alive connection
-	ConnectPatience   time.Duration // how long a request waits after all endpoints have refused a connection; 0: not at all
-	Access            Access
-	Departure         Departure
-	CheckGrace        time.Duration // how long checks fail before the listeners close
+	// how long a request waits after all endpoints have refused a connection; 0: not at all
+	ConnectPatience time.Duration
+	Access          Access
+	Departure       Departure
+	CheckGrace      time.Duration // how long checks fail before the listeners close
 }
 
 // DefaultSettings are in force until Configure.
 func DefaultSettings() Settings {
 	return Settings{
-		MaxConnections: 20000, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 75 * time.Second, ConnectPatience: time.Second,
+		MaxConnections: 20000, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 75 * time.Second,
+		ConnectPatience: time.Second,
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 // The fallback socket is in the kernel's abstract namespace, and named after the path of the state directory. If the
-// directory was deleted, a new process can still find the running one there, and take over its listeners and routes. The
-// running process accepts connections there only if its directory was really deleted: a container may have another
+// directory was deleted, a new process can still find the running one there, and take over its listeners and routes.
+// The running process accepts connections there only if its directory was really deleted: a container may have another
 // directory at the same path.
 //
 // Another program can take the name first; then there is no fallback socket. Both sides accept only processes of the

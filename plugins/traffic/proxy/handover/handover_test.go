@@ -25,10 +25,12 @@ func pair(t *testing.T) (inside, outside *handover.Link) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = control.Close() })
-	if outside, err = handover.Dial(dir); err != nil {
+	outside, err = handover.Dial(dir)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if inside, err = control.Accept(); err != nil {
+	inside, err = control.Accept()
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, l := range []*handover.Link{inside, outside} {
@@ -108,7 +110,8 @@ func TestLastWordsAreHeardAfterAFailedSend(t *testing.T) {
 
 func TestSendWithinGivesUp(t *testing.T) {
 	_, outside := pair(t)
-	if err := outside.SendWithin(50*time.Millisecond, strings.Repeat("x", 16<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := outside.SendWithin(50*time.Millisecond, strings.Repeat("x", 16<<20)); !errors.Is(err,
+		os.ErrDeadlineExceeded) {
 		t.Errorf("sending to a process that does not listen: %v", err)
 	}
 	if err := outside.Send("more"); !errors.Is(err, net.ErrClosed) {
@@ -156,7 +159,8 @@ func TestLockAndDoor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = again.Release() }()
-	if control, err = handover.Listen(dir); err != nil { // although the files of the last process exist
+	control, err = handover.Listen(dir)
+	if err != nil { // although the files of the last process exist
 		t.Fatal(err)
 	}
 	_ = control.Close()

@@ -70,7 +70,9 @@ func Listen(dir string) (*Listener, error) {
 		}
 		// The socket file is not removed at the end, because it may belong to the next process by then.
 		ln.SetUnlinkOnClose(false)
-		door = &Listener{ln: ln, lockPath: filepath.Join(dir, lockName), conns: make(chan *net.UnixConn), closed: make(chan struct{})}
+		door = &Listener{
+			ln: ln, lockPath: filepath.Join(dir, lockName), conns: make(chan *net.UnixConn), closed: make(chan struct{}),
+		}
 		return os.Chmod(path, 0o600)
 	})
 	if err != nil {
@@ -160,7 +162,8 @@ func peerUser(c *net.UnixConn) (uid uint32, err error) {
 	}
 	cerr := raw.Control(func(fd uintptr) {
 		var cred *syscall.Ucred
-		if cred, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED); err == nil {
+		cred, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+		if err == nil {
 			uid = cred.Uid
 		}
 	})

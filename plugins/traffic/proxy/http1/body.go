@@ -235,11 +235,13 @@ func (b *Body) emptyLine(buf []byte) int {
 }
 
 func (b *Body) readTrailer(fields []byte) (err error) {
-	if b.Trailer, err = parseFields(fields, b.Trailer[:0]); err == nil {
+	b.Trailer, err = parseFields(fields, b.Trailer[:0])
+	if err == nil {
 		return nil
 	}
 	if clean, ok := canonicalFields(nil, fields); ok && b.lenient {
-		if b.Trailer, err = parseFields(clean, b.Trailer[:0]); err == nil {
+		b.Trailer, err = parseFields(clean, b.Trailer[:0])
+		if err == nil {
 			return nil
 		}
 	}
@@ -251,12 +253,14 @@ func (b *Body) line(limit int) ([]byte, error) {
 	for seen := 0; ; {
 		buf := b.src.Bytes()
 		if i := bytes.IndexByte(buf[seen:], '\n'); i >= 0 {
-			if i += seen; i == 0 || buf[i-1] != '\r' && !b.lenient || i > limit {
+			i += seen
+			if i == 0 || buf[i-1] != '\r' && !b.lenient || i > limit {
 				return nil, ErrBody
 			}
 			return buf[:i+1], nil
 		}
-		if seen = len(buf); seen > limit {
+		seen = len(buf)
+		if seen > limit {
 			return nil, ErrBody
 		}
 		if err := b.fill(limit + 4096); err != nil {

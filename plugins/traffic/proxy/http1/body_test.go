@@ -30,7 +30,10 @@ func TestBody(t *testing.T) {
 		{name: "nothing", in: "abc", length: 0, want: "", rest: "abc"},
 		{name: "cut", in: "ab", length: 3, want: "ab", err: io.ErrUnexpectedEOF},
 		{name: "to the end", in: "abc", length: -1, want: "abc"},
-		{name: "chunks", in: "3\r\nabc\r\n0A\r\n0123456789\r\n0\r\n\r\nnext", chunked: true, want: "abc0123456789", rest: "next"},
+		{
+			name: "chunks", in: "3\r\nabc\r\n0A\r\n0123456789\r\n0\r\n\r\nnext", chunked: true,
+			want: "abc0123456789", rest: "next",
+		},
 		{name: "extensions", in: "3;a=b;c=\"d\"\r\nabc\r\n0;x\r\n\r\n", chunked: true, want: "abc"},
 		{name: "trailer", in: "1\r\na\r\n0\r\nA: b\r\nC: d\r\n\r\nnext", chunked: true, want: "a", rest: "next"},
 		{name: "cut chunk", in: "3\r\nab", chunked: true, want: "ab", err: io.ErrUnexpectedEOF},
@@ -118,7 +121,10 @@ func TestChunk(t *testing.T) {
 			buf[ChunkRoom+i] = byte('a' + i%26)
 		}
 		want := string(buf[ChunkRoom : ChunkRoom+n])
-		framed := AppendLastChunk(Chunk(buf, n), []Field{{Name: []byte("A"), Value: []byte("b")}, {Name: []byte("Content-Length"), Value: []byte("3"), Kind: KindContentLength}})
+		framed := AppendLastChunk(Chunk(buf, n), []Field{
+			{Name: []byte("A"), Value: []byte("b")},
+			{Name: []byte("Content-Length"), Value: []byte("3"), Kind: KindContentLength},
+		})
 		got, body, _, err := readBody(bytes.NewReader(framed), -1, true)
 		if got != want || err != nil {
 			t.Errorf("a chunk of %d bytes reads back as %d bytes, %v", n, len(got), err)
@@ -132,7 +138,8 @@ func TestChunk(t *testing.T) {
 // Careless framing of servers is accepted, and chunks with leading zeros are returned immediately.
 func TestResponseBody(t *testing.T) {
 	for _, in := range []string{
-		"1\na\n2\r\nbc\n0\n\n", "1\na\n0002\nbc\n0\nA: b\n\n", "1\r\na\r\n2 \r\nbc\r\n0\r\nA : b\r\n c\r\n\r\n", "003\r\nabc\r\n0\r\n\r\n",
+		"1\na\n2\r\nbc\n0\n\n", "1\na\n0002\nbc\n0\nA: b\n\n", "1\r\na\r\n2 \r\nbc\r\n0\r\nA : b\r\n c\r\n\r\n",
+		"003\r\nabc\r\n0\r\n\r\n",
 		"00000000000000000003\r\nabc\r\n00000000000000000000\r\n\r\n",
 	} {
 		for how, wrap := range map[string]func(io.Reader) io.Reader{

@@ -28,7 +28,8 @@ func frame(fields []Field, minor int, lenient bool) (f framing, err error) {
 		value := fields[i].Value
 		switch fields[i].Kind {
 		case KindContentLength:
-			if f.length, err = f.readLength(value, lenient); err != nil {
+			f.length, err = f.readLength(value, lenient)
+			if err != nil {
 				return f, err
 			}
 		case kindTransferEncoding:

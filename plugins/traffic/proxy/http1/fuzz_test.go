@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// FuzzRequest compares the parser with that of net/http, which must accept the same requests and return the same result.
+// FuzzRequest compares the parser with that of net/http, which must accept the same requests and return the same
+// result.
 func FuzzRequest(f *testing.F) {
 	for _, seed := range []string{
 		"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -37,10 +38,12 @@ func FuzzRequest(f *testing.F) {
 			t.Fatalf("accepted, and net/http says: %v", err)
 		}
 		if string(r.Method) != other.Method || r.Minor != other.ProtoMinor || string(r.Host) != other.Host {
-			t.Fatalf("%s %s 1.%d, net/http has %s %s 1.%d", r.Method, r.Host, r.Minor, other.Method, other.Host, other.ProtoMinor)
+			t.Fatalf("%s %s 1.%d, net/http has %s %s 1.%d",
+				r.Method, r.Host, r.Minor, other.Method, other.Host, other.ProtoMinor)
 		}
 		if r.Length != other.ContentLength || r.Chunked != (len(other.TransferEncoding) > 0) {
-			t.Fatalf("length %d chunked %v, net/http has %d %v", r.Length, r.Chunked, other.ContentLength, other.TransferEncoding)
+			t.Fatalf("length %d chunked %v, net/http has %d %v",
+				r.Length, r.Chunked, other.ContentLength, other.TransferEncoding)
 		}
 		if r.Close != other.Close && r.Minor == 1 {
 			t.Fatalf("close %v, net/http has %v", r.Close, other.Close)

@@ -4,8 +4,8 @@ import "bytes"
 
 // Servers are read more leniently than clients. What a client sends could mean one thing to the proxy and another to an
 // instance; what an instance sends goes to clients in the proxy's own framing, so no client sees the original. It takes
-// what HAProxy takes from a server: lines that end in LF alone, folded fields, equal Content-Lengths, Content-Length beside
-// chunked, chunked in HTTP/1.0.
+// what HAProxy takes from a server: lines that end in LF alone, folded fields, equal Content-Lengths, Content-Length
+// beside chunked, chunked in HTTP/1.0.
 
 // ResponseEnd is HeadEnd for a response, whose lines may end in LF alone.
 func ResponseEnd(buf []byte, from int) int {
@@ -34,8 +34,9 @@ func canonical(head []byte) (clean []byte, ok bool) {
 	return canonicalFields(clean, fields)
 }
 
-// canonicalFields appends fields up to the empty line that ends them: lines end in CR LF, each field has one, nothing stands
-// between a name and its colon, and values have no control characters. A field whose name has a space in it is left out.
+// canonicalFields appends fields up to the empty line that ends them: lines end in CR LF, each field has one, nothing
+// stands between a name and its colon, and values have no control characters. A field whose name has a space in it is
+// left out.
 func canonicalFields(clean, head []byte) (_ []byte, ok bool) {
 	for first := true; len(head) > 0; first = false {
 		line, rest, _ := bytes.Cut(head, []byte("\n"))
@@ -52,7 +53,8 @@ func canonicalFields(clean, head []byte) (_ []byte, ok bool) {
 			continue
 		}
 		name, value, found := bytes.Cut(line, []byte(":"))
-		if name = trim(name); !found || len(name) == 0 {
+		name = trim(name)
+		if !found || len(name) == 0 {
 			return nil, false
 		}
 		if bytes.IndexByte(name, ' ') < 0 {

@@ -40,7 +40,8 @@ func BareLF(buf []byte, from int) bool {
 		if n < 0 {
 			return false
 		}
-		if i += n; i == 0 || buf[i-1] != '\r' {
+		i += n
+		if i == 0 || buf[i-1] != '\r' {
 			return true
 		}
 		i++
@@ -58,7 +59,8 @@ func (r *Request) Parse(head []byte) error {
 		return err
 	}
 	var err error
-	if r.Fields, err = parseFields(head[end+1:], r.Fields); err != nil {
+	r.Fields, err = parseFields(head[end+1:], r.Fields)
+	if err != nil {
 		return err
 	}
 	f, err := frame(r.Fields, r.Minor, false)

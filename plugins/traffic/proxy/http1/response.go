@@ -49,7 +49,8 @@ func (r *Response) parse(head []byte, headRequest bool) error {
 		return err
 	}
 	var err error
-	if r.Fields, err = parseFields(head[end+1:], r.Fields); err != nil {
+	r.Fields, err = parseFields(head[end+1:], r.Fields)
+	if err != nil {
 		return err
 	}
 	f, err := frame(r.Fields, r.Minor, true)

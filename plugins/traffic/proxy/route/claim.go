@@ -23,7 +23,8 @@ const NextRevision = -1
 type ClaimOptions struct {
 	Now     time.Time
 	Preview int // the revision of the preview header; 0: none
-	// Tester is the revision of the preview cookie, or NextRevision. It has no effect if there is no such preview; 0: none.
+	// Tester is the revision of the preview cookie, or NextRevision. It has no effect if there is no such preview; 0:
+	// none.
 	Tester int
 	Client int // the number of the client's cookie, if the route is sticky; 0: each request is distributed by itself
 	// ClientGone returns a channel that is closed when the client disconnects. It is called only if the claim has to
@@ -57,10 +58,12 @@ func (r *Route) assign(f *Flight, ask ClaimOptions) error {
 		}
 	}
 	if ask.Preview != 0 {
-		if p = r.previewPool(ask.Preview); p == nil {
+		p = r.previewPool(ask.Preview)
+		if p == nil {
 			return ErrNoPreview
 		}
-		if e = p.choose(f, r.balance, false); e == nil {
+		e = p.choose(f, r.balance, false)
+		if e == nil {
 			e = p.choose(f, r.balance, true)
 		}
 	} else if p, e = r.pickFor(f, ask.Client); e == nil {

@@ -20,7 +20,9 @@ func spec(generation uint64, n int, weights ...int) sdk.Route {
 	for i, w := range weights {
 		p := sdk.Pool{Revision: i + 1, Weight: w}
 		for j := range n {
-			p.Endpoints = append(p.Endpoints, sdk.Endpoint{ID: fmt.Sprintf("%d-%d", i+1, j), Address: fmt.Sprintf("127.0.0.1:%d", 1000*(i+1)+j)})
+			p.Endpoints = append(p.Endpoints, sdk.Endpoint{
+				ID: fmt.Sprintf("%d-%d", i+1, j), Address: fmt.Sprintf("127.0.0.1:%d", 1000*(i+1)+j),
+			})
 		}
 		r.Pools = append(r.Pools, p)
 	}
@@ -112,8 +114,8 @@ func TestDownEndpoints(t *testing.T) {
 	})
 }
 
-// An endpoint that is down is dialled in the background: after 250 ms, and then with back-off up to 5 s. When it accepts
-// a connection, it gets requests again.
+// An endpoint that is down is dialled in the background: after 250 ms, and then with back-off up to 5 s. When it
+// accepts a connection, it gets requests again.
 func TestDownEndpointsAreProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := applied(spec(1, 2, 1), route.RoundRobin)
@@ -123,7 +125,8 @@ func TestDownEndpointsAreProbed(t *testing.T) {
 		r.TryConnect = func(string) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if asked = append(asked, time.Since(began)); len(asked) < 8 {
+			asked = append(asked, time.Since(began))
+			if len(asked) < 8 {
 				return errors.New("refused")
 			}
 			return nil
@@ -172,7 +175,8 @@ func TestPoolWithoutEndpointsLeavesItsShare(t *testing.T) {
 		}
 	}
 	var f route.Flight
-	if err := applied(spec(1, 1, 0), route.LeastInFlight).Claim(&f, route.ClaimOptions{Now: time.Now()}); !errors.Is(err, route.ErrNoEndpoint) {
+	if err := applied(spec(1, 1, 0), route.LeastInFlight).Claim(&f,
+		route.ClaimOptions{Now: time.Now()}); !errors.Is(err, route.ErrNoEndpoint) {
 		t.Errorf("no pool has a weight: %v", err)
 	}
 }
@@ -331,7 +335,12 @@ func TestWarmPool(t *testing.T) {
 
 func TestCounters(t *testing.T) {
 	r := applied(spec(1, 1, 1), route.LeastInFlight)
-	for _, o := range []route.Outcome{{Latency: time.Millisecond}, {Failed: true, Latency: time.Millisecond}, {Aborted: true}, {Failed: true, Aborted: true}} {
+	for _, o := range []route.Outcome{
+		{Latency: time.Millisecond},
+		{Failed: true, Latency: time.Millisecond},
+		{Aborted: true},
+		{Failed: true, Aborted: true},
+	} {
 		o.Now = time.Now()
 		claim(t, r, route.ClaimOptions{}).Done(o)
 	}

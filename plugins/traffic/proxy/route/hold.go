@@ -27,8 +27,8 @@ type waiter struct {
 	result chan error // buffered: the giver never waits
 }
 
-// Hold makes claims wait until Release, at most for limits.Timeout. If the route is held already, the new limits replace
-// the old ones, and the time begins again.
+// Hold makes claims wait until Release, at most for limits.Timeout. If the route is held already, the new limits
+// replace the old ones, and the time begins again.
 func (r *Route) Hold(limits sdk.HoldLimits) {
 	if limits.Requests <= 0 {
 		limits.Requests = holdRequests
@@ -122,8 +122,8 @@ func (h *hold) waitingInOrder() []*waiter {
 	return kept
 }
 
-// giveUp ends a wait. If Release has claimed an endpoint for the flight in the meantime, that result is returned instead
-// of err.
+// giveUp ends a wait. If Release has claimed an endpoint for the flight in the meantime, that result is returned
+// instead of err.
 func (r *Route) giveUp(h *hold, w *waiter, err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

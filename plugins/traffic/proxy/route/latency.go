@@ -111,7 +111,8 @@ func (w *window) summary(now time.Time) sdk.Latency {
 		want := uint64(share*float64(l.Count-1)) + 1
 		var seen uint64
 		for b, n := range &total {
-			if seen += n; seen >= want {
+			seen += n
+			if seen >= want {
 				return min(middle(b), l.Max)
 			}
 		}

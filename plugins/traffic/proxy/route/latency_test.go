@@ -34,7 +34,8 @@ func TestWindow(t *testing.T) {
 	}
 	l := w.summary(now.Add(45 * time.Second))
 	near := func(got, want time.Duration) bool { return (got - want).Abs() < want/10 }
-	if l.Count != 1000 || !near(l.P50, 500*time.Millisecond) || !near(l.P90, 900*time.Millisecond) || !near(l.P99, 990*time.Millisecond) || l.Max != time.Second {
+	if l.Count != 1000 || !near(l.P50, 500*time.Millisecond) || !near(l.P90, 900*time.Millisecond) ||
+		!near(l.P99, 990*time.Millisecond) || l.Max != time.Second {
 		t.Errorf("summary is %+v", l)
 	}
 	if l := w.summary(now.Add(70 * time.Second)); l.Count != 0 {

@@ -103,8 +103,8 @@ func (p *pool) isAble(f *Flight, desperate bool) bool {
 	return false
 }
 
-// pickFor chooses the pool to which a client's number belongs, and an endpoint in it; nil if it has none that works, or the route is not
-// sticky.
+// pickFor chooses the pool to which a client's number belongs, and an endpoint in it; nil if it has none that works, or
+// the route is not sticky.
 func (r *Route) pickFor(f *Flight, client int) (*pool, *Endpoint) {
 	if client == 0 || r.options.Sticky == nil {
 		return nil, nil

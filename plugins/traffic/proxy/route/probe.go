@@ -44,7 +44,8 @@ func (r *Route) probeAfter(e *Endpoint, pause time.Duration) {
 		if err == nil {
 			r.markUp(e)
 		}
-		if e.probing = e.down && !e.left; e.probing {
+		e.probing = e.down && !e.left
+		if e.probing {
 			r.probeAfter(e, min(2*pause, probeMost))
 		}
 	})

@@ -42,7 +42,8 @@ type Route struct {
 // New makes a route without pools.
 func New(id string) *Route {
 	return &Route{
-		ID: id, TryConnect: TryConnect, options: &Options{}, endpoints: make(map[sdk.Endpoint]*Endpoint), draining: make(map[sdk.Endpoint]*Endpoint),
+		ID: id, TryConnect: TryConnect, options: &Options{}, endpoints: make(map[sdk.Endpoint]*Endpoint),
+		draining: make(map[sdk.Endpoint]*Endpoint),
 	}
 }
 
@@ -90,7 +91,8 @@ func (r *Route) addEndpoint(old map[sdk.Endpoint]*Endpoint, key sdk.Endpoint) *E
 		e = old[key]
 	}
 	if e == nil {
-		if e = r.draining[key]; e != nil {
+		e = r.draining[key]
+		if e != nil {
 			delete(r.draining, key)
 			e.left = false
 			e.deadline.Stop()

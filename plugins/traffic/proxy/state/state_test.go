@@ -18,8 +18,9 @@ func TestRoundTrip(t *testing.T) {
 	s := state.New()
 	s.Configure = &sdk.ConfigureRequest{Target: "local", Generation: 3, Config: []byte(`{"max_connections":5}`)}
 	s.Routes["web"] = sdk.Route{
-		ID: "web", Generation: 1<<63 + 1, Listen: ":80", Protocol: sdk.ProtocolHTTP, Host: "h", Path: "/p", Drain: 90 * time.Second,
-		TLS: &sdk.TLS{CertificateFile: "c", KeyFile: "k"}, Config: []byte(`{"max_body":1}`),
+		ID: "web", Generation: 1<<63 + 1, Listen: ":80", Protocol: sdk.ProtocolHTTP, Host: "h", Path: "/p",
+		Drain: 90 * time.Second,
+		TLS:   &sdk.TLS{CertificateFile: "c", KeyFile: "k"}, Config: []byte(`{"max_body":1}`),
 		Pools: []sdk.Pool{{Revision: 2, Weight: 3, Preview: true, Endpoints: []sdk.Endpoint{{ID: "i", Address: "a:1"}}}},
 	}
 	s.Removed["old"] = 7

@@ -16,8 +16,8 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 )
 
-// DialTimeout bounds an attempt to connect to an endpoint. BriefTimeout is used instead if another endpoint can be tried
-// next.
+// DialTimeout bounds an attempt to connect to an endpoint. BriefTimeout is used instead if another endpoint can be
+// tried next.
 const (
 	DialTimeout  = 3 * time.Second
 	BriefTimeout = 500 * time.Millisecond
@@ -79,10 +79,12 @@ func newConn(socket Socket) (*Conn, error) {
 	return c, nil
 }
 
-// LocalFailure reports whether a dial failed because of this machine, which has no free port or file descriptor, and not
-// because of the endpoint.
+// LocalFailure reports whether a dial failed because of this machine, which has no free port or file descriptor, and
+// not because of the endpoint.
 func LocalFailure(err error) bool {
-	for _, errno := range []syscall.Errno{syscall.EADDRNOTAVAIL, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
+	for _, errno := range []syscall.Errno{
+		syscall.EADDRNOTAVAIL, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM,
+	} {
 		if errors.Is(err, errno) {
 			return true
 		}
@@ -123,8 +125,8 @@ func (c *Conn) peekSocket(fd uintptr) {
 	c.peeked = err == unix.EAGAIN
 }
 
-// TryRead reads data that has arrived, without waiting. It returns 0 if there is none. The next Read returns an error or
-// the end of the connection.
+// TryRead reads data that has arrived, without waiting. It returns 0 if there is none. The next Read returns an error
+// or the end of the connection.
 func (c *Conn) TryRead(p []byte) int {
 	c.tryBuf, c.tried = p, 0
 	if len(p) == 0 || c.raw.Read(c.try) != nil {
@@ -142,11 +144,11 @@ func (c *Conn) readSocket(fd uintptr) bool {
 // undeliveredWait is how long Undelivered waits for the acknowledgement or the reset of sent data.
 const undeliveredWait = 500 * time.Millisecond
 
-// Undelivered reports, after a read has failed with err before any answer, whether the request has certainly not reached
-// the endpoint. This is so if nothing of it was sent, or if the endpoint closed the idle connection before any of it
-// arrived. The kernel shows the second case: the endpoint's FIN has arrived (otherwise err is a reset), nothing of the
-// request was acknowledged, and the connection was reset afterwards. A reset alone is not sufficient, because received
-// data may not be acknowledged yet. In doubt, it returns false.
+// Undelivered reports, after a read has failed with err before any answer, whether the request has certainly not
+// reached the endpoint. This is so if nothing of it was sent, or if the endpoint closed the idle connection before any
+// of it arrived. The kernel shows the second case: the endpoint's FIN has arrived (otherwise err is a reset), nothing
+// of the request was acknowledged, and the connection was reset afterwards. A reset alone is not sufficient, because
+// received data may not be acknowledged yet. In doubt, it returns false.
 func (c *Conn) Undelivered(err error) bool {
 	if c.written == c.mark || c.HTTP2 && c.preventDelivery() {
 		return true

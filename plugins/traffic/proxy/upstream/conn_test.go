@@ -194,8 +194,8 @@ func TestPool(t *testing.T) {
 	}
 }
 
-// A connection is reused until shortly before its endpoint closes it. The deadline of an earlier answer must not prevent
-// that.
+// A connection is reused until shortly before its endpoint closes it. The deadline of an earlier answer must not
+// prevent that.
 func TestIdleTimeout(t *testing.T) {
 	for _, c := range []struct {
 		said, use, give time.Duration

@@ -11,7 +11,8 @@ import (
 // The first bytes of a client of each protocol. Neither is a request for a resource.
 const (
 	http1Greeting = "OPTIONS * HTTP/1.1\r\nHost: instar\r\nConnection: close\r\n\r\n"
-	http2Greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00" // with an empty SETTINGS frame
+	// with an empty SETTINGS frame
+	http2Greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 )
 
 // settingsFrame is the type of the first frame of an HTTP/2 server (RFC 9113 section 3.4).

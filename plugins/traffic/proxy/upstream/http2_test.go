@@ -22,7 +22,8 @@ func (s *slowReader) Read(p []byte) (int, error) {
 }
 
 func (s *slowReader) Write(p []byte) (int, error) {
-	if s.writes++; s.writes > 1 { // the first write is the preface of HTTP/2
+	s.writes++
+	if s.writes > 1 { // the first write is the preface of HTTP/2
 		defer s.release()
 	}
 	return s.Socket.Write(p)

@@ -40,8 +40,8 @@ type Pool struct {
 	sweeper *time.Timer
 }
 
-// Get returns an idle connection that is still open, or nil. once: the request cannot be repeated. Then Get returns only
-// a connection that was used within the last second and is open according to the kernel, because the endpoint will
+// Get returns an idle connection that is still open, or nil. once: the request cannot be repeated. Then Get returns
+// only a connection that was used within the last second and is open according to the kernel, because the endpoint will
 // hardly close it in this moment.
 func (p *Pool) Get(now time.Time, once bool) *Conn {
 	for {
@@ -101,7 +101,8 @@ func (p *Pool) sweep() {
 		}
 		return false
 	})
-	if p.sweeper = nil; len(p.idle) > 0 && !p.closed {
+	p.sweeper = nil
+	if len(p.idle) > 0 && !p.closed {
 		p.sweeper = time.AfterFunc(next.Sub(now)+sweepDelay, p.sweep)
 	}
 	p.mu.Unlock()

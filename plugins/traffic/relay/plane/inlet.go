@@ -220,8 +220,8 @@ func dialInstance(address string) (*net.TCPConn, error) {
 	return conn.(*net.TCPConn), nil
 }
 
-// markDown records that an instance refuses connections. It retries in the background until the instance accepts one, or
-// is no longer served.
+// markDown records that an instance refuses connections. It retries in the background until the instance accepts one,
+// or is no longer served.
 func (i *inlet) markDown(e plan.Endpoint) {
 	if !i.setDown(e, true) {
 		return

@@ -261,8 +261,10 @@ func (m *member) stream(ctx context.Context, r request) (*wire, error) {
 		conn, fresh := m.takeSpare(), false
 		if conn == nil {
 			var err error
-			if conn, err = m.dial(ctx); err != nil {
-				if cuts++; cuts < maxCuts && errors.Is(err, context.DeadlineExceeded) && m.isUp() {
+			conn, err = m.dial(ctx)
+			if err != nil {
+				cuts++
+				if cuts < maxCuts && errors.Is(err, context.DeadlineExceeded) && m.isUp() {
 					continue // the relay is busy, not down: it still sends updates
 				}
 				return nil, err

@@ -39,8 +39,8 @@ func newOutlet(e plan.Endpoint, wanted netip.AddrPort) (*outlet, error) {
 	return &outlet{endpoint: e, address: address, reserved: reserved, made: time.Now()}, nil
 }
 
-// reserve binds a socket that does not listen, so that connections to the port are refused. SO_REUSEADDR lets a listener
-// bind the same port.
+// reserve binds a socket that does not listen, so that connections to the port are refused. SO_REUSEADDR lets a
+// listener bind the same port.
 func reserve(wanted netip.AddrPort) (*os.File, netip.AddrPort, error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

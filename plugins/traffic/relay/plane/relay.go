@@ -62,7 +62,8 @@ func (c *Cache) Load(dir string) (d Desired, err error) {
 	if os.SameFile(file, c.file) && file.ModTime().Equal(c.file.ModTime()) && file.Size() == c.file.Size() {
 		return c.desired, nil
 	}
-	if d, err = Load(dir); err == nil {
+	d, err = Load(dir)
+	if err == nil {
 		c.file, c.desired = file, d
 	}
 	return d, err
@@ -106,7 +107,8 @@ type Relay struct {
 func newRelay(dir string, log hclog.Logger) *Relay {
 	t, c, limited := &trust{}, &conns{all: map[*tls.Conn]x509.ExtKeyUsage{}}, newLimitedLog(log)
 	return &Relay{
-		dir: dir, log: log, limited: limited, trust: t, conns: c, inlet: newInlet(t, c, limited), called: time.Now(), ended: make(chan struct{}),
+		dir: dir, log: log, limited: limited, trust: t, conns: c, inlet: newInlet(t, c, limited), called: time.Now(),
+		ended:   make(chan struct{}),
 		outlets: map[string]*outlet{}, addresses: map[string]netip.AddrPort{}, members: map[string]*member{},
 	}
 }
@@ -173,7 +175,9 @@ func (r *Relay) listen(address string) {
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		r.problems = append(r.problems, fmt.Sprintf("members cannot connect: %v; choose another port with relay = \"ADDRESS:PORT\" in the cluster block", err))
+		r.problems = append(r.problems,
+			fmt.Sprintf("members cannot connect: %v; choose another port with relay = \"ADDRESS:PORT\" in the cluster block",
+				err))
 		return
 	}
 	r.listener = listener.(*net.TCPListener)
@@ -224,8 +228,8 @@ func (r *Relay) memberChanged() {
 	}
 }
 
-// updateOutlets opens the outlets of reachable instances, and closes those of unreachable ones. An outlet stays as it is
-// while the state of its instance is unknown, because it may come open from the previous process. r.mu must be held.
+// updateOutlets opens the outlets of reachable instances, and closes those of unreachable ones. An outlet stays as it
+// is while the state of its instance is unknown, because it may come open from the previous process. r.mu must be held.
 func (r *Relay) updateOutlets() {
 	for id, o := range r.outlets {
 		m := r.members[o.endpoint.Node]
@@ -295,7 +299,9 @@ func (r *Relay) takeOutlet(e plan.Endpoint, l *net.TCPListener, relay string) {
 		m = newMember(e.Node, relay, r.trust, r.memberChanged)
 		r.members[e.Node] = m
 	}
-	r.outlets[e.ID()] = &outlet{endpoint: e, address: l.Addr().(*net.TCPAddr).AddrPort(), listener: l, made: time.Now(), used: true}
+	r.outlets[e.ID()] = &outlet{
+		endpoint: e, address: l.Addr().(*net.TCPAddr).AddrPort(), listener: l, made: time.Now(), used: true,
+	}
 	go r.accept(l, m, e)
 }
 
@@ -331,15 +337,16 @@ type Report struct {
 	Unreached map[string]string `json:"unreached,omitempty"`
 }
 
-// Reached is the local address of an instance on another node. A new instance is reported as soon as its state is known.
+// Reached is the local address of an instance on another node. A new instance is reported as soon as its state is
+// known.
 type Reached struct {
 	ID      string `json:"id"` // of the plan's endpoint
 	Address string `json:"address"`
 	Up      bool   `json:"up"`
 }
 
-// reportAfter is how long a relay must be unreachable before this node reports a problem. If the whole node is down, the
-// cluster knows that by then.
+// reportAfter is how long a relay must be unreachable before this node reports a problem. If the whole node is down,
+// the cluster knows that by then.
 const reportAfter = 6 * time.Second
 
 // unreachable explains why a relay is unreachable, and what to do.
@@ -352,14 +359,18 @@ func unreachable(node, address string, why error) string {
 		why = operation.Err // the message has the address already
 	}
 	_, port, _ := net.SplitHostPort(address)
-	return fmt.Sprintf("its relay at %s: %v; allow all members to connect to TCP port %s of %s (instard check there prints the rule)", address, why, port, node)
+	return fmt.Sprintf("its relay at %s: %v; allow all members to connect to TCP port %s of %s (instard check there "+
+		"prints the rule)", address, why, port, node)
 }
 
 // report collects the state of all members, and of all outlets unless it is brief.
 func (r *Relay) report(brief bool) (out Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out = Report{PID: os.Getpid(), Generation: r.desired.Generation, Problems: slices.Clone(r.problems), Conns: int(r.conns.busy.Load())}
+	out = Report{
+		PID: os.Getpid(), Generation: r.desired.Generation, Problems: slices.Clone(r.problems),
+		Conns: int(r.conns.busy.Load()),
+	}
 	if r.listener != nil {
 		out.Listen = r.listener.Addr().String()
 	}
@@ -375,7 +386,8 @@ func (r *Relay) report(brief bool) (out Report) {
 			out.Unreached = map[string]string{}
 		}
 		out.Unreached[node] = unreachable(node, address, why)
-		out.Problems = append(out.Problems, fmt.Sprintf("the instances of node %s are unreachable: %s", node, out.Unreached[node]))
+		out.Problems = append(out.Problems,
+			fmt.Sprintf("the instances of node %s are unreachable: %s", node, out.Unreached[node]))
 	}
 	slices.Sort(out.Problems)
 	return out
@@ -386,7 +398,8 @@ func (r *Relay) listReached() (all []Reached) {
 	for id, o := range r.outlets {
 		_, up := r.members[o.endpoint.Node].state(id)
 		up = up && o.listener != nil // updateOutlets opens it just after the member's update
-		if o.used = o.used || up || time.Since(o.made) > dialTimeout; o.used {
+		o.used = o.used || up || time.Since(o.made) > dialTimeout
+		if o.used {
 			all = append(all, Reached{ID: id, Address: o.address.String(), Up: up})
 		}
 	}

@@ -45,7 +45,8 @@ func limitUnacknowledged(c net.Conn) {
 		return // closed already
 	}
 	_ = raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(maxUnacknowledged.Milliseconds())) // if it fails, the longer limit of the system applies
+		// if it fails, the longer limit of the system applies
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(maxUnacknowledged.Milliseconds()))
 	})
 }
 

@@ -47,8 +47,8 @@ type (
 var ErrRunning = errors.New("another process already serves the directory")
 
 // Run runs the relay process of a state directory. If another process serves the directory, Run takes over from it, or
-// fails with ErrRunning if takeOver is false. It returns after a call with End, or when a new process has taken over and
-// the last connection is closed.
+// fails with ErrRunning if takeOver is false. It returns after a call with End, or when a new process has taken over
+// and the last connection is closed.
 func Run(dir string, takeOver bool, log hclog.Logger) error {
 	r := newRelay(dir, log)
 	if err := r.start(takeOver); err != nil {
@@ -126,11 +126,13 @@ func (r *Relay) start(takeOver bool) error {
 // lockAndListen takes the lock of the directory and opens the control socket.
 func (r *Relay) lockAndListen() (err error) {
 	if r.lock == nil {
-		if r.lock, err = handover.TakeLock(r.dir); err != nil {
+		r.lock, err = handover.TakeLock(r.dir)
+		if err != nil {
 			return err
 		}
 	}
-	if r.control, err = handover.Listen(r.dir); err != nil {
+	r.control, err = handover.Listen(r.dir)
+	if err != nil {
 		return errors.Join(err, r.unlock())
 	}
 	return nil
@@ -170,7 +172,8 @@ func (r *Relay) takeOver(link *handover.Link, lock bool) (err error) {
 		return err
 	}
 	if o.Lock {
-		if r.lock, err = link.ReceiveLock(); err != nil {
+		r.lock, err = link.ReceiveLock()
+		if err != nil {
 			return err
 		}
 	}
@@ -180,13 +183,15 @@ func (r *Relay) takeOver(link *handover.Link, lock bool) (err error) {
 	}
 	r.desired.Settings.Listen = o.Listen
 	if o.Listen != "" {
-		if r.listener, err = link.ReceiveSocket(); err != nil {
+		r.listener, err = link.ReceiveSocket()
+		if err != nil {
 			return err
 		}
 	}
 	listeners := map[string]*net.TCPListener{}
 	for _, id := range o.Outlets {
-		if listeners[id], err = link.ReceiveSocket(); err != nil {
+		listeners[id], err = link.ReceiveSocket()
+		if err != nil {
 			return err
 		}
 	}

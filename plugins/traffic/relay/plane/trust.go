@@ -74,7 +74,8 @@ func modTimes(dir string) (stamps [3]time.Time, err error) {
 	return stamps, nil
 }
 
-// needsLoad reports whether the identity on disk differs from the loaded one, or open connections must be checked again.
+// needsLoad reports whether the identity on disk differs from the loaded one, or open connections must be checked
+// again.
 func (t *trust) needsLoad(dir string) bool {
 	stamps, err := modTimes(dir)
 	t.mu.RLock()
@@ -96,8 +97,8 @@ func (t *trust) setRecovering(now bool) {
 	t.recover = now
 }
 
-// needsRecheck reports whether a certificate has been revoked since the open connections were last checked. t.mu must be
-// held.
+// needsRecheck reports whether a certificate has been revoked since the open connections were last checked. t.mu must
+// be held.
 func (t *trust) needsRecheck(now time.Time) bool {
 	for _, from := range t.revoked {
 		if from.After(t.checkedAt) && !from.After(now) {
@@ -189,7 +190,9 @@ func (t *trust) check(leaf *x509.Certificate, usage x509.ExtKeyUsage, at time.Ti
 }
 
 // findIdentity is like check, and also returns the identity whose CA signed the certificate.
-func (t *trust) findIdentity(leaf *x509.Certificate, usage x509.ExtKeyUsage, at time.Time) (node string, by *identity, err error) {
+func (t *trust) findIdentity(
+	leaf *x509.Certificate, usage x509.ExtKeyUsage, at time.Time,
+) (node string, by *identity, err error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if t.current == nil {

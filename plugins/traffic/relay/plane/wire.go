@@ -53,7 +53,8 @@ func (w *wire) send(v any) error {
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(append(binary.BigEndian.AppendUint32(make([]byte, 0, headSize+len(data)), uint32(len(data))), data...))
+	_, err = w.Write(append(binary.BigEndian.AppendUint32(make([]byte, 0, headSize+len(data)), uint32(len(data))),
+		data...))
 	return err
 }
 

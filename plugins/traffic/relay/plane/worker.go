@@ -43,8 +43,8 @@ type Worker struct {
 	ended bool
 }
 
-// NewWorker returns a client of the relay process of a state directory. The first call starts the process if it does not
-// run.
+// NewWorker returns a client of the relay process of a state directory. The first call starts the process if it does
+// not run.
 func NewWorker(dir string, log hclog.Logger) *Worker { return &Worker{dir: dir, log: log} }
 
 // Upgrade replaces the relay process if it runs another binary than this one.
@@ -63,7 +63,8 @@ func (w *Worker) Upgrade() error {
 	}
 	w.disconnect()
 	for deadline := time.Now().Add(2 * startTimeout); time.Now().Before(deadline); <-time.After(startPoll) {
-		if report, err = w.callOnce(call{}); err == nil && report.PID == pid {
+		report, err = w.callOnce(call{})
+		if err == nil && report.PID == pid {
 			return nil
 		}
 		w.disconnect()

@@ -59,7 +59,8 @@ func Write(p Program, o Options) error {
 	}
 	var out bytes.Buffer
 	err = declaration.Execute(&out, map[string]any{
-		"Program": p, "Name": o.Name, "Listen": o.Listen, "File": o.File, "Source": source, "Folder": folder, "Docker": p.Driver == "docker",
+		"Program": p, "Name": o.Name, "Listen": o.Listen, "File": o.File, "Source": source, "Folder": folder,
+		"Docker": p.Driver == "docker",
 	})
 	if err != nil {
 		return err
@@ -84,7 +85,8 @@ func relative(path, from string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if from, err = filepath.Abs(from); err != nil {
+	from, err = filepath.Abs(from)
+	if err != nil {
 		return "", err
 	}
 	way, err := filepath.Rel(from, target)
@@ -102,7 +104,8 @@ func relative(path, from string) (string, error) {
 
 // quote writes a string in HCL, with an expression where the port stands.
 func quote(text string) string {
-	quoted := string(hclwrite.TokensForValue(cty.StringVal(strings.ReplaceAll(text, portHere, "PORT-OF-THE-INSTANCE"))).Bytes())
+	quoted := string(hclwrite.TokensForValue(cty.StringVal(strings.ReplaceAll(text, portHere, "PORT-OF-THE-INSTANCE"))).
+		Bytes())
 	if !strings.Contains(text, portHere) {
 		return quoted
 	}

@@ -57,11 +57,14 @@ func Detect(path string) ([]Program, error) {
 	if len(out) > 0 {
 		return out, nil
 	}
-	notFound := core.Errorf(core.CodeNotFound, "%s has no program that instar init recognises: no binary, package.json, manage.py, app.py, main.py, server.py or Dockerfile", path)
+	notFound := core.Errorf(core.CodeNotFound,
+		"%s has no program that instar init recognises: no binary, package.json, manage.py, app.py, main.py, "+
+			"server.py or Dockerfile", path)
 	if has(path, "go.mod") {
 		return nil, notFound.WithHint("build the program first (go build -o app .), then repeat the command")
 	}
-	return nil, notFound.WithHint("name the folder or binary: instar init PATH; docs/spec.md shows how to write a declaration")
+	return nil, notFound.WithHint(
+		"name the folder or binary: instar init PATH; docs/spec.md shows how to write a declaration")
 }
 
 func has(dir, name string) bool {
@@ -87,8 +90,9 @@ func python(dir string) (*Program, error) {
 	for _, file := range []string{"app.py", "main.py", "server.py"} {
 		if has(dir, file) && !has(dir, "manage.py") {
 			return &Program{
-				What: "a Python program (" + file + ")", Driver: "process", Path: dir, Command: []string{interpreter(dir), "-u", file},
-				Notes: []string{"The program must listen on the port in the environment variable PORT."},
+				What: "a Python program (" + file + ")", Driver: "process", Path: dir,
+				Command: []string{interpreter(dir), "-u", file},
+				Notes:   []string{"The program must listen on the port in the environment variable PORT."},
 			}, nil
 		}
 	}
@@ -172,7 +176,8 @@ func ofBinary(path string) Program {
 	return Program{
 		What: "a binary (" + name + ")", Driver: "process", Path: path, Command: []string{"./" + name},
 		Notes: []string{
-			"The program must listen on the port in the environment variable PORT. A program with a flag for the port gets it like this:",
+			"The program must listen on the port in the environment variable PORT. A program with a flag for the " +
+				"port gets it like this:",
 			`command = ["./` + name + `", "-listen", "127.0.0.1:${port.http}"]`,
 		},
 	}
@@ -208,7 +213,8 @@ func dockerfile(dir string) (*Program, error) {
 	if ports := exposed.FindAllSubmatch(data, -1); len(ports) > 0 {
 		p.Port, err = strconv.Atoi(string(ports[len(ports)-1][1])) // that of the last stage
 		if err != nil || p.Port < 1 || p.Port > 65535 {
-			return nil, core.Errorf(core.CodeInvalid, "%s: EXPOSE %s is not a port", filepath.Join(dir, "Dockerfile"), ports[len(ports)-1][1])
+			return nil, core.Errorf(core.CodeInvalid, "%s: EXPOSE %s is not a port",
+				filepath.Join(dir, "Dockerfile"), ports[len(ports)-1][1])
 		}
 	}
 	return p, nil

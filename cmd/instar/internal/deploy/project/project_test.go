@@ -41,16 +41,38 @@ func TestDeclarations(t *testing.T) {
 		command string // in the declaration
 		source  string
 	}{
-		"python":     {map[string]string{"app.py": "x"}, "process", `["python3","-u","app.py"]`, ""},
-		"venv":       {map[string]string{"app.py": "x", ".venv/bin/python": "x"}, "process", `[".venv/bin/python","-u","app.py"]`, ""},
-		"django":     {map[string]string{"manage.py": "x", "app.py": "x"}, "process", `["python3","manage.py","runserver","--noreload","127.0.0.1:${port.http}"]`, ""},
-		"node":       {map[string]string{"package.json": `{"scripts":{"start":"node lib/server.js --fast"}}`}, "process", `["node","lib/server.js","--fast"]`, ""},
-		"BOM":        {map[string]string{"package.json": "\ufeff" + `{"scripts":{"start":"node a.js"}}`}, "process", `["node","a.js"]`, ""},
-		"npm":        {map[string]string{"package.json": `{"scripts":{"start":"next start && echo \"${x}\""}}`}, "process", `["npm","start"]`, ""},
-		"main":       {map[string]string{"package.json": `{"main":"${odd}.js"}`, "${odd}.js": "x"}, "process", `["node","$${odd}.js"]`, ""},
-		"binary":     {map[string]string{"shop": "\x7fELF", "go.mod": "x"}, "process", `["./shop"]`, "shop"},
-		"tools":      {map[string]string{"shop": "\x7fELF", "package.json": `{"devDependencies":{}}`}, "process", `["./shop"]`, "shop"},
-		"dockerfile": {map[string]string{"Dockerfile": "FROM a\nEXPOSE 1\nFROM b\nexpose 8080/tcp\n"}, "docker", "", "my-shop:1"},
+		"python": {map[string]string{"app.py": "x"}, "process", `["python3","-u","app.py"]`, ""},
+		"venv": {
+			map[string]string{"app.py": "x", ".venv/bin/python": "x"}, "process", `[".venv/bin/python","-u","app.py"]`, "",
+		},
+		"django": {
+			map[string]string{"manage.py": "x", "app.py": "x"},
+			"process",
+			`["python3","manage.py","runserver","--noreload","127.0.0.1:${port.http}"]`, "",
+		},
+		"node": {
+			map[string]string{"package.json": `{"scripts":{"start":"node lib/server.js --fast"}}`},
+			"process",
+			`["node","lib/server.js","--fast"]`, "",
+		},
+		"BOM": {
+			map[string]string{"package.json": "\ufeff" + `{"scripts":{"start":"node a.js"}}`}, "process", `["node","a.js"]`, "",
+		},
+		"npm": {
+			map[string]string{"package.json": `{"scripts":{"start":"next start && echo \"${x}\""}}`},
+			"process",
+			`["npm","start"]`, "",
+		},
+		"main": {
+			map[string]string{"package.json": `{"main":"${odd}.js"}`, "${odd}.js": "x"}, "process", `["node","$${odd}.js"]`, "",
+		},
+		"binary": {map[string]string{"shop": "\x7fELF", "go.mod": "x"}, "process", `["./shop"]`, "shop"},
+		"tools": {
+			map[string]string{"shop": "\x7fELF", "package.json": `{"devDependencies":{}}`}, "process", `["./shop"]`, "shop",
+		},
+		"dockerfile": {
+			map[string]string{"Dockerfile": "FROM a\nEXPOSE 1\nFROM b\nexpose 8080/tcp\n"}, "docker", "", "my-shop:1",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := folder(t, c.files)
@@ -59,7 +81,8 @@ func TestDeclarations(t *testing.T) {
 				t.Fatal(err)
 			}
 			file := filepath.Join(dir, "instar.hcl")
-			if err := project.Write(programs[0], project.Options{Name: project.NameOf(dir), Listen: "127.0.0.1:8080", File: file}); err != nil {
+			if err := project.Write(programs[0],
+				project.Options{Name: project.NameOf(dir), Listen: "127.0.0.1:8080", File: file}); err != nil {
 				t.Fatal(err)
 			}
 			sources, diags := spec.Load([]string{file})

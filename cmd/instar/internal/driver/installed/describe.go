@@ -19,8 +19,8 @@ import (
 // describeGrace is how long a binary may take to describe itself, and to end after that.
 const describeGrace = 5 * time.Second
 
-// Bundled returns the descriptions of drivers with the given name that are next to the client's binary or in PATH: at most one of each
-// kind.
+// Bundled returns the descriptions of drivers with the given name that are next to the client's binary or in PATH: at
+// most one of each kind.
 func Bundled(ctx context.Context, name string) ([]core.Driver, error) {
 	if err := core.CheckName("driver", name); err != nil {
 		return nil, err
@@ -70,7 +70,8 @@ func ask(ctx context.Context, path, source string) (d sdk.Description, protocol 
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // only keys of a process that has ended
 	p, err := launch.Start(ctx, launch.Options{
-		Path: path, Dir: filepath.Join(dir, "l"), SocketDir: dir, Log: filepath.Join(dir, "log"), Env: launch.Environment(hclog.Warn),
+		Path: path, Dir: filepath.Join(dir, "l"), SocketDir: dir, Log: filepath.Join(dir, "log"),
+		Env: launch.Environment(hclog.Warn),
 	})
 	if start := (*launch.StartError)(nil); errors.As(err, &start) {
 		start.Path = source // the path may be that of a copy
@@ -90,7 +91,8 @@ func ask(ctx context.Context, path, source string) (d sdk.Description, protocol 
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeGrace)
 	defer cancel()
-	if d, err = driver.Describe(ctx); err != nil {
+	d, err = driver.Describe(ctx)
+	if err != nil {
 		return d, 0, core.Errorf(core.CodeInvalid, "the driver does not answer Describe: %w", err)
 	}
 	return d, p.State().Protocol, nil

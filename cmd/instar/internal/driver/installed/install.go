@@ -28,8 +28,8 @@ type Outcome struct {
 	Searched bool   `json:"searched"`           // instard searches the directory
 }
 
-// Install copies a binary into the driver directory and adds it to the lock file. It checks the digest first, then starts the copy once
-// to read its description: a binary that does not run in that directory is not installed.
+// Install copies a binary into the driver directory and adds it to the lock file. It checks the digest first, then
+// starts the copy once to read its description: a binary that does not run in that directory is not installed.
 func (m Machine) Install(ctx context.Context, r Request) (Outcome, error) {
 	if err := m.check(); err != nil {
 		return Outcome{}, err
@@ -46,7 +46,7 @@ func (m Machine) Install(ctx context.Context, r Request) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, errors.Join(err, source.Close())
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // drivers are not secret, and other users' instards may run them
+	if err := os.MkdirAll(dir, 0o755); err != nil { // drivers are not secret, and other users' instards may run them
 		return Outcome{}, errors.Join(fmt.Errorf("driver directory: %w", err), source.Close())
 	}
 	copied, err := copyTo(dir, source)
@@ -87,7 +87,8 @@ func (m Machine) place(temporary string, i lockfile.Installation, upgrade bool) 
 			out.Already, out.Installation = true, before
 			return errAlready
 		case there != "" && there != i.Digest && !upgrade:
-			return core.Errorf(core.CodeConflict, "%s already exists (%s, %s); this is version %s, %s", i.Path, versionOf(before, there), there, i.Version, i.Digest).
+			return core.Errorf(core.CodeConflict, "%s already exists (%s, %s); this is version %s, %s",
+				i.Path, versionOf(before, there), there, i.Version, i.Digest).
 				WithHint("to replace it, also while instard runs: -upgrade")
 		}
 		if there != "" && there != i.Digest {
@@ -126,7 +127,8 @@ func describe(ctx context.Context, path, source string) (described, error) {
 	switch i.Kind {
 	case core.DriverCompute, core.DriverTraffic, core.DriverMetrics:
 	default:
-		return described{}, core.Errorf(core.CodeInvalid, "the kind of the driver is %q, but must be compute, traffic or metrics", d.Kind)
+		return described{}, core.Errorf(core.CodeInvalid,
+			"the kind of the driver is %q, but must be compute, traffic or metrics", d.Kind)
 	}
 	if err := core.CheckName("driver", i.Name); err != nil {
 		return described{}, err

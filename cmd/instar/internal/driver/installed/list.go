@@ -120,7 +120,8 @@ func describeEntry(file, path string, content lockfile.Content, u Use) (Driver, 
 		d.Version, d.Protocol, d.Origin, d.Size, d.Installed = i.Version, i.Protocol, i.Origin, i.Size, i.At
 	}
 	for n := range u.Drivers { // the running driver may be an older version
-		if live := &u.Drivers[n].Driver; live.Kind == d.Kind && live.Name == d.Name && (d.Version == "" || live.SHA256 == d.SHA256) {
+		if live := &u.Drivers[n].Driver; live.Kind == d.Kind && live.Name == d.Name &&
+			(d.Version == "" || live.SHA256 == d.SHA256) {
 			d.Version, d.Protocol = live.Version, live.Protocol
 		}
 	}

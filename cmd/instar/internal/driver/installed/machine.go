@@ -28,7 +28,8 @@ func (m Machine) check() error {
 	}
 	if err != nil {
 		return core.Errorf(core.CodeInvalid, "data directory: %w", err).
-			WithHint("give the same -config FILE or -data-dir DIR as to instard; instard creates the directory at its first start")
+			WithHint(
+				"give the same -config FILE or -data-dir DIR as to instard; instard creates the directory at its first start")
 	}
 	return nil
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 )
 
-// Remove removes an installed driver, by its name or file name. It refuses if the driver is in use, unless force is set.
+// Remove removes an installed driver, by its name or file name. It refuses if the driver is in use, unless force is
+// set.
 func (m Machine) Remove(name string, u Use, force bool) (lockfile.Installation, error) {
 	if err := m.check(); err != nil {
 		return lockfile.Installation{}, err

@@ -33,7 +33,8 @@ func digestOf(text string) (core.Digest, error) {
 	}
 	digits := strings.ToLower(strings.TrimPrefix(text, "sha256:"))
 	if !hexDigest.MatchString(digits) {
-		return "", core.Errorf(core.CodeInvalid, "%q is not a SHA-256 digest", text).WithHint("it has 64 hexadecimal digits, as sha256sum prints them")
+		return "", core.Errorf(core.CodeInvalid, "%q is not a SHA-256 digest", text).
+			WithHint("it has 64 hexadecimal digits, as sha256sum prints them")
 	}
 	return core.Digest("sha256:" + digits), nil
 }
@@ -74,7 +75,8 @@ func openFile(path string) (source, error) {
 		return source{}, core.Errorf(core.CodeInvalid, "%s is not a regular file", path)
 	}
 	if info.Mode().Perm()&0o111 == 0 {
-		return source{}, core.Errorf(core.CodeInvalid, "%s is not executable (%s)", path, info.Mode()).WithHint("chmod +x %s", path)
+		return source{}, core.Errorf(core.CodeInvalid, "%s is not executable (%s)", path, info.Mode()).
+			WithHint("chmod +x %s", path)
 	}
 	file, err := os.Open(abs)
 	return source{file, abs}, err

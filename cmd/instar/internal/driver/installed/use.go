@@ -34,8 +34,8 @@ func (m Machine) Recorded() (Use, error) {
 	return u, err
 }
 
-// Of adds what the daemon says about the node. Recorded targets still count: one that the daemon has not published yet, or not stopped
-// yet, uses its driver, too.
+// Of adds what the daemon says about the node. Recorded targets still count: one that the daemon has not published yet,
+// or not stopped yet, uses its driver, too.
 func (u Use) Of(node string, drivers []core.DriverView, instances []core.Instance) Use {
 	u.Node, u.Asked = node, true
 	for _, d := range drivers {
@@ -95,7 +95,8 @@ func (u Use) refuse(kind core.DriverKind, driver string) error {
 	}
 	e := core.Errorf(core.CodeConflict, "the %s driver %s is in use by %s", kind, driver, strings.Join(by, " and "))
 	if len(instances) > 0 {
-		return e.WithHint("delete or move its services, remove its target from the configuration, and restart instard; or use -force")
+		return e.WithHint(
+			"delete or move its services, remove its target from the configuration, and restart instard; or use -force")
 	}
 	return e.WithHint("remove its target from the configuration of instard, and restart instard; or use -force")
 }

@@ -31,7 +31,8 @@ func TestGeneratedModules(t *testing.T) {
 		t.Fatalf("go mod tidy in the sdk: %v\n%s", err, out)
 	}
 	bin := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(bin, "instar"), "github.com/instarhq/instar/cmd/instar")
+	build := exec.CommandContext(t.Context(), "go", "build",
+		"-trimpath", "-ldflags=-s -w", "-o", filepath.Join(bin, "instar"), "github.com/instarhq/instar/cmd/instar")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build instar: %v\n%s", err, out)
@@ -54,7 +55,8 @@ func TestGeneratedModules(t *testing.T) {
 			run(t, dir, "env", "-u", "CI", "./ci.sh")
 			checkReport(t, filepath.Join(dir, "build", "conformance.xml"))
 			out := run(t, dir, "env", "PATH="+bin+":"+os.Getenv("PATH"), "bash", "-euc", tryIt(t, dir))
-			if !strings.Contains(out, "VERIFIED "+string(o.Kind)+` driver "acme" 0.1.0: `) || !strings.Contains(out, " 0 failed,") {
+			if !strings.Contains(out, "VERIFIED "+string(o.Kind)+` driver "acme" 0.1.0: `) ||
+				!strings.Contains(out, " 0 failed,") {
 				t.Errorf("the README's commands print\n%s", out)
 			}
 		})
@@ -69,14 +71,16 @@ func checkReport(t *testing.T, path string) {
 		Failures int        `xml:"failures,attr"`
 		Cases    []struct{} `xml:"testcase"`
 	}
-	if err := xml.Unmarshal([]byte(read(t, path)), &suite); err != nil || suite.Failures != 0 || suite.Tests < 15 || len(suite.Cases) != suite.Tests {
+	if err := xml.Unmarshal([]byte(read(t, path)), &suite); err != nil || suite.Failures != 0 || suite.Tests < 15 ||
+		len(suite.Cases) != suite.Tests {
 		t.Errorf("%s: %+v, %v", path, suite, err)
 	}
 }
 
 // showing has the checks for which the commands in the README give arguments. The test of the module has run all
 // checks.
-const showing = "^(process/|describe/complete|create/same-id-once|fetch/idempotent|destroy/exited|switch/new-requests-follow|query/)"
+const showing = "^(process/|describe/complete|create/same-id-once|fetch/idempotent|destroy/exited|" +
+	"switch/new-requests-follow|query/)"
 
 // tryIt returns the commands in the section "Try it" of the README, except for the installation.
 func tryIt(t *testing.T, dir string) string {

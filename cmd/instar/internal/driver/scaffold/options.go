@@ -20,8 +20,8 @@ type Options struct {
 	Module string // path of the module; empty: example.com/instar-KIND-NAME
 	Dir    string // new or empty; default: instar-KIND-NAME
 	SDK    SDK
-	// Template selects one of several templates of a kind. "nginx" is a traffic driver that configures a separate proxy. Empty: the
-	// first one.
+	// Template selects one of several templates of a kind. "nginx" is a traffic driver that configures a separate
+	// proxy. Empty: the first one.
 	Template string
 	Proto    bool // write only the .proto files, for a driver in a language other than Go
 }
@@ -76,10 +76,12 @@ var (
 // complete sets defaults and checks the options.
 func (o Options) complete() (Options, error) {
 	if !slices.Contains(Kinds, o.Kind) {
-		return o, core.Errorf(core.CodeInvalid, "%q is not a kind of driver", o.Kind).WithHint("use -kind compute, -kind traffic or -kind metrics")
+		return o, core.Errorf(core.CodeInvalid, "%q is not a kind of driver", o.Kind).
+			WithHint("use -kind compute, -kind traffic or -kind metrics")
 	}
 	if o.Template != "" && (o.Template != nginx || o.Kind != core.DriverTraffic) {
-		return o, core.Errorf(core.CodeInvalid, "no template %q for a %s driver", o.Template, o.Kind).WithHint("only -kind traffic has one: -template nginx")
+		return o, core.Errorf(core.CodeInvalid, "no template %q for a %s driver", o.Template, o.Kind).
+			WithHint("only -kind traffic has one: -template nginx")
 	}
 	if err := core.CheckName("driver", o.Name); err != nil {
 		return o, err
@@ -94,7 +96,8 @@ func (o Options) complete() (Options, error) {
 		o.Module = "example.com/" + o.Binary()
 	}
 	if !modulePath.MatchString(o.Module) || path.Clean(o.Module) != o.Module || strings.HasSuffix(o.Module, ".") {
-		return o, core.Errorf(core.CodeInvalid, "%q is not the path of a Go module", o.Module).WithHint("example: -module github.com/acme/%s", o.Binary())
+		return o, core.Errorf(core.CodeInvalid, "%q is not the path of a Go module", o.Module).
+			WithHint("example: -module github.com/acme/%s", o.Binary())
 	}
 	switch {
 	case o.SDK.Replace != "" && strings.ContainsAny(o.SDK.Replace, "\n\"`'"):
@@ -102,7 +105,8 @@ func (o Options) complete() (Options, error) {
 	case o.SDK.Replace != "" && o.SDK.Version == "":
 		o.SDK.Version = noVersion
 	case !sdkVersion.MatchString(o.SDK.Version):
-		return o, core.Errorf(core.CodeInvalid, "%q is not a version of the sdk", o.SDK.Version).WithHint("examples: -sdk v1.2.3, or -sdk DIR with the folder of a checkout")
+		return o, core.Errorf(core.CodeInvalid, "%q is not a version of the sdk", o.SDK.Version).
+			WithHint("examples: -sdk v1.2.3, or -sdk DIR with the folder of a checkout")
 	}
 	if strings.ContainsAny(o.SDK.Replace, " \t") {
 		o.SDK.Replace = fmt.Sprintf("%q", o.SDK.Replace)

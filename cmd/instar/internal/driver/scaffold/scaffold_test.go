@@ -93,23 +93,29 @@ func TestGeneratedFiles(t *testing.T) {
 					t.Fatal(err)
 				}
 				text := string(data)
-				if strings.Contains(text, filepath.Dir(dir)) || strings.Contains(text, "[[") || strings.Contains(text, "<no value>") {
+				if strings.Contains(text, filepath.Dir(dir)) || strings.Contains(text, "[[") ||
+					strings.Contains(text, "<no value>") {
 					t.Errorf("%s has a path of this machine, or an unfilled template:\n%s", name, text)
 				}
 				if lines := strings.Count(text, "\n"); lines > 300 && !strings.HasPrefix(name, "proto/") {
 					t.Errorf("%s has %d lines", name, lines)
 				}
 			}
-			for _, want := range []string{"README.md", ".github/workflows/ci.yml", ".github/workflows/release.yml", ".goreleaser.yml", "ci.sh", "go.sum", "driver_test.go", "proto/instar/driver/v1/" + string(kind) + ".proto"} {
+			for _, want := range []string{
+				"README.md", ".github/workflows/ci.yml", ".github/workflows/release.yml", ".goreleaser.yml", "ci.sh",
+				"go.sum", "driver_test.go", "proto/instar/driver/v1/" + string(kind) + ".proto",
+			} {
 				if !slices.Contains(names, want) {
 					t.Errorf("there is no %s", want)
 				}
 			}
 			mod := read(t, filepath.Join(dir, "go.mod"))
-			if !strings.Contains(mod, "module github.com/acme/instar-driver\n") || !strings.Contains(mod, "sdk v1.2.3\n") || strings.Contains(mod, "replace") {
+			if !strings.Contains(mod, "module github.com/acme/instar-driver\n") ||
+				!strings.Contains(mod, "sdk v1.2.3\n") || strings.Contains(mod, "replace") {
 				t.Errorf("go.mod is\n%s", mod)
 			}
-			if release := read(t, filepath.Join(dir, ".goreleaser.yml")); !strings.Contains(release, "owner: acme\n    name: instar-driver\n") {
+			if release := read(t, filepath.Join(dir, ".goreleaser.yml")); !strings.Contains(release,
+				"owner: acme\n    name: instar-driver\n") {
 				t.Errorf(".goreleaser.yml is\n%s", release)
 			}
 			if info, err := os.Stat(filepath.Join(dir, "ci.sh")); err != nil || info.Mode().Perm()&0o111 == 0 {
@@ -127,7 +133,10 @@ func TestProtoFilesAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"proto/instar/driver/v1/compute.proto", "proto/instar/driver/v1/driver.proto", "proto/wire/go-plugin.proto", "proto/wire/grpc.proto"} {
+	for _, want := range []string{
+		"proto/instar/driver/v1/compute.proto", "proto/instar/driver/v1/driver.proto", "proto/wire/go-plugin.proto",
+		"proto/wire/grpc.proto",
+	} {
 		if !slices.Contains(names, want) {
 			t.Errorf("there is no %s: %v", want, names)
 		}
@@ -152,7 +161,8 @@ func TestModuleBelowAWorkspace(t *testing.T) {
 	if _, err := scaffold.Write(o); err != nil {
 		t.Fatal(err)
 	}
-	if out := run(t, dir, "env", "-u", "GOWORK", "GOFLAGS=", "go", "list", "-find", "."); out != "example.com/instar-metrics-acme\n" {
+	if out := run(t, dir, "env", "-u", "GOWORK", "GOFLAGS=", "go", "list",
+		"-find", "."); out != "example.com/instar-metrics-acme\n" {
 		t.Errorf("go list prints %q", out)
 	}
 }

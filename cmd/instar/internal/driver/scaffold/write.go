@@ -24,7 +24,8 @@ var templates embed.FS
 // suffix keeps the templates away from go's tools and from linters.
 const suffix = ".tmpl"
 
-// Write creates the module and returns the sorted paths of its files, relative to the directory. After an error, it leaves no files.
+// Write creates the module and returns the sorted paths of its files, relative to the directory. After an error, it
+// leaves no files.
 func Write(o Options) ([]string, error) {
 	o, err := o.complete()
 	if err != nil {
@@ -45,7 +46,8 @@ func Write(o Options) ([]string, error) {
 	return names, err
 }
 
-// writeAll writes the files into a temporary directory and then moves them to dir, so that dir stays empty after an error.
+// writeAll writes the files into a temporary directory and then moves them to dir, so that dir stays empty after an
+// error.
 func writeAll(dir string, files map[string][]byte) (names []string, err error) {
 	temporary, err := os.MkdirTemp(dir, ".instar-new-")
 	if err != nil {
@@ -141,7 +143,8 @@ func inWorkspace(dir string) bool {
 	return false
 }
 
-// target is the path for a template. A leading _ stands for a dot: otherwise tools would read the templates as their own configuration.
+// target is the path for a template. A leading _ stands for a dot: otherwise tools would read the templates as their
+// own configuration.
 func target(name string) string {
 	parts := strings.Split(strings.TrimSuffix(name, suffix), "/")
 	for n, part := range parts {

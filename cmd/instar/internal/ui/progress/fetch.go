@@ -27,7 +27,8 @@ func Has(f core.Fetch) string {
 	if f.Total == 0 {
 		return table.Size(f.Done) + " of the artifact"
 	}
-	return fmt.Sprintf("%3d %% of the artifact   %s of %s", percent(f.Done, f.Total), table.Size(f.Done), table.Size(f.Total))
+	return fmt.Sprintf("%3d %% of the artifact   %s of %s",
+		percent(f.Done, f.Total), table.Size(f.Done), table.Size(f.Total))
 }
 
 // fetched is the progress of all nodes together, in steps of 10 %, so that a log has few lines.

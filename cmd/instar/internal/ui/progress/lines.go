@@ -1,5 +1,5 @@
-// Package progress shows the progress of rollouts: on a terminal as a block that is redrawn in place, elsewhere as one line for each
-// change.
+// Package progress shows the progress of rollouts: on a terminal as a block that is redrawn in place, elsewhere as one
+// line for each change.
 package progress
 
 import (
@@ -40,7 +40,8 @@ func Lines(v *core.RolloutView, now time.Time, style table.Style) []string {
 		drawn = step.Phase
 	}
 	if r.Phase == core.RolloutRollingBack || (r.Phase.Over() && !r.Phase.Good()) {
-		out = append(out, fmt.Sprintf(" %s %s  %s", style.Bad(markFailed), table.Pad(r.Phase.String(), 13), table.Clean(why(r))))
+		out = append(out, fmt.Sprintf(" %s %s  %s",
+			style.Bad(markFailed), table.Pad(r.Phase.String(), 13), table.Clean(why(r))))
 	}
 	if v.Progress.Waiting != "" && !r.Phase.Done() {
 		out = append(out, style.Faint("   waits for: ")+table.Clean(v.Progress.Waiting))

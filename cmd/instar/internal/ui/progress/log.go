@@ -31,7 +31,10 @@ type waiting struct {
 const reportWaitAfter = 3 * time.Second
 
 func newLog(w io.Writer) *log {
-	return &log{w: w, last: map[string]string{}, phases: map[string]core.RolloutPhase{}, output: map[string]string{}, waits: map[string]waiting{}}
+	return &log{
+		w: w, last: map[string]string{}, phases: map[string]core.RolloutPhase{}, output: map[string]string{},
+		waits: map[string]waiting{},
+	}
 }
 
 func (l *log) Show(views []core.RolloutView, now time.Time) error {
@@ -57,8 +60,9 @@ func (l *log) Show(views []core.RolloutView, now time.Time) error {
 	return nil
 }
 
-// longWait returns what a rollout waits for if that is a task, if no instance can start for lack of resources, or if all are healthy but it
-// does not switch, for example because of a port in use. It returns it once, and only after the wait has lasted for a while.
+// longWait returns what a rollout waits for if that is a task, if no instance can start for lack of resources, or if
+// all are healthy but it does not switch, for example because of a port in use. It returns it once, and only after the
+// wait has lasted for a while.
 func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 	id, text := v.Rollout.ID(), v.Progress.Waiting
 	switch {
@@ -68,7 +72,8 @@ func (l *log) longWait(v *core.RolloutView, now time.Time) string {
 		text = "its analysis: " + text
 	case strings.Contains(text, "instar rollout approve"): // also in a canary step
 	case strings.HasPrefix(text, "task "):
-	case v.Rollout.Phase >= core.RolloutBaking || v.Rollout.Phase == core.RolloutCanary || v.Progress.Healthy < v.Progress.Wanted:
+	case v.Rollout.Phase >= core.RolloutBaking || v.Rollout.Phase == core.RolloutCanary ||
+		v.Progress.Healthy < v.Progress.Wanted:
 		text = ""
 	}
 	w := l.waits[id]
@@ -103,13 +108,14 @@ func (l *log) lastOutput(r *core.Rollout) string {
 	return out.String()
 }
 
-// missedSwitch returns the line for a switch that happened between two updates, because it takes only milliseconds. A rollout that was
-// done before the first update has no such line.
+// missedSwitch returns the line for a switch that happened between two updates, because it takes only milliseconds. A
+// rollout that was done before the first update has no such line.
 func (l *log) missedSwitch(v *core.RolloutView) string {
 	r := v.Rollout
 	printed, watched := l.phases[r.ID()]
 	entered := slices.ContainsFunc(r.History, func(h core.PhaseEntry) bool { return h.Phase == core.RolloutSwitching })
-	if !watched && r.Phase.Done() || printed >= core.RolloutSwitching || r.Phase <= core.RolloutSwitching || !entered || r.Step(core.RolloutSwitching).Replace {
+	if !watched && r.Phase.Done() || printed >= core.RolloutSwitching || r.Phase <= core.RolloutSwitching || !entered ||
+		r.Step(core.RolloutSwitching).Replace {
 		return ""
 	}
 	r.Phase = core.RolloutSwitching

@@ -13,14 +13,19 @@ import (
 var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func rollout(phase core.RolloutPhase) core.RolloutView {
-	r := core.Rollout{Service: "shop", Number: 2, From: 1, To: 2, Phase: phase, Started: start, PhaseAt: start.Add(10 * time.Second)}
-	for _, p := range []core.RolloutPhase{core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking} {
+	r := core.Rollout{
+		Service: "shop", Number: 2, From: 1, To: 2, Phase: phase, Started: start, PhaseAt: start.Add(10 * time.Second),
+	}
+	for _, p := range []core.RolloutPhase{
+		core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSwitching, core.RolloutBaking,
+	} {
 		if p <= phase || phase.Over() {
 			r.History = append(r.History, core.PhaseEntry{Phase: p, At: start})
 		}
 	}
 	return core.RolloutView{Rollout: r, Progress: core.Progress{
-		Wanted: 3, Created: 3, Healthy: 3, Nodes: []string{"n1", "n2"}, Passed: 2, Total: 2, Warm: 3, Confirmed: []string{"n1/local"},
+		Wanted: 3, Created: 3, Healthy: 3, Nodes: []string{"n1", "n2"}, Passed: 2, Total: 2, Warm: 3,
+		Confirmed: []string{"n1/local"},
 	}}
 }
 
@@ -40,7 +45,8 @@ func TestLines(t *testing.T) {
 	rolling.Rollout.Rolling, rolling.Rollout.SwitchedAt = &core.Rolling{MaxSurge: "1"}, start
 	rolling.Progress.Wanted, rolling.Progress.Replaced, rolling.Progress.Left, rolling.Progress.Warm = 20, 7, 13, 0
 	rolled := rollout(core.RolloutSucceeded)
-	rolled.Rollout.Rolling, rolled.Rollout.SwitchedAt, rolled.Rollout.ConfirmedAt = rolling.Rollout.Rolling, start, start.Add(61*time.Second)
+	rolled.Rollout.Rolling, rolled.Rollout.SwitchedAt, rolled.Rollout.ConfirmedAt = rolling.Rollout.Rolling, start,
+		start.Add(61*time.Second)
 	for name, c := range map[string]struct {
 		view core.RolloutView
 		want string
@@ -114,13 +120,16 @@ func TestBlockDrawsInPlace(t *testing.T) {
 func TestLogWritesTransitions(t *testing.T) {
 	var out bytes.Buffer
 	s := NewScreen(&out, false, nil, table.Style{})
-	for i, phase := range []core.RolloutPhase{core.RolloutProvisioning, core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSucceeded} {
+	for i, phase := range []core.RolloutPhase{
+		core.RolloutProvisioning, core.RolloutProvisioning, core.RolloutVerifying, core.RolloutSucceeded,
+	} {
 		if err := s.Show([]core.RolloutView{rollout(phase)}, start.Add(time.Duration(i)*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// The switch happened between two updates, and comes from the history of the rollout.
-	want := "shop/2: provisioning 3/3 created\nshop/2: verifying 3/3 healthy\nshop/2: switching traffic to revision 2\nshop/2: succeeded\n"
+	want := "shop/2: provisioning 3/3 created\nshop/2: verifying 3/3 healthy\n" +
+		"shop/2: switching traffic to revision 2\nshop/2: succeeded\n"
 	if out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}

@@ -15,7 +15,8 @@ type Screen interface {
 	Show(views []core.RolloutView, now time.Time) error
 }
 
-// NewScreen returns a block that is redrawn in place if live, else a log. width returns the current width of the terminal.
+// NewScreen returns a block that is redrawn in place if live, else a log. width returns the current width of the
+// terminal.
 func NewScreen(w io.Writer, live bool, width func() int, style table.Style) Screen {
 	if live {
 		return &block{w: w, width: width, style: style}
@@ -49,7 +50,8 @@ func (b *block) Show(views []core.RolloutView, now time.Time) error {
 	return err
 }
 
-// cut shortens a line to the width of the terminal: a wrapped line would break the count of lines. Escape sequences have no width.
+// cut shortens a line to the width of the terminal: a wrapped line would break the count of lines. Escape sequences
+// have no width.
 func cut(line string, width int) string {
 	if width <= 0 || table.Width(line) <= width {
 		return line

@@ -19,7 +19,8 @@ func Ago(t time.Time) string {
 
 // Span formats a duration in its largest units: "5m", "3h20m", "12d".
 func Span(d time.Duration) string {
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d < time.Minute:
 		return fmt.Sprintf("%ds", int(d.Seconds()))
 	case d < time.Hour:

@@ -11,8 +11,9 @@ import (
 // controlSequence begins the escape sequences that the client uses.
 const controlSequence = "\x1b["
 
-// ownSequence begins the sequences that a guard lets pass. The number is random, so that the text of users cannot contain it.
-var ownSequence = controlSequence + strconv.FormatUint(rand.Uint64(), 10) + ";" //nolint:gosec // the generator has a random seed
+// ownSequence begins the sequences that a guard lets pass. The number is random, so that the text of users cannot
+// contain it.
+var ownSequence = controlSequence + strconv.FormatUint(rand.Uint64(), 10) + ";" // the generator has a random seed
 
 // Own marks the escape sequences in text as the client's own. text must not contain unchecked text of users.
 func (s Style) Own(text string) string {
@@ -22,8 +23,8 @@ func (s Style) Own(text string) string {
 	return strings.ReplaceAll(text, controlSequence, ownSequence)
 }
 
-// Guard returns a writer that replaces control characters with "·", except line ends, tabs and the sequences of a guarded Style.
-// Each write must have whole characters and sequences.
+// Guard returns a writer that replaces control characters with "·", except line ends, tabs and the sequences of a
+// guarded Style. Each write must have whole characters and sequences.
 func Guard(w io.Writer) io.Writer { return guard{w} }
 
 type guard struct{ to io.Writer }

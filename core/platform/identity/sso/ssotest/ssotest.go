@@ -56,7 +56,9 @@ type Provider struct {
 // user@example.com in the group ops.
 func Start(t testing.TB, serve func(http.Handler) *httptest.Server) *Provider {
 	t.Helper()
-	p := &Provider{t: t, secret: rand.Text(), SecretFile: filepath.Join(t.TempDir(), "secret"), codes: map[string]url.Values{}}
+	p := &Provider{
+		t: t, secret: rand.Text(), SecretFile: filepath.Join(t.TempDir(), "secret"), codes: map[string]url.Values{},
+	}
 	p.behavior.IDToken = Claims{"email": "user@example.com", "groups": []string{"ops"}}
 	if err := os.WriteFile(p.SecretFile, []byte("\ufeff"+p.secret+"\r\n"), 0o600); err != nil { // as Windows saves it
 		t.Fatal(err)
@@ -68,7 +70,8 @@ func Start(t testing.TB, serve func(http.Handler) *httptest.Server) *Provider {
 
 // Block returns the sso block of a node's configuration, in which the group ops has a role.
 func (p *Provider) Block(role string) string {
-	return fmt.Sprintf("sso {\n  issuer = %q\n  client_id = %q\n  client_secret_file = %q\n  role %q {\n    groups = [\"ops\"]\n  }\n}\n",
+	return fmt.Sprintf(
+		"sso {\n  issuer = %q\n  client_id = %q\n  client_secret_file = %q\n  role %q {\n    groups = [\"ops\"]\n  }\n}\n",
 		p.URL, ClientID, p.SecretFile, role)
 }
 
@@ -93,8 +96,10 @@ func (p *Provider) answer(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
 		reply(w, http.StatusOK, Claims{
-			"issuer": base + p.behavior.Suffix, "authorization_endpoint": base + "/auth?tenant=1", "token_endpoint": base + "/token",
-			"userinfo_endpoint": base + "/userinfo", "jwks_uri": base + "/keys", "id_token_signing_alg_values_supported": []string{oidc.ES256},
+			"issuer": base + p.behavior.Suffix, "authorization_endpoint": base + "/auth?tenant=1",
+			"token_endpoint":    base + "/token",
+			"userinfo_endpoint": base + "/userinfo", "jwks_uri": base + "/keys",
+			"id_token_signing_alg_values_supported": []string{oidc.ES256},
 		})
 	case "/auth":
 		p.signIn(w, r)
@@ -111,7 +116,9 @@ func (p *Provider) answer(w http.ResponseWriter, r *http.Request) {
 
 func (p *Provider) signIn(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	for name, want := range map[string]string{"tenant": "1", "client_id": ClientID, "response_type": "code", "code_challenge_method": "S256"} {
+	for name, want := range map[string]string{
+		"tenant": "1", "client_id": ClientID, "response_type": "code", "code_challenge_method": "S256",
+	} {
 		if query.Get(name) != want {
 			http.Error(w, name+" must be "+want, http.StatusBadRequest)
 			return
@@ -135,11 +142,14 @@ func (p *Provider) redeem(w http.ResponseWriter, r *http.Request, issuer string)
 	}
 	asked := p.codes[r.FormValue("code")]
 	delete(p.codes, r.FormValue("code"))
-	if asked.Get("redirect_uri") != r.FormValue("redirect_uri") || asked.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")) {
+	if asked.Get("redirect_uri") != r.FormValue("redirect_uri") ||
+		asked.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")) {
 		reply(w, http.StatusBadRequest, Claims{"error": "invalid_grant"})
 		return
 	}
-	claims := Claims{"iss": issuer, "aud": ClientID, "sub": "1", "exp": time.Now().Add(time.Hour).Unix(), "nonce": asked.Get("nonce")}
+	claims := Claims{
+		"iss": issuer, "aud": ClientID, "sub": "1", "exp": time.Now().Add(time.Hour).Unix(), "nonce": asked.Get("nonce"),
+	}
 	maps.Copy(claims, p.behavior.IDToken)
 	token, err := p.sign(claims)
 	if err != nil {
@@ -156,7 +166,9 @@ func (p *Provider) sign(claims Claims) (string, error) {
 	}
 	id := rand.Text()
 	if !p.behavior.Forged {
-		p.keys.PublicKeys = append(p.keys.PublicKeys, oidctest.PublicKey{PublicKey: key.Public(), KeyID: id, Algorithm: oidc.ES256})
+		p.keys.PublicKeys = append(p.keys.PublicKeys, oidctest.PublicKey{
+			PublicKey: key.Public(), KeyID: id, Algorithm: oidc.ES256,
+		})
 	}
 	text, err := json.Marshal(claims)
 	return oidctest.SignIDToken(key, id, oidc.ES256, string(text)), err
