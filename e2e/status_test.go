@@ -179,7 +179,8 @@ func throughBalancer(ctx context.Context, t *testing.T, dial dialer, address str
 				return
 			}
 			_, err = io.Copy(io.Discard, resp.Body)
-			if _ = resp.Body.Close(); err != nil || resp.StatusCode != http.StatusOK {
+			_ = resp.Body.Close()
+			if err != nil || resp.StatusCode != http.StatusOK {
 				t.Errorf("a request is lost: %s %v", resp.Status, err)
 			}
 			<-tick.C

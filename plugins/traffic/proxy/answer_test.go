@@ -65,7 +65,8 @@ func TestReasonOfBadAnswers(t *testing.T) {
 		} {
 			answer.Store(bad.answer)
 			resp, err := c.Get(r.url("/"))
-			if _ = text(t, resp, err); resp.StatusCode != http.StatusBadGateway {
+			_ = text(t, resp, err)
+			if resp.StatusCode != http.StatusBadGateway {
 				t.Errorf("%q: %s", bad.answer, resp.Status)
 			}
 			if e := r.endpoint(); e.Reason != bad.reason || e.State != sdk.EndpointUp {

@@ -59,7 +59,8 @@ func TestLeave(t *testing.T) {
 					return
 				}
 				body, err := io.ReadAll(resp.Body)
-				if _ = resp.Body.Close(); err != nil || string(body) != "hello" {
+				_ = resp.Body.Close()
+				if err != nil || string(body) != "hello" {
 					t.Errorf("as the listener closes: %q, %v", body, err)
 				}
 			}

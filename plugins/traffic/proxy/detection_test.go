@@ -44,7 +44,8 @@ func TestUnansweredRequestIsNotRepeatedInHTTP2(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})))
 	resp, err := client(t).Post(r.url("/"), "text/plain", strings.NewReader("pay"))
-	if _ = text(t, resp, err); resp.StatusCode != http.StatusBadGateway || calls.Load() != 1 {
+	_ = text(t, resp, err)
+	if resp.StatusCode != http.StatusBadGateway || calls.Load() != 1 {
 		t.Errorf("%s after %d calls, want 502 after one", resp.Status, calls.Load())
 	}
 }

@@ -46,7 +46,8 @@ func TestEndpointComesUpAgain(t *testing.T) {
 	r.apply(pool(1, address))
 	c := client(t)
 	resp, err := c.Get(r.url("/"))
-	if _ = text(t, resp, err); resp.StatusCode != http.StatusServiceUnavailable || r.endpoint().State != sdk.EndpointDown {
+	_ = text(t, resp, err)
+	if resp.StatusCode != http.StatusServiceUnavailable || r.endpoint().State != sdk.EndpointDown {
 		t.Fatalf("without a server: %s, %+v", resp.Status, r.endpoint())
 	}
 	ln, err := net.Listen("tcp", address)
@@ -57,7 +58,8 @@ func TestEndpointComesUpAgain(t *testing.T) {
 	go func() { _ = server.Serve(ln) }()
 	t.Cleanup(func() { _ = server.Close() })
 	resp, err = c.Get(r.url("/"))
-	if _ = text(t, resp, err); resp.StatusCode != http.StatusOK || r.endpoint().State != sdk.EndpointUp {
+	_ = text(t, resp, err)
+	if resp.StatusCode != http.StatusOK || r.endpoint().State != sdk.EndpointUp {
 		t.Errorf("with a server: %s, %+v", resp.Status, r.endpoint())
 	}
 }
@@ -115,7 +117,8 @@ func TestNoAnswerInTime(t *testing.T) {
 		r.serve(func(http.ResponseWriter, *http.Request) { <-stop })
 		defer close(stop)
 		resp, err := c.Get(r.url("/"))
-		if _ = text(t, resp, err); resp.StatusCode != http.StatusGatewayTimeout {
+		_ = text(t, resp, err)
+		if resp.StatusCode != http.StatusGatewayTimeout {
 			t.Errorf("answered %s", resp.Status)
 		}
 		if e := r.endpoint(); e.Errors != 1 || e.State != sdk.EndpointUp {
@@ -248,7 +251,8 @@ func TestSlowClientsOfBigAnswers(t *testing.T) {
 	defer func() { _ = resp.Body.Close() }()
 	// Others are served while this one does not read.
 	other, err := client(t).Head(r.url("/"))
-	if _ = text(t, other, err); other.StatusCode != http.StatusOK {
+	_ = text(t, other, err)
+	if other.StatusCode != http.StatusOK {
 		t.Errorf("meanwhile: %s", other.Status)
 	}
 	if n, err := io.Copy(io.Discard, resp.Body); n != size || err != nil {

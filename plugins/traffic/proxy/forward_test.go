@@ -352,7 +352,8 @@ func TestRoutesShareAListener(t *testing.T) {
 	req, _ := http.NewRequest(http.MethodGet, r.url("/"), nil)
 	req.Host = "shop.example"
 	resp, err := client(t).Do(req)
-	if _ = text(t, resp, err); resp.StatusCode != http.StatusNotFound {
+	_ = text(t, resp, err)
+	if resp.StatusCode != http.StatusNotFound {
 		t.Errorf("a removed route answers %s", resp.Status)
 	}
 }
@@ -428,7 +429,8 @@ func TestExpectContinue(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	resp, err = http.ReadResponse(in, nil)
-	if _ = text(t, resp, err); resp.StatusCode != http.StatusForbidden || !resp.Close {
+	_ = text(t, resp, err)
+	if resp.StatusCode != http.StatusForbidden || !resp.Close {
 		t.Errorf("a refused body: %s, close %v", resp.Status, resp.Close)
 	}
 }

@@ -94,7 +94,8 @@ func TestHTTP2Only(t *testing.T) {
 		for range 3 {
 			resp, err := c.Get(r.url("/"))
 			// A gRPC server answers other requests like this.
-			if _ = text(t, resp, err); resp.StatusCode == http.StatusBadGateway {
+			_ = text(t, resp, err)
+			if resp.StatusCode == http.StatusBadGateway {
 				t.Errorf("%s, and the reason is %q", resp.Status, r.endpoint().Reason)
 			}
 		}
@@ -134,7 +135,8 @@ func TestDeclaredHTTP2(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp, err := c.Get(r.url("/"))
-		if _ = text(t, resp, err); resp.StatusCode != http.StatusServiceUnavailable {
+		_ = text(t, resp, err)
+		if resp.StatusCode != http.StatusServiceUnavailable {
 			t.Errorf("after its end: %s", resp.Status)
 		}
 		waittest.Until(t, "the endpoint is down", func() bool { return r.endpoint().State == sdk.EndpointDown })

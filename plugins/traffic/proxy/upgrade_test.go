@@ -95,7 +95,8 @@ func TestPredecessorEndsWhenDrained(t *testing.T) {
 	}
 	// The next answer closes the idle connection.
 	resp, err := c.Get(r.url("/"))
-	if _ = text(t, resp, err); !resp.Close {
+	_ = text(t, resp, err)
+	if !resp.Close {
 		t.Error("the old process keeps the connection")
 	}
 	select {
@@ -170,7 +171,8 @@ func TestPredecessorAloneServesNothingNew(t *testing.T) {
 		return err == nil && len(o.Pools) == 0 && len(o.Draining) == 1
 	})
 	resp, err = c.Get(r.url("/"))
-	if _ = text(t, resp, err); resp.StatusCode != http.StatusServiceUnavailable {
+	_ = text(t, resp, err)
+	if resp.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("the old process still answers %s", resp.Status)
 	}
 	close(slow)
