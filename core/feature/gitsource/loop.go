@@ -47,10 +47,13 @@ func (f *Feature) match(jobs *loop.Jobs, changes []state.Change) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, source := range state.Sources.All(view) {
-		if f.followers[name] == nil {
-			fl := newFollower(f, source, state.Sources.Seq(view, name))
+		if f.followers[name] != nil {
+			continue
+		}
+		fl := newFollower(f, source, state.Sources.Seq(view, name))
+		// At the end of a term, the job of a forgotten follower may still have the name.
+		if jobs.Start(name, func(ctx context.Context) { f.follow(ctx, fl) }) {
 			f.followers[name] = fl
-			jobs.Start(name, func(ctx context.Context) { f.follow(ctx, fl) })
 		}
 	}
 }
