@@ -18,6 +18,7 @@ type proposal struct {
 	requester requester
 	plans     bool // a plan: policies return verdicts and refuse nothing
 	quiet     bool // as in Change
+	inScope   bool // as in Change
 	services  []proposed
 
 	configs              []core.Config // of the services
@@ -128,7 +129,7 @@ var rules = []rule{
 func admitPlan(ctx context.Context, a *attempt) error {
 	p := newProposal(ctx, a.Meta)
 	p.addSet(a.Set, &a.plan)
-	p.plans, p.quiet, p.prunes = a.onlyPlan, a.Quiet, a.Prunes
+	p.plans, p.quiet, p.inScope, p.prunes = a.onlyPlan, a.Quiet, a.inScope, a.Prunes
 	p.signatures, p.environments = a.Signatures, a.joined.member
 	if err := a.engine.admit(a.r, p); err != nil {
 		return err

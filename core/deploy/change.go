@@ -25,6 +25,10 @@ type Change struct {
 	Prunes []string // for a plan: the services that the same transaction will delete
 	Quiet  bool     // a refusal by policies is not stored
 
+	// inScope says that the command has checked the caller's right to the services, by something that it has removed
+	// from the state since. Only the engine's own commands can say so.
+	inScope bool
+
 	// The results of the stage complete:
 	isComplete bool
 	values     []core.SecretValue  // new values of declared secrets; in a plan they are not encrypted

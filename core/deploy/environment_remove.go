@@ -72,5 +72,8 @@ func (e *Engine) unpin(ctx context.Context, tx *state.Tx, meta core.Meta, servic
 			set.Services = append(set.Services, core.Declared{Name: name, Count: svc.Count, KeepCount: true, Spec: rev.Spec})
 		}
 	}
-	return e.SubmitIn(ctx, tx, Change{Meta: meta, Set: set, Reason: "its environment was removed", Derived: true})
+	return e.SubmitIn(ctx, tx, Change{
+		Meta: meta, Set: set, Reason: "its environment was removed", Derived: true,
+		inScope: true, // by checkRemovable: the state no longer says of which services these were copies
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -79,6 +80,32 @@ func TestCopyLeavesNoData(t *testing.T) {
 		}
 		if secret, _ := state.Secrets.Get(w.state.View(), "db"); !slices.Equal(secret.Services, []string{"web"}) {
 			t.Errorf("the secret is for %v", secret.Services)
+		}
+	})
+}
+
+// The owner of an environment may remove a copy of it, although the services that stay get new revisions.
+func TestOwnerRemovesACopyAndLeavesItsServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.openMarket(versions(1, 1, 1))
+		_, err := w.ops.CopyEnvironment(w.ctx, ann(), "market", core.EnvironmentCopy{As: "review"})
+		w.must(err)
+		for _, name := range market {
+			w.rest("review-"+name, 1, 1)
+		}
+		remove := func(services ...string) (core.Applied, error) {
+			caller := identity.Caller{Principal: "token:ci", Role: core.AccessDeployer, Services: services}
+			meta := core.VerbEnvironmentRemove.By(caller.Principal, "")
+			return w.ops.RemoveEnvironment(identity.WithCaller(w.ctx, caller), meta, "review", false)
+		}
+		if _, err := remove("api", "search"); core.CodeOf(err) != core.CodeDenied {
+			t.Errorf("the owner of a part gets %v", err)
+		}
+		applied, err := remove(market...)
+		w.must(err)
+		if want := []string{"review-api/2", "review-web/2"}; !slices.Equal(applied.Rollouts, want) {
+			t.Errorf("the removal begins %v, want %v", applied.Rollouts, want)
 		}
 	})
 }
