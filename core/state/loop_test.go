@@ -63,11 +63,12 @@ func (l *leader) pass(d time.Duration) {
 	synctest.Wait()
 }
 
-func (l *leader) wantRounds(seconds ...time.Duration) {
+func (l *leader) wantRounds(seconds ...int) {
 	l.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !slices.EqualFunc(l.rounds, seconds, func(got, want time.Duration) bool { return got == want*time.Second }) {
+	isAt := func(got time.Duration, second int) bool { return got == time.Duration(second)*time.Second }
+	if !slices.EqualFunc(l.rounds, seconds, isAt) {
 		l.Fatalf("rounds at %v, want them at the seconds %d", l.rounds, seconds)
 	}
 }
@@ -185,6 +186,7 @@ func TestFailedRoundsBackOff(t *testing.T) {
 	asLeader(t, func(l *leader) {
 		declared := loop.Loop{
 			Watches: []core.Kind{core.KindService}, Retry: retry.Backoff{First: time.Second, Most: 4 * time.Second},
+			RetryOnChange: true,
 		}
 		l.run(declared, func(_ context.Context, _ *loop.Term, due loop.Due) (time.Duration, error) {
 			if !due.All {
@@ -205,6 +207,23 @@ func TestFailedRoundsBackOff(t *testing.T) {
 	})
 }
 
+// A failure that lasts must not fill the log of a busy cluster.
+func TestChangesDoNotShortenTheBackOff(t *testing.T) {
+	asLeader(t, func(l *leader) {
+		declared := loop.Loop{
+			Watches: []core.Kind{core.KindService}, Retry: retry.Backoff{First: time.Second, Most: 4 * time.Second},
+		}
+		l.run(declared, func(context.Context, *loop.Term, loop.Due) (time.Duration, error) {
+			return 0, errors.New("failed")
+		})
+		for range 12 {
+			l.changeService()
+			l.pass(time.Second)
+		}
+		l.wantRounds(0, 1, 3, 7, 11)
+	})
+}
+
 // I14: changes of other kinds cause no round, and neither does time.
 func TestLoopRestsWithoutACause(t *testing.T) {
 	asLeader(t, func(l *leader) {
@@ -216,7 +235,7 @@ func TestLoopRestsWithoutACause(t *testing.T) {
 }
 
 func TestPauseAndDelayJoinChanges(t *testing.T) {
-	for want, declared := range map[time.Duration]loop.Loop{3: {Pause: 3 * time.Second}, 4: {Delay: 3 * time.Second}} {
+	for want, declared := range map[int]loop.Loop{3: {Pause: 3 * time.Second}, 4: {Delay: 3 * time.Second}} {
 		asLeader(t, func(l *leader) {
 			declared.Watches = []core.Kind{core.KindService}
 			l.run(declared, idle)

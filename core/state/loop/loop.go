@@ -37,8 +37,11 @@ type Loop struct {
 	Pause time.Duration
 	// Delay is the time between the cause of a round and the round, so that one round handles a series of changes.
 	Delay time.Duration
-	// Retry is the back-off after a failed round. A change shortens the pause, but not below Retry.First.
+	// Retry is the back-off after a failed round.
 	Retry retry.Backoff
+	// RetryOnChange lets a watched change shorten the back-off, but not below Retry.First. It suits a loop whose
+	// changes are rare, and may mend the failure.
+	RetryOnChange bool
 
 	// Start is called at the beginning of each term. So what the Reconciler keeps in memory ends with the term.
 	Start func(*Term) Reconciler

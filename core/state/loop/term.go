@@ -64,7 +64,12 @@ func (t *Term) run(ctx context.Context) {
 		pause, at := t.loop.Pause, resync
 		if err != nil {
 			next = backoff.Next()
-			pause, at = max(pause, t.firstRetry()), time.Now().Add(next)
+			at = time.Now().Add(next)
+			if t.loop.RetryOnChange {
+				pause = max(pause, t.firstRetry())
+			} else {
+				pause = max(pause, next)
+			}
 			t.Log.Warn("a round has failed, retrying", "in", next, "error", err)
 		} else {
 			backoff.Reset()

@@ -32,8 +32,8 @@ func (l *Library) Loops() []loop.Loop {
 		Writes:  []core.Kind{core.KindAssessment, core.KindMatching, core.KindBill, core.KindAdvisories},
 		Every:   every,
 		Delay:   rest,
-		Retry:   retry.Backoff{First: rest, Most: 10 * time.Minute},
-		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term, library: l} },
+		Retry:   retry.Backoff{First: rest, Most: 10 * time.Minute}, RetryOnChange: true,
+		Start: func(term *loop.Term) loop.Reconciler { return &controller{Term: term, library: l} },
 	}, {
 		Name:    "downloads",
 		Watches: []core.Kind{core.KindAdvisories},
