@@ -11,9 +11,9 @@ import (
 )
 
 // serveSpec stores a service whose first revision serves, with its volumes on a node.
-func (o *Engine) serveSpec(t *testing.T, name, node string, spec core.Spec) {
+func (e *Engine) serveSpec(t *testing.T, name, node string, spec core.Spec) {
 	t.Helper()
-	o.write(t, func(tx *state.Tx) {
+	e.write(t, func(tx *state.Tx) {
 		state.Revisions.Put(tx, core.RevisionID(name, 1), core.Revision{
 			Format: core.Format, Service: name, Number: 1, Spec: spec,
 		})

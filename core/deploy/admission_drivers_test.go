@@ -44,9 +44,9 @@ func TestVolumesNeedADriverThatHasThem(t *testing.T) {
 	}
 }
 
-func (o *Engine) write(t *testing.T, change func(*state.Tx)) {
+func (e *Engine) write(t *testing.T, change func(*state.Tx)) {
 	t.Helper()
-	if _, err := o.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"},
+	if _, err := e.state.Update(t.Context(), core.Meta{Principal: "test", Verb: "test"},
 		func(tx *state.Tx) error { change(tx); return nil }); err != nil {
 		t.Fatal(err)
 	}

@@ -55,9 +55,9 @@ func TestSourcesOfOtherServices(t *testing.T) {
 }
 
 // checkAsBlogger checks the sources of a change by a token for blog*.
-func (o *Engine) checkAsBlogger(t *testing.T, service proposed) error {
+func (e *Engine) checkAsBlogger(t *testing.T, service proposed) error {
 	ctx := identity.WithCaller(t.Context(), identity.Caller{Role: core.AccessDeployer, Services: []string{"blog*"}})
-	return checkSharedSources(o.state.View(), &proposal{
+	return checkSharedSources(e.state.View(), &proposal{
 		kind: kindApply, requester: requesterOf(ctx, core.Meta{}), services: []proposed{service},
 	})
 }

@@ -15,9 +15,9 @@ var (
 	administrator = identity.Caller{Principal: "token:root", Role: core.AccessAdmin}
 )
 
-func (o *Engine) setAs(ctx context.Context, c identity.Caller, value string, services ...string) error {
+func (e *Engine) setAs(ctx context.Context, c identity.Caller, value string, services ...string) error {
 	meta := core.Meta{Principal: c.Principal, Verb: "secret.set"}
-	_, err := o.SetSecret(identity.WithCaller(ctx, c), meta, "key", core.NewSecretValue{
+	_, err := e.SetSecret(identity.WithCaller(ctx, c), meta, "key", core.NewSecretValue{
 		Value: []byte(value), Services: services,
 	})
 	return err

@@ -46,9 +46,9 @@ func withSecret(services ...string) core.Set {
 	return set
 }
 
-func (o *Engine) set(t *testing.T, value string, later bool) core.Applied {
+func (e *Engine) set(t *testing.T, value string, later bool) core.Applied {
 	t.Helper()
-	applied, err := o.SetSecret(t.Context(), core.Meta{Principal: "local:ann", Verb: "secret.set"}, "db",
+	applied, err := e.SetSecret(t.Context(), core.Meta{Principal: "local:ann", Verb: "secret.set"}, "db",
 		core.NewSecretValue{Value: []byte(value), Later: later})
 	if err != nil {
 		t.Fatal(err)
@@ -57,9 +57,9 @@ func (o *Engine) set(t *testing.T, value string, later bool) core.Applied {
 }
 
 // usesSecret returns the number of the value that the desired revision of the shop uses.
-func (o *Engine) usesSecret(t *testing.T) int {
+func (e *Engine) usesSecret(t *testing.T) int {
 	t.Helper()
-	view := o.state.View()
+	view := e.state.View()
 	svc, _ := state.Services.Get(view, "shop")
 	revision, _ := state.Revisions.Get(view, core.RevisionID("shop", svc.Revision))
 	if len(revision.Spec.Secrets) != 1 {

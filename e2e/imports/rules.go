@@ -103,8 +103,13 @@ var wingRules = []Rule{
 	},
 	{
 		Of:     []string{"core/decide/rollout", "core/decide/place", "core/scale"},
-		Ban:    []string{thirdParty, "lib:net", "lib:net/http", "lib:os/exec", "lib:time/tzdata"},
+		Ban:    []string{thirdParty, "lib:net", "lib:net/http", "lib:os/exec"},
 		Reason: "a planner needs the nouns and nothing else",
+	},
+	{
+		Of:     []string{"core/decide/rollout", "core/decide/place"},
+		Ban:    []string{"lib:time/tzdata"},
+		Reason: "rollouts and placement do not depend on local times",
 	},
 }
 

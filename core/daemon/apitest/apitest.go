@@ -262,7 +262,7 @@ func (o *Operations) call(name string, meta core.Meta) (core.Applied, error) {
 
 // Plan implements features.Engine.
 func (o *Operations) Plan(ctx context.Context, m core.Meta, set core.Set) (core.Plan, error) {
-	if err := o.Engine.Authorize(ctx, set); err != nil {
+	if err := o.Authorize(ctx, set); err != nil {
 		return core.Plan{}, err
 	}
 	_, err := o.call("plan", m)
@@ -276,7 +276,7 @@ func (o *Operations) Plan(ctx context.Context, m core.Meta, set core.Set) (core.
 
 // Apply implements features.Engine.
 func (o *Operations) Apply(ctx context.Context, m core.Meta, set core.Set, _ map[string]uint64) (core.Applied, error) {
-	if err := o.Engine.Authorize(ctx, set); err != nil {
+	if err := o.Authorize(ctx, set); err != nil {
 		return core.Applied{}, err
 	}
 	return o.call("apply", m)

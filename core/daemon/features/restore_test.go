@@ -9,7 +9,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/backup/recovery"
-	ended "github.com/instarhq/instar/core/feature/backup/recovery"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop/looptest"
@@ -97,7 +96,7 @@ func TestRestoreWaitsForItsApprovalAndAdopts(t *testing.T) {
 
 		_, err = recovery.Approve(w.ctx, w.state, ann(), core.ApproveRequest{}, time.Now)
 		w.must(err)
-		go func() { looptest.Run(w.ctx, t, w.state, ended.Loop()) }()
+		go func() { looptest.Run(w.ctx, t, w.state, recovery.Loop()) }()
 		w.rest("shop", 1, 3)
 		w.until("the recovery's end", func(v *state.View) bool { return state.Recoveries.Seq(v, core.RecoveryObject) == 0 })
 		if !slices.Contains(w.instances(), "shop-newer") {

@@ -46,7 +46,8 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 	}
 	return d.Bind(ctx, req, layoutFormat, func(s *shell.Session[*target]) (*target, error) {
 		if t := s.Current(); t != nil {
-			return t, t.reconfigure(req, cfg, link)
+			err := t.reconfigure(req, cfg, link)
+			return t, err
 		}
 		return openTarget(s, req, cfg, link)
 	})

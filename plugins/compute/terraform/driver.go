@@ -42,7 +42,8 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 	}
 	return d.Bind(ctx, req, format, func(s *shell.Session[*target]) (*target, error) {
 		if t := s.Current(); t != nil {
-			return t, t.configure(req, config)
+			err := t.configure(req, config)
+			return t, err
 		}
 		return openTarget(s, req, config)
 	})

@@ -61,7 +61,7 @@ var _ sdk.Compute = (*driver)(nil)
 func Example() {
 	ctx := context.Background()
 	dir, _ := os.MkdirTemp("", "state")
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 
 	var d driver
 	fmt.Println(d.Fetch(ctx, sdk.Artifact{}, nil))

@@ -15,7 +15,6 @@ func TestFor(t *testing.T) {
 	alice := credential.Credential{Username: "alice", Password: "se:cret"} // "alice:se:cret" is YWxpY2U6c2U6Y3JldA==
 	const team = `"quay.io": {"identitytoken": "all"}, "quay.io/team-b": {"identitytoken": "b"}, ` +
 		`"quay.io/team-b/web": {"identitytoken": "web"}`
-		//nolint:lll // the lines are data
 	for _, test := range []struct {
 		config, name string
 		want         credential.Credential
@@ -48,8 +47,9 @@ func TestFor(t *testing.T) {
 		},
 		// The entries that `docker login` writes for Docker Hub since version 28.0.
 		{
-			`{"auths": {"https://index.docker.io/v1/access-token": {"identitytoken": "access"}, "https://index.docker.io/v1/refresh-token":
-				{"identitytoken": "refresh"}, "https://index.docker.io/v1/": {"auth": "YWxpY2U6c2U6Y3JldA=="}}}`,
+			`{"auths": {"https://index.docker.io/v1/access-token": {"identitytoken": "access"},
+				"https://index.docker.io/v1/refresh-token": {"identitytoken": "refresh"},
+				"https://index.docker.io/v1/": {"auth": "YWxpY2U6c2U6Y3JldA=="}}}`,
 			"docker.io/library/web", alice, "",
 		},
 		{`{"auths": {` + team + `}}`, "quay.io/team-b/web", credential.Credential{Token: "web"}, ""},
