@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -72,6 +73,10 @@ func TestShutdownAndRollback(t *testing.T) {
 	}
 	failOn(t, c.node.Restart(t.Context()))
 	c.await("the shop to serve", func() bool { return len(c.serving()) == count })
+	c.await("the proxy to have the new instances", func() bool {
+		resp, err := http.Get("http://" + c.listen + "/api/identity")
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+	})
 	customers := c.customers(0.05)
 	c.must("rollback", "shop")
 	c.await("the first revision to serve", func() bool {
