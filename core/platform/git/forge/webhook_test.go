@@ -5,7 +5,7 @@ import "testing"
 func TestWebhook(t *testing.T) {
 	// The example in GitHub's documentation, "Validating webhook deliveries".
 	const secret = "It's a Secret to Everybody"
-const signature = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
+	const signature = "757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
 	body := []byte("Hello, World!")
 	// The example of Standard Webhooks.
 	const key, signed = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="

@@ -169,7 +169,7 @@ func (r *Registry) PushIndex(
 		Platform  platform `json:"platform"`
 	}
 	const one = "application/vnd.docker.distribution.manifest.v2+json"
-const list = "application/vnd.docker.distribution.manifest.list.v2+json"
+	const list = "application/vnd.docker.distribution.manifest.list.v2+json"
 	var manifests []manifest
 	for architecture, entry := range entries {
 		found, err := r.manifest(ctx, http.MethodHead, entry, one+", "+ocispec.MediaTypeImageManifest, nil)
