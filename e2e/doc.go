@@ -7,5 +7,5 @@
 //
 // The other packages: demo is `make demo`, lab makes hosts out of network namespaces, host boots Debian with systemd on
 // them, chaos injects faults, rush triples the load and lowers it again, bench measures, console drives a browser, and
-// imports checks the rules of the tree. need, soak and progress serve all tests.
+// imports checks the rules of the tree. need, soak, progress and generated serve all tests.
 package e2e

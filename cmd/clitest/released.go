@@ -1,5 +1,5 @@
-// Package clitest helps to test the programs: it checks that they keep the command line of earlier versions, and opens
-// terminals.
+// Package clitest helps to test the programs: it checks that they keep the command line of earlier versions, generates
+// the reference of their commands, and opens terminals.
 package clitest
 
 import (

@@ -4,6 +4,8 @@
 // share the packages ui, connect, follow, declaration, evidence, secretkeys and secretsource.
 package main
 
+//go:generate go test -run TestReferenceIsCurrent . -update
+
 import (
 	"context"
 	"os"

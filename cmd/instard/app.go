@@ -127,7 +127,9 @@ func daemonFlags() []cli.Flag {
 		},
 		configFlag(), dataDirFlag(), pluginDirFlag(),
 		&cli.StringFlag{
-			Name: "api", Usage: "also serve the API on `HOST:PORT`, without authentication; only loopback addresses",
+			Name: "api",
+			Usage: "also serve the API on `HOST:PORT`; without a cluster only on a loopback address. Clients need a " +
+				"token, except with -dev",
 		},
 		&cli.StringFlag{Name: "socket", Usage: "serve the API on the unix socket `PATH` (default: DIR/instar.sock)"},
 		&cli.StringFlag{

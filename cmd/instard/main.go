@@ -1,6 +1,8 @@
 // Command instard is instar's daemon: one node of a cluster.
 package main
 
+//go:generate go test -run TestReferenceIsCurrent . -update
+
 import (
 	"context"
 	"errors"

@@ -1,16 +1,12 @@
 package server_test
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +15,6 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/daemon/apitest"
-	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -443,30 +438,5 @@ func TestUnreachable(t *testing.T) {
 		if _, err := client.New(address); core.CodeOf(err) != core.CodeInvalid {
 			t.Errorf("%q is taken for an address: %v", address, err)
 		}
-	}
-}
-
-var update = flag.Bool("update", false, "write docs/openapi.json")
-
-// The committed docs/openapi.json matches the handlers. Run the test with -update to write it.
-func TestOpenAPIDocument(t *testing.T) {
-	compact, err := server.OpenAPI(declared)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var want bytes.Buffer
-	if err := json.Indent(&want, compact, "", "  "); err != nil {
-		t.Fatal(err)
-	}
-	want.WriteByte('\n')
-	path := filepath.Join("..", "..", "docs", "openapi.json")
-	if *update {
-		if err := os.WriteFile(path, want.Bytes(), 0o644); err != nil { //nolint:gosec // a document for everybody
-			t.Fatal(err)
-		}
-	}
-	have, err := os.ReadFile(path)
-	if err != nil || !bytes.Equal(have, want.Bytes()) {
-		t.Errorf("%s is not what the handlers give (%v); run: make generate", path, err)
 	}
 }

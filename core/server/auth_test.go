@@ -2,8 +2,6 @@ package server_test
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/server"
 	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/e2e/generated"
 )
 
 // operations are the ids of all operations of the OpenAPI document.
@@ -123,28 +122,6 @@ func accessTable() string {
 		strings.Join(lines, "\n|") + "\n"
 }
 
-// The table in docs/security.md matches the one in the code. Run the test with -update to write it.
 func TestAccessTableIsDocumented(t *testing.T) {
-	const begin, end = "<!-- access table: begin, from the declarations of the operations -->\n", "<!-- access " +
-		"table: end -->"
-	path := filepath.Join("..", "..", "docs", "security.md")
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(data), begin)
-	have, after, ended := strings.Cut(rest, end)
-	if !found || !ended {
-		t.Fatalf("%s has no place for the table", path)
-	}
-	want := accessTable()
-	if have == want {
-		return
-	}
-	if !*update {
-		t.Fatalf("%s does not have the table of the code; run: make generate", path)
-	}
-	if err := os.WriteFile(path, []byte(before+begin+want+end+after), 0o644); err != nil { // a document for everybody
-		t.Fatal(err)
-	}
+	generated.Section(t, "../../docs/security.md", accessTable())
 }

@@ -14,7 +14,7 @@
 //   - /v1/watch streams changes as server-sent events and resumes from a sequence number.
 package server
 
-//go:generate go test -run "TestOpenAPIDocument|TestAccessTableIsDocumented" . -update
+//go:generate go test -run "TestOpenAPIDocument|TestAccessTableIsDocumented|TestReferenceIsCurrent" . -update
 
 import (
 	"crypto/x509"

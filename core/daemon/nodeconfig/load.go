@@ -112,69 +112,6 @@ const (
 // letsEncrypt is the authority that issues certificates if no other one is configured.
 const letsEncrypt = "https://acme-v02.api.letsencrypt.org/directory"
 
-// root is the shape of the whole configuration.
-type root struct {
-	DataDir    string   `hcl:"data_dir,optional"`
-	PluginDirs []string `hcl:"plugin_dirs,optional"`
-	Cluster    string   `hcl:"cluster,optional"`
-	Member     *struct {
-		Name          string   `hcl:"name,optional"`
-		Listen        string   `hcl:"listen,optional"`
-		Advertise     string   `hcl:"advertise,optional"`
-		Relay         string   `hcl:"relay,optional"`
-		Peers         []string `hcl:"peers,optional"`
-		JoinTokenFile string   `hcl:"join_token_file,optional"`
-		DeadAfter     string   `hcl:"dead_after,optional"`
-		NodeGrace     string   `hcl:"node_grace,optional"`
-	} `hcl:"cluster,block"`
-	Node *struct {
-		Name   string            `hcl:"name,optional"`
-		Labels map[string]string `hcl:"labels,optional"`
-	} `hcl:"node,block"`
-	API *struct {
-		Socket      string `hcl:"socket,optional"`
-		SocketGroup string `hcl:"socket_group,optional"`
-		Listen      string `hcl:"listen,optional"`
-		Certificate string `hcl:"certificate,optional"`
-		Key         string `hcl:"key,optional"`
-	} `hcl:"api,block"`
-	SSO       *ssoBlock `hcl:"sso,block"`
-	Telemetry *struct {
-		Listen string `hcl:"listen,optional"`
-	} `hcl:"telemetry,block"`
-	Maintenance *struct {
-		Command []string `hcl:"command,optional"`
-		Timeout string   `hcl:"timeout,optional"`
-		Root    string   `hcl:"root,optional"`
-	} `hcl:"maintenance,block"`
-	Volumes *struct {
-		Allow   []string         `hcl:"allow,optional"`
-		Sources []reservedSource `hcl:"source,block"`
-	} `hcl:"volumes,block"`
-	ACME *struct {
-		Directory string `hcl:"directory,optional"`
-		Root      string `hcl:"root,optional"`
-		Listen    string `hcl:"listen,optional"`
-		KeyID     string `hcl:"key_id,optional"`
-		KeyFile   string `hcl:"key_file,optional"`
-		Challenge string `hcl:"challenge,optional"`
-	} `hcl:"acme,block"`
-	Log *struct {
-		Level string `hcl:"level,optional"`
-		JSON  bool   `hcl:"json,optional"`
-	} `hcl:"log,block"`
-	Compute []target `hcl:"compute,block"`
-	Traffic []target `hcl:"traffic,block"`
-	Metrics []target `hcl:"metrics,block"`
-}
-
-type target struct {
-	Driver string    `hcl:"driver,label"`
-	Name   string    `hcl:"target,label"`
-	Body   hcl.Body  `hcl:",remain"`
-	Range  hcl.Range `hcl:",def_range"`
-}
-
 func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	var r root
 	if diags := gohcl.DecodeBody(body, &hcl.EvalContext{}, &r); diags.HasErrors() {

@@ -15,29 +15,6 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
-type ssoBlock struct {
-	Issuer           string      `hcl:"issuer"`
-	ClientID         string      `hcl:"client_id"`
-	ClientSecretFile string      `hcl:"client_secret_file,optional"`
-	Root             string      `hcl:"root,optional"`
-	Scopes           []string    `hcl:"scopes,optional"`
-	UserClaim        string      `hcl:"user_claim,optional"`
-	GroupsClaim      string      `hcl:"groups_claim,optional"`
-	Lifetime         string      `hcl:"lifetime,optional"`
-	Roles            []roleBlock `hcl:"role,block"`
-	Range            hcl.Range   `hcl:",def_range"`
-}
-
-type roleBlock struct {
-	Role       string            `hcl:"role,label"`
-	Groups     []string          `hcl:"groups,optional"`
-	Users      []string          `hcl:"users,optional"`
-	Services   []string          `hcl:"services,optional"`
-	LimitReads bool              `hcl:"limit_reads,optional"`
-	Allow      []core.Permission `hcl:"allow,optional"`
-	Range      hcl.Range         `hcl:",def_range"`
-}
-
 func (c *Config) decodeSSO(b *ssoBlock) (diags hcl.Diagnostics) {
 	if b == nil {
 		return nil

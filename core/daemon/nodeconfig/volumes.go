@@ -8,13 +8,6 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// reservedSource is a source block in the volumes block.
-type reservedSource struct {
-	Source   string    `hcl:"source,label"`
-	Services []string  `hcl:"services"`
-	Range    hcl.Range `hcl:",def_range"`
-}
-
 var (
 	engineVolume   = regexp.MustCompile(`^engine:[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
 	servicePattern = regexp.MustCompile(`^([a-z0-9-]+\*?|\*)$`)

@@ -12,3 +12,5 @@
 // Labels have few values: names that operators choose (services, routes, nodes, targets, schedules), and fixed sets
 // (phases, codes, methods, operations). The ids of instances, rollouts and revisions are never labels.
 package telemetry
+
+//go:generate go test -run TestMetricsAreDocumented . -update

@@ -2,7 +2,6 @@ package telemetry_test
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,10 +15,9 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/e2e/generated"
 	"github.com/instarhq/instar/e2e/need"
 )
-
-var update = flag.Bool("update", false, "write the table of docs/observability.md")
 
 const docs = "../../../docs/observability"
 
@@ -143,11 +141,6 @@ func TestPromtoolReadsMetrics(t *testing.T) {
 	}
 }
 
-const (
-	tableBegin = "<!-- metrics: written by go test ./core/observe/telemetry -run TestMetricsAreDocumented -update -->\n"
-	tableEnd   = "<!-- end of metrics -->\n"
-)
-
 // The table in docs/observability.md matches the exported metrics.
 func TestMetricsAreDocumented(t *testing.T) {
 	var table strings.Builder
@@ -169,24 +162,5 @@ func TestMetricsAreDocumented(t *testing.T) {
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n",
 			name, strings.ToLower(family.GetType().String()), strings.Join(labels, ", "), family.GetHelp())
 	}
-	const path = docs + ".md"
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, begun := strings.Cut(string(data), tableBegin)
-	old, after, ended := strings.Cut(rest, tableEnd)
-	if !begun || !ended {
-		t.Fatalf("%s has no place for the table", path)
-	}
-	if old == table.String() {
-		return
-	}
-	if !*update {
-		t.Fatalf("the table in %s differs from the exported metrics: go test ./core/observe/telemetry -run "+
-			"TestMetricsAreDocumented -update", path)
-	}
-	if err := os.WriteFile(path, []byte(before+tableBegin+table.String()+tableEnd+after), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	generated.Section(t, docs+".md", table.String())
 }

@@ -1,0 +1,148 @@
+package clitest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/e2e/generated"
+)
+
+// Reference returns the help of all commands of a program as Markdown. Flags of the program that its commands inherit
+// are listed once.
+func Reference(app *cli.App) string {
+	var page reference
+	for _, f := range app.Flags {
+		page.global = append(page.global, f.String())
+	}
+	var rows []string
+	for _, c := range visible(app.Commands) {
+		rows = append(rows, indexRow(app.Name+" "+c.Name, c))
+	}
+	page.WriteString(generated.Table(rows, "command", "what it does"))
+	fmt.Fprintf(&page, "## %s\n\n", app.Name)
+	page.writeCode(app.UsageText)
+	page.writeDescription(app.Description)
+	page.writeFlags(app.Flags)
+	for _, c := range visible(app.Commands) {
+		page.writeCommand("##", app.Name+" "+c.Name, c)
+	}
+	return page.String()
+}
+
+type reference struct {
+	strings.Builder
+	global []string // the help of each flag of the program
+}
+
+func visible(commands []*cli.Command) []*cli.Command {
+	return slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden })
+}
+
+func indexRow(path string, c *cli.Command) string {
+	return generated.Row(fmt.Sprintf("[`%s`](%s)", c.Name, generated.Anchor(path)), generated.Text(c.Usage))
+}
+
+func (r *reference) writeCommand(heading, path string, c *cli.Command) {
+	usage := generated.Text(c.Usage)
+	fmt.Fprintf(r, "%s %s\n\n%s%s.", heading, path, strings.ToUpper(usage[:1]), usage[1:])
+	if len(c.Aliases) > 0 {
+		fmt.Fprintf(r, " Also: `%s`.", strings.Join(c.Aliases, "`, `"))
+	}
+	r.WriteString("\n\n")
+	switch {
+	case c.UsageText != "":
+		r.writeCode(c.UsageText)
+	case c.ArgsUsage != "":
+		r.writeCode(path + " " + c.ArgsUsage)
+	}
+	r.writeDescription(c.Description)
+	flags := c.Flags
+	if r.inherits(flags) {
+		flags = slices.DeleteFunc(slices.Clone(flags), r.isGlobal)
+	}
+	r.writeFlags(flags)
+	var rows []string
+	for _, sub := range visible(c.Subcommands) {
+		rows = append(rows, indexRow(path+" "+sub.Name, sub))
+	}
+	r.WriteString(generated.Table(rows, "command", "what it does"))
+	for _, sub := range visible(c.Subcommands) {
+		r.writeCommand(heading+"#", path+" "+sub.Name, sub)
+	}
+}
+
+func (r *reference) isGlobal(f cli.Flag) bool { return slices.Contains(r.global, f.String()) }
+
+// inherits reports whether a command has all flags of the program.
+func (r *reference) inherits(flags []cli.Flag) bool {
+	return !slices.ContainsFunc(r.global, func(help string) bool {
+		return !slices.ContainsFunc(flags, func(f cli.Flag) bool { return f.String() == help })
+	})
+}
+
+func (r *reference) writeCode(text string) {
+	if text != "" {
+		fmt.Fprintf(r, "```\n%s\n```\n\n", text)
+	}
+}
+
+// writeDescription writes indented lines as code, and the others as paragraphs.
+func (r *reference) writeDescription(description string) {
+	var prose, code []string
+	flush := func() {
+		if len(prose) > 0 {
+			r.WriteString(generated.Text(strings.Join(prose, " ")) + "\n\n")
+		}
+		r.writeCode(strings.Join(code, "\n"))
+		prose, code = nil, nil
+	}
+	for line := range strings.SplitSeq(description, "\n") {
+		indented, isCode := strings.CutPrefix(line, "  ")
+		switch {
+		case isCode:
+			code = append(code, indented)
+		case line == "":
+			flush()
+		case len(code) > 0, strings.HasPrefix(line, "Example"):
+			flush()
+			fallthrough
+		default:
+			prose = append(prose, line)
+		}
+	}
+	flush()
+}
+
+func (r *reference) writeFlags(flags []cli.Flag) {
+	var rows []string
+	for _, f := range flags {
+		if v, ok := f.(cli.VisibleFlag); ok && !v.IsVisible() {
+			continue
+		}
+		rows = append(rows, flagRow(f.(cli.DocGenerationFlag)))
+	}
+	r.WriteString(generated.Table(rows, "flag", "meaning"))
+}
+
+func flagRow(f cli.DocGenerationFlag) string {
+	usage, value := f.GetUsage(), "VALUE"
+	if parts := strings.SplitN(usage, "`", 3); len(parts) == 3 { // as in the help, the first quote names the value
+		usage, value = strings.Join(parts, ""), parts[1]
+	}
+	names := "`-" + strings.Join(f.Names(), "`, `-")
+	if f.TakesValue() {
+		names += " " + value
+	}
+	usage = generated.Text(usage)
+	standard := strings.Trim(f.GetDefaultText(), `"`)
+	if !slices.Contains([]string{"", "0", "0s", "false"}, standard) {
+		usage += " (default: `" + standard + "`)"
+	}
+	if variables := f.GetEnvVars(); len(variables) > 0 {
+		usage += " (environment: `" + strings.Join(variables, "`, `") + "`)"
+	}
+	return generated.Row(names+"`", usage)
+}

@@ -1,0 +1,16 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/cmd/clitest"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/e2e/generated"
+)
+
+func TestReferenceIsCurrent(t *testing.T) {
+	app := newApp(ui.New(strings.NewReader(""), io.Discard, io.Discard))
+	generated.Section(t, "../../docs/instar.md", clitest.Reference(app))
+}

@@ -1,0 +1,12 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/instarhq/instar/cmd/clitest"
+	"github.com/instarhq/instar/e2e/generated"
+)
+
+func TestReferenceIsCurrent(t *testing.T) {
+	generated.Section(t, "../../docs/instard.md", clitest.Reference(newApp()))
+}

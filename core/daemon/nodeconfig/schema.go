@@ -1,0 +1,196 @@
+package nodeconfig
+
+// The types of this file are the blocks of a configuration. The comments of their fields are the text of
+// docs/configuration.md, in Markdown. A test compares each sentence "Default: `VALUE`." with what Load does.
+
+//go:generate go test -run TestReferenceIsCurrent . -update
+
+import (
+	"github.com/hashicorp/hcl/v2"
+
+	"github.com/instarhq/instar/core"
+)
+
+// root is the whole configuration.
+type root struct {
+	// The directory with [all data of the node](operating.md#files-on-disk). instard creates it. Required, unless the
+	// flag `-data-dir` is given.
+	DataDir string `hcl:"data_dir,optional"`
+	// Directories with [drivers](drivers.md#which-drivers-run). They are searched before `plugins` in the data
+	// directory, and the directory of instard.
+	PluginDirs []string `hcl:"plugin_dirs,optional"`
+	// The name of the cluster. The node refuses to start in, or to join, a cluster with another name. Without it, a
+	// standalone node uses `dev`, and `instar cluster init` uses `main`.
+	Cluster string `hcl:"cluster,optional"`
+
+	// The name and the labels of this node.
+	Node *nodeBlock `hcl:"node,block"`
+	// Makes the node a member of [a cluster](cluster.md#setup). Without this block, the node is standalone.
+	Member *clusterBlock `hcl:"cluster,block"`
+	// Where the node serves [the API](api.md) and the console.
+	API *apiBlock `hcl:"api,block"`
+	// [Single sign-on](sign-in.md) with OpenID Connect. Every voter needs the same block.
+	SSO *ssoBlock `hcl:"sso,block"`
+	// [Metrics of instard](observability.md) for Prometheus.
+	Telemetry *telemetryBlock `hcl:"telemetry,block"`
+	// How `instar patch run -nodes` [updates this machine](patching.md#the-machines-of-the-nodes).
+	Maintenance *maintenanceBlock `hcl:"maintenance,block"`
+	// The [directories of this node](data.md#directories-of-the-node) that services may use as the `source` of a volume.
+	Volumes *volumesBlock `hcl:"volumes,block"`
+	// The authority that issues [certificates of routes](certificates.md#another-authority). Every voter needs the same
+	// block.
+	ACME *acmeBlock `hcl:"acme,block"`
+	// The log of instard, which goes to standard error.
+	Log *logBlock `hcl:"log,block"`
+
+	// A target that runs instances. Its [driver](drivers.md#included-drivers) defines the attributes, and
+	// `instar driver docs DRIVER` prints them.
+	Compute []target `hcl:"compute,block"`
+	// A target that carries routes. Its driver defines the attributes.
+	Traffic []target `hcl:"traffic,block"`
+	// A target that answers queries about [measurements](measurements.md). Its driver defines the attributes.
+	Metrics []target `hcl:"metrics,block"`
+}
+
+type nodeBlock struct {
+	// The name of this node. It cannot change later. Without it, the name is the host name up to its first dot.
+	Name string `hcl:"name,optional"`
+	// Labels for the [constraints](spec.md#placement) of services, for example `{ rack = "a" }`.
+	Labels map[string]string `hcl:"labels,optional"`
+}
+
+type clusterBlock struct {
+	// The name of the cluster. It takes precedence over the attribute `cluster`.
+	Name string `hcl:"name,optional"`
+	// The address for other members. One without a host, like the default, needs `advertise`. Default: `"0.0.0.0:4748"`.
+	Listen string `hcl:"listen,optional"`
+	// The address at which other members reach this node, if it is not `listen`.
+	Advertise string `hcl:"advertise,optional"`
+	// The address of [the relay](cluster.md#programs-that-listen-on-127001). Without it, the relay uses the address of
+	// `listen` with the next port. Other members reach it at the host of `advertise`.
+	Relay string `hcl:"relay,optional"`
+	// Addresses of members, for when [all addresses change at once](cluster.md#addresses), for example
+	// `["10.1.0.1:4748"]`.
+	Peers []string `hcl:"peers,optional"`
+	// A new node joins with the token in this file as soon as the file exists.
+	JoinTokenFile string `hcl:"join_token_file,optional"`
+	// The time after which the leader [removes an unreachable voter](cluster.md#replacing-a-lost-machine); `"0s"`: never.
+	// Only `instar cluster init` reads it: **it cannot change later**. Default: `"24h"`.
+	DeadAfter string `hcl:"dead_after,optional"`
+	// The time after which the instances of an [unreachable node](operating.md#nodes-that-fail) are replaced. Only
+	// `instar cluster init` reads it: **it cannot change later**. Default: `"30s"`.
+	NodeGrace string `hcl:"node_grace,optional"`
+}
+
+type apiBlock struct {
+	// The path of the unix socket. Without it, the socket is `instar.sock` in the data directory.
+	Socket string `hcl:"socket,optional"`
+	// The name or number of the group whose members may use the socket, as [administrators](hosts.md#administrators).
+	// Without it, instard reads the environment variable `INSTAR_SOCKET_GROUP`, or else uses its own group.
+	SocketGroup string `hcl:"socket_group,optional"`
+	// An address for the API over TCP, usually with the port 4747. Clients [need a token](security.md#authentication).
+	// Members of a cluster serve HTTPS. A standalone node serves HTTP, and accepts only a loopback address.
+	Listen string `hcl:"listen,optional"`
+	// A file with [a certificate for browsers](sign-in.md#a-certificate-for-browsers) at `listen`.
+	Certificate string `hcl:"certificate,optional"`
+	// The file with the key of `certificate`.
+	Key string `hcl:"key,optional"`
+}
+
+type ssoBlock struct {
+	// The URL of [the provider](sign-in.md#providers).
+	Issuer string `hcl:"issuer"`
+	// The id of the application, as the provider shows it.
+	ClientID string `hcl:"client_id"`
+	// A file with the secret of the application. It is read at each sign-in. A public client needs none.
+	ClientSecretFile string `hcl:"client_secret_file,optional"`
+	// A file with the CA of the provider, if the system does not trust it.
+	Root string `hcl:"root,optional"`
+	// The scopes to request. Some providers send groups only with the scope `groups`. Default: `["email", "profile"]`.
+	Scopes []string `hcl:"scopes,optional"`
+	// The claim with the name of a user, for the audit log and for `users`. Choose one that users cannot change. An
+	// address that the provider marks as unverified is refused. Default: `"email"`.
+	UserClaim string `hcl:"user_claim,optional"`
+	// The claim with the groups: a name, or a path such as `realm_access.roles`. It is read from the ID token, or else
+	// from UserInfo. Default: `"groups"`.
+	GroupsClaim string `hcl:"groups_claim,optional"`
+	// How long a sign-in is valid. Default: `"8h"`.
+	Lifetime string `hcl:"lifetime,optional"`
+	// Gives a [role](security.md#roles) to groups or users. At least one block is required, and the first one that
+	// matches a user decides.
+	Roles []roleBlock `hcl:"role,block"`
+	Range hcl.Range   `hcl:",def_range"`
+}
+
+type roleBlock struct {
+	Role string `hcl:"role,label"`
+	// The groups whose members get the role.
+	Groups []string `hcl:"groups,optional"`
+	// The users who get the role, by their `user_claim`.
+	Users []string `hcl:"users,optional"`
+	// Limits the role to these services. A name may end with `*`.
+	Services []string `hcl:"services,optional"`
+	// A deployer or a viewer [reads only its services](security.md#limited-reads).
+	LimitReads bool `hcl:"limit_reads,optional"`
+	// Additional permissions: `policy-exceptions`, `vulnerability-triage` or `sessions`.
+	Allow []core.Permission `hcl:"allow,optional"`
+	Range hcl.Range         `hcl:",def_range"`
+}
+
+type telemetryBlock struct {
+	// An address that serves the metrics without authentication, for example `"127.0.0.1:9290"`.
+	Listen string `hcl:"listen,optional"`
+}
+
+type maintenanceBlock struct {
+	// The full path of the program that updates the machine, and its arguments. Without it, the machine is not updated.
+	Command []string `hcl:"command,optional"`
+	// How long the command may run. Default: `"1h"`.
+	Timeout string `hcl:"timeout,optional"`
+	// The directory in which instard finds the file system of the machine, with its packages, if that is not `/`.
+	Root string `hcl:"root,optional"`
+}
+
+type volumesBlock struct {
+	// Directories that all services may use, with their subdirectories.
+	Allow []string `hcl:"allow,optional"`
+	// Reserves a directory, or a volume of the container engine such as `engine:pgdata`, for some services.
+	Sources []reservedSource `hcl:"source,block"`
+}
+
+type reservedSource struct {
+	Source string `hcl:"source,label"`
+	// The services that may use it. A name may end with `*`.
+	Services []string  `hcl:"services"`
+	Range    hcl.Range `hcl:",def_range"`
+}
+
+type acmeBlock struct {
+	// The URL of the ACME directory. Default: `"https://acme-v02.api.letsencrypt.org/directory"`.
+	Directory string `hcl:"directory,optional"`
+	// A file with the CA of the authority's server, if the system does not trust it.
+	Root string `hcl:"root,optional"`
+	// The address at which nodes answer `http-01` challenges, if it is not `":80"`. Without a host, the host of the
+	// route's listener is used.
+	Listen string `hcl:"listen,optional"`
+	// The id of an external account, if the authority requires one. It needs `key_file`.
+	KeyID string `hcl:"key_id,optional"`
+	// A file with the HMAC key of the external account, in base64.
+	KeyFile string `hcl:"key_file,optional"`
+	// The type of challenge: `"http-01"` (the default), or `"tls-alpn-01"` if port 80 is not reachable.
+	Challenge string `hcl:"challenge,optional"`
+}
+
+type logBlock struct {
+	// `"trace"`, `"debug"`, `"info"` (the default), `"warn"` or `"error"`.
+	Level string `hcl:"level,optional"`
+	// Writes each line as a JSON object.
+	JSON bool `hcl:"json,optional"`
+}
+
+type target struct {
+	Driver string    `hcl:"driver,label"`
+	Name   string    `hcl:"target,label"`
+	Body   hcl.Body  `hcl:",remain"`
+	Range  hcl.Range `hcl:",def_range"`
+}

@@ -1,0 +1,212 @@
+package server_test
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core/server"
+	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/e2e/generated"
+)
+
+// apiDocument has the parts of the OpenAPI document that docs/api.md shows.
+type apiDocument struct {
+	Paths      map[string]map[string]documentedOperation
+	Components struct{ Schemas map[string]schema }
+}
+
+type documentedOperation struct {
+	Parameters []struct {
+		Name, In string
+		Required bool
+		Schema   schema
+	}
+	RequestBody content
+	Responses   map[string]content
+}
+
+type content struct {
+	Content map[string]struct{ Schema schema }
+}
+
+type schema struct {
+	Ref         string `json:"$ref"`
+	Type        any    // a name, or a name and "null"
+	Description string
+	Default     any
+	Enum        []string
+	Items       *schema
+	Properties  map[string]schema
+	Required    []string
+}
+
+// commonParameters are explained once, at the top of the page.
+var commonParameters = []string{"Request-Id", "Instar-Reason", "Instar-Full-Reason", "limit", "cursor", "at"}
+
+func currentDocument(t *testing.T) []byte {
+	t.Helper()
+	compact, err := server.OpenAPI(declared)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var indented bytes.Buffer
+	if err := json.Indent(&indented, compact, "", "  "); err != nil {
+		t.Fatal(err)
+	}
+	return append(indented.Bytes(), '\n')
+}
+
+func TestOpenAPIDocument(t *testing.T) {
+	generated.File(t, "../../docs/openapi.json", string(currentDocument(t)))
+}
+
+func TestReferenceIsCurrent(t *testing.T) {
+	var d apiDocument
+	if err := json.Unmarshal(currentDocument(t), &d); err != nil {
+		t.Fatal(err)
+	}
+	groups := map[string][]route.Route{}
+	for _, r := range declared {
+		groups[groupOf(&r)] = append(groups[groupOf(&r)], r)
+	}
+	var index []string
+	var sections strings.Builder
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		slices.SortFunc(groups[group], func(a, b route.Route) int {
+			return cmp.Or(cmp.Compare(pathOf(&a), pathOf(&b)), cmp.Compare(a.Method(), b.Method()))
+		})
+		fmt.Fprintf(&sections, "## %s\n\n", group)
+		var links []string
+		for _, r := range groups[group] {
+			links = append(links, fmt.Sprintf("[%s](%s)", r.ID, generated.Anchor(r.ID)))
+			sections.WriteString(d.describe(&r))
+		}
+		index = append(index, generated.Row("`"+group+"`", strings.Join(links, ", ")))
+	}
+	generated.Section(t, "../../docs/api.md", generated.Table(index, "path", "operations")+sections.String())
+}
+
+func pathOf(r *route.Route) string { return strings.Fields(r.Path)[1] }
+
+// groupOf returns the beginning of the path: /v1/services.
+func groupOf(r *route.Route) string {
+	parts := strings.Split(pathOf(r), "/")
+	return strings.Join(parts[:min(len(parts), 3)], "/")
+}
+
+func (d *apiDocument) describe(r *route.Route) string {
+	o := d.Paths[pathOf(r)][strings.ToLower(r.Method())]
+	text := fmt.Sprintf("### %s\n\n`%s`\n\n%s. %s", r.ID, r.Path, generated.Text(r.Summary), describeRoles(r.Roles))
+	if r.Verb != "" && r.Verb != route.NoRecord {
+		text += fmt.Sprintf(" Its record has the verb `%s`.", r.Verb)
+	}
+	var common, rows []string
+	for _, p := range o.Parameters {
+		switch {
+		case p.In == "path":
+		case slices.Contains(commonParameters, p.Name) && isCommon(p.Name, p.Schema):
+			common = append(common, "`"+p.Name+"`")
+		default:
+			rows = append(rows, p.Schema.row(p.Name, p.In, p.Required))
+		}
+	}
+	if len(common) > 0 {
+		text += " It accepts " + strings.Join(common, ", ") + "."
+	}
+	for _, mediaType := range slices.Sorted(maps.Keys(o.RequestBody.Content)) {
+		body := d.resolve(o.RequestBody.Content[mediaType].Schema)
+		if len(body.Properties) == 0 {
+			text += fmt.Sprintf(" The body is `%s`.", mediaType)
+		}
+		for _, name := range slices.Sorted(maps.Keys(body.Properties)) {
+			rows = append(rows, body.Properties[name].row(name, "body", slices.Contains(body.Required, name)))
+		}
+	}
+	return text + "\n\n" + generated.Table(rows, "name", "in", "type", "meaning") + d.describeAnswer(o)
+}
+
+// isCommon reports whether a parameter with a common name also has the common meaning.
+func isCommon(name string, s schema) bool {
+	switch name {
+	case "at":
+		return s.Type == "integer"
+	case "limit":
+		return s.Default == float64(200)
+	}
+	return true
+}
+
+func describeRoles(roles route.Roles) string {
+	if roles.IsPublic() {
+		return "It needs no token."
+	}
+	if roles.Needs() == route.Everyone.Needs() {
+		return "Every role may call it."
+	}
+	return "I" + strings.TrimPrefix(roles.Needs(), "i") + "."
+}
+
+func (d *apiDocument) describeAnswer(o documentedOperation) string {
+	status := slices.Min(slices.Collect(maps.Keys(o.Responses)))
+	text, answers := "Answer: "+status, o.Responses[status].Content
+	for _, mediaType := range slices.Sorted(maps.Keys(answers)) {
+		if mediaType != "application/json" {
+			text += ", `" + mediaType + "`"
+			continue
+		}
+		answer := answers[mediaType].Schema
+		fields := d.resolve(answer).Properties
+		if items, isPage := fields["items"]; isPage && strings.HasPrefix(path.Base(answer.Ref), "Page") {
+			text += ", a page of " + items.Items.typeName()
+			fields = d.resolve(*items.Items).Properties
+		} else {
+			text += ", " + answer.typeName()
+		}
+		if len(fields) > 0 {
+			text += " with `" + strings.Join(slices.Sorted(maps.Keys(fields)), "`, `") + "`"
+		}
+	}
+	return text + ".\n\n"
+}
+
+func (d *apiDocument) resolve(s schema) schema {
+	if s.Ref == "" {
+		return s
+	}
+	return d.Components.Schemas[path.Base(s.Ref)]
+}
+
+func (s schema) typeName() string {
+	switch {
+	case s.Ref != "":
+		return "`" + path.Base(s.Ref) + "`"
+	case s.Items != nil:
+		return "list of " + s.Items.typeName()
+	case len(s.Enum) > 0:
+		return "`" + strings.Join(s.Enum, "`, `") + "`"
+	case s.Type == nil:
+		return "any"
+	}
+	if names, isNullable := s.Type.([]any); isNullable {
+		return fmt.Sprint(names[0])
+	}
+	return fmt.Sprint(s.Type)
+}
+
+func (s schema) row(name, in string, isRequired bool) string {
+	kind := s.typeName()
+	if isRequired {
+		kind += ", required"
+	}
+	if s.Default != nil {
+		kind += fmt.Sprintf(", default `%v`", s.Default)
+	}
+	return generated.Row("`"+name+"`", in, kind, generated.Text(s.Description))
+}
