@@ -196,9 +196,12 @@ func (d *Driver) commit(c *change) error {
 	}
 	for address, rules := range c.rules {
 		delete(left, address)
-		if socket := c.sockets[address]; socket != nil {
+		switch socket := c.sockets[address]; {
+		case d.departure.over:
+			d.listeners[address] = &listenState{}
+		case socket != nil:
 			d.openListener(address, socket, rules)
-		} else {
+		default:
 			d.listeners[address].listener.Set(rules)
 		}
 	}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -16,7 +17,7 @@ const idleTime = time.Second
 // send nothing more, and then the listeners close.
 type departure struct {
 	cancel context.CancelFunc // nil: the node does not leave
-	over   bool               // the listeners are closed
+	over   bool               // the listeners are closed, and none opens until the departure is cancelled
 }
 
 // setLeaving begins or cancels the departure, according to the settings. d.mu must be held.
@@ -26,13 +27,8 @@ func (d *Driver) setLeaving(settings *front.Settings) {
 	}
 	if !settings.Departure.Leaving {
 		d.departure.cancel()
-		closed := d.departure.over
 		d.departure = departure{}
-		for address := range d.listeners {
-			if closed {
-				d.reopenListener(address)
-			}
-		}
+		d.openMissingListeners()
 		return
 	}
 	grace := settings.CheckGrace
@@ -58,11 +54,13 @@ func (d *Driver) closeListenersAfter(ctx context.Context, grace time.Duration) {
 	}
 	d.departure.over = true
 	var last []*front.Listener
-	for _, p := range d.listeners {
+	for address, p := range d.listeners {
 		if p.listener != nil {
 			last = append(last, p.listener)
 		}
+		d.listeners[address] = &listenState{}
 	}
+	d.probes.Changed()
 	d.mu.Unlock()
 	done := make(chan struct{})
 	for _, l := range last {
@@ -77,6 +75,22 @@ func (d *Driver) closeListenersAfter(ctx context.Context, grace time.Duration) {
 		return
 	}
 	go d.closeIdle(ctx)
+}
+
+// differsOnlyInLeaving reports whether two configurations are the same, apart from the attribute "leaving".
+func differsOnlyInLeaving(a, b sdk.ConfigureRequest) bool {
+	for _, req := range []*sdk.ConfigureRequest{&a, &b} {
+		var values map[string]json.RawMessage
+		if len(req.Config) > 0 && json.Unmarshal(req.Config, &values) != nil {
+			return false
+		}
+		delete(values, "leaving")
+		req.Config = nil
+		if len(values) > 0 {
+			req.Config, _ = json.Marshal(values) // it was just decoded
+		}
+	}
+	return sameConfiguration(a, b)
 }
 
 func decodeDeparture(c *targetConfig) (front.Departure, time.Duration, error) {

@@ -130,14 +130,28 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 			req.Generation, old.Generation)
 	}
 	req.StateDir = ""
-	if old == nil || !sameConfiguration(*old, req) {
-		if err := d.save(d.state.Configured(&req)); err != nil {
-			return err
-		}
+	if err := d.saveConfiguration(&req); err != nil {
+		return err
 	}
 	d.server.Set(settings)
 	d.setLeaving(&settings)
 	return nil
+}
+
+// saveConfiguration stores a configuration if it has changed. A node leaves and returns also if that fails, because a
+// machine with a full disk must be able to shut down.
+func (d *Driver) saveConfiguration(req *sdk.ConfigureRequest) error {
+	old, next := d.state.Configure, d.state.Configured(req)
+	if old != nil && sameConfiguration(*old, *req) {
+		return nil
+	}
+	err := d.save(next)
+	if err != nil && old != nil && differsOnlyInLeaving(*old, *req) {
+		d.logger.Warn("cannot save whether the node is leaving", "error", err)
+		d.state = next
+		return nil
+	}
+	return err
 }
 
 func sameConfiguration(a, b sdk.ConfigureRequest) bool {

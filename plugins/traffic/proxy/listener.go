@@ -15,10 +15,10 @@ import (
 	"github.com/instarhq/instar/sdk/kit/routing"
 )
 
-// listenState is the listener at an address, or the reason why it could not be opened.
+// listenState is the listener at an address, or the reason why there is none.
 type listenState struct {
-	listener *front.Listener // nil: it could not be opened
-	err      error           // why not
+	listener *front.Listener // nil: it is not open
+	err      error           // why not; nil: the node has left
 }
 
 // listen opens a listening socket. The error has a code and names the address.
@@ -154,22 +154,25 @@ func (d *Driver) retryListeners() {
 	for {
 		<-time.After(retryOpen)
 		d.mu.Lock()
-		failed := false
-		if !d.superseded && !d.closed {
-			for address, p := range d.listeners {
-				if p.listener == nil {
-					d.reopenListener(address)
-					failed = failed || d.listeners[address].listener == nil
-				}
-			}
-		}
-		if !failed {
+		if d.superseded || d.closed || d.departure.over || d.openMissingListeners() {
 			d.retrying = false
 			d.mu.Unlock()
 			return
 		}
 		d.mu.Unlock()
 	}
+}
+
+// openMissingListeners opens the listeners that are not open, and reports whether all are open now.
+func (d *Driver) openMissingListeners() bool {
+	all := true
+	for address, p := range d.listeners {
+		if p.listener == nil {
+			d.reopenListener(address)
+			all = all && d.listeners[address].listener != nil
+		}
+	}
+	return all
 }
 
 // reopenListener opens the listener at an address for the current routes.
@@ -191,9 +194,10 @@ func (d *Driver) reopenListener(address string) {
 	d.probes.Changed()
 }
 
-// openSocket opens a socket for the address of a route, or returns nil if this process has a listener there.
+// openSocket opens a socket for the address of a route. It returns nil if this process has a listener there, or if the
+// node has left.
 func (d *Driver) openSocket(id, address string) (*net.TCPListener, error) {
-	if p := d.listeners[address]; p != nil && p.listener != nil {
+	if p := d.listeners[address]; d.departure.over || p != nil && p.listener != nil {
 		return nil, nil
 	}
 	if old := d.predecessorListener(id, address); old != nil {

@@ -54,7 +54,7 @@ func (d *Driver) observe(id string) (o sdk.Observation, ok bool) {
 	if r := d.routes[id]; r != nil {
 		o, ok = r.Observe(now), true
 		p := d.listeners[d.state.Routes[id].Listen]
-		o.Listening = p != nil && p.listener != nil && !d.superseded && !d.closed && !d.departure.over
+		o.Listening = p != nil && p.listener != nil && !d.superseded && !d.closed
 	}
 	for _, r := range d.removed[id] {
 		if gone := r.Observe(now); len(gone.Draining) > 0 {
@@ -142,7 +142,7 @@ func (d *Driver) health() sdk.Health {
 	}
 	var reasons []string
 	for address, p := range d.listeners {
-		if p.listener == nil {
+		if p.err != nil {
 			reasons = append(reasons, fmt.Sprintf("listener %s: %v", address, p.err))
 		}
 	}
