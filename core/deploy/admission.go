@@ -12,11 +12,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// proposal is a change of services as the rules of admission see it.
+// proposal is a change of services as the rules of admission see it. It does not say whether the change is only planned,
+// so a plan is refused like its change.
 type proposal struct {
 	kind      changeKind
 	requester requester
-	plans     bool // a plan: policies return verdicts and refuse nothing
 	quiet     bool // as in Change
 	inScope   bool // as in Change
 	services  []proposed
@@ -50,11 +50,9 @@ func requesterOf(ctx context.Context, meta core.Meta) requester {
 	}
 }
 
-// newProposal returns the proposal of a command, without services. Automatic scaling that only observes is a plan.
+// newProposal returns the proposal of a command, without services.
 func newProposal(ctx context.Context, meta core.Meta) *proposal {
-	return &proposal{
-		kind: kindOf(meta), requester: requesterOf(ctx, meta), plans: meta.HasVerb(core.VerbServiceScaleObserve),
-	}
+	return &proposal{kind: kindOf(meta), requester: requesterOf(ctx, meta)}
 }
 
 // proposed is a service after the change, with one of its revisions.
@@ -101,37 +99,37 @@ type rule func(r state.Reader, p *proposal) error
 
 // rules are the rules of admission. The first one that refuses a change gives the answer. Policies come after them.
 var rules = []rule{
-	checkPlanAfterRestore, // a plan is frozen like its change
-	checkScope,            // each service is in the caller's token
-	checkTotal,            // the change fits into a transaction
-	checkLevel,            // all members can read it
-	checkSize,             // a route can list the instances
-	checkRoutes,           // no route conflicts with another, or takes its requests without the right
-	checkListenerAliases,  // a deployer opens no other team's listener under another spelling
-	checkSideEffects,      // it joins or ends no rollout of a service outside the token
-	checkCopies,           // a copy of an environment gets no foreign secrets, and its tasks stay inside
-	checkEmpty,            // a service that scales to 0 can wake again
-	checkTasks,            // the compute driver can run tasks,
-	checkHealthCommands,   // run health commands,
-	checkConfigPorts,      // write ports into configs,
-	checkSecrets,          // give secrets (and the service may have them),
-	checkVolumes,          // and mount volumes
-	checkDataKept,         // no service starts without its data
-	checkSharedSources,    // no two volumes overlap, unless they are shared
-	checkCertificates,     // the traffic driver can use certificates from ACME
-	checkNeighbours,       // called services exist and allow the calls; dependencies have no circle
-	checkSticky,           // the traffic driver can keep clients at a revision
-	checkRequests,         // a canary gets requests
-	checkTrafficTargets,   // the traffic targets can split and count requests
+	checkScope,           // each service is in the caller's token
+	checkTotal,           // the change fits into a transaction
+	checkLevel,           // all members can read it
+	checkSize,            // a route can list the instances
+	checkRoutes,          // no route conflicts with another, or takes its requests without the right
+	checkListenerAliases, // a deployer opens no other team's listener under another spelling
+	checkSideEffects,     // it joins or ends no rollout of a service outside the token
+	checkCopies,          // a copy of an environment gets no foreign secrets, and its tasks stay inside
+	checkEmpty,           // a service that scales to 0 can wake again
+	checkTasks,           // the compute driver can run tasks,
+	checkHealthCommands,  // run health commands,
+	checkConfigPorts,     // write ports into configs,
+	checkSecrets,         // give secrets (and the service may have them),
+	checkVolumes,         // and mount volumes
+	checkDataKept,        // no service starts without its data
+	checkSharedSources,   // no two volumes overlap, unless they are shared
+	checkCertificates,    // the traffic driver can use certificates from ACME
+	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
+	checkSticky,          // the traffic driver can keep clients at a revision
+	checkRequests,        // a canary gets requests
+	checkTrafficTargets,  // the traffic targets can split and count requests
 }
 
 // admitPlan is the stage admit. It adds the verdicts and warnings of the rules to the plan.
 func admitPlan(ctx context.Context, a *attempt) error {
 	p := newProposal(ctx, a.Meta)
 	p.addSet(a.Set, &a.plan)
-	p.plans, p.quiet, p.inScope, p.prunes = a.onlyPlan, a.Quiet, a.inScope, a.Prunes
+	p.quiet, p.inScope, p.prunes = a.Quiet, a.inScope, a.Prunes
 	p.signatures, p.environments = a.Signatures, a.joined.member
-	if err := a.engine.admit(a.r, p); err != nil {
+	err := a.engine.admit(a.r, p)
+	if err != nil && (!a.onlyPlan || !IsRefusal(err)) { // a plan has the verdicts of policies instead
 		return err
 	}
 	p.addVerdicts(&a.plan)
@@ -148,14 +146,6 @@ func (e *Engine) admit(r state.Reader, p *proposal) error {
 		}
 	}
 	return e.checkPolicies(r, p)
-}
-
-// checkPlanAfterRestore refuses a plan as long as its change would be refused.
-func checkPlanAfterRestore(r state.Reader, p *proposal) error {
-	if !p.plans {
-		return nil
-	}
-	return state.CheckNotFrozen(r)
 }
 
 // warn adds a warning about a service to the plan, once.

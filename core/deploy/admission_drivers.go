@@ -87,14 +87,7 @@ func checkSecrets(r state.Reader, p *proposal) error {
 				WithHint("`instar driver list` shows the drivers with the capability \"secrets\"")
 		}
 		for _, pin := range s.spec.Secrets {
-			if p.plans && pin.ID == "" {
-				continue // the apply creates the value
-			}
-			_, err := secrets.Pinned(r, s.name, pin)
-			declared := slices.ContainsFunc(p.secrets, func(d core.DeclaredSecret) bool {
-				return d.Name == pin.Name && slices.Contains(d.Services, s.name)
-			})
-			if err != nil && (!p.plans || !declared || core.CodeOf(err) != core.CodeDenied) {
+			if _, err := secrets.Pinned(r, s.name, pin); err != nil {
 				return err
 			}
 		}

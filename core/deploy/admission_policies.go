@@ -15,8 +15,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// checkPolicies evaluates the policies in force. A plan gets the verdicts; other changes are refused if a policy denies
-// them. Replacing and moving instances is never checked: a policy does not end running services.
+// checkPolicies gives a proposal the verdicts of the policies in force, and refuses it if one denies it. Replacing and
+// moving instances is never checked: a policy does not end running services.
 func (e *Engine) checkPolicies(r state.Reader, p *proposal) error {
 	if tx, writes := r.(*state.Tx); writes {
 		compliance.RequireUnchanged(tx)
@@ -31,9 +31,6 @@ func (e *Engine) checkPolicies(r state.Reader, p *proposal) error {
 	p.unknown = unknownContents(policies, change.Services)
 	p.verdicts = compliance.OnePerPolicy(e.evaluator.EvaluateChange(policies, compliance.ActiveExceptions(r, now),
 		compliance.Nodes(r), change))
-	if p.plans {
-		return nil
-	}
 	return refusal(p.verdicts, p.quiet || p.kind == kindPatch) // a patch waits, and shows why
 }
 

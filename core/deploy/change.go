@@ -36,7 +36,7 @@ type Change struct {
 }
 
 // The stages of a change, in their order. complete asks drivers and registries, so it runs before the transaction.
-// A plan ends after admit. Something new that every change needs is a new step here, or a new entry in rules.
+// A plan passes them all. Something new that every change needs is a new step here, or a new entry in rules.
 var (
 	stageComplete = stage{authorize, normalise, pinArtifacts, askDrivers, findSignatures, sealValues}
 	stagePlan     = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}
@@ -52,8 +52,8 @@ type attempt struct {
 	Change
 	engine   *Engine
 	r        state.Reader
-	tx       *state.Tx // nil: in the stage complete, or in a plan
-	onlyPlan bool
+	tx       *state.Tx // nil: in the stage complete
+	onlyPlan bool      // the transaction will be discarded
 
 	plan     core.Plan
 	declared []string      // the services that the change names; planEnvironments may add others
@@ -71,17 +71,28 @@ func (a *attempt) run(ctx context.Context, stages ...stage) error {
 	return nil
 }
 
-// Preview returns the plan of a change, with the verdicts of policies. It writes nothing.
+// Preview returns the plan of a change, with the verdicts of policies. It makes the change in a transaction that it
+// discards, so it fails where the change would.
 func (e *Engine) Preview(ctx context.Context, c Change) (core.Plan, error) {
 	c, err := e.complete(ctx, c, true)
 	if err != nil {
 		return core.Plan{}, err
 	}
-	a := &attempt{Change: c, engine: e, r: e.state.View(), onlyPlan: true}
-	if err := a.run(ctx, stagePlan, stageAdmit); err != nil {
+	a := &attempt{Change: c, engine: e, onlyPlan: true}
+	err = e.state.Rehearse(func(tx *state.Tx) error { return a.runIn(ctx, tx) })
+	if err != nil && !warnOfWait(&a.plan, err) {
 		return core.Plan{}, err
 	}
 	return a.plan, nil
+}
+
+// runIn runs the stages of a complete change in a transaction.
+func (a *attempt) runIn(ctx context.Context, tx *state.Tx) error {
+	if err := state.CheckNotFrozen(tx); err != nil {
+		return err
+	}
+	a.r, a.tx = tx, tx
+	return a.run(ctx, stagePlan, stageAdmit, stageWrite)
 }
 
 // Submit makes a change in a transaction of its own. The answer also has the rollouts in progress that earlier requests
@@ -120,11 +131,8 @@ func (e *Engine) SubmitIn(ctx context.Context, tx *state.Tx, c Change) (core.App
 	if !c.Derived && !c.isComplete {
 		return core.Applied{}, core.Errorf(core.CodeInternal, "%s: the change is not complete", c.Meta.Verb)
 	}
-	if err := state.CheckNotFrozen(tx); err != nil {
-		return core.Applied{}, err
-	}
-	a := &attempt{Change: c, engine: e, r: tx, tx: tx}
-	if err := a.run(ctx, stagePlan, stageAdmit, stageWrite); err != nil {
+	a := &attempt{Change: c, engine: e}
+	if err := a.runIn(ctx, tx); err != nil {
 		return core.Applied{}, err
 	}
 	return core.Applied{Rollouts: a.rollouts, Plan: &a.plan}, nil

@@ -184,10 +184,10 @@ func sealValues(ctx context.Context, a *attempt) error {
 			return err
 		}
 		value := e.newValue(d.Name, a.Meta.Principal)
-		if !a.onlyPlan {
-			if err := e.sealer.Seal(ctx, &value, d.Value); err != nil {
-				return err
-			}
+		if a.onlyPlan { // a plan creates no key and is the same each time, but the size of its transaction counts
+			value.ID, value.Sealed = "", make([]byte, len(d.Value))
+		} else if err := e.sealer.Seal(ctx, &value, d.Value); err != nil {
+			return err
 		}
 		a.values = append(a.values, value)
 	}

@@ -12,40 +12,31 @@ import (
 
 // The steps of the stage plan compare a set with the desired state.
 
-// planDeclaredSecrets plans the secrets of the set. A transaction gets them here already, because the services refer
-// to them.
+// planDeclaredSecrets plans the secrets of the set. The transaction gets them here already, because the services
+// refer to them.
 func planDeclaredSecrets(ctx context.Context, a *attempt) (err error) {
 	if !a.Derived { // again, because the view of the stage complete may have been old
 		if err := mayDeclare(ctx, a.r, &a.Set); err != nil {
 			return err
 		}
 	}
-	if !a.onlyPlan {
-		putValues(a.tx, a.values)
-	}
 	a.plan.Secrets, err = planSecrets(a.r, &a.Set)
 	if err != nil {
 		return err
 	}
-	if a.onlyPlan {
-		planValues(a.r, a.values, a.plan.Secrets)
-	} else {
-		putSecrets(ctx, a.tx, &a.Set, &a.plan, a.Meta.Principal, a.engine.now())
-	}
+	putSecrets(ctx, a.tx, &a.Set, &a.plan, a.Meta.Principal, a.engine.now())
+	planValues(a.r, a.values, a.plan.Secrets)
+	putValues(a.tx, a.values)
 	return nil
 }
 
 // planServices plans each service of the set. An apply gives it the current values of its secrets; a patch and a return
 // keep those of the revision.
 func planServices(_ context.Context, a *attempt) error {
-	var planned []core.SecretValue
-	if a.onlyPlan {
-		planned = a.values
-	}
 	for i := range a.Set.Services {
 		d := &a.Set.Services[i]
 		if kindOf(a.Meta) == kindApply {
-			if err := pinSecrets(a.r, d, planned); err != nil {
+			if err := pinSecrets(a.r, d); err != nil {
 				return err
 			}
 		}

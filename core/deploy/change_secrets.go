@@ -12,14 +12,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// putValues writes new values and makes them current.
+// putValues writes new values of secrets that exist, and makes them current.
 func putValues(tx *state.Tx, values []core.SecretValue) {
 	for _, v := range values {
 		s, _ := state.Secrets.Get(tx, v.Secret)
-		if !s.Removed.IsZero() {
-			s.Services = nil // of a removed secret with this name: the declaration has the services of the new one
-		}
-		s.Format, s.Name, s.Changed, s.By, s.Removed = core.Format, v.Secret, v.Created, v.By, time.Time{}
+		s.Changed, s.By = v.Created, v.By
 		s.Values++
 		s.Value, v.Number = s.Values, s.Values
 		state.Secrets.Put(tx, s.Name, s)
@@ -108,15 +105,11 @@ func putSecrets(ctx context.Context, tx *state.Tx, set *core.Set, plan *core.Pla
 	}
 }
 
-// pinSecrets pins the current values of a declared service's secrets. planned has the values that exist only in a plan.
-func pinSecrets(r state.Reader, d *core.Declared, planned []core.SecretValue) error {
+// pinSecrets pins the current values of a declared service's secrets.
+func pinSecrets(r state.Reader, d *core.Declared) error {
 	for i := range d.Spec.Secrets {
 		pin := &d.Spec.Secrets[i]
 		s, ok := state.Secrets.Get(r, pin.Name)
-		if hasValueFor(planned, pin.Name) {
-			pin.Number, pin.ID = s.Values+1, ""
-			continue
-		}
 		v, set := state.SecretValues.Get(r, core.SecretValueID(pin.Name, s.Value))
 		if !ok || !set || !s.Removed.IsZero() {
 			return core.Errorf(core.CodeNotFound, "service %q uses the secret %q, which has no value",

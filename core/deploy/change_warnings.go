@@ -4,12 +4,29 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
 )
 
 // A plan says what a person should know before the change. Rules of admission add their own warnings.
+
+// warnOfWait turns the conflict with a rollout that is ending into a warning, and reports whether err is one. Clients
+// wait for that end between the plan and the apply.
+func warnOfWait(plan *core.Plan, err error) bool {
+	conflict, ok := core.AsError(err)
+	if !ok || conflict.Code != core.CodeConflict {
+		return false
+	}
+	for i := range plan.Services {
+		if sp := &plan.Services[i]; strings.HasPrefix(conflict.Object, string(core.KindRollout)+"/"+sp.Service+"/") {
+			sp.Warnings = append(sp.Warnings, conflict.Message+": an apply must wait until it has ended")
+			return true
+		}
+	}
+	return false
+}
 
 // warnOfSource warns a client that changes a service which a source declares.
 func warnOfSource(r state.Reader, principal string, sp *core.ServicePlan) {

@@ -92,6 +92,7 @@ type ServiceTx struct {
 	View *rollout.View
 
 	engine *Engine
+	meta   core.Meta
 	asked  *proposal
 }
 
@@ -109,7 +110,7 @@ func (e *Engine) UpdateService(
 		if !ok {
 			return core.Applied{}, ErrNoService(service)
 		}
-		s := &ServiceTx{Tx: tx, View: &view, engine: e, asked: newProposal(ctx, meta)}
+		s := &ServiceTx{Tx: tx, View: &view, engine: e, meta: meta, asked: newProposal(ctx, meta)}
 		change, err := decide(s)
 		verdicts = s.asked.verdicts
 		if err != nil {
@@ -143,7 +144,8 @@ func (s *ServiceTx) Scale(count int) (rollout.Change, error) {
 			name: svc.Name, action: core.ActionScale, revision: revision, count: count, spec: s.View.Specs[revision],
 		})
 	}
-	if err := s.engine.admit(s.Tx, s.asked); err != nil {
+	err := s.engine.admit(s.Tx, s.asked)
+	if err != nil && (!IsRefusal(err) || !s.meta.HasVerb(core.VerbServiceScaleObserve)) { // observing changes nothing
 		return rollout.Change{}, err
 	}
 	return rollout.Scale(*s.View, count)

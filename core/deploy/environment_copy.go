@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,25 +21,19 @@ func (e *Engine) CopyEnvironment(
 	if err := completeCopy(&asked); err != nil {
 		return core.Applied{}, err
 	}
-	if asked.Plan {
-		meta.RequestID = "" // a plan is never the repetition of a request
+	if !asked.Plan {
+		return e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) { return e.copyIn(ctx, tx, meta, name, &asked) })
 	}
-	var plan *core.Plan
-	applied, err := e.Execute(ctx, meta, func(tx *state.Tx) (core.Applied, error) {
-		applied, err := e.copyIn(ctx, tx, meta, name, &asked)
-		if err == nil && asked.Plan {
-			plan, err = applied.Plan, errOnlyPlanned
+	var planned core.Applied
+	err := e.state.Rehearse(func(tx *state.Tx) (err error) {
+		if err := state.CheckNotFrozen(tx); err != nil {
+			return err
 		}
-		return applied, err
+		planned, err = e.copyIn(ctx, tx, meta, name, &asked)
+		return err
 	})
-	if errors.Is(err, errOnlyPlanned) {
-		return core.Applied{Plan: plan}, nil
-	}
-	return applied, err
+	return core.Applied{Plan: planned.Plan}, err
 }
-
-// errOnlyPlanned discards the transaction of a plan.
-var errOnlyPlanned = errors.New("only planned")
 
 // completeCopy checks and normalises the description of a copy.
 func completeCopy(asked *core.EnvironmentCopy) (err error) {
@@ -91,7 +84,7 @@ func (e *Engine) copyIn(
 	if len(diff) > 0 || !slices.Equal(was.Services, next.Services) {
 		state.Environments.Put(tx, next.Name, next) // first, so that admission knows that the services are those of a copy
 	}
-	change := Change{Meta: meta, Set: set, Reason: "copy of environment " + name, Derived: true, Quiet: asked.Plan}
+	change := Change{Meta: meta, Set: set, Reason: "copy of environment " + name, Derived: true}
 	applied, err := e.SubmitIn(ctx, tx, change)
 	if err != nil {
 		return core.Applied{}, err

@@ -96,6 +96,12 @@ func (s *State) Update(ctx context.Context, meta core.Meta, fn func(*Tx) error) 
 	}
 }
 
+// Rehearse runs fn like Update, and discards its writes.
+func (s *State) Rehearse(fn func(*Tx) error) error {
+	_, err := s.begin(core.Meta{}).run(fn)
+	return err
+}
+
 func (s *State) begin(meta core.Meta) *Tx {
 	view := s.View()
 	return &Tx{view: view, scratch: view.all.draft(), meta: meta, ops: map[opKey]core.Op{}}
