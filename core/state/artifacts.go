@@ -1,53 +1,149 @@
 package state
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"iter"
+	"maps"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 )
 
-// Artifacts returns, by driver and digest, the artifacts that services may need soon: those of active, desired and warm
-// revisions, of a rollout in progress, of running instances, and of patches that are not complete.
-func Artifacts(r Reader) map[string]map[core.Digest]core.Artifact {
-	needed := map[string]map[core.Digest]core.Artifact{}
-	type revisionKey struct {
-		service string
-		number  int
+// keepArtifacts is the number of deploys of a service, and of checkpoints, whose artifacts the nodes keep.
+const keepArtifacts = 3
+
+// ArtifactSet holds artifacts by driver and digest.
+type ArtifactSet map[string]map[core.Digest]core.Artifact
+
+func (s ArtifactSet) add(driver string, artifact core.Artifact) {
+	if artifact.Digest == "" {
+		return
 	}
-	seen := map[revisionKey]bool{}
-	need := func(service string, revision int) {
-		if revision == 0 || seen[revisionKey{service, revision}] {
-			return
-		}
-		seen[revisionKey{service, revision}] = true
-		pinned, ok := Revisions.Get(r, core.RevisionID(service, revision))
-		if !ok || pinned.Spec.Artifact.Digest == "" {
-			return
-		}
-		if needed[pinned.Spec.Compute.Driver] == nil {
-			needed[pinned.Spec.Compute.Driver] = map[core.Digest]core.Artifact{}
-		}
-		needed[pinned.Spec.Compute.Driver][pinned.Spec.Artifact.Digest] = pinned.Spec.Artifact
+	if s[driver] == nil {
+		s[driver] = map[core.Digest]core.Artifact{}
 	}
+	s[driver][artifact.Digest] = artifact
+}
+
+// addRevisions adds the artifacts of a service's revisions. It ignores a number without a revision, such as 0.
+func (s ArtifactSet) addRevisions(r Reader, service string, numbers []int) {
+	slices.Sort(numbers)
+	for _, number := range slices.Compact(numbers) {
+		if revision, ok := Revisions.Get(r, core.RevisionID(service, number)); ok {
+			s.add(revision.Spec.Compute.Driver, revision.Spec.Artifact)
+		}
+	}
+}
+
+// Digests returns the digests of a driver's artifacts, sorted.
+func (s ArtifactSet) Digests(driver string) []string {
+	var digests []string
+	for _, digest := range slices.Sorted(maps.Keys(s[driver])) {
+		digests = append(digests, string(digest))
+	}
+	return digests
+}
+
+// Artifacts returns the artifacts that are in use: those of active, desired and warm revisions, of a rollout in
+// progress, of running instances, and of patches that are not complete.
+func Artifacts(r Reader) ArtifactSet {
+	used := ArtifactSet{}
 	for name, svc := range Services.All(r) {
-		need(name, svc.Revision)
-		need(name, svc.Active)
-		need(name, svc.Previous)
+		revisions := []int{svc.Revision, svc.Active, svc.Previous}
 		if rollout, ok := Rollouts.Get(r, core.RolloutID(name, svc.Rollouts)); ok && !rollout.Phase.Over() {
-			need(name, rollout.From)
-			need(name, rollout.To)
+			revisions = append(revisions, rollout.From, rollout.To)
 		}
-	}
-	for _, inst := range Instances.All(r) {
-		need(inst.Service, inst.Revision)
+		for _, inst := range Instances.By(r, ByService, name) {
+			revisions = append(revisions, inst.Revision)
+		}
+		used.addRevisions(r, name, revisions)
 	}
 	for driver, artifact := range Replacements(r) {
-		if needed[driver] == nil {
-			needed[driver] = map[core.Digest]core.Artifact{}
-		}
-		needed[driver][artifact.Digest] = artifact
+		used.add(driver, artifact)
 	}
-	return needed
+	return used
+}
+
+// RollbackArtifacts returns the artifacts that are in use, and those that a rollback may need. Their source can have
+// changed or be gone, so the copy on a node may be the only one.
+func RollbackArtifacts(r Reader) ArtifactSet {
+	kept := Artifacts(r)
+	for name, svc := range Services.All(r) {
+		kept.addRevisions(r, name, recentRevisions(r, &svc))
+	}
+	return kept
+}
+
+// recentRevisions returns the revisions of a service's last deploys, the last ones that have served, and the one that
+// the newest deploy replaced. So deploys that fail do not displace a revision that worked.
+func recentRevisions(r Reader, svc *core.Service) []int {
+	var deployed, served, replaced []int
+	note := func(list []int, revision int) []int {
+		if revision == 0 || len(list) == keepArtifacts || slices.Contains(list, revision) {
+			return list
+		}
+		return append(list, revision)
+	}
+	for number := svc.Rollouts; len(deployed) < keepArtifacts || len(served) < keepArtifacts; number-- {
+		rollout, stored := Rollouts.Get(r, core.RolloutID(svc.Name, number))
+		if !stored {
+			break
+		}
+		if rollout.Kind != core.RolloutRollback {
+			if len(deployed) == 0 {
+				replaced = note(replaced, rollout.From)
+			}
+			deployed = note(deployed, rollout.To)
+		}
+		if !rollout.SwitchedAt.IsZero() && rollout.LeadsTo() == rollout.To {
+			served = note(served, rollout.To)
+		}
+		served = note(served, rollout.From)
+	}
+	return slices.Concat(deployed, served, replaced)
+}
+
+// KeptArtifacts returns the artifacts that a node must not prune: RollbackArtifacts, and those that served at the
+// newest checkpoints.
+func (s *State) KeptArtifacts(ctx context.Context) (ArtifactSet, error) {
+	view := s.View()
+	kept := RollbackArtifacts(view)
+	var checkpoints []core.Checkpoint
+	for _, checkpoint := range Checkpoints.All(view) {
+		checkpoints = append(checkpoints, checkpoint)
+	}
+	slices.SortStableFunc(checkpoints, func(a, b core.Checkpoint) int { return cmp.Compare(b.Seq, a.Seq) })
+	for _, checkpoint := range checkpoints[:min(len(checkpoints), keepArtifacts)] {
+		if err := s.addServingAt(ctx, kept, checkpoint.Seq); err != nil {
+			return nil, fmt.Errorf("artifacts of checkpoint %q: %w", checkpoint.Name, err)
+		}
+	}
+	return kept, nil
+}
+
+// addServingAt adds the artifacts of the revisions that were active after a record.
+func (s *State) addServingAt(ctx context.Context, set ArtifactSet, seq uint64) error {
+	services, err := s.source.List(ctx, core.KindService, "", seq)
+	if err != nil {
+		return err
+	}
+	for i := range services {
+		svc, err := Services.At(ctx, s, services[i].ID, seq)
+		if err != nil {
+			return err
+		}
+		if svc.Deleting || svc.Active == 0 {
+			continue
+		}
+		revision, err := Revisions.At(ctx, s, core.RevisionID(svc.Name, svc.Active), seq)
+		if err != nil {
+			return err
+		}
+		set.add(revision.Spec.Compute.Driver, revision.Spec.Artifact)
+	}
+	return nil
 }
 
 // Replacements yields the artifacts that patches may roll out, with their drivers. They must be scanned before that.

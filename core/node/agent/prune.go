@@ -11,8 +11,7 @@ import (
 
 const (
 	pruneEvery = time.Hour
-	// settleFor is the delay between the end of an instance and pruning. So one run covers instances that end together,
-	// and a quick rollback still finds its artifact.
+	// settleFor is the delay between the end of an instance and pruning. So one run covers all that end together.
 	settleFor = time.Minute
 )
 
@@ -55,7 +54,11 @@ func (a *Agent) prune(ctx context.Context) {
 	if state.IsFrozen(a.cfg.State.View()) {
 		return
 	}
-	keep := neededArtifacts(a.cfg.State.View())
+	kept, err := a.cfg.State.KeptArtifacts(ctx)
+	if err != nil {
+		a.log.Warn("cannot prune artifacts", "error", err)
+		return
+	}
 	a.mu.Lock()
 	computes := slices.Collect(maps.Values(a.computeTargets))
 	a.mu.Unlock()
@@ -64,7 +67,7 @@ func (a *Agent) prune(ctx context.Context) {
 		if err != nil || c.activeContext() == nil {
 			continue
 		}
-		freed, err := driver.Prune(ctx, keep[c.key.driver])
+		freed, err := driver.Prune(ctx, kept.Digests(c.key.driver))
 		c.fetches.forget("")
 		switch {
 		case err != nil:
@@ -73,15 +76,4 @@ func (a *Agent) prune(ctx context.Context) {
 			c.log.Info("pruned artifacts", "freed_bytes", freed)
 		}
 	}
-}
-
-// neededArtifacts returns the digests of the artifacts that services need, by driver.
-func neededArtifacts(view *state.View) map[string][]string {
-	out := map[string][]string{}
-	for driver, artifacts := range state.Artifacts(view) {
-		for _, digest := range slices.Sorted(maps.Keys(artifacts)) {
-			out[driver] = append(out[driver], string(digest))
-		}
-	}
-	return out
 }

@@ -118,7 +118,7 @@ func (x *Exchange) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
 		needed = neededVolumes(view)
 	}
 	if parts.Artifacts {
-		for driver, list := range state.Artifacts(view) {
+		for driver, list := range state.RollbackArtifacts(view) {
 			for digest := range list {
 				needed = append(needed, core.SnapshotArtifact{Driver: driver, Digest: digest})
 			}
@@ -151,7 +151,7 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 		if openErr != nil {
 			continue
 		}
-		artifact := state.Artifacts(x.State.View())[driver][digest]
+		artifact := state.RollbackArtifacts(x.State.View())[driver][digest]
 		if err = client.Fetch(ctx, driverhost.Artifact(artifact), nil); err == nil {
 			return driverhost.Error(x.export(ctx, key, out))
 		}

@@ -173,7 +173,7 @@ func (x *Exchange) handOver(ctx context.Context, key artifactKey) error {
 }
 
 func (x *Exchange) needed(key artifactKey) bool {
-	_, needed := state.Artifacts(x.State.View())[key.driver][key.digest]
+	_, needed := state.RollbackArtifacts(x.State.View())[key.driver][key.digest]
 	return needed
 }
 
