@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
@@ -58,6 +59,20 @@ func (c *credentials) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	provider := c.provider
 	c.mu.Unlock()
 	return provider.Retrieve(ctx)
+}
+
+// renewIfEnding makes the next call get new credentials if the current ones expire within a duration.
+func (c *credentials) renewIfEnding(ctx context.Context, within time.Duration) error {
+	current, err := c.Retrieve(ctx)
+	if err != nil || !current.CanExpire || time.Until(current.Expires) >= within {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cache, ok := c.provider.(*aws.CredentialsCache); ok {
+		cache.Invalidate()
+	}
+	return nil
 }
 
 // explainEncoding adds to an error if a file was saved in a way that the AWS SDK ignores without a message.

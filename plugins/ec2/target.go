@@ -1,6 +1,7 @@
 package ec2
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	awsretry "github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/cloudwatch"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -26,6 +28,8 @@ import (
 const (
 	requestTimeout = 20 * time.Second
 	maxAttempts    = 4
+	// roleSession is the longest session that every role allows. The default of the AWS SDK is shorter than urlLifetime.
+	roleSession = time.Hour
 )
 
 // target is one region of an AWS account, with one configuration.
@@ -92,6 +96,9 @@ func loadAccount(ctx context.Context, config targetConfig) (_ aws.Config, err er
 		awsconfig.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(requestTimeout)),
 		// A presigned URL expires with the credentials that have signed it, and a machine needs time to boot.
 		awsconfig.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = 5 * time.Minute }),
+		awsconfig.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
+			o.Duration = cmp.Or(o.Duration, roleSession)
+		}),
 		awsconfig.WithRetryer(func() aws.Retryer {
 			return awsretry.NewStandard(func(o *awsretry.StandardOptions) {
 				o.MaxAttempts, o.MaxBackoff = maxAttempts, config.PollEvery.Duration

@@ -114,6 +114,10 @@ func (t *target) scriptKey(id string) *string {
 
 // storeScript stores the boot script of an instance in the bucket, and returns a presigned URL for it.
 func (t *target) storeScript(ctx context.Context, id, script string) (string, error) {
+	// The URL expires with the credentials that sign it.
+	if err := t.credentials.renewIfEnding(ctx, urlLifetime); err != nil {
+		return "", err
+	}
 	if _, err := t.s3.PutObject(ctx,
 		&s3.PutObjectInput{Bucket: &t.config.Bucket, Key: t.scriptKey(id), Body: strings.NewReader(script)}); err != nil {
 		return "", err
