@@ -54,9 +54,7 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 	if a.podman {
 		name = "Podman"
 	}
-	for _, option := range info.SecurityOptions {
-		a.selinux = a.selinux || strings.HasPrefix(option, "name=selinux")
-	}
+	a.selinux = usesSELinux(&info, a.podman && t.isLocal())
 	a.containerd = slices.ContainsFunc(info.DriverStatus, func(s [2]string) bool {
 		return s[1] == "io.containerd.snapshotter.v1"
 	})
@@ -90,9 +88,12 @@ func (t *target) currentEngineInfo(ctx context.Context) (engineInfo, error) {
 	return t.engineInfo(), err
 }
 
+// isLocal reports whether the engine runs on this machine.
+func (t *target) isLocal() bool { return strings.HasPrefix(t.engine.currentEndpoint().url, "unix:") }
+
 // bridgeGateway returns the address of this machine in the engine's default network.
 func (t *target) bridgeGateway(ctx context.Context, podman bool) (string, error) {
-	if !strings.HasPrefix(t.engine.currentEndpoint().url, "unix:") {
+	if !t.isLocal() {
 		return sdk.NoNodeAddress, nil
 	}
 	name := "bridge"

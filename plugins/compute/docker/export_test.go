@@ -15,6 +15,12 @@ import (
 // SetCrash sets a function that is called between the steps of Create and Destroy.
 func SetCrash(f func(step string)) { crash = f }
 
+// SetSELinuxSwitch sets the file that exists if SELinux is on, and returns the previous one.
+func SetSELinuxSwitch(path string) (previous string) {
+	previous, selinuxSwitch = selinuxSwitch, path
+	return previous
+}
+
 // ContainerOf returns the container of an event, if it belongs to a cluster.
 func ContainerOf(m events.Message, clusters ...string) string { return containerOf(m, clusters) }
 

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/system"
 	"golang.org/x/sys/unix"
 )
 
@@ -17,6 +20,19 @@ const (
 	// instance can use a volume at the same time.
 	sharedLabel = "system_u:object_r:container_file_t:s0"
 )
+
+// selinuxSwitch exists if SELinux is on. Tests set another path.
+var selinuxSwitch = "/sys/fs/selinux/enforce"
+
+// usesSELinux reports whether an engine confines containers with SELinux. Podman does if its machine has SELinux, but
+// says so only since version 4.6.
+func usesSELinux(info *system.Info, isLocalPodman bool) bool {
+	if slices.ContainsFunc(info.SecurityOptions, func(o string) bool { return strings.HasPrefix(o, "name=selinux") }) {
+		return true
+	}
+	_, err := os.Stat(selinuxSwitch)
+	return isLocalPodman && err == nil
+}
 
 // relabel lets a container use its mounted files and the volumes that instar has created, if the engine confines
 // containers with SELinux. It never changes a directory of the operator. The driver sets the labels itself: the engine

@@ -157,10 +157,7 @@ func TestSELinuxLabels(t *testing.T) {
 	wantLabels := func(want bool, paths ...string) {
 		t.Helper()
 		for _, path := range paths {
-			label := make([]byte, 256)
-			n, _ := unix.Lgetxattr(path, "security.selinux", label)
-			if has := strings.TrimRight(string(label[:max(n, 0)]),
-				"\x00"); strings.HasSuffix(has, ":container_file_t:s0") != want {
+			if has := labelOf(path); strings.HasSuffix(has, containerLabel) != want {
 				t.Errorf("%s has the label %q; want that of containers: %t", path, has, want)
 			}
 		}
@@ -186,6 +183,49 @@ func TestSELinuxLabels(t *testing.T) {
 	if now := r.inspect(blue.ID); now.Fingerprint != blue.Fingerprint || len(now.Drift.Changes) > 0 {
 		t.Errorf("the older instance has drifted: %+v", now.Drift)
 	}
+}
+
+// Podman confines containers whenever its machine has SELinux, but says so only since version 4.6. dockerd confines
+// them only if it says so.
+func TestSELinuxOfTheMachine(t *testing.T) {
+	soak.Only(t)
+	needEngine(t)
+	podman := startPodman(t)
+	if _, err := podman.Busybox(t.Context(), podman.Local(image), nil); err != nil {
+		t.Fatal(err)
+	}
+	const on, off = os.DevNull, "/no/selinux"
+	defer docker.SetSELinuxSwitch(docker.SetSELinuxSwitch(off))
+	for _, c := range []struct {
+		name    string
+		engine  *dockertest.Engine
+		selinux string
+		want    bool
+	}{
+		{"Podman with SELinux", podman, on, true},
+		{"Podman without SELinux", podman, off, false},
+		{"dockerd with SELinux", engine, on, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			docker.SetSELinuxSwitch(c.selinux)
+			r, volume := newRig(t, c.engine, ""), t.TempDir()
+			r.pinned = r.pin(c.engine.Local(image))
+			spec := r.spec(waits)
+			spec.Volumes = []sdk.Volume{{Path: "own", Source: volume, Managed: true}}
+			r.create(spec)
+			if label := labelOf(volume); strings.HasSuffix(label, containerLabel) != c.want {
+				t.Errorf("the volume has the label %q; want that of containers: %t", label, c.want)
+			}
+		})
+	}
+}
+
+const containerLabel = ":container_file_t:s0"
+
+func labelOf(path string) string {
+	label := make([]byte, 256)
+	n, _ := unix.Lgetxattr(path, "security.selinux", label) // a file may have none
+	return strings.TrimRight(string(label[:max(n, 0)]), "\x00")
 }
 
 // TestFirstHealthHasTheGateway uses an engine after its very first start.
