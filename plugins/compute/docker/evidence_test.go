@@ -124,8 +124,8 @@ func TestNoEvidenceAndNoAnswer(t *testing.T) {
 	find := func(a sdk.Artifact) error {
 		return r.driver.FindEvidence(t.Context(), a, allEvidence, func(sdk.Evidence) error { return nil })
 	}
-	id := variant(t, engine, "instar/local:1", "local")
-	for _, source := range []string{"instar/local:1", id} { // the engine's own image: no request is sent
+	id := variant(t, engine, "instar/unsigned:1", "local")
+	for _, source := range []string{"instar/unsigned:1", id} { // the engine's own image: no request is sent
 		if err := find(sdk.Artifact{Source: source, Digest: id}); err != nil {
 			t.Errorf("evidence of the engine's own %s: %v", source, err)
 		}

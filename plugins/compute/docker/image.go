@@ -115,8 +115,8 @@ func (t *target) digestOf(ctx context.Context, s source) (string, error) {
 		return remote, nil
 	case local.ID == "", ctx.Err() != nil, errors.Is(err, errPlatform):
 		return "", err
-	case sdk.CodeOf(err) == sdk.CodeNotFound, sdk.CodeOf(err) == sdk.CodeInvalidConfig && auth == "":
-		return local.ID, nil // no registry has it; some answer anonymous clients with 401 instead of 404
+	case sdk.CodeOf(err) == sdk.CodeNotFound && (auth == "" || !errors.Is(err, errDenied)):
+		return local.ID, nil // no registry has it; but wrong credentials must not select an old image
 	}
 	return "", hint(err, "; the engine has an image with that name: to use it, write its id "+local.ID)
 }

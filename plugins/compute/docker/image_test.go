@@ -252,8 +252,8 @@ func TestCredentials(t *testing.T) {
 		"file":         {fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, registry.Host, auth(dockertest.Password)), ""},
 		"helper":       {fmt.Sprintf(`{"credHelpers": {%q: "instartest"}}`, registry.Host), ""},
 		"store":        {`{"credsStore": "instartest"}`, ""},
-		"wrong":        {fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, registry.Host, auth("wrong")), sdk.CodeInvalidConfig},
-		"none":         {`{"auths": {"other.example": {"auth": "eDp5"}}}`, sdk.CodeInvalidConfig},
+		"wrong":        {fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, registry.Host, auth("wrong")), sdk.CodeNotFound},
+		"none":         {`{"auths": {"other.example": {"auth": "eDp5"}}}`, sdk.CodeNotFound},
 		"no helper":    {fmt.Sprintf(`{"credHelpers": {%q: "no-such-helper"}}`, registry.Host), sdk.CodeUnavailable},
 		"not its file": {`[1]`, sdk.CodeUnavailable},
 	} {
@@ -284,5 +284,39 @@ func TestCredentials(t *testing.T) {
 				t.Error("the image is still there after Prune")
 			}
 		})
+	}
+}
+
+// With wrong credentials, an image that was pulled earlier must not stand in for the current one of its tag.
+func TestDeniedTagIsNotTheOldImage(t *testing.T) {
+	soak.Slow(t)
+	needEngine(t)
+	registry := startRegistry(t, engine, true)
+	variant(t, engine, "instar/denied:1", "denied")
+	name, err := registry.Push(t.Context(), engine, "instar/denied:1", "denied:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rigWith := func(password string) *rig {
+		file := filepath.Join(t.TempDir(), "config.json")
+		auth := base64.StdEncoding.EncodeToString([]byte(dockertest.User + ":" + password))
+		config := fmt.Appendf(nil, `{"auths": {%q: {"auth": %q}}}`, registry.Host, auth)
+		if err := os.WriteFile(file, config, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return newRig(t, engine, fmt.Sprintf(`, "registry_config": %q`, file))
+	}
+	r := rigWith(dockertest.Password)
+	pinned := r.pin(name)
+	if err := r.driver.Fetch(t.Context(), pinned, nil); err != nil {
+		t.Fatal(err)
+	}
+	tag := client.ImageTagOptions{Source: registry.Host + "/denied@" + pinned.Digest, Target: name}
+	if _, err := engine.API.ImageTag(t.Context(), tag); err != nil {
+		t.Fatal(err)
+	}
+	got, err := rigWith("wrong").driver.Resolve(t.Context(), sdk.Artifact{Source: name})
+	if err == nil || !strings.Contains(err.Error(), "registry_config") {
+		t.Errorf("Resolve gives %q, %v; want an error that names the credentials", got.Digest, err)
 	}
 }

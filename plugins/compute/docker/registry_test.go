@@ -41,13 +41,13 @@ var registryAnswers = []struct {
 	{"team/503:1", http.StatusNotFound, "", sdk.CodeNotFound},
 	{
 		"denied:2", http.StatusForbidden,
-		`{"errors": [{"code": "DENIED", "message": "requested access to the resource is denied"}]}`, sdk.CodeInvalidConfig,
+		`{"errors": [{"code": "DENIED", "message": "requested access to the resource is denied"}]}`, sdk.CodeNotFound,
 	},
 	{
 		"unauthorized:3", http.StatusUnauthorized,
-		`{"errors": [{"code": "UNAUTHORIZED", "message": "authentication required"}]}`, sdk.CodeInvalidConfig,
+		`{"errors": [{"code": "UNAUTHORIZED", "message": "authentication required"}]}`, sdk.CodeNotFound,
 	},
-	{"team/504:4", http.StatusForbidden, "", sdk.CodeInvalidConfig},
+	{"team/504:4", http.StatusForbidden, "", sdk.CodeNotFound},
 }
 
 // answering starts a registry without images that gives the answers of registryAnswers, and returns its host.

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -14,28 +15,32 @@ import (
 )
 
 // explainRegistry adds a code to an error of a registry. Only a clear refusal is permanent. All other errors between an
-// engine and a registry can be retried.
+// engine and a registry can be retried. The constructors of the sdk keep only one cause, so fmt.Errorf joins two.
 func (t *target) explainRegistry(ref reference.Named, err error) error {
 	if ctxEnded(err) {
 		return err
 	}
 	switch registryStatus(ref, err) {
 	case http.StatusForbidden:
-		return sdk.InvalidConfig("artifact.source",
-			"the registry denies access to %s: the image does not exist, or registry_config of the target has no "+
-				"valid credentials for %s: %w",
-			reference.FamiliarString(ref), reference.Domain(ref), err)
+		// Registries also answer so for a name that they do not know. After NotFound, instard asks for the image on
+		// another node, where it may have been built.
+		return sdk.NotFound("%w", fmt.Errorf(
+			"%w to %s: the image does not exist, or registry_config of the target has no valid credentials for %s: %w",
+			errDenied, reference.FamiliarString(ref), reference.Domain(ref), err))
 	case http.StatusNotFound:
 		return sdk.NotFound("%w", err)
 	case http.StatusNotAcceptable:
-		return sdk.InvalidConfig("artifact.source",
+		return sdk.InvalidConfig("artifact.source", "%w", fmt.Errorf(
 			"%s %w: publish it for this platform, too, or run the service on other nodes: %w",
-			reference.FamiliarString(ref), errPlatform, err)
+			reference.FamiliarString(ref), errPlatform, err))
 	case http.StatusServiceUnavailable:
 		return sdk.Unavailable(retryAfter, "%w", err)
 	}
 	return err
 }
+
+// errDenied means that a registry has answered with 401 or 403.
+var errDenied = errors.New("the registry denies access")
 
 // errPlatform means that an image for several platforms does not support this node's.
 var errPlatform = errors.New("has no image for the platform of this node")
