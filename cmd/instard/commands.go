@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/feature/patching/machine"
 	"github.com/instarhq/instar/core/node/teardown"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func validate(c *cli.Context) error {
@@ -39,7 +40,7 @@ func validate(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "%s is valid: %d targets\n", c.String("config"), len(file.Targets))
+	_, err = fmt.Fprintf(c.App.Writer, "%s is valid: %s\n", c.String("config"), english.Count(len(file.Targets), "target"))
 	return err
 }
 
@@ -91,8 +92,8 @@ func tearDown(c *cli.Context) error {
 	if err != nil && torn == (teardown.Torn{}) {
 		return err
 	}
-	fmt.Fprintf(c.App.Writer, "stopped %d instances, %d routes and %d drivers of %s\n",
-		torn.Instances, torn.Routes, torn.Targets, dir)
+	fmt.Fprintf(c.App.Writer, "stopped %s, %s and %s of %s\n", english.Count(torn.Instances, "instance"),
+		english.Count(torn.Routes, "route"), english.Count(torn.Targets, "driver"), dir)
 	if torn.Shared > 0 {
 		fmt.Fprintln(c.App.Writer,
 			"kept the instances and routes of targets that all nodes share; to stop them for the whole cluster, add -shared")
