@@ -15,7 +15,7 @@ import (
 	"github.com/instarhq/instar/core/platform/identity"
 )
 
-// seen is an api.Observer.
+// seen is a server.Observer.
 type seen struct {
 	mu   sync.Mutex
 	seen map[string]int // status by operation

@@ -205,7 +205,7 @@ func (w *world) update(principal string, fn func(tx *state.Tx)) {
 	}
 }
 
-// Resolve implements operations.Resolver.
+// Resolve implements deploy.Drivers.
 func (w *world) Resolve(_ context.Context, _ core.Compute, a core.Artifact) (core.Artifact, error) {
 	if strings.Contains(a.Source, "missing") {
 		return a, core.Errorf(core.CodeNotFound, "there is no file %s", a.Source).WithHint("build it first")

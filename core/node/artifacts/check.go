@@ -26,7 +26,7 @@ type checkAnswer struct {
 	Refusal string `json:"refusal,omitempty"`
 }
 
-// CheckWorkload implements operations.WorkloadChecker. An empty node means this one.
+// CheckWorkload implements deploy.Drivers. An empty node means this one.
 func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error {
 	checked := core.Spec{
 		Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes,

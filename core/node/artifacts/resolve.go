@@ -24,7 +24,7 @@ const (
 	maxAnswer    = int64(2 << 20)    // maximum response size in bytes, with signatures
 )
 
-// Resolve implements operations.Resolver: it pins an artifact with this node's drivers. If the source is not on this
+// Resolve implements deploy.Drivers: it pins an artifact with this node's drivers. If the source is not on this
 // node, the node that has received the client's request pins it.
 func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact core.Artifact) (core.Artifact, error) {
 	driver, err := x.Host.Compute(compute.Driver, compute.Target)
@@ -41,7 +41,7 @@ func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact c
 	return pinned, driverhost.Error(err)
 }
 
-// Versions implements operations.VersionLister: it returns the available versions of an artifact from a driver of this
+// Versions implements patching.Artifacts: it returns the available versions of an artifact from a driver of this
 // node.
 func (x *Exchange) Versions(ctx context.Context, compute core.Compute, source string) ([]string, error) {
 	driver, err := x.Host.Compute(compute.Driver, compute.Target)

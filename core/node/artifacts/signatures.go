@@ -22,7 +22,7 @@ const (
 	maxSignatureBytes = 8 << 10
 )
 
-// Signatures implements operations.SignatureFinder: it finds the signatures of a pinned artifact at its source. If the
+// Signatures implements deploy.Drivers: it finds the signatures of a pinned artifact at its source. If the
 // source is not on this node, the node that has received the client's request does it.
 func (x *Exchange) Signatures(
 	ctx context.Context, compute core.Compute, artifact core.Artifact,

@@ -115,7 +115,7 @@ func (a Archive) read(service, instance string) (all []core.EndedOutput) {
 	return all
 }
 
-// Ended implements api.EndedSource. It asks all nodes, because the store has forgotten where the instances ran.
+// Ended implements deployapi.Output. It asks all nodes, because the store has forgotten where the instances ran.
 func (s *Source) Ended(ctx context.Context, service, instance string) core.EndedOutputs {
 	result := core.EndedOutputs{Instances: []core.EndedOutput{}}
 	var mu sync.Mutex

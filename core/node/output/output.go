@@ -28,7 +28,7 @@ type Source struct {
 	Mesh    *mesh.Mesh // nil: only this node's instances
 }
 
-// Logs implements api.LogSource.
+// Logs implements deployapi.Output.
 func (s *Source) Logs(
 	ctx context.Context, instance string, follow bool, tail int, line func(core.LogLine) error,
 ) error {

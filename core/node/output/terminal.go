@@ -18,7 +18,7 @@ import (
 // same time: JSON objects come in, and the output of the program goes out unchanged.
 const terminalPath = "/instances/terminal"
 
-// Attach implements api.TerminalSource.
+// Attach implements deployapi.Output.
 func (s *Source) Attach(
 	ctx context.Context, instance string, in <-chan core.TerminalInput, out func([]byte) error,
 ) error {
