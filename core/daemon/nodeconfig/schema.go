@@ -55,7 +55,7 @@ type root struct {
 type nodeBlock struct {
 	// The name of this node. It cannot change later. Without it, the name is the host name up to its first dot.
 	Name string `hcl:"name,optional"`
-	// Labels for the [constraints](spec.md#placement) of services, for example `{ rack = "a" }`.
+	// Labels for the [constraints](spec.md#constraint-spread) of services, for example `{ rack = "a" }`.
 	Labels map[string]string `hcl:"labels,optional"`
 }
 
