@@ -27,6 +27,12 @@ func copyOf(r state.Reader, service string) (is core.Environment, original strin
 	return is, "", false
 }
 
+// isCopy reports whether a service belongs to a copy of an environment.
+func isCopy(r state.Reader, service string) bool {
+	_, _, ok := copyOf(r, service)
+	return ok
+}
+
 // originalsOf returns the service of which a service is a copy, the one of which that is a copy, and so on.
 func originalsOf(r state.Reader, service string) (originals []string) {
 	for {

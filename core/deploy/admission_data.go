@@ -64,22 +64,12 @@ func warnOfLeftData(r state.Reader, d *core.Declared) (warnings []string) {
 	for _, vol := range similarVolumes(r, d.Name, &d.Spec) {
 		svc, _ := state.Services.Get(r, vol.Service)
 		revision, _ := state.Revisions.Get(r, core.RevisionID(vol.Service, svc.Active))
-		if svc.Active != 0 && revision.Spec.Artifact.Source == d.Spec.Artifact.Source && !isCopy(r, vol.Service) {
+		if svc.Active != 0 && revision.Spec.Artifact.Source == d.Spec.Artifact.Source {
 			left := predecessorData(d.Name, &vol)
 			warnings = append(warnings, "it starts without "+left.what+"; "+left.remedy)
 		}
 	}
 	return warnings
-}
-
-// isCopy reports whether a service belongs to a copy of an environment.
-func isCopy(r state.Reader, service string) bool {
-	for _, e := range state.Environments.All(r) {
-		if e.CopyOf != "" && slices.Contains(e.Services, service) {
-			return true
-		}
-	}
-	return false
 }
 
 // dataLeftBy returns the data of a service that it would not find with the next spec. It omits what the desired
@@ -191,9 +181,9 @@ func predecessorData(service string, vol *core.Volume) leftData {
 }
 
 // similarVolumes returns the volumes of other services that have the name and the path of an empty volume of a new
-// service.
+// service. A copy has data of its own, which is deleted with it, so it neither follows nor precedes another service.
 func similarVolumes(r state.Reader, service string, spec *core.Spec) (similar []core.Volume) {
-	if svc, _ := state.Services.Get(r, service); svc.Active != 0 || svc.Revision != 0 {
+	if svc, _ := state.Services.Get(r, service); svc.Active != 0 || svc.Revision != 0 || isCopy(r, service) {
 		return nil
 	}
 	for _, v := range spec.Volumes {
@@ -201,7 +191,8 @@ func similarVolumes(r state.Reader, service string, spec *core.Spec) (similar []
 			continue
 		}
 		for _, vol := range state.Volumes.All(r) {
-			if vol.Exists() && vol.Source == "" && vol.Name == v.Name && (vol.Path == v.Path || vol.Path == "") {
+			if vol.Exists() && vol.Source == "" && vol.Name == v.Name && (vol.Path == v.Path || vol.Path == "") &&
+				!isCopy(r, vol.Service) {
 				similar = append(similar, vol)
 			}
 		}
