@@ -71,6 +71,61 @@ secret "key" {
 	}
 }
 
+// I11: a copy is no successor of its original, and the data of a copy is no predecessor's.
+func TestPlanAdvisesNoRenameAcrossACopy(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	const volume = `volume "data" { path = "data" }`
+	c.must("apply", "-yes", declarationFile(t, greeter("db", volume), greeter("app", `env = { DB = service.db.address }`),
+		`environment "shop" { services = ["app"] }`))
+	if out := c.must("environment", "copy", "shop", "-as", "review", "-with", "db"); strings.Contains(out, "rename") {
+		t.Errorf("the plan of the copy advises to take the data of its original:\n%s", out)
+	}
+	_, out := c.instar("plan", declarationFile(t, greeter("store", volume)))
+	if !strings.Contains(out, "volume rename db/data store/data") || strings.Contains(out, "review-db") {
+		t.Errorf("the plan of a new service must name the data of db, and not that of its copy:\n%s", out)
+	}
+}
+
+// A pipeline makes the copy for a branch again and again, and removes what it has made.
+func TestPipelineRepeatsACopyWithItsOwnSecret(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.must("apply", "-yes",
+		declarationFile(t, greeter("pay", `env = { KEY = secret.key }`), `environment "money" { services = ["pay"] }
+variable "key" {
+  default   = "hunter2"
+  sensitive = true
+}
+secret "key" {
+  services = ["pay"]
+  value    = var.key
+}`))
+	ci, other := c.limitedClient("ci", "pay", "review-*"), c.limitedClient("other", "blog")
+	must := func(args ...string) {
+		t.Helper()
+		if out, err := ci(args...); err != nil {
+			t.Fatalf("instar %v: %v\n%s", args, err, out)
+		}
+	}
+	for _, setsSecret := range []bool{true, true, false} {
+		if setsSecret {
+			must("secret", "set", "review-key", "-service", "review-pay")
+		}
+		must("environment", "copy", "money", "-as", "review")
+		c.mustContain(c.must("revision", "show", "review-pay", "1", "-o", "json"), "review-key")
+		must("environment", "remove", "review", "-services", "-yes")
+		c.await("the copy is gone", func() bool { return !strings.Contains(c.must("service", "list"), "review-pay") })
+	}
+	if out, err := other("secret", "remove", "review-key", "-yes"); err == nil || !strings.Contains(out, "may not") {
+		t.Errorf("another team removes the secret: %v\n%s", err, out)
+	}
+	if out, err := ci("secret", "remove", "key", "-yes"); err == nil || !strings.Contains(out, "may not") {
+		t.Errorf("the pipeline removes a secret that an administrator has set: %v\n%s", err, out)
+	}
+	must("secret", "remove", "review-key", "-yes")
+}
+
 // I11: the tasks of a copy use no service outside it, and its own database has its own volume.
 func TestCopyKeepsAwayFromTheDatabase(t *testing.T) {
 	t.Parallel()

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -212,6 +211,9 @@ func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, 
 		if !ok || !s.Removed.IsZero() {
 			return errNoSecret(name)
 		}
+		if err := mayRemove(ctx, tx, &s); err != nil {
+			return err
+		}
 		if number != 0 {
 			if v, ok := state.SecretValues.Get(tx, core.SecretValueID(name, number)); !ok || !v.Destroyed.IsZero() {
 				return core.Errorf(core.CodeNotFound, "secret %q has no value %d", name, number).WithObject(core.KindSecret, name).
@@ -317,35 +319,4 @@ func (e *Engine) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.Sec
 		out.Receipt = receipt
 	}
 	return out, nil
-}
-
-// maySet refuses a deployer a secret that other services than its own use, before or after the change. It is called
-// before the value is compared with the current one, which would confirm a guess, and again in the transaction, because
-// the first view may have been old.
-func maySet(ctx context.Context, r state.Reader, name string, services []string) error {
-	caller := identity.CallerOf(ctx)
-	if caller.Role != core.AccessDeployer {
-		return nil
-	}
-	s, exists := state.Secrets.Get(r, name)
-	if !s.Removed.IsZero() {
-		s, exists = core.Secret{}, false
-	}
-	all := slices.Concat(s.Services, services)
-	if len(all) == 0 || exists && len(s.Services) == 0 {
-		err := core.Errorf(core.CodeDenied, "%s may set only secrets of its services, and %q has no services",
-			caller.Principal, name).WithObject(core.KindSecret, name)
-		if exists {
-			return err.WithHint("an operator can set its services")
-		}
-		return err.WithHint("name them: -service SERVICE")
-	}
-	for _, service := range all {
-		if !mayChangeOrOwns(r, caller, service) {
-			return core.Errorf(core.CodeDenied, "%s may not set the secret %q, which is for the service %q",
-				caller.Principal, name, service).
-				WithObject(core.KindSecret, name).WithHint("an operator sets it")
-		}
-	}
-	return nil
 }

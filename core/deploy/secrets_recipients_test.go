@@ -163,3 +163,30 @@ func TestADeployerKeepsToTheSecretsOfItsServices(t *testing.T) {
 		t.Errorf("a secret of others has been set: %+v", own)
 	}
 }
+
+// A secret can lose its last service. The deployer that has set it keeps it; others never get it.
+func TestSecretWithoutServicesBelongsToItsAuthor(t *testing.T) {
+	o := secretive(t)
+	if err := o.setAs(t.Context(), blogDeployer, "a", "blog"); err != nil {
+		t.Fatal(err)
+	}
+	o.write(t, func(tx *state.Tx) {
+		s, _ := state.Secrets.Get(tx, "key")
+		s.Services = nil
+		state.Secrets.Put(tx, "key", s)
+	})
+	remove := func(c identity.Caller) error {
+		_, err := o.RemoveSecret(identity.WithCaller(t.Context(), c), core.VerbSecretRemove.By(c.Principal, ""), "key", 0)
+		return err
+	}
+	for _, err := range []error{o.setAs(t.Context(), otherDeployer, "b", "blog"), remove(otherDeployer)} {
+		if core.CodeOf(err) != core.CodeDenied {
+			t.Errorf("another deployer gets %v", err)
+		}
+	}
+	for _, err := range []error{o.setAs(t.Context(), blogDeployer, "b", "blog"), remove(blogDeployer)} {
+		if err != nil {
+			t.Errorf("the author gets %v", err)
+		}
+	}
+}

@@ -86,6 +86,7 @@ func (w *Writer) RemoveEnvironment(tx *state.Tx, is *core.Environment, services 
 
 // removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names
 // get neither. Volumes that are older than the copy, or belong to a service that was added under another name, stay.
+// So do the secrets that were set for the copy alone: the next copy with its name uses them.
 func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
 	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
 	for id, volume := range state.Volumes.All(tx) {
@@ -96,8 +97,10 @@ func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
 		}
 	}
 	for name, secret := range state.Secrets.All(tx) {
-		if slices.ContainsFunc(secret.Services, isMember) {
-			secret.Services = slices.DeleteFunc(slices.Clone(secret.Services), isMember)
+		others := slices.DeleteFunc(slices.Clone(secret.Services), isMember)
+		isOwn := len(others) == 0 && strings.HasPrefix(name, is.Name+"-")
+		if len(others) < len(secret.Services) && !isOwn {
+			secret.Services = others
 			state.Secrets.Put(tx, name, secret)
 		}
 	}

@@ -89,10 +89,11 @@ func (h Secrets) Routes() []route.Route {
 		}, func(ctx context.Context, meta core.Meta, in *setSecretInput) (core.Applied, error) {
 			return h.Commands.SetSecret(ctx, meta, in.Secret, in.Body)
 		}),
+		// A deployer may remove those of them whose values it has set.
 		route.Write(route.Operation{
 			ID: "remove-secret", Path: "DELETE /v1/secrets/{secret}",
 			Summary: "Destroy a secret, or one of its values",
-			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbSecretRemove,
+			Roles:   route.Deployers, Scope: route.InRequest, Verb: core.VerbSecretRemove,
 		}, func(ctx context.Context, meta core.Meta, in *removeSecretInput) (core.Receipt, error) {
 			return h.Commands.RemoveSecret(ctx, meta, in.Secret, in.Value)
 		}),
