@@ -114,6 +114,28 @@ func TestI11RestoreNeverStartsASecondWriter(t *testing.T) {
 	c.await("no instance is unknown", func() bool { return !strings.Contains(c.must("status"), "are unknown") })
 }
 
+// Whatever names the approval also says what to do after a wrong restore, and that works.
+func TestWrongRestoreIsReplacedByAnother(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	wrong, right := filepath.Join(c.dir, "wrong.instar"), filepath.Join(c.dir, "right.instar")
+	c.saved(wrong)
+	c.applyDeclarations(c.lockingWriter("db", "1", ""))
+	c.saved(right)
+
+	advice := []string{"cannot be undone", "instar snapshot restore FILE"}
+	c.mustContain(c.must("snapshot", "restore", wrong, "-yes"), advice...)
+	c.mustContain(c.must("recovery", "show"), advice...)
+	c.mustContain(c.mustFail("service", "scale", "db", "0"), advice...)
+	_, status := c.instar("status")
+	c.mustContain(status, advice...)
+
+	c.must("snapshot", "restore", right, "-yes")
+	c.mustContain(c.approveWhenReported(), "1 adopt")
+	c.await("the recovery ends", func() bool { _, ok := c.recovery(); return !ok })
+	c.awaitStarts("db", "1")
+}
+
 // The node of db is lost, and the unpacked copy of its data is missing on the new one.
 func TestI11FailedVolumeRestoreKeepsTheServiceWaiting(t *testing.T) {
 	t.Parallel()

@@ -24,7 +24,7 @@ func CheckNotFrozen(r Reader) error {
 	}
 	return core.Errorf(core.CodeConflict,
 		"the cluster was restored from a snapshot; changes are refused until the recovery is approved").
-		WithHint("check `instar recovery show`, then run `instar recovery approve`")
+		WithHint("check `instar recovery show`, then run `instar recovery approve`; %s", core.WrongRestoreHint)
 }
 
 // floorShift gives each generation of a cluster 2^40 generations of routes. JSON readers are exact up to 2^53, which

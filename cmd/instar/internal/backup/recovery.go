@@ -55,7 +55,7 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 		return ui.Usage("-rebuild and -approve exclude each other").
 			WithHint("-rebuild approves without asking, -approve asks first")
 	}
-	if err := u.Confirm(c, "Replace the state of the cluster with "+path+"?"); err != nil {
+	if err := u.Confirm(c, "Replace the state of the cluster with "+path+"? This cannot be undone."); err != nil {
 		return err
 	}
 	api, err := connect.Client(c)
@@ -96,6 +96,7 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 	}
 	if !c.Bool("approve") {
 		u.Say("  running instances are unchanged. Next: instar recovery show, then instar recovery approve\n")
+		u.Say("  %s\n", core.WrongRestoreHint)
 		return nil
 	}
 	view, err := u.reports(c, api, c.Duration("timeout"))
@@ -226,6 +227,7 @@ func (u commands) recovery(v *core.RecoveryView) error {
 		u.Say("%s\n", u.Style.Warn("will be approved automatically when every target has reported its instances"))
 	default:
 		u.Say("%s\n", u.Style.Warn("waits for approval; until then instances are not changed (instar recovery approve)"))
+		u.Say("  %s\n", core.WrongRestoreHint)
 	}
 	var stopped []string
 	for i := range v.Findings {
