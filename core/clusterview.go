@@ -55,6 +55,10 @@ type Risk struct {
 	Node     string   `json:"node,omitempty"`
 	Message  string   `json:"message"`
 	Hint     string   `json:"hint,omitempty"`
+	// Service and Host say what it is about: one service, or the certificate of one host. A token with limited reads
+	// sees it only if that is its own.
+	Service string `json:"service,omitempty"`
+	Host    string `json:"host,omitempty"`
 }
 
 // Severity orders risks.

@@ -79,7 +79,8 @@ func lostAddressRisks(r state.Reader, stored []spec.OwnedRoute) (risks []core.Ri
 				return o.Service != name && o.Route.HasAddressOf(claim.Route)
 			}); i >= 0 {
 				risks = append(risks, core.Risk{
-					Severity: core.SeverityWarning, Hint: "apply the service that must not have the address without its route",
+					Severity: core.SeverityWarning, Service: name,
+					Hint: "apply the service that must not have the address without its route",
 					Message: fmt.Sprintf("route %s of service %s gets no requests: service %s has its address",
 						claim.Route.Name, name, stored[i].Service),
 				})
@@ -103,7 +104,7 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 				secrets, outsider := inheritedSecrets(r, &rev.Spec, original), outsiderOf(callers, service, original)
 				if len(secrets) > 0 && outsider != "" {
 					risks = append(risks, core.Risk{
-						Severity: core.SeverityWarning,
+						Severity: core.SeverityWarning, Service: service,
 						Message: fmt.Sprintf("service %s of the copy %s has the secret %s of service %s, and %s may change only the copy",
 							service, name, strings.Join(secrets, ", "), original, outsider),
 						Hint: fmt.Sprintf(
@@ -113,7 +114,9 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 			}
 			if task := automaticTask(&rev.Spec); task != "" {
 				if e, refused := core.AsError(CheckTaskOfCopy(r, service, &rev.Spec, task)); refused {
-					risks = append(risks, core.Risk{Severity: core.SeverityWarning, Message: e.Message, Hint: e.Hint})
+					risks = append(risks, core.Risk{
+						Severity: core.SeverityWarning, Service: service, Message: e.Message, Hint: e.Hint,
+					})
 				}
 			}
 		}

@@ -54,3 +54,20 @@ func TestLimitedStatusHasTheProblemsOfItsServices(t *testing.T) {
 		}
 	}
 }
+
+// The wording of a problem does not decide who sees it.
+func TestLimitedStatusDoesNotReadMessages(t *testing.T) {
+	f := newTeams(t)
+	f.API.Problems.Unread = func(context.Context) []core.Risk {
+		return []core.Risk{
+			{Service: "blog", Message: "no metrics from the blog"},
+			{Service: "bank", Message: "service blog gets errors from the bank"},
+			{Message: "service blog and others are slow"},
+		}
+	}
+	_, body := f.send(f.token("own", core.AccessViewer, true, "blog"), http.MethodGet, "/v1/status", "")
+	if !strings.Contains(body, "no metrics from the blog") || strings.Contains(body, "errors from the bank") ||
+		strings.Contains(body, "are slow") {
+		t.Errorf("the status must have only the problem of blog:\n%s", body)
+	}
+}

@@ -3,6 +3,7 @@ package problems
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy/planning"
@@ -14,7 +15,8 @@ import (
 func volumeRisks(v *state.View) (out []core.Risk) {
 	for name, node := range state.Nodes.All(v) {
 		for _, p := range node.VolumeProblems {
-			out = append(out, risk(core.SeverityCritical,
+			service, _, _ := strings.Cut(p.Volume, "/")
+			out = append(out, serviceRisk(service, core.SeverityCritical,
 				"its instance on node "+name+" goes on running with the directory that it has started with",
 				"volume %s: %s", p.Volume, p.Message))
 		}
@@ -31,7 +33,8 @@ func volumeRisks(v *state.View) (out []core.Risk) {
 	}
 	for name, svc := range state.Services.All(v) {
 		if node := state.InterruptedAt(v, name); node != "" && svc.Count > 0 && state.VolumesAtRest(v, name) {
-			out = append(out, risk(core.SeverityWarning, "it starts when the drain ends: instar node drain -undo "+node,
+			out = append(out, serviceRisk(name, core.SeverityWarning,
+				"it starts when the drain ends: instar node drain -undo "+node,
 				"service %s is stopped: its data is on node %s, which is drained", name, node))
 		}
 	}
@@ -79,7 +82,8 @@ func recoveryRisks(v *state.View, lostSecrets []string) (out []core.Risk) {
 		byService[f.Service] = append(byService[f.Service], f.Instance+" on "+f.Node)
 	}
 	for _, service := range slices.Sorted(maps.Keys(byService)) {
-		out = append(out, risk(core.SeverityWarning, "to stop all unknown instances: "+findings.StopUnknownCommand,
+		out = append(out, serviceRisk(service, core.SeverityWarning,
+			"to stop all unknown instances: "+findings.StopUnknownCommand,
 			"service %s has running instances that are unknown since a restore: %s", service, listSome(byService[service])))
 	}
 	for _, name := range findings.PausedSources(v) {

@@ -1,8 +1,7 @@
 // Package problems finds what needs an operator, and what services wait for. The status shows each problem as a
 // core.Risk.
 //
-// A token with limited reads sees a problem only if its message begins with one of the token's services, in a form that
-// route.Reader knows: "service shop …".
+// A token with limited reads sees only the problems of its services, so a problem of one service is a serviceRisk.
 package problems
 
 import (
@@ -82,7 +81,7 @@ func (f *Finder) Blocking(v *state.View) []core.Risk {
 	}
 	if state.IsFrozen(v) {
 		out = append(out, risk(core.SeverityCritical,
-			"instar recovery show lists what was found; then: instar recovery approve",
+			"instar recovery show lists what was found; then: instar recovery approve; "+core.WrongRestoreHint,
 			"the cluster was restored: no changes and no replacements until the recovery is approved"))
 	}
 	return out
@@ -125,8 +124,16 @@ func (f *Finder) clockRisk() []core.Risk {
 	}
 }
 
+// risk returns a problem of the cluster, or of several services.
 func risk(severity core.Severity, hint, format string, args ...any) core.Risk {
 	return core.Risk{Severity: severity, Message: fmt.Sprintf(format, args...), Hint: hint}
+}
+
+// serviceRisk returns a problem of one service.
+func serviceRisk(service string, severity core.Severity, hint, format string, args ...any) core.Risk {
+	r := risk(severity, hint, format, args...)
+	r.Service = service
+	return r
 }
 
 // listSome returns a text such as "web, api, shop and 4 more". It names a fourth one instead of "and 1 more".

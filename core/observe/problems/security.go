@@ -19,18 +19,21 @@ func certificateRisks(v *state.View, now time.Time) []core.Risk {
 			continue
 		}
 		hint := "mend that, then: instar certificate renew " + host
+		var r core.Risk
 		switch {
 		case c.Value == 0:
-			out = append(out, risk(core.SeverityWarning, hint, "no certificate for %s yet: %s", host, c.Failure))
+			r = risk(core.SeverityWarning, hint, "no certificate for %s yet: %s", host, c.Failure)
 		case !c.Valid(now):
-			out = append(out, risk(core.SeverityCritical, hint,
+			r = risk(core.SeverityCritical, hint,
 				"the certificate for %s has expired on %s and cannot be renewed: %s",
-				host, c.Until.Format(time.DateOnly), c.Failure))
+				host, c.Until.Format(time.DateOnly), c.Failure)
 		default:
-			out = append(out, risk(core.SeverityWarning, hint,
+			r = risk(core.SeverityWarning, hint,
 				"the certificate for %s cannot be renewed, and is valid until %s: %s",
-				host, c.Until.Format("2006-01-02 15:04 MST"), c.Failure))
+				host, c.Until.Format("2006-01-02 15:04 MST"), c.Failure)
 		}
+		r.Host = host
+		out = append(out, r)
 	}
 	return out
 }
@@ -61,7 +64,7 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 	for _, name := range order {
 		f := by[name]
 		if len(f.services) == 1 {
-			out = append(out, risk(core.SeverityWarning, "instar policy show "+name,
+			out = append(out, serviceRisk(f.first.Service, core.SeverityWarning, "instar policy show "+name,
 				"service %s violates policy %s since %s: %s",
 				f.first.Service, name, f.first.Since.UTC().Format("2006-01-02 15:04 MST"), f.first.Message))
 			continue
@@ -71,7 +74,7 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 	}
 	for _, r := range state.Refusals.All(v) {
 		if r.By == "autoscaler" && now.Sub(r.At) < refusalAge {
-			out = append(out, risk(core.SeverityWarning,
+			out = append(out, serviceRisk(r.Service, core.SeverityWarning,
 				fmt.Sprintf("instar policy except %s %s -for 24h -reason TEXT lets it scale", r.Policy, r.Service),
 				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message))
 		}
@@ -118,7 +121,8 @@ func outdatedSecretRisks(v *state.View) []core.Risk {
 			severity, hint = core.SeverityNotice, "a rollout of the newest value is in progress: instar rollout watch "+
 				use.Rollout
 		}
-		out = append(out, risk(severity, hint, "service %s serves value %d of secret %s, but the newest is value %d",
+		out = append(out, serviceRisk(use.Service, severity, hint,
+			"service %s serves value %d of secret %s, but the newest is value %d",
 			use.Service, use.Value, use.Secret, use.Newest))
 	}
 	return out

@@ -14,24 +14,24 @@ func serviceRisks(v *state.View) []core.Risk {
 	var out []core.Risk
 	for name, svc := range state.Services.All(v) {
 		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
-			out = append(out, risk(core.SeverityCritical,
+			out = append(out, serviceRisk(name, core.SeverityCritical,
 				"if you have made sure that it is off: instar cluster remove "+held.Node.Node,
 				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
 				name, held.Node.Node, held.Node.Text(), held.Instance))
 		} else if vol, is := state.LostVolume(v, &svc); is {
-			out = append(out, risk(core.SeverityCritical,
+			out = append(out, serviceRisk(name, core.SeverityCritical,
 				fmt.Sprintf("restore its data with `instar volume restore` (`instar volume snapshot list %s` shows snapshots), "+
 					"or begin with an empty volume: instar volume remove %s", name, vol.ID()),
 				"service %s waits for volume %s, which was on node %s: that is not in the cluster any more",
 				name, vol.ID(), vol.Node))
 		} else if svc.Unplaced != nil {
-			out = append(out, risk(core.SeverityWarning,
+			out = append(out, serviceRisk(name, core.SeverityWarning,
 				"start missing nodes or add some, scale services down, or lower the requirements of this one",
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
 		}
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Revision))
 		for _, line := range core.LimitsNotKept(&revision.Spec, state.Nodes.All(v)) {
-			out = append(out, risk(core.SeverityWarning, "", "service %s: %s", name, line))
+			out = append(out, serviceRisk(name, core.SeverityWarning, "", "service %s: %s", name, line))
 		}
 	}
 	return out
@@ -41,7 +41,7 @@ func serviceRisks(v *state.View) []core.Risk {
 func taskRisks(v *state.View) (out []core.Risk) {
 	for _, t := range state.Tasks.All(v) {
 		if t.Paused != nil {
-			out = append(out, risk(core.SeverityWarning, "instar task resume "+t.Service+" "+t.Name,
+			out = append(out, serviceRisk(t.Service, core.SeverityWarning, "instar task resume "+t.Service+" "+t.Name,
 				"service %s: task %s is paused since %s", t.Service, t.Name, t.Paused.Since.Format("2006-01-02 15:04 MST")))
 		}
 	}
@@ -117,8 +117,11 @@ func sourceRisks(v *state.View) (out []core.Risk) {
 			hint = "to apply the whole branch again: instar source resume " + name
 		}
 		for _, d := range view.Differences {
-			out = append(out, risk(core.SeverityWarning, hint, "%s %s differs from source %s: %s",
-				d.Kind, d.Name, name, d.Message))
+			differs := risk(core.SeverityWarning, hint, "%s %s differs from source %s: %s", d.Kind, d.Name, name, d.Message)
+			if d.Kind == core.KindService {
+				differs.Service = d.Name
+			}
+			out = append(out, differs)
 		}
 	}
 	return out

@@ -3,7 +3,6 @@ package route
 import (
 	"context"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -158,20 +157,12 @@ func serviceField(data []byte) string {
 	return object.Service
 }
 
-// The beginnings of the messages of risks that are about one service, and about the certificate of one host.
-var (
-	riskOfService = regexp.MustCompile(
-		`^(?:service|volume|(?:route|task) \S+ of service|policy \S+ prevents service) "?([^ :/"]+)`)
-	riskOfCertificate = regexp.MustCompile(`^(?:no|the) certificate for (\S+)`)
-)
-
 // readsRisk reports whether a risk is about one of the caller's services, or about a certificate of theirs.
 func (r Reader) readsRisk(risk *core.Risk) bool {
-	if found := riskOfCertificate.FindStringSubmatch(risk.Message); found != nil {
-		return r.ReadsRoute(state.CertificateRoutes(r.View(), found[1])...)
+	if risk.Host != "" {
+		return r.ReadsRoute(state.CertificateRoutes(r.View(), risk.Host)...)
 	}
-	found := riskOfService.FindStringSubmatch(risk.Message)
-	return len(found) > 1 && r.MayRead(found[1])
+	return risk.Service != "" && r.MayRead(risk.Service)
 }
 
 // Readable returns the items that a caller may read.

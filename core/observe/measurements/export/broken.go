@@ -103,6 +103,7 @@ func (e *Exporter) Risks(ctx context.Context) []core.Risk {
 		instances := english.Count(b.Instances, "instance")
 		out = append(out, core.Risk{
 			Severity: core.SeverityWarning,
+			Service:  service,
 			Message:  fmt.Sprintf("service %s: the metrics of %s cannot be read: %s", service, instances, b.Reason),
 			Hint:     "the service's metrics block names a port and a path that answer in Prometheus' text format",
 		})
