@@ -7,6 +7,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 type leaveRequest struct {
@@ -87,7 +88,8 @@ func (c *Cluster) awaitNoInstances(ctx context.Context) error {
 		case <-watch.Changed():
 			watch.Take()
 		case <-ctx.Done():
-			return core.Errorf(core.CodeTimeout, "%d instances are still on node %q: %w", count, c.cfg.Node, ctx.Err()).
+			return core.Errorf(core.CodeTimeout, "%s still on node %q: %w",
+				english.CountOf(count, "instance is", "instances are"), c.cfg.Node, ctx.Err()).
 				WithHint("it stays drained; repeat the command to go on, or: instar node drain -undo %s", c.cfg.Node)
 		}
 	}

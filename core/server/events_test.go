@@ -45,7 +45,7 @@ func TestEventsResume(t *testing.T) {
 	scaleTo(t, f, "shop", 2)
 	all, _ := messages(t, f, client.Events{FromStart: true}, 9)
 	want := []string{
-		"service shop is new, with 1 wanted instances", "service other is new, with 1 wanted instances",
+		"service shop is new, with 1 wanted instance", "service other is new, with 1 wanted instance",
 		"service shop is scaled from 1 to 2 instances",
 	}
 	if !slices.Equal(all, want) {
@@ -83,7 +83,7 @@ func TestEventsFollow(t *testing.T) {
 			got <- n.Message
 		}
 	}()
-	if m := <-got; m != "service shop is new, with 1 wanted instances" {
+	if m := <-got; m != "service shop is new, with 1 wanted instance" {
 		t.Fatal(m)
 	}
 	scaleTo(t, f, "shop", 4)

@@ -3,6 +3,7 @@ package notice
 import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // describeSBOM describes that the content of an artifact cannot be read, or that an SBOM was imported. SBOMs
@@ -42,8 +43,8 @@ func (w *writer) describeAdvisories() {
 		return
 	}
 	if before == nil || before.Digest != now.Digest {
-		w.add(core.TopicPatching, notable, core.Notice{}, "there are new advisories %s, with %d records",
-			now.Name, now.Records)
+		w.add(core.TopicPatching, notable, core.Notice{}, "there are new advisories %s, with %s",
+			now.Name, english.Count(now.Records, "record"))
 	}
 	was := before != nil && before.Failure != ""
 	switch {

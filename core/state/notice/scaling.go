@@ -5,6 +5,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 // autoscaler is the principal of automatic scaling. Its changes of a count are described by the decision, with the
@@ -36,8 +37,8 @@ func (w *writer) describeScaling() {
 		w.add(core.TopicService, notable, about, "service %s scales automatically again", now.Service)
 	case o == nil || before != nil && before.Override != nil && before.Override.Since.Equal(o.Since):
 	case o.Count != nil:
-		w.add(core.TopicService, notable, about, "%s has service %s run %d instances until %s%s",
-			o.By, now.Service, *o.Count, formatEnd(o), withReason(o.Reason))
+		w.add(core.TopicService, notable, about, "%s has service %s run %s until %s%s",
+			o.By, now.Service, english.Count(*o.Count, "instance"), formatEnd(o), withReason(o.Reason))
 	default:
 		w.add(core.TopicService, notable, about, "%s has paused the scaling of service %s until %s%s",
 			o.By, now.Service, formatEnd(o), withReason(o.Reason))
@@ -74,10 +75,10 @@ func (w *writer) describeDecision() {
 	_, why, _ := strings.Cut(now.Text, ": ") // the text begins with the count, which the sentence already has
 	about := core.Notice{Service: now.Service}
 	if now.To == now.From {
-		w.add(core.TopicService, severity, about, "service %s would stay at %d instances%s",
-			now.Service, now.To, withReason(why))
+		w.add(core.TopicService, severity, about, "service %s would stay at %s%s",
+			now.Service, english.Count(now.To, "instance"), withReason(why))
 		return
 	}
-	w.add(core.TopicService, severity, about, "service %s %s scaled from %d to %d instances%s",
-		now.Service, verb, now.From, now.To, withReason(why))
+	w.add(core.TopicService, severity, about, "service %s %s scaled from %d to %s%s",
+		now.Service, verb, now.From, english.Count(now.To, "instance"), withReason(why))
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 const (
@@ -27,12 +28,13 @@ func (w *writer) describeService() {
 	before := oldObject[core.Service](w)
 	switch {
 	case before == nil:
-		w.add(core.TopicService, notable, about, "service %s is new, with %d wanted instances", now.Name, now.Count)
+		w.add(core.TopicService, notable, about, "service %s is new, with %s",
+			now.Name, english.Count(now.Count, "wanted instance"))
 	case now.Deleting && !before.Deleting:
 		w.add(core.TopicService, notable, about, "service %s is being deleted", now.Name)
 	case now.Count != before.Count && w.meta.Principal != autoscaler:
-		w.add(core.TopicService, notable, about, "service %s is scaled from %d to %d instances",
-			now.Name, before.Count, now.Count)
+		w.add(core.TopicService, notable, about, "service %s is scaled from %d to %s",
+			now.Name, before.Count, english.Count(now.Count, "instance"))
 	}
 	w.describeRoom(&now, before, about)
 	if b := now.Backoff; b != nil && b.Failures > 1 &&
