@@ -22,23 +22,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// Dir is a data directory that this process holds. In it are:
-//
-//	instard.lock   held by the daemon that uses the directory, with its pid
-//	instar.sock    the API
-//	node.json      what a teardown needs to know if nothing else can be read
-//	shutdown/      the request and the progress of the machine's shutdown, and the order in which services stop
-//	signer.key     the key that signs tree heads of the audit log, and its public half, signer.pub
-//	drivers.json   the driver binaries that may be launched: those beside instard, and those that
-//	               instard lock and instar driver install have accepted (-dev accepts new ones by itself);
-//	               drivers.json.guard is held while it is changed
-//	plugins/       where instar driver install puts binaries, if the configuration has no plugin_dirs
-//	advisories/    what the scanner has made of sets of advisories, to compare with; it can be made again
-//	artifacts/     of a restored snapshot, until this node's drivers have them; and documents: SBOMs, advisories
-//	drivers/       the driver host's: a directory for every target
-//	store/         raftstore's: state, log
-//	volumes/       data of services: SERVICE/NAME/NUMBER. Only instar volume remove deletes any of it
-//	streams/       what receivers of the audit log want to see, a directory for each stream
+// Dir is a data directory that this process holds. "Files on disk" in docs/operating.md lists what is in it.
 type Dir struct {
 	path string
 	lock *os.File
