@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	code    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	code    = regexp.MustCompile("(?s)\n *```.*?\n *```")
 	link    = regexp.MustCompile(`\]\(([^) ]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 )

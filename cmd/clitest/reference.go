@@ -42,7 +42,7 @@ func visible(commands []*cli.Command) []*cli.Command {
 }
 
 func indexRow(path string, c *cli.Command) string {
-	return generated.Row(fmt.Sprintf("[`%s`](%s)", c.Name, generated.Anchor(path)), generated.Text(c.Usage))
+	return generated.Row(fmt.Sprintf("[%#q](%s)", c.Name, generated.Anchor(path)), generated.Text(c.Usage))
 }
 
 func (r *reference) writeCommand(heading, path string, c *cli.Command) {

@@ -103,9 +103,9 @@ func groupOf(r *route.Route) string {
 
 func (d *apiDocument) describe(r *route.Route) string {
 	o := d.Paths[pathOf(r)][strings.ToLower(r.Method())]
-	text := fmt.Sprintf("### %s\n\n`%s`\n\n%s. %s", r.ID, r.Path, generated.Text(r.Summary), describeRoles(r.Roles))
+	text := fmt.Sprintf("### %s\n\n%#q\n\n%s. %s", r.ID, r.Path, generated.Text(r.Summary), describeRoles(r.Roles))
 	if r.Verb != "" && r.Verb != route.NoRecord {
-		text += fmt.Sprintf(" Its record has the verb `%s`.", r.Verb)
+		text += fmt.Sprintf(" Its record has the verb %#q.", r.Verb)
 	}
 	var common, rows []string
 	for _, p := range o.Parameters {
@@ -123,7 +123,7 @@ func (d *apiDocument) describe(r *route.Route) string {
 	for _, mediaType := range slices.Sorted(maps.Keys(o.RequestBody.Content)) {
 		body := d.resolve(o.RequestBody.Content[mediaType].Schema)
 		if len(body.Properties) == 0 {
-			text += fmt.Sprintf(" The body is `%s`.", mediaType)
+			text += fmt.Sprintf(" The body is %#q.", mediaType)
 		}
 		for _, name := range slices.Sorted(maps.Keys(body.Properties)) {
 			rows = append(rows, body.Properties[name].row(name, "body", slices.Contains(body.Required, name)))
