@@ -200,8 +200,8 @@ func (s *secretive) hasFile(id, at, value string) {
 	}
 	place, _ := os.Readlink(found[0])
 	info, statErr := os.Stat(found[0])
-	if err != nil || statErr != nil || string(data) != value || !strings.HasPrefix(place, "/dev/shm/") ||
-		info.Mode().Perm() != 0o400 {
+	inMemory := strings.HasPrefix(place, "/run/instar-") || strings.HasPrefix(place, "/dev/shm/instar-")
+	if err != nil || statErr != nil || string(data) != value || !inMemory || info.Mode().Perm() != 0o400 {
 		s.Errorf("%s leads to %s, %v, with %q; %v", found[0], place, info, data, err)
 	}
 }

@@ -102,7 +102,7 @@ func (a *Agent) openCertificates() (err error) {
 	if c.folder != nil {
 		return nil
 	}
-	c.folder, err = inmemory.Open(a.cfg.Certificates.Dir)
+	c.folder, err = inmemory.OpenShared(a.cfg.Certificates.Dir)
 	if err != nil {
 		return sdk.Unavailable(0, "certificates cannot be stored in memory: %w", err)
 	}

@@ -39,7 +39,7 @@ func (n *node) certify(number int, failure string) {
 // without another Apply. If it cannot be obtained, the file keeps the previous one.
 func TestRouteWaitsForItsCertificate(t *testing.T) {
 	dir := t.TempDir()
-	folder, err := inmemory.Open(dir)
+	folder, err := inmemory.OpenShared(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

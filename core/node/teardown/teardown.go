@@ -73,7 +73,7 @@ func (t *teardown) run(ctx context.Context, dataDir string, logger hclog.Logger)
 	}
 	group.Wait()
 	t.note(host.Teardown(ctx))
-	if folder, err := inmemory.Open(dir.File(datadir.Certificates)); err == nil { // else there never were any
+	if folder, err := inmemory.OpenShared(dir.File(datadir.Certificates)); err == nil { // else there never were any
 		t.note(folder.Sweep(func(string) bool { return false }))
 	}
 	return t.torn, errors.Join(t.errs...)

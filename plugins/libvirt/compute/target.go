@@ -48,7 +48,7 @@ type session struct {
 
 // openTarget returns the first target of a session.
 func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, config targetConfig) (*target, error) {
-	seeds, err := inmemory.Open(s.StateDir)
+	seeds, err := inmemory.OpenShared(s.StateDir)
 	if err != nil {
 		return nil, err
 	}

@@ -10,20 +10,26 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
-
-	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// root is a file system in memory that Linux has for all users.
-const root = "/dev/shm"
+// The file systems in memory that Linux has.
+const (
+	// runRoot is only for root.
+	runRoot = "/run"
+	// sharedRoot is for all users. When a user logs out, systemd-logind deletes the files of that user there, except
+	// for root and system users.
+	sharedRoot = "/dev/shm"
+)
 
 // Folder has the files of the instances of one state directory. They are lost when the machine restarts, as are the
 // instances.
 type Folder struct {
-	dir string
-	mu  sync.Mutex // held while directories are created and removed
+	dir    place      // for new instances
+	shared place      // in sharedRoot, where older versions have all files; may be the same as dir
+	mu     sync.Mutex // held while directories are created and removed
 }
 
 // File is one file of an instance.
@@ -33,9 +39,24 @@ type File struct {
 	UID, GID int // the owner; -1: the user of this process
 }
 
-// Open returns the Folder of a state directory. It fails if the machine has no file system in memory. The driver then
-// has to use the state directory, or to refuse such files.
+// Open returns the Folder of a state directory. It is in /run if this process is root, and otherwise in /dev/shm. Open
+// fails if the machine has no file system in memory. The driver then has to use the state directory, or to refuse such
+// files.
 func Open(stateDir string) (*Folder, error) {
+	if os.Geteuid() == 0 {
+		f, err := openIn(runRoot, stateDir)
+		if err == nil {
+			return f, nil
+		}
+	}
+	return OpenShared(stateDir)
+}
+
+// OpenShared is Open, but always in /dev/shm. Use it for files whose owner never logs in. Their paths are the same in
+// all versions and after each boot, so they may be stored.
+func OpenShared(stateDir string) (*Folder, error) { return openIn(sharedRoot, stateDir) }
+
+func openIn(root, stateDir string) (*Folder, error) {
 	if !isMemory(root) {
 		return nil, fmt.Errorf("%s is not a file system in memory", root)
 	}
@@ -44,40 +65,28 @@ func Open(stateDir string) (*Folder, error) {
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(path))
-	f := &Folder{dir: filepath.Join(root, "instar-"+hex.EncodeToString(sum[:8]))}
-	if err := f.make(); err != nil {
+	name := "instar-" + hex.EncodeToString(sum[:8])
+	f := &Folder{dir: place(filepath.Join(root, name)), shared: place(filepath.Join(sharedRoot, name))}
+	if err := f.dir.make(); err != nil {
 		return nil, err
 	}
-	err = f.tidy()
+	err = f.dir.tidy()
 	return f, err
 }
 
-// make creates the directory. All users may create files in root, so an existing directory must belong to this user.
-func (f *Folder) make() error {
-	if err := os.Mkdir(f.dir, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	info, err := os.Lstat(f.dir)
-	if err != nil {
-		return err
-	}
-	if !info.IsDir() || !isOwn(info) {
-		return fmt.Errorf("%s belongs to another user", f.dir)
-	}
-	return os.Chmod(f.dir, 0o711) // whatever the umask is
-}
-
-// tidy removes the directory if it is empty.
-func (f *Folder) tidy() error {
-	left, err := os.ReadDir(f.dir)
-	if err != nil || len(left) > 0 {
-		return err
-	}
-	return os.Remove(f.dir)
-}
-
 // Path returns the path of an instance's file number n.
-func (f *Folder) Path(id string, n int) string { return filepath.Join(f.dir, id, strconv.Itoa(n)) }
+func (f *Folder) Path(id string, n int) string {
+	return filepath.Join(f.placeOf(id).path(id), strconv.Itoa(n))
+}
+
+// placeOf returns the place for the files of an instance. Existing files do not move, because the instance knows their
+// paths.
+func (f *Folder) placeOf(id string) place {
+	if f.shared.has(id) {
+		return f.shared
+	}
+	return f.dir
+}
 
 // Write replaces the files of an instance. Only the user reader and root can access them, whatever their mode is. With
 // -1 it is the user of this process.
@@ -87,24 +96,13 @@ func (f *Folder) Write(id string, reader int, files []File) error {
 	if len(files) == 0 {
 		return f.remove(id)
 	}
-	if err := f.make(); err != nil {
-		return err
-	}
-	dir := filepath.Join(f.dir, id)
-	err := durable.RemoveTree(dir)
-	if err == nil {
-		err = os.Mkdir(dir, 0o700)
-	}
-	for n, file := range files {
-		if err == nil {
-			err = write(f.Path(id, n), file)
-		}
+	at := f.placeOf(id)
+	var err error
+	if at != f.shared && slices.ContainsFunc(files, isProgram) && isNoexec(runRoot) && isMemory(sharedRoot) {
+		at, err = f.shared, f.dir.link(id, f.shared) // the caller may have the path already
 	}
 	if err == nil {
-		err = os.Chmod(dir, 0o500)
-	}
-	if err == nil && reader >= 0 {
-		err = os.Chown(dir, reader, -1)
+		err = at.write(id, reader, files)
 	}
 	if err != nil {
 		return errors.Join(err, f.remove(id))
@@ -112,14 +110,24 @@ func (f *Folder) Write(id string, reader int, files []File) error {
 	return nil
 }
 
-func write(path string, file File) error {
-	if err := os.WriteFile(path, file.Data, 0o600); err != nil {
-		return err
+func isProgram(file File) bool { return file.Mode&0o111 != 0 }
+
+// Dir returns the directory of an id, for a caller that writes files itself. With create, it creates the directory,
+// which only the user of this process can enter.
+func (f *Folder) Dir(id string, create bool) (string, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at := f.placeOf(id)
+	if at.has(id) {
+		return at.path(id), nil
 	}
-	if err := os.Chmod(path, file.Mode); err != nil || file.UID < 0 {
-		return err
+	if !create {
+		return "", fmt.Errorf("%s: %w", at.path(id), fs.ErrNotExist)
 	}
-	return os.Chown(path, file.UID, file.GID)
+	if err := at.make(); err != nil {
+		return "", err
+	}
+	return at.path(id), os.MkdirAll(at.path(id), 0o700)
 }
 
 // Remove removes the files of an instance, if there are any.
@@ -129,29 +137,21 @@ func (f *Folder) Remove(id string) error {
 	return f.remove(id)
 }
 
-func (f *Folder) remove(id string) error {
-	err := durable.RemoveTree(filepath.Join(f.dir, id))
-	if err == nil {
-		err = f.tidy()
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
+func (f *Folder) remove(id string) error { return errors.Join(f.dir.remove(id), f.shared.remove(id)) }
 
 // Sweep removes the files of all instances for which keep returns false.
 func (f *Folder) Sweep(keep func(id string) bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	entries, err := os.ReadDir(f.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	for _, entry := range entries {
-		if !keep(entry.Name()) {
-			err = errors.Join(err, f.remove(entry.Name()))
+	var errs []error
+	for _, at := range slices.Compact([]place{f.dir, f.shared}) {
+		entries, err := at.list()
+		errs = append(errs, err)
+		for _, entry := range entries {
+			if !keep(entry.Name()) {
+				errs = append(errs, f.remove(entry.Name()))
+			}
 		}
 	}
-	return err
+	return errors.Join(errs...)
 }

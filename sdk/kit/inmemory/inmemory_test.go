@@ -46,7 +46,7 @@ func TestFilesAreForTheirReader(t *testing.T) {
 	if err := errors.Join(again.Remove("a"), again.Remove("never there")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(f.dir); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(string(f.dir)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the empty folder stays: %v", err)
 	}
 }
@@ -54,12 +54,15 @@ func TestFilesAreForTheirReader(t *testing.T) {
 // If another user has created the folder before, that user could read and replace the files.
 func TestFolderOfOthersIsRefused(t *testing.T) {
 	state := t.TempDir()
-	f := open(t, state)
-	if err := os.Symlink(t.TempDir(), f.dir); err != nil {
+	f, err := OpenShared(state)
+	if err != nil {
+		t.Skipf("no file system in memory: %v", err)
+	}
+	if err := os.Symlink(t.TempDir(), string(f.dir)); err != nil {
 		t.Fatal(err)
 	}
-	defer os.Remove(f.dir) //nolint:errcheck // the link
-	if _, err := Open(state); err == nil {
+	defer os.Remove(string(f.dir)) //nolint:errcheck // the link
+	if _, err := OpenShared(state); err == nil {
 		t.Error("a foreign link is used as the folder")
 	}
 	if err := f.Write("a", -1, []File{{Data: []byte("x"), Mode: 0o400, UID: -1}}); err == nil {
