@@ -1,6 +1,7 @@
 package shutdown
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -47,32 +48,36 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	now := time.Now()
 	req := request{Boot: systemd.BootID("/"), Began: now, Deadline: now.Add(c.Timeout)}
-	if err == nil {
+	if err == nil { // the shutdown works without the lock
 		defer func() { _ = lock.Close() }() // nothing was written
-		err = write(files, requestFile, req)
 	}
-	if err != nil { // such as on a full disk
-		c.Logger.Warn("cannot record the shutdown, so the instances will count as failed", "error", err)
-	}
-	dir, err := c.followDaemon(ctx, &req)
+	unasked := write(files, requestFile, req)
+	defer func() {
+		if err := cmp.Or(unasked, files.moveToDisk(requestFile)); err != nil { // stopped instances may have freed space
+			c.Logger.Warn("cannot record the shutdown, so the instances will count as failed after a reboot", "error", err)
+		}
+	}()
+	dir, err := c.followDaemon(ctx, files, &req, unasked == nil)
 	if dir == nil {
 		return err
 	}
 	defer func() { _ = dir.Close() }() // only its lock
 	ctx, cancel := context.WithDeadline(ctx, req.Deadline)
 	defer cancel()
-	return c.stopAlone(ctx, dir, &req)
+	return c.stopAlone(ctx, dir, files, &req)
 }
 
 // followDaemon shows the daemon's progress, and returns its result. If there is no daemon any more, it returns the data
-// directory.
-func (c *Command) followDaemon(ctx context.Context, req *request) (dir *datadir.Dir, err error) {
+// directory. isAsked is false if the request could not be written.
+func (c *Command) followDaemon(
+	ctx context.Context, files files, req *request, isAsked bool,
+) (dir *datadir.Dir, err error) {
 	ctx, cancel := context.WithDeadline(ctx, req.Deadline.Add(reportTime))
 	defer cancel()
 	var last progress
 	heard := time.Now()
 	ended := await(ctx, func() bool {
-		now, _ := read[progress](filesOf(c.DataDir), progressFile)
+		now, _ := read[progress](files, progressFile)
 		if now.Began.Equal(req.Began) && !now.Updated.Equal(last.Updated) {
 			for _, step := range now.Steps[min(len(last.Steps), len(now.Steps)):] {
 				c.Progress(step)
@@ -89,9 +94,13 @@ func (c *Command) followDaemon(ctx context.Context, req *request) (dir *datadir.
 		if core.CodeOf(err) != core.CodeUnavailable {
 			return true
 		}
-		if time.Since(heard) > min(silenceLimit, c.Timeout/softShare) {
+		switch {
+		case !isAsked:
+			isAsked = true
+			c.killDaemon("instard cannot get the request, and is killed")
+		case time.Since(heard) > min(silenceLimit, c.Timeout/softShare):
 			heard = time.Now()
-			c.killDaemon()
+			c.killDaemon("instard does not respond, and is killed")
 		}
 		return false
 	})
@@ -103,8 +112,8 @@ func (c *Command) followDaemon(ctx context.Context, req *request) (dir *datadir.
 }
 
 // killDaemon ends the process that has the data directory. Drivers and instances continue.
-func (c *Command) killDaemon() {
-	c.Progress("instard does not respond, and is killed")
+func (c *Command) killDaemon(step string) {
+	c.Progress(step)
 	pid, err := datadir.Holder(c.DataDir)
 	if err == nil {
 		err = syscall.Kill(pid, syscall.SIGKILL)
@@ -115,9 +124,8 @@ func (c *Command) killDaemon() {
 }
 
 // stopAlone stops the instances without the daemon. It calls the drivers, and does not open the store.
-func (c *Command) stopAlone(ctx context.Context, dir *datadir.Dir, req *request) error {
+func (c *Command) stopAlone(ctx context.Context, dir *datadir.Dir, files files, req *request) error {
 	c.Progress("instard does not run, so no other node takes over first")
-	files := filesOf(c.DataDir)
 	if err := write(files, progressFile, progress{Began: req.Began, Halted: true}); err != nil {
 		c.Logger.Warn("cannot record the progress", "error", err)
 	}

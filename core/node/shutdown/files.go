@@ -3,7 +3,9 @@
 package shutdown
 
 import (
+	"encoding/json"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -11,14 +13,30 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/inmemory"
 )
 
-// files is the directory through which the command and the daemon communicate.
-type files string
+// files is the directory through which the command and the daemon communicate. A file that cannot be written there,
+// such as on a full disk, is in memory instead.
+type files struct {
+	dir    string
+	memory *inmemory.Folder // nil: the machine has no file system in memory
+}
 
-func filesOf(dataDir string) files { return files(filepath.Join(dataDir, "shutdown")) }
+// memoryID names the directory in files.memory.
+const memoryID = "shutdown"
+
+func filesOf(dataDir string) files {
+	f := files{dir: filepath.Join(dataDir, "shutdown")}
+	resolved, err := filepath.EvalSymlinks(dataDir) // the command and the daemon may know it by different paths
+	if err == nil {
+		f.memory, _ = inmemory.Open(resolved)
+	}
+	return f
+}
 
 const (
 	requestFile  = "request.json"  // written by the command; the daemon removes it when the node has returned
@@ -52,29 +70,99 @@ type order struct {
 	Graces map[string]core.Duration `json:"graces"` // by core.RevisionID
 }
 
-func (f files) path(name string) string { return filepath.Join(string(f), name) }
+func (f files) path(name string) string { return filepath.Join(f.dir, name) }
+
+// memoryPath returns the path of a file in memory. With create, it creates the directory.
+func (f files) memoryPath(name string, create bool) (string, error) {
+	if f.memory == nil {
+		return "", errors.New("the machine has no file system in memory")
+	}
+	dir, err := f.memory.Dir(memoryID, create)
+	return filepath.Join(dir, name), err
+}
 
 // read returns the content of a file; false if it is missing or damaged. A shutdown goes on without it.
 func read[T any](f files, name string) (value T, ok bool) {
-	err := durable.ReadJSON(f.path(name), &value)
+	path, err := f.memoryPath(name, false)
+	if err == nil {
+		err = durable.ReadJSON(path, &value)
+	}
+	if err != nil {
+		err = durable.ReadJSON(f.path(name), &value)
+	}
 	return value, err == nil
 }
 
+// write writes a file to the disk, or else to memory.
 func write[T any](f files, name string, value T) error {
-	if err := os.MkdirAll(string(f), 0o700); err != nil {
+	onDisk := f.writeToDisk(name, value)
+	if onDisk == nil {
+		return nil
+	}
+	path, err := f.memoryPath(name, true)
+	if err == nil {
+		err = durable.WriteJSON(path, value)
+	}
+	if err != nil {
+		return errors.Join(onDisk, err)
+	}
+	return nil
+}
+
+func (f files) writeToDisk(name string, value any) error {
+	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return err
 	}
-	return durable.WriteJSON(f.path(name), value)
+	if err := durable.WriteJSON(f.path(name), value); err != nil {
+		return err
+	}
+	f.removeFromMemory(name)
+	return nil
+}
+
+// removeFromMemory reports whether the file was in memory.
+func (f files) removeFromMemory(name string) bool {
+	path, err := f.memoryPath(name, false)
+	return err == nil && os.Remove(path) == nil
+}
+
+func (f files) remove(name string) error {
+	wasInMemory := f.removeFromMemory(name)
+	err := os.Remove(f.path(name))
+	if wasInMemory && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// moveToDisk moves a file from memory to the disk, where it survives a reboot.
+func (f files) moveToDisk(name string) error {
+	path, err := f.memoryPath(name, false)
+	var content json.RawMessage
+	if err != nil || durable.ReadJSON(path, &content) != nil {
+		return nil //nolint:nilerr // it is not in memory
+	}
+	return f.writeToDisk(name, content)
+}
+
+// moveAllToDisk leaves nothing in memory, if the disk has space. No other process may use the files.
+func (f files) moveAllToDisk() error {
+	for _, name := range []string{requestFile, progressFile, stoppedFile, orderFile, bootFile} {
+		if err := f.moveToDisk(name); err != nil {
+			return err
+		}
+	}
+	if f.memory == nil {
+		return nil
+	}
+	return f.memory.Remove(memoryID)
 }
 
 var errLocked = errors.New("another `instard shutdown` is running")
 
 // lock takes the lock of the command, or returns errLocked. Closing the file releases it.
 func (f files) lock() (*os.File, error) {
-	if err := os.MkdirAll(string(f), 0o700); err != nil {
-		return nil, err
-	}
-	file, err := os.OpenFile(f.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := f.openLock()
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +174,22 @@ func (f files) lock() (*os.File, error) {
 		return nil, err
 	}
 	return file, nil
+}
+
+func (f files) openLock() (*os.File, error) {
+	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+		return nil, err
+	}
+	return lockfile.OpenToLock(f.path(lockFile), true)
+}
+
+// createLock creates the file of the lock while the disk has space.
+func (f files) createLock() error {
+	file, err := f.openLock()
+	if err != nil {
+		return err
+	}
+	return file.Close()
 }
 
 // hasCommand reports whether `instard shutdown` is running.

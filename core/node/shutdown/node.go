@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"os"
 	"reflect"
 	"slices"
 	"sync"
@@ -66,6 +65,7 @@ type Node struct {
 // NewNode reads what the last shutdown has left. The state must be ready, and the agent must not run yet.
 func NewNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, files: filesOf(cfg.Dir.Path()), stopped: map[string]bool{}}
+	n.warn(n.files.createLock())
 	n.order, _ = read[order](n.files, orderFile)
 	boot := systemd.BootID("/")
 	if before, known := read[string](n.files, bootFile); before != boot {
@@ -86,7 +86,8 @@ func NewNode(cfg Config) *Node {
 		n.warn(write(n.files, stoppedFile, slices.Sorted(maps.Keys(n.stopped))))
 	}
 	n.served = req.Began
-	n.warn(os.Remove(n.files.path(requestFile)))
+	n.warn(n.files.remove(requestFile))
+	n.warn(n.files.moveAllToDisk())
 	return n
 }
 

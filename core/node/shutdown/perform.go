@@ -18,6 +18,8 @@ const (
 	restLimit = 2 * time.Second
 	// drainLimit is how long a group of instances waits for its callers on other nodes, and then for its requests.
 	drainLimit = 10 * time.Second
+	// removeLimit is how long the agent may need for an instance after its grace.
+	removeLimit = 10 * time.Second
 )
 
 // run is one shutdown in the daemon.
@@ -139,7 +141,10 @@ func (r *run) stopRest(ctx context.Context) error {
 	s.closeListeners(ctx)
 	instances, unlisted := s.list(ctx)
 	err := s.stopAll(ctx, r.addUnstarted(instances), r.drain, func(ctx context.Context, inst instance) error {
-		if r.agent.Stop(ctx, inst.id) {
+		// The agent retries until the files of the instance are gone, which a disk can prevent for ever.
+		limited, cancel := context.WithTimeout(ctx, s.order.graceOf(inst)+removeLimit)
+		defer cancel()
+		if r.agent.Stop(limited, inst.id) {
 			return nil
 		}
 		return s.destroy(ctx, inst)

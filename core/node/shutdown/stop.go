@@ -119,11 +119,26 @@ func (s *stopper) destroy(ctx context.Context, inst instance) error {
 	if err != nil {
 		return err
 	}
-	grace, known := s.order.Graces[core.RevisionID(inst.service, inst.revision)]
-	if !known {
-		grace = core.Duration(defaultGrace)
+	err = driver.Destroy(ctx, inst.id, s.order.graceOf(inst))
+	if sdk.CodeOf(err) == sdk.CodeUnavailable && hasStopped(ctx, driver, inst.id) { // such as on a full disk
+		s.log.Warn("an instance has stopped, but its files stay until instard starts again", "instance", inst.id,
+			"error", err)
+		return nil
 	}
-	return driver.Destroy(ctx, inst.id, grace.Std())
+	return err
+}
+
+func hasStopped(ctx context.Context, driver sdk.Compute, id string) bool {
+	seen, err := driver.Inspect(ctx, id)
+	return sdk.CodeOf(err) == sdk.CodeNotFound || err == nil && seen.State == sdk.StateExited
+}
+
+func (o *order) graceOf(inst instance) time.Duration {
+	grace, known := o.Graces[core.RevisionID(inst.service, inst.revision)]
+	if !known {
+		return defaultGrace
+	}
+	return grace.Std()
 }
 
 // stopAll stops the instances group by group. before runs for each group first. If a group takes more than its share of
@@ -140,6 +155,10 @@ func (s *stopper) stopAll(
 		s.say("stopping " + servicesOf(group))
 		turn, end := share(ctx, len(groups)-i)
 		before(turn, group)
+		if errors.Is(ctx.Err(), context.Canceled) { // the daemon ends, and the command continues in the same order
+			end()
+			break
+		}
 		var running sync.WaitGroup
 		for _, inst := range group {
 			running.Go(func() {
@@ -154,6 +173,9 @@ func (s *stopper) stopAll(
 		<-turn.Done()
 	}
 	all.Wait()
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return fmt.Errorf("instances may still run: %w", ctx.Err())
+	}
 	s.say(fmt.Sprintf("stopped %d instances", len(instances)-len(errs)))
 	return errors.Join(errs...)
 }

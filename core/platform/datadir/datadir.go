@@ -35,17 +35,15 @@ func (d *Dir) Path() string { return d.path }
 func (d *Dir) File(name string) string { return filepath.Join(d.path, name) }
 
 // Open takes the directory's lock. With create it makes both if needed; without, a directory that
-// no daemon has used is fs.ErrNotExist.
+// no daemon has used is fs.ErrNotExist, and the disk may be full or read-only.
 func Open(path string, create bool) (*Dir, error) {
-	flags := os.O_RDWR
 	if create {
-		flags |= os.O_CREATE
 		if err := os.MkdirAll(path, 0o700); err != nil {
 			return nil, fmt.Errorf("data directory: %w", err)
 		}
 	}
 	d := &Dir{path: path}
-	lock, err := os.OpenFile(d.File("instard.lock"), flags, 0o600)
+	lock, err := lockfile.OpenToLock(d.File("instard.lock"), create)
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
@@ -59,7 +57,7 @@ func Open(path string, create bool) (*Dir, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	if err := writeHolder(lock); err != nil {
+	if err := writeHolder(lock); err != nil && create {
 		_ = lock.Close()
 		return nil, fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
@@ -68,11 +66,11 @@ func Open(path string, create bool) (*Dir, error) {
 }
 
 func writeHolder(lock *os.File) error {
-	if err := lock.Truncate(0); err != nil {
+	n, err := fmt.Fprintf(lock, "%d\n", os.Getpid()) // over the old text, which needs no new block
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(lock, "%d\n", os.Getpid())
-	return err
+	return lock.Truncate(int64(n))
 }
 
 func orUnknown(pid string) string {

@@ -73,7 +73,8 @@ func (t *target) acquire(ctx context.Context) (*session, error) {
 	if t.key.takesOver() {
 		return t.acquireDataPlane(ctx)
 	}
-	s := t.reattach(ctx, t.readRecord())
+	r := t.readRecord()
+	s := t.reattach(ctx, r)
 	keep := ""
 	if s != nil {
 		keep = s.proc.State().Dir
@@ -82,6 +83,9 @@ func (t *target) acquire(ctx context.Context) (*session, error) {
 	}
 	if err := t.sweep(keep); err != nil {
 		t.log.Error("clearing what earlier processes left", "error", err)
+	}
+	if s != nil && r.Next == nil {
+		return s, nil // the record is current, and the disk may be full
 	}
 	if s != nil {
 		return s, t.writeRecord(s.launched(), nil)

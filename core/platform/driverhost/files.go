@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/launch"
 )
@@ -34,7 +35,7 @@ func makePrivate(dir string) error {
 // acquireGuard locks a state directory for one Host. The kernel releases the lock when the process ends.
 func acquireGuard(dir string) (*os.File, error) {
 	path := filepath.Join(dir, "guard")
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := lockfile.OpenToLock(path, true)
 	if err != nil {
 		return nil, fmt.Errorf("guard of the drivers: %w", err)
 	}

@@ -34,6 +34,9 @@ func (t *target) acquireDataPlane(ctx context.Context) (*session, error) {
 		s.leave()
 		s = nil
 	}
+	if s != nil && r.Next == nil {
+		return s, nil // the record is current, and the disk may be full
+	}
 	if s == nil {
 		if err := ctx.Err(); err != nil {
 			return nil, err

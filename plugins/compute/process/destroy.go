@@ -29,14 +29,14 @@ func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) er
 // destroy implements Destroy. The caller has the instance's work lock. It also marks an unknown id as destroyed,
 // because its Create may arrive later.
 func (t *target) destroy(ctx context.Context, id string, grace time.Duration) error {
-	full := statedir.MarkDestroyed(t.dir, id)
-	if full != nil && !errors.Is(full, syscall.ENOSPC) {
-		return full
-	}
+	return statedir.Destroy(t.dir, id, func() error { return t.stopAndRemove(ctx, id, grace) })
+}
+
+func (t *target) stopAndRemove(ctx context.Context, id string, grace time.Duration) error {
 	crash("marked")
 	i, err := t.find(id)
 	if err != nil {
-		return full
+		return nil //nolint:nilerr // there is no such instance
 	}
 	if err := t.awaitLauncher(ctx, i); err != nil {
 		return err
@@ -52,9 +52,6 @@ func (t *target) destroy(ctx context.Context, id string, grace time.Duration) er
 		return err
 	}
 	t.Watchers.Changed(last)
-	if full != nil {
-		return statedir.MarkDestroyed(t.dir, id) // the disk has space now
-	}
 	return nil
 }
 

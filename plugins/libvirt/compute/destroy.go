@@ -41,9 +41,12 @@ func (t *target) Destroy(ctx context.Context, id string, grace time.Duration) er
 	if err != nil {
 		return err
 	}
-	if err := statedir.MarkDestroyed(t.StateDir, id); err != nil {
-		return err
-	}
+	err = statedir.Destroy(t.StateDir, id, func() error { return t.stopAndRemove(ctx, id, m, grace) })
+	return durable.Explain(err, t.StateDir)
+}
+
+// stopAndRemove ends an instance. m is nil if it has no domain.
+func (t *target) stopAndRemove(ctx context.Context, id string, m *machine, grace time.Duration) error {
 	if m != nil && m.state == libvirt.DomainRunning && grace > 0 {
 		err := t.call(ctx, grace+changeTimeout, func(api *libvirt.Libvirt) error {
 			return shutDown(ctx, api, m.domain, grace)
@@ -120,7 +123,7 @@ func (t *target) removeOldFiles(r *record) error {
 	if r.StateDir == t.StateDir {
 		return nil
 	}
-	seeds, err := inmemory.Open(r.StateDir)
+	seeds, err := inmemory.OpenShared(r.StateDir)
 	if err != nil {
 		return err
 	}

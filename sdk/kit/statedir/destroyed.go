@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/instarhq/instar/sdk"
@@ -24,6 +25,21 @@ func MarkDestroyed(dir, id string) error {
 		return sdk.Unavailable(time.Second, "the driver is not configured yet")
 	}
 	return durable.Explain(mark(dir, tombstone(dir, id)), dir)
+}
+
+// Destroy calls MarkDestroyed, and then destroy. If the disk is full or read-only, it calls destroy nevertheless and
+// marks the id afterwards: an instance must be able to stop, and its removal may free space.
+func Destroy(dir, id string, destroy func() error) error {
+	unmarked := MarkDestroyed(dir, id)
+	isUnwritable := errors.Is(unmarked, syscall.ENOSPC) || errors.Is(unmarked, syscall.EDQUOT) ||
+		errors.Is(unmarked, syscall.EROFS)
+	if unmarked != nil && !isUnwritable {
+		return unmarked
+	}
+	if err := destroy(); err != nil || unmarked == nil {
+		return err
+	}
+	return MarkDestroyed(dir, id)
 }
 
 func mark(dir, path string) error {
