@@ -67,7 +67,7 @@ func (t *target) fill(
 	if err := f.volumes(spec.Volumes); err != nil {
 		return nil, err
 	}
-	if err := t.writeSecrets(f, spec); err != nil {
+	if err := t.writeSecrets(dir, f, spec); err != nil {
 		return nil, err
 	}
 	var mounts []mountRecord

@@ -47,6 +47,8 @@ func (v *inspector) differences(i *instance) ([]difference, error) {
 	if d, changed := v.executedDifference(i); changed {
 		found = append(found, d)
 	}
+	found = append(found, v.t.secretDifferences(i)...)
+	found = append(found, i.accountDifferences()...)
 	if state, _ := i.status(); state == sdk.StateRunning && i.group.Exists() {
 		if limits := i.group.Settings(); limits != i.rec.Limits {
 			found = append(found, difference{

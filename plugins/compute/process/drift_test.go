@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -151,5 +152,62 @@ func TestLimitDrift(t *testing.T) {
 		limited != strings.HasPrefix(n.health().Attributes["cgroup"], "yes") {
 		t.Errorf("a limit was changed (%v), and the fingerprint is %s and was %s",
 			limited, n.inspect(spec.ID).Fingerprint, made.Fingerprint)
+	}
+}
+
+// A secret file that was deleted from memory is drift, also for an instance of a version that has no list of them.
+func TestMissingSecretIsDrift(t *testing.T) {
+	for name, hasList := range map[string]bool{"this version": true, "an older version": false} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			spec := n.spec("/bin/sleep", "3600")
+			spec.Mounts = []sdk.Mount{
+				{Path: "conf", Data: []byte("conf")},
+				{Path: "etc/first", Data: []byte("1"), Secret: true},
+				{Path: "etc/key", Data: []byte("2"), Secret: true},
+			}
+			made := n.create(spec)
+			dir := filepath.Join(n.req.StateDir, "instances", spec.ID)
+			if !hasList {
+				if err := os.RemoveAll(filepath.Join(dir, "secrets.json")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			n.reopen()
+			if seen := n.inspect(spec.ID); seen.Fingerprint != made.Fingerprint {
+				t.Errorf("it has drifted already: %+v", seen.Drift)
+			}
+			file, err := os.Readlink(filepath.Join(dir, "dir", "etc", "key"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(os.Chmod(filepath.Dir(file), 0o700), os.Remove(file)); err != nil {
+				t.Fatal(err)
+			}
+			want := "the secret file etc/key is missing"
+			if !hasList {
+				want = "a secret file is missing"
+			}
+			for range 2 {
+				seen := n.inspect(spec.ID)
+				if seen.Fingerprint == made.Fingerprint || !slices.Equal(seen.Drift.Changes, []string{want}) {
+					t.Errorf("the drift is %+v, want %q", seen.Drift, want)
+				}
+				n.reopen()
+			}
+		})
+	}
+}
+
+// The driver itself removes the secret files of an instance that has ended.
+func TestSecretsOfAnEndedInstanceAreNoDrift(t *testing.T) {
+	n := newNode(t)
+	spec := n.spec("/bin/sleep", "0.2")
+	spec.Mounts = []sdk.Mount{{Path: "key", Data: []byte("1"), Secret: true}}
+	for seen := n.create(spec); seen.State != sdk.StateExited && !t.Failed(); {
+		seen = n.inspect(spec.ID)
+		if len(seen.Drift.Changes) > 0 {
+			t.Errorf("in the state %s: %q", seen.State, seen.Drift.Changes)
+		}
 	}
 }

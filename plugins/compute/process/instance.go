@@ -61,6 +61,18 @@ func (i *instance) running() bool {
 	return state == sdk.StateRunning
 }
 
+// hasMainProcess asks the kernel whether the main process exists. The state changes later, after the cleanup.
+func (i *instance) hasMainProcess() bool {
+	i.mu.Lock()
+	state, id := i.state, i.id
+	i.mu.Unlock()
+	if state != sdk.StateRunning {
+		return false
+	}
+	stat, err := procfs.ReadStat(id.PID)
+	return err == nil && stat.Start == id.Start && stat.State != 'Z'
+}
+
 // detach stops watching the process. The process continues.
 func (i *instance) detach() error {
 	i.mu.Lock()

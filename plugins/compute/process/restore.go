@@ -77,6 +77,9 @@ func (t *target) restoreInstance(rec record) error {
 	if err := t.readOutcome(i); err != nil {
 		return err
 	}
+	if err := t.listOlderSecrets(i); err != nil {
+		t.logger.Warn("missing secret files of an instance will not show as drift", "instance", rec.ID, "error", err)
+	}
 	state, exit := i.status()
 	if exit == nil {
 		if err := t.output.Begin(rec.ID); err != nil {

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
 )
 
@@ -13,8 +16,9 @@ import (
 // and the instance's directory has links to them. If the machine has no file system in memory, the files are in the
 // instance's directory. They belong to the instance's user, because some programs refuse a key that others can read. No
 // digest of them is stored, because it could reveal a short secret.
-func (t *target) writeSecrets(f *filler, spec sdk.InstanceSpec) error {
+func (t *target) writeSecrets(dir string, f *filler, spec sdk.InstanceSpec) error {
 	var files []inmemory.File
+	var paths []string
 	uid, gid := -1, -1
 	if f.uid != nil {
 		uid, gid = *f.uid, *f.gid
@@ -28,6 +32,7 @@ func (t *target) writeSecrets(f *filler, spec sdk.InstanceSpec) error {
 				return ""
 			}
 			files = append(files, inmemory.File{Data: m.Data, Mode: mode, UID: uid, GID: gid})
+			paths = append(paths, m.Path)
 			return t.secrets.Path(spec.ID, len(files)-1)
 		}); err != nil {
 			return atMount(n, m, err)
@@ -36,7 +41,52 @@ func (t *target) writeSecrets(f *filler, spec sdk.InstanceSpec) error {
 	if len(files) == 0 {
 		return nil
 	}
+	if err := durable.WriteJSON(filepath.Join(dir, secretsFile), paths); err != nil {
+		return err
+	}
 	return t.secrets.Write(spec.ID, uid, files)
+}
+
+// secretsFile lists the paths of an instance's secret files, in the order of the files in memory. It is not a part of
+// the record, whose JSON must stay the same in all versions.
+const secretsFile = "secrets.json"
+
+// listOlderSecrets writes the secretsFile of an instance that an older version has created. Its paths are empty.
+func (t *target) listOlderSecrets(i *instance) error {
+	list := filepath.Join(i.dir, secretsFile)
+	if t.secrets == nil || exists(list) {
+		return nil
+	}
+	var paths []string
+	for exists(t.secrets.Path(i.rec.ID, len(paths))) {
+		paths = append(paths, "")
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	return durable.WriteJSON(list, paths)
+}
+
+// secretDifferences returns the secret files of a running instance that are missing in memory.
+func (t *target) secretDifferences(i *instance) (found []difference) {
+	var paths []string
+	if t.secrets == nil || durable.ReadJSON(filepath.Join(i.dir, secretsFile), &paths) != nil {
+		return nil
+	}
+	for n, path := range paths {
+		if _, err := os.Stat(t.secrets.Path(i.rec.ID, n)); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		d := difference{what: "secret " + path, got: "missing", cause: "the secret file " + path + " is missing"}
+		if path == "" {
+			d.cause = "a secret file is missing"
+		}
+		found = append(found, d)
+	}
+	if len(found) > 0 && !i.hasMainProcess() { // the driver has removed them
+		return nil
+	}
+	return slices.Compact(found)
 }
 
 // secret creates a link to a secret file in memory, or the file itself, in the instance's directory. keep returns the

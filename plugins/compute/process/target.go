@@ -50,7 +50,8 @@ type target struct {
 	inUse    sync.RWMutex // read-locked while a tree is used, locked while unused trees are removed
 	programs programs
 
-	waiters sync.WaitGroup // goroutines that wait for processes
+	waiters      sync.WaitGroup     // goroutines that wait for processes, and watchAccounts
+	stopWatching context.CancelFunc // ends watchAccounts; nil: it does not run
 
 	mu        sync.RWMutex
 	config    targetConfig
@@ -103,8 +104,15 @@ func openTarget(
 		t.secrets = nil
 	}
 	t.reconfigure(cfg)
-	err = t.restoreInstances(req.Cluster)
-	return t, err
+	if err := t.restoreInstances(req.Cluster); err != nil {
+		return t, err
+	}
+	if t.view.isAvailable() {
+		watching, stop := context.WithCancel(context.WithoutCancel(ctx))
+		t.stopWatching = stop
+		t.waiters.Go(func() { t.watchAccounts(watching) })
+	}
+	return t, nil
 }
 
 func (c targetConfig) limits() artifact.Limits {
@@ -217,6 +225,9 @@ func (t *target) Release(ctx context.Context) error {
 		_, exit := i.status()
 		running = running || exit == nil
 		errs = append(errs, i.detach())
+	}
+	if t.stopWatching != nil {
+		t.stopWatching()
 	}
 	t.waiters.Wait()
 	if t.ports != nil {

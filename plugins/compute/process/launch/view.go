@@ -11,9 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Accounts is a directory in the instance's directory. Its files replace those with the same name in /etc.
-const Accounts = "etc"
-
 // enter creates the view in a new mount namespace. Later mounts of the host appear there, but not vice versa.
 func (v *View) enter() error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
@@ -53,19 +50,6 @@ func (v *View) enter() error {
 		}
 	}
 	return remount(v.Hide, unix.MS_RDONLY)
-}
-
-// showAccounts mounts the files of Accounts over those in /etc, so that the workload's user has a name. The current
-// directory must be the instance's. It ignores errors, because most programs work without a user name.
-func showAccounts() {
-	for _, name := range []string{"passwd", "group"} {
-		file, err := os.OpenFile(filepath.Join(Accounts, name), unix.O_PATH|unix.O_NOFOLLOW, 0)
-		if err != nil {
-			continue // the user has an account on the machine
-		}
-		_ = mountFrom(file, filepath.Join("/etc", name), unix.MS_RDONLY)
-		_ = file.Close() // nothing was written to it
-	}
 }
 
 func mountEmpty(path string) error {
