@@ -200,7 +200,7 @@ func (p *planner) isPreviewInEffect(r *core.Rollout) bool {
 // smokeResults reads the results of the smoke checks. They are complete when every healthy target that carries a
 // checked route has reported.
 func (p *planner) smokeResults(r *core.Rollout) (passed int, complete bool, failure *core.Failure) {
-	var missing []string
+	var missing, stopping []string
 	for i := range p.v.Targets {
 		t := &p.v.Targets[i]
 		isChecked := func(s core.SmokeCheck) bool {
@@ -212,6 +212,8 @@ func (p *planner) smokeResults(r *core.Rollout) (passed int, complete bool, fail
 		}
 		c := p.smokeResult(r, t)
 		switch {
+		case c == nil && p.v.Nodes[t.Node].Stops:
+			stopping = append(stopping, t.Node+"/"+t.Name) // its listeners close, so it may never report
 		case c == nil:
 			missing = append(missing, t.Node+"/"+t.Name)
 		case c.Failure != "":
@@ -219,6 +221,9 @@ func (p *planner) smokeResults(r *core.Rollout) (passed int, complete bool, fail
 		default:
 			passed += c.Passed
 		}
+	}
+	if passed == 0 {
+		missing = append(missing, stopping...)
 	}
 	if len(missing) > 0 {
 		p.wait("smoke checks of revision %d at %s", r.To, english.Some(missing, 3))

@@ -36,10 +36,8 @@ type View struct {
 	Pins map[int]*core.Link
 	// Awaits says which services must serve before the first instances of this one start.
 	Awaits []string
-	// Shutdown says which shutdown of a machine disturbs the service: "node n2 shuts down"; empty: none.
-	Shutdown string
-	// Lacks names a service that this one needs and that does not serve. It is read only while the rollout is suspended.
-	Lacks string
+	// Shutdown is the zero value unless a machine shuts down, or Rollout is suspended.
+	Shutdown Shutdown
 	// OthersStarting: another service is still starting. This one may depend on it.
 	OthersStarting bool
 	// Forbids says why policies forbid the revision that Rollout leads to; empty: they do not. nil: they do not apply.
@@ -79,6 +77,7 @@ type Node struct {
 	StateText string // the state with its time: "unreachable since 14:03:07 UTC"
 	// DrainReason says why the node's instances must move to other nodes: "node n2 is drained"; empty: they stay.
 	DrainReason string
+	Stops       bool // its machine shuts down, or has shut down
 	Off         bool // its machine has shut down in order, so its data planes send no requests
 }
 

@@ -42,7 +42,7 @@ func readNodes(r state.Reader) map[string]rollout.Node {
 	}
 	for name, node := range state.Nodes.All(r) {
 		if node.Shutdown != nil {
-			change(name, func(n *rollout.Node) { n.DrainReason = "node " + name + " shuts down" })
+			change(name, func(n *rollout.Node) { n.DrainReason, n.Stops = "node "+name+" shuts down", true })
 		}
 	}
 	for name, m := range state.Members.All(r) {

@@ -66,7 +66,7 @@ func ViewWith(
 		v.Runs = append(v.Runs, run)
 	}
 	v.Data = readData(r, &v)
-	v.Shutdown, v.Lacks = readShutdown(r, &v)
+	v.Shutdown = readShutdown(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
 	v.Floor, v.KeepRoutesUntil = readRestoreLimits(r, &v)
 	return v, true

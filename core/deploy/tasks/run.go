@@ -98,7 +98,7 @@ func (s *step) begin(run *core.TaskRun) {
 			patience = min(patience, core.Duration(sessionPatience))
 		}
 		late := run.Created.Add(patience.Std())
-		if !s.now.Before(late) && (run.Terminal || planning.AwaitsShutdown(s.tx, run.Service, &rev.Spec) == "") {
+		if !s.now.Before(late) && (run.Terminal || !planning.AwaitsShutdown(s.tx, run.Service, &rev.Spec)) {
 			run.Waiting = fmt.Sprintf("it could not begin within %s; missing: %s", patience, run.Waiting)
 			s.end(run, core.TaskFailed)
 			return
