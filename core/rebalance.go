@@ -13,6 +13,8 @@ type Move struct {
 	Instance string `json:"instance"`
 	From     string `json:"from"` // a node
 	To       string `json:"to"`   // the node that has most room now; it is chosen again when the instance is replaced
+	// Violation is set if From violates a constraint of the service: "node n2 lacks disk=ssd".
+	Violation string `json:"violation,omitempty"`
 }
 
 // NotMoved is a service that a rebalancing skips.

@@ -33,6 +33,21 @@ type Backoff struct {
 	Failures int       `json:"failures"`
 	Until    time.Time `json:"until"`
 	Reason   string    `json:"reason,omitempty"` // of the last failure
+	// Avoid has the nodes that may be the cause; nil: none. Older members ignore it.
+	Avoid *AvoidedNodes `json:"avoid,omitempty"`
+}
+
+// AvoidedNodes are nodes on which instances have failed. They get a replacement only if no other node has room.
+type AvoidedNodes struct {
+	Nodes []string `json:"nodes"`
+}
+
+// AvoidedNodes returns the nodes of Avoid. b may be nil.
+func (b *Backoff) AvoidedNodes() []string {
+	if b == nil || b.Avoid == nil {
+		return nil
+	}
+	return b.Avoid.Nodes
 }
 
 // Revision is one immutable version of a service, stored under RevisionID.

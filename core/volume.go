@@ -233,15 +233,18 @@ const (
 	VolumeRestored  VolumeState = "restored"  // the data is that of the snapshot
 	VolumeFailed    VolumeState = "failed"    // the data of the service is unchanged
 	VolumeRemoving  VolumeState = "removing"  // the node deletes the snapshot
+	// VolumeLost is shown for a saved snapshot whose data is gone. The stored snapshot stays VolumeSaved, because its disk
+	// may return.
+	VolumeLost VolumeState = "lost"
 )
 
 // Over reports whether instances do not have to wait for the snapshot or restore any more.
 func (s VolumeState) Over() bool {
-	return s == VolumeSaved || s == VolumeRestored || s == VolumeFailed || s == VolumeRemoving
+	return s == VolumeSaved || s == VolumeRestored || s == VolumeFailed || s == VolumeRemoving || s == VolumeLost
 }
 
 // VolumeStatus is a node's report of a finished step of a snapshot or restore. The leader deletes it after reading it.
-// Since level 6.
+// A report with the state VolumeLost stays while the data of a saved snapshot is missing. Since level 6.
 type VolumeStatus struct {
 	Format  int          `json:"format"`
 	Node    string       `json:"node"`

@@ -26,16 +26,15 @@ var oldPackages = []struct{ vulnerability, file, text, old, fixed string }{
 	},
 }
 
-// An archive has old packages of npm, Python and Debian. Each is found, patched under load, and proved to be gone.
-func TestPackagesArePatchedUnderLoad(t *testing.T) {
-	soak.Only(t) // it builds the scanner
-	t.Parallel()
+// newVulnerableShop deploys the shop from an archive with oldPackages. rebuild changes a file of the archive.
+func newVulnerableShop(t *testing.T, variable string) (c *cluster, rebuild func(file, text string)) {
+	t.Helper()
 	bin, content, out := t.TempDir(), t.TempDir(), t.TempDir()
 	failOn(t, node.Link(bin, built.bin))
 	failOn(t, node.BuildScanner(t.Context(), built.repository, bin))
 	failOn(t, os.CopyFS(content, os.DirFS(built.shop)))
-	archive, report := filepath.Join(out, "shop.tar"), filepath.Join(out, "report.html")
-	rebuild := func(file, text string) {
+	archive := filepath.Join(out, "shop.tar")
+	rebuild = func(file, text string) {
 		failOn(t, os.MkdirAll(filepath.Join(content, filepath.Dir(file)), 0o755))
 		failOn(t, os.WriteFile(filepath.Join(content, file), []byte(text), 0o644))
 		execute(t, "tar", "-C", content, "-cf", archive, ".")
@@ -44,9 +43,18 @@ func TestPackagesArePatchedUnderLoad(t *testing.T) {
 	for _, p := range oldPackages {
 		rebuild(p.file, fmt.Sprintf(p.text, p.old))
 	}
-	c := startCluster(t, node.Options{Bin: bin}, func(string) {})
-	c.deploy("version=1", "keep_previous=0s", "artifact="+archive)
+	c = startCluster(t, node.Options{Bin: bin}, func(string) {})
+	c.deploy("version=1", variable, "artifact="+archive)
 	c.must("advisories", "import", filepath.Join(built.repository, "plugins/scanner/cmd/instar-scanner/testdata/records"))
+	return c, rebuild
+}
+
+// An archive has old packages of npm, Python and Debian. Each is found, patched under load, and proved to be gone.
+func TestPackagesArePatchedUnderLoad(t *testing.T) {
+	soak.Only(t) // it builds the scanner
+	t.Parallel()
+	c, rebuild := newVulnerableShop(t, "keep_previous=0s")
+	report := filepath.Join(t.TempDir(), "report.html")
 	customers := c.customers(0.1)
 	for _, p := range oldPackages {
 		isFound := func(want bool) func() bool {
@@ -68,4 +76,27 @@ func TestPackagesArePatchedUnderLoad(t *testing.T) {
 	}
 	c.satisfied(customers.Stop())
 	c.hold(judge.All)
+}
+
+// The revision that a patch has replaced is still warm. No new instance of its blocked artifact starts.
+func TestBlockedWarmRevisionDoesNotGrow(t *testing.T) {
+	soak.Only(t) // it builds the scanner
+	t.Parallel()
+	c, rebuild := newVulnerableShop(t, "keep_previous=1h")
+	p := oldPackages[0]
+	c.await(p.vulnerability+" is found", func() bool {
+		found, err := c.node.API.Vulnerabilities(c.Context(), "shop", p.vulnerability)
+		return err == nil && len(found.Items) > 0
+	})
+	rebuild(p.file, fmt.Sprintf(p.text, p.fixed))
+	c.must("patch", "run", "-yes", "-detach", p.vulnerability)
+	c.await("the block", func() bool { return strings.Contains(c.must("vulnerabilities", "blocked"), p.vulnerability) })
+	if svc := c.service().Service; svc.Previous != 1 {
+		t.Fatalf("no revision is warm: %+v", svc)
+	}
+	c.must("service", "scale", "shop", "4")
+	c.await("four instances to serve", func() bool { return len(c.serving()) == 4 })
+	if all := c.instances(); len(all) != 4+2 {
+		t.Errorf("%d instances of the blocked artifact exist, want 2", len(all)-4)
+	}
 }

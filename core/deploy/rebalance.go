@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -45,6 +46,9 @@ func (e *Engine) Rebalance(ctx context.Context, meta core.Meta, services []strin
 		for _, move := range plan.Moves {
 			inst, _ := state.Instances.Get(tx, move.Instance)
 			inst.Reason = "moved to a node with more free capacity, requested by " + meta.Principal
+			if move.Violation != "" {
+				inst.Reason = "moved because " + move.Violation + ", requested by " + meta.Principal
+			}
 			state.Instances.Put(tx, inst.ID, inst)
 		}
 		return nil
@@ -93,10 +97,25 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 		out.Nodes[move.From.Node]--
 		out.Nodes[move.To.Node]++
 		if len(out.Moves) == limit {
-			break
+			return out, nil
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(chosen)) {
+		nameMisplaced(r, &out, chosen[name])
+	}
 	return out, nil
+}
+
+// nameMisplaced adds to a plan which instances of a service violate a constraint, whether they move or not.
+func nameMisplaced(r state.Reader, plan *core.Rebalance, svc core.Service) {
+	for _, m := range planning.MisplacedOf(r, &svc) {
+		if i := slices.IndexFunc(plan.Moves, func(move core.Move) bool { return move.Instance == m.Instance }); i >= 0 {
+			plan.Moves[i].Violation = m.Reason
+			continue
+		}
+		plan.Skipped = append(plan.Skipped, core.NotMoved{Service: svc.Name, Reason: fmt.Sprintf(
+			"%s violates a constraint (%s), but it is not healthy, or no other node can run it", m.Instance, m.Reason)})
+	}
 }
 
 // ReasonNotToMove returns why a service cannot be rebalanced now; empty: it can.

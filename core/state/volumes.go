@@ -79,6 +79,19 @@ func declares(s *core.Spec, volume string) bool {
 	return false
 }
 
+// WithLoss returns a snapshot of volumes with the state VolumeLost and the reason, if it was saved and its data is gone.
+func WithLoss(r Reader, s core.VolumeSnapshot) core.VolumeSnapshot {
+	status, _ := VolumeStatuses.Get(r, core.VolumeStatusID(s.Node, s.Service, s.Name))
+	switch {
+	case s.State != core.VolumeSaved:
+	case IsRemoved(r, s.Node), Nodes.Seq(r, s.Node) == 0 && !IsFrozen(r): // a restored node describes itself first
+		s.State, s.Failure = core.VolumeLost, "it was on node "+s.Node+", which was removed from the cluster"
+	case status.State == core.VolumeLost:
+		s.State, s.Failure = core.VolumeLost, status.Failure
+	}
+	return s
+}
+
 // NewestVolumeSnapshot returns the saved snapshot of a service's volumes that a backup needs: the newest one. The
 // snapshot before a restore has data that an operator has rejected, so it counts only if there is no other.
 func NewestVolumeSnapshot(r Reader, service string) (newest core.VolumeSnapshot, there bool) {
@@ -87,7 +100,7 @@ func NewestVolumeSnapshot(r Reader, service string) (newest core.VolumeSnapshot,
 		if there && s.PrecedesRestore() != newest.PrecedesRestore() {
 			isBetter = newest.PrecedesRestore()
 		}
-		if s.State == core.VolumeSaved && isBetter {
+		if isBetter && WithLoss(r, s).State == core.VolumeSaved {
 			newest, there = s, true
 		}
 	}

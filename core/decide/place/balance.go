@@ -81,14 +81,18 @@ func (b *balancer) candidatesOf(req *Request) []*candidate {
 	return candidates
 }
 
-// improve moves an instance to the target that it would get now, if that is better than its own. An instance on a
-// target that takes no instances stays: it is replaced for that reason, or the target recovers.
+// improve moves an instance to the target that it would get now, if that is better than its own. Any target is
+// better than one that violates a constraint. An instance on another target that takes no instances stays: it is
+// replaced for that reason, or the target recovers.
 func (b *balancer) improve(inst *Movable) (move Move, better bool) {
 	claim, ok := b.ledger.claims[inst.ID]
 	candidates := b.candidatesOf(&inst.Request)
 	i := slices.IndexFunc(candidates, func(c *candidate) bool { return c.target.Key == claim.Key })
-	if !ok || i < 0 {
+	if !ok {
 		return Move{}, false
+	}
+	if i < 0 {
+		return b.leaveViolation(inst, claim, candidates)
 	}
 	own := candidates[i]
 	own.add(claim.Resources, -1)
@@ -97,10 +101,28 @@ func (b *balancer) improve(inst *Movable) (move Move, better bool) {
 		own.add(claim.Resources, 1)
 		return Move{}, false
 	}
-	best.add(claim.Resources, 1)
-	claim.Key = best.target.Key
-	b.ledger.Set(inst.ID, claim)
-	return Move{ID: inst.ID, From: own.target.Key, To: claim.Key}, true
+	return b.move(inst.ID, claim, best), true
+}
+
+// leaveViolation moves an instance whose target violates one of its constraints, if another one has room.
+func (b *balancer) leaveViolation(inst *Movable, claim Claim, candidates []*candidate) (move Move, moved bool) {
+	i := slices.IndexFunc(b.targets, func(t Target) bool { return t.Key == claim.Key })
+	best := pickBest(candidates, inst.Resources)
+	if i < 0 || best == nil || b.targets[i].Violation(inst.Constraints) == "" {
+		return Move{}, false
+	}
+	move = b.move(inst.ID, claim, best)
+	clear(b.candidates) // they still count the instance at its old target
+	clear(b.used)
+	return move, true
+}
+
+func (b *balancer) move(id string, claim Claim, to *candidate) Move {
+	move := Move{ID: id, From: claim.Key, To: to.target.Key}
+	to.add(claim.Resources, 1)
+	claim.Key = move.To
+	b.ledger.Set(id, claim)
+	return move
 }
 
 // isBetter reports whether moving an instance from o to c makes the distribution more even. Neither counts that

@@ -52,6 +52,16 @@ func violation(c *core.Constraint, t *Target) (one, several string) {
 	return "", ""
 }
 
+// Violation describes the first constraint that a target violates: "lacks rack=a"; empty if it meets all.
+func (t *Target) Violation(constraints []core.Constraint) string {
+	for i := range constraints {
+		if one, _ := violation(&constraints[i], t); one != "" {
+			return one
+		}
+	}
+	return ""
+}
+
 // exclusion returns the reason why a target must not get instances of the request, even if it has room; empty if it
 // may.
 func (r *Request) exclusion(t *Target) (one, several string) {

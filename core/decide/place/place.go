@@ -3,6 +3,7 @@ package place
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 )
@@ -29,6 +30,9 @@ type Request struct {
 
 	// After are instances that end before these start, so their resources are free.
 	After []string
+
+	// Avoid are nodes that get an instance only if no other has room.
+	Avoid []string
 
 	// Volumes are data that the instances need, each on one node.
 	Volumes []Volume
@@ -57,8 +61,9 @@ func (l *Ledger) Place(req Request, targets []Target) (places []Key, why string)
 
 // candidate is a target with its usage after the places found so far.
 type candidate struct {
-	target *Target
-	used   *usage
+	target  *Target
+	used    *usage
+	avoided bool
 	// groups count the revision's instances: one for each attribute to spread over, on all nodes with the same value,
 	// and the last one on the node itself. Candidates with the same value share a counter.
 	groups []*int
@@ -85,7 +90,7 @@ func (l *Ledger) candidates(req *Request, targets []Target) []*candidate {
 		if one, _ := req.exclusion(t); one != "" {
 			continue
 		}
-		c := &candidate{target: t, used: new(l.used[t.Key])}
+		c := &candidate{target: t, used: new(l.used[t.Key]), avoided: slices.Contains(req.Avoid, t.Node)}
 		for _, id := range req.After {
 			if claim, known := l.Claim(id); known && claim.Key == t.Key {
 				c.used.CPU -= claim.Resources.CPU
@@ -158,6 +163,12 @@ func pickBest(candidates []*candidate, need core.Resources) *candidate {
 }
 
 func (c *candidate) compare(o *candidate, need core.Resources) int {
+	switch {
+	case c.avoided && !o.avoided:
+		return 1
+	case o.avoided && !c.avoided:
+		return -1
+	}
 	for i := range c.groups {
 		if d := cmp.Compare(*c.groups[i], *o.groups[i]); d != 0 {
 			return d

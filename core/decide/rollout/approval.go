@@ -14,7 +14,7 @@ func (p *planner) approve(r *core.Rollout) (entered bool) {
 	if f := askedFailure(r); f != nil {
 		return p.fail(r, f)
 	}
-	if f := p.permanentFailure(p.group(r.To)); f != nil {
+	if f := p.permanentFailure(r); f != nil {
 		return p.fail(r, f)
 	}
 	if f := p.forbiddenFailure(r); f != nil {

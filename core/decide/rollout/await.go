@@ -29,3 +29,14 @@ func (p *planner) awaitServices(r *core.Rollout) (waits bool) {
 	p.wakeAt(p.now.Add(awaitEvery))
 	return true
 }
+
+// awaitAfterRestore reports whether the missing instances of a restored service wait for the services on which they
+// depend. A rollout that an operator has begun does not wait.
+func (p *planner) awaitAfterRestore(revision int) (waits bool) {
+	if revision != p.service.Active || len(p.v.Awaits) == 0 || !p.now.Before(p.v.KeepRoutesUntil) {
+		return false
+	}
+	p.wait("%s", strings.Join(p.v.Awaits, "; "))
+	p.wakeAt(p.now.Add(awaitEvery))
+	return true
+}

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,31 +39,84 @@ func (p *planner) backoffEnd(revision int) (end time.Time, delayed bool) {
 	return b.Until, true
 }
 
+// recentBackoff returns the back-off of a revision unless it is forgotten.
+func (p *planner) recentBackoff(revision int) *core.Backoff {
+	if b := p.backoff(revision); b != nil && !p.now.After(b.Until.Add(forgetAfter)) {
+		return b
+	}
+	return nil
+}
+
 // countFailure delays the next instance of a revision because instance i of it failed. All failures that one Plan sees
 // count once, and so do those during a delay.
 func (p *planner) countFailure(i int) {
-	revision := p.v.Instances[i].Revision
-	if p.backedOff[revision] {
-		return
+	inst := &p.v.Instances[i]
+	next := core.Backoff{Revision: inst.Revision}
+	if b := p.recentBackoff(inst.Revision); b != nil {
+		next = *b
 	}
-	p.backedOff[revision] = true
-	if _, delayed := p.backoffEnd(revision); delayed {
-		return
+	_, delayed := p.backoffEnd(inst.Revision)
+	if !delayed && !p.backedOff[inst.Revision] {
+		next.Failures, next.Reason = next.Failures+1, ""
+		if f := p.instanceFailure(i); f != nil {
+			next.Reason = f.Message
+		}
+		next.Until = p.now.Add(retry.Delay(minDelay, maxDelay, next.Failures))
 	}
-	next := &core.Backoff{Revision: revision, Failures: 1}
-	if b := p.backoff(revision); b != nil && !p.now.After(b.Until.Add(forgetAfter)) {
-		next.Failures = b.Failures + 1
+	p.backedOff[inst.Revision] = true
+	// One crash of an instance that worked says nothing about its node, and must not undo the spread.
+	if !inst.Status.Verified || next.Failures > 1 {
+		next.Avoid = avoidAlso(next.AvoidedNodes(), inst.Node, delayed)
 	}
-	if f := p.instanceFailure(i); f != nil {
-		next.Reason = f.Message
-	}
-	next.Until = p.now.Add(retry.Delay(minDelay, maxDelay, next.Failures))
 	switch r := p.currentRollout(); {
-	case revision == p.service.Active:
-		p.service.Backoff = next
+	case inst.Revision == p.service.Active:
+		p.service.Backoff = &next
 	case r != nil:
-		r.Backoff = next
+		r.Backoff = &next
 	}
+}
+
+// avoidAlso adds a node to the avoided ones. If a new attempt has failed on an avoided node, no better node was left.
+// Then the list begins again, so that the others get another turn.
+func avoidAlso(nodes []string, node string, sameAttempt bool) *core.AvoidedNodes {
+	switch {
+	case !slices.Contains(nodes, node):
+		nodes = append(slices.Clip(nodes), node)
+	case !sameAttempt:
+		nodes = []string{node}
+	}
+	return &core.AvoidedNodes{Nodes: nodes}
+}
+
+// avoidFailedNodes keeps new instances away from the nodes on which their revision has failed. While no instance is
+// healthy, the cause may be elsewhere, such as a database. Then one instance tries another node, and the rest spread as
+// usual.
+func (p *planner) avoidFailedNodes(c Create) []Create {
+	g, nodes := p.group(c.Revision), p.recentBackoff(c.Revision).AvoidedNodes()
+	isElsewhere := func(i int) bool { return !slices.Contains(nodes, p.v.Instances[i].Node) }
+	switch {
+	case len(nodes) == 0:
+	case g.healthy() > 0:
+		c.Avoid = nodes
+	case slices.ContainsFunc(g.of(classStarting), isElsewhere):
+	case c.Count == 1:
+		c.Avoid = nodes
+	default:
+		first := c
+		first.Count, first.Avoid, c.Count = 1, nodes, c.Count-1
+		return []Create{first, c}
+	}
+	return []Create{c}
+}
+
+// triedNodes is the number of nodes on which a rollback tries an instance that cannot start.
+const triedNodes = 3
+
+// mayWorkElsewhere reports whether a rollback must try another node after instance i could not start. Its revision has
+// worked before, so the node is the likely cause.
+func (p *planner) mayWorkElsewhere(r *core.Rollout, i int) bool {
+	nodes := p.recentBackoff(r.To).AvoidedNodes()
+	return r.Kind == core.RolloutRollback && len(nodes) < triedNodes-1 && !slices.Contains(nodes, p.v.Instances[i].Node)
 }
 
 // A rollout fails before its deadline if the instances of its new revision end in the same way at least minRepeats

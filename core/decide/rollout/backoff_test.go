@@ -1,11 +1,14 @@
 package rollout_test
 
 import (
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/rollout"
 )
 
 func TestFailedInstanceIsReplaced(t *testing.T) {
@@ -170,5 +173,50 @@ func TestRepeatedCrashesEndTheRolloutEarly(t *testing.T) {
 				t.Errorf("the reason is %+v", r.Failure)
 			}
 		})
+	}
+}
+
+func TestFailedNodesAreAvoided(t *testing.T) {
+	w := deployed(t, specOf("web"))
+	// failOn lets an instance fail on a node, and returns the nodes that its replacement avoids.
+	failOn := func(id, node string) []string {
+		inst := w.instances[id]
+		inst.Node = node
+		w.instances[id] = inst
+		w.ends(id, core.InstanceFailed)
+		w.plan(99)
+		w.now = w.service.Backoff.Until
+		return w.plan(99).Create[0].Avoid
+	}
+	newest := func() string { return slices.Max(w.live(1)) }
+	for _, step := range []struct{ what, node, want string }{
+		{"one crash of an instance that worked", "n1", ""},
+		{"its replacement does not start", "n3", "n3"},
+		{"nor the next", "n2", "n3 n2"},
+		{"no better node was left", "n3", "n3"},
+	} {
+		if got := strings.Join(failOn(newest(), step.node), " "); got != step.want {
+			t.Errorf("%s: avoided are %q, want %q", step.what, got, step.want)
+		}
+	}
+	wantEnd(t, w, 1, 3)
+	w.now = w.now.Add(11 * time.Minute)
+	if got := failOn(newest(), "n1"); got != nil {
+		t.Errorf("after a quiet time, %v are still avoided", got)
+	}
+}
+
+// If no instance is healthy, only one tries another node. The others do not all end up there.
+func TestOutageKeepsTheSpread(t *testing.T) {
+	w := deployed(t, specOf("web"))
+	w.service.Backoff = &core.Backoff{Revision: 1, Failures: 1, Until: w.now}
+	for _, id := range w.live(1) {
+		w.ends(id, core.InstanceFailed)
+	}
+	w.plan(99)
+	w.now = w.service.Backoff.Until
+	want := []rollout.Create{{Revision: 1, Count: 1, Avoid: []string{"n2", "n1"}}, {Revision: 1, Count: 2}}
+	if got := w.plan(99).Create; !reflect.DeepEqual(got, want) {
+		t.Errorf("created are %+v, want %+v", got, want)
 	}
 }

@@ -408,3 +408,24 @@ func TestWorkerReturnsAfterARollback(t *testing.T) {
 		})
 	}
 }
+
+func TestBlockedWarmRevisionGetsNoInstance(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"more are wanted": func(w *world) { must(t, w.scale(5)) },
+		"one has failed":  func(w *world) { w.ends(w.live(1)[0], core.InstanceFailed); w.plan(99) },
+	} {
+		for _, blocked := range []bool{false, true} {
+			w := deployed(t, specOf("web"))
+			w.specs[2] = specOf("web")
+			must(t, w.apply(2, 3))
+			until(t, w, core.RolloutRetiring)
+			change(w)
+			v := w.view()
+			v.FromBlocked = blocked
+			created := rollout.Plan(v, w.now.Add(2*time.Second)).Create
+			if slices.ContainsFunc(created, func(c rollout.Create) bool { return c.Revision == 1 }) == blocked {
+				t.Errorf("%s, blocked %t: created are %+v", name, blocked, created)
+			}
+		}
+	}
+}

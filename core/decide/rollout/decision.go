@@ -41,6 +41,7 @@ type Create struct {
 	Count    int
 	Waits    bool     // they are only prepared, and start later
 	After    []string // instances that end before these start; the resources of those are free for these
+	Avoid    []string // nodes that get them only if no other has room
 }
 
 // Empty reports whether there is nothing to write.

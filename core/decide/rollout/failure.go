@@ -18,7 +18,7 @@ func (p *planner) failBeforeSwitch(r *core.Rollout) (failed bool) {
 	if f := p.forbiddenFailure(r); f != nil {
 		return p.fail(r, f)
 	}
-	if f := p.permanentFailure(g); f != nil {
+	if f := p.permanentFailure(r); f != nil {
 		return p.fail(r, f)
 	}
 	if f := p.repeatedFailure(r); f != nil {
@@ -181,7 +181,7 @@ func (p *planner) deadRollbackFailure(r *core.Rollout) *core.Failure {
 // is replaced.
 func (p *planner) rollingFailure(r *core.Rollout) *core.Failure {
 	g := p.group(r.To)
-	if f := p.permanentFailure(g); f != nil {
+	if f := p.permanentFailure(r); f != nil {
 		return f
 	}
 	if f := p.errorRateFailure(r); f != nil {
@@ -210,9 +210,9 @@ func (p *planner) rollingFailure(r *core.Rollout) *core.Failure {
 }
 
 // permanentFailure returns the first failure that would repeat with every instance of the revision, or nil.
-func (p *planner) permanentFailure(g *group) *core.Failure {
-	for _, i := range g.of(classEnded) {
-		if f := p.v.Instances[i].Status.Failure; f != nil && f.Permanent {
+func (p *planner) permanentFailure(r *core.Rollout) *core.Failure {
+	for _, i := range p.group(r.To).of(classEnded) {
+		if f := p.v.Instances[i].Status.Failure; f != nil && f.Permanent && !p.mayWorkElsewhere(r, i) {
 			return p.instanceFailure(i)
 		}
 	}

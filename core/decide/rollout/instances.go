@@ -170,6 +170,9 @@ func (p *planner) countLate(late []int) {
 // createMissing asks for the instances that a revision lacks, as far as back-off and surge allow. expected is how many
 // of count it has.
 func (p *planner) createMissing(revision, count, expected int) {
+	if p.awaitAfterRestore(revision) {
+		return
+	}
 	if p.budget != nil {
 		count = expected + p.budget.take(count-expected)
 		if count == expected {
@@ -188,7 +191,7 @@ func (p *planner) createMissing(revision, count, expected int) {
 			c.After = append(c.After, p.v.Instances[i].ID)
 		}
 		c.Waits = len(c.After) > 0 || p.isPreparing(revision) || p.v.Data.Busy != "" && p.v.spec(revision).Single
-		p.out.Create = append(p.out.Create, c)
+		p.out.Create = append(p.out.Create, p.avoidFailedNodes(c)...)
 	}
 }
 

@@ -65,10 +65,19 @@ func (p *planner) assignRoles() map[int]role {
 		roles[r.To] = role{frozen: true}
 	case step.Keep:
 		if r.From != 0 && (r.AbortAsked != "" || canStayWarm(p.v.spec(r.From))) {
-			roles[r.From] = role{count: r.FromCount, pooled: true}
+			roles[r.From] = role{count: p.keptCount(r), pooled: true}
 		}
 	}
 	return roles
+}
+
+// keptCount returns how many instances From has after the switch. No instance of a blocked artifact starts only to be
+// warm.
+func (p *planner) keptCount(r *core.Rollout) int {
+	if p.v.FromBlocked && r.AbortAsked == "" {
+		return min(r.FromCount, p.group(r.From).expected())
+	}
+	return r.FromCount
 }
 
 // addOldRoles lets the old revisions serve until the switch. From has as many instances as the other old revisions

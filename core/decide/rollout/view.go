@@ -34,7 +34,7 @@ type View struct {
 	Handover *Handover
 	// Pins are the revisions that other services of the environment call, with these.
 	Pins map[int]*core.Link
-	// Awaits says which services must serve before the first instances of this one start.
+	// Awaits says which services must serve before the first instances of this one start, also after a restore.
 	Awaits []string
 	// Shutdown is the zero value unless a machine shuts down, or Rollout is suspended.
 	Shutdown Shutdown
@@ -42,6 +42,8 @@ type View struct {
 	OthersStarting bool
 	// Forbids says why policies forbid the revision that Rollout leads to; empty: they do not. nil: they do not apply.
 	Forbids func(now time.Time) string
+	// FromBlocked: a patch has blocked the artifact of the revision that Rollout leaves.
+	FromBlocked bool
 	// DeferDrift: enough other services replace drifted instances now. This one must wait for its turn.
 	DeferDrift bool
 	// Floor is set after a restore. A route with a generation up to Floor was written before the restore, and a data
@@ -49,6 +51,7 @@ type View struct {
 	Floor uint64
 	// KeepRoutesUntil is set after a restore. Until then, routes from before the restore are not written again while the
 	// active revision has too few healthy instances: the data planes may send to instances that the restored state lacks.
+	// New instances wait for Awaits until then, too.
 	KeepRoutesUntil time.Time
 }
 

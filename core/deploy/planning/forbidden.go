@@ -36,3 +36,13 @@ func forbidsOf(r state.Reader, v *rollout.View) func(time.Time) string {
 			current.To, verdict.Sentence(), verdict.Policy, current.Service)
 	}
 }
+
+// isFromBlocked returns rollout.View.FromBlocked.
+func isFromBlocked(r state.Reader, v *rollout.View) bool {
+	if v.Rollout == nil || v.Rollout.Phase.Over() || v.Specs[v.Rollout.From] == nil {
+		return false
+	}
+	from := v.Specs[v.Rollout.From]
+	_, blocked := state.Blocked.Get(r, core.BillID(from.Compute.Driver, from.Artifact.Digest))
+	return blocked
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
@@ -33,14 +34,40 @@ func Callers(r state.Reader, service string) (callers []string) {
 	return callers
 }
 
-// awaited returns what a service waits for before its first instances start: for each service that it depends on and
-// that does not serve yet, why.
-func awaited(r state.Reader, v *rollout.View) (waits []string) {
-	if v.Service.Active != 0 || v.Rollout == nil || v.Specs[v.Rollout.To] == nil {
+// awaited returns what a service waits for before its first instances start, also the first ones after a restore.
+func awaited(r state.Reader, v *rollout.View) []string {
+	switch {
+	case v.Service.Active != 0:
+		return AwaitedAfterRestore(r, &v.Service)
+	case v.Rollout == nil || v.Specs[v.Rollout.To] == nil:
 		return nil
 	}
-	for _, name := range v.Specs[v.Rollout.To].DependsOn {
-		if why := notServing(r, name, v.Rollout.Environment); why != "" {
+	return missingDependencies(r, v.Specs[v.Rollout.To], v.Rollout.Environment)
+}
+
+// AwaitedAfterRestore returns what the instances of a service wait for during a recovery. They wait until
+// RestoreWaitEnd at most.
+func AwaitedAfterRestore(r state.Reader, svc *core.Service) []string {
+	if state.CurrentRecovery(r).Approved.IsZero() || svc.Count == 0 || svc.Deleting {
+		return nil
+	}
+	return missingDependencies(r, activeSpec(r, svc.Name), nil)
+}
+
+// RestoreWaitEnd returns until when a service waits for healthy instances after the approval of a recovery: its routes
+// for its own, and its instances for those of depends_on. It is zero without an approved recovery.
+func RestoreWaitEnd(r state.Reader, service string) time.Time {
+	approved := state.CurrentRecovery(r).Approved
+	if approved.IsZero() {
+		return approved
+	}
+	return approved.Add(activeSpec(r, service).Rollout.ProgressDeadline.Std())
+}
+
+// missingDependencies says why each service of depends_on that does not serve does not.
+func missingDependencies(r state.Reader, spec *core.Spec, together *core.EnvironmentRollout) (waits []string) {
+	for _, name := range spec.DependsOn {
+		if why := notServing(r, name, together); why != "" {
 			waits = append(waits, fmt.Sprintf("service %s, which %s", name, why))
 		}
 	}
@@ -108,7 +135,7 @@ func Calls(r state.Reader, caller, service string) bool {
 			return true
 		}
 	}
-	return false
+	return slices.ContainsFunc(revisionsOfRuns(r, caller), calls)
 }
 
 // PutLinks writes the missing links to the services that a service calls, and returns the names of those services.

@@ -64,7 +64,7 @@ func (h *holder) isHeld(call core.Call) bool {
 }
 
 // revisionsInUse returns the revisions of a service that have instances or will have some. own are those that are in
-// use for the service itself or drain, and not only because others call them.
+// use for the service itself or its tasks, or drain, and not only because others call them.
 func revisionsInUse(r state.Reader, service string) (used, own []int) {
 	svc, exists := state.Services.Get(r, service)
 	if !exists {
@@ -78,14 +78,25 @@ func revisionsInUse(r state.Reader, service string) (used, own []int) {
 	}
 	for id, inst := range state.Instances.By(r, state.ByService, service) {
 		status, _ := state.InstanceStatuses.Get(r, id)
-		if inst.Desired != core.DesiredRun && status.Phase != core.InstanceGone {
+		if (inst.Desired != core.DesiredRun || inst.Run != "") && status.Phase != core.InstanceGone {
 			own = append(own, inst.Revision)
 		}
 		used = append(used, inst.Revision)
 	}
+	own = append(own, revisionsOfRuns(r, service)...)
 	slices.Sort(own)
 	own = slices.DeleteFunc(slices.Compact(own), func(revision int) bool { return revision == 0 })
 	used = append(used, own...)
 	slices.Sort(used)
 	return slices.Compact(used), own
+}
+
+// revisionsOfRuns returns the revisions of a service's task runs that have not ended. They may wait for an attempt.
+func revisionsOfRuns(r state.Reader, service string) (revisions []int) {
+	for _, run := range state.TaskRuns.By(r, state.ByService, service) {
+		if !run.State.Over() {
+			revisions = append(revisions, run.Revision)
+		}
+	}
+	return revisions
 }

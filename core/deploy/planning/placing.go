@@ -3,16 +3,24 @@ package planning
 import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/state"
 )
 
-// Request returns a request for places for new instances of a revision. The instances in after end before these start.
-func Request(r state.Reader, service string, revision, count int, spec *core.Spec, after ...string) place.Request {
+// Request returns a request for places for new instances of a revision.
+func Request(r state.Reader, service string, revision, count int, spec *core.Spec) place.Request {
 	req := place.Request{
-		Service: service, Revision: revision, Count: count, Resources: spec.Resources, After: after,
+		Service: service, Revision: revision, Count: count, Resources: spec.Resources,
 		Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints, Spread: spec.Spread,
 	}
 	requireVolumeNodes(r, &req, spec)
+	return req
+}
+
+// RequestFor returns the request for the instances that the planner asks for.
+func RequestFor(r state.Reader, service string, c rollout.Create, spec *core.Spec) place.Request {
+	req := Request(r, service, c.Revision, c.Count, spec)
+	req.After, req.Avoid = c.After, c.Avoid
 	return req
 }
 

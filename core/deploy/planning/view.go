@@ -58,6 +58,7 @@ func ViewWith(
 	}
 	v.PreviewHost = previewHostOf(r, name)
 	v.Handover, v.Forbids = readHandover(r, &v), forbidsOf(r, &v)
+	v.FromBlocked = isFromBlocked(r, &v)
 	v.Link, v.Awaits, v.Pins = linkOf(r, name), awaited(r, &v), pinsOf(r, &v)
 	if scaling, ok := state.Scalings.Get(r, name); ok {
 		v.Scaling, v.Schedules = &scaling, scale.Schedules{Spec: &scaling.Spec}
@@ -100,9 +101,5 @@ func readRestoreLimits(r state.Reader, v *rollout.View) (floor uint64, hold time
 	if floor == 0 {
 		return 0, time.Time{}
 	}
-	under := state.CurrentRecovery(r)
-	if spec := v.Specs[v.Service.Active]; spec != nil && !under.Approved.IsZero() {
-		hold = under.Approved.Add(spec.Rollout.ProgressDeadline.Std())
-	}
-	return floor, hold
+	return floor, RestoreWaitEnd(r, v.Service.Name)
 }

@@ -22,8 +22,7 @@ func Waiting(view *state.View, service string, now time.Time) string {
 		if spec == nil {
 			continue
 		}
-		if _, why := derivedLedger.Of(view).Place(Request(view, service, c.Revision, c.Count, spec, c.After...),
-			ComputeTargets(view)); why != "" {
+		if _, why := derivedLedger.Of(view).Place(RequestFor(view, service, c, spec), ComputeTargets(view)); why != "" {
 			return why
 		}
 	}

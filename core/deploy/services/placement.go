@@ -45,8 +45,8 @@ func (p *placement) create(tx *state.Tx, view *rollout.View, want rollout.Create
 	if count > 1 && planning.NeedsVolumes(tx, service, spec) {
 		count, p.writer.More = 1, true // the first one decides where the volumes are, and the others follow
 	}
-	ids, keys, why := p.places.take(planning.Request(tx, service, want.Revision, count, spec, want.After...),
-		planning.ComputeTargets(tx),
+	want.Count = count
+	ids, keys, why := p.places.take(planning.RequestFor(tx, service, want, spec), planning.ComputeTargets(tx),
 		func() string { return randomID(service) })
 	p.created = append(p.created, ids...)
 	if why != "" && planning.AwaitsShutdown(tx, service, spec) {

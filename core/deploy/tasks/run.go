@@ -87,8 +87,9 @@ func (s *step) begin(run *core.TaskRun) {
 	for id, inst := range state.Instances.All(s.tx) {
 		ledger.Set(id, planning.Claim(s.tx, &inst))
 	}
-	keys, why := ledger.Place(planning.Request(s.tx, run.Service, run.Revision, 1, &rev.Spec),
-		planning.ComputeTargets(s.tx))
+	request := planning.Request(s.tx, run.Service, run.Revision, 1, &rev.Spec)
+	request.Avoid = failedNodes(s.tx, run)
+	keys, why := ledger.Place(request, planning.ComputeTargets(s.tx))
 	if len(keys) == 0 {
 		if !strings.HasPrefix(run.Waiting, room) { // its details change with every other service
 			run.Waiting = room + why
@@ -119,6 +120,26 @@ func (s *step) begin(run *core.TaskRun) {
 	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: keys[0].Node, Begun: s.now})
 	run.State, run.Waiting = core.TaskRunning, ""
 	s.wakeAt(s.now.Add(run.Timeout.Std()))
+}
+
+// failedNodes returns the nodes on which the latest attempt of a run's task has failed, in this run or a stored one.
+func failedNodes(r state.Reader, run *core.TaskRun) (nodes []string) {
+	attempts := slices.Clone(run.Attempts)
+	for id, other := range state.TaskRuns.By(r, state.ByService, run.Service) {
+		if other.Task == run.Task && id != run.ID() {
+			attempts = append(attempts, other.Attempts...)
+		}
+	}
+	slices.SortStableFunc(attempts, func(a, b core.TaskAttempt) int { return b.Begun.Compare(a.Begun) })
+	seen := map[string]bool{}
+	for i := range attempts {
+		a := &attempts[i]
+		if !seen[a.Node] && a.Result != nil && a.Result.State == core.TaskFailed {
+			nodes = append(nodes, a.Node)
+		}
+		seen[a.Node] = true
+	}
+	return nodes
 }
 
 // follow checks the running attempt, and ends it after its timeout or if the run was cancelled.

@@ -46,8 +46,8 @@ func (f *Feature) restoreTo(
 	if from.State != core.VolumeSaved {
 		return refused("snapshot %s is %s", from.ID(), from.State)
 	}
-	if state.IsRemoved(tx, from.Node) {
-		return refused("snapshot %s was on node %s, which was removed from the cluster", from.ID(), from.Node)
+	if now := state.WithLoss(tx, *from); now.State == core.VolumeLost {
+		return refused("snapshot %s is lost: %s", from.ID(), now.Failure)
 	}
 	for _, name := range names {
 		if !from.Has(name) {

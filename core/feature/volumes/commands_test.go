@@ -25,6 +25,7 @@ func newFeature(t *testing.T) *Feature {
 	f.write(t, func(tx *state.Tx) {
 		shop := core.Service{Format: core.Format, Name: "shop", Count: 2, Revision: 2, Active: 2, Revisions: 2}
 		state.Services.Put(tx, "shop", shop)
+		state.Nodes.Put(tx, "n1", core.Node{Format: core.Format, Name: "n1"})
 	})
 	return f
 }

@@ -107,7 +107,9 @@ func (f *Feature) volumeSnapshotRoutes() []route.Route {
 			Summary: "One snapshot of volumes",
 			Roles:   route.Everyone, Scope: route.PathService,
 		}, func(_ context.Context, in *VolumeSnapshotInput) (core.VolumeSnapshot, error) {
-			return state.VolumeSnapshots.Find(f.State.View(), core.VolumeSnapshotID(in.Service, in.Snapshot))
+			v := f.State.View()
+			s, err := state.VolumeSnapshots.Find(v, core.VolumeSnapshotID(in.Service, in.Snapshot))
+			return state.WithLoss(v, s), err
 		}),
 		route.Write(route.Operation{
 			ID: "save-volumes", Path: "POST /v1/services/{service}/volume-snapshots",
@@ -164,5 +166,9 @@ func (f *Feature) listVolumeSnapshots(
 	if in.Service != "" {
 		all = state.VolumeSnapshots.By(v, state.ByService, in.Service)
 	}
-	return route.Page(ctx, in.ListInput, v.Seq(), all), nil
+	page := route.Page(ctx, in.ListInput, v.Seq(), all)
+	for i := range page.Items {
+		page.Items[i] = state.WithLoss(v, page.Items[i])
+	}
+	return page, nil
 }

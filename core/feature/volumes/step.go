@@ -200,7 +200,7 @@ func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
 	for _, v := range slices.Backward(all) {
 		kind := kindOf(&v)
 		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
-		if v.State == core.VolumeSaved && kind != byUser {
+		if kind != byUser && state.WithLoss(s.tx, v).State == core.VolumeSaved {
 			newer[kind]++
 		}
 		needed := !restore.State.Over() && restore.State != "" && (restore.Snapshot == v.Name || restore.Saved == v.Name)

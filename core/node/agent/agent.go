@@ -247,6 +247,7 @@ func (a *Agent) syncAll(ctx context.Context) {
 	a.group.Go(a.removeVolumes)
 	a.removeUnusedCertificates(view)
 	a.syncVolumeJobs(ctx)
+	a.group.Go(func() { a.reportLostSnapshots(ctx) })
 	a.forgetStale(view)
 	a.destroyUnknownInstances(ctx)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
@@ -74,4 +75,40 @@ func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnaps
 		}
 	}
 	return nil
+}
+
+// reportLostSnapshots reports the saved snapshots of volumes whose data is not on this node, for example after a
+// restore of the cluster. It withdraws a report when the data is back.
+func (a *Agent) reportLostSnapshots(ctx context.Context) {
+	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
+	if dir == "" {
+		return
+	}
+	meta := core.Meta{Principal: "agent:" + a.cfg.Node, Verb: string(core.VerbAgentReport), Origin: a.cfg.Node}
+	for id, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
+		if s.State != core.VolumeSaved {
+			continue
+		}
+		lost := !a.cfg.Volumes.Unpacker.IsUnpacking(s.Service, s.Name) && dir.CheckSnapshot(s.Service, s.Name) != nil
+		if lost == (state.WithLoss(view, s).State == core.VolumeLost) {
+			continue
+		}
+		_, err := a.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
+			switch status := core.VolumeStatusID(a.cfg.Node, s.Service, s.Name); {
+			case state.VolumeSnapshots.Seq(tx, id) != state.VolumeSnapshots.Seq(view, id):
+			case lost:
+				state.VolumeStatuses.Put(tx, status, core.VolumeStatus{
+					Format: core.Format, Node: a.cfg.Node, Service: s.Service, Job: s.Name, State: core.VolumeLost,
+					Failure: "its data is not on node " + a.cfg.Node + " any more", At: time.Now().UTC().Round(0),
+				})
+			default:
+				state.VolumeStatuses.Delete(tx, status)
+			}
+			return nil
+		})
+		if err != nil {
+			a.log.Debug("cannot report whether a snapshot of volumes has its data", "snapshot", id, "error", err)
+			return
+		}
+	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
@@ -59,6 +60,9 @@ func (f *Finder) WaitsFor(v *state.View, svc *core.Service) string {
 	if held, is := state.HeldBy(v, svc); is && held.Instance != "" {
 		return fmt.Sprintf("node %s, which is %s: %s may still run there, and no other instance may run beside it",
 			held.Node.Node, held.Node.Text(), held.Instance)
+	}
+	if waits := planning.AwaitedAfterRestore(v, svc); len(waits) > 0 {
+		return strings.Join(waits, "; ")
 	}
 	if svc.Unplaced != nil {
 		return "room for " + unplaced(svc.Unplaced)

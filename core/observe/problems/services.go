@@ -2,10 +2,12 @@ package problems
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -19,15 +21,21 @@ func serviceRisks(v *state.View) []core.Risk {
 				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
 				name, held.Node.Node, held.Node.Text(), held.Instance))
 		} else if vol, is := state.LostVolume(v, &svc); is {
-			out = append(out, serviceRisk(name, core.SeverityCritical,
-				fmt.Sprintf("restore its data with `instar volume restore` (`instar volume snapshot list %s` shows snapshots), "+
-					"or begin with an empty volume: instar volume remove %s", name, vol.ID()),
+			out = append(out, serviceRisk(name, core.SeverityCritical, lostVolumeHint(v, &vol),
 				"service %s waits for volume %s, which was on node %s: that is not in the cluster any more",
 				name, vol.ID(), vol.Node))
+		} else if waits := planning.AwaitedAfterRestore(v, &svc); len(waits) > 0 && state.IsAbsent(v, name, nil) {
+			out = append(out, serviceRisk(name, core.SeverityWarning, "it starts anyway after its progress_deadline",
+				"service %s waits for %s", name, strings.Join(waits, "; ")))
 		} else if svc.Unplaced != nil {
 			out = append(out, serviceRisk(name, core.SeverityWarning,
 				"start missing nodes or add some, scale services down, or lower the requirements of this one",
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
+		}
+		for _, m := range planning.MisplacedOf(v, &svc) {
+			out = append(out, serviceRisk(name, core.SeverityWarning,
+				"correct the node's labels, or move the instance: instar service rebalance "+name,
+				"service %s: %s violates a constraint: %s", name, m.Instance, m.Reason))
 		}
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Revision))
 		for _, line := range core.LimitsNotKept(&revision.Spec, state.Nodes.All(v)) {
@@ -35,6 +43,15 @@ func serviceRisks(v *state.View) []core.Risk {
 		}
 	}
 	return out
+}
+
+// lostVolumeHint recommends a snapshot only if its data exists.
+func lostVolumeHint(v *state.View, vol *core.Volume) string {
+	empty := "begin with an empty volume: instar volume remove " + vol.ID()
+	if s, there := state.NewestVolumeSnapshot(v, vol.Service); there && s.Has(vol.Name) {
+		return fmt.Sprintf("restore its data with `instar volume restore %s %s`, or %s", vol.Service, s.Name, empty)
+	}
+	return "no snapshot in the cluster has its data; to " + empty
 }
 
 // taskRisks returns a risk for each paused task, because nothing else ends a pause.

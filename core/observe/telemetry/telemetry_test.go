@@ -121,7 +121,7 @@ func (c *cluster) fill(nodes, services, instances int) {
 			Tasks:   []core.TaskSpec{{Name: "nightly", Schedule: "0 9 * * *"}},
 		}})
 		state.VolumeSnapshots.Put(tx, "s1/r1", core.VolumeSnapshot{
-			Format: 1, Service: "s1", Name: "r1", State: core.VolumeSaved, Created: now, Taken: now,
+			Format: 1, Service: "s1", Name: "r1", Node: "n1", State: core.VolumeSaved, Created: now, Taken: now,
 			Volumes: []core.VolumeCopy{{Name: "data", Bytes: 7}, {Name: "logs", Bytes: 5}},
 		})
 		state.VolumeSnapshots.Put(tx, "s1/r2", core.VolumeSnapshot{

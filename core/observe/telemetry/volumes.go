@@ -32,7 +32,7 @@ func (o output) addVolumes(view *state.View) {
 			v = &sum{}
 			services[s.Service] = v
 		}
-		if s.State == core.VolumeSaved {
+		if state.WithLoss(view, s).State == core.VolumeSaved {
 			v.count++
 			for i := range s.Volumes {
 				v.bytes += float64(s.Volumes[i].Bytes)

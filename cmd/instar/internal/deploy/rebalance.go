@@ -82,15 +82,23 @@ func (u commands) rebalance(c *cli.Context, api *client.Client) error {
 }
 
 func (u commands) printRebalance(plan *core.Rebalance) error {
-	if len(plan.Moves) == 0 {
+	switch {
+	case len(plan.Moves) == 0 && len(plan.Skipped) > 0:
+		u.Say("nothing to move now\n")
+	case len(plan.Moves) == 0:
 		u.Say("nothing to move: the instances are balanced\n")
-	} else {
+	default:
 		t := table.New("SERVICE", "INSTANCE", "FROM", "TO")
 		for _, m := range plan.Moves {
 			t.Row(m.Service, m.Instance, m.From, m.To)
 		}
 		if err := t.Write(u.Out, u.Style); err != nil {
 			return err
+		}
+	}
+	for _, m := range plan.Moves {
+		if m.Violation != "" {
+			u.Say("%s violates a constraint: %s\n", m.Instance, table.Clean(m.Violation))
 		}
 	}
 	for _, s := range plan.Skipped {

@@ -159,7 +159,7 @@ func (u commands) volumeSnapshotList(c *cli.Context) error {
 			}
 			_, bytes := sumOf(s)
 			how, why := string(s.State), s.Reason
-			if s.State == core.VolumeFailed {
+			if s.State == core.VolumeFailed || s.State == core.VolumeLost {
 				how, why = u.Style.Bad(how), s.Failure
 			}
 			t.Row(s.Service, s.Name, table.List(names), fmt.Sprint(s.Revision), s.Node, table.Size(bytes), how,

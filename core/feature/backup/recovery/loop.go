@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/findings"
 	"github.com/instarhq/instar/core/state/loop"
@@ -59,9 +60,24 @@ func (c *controller) step(ctx context.Context) error {
 			c.Log.Debug("a route is not in effect yet", "waiting_for", lag)
 			return nil
 		}
+		if name := waitingService(view, c.Now()); name != "" {
+			c.Log.Debug("a service waits for those that it depends on", "service", name)
+			return nil
+		}
 		return c.finishMove(ctx)
 	}
 	return c.sweep(ctx)
+}
+
+// waitingService names a service that lacks instances and waits for others. It would not wait without the recovery.
+func waitingService(r state.Reader, now time.Time) string {
+	for name, svc := range state.Services.All(r) {
+		if len(planning.AwaitedAfterRestore(r, &svc)) > 0 && now.Before(planning.RestoreWaitEnd(r, name)) &&
+			state.IsAbsent(r, name, nil) {
+			return name
+		}
+	}
+	return ""
 }
 
 func hasListed(r state.Reader) bool {

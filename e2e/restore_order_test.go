@@ -1,0 +1,74 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// The machine is lost. After the restore, a service waits for the database that it depends on, and the snapshots of
+// volumes that the file did not have are shown as lost.
+func TestRestoreKeepsOrderAndNamesLostSnapshots(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	c := newCluster(t)
+	c.applyDiary(diary{name: "db", volume: "data", word: "one"})
+	app := filepath.Join(c.dir, "app.hcl")
+	failOn(t, os.WriteFile(app, []byte(`service "app" {
+  depends_on = ["db"]
+  compute "process" { command = ["/bin/sleep", "3600"] }
+  rollout { bake = "0s" }
+}`), 0o600))
+	c.must("apply", "-yes", app)
+	c.must("volume", "snapshot", "db")
+	c.must("volume", "snapshot", "db")
+	file := filepath.Join(c.dir, "all.instar")
+	c.saved(file, "-artifacts", "-volumes")
+	failOn(t, c.node.Teardown(t.Context()))
+	c.lose("")
+
+	c.restore(file, "-rebuild")
+	var snapshots []core.VolumeSnapshot
+	c.await("the older snapshot to be lost", func() bool {
+		page, err := c.node.API.VolumeSnapshots(c.Context(), client.List{})
+		snapshots = page.Items
+		return err == nil && len(snapshots) == 2 && snapshots[0].State == core.VolumeLost
+	})
+	lost, saved := snapshots[0], snapshots[1]
+	if out := c.must("volume", "snapshot", "list"); saved.State != core.VolumeSaved || !strings.Contains(out, " lost ") {
+		t.Errorf("the list of snapshots:\n%s", out)
+	}
+	c.failsSaying([]string{"volume", "restore", "-yes", "db", lost.Name}, fmt.Sprintf("snapshot %s is lost", lost.ID()))
+
+	running := func() int {
+		page, err := c.node.API.Instances(c.Context(), client.List{Service: "app"})
+		failOn(t, err)
+		n := 0
+		for i := range page.Items {
+			if v := &page.Items[i]; v.Instance.Desired == core.DesiredRun && (v.Status == nil || !v.Status.Phase.Over()) {
+				n++
+			}
+		}
+		return n
+	}
+	c.await("the database to fail without its data", func() bool {
+		view, err := c.node.API.Service(c.Context(), "db", 0)
+		return err == nil && view.Service.Backoff != nil && view.Service.Backoff.Failures > 2
+	})
+	if out := c.must("status"); running() > 0 || !strings.Contains(out, "service db, which has no healthy instance") {
+		t.Errorf("app does not wait for db:\n%s", out)
+	}
+	c.must("volume", "restore", "-yes", "db", saved.Name)
+	c.await("app to start", func() bool { return running() == 1 })
+	c.await("the recovery's end", func() bool { _, ok := c.recovery(); return !ok })
+	c.must("volume", "snapshot", "remove", "-yes", "db", lost.Name)
+	c.await("the lost snapshot to go", func() bool {
+		return !strings.Contains(c.must("volume", "snapshot", "list"), " lost ")
+	})
+}
