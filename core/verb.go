@@ -28,6 +28,7 @@ const (
 	VerbServiceRebalance     Verb = "service.rebalance"
 	VerbServiceRemove        Verb = "service.remove" // its instances and routes are gone
 	VerbServiceRestart       Verb = "service.restart"
+	VerbServiceRetire        Verb = "service.retire" // its warm revision ends early
 	VerbServiceRollback      Verb = "service.rollback"
 	VerbServiceScale         Verb = "service.scale"
 	VerbServiceScaleObserve  Verb = "service.scale.observe"

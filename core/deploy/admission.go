@@ -20,6 +20,8 @@ type proposal struct {
 	quiet     bool // as in Change
 	inScope   bool // as in Change
 	services  []proposed
+	deletes   []string // the services that it deletes
+	ends      []string // the services whose rollout in progress it ends, if they have one
 
 	configs              []core.Config // of the services
 	signatures           Signatures    // newer than those in the store
@@ -117,6 +119,7 @@ var rules = []rule{
 	checkSharedSources,   // no two volumes overlap, unless they are shared
 	checkCertificates,    // the traffic driver can use certificates from ACME
 	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
+	checkNotCalled,       // no service loses one that it calls
 	checkSticky,          // the traffic driver can keep clients at a revision
 	checkRequests,        // a canary gets requests
 	checkTrafficTargets,  // the traffic targets can split and count requests
@@ -137,8 +140,8 @@ func admitPlan(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// admit checks a change of services, in the transaction that writes it. Scaling and rollbacks, which need no Change,
-// call it too.
+// admit checks a change of services, in the transaction that writes it. Scaling, rollbacks, aborts and deletes, which
+// need no Change, call it too.
 func (e *Engine) admit(r state.Reader, p *proposal) error {
 	for _, check := range e.rules {
 		if err := check(r, p); err != nil {

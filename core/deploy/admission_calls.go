@@ -160,16 +160,22 @@ func (p *proposal) desiredSpec(r state.Reader, service string) *core.Spec {
 	return &rev.Spec
 }
 
-// checkNotCalled refuses to delete a service that others call. Two services that call each other can be deleted one
+// checkNotCalled refuses to delete services that others call. Two services that call each other can be deleted one
 // after the other.
-func checkNotCalled(r state.Reader, service string) error {
-	for _, caller := range planning.Callers(r, service) {
-		svc, _ := state.Services.Get(r, caller)
-		if caller == service || svc.Deleting || planning.Calls(r, service, caller) {
-			continue
+func checkNotCalled(r state.Reader, p *proposal) error {
+	for _, service := range p.deletes {
+		calls := func(s *core.Spec) bool {
+			return slices.ContainsFunc(s.Calls, func(c core.Call) bool { return c.Service == service })
 		}
-		return core.Errorf(core.CodeConflict, "service %q uses the address of service %q", caller, service).
-			WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
+		for _, caller := range planning.Callers(r, service) {
+			isMutual := len(p.deletes) == 1 && planning.Calls(r, service, caller)
+			if slices.Contains(p.deletes, caller) || isDeleting(r, caller) || isMutual {
+				continue
+			}
+			refusal := core.Errorf(core.CodeConflict, "service %q uses the address of service %q", caller, service).
+				WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
+			return ExplainOldUse(r, refusal, caller, calls)
+		}
 	}
 	return nil
 }

@@ -50,8 +50,12 @@ func checkScope(r state.Reader, p *proposal) error {
 		return nil
 	}
 	caller := p.requester.caller
+	services := slices.Clone(p.deletes)
 	for s := range p.changes {
-		if err := caller.CheckScope(s.name); err != nil && !mayChangeOrOwns(r, caller, s.name) {
+		services = append(services, s.name)
+	}
+	for _, service := range services {
+		if err := caller.CheckScope(service); err != nil && !mayChangeOrOwns(r, caller, service) {
 			return err
 		}
 	}
@@ -244,10 +248,15 @@ func CheckMayPatch(r state.Reader, caller identity.Caller, service string) error
 	return nil
 }
 
-// checkSideEffects refuses a new revision that would join or end the rollout of a service which the caller may not
+// checkSideEffects refuses a change that would join or end the rollout of a service which the caller may not
 // change, and automatic patches that would give such a service new revisions.
 func checkSideEffects(r state.Reader, p *proposal) error {
 	caller := p.requester.caller
+	for _, service := range p.ends {
+		if err := mayEndRollout(r, caller, service); err != nil {
+			return err
+		}
+	}
 	for s := range p.changes {
 		if s.patch != nil && !reflect.DeepEqual(s.patch, patchSpec(r, s.name)) {
 			if err := CheckMayPatch(r, caller, s.name); err != nil {

@@ -61,15 +61,21 @@ func (t *usedRoutes) check(r state.Reader, claim spec.OwnedRoute) error {
 	}
 	for _, other := range t.names[mine.Name] {
 		if other != service {
-			return routeConflict(mine, "route %q of service %q: service %q has a route with this name",
+			refusal := routeConflict(mine, "route %q of service %q: service %q has a route with this name",
 				mine.Name, service, other).
 				WithHint("choose another name: names of routes are unique in the cluster. " + handoverHint)
+			return ExplainOldUse(r, refusal, other, func(s *core.Spec) bool {
+				return slices.ContainsFunc(s.Routes, func(route core.RouteSpec) bool { return route.Name == mine.Name })
+			})
 		}
 	}
 	if o, why := t.table.Conflict(mine, service); why != "" {
-		return routeConflict(mine, "route %q of service %q and route %q of service %q: %s",
+		refusal := routeConflict(mine, "route %q of service %q and route %q of service %q: %s",
 			mine.Name, service, o.Route.Name, o.Service, why).
 			WithHint("change one of them. " + handoverHint)
+		return ExplainOldUse(r, refusal, o.Service, func(s *core.Spec) bool {
+			return slices.ContainsFunc(s.Routes, func(route core.RouteSpec) bool { return route.Conflict(mine) != "" })
+		})
 	}
 	return nil
 }

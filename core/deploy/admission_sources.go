@@ -59,11 +59,14 @@ func checkOverlaps(r state.Reader, p *proposal, user *planning.SourceUser, other
 		case !p.mayChange(other.Service):
 			return errForeignSource(p, user, other.ID())
 		case user.Volume.IsExclusive() || other.Volume.IsExclusive():
-			return core.Errorf(core.CodeConflict, "the source %s of volume %s overlaps with %s, the source of volume %s",
+			refusal := core.Errorf(core.CodeConflict, "the source %s of volume %s overlaps with %s, the source of volume %s",
 				user.Volume.Source, user.ID(), other.Volume.Source, other.ID()).WithObject(core.KindService, user.Service).
 				WithHint("choose another source, or set shared or read_only in both volumes. To hand the data over, "+
 					"first delete service %s, or remove its volume block",
 					other.Service)
+			return ExplainOldUse(r, refusal, other.Service, func(s *core.Spec) bool {
+				return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.Source == other.Volume.Source })
+			})
 		}
 	}
 	return nil

@@ -313,24 +313,6 @@ func rejoin(tx *state.Tx, w *planning.Writer, service string, number int) {
 	}
 }
 
-// leaveEnvironment removes a deleted service from its environment. An environment without services is removed.
-func leaveEnvironment(tx *state.Tx, service string) {
-	revokeInherited(tx, service)
-	isDeleted := func(s string) bool { return s == service }
-	for name, is := range state.Environments.All(tx) {
-		if !slices.Contains(is.AllServices(), service) {
-			continue
-		}
-		is.Services, is.Own = slices.DeleteFunc(slices.Clone(is.Services),
-			isDeleted), slices.DeleteFunc(slices.Clone(is.Own), isDeleted)
-		if len(is.AllServices()) == 0 {
-			state.Environments.Delete(tx, name)
-		} else {
-			state.Environments.Put(tx, name, is)
-		}
-	}
-}
-
 func errNoEnvironment(name string) error {
 	return core.Errorf(core.CodeNotFound, "no environment named %q", name).
 		WithObject(core.KindEnvironment, name).WithHint("`instar environment list` lists the environments")

@@ -154,9 +154,6 @@ func (s *ServiceTx) Scale(count int) (rollout.Change, error) {
 // Rollback returns the change to revision to, if it is admitted; 0: it undoes the newest deploy.
 func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
 	service, by := s.View.Service.Name, &s.asked.requester
-	if err := mayEndRollout(s.Tx, by.caller, service); err != nil {
-		return rollout.Change{}, err
-	}
 	history := rolloutsOf(s.Tx, service)
 	for i := range history {
 		planning.AddSpec(s.Tx, s.View, history[i].From)
@@ -176,6 +173,6 @@ func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
 			return c, err
 		}
 	}
-	s.asked.kind, s.asked.services = kindRollback, []proposed{back}
+	s.asked.kind, s.asked.services, s.asked.ends = kindRollback, []proposed{back}, []string{service}
 	return c, s.engine.admit(s.Tx, s.asked)
 }

@@ -2,9 +2,10 @@ package deploy
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -22,13 +23,47 @@ func (e *Engine) RemoveEnvironment(
 		if err := checkRemovable(ctx, tx, &is, services); err != nil {
 			return core.Applied{}, err
 		}
-		planning.NewWriter(e.now()).RemoveEnvironment(tx, &is, services)
 		if services {
-			return core.Applied{}, nil
+			return core.Applied{}, e.DeleteEnvironmentIn(ctx, tx, &is)
 		}
+		state.Environments.Delete(tx, name)
 		return e.unpin(ctx, tx, meta, is.Services)
 	})
 	return core.Applied{Receipt: applied.Receipt, Rollouts: applied.Rollouts}, err
+}
+
+// DeleteEnvironmentIn deletes an environment with its services in a transaction, like DeleteIn.
+func (e *Engine) DeleteEnvironmentIn(ctx context.Context, tx *state.Tx, is *core.Environment) error {
+	if err := e.DeleteIn(ctx, tx, is.AllServices()...); err != nil {
+		return err
+	}
+	state.Environments.Delete(tx, is.Name)
+	if is.CopyOf != "" {
+		removeDataOfCopy(tx, is)
+	}
+	return nil
+}
+
+// removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names
+// get neither. Volumes that are older than the copy, or belong to a service that was added under another name, stay.
+// So do the secrets that were set for the copy alone: the next copy with its name uses them.
+func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
+	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
+	for id, volume := range state.Volumes.All(tx) {
+		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() &&
+			!volume.Created.Before(is.Created) {
+			volume.Removed = volume.Number
+			state.Volumes.Put(tx, id, volume)
+		}
+	}
+	for name, secret := range state.Secrets.All(tx) {
+		others := slices.DeleteFunc(slices.Clone(secret.Services), isMember)
+		isOwn := len(others) == 0 && strings.HasPrefix(name, is.Name+"-")
+		if len(others) < len(secret.Services) && !isOwn {
+			secret.Services = others
+			state.Secrets.Put(tx, name, secret)
+		}
+	}
 }
 
 // checkRemovable refuses to remove an environment, alone or with its services.
@@ -48,15 +83,6 @@ func checkRemovable(ctx context.Context, r state.Reader, is *core.Environment, s
 		if id := CurrentRollout(r, service); id != "" && !services {
 			return core.Errorf(core.CodeConflict, "environment %q cannot be removed now: rollout %s is in progress", name, id).
 				WithObject(core.KindEnvironment, name).WithHint("wait until it has ended: instar rollout watch %s", id)
-		}
-	}
-	for _, service := range is.AllServices() {
-		for _, caller := range planning.Callers(r, service) {
-			if services && !all[caller] {
-				return core.Errorf(core.CodeConflict, "service %q uses the address of service %q of environment %q",
-					caller, service, name).
-					WithObject(core.KindService, service).WithHint("delete service %q first, or apply it without that address", caller)
-			}
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ const (
 	kindScale     changeKind = "scale"
 	kindAutoscale changeKind = "autoscale"
 	kindRollback  changeKind = "rollback" // whatever its verb: the rollout says that it is one
+	kindDelete    changeKind = "delete"   // policies do not see it: it leaves no service to evaluate
 	kindReturn    changeKind = "return"   // to a checkpoint
 	kindPatch     changeKind = "patch"    // policies see an apply, but violations that exist already do not refuse it
 )

@@ -90,11 +90,20 @@ func lostAddressRisks(r state.Reader, stored []spec.OwnedRoute) (risks []core.Ri
 	return risks
 }
 
-// CopyRisks names the services of copies that run although checkCopies would refuse them.
+// CopyRisks names the services of copies that run although checkCopies would refuse them, and copies that cannot
+// be removed at their end.
 func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 	for name, is := range state.Environments.All(r) {
 		if is.CopyOf == "" {
 			continue
+		}
+		if !is.Until.IsZero() && now.After(is.Until) {
+			if e, refused := core.AsError(checkNotCalled(r, &proposal{deletes: is.AllServices()})); refused {
+				risks = append(risks, core.Risk{
+					Severity: core.SeverityWarning, Service: strings.TrimPrefix(e.Object, string(core.KindService)+"/"),
+					Message: fmt.Sprintf("the copy %s stays although its time is over: %s", name, e.Message), Hint: e.Hint,
+				})
+			}
 		}
 		callers := limitedCallers(r, now)
 		for _, service := range is.AllServices() {

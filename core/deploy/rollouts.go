@@ -7,7 +7,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
-	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -28,7 +27,8 @@ func (e *Engine) Abort(ctx context.Context, meta core.Meta, id string) (core.App
 			return rollout.Change{}, core.Errorf(core.CodeConflict, "rollout %s has already ended: %s", id, r.Phase).
 				WithObject(core.KindRollout, id).WithHint("to return to an earlier revision: `instar rollback %s`", service)
 		}
-		if err := mayEndRollout(s.Tx, identity.CallerOf(ctx), service); err != nil {
+		s.asked.kind, s.asked.ends = kindRollback, []string{service}
+		if err := e.admit(s.Tx, s.asked); err != nil {
 			return rollout.Change{}, err
 		}
 		return rollout.Abort(*s.View, "abort requested by "+meta.Principal)

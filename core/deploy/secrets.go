@@ -221,10 +221,7 @@ func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, 
 			}
 		}
 		if users := usersOf(tx, name, number); len(users) > 0 {
-			return core.Errorf(core.CodeConflict, "the secret %q is in use by %s", name, strings.Join(users, ", ")).
-				WithObject(core.KindSecret, name).
-				WithHint(
-					"first deploy the services without it, or with another value; revisions that are kept for a rollback count, too")
+			return errSecretInUse(tx, name, number, users)
 		}
 		if err := checkUnusedBySources(tx, &s, number); err != nil {
 			return err
@@ -249,6 +246,21 @@ func (e *Engine) RemoveSecret(ctx context.Context, meta core.Meta, name string, 
 	})
 }
 
+// errSecretInUse refuses to destroy a value that the revisions users need; 0: all values. Its hint is about the first.
+func errSecretInUse(r state.Reader, name string, number int, users []string) error {
+	service, _, _ := strings.Cut(users[0], "/")
+	refusal := core.Errorf(core.CodeConflict, "the secret %q is in use by %s", name, strings.Join(users, ", ")).
+		WithObject(core.KindSecret, name).WithHint("first deploy the services without it, or with another value")
+	return ExplainOldUse(r, refusal, service, func(s *core.Spec) bool { return usesValue(s, name, number) })
+}
+
+// usesValue reports whether a spec uses a value of a secret; 0: any value.
+func usesValue(s *core.Spec, secret string, number int) bool {
+	return slices.ContainsFunc(s.Secrets, func(p core.SecretPin) bool {
+		return p.Name == secret && (number == 0 || p.Number == number)
+	})
+}
+
 func errNoSecret(name string) error {
 	return core.Errorf(core.CodeNotFound, "no secret named %q", name).WithObject(core.KindSecret, name).
 		WithHint("`instar secret list` lists them")
@@ -269,9 +281,7 @@ func usersOf(r state.Reader, name string, number int) []string {
 	var users []string
 	for id := range revisions {
 		revision, _ := state.Revisions.Get(r, id)
-		if slices.ContainsFunc(revision.Spec.Secrets, func(p core.SecretPin) bool {
-			return p.Name == name && (number == 0 || p.Number == number)
-		}) {
+		if usesValue(&revision.Spec, name, number) {
 			users = append(users, id)
 		}
 	}

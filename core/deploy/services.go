@@ -6,7 +6,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
-	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/state"
 )
@@ -44,36 +43,6 @@ func (e *Engine) Scale(ctx context.Context, meta core.Meta, service string, coun
 	})
 	applied.Rollouts = nil // scaling is not part of a rollout
 	return applied, err
-}
-
-// Delete deletes a service with its instances and routes.
-func (e *Engine) Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
-	applied, err := e.UpdateService(ctx, meta, service, func(s *ServiceTx) (rollout.Change, error) {
-		if err := checkNotCalled(s.Tx, service); err != nil {
-			return rollout.Change{}, err
-		}
-		if err := mayEndRollout(s.Tx, identity.CallerOf(ctx), service); err != nil {
-			return rollout.Change{}, err
-		}
-		leaveEnvironment(s.Tx, service)
-		return rollout.Delete(*s.View, e.now()), nil
-	})
-	applied.Rollouts = nil
-	return applied, err
-}
-
-// DeleteIn deletes a service in the transaction of a command, unless another service calls it.
-func (e *Engine) DeleteIn(ctx context.Context, tx *state.Tx, service string) error {
-	if err := identity.CallerOf(ctx).CheckScope(service); err != nil {
-		return err
-	}
-	if err := checkNotCalled(tx, service); err != nil {
-		return err
-	}
-	view, _ := planning.View(tx, service, tx.Seq())
-	leaveEnvironment(tx, service)
-	planning.NewWriter(e.now()).Advance(tx, view, rollout.Delete(view, e.now()))
-	return nil
 }
 
 // ReplaceInstance replaces an instance. The old one serves until the new one does.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -30,7 +31,9 @@ type Tx struct {
 }
 
 func (t *typedTable[T]) RequireAbsent(tx *Tx, id string) {
-	tx.absent = append(tx.absent, opKey{t.kind, id})
+	if key := (opKey{t.kind, id}); !slices.Contains(tx.absent, key) {
+		tx.absent = append(tx.absent, key)
+	}
 }
 
 type opKey struct {

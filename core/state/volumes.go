@@ -115,10 +115,10 @@ func IsSharedVolume(r Reader, vol *core.Volume) bool {
 }
 
 // DeclaredSources returns the volumes with a source that a service declares in the revisions that run or may start: the
-// active one, the desired one, and the one to which its rollout may roll back.
+// active one, the desired one, the warm one, and the one to which its rollout may roll back.
 func DeclaredSources(r Reader, service string) (sources []core.VolumeSpec) {
 	svc, _ := Services.Get(r, service)
-	revisions := []int{svc.Active, svc.Revision}
+	revisions := []int{svc.Active, svc.Revision, svc.Previous}
 	if newest, there := Rollouts.Get(r, core.RolloutID(service, svc.Rollouts)); there && !newest.Phase.Done() {
 		revisions = append(revisions, newest.From, newest.To)
 	}

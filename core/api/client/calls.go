@@ -92,6 +92,11 @@ func (c *Client) Restart(ctx context.Context, w Write, service string) (core.App
 	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/restart", w, nil)
 }
 
+// Retire ends the warm revision of a service before its time.
+func (c *Client) Retire(ctx context.Context, w Write, service string) (core.Applied, error) {
+	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/retire", w, nil)
+}
+
 // DeleteService drains and removes a service.
 func (c *Client) DeleteService(ctx context.Context, w Write, service string) (core.Applied, error) {
 	return c.write(ctx, http.MethodDelete, "/v1/services/"+url.PathEscape(service), w, nil)

@@ -6,6 +6,7 @@ package features
 
 import (
 	"github.com/instarhq/instar/core/cluster/members"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/analyses"
 	"github.com/instarhq/instar/core/deploy/environments"
 	"github.com/instarhq/instar/core/deploy/nodes"
@@ -48,6 +49,7 @@ func (s *Set) list() []feature {
 
 // Leader has what the loops need besides the state, a clock and a logger, which their runner gives them.
 type Leader struct {
+	Engine   *deploy.Engine
 	Liveness nodes.Liveness
 	Members  *members.Config // nil: a single node without a cluster
 	Analyses analyses.Config
@@ -57,7 +59,7 @@ type Leader struct {
 // Loops returns all loops of the leader. core/state/DESIGN.md has a table of them.
 func Loops(l Leader) []loop.Loop {
 	all := append(services.Loops(planning.MaxBytes),
-		environments.Loop(), analyses.Loop(l.Analyses), tasks.Loop(), nodes.Loop(l.Liveness))
+		environments.Loop(l.Engine), analyses.Loop(l.Analyses), tasks.Loop(), nodes.Loop(l.Liveness))
 	for _, f := range l.Features.list() {
 		all = append(all, f.Loops()...)
 	}

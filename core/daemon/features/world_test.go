@@ -160,7 +160,7 @@ func (w *world) must(err error) {
 
 // controllers runs one controller after the other: when one is stopped the next one takes over.
 func (w *world) controllers() {
-	loops := append(services.Loops(w.budget), environments.Loop())
+	loops := append(services.Loops(w.budget), environments.Loop(w.ops))
 	for w.ctx.Err() == nil {
 		ctx, stop := context.WithCancel(w.ctx)
 		w.set(func() { w.stop = stop })

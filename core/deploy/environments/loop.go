@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
@@ -18,19 +19,20 @@ import (
 const checkEvery = 30 * time.Second
 
 // Loop returns the loop over environments.
-func Loop() loop.Loop {
+func Loop(engine *deploy.Engine) loop.Loop {
 	return loop.Loop{
 		Name:    "environments",
 		Watches: state.Kinds(),
 		Writes:  planning.Writes(core.KindEnvironment, core.KindSecret, core.KindVolume),
 		Every:   checkEvery,
 		Retry:   retry.Backoff{First: 200 * time.Millisecond, Most: checkEvery},
-		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term} },
+		Start:   func(term *loop.Term) loop.Reconciler { return &controller{Term: term, engine: engine} },
 	}
 }
 
 type controller struct {
 	*loop.Term
+	engine *deploy.Engine
 	// undoing has the services whose rollouts wait until they can roll back together.
 	undoing map[string]bool
 	// joined has the services of the rollouts of environments that are in progress.
@@ -105,13 +107,17 @@ func (c *controller) advance(ctx context.Context, id string, services []string) 
 	return err
 }
 
-// remove removes a copy of an environment with its services.
+// remove removes a copy of an environment with its services. While another service calls one of them, the copy stays,
+// and the status says so.
 func (c *controller) remove(ctx context.Context, name string) error {
 	meta := core.VerbEnvironmentRemove.By(loop.Principal, "its time is over")
 	_, err := c.State.Update(ctx, meta, func(tx *state.Tx) error {
 		is, exists := state.Environments.Get(tx, name)
-		if w := planning.NewWriter(c.Now()); exists && !is.Until.IsZero() && !w.Now.Before(is.Until) {
-			w.RemoveEnvironment(tx, &is, true)
+		if !exists || is.Until.IsZero() || c.Now().Before(is.Until) {
+			return nil
+		}
+		if err := c.engine.DeleteEnvironmentIn(ctx, tx, &is); !core.IsConflict(err) {
+			return err
 		}
 		return nil
 	})

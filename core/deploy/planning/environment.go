@@ -1,12 +1,10 @@
 package planning
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/state"
+	"slices"
 )
 
 // EnvironmentRollouts returns the services of each rollout of an environment that is in progress, by its id ("shop/3").
@@ -66,42 +64,4 @@ func (w *Writer) AdvanceTogether(tx *state.Tx, services []string) (entered core.
 		}
 	}
 	return entered
-}
-
-// RemoveEnvironment deletes an environment, and with services also these.
-func (w *Writer) RemoveEnvironment(tx *state.Tx, is *core.Environment, services bool) {
-	state.Environments.Delete(tx, is.Name)
-	if !services {
-		return
-	}
-	for _, name := range is.AllServices() {
-		if view, exists := View(tx, name, tx.Seq()); exists && !view.Service.Deleting {
-			w.Advance(tx, view, rollout.Delete(view, w.Now))
-		}
-	}
-	if is.CopyOf != "" {
-		removeDataOfCopy(tx, is)
-	}
-}
-
-// removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names
-// get neither. Volumes that are older than the copy, or belong to a service that was added under another name, stay.
-// So do the secrets that were set for the copy alone: the next copy with its name uses them.
-func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
-	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
-	for id, volume := range state.Volumes.All(tx) {
-		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() &&
-			!volume.Created.Before(is.Created) {
-			volume.Removed = volume.Number
-			state.Volumes.Put(tx, id, volume)
-		}
-	}
-	for name, secret := range state.Secrets.All(tx) {
-		others := slices.DeleteFunc(slices.Clone(secret.Services), isMember)
-		isOwn := len(others) == 0 && strings.HasPrefix(name, is.Name+"-")
-		if len(others) < len(secret.Services) && !isOwn {
-			secret.Services = others
-			state.Secrets.Put(tx, name, secret)
-		}
-	}
 }

@@ -210,7 +210,7 @@ func unclaimed(r state.Reader, source *core.Source, services []string) []string 
 	})
 }
 
-// prune deletes the undeclared services of a source that no other service calls, and returns their names. A service
+// prune deletes the undeclared services of a source whose deletion is admitted, and returns their names. A service
 // whose address goes to a declared one stays until that has baked: it takes the address back after a failure.
 func (f *Feature) prune(
 	ctx context.Context, tx *state.Tx, source *core.Source, status *core.SourceStatus,

@@ -49,9 +49,13 @@ func (f *Feature) RemoveVolume(ctx context.Context, meta core.Meta, id string) (
 // checkVolumeUnused returns an error while an instance, a snapshot or a restore uses a volume.
 func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
 	if users := state.VolumeUsers(r, vol); len(users) > 0 {
-		return core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], vol.ID()).
+		refusal := core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], vol.ID()).
 			WithObject(core.KindVolume, vol.ID()).
-			WithHint("end it first, with `instar service scale %s 0` or `instar service delete %s`", vol.Service, vol.Service)
+			WithHint("end it first, with `instar service scale %s 0 -wait` or `instar service delete %s -wait`",
+				vol.Service, vol.Service)
+		return deploy.ExplainOldUse(r, refusal, vol.Service, func(s *core.Spec) bool {
+			return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.Name == vol.Name })
+		})
 	}
 	if state.VolumesBusy(r, vol.Service) != "" {
 		return checkVolumesIdle(r, vol.Service)

@@ -15,6 +15,7 @@ type ServiceCommands interface {
 	Rollback(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error)
 	Scale(ctx context.Context, meta core.Meta, service string, count int) (core.Applied, error)
 	Restart(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
+	Retire(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
 	Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
 }
 
@@ -141,6 +142,13 @@ func (h Services) Routes() []route.Route {
 			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRestart,
 		}, func(ctx context.Context, meta core.Meta, in *changeServiceInput) (core.Applied, error) {
 			return h.Commands.Restart(ctx, meta, in.Service)
+		}),
+		route.Write(route.Operation{
+			ID: "retire-service", Path: "POST /v1/services/{service}/retire",
+			Summary: "End the warm revision before its time",
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRetire,
+		}, func(ctx context.Context, meta core.Meta, in *changeServiceInput) (core.Applied, error) {
+			return h.Commands.Retire(ctx, meta, in.Service)
 		}),
 		route.Write(route.Operation{
 			ID: "delete-service", Path: "DELETE /v1/services/{service}",

@@ -92,7 +92,7 @@ type ReturnOptions struct {
 
 // Return returns all services to their revision and count at a point of the log, also those that were deleted since. It
 // is one transaction that begins ordinary rollouts. The artifacts are pinned already. Newer services stay, or are
-// deleted afterwards, each in its own transaction.
+// deleted afterwards, in a transaction of their own.
 func (c *Commands) Return(
 	ctx context.Context, meta core.Meta, to core.Point, options ReturnOptions,
 ) (core.Return, error) {
@@ -114,17 +114,15 @@ func (c *Commands) Return(
 		return core.Return{}, err
 	}
 	out := core.Return{Applied: applied, Seq: seq, Newer: newerThan(c.State.View(), set), Replaced: replaced}
-	if !options.DeleteNewer {
+	if !options.DeleteNewer || len(out.Newer) == 0 {
 		return out, nil
 	}
-	for _, name := range out.Newer {
-		each := meta
-		if each.RequestID != "" {
-			each.RequestID += "/" + name
-		}
-		if _, err := c.Engine.Delete(ctx, each, name); err != nil {
-			return out, fmt.Errorf("service %q, which is newer than %s: %w", name, pointText(to), err)
-		}
+	if meta.RequestID != "" {
+		meta.RequestID += "/delete"
+	}
+	_, err = c.Engine.Update(ctx, meta, func(tx *state.Tx) error { return c.Engine.DeleteIn(ctx, tx, out.Newer...) })
+	if err != nil {
+		return out, fmt.Errorf("the return has begun, but the services that are newer than %s stay: %w", pointText(to), err)
 	}
 	return out, nil
 }
