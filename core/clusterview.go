@@ -16,6 +16,8 @@ type ClusterStatus struct {
 	Tolerates int          `json:"tolerates"`          // how many more voters may fail now
 	Recovery  *Recovery    `json:"recovery,omitempty"` // set until the recovery after a restore has ended
 	Risks     []Risk       `json:"risks"`              // worst first
+	// ReplacingCA is true from the beginning of the CA's replacement until the old one is not trusted any more.
+	ReplacingCA bool `json:"replacing_ca,omitempty"`
 }
 
 // MemberView is a member with its current state.

@@ -31,7 +31,7 @@ func (c *Cluster) Status(ctx context.Context) (core.ClusterStatus, error) {
 	if !ok {
 		return standaloneStatus(out, own, c.cfg.Address), nil
 	}
-	out.Level = cluster.Level
+	out.Level, out.ReplacingCA = cluster.Level, cluster.Rotation != nil
 	for name, m := range state.Members.All(view) {
 		if m.State != core.MemberRemoved {
 			out.Members = append(out.Members, c.memberView(view, name, m, servers, out.Leader))

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -107,7 +108,7 @@ func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text str
 		u.printReturn(&plan, c.Bool("delete-newer"))
 	}
 	if c.Bool("plan") {
-		return u.Show(c, plan, func() error { return nil })
+		return cmp.Or(u.Show(c, plan, func() error { return nil }), ui.RefusedPlan(plan.Plan))
 	}
 	question, run := "Roll back?", api.Return
 	if len(plan.Replaced) > 0 {
@@ -120,22 +121,31 @@ func (u commands) checkpointRestore(c *cli.Context, api *client.Client, text str
 	if err != nil {
 		return err
 	}
+	rest, deleted := follow.ScaledAsPlanned(api, back.Plan), []string(nil)
+	if c.Bool("delete-newer") && len(back.Newer) > 0 {
+		rest, deleted = append(rest, follow.Deleted(api, back.Newer...)), back.Newer
+	}
 	err = u.Show(c, back, func() error {
 		switch {
+		case back.Receipt.Seq == 0 && len(deleted) > 0:
+			u.Say("deleting %s\n", strings.Join(deleted, ", "))
 		case back.Receipt.Seq == 0:
 			u.SayDone("nothing to change\n")
 		case len(back.Rollouts) == 0:
-			u.SayDone("done, without a rollout (record %d)\n", back.Receipt.Seq)
+			u.SayDone("applied, without a rollout (record %d)\n", back.Receipt.Seq)
 		case c.Bool("detach"):
 			u.SayDone("started rollouts: %s\n  follow one with: instar rollout watch %s\n",
 				strings.Join(back.Rollouts, ", "), back.Rollouts[0])
 		}
 		return nil
 	})
-	if err != nil || len(back.Rollouts) == 0 || c.Bool("detach") {
+	if err == nil && len(back.Rollouts) > 0 && !c.Bool("detach") {
+		err = follow.Rollouts(u.UI, c, api, back.Rollouts, follow.AsPlanned(plan.Plan))
+	}
+	if err != nil {
 		return err
 	}
-	return follow.Rollouts(u.UI, c, api, back.Rollouts, follow.AsPlanned(plan.Plan))
+	return follow.Rest(u.UI, c, rest...)
 }
 
 // printReturn shows what a rollback to a checkpoint changes.

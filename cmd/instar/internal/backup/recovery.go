@@ -30,7 +30,7 @@ func (u commands) recoveryCommand() *cli.Command {
 		{
 			Name: "approve", Usage: "let the restored cluster start and stop instances",
 			Description: "Example:\n  instar recovery approve",
-			Flags: []cli.Flag{
+			Flags: append(follow.WaitFlags("the recovery has ended"),
 				&cli.BoolFlag{
 					Name: "missing", Usage: "approve although some targets have not reported; their instances are replaced on others",
 				},
@@ -40,7 +40,7 @@ func (u commands) recoveryCommand() *cli.Command {
 				},
 				ui.YesFlag(),
 				ui.ReasonFlag(),
-			},
+			),
 			Action: connect.NoArgument(u.recoveryApprove),
 		},
 	}}
@@ -274,11 +274,10 @@ func (u commands) recoveryApprove(c *cli.Context, api *client.Client) error {
 
 // destroyUnknown stops the unknown instances that an earlier approval has left running.
 func (u commands) destroyUnknown(c *cli.Context, api *client.Client) error {
-	items, err := connect.All(c.Context, api.InstancesWithUnknown, client.List{})
+	items, err := unknownInstances(c.Context, api)
 	if err != nil {
 		return err
 	}
-	items = slices.DeleteFunc(items, func(v core.InstanceView) bool { return !v.Unknown })
 	if len(items) == 0 {
 		return ui.Failed("no recovery to approve, and no unknown instances")
 	}
@@ -294,7 +293,26 @@ func (u commands) destroyUnknown(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return u.Done(c, receipt, "the nodes will stop the unknown instances; instar instance list shows them until then")
+	return follow.Work{
+		Begun: "the nodes will stop the unknown instances", Shows: "instar instance list", Left: unknownStopped(api),
+		Done: "the unknown instances have stopped",
+	}.Follow(u.UI, c, receipt)
+}
+
+// unknownStopped is done when no unknown instance runs.
+func unknownStopped(api *client.Client) follow.Progress {
+	return func(ctx context.Context) (string, error) {
+		items, err := unknownInstances(ctx, api)
+		if err != nil || len(items) == 0 {
+			return "", err
+		}
+		return english.Count(len(items), "unknown instance") + " left", nil
+	}
+}
+
+func unknownInstances(ctx context.Context, api *client.Client) ([]core.InstanceView, error) {
+	items, err := connect.All(ctx, api.InstancesWithUnknown, client.List{})
+	return slices.DeleteFunc(items, func(v core.InstanceView) bool { return !v.Unknown }), err
 }
 
 func (u commands) approve(c *cli.Context, api *client.Client, view *core.RecoveryView, how core.ApproveRequest) error {
@@ -310,5 +328,18 @@ func (u commands) approve(c *cli.Context, api *client.Client, view *core.Recover
 	if err != nil {
 		return err
 	}
-	return u.Done(c, receipt, "approved; instar status shows how missing instances are created")
+	ended := follow.Progress(func(ctx context.Context) (string, error) {
+		_, err := api.Recovery(ctx)
+		if core.IsNotFound(err) {
+			return "", nil
+		}
+		return "missing instances are being created, and the traffic moves to the restored revisions", err
+	})
+	if how.DestroyUnknown {
+		ended = follow.All(ended, unknownStopped(api))
+	}
+	if err := u.Done(c, receipt, "approved"); err != nil {
+		return err
+	}
+	return follow.Work{Shows: "instar status", Left: ended, Done: "the recovery has ended"}.Finish(u.UI, c)
 }

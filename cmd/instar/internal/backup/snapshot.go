@@ -80,6 +80,7 @@ func (u commands) snapshotCommand() *cli.Command {
 						Name: "rebuild", Usage: "approve the recovery automatically when every node has reported its instances",
 					},
 					&cli.BoolFlag{Name: "approve", Usage: "wait for the reports of all nodes, show them, and ask for approval"},
+					&cli.BoolFlag{Name: "wait", Usage: "with -approve: wait until the recovery has ended"},
 					ui.YesFlag(),
 					secretkeys.Flag(),
 					&cli.BoolFlag{

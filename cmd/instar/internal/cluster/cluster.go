@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -56,7 +57,8 @@ func (u commands) clusterCommand() *cli.Command {
 				Description: "Example:\n  instar cluster remove n3\n\nRevokes its certificate and replaces its instances " +
 					"on other nodes. The node can join again with an empty data\n" +
 					"directory. If most voters are lost, use instard cluster recover instead.",
-				Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason},
+				Flags: append(follow.WaitFlags("it is no member any more, and has no instances"),
+					&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason),
 				Action: connect.OneArgument("node", u.clusterRemove),
 			},
 		},
@@ -133,12 +135,32 @@ func (u commands) clusterRemove(c *cli.Context, api *client.Client, node string)
 	if err != nil {
 		return err
 	}
-	return u.Show(c, a, func() error {
-		u.SayDone("%s is being removed; its certificate is revoked\n", node)
-		u.Say("  if the machine still runs, its proxies keep their last routes: remove it from load balancers, then " +
-			"run instard teardown there\n")
-		return nil
-	})
+	return follow.Work{
+		Begun: node + " is being removed; its certificate is revoked\n  if the machine still runs, its proxies keep " +
+			"their last routes: remove it from load balancers, then run instard teardown there",
+		Shows: "instar cluster status", Done: node + " is removed",
+		Left: func(ctx context.Context) (string, error) {
+			status, err := api.ClusterStatus(ctx)
+			if err != nil || memberOf(&status, node) != nil {
+				return node + " is still a member", err
+			}
+			left, err := api.Instances(ctx, client.List{Node: node, Limit: 1})
+			if err != nil || len(left.Items) == 0 {
+				return "", err
+			}
+			return "the instances of " + node + " are being replaced", nil
+		},
+	}.Follow(u.UI, c, a)
+}
+
+// memberOf returns a member of the cluster; nil: it has none with that name.
+func memberOf(status *core.ClusterStatus, node string) *core.Member {
+	for i := range status.Members {
+		if m := &status.Members[i].Member; m.Name == node {
+			return m
+		}
+	}
+	return nil
 }
 
 func (u commands) clusterStatus(c *cli.Context, api *client.Client) error {
@@ -275,10 +297,8 @@ func (u commands) clusterCertificateCommand() *cli.Command {
 			"certificates. The old CA\n" +
 			"is trusted until its last certificate is replaced; instar cluster status shows the progress. Users must " +
 			"log in again.",
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "ca", Usage: "replace the CA and all certificates"},
-			ui.ReasonFlag(),
-		},
+		Flags: append(follow.WaitFlags("it is issued; with -ca, on a node: until the old CA is not trusted any more"),
+			&cli.BoolFlag{Name: "ca", Usage: "replace the CA and all certificates"}, ui.ReasonFlag()),
 		Action: connect.Action(u.certificateRenew),
 	}}}
 }
@@ -293,7 +313,16 @@ func (u commands) certificateRenew(c *cli.Context, api *client.Client) error {
 		if err != nil {
 			return err
 		}
-		return u.Done(c, a, "replacing the CA; instar cluster status shows the progress")
+		return follow.Work{
+			Begun: "replacing the CA", Shows: "instar cluster status", Done: "the CA is replaced",
+			Left: func(ctx context.Context) (string, error) {
+				status, err := api.ClusterStatus(ctx)
+				if err != nil || !status.ReplacingCA {
+					return "", err
+				}
+				return "the old CA is still trusted; instar cluster status says why", nil
+			},
+		}.Follow(u.UI, c, a)
 	}
 	node := c.Args().First()
 	if node == "" {
@@ -307,5 +336,22 @@ func (u commands) certificateRenew(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return u.Done(c, a, "%s renews its certificate now, or when it is reachable again", node)
+	return follow.Work{
+		Begun: node + " renews its certificate now, or when it is reachable again", Shows: "instar cluster status",
+		Done: node + " has a new certificate",
+		Left: func(ctx context.Context) (string, error) {
+			status, err := api.ClusterStatus(ctx)
+			if err != nil {
+				return "", err
+			}
+			m := memberOf(&status, node)
+			if m == nil {
+				return "", ui.Failed("node %s is no member any more", node)
+			}
+			if slices.ContainsFunc(m.Certificates, func(c core.Certificate) bool { return !c.Replace }) {
+				return "", nil
+			}
+			return node + " has not requested a new certificate yet", nil
+		},
+	}.Follow(u.UI, c, a)
 }

@@ -76,7 +76,7 @@ func (u commands) drainBegun(c *cli.Context, api *client.Client, node string) er
 	}
 	u.Say("%s\n", drainText(&v))
 	if !v.Done {
-		u.Say("follow it with: instar node drain %s -wait\n", node)
+		u.Say("%s this has only begun; follow it with: instar node drain %s -wait\n", u.Style.Warn("!"), node)
 	}
 	return nil
 }

@@ -86,25 +86,11 @@ func (u commands) plan(c *cli.Context, api *client.Client) error {
 	} else if err := u.Show(c, plan, func() error { return u.PrintPlan(&plan) }); err != nil {
 		return err
 	}
-	if err := refusedPlan(&plan); err != nil {
+	if err := ui.RefusedPlan(&plan); err != nil {
 		return err
 	}
 	if plan.Changes() {
 		return ui.ErrChanges
-	}
-	return nil
-}
-
-// refusedPlan returns the error of a plan that a policy refuses.
-func refusedPlan(plan *core.Plan) error {
-	for i := range plan.Services {
-		for j := range plan.Services[i].Policies {
-			if v := &plan.Services[i].Policies[j]; v.Refuses() {
-				return core.Errorf(core.CodeRefused, "service %q: %s", v.Service, v.Sentence()).WithHint(
-					"`instar policy show %s` shows the policy; to allow an exception: `instar policy except %s %s "+
-						"-for 24h -reason TEXT`", v.Policy, v.Policy, v.Service)
-			}
-		}
 	}
 	return nil
 }
@@ -148,7 +134,7 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 			return err
 		}
 	}
-	if plan.Changes() && refusedPlan(&plan) == nil { // otherwise the daemon refuses, and records that
+	if plan.Changes() && ui.RefusedPlan(&plan) == nil { // otherwise the daemon refuses, and records that
 		if err := u.Confirm(c, "Apply?"); err != nil {
 			return err
 		}
@@ -235,7 +221,7 @@ func (u commands) untilDeleted(c *cli.Context, api *client.Client, set *core.Set
 			return waited, err
 		}
 		waited = true
-		if err := follow.Until(u.UI, c, deletion(api, name)); err != nil {
+		if err := follow.Until(u.UI, c, follow.Deleted(api, name)); err != nil {
 			return waited, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -15,6 +16,7 @@ import (
 // canaryCommands are the commands that decide how a rollout goes on.
 func (u commands) canaryCommands() []*cli.Command {
 	reason := ui.ReasonFlag()
+	flags := func() []cli.Flag { return append(follow.WaitFlags("the rollout has ended"), reason) }
 	return []*cli.Command{
 		{
 			Name: "pause", Usage: "keep a canary in its current step", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
@@ -22,15 +24,13 @@ func (u commands) canaryCommands() []*cli.Command {
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "paused", (*client.Client).PauseRollout) },
 		},
 		{
-			Name: "resume", Usage: "end the pause of a canary", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Name: "resume", Usage: "end the pause of a canary", ArgsUsage: "SERVICE", Flags: flags(),
 			Description: "A step with pause = \"manual\" ends, too.\n\nExample:\n  instar rollout resume shop",
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "resumed", (*client.Client).ResumeRollout) },
 		},
 		{
 			Name: "promote", Usage: "end the current step of a canary now", ArgsUsage: "SERVICE",
-			Flags: []cli.Flag{
-				&cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}, reason,
-			},
+			Flags:       append(flags(), &cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}),
 			Description: "Examples:\n  instar rollout promote shop\n  instar rollout promote shop -full",
 			Action: func(c *cli.Context) error {
 				return u.changeCanary(c, "promoted",
@@ -41,13 +41,13 @@ func (u commands) canaryCommands() []*cli.Command {
 		},
 		{
 			Name: "approve", Usage: "approve the new revision of a rollout that waits for it", ArgsUsage: "SERVICE",
-			Flags:       []cli.Flag{reason},
+			Flags:       flags(),
 			Description: "Example:\n  instar rollout approve shop -reason 'tested with the sales team'",
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "approved", (*client.Client).ApproveRollout) },
 		},
 		{
 			Name: "reject", Usage: "reject the new revision of a rollout that waits for an approval",
-			ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			ArgsUsage: "SERVICE", Flags: flags(),
 			Description: "The old revision keeps its requests, or gets them again.\n\nExample:\n" +
 				"  instar rollout reject shop -reason 'the prices are wrong'",
 			Action: func(c *cli.Context) error { return u.changeCanary(c, "rejected", (*client.Client).RejectRollout) },
@@ -79,7 +79,7 @@ func (u commands) changeCanary(
 	if err != nil {
 		return err
 	}
-	return u.Show(c, a, func() error {
+	err = u.Show(c, a, func() error {
 		if a.Note != "" {
 			u.Say("%s\n", a.Note)
 			return nil
@@ -87,4 +87,12 @@ func (u commands) changeCanary(
 		u.SayDone("rollout %s is %s (record %d); follow it with: instar rollout watch %s\n", id, outcome, a.Receipt.Seq, id)
 		return nil
 	})
+	if err != nil || !c.Bool("wait") {
+		return err
+	}
+	want := follow.ToSucceed
+	if c.Command.Name == "reject" {
+		want = func(r *core.Rollout) int { return r.From }
+	}
+	return follow.Rollouts(u.UI, c, api, []string{id}, want)
 }

@@ -64,7 +64,7 @@ func (u commands) environmentCommand() *cli.Command {
 			{
 				Name: "remove", Aliases: []string{"rm"}, Usage: "remove an environment", ArgsUsage: "ENVIRONMENT",
 				Description: "Its services stay, and switch on their own from then on. With -services they are deleted, " +
-					"too.\n\nExample:\n  instar environment remove review-42 -services",
+					"too.\n\nExample:\n  instar environment remove review-42 -services -wait",
 				Flags: append(follow.RolloutFlags(),
 					&cli.BoolFlag{Name: "services", Usage: "delete its services, too"}, ui.YesFlag(), ui.ReasonFlag()),
 				Action: connect.OneArgument("environment", u.environmentRemove),
@@ -190,13 +190,14 @@ func (u commands) confirmCopy(c *cli.Context, plan *core.Plan) error {
 
 func (u commands) environmentRemove(c *cli.Context, api *client.Client, name string) error {
 	services := c.Bool("services")
+	var deleted []string
 	if services {
 		v, err := api.Environment(c.Context, name)
 		if err != nil {
 			return err
 		}
-		if err := u.Confirm(c,
-			fmt.Sprintf("Delete the services %s?", strings.Join(v.Environment.AllServices(), ", "))); err != nil {
+		deleted = v.Environment.AllServices()
+		if err := u.Confirm(c, fmt.Sprintf("Delete the services %s?", strings.Join(deleted, ", "))); err != nil {
 			return err
 		}
 	}
@@ -204,5 +205,11 @@ func (u commands) environmentRemove(c *cli.Context, api *client.Client, name str
 	if err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, a, "environment "+name+" is removed", nil)
+	if !services {
+		return follow.Applied(u.UI, c, api, a, "environment "+name+" is removed", nil)
+	}
+	return follow.Work{
+		Begun: "environment " + name + " is removed, and its services are being deleted", Shows: "instar service list",
+		Left: follow.Deleted(api, deleted...), Done: "the services of environment " + name + " are deleted",
+	}.FollowApplied(u.UI, c, a)
 }

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -33,7 +34,7 @@ func (u commands) instanceCommand() *cli.Command {
 			Name: "replace", Usage: "replace an instance with a new one of the same revision", ArgsUsage: "INSTANCE",
 			Description: "The old instance serves until the new one does.\n\nExample:\n" +
 				"  instar instance replace shop-7f3k2m -wait",
-			Flags:  append(follow.WaitFlags("the old instance has stopped"), ui.ReasonFlag()),
+			Flags:  append(follow.WaitFlags("the old instance has stopped, and the new one serves"), ui.ReasonFlag()),
 			Action: connect.OneArgument("instance", u.instanceReplace),
 		},
 	}}
@@ -61,31 +62,16 @@ func (u commands) instanceShow(c *cli.Context, api *client.Client, id string) er
 }
 
 func (u commands) instanceReplace(c *cli.Context, api *client.Client, id string) error {
+	old, readErr := api.Instance(c.Context, id, 0)
 	a, err := api.ReplaceInstance(c.Context, connect.Write(c), id)
-	if err != nil {
+	if err = cmp.Or(err, readErr); err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("instance %s will stop when its replacement serves", id),
-		nil); err != nil || !c.Bool("wait") {
-		return err
-	}
-	err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
-		v, err := api.Instance(ctx, id, 0)
-		switch {
-		case core.IsNotFound(err):
-			return "", nil
-		case err != nil:
-			return "", err
-		case v.Instance.Desired != core.DesiredRun:
-			return fmt.Sprintf("the replacement serves; instance %s is stopping", id), nil
-		}
-		return fmt.Sprintf("instance %s serves until its replacement does", id), nil
-	})
-	if err != nil || ui.ForPrograms(c) {
-		return err
-	}
-	u.SayDone("instance %s is replaced\n", id)
-	return nil
+	service := old.Instance.Service
+	return follow.Work{
+		Begun: "replacing instance " + id, Shows: "instar instance list " + service,
+		Left: replaced(api, service, []string{id}), Done: "instance " + id + " is replaced",
+	}.FollowApplied(u.UI, c, a)
 }
 
 func (u commands) restartCommand(reason cli.Flag) *cli.Command {
@@ -100,7 +86,13 @@ func (u commands) restartCommand(reason cli.Flag) *cli.Command {
 }
 
 func (u commands) serviceRestart(c *cli.Context, api *client.Client, name string) error {
-	old, err := instancesOf(c.Context, api, name)
+	v, err := api.Service(c.Context, name, 0)
+	if err != nil {
+		return err
+	}
+	old, err := follow.Instances(c.Context, api, name, func(i *core.Instance) bool {
+		return i.Revision == v.Service.Active && i.Desired == core.DesiredRun
+	})
 	if err != nil {
 		return err
 	}
@@ -108,43 +100,27 @@ func (u commands) serviceRestart(c *cli.Context, api *client.Client, name string
 	if err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s: replacing %s",
-		name, english.Count(len(old), "instance")), nil); err != nil || !c.Bool("wait") {
-		return err
-	}
-	err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
-		v, err := api.Service(ctx, name, 0)
-		if err != nil {
-			return "", err
-		}
-		now, err := instancesOf(ctx, api, name)
-		if err != nil {
-			return "", err
-		}
-		left := 0
-		for id := range now {
-			if old[id] {
-				left++
-			}
-		}
-		if left == 0 && v.Healthy >= v.Service.Count {
-			return "", nil
-		}
-		return fmt.Sprintf("service %s: %d of %d replaced", name, len(old)-left, len(old)) + firstTrouble(v.Troubles), nil
-	})
-	if err != nil || ui.ForPrograms(c) {
-		return err
-	}
-	u.SayDone("service %s: all instances are replaced\n", name)
-	return nil
+	return follow.Work{
+		Begun: fmt.Sprintf("service %s: replacing %s", name, english.Count(len(old), "instance")),
+		Shows: "instar instance list " + name, Left: replaced(api, name, old),
+		Done: "service " + name + ": all instances are replaced",
+	}.FollowApplied(u.UI, c, a)
 }
 
-// instancesOf are the ids of a service's instances.
-func instancesOf(ctx context.Context, api *client.Client, service string) (map[string]bool, error) {
-	items, err := connect.All(ctx, api.Instances, client.List{Service: service})
-	ids := make(map[string]bool, len(items))
-	for i := range items {
-		ids[items[i].Instance.ID] = true
+// replaced is done when some instances have stopped, and their service serves. One that must run once starts its new
+// instance only after the old one.
+func replaced(api *client.Client, service string, old []string) follow.Progress {
+	isOld := map[string]bool{}
+	for _, id := range old {
+		isOld[id] = true
 	}
-	return ids, err
+	stopped := func(ctx context.Context) (string, error) {
+		left, err := follow.Instances(ctx, api, service, func(i *core.Instance) bool { return isOld[i.ID] })
+		if err != nil || len(left) == 0 {
+			return "", err
+		}
+		v, err := api.Service(ctx, service, 0)
+		return fmt.Sprintf("service %s: %d of %d replaced", service, len(old)-len(left), len(old)) + follow.Trouble(&v), err
+	}
+	return follow.All(stopped, follow.Serves(api, service))
 }

@@ -58,27 +58,17 @@ func (u commands) rebalance(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if c.Bool("wait") {
-		err := follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
+	moves := english.Count(len(plan.Moves), "instance")
+	return follow.Work{
+		Begun: "moving " + moves + ", a few of each service at a time", Shows: "instar instance list", Done: "moved " + moves,
+		Left: func(ctx context.Context) (string, error) {
 			left, err := leftOf(ctx, api, plan.Moves)
 			if err != nil || left == 0 {
 				return "", err
 			}
-			return fmt.Sprintf("%d of %s moved", len(plan.Moves)-left, english.Count(len(plan.Moves), "instance")), nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return u.Show(c, a, func() error {
-		if c.Bool("wait") {
-			u.SayDone("moved %s\n", english.Count(len(plan.Moves), "instance"))
-		} else {
-			u.Say("moving %s, a few of each service at a time; instar instance list shows them\n",
-				english.Count(len(plan.Moves), "instance"))
-		}
-		return nil
-	})
+			return fmt.Sprintf("%d of %s moved", len(plan.Moves)-left, moves), nil
+		},
+	}.Follow(u.UI, c, a)
 }
 
 func (u commands) printRebalance(plan *core.Rebalance) error {

@@ -21,7 +21,7 @@ import (
 func (u commands) serviceCommand() *cli.Command {
 	reason := ui.ReasonFlag()
 	return &cli.Command{
-		Name: "service", Usage: "services: list, show, history, diff, scale, restart, rebalance, delete",
+		Name: "service", Usage: "services: list, show, history, diff, scale, restart, retire, rebalance, delete",
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list services with their state",
@@ -47,7 +47,7 @@ func (u commands) serviceCommand() *cli.Command {
 					"without a count keeps it.\n" +
 					"For a service that scales automatically, -for says how long the number is fixed.\n\nExample:\n" +
 					"  instar service scale shop 5 -wait\n  instar service scale web 12 -for 1h",
-				Flags: append(follow.WaitFlags("all of them are healthy"), reason,
+				Flags: append(follow.WaitFlags("all of them serve, and the others have stopped"), reason,
 					&cli.DurationFlag{
 						Name: "for", Usage: "for a service that scales automatically: how long it keeps this number, for example 2h",
 					}),
@@ -62,6 +62,14 @@ func (u commands) serviceCommand() *cli.Command {
 				Action: connect.OneArgument("service", u.serviceDelete),
 			},
 			u.restartCommand(reason),
+			{
+				Name: "retire", Usage: "stop the warm revision before its time", ArgsUsage: "SERVICE",
+				Description: "After a deploy, the old revision runs without requests for keep_previous, and keeps its " +
+					"secrets, volumes, routes and calls.\nThis ends it, and the warm revisions of its environment that call " +
+					"it. A rollback then starts new instances.\n\nExample:\n  instar service retire shop -wait",
+				Flags:  append(follow.WaitFlags("its instances have stopped"), reason),
+				Action: connect.OneArgument("service", u.serviceRetire),
+			},
 			u.rebalanceCommand(),
 		},
 	}
@@ -166,6 +174,7 @@ func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	}
 	name := c.Args().First()
 	write, done := connect.Write(c), fmt.Sprintf("service %s: %s desired", name, english.Count(count, "instance"))
+	before, _ := api.Service(c.Context, name, 0) // the next request reports the same error, with a better hint
 	var a core.Applied
 	if c.IsSet("for") {
 		done += " until " + table.Clock(time.Now().Add(c.Duration("for")))
@@ -176,34 +185,10 @@ func (u commands) serviceScale(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, done, nil); err != nil || !c.Bool("wait") {
-		return err
-	}
-	err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
-		v, err := api.Service(ctx, name, 0)
-		switch {
-		case err != nil:
-			return "", err
-		case v.Service.Count != count:
-			return "", ui.Failed("another command has scaled service %s to %d", name, v.Service.Count)
-		case v.Healthy >= count:
-			return "", nil
-		}
-		return fmt.Sprintf("service %s: %d of %d healthy", name, v.Healthy, count) + firstTrouble(v.Troubles), nil
-	})
-	if err != nil || ui.ForPrograms(c) {
-		return err
-	}
-	u.SayDone("service %s: %d of %d healthy\n", name, count, count)
-	return nil
-}
-
-// firstTrouble is the problem of the first unhealthy instance, with a leading separator.
-func firstTrouble(troubles []core.Trouble) string {
-	if len(troubles) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("; %s on %s: %s", troubles[0].Instance, troubles[0].Node, table.Clean(troubles[0].Message))
+	return follow.Work{
+		Begun: done, Shows: "instar service show " + name, Left: follow.Scaled(api, name, before.Service.Count, count),
+		Done: fmt.Sprintf("service %s: %d of %d healthy", name, count, count),
+	}.FollowApplied(u.UI, c, a)
 }
 
 func (u commands) serviceDelete(c *cli.Context, api *client.Client, name string) error {
@@ -214,33 +199,32 @@ func (u commands) serviceDelete(c *cli.Context, api *client.Client, name string)
 	if err != nil {
 		return err
 	}
-	if err := follow.Applied(u.UI, c, api, a, fmt.Sprintf("service %s is being deleted", name), nil); err != nil ||
-		!c.Bool("wait") {
-		return err
-	}
-	if err := follow.Until(u.UI, c, deletion(api, name)); err != nil || ui.ForPrograms(c) {
-		return err
-	}
-	u.SayDone("service %s is deleted\n", name)
-	return nil
+	return follow.Work{
+		Begun: "service " + name + " is being deleted", Shows: "instar service list", Left: follow.Deleted(api, name),
+		Done: "service " + name + " is deleted",
+	}.FollowApplied(u.UI, c, a)
 }
 
-// deletion returns what is left of a service that is being deleted, for follow.Until.
-func deletion(api *client.Client, name string) func(context.Context) (string, error) {
-	return func(ctx context.Context) (string, error) {
-		v, err := api.Service(ctx, name, 0)
-		switch {
-		case core.IsNotFound(err):
-			return "", nil
-		case err != nil:
-			return "", err
-		case !v.Service.Deleting:
-			return "", nil // it has been created again
-		}
-		p, err := api.Instances(ctx, client.List{Service: name, Limit: 1000})
-		if err != nil {
-			return "", err
-		}
-		return fmt.Sprintf("service %s is being deleted: %s left", name, english.Count(len(p.Items), "instance")), nil
+func (u commands) serviceRetire(c *cli.Context, api *client.Client, name string) error {
+	a, err := api.Retire(c.Context, connect.Write(c), name)
+	if err != nil {
+		return err
 	}
+	v, err := api.Service(c.Context, name, 0)
+	if err != nil {
+		return err
+	}
+	return follow.Work{
+		Begun: "the warm revision of service " + name + " is stopping", Shows: "instar instance list " + name,
+		Done: fmt.Sprintf("service %s: only revision %d runs", name, v.Service.Active),
+		Left: func(ctx context.Context) (string, error) {
+			old, err := follow.Instances(ctx, api, name, func(i *core.Instance) bool {
+				return i.Revision != v.Service.Active && i.Revision <= v.Service.Revisions
+			})
+			if err != nil || len(old) == 0 {
+				return "", err
+			}
+			return fmt.Sprintf("service %s: %s of old revisions left", name, english.Count(len(old), "instance")), nil
+		},
+	}.FollowApplied(u.UI, c, a)
 }

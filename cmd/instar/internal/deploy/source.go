@@ -103,11 +103,18 @@ func (u commands) followSource(c *cli.Context, api *client.Client, name string) 
 	}
 	switch {
 	case v.State == core.SourceRollingOut:
-		return follow.Rollouts(u.UI, c, api, v.Status.Applied.Rollouts, follow.ToSucceed)
+		err = follow.Rollouts(u.UI, c, api, v.Status.Applied.Rollouts, follow.ToSucceed)
 	case v.State.IsFailure():
 		return ui.ErrReported
 	}
-	return nil
+	if err != nil || !c.Bool("wait") || v.Status.Applied == nil {
+		return err
+	}
+	pieces := []follow.Progress{follow.Deleted(api, v.Status.Applied.Pruned...)}
+	for _, service := range v.Status.Services {
+		pieces = append(pieces, follow.Serves(api, service))
+	}
+	return follow.Rest(u.UI, c, pieces...)
 }
 
 func (u commands) awaitSource(c *cli.Context, api *client.Client, name string) (core.SourceView, error) {

@@ -15,6 +15,15 @@ import (
 func RolloutFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "do not wait for the rollouts"},
+		&cli.BoolFlag{
+			Name: "wait", Usage: "also wait for work that needs no rollout, such as another count or a deletion",
+			Action: func(c *cli.Context, wait bool) error {
+				if wait && c.Bool("detach") {
+					return ui.Usage("-wait and -detach exclude each other")
+				}
+				return nil
+			},
+		},
 		&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3); the rollouts continue"},
 	}
 }
@@ -27,12 +36,8 @@ func Applied(u *ui.UI, c *cli.Context, api *client.Client, a core.Applied, done 
 		if err := u.Show(c, a, nil); err != nil {
 			return err
 		}
-	case a.Note != "":
-		u.Say("nothing to change: %s\n", a.Note)
-	case a.Receipt.Seq == 0 && len(a.Rollouts) > 0:
-		u.Say("nothing to change: rollout %s is already in progress\n", strings.Join(a.Rollouts, ", "))
-	case a.Receipt.Seq == 0:
-		u.Say("nothing to change\n")
+	case a.Note != "", a.Receipt.Seq == 0:
+		sayUnchanged(u, &a)
 	case len(a.Rollouts) == 0:
 		u.SayDone("%s (record %d)\n", done, a.Receipt.Seq)
 	case c.Bool("detach"):
@@ -40,16 +45,43 @@ func Applied(u *ui.UI, c *cli.Context, api *client.Client, a core.Applied, done 
 			u.Say("rollout %s has started (record %d); follow it with: instar rollout watch %s\n", id, a.Receipt.Seq, id)
 		}
 	}
+	if !ui.ForPrograms(c) {
+		sayVerdicts(u, &a)
+	}
+	if len(a.Rollouts) > 0 && !c.Bool("detach") {
+		if want == nil {
+			want = ToSucceed
+		}
+		if err := Rollouts(u, c, api, a.Rollouts, want); err != nil {
+			return err
+		}
+	}
+	return Rest(u, c, ScaledAsPlanned(api, a.Plan)...)
+}
+
+// Rest finishes the parts of a change that need no rollout, if it has any.
+func Rest(u *ui.UI, c *cli.Context, pieces ...Progress) error {
+	if len(pieces) == 0 {
+		return nil
+	}
+	return Work{Shows: "instar status", Left: All(pieces...), Done: "the services are as desired"}.Finish(u, c)
+}
+
+func sayUnchanged(u *ui.UI, a *core.Applied) {
+	switch {
+	case a.Note != "":
+		u.Say("nothing to change: %s\n", a.Note)
+	case len(a.Rollouts) > 0:
+		u.Say("nothing to change: rollout %s is already in progress\n", strings.Join(a.Rollouts, ", "))
+	default:
+		u.Say("nothing to change\n")
+	}
+}
+
+func sayVerdicts(u *ui.UI, a *core.Applied) {
 	for i := range a.Policies {
-		if v := &a.Policies[i]; v.Level != core.PolicyObserves && !ui.ForPrograms(c) {
+		if v := &a.Policies[i]; v.Level != core.PolicyObserves {
 			u.Say("%s %s\n", u.Style.Warn("!"), table.Clean(v.Sentence()))
 		}
 	}
-	if len(a.Rollouts) == 0 || c.Bool("detach") {
-		return nil
-	}
-	if want == nil {
-		want = ToSucceed
-	}
-	return Rollouts(u, c, api, a.Rollouts, want)
 }

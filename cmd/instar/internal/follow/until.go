@@ -33,7 +33,7 @@ func WaitFlags(what string) []cli.Flag {
 
 // Until calls poll until it returns an empty text, and prints the text whenever it changes. After -timeout the
 // command ends with exit code 3.
-func Until(u *ui.UI, c *cli.Context, poll func(context.Context) (left string, err error)) error {
+func Until(u *ui.UI, c *cli.Context, poll Progress) error {
 	limit := c.Duration("timeout")
 	if limit <= 0 {
 		limit = waitLimit

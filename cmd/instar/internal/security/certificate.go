@@ -1,6 +1,8 @@
 package security
 
 import (
+	"cmp"
+	"context"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -34,7 +36,7 @@ func (u commands) certificateCommand() *cli.Command {
 					"failure, or to replace a leaked key.\n" +
 					"The old certificate stays in use until the new one is issued.\n\nExample:\n" +
 					"  instar certificate renew shop.example.com",
-				Flags:  []cli.Flag{ui.ReasonFlag()},
+				Flags:  append(follow.WaitFlags("it is issued"), ui.ReasonFlag()),
 				Action: connect.OneArgument("host", u.hostCertificateRenew),
 			},
 		},
@@ -96,10 +98,23 @@ func (u commands) certificateShow(c *cli.Context, api *client.Client, host strin
 }
 
 func (u commands) hostCertificateRenew(c *cli.Context, api *client.Client, host string) error {
+	before, readErr := api.HostCertificate(c.Context, host)
 	a, err := api.RenewHostCertificate(c.Context, connect.Write(c), host)
-	if err != nil {
+	if err = cmp.Or(err, readErr); err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, a,
-		"a new certificate for "+host+" is being ordered; instar certificate show "+host+" shows the result", nil)
+	return follow.Work{
+		Begun: "a new certificate for " + host + " is being ordered", Shows: "instar certificate show " + host,
+		Done: "a new certificate for " + host + " is issued",
+		Left: func(ctx context.Context) (string, error) {
+			now, err := api.HostCertificate(ctx, host)
+			switch was, is := &before.Certificate, &now.Certificate; {
+			case err != nil || is.Value != was.Value:
+				return "", err
+			case is.FailedAt.After(was.FailedAt):
+				return "", ui.Failed("the order for %s has failed: %s", host, table.Clean(is.Failure))
+			}
+			return "waiting for the certificate authority", nil
+		},
+	}.FollowApplied(u.UI, c, a)
 }

@@ -49,7 +49,7 @@ func (u commands) taskCommand() *cli.Command {
 				Name: "cancel", Usage: "cancel a run, by default the current one", ArgsUsage: "SERVICE TASK [RUN]",
 				Description: "The run gets a signal to stop, and is killed after the grace period of the service.\n\n" +
 					"Example:\n  instar task cancel shop migrate -reason \"wrong database\"",
-				Flags: []cli.Flag{reason}, Action: oneTask(3, u.taskCancel),
+				Flags: append(follow.WaitFlags("the run has ended"), reason), Action: oneTask(3, u.taskCancel),
 			},
 			{
 				Name: "pause", Usage: "pause the schedule of a task, by default of all tasks of the service",
@@ -286,6 +286,15 @@ func (u commands) taskCancel(c *cli.Context, api *client.Client, service, task, 
 	if err != nil {
 		return err
 	}
-	return u.Done(c, cancelled, "cancelling run %s of task %s; for its state: instar task history %s %s",
-		cancelled.Run, task, service, task)
+	what := fmt.Sprintf("run %s of task %s", cancelled.Run, task)
+	return follow.Work{
+		Begun: "cancelling " + what, Shows: "instar task history " + service + " " + task, Done: what + " has ended",
+		Left: func(ctx context.Context) (string, error) {
+			now, err := api.TaskRun(ctx, service, task, cancelled.Run)
+			if err != nil || now.State.Over() {
+				return "", err
+			}
+			return what + " is stopping", nil
+		},
+	}.Follow(u.UI, c, cancelled)
 }

@@ -294,3 +294,17 @@ func stepTimes(p *core.ServicePlan) []string {
 	line("100 %", "")
 	return lines
 }
+
+// RefusedPlan returns the error of a plan that a policy refuses.
+func RefusedPlan(plan *core.Plan) error {
+	for i := range plan.Services {
+		for j := range plan.Services[i].Policies {
+			if v := &plan.Services[i].Policies[j]; v.Refuses() {
+				return core.Errorf(core.CodeRefused, "service %q: %s", v.Service, v.Sentence()).WithHint(
+					"`instar policy show %s` shows the policy; to allow an exception: `instar policy except %s %s "+
+						"-for 24h -reason TEXT`", v.Policy, v.Policy, v.Service)
+			}
+		}
+	}
+	return nil
+}

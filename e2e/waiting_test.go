@@ -1,0 +1,125 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/node"
+)
+
+const onlyBegun = "this has only begun"
+
+func freeListener(t *testing.T) string {
+	t.Helper()
+	address, err := node.FreeAddress()
+	failOn(t, err)
+	return address
+}
+
+// routeAt declares the route of a greeter.
+func routeAt(name, address string) string {
+	return fmt.Sprintf("route %q {\n  listen = %q\n  drain = \"1s\"\n}\n", name, address)
+}
+
+// mustAnswer sends one request, without a retry.
+func (c *cluster) mustAnswer(address string) {
+	c.Helper()
+	request, err := http.NewRequestWithContext(c.Context(), http.MethodGet, "http://"+address+"/healthz", nil)
+	failOn(c.T, err)
+	request.Close = true
+	response, err := http.DefaultClient.Do(request)
+	failOn(c.T, err)
+	failOn(c.T, response.Body.Close())
+	if response.StatusCode != http.StatusOK {
+		c.Errorf("%s answers %s", address, response.Status)
+	}
+}
+
+// I13: after -wait, the next step works at once.
+func TestWaitEndsWhenTheNextStepWorks(t *testing.T) {
+	t.Parallel()
+	t.Run("a service with a volume", func(t *testing.T) {
+		t.Parallel()
+		c := newCluster(t)
+		c.must("apply", "-yes", declarationFile(t, strings.NewReplacer( // it is slow to start and to stop
+			`["./environment", "127.0.0.1:${port.http}"]`,
+			`["/bin/sh", "-c", "trap 'sleep 1' TERM; ./environment 127.0.0.1:${port.http} & wait"]`, `"1ms"`, `"2s"`,
+		).Replace(greeter("db", `volume "data" { path = "data" }`))))
+		page, err := c.node.API.Instances(t.Context(), client.List{Service: "db"})
+		failOn(t, err)
+		c.must("instance", "replace", page.Items[0].Instance.ID, "-wait")
+		c.mustContain(c.must("service", "list"), "1/1")
+		c.must("service", "scale", "db", "0", "-wait")
+		c.must("volume", "rename", "db/data", "store/data")
+	})
+	t.Run("a service with a warm revision", func(t *testing.T) {
+		t.Parallel()
+		c, address := newCluster(t), freeListener(t)
+		web := func(more string) string { return declarationFile(t, greeter("web", routeAt("web", address)+more)) }
+		c.must("apply", "-yes", web(""))
+		c.must("apply", "-yes", web(`env = { VERSION = "2" }`))
+		c.mustContain(c.must("service", "restart", "web", "-wait", "-timeout", "1m"), "replacing 1 instance ")
+		c.mustContain(c.must("service", "restart", "web"), onlyBegun)
+		c.must("service", "scale", "web", "0", "-wait", "-timeout", "1m")
+		c.must("apply", "-yes", "-wait", web("env = { VERSION = \"2\" }\ncount = 1"))
+		c.mustAnswer(address)
+		c.mustContain(c.must("apply", "-yes", web("env = { VERSION = \"2\" }\ncount = 2")), onlyBegun)
+	})
+	t.Run("a copy", func(t *testing.T) {
+		t.Parallel()
+		c := newCluster(t)
+		c.must("apply", "-yes", declarationFile(t, greeter("app", ""), `environment "shop" { services = ["app"] }`))
+		c.must("checkpoint", "create", "before")
+		c.must("environment", "copy", "shop", "-as", "review")
+		c.must("environment", "remove", "review", "-services", "-yes", "-wait")
+		c.must("environment", "copy", "shop", "-as", "review")
+		c.must("checkpoint", "restore", "before", "-delete-newer", "-yes", "-wait")
+		c.must("environment", "copy", "shop", "-as", "review")
+		c.mustContain(c.must("environment", "remove", "review", "-services", "-yes"), onlyBegun)
+	})
+}
+
+// The desired revision uses nothing of what its warm predecessor has used, so another apply would not help.
+func TestRefusalsNameTheWarmRevision(t *testing.T) {
+	t.Parallel()
+	source, config := t.TempDir(), filepath.Join(t.TempDir(), "instard.hcl")
+	failOn(t, os.WriteFile(config, fmt.Appendf(nil, `compute "process" "local" {}
+traffic "proxy" "local" {}
+volumes { allow = [%q] }
+`, source), 0o600))
+	c := startCluster(t, node.Options{Config: config}, func(string) {})
+	address, old := freeListener(t), freeListener(t)
+	secret := func(value string) string {
+		return fmt.Sprintf("variable \"key\" {\n default = %q\n sensitive = true\n}\n"+
+			"secret \"key\" {\n services = [\"web\"]\n value = var.key\n}", value)
+	}
+	files := "volume \"files\" {\n path = \"files\"\n shared = true\n}\n" +
+		fmt.Sprintf("volume \"host\" {\n path = \"host\"\n source = %q\n shared = true\n}\n", source)
+	c.must("apply", "-yes", declarationFile(t, greeter("db1", ""), secret("first"), greeter("web",
+		routeAt("web", address)+routeAt("old", old)+files+`env = { DB = service.db1.address, KEY = secret.key }`)))
+	c.must("apply", "-yes",
+		declarationFile(t, secret("second"), greeter("web", routeAt("web", address)+`env = { KEY = secret.key }
+  start_without = ["*"]`)))
+	steps := [][]string{
+		{"service", "delete", "db1", "-yes"},
+		{"volume", "remove", "web/files", "-yes"},
+		{"secret", "remove", "key", "-value", "1", "-yes"},
+		{"apply", "-yes", declarationFile(t, greeter("heir", routeAt("old", old)))},
+		{"apply", "-yes", declarationFile(t,
+			greeter("writer", fmt.Sprintf("volume \"host\" {\n path = \"host\"\n source = %q\n}", source)))},
+	}
+	for _, step := range steps {
+		c.mustContain(c.mustFail(step...), `revision 1 of service "web" is warm until`, "instar service retire web -wait")
+	}
+	c.must("service", "retire", "web", "-wait")
+	for _, step := range steps {
+		c.must(step...)
+		c.mustAnswer(address)
+	}
+	c.mustContain(c.must("service", "retire", "web"), "nothing to change")
+}
