@@ -8,7 +8,7 @@ import (
 
 // open returns the name of the program that manages a table, and its command for an opening. The rule comes first, so
 // that no other one hides it.
-func (t *table) open(chain string, c Connection, o Opening) (name, command string) {
+func (t *table) open(chain string, visits []visit, c Connection, o Opening) (name, command string) {
 	from, family := "", "ip"
 	if o.From.IsValid() {
 		from = o.From.String()
@@ -24,21 +24,45 @@ func (t *table) open(chain string, c Connection, o Opening) (name, command strin
 		return "ufw", fmt.Sprintf("ufw prepend allow in%s from %s to any port %s proto tcp",
 			optional(" on %s", o.Interface), from, o.ports(":"))
 	case t.name == "firewalld", t.chains["INPUT_ZONES"] != nil:
-		zone := optional(
-			` --zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null || firewall-cmd --get-default-zone)"`, c.Interface)
 		add := "--add-port=" + o.ports("-") + "/tcp"
 		if from != "" {
 			version := map[string]string{"ip": "ipv4", "ip6": "ipv6"}[family]
 			add = fmt.Sprintf("--add-rich-rule='rule family=%s source address=%s port port=%s protocol=tcp accept'",
 				version, from, o.ports("-"))
 		}
-		return "firewalld", fmt.Sprintf("firewall-cmd --permanent%s %s && firewall-cmd --reload", zone, add)
+		// Not --reload: it drops the rules that Podman has added for its running containers.
+		return "firewalld", fmt.Sprintf("firewall-cmd%[1]s %[2]s && firewall-cmd --permanent%[1]s %[2]s",
+			firewalldScope(visits, c), add)
 	case t.program == "nft":
 		return "nftables", fmt.Sprintf("nft insert rule %s %s %s%s%s tcp dport %s accept",
 			t.family, t.name, chain, optional(" iifname %s", o.Interface), optional(" "+family+" saddr %s", from), o.ports("-"))
 	}
 	return "iptables", fmt.Sprintf("%s -I INPUT%s%s -p tcp --dport %s -j ACCEPT",
 		t.program, optional(" -i %s", o.Interface), optional(" -s %s", from), o.ports(":"))
+}
+
+// firewalldScope returns the option of firewall-cmd that names the policy or the zone which blocks a connection. A
+// policy can reject before any zone, as that of libvirt for routed networks does.
+func firewalldScope(visits []visit, c Connection) string {
+	const zoneChain, policyChain = "filter_IN_", "filter_IN_policy_"
+	zone := ""
+	for _, v := range visits {
+		switch {
+		case v.chain == "IN_libvirt-to-host" && v.result == drop: // with iptables, policies and zones have the same prefix
+			return " --policy=libvirt-to-host"
+		case strings.HasPrefix(v.chain, policyChain):
+			if v.result == drop {
+				return " --policy=" + strings.TrimPrefix(v.chain, policyChain)
+			}
+		case strings.HasPrefix(v.chain, zoneChain) && zone == "":
+			zone = strings.TrimPrefix(v.chain, zoneChain)
+		}
+	}
+	if zone != "" {
+		return " --zone=" + zone
+	}
+	return optional(
+		` --zone="$(firewall-cmd --get-zone-of-interface=%s 2>/dev/null || firewall-cmd --get-default-zone)"`, c.Interface)
 }
 
 func (o Opening) ports(separator string) string {

@@ -86,8 +86,20 @@ type input struct {
 // maxDepth is the kernel's limit of nested chains.
 const maxDepth = 16
 
-// walk returns accept, drop or next. It sets mayAccept if it has passed a rule that may let the connection in.
-func (t *table) walk(chain string, c Connection, depth int, mayAccept *bool) action {
+// trace is what a connection has passed.
+type trace struct {
+	mayAccept bool    // a rule may let it in
+	visits    []visit // the chains that it has entered for certain, in order
+}
+
+// visit is a chain and its result.
+type visit struct {
+	chain  string
+	result action
+}
+
+// walk returns accept, drop or next.
+func (t *table) walk(chain string, c Connection, depth int, passed *trace) action {
 	if depth > maxDepth {
 		return next
 	}
@@ -100,11 +112,17 @@ func (t *table) walk(chain string, c Connection, depth int, mayAccept *bool) act
 			continue
 		}
 		if result == jump || result == goTo {
-			result = t.walk(r.chain, c, depth+1, mayAccept)
+			at := len(passed.visits)
+			passed.visits = append(passed.visits, visit{chain: r.chain})
+			result = t.walk(r.chain, c, depth+1, passed)
+			passed.visits[at].result = result
+			if applies == maybe {
+				passed.visits = passed.visits[:at]
+			}
 		}
 		switch {
 		case applies == maybe:
-			*mayAccept = *mayAccept || result == accept || result == leave
+			passed.mayAccept = passed.mayAccept || result == accept || result == leave
 		case result == accept, result == drop:
 			return result
 		case result == leave, r.action == goTo:
@@ -184,16 +202,16 @@ func (r *Rules) Judge(c Connection, wanted Opening) Result {
 			continue
 		}
 		for _, in := range t.inputs {
-			mayAccept := false
-			end := t.walk(in.chain, c, 0, &mayAccept)
+			var passed trace
+			end := t.walk(in.chain, c, 0, &passed)
 			if end == accept || end == next && in.policy == accept {
 				continue
 			}
 			verdict := Blocked
-			if mayAccept {
+			if passed.mayAccept {
 				verdict = Unknown
 			}
-			name, command := t.open(in.chain, c, wanted)
+			name, command := t.open(in.chain, passed.visits, c, wanted)
 			commands = append(commands, command)
 			if verdict > result.Verdict {
 				result.Verdict, result.Firewall = verdict, name
