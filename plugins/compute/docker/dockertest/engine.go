@@ -143,8 +143,11 @@ func (e *Engine) Run(ctx context.Context, options ...string) error {
 	// A temporary folder below Dir is removed with the engine. Podman leaves every loaded image there.
 	cmd.Env = slices.Concat(os.Environ(), e.env, []string{
 		"TMPDIR=" + e.Dir, "CONTAINERS_CONF=" + filepath.Join(e.Dir, "containers.conf"),
-		"CONTAINERS_REGISTRIES_CONF=" + filepath.Join(e.Dir, "registries.conf"),
 	})
+	if e.podman {
+		// For registries.conf. With CONTAINERS_REGISTRIES_CONF, the build of conda-forge reads only the file in /etc.
+		cmd.Env = append(cmd.Env, "HOME="+e.Dir)
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	p := &process{ended: make(chan struct{})}
@@ -194,9 +197,11 @@ func (e *Engine) podmanService() ([]string, error) {
 		"--cgroup-manager", "cgroupfs",
 		"system", "service", "--time", "0", e.Endpoint,
 	}
+	config := filepath.Join(e.Dir, ".config", "containers")
 	return command, errors.Join(
 		os.WriteFile(filepath.Join(e.Dir, "containers.conf"), []byte(podmanConfig), 0o600),
-		os.WriteFile(filepath.Join(e.Dir, "registries.conf"), []byte(registries.String()), 0o600),
+		os.MkdirAll(config, 0o700),
+		os.WriteFile(filepath.Join(config, "registries.conf"), []byte(registries.String()), 0o600),
 	)
 }
 
