@@ -16,10 +16,10 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// firewalldScript runs firewalld with a bus, a configuration and a log in the folder $0.
+// firewalldScript runs firewalld with the backend $1, a bus of its own, and a configuration in the folder $0.
 const firewalldScript = `mount -t tmpfs none /run; mount -t tmpfs none /var/log; mkdir "$0/config"
 echo "FirewallBackend=$1" >"$0/config/firewalld.conf"
-echo '<busconfig><listen>unix:path='"$0"'/bus</listen><policy context="default"><allow own="*"/>
+echo '<busconfig><listen>'"$DBUS_SYSTEM_BUS_ADDRESS"'</listen><policy context="default"><allow own="*"/>
 <allow send_destination="*"/><allow receive_sender="*"/></policy></busconfig>' >"$0/bus.conf"
 dbus-daemon --config-file="$0/bus.conf" --fork
 exec firewalld --nofork --nopid --system-config "$0/config"`
@@ -28,9 +28,10 @@ exec firewalld --nofork --nopid --system-config "$0/config"`
 func startFirewalld(t *testing.T, hosts *lab.Lab, backend string) walledHost {
 	t.Helper()
 	need.Program(t, "firewalld")
-	var bus string
-	h := newWalledHost(t, func(command []string) []string { return hosts.Wrap(1, append([]string{"env", bus}, command...)) })
-	bus = "DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + filepath.Join(h.dir, "bus")
+	const bus = "DBUS_SYSTEM_BUS_ADDRESS=unix:abstract=instar-test" // only in the network namespace of the host
+	h := newWalledHost(t, func(command []string) []string {
+		return hosts.Wrap(1, append([]string{"env", bus}, command...))
+	})
 	command := h.enter([]string{
 		"unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", firewalldScript, h.dir, backend,
 	})

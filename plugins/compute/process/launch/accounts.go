@@ -44,7 +44,7 @@ func RestoreAccount(dir, name string, workload procfs.Identity) error {
 	proc := fmt.Sprintf("/proc/%d", workload.PID)
 	copied, err := os.Stat(own)
 	if err != nil || !isSameFile(proc+"/root"+target, target) || isSameFile(proc+"/ns/mnt", "/proc/thread-self/ns/mnt") {
-		return nil //nolint:nilerr // the user has an account on the machine, or the mount is there
+		return nil // the user has an account on the machine, or the mount is there
 	}
 	namespace, err := os.Open(proc + "/ns/mnt")
 	if err == nil {
