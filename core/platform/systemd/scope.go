@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -36,7 +35,7 @@ var scopeLock sync.Mutex
 // ownService returns the directories of the control groups of this process and of its service. It returns false unless
 // the process runs as root, is the main process of a service of the system, and the machine has only cgroup v2.
 func ownService() (own, service string, ok bool) {
-	if os.Geteuid() != 0 || os.Getenv("SYSTEMD_EXEC_PID") != strconv.Itoa(os.Getpid()) || !isUnified() {
+	if !isMainProcess() || !isUnified() {
 		return "", "", false
 	}
 	membership, err := os.ReadFile("/proc/self/cgroup")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -172,7 +173,19 @@ func (r *Reporter) mayRestart(ended time.Time) bool {
 
 // startCommand starts the process that runs the command. That process continues when this one ends.
 func (r *Reporter) startCommand(dir string) error {
-	cmd := exec.Command(r.Runner[0], append(r.Runner[1:len(r.Runner):len(r.Runner)], dir)...)
+	command := append(slices.Clone(r.Runner), dir)
+	err := systemd.StartService(context.Background(), "instar-maintenance", "instar: updates this machine", command)
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, systemd.ErrNoService) {
+		if _, disabled := os.Stat(filepath.Join(r.Root, "sys/fs/selinux/enforce")); disabled == nil {
+			return failUnstarted(dir, fmt.Sprintf(
+				"the command was not started, because with SELinux it needs a service of its own: %v", err))
+		}
+		r.log.Warn("the maintenance command runs as a child of instard, and cannot gain privileges", "error", err)
+	}
+	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
@@ -181,6 +194,11 @@ func (r *Reporter) startCommand(dir string) error {
 	systemd.Release(cmd.Process.Pid, r.log)
 	go func() { _ = cmd.Wait() }() // its result is in a file
 	return nil
+}
+
+// failUnstarted records the failure of a command, unless it has started after all. It will not start later.
+func failUnstarted(dir, failure string) error {
+	return runOnce(dir, func() outcome { return outcome{Failure: failure} })
 }
 
 // The files of a command. Each command has its own directory.
@@ -229,6 +247,11 @@ func Supervise(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	return runOnce(dir, func() outcome { return j.run(ctx, filepath.Join(dir, outputFile)) })
+}
+
+// runOnce calls run and writes its result, unless the command of the directory has started before.
+func runOnce(dir string, run func() outcome) error {
 	unlock, err := lock(dir)
 	if err != nil || unlock == nil {
 		return err // another process runs it
@@ -244,7 +267,7 @@ func Supervise(ctx context.Context, dir string) error {
 	if err := errors.Join(started.Sync(), started.Close(), durable.SyncDir(dir)); err != nil {
 		return err
 	}
-	how := j.run(ctx, filepath.Join(dir, outputFile))
+	how := run()
 	how.Ended, how.Logs = time.Now().UTC().Round(0), lastLines(filepath.Join(dir, outputFile))
 	return durable.WriteJSON(filepath.Join(dir, resultFile), &how)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/sdk/kit/durable"
+	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
 // supervised runs a command to its end.
@@ -53,6 +55,40 @@ func TestScriptWithWrongFirstLine(t *testing.T) {
 		if run, err := r.checkCommand(r.Dir, j); err != nil || run == nil || run.Failure == nil ||
 			!strings.Contains(run.Failure.Message, "must begin with #!") {
 			t.Errorf("%q: %+v, %v", text, run, err)
+		}
+	}
+}
+
+// If systemd cannot start the command, it runs as a child. With SELinux it fails instead, because rpm would leave
+// packages half updated.
+func TestSystemdRefusesTheCommand(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("it needs root")
+	}
+	t.Setenv("SYSTEMD_EXEC_PID", strconv.Itoa(os.Getpid()))
+	t.Setenv("PATH", t.TempDir()) // without systemd-run
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{"sys/other": "status 7", "sys/fs/selinux/enforce": "SELinux"} {
+		r := New(Config{
+			Root: rootWith(t, map[string]string{file: "1"}), Runner: []string{self, "supervise"}, Dir: t.TempDir(),
+			IsStopping: func() bool { return false }, Now: time.Now, Logger: hclog.NewNullLogger(),
+		})
+		j := &job{
+			Command: []string{"/bin/sh", "-c", "exit 7"}, Timeout: core.Duration(time.Minute), Boot: systemd.BootID(r.Root),
+		}
+		if err := durable.WriteJSON(filepath.Join(r.Dir, jobFile), j); err != nil {
+			t.Fatal(err)
+		}
+		var run *core.MachineRun
+		waittest.Until(t, "the result", func() bool {
+			run, err = r.checkCommand(r.Dir, j)
+			return run != nil || err != nil
+		})
+		if err != nil || run.Failure == nil || !strings.Contains(run.Failure.Message, want) {
+			t.Errorf("with %s: %+v, %v", file, run, err)
 		}
 	}
 }
