@@ -98,6 +98,7 @@ archives:
       - src: packaging/instar-shutdown.service
       - src: packaging/instar-release.service
       - src: packaging/instar-mount.conf
+      - src: packaging/instar-tunnel.conf
       - src: packaging/hello.hcl
 
 nfpms:
@@ -139,6 +140,14 @@ nfpms:
         dst: /usr/lib/systemd/system/instar-release.service
       - src: packaging/instar-mount.conf
         dst: /usr/lib/systemd/system/mount.d/instar.conf
+      - src: packaging/instar-tunnel.conf
+        dst: /usr/lib/systemd/system/wg-quick@.service.d/instar.conf
+      - src: packaging/instar-tunnel.conf
+        dst: /usr/lib/systemd/system/openvpn@.service.d/instar.conf
+      - src: packaging/instar-tunnel.conf
+        dst: /usr/lib/systemd/system/openvpn-client@.service.d/instar.conf
+      - src: packaging/instar-tunnel.conf
+        dst: /usr/lib/systemd/system/openvpn-server@.service.d/instar.conf
       - src: packaging/instard.hcl
         dst: /etc/instar/instard.hcl
         type: config|noreplace

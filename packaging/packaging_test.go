@@ -159,6 +159,7 @@ func TestOnlyMachineStopsShutdownUnit(t *testing.T) {
 	}
 	for _, unit := range []string{
 		"instard.service", cgroup.Scope, "docker.service", "libvirtd.service", "network.target", "local-fs.target",
+		"tailscaled.service",
 	} {
 		if !slices.Contains(strings.Fields(settings["After"]), unit) {
 			t.Errorf("%s may stop before the instances", unit)
