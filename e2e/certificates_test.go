@@ -92,7 +92,7 @@ func TestCertificatesWithoutPort80(t *testing.T) {
 	first := s.await("a certificate on every node", "", 0, 1, 2)
 	customers := s.customers()
 	ca.resolve(ctx, m.hosts.Address(3))
-	s.must(0, "certificate", "renew", "shop.example")
+	s.must(0, "certificate", "renew", "shop.example", "-wait")
 	s.await("a renewed certificate on every node", first, 0, 1, 2)
 	customers()
 	if conn, err := m.dial(ctx, "tcp", net.JoinHostPort(m.hosts.Address(2), "80")); err == nil {

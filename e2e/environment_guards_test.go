@@ -114,8 +114,7 @@ secret "key" {
 		}
 		must("environment", "copy", "money", "-as", "review")
 		c.mustContain(c.must("revision", "show", "review-pay", "1", "-o", "json"), "review-key")
-		must("environment", "remove", "review", "-services", "-yes")
-		c.await("the copy is gone", func() bool { return !strings.Contains(c.must("service", "list"), "review-pay") })
+		must("environment", "remove", "review", "-services", "-yes", "-wait")
 	}
 	if out, err := other("secret", "remove", "review-key", "-yes"); err == nil || !strings.Contains(out, "may not") {
 		t.Errorf("another team removes the secret: %v\n%s", err, out)

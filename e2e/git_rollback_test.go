@@ -37,7 +37,7 @@ func TestRollbackOutlastsACommit(t *testing.T) {
 }`, server.URL, server.CA)))
 	awaitRevision("shop", 1)
 	push("bad", "1")
-	c.must("source", "sync", "infra")
+	c.must("source", "sync", "infra", "-wait")
 	awaitRevision("shop", 2)
 	c.must("rollback", "shop")
 

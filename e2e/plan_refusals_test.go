@@ -85,3 +85,23 @@ func TestPlanAsksTheNodeThatWouldRunTheService(t *testing.T) {
 		}
 	}
 }
+
+// A plan ends with the exit code of the command that it plans.
+func TestPlansFailLikeTheirCommands(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.must("apply", "-yes", declarationFile(t, greeter("app", `env = { SHOP_VERSION = "8" }`)))
+	c.must("checkpoint", "create", "before")
+	c.must("apply", "-yes", declarationFile(t, greeter("app", "")))
+	c.must("policy", "apply", "-yes", declarationFile(t, banned))
+	canary := declarationFile(t, strings.Replace(greeter("app", ""), `bake = "0s"`, `strategy = "canary"`, 1))
+	for _, commands := range [][2][]string{
+		{{"plan", canary}, {"apply", "-yes", canary}},
+		{{"checkpoint", "restore", "before", "-plan"}, {"checkpoint", "restore", "before", "-yes"}},
+	} {
+		planned, out := c.instar(commands[0]...)
+		if applied, _ := c.instar(commands[1]...); planned != applied || applied == 0 {
+			t.Errorf("instar %v exits with %d, and its command with %d:\n%s", commands[0], planned, applied, out)
+		}
+	}
+}

@@ -54,13 +54,13 @@ func (c *cluster) awaitStarts(service string, want ...string) {
 }
 
 // approveWhenReported approves the recovery when every target has reported its instances, and returns the output.
-func (c *cluster) approveWhenReported() string {
+func (c *cluster) approveWhenReported(flags ...string) string {
 	c.Helper()
 	c.await("every target has reported", func() bool {
 		view, ok := c.recovery()
 		return ok && len(view.Silent) == 0
 	})
-	return c.must("recovery", "approve", "-yes")
+	return c.must(append([]string{"recovery", "approve", "-yes"}, flags...)...)
 }
 
 func (c *cluster) mustContain(out string, parts ...string) {
@@ -109,9 +109,11 @@ func TestI11RestoreNeverStartsASecondWriter(t *testing.T) {
 		return strings.Contains(c.must("instance", "list", "late"), "is not created yet")
 	})
 	c.awaitStarts("late", "1")
-	c.must("recovery", "approve", "-destroy-unknown", "-yes")
+	c.must("recovery", "approve", "-destroy-unknown", "-yes", "-wait")
+	if out := c.must("status"); strings.Contains(out, "are unknown") {
+		t.Errorf("an instance is still unknown:\n%s", out)
+	}
 	c.awaitStarts("late", "1", "2")
-	c.await("no instance is unknown", func() bool { return !strings.Contains(c.must("status"), "are unknown") })
 }
 
 // Whatever names the approval also says what to do after a wrong restore, and that works.
@@ -131,8 +133,10 @@ func TestWrongRestoreIsReplacedByAnother(t *testing.T) {
 	c.mustContain(status, advice...)
 
 	c.must("snapshot", "restore", right, "-yes")
-	c.mustContain(c.approveWhenReported(), "1 adopt")
-	c.await("the recovery ends", func() bool { _, ok := c.recovery(); return !ok })
+	c.mustContain(c.approveWhenReported("-wait"), "1 adopt")
+	if _, goesOn := c.recovery(); goesOn {
+		t.Error("the recovery has not ended")
+	}
 	c.awaitStarts("db", "1")
 }
 
@@ -157,7 +161,7 @@ func TestI11FailedVolumeRestoreKeepsTheServiceWaiting(t *testing.T) {
 	rename("after")
 	c.restore(file)
 	c.must("recovery", "approve", "-missing", "-yes")
-	c.must("cluster", "remove", "before")
+	c.must("cluster", "remove", "before", "-wait")
 
 	var name string
 	for name = range c.volumeSnapshots() {

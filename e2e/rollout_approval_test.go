@@ -113,7 +113,10 @@ func TestApproval(t *testing.T) {
 	c.await("revision 2 serves", func() bool { r := c.rollout(); return r.Phase == core.RolloutSucceeded })
 
 	r := apply("3")
-	c.must("rollout", "reject", "shop", "-reason", "wrong \"prices\"")
+	c.must("rollout", "reject", "shop", "-reason", "wrong \"prices\"", "-wait")
+	if phase := c.rollout().Phase; phase != core.RolloutFailed {
+		t.Errorf("after -wait the rollout is %s", phase)
+	}
 	c.await("the chat system is told of the end", func() bool {
 		return to.has("rollout "+r.ID()+" has failed: rejected by ") && to.has(`wrong "prices"`)
 	})

@@ -81,7 +81,7 @@ func TestVolumeOnLostNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	tr.saysWhy(t, other, home)
-	tr.must(t, other, "cluster", "remove", home)
+	tr.must(t, other, "cluster", "remove", home, "-wait")
 	tr.await(t, "status says that the volume is lost", func() bool {
 		out, err := tr.Nodes[other].CLI(tr.ctx, "status")
 		return err == nil && strings.Contains(out, "hello/data") && strings.Contains(out, home)

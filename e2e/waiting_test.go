@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 const onlyBegun = "this has only begun"
@@ -70,6 +72,19 @@ func TestWaitEndsWhenTheNextStepWorks(t *testing.T) {
 		c.mustAnswer(address)
 		c.mustContain(c.must("apply", "-yes", web("env = { VERSION = \"2\" }\ncount = 2")), onlyBegun)
 	})
+	t.Run("a task", func(t *testing.T) {
+		t.Parallel()
+		c := newCluster(t)
+		c.must("apply", "-yes", declarationFile(t, greeter("app",
+			`task "report" { command = ["/bin/sh", "-c", "trap 'sleep 1' TERM; echo begun; sleep 3600 & wait"] }`)))
+		c.must("task", "run", "app", "report", "-detach")
+		c.await("the task runs", func() bool {
+			_, out := c.instar("task", "logs", "app", "report")
+			return strings.Contains(out, "begun")
+		})
+		c.must("task", "cancel", "app", "report", "-wait")
+		c.must("task", "run", "app", "report", "-detach")
+	})
 	t.Run("a copy", func(t *testing.T) {
 		t.Parallel()
 		c := newCluster(t)
@@ -82,6 +97,30 @@ func TestWaitEndsWhenTheNextStepWorks(t *testing.T) {
 		c.must("environment", "copy", "shop", "-as", "review")
 		c.mustContain(c.must("environment", "remove", "review", "-services", "-yes"), onlyBegun)
 	})
+}
+
+func TestWaitForCertificatesOfMembers(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	tr := emptyTrio(t, built.bin, func(*node.ClusterOptions) {})
+	newest := func() core.Certificate {
+		status, err := tr.Nodes[0].API.ClusterStatus(tr.ctx)
+		failOn(t, err)
+		if status.ReplacingCA {
+			t.Error("the CA is being replaced")
+		}
+		all := status.Members[1].Member.Certificates
+		return all[len(all)-1]
+	}
+	first := newest()
+	tr.must(t, 0, "cluster", "certificate", "renew", tr.Names[1], "-wait")
+	if newest().Serial == first.Serial {
+		t.Error("the node has no new certificate")
+	}
+	tr.must(t, 0, "cluster", "certificate", "renew", "-ca", "-wait")
+	if newest().CA == first.CA {
+		t.Error("the node has no certificate of a new CA")
+	}
 }
 
 // The desired revision uses nothing of what its warm predecessor has used, so another apply would not help.

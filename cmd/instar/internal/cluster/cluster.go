@@ -57,7 +57,7 @@ func (u commands) clusterCommand() *cli.Command {
 				Description: "Example:\n  instar cluster remove n3\n\nRevokes its certificate and replaces its instances " +
 					"on other nodes. The node can join again with an empty data\n" +
 					"directory. If most voters are lost, use instard cluster recover instead.",
-				Flags: append(follow.WaitFlags("it is no member any more, and has no instances"),
+				Flags: append(follow.WaitFlags("it is not a member any more, and has no instances"),
 					&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason),
 				Action: connect.OneArgument("node", u.clusterRemove),
 			},
@@ -140,8 +140,8 @@ func (u commands) clusterRemove(c *cli.Context, api *client.Client, node string)
 			"their last routes: remove it from load balancers, then run instard teardown there",
 		Shows: "instar cluster status", Done: node + " is removed",
 		Left: func(ctx context.Context) (string, error) {
-			status, err := api.ClusterStatus(ctx)
-			if err != nil || memberOf(&status, node) != nil {
+			v, err := api.NodeView(ctx, node)
+			if err != nil && !core.IsNotFound(err) || v.Member != nil && v.Member.State != core.MemberRemoved {
 				return node + " is still a member", err
 			}
 			left, err := api.Instances(ctx, client.List{Node: node, Limit: 1})
@@ -151,16 +151,6 @@ func (u commands) clusterRemove(c *cli.Context, api *client.Client, node string)
 			return "the instances of " + node + " are being replaced", nil
 		},
 	}.Follow(u.UI, c, a)
-}
-
-// memberOf returns a member of the cluster; nil: it has none with that name.
-func memberOf(status *core.ClusterStatus, node string) *core.Member {
-	for i := range status.Members {
-		if m := &status.Members[i].Member; m.Name == node {
-			return m
-		}
-	}
-	return nil
 }
 
 func (u commands) clusterStatus(c *cli.Context, api *client.Client) error {
@@ -340,15 +330,14 @@ func (u commands) certificateRenew(c *cli.Context, api *client.Client) error {
 		Begun: node + " renews its certificate now, or when it is reachable again", Shows: "instar cluster status",
 		Done: node + " has a new certificate",
 		Left: func(ctx context.Context) (string, error) {
-			status, err := api.ClusterStatus(ctx)
+			v, err := api.NodeView(ctx, node)
 			if err != nil {
 				return "", err
 			}
-			m := memberOf(&status, node)
-			if m == nil {
-				return "", ui.Failed("node %s is no member any more", node)
+			if v.Member == nil || v.Member.State == core.MemberRemoved {
+				return "", ui.Failed("node %s is not a member any more", node)
 			}
-			if slices.ContainsFunc(m.Certificates, func(c core.Certificate) bool { return !c.Replace }) {
+			if slices.ContainsFunc(v.Member.Certificates, func(c core.Certificate) bool { return !c.Replace }) {
 				return "", nil
 			}
 			return node + " has not requested a new certificate yet", nil
