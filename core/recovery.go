@@ -126,8 +126,8 @@ const RecoveryObject = "recovery"
 const PausedByRestore = "the restore of a snapshot"
 
 // WrongRestoreHint says what to do instead of approving a restore that was a mistake.
-const WrongRestoreHint = "a restore cannot be undone; if it was wrong, restore another snapshot instead of approving: " +
-	"instar snapshot restore FILE"
+const WrongRestoreHint = "a restore cannot be undone; if it was wrong, restore another snapshot instead of " +
+	"approving: instar snapshot restore FILE"
 
 // Recovery exists from a restore until the running instances match the restored state. Until it is approved, agents
 // only observe, the leader plans nothing, and commands of operators are refused.

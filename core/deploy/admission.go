@@ -12,8 +12,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// proposal is a change of services as the rules of admission see it. It does not say whether the change is only planned,
-// so a plan is refused like its change.
+// proposal is a change of services as the rules of admission see it. It does not say whether the change is only
+// planned, so a plan is refused like its change.
 type proposal struct {
 	kind      changeKind
 	requester requester

@@ -193,7 +193,8 @@ func checkRequests(r state.Reader, p *proposal) error {
 	for s := range p.changes {
 		declared := &s.spec.Rollout
 		needs := len(declared.Canary) > 0 || declared.Analysis != nil && len(declared.Analysis.Queries) == 0
-		if needs && p.kind == kindApply && s.action == core.ActionUpdate && len(s.spec.Routes) == 0 && !isCalled(r, p, s.name) {
+		if needs && p.kind == kindApply && s.action == core.ActionUpdate && len(s.spec.Routes) == 0 &&
+			!isCalled(r, p, s.name) {
 			return core.Errorf(core.CodeInvalid,
 				"the rollout of service %q needs requests, but the service has no route, and no other service calls it", s.name).
 				WithObject(core.KindService, s.name).WithHint("add a route, or remove the strategy %q and the analysis",

@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +42,7 @@ func TestPlanRefusesWhatApplyRefuses(t *testing.T) {
 			if applied == nil || !strings.Contains(applied.Error(), refusal) {
 				t.Fatalf("the apply returns %v", applied)
 			}
-			if !reflect.DeepEqual(planned, applied) {
+			if planned == nil || planned.Error() != applied.Error() || core.CodeOf(planned) != core.CodeOf(applied) {
 				t.Errorf("the plan returns %v, the apply %v", planned, applied)
 			}
 			if now := e.state.View().Seq(); now != before {

@@ -1,10 +1,11 @@
 package planning
 
 import (
+	"slices"
+
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/rollout"
 	"github.com/instarhq/instar/core/state"
-	"slices"
 )
 
 // EnvironmentRollouts returns the services of each rollout of an environment that is in progress, by its id ("shop/3").

@@ -30,7 +30,8 @@ func (u commands) canaryCommands() []*cli.Command {
 		},
 		{
 			Name: "promote", Usage: "end the current step of a canary now", ArgsUsage: "SERVICE",
-			Flags:       append(flags(), &cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}),
+			Flags: append(flags(),
+				&cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}),
 			Description: "Examples:\n  instar rollout promote shop\n  instar rollout promote shop -full",
 			Action: func(c *cli.Context) error {
 				return u.changeCanary(c, "promoted",

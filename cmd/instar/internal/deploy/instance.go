@@ -64,7 +64,7 @@ func (u commands) instanceShow(c *cli.Context, api *client.Client, id string) er
 func (u commands) instanceReplace(c *cli.Context, api *client.Client, id string) error {
 	old, readErr := api.Instance(c.Context, id, 0)
 	a, err := api.ReplaceInstance(c.Context, connect.Write(c), id)
-	if err = cmp.Or(err, readErr); err != nil {
+	if err := cmp.Or(err, readErr); err != nil {
 		return err
 	}
 	service := old.Instance.Service

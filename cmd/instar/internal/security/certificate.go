@@ -100,7 +100,7 @@ func (u commands) certificateShow(c *cli.Context, api *client.Client, host strin
 func (u commands) hostCertificateRenew(c *cli.Context, api *client.Client, host string) error {
 	before, readErr := api.HostCertificate(c.Context, host)
 	a, err := api.RenewHostCertificate(c.Context, connect.Write(c), host)
-	if err = cmp.Or(err, readErr); err != nil {
+	if err := cmp.Or(err, readErr); err != nil {
 		return err
 	}
 	return follow.Work{
