@@ -122,8 +122,8 @@ func documented(t *testing.T) map[string][]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(data), "<!-- access table: begin")
-	table, _, _ = strings.Cut(table, "<!-- access table: end")
+	_, table, _ := strings.Cut(string(data), ": begin -->")
+	table, _, _ = strings.Cut(table, "<!-- generated: end")
 	var columns []string
 	out := map[string][]string{}
 	for line := range strings.Lines(table) {
