@@ -72,3 +72,28 @@ func TestRestoreKeepsOrderAndNamesLostSnapshots(t *testing.T) {
 		return !strings.Contains(c.must("volume", "snapshot", "list"), " lost ")
 	})
 }
+
+// Until a recovery is approved, no command asks for another instance. Those that an operator needs meanwhile work.
+func TestCommandsDuringARecovery(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := newCluster(t)
+	c.applyDiary(diary{name: "db", volume: "data", word: "one"})
+	file := filepath.Join(c.dir, "one.instar")
+	c.saved(file)
+	c.must("snapshot", "restore", "-yes", file)
+	page, err := c.node.API.Instances(c.Context(), client.List{})
+	failOn(t, err)
+	for _, command := range []string{
+		"instance replace " + page.Items[0].Instance.ID, "service restart db", "service scale db 0", "volume snapshot db",
+	} {
+		c.failsSaying(strings.Fields(command), "refused until the recovery is approved")
+	}
+	for _, command := range []string{
+		"checkpoint create restored", "token create ci -role viewer", "vulnerabilities deadlines -critical 7d",
+		"recovery approve -yes",
+	} {
+		c.must(strings.Fields(command)...)
+	}
+	c.must("instance", "replace", page.Items[0].Instance.ID)
+}

@@ -12,23 +12,11 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Update is the transaction of a command. It is refused while a restore waits for its approval. If policies refuse the
-// command, Update stores the refusal. Otherwise it is state.State.Update: fn may run several times, and a command with
-// a request id is executed once.
+// Update is the transaction of a command. While a restore waits for its approval, it is refused unless its operation
+// declares DuringRecovery. If policies refuse the command, Update stores the refusal. Otherwise it is
+// state.State.Update: fn may run several times, and a command with a request id is executed once.
 func (e *Engine) Update(ctx context.Context, meta core.Meta, fn func(*state.Tx) error) (core.Receipt, error) {
-	return e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
-		if err := state.CheckNotFrozen(tx); err != nil {
-			return err
-		}
-		return fn(tx)
-	})
-}
-
-// UpdateDuringRecovery is Update for the commands that operators also need before they approve a recovery.
-func (e *Engine) UpdateDuringRecovery(
-	ctx context.Context, meta core.Meta, fn func(*state.Tx) error,
-) (core.Receipt, error) {
-	receipt, err := e.state.Update(ctx, meta, fn)
+	receipt, err := e.state.Update(state.WithDefaultWriter(ctx), meta, fn)
 	e.storeRefusal(ctx, meta, err)
 	return receipt, err
 }

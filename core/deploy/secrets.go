@@ -316,7 +316,7 @@ func (e *Engine) RotateSecretKeys(ctx context.Context, meta core.Meta) (core.Sec
 		if each.RequestID != "" {
 			each.RequestID += "/" + id
 		}
-		receipt, err := e.UpdateDuringRecovery(ctx, each, func(tx *state.Tx) error {
+		receipt, err := e.Update(ctx, each, func(tx *state.Tx) error {
 			if now, ok := state.SecretValues.Get(tx, id); ok && now.Key == old && now.Destroyed.IsZero() {
 				state.SecretValues.Put(tx, id, v)
 			}

@@ -56,7 +56,7 @@ func (e *Engine) ReplaceInstance(ctx context.Context, meta core.Meta, instance s
 			return core.Applied{}, err
 		}
 	}
-	receipt, err := e.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
 		inst, ok := state.Instances.Get(tx, instance)
 		switch {
 		case !ok:

@@ -107,6 +107,9 @@ func (d *apiDocument) describe(r *route.Route) string {
 	if r.Verb != "" && r.Verb != route.NoRecord {
 		text += fmt.Sprintf(" Its record has the verb %#q.", r.Verb)
 	}
+	if r.DuringRecovery {
+		text += " It also works before a recovery is approved."
+	}
 	var common, rows []string
 	for _, p := range o.Parameters {
 		switch {

@@ -107,8 +107,7 @@ func recentRevisions(r Reader, svc *core.Service) []int {
 
 // KeptArtifacts returns the artifacts that a node must not prune: RollbackArtifacts, and those that served at the
 // newest checkpoints.
-func (s *State) KeptArtifacts(ctx context.Context) (ArtifactSet, error) {
-	view := s.View()
+func (s *State) KeptArtifacts(ctx context.Context, view *View) (ArtifactSet, error) {
 	kept := RollbackArtifacts(view)
 	var checkpoints []core.Checkpoint
 	for _, checkpoint := range Checkpoints.All(view) {

@@ -74,7 +74,7 @@ func TestKeptArtifacts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := following(t, coretest.NewStore())
 			play(t, s, c.history)
-			kept, err := s.KeptArtifacts(t.Context())
+			kept, err := s.KeptArtifacts(t.Context(), s.View())
 			if got := kept.Digests("process"); err != nil || !slices.Equal(got, strings.Fields(c.kept)) {
 				t.Errorf("kept: %v, %v; want %s", got, err, c.kept)
 			}

@@ -10,8 +10,8 @@ import (
 // IsFrozen reports whether the cluster was restored from a snapshot, and the recovery waits for its approval. The
 // restored state may be older than what runs, so nothing may be changed because of it.
 //
-// Loops of the leader do not ask: their runner stops them, and Update refuses their transactions. Code that acts on a
-// node asks before it changes anything there.
+// Code that changes something need not ask. Update refuses the transactions of loops and operations (Writer), and
+// RunUnfrozen stops loops and the parts of a node.
 func IsFrozen(r Reader) bool {
 	recovery, exists := Recoveries.Get(r, core.RecoveryObject)
 	return exists && recovery.Approved.IsZero()

@@ -7,14 +7,15 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// Writer limits what Update writes for a loop of the leader. It travels in the context, so it also holds for the
-// commands that the loop calls, and for its jobs.
+// Writer limits what Update writes for a loop of the leader, or for an operation of the API. It travels in the
+// context, so it also holds for the commands that they call, and for their jobs.
 type Writer struct {
 	// Kinds are the kinds of objects that the loop has declared to write or delete.
 	Kinds []core.Kind
 	// DuringRecovery allows transactions while IsFrozen.
 	DuringRecovery bool
-	// Undeclared is called before a write of another kind is proposed. Its error refuses the transaction.
+	// Undeclared is called before a write of another kind is proposed. Its error refuses the transaction. nil: all
+	// kinds may be written.
 	Undeclared func(kind core.Kind, verb core.Verb) error
 }
 
@@ -23,6 +24,14 @@ type writerKey struct{}
 // WithWriter returns a context in which Update checks each transaction against w.
 func WithWriter(ctx context.Context, w *Writer) context.Context {
 	return context.WithValue(ctx, writerKey{}, w)
+}
+
+// WithDefaultWriter returns a context in which Update writes nothing while IsFrozen, unless ctx has a Writer already.
+func WithDefaultWriter(ctx context.Context) context.Context {
+	if ctx.Value(writerKey{}) != nil {
+		return ctx
+	}
+	return WithWriter(ctx, &Writer{})
 }
 
 // runAs is run with the limits of the context's Writer, if it has one.
@@ -37,8 +46,8 @@ func (tx *Tx) runAs(ctx context.Context, fn func(*Tx) error) ([]core.Op, error) 
 		}
 	}
 	ops, err := tx.run(fn)
-	if err != nil {
-		return nil, err
+	if err != nil || w.Undeclared == nil {
+		return ops, err
 	}
 	for i := range ops {
 		isPrecondition := ops[i].Delete && ops[i].IfSeq == 0 // of RequireAbsent

@@ -145,7 +145,7 @@ func TestKeysAreDestroyed(t *testing.T) {
 		v.Destroyed, v.Sealed = time.Now(), nil
 		state.SecretValues.Put(tx, "db/1", v)
 	})
-	if complete, err := k.sync(t.Context()); err != nil || !complete {
+	if complete, err := k.sync(t.Context(), k.cfg.State.View()); err != nil || !complete {
 		t.Fatalf("%t, %v", complete, err)
 	}
 	for _, path := range []string{k.ring.path, old} {

@@ -208,16 +208,15 @@ func (k *Service) HandOver(ctx context.Context, node string) error {
 }
 
 // Run keeps the keys of this node in line with the state until ctx ends: it requests missing keys from other voters,
-// and destroys the keys of destroyed values.
-func (k *Service) Run(ctx context.Context) error {
+// and destroys the keys of destroyed values. It rests until a recovery is approved: the restore may be undone.
+func (k *Service) Run(ctx context.Context) error { return k.cfg.State.RunUnfrozen(ctx, k.run) }
+
+func (k *Service) run(ctx context.Context, view func() *state.View) error {
 	watch := k.cfg.State.Watch()
 	defer watch.Stop()
-	if err := k.cfg.State.Ready(ctx); err != nil {
-		return err
-	}
 	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for {
-		complete, err := k.sync(ctx)
+		complete, err := k.sync(ctx, view())
 		if err != nil {
 			k.log.Warn("the keys of secrets are not complete here", "error", err)
 		}
@@ -245,14 +244,13 @@ func (k *Service) Run(ctx context.Context) error {
 
 // isOurs reports whether a change can affect the keys of this node.
 func isOurs(c state.Change) bool {
-	return c.Kind == core.KindSecretValue || c.Kind == core.KindMember || c.Kind == core.KindRecovery
+	return c.Kind == core.KindSecretValue || c.Kind == core.KindMember
 }
 
 // sync does one round of Run. complete reports that nothing remains to do until the state changes.
-func (k *Service) sync(ctx context.Context) (complete bool, err error) {
-	view := k.cfg.State.View()
-	if !k.keeps() || state.IsFrozen(view) {
-		return true, nil // the restore may be undone
+func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, err error) {
+	if !k.keeps() {
+		return true, nil
 	}
 	if err := k.destroy(view); err != nil {
 		return false, err

@@ -23,7 +23,7 @@ type Commands struct {
 // DrainNode drains a node: it gets no new instances, and its instances are replaced on other nodes. With undo the node
 // gets instances again; those that were replaced do not return.
 func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, undo bool) (core.Applied, error) {
-	receipt, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		patch, step := patchStepOf(tx, node)
 		switch {
@@ -57,7 +57,7 @@ func (c *Commands) DrainNode(ctx context.Context, meta core.Meta, node string, u
 // InterruptNode is DrainNode, and it stops the instances that cannot move, after the others have left. They start again
 // when the drain ends.
 func (c *Commands) InterruptNode(ctx context.Context, meta core.Meta, node string) (core.Applied, error) {
-	receipt, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		m, ok := state.Members.Get(tx, node)
 		if !ok || m.State == core.MemberRemoved {
 			return ErrNoMember(tx, node)

@@ -74,7 +74,7 @@ func (c *Commands) RunTask(ctx context.Context, meta core.Meta, service, task st
 // CancelTask cancels a run of a task; run empty: the current one.
 func (c *Commands) CancelTask(ctx context.Context, meta core.Meta, service, task, run string) (core.TaskRun, error) {
 	var id string
-	_, err := c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	_, err := c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		id = ""
 		for other, r := range state.TaskRuns.By(tx, state.ByService, service) {
 			if r.Task == task && (r.Run == run || run == "" && !r.State.Over()) {

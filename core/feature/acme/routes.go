@@ -38,6 +38,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "renew-host-certificate", Path: "POST /v1/certificates/{host}/renew",
 			Summary: "Order a new certificate for a host now",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbCertificateRenew,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *renewInput) (core.Applied, error) {
 			return f.Renew(ctx, meta, in.Host)
 		}),

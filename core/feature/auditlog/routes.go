@@ -130,6 +130,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "put-stream", Path: "PUT /v1/audit/streams/{name}",
 			Summary: "Send the audit log, or its checkpoints, to another system",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbStreamPut,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *streamInput) (core.Receipt, error) {
 			in.Body.Name = in.Name
 			return f.PutStream(ctx, meta, in.Body, in.After)
@@ -138,6 +139,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "delete-stream", Path: "DELETE /v1/audit/streams/{name}",
 			Summary: "Delete a stream; the other system keeps the records",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbStreamDelete,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *deleteStreamInput) (core.Receipt, error) {
 			return f.DeleteStream(ctx, meta, in.Name)
 		}),

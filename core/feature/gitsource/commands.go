@@ -38,7 +38,7 @@ func admitSource(r state.Reader, d core.DeclaredSource) (core.DeclaredSource, er
 
 // PutSource creates or changes a source.
 func (f *Feature) PutSource(ctx context.Context, meta core.Meta, declared core.DeclaredSource) (core.Receipt, error) {
-	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		d, err := admitSource(tx, declared)
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func (f *Feature) SyncSource(ctx context.Context, meta core.Meta, name string) (
 				WithObject(core.KindSource, name).WithHint("instar source resume %s", name)
 		}
 		putGeneration(tx, source)
-		return state.CheckNotFrozen(tx)
+		return nil
 	})
 }
 
@@ -110,7 +110,7 @@ func (f *Feature) DeleteSource(ctx context.Context, meta core.Meta, name string)
 func (f *Feature) updateSource(
 	ctx context.Context, meta core.Meta, name string, change func(*state.Tx, core.Source) error,
 ) (core.Receipt, error) {
-	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		source, exists := state.Sources.Get(tx, name)
 		if !exists {
 			return core.Errorf(core.CodeNotFound, "no source named %q", name).WithObject(core.KindSource, name).

@@ -66,6 +66,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "put-source", Path: "PUT /v1/sources/{name}",
 			Summary: "Follow a branch of a Git repository",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbSourcePut,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *sourceSpecInput) (core.Receipt, error) {
 			return f.PutSource(ctx, meta, core.DeclaredSource{Name: in.Name, Spec: in.Body})
 		}),
@@ -73,6 +74,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "delete-source", Path: "DELETE /v1/sources/{name}",
 			Summary: "Delete a source; its services keep running",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbSourceDelete,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *sourceInput) (core.Receipt, error) {
 			return f.DeleteSource(ctx, meta, in.Name)
 		}),
@@ -87,6 +89,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "pause-source", Path: "POST /v1/sources/{name}/pause",
 			Summary: "Stop applying the branch",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbSourcePause,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *sourceInput) (core.Receipt, error) {
 			return f.PauseSource(ctx, meta, in.Name)
 		}),
@@ -94,6 +97,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "resume-source", Path: "POST /v1/sources/{name}/resume",
 			Summary: "Apply the branch again",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbSourceResume,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *sourceInput) (core.Receipt, error) {
 			return f.ResumeSource(ctx, meta, in.Name)
 		}),

@@ -86,7 +86,7 @@ func (f *Feature) Cancel(ctx context.Context, meta core.Meta, id string) (core.P
 func (f *Feature) changePatch(
 	ctx context.Context, meta core.Meta, id string, change func(*state.Tx, *core.Patch) error,
 ) (p core.Patch, err error) {
-	_, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	_, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		var ok bool
 		p, ok = state.Patches.Get(tx, id)
 		if !ok {

@@ -79,6 +79,7 @@ func (f *Feature) patchRoutes() []route.Route {
 			ID: "cancel-patch", Path: "DELETE /v1/patches/{patch}",
 			Summary: "Cancel a patch; rollouts in progress continue",
 			Roles:   route.Deployers, Scope: route.InRequest, Verb: core.VerbPatchCancel,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *changePatchInput) (core.Patch, error) {
 			return f.Cancel(ctx, meta, in.Patch)
 		}),
@@ -135,6 +136,7 @@ func (f *Feature) vulnerabilityRoutes() []route.Route {
 			ID: "put-deadlines", Path: "PUT /v1/patch-deadlines",
 			Summary: "Set the deadlines for patching vulnerabilities, by severity",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbVulnerabilityDeadlines,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *deadlinesInput) (core.Receipt, error) {
 			return f.SetDeadlines(ctx, meta, in.Body)
 		}),
@@ -147,11 +149,13 @@ func (f *Feature) vulnerabilityRoutes() []route.Route {
 			ID: "triage", Path: "POST /v1/triage",
 			Summary: "Accept a vulnerability for a while, or mark services as not affected; Instar-Reason is required",
 			Roles:   triagers, Scope: route.InRequest, Verb: core.VerbVulnerabilityAccept,
+			DuringRecovery: true,
 		}, f.triage),
 		route.Write(route.Operation{
 			ID: "reopen-vulnerability", Path: "DELETE /v1/triage/{vulnerability}",
 			Summary: "Delete decisions about a vulnerability",
 			Roles:   triagers, Scope: route.InRequest, Verb: core.VerbVulnerabilityReopen,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *reopenInput) (core.Reopened, error) {
 			return f.Reopen(ctx, meta, in.Vulnerability, in.Service, in.Package)
 		}),

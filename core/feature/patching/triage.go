@@ -57,7 +57,7 @@ func (f *Feature) Decide(ctx context.Context, meta core.Meta, t core.Triage) (co
 		return out, err
 	}
 	var err error
-	out.Receipt, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		now := f.Now().UTC().Round(0)
 		t.Format, t.By, t.Since, t.Until = core.Format, meta.Principal, now, t.Until.UTC().Round(0)
 		out.Services = []string{}
@@ -116,7 +116,7 @@ func (f *Feature) Reopen(ctx context.Context, meta core.Meta, id, service, pkg s
 	}
 	var out core.Reopened
 	var err error
-	out.Receipt, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		out.Ended, out.Left = nil, nil
 		v := findVulnerability(tx, &core.Triage{Vulnerability: id}, f.Now())
 		for key, t := range state.Triages.All(tx) {
@@ -150,7 +150,7 @@ func (f *Feature) SetDeadlines(ctx context.Context, meta core.Meta, d core.Patch
 		}
 	}
 	d.Format = core.Format
-	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if vulnerabilities.Deadlines(tx) != d {
 			state.Deadlines.Put(tx, core.DeadlinesObject, d)
 		}

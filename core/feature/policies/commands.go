@@ -42,7 +42,7 @@ func (f *Feature) Apply(
 		return core.PoliciesApplied{}, err
 	}
 	var out core.PoliciesApplied
-	out.Receipt, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		plan, err := planPolicies(tx, declared)
 		if err != nil {
 			return err
@@ -86,7 +86,7 @@ func (f *Feature) Delete(ctx context.Context, meta core.Meta, name string) (core
 	if name == core.PolicyPatched {
 		return core.Receipt{}, errAlwaysInForce()
 	}
-	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		p, err := findPolicy(tx, name)
 		if err != nil {
 			return err
@@ -124,7 +124,7 @@ func (f *Feature) Except(
 	}
 	var out core.ExceptionMade
 	var err error
-	out.Receipt, err = f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	out.Receipt, err = f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if _, err := findPolicy(tx, name); err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (f *Feature) Revoke(ctx context.Context, meta core.Meta, id string) (core.R
 			return core.Receipt{}, err
 		}
 	}
-	return f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if state.Exceptions.Seq(tx, id) == 0 {
 			return core.Errorf(core.CodeNotFound, "no exception %q; it may have ended", id).
 				WithObject(core.KindException, id).WithHint("`instar policy exceptions` lists the valid ones")

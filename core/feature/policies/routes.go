@@ -90,6 +90,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "apply-policies", Path: "POST /v1/policies",
 			Summary: "Declare policies; running services continue",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbPolicyApply,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *applyPoliciesInput) (core.PoliciesApplied, error) {
 			return f.Apply(ctx, meta, in.Body.Policies, in.Body.Expect)
 		}),
@@ -97,6 +98,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "delete-policy", Path: "DELETE /v1/policies/{policy}",
 			Summary: "Delete a policy and its exceptions",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbPolicyDelete,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *deleteInput) (core.Receipt, error) {
 			return f.Delete(ctx, meta, in.Policy)
 		}),
@@ -121,6 +123,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "except-policy", Path: "POST /v1/policy-exceptions",
 			Summary: "Create an exception from a policy for a service; Instar-Reason is required",
 			Roles:   exceptors, Scope: route.InRequest, Verb: core.VerbPolicyExcept,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *exceptInput) (core.ExceptionMade, error) {
 			return f.Except(ctx, meta, in.Body.Policy, in.Body.Service, in.Body.For.Std())
 		}),
@@ -128,6 +131,7 @@ func (f *Feature) Routes() []route.Route {
 			ID: "revoke-exception", Path: "DELETE /v1/policy-exceptions/{exception}",
 			Summary: "Revoke an exception",
 			Roles:   exceptors, Scope: route.InRequest, Verb: core.VerbPolicyRevoke,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *revokeInput) (core.Receipt, error) {
 			return f.Revoke(ctx, meta, in.Exception)
 		}),

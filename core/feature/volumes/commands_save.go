@@ -136,7 +136,7 @@ func (f *Feature) newVolumeSnapshot(
 func (f *Feature) RemoveVolumeSnapshot(
 	ctx context.Context, meta core.Meta, service, name string,
 ) (core.Applied, error) {
-	receipt, err := f.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		s, err := findVolumeSnapshot(tx, service, name)
 		if err != nil {
 			return err

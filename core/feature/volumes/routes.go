@@ -122,6 +122,7 @@ func (f *Feature) volumeSnapshotRoutes() []route.Route {
 			ID: "remove-volume-snapshot", Path: "DELETE /v1/services/{service}/volume-snapshots/{snapshot}",
 			Summary: "Delete a snapshot of volumes",
 			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeSnapshotRemove,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *removeVolumeSnapshotInput) (core.Applied, error) {
 			return f.RemoveVolumeSnapshot(ctx, meta, in.Service, in.Snapshot)
 		}),

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -76,6 +75,8 @@ type Agent struct {
 	started    time.Time
 	heldRoutes atomic.Int64 // number of routes for which this node's data planes hold requests
 
+	unfrozen atomic.Pointer[func() *state.View] // nil until the agent manages its node
+
 	shutdown  atomic.Pointer[core.Shutdown] // of the machine; nil: none
 	announced chan struct{}                 // receives a value when shutdown has changed
 	halted    atomic.Bool                   // the listeners close, and no instance is created
@@ -137,7 +138,7 @@ func New(cfg Config) *Agent {
 
 // ErrRestored is returned by Run when the store has been restored from a snapshot: this agent's data is of another
 // generation. Create a new agent.
-var ErrRestored = errors.New("agent: the store has been restored from a snapshot")
+var ErrRestored = state.ErrRestored
 
 // Run manages the node until ctx ends. It returns when all its goroutines have ended. Drivers, instances and routes
 // continue.
@@ -153,11 +154,27 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer a.group.Wait()
 	defer cancel() // before the wait
 	a.group.Go(func() { a.reporter.Run(ctx) })
-	a.group.Go(func() { a.runPrune(ctx) })
 
 	if err := a.awaitApproval(ctx, watch); err != nil {
 		return err
 	}
+	return a.cfg.State.UntilFrozen(ctx, func(ctx context.Context, view func() *state.View) error {
+		a.unfrozen.Store(&view)
+		return a.manage(ctx, watch)
+	})
+}
+
+// view returns the state on which the agent acts. It is a frozen one only during awaitApproval, so no step has to ask.
+func (a *Agent) view() *state.View {
+	if view := a.unfrozen.Load(); view != nil {
+		return (*view)()
+	}
+	return a.cfg.State.View()
+}
+
+// manage keeps the instances and routes of this node as the state wants them, until ctx ends.
+func (a *Agent) manage(ctx context.Context, watch *state.Watch) error {
+	a.group.Go(func() { a.runPrune(ctx) })
 	sourcesChanged := make(chan struct{})
 	if a.cfg.Volumes.hasSources() {
 		a.adoptSources()
@@ -184,9 +201,6 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-watch.Changed():
-			if state.IsFrozen(a.cfg.State.View()) {
-				return ErrRestored
-			}
 			a.syncChanges(ctx, watch.Take())
 		case <-a.cfg.Host.Changed():
 			a.syncTargets(ctx)
@@ -202,9 +216,6 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 			a.publishNode(a.cfg.Host.Targets())
 			a.verifyRoutesOf(a.cfg.Relays.TakeMoved())
 		case <-resync.C:
-			if state.IsFrozen(a.cfg.State.View()) {
-				return ErrRestored
-			}
 			a.publishNode(a.cfg.Host.Targets())
 			a.syncAll(ctx)
 			a.verifyRoutes()
@@ -231,7 +242,7 @@ func (a *Agent) syncTargets(ctx context.Context) {
 
 // syncAll compares all instances and routes of this node with the store.
 func (a *Agent) syncAll(ctx context.Context) {
-	view := a.cfg.State.View()
+	view := a.view()
 	for id, inst := range state.Instances.By(view, state.ByNode, a.cfg.Node) {
 		a.syncInstance(ctx, view, id, inst)
 	}
@@ -254,7 +265,7 @@ func (a *Agent) syncAll(ctx context.Context) {
 
 // syncChanges handles changed objects. Its cost depends only on their number.
 func (a *Agent) syncChanges(ctx context.Context, changes []state.Change) {
-	view := a.cfg.State.View()
+	view := a.view()
 	services := map[string]struct{}{}
 	for _, c := range changes {
 		switch c.Kind {

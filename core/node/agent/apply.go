@@ -108,7 +108,7 @@ func (c *carrier) observe() (*sdk.Observation, error) {
 		c.listens.Store(true)
 	}
 	if c.agent.halted.Load() { // its listener is closed on purpose
-		route, _ := state.Routes.Get(c.agent.cfg.State.View(), c.key.route)
+		route, _ := state.Routes.Get(c.agent.view(), c.key.route)
 		seen.Listening = seen.Listening || !route.Removed
 	}
 	return &seen, nil

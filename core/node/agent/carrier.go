@@ -72,7 +72,7 @@ func newCarrier(ctx context.Context, a *Agent, key carrierKey, service, planeID 
 		drain: retry.Backoff{First: 50 * time.Millisecond, Most: time.Second},
 	}
 	c.ctx, c.letGo = context.WithCancel(ctx)
-	c.status, _ = state.RouteStatuses.Get(a.cfg.State.View(), c.id)
+	c.status, _ = state.RouteStatuses.Get(a.view(), c.id)
 	c.status.Format, c.status.Route, c.status.Node = core.Format, key.route, a.cfg.Node
 	c.status.Driver, c.status.Target = key.target.driver, key.target.name
 	c.reported = c.status
@@ -124,7 +124,7 @@ func (c *carrier) pause(last time.Time) {
 	timer := time.NewTimer(settleStep - time.Since(last))
 	defer timer.Stop()
 	for {
-		route, ok := state.Routes.Get(c.agent.cfg.State.View(), c.key.route)
+		route, ok := state.Routes.Get(c.agent.view(), c.key.route)
 		if !ok || route.Generation != c.applied {
 			return
 		}
@@ -161,7 +161,7 @@ func (c *carrier) abandon() {
 
 // wantedHere reports whether the target must keep the route, also for a successor with another name.
 func (c *carrier) wantedHere() bool {
-	for _, route := range state.Routes.All(c.agent.cfg.State.View()) {
+	for _, route := range state.Routes.All(c.agent.view()) {
 		if route.DataPlaneID() == c.planeID {
 			return route.Spec.IsCarriedBy(c.key.target.driver, c.key.target.name) && c.agent.hasTraffic(c.key.target)
 		}
@@ -171,13 +171,13 @@ func (c *carrier) wantedHere() bool {
 
 // step does the work that is possible now, and returns the time until the next step; 0: after the next change.
 func (c *carrier) step() time.Duration {
-	view := c.agent.cfg.State.View()
+	view := c.agent.view()
 	route, ok := state.Routes.Get(view, c.key.route)
 	if !ok || route.DataPlaneID() != c.planeID {
 		return 0 // ctx will end soon
 	}
-	if state.IsFrozen(view) || isOlderThanRestore(view, route.Generation) {
-		return c.openRestoredLink(view, &route) // traffic does not change until the leader has written the route again
+	if isOlderThanRestore(view, route.Generation) {
+		return c.openRestoredLink(&route) // traffic does not change until the leader has written the route again
 	}
 	err := c.holdNew(&route)
 	var seen *sdk.Observation

@@ -63,7 +63,7 @@ func (c *carrier) addCertificate(route *core.Route) (*core.Route, error) {
 // updateCertificateFile writes the current certificate for a host to its file, and gives the file's path. If that fails
 // and the file has the previous certificate, it gives the path and the error; without a file the path is empty.
 func (a *Agent) updateCertificateFile(ctx context.Context, host string) (path string, err error) {
-	view := a.cfg.State.View()
+	view := a.view()
 	desired, _ := state.Certificates.Get(view, host)
 	value, _ := state.SecretValues.Get(view, core.SecretValueID(core.CertificateSecret(host), desired.Value))
 	if desired.Value == 0 {

@@ -99,7 +99,7 @@ func (a *Agent) serveChallenge(w http.ResponseWriter, r *http.Request) {
 // token.
 func (a *Agent) findResponse(ctx context.Context, host, token string) string {
 	find := func() string {
-		c, _ := state.Certificates.Get(a.cfg.State.View(), host)
+		c, _ := state.Certificates.Get(a.view(), host)
 		return c.Challenges[token]
 	}
 	if text := find(); text != "" {

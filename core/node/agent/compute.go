@@ -150,7 +150,7 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 	}
 	began := c.agent.isComparing()
 	lives := slices.DeleteFunc(c.agent.workersOf(c), func(w *worker) bool { return !w.isServing() })
-	version, before := c.version(), c.agent.cfg.State.View()
+	version, before := c.version(), c.agent.view()
 	listed, err := driver.List(ctx, c.agent.cfg.Cluster)
 	if err != nil {
 		return nil, err
@@ -179,16 +179,13 @@ func (c *computeTarget) compareOnce(ctx context.Context) ([]sdk.Instance, error)
 	}
 	c.reportUnknown(before, there)
 	c.forgetWriters(listed)
-	return c.orphans(c.agent.cfg.State.View(), listed), nil
+	return c.orphans(c.agent.view(), listed), nil
 }
 
 // orphans returns the instances of this cluster and generation that are not in the store. Instances of another cluster
 // are never touched. Those of another generation are left to the recovery after a restore.
 func (c *computeTarget) orphans(view *state.View, listed []sdk.Instance) []sdk.Instance {
 	cfg := &c.agent.cfg
-	if state.IsFrozen(view) {
-		return nil
-	}
 	return slices.DeleteFunc(listed, func(inst sdk.Instance) bool {
 		if inst.Cluster != cfg.Cluster || inst.Generation != cfg.Generation {
 			return true

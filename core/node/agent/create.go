@@ -135,7 +135,7 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 // confirmVolumes is the last check before Create: the data is there, and no other instance writes to it. It prepares
 // the volumes again, because a restore for which the instance has waited may have failed. Call release after Create.
 func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (release func(), err error) {
-	inst, view := w.instance(), w.agent.cfg.State.View()
+	inst, view := w.instance(), w.agent.view()
 	revision, err := state.Revisions.Find(view, core.RevisionID(inst.Service, inst.Revision))
 	if err != nil {
 		return nil, sdk.NotFound("%w", err)
@@ -193,10 +193,7 @@ func (w *worker) reportCreated(ctx context.Context, made sdk.Instance, version s
 // spec returns the spec for the driver. All of it comes from the store.
 func (w *worker) spec(ctx context.Context) (sdk.InstanceSpec, error) {
 	inst := w.instance()
-	view := w.agent.cfg.State.View()
-	if state.IsFrozen(view) {
-		return sdk.InstanceSpec{}, sdk.Unavailable(0, "the cluster has been restored, and its recovery waits for approval")
-	}
+	view := w.agent.view()
 	revision, err := state.Revisions.Find(view, core.RevisionID(inst.Service, inst.Revision))
 	if err != nil {
 		return sdk.InstanceSpec{}, sdk.NotFound("%w", err)

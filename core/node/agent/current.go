@@ -25,7 +25,7 @@ func (w *worker) checkDesired(ctx context.Context) error {
 	if w.agent.halted.Load() && !w.target.shared {
 		return errNotWanted
 	}
-	inst, ok := state.Instances.Get(w.agent.cfg.State.View(), w.id)
+	inst, ok := state.Instances.Get(w.agent.view(), w.id)
 	if !ok || inst.Node != w.agent.cfg.Node || inst.Desired != core.DesiredRun || inst.Waits {
 		return errNotWanted
 	}

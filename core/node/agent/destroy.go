@@ -74,7 +74,7 @@ func (w *worker) destroyOnce(ctx context.Context, grace time.Duration) (killed b
 
 func (w *worker) grace() time.Duration {
 	inst := w.instance()
-	revision, ok := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
+	revision, ok := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
 	if !ok {
 		return defaultGrace
 	}

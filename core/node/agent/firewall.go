@@ -115,7 +115,7 @@ func (a *Agent) calledAddresses() map[targetKey][]netip.AddrPort {
 			continue
 		}
 		target := links.Target(t.NodeAddress)
-		for name, route := range state.Routes.All(a.cfg.State.View()) {
+		for name, route := range state.Routes.All(a.view()) {
 			if route.Spec.Link == nil || !a.cfg.Links.IsOpen(target, name) {
 				continue
 			}
@@ -134,7 +134,7 @@ func (a *Agent) calledAddresses() map[targetKey][]netip.AddrPort {
 // withBlockedCalls adds to the failure of an instance that the firewall blocks its calls, if it does.
 func (w *worker) withBlockedCalls(ctx context.Context, failure string) string {
 	inst := w.instance()
-	revision, _ := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
+	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
 	if failure == "" || len(revision.Spec.Calls) == 0 {
 		return failure
 	}

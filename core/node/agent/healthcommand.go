@@ -78,7 +78,7 @@ func (h *healthCommand) readSpec(ctx context.Context) (sdk.InstanceSpec, error) 
 		return *h.spec, nil
 	}
 	w, inst := h.worker, h.worker.instance()
-	revision, _ := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
+	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
 	spec := sdk.InstanceSpec{ID: w.id, Env: revision.Spec.Env, Mounts: make([]sdk.Mount, len(revision.Spec.Mounts))}
 	if err := errors.Join(w.addAddresses(ctx, &spec), w.addSecrets(ctx, &spec)); err != nil {
 		return spec, err

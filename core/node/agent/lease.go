@@ -23,7 +23,7 @@ type Leases interface {
 // isShared reports whether a target has cluster scope. Instances are placed on such a target only after its lease was
 // written, so a node that sees the instances also sees the lease.
 func (a *Agent) isShared(kind core.DriverKind, key targetKey) bool {
-	if _, ok := state.Leases.Get(a.cfg.State.View(), core.LeaseID(kind, key.driver, key.name)); ok {
+	if _, ok := state.Leases.Get(a.view(), core.LeaseID(kind, key.driver, key.name)); ok {
 		return true
 	}
 	for _, t := range a.cfg.Host.Targets() {
@@ -38,7 +38,7 @@ func (a *Agent) isShared(kind core.DriverKind, key targetKey) bool {
 // the leader must say that it holds the lease.
 func (a *Agent) leaseUntil(kind core.DriverKind, key targetKey) time.Time {
 	id := core.LeaseID(kind, key.driver, key.name)
-	lease, ok := state.Leases.Get(a.cfg.State.View(), id)
+	lease, ok := state.Leases.Get(a.view(), id)
 	if !ok || lease.Node != a.cfg.Node {
 		return time.Time{}
 	}
@@ -93,7 +93,7 @@ func (c *computeTarget) runWithLease(leased context.Context) {
 	done := make(chan struct{}, 2)
 	go func() { defer func() { done <- struct{}{} }(); c.watch(leased) }()
 	go func() { defer func() { done <- struct{}{} }(); c.compare(leased) }()
-	view := a.cfg.State.View()
+	view := a.view()
 	for id, inst := range state.Instances.By(view, state.ByNode, a.cfg.Node) {
 		if (targetKey{inst.Driver, inst.Target}) == c.key {
 			a.syncInstance(leased, view, id, inst)
@@ -177,7 +177,7 @@ func (a *Agent) mayCarry(key targetKey) bool {
 var errNotHolder = sdk.Unavailable(0, "this node does not hold the lease of the target")
 
 func (a *Agent) syncRoutes(ctx context.Context) {
-	view := a.cfg.State.View()
+	view := a.view()
 	for name := range state.Routes.All(view) {
 		a.syncRoute(ctx, view, name)
 	}

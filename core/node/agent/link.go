@@ -32,7 +32,7 @@ const (
 // node, so that the instance can call them from its first moment.
 func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error {
 	inst := w.instance()
-	revision, _ := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
+	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
 	if len(revision.Spec.Calls) == 0 {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (a *Agent) awaitLink(ctx context.Context, target string, call *core.Call) (
 
 // explainLink says why a link does not listen.
 func (a *Agent) explainLink(key carrierKey, service string) error {
-	view := a.cfg.State.View()
+	view := a.view()
 	if _, there := state.Services.Get(view, service); !there {
 		return sdk.Unavailable(0, "service %s, which it calls, does not exist", service)
 	}
@@ -163,12 +163,9 @@ func (c *carrier) listenHere(route *core.Route) (*core.Route, error) {
 // needed. The leader writes the link again only when the called service is healthy, which may need its callers. A link
 // that the data plane still has stays as it is. A missing one gets no endpoints, because other programs may have their
 // addresses by now.
-func (c *carrier) openRestoredLink(view *state.View, route *core.Route) time.Duration {
+func (c *carrier) openRestoredLink(route *core.Route) time.Duration {
 	if route.Spec.Link == nil || route.Removed || c.listens.Load() {
 		return 0
-	}
-	if state.IsFrozen(view) {
-		return approvalPoll
 	}
 	seen, err := c.observe()
 	if err == nil && seen == nil {
@@ -204,7 +201,7 @@ func (c *carrier) moveLink(route *core.Route) {
 
 // usesLink reports whether an instance of this node may have the address of a service's link.
 func (a *Agent) usesLink(service string) bool {
-	view := a.cfg.State.View()
+	view := a.view()
 	for _, inst := range state.Instances.By(view, state.ByNode, a.cfg.Node) {
 		status, _ := state.InstanceStatuses.Get(view, inst.ID)
 		if status.Phase < core.InstanceRunning || status.Phase.Over() {

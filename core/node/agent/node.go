@@ -14,7 +14,7 @@ import (
 
 // publishNode writes this node with its targets to the store, if it has changed.
 func (a *Agent) publishNode(targets []core.Target) {
-	before, _ := state.Nodes.Get(a.cfg.State.View(), a.cfg.Node)
+	before, _ := state.Nodes.Get(a.view(), a.cfg.Node)
 	node := core.Node{
 		Format: core.Format, Name: a.cfg.Node, Version: a.cfg.Version,
 		Labels: maps.Clone(a.cfg.Labels), Targets: keepReasons(before.Targets, a.blocked.addTo(targets)),
@@ -48,7 +48,7 @@ func keepReasons(stored, targets []core.Target) []core.Target {
 // publishDrivers writes the descriptions of this node's drivers to the store, and deletes those of removed drivers.
 func (a *Agent) publishDrivers() {
 	have := map[string]bool{}
-	view := a.cfg.State.View()
+	view := a.view()
 	for _, d := range a.cfg.Host.Drivers() {
 		d.Format, d.Node = core.Format, a.cfg.Node
 		d.Workload = a.readableAttributes(view, &d)

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/instarhq/instar/core/state"
 )
 
 const (
@@ -51,10 +49,7 @@ func (a *Agent) prune(ctx context.Context) {
 		a.log.Debug("artifacts are not pruned, because the view may be old", "error", err)
 		return
 	}
-	if state.IsFrozen(a.cfg.State.View()) {
-		return
-	}
-	kept, err := a.cfg.State.KeptArtifacts(ctx)
+	kept, err := a.cfg.State.KeptArtifacts(ctx, a.view())
 	if err != nil {
 		a.log.Warn("cannot prune artifacts", "error", err)
 		return

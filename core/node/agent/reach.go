@@ -81,7 +81,7 @@ func (c *carrier) reachPool(ctx context.Context, pool core.Pool) (core.Pool, err
 	failed := 0
 	var first error
 	for _, e := range wanted {
-		address, err := c.agent.cfg.Relays.Reach(ctx, c.agent.cfg.State.View(), e)
+		address, err := c.agent.cfg.Relays.Reach(ctx, c.agent.view(), e)
 		if err != nil {
 			failed++
 			first = cmp.Or(first, err)
@@ -103,7 +103,7 @@ func (c *carrier) serves(seen *sdk.Observation) bool {
 	if seen == nil {
 		return false
 	}
-	view := c.agent.cfg.State.View()
+	view := c.agent.view()
 	ctx, cancel := context.WithCancel(c.ctx)
 	cancel() // only known addresses count
 	for i := range seen.Pools {
@@ -150,7 +150,7 @@ func (c *carrier) renumber(route *core.Route) (*core.Route, error) {
 	if err != nil {
 		return nil, err
 	}
-	view := c.agent.cfg.State.View()
+	view := c.agent.view()
 	if now, ok := state.Routes.Get(view, route.Name); !ok || now.Generation > route.Generation {
 		return nil, errSuperseded
 	}

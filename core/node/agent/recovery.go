@@ -25,7 +25,7 @@ func (a *Agent) awaitApproval(ctx context.Context, watch *state.Watch) error {
 	ticker := time.NewTicker(approvalPoll)
 	defer ticker.Stop()
 	for again := true; ; {
-		view := a.cfg.State.View()
+		view := a.view()
 		if !state.IsFrozen(view) {
 			return nil
 		}
@@ -158,10 +158,7 @@ func (a *Agent) reportFindings(view *state.View, at findings.Target, findings []
 // destroyUnknownInstances destroys the instances that the restored state does not have, if the operator has requested
 // that and no route can send to them, or if they must end before their service can start.
 func (a *Agent) destroyUnknownInstances(ctx context.Context) {
-	view := a.cfg.State.View()
-	if state.IsFrozen(view) {
-		return
-	}
+	view := a.view()
 	r := state.CurrentRecovery(view)
 	all := r.DestroyUnknown && !r.Moved.IsZero()
 	for id, f := range state.Findings.By(view, state.ByNode, a.cfg.Node) {
@@ -182,7 +179,7 @@ func (a *Agent) destroyUnknown(ctx context.Context, id string, f *core.Finding) 
 		if err == nil {
 			a.log.Warn("destroying an instance that the restored state does not know", "instance", f.Instance,
 				"service", f.Service)
-			err = driver.Destroy(ctx, f.Instance, unknownGrace(a.cfg.State.View(), f.Service))
+			err = driver.Destroy(ctx, f.Instance, unknownGrace(a.view(), f.Service))
 		}
 		if err == nil {
 			a.retract(core.KindFinding, id, func(tx *state.Tx) { state.Findings.Delete(tx, id) })

@@ -77,7 +77,7 @@ func (a *Agent) carry(ctx context.Context, key carrierKey, service, planeID stri
 		c.run()
 		a.carrierEnded(c)
 		if ctx.Err() == nil { // the target may have to carry the route again
-			a.syncRoute(ctx, a.cfg.State.View(), key.route)
+			a.syncRoute(ctx, a.view(), key.route)
 		}
 	})
 }
@@ -112,7 +112,7 @@ func (a *Agent) verifyRoutes() {
 
 // verifyRoutesOf is verifyRoutes for the routes that may send to some instances.
 func (a *Agent) verifyRoutesOf(instances []string) {
-	view, services := a.cfg.State.View(), map[string]struct{}{}
+	view, services := a.view(), map[string]struct{}{}
 	for _, id := range instances {
 		if inst, ok := state.Instances.Get(view, id); ok {
 			services[inst.Service] = struct{}{}
@@ -142,7 +142,7 @@ func (a *Agent) syncTrafficTarget(ctx context.Context, key targetKey) {
 		})
 		return
 	}
-	view := a.cfg.State.View()
+	view := a.view()
 	for name := range state.Routes.All(view) { // the target of links opens after its first route
 		a.syncRoute(ctx, view, name)
 	}
@@ -188,10 +188,7 @@ func (a *Agent) removeStraysOnce(ctx context.Context, key targetKey) error {
 	if err := a.cfg.Current(ctx); err != nil {
 		return err
 	}
-	view := a.cfg.State.View()
-	if state.IsFrozen(view) {
-		return nil
-	}
+	view := a.view()
 	known := dataPlaneIDs(view)
 	for _, id := range ids {
 		if known[id] {

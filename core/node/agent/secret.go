@@ -18,7 +18,7 @@ import (
 // must have its addresses.
 func (w *worker) addSecrets(ctx context.Context, spec *sdk.InstanceSpec) error {
 	inst := w.instance()
-	revision, _ := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
+	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
 	if len(revision.Spec.Secrets) == 0 {
 		return fillConfigs(spec, &revision.Spec)
 	}
@@ -59,7 +59,7 @@ func (w *worker) hider(ctx context.Context) (*strings.Replacer, error) {
 }
 
 func (a *Agent) usesSecrets(service string, revision int) bool {
-	r, _ := state.Revisions.Get(a.cfg.State.View(), core.RevisionID(service, revision))
+	r, _ := state.Revisions.Get(a.view(), core.RevisionID(service, revision))
 	return len(r.Spec.Secrets) > 0
 }
 

@@ -38,7 +38,7 @@ func (w *worker) check(ctx context.Context) {
 	w.mu.Lock()
 	inst, status := w.inst, w.status
 	w.mu.Unlock()
-	revision, ok := state.Revisions.Get(w.agent.cfg.State.View(), core.RevisionID(inst.Service, inst.Revision))
+	revision, ok := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
 	if !ok {
 		w.log.Error("the revision of an instance is not in the store; its health is not checked")
 		return

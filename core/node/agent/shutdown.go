@@ -75,7 +75,7 @@ func (w *worker) isShutDown() bool {
 
 // hasOlderLeader reports whether the machine shuts down, and the leader may ignore that.
 func (a *Agent) hasOlderLeader() bool {
-	return a.shutdown.Load() != nil && !state.HasLevel(a.cfg.State.View(), core.LevelShutdown)
+	return a.shutdown.Load() != nil && !state.HasLevel(a.view(), core.LevelShutdown)
 }
 
 // addShutdown adds the shutdown to the description of this node. An older leader places nothing at unhealthy targets.
@@ -96,7 +96,7 @@ func (a *Agent) urgeOlderLeader() {
 	if !a.hasOlderLeader() {
 		return
 	}
-	for id := range state.Instances.By(a.cfg.State.View(), state.ByNode, a.cfg.Node) {
+	for id := range state.Instances.By(a.view(), state.ByNode, a.cfg.Node) {
 		if w := a.workerOf(id); w != nil && !w.target.shared && !w.isTask() && w.isServing() {
 			w.advance(0, func(s *core.InstanceStatus) {
 				s.Drift = &core.Drift{Message: shutsDown, Since: a.shutdown.Load().Began, Urgent: true}
@@ -114,13 +114,13 @@ func (w *worker) awaitNeeds(ctx context.Context) {
 	}
 	ctx, cancel := context.WithDeadline(ctx, a.started.Add(bootPatience))
 	defer cancel()
-	view := a.cfg.State.View()
+	view := a.view()
 	revision, _ := state.Revisions.Get(view, core.RevisionID(inst.Service, inst.Revision))
 	for _, service := range state.Needs(&revision.Spec) {
 		if service == inst.Service || state.CallsOf(view).Reached(service)[inst.Service] {
 			continue
 		}
-		for state.IsAbsent(a.cfg.State.View(), service, a.isFromBeforeBoot) && w.instance().Desired == core.DesiredRun {
+		for state.IsAbsent(a.view(), service, a.isFromBeforeBoot) && w.instance().Desired == core.DesiredRun {
 			if retry.Pause(ctx, needsPoll) != nil {
 				return
 			}

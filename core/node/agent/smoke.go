@@ -26,7 +26,7 @@ func (j *smokeJob) id(node string) string {
 func (a *Agent) syncSmoke(ctx context.Context, service string) {
 	a.smokeSync.Lock() // otherwise an older view could cancel checks that a newer one has started
 	defer a.smokeSync.Unlock()
-	view := a.cfg.State.View()
+	view := a.view()
 	var jobs []smokeJob
 	var rollout core.Rollout
 	if svc, ok := state.Services.Get(view, service); ok {

@@ -37,7 +37,7 @@ func asTask(r state.Reader, id string, spec *sdk.InstanceSpec) error {
 
 // isSession reports whether the instance has a terminal. Its output is not stored.
 func (w *worker) isSession() bool {
-	run, ok := state.TaskRuns.Get(w.agent.cfg.State.View(), w.instance().Run)
+	run, ok := state.TaskRuns.Get(w.agent.view(), w.instance().Run)
 	return ok && run.Terminal
 }
 

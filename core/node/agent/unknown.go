@@ -14,8 +14,8 @@ import (
 // unknown, but has just ended.
 func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.Instance) {
 	a := c.agent
-	view := a.cfg.State.View()
-	if c.shared || state.IsFrozen(view) {
+	view := a.view()
+	if c.shared {
 		return
 	}
 	for _, inst := range listed {
@@ -51,7 +51,7 @@ func (c *computeTarget) reportUnknown(before *state.View, listed map[string]sdk.
 
 // isUnknown reports whether an instance of this target has a finding of the class unknown.
 func (c *computeTarget) isUnknown(instance string) bool {
-	f, _ := state.Findings.Get(c.agent.cfg.State.View(),
+	f, _ := state.Findings.Get(c.agent.view(),
 		core.FindingID(c.agent.cfg.Node, c.key.driver, c.key.name, instance))
 	return f.Class == core.ClassUnknown
 }

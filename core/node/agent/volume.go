@@ -123,7 +123,7 @@ func (a *Agent) removeVolumes() {
 		return
 	}
 	root := volumedir.Dir(a.cfg.Volumes.Dir)
-	view := a.cfg.State.View()
+	view := a.view()
 	unmoved := a.moveVolumes(view)
 	a.forgetSources(view)
 	for id, vol := range state.Volumes.All(view) {

@@ -63,7 +63,7 @@ func (a *Agent) isOlderThanNode(ctx context.Context, view *state.View, vol *core
 // checkVolumeSnapshotData returns an error if a snapshot would be empty because data is lost. It would replace good
 // snapshots. The snapshot before a restore may be empty.
 func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnapshot) error {
-	view := a.cfg.State.View()
+	view := a.view()
 	for _, v := range s.Volumes {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))
 		err := a.moveVolume(&vol)
@@ -80,7 +80,7 @@ func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnaps
 // reportLostSnapshots reports the saved snapshots of volumes whose data is not on this node, for example after a
 // restore of the cluster. It withdraws a report when the data is back.
 func (a *Agent) reportLostSnapshots(ctx context.Context) {
-	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
+	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.view()
 	if dir == "" {
 		return
 	}

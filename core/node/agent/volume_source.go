@@ -244,7 +244,7 @@ func (a *Agent) runningSources(view *state.View, visit func(service string, v *c
 // adoptSources records the sources of instances that an earlier version has started, so that these can be replaced. The
 // machine may have restarted since, so the file systems are not known.
 func (a *Agent) adoptSources() {
-	root, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
+	root, view := volumedir.Dir(a.cfg.Volumes.Dir), a.view()
 	a.runningSources(view, func(service string, v *core.VolumeSpec) {
 		earlier, accepted, err := root.ReadUse(declaredUse(view, service, v))
 		if err != nil || earlier != nil || accepted {
@@ -282,7 +282,7 @@ func (a *Agent) watchSources(ctx context.Context, changed chan<- struct{}) {
 }
 
 func (a *Agent) findSourceProblems() (problems []core.VolumeProblem) {
-	view := a.cfg.State.View()
+	view := a.view()
 	known := a.findOwners(view)
 	a.runningSources(view, func(service string, v *core.VolumeSpec) {
 		if err := a.checkRunningSource(view, known, service, v); err != nil {
@@ -326,7 +326,7 @@ func (a *Agent) volumeProblems() []core.VolumeProblem {
 	if found := a.sourceProblems.Load(); found != nil {
 		return *found
 	}
-	if stored, _ := state.Nodes.Get(a.cfg.State.View(), a.cfg.Node); a.cfg.Volumes.hasSources() {
+	if stored, _ := state.Nodes.Get(a.view(), a.cfg.Node); a.cfg.Volumes.hasSources() {
 		return stored.VolumeProblems
 	}
 	return nil
@@ -337,7 +337,7 @@ func (a *Agent) forgetSources(view *state.View) {
 	root := volumedir.Dir(a.cfg.Volumes.Dir)
 	for _, use := range root.Uses() {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(use.Service, use.Volume))
-		if use.Number > vol.Removed || use.Number == 0 && state.Services.Seq(a.cfg.State.View(), use.Service) != 0 {
+		if use.Number > vol.Removed || use.Number == 0 && state.Services.Seq(a.view(), use.Service) != 0 {
 			continue
 		}
 		if err := root.ForgetUse(&use); err != nil {

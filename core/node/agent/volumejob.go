@@ -28,8 +28,8 @@ type volumeStep func(ctx context.Context) (done core.VolumeState, copies []core.
 
 // syncVolumeJobs starts the requested steps of snapshots and restores of this node's volumes.
 func (a *Agent) syncVolumeJobs(ctx context.Context) {
-	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.cfg.State.View()
-	if dir == "" || state.IsFrozen(view) {
+	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.view()
+	if dir == "" {
 		return
 	}
 	for _, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
@@ -93,7 +93,7 @@ func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep
 func (a *Agent) volumeNumbers(r *core.VolumeRestore) map[string]int {
 	numbers := map[string]int{}
 	for _, name := range r.Volumes {
-		vol, _ := state.Volumes.Get(a.cfg.State.View(), core.VolumeID(r.Service, name))
+		vol, _ := state.Volumes.Get(a.view(), core.VolumeID(r.Service, name))
 		numbers[name] = vol.Number
 	}
 	return numbers
@@ -157,7 +157,7 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 			return
 		}
 	}
-	if !a.wantsVolumeJob(a.cfg.State.View(), id, service, name, wanted) {
+	if !a.wantsVolumeJob(a.view(), id, service, name, wanted) {
 		return
 	}
 	done, copies, err := do(ctx)
@@ -208,7 +208,7 @@ func (a *Agent) deletePartialVolumeSnapshots() {
 	if a.cfg.Volumes.Dir == "" {
 		return
 	}
-	view := a.cfg.State.View()
+	view := a.view()
 	err := volumedir.Dir(a.cfg.Volumes.Dir).DeletePartial(func(service, job string) bool {
 		snapshot, _ := state.VolumeSnapshots.Get(view, core.VolumeSnapshotID(service, job))
 		restore, _ := state.VolumeRestores.Get(view, service)

@@ -158,7 +158,7 @@ func (a *Agent) checkUnknownWriters(ctx context.Context, service string, names .
 	for i, name := range names {
 		declared[i].Name = name
 	}
-	view := a.cfg.State.View()
+	view := a.view()
 	job := &writer{Service: service, Volumes: a.volumeUses(service, false, declared)}
 	return a.checkWriters(ctx, view, job, declared, func(id string) bool {
 		_, known := state.Instances.Get(view, id)
@@ -292,7 +292,7 @@ func (a *Agent) loadWriters() (map[string]*writer, error) {
 func (c *computeTarget) forgetWriters(listed []sdk.Instance) {
 	a := c.agent
 	saved, err := a.loadWriters()
-	view := a.cfg.State.View() // after the files, because the store has an instance before its file is written
+	view := a.view() // after the files, because the store has an instance before its file is written
 	for id, w := range saved {
 		_, known := state.Instances.Get(view, id)
 		if known || (targetKey{w.Driver, w.Target}) != c.key ||

@@ -54,6 +54,7 @@ func (h SignIn) Routes() []route.Route {
 			ID: "sign-in", Path: "POST /v1/sso/token",
 			Summary: "Exchange a code of the identity provider for a token",
 			Roles:   route.Public, Scope: route.NoService, Verb: core.VerbTokenCreate, MaxBody: maxSignIn,
+			DuringRecovery: true,
 		}, h.signIn),
 	}
 }

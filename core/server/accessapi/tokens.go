@@ -118,11 +118,13 @@ func (h *Tokens) Routes() []route.Route {
 			ID: "create-token", Path: "POST /v1/tokens",
 			Summary: "Create a token; only this answer has its text",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbTokenCreate,
+			DuringRecovery: true,
 		}, h.createToken),
 		route.Write(route.Operation{
 			ID: "revoke-token", Path: "DELETE /v1/tokens/{token}",
 			Summary: "Revoke a token or a client certificate",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbTokenRevoke,
+			DuringRecovery: true,
 		}, h.revoke),
 	}
 }

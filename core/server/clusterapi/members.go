@@ -79,31 +79,37 @@ func (h Members) Routes() []route.Route {
 			ID: "create-join-token", Path: "POST /v1/cluster/tokens",
 			Summary: "Create a token for machines to join; only this answer has its text",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbJoinTokenCreate,
+			DuringRecovery: true,
 		}, ofMember(h, h.createToken)),
 		route.Write(route.Operation{
 			ID: "revoke-join-token", Path: "DELETE /v1/cluster/tokens/{token}",
 			Summary: "Revoke a join token",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbJoinTokenRevoke,
+			DuringRecovery: true,
 		}, ofMember(h, h.revokeToken)),
 		route.Write(route.Operation{
 			ID: "cluster-leave", Path: "POST /v1/cluster/leave",
 			Summary: "Make this node leave the cluster permanently",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbClusterLeave, Runs: route.OnReceiver,
+			DuringRecovery: true,
 		}, ofMember(h, h.leave)),
 		route.Write(route.Operation{
 			ID: "remove-member", Path: "DELETE /v1/cluster/members/{node}",
 			Summary: "Remove a lost node from the cluster",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbClusterRemove,
+			DuringRecovery: true,
 		}, h.remove),
 		route.Write(route.Operation{
 			ID: "renew-certificate", Path: "POST /v1/cluster/members/{node}/certificate",
 			Summary: "Replace a member's certificate now",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbClusterRenew,
+			DuringRecovery: true,
 		}, ofMember(h, h.renewCertificate)),
 		route.Write(route.Operation{
 			ID: "rotate-authority", Path: "POST /v1/cluster/authority",
 			Summary: "Replace the cluster's CA; the status of the cluster shows the progress",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbClusterRotate,
+			DuringRecovery: true,
 		}, ofMember(h, h.rotateAuthority)),
 	}
 }

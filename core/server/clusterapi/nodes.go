@@ -74,11 +74,13 @@ func (h Nodes) Routes() []route.Route {
 			ID: "drain-node", Path: "POST /v1/nodes/{node}/drain",
 			Summary: "Drain a node: replace its instances on other nodes, and place no new ones on it",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbNodeDrain,
+			DuringRecovery: true,
 		}, h.drain),
 		route.Write(route.Operation{
 			ID: "undrain-node", Path: "DELETE /v1/nodes/{node}/drain",
 			Summary: "End the drain of a node",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbNodeUndrain,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *changeNodeInput) (core.Applied, error) {
 			return h.Commands.DrainNode(ctx, meta, in.Node, true)
 		}),

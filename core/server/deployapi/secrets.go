@@ -101,6 +101,7 @@ func (h Secrets) Routes() []route.Route {
 			ID: "rotate-secret-keys", Path: "POST /v1/secret-keys/rotate",
 			Summary: "Encrypt every value with a new key, and destroy the old keys",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbSecretRotate,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, _ *route.WriteInput) (core.SecretsRotated, error) {
 			return h.Commands.RotateSecretKeys(ctx, meta)
 		}),
@@ -108,6 +109,7 @@ func (h Secrets) Routes() []route.Route {
 			ID: "set-recovery-key", Path: "PUT /v1/secret-keys/recovery",
 			Summary: "Include the keys of secrets in snapshots, encrypted for this recipient",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbSecretRecoveryKey,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *recoveryKeyInput) (core.Receipt, error) {
 			return h.Keys.SetRecoveryKey(ctx, meta, in.Body.Recipient)
 		}),

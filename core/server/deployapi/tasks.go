@@ -108,6 +108,7 @@ func (h Tasks) Routes() []route.Route {
 			ID: "cancel-task-run", Path: "POST /v1/services/{service}/tasks/{task}/runs/{run}/cancel",
 			Summary: "Cancel a run of a task",
 			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbTaskCancel,
+			DuringRecovery: true,
 		}, h.cancel),
 		route.Write(route.Operation{
 			ID: "pause-task", Path: "POST /v1/services/{service}/tasks/{task}/pause",

@@ -17,6 +17,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/spec"
+	"github.com/instarhq/instar/core/state"
 )
 
 // Operation declares an operation of the API. NewTable refuses one that is incomplete.
@@ -29,6 +30,9 @@ type Operation struct {
 	// Verb is the verb of the record that the operation writes. Each method but GET needs one, or NoRecord.
 	Verb core.Verb
 	Runs Place
+	// DuringRecovery lets a write run while a restored cluster waits for the approval of its recovery. Without it, every
+	// transaction of the handler is refused then. Set it only if the operation starts and replaces no instance.
+	DuringRecovery bool
 	// Shows lists the kinds of stored objects that a caller of this operation also sees in streams and in /v1/objects.
 	// A kind that no operation shows is visible only to those who may read the audit log.
 	Shows []core.Kind
@@ -122,7 +126,10 @@ func JSON[I, O any](o Operation, handle func(context.Context, *I) (O, error)) Ro
 // Write binds an operation with a verb to its handler. The handler gets the Meta of the record: the caller and the
 // verb, with the reason and the request id if the input embeds WriteInput.
 func Write[I, O any](o Operation, handle func(context.Context, core.Meta, *I) (O, error)) Route {
-	r := JSON(o, func(ctx context.Context, in *I) (O, error) { return handle(ctx, metaOf(ctx, o.Verb, in), in) })
+	writer := &state.Writer{DuringRecovery: o.DuringRecovery}
+	r := JSON(o, func(ctx context.Context, in *I) (O, error) {
+		return handle(state.WithWriter(ctx, writer), metaOf(ctx, o.Verb, in), in)
+	})
 	r.writes = true
 	return r
 }

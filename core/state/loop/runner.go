@@ -80,29 +80,10 @@ func (r *Runner) lead(ctx context.Context, l *Loop, writer *state.Writer, counte
 		r.runTerm(ctx, l, counters)
 		return ctx.Err()
 	}
-	recoveries := r.State.Watch(core.KindRecovery)
-	defer recoveries.Stop()
-	for r.awaitFreeze(ctx, recoveries, false) {
-		term, end := context.WithCancel(ctx)
-		var running sync.WaitGroup
-		running.Go(func() { r.runTerm(term, l, counters) })
-		r.awaitFreeze(ctx, recoveries, true)
-		end()
-		running.Wait()
-	}
-	return ctx.Err()
-}
-
-// awaitFreeze waits until the cluster is frozen, or until it is not. It returns false if ctx has ended.
-func (r *Runner) awaitFreeze(ctx context.Context, recoveries *state.Watch, frozen bool) bool {
-	for ctx.Err() == nil && state.IsFrozen(r.State.View()) != frozen {
-		select {
-		case <-ctx.Done():
-		case <-recoveries.Changed():
-			recoveries.Take()
-		}
-	}
-	return ctx.Err() == nil
+	return r.State.RunUnfrozen(ctx, func(term context.Context, _ func() *state.View) error {
+		r.runTerm(term, l, counters)
+		return term.Err()
+	})
 }
 
 // runTerm runs rounds until ctx ends, and waits for the jobs that they have started.

@@ -42,7 +42,7 @@ func (c *Commands) Create(ctx context.Context, meta core.Meta, name string, at c
 	if err != nil {
 		return core.Receipt{}, err
 	}
-	return c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if old, exists := state.Checkpoints.Get(tx, name); exists {
 			return core.Errorf(core.CodeConflict, "checkpoint %q already exists, at record %d", name, old.Seq).
 				WithObject(core.KindCheckpoint, name)
@@ -57,7 +57,7 @@ func (c *Commands) Create(ctx context.Context, meta core.Meta, name string, at c
 
 // Delete deletes the name; the log does not change.
 func (c *Commands) Delete(ctx context.Context, meta core.Meta, name string) (core.Receipt, error) {
-	return c.Engine.UpdateDuringRecovery(ctx, meta, func(tx *state.Tx) error {
+	return c.Engine.Update(ctx, meta, func(tx *state.Tx) error {
 		if _, err := state.Checkpoints.Find(tx, name); err != nil {
 			return err
 		}

@@ -50,6 +50,7 @@ func (c *Commands) Routes() []route.Route {
 			ID: "create-checkpoint", Path: "POST /v1/checkpoints",
 			Summary: "Name a point of the log",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbCheckpointCreate,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *createCheckpointInput) (core.Receipt, error) {
 			return c.Create(ctx, meta, in.Body.Name, in.Body.At)
 		}),
@@ -57,6 +58,7 @@ func (c *Commands) Routes() []route.Route {
 			ID: "delete-checkpoint", Path: "DELETE /v1/checkpoints/{name}",
 			Summary: "Delete the name; the log does not change",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbCheckpointDelete,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *deleteCheckpointInput) (core.Receipt, error) {
 			return c.Delete(ctx, meta, in.Name)
 		}),

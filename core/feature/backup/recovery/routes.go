@@ -35,6 +35,7 @@ func (a *API) Routes() []route.Route {
 			ID: "approve-recovery", Path: "POST /v1/recovery/approve",
 			Summary: "Approve a recovery, after which the restored cluster makes changes",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbRecoveryApprove,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *approveInput) (core.Receipt, error) {
 			return Approve(ctx, a.State, meta, in.Body, a.Now)
 		}),

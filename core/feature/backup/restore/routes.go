@@ -35,6 +35,7 @@ func Routes(restore Func) []route.Route {
 			Summary: "Restore a snapshot",
 			Roles:   route.Admins, Scope: route.WholeCluster, Verb: core.VerbSnapshotRestore,
 			Runs: route.OnReceiver, MaxBody: route.AnySize,
+			DuringRecovery: true,
 		}, restore.handle),
 	}
 }

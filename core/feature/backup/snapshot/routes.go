@@ -102,6 +102,7 @@ func (s *Service) Routes() []route.Route {
 			ID: "drill", Path: "POST /v1/snapshots/drill",
 			Summary: "Restore the newest snapshot into a scratch directory, and report the result",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbSnapshotDrill, Runs: route.OnReceiver,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *drillInput) (core.SnapshotReport, error) {
 			return s.Drill(ctx, meta, in.Body.In, in.Body.Keys)
 		}),
@@ -115,6 +116,7 @@ func (s *Service) Routes() []route.Route {
 			ID: "put-schedule", Path: "PUT /v1/schedules/{name}",
 			Summary: "Schedule snapshots",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbSchedulePut,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *scheduleInput) (core.Receipt, error) {
 			in.Body.Name = in.Name
 			return s.Schedule(ctx, meta, in.Body)
@@ -123,6 +125,7 @@ func (s *Service) Routes() []route.Route {
 			ID: "delete-schedule", Path: "DELETE /v1/schedules/{name}",
 			Summary: "Delete a schedule; its snapshots stay",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbScheduleDelete,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *unscheduleInput) (core.Receipt, error) {
 			return s.Unschedule(ctx, meta, in.Name)
 		}),

@@ -37,6 +37,7 @@ func (l *Library) Routes() []route.Route {
 			ID: "import-advisories", Path: "PUT /v1/advisories/{name}",
 			Summary: "Import advisories from an uploaded file or a URL; they replace those of the same name",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbAdvisoriesImport,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *advisoriesInput) (core.AdvisorySource, error) {
 			return l.Import(ctx, meta, core.AdvisorySource{
 				Name: in.Name, Digest: in.Body.Document, Location: in.Body.Location, Interval: in.Body.Interval,
@@ -46,6 +47,7 @@ func (l *Library) Routes() []route.Route {
 			ID: "remove-advisories", Path: "DELETE /v1/advisories/{name}",
 			Summary: "Delete a set of advisories",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbAdvisoriesRemove,
+			DuringRecovery: true,
 		}, func(ctx context.Context, meta core.Meta, in *removeInput) (core.Receipt, error) {
 			return l.Remove(ctx, meta, in.Name)
 		}),

@@ -71,15 +71,14 @@ func New(config Config) *Reporter {
 }
 
 // Run runs until ctx ends, and returns its error.
-func (r *Reporter) Run(ctx context.Context) error {
+func (r *Reporter) Run(ctx context.Context) error { return r.State.RunUnfrozen(ctx, r.run) }
+
+func (r *Reporter) run(ctx context.Context, view func() *state.View) error {
 	watch := r.State.Watch()
 	defer watch.Stop()
-	if err := r.State.Ready(ctx); err != nil {
-		return err
-	}
 	again := retry.Backoff{First: time.Second, Most: checkEvery}
 	for {
-		wait, err := r.round(ctx)
+		wait, err := r.round(ctx, view())
 		if err != nil && ctx.Err() == nil {
 			wait = again.Next()
 			r.log.Debug("cannot report the machine now, retrying", "in", wait, "error", err)
@@ -106,7 +105,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 // concerns reports whether the Reporter must react to changes.
 func concerns(changes []state.Change) bool {
 	for i := range changes {
-		if kind := changes[i].Kind; kind == core.KindPatch || kind == core.KindCluster || kind == core.KindRecovery {
+		if kind := changes[i].Kind; kind == core.KindPatch || kind == core.KindCluster {
 			return true
 		}
 	}
@@ -114,9 +113,8 @@ func concerns(changes []state.Change) bool {
 }
 
 // round checks the machine once, and returns the pause until the next round.
-func (r *Reporter) round(ctx context.Context) (time.Duration, error) {
-	view := r.State.View()
-	if state.IsFrozen(view) || !state.HasLevel(view, core.LevelDelivery) {
+func (r *Reporter) round(ctx context.Context, view *state.View) (time.Duration, error) {
+	if !state.HasLevel(view, core.LevelDelivery) {
 		return checkEvery, nil
 	}
 	run, runs, err := r.advanceCommand(ctx, view)

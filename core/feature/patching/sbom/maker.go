@@ -71,13 +71,15 @@ func NewMaker(config Config) *Maker {
 }
 
 // Run creates one SBOM after the other until ctx ends, and returns its error.
-func (m *Maker) Run(ctx context.Context) error {
+func (m *Maker) Run(ctx context.Context) error { return m.State.RunUnfrozen(ctx, m.run) }
+
+func (m *Maker) run(ctx context.Context, view func() *state.View) error {
 	watch := m.State.Watch(wantedKinds...)
 	defer watch.Stop()
 	again := retry.Backoff{First: rest, Most: every}
 	for {
 		watch.Take()
-		due, wait := m.next()
+		due, wait := m.next(view())
 		if due != nil {
 			if err := m.make(ctx, due); err != nil && ctx.Err() == nil {
 				m.log.Warn("a bill of materials cannot be stored, retrying", "artifact", due.artifact.Source, "error", err)
@@ -105,9 +107,9 @@ func (m *Maker) Run(ctx context.Context) error {
 }
 
 // next returns the artifact whose SBOM is due; nil: none now.
-func (m *Maker) next() (due *wanted, wait time.Duration) {
-	view, now := m.State.View(), m.Now()
-	if state.IsFrozen(view) || !state.HasLevel(view, core.LevelApplications) {
+func (m *Maker) next(view *state.View) (due *wanted, wait time.Duration) {
+	now := m.Now()
+	if !state.HasLevel(view, core.LevelApplications) {
 		return nil, every
 	}
 	wait = every

@@ -55,6 +55,7 @@ func (i *Importer) Routes() []route.Route {
 			ID: "import-bill", Path: "PUT /v1/bills/{name}",
 			Summary: "Import a bill of materials",
 			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbSBOMImport,
+			DuringRecovery: true,
 		}, i.importNamed),
 		route.JSON(route.Operation{
 			ID: "add-document", Path: "POST /v1/documents",

@@ -24,7 +24,7 @@ func (w *wanted) id() string { return core.BillID(w.driver, w.artifact.Digest) }
 // wantedKinds are the kinds of objects that decide which SBOMs are due, and on which node.
 var wantedKinds = []core.Kind{
 	core.KindService, core.KindRollout, core.KindInstance, core.KindInstanceStatus, core.KindPatch, core.KindBill,
-	core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster, core.KindRecovery,
+	core.KindNode, core.KindNodeStatus, core.KindMember, core.KindCluster,
 }
 
 // derivedArtifacts does not depend on statuses, which are most changes.
