@@ -87,7 +87,7 @@ func TestUnreachable(t *testing.T) {
 	awaitFailure("access denied")
 	c.git.Down.Store(true)
 	second := c.git.Push("second", web("2"))
-	awaitFailure("502")
+	awaitFailure("the server answers 502") // the number alone may be in the port of the URL
 	c.wantQuiet()
 	c.git.Down.Store(false)
 	c.setSecret("token", gittest.Token)
