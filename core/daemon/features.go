@@ -50,7 +50,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 		Patching: patching.Feature{
 			Node: d.cfg.Node, State: d.state, Engine: d.engine, Artifacts: d.artifacts, Advisories: d.advisories,
 			SBOMs: &sbom.Importer{State: d.state, Documents: d.artifacts, Scanner: d.scanner, Now: now},
-			Now:   now,
+			Now:   now, Voters: d.voters,
 		},
 		Policies: policies.Feature{State: d.state, Engine: d.engine, History: d.store, Now: now},
 		Scaling: scaling.Feature{

@@ -34,3 +34,14 @@ func (r raftMembers) Replica() core.Replica {
 	stats := r.Stats()
 	return core.Replica{Origin: r.Origin(), State: stats.State, Term: stats.Term, Leader: stats.Leader, Seq: stats.Seq}
 }
+
+// voters returns the nodes that vote, according to Raft's configuration.
+func (d *Daemon) voters() (names []string, err error) {
+	servers, err := d.store.Servers()
+	for i := range servers {
+		if servers[i].Voter {
+			names = append(names, servers[i].Name)
+		}
+	}
+	return names, err
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/deploytest"
 	"github.com/instarhq/instar/core/feature/patching"
 	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
@@ -27,7 +28,7 @@ func newPatching(t testing.TB, st *state.State, engine *deploy.Engine, program [
 	}
 	found := scanner.New(strings.Join(program, ""), filepath.Join(dir, "scan"))
 	return patching.Feature{
-		State: st, Engine: engine, Now: time.Now,
+		State: st, Engine: engine, Now: time.Now, Voters: deploytest.Voters(st),
 		SBOMs: &sbom.Importer{State: st, Documents: documents, Scanner: found, Now: time.Now},
 		Advisories: advisories.New(advisories.Config{
 			State: st, Documents: documents, Scanner: found, Dir: filepath.Join(dir, "advisories"),

@@ -43,3 +43,15 @@ func (noKeys) Seal(context.Context, *core.SecretValue, []byte) error { return er
 
 // Open implements deploy.Sealer.
 func (noKeys) Open(context.Context, *core.SecretValue) ([]byte, error) { return nil, errNoKeys }
+
+// Voters returns the voters of a cluster without Raft: all members with that role.
+func Voters(st *state.State) func() ([]string, error) {
+	return func() (names []string, _ error) {
+		for name, m := range state.Members.All(st.View()) {
+			if m.Role == core.RoleVoter {
+				names = append(names, name)
+			}
+		}
+		return names, nil
+	}
+}

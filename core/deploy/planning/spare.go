@@ -11,27 +11,30 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Quorum returns the reason why the cluster cannot spare a voter; empty: it can, or the node does not vote. never: this
-// changes only with more voters.
-func Quorum(r state.Reader, node string) (why string, never bool) {
-	voters, others := 0, 0
+// Quorum returns the reason why the cluster cannot spare a voter; empty: it can, or the node does not vote. voting are
+// the nodes that vote now: a member with the role voter does so only after it has caught up. never: this changes only
+// with more members.
+func Quorum(r state.Reader, voting []string, node string) (why string, never bool) {
+	if state.Members.Seq(r, node) == 0 || !slices.Contains(voting, node) {
+		return "", false
+	}
+	intended, others := 0, 0
 	for name, m := range state.Members.All(r) {
 		if m.Role != core.RoleVoter || m.State != core.MemberActive {
 			continue
 		}
-		voters++
-		status, _ := state.NodeStatuses.Get(r, name)
+		intended++
 		described, _ := state.Nodes.Get(r, name)
-		if name != node && described.Shutdown == nil && (status.State == "" || status.State == core.NodeReady) {
+		if name != node && slices.Contains(voting, name) && described.Shutdown == nil && answers(r, name) {
 			others++
 		}
 	}
-	need := voters/2 + 1
-	if m, _ := state.Members.Get(r, node); m.Role != core.RoleVoter || others >= need {
+	need := len(voting)/2 + 1
+	if others >= need {
 		return "", false
 	}
 	return fmt.Sprintf("without node %s only %d of %d voters would answer, and the cluster needs %d",
-		node, others, voters, need), voters-1 < need
+		node, others, len(voting), need), intended-1 < intended/2+1
 }
 
 // Pinned returns the services whose instances cannot leave a node, each with the reason.

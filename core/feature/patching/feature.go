@@ -31,6 +31,7 @@ type Feature struct {
 	SBOMs      *sbom.Importer
 	Advisories *advisories.Library
 	Now        func() time.Time
+	Voters     func() ([]string, error) // the nodes that vote now
 }
 
 // Loops returns the loop over patches, and those over advisories.

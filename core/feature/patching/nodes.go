@@ -65,7 +65,7 @@ func (f *Feature) startNodes(
 
 // expectedWait says why a node of a plan would wait if the patch ran now; empty: it would not.
 func (f *Feature) expectedWait(r state.Reader, p *core.Patch, node string) string {
-	why := reasonToWait(r, p, node)
+	why := f.reasonToWait(r, p, node)
 	if why == "" && !p.AnyTime {
 		why, _ = closedWindow(r, node, f.Now())
 	}
@@ -119,7 +119,7 @@ func (f *Feature) nodeOf(r state.Reader, name, vulnerability string) core.PatchN
 			n.Fixes = append(n.Fixes, v.ID)
 		}
 	}
-	why, never := planning.Quorum(r, name)
+	why, never := f.quorum(r, name)
 	switch {
 	case machine.Timeout == 0:
 		n.State, n.Note = core.StepRefused,
@@ -195,7 +195,7 @@ func interruptDrained(tx *state.Tx, p *core.Patch) {
 
 // machine returns the state of a node that its step depends on.
 func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Machine {
-	m := patch.Machine{Hold: reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == f.Node}
+	m := patch.Machine{Hold: f.reasonToWait(r, p, node), Ill: unhealthyReason(r, node), Leads: node == f.Node}
 	m.Machine, _ = state.Machines.Get(r, node)
 	member, _ := state.Members.Get(r, node)
 	m.Drained, m.Gone = member.Drain != nil, member.State != core.MemberActive
@@ -212,9 +212,18 @@ func (f *Feature) machine(r state.Reader, p *core.Patch, node string) patch.Mach
 	return m
 }
 
+// quorum is planning.Quorum with the current voters.
+func (f *Feature) quorum(r state.Reader, node string) (why string, never bool) {
+	voting, err := f.Voters()
+	if err != nil {
+		return "the voters of the cluster are not known: " + err.Error(), false
+	}
+	return planning.Quorum(r, voting, node)
+}
+
 // reasonToWait returns why a node cannot be taken out of service now; empty: it can.
-func reasonToWait(r state.Reader, p *core.Patch, node string) string {
-	if why, _ := planning.Quorum(r, node); why != "" {
+func (f *Feature) reasonToWait(r state.Reader, p *core.Patch, node string) string {
+	if why, _ := f.quorum(r, node); why != "" {
 		return why
 	}
 	if name := planning.ShuttingDown(r); name != "" {

@@ -28,7 +28,7 @@ func newFeature(t *testing.T) *Feature {
 	if err := st.Ready(ctx); err != nil {
 		t.Fatal(err)
 	}
-	return &Feature{State: st, Engine: deploy.New(deploytest.Config(st)), Now: time.Now}
+	return &Feature{State: st, Engine: deploy.New(deploytest.Config(st)), Now: time.Now, Voters: deploytest.Voters(st)}
 }
 
 // put writes into the state.
@@ -153,11 +153,11 @@ func TestNodesThatCannotBeSpared(t *testing.T) {
 		}, "patch other has node n1 out of service"},
 	} {
 		put(t, o, func(tx *state.Tx) {
-			if why := reasonToWait(tx, &core.Patch{ID: "p"}, "n2"); why != "" {
+			if why := o.reasonToWait(tx, &core.Patch{ID: "p"}, "n2"); why != "" {
 				t.Errorf("before %s: %s", name, why)
 			}
 			c.change(tx)
-			if why := reasonToWait(tx, &core.Patch{ID: "p"}, "n2"); !strings.Contains(why, c.want) {
+			if why := o.reasonToWait(tx, &core.Patch{ID: "p"}, "n2"); !strings.Contains(why, c.want) {
 				t.Errorf("%s: %q, not %q", name, why, c.want)
 			}
 			state.NodeStatuses.Delete(tx, "n3")
