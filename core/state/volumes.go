@@ -79,7 +79,7 @@ func declares(s *core.Spec, volume string) bool {
 	return false
 }
 
-// WithLoss returns a snapshot of volumes with the state VolumeLost and the reason, if it was saved and its data is gone.
+// WithLoss returns a snapshot of volumes, with the state VolumeLost and the reason if its saved data is gone.
 func WithLoss(r Reader, s core.VolumeSnapshot) core.VolumeSnapshot {
 	status, _ := VolumeStatuses.Get(r, core.VolumeStatusID(s.Node, s.Service, s.Name))
 	switch {
