@@ -2,9 +2,7 @@ package docker
 
 import (
 	"context"
-	"errors"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/moby/moby/client"
@@ -37,10 +35,11 @@ func (t *target) destroy(ctx context.Context, id string, grace time.Duration) er
 		return err
 	}
 	defer unlock()
-	full := statedir.MarkDestroyed(t.dir, id)
-	if full != nil && !errors.Is(full, syscall.ENOSPC) {
-		return full
-	}
+	return statedir.Destroy(t.dir, id, func() error { return t.removeInstance(ctx, id, grace) })
+}
+
+// removeInstance removes the container of an instance, if it has one, and its files.
+func (t *target) removeInstance(ctx context.Context, id string, grace time.Duration) error {
 	crash("marked")
 	c, err := t.find(ctx, id)
 	switch {
@@ -56,9 +55,6 @@ func (t *target) destroy(ctx context.Context, id string, grace time.Duration) er
 	t.sessions.drop(id)
 	if err := t.removeFiles(id); err != nil {
 		return durable.Explain(err, t.dir)
-	}
-	if full != nil {
-		return statedir.MarkDestroyed(t.dir, id) // the disk has space now
 	}
 	return nil
 }
