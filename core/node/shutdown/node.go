@@ -143,6 +143,8 @@ func (n *Node) ReportStopped(ctx context.Context) {
 func (n *Node) Run(ctx context.Context) error {
 	watch := n.cfg.State.Watch()
 	defer watch.Stop()
+	revisions := n.cfg.State.Watch(core.KindRevision)
+	defer revisions.Stop()
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	var overdue <-chan time.Time
@@ -154,6 +156,9 @@ func (n *Node) Run(ctx context.Context) error {
 			return ctx.Err()
 		case <-overdue:
 			return ErrStillRunning
+		case <-revisions.Changed(): // new calls are written at once: the daemon may hang before the next tick
+			revisions.Take()
+			n.saveOrder()
 		case <-tick.C:
 		}
 		if slices.ContainsFunc(watch.Take(), func(c state.Change) bool {
