@@ -23,7 +23,8 @@ const (
 //	   LevelPrograms
 //	8  limits of tokens on reading, paused tasks, and what guards data and rights: LevelGuards
 //	9  machines that shut down: LevelShutdown
-const Level = LevelShutdown
+//	10 snapshots of frozen programs, and moves of volumes: LevelResilience
+const Level = LevelResilience
 
 // LevelRolling is the level that rolling rollouts came with.
 const LevelRolling = 2
@@ -50,6 +51,9 @@ const LevelGuards = 8
 
 // LevelShutdown is the level at which every leader knows that a machine shuts down. An older one ignores those fields.
 const LevelShutdown = 9
+
+// LevelResilience is the level that came with snapshots of frozen programs, and with volumes that move.
+const LevelResilience = 10
 
 // ClusterObject is the id of the only Cluster object.
 const ClusterObject = "cluster"
