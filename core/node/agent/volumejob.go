@@ -23,8 +23,9 @@ const removeRetry = 10 * time.Second
 // errObsolete cancels a step that is not requested any more.
 var errObsolete = errors.New("the step is not requested any more")
 
-// volumeStep does the work for one state of a snapshot or restore. Each step can be repeated.
-type volumeStep func(ctx context.Context) (done core.VolumeState, copies []core.VolumeCopy, err error)
+// volumeStep does the work for one state of a snapshot or restore. Each step can be repeated. It returns the report,
+// without the fields that identify it.
+type volumeStep func(ctx context.Context) (core.VolumeStatus, error)
 
 // syncVolumeJobs starts the requested steps of snapshots and restores of this node's volumes.
 func (a *Agent) syncVolumeJobs(ctx context.Context) {
@@ -43,27 +44,27 @@ func (a *Agent) syncVolumeJobs(ctx context.Context) {
 func (a *Agent) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) volumeStep {
 	switch s.State {
 	case core.VolumeWaiting:
-		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+		return func(ctx context.Context) (core.VolumeStatus, error) {
 			if err := a.checkVolumeSnapshotData(ctx, s); err != nil {
-				return core.VolumeFailed, nil, err
+				return core.VolumeStatus{}, err
 			}
 			var dirs []string
 			for _, v := range s.Volumes {
 				if err := a.checkUnknownWriters(ctx, s.Service, v.Name); err != nil {
-					return core.VolumeFailed, nil, err
+					return core.VolumeStatus{}, err
 				}
 				dirs = append(dirs, dir.Volume(s.Service, v.Name, v.Number))
 			}
-			return core.VolumeReady, nil, dir.CheckSpace(dirs...)
+			return core.VolumeStatus{State: core.VolumeReady}, dir.CheckSpace(dirs...)
 		}
 	case core.VolumeSaving:
-		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+		return func(ctx context.Context) (core.VolumeStatus, error) {
 			copies, err := dir.Save(ctx, s, s.Live)
-			return core.VolumeSaved, copies, err
+			return core.VolumeStatus{State: core.VolumeSaved, Volumes: copies}, err
 		}
 	case core.VolumeRemoving:
-		return func(context.Context) (core.VolumeState, []core.VolumeCopy, error) {
-			return core.VolumeRemoving, nil, dir.Remove(s.Service, s.Name)
+		return func(context.Context) (core.VolumeStatus, error) {
+			return core.VolumeStatus{State: core.VolumeRemoving}, dir.Remove(s.Service, s.Name)
 		}
 	}
 	return nil
@@ -72,18 +73,18 @@ func (a *Agent) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) vo
 func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep {
 	switch r.State {
 	case core.VolumeWaiting:
-		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
+		return func(ctx context.Context) (core.VolumeStatus, error) {
 			if err := a.cfg.Volumes.Unpacker.AwaitVolumes(ctx, r.Service, r.Snapshot); err != nil {
-				return core.VolumeFailed, nil, err
+				return core.VolumeStatus{}, err
 			}
 			if err := a.checkUnknownWriters(ctx, r.Service, r.Volumes...); err != nil {
-				return core.VolumeFailed, nil, err
+				return core.VolumeStatus{}, err
 			}
-			return core.VolumeReady, nil, dir.CheckRestore(r, a.volumeNumbers(r))
+			return core.VolumeStatus{State: core.VolumeReady}, dir.CheckRestore(r, a.volumeNumbers(r))
 		}
 	case core.VolumeRestoring:
-		return func(ctx context.Context) (core.VolumeState, []core.VolumeCopy, error) {
-			return core.VolumeRestored, nil, dir.Restore(ctx, r, a.volumeNumbers(r))
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			return core.VolumeStatus{State: core.VolumeRestored}, dir.Restore(ctx, r, a.volumeNumbers(r))
 		}
 	}
 	return nil
@@ -160,13 +161,11 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 	if !a.wantsVolumeJob(a.view(), id, service, name, wanted) {
 		return
 	}
-	done, copies, err := do(ctx)
+	status, err := do(ctx)
 	if ctx.Err() != nil {
 		return
 	}
-	status := core.VolumeStatus{
-		Format: core.Format, Node: a.cfg.Node, Service: service, Job: name, State: done, Volumes: copies,
-	}
+	status.Format, status.Node, status.Service, status.Job = core.Format, a.cfg.Node, service, name
 	if err != nil {
 		a.log.Warn("a step of a volume's snapshot or restore has failed", "service", service, "job", name,
 			"step", wanted, "error", err)
