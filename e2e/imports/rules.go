@@ -41,6 +41,7 @@ var (
 		"core/coretest", "core/daemon/apitest", "core/platform/scanner/scannertest/...",
 		"core/platform/identity/sso/ssotest", "core/platform/git/gittest", "cmd/clitest", "sdk/sdktest/...",
 		"plugins/compute/docker/dockertest", "core/deploy/deploytest", "core/state/loop/looptest",
+		"core/platform/volumedir/volumedirtest",
 	}
 )
 

@@ -72,12 +72,20 @@ func (c *copier) copyEntry(ctx context.Context, name string) error {
 	case fs.ModeSocket:
 		return nil
 	default: // named pipes and devices
-		if err := unix.Mknod(to, stat.Mode, int(stat.Rdev)); err != nil { // device numbers of the kernel fit into an int
-			return fmt.Errorf("%s is a device or a named pipe, which cannot be made again: %w", name, err)
+		if err := copyNode(name, to, stat); err != nil {
+			return err
 		}
 	}
 	c.sum.Files++
 	return copyMetadata(to, stat, nil)
+}
+
+// copyNode creates the copy of a named pipe or a device.
+func copyNode(name, to string, stat *syscall.Stat_t) error {
+	if err := unix.Mknod(to, stat.Mode, int(stat.Rdev)); err != nil { // device numbers of the kernel fit into an int
+		return fmt.Errorf("%s is a device or a named pipe, which cannot be made again: %w", name, err)
+	}
+	return nil
 }
 
 // ignoreMissing returns nil for a missing file if programs write during the copy, else err.

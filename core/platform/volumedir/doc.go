@@ -11,4 +11,7 @@
 //
 // A snapshot gets its final name when it is complete and synced to disk. On file systems with reflinks (btrfs, XFS),
 // copies share blocks with the volume: they need almost no space and little time.
+//
+// Save copies in one pass. Refresh copies in several, while programs write. Each pass reads only the files that have
+// changed since a Mark, so the programs must pause only for the last one.
 package volumedir
