@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -191,16 +192,16 @@ func (s *site) oldDriver(i int) string {
 			return err.Error()
 		}
 		target := filepath.Base(filepath.Dir(record))
-		runs, err := os.Stat(fmt.Sprintf("/proc/%d/exe", process.Current.PID))
+		runs, err := os.ReadFile(fmt.Sprintf("/proc/%d/exe", process.Current.PID))
 		if err != nil {
 			return fmt.Sprintf("the process of %s has ended", target)
 		}
 		names := strings.SplitN(target, "_", 3) // kind, driver and target
-		installed, err := os.Stat(filepath.Join(s.bin(i), "instar-"+names[0]+"-"+names[1]))
+		installed, err := os.ReadFile(filepath.Join(s.bin(i), "instar-"+names[0]+"-"+names[1]))
 		if err != nil {
 			return err.Error()
 		}
-		if !os.SameFile(runs, installed) {
+		if !bytes.Equal(runs, installed) { // a driver that has not changed since the release is not replaced
 			return fmt.Sprintf("%s still runs its old binary, as process %d", target, process.Current.PID)
 		}
 	}
