@@ -83,8 +83,10 @@ func TestWhatEndsASuspension(t *testing.T) {
 		suspended bool
 		phase     core.RolloutPhase
 	}{
-		"the return":               {func(*rollout.View) {}, false, core.RolloutBaking},
-		"not while a node is off":  {func(v *rollout.View) { v.Shutdown.NoNode = "node n2 is shut down" }, true, core.RolloutBaking},
+		"the return": {func(*rollout.View) {}, false, core.RolloutBaking},
+		"not while a node is off": {
+			func(v *rollout.View) { v.Shutdown.NoNode = "node n2 is shut down" }, true, core.RolloutBaking,
+		},
 		"not without its database": {func(v *rollout.View) { v.Shutdown.Lacks = "db" }, true, core.RolloutBaking},
 		"an abort": {func(v *rollout.View) {
 			v.Shutdown.NoNode, v.Rollout.AbortAsked = "node n2 is shut down", "abort requested by ann"
@@ -159,8 +161,10 @@ func TestShutdownDelaysNoHelp(t *testing.T) {
 			specOf("web"), core.RolloutBaking, []func(*world){all(2, sicken)}, needsDB, "suspended",
 		},
 		"a failure beside an instance that stops does": {
-			specOf("web"), core.RolloutBaking, []func(*world){all(2, sicken), func(w *world) { stop(w, w.live(2)[0]) }},
-			rollout.Shutdown{}, "ends",
+			specOf("web"), core.RolloutBaking,
+			[]func(*world){all(2, sicken), func(w *world) { stop(w, w.live(2)[0]) }},
+			rollout.Shutdown{},
+			"ends",
 		},
 		"no revision has a node": {specOf("web"), core.RolloutBaking, []func(*world){all(2, stop)}, noNode, "suspended"},
 		"only the old revision has a node": {
