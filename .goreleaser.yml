@@ -131,6 +131,7 @@ nfpms:
     license: Apache-2.0
     section: admin
     bindir: /usr/bin
+    recommends: [rsync] # moves volumes between nodes
     contents:
       - src: packaging/instard.service
         dst: /usr/lib/systemd/system/instard.service
@@ -193,6 +194,7 @@ nfpms:
     contents:
       - src: LICENSE
         dst: /usr/share/doc/instar-scanner/copyright
+    recommends: []
     scripts: {}
     deb: {}
 

@@ -139,6 +139,7 @@ var Cases = map[string]func(v *Tree){
 	"extended by a hole":   func(v *Tree) { Must(v, os.Truncate(v.Path("one"), holeSize)) },
 	"punched hole":         func(v *Tree) { Must(v, punch(v.Path("table"), 4096, holeSize-4096)) },
 	"written into a hole":  func(v *Tree) { Must(v, writeAt(v.Path("sparse"), []byte("middle"), holeSize/2-3)) },
+	"zeros at the end":     func(v *Tree) { v.Write("one", "1\x00\x00\x00"); v.Write("two", "\x00\x00\x00\x00") },
 	"deleted":              func(v *Tree) { v.remove("blue"); v.remove("first"); v.remove("locked") },
 	"other target":         func(v *Tree) { v.symlink("/usr", "outside") },
 	"changed types": func(v *Tree) {

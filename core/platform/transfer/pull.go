@@ -1,0 +1,272 @@
+package transfer
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core/platform/volumedir"
+)
+
+// Pull makes the directory to equal to the source's, with its owner and mode, and syncs it. The parent of to must
+// exist. Pull dials several times, one connection after the other. progress may be nil; it gets the number of bytes
+// that this call has received so far, often, and never concurrently.
+//
+// since is zero, or what the last successful Pull from this source into this directory has returned. That mark has 8
+// bytes for each directory, so it does not belong into the store. If programs write to the source, Pull succeeds with
+// a copy that is not exact; the next Pull from the source at rest makes it exact.
+func Pull(ctx context.Context, dial func(context.Context) (net.Conn, error), to string, since volumedir.Mark,
+	progress func(bytes int64),
+) (volumedir.Mark, error) {
+	p := &puller{dial: dial, progress: progress}
+	next, err := p.pull(ctx, to, since)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return next, err
+}
+
+type puller struct {
+	dial     func(context.Context) (net.Conn, error)
+	progress func(bytes int64)
+	received int64
+	target   *os.File // locked
+}
+
+func (p *puller) pull(ctx context.Context, to string, since volumedir.Mark) (next volumedir.Mark, err error) {
+	p.target, err = lockDirectory(ctx, to)
+	if err != nil {
+		return volumedir.Mark{}, err
+	}
+	defer func() { _ = p.target.Close() }() // only read
+	// The second attempt is for a change that was too close to the first fingerprint to alter a ctime.
+	for range 2 {
+		next, err = p.copyOnce(ctx, since)
+		if !isIncomplete(err) {
+			break
+		}
+	}
+	if err != nil {
+		return volumedir.Mark{}, err
+	}
+	if err := unix.Syncfs(int(p.target.Fd())); err != nil {
+		return volumedir.Mark{}, fmt.Errorf("sync %s: %w", to, err)
+	}
+	return next, nil
+}
+
+// copyOnce copies the changed files, and then the tree. rsync has the same exit status for a file that changes under
+// it and for one that it cannot copy. So files may be left out only if the source has changed meanwhile.
+func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark) (volumedir.Mark, error) {
+	before, err := p.ask(ctx, []byte{askFingerprint}, nil)
+	if err != nil {
+		return since, err
+	}
+	if err := prepareTarget(ctx, p.target.Name()); err != nil {
+		return since, err
+	}
+	next, incomplete := p.copyChanged(ctx, since)
+	if incomplete != nil && !isIncomplete(incomplete) {
+		return since, incomplete
+	}
+	if exitStatus(incomplete) == exitPartial {
+		next = since // the next Pull must list the files again that this one could not copy
+	}
+	err = p.runRsync(ctx, nil, "--delete")
+	switch {
+	case isIncomplete(err):
+		incomplete = err
+	case err != nil || incomplete == nil:
+		return next, err
+	}
+	after, err := p.ask(ctx, []byte{askFingerprint}, nil)
+	if err == nil && after.Fingerprint == before.Fingerprint {
+		err = incomplete
+	}
+	return next, err
+}
+
+// copyChanged copies the files that have changed since a mark, whatever their sizes and mtimes are.
+func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumedir.Mark, error) {
+	request, err := json.Marshal(since)
+	if err != nil {
+		return since, err
+	}
+	list, err := os.CreateTemp(p.target.Name(), ".changed-") // the disk of the volumes has room
+	if err != nil {
+		return since, err
+	}
+	defer func() { _ = list.Close() }()
+	if err := os.Remove(list.Name()); err != nil {
+		return since, err
+	}
+	paths := bufio.NewWriter(list)
+	last, err := p.ask(ctx, append([]byte{askChanges}, request...), func(a answer) error {
+		fmt.Fprintf(paths, "./%s\x00", a.Path) // without "./", a name that begins with # would be a comment
+		return clearEnd(p.target.Name(), string(a.Path), a.Zeros)
+	})
+	if err == nil {
+		err = paths.Flush()
+	}
+	if err == nil {
+		_, err = list.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return since, err
+	}
+	// --force lets a file replace a directory.
+	return last.Mark, p.runRsync(ctx, list, "--ignore-times", "--force", "--from0", "--files-from=-")
+}
+
+// ask sends a request, and returns the last answer. changed gets the others, and may be nil.
+func (p *puller) ask(ctx context.Context, request []byte, changed func(answer) error) (answer, error) {
+	conn, err := p.connect(ctx, request)
+	if err != nil {
+		return answer{}, err
+	}
+	defer func() { _ = conn.Close() }()
+	in := json.NewDecoder(conn)
+	for {
+		var a answer
+		if err := in.Decode(&a); err != nil {
+			return a, fmt.Errorf("read the answer of the source: %w", err)
+		}
+		if a.Error != "" {
+			return a, fmt.Errorf("on the source: %s", a.Error)
+		}
+		if a.Path == nil || changed == nil {
+			return a, nil
+		}
+		if err := changed(a); err != nil {
+			return a, err
+		}
+	}
+}
+
+func (p *puller) runRsync(ctx context.Context, list io.Reader, options ...string) error {
+	program, err := os.Open("/proc/self/exe")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = program.Close() }() // only read
+	conn, err := p.connect(ctx, []byte{askRsync})
+	if err != nil {
+		return err
+	}
+	cmd := rsync(ctx, append(options, "-aHAXS", "--numeric-ids", "--inplace", "--modify-window=-1", "--blocking-io",
+		"--rsh="+remoteShell, "source::"+module+"/", "./")...)
+	cmd.Dir, cmd.Stdin = p.target.Name(), list
+	return runConnected(cmd, conn, func(socket *os.File) {
+		cmd.ExtraFiles = []*os.File{fdProgram - 3: program, fdLock - 3: p.target, fdSocket - 3: socket}
+	})
+}
+
+// exitStatus returns the exit status of the rsync that has caused err, or 0.
+func exitStatus(err error) int {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode()
+	}
+	return 0
+}
+
+// isIncomplete reports whether rsync has come to its end, but has left out some files.
+func isIncomplete(err error) bool {
+	return exitStatus(err) == exitPartial || exitStatus(err) == exitVanished
+}
+
+// connect dials and sends a request. The connection ends with ctx.
+func (p *puller) connect(ctx context.Context, request []byte) (net.Conn, error) {
+	conn, err := p.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := &countedConn{Conn: conn, puller: p, release: context.AfterFunc(ctx, func() { _ = conn.Close() })}
+	if _, err := c.Write(request); err != nil {
+		_ = c.Close()
+		return nil, fmt.Errorf("send a request to the source: %w", err)
+	}
+	return c, nil
+}
+
+// countedConn reports the progress of a Pull.
+type countedConn struct {
+	net.Conn
+	puller  *puller
+	release func() bool
+}
+
+func (c *countedConn) Read(buffer []byte) (int, error) {
+	n, err := c.Conn.Read(buffer)
+	if n > 0 && c.puller.progress != nil {
+		c.puller.received += int64(n)
+		c.puller.progress(c.puller.received)
+	}
+	return n, err
+}
+
+func (c *countedConn) Close() error {
+	c.release()
+	return c.Conn.Close()
+}
+
+// lockDirectory creates a directory if it is missing, and locks it. So it waits for the rsync of a killed daemon, which
+// still writes what it has received.
+func lockDirectory(ctx context.Context, path string) (*os.File, error) {
+	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	path, err := filepath.EvalSymlinks(path) // for clearEnd
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	// A file system without locks for directories has another error, and works without the lock.
+	for errors.Is(unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+		select {
+		case <-ctx.Done():
+			_ = dir.Close()
+			return nil, context.Cause(ctx)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+	return dir, nil
+}
+
+// prepareTarget lets rsync write in place. Of a file with several hard links it keeps one name: if the source has split
+// the link, a write would overwrite the other file. It also adds the permissions that a user other than root needs.
+// rsync restores links and permissions.
+func prepareTarget(ctx context.Context, dir string) error {
+	isRoot := os.Geteuid() == 0
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		var stat syscall.Stat_t
+		if err == nil {
+			err = errors.Join(ctx.Err(), syscall.Lstat(path, &stat))
+		}
+		switch {
+		case err != nil:
+			return err
+		case !entry.IsDir() && stat.Nlink > 1:
+			return os.Remove(path)
+		case !isRoot && entry.IsDir() && stat.Mode&0o700 != 0o700:
+			return unix.Chmod(path, stat.Mode|0o700)
+		case !isRoot && entry.Type().IsRegular() && stat.Mode&0o600 != 0o600:
+			return unix.Chmod(path, stat.Mode|0o600)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,109 @@
+package transfer
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core/platform/volumedir"
+)
+
+// maxMark limits the size of a mark in JSON. It is enough for ten million directories.
+const maxMark = 256 << 20
+
+// Serve answers one connection of a Pull, and closes it. The peer can only read. If this process is root, a chroot
+// confines the peer to dir. Otherwise rsync refuses ".." and the options that follow links, but a peer that names a
+// path through a link in dir can read what this user can.
+func Serve(ctx context.Context, conn net.Conn, dir string) error {
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	var request [1]byte
+	_, err := io.ReadFull(conn, request[:])
+	switch {
+	case err != nil:
+	case request[0] == askRsync:
+		err = serveRsync(ctx, conn, dir)
+	default:
+		err = serveAnswers(ctx, conn, dir, request[0])
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func serveAnswers(ctx context.Context, conn net.Conn, dir string, request byte) (err error) {
+	buffer := bufio.NewWriter(conn)
+	out := json.NewEncoder(buffer)
+	var last answer
+	switch request {
+	case askChanges:
+		last.Mark, err = sendChanges(ctx, conn, out, dir)
+	case askFingerprint:
+		last.Fingerprint, err = volumedir.Fingerprint(ctx, dir)
+	default:
+		err = fmt.Errorf("unknown request %q: upgrade this node", request)
+	}
+	if err != nil {
+		last = answer{Error: err.Error()}
+	}
+	return errors.Join(err, out.Encode(last), buffer.Flush())
+}
+
+// sendChanges reads a mark, sends an answer for each file that has changed since, and returns the next mark.
+func sendChanges(ctx context.Context, in io.Reader, out *json.Encoder, dir string) (volumedir.Mark, error) {
+	var since volumedir.Mark
+	if err := errors.Join(json.NewDecoder(io.LimitReader(in, maxMark)).Decode(&since), Check()); err != nil {
+		return since, err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return since, err
+	}
+	defer func() { _ = root.Close() }() // only read
+	buffer := make([]byte, 32<<10)
+	return volumedir.ListChanges(ctx, dir, since, func(path string) error {
+		return out.Encode(answer{Path: []byte(path), Zeros: findFinalZeros(root, path, buffer)})
+	})
+}
+
+// daemonConfig serves the working directory, whose name then needs no quoting.
+const daemonConfig = `log file = /dev/null
+reverse lookup = no
+[` + module + `]
+path = /proc/self/cwd
+read only = yes
+numeric ids = yes
+munge symlinks = no
+refuse options = copy-links copy-unsafe-links copy-dirlinks
+`
+
+func serveRsync(ctx context.Context, conn net.Conn, dir string) error {
+	fd, err := unix.MemfdCreate("rsyncd.conf", unix.MFD_CLOEXEC)
+	if err != nil {
+		return fmt.Errorf("create the configuration of rsync: %w", err)
+	}
+	config := os.NewFile(uintptr(fd), "rsyncd.conf")
+	defer func() { _ = config.Close() }() // in memory
+	rights := "use chroot = no\n"
+	if os.Geteuid() == 0 {
+		rights = "use chroot = yes\nuid = 0\ngid = 0\n" // the default user is nobody
+	}
+	if _, err := config.WriteString(daemonConfig + rights); err != nil {
+		return err
+	}
+	cmd := rsync(ctx, "--server", "--daemon", "--config=/proc/self/fd/3", ".")
+	cmd.Dir, cmd.ExtraFiles = dir, []*os.File{config}
+	err = runConnected(cmd, conn, func(socket *os.File) { cmd.Stdin, cmd.Stdout = socket, socket })
+	if isIncomplete(err) { // the target decides whether that is a failure
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,54 @@
+package transfer
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// With --inplace and --sparse, rsync 3.2.7 does not write the zeros at the end of a file. The old bytes stay there, and
+// it reports success. So the source says where those zeros begin, and the target writes them before rsync runs.
+
+// findFinalZeros returns the offset from which a file has only zeros. After an error it returns 0, so that the whole
+// file is copied.
+func findFinalZeros(root *os.Root, path string, buffer []byte) int64 {
+	f, err := root.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = f.Close() }() // only read
+	info, err := f.Stat()
+	if err != nil {
+		return 0
+	}
+	for end := info.Size(); end > 0; {
+		begin := max(0, end-int64(len(buffer)))
+		n, err := f.ReadAt(buffer[:end-begin], begin)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return 0
+		}
+		if bytes.Count(buffer[:n], []byte{0}) < n {
+			return begin + int64(len(bytes.TrimRight(buffer[:n], "\x00")))
+		}
+		end = begin
+	}
+	return 0
+}
+
+// clearEnd replaces the end of a file below dir by a hole. It does nothing unless name is a regular file with no link
+// in its path: rsync replaces anything else.
+func clearEnd(dir, name string, from int64) error {
+	path := filepath.Join(dir, name)
+	if resolved, _ := filepath.EvalSymlinks(path); resolved != path || !filepath.IsLocal(name) {
+		return nil
+	}
+	info, err := os.Lstat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() <= from {
+		return err
+	}
+	return errors.Join(os.Truncate(path, from), os.Truncate(path, info.Size()))
+}
