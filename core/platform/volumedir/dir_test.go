@@ -43,8 +43,8 @@ func fill(t *testing.T, dir string) {
 	_, err = sparse.WriteAt([]byte("end"), 8<<20)
 	must(t, errors.Join(err, sparse.Close()))
 	must(t, os.WriteFile(filepath.Join(dir, "tool"), []byte("#!"), 0o600))
-	must(t, os.Chmod(filepath.Join(dir, "tool"), 0o555|fs.ModeSetuid))
 	must(t, unix.Setxattr(filepath.Join(dir, "tool"), "user.origin", []byte("here"), 0))
+	must(t, os.Chmod(filepath.Join(dir, "tool"), 0o555|fs.ModeSetuid))
 	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", filepath.Join(dir, "socket"))
 	must(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
@@ -92,8 +92,8 @@ func tell(t *testing.T, dir string) string {
 	return out.String()
 }
 
-func snapshot(name string) *core.VolumeSnapshot {
-	return &core.VolumeSnapshot{Service: "db", Name: name, Volumes: []core.VolumeCopy{{Name: "data", Number: 2}}}
+func snapshot() *core.VolumeSnapshot {
+	return &core.VolumeSnapshot{Service: "db", Name: "r1", Volumes: []core.VolumeCopy{{Name: "data", Number: 2}}}
 }
 
 // A snapshot has the complete content of the volume. After a restore the volume has that content again, whatever
@@ -106,7 +106,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 	before := tell(t, data)
 	must(t, dir.CheckSpace(data))
 	for range 2 { // the second one finds the first, as after a crash
-		copies, err := dir.Save(t.Context(), snapshot("r1"), false)
+		copies, err := dir.Save(t.Context(), snapshot(), false)
 		must(t, err)
 		if len(copies) != 1 || copies[0].Name != "data" || copies[0].Number != 2 || copies[0].Files != 7 ||
 			copies[0].Bytes == 0 {
@@ -145,7 +145,7 @@ func TestArchive(t *testing.T) {
 	data := here.Volume("db", "data", 2)
 	must(t, os.MkdirAll(data, 0o700))
 	fill(t, data)
-	_, err := here.Save(t.Context(), snapshot("r1"), false)
+	_, err := here.Save(t.Context(), snapshot(), false)
 	must(t, err)
 	var archive bytes.Buffer
 	must(t, here.Archive(t.Context(), "db", "r1", &archive))
@@ -183,7 +183,7 @@ func TestHalfASnapshotIsNone(t *testing.T) {
 	fill(t, data)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := dir.Save(ctx, snapshot("r1"), false); !errors.Is(err, context.Canceled) {
+	if _, err := dir.Save(ctx, snapshot(), false); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 	partial := filepath.Join(root, ".snapshots", "db", ".r3")

@@ -53,7 +53,7 @@ func (e entry) stat() (*syscall.Stat_t, error) {
 	}, nil
 }
 
-// open opens the file or directory that stat describes, and updates stat. It may be another one of the same type by now.
+// open opens the file or directory that stat describes, and updates stat. It may be another one of that type by now.
 func (e entry) open(stat *syscall.Stat_t) (*os.File, error) {
 	fd, err := unix.Openat(int(e.dir.Fd()), e.name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

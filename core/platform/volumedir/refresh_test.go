@@ -48,7 +48,7 @@ func (p passes) mark(t volumedirtest.T) volumedir.Mark {
 
 func (p passes) refresh(t volumedirtest.T, since volumedir.Mark) []core.VolumeCopy {
 	t.Helper()
-	copies, err := p.dir.Refresh(context.Background(), snapshot("r1"), since)
+	copies, err := p.dir.Refresh(context.Background(), snapshot(), since)
 	volumedirtest.Must(t, err)
 	return copies
 }
@@ -132,8 +132,7 @@ func TestRefreshAfterRandomChanges(t *testing.T) {
 	mark, err := volumedir.NewMark(root) // once, because it syncs; the changes do not use mmap
 	must(t, err)
 	rapid.Check(t, func(t *rapid.T) {
-		dir, err := os.MkdirTemp(root, "")
-		volumedirtest.Must(t, err)
+		dir := filepath.Join(root, "case")
 		defer func() { _ = os.RemoveAll(dir) }()
 		p, since := newPasses(t, dir), volumedir.Mark{}
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
@@ -164,7 +163,7 @@ func TestRefreshWhileProgramsWrite(t *testing.T) {
 	}
 }
 
-// A pass reads an old file only if the mark is not valid. The test sees that by a difference that it puts into the copy.
+// A pass reads an old file only if the mark is not valid. A difference that the test puts into the copy shows that.
 func TestRefreshTrustsOnlyAValidMark(t *testing.T) {
 	p := newPasses(t, volumedirtest.TempDir(t))
 	source, copied := volumedirtest.Tree{T: t, Dir: p.data}, volumedirtest.Tree{T: t, Dir: p.partial}
@@ -219,7 +218,7 @@ func TestRefreshWritesOnlyDifferingBlocks(t *testing.T) {
 }
 
 func TestComplete(t *testing.T) {
-	p, s := newPasses(t, t.TempDir()), snapshot("r1")
+	p, s := newPasses(t, t.TempDir()), snapshot()
 	fill(t, p.data)
 	p.refresh(t, volumedir.Mark{})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -17,7 +17,7 @@ import (
 	"github.com/instarhq/instar/sdk/kit/waittest"
 )
 
-// holeSize is the size of the holes that a comparison notices. Only files with a hole, or with a former one, are so large.
+// holeSize is the size of the holes that a comparison notices. It checks only files of this size or more.
 const holeSize = 4 << 20
 
 // sameTime is the mtime of all files, so that only the ctime shows a change.
