@@ -1,0 +1,204 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/node"
+)
+
+const service = "db"
+
+const declaration = `service "db" {
+  artifact { source = %[1]q }
+  compute "process" {
+    command = ["sh", "-c", <<-END
+      test -s data/PG_VERSION || %[2]s/initdb -D data -U bench --auth=trust --no-sync
+      exec %[2]s/postgres -D data -h 127.0.0.1 -p ${port.db} -k ''
+      END
+    ]
+    stop_signal = "SIGINT"
+  }
+  port "db" {}
+  health "tcp" {}
+  volume "data" {
+    path        = "data"
+    snapshot_by = %[3]q
+  }
+  route "db" {
+    listen   = "127.0.0.1:%[4]d"
+    protocol = "tcp"
+    drain    = "100ms" # the clients of a database never close their connections
+  }
+  rollout { bake = "0s" }
+}`
+
+// database is PostgreSQL on two nodes, each with a new file system for its volumes. The first has the proxy.
+type database struct {
+	system  string
+	dir     string
+	bin     string // of PostgreSQL
+	port    int    // of the route
+	way     string // the current snapshot_by
+	cluster *node.Cluster
+	mounts  []string
+}
+
+// startDatabase always returns a database, which the caller must close.
+func startDatabase(ctx context.Context, system, images string) (db *database, err error) {
+	db = &database{system: system}
+	servers, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
+	if len(servers) == 0 {
+		return db, errors.New("PostgreSQL is missing: install the package postgresql")
+	}
+	db.bin = filepath.Dir(servers[0])
+	repository, err := node.Repository()
+	if err == nil {
+		db.dir, err = node.TempDir()
+	}
+	if err == nil {
+		db.port, err = node.FreePort()
+	}
+	if err != nil {
+		return db, err
+	}
+	db.cluster, err = node.StartCluster(ctx, node.ClusterOptions{
+		Bin: filepath.Join(repository, "build/bin"), Dir: db.dir, Voters: 1, Workers: 1,
+		NodeConfig: func(i int) string {
+			if i == 1 {
+				return "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n"
+			}
+			return "compute \"process\" \"local\" {}\n"
+		},
+	})
+	if err != nil {
+		return db, err
+	}
+	for _, n := range db.cluster.Nodes {
+		if err := db.mountNew(ctx, images, filepath.Join(n.DataDir(), "volumes")); err != nil {
+			return db, err
+		}
+	}
+	anyFiles := os.DirFS(filepath.Join(repository, "examples/hello")) // PostgreSQL comes from the machine
+	if err := os.CopyFS(filepath.Join(db.dir, "artifact"), anyFiles); err != nil {
+		return db, err
+	}
+	err = db.deploy(ctx, "freeze")
+	return db, err
+}
+
+// mountNew mounts a new file system. Its loop file has no name, so it disappears with the mount.
+func (db *database) mountNew(ctx context.Context, images, at string) error {
+	image, err := os.CreateTemp(images, "instar-bench-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(image.Name()) }()
+	if err := errors.Join(image.Truncate(12<<30), image.Close(), os.MkdirAll(at, 0o711)); err != nil {
+		return err
+	}
+	if err := runProgram(ctx, "mkfs."+db.system, "-q", image.Name()); err != nil {
+		return err
+	}
+	if err := runProgram(ctx, "mount", "-o", "loop", image.Name(), at); err != nil {
+		return err
+	}
+	db.mounts = append(db.mounts, at)
+	return nil
+}
+
+func runProgram(ctx context.Context, name string, args ...string) error {
+	if out, err := exec.CommandContext(ctx, name, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", name, err, out)
+	}
+	return nil
+}
+
+func (db *database) close() (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	if db.cluster != nil {
+		err = db.cluster.Teardown(ctx)
+	}
+	for _, at := range db.mounts {
+		err = errors.Join(err, unix.Unmount(at, unix.MNT_DETACH))
+	}
+	return errors.Join(err, os.RemoveAll(db.dir))
+}
+
+func (db *database) instar(ctx context.Context, args ...string) error {
+	if out, err := db.cluster.Nodes[0].CLI(ctx, args...); err != nil {
+		return fmt.Errorf("instar %s: %w\n%s", strings.Join(args, " "), err, out)
+	}
+	return nil
+}
+
+// deploy sets snapshot_by, and returns when the database answers.
+func (db *database) deploy(ctx context.Context, way string) error {
+	if way == db.way {
+		return nil
+	}
+	db.way = way
+	file := filepath.Join(db.dir, "db.hcl")
+	text := fmt.Sprintf(declaration, filepath.Join(db.dir, "artifact"), db.bin, way, db.port)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		return err
+	}
+	if err := db.instar(ctx, "apply", "-yes", file); err != nil {
+		return err
+	}
+	return errors.Join(db.runUntilSuccess(ctx, "pg_isready"), db.removeSnapshots(ctx))
+}
+
+// removeSnapshots gives each round the same room, and the same shared blocks.
+func (db *database) removeSnapshots(ctx context.Context) error {
+	api := db.cluster.Nodes[0].API
+	snapshots, err := api.VolumeSnapshots(ctx, client.List{})
+	for _, s := range snapshots.Items {
+		_, failure := api.RemoveVolumeSnapshot(ctx, client.Write{}, s.Service, s.Name)
+		err = errors.Join(err, failure)
+	}
+	return err
+}
+
+// otherNode returns the node that does not have the volume.
+func (db *database) otherNode(ctx context.Context) (string, error) {
+	view, err := db.cluster.Nodes[0].API.Volume(ctx, service, "data")
+	if view.Volume.Node == db.cluster.Names[0] {
+		return db.cluster.Names[1], err
+	}
+	return db.cluster.Names[0], err
+}
+
+func (db *database) resetPeakMemory() (err error) {
+	for _, n := range db.cluster.Nodes {
+		err = errors.Join(err, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.Pid()), []byte("5"), 0o200))
+	}
+	return err
+}
+
+// peakMemory returns the most resident memory that one instard has had since resetPeakMemory, in MiB.
+func (db *database) peakMemory() (peak float64, err error) {
+	for _, n := range db.cluster.Nodes {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
+		if err != nil {
+			return 0, err
+		}
+		_, value, _ := strings.Cut(string(status), "VmHWM:")
+		var kib float64
+		if _, err := fmt.Sscan(value, &kib); err != nil {
+			return 0, fmt.Errorf("the peak memory of instard: %w", err)
+		}
+		peak = max(peak, kib/1024)
+	}
+	return peak, nil
+}
