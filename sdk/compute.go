@@ -142,6 +142,10 @@ type Instance struct {
 	// Drift says how a running instance has changed since Create. If it is nil, the daemon compares fingerprints
 	// instead. A Drift without Changes means that the instance has not changed, even if its Fingerprint has.
 	Drift *Drift
+	// Cgroup is the directory of a control group on the driver's machine that has all processes of a running instance,
+	// and no others: of cgroup v2, or of the freezer of cgroup v1. The daemon freezes it for a snapshot of volumes.
+	// Only Inspect needs to set it. If it is empty, the daemon replaces the instance for a snapshot.
+	Cgroup string
 }
 
 // Drift has the changes of a running instance or of a route that instar did not make. A drifted instance serves until

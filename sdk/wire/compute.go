@@ -259,7 +259,7 @@ func instanceToWire(i sdk.Instance) *driverv1.Instance {
 	w := &driverv1.Instance{
 		Id: i.ID, Cluster: i.Cluster, Generation: i.Generation, Service: i.Service,
 		Revision: int64(i.Revision), RevisionDigest: i.RevisionDigest, State: instanceStates.toWire(i.State),
-		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created),
+		Addresses: i.Addresses, Fingerprint: i.Fingerprint, Created: timeToWire(i.Created), Cgroup: i.Cgroup,
 	}
 	if i.Exit != nil {
 		w.Exit = &driverv1.Exit{
@@ -281,6 +281,7 @@ func instanceFromWire(w *driverv1.Instance) sdk.Instance {
 		ID: w.GetId(), Cluster: w.GetCluster(), Generation: w.GetGeneration(), Service: w.GetService(),
 		Revision: int(w.GetRevision()), RevisionDigest: w.GetRevisionDigest(), State: instanceStates.fromWire(w.GetState()),
 		Addresses: w.GetAddresses(), Fingerprint: w.GetFingerprint(), Created: timeFromWire(w.GetCreated()),
+		Cgroup: w.GetCgroup(),
 	}
 	if e := w.GetExit(); e != nil {
 		i.Exit = &sdk.Exit{

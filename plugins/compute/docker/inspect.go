@@ -89,7 +89,11 @@ func (t *target) Inspect(ctx context.Context, id string) (sdk.Instance, error) {
 	if err != nil {
 		return sdk.Instance{}, err
 	}
-	return t.read(ctx, c)
+	seen, err := t.read(ctx, c)
+	if c.State.Running && t.isLocal() {
+		seen.Cgroup = cgroupOf(c)
+	}
+	return seen, err
 }
 
 // List reads all instances of a cluster.

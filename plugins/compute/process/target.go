@@ -155,7 +155,11 @@ func (t *target) Inspect(_ context.Context, id string) (sdk.Instance, error) {
 	if err != nil {
 		return sdk.Instance{}, err
 	}
-	return newInspector(t).read(i)
+	seen, err := newInspector(t).read(i)
+	if seen.State == sdk.StateRunning && i.group.Exists() {
+		seen.Cgroup = filepath.Dir(i.group.ProcsFile())
+	}
+	return seen, err
 }
 
 // List implements shell.Target.

@@ -544,7 +544,11 @@ type Instance struct {
 	Exit *Exit `protobuf:"bytes,11,opt,name=exit,proto3" json:"exit,omitempty"`
 	// How a running instance has changed since Create. If it is absent, the daemon compares fingerprints instead. A Drift
 	// without changes means that the instance has not changed, even if its fingerprint has.
-	Drift         *Drift `protobuf:"bytes,12,opt,name=drift,proto3" json:"drift,omitempty"`
+	Drift *Drift `protobuf:"bytes,12,opt,name=drift,proto3" json:"drift,omitempty"`
+	// The directory of a control group on the driver's machine that has all processes of a running instance, and no
+	// others: of cgroup v2, or of the freezer of cgroup v1. The daemon freezes it for a snapshot of volumes. Only Inspect
+	// needs to set it. If it is empty, the daemon replaces the instance for a snapshot.
+	Cgroup        string `protobuf:"bytes,13,opt,name=cgroup,proto3" json:"cgroup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -661,6 +665,13 @@ func (x *Instance) GetDrift() *Drift {
 		return x.Drift
 	}
 	return nil
+}
+
+func (x *Instance) GetCgroup() string {
+	if x != nil {
+		return x.Cgroup
+	}
+	return ""
 }
 
 // Drift has the changes of an instance since Create. The instance serves until its replacement does.
@@ -2783,7 +2794,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x10\n" +
 	"\x03oom\x18\x03 \x01(\bR\x03oom\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12*\n" +
-	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xa4\x04\n" +
+	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xbc\x04\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -2799,7 +2810,8 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\acreated\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12*\n" +
 	"\x04exit\x18\v \x01(\v2\x16.instar.driver.v1.ExitR\x04exit\x12-\n" +
-	"\x05drift\x18\f \x01(\v2\x17.instar.driver.v1.DriftR\x05drift\x1a<\n" +
+	"\x05drift\x18\f \x01(\v2\x17.instar.driver.v1.DriftR\x05drift\x12\x16\n" +
+	"\x06cgroup\x18\r \x01(\tR\x06cgroup\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
