@@ -19,8 +19,9 @@ type Subject struct {
 	Routes    []core.RouteSpec
 	// Command performs one probe of a check with a command.
 	Command func(ctx context.Context, check core.HealthCheck) error
-	Last    Verdict // the verdict that was reported before a restart, or zero
-	Awaited bool    // requests wait for it, so it is probed often until a probe passes
+	Last    Verdict  // the verdict that was reported before a restart, or zero
+	Awaited bool     // requests wait for it, so it is probed often until a probe passes
+	Freezes *Freezes // nil: it is never frozen
 }
 
 // Run performs the checks of an instance until ctx ends. It calls changed with every new verdict, one call at a time.
@@ -61,7 +62,7 @@ func runCheck(ctx context.Context, check core.HealthCheck, subject Subject, chan
 	}
 	m := NewMachine(check, subject.Last, time.Now())
 	m.awaited = subject.Awaited
-	loop(ctx, m, probe, changed)
+	loop(ctx, m, subject.Freezes.exclude(probe), changed)
 }
 
 // loop probes until ctx ends. After a restart, the first probe of a healthy instance is at a random time in the
