@@ -26,6 +26,8 @@ type VolumeSpec struct {
 	// 0: DefaultKeptSnapshots. Since level 6.
 	Snapshot      bool `json:"snapshot,omitempty"`
 	KeepSnapshots int  `json:"keep_snapshots,omitempty"`
+	// SnapshotBy is SnapshotByFreeze or SnapshotByRestart; empty: see Spec.SnapshotWay. Since level 10.
+	SnapshotBy SnapshotWay `json:"snapshot_by,omitempty"`
 }
 
 // DefaultKeptSnapshots is the default of VolumeSpec.KeepSnapshots.
@@ -134,6 +136,9 @@ type VolumeView struct {
 	Instances []string `json:"instances,omitempty"` // that may use it
 	Declared  bool     `json:"declared,omitempty"`  // by the desired revision of the service
 	Trouble   string   `json:"trouble,omitempty"`   // why it is unavailable: "node n3 is down since 14:03:07 UTC"
+
+	SnapshotBy   SnapshotWay     `json:"snapshot_by,omitempty"`   // how the next snapshot is taken; empty: it has none
+	LastSnapshot *VolumeSnapshot `json:"last_snapshot,omitempty"` // the newest saved one that has the volume
 }
 
 // VolumeSnapshot is a copy of volumes of one service, all from the same moment. It is stored on the node of the
@@ -150,13 +155,18 @@ type VolumeSnapshot struct {
 	Rollout  string       `json:"rollout,omitempty"`  // that requested it; empty: a user or a schedule did
 	By       string       `json:"by,omitempty"`
 	Reason   string       `json:"reason,omitempty"`
-	Live     bool         `json:"live,omitempty"`     // the instance keeps running; tasks of the service prepare the data
+	Live     bool         `json:"live,omitempty"`     // the instance stays; tasks or a freeze stop its writes
 	Released bool         `json:"released,omitempty"` // the tasks after a live one have been requested
 	State    VolumeState  `json:"state"`
 	Created  time.Time    `json:"created"`
 	Taken    time.Time    `json:"taken,omitzero"` // the moment of the data
 	Ended    time.Time    `json:"ended,omitzero"` // when it was saved or failed
 	Failure  string       `json:"failure,omitempty"`
+	// Frozen: it is Live, and the node freezes the instance for the last pass of the copy. Pause is how long that took; 0:
+	// unknown. NotFrozen says why the instance was replaced instead. Since level 10.
+	Frozen    bool     `json:"frozen,omitempty"`
+	Pause     Duration `json:"pause,omitempty"`
+	NotFrozen string   `json:"not_frozen,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
@@ -254,6 +264,10 @@ type VolumeStatus struct {
 	Volumes []VolumeCopy `json:"volumes,omitempty"`
 	Failure string       `json:"failure,omitempty"`
 	At      time.Time    `json:"at"`
+	// Taken, Pause and NotFrozen are for a snapshot that is Frozen. Since level 10.
+	Taken     time.Time `json:"taken,omitzero"`
+	Pause     Duration  `json:"pause,omitempty"`
+	NotFrozen string    `json:"not_frozen,omitempty"`
 }
 
 // VolumeStatusID is the id of a VolumeStatus: "n1/redis/r12".

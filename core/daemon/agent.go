@@ -72,6 +72,7 @@ func (d *Daemon) volumesConfig() agent.Volumes {
 	return agent.Volumes{
 		Dir: d.dir.File("volumes"), Allow: d.cfg.Volumes, Reserved: d.cfg.ReservedVolumes, DataDir: d.dir.Path(),
 		Fstab:    "/etc/fstab",
+		Freezes:  d.dir.File(datadir.Freezes),
 		Unpacker: d.artifacts,
 	}
 }

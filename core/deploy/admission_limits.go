@@ -102,7 +102,7 @@ func newerAttributes(s *proposed) []attribute {
 		strategy(core.LevelApplications, core.StrategyRecreate),
 		{core.LevelApplications, "a volume block", isNew && len(rev.Volumes) > 0},
 		{core.LevelDelivery, "a volume of a container engine", isNew && usesEngineVolume(rev)},
-		{core.LevelDelivery, "a task before or after snapshots", isNew && CopiesLive(rev)},
+		{core.LevelDelivery, "a task before or after snapshots", isNew && rev.HasSnapshotTasks()},
 		{core.LevelDelivery, "snapshot = true in a volume", isNew && savesVolumes(rev)},
 		{core.LevelScaling, "a metrics block", isNew && rev.Metrics != nil},
 		{core.LevelDelivery, "the address of a service, allow_from or depends_on", isNew && usesNeighbours(rev)},
@@ -116,6 +116,7 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelPrograms, "a step with the weight 0", isNew && hasWeightZero(rev)},
 		{core.LevelPrograms, "the mode of a config", isNew && hasConfigMode(rev)},
 		{core.LevelPrograms, "a variable with . or - in its name", isNew && hasDottedVariable(rev)},
+		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
 	}
 }
 
@@ -155,11 +156,8 @@ func usesEngineVolume(s *core.Spec) bool {
 	return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.EngineName() != "" })
 }
 
-// CopiesLive reports whether a service has tasks that prepare its data for a snapshot while it runs.
-func CopiesLive(s *core.Spec) bool {
-	return slices.ContainsFunc(s.Tasks, func(t core.TaskSpec) bool {
-		return t.When == core.TaskBeforeSnapshot || t.When == core.TaskAfterSnapshot
-	})
+func hasSnapshotBy(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.SnapshotBy != "" })
 }
 
 // savesVolumes reports whether rollouts of a service take a snapshot of a volume.

@@ -20,6 +20,7 @@ var volumeSchema = &hcl.BodySchema{
 		{Name: "shared"},
 		{Name: "snapshot"},
 		{Name: "keep_snapshots"},
+		{Name: "snapshot_by"},
 	},
 }
 
@@ -36,6 +37,7 @@ func (s *serviceDecoder) volumes() {
 			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"),
 			Shared:   f.flag("shared"),
 			Snapshot: f.flag("snapshot"), KeepSnapshots: int(f.integer("keep_snapshots", 0)),
+			SnapshotBy: core.SnapshotWay(f.text("snapshot_by", "")),
 		})
 	})
 	s.spec.Single = s.spec.Single || exclusiveVolume(s.spec) != ""
@@ -141,6 +143,21 @@ func (s *serviceChecker) volumeSnapshots() {
 			s.fault("Out of range", fmt.Sprintf("keep_snapshots must be between 1 and %d, not %d.",
 				maxKeptSnapshots, v.KeepSnapshots), at("keep_snapshots")...)
 		}
+		s.snapshotBy(v, at("snapshot_by"))
+	}
+}
+
+func (s *serviceChecker) snapshotBy(v *core.VolumeSpec, at []string) {
+	switch {
+	case v.SnapshotBy == "":
+	case v.SnapshotBy != core.SnapshotByFreeze && v.SnapshotBy != core.SnapshotByRestart:
+		s.fault("Invalid value", fmt.Sprintf(`snapshot_by must be "freeze" or "restart", not %q.`, v.SnapshotBy), at...)
+	case v.Source != "" || v.Shared:
+		s.fault("No snapshots", "A volume with source or shared has no snapshots. Remove snapshot_by.", at...)
+	case v.SnapshotBy == core.SnapshotByRestart && s.spec.HasSnapshotTasks():
+		s.fault("Conflicting snapshots",
+			`With snapshot_by = "restart", the tasks before and after snapshots would not run. Remove them or snapshot_by.`,
+			at...)
 	}
 }
 
@@ -174,6 +191,7 @@ func (f *flattener) volumes(s *core.Spec) {
 				f.add(at+"."+name, "true")
 			}
 		}
+		f.word(at+".snapshot_by", quoted(string(v.SnapshotBy)))
 		if v.KeepSnapshots != 0 {
 			f.number(at+".keep_snapshots", int64(v.KeepSnapshots))
 		}

@@ -28,6 +28,7 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	svc, _ := Services.Get(r, vol.Service)
 	rev, _ := Revisions.Get(r, core.RevisionID(vol.Service, svc.Revision))
 	view.Declared = declares(&rev.Spec, vol.Name)
+	view.SnapshotBy, view.LastSnapshot = describeSnapshots(r, &vol)
 	status, reported := NodeStatuses.Get(r, vol.Node)
 	member, joined := Members.Get(r, vol.Node)
 	switch {

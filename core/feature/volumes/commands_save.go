@@ -11,9 +11,8 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// SaveVolumes requests a snapshot of volumes of a service; without names, of all. If the service has tasks for
-// snapshots, they prepare the data for the copy while the service runs. Otherwise the only instance is replaced: the
-// data is copied after the old one has ended and before the new one starts, while requests wait.
+// SaveVolumes requests a snapshot of volumes of a service; without names, of all. core.SnapshotWay describes how the
+// writes of its instance are stopped.
 func (f *Feature) SaveVolumes(
 	ctx context.Context, meta core.Meta, service string, names []string,
 ) (core.VolumeSnapshot, error) {
@@ -28,7 +27,10 @@ func (f *Feature) SaveVolumes(
 		}
 		s = f.newVolumeSnapshot(tx, meta, service, vols)
 		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, s.Revision))
-		s.Live = deploy.CopiesLive(&rev.Spec) && !state.VolumesAtRest(tx, service)
+		if !state.VolumesAtRest(tx, service) {
+			way := state.SnapshotWay(tx, &rev.Spec, s.Has)
+			s.Live, s.Frozen = way != core.SnapshotByRestart, way == core.SnapshotByFreeze
+		}
 		state.VolumeSnapshots.Put(tx, s.ID(), s)
 		return nil
 	})

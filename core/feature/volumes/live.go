@@ -5,9 +5,33 @@ import (
 	"fmt"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
+
+// acceptReady continues a snapshot whose node has room for it. If the node cannot freeze the instance, the instance is
+// replaced instead. Nothing has waited for the snapshot so far, so a rollout or a restore may have begun.
+func (s *step) acceptReady(v *core.VolumeSnapshot, status *core.VolumeStatus) {
+	if status.NotFrozen != "" {
+		if deploy.CurrentRollout(s.tx, s.service) != "" || state.VolumesBusy(s.tx, s.service) != "" {
+			s.endVolumeSnapshot(v, core.VolumeFailed, "a rollout or a restore has begun before the data was copied")
+			return
+		}
+		v.Live, v.Frozen, v.NotFrozen = false, false, status.NotFrozen
+	}
+	v.State = core.VolumeReady
+	s.putVolumeSnapshot(v, core.VerbVolumePrepare, "there is room for the snapshot")
+}
+
+// acceptCopy records what a node has saved. The data of a frozen instance is from the end of the copy. That time is
+// from the node's clock, so it counts only if it is plausible.
+func (s *step) acceptCopy(v *core.VolumeSnapshot, status *core.VolumeStatus) {
+	v.Volumes, v.Pause = status.Volumes, status.Pause
+	if status.Taken.After(v.Taken) && !status.Taken.After(s.now) {
+		v.Taken = status.Taken
+	}
+}
 
 // prepareLive runs the service's tasks before a snapshot, one after the other. Then it requests the copy, while the
 // service runs.

@@ -68,12 +68,11 @@ func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
 		switch {
 		case !done:
 		case status.State == core.VolumeReady:
-			v.State = core.VolumeReady
-			s.putVolumeSnapshot(v, core.VerbVolumePrepare, "there is room for the snapshot")
+			s.acceptReady(v, &status)
 		case status.State == core.VolumeSaved && v.Live && s.isDisturbed(v):
 			s.endVolumeSnapshot(v, core.VolumeFailed, "an instance has started or ended while the data was copied")
 		case status.State == core.VolumeSaved:
-			v.Volumes = status.Volumes
+			s.acceptCopy(v, &status)
 			s.endVolumeSnapshot(v, core.VolumeSaved, "")
 		default:
 			s.endVolumeSnapshot(v, core.VolumeFailed, status.Failure)

@@ -146,6 +146,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	a.started = time.Now().UTC()
+	a.thawAll()
 	watch := a.cfg.State.Watch()
 	defer watch.Stop()
 	if err := a.cfg.State.Ready(ctx); err != nil {

@@ -45,6 +45,8 @@ type worker struct {
 
 	hidden atomic.Pointer[strings.Replacer] // see hider
 
+	freezes health.Freezes // for snapshots of volumes
+
 	mu      sync.Mutex
 	inst    core.Instance
 	status  core.InstanceStatus

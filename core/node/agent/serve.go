@@ -45,7 +45,7 @@ func (w *worker) check(ctx context.Context) {
 	}
 	health.Run(ctx, health.Subject{
 		Checks: revision.Spec.Health, Addresses: status.Addresses, Routes: revision.Spec.Routes,
-		Command: w.newHealthCommand(),
+		Command: w.newHealthCommand(), Freezes: &w.freezes,
 		Last:    health.Verdict{Healthy: status.Healthy, Reason: status.Unhealthy},
 		Awaited: revision.Spec.Rollout.Strategy == core.StrategyRecreate,
 	}, w.setVerdict)

@@ -26,6 +26,7 @@ type Volumes struct {
 	Reserved map[string][]string
 	DataDir  string // of instard, which services must not use; empty: only Dir
 	Fstab    string // the file with the mount points of the machine; empty: none
+	Freezes  string // the directory for the leases of frozen instances
 }
 
 // Unpacker writes the snapshots of volumes that are in a restored snapshot of the cluster into the node's directory of

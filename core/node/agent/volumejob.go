@@ -55,10 +55,16 @@ func (a *Agent) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) vo
 				}
 				dirs = append(dirs, dir.Volume(s.Service, v.Name, v.Number))
 			}
-			return core.VolumeStatus{State: core.VolumeReady}, dir.CheckSpace(dirs...)
+			if err := dir.CheckSpace(dirs...); err != nil || !s.Frozen {
+				return core.VolumeStatus{State: core.VolumeReady}, err
+			}
+			return a.prepareFreeze(ctx, s)
 		}
 	case core.VolumeSaving:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
+			if s.Frozen && dir.CheckSnapshot(s.Service, s.Name) != nil { // Save only measures a complete one
+				return a.saveFrozen(ctx, dir, s)
+			}
 			copies, err := dir.Save(ctx, s, s.Live)
 			return core.VolumeStatus{State: core.VolumeSaved, Volumes: copies}, err
 		}

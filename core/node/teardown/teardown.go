@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/guard"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
 )
 
@@ -67,6 +68,7 @@ func (t *teardown) run(ctx context.Context, dataDir string, logger hclog.Logger)
 	if err != nil {
 		return Torn{}, err
 	}
+	t.note(guard.ThawAll(dir.File(datadir.Freezes))) // a frozen program cannot stop
 	var group sync.WaitGroup
 	for _, target := range record.Targets {
 		group.Go(func() { t.note(t.target(ctx, host, record, &target)) })

@@ -116,6 +116,9 @@ const Advisories = "advisories"
 // Certificates is the name that the certificates of routes are kept under, in memory: see agent.Certificates.
 const Certificates = "certificates"
 
+// Freezes is the directory with a lease for each instance that is frozen for a snapshot.
+const Freezes = "freezes"
+
 // Output is the directory of the last lines of destroyed instances.
 const Output = "output"
 

@@ -131,7 +131,13 @@ func (u commands) volumeShow(c *cli.Context, api *client.Client, service, name s
 	if err != nil {
 		return err
 	}
-	return u.Show(c, v, func() error { return u.volumeTable([]core.VolumeView{v}) })
+	return u.Show(c, v, func() error {
+		if err := u.volumeTable([]core.VolumeView{v}); err != nil {
+			return err
+		}
+		u.saySnapshots(&v)
+		return nil
+	})
 }
 
 func (u commands) volumeRemove(c *cli.Context, api *client.Client, service, name string) error {

@@ -21,8 +21,10 @@ import (
 func (u commands) volumeSnapshotCommand() *cli.Command {
 	return &cli.Command{
 		Name: "snapshot", Usage: "take a snapshot of a volume, or of all volumes of a service", ArgsUsage: "SERVICE[/VOLUME]",
-		Description: "The service's instance is replaced by a new one, and the copy is made between the two, so it " +
-			"is exact. Requests wait meanwhile.\n" +
+		Description: "The data is copied while the program runs. For the last changes the program is frozen, so the " +
+			"snapshot has one instant, as after a power cut.\n" +
+			"With snapshot_by = \"restart\" in the volume, or if the instance cannot be frozen, it is replaced by a new " +
+			"one, and the copy is made between the two. Requests wait meanwhile.\n" +
 			"If the service has tasks with when = \"before_snapshot\", these make the data ready, and the instance stays.\n\n" +
 			"Examples:\n  instar volume snapshot redis\n  instar volume snapshot list redis\n" +
 			"  instar volume snapshot remove redis 20261223t041502z",
@@ -105,6 +107,7 @@ func (u commands) volumeSave(c *cli.Context) error {
 	return u.Show(c, s, func() error {
 		files, bytes := sumOf(&s)
 		u.SayDone("snapshot %s   %s in %s\n", s.ID(), table.Size(bytes), english.Count(files, "file"))
+		u.Say("  %s\n", pauseText(&s))
 		return nil
 	})
 }

@@ -49,6 +49,15 @@ service "copied" {
     snapshot       = true
     keep_snapshots = 1001
   }
+  volume "way" {
+    path        = "way"
+    snapshot_by = "tasks"
+  }
+  volume "with" {
+    path        = "with"
+    shared      = true
+    snapshot_by = "freeze"
+  }
 }
 
 config "db-conf" { data = "x" }
