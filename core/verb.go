@@ -169,6 +169,9 @@ const (
 const (
 	VerbVolumeFailed         Verb = "volume.failed"
 	VerbVolumeForget         Verb = "volume.forget"
+	VerbVolumeMove           Verb = "volume.move"
+	VerbVolumeMoveCancel     Verb = "volume.move.cancel"
+	VerbVolumeMoved          Verb = "volume.moved"
 	VerbVolumePrepare        Verb = "volume.prepare"
 	VerbVolumeReady          Verb = "volume.ready"
 	VerbVolumeRemove         Verb = "volume.remove"
@@ -178,6 +181,7 @@ const (
 	VerbVolumeRestoring      Verb = "volume.restoring"
 	VerbVolumeSave           Verb = "volume.save"
 	VerbVolumeSaved          Verb = "volume.saved"
+	VerbVolumeSend           Verb = "volume.send"
 	VerbVolumeSnapshot       Verb = "volume.snapshot"
 	VerbVolumeSnapshotRemove Verb = "volume.snapshot.remove"
 	VerbVolumeUpdate         Verb = "volume.update"

@@ -84,6 +84,9 @@ type Volume struct {
 	RenamedTo string `json:"renamed_to,omitempty"`
 	// Former is set if the volume was renamed. Its node moves the directory. Since level 8.
 	Former *VolumeHistory `json:"former,omitempty"`
+	// Arrives names the move that has brought the data. Its node gives the directory of that move the volume's number.
+	// Since level 10.
+	Arrives string `json:"arrives,omitempty"`
 }
 
 // VolumeHistory has the earlier names of a volume, the oldest first. The data is under one of them until its node has
@@ -139,6 +142,8 @@ type VolumeView struct {
 
 	SnapshotBy   SnapshotWay     `json:"snapshot_by,omitempty"`   // how the next snapshot is taken; empty: it has none
 	LastSnapshot *VolumeSnapshot `json:"last_snapshot,omitempty"` // the newest saved one that has the volume
+	// Move is the newest move of the volume; nil: none.
+	Move *VolumeMove `json:"move,omitempty"`
 }
 
 // VolumeSnapshot is a copy of volumes of one service, all from the same moment. It is stored on the node of the
@@ -213,12 +218,14 @@ func (s *VolumeSnapshot) Has(volume string) bool {
 // VolumeRestore replaces the data of volumes with that of a snapshot, while no instance uses them. The leader and
 // commands write this object. Since level 6.
 type VolumeRestore struct {
-	Format   int      `json:"format"`
-	Service  string   `json:"service"`
-	Name     string   `json:"name"` // never used twice in a service
-	Node     string   `json:"node"`
-	Snapshot string   `json:"snapshot"` // the name of the snapshot to restore
-	Volumes  []string `json:"volumes"`  // sorted
+	Format   int    `json:"format"`
+	Service  string `json:"service"`
+	Name     string `json:"name"` // never used twice in a service
+	Node     string `json:"node"`
+	Snapshot string `json:"snapshot"` // the name of the snapshot to restore
+	// From is the node that has the snapshot, if the volumes have moved since; empty: Node has it. Since level 10.
+	From    string   `json:"from,omitempty"`
+	Volumes []string `json:"volumes"` // sorted
 	// the name of the snapshot that is taken first, of the data to replace; empty: there is no such data
 	Saved   string      `json:"saved,omitempty"`
 	Rollout string      `json:"rollout,omitempty"` // the rollback that waits for it; empty: none
@@ -250,7 +257,8 @@ const (
 
 // Over reports whether instances do not have to wait for the snapshot or restore any more.
 func (s VolumeState) Over() bool {
-	return s == VolumeSaved || s == VolumeRestored || s == VolumeFailed || s == VolumeRemoving || s == VolumeLost
+	return s == VolumeSaved || s == VolumeRestored || s == VolumeFailed || s == VolumeRemoving || s == VolumeLost ||
+		s == VolumeMoved
 }
 
 // VolumeStatus is a node's report of a finished step of a snapshot or restore. The leader deletes it after reading it.
@@ -268,6 +276,8 @@ type VolumeStatus struct {
 	Taken     time.Time `json:"taken,omitzero"`
 	Pause     Duration  `json:"pause,omitempty"`
 	NotFrozen string    `json:"not_frozen,omitempty"`
+	// Progress is that of a move. Since level 10.
+	Progress *VolumeProgress `json:"progress,omitempty"`
 }
 
 // VolumeStatusID is the id of a VolumeStatus: "n1/redis/r12".

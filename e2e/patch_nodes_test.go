@@ -39,6 +39,14 @@ echo "$INSTAR_NODE ends" >> "$here/log"
 
 func newMaintained(t *testing.T) *maintained {
 	t.Helper()
+	return newMaintainedBy(t, neighbours)
+}
+
+// newMaintainedBy is newMaintained with the function that starts the nodes.
+func newMaintainedBy(
+	t *testing.T, start func(*testing.T, ...func(*node.ClusterOptions)) (*members, context.Context),
+) *maintained {
+	t.Helper()
 	dir := t.TempDir()
 	script := filepath.Join(dir, "update")
 	write := func(name, text string, mode os.FileMode) {
@@ -56,7 +64,7 @@ func newMaintained(t *testing.T) *maintained {
 		write(filepath.Join(root, "proc/sys/kernel/osrelease"), "6.1.0-30-amd64\n", 0o600)
 		write(filepath.Join(root, "run/reboot-required"), "", 0o600)
 	}
-	m, ctx := neighbours(t, func(o *node.ClusterOptions) {
+	m, ctx := start(t, func(o *node.ClusterOptions) {
 		targets := o.NodeConfig
 		o.NodeConfig = func(i int) string {
 			return targets(i) + fmt.Sprintf("maintenance {\n  command = [%q]\n  timeout = \"5m\"\n  root = %q\n}\n",

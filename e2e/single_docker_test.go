@@ -21,6 +21,7 @@ import (
 // writers send lines to a ledger, and remember the acknowledged ones.
 type writers struct {
 	url    string
+	dial   dialer // nil: that of this machine
 	stop   chan struct{}
 	group  sync.WaitGroup
 	mu     sync.Mutex
@@ -30,7 +31,7 @@ type writers struct {
 
 // write sends lines one after the other, on one connection or on a new one for each.
 func (w *writers) write(name string, keep bool) {
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: !keep}}
+	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: !keep, DialContext: w.dial}}
 	defer client.CloseIdleConnections()
 	for n := 0; ; n++ {
 		select {
@@ -145,17 +146,7 @@ service "shop" {
 // judge compares the content of the ledger with the acknowledged lines.
 func (w *writers) judge(t *testing.T) {
 	t.Helper()
-	res, err := http.Get(w.url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := io.ReadAll(res.Body)
-	if err := res.Body.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := w.read(t)
 	kept, lost := map[string]bool{}, 0
 	for line := range bytes.Lines(data) {
 		kept[string(bytes.TrimSpace(line))] = true
@@ -170,6 +161,23 @@ func (w *writers) judge(t *testing.T) {
 		t.Errorf("%d of %d acknowledged writes are lost; %d requests failed, the first: %s",
 			lost, len(w.acked), len(w.failed), strings.Join(w.failed[:min(5, len(w.failed))], "\n"))
 	}
+}
+
+// read returns the content of the ledger.
+func (w *writers) read(t *testing.T) []byte {
+	t.Helper()
+	res, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: w.dial}}).Get(w.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := io.ReadAll(res.Body)
+	if err := res.Body.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
 }
 
 // importLedger creates an image of the ledger in the engine.

@@ -50,8 +50,8 @@ func TestInterruptStopsWhatCannotMove(t *testing.T) {
 		return err == nil && left.Drain == nil
 	})
 
-	if out := m.must(t, "node", "drain", "n2"); !strings.Contains(out,
-		"its volume db/data is there; -interrupt stops it") {
+	if out := m.must(t, "node", "drain", "n2"); !strings.Contains(out, "); -interrupt stops it") ||
+		!strings.Contains(out, "its volume db/data is there and cannot move (no other node can run service db") {
 		t.Errorf("the drain does not say what stays:\n%s", out)
 	}
 	if out := m.must(t, "node", "drain", "n2", "-interrupt", "-wait"); !strings.Contains(out, "node n2 is empty") {

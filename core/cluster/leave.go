@@ -71,7 +71,7 @@ func (c *Cluster) drainPeer(ctx context.Context, peer mesh.Peer, request leaveRe
 		})
 }
 
-// awaitNoInstances waits until the store has no instance on this node.
+// awaitNoInstances waits until the store has no instance on this node, and its volumes have moved.
 func (c *Cluster) awaitNoInstances(ctx context.Context) error {
 	watch := c.cfg.State.Watch()
 	defer watch.Stop()
@@ -81,18 +81,31 @@ func (c *Cluster) awaitNoInstances(ctx context.Context) error {
 		for range state.Instances.By(view, state.ByNode, c.cfg.Node) {
 			count++
 		}
+		left := english.CountOf(count, "instance is", "instances are")
 		if count == 0 {
-			return nil
+			services := volumesToMove(view, c.cfg.Node)
+			if len(services) == 0 {
+				return nil
+			}
+			left = "the volumes of " + english.Some(services, 3) + " are"
 		}
 		select {
 		case <-watch.Changed():
 			watch.Take()
 		case <-ctx.Done():
 			return core.Errorf(core.CodeTimeout, "%s still on node %q: %w",
-				english.CountOf(count, "instance is", "instances are"), c.cfg.Node, ctx.Err()).
+				left, c.cfg.Node, ctx.Err()).
 				WithHint("it stays drained; repeat the command to go on, or: instar node drain -undo %s", c.cfg.Node)
 		}
 	}
+}
+
+// volumesToMove returns the services whose data would be lost if a node left now, although its drain can move volumes.
+func volumesToMove(r state.Reader, node string) []string {
+	if !state.MovesVolumesAway(r, node) || !state.CanTransfer(r, node) || !state.HasLevel(r, core.LevelResilience) {
+		return nil
+	}
+	return state.ManagedVolumesOn(r, node)
 }
 
 // transferTimeout is the timeout for another voter to become the leader.

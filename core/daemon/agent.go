@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/volumecopy"
 	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/mesh"
+	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -54,6 +57,9 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Stopped:      d.shutdown.Stopped(),
 			Booted:       d.shutdown.HasBooted(),
 		}
+		if d.volumes != nil {
+			config.Volumes.Copier = d.volumes
+		}
 		if d.relay != nil {
 			config.Relays = d.relay
 		}
@@ -65,6 +71,16 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		}
 		d.log.Info("the store has been restored; the new agent only observes until the recovery is approved")
 	}
+}
+
+// startVolumeCopies answers the nodes that fetch volumes from this one.
+func (d *Daemon) startVolumeCopies(context.Context) error {
+	d.volumes = &volumecopy.Exchange{
+		Node: d.cfg.Node, Dir: volumedir.Dir(d.volumesConfig().Dir), State: d.state, Current: d.current,
+		Layer: d.mesh.Protocol(mesh.Volume), Logger: d.log.Named("volumes"),
+	}
+	d.background("copies of volumes", d.volumes.Run)
+	return nil
 }
 
 // volumesConfig configures the agent's volumes.

@@ -20,6 +20,7 @@ import (
 	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/node/relay"
 	"github.com/instarhq/instar/core/node/shutdown"
+	"github.com/instarhq/instar/core/node/volumecopy"
 	"github.com/instarhq/instar/core/observe/measurements/collect"
 	"github.com/instarhq/instar/core/observe/measurements/export"
 	"github.com/instarhq/instar/core/observe/measurements/query"
@@ -56,6 +57,7 @@ type Daemon struct {
 	shutdown   *shutdown.Node
 	recording  sync.Mutex // held while targets are added to the node's record
 	artifacts  *artifacts.Exchange
+	volumes    *volumecopy.Exchange // nil on a single node
 	scanner    *scanner.Scanner
 	sboms      *sbom.Maker
 	advisories *advisories.Library

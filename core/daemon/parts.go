@@ -49,6 +49,7 @@ func (d *Daemon) parts() []part {
 		{"shutdown", everyNode, d.startShutdown, nil},
 		{"leader", everyNode, d.startLeader, nil},
 		{"links", everyNode, d.startLinks, nil},
+		{"copies of volumes", memberOnly, d.startVolumeCopies, nil},
 		{"agent", everyNode, d.startAgent, nil},
 		{"machine", everyNode, d.startMachine, nil},
 		{"telemetry", everyNode, d.startTelemetry, d.stopTelemetry},

@@ -34,7 +34,10 @@ const floorShift = 40
 // RouteFloor returns a number that is lower than the generation of each route that was written after the newest
 // restore. Data planes may have routes that the restored state lacks: their generations are not above it. It is 0 if
 // there never was a restore.
-func RouteFloor(r Reader) uint64 {
+func RouteFloor(r Reader) uint64 { return (Generation(r) - 1) << floorShift }
+
+// Generation returns the generation of the cluster: 1, and one more after each restore.
+func Generation(r Reader) uint64 {
 	generation := uint64(1)
 	for origin := range Lineages.All(r) {
 		_, last, _ := strings.Cut(origin[strings.Index(origin, "/")+1:], "/")
@@ -42,7 +45,7 @@ func RouteFloor(r Reader) uint64 {
 			generation = max(generation, n)
 		}
 	}
-	return (generation - 1) << floorShift
+	return generation
 }
 
 // CurrentRecovery returns the current recovery; the zero Recovery if there is none.

@@ -91,6 +91,10 @@ var (
 		func(v *core.VolumeRestore) int { return v.Format }, func(v core.VolumeRestore) keys {
 			return keys{service: v.Service, node: v.Node}
 		})
+	VolumeMoves = register(core.KindVolumeMove, core.LevelResilience,
+		func(v *core.VolumeMove) int { return v.Format }, func(v core.VolumeMove) keys {
+			return keys{service: v.Service, node: v.To}
+		})
 	VolumeStatuses = register(core.KindVolumeStatus, core.LevelDelivery,
 		func(v *core.VolumeStatus) int { return v.Format }, func(v core.VolumeStatus) keys {
 			return keys{service: v.Service, node: v.Node}

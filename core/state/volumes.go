@@ -29,6 +29,9 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	rev, _ := Revisions.Get(r, core.RevisionID(vol.Service, svc.Revision))
 	view.Declared = declares(&rev.Spec, vol.Name)
 	view.SnapshotBy, view.LastSnapshot = describeSnapshots(r, &vol)
+	if move, _ := VolumeMoveOf(r, vol.Service); move.Has(vol.Name) && !move.Created.Before(vol.Created) {
+		view.Move = &move
+	}
 	status, reported := NodeStatuses.Get(r, vol.Node)
 	member, joined := Members.Get(r, vol.Node)
 	switch {
@@ -40,7 +43,7 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	return view
 }
 
-// VolumesBusy names the snapshot or restore that must end before an instance of a service starts; empty: there is none.
+// VolumesBusy names the snapshot, restore or move that must end before an instance of a service starts; empty: none.
 func VolumesBusy(r Reader, service string) string {
 	for _, s := range VolumeSnapshots.By(r, ByService, service) {
 		if !s.State.Over() && !s.Live {
@@ -49,6 +52,9 @@ func VolumesBusy(r Reader, service string) string {
 	}
 	if restore, there := VolumeRestores.Get(r, service); there && !restore.State.Over() {
 		return "its data is back from snapshot " + VolumeSnapshotName(&restore) + " on node " + restore.Node
+	}
+	if move, _ := VolumeMoves.Get(r, service); move.IsSwitching() {
+		return "its data has moved to node " + move.To
 	}
 	return ""
 }
@@ -61,14 +67,17 @@ func VolumeSnapshotName(r *core.VolumeRestore) string {
 // VolumesAtRest reports whether no instance uses the volumes of a service. An instance on a node that does not answer
 // may use them.
 func VolumesAtRest(r Reader, service string) bool {
-	for id, inst := range Instances.By(r, ByService, service) {
-		status, _ := InstanceStatuses.Get(r, id)
-		member, _ := Members.Get(r, inst.Node)
-		if !inst.Waits && status.Phase != core.InstanceGone && member.State != core.MemberRemoved {
+	for _, inst := range Instances.By(r, ByService, service) {
+		if mayRun(r, &inst) {
 			return false
 		}
 	}
 	return true
+}
+
+func mayRun(r Reader, inst *core.Instance) bool {
+	status, _ := InstanceStatuses.Get(r, inst.ID)
+	return !inst.Waits && status.Phase != core.InstanceGone && !IsRemoved(r, inst.Node)
 }
 
 func declares(s *core.Spec, volume string) bool {

@@ -31,3 +31,27 @@ func (c *Client) RenameVolume(ctx context.Context, w Write, service, name, to st
 func volumePath(service, name string) string {
 	return "/v1/volumes/" + url.PathEscape(service) + "/" + url.PathEscape(name)
 }
+
+// PlanVolumeMove returns the move that MoveVolumes would begin, or its refusal.
+func (c *Client) PlanVolumeMove(ctx context.Context, service, to string) (core.VolumeMove, error) {
+	return get[core.VolumeMove](ctx, c, volumeMovePath(service)+"/plan", url.Values{"to": {to}})
+}
+
+// MoveVolumes begins to move the volumes of a service to a node.
+func (c *Client) MoveVolumes(ctx context.Context, w Write, service, to string) (core.VolumeMove, error) {
+	return post[core.VolumeMove](ctx, c, http.MethodPost, volumeMovePath(service), w, map[string]string{"to": to})
+}
+
+// VolumeMove reads the newest move of a service's volumes.
+func (c *Client) VolumeMove(ctx context.Context, service string) (core.VolumeMove, error) {
+	return get[core.VolumeMove](ctx, c, volumeMovePath(service), nil)
+}
+
+// CancelVolumeMove ends a move before its switch.
+func (c *Client) CancelVolumeMove(ctx context.Context, w Write, service string) (core.Applied, error) {
+	return c.write(ctx, http.MethodDelete, volumeMovePath(service), w, nil)
+}
+
+func volumeMovePath(service string) string {
+	return "/v1/services/" + url.PathEscape(service) + "/volume-move"
+}

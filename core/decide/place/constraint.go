@@ -77,7 +77,7 @@ func (r *Request) exclusion(t *Target) (one, several string) {
 			return one, several
 		}
 	}
-	if t.Closed != "" {
+	if t.Closed != "" && (len(r.Volumes) == 0 || !r.Volumes[0].DespiteDrain) { // all volumes are on this node
 		return "is " + t.Closed, "are " + t.Closed
 	}
 	return "", ""

@@ -42,7 +42,11 @@ type Request struct {
 }
 
 // Volume is a volume and the node that has its data.
-type Volume struct{ Name, Node string }
+type Volume struct {
+	Name, Node string
+	// DespiteDrain: the node is closed only by a drain, and takes the instances until the data has moved.
+	DespiteDrain bool
+}
 
 // Place returns places for as many instances of the request as there is room for. If some have none, why describes the
 // shortage of each target. The ledger does not change: the caller calls Set for the places that it uses.

@@ -94,7 +94,7 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 		return core.DrainView{}, ErrNoMember(view, node)
 	}
 	out := core.DrainView{Node: node, Drain: m.Drain, Left: []core.DrainLeft{}}
-	shared, left, tasks := state.SharedTargets(view), map[string]*core.DrainLeft{}, map[string]string{}
+	shared, left, waits := state.SharedTargets(view), map[string]*core.DrainLeft{}, map[string]string{}
 	for _, inst := range state.Instances.By(view, state.ByNode, node) {
 		if shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
 			continue
@@ -104,17 +104,21 @@ func Drained(view *state.View, node string, now time.Time) (core.DrainView, erro
 		}
 		left[inst.Service].Instances++
 		if inst.Run != "" {
-			tasks[inst.Service] = "the end of task " + inst.Run
+			waits[inst.Service] = "the end of task " + inst.Run
 		}
 		if inst.Desired != core.DesiredRun {
 			left[inst.Service].Ending++
 		}
 	}
+	for _, service := range planning.LeavingVolumes(view, node) {
+		left[service] = cmp.Or(left[service], &core.DrainLeft{Service: service})
+		waits[service] = planning.DescribeMove(view, service, m.Drain)
+	}
 	pinned := planning.Pinned(view, node)
 	for _, service := range slices.Sorted(maps.Keys(left)) {
 		left[service].Pinned = pinned[service]
 		if out.Drain != nil {
-			left[service].Waiting = cmp.Or(tasks[service], planning.Waiting(view, service, now))
+			left[service].Waiting = cmp.Or(waits[service], planning.Waiting(view, service, now))
 		}
 		out.Left = append(out.Left, *left[service])
 	}

@@ -55,11 +55,25 @@ func Pinned(r state.Reader, node string) map[string]string {
 			declared := &revision.Spec.Volumes[i]
 			if vol, there := state.Volumes.Get(r, core.VolumeID(inst.Service, declared.Name)); there && vol.Exists() &&
 				vol.Node == node && declared.StaysOnNode() {
-				out[inst.Service] = "its volume " + vol.ID() + " is there"
+				if why := whyPinned(r, &vol); why != "" {
+					out[inst.Service] = why
+				}
 			}
 		}
 	}
 	return out
+}
+
+// whyPinned returns why a volume keeps its service on its node; empty: a drain moves it.
+func whyPinned(r state.Reader, vol *core.Volume) string {
+	there := "its volume " + vol.ID() + " is there"
+	if member, _ := state.Members.Get(r, vol.Node); member.Drain != nil && member.Drain.Interrupt {
+		return there
+	}
+	if why := whyVolumesStay(r, vol.Service, vol.Node); why != "" {
+		return there + " and cannot move (" + why + ")"
+	}
+	return ""
 }
 
 // fitsElsewhere reports whether a target of another node can take instances of a spec, when it has free resources.

@@ -69,6 +69,7 @@ func ViewWith(
 	v.Data = readData(r, &v)
 	v.Shutdown = readShutdown(r, &v)
 	v.Targets, v.Nodes, v.Shared = trafficTargets(r), nodesOf(r), state.SharedTargets(r)
+	keepDrainedNodeOpen(r, &v)
 	v.Floor, v.KeepRoutesUntil = readRestoreLimits(r, &v)
 	return v, true
 }

@@ -9,13 +9,19 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// requireVolumeNodes makes the placement use only the node that has the data of the service.
+// requireVolumeNodes makes the placement use only the node that has the data of the service, or is about to get it.
 func requireVolumeNodes(r state.Reader, req *place.Request, spec *core.Spec) {
 	for i := range spec.Volumes {
 		vol, there := state.Volumes.Get(r, core.VolumeID(req.Service, spec.Volumes[i].Name))
-		if there && vol.Exists() && spec.Volumes[i].StaysOnNode() {
-			req.Volumes = append(req.Volumes, place.Volume{Name: vol.ID(), Node: vol.Node})
+		if !there || !vol.Exists() || !spec.Volumes[i].StaysOnNode() {
+			continue
 		}
+		if move, _ := state.VolumeMoves.Get(r, req.Service); move.IsSwitching() && move.Has(vol.Name) {
+			vol.Node = move.To
+		}
+		req.Volumes = append(req.Volumes, place.Volume{
+			Name: vol.ID(), Node: vol.Node, DespiteDrain: state.MovesVolumesAway(r, vol.Node) && answers(r, vol.Node),
+		})
 	}
 }
 

@@ -281,6 +281,8 @@ func remainingInstances(r *state.View, node string, now time.Time) string {
 	}
 	left := &drained.Left[max(0, slices.IndexFunc(drained.Left, func(l core.DrainLeft) bool { return l.Pinned == "" }))]
 	switch {
+	case left.Instances == 0:
+		return "service " + left.Service + " waits for " + left.Waiting
 	case left.Ending == left.Instances, left.Pinned != "" && drained.Drain != nil && drained.Drain.Interrupt:
 		return "instances of service " + left.Service + " are being stopped"
 	case left.Waiting != "":

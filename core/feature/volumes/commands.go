@@ -57,7 +57,7 @@ func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
 			return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.Name == vol.Name })
 		})
 	}
-	if state.VolumesBusy(r, vol.Service) != "" {
+	if move, _ := state.VolumeMoves.Get(r, vol.Service); move.IsActive() || state.VolumesBusy(r, vol.Service) != "" {
 		return checkVolumesIdle(r, vol.Service)
 	}
 	return nil
@@ -106,6 +106,9 @@ func checkRename(r state.Reader, id string, old, target *core.Volume) error {
 	case old.Source != "":
 		return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not move", id, old.Source).
 			WithObject(core.KindVolume, id).WithHint("declare the same source in the new volume")
+	case old.Arrives != "" && whyUnavailable(r, old.Node, core.NodeUnreachable) != "":
+		return core.Errorf(core.CodeConflict, "volume %s has moved to node %s, which does not answer", id, old.Node).
+			WithObject(core.KindVolume, id).WithHint("try again when the node is ready")
 	case target.Exists():
 		return core.Errorf(core.CodeConflict, "volume %s exists already", target.ID()).
 			WithObject(core.KindVolume, target.ID()).

@@ -63,6 +63,9 @@ func (f *Feature) restoreTo(
 	if begun != nil {
 		restore.Rollout = begun.ID()
 	}
+	if node := nodeAfterMove(tx, from); node != "" {
+		restore.Node, restore.From = node, from.Node
+	}
 	var replaced []core.Volume
 	for _, c := range from.Volumes {
 		if len(names) > 0 && !slices.Contains(names, c.Name) {
@@ -75,19 +78,20 @@ func (f *Feature) restoreTo(
 			return refused("volume %s is %s now; to restore this snapshot, rename it back first", vol.ID(), vol.RenamedTo)
 		case !vol.Exists(): // it was removed, and is created again
 			vol = core.Volume{
-				Format: core.Format, Service: from.Service, Name: c.Name, Node: from.Node, Number: vol.Removed + 1,
+				Format: core.Format, Service: from.Service, Name: c.Name, Node: restore.Node, Number: vol.Removed + 1,
 				Removed: vol.Removed, Created: now,
 			}
 			vol.Restored = true
 			state.Volumes.Put(tx, vol.ID(), vol)
-		case vol.Node != from.Node && state.Nodes.Seq(tx, vol.Node) == 0:
+		case vol.Node != restore.Node && state.Nodes.Seq(tx, vol.Node) == 0:
 			// its machine is lost: the data is restored on the snapshot's node
 			// the old directory is not deleted: if the restore fails, it may be the only copy
-			vol.Node, vol.Restored = from.Node, true
+			vol.Node, vol.Restored, vol.Arrives = restore.Node, true, ""
 			vol.Number++
 			state.Volumes.Put(tx, vol.ID(), vol)
-		case vol.Node != from.Node:
-			return refused("snapshot %s is on node %s, and volume %s on node %s", from.ID(), from.Node, vol.ID(), vol.Node)
+		case vol.Node != restore.Node:
+			return refused("snapshot %s is on node %s, and volume %s on node %s; both need rsync to copy it",
+				from.ID(), from.Node, vol.ID(), vol.Node)
 		case vol.Source != "":
 			return refused("volume %s is the directory %s of node %s now, which instar does not change",
 				vol.ID(), vol.Source, vol.Node)
@@ -154,6 +158,18 @@ func (f *Feature) RollbackWithData(ctx context.Context, meta core.Meta, service 
 		applied.Restore = &restore
 	}
 	return applied, err
+}
+
+// nodeAfterMove returns the node of a snapshot's volumes, if they have moved and it can fetch the snapshot; else empty.
+func nodeAfterMove(r state.Reader, s *core.VolumeSnapshot) string {
+	for _, c := range s.Volumes {
+		vol, _ := state.Volumes.Get(r, core.VolumeID(s.Service, c.Name))
+		if vol.Exists() && vol.Node != s.Node && state.CanTransfer(r, vol.Node) && state.CanTransfer(r, s.Node) &&
+			state.HasLevel(r, core.LevelResilience) {
+			return vol.Node
+		}
+	}
+	return ""
 }
 
 // hasStartedOnData reports whether the new revision of the current rollout may have changed the data.

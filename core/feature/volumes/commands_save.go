@@ -49,6 +49,10 @@ func checkVolumesIdle(r state.Reader, service string) error {
 		return conflict("rollout %s is under way", id).
 			WithHint("follow it with `instar rollout watch %s`, then try again", id)
 	}
+	if move, _ := state.VolumeMoves.Get(r, service); move.IsActive() {
+		return conflict("the volumes of %s are moving to node %s", service, move.To).
+			WithHint("try again afterwards, or end the move: instar volume move %s -cancel", service)
+	}
 	if state.VolumesBusy(r, service) != "" || hasLiveVolumeSnapshot(r, service) {
 		return conflict("another snapshot or restore of the volumes of %s is under way", service).
 			WithHint("`instar volume snapshot list %s` shows it", service)

@@ -20,7 +20,7 @@ func (*Feature) Loops() []loop.Loop {
 		Watches: state.Kinds(),
 		Writes: []core.Kind{
 			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus, core.KindTaskRun,
-			core.KindInstance, core.KindService,
+			core.KindInstance, core.KindService, core.KindVolumeMove, core.KindVolume,
 		},
 		Every: checkEvery,
 		Retry: retry.Backoff{First: 200 * time.Millisecond, Most: checkEvery},
@@ -30,13 +30,16 @@ func (*Feature) Loops() []loop.Loop {
 
 type controller struct{ *loop.Term }
 
-// servicesWithJobs returns the services that have a snapshot or a restore of volumes.
+// servicesWithJobs returns the services that have a snapshot, a restore or a move of volumes.
 func (c *controller) servicesWithJobs() map[string]bool {
 	view, due := c.State.View(), map[string]bool{}
 	for _, s := range state.VolumeSnapshots.All(view) {
 		due[s.Service] = true
 	}
 	for service := range state.VolumeRestores.All(view) {
+		due[service] = true
+	}
+	for service := range state.VolumeMoves.All(view) {
 		due[service] = true
 	}
 	return due
@@ -49,7 +52,7 @@ func (c *controller) dueServices(due loop.Due) map[string]bool {
 		return all
 	}
 	for _, change := range due.Changes {
-		if change.Kind == core.KindMember {
+		if change.Kind == core.KindMember || change.Kind == core.KindNodeStatus || change.Kind == core.KindNode {
 			return all
 		}
 		if all[change.Service] {
@@ -59,7 +62,7 @@ func (c *controller) dueServices(due loop.Due) map[string]bool {
 	return names
 }
 
-// Round advances the snapshots and restores of services, each service in its own transaction.
+// Round advances the snapshots, restores and moves of services, each service in its own transaction.
 func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
 	for name := range c.dueServices(due) {
 		_, err := c.State.Update(ctx, core.VerbVolumeUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
@@ -71,5 +74,8 @@ func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, er
 			return 0, err
 		}
 	}
-	return 0, c.interrupt(ctx)
+	if err := c.interrupt(ctx); err != nil {
+		return 0, err
+	}
+	return c.moveFromDrained(ctx)
 }

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"slices"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/server/route"
@@ -62,7 +63,7 @@ type restoreVolumesInput struct {
 
 // Routes returns the operations on volumes and their snapshots.
 func (f *Feature) Routes() []route.Route {
-	return append(f.volumeRoutes(), f.volumeSnapshotRoutes()...)
+	return slices.Concat(f.volumeRoutes(), f.volumeSnapshotRoutes(), f.moveRoutes())
 }
 
 func (f *Feature) volumeRoutes() []route.Route {
@@ -139,6 +140,61 @@ func (f *Feature) volumeSnapshotRoutes() []route.Route {
 			Roles:   route.Everyone, Scope: route.PathService,
 		}, func(_ context.Context, in *route.ServiceInput) (core.VolumeRestore, error) {
 			return state.VolumeRestores.Find(f.State.View(), in.Service)
+		}),
+	}
+}
+
+type planMoveInput struct {
+	route.ServiceInput
+	To string `query:"to" required:"true" maxLength:"63" doc:"The node that gets the volumes"`
+}
+
+type moveVolumesInput struct {
+	route.WriteInput
+	route.ServiceInput
+	Body struct {
+		To string `json:"to" maxLength:"63" doc:"The node that gets the volumes"`
+	}
+}
+
+type cancelMoveInput struct {
+	route.WriteInput
+	route.ServiceInput
+}
+
+func (f *Feature) moveRoutes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "show-volume-move", Path: "GET /v1/services/{service}/volume-move",
+			Summary: "The newest move of a service's volumes",
+			Roles:   route.Everyone, Scope: route.PathService, Shows: []core.Kind{core.KindVolumeMove},
+		}, func(_ context.Context, in *route.ServiceInput) (core.VolumeMove, error) {
+			move, there := state.VolumeMoveOf(f.State.View(), in.Service)
+			if !there {
+				return move, errNoMove(in.Service)
+			}
+			return move, nil
+		}),
+		route.JSON(route.Operation{
+			ID: "plan-volume-move", Path: "GET /v1/services/{service}/volume-move/plan",
+			Summary: "The move that would begin, or why it is refused",
+			Roles:   route.Operators, Scope: route.PathService, Runs: route.OnLeader,
+		}, func(_ context.Context, in *planMoveInput) (core.VolumeMove, error) {
+			return f.PlanMove(in.Service, in.To)
+		}),
+		route.Write(route.Operation{
+			ID: "move-volumes", Path: "POST /v1/services/{service}/volume-move",
+			Summary: "Move the volumes of a service to another node",
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeMove,
+		}, func(ctx context.Context, meta core.Meta, in *moveVolumesInput) (core.VolumeMove, error) {
+			return f.MoveVolumes(ctx, meta, in.Service, in.Body.To)
+		}),
+		route.Write(route.Operation{
+			ID: "cancel-volume-move", Path: "DELETE /v1/services/{service}/volume-move",
+			Summary: "End a move of volumes before its switch",
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeMoveCancel,
+		}, func(ctx context.Context, meta core.Meta, in *cancelMoveInput) (core.Applied, error) {
+			return f.CancelMove(ctx, meta, in.Service)
 		}),
 	}
 }

@@ -34,6 +34,8 @@ func (s *step) run() {
 		s.advanceRestore(&restore)
 	}
 	s.prune(all, &restore)
+	move, _ := state.VolumeMoves.Get(s.tx, s.service)
+	s.advanceMove(&move)
 }
 
 // takeStatus returns what a node has reported about a snapshot or restore, and deletes the report. It returns false if
@@ -53,6 +55,11 @@ func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
 
 // advanceVolumeSnapshot does the next step of a snapshot, if that can be done now.
 func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
+	if why := whyUnavailable(s.tx, v.Node, core.NodeDown); why != "" && !v.State.Over() {
+		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(v.Node, s.service, v.Name))
+		s.endVolumeSnapshot(v, core.VolumeFailed, why)
+		return
+	}
 	switch v.State {
 	case core.VolumeReady:
 		if v.Live {
@@ -114,16 +121,11 @@ func (s *step) obsoleteReason(v *core.VolumeSnapshot) string {
 }
 
 // freeData reports whether no instance uses the data. Otherwise it requests the replacement of the instance; the new
-// one waits for the snapshot or restore. When the data is free, it writes the service unchanged. That causes a conflict
-// with a concurrent transaction that starts an instance.
+// one waits for the snapshot or restore.
 func (s *step) freeData(why string) bool {
 	svc, exists := state.Services.Get(s.tx, s.service)
 	if state.VolumesAtRest(s.tx, s.service) {
-		if exists {
-			state.Services.Put(s.tx, s.service, svc)
-		} else {
-			state.Services.RequireAbsent(s.tx, s.service)
-		}
+		s.guardService()
 		return true
 	}
 	r, _ := state.Rollouts.Get(s.tx, core.RolloutID(s.service, svc.Rollouts))
@@ -140,10 +142,25 @@ func (s *step) freeData(why string) bool {
 	return false
 }
 
+// guardService writes the service unchanged. That causes a conflict with a concurrent transaction that starts an
+// instance.
+func (s *step) guardService() {
+	if svc, exists := state.Services.Get(s.tx, s.service); exists {
+		state.Services.Put(s.tx, s.service, svc)
+	} else {
+		state.Services.RequireAbsent(s.tx, s.service)
+	}
+}
+
 // advanceRestore does the next step of a restore, if that can be done now.
 func (s *step) advanceRestore(r *core.VolumeRestore) {
 	before := *r
 	reason := ""
+	// Once the node replaces the data, only it knows which data the volumes have. So that step waits for its return.
+	if why := whyUnavailable(s.tx, r.Node, core.NodeDown); why != "" && r.State != core.VolumeRestoring {
+		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(r.Node, s.service, r.Name))
+		r.State, r.Failure = core.VolumeFailed, why
+	}
 	switch r.State {
 	case core.VolumeReady:
 		saved, there := state.VolumeSnapshots.Get(s.tx, core.VolumeSnapshotID(s.service, r.Saved))

@@ -91,7 +91,8 @@ type Agent struct {
 	challenges   challenges
 	blocked      blockedCalls
 
-	volumeSync     sync.Mutex                           // serialises removeVolumes and moveVolume
+	volumeSync     sync.Mutex // serialises removeVolumes and moveVolume
+	marks          marks
 	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
 	sourceProblems atomic.Pointer[[]core.VolumeProblem] // nil: not checked yet
 
@@ -280,7 +281,7 @@ func (a *Agent) syncChanges(ctx context.Context, changes []state.Change) {
 			a.wakeCertificateRoutes(view, c.ID)
 		case core.KindVolume:
 			a.group.Go(a.removeVolumes)
-		case core.KindVolumeSnapshot, core.KindVolumeRestore:
+		case core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove:
 			a.syncVolumeJobs(ctx)
 		case core.KindRecovery, core.KindFinding:
 			a.destroyUnknownInstances(ctx)

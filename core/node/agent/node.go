@@ -9,6 +9,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/platform/cause"
+	"github.com/instarhq/instar/core/platform/transfer"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -21,6 +22,7 @@ func (a *Agent) publishNode(targets []core.Target) {
 		Started: a.started, Key: a.cfg.Key,
 		API: a.cfg.API, Level: a.cfg.Level, Scans: a.cfg.Scans(), VolumeProblems: a.volumeProblems(),
 	}
+	node.Transfers = a.cfg.Volumes.Copier != nil && transfer.Check() == nil
 	a.addShutdown(&node)
 	if a.cfg.Relays != nil {
 		node.Loopback, node.Relay, node.Unreached = a.cfg.Relays.Loopback(), a.cfg.Relays.Address(), a.cfg.Relays.Unreached()

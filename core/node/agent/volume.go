@@ -22,6 +22,7 @@ type Volumes struct {
 	Dir      string   // has a directory for each volume: SERVICE/NAME/NUMBER; empty: this node can have none
 	Allow    []string // directories of the node that services may use, and "engine:NAME" or "engine:*"
 	Unpacker Unpacker
+	Copier   Copier // nil: there are no other nodes
 	// Reserved has sources that only the listed services may use. A name can end with *.
 	Reserved map[string][]string
 	DataDir  string // of instard, which services must not use; empty: only Dir
@@ -47,11 +48,15 @@ func (a *Agent) prepareVolumes(
 		if inst.Run != "" && v.IsExclusive() {
 			continue
 		}
+		managed := v.Source == ""
+		if move, _ := state.VolumeMoves.Get(view, inst.Service); inst.Waits && managed && move.To == a.cfg.Node &&
+			move.Has(v.Name) && move.IsSwitching() {
+			continue // the instance waits for the move, and asks again before it starts
+		}
 		source, err := a.findSource(ctx, view, inst.Service, v)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}
-		managed := v.Source == ""
 		out = append(out, sdk.Volume{
 			Path: v.Path, Source: source, ReadOnly: v.ReadOnly, Own: managed && !v.Shared, Managed: managed,
 		})
@@ -155,6 +160,9 @@ func (a *Agent) removeVolumes() {
 
 // moveVolumes moves the directories of renamed volumes. It returns their former names, under which data may still be.
 func (a *Agent) moveVolumes(view *state.View) map[core.VolumeName]bool {
+	if err := a.arriveVolumes(view, ""); err != nil {
+		a.log.Warn("cannot take over the data of a move", "error", err)
+	}
 	former := map[core.VolumeName]bool{}
 	for id, vol := range state.Volumes.All(view) {
 		if !vol.Exists() || vol.Node != a.cfg.Node {
@@ -170,12 +178,26 @@ func (a *Agent) moveVolumes(view *state.View) map[core.VolumeName]bool {
 	return former
 }
 
-// moveVolume moves the directory of a volume, if it was renamed.
-func (a *Agent) moveVolume(vol *core.Volume) error {
-	if vol.Former == nil {
+// arriveVolumes gives the data that moves have brought to this node its name, also if the volume was renamed or removed
+// since. only limits that to one volume; empty: all.
+func (a *Agent) arriveVolumes(view *state.View, only string) (err error) {
+	for id, vol := range state.Volumes.All(view) {
+		if vol.Node == a.cfg.Node && (only == "" || only == id || only == vol.RenamedTo) {
+			err = errors.Join(err, volumedir.Dir(a.cfg.Volumes.Dir).Arrive(&vol))
+		}
+	}
+	return err
+}
+
+// moveVolume moves the directory of a volume, if it was renamed or has come from another node.
+func (a *Agent) moveVolume(view *state.View, vol *core.Volume) error {
+	if vol.Former == nil && vol.Arrives == "" {
 		return nil
 	}
 	a.volumeSync.Lock()
 	defer a.volumeSync.Unlock()
+	if err := a.arriveVolumes(view, vol.ID()); err != nil {
+		return err
+	}
 	return volumedir.Dir(a.cfg.Volumes.Dir).Move(vol)
 }

@@ -19,7 +19,7 @@ import (
 func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core.Volume) error {
 	dir := volumedir.Dir(a.cfg.Volumes.Dir)
 	path := dir.Volume(vol.Service, vol.Name, vol.Number)
-	if err := a.moveVolume(vol); err != nil {
+	if err := a.moveVolume(view, vol); err != nil {
 		return sdk.NotFound("%w", err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +66,7 @@ func (a *Agent) checkVolumeSnapshotData(ctx context.Context, s *core.VolumeSnaps
 	view := a.view()
 	for _, v := range s.Volumes {
 		vol, _ := state.Volumes.Get(view, core.VolumeID(s.Service, v.Name))
-		err := a.moveVolume(&vol)
+		err := a.moveVolume(view, &vol)
 		if err == nil && !s.PrecedesRestore() {
 			err = a.checkVolumeData(ctx, view, &vol)
 		}
@@ -84,7 +84,6 @@ func (a *Agent) reportLostSnapshots(ctx context.Context) {
 	if dir == "" {
 		return
 	}
-	meta := core.Meta{Principal: "agent:" + a.cfg.Node, Verb: string(core.VerbAgentReport), Origin: a.cfg.Node}
 	for id, s := range state.VolumeSnapshots.By(view, state.ByNode, a.cfg.Node) {
 		if s.State != core.VolumeSaved {
 			continue
@@ -93,7 +92,7 @@ func (a *Agent) reportLostSnapshots(ctx context.Context) {
 		if lost == (state.WithLoss(view, s).State == core.VolumeLost) {
 			continue
 		}
-		_, err := a.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
+		_, err := a.cfg.State.Update(ctx, a.reportMeta(), func(tx *state.Tx) error {
 			switch status := core.VolumeStatusID(a.cfg.Node, s.Service, s.Name); {
 			case state.VolumeSnapshots.Seq(tx, id) != state.VolumeSnapshots.Seq(view, id):
 			case lost:

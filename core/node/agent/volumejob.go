@@ -27,7 +27,7 @@ var errObsolete = errors.New("the step is not requested any more")
 // without the fields that identify it.
 type volumeStep func(ctx context.Context) (core.VolumeStatus, error)
 
-// syncVolumeJobs starts the requested steps of snapshots and restores of this node's volumes.
+// syncVolumeJobs starts the requested steps of snapshots, restores and moves of this node's volumes.
 func (a *Agent) syncVolumeJobs(ctx context.Context) {
 	dir, view := volumedir.Dir(a.cfg.Volumes.Dir), a.view()
 	if dir == "" {
@@ -39,6 +39,13 @@ func (a *Agent) syncVolumeJobs(ctx context.Context) {
 	for _, r := range state.VolumeRestores.By(view, state.ByNode, a.cfg.Node) {
 		a.syncVolumeJob(ctx, view, r.Service, r.Name, r.State, a.restoreStep(dir, &r))
 	}
+	if a.cfg.Volumes.Copier == nil {
+		return
+	}
+	for _, m := range state.VolumeMoves.By(view, state.ByNode, a.cfg.Node) {
+		a.syncVolumeJob(ctx, view, m.Service, m.Name, m.State, a.moveStep(dir, &m))
+	}
+	a.group.Go(func() { a.deleteTransfers(ctx, dir) })
 }
 
 func (a *Agent) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) volumeStep {
@@ -86,11 +93,17 @@ func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep
 			if err := a.checkUnknownWriters(ctx, r.Service, r.Volumes...); err != nil {
 				return core.VolumeStatus{}, err
 			}
-			return core.VolumeStatus{State: core.VolumeReady}, dir.CheckRestore(r, a.volumeNumbers(r))
+			if r.From != "" {
+				if err := a.fetchSnapshot(ctx, dir, r); err != nil {
+					return core.VolumeStatus{}, err
+				}
+			}
+			a.removeVolumes() // the data of a move gets its name first, or it would never get it
+			return core.VolumeStatus{State: core.VolumeReady}, dir.CheckRestore(volumedir.Local(r), a.volumeNumbers(r))
 		}
 	case core.VolumeRestoring:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			return core.VolumeStatus{State: core.VolumeRestored}, dir.Restore(ctx, r, a.volumeNumbers(r))
+			return core.VolumeStatus{State: core.VolumeRestored}, dir.Restore(ctx, volumedir.Local(r), a.volumeNumbers(r))
 		}
 	}
 	return nil
@@ -173,7 +186,7 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 	}
 	status.Format, status.Node, status.Service, status.Job = core.Format, a.cfg.Node, service, name
 	if err != nil {
-		a.log.Warn("a step of a volume's snapshot or restore has failed", "service", service, "job", name,
+		a.log.Warn("a step of a volume's snapshot, restore or move has failed", "service", service, "job", name,
 			"step", wanted, "error", err)
 		status.State, status.Failure = core.VolumeFailed, err.Error()
 		if wanted == core.VolumeRemoving { // not reported, but retried by the next syncVolumeJobs
@@ -182,9 +195,8 @@ func (a *Agent) runVolumeJob(ctx context.Context, id, service, name string, want
 		}
 	}
 	again.Reset()
-	meta := core.Meta{Principal: "agent:" + a.cfg.Node, Verb: string(core.VerbAgentReport), Origin: a.cfg.Node}
 	for {
-		_, err := a.cfg.State.Update(ctx, meta, func(tx *state.Tx) error {
+		_, err := a.cfg.State.Update(ctx, a.reportMeta(), func(tx *state.Tx) error {
 			if a.wantsVolumeJob(tx, id, service, name, wanted) {
 				status.At = time.Now().UTC().Round(0)
 				state.VolumeStatuses.Put(tx, id, status)
@@ -204,7 +216,9 @@ func (a *Agent) wantsVolumeJob(r state.Reader, id, service, name string, wanted 
 	}
 	snapshot, _ := state.VolumeSnapshots.Get(r, core.VolumeSnapshotID(service, name))
 	restore, _ := state.VolumeRestores.Get(r, service)
-	return snapshot.State == wanted || restore.Name == name && restore.State == wanted
+	move, _ := state.VolumeMoves.Get(r, service)
+	return snapshot.State == wanted || restore.Name == name && restore.State == wanted ||
+		move.Name == name && move.State == wanted
 }
 
 // deletePartialVolumeSnapshots deletes partial snapshots and restores that remain after a crash and are not requested
@@ -219,7 +233,7 @@ func (a *Agent) deletePartialVolumeSnapshots() {
 		restore, _ := state.VolumeRestores.Get(view, service)
 		isUnpacking := a.cfg.Volumes.Unpacker.IsUnpacking(service, job)
 		return isUnpacking || snapshot.State == core.VolumeSaving ||
-			restore.Name == job && restore.State == core.VolumeRestoring
+			restore.Name == job && !restore.State.Over()
 	})
 	if err != nil {
 		a.log.Warn("cannot delete partial snapshots of volumes", "error", err)

@@ -12,6 +12,7 @@ const (
 	Raft    = "instar-raft/1"
 	Propose = "instar-propose/1"
 	RPC     = "instar-rpc/1"
+	Volume  = "instar-volume/1"
 	Join    = "instar-join/1"
 )
 

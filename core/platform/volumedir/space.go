@@ -31,6 +31,14 @@ func (d Dir) CheckSpace(dirs ...string) error {
 			needs += used
 		}
 	}
+	return d.CheckRoom(needs)
+}
+
+// CheckRoom returns an error if the file system has too little free space for more bytes.
+func (d Dir) CheckRoom(needs int64) error {
+	if err := d.prepareSnapshots(); err != nil {
+		return err
+	}
 	var system unix.Statfs_t
 	if err := unix.Statfs(d.snapshotRoot(), &system); err != nil {
 		return fmt.Errorf("%s: %w", d.snapshotRoot(), err)

@@ -60,6 +60,7 @@ var describers = map[core.Kind]func(*writer){
 	core.KindEnvironment:    (*writer).describeEnvironment,
 	core.KindCertificate:    (*writer).describeCertificate,
 	core.KindVolumeSnapshot: (*writer).describeVolumeSnapshot,
+	core.KindVolumeMove:     (*writer).describeVolumeMove,
 	core.KindVolumeRestore:  (*writer).describeVolumeRestore,
 	core.KindStream:         (*writer).describeStream,
 	core.KindStreamStatus:   (*writer).describeStreamStatus,

@@ -58,3 +58,22 @@ func (w *writer) describeVolumeRestore() {
 			now.Service, now.Snapshot, withReason(now.Failure))
 	}
 }
+
+// describeVolumeMove describes the begin and the result of a move of volumes.
+func (w *writer) describeVolumeMove() {
+	now, ok := newObject(w, state.VolumeMoves)
+	before := oldObject[core.VolumeMove](w)
+	if !ok || before != nil && before.Name == now.Name && before.State == now.State {
+		return
+	}
+	about := core.Notice{Service: now.Service, Node: now.To}
+	switch now.State {
+	case core.VolumeWaiting:
+		w.add(core.TopicService, notable, about, "the data of %s is copied from %s to %s%s",
+			now.Service, now.From, now.To, withReason(now.Reason))
+	case core.VolumeMoved:
+		w.add(core.TopicService, notable, about, "the data of %s has moved from %s to %s", now.Service, now.From, now.To)
+	case core.VolumeFailed:
+		w.add(core.TopicService, warning, about, "the data of %s stays on %s%s", now.Service, now.From, withReason(now.Failure))
+	}
+}

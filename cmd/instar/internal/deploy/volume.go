@@ -16,7 +16,7 @@ import (
 
 func (u commands) volumeCommand() *cli.Command {
 	return &cli.Command{
-		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, rename, remove",
+		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, move, rename, remove",
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list volumes with their node and instances",
@@ -44,7 +44,7 @@ func (u commands) volumeCommand() *cli.Command {
 				Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
 				Action: connect.Action(u.volumeRename),
 			},
-			u.volumeSnapshotCommand(), u.volumeRestoreCommand(),
+			u.volumeSnapshotCommand(), u.volumeRestoreCommand(), u.volumeMoveCommand(),
 		},
 	}
 }
@@ -83,6 +83,9 @@ func (u commands) volumeTable(items []core.VolumeView) error {
 	for i := range items {
 		if items[i].Trouble != "" {
 			u.Say("%s %s: %s\n", u.Style.Warn("!"), items[i].Volume.ID(), table.Clean(items[i].Trouble))
+		}
+		if move := items[i].Move; move != nil && (move.IsActive() || len(items) == 1) {
+			u.Say("%s: %s\n", items[i].Volume.ID(), moveText(move))
 		}
 	}
 	return nil

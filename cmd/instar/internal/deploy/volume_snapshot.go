@@ -97,7 +97,7 @@ func (u commands) volumeSave(c *cli.Context) error {
 		if err != nil || s.State.Over() {
 			return "", err
 		}
-		return "snapshot " + s.ID() + ": " + stateText(s.State), nil
+		return "snapshot " + s.ID() + ": " + stateText(s.State) + troubleOf(ctx, api, s.Service, s.Volumes[0].Name), nil
 	}); err != nil {
 		return err
 	}
@@ -110,6 +110,14 @@ func (u commands) volumeSave(c *cli.Context) error {
 		u.Say("  %s\n", pauseText(&s))
 		return nil
 	})
+}
+
+// troubleOf says after a semicolon why the node of a volume does not answer; empty: it answers, or that is not known.
+func troubleOf(ctx context.Context, api *client.Client, service, volume string) string {
+	if v, err := api.Volume(ctx, service, volume); err == nil && v.Trouble != "" {
+		return "; " + table.Clean(v.Trouble)
+	}
+	return ""
 }
 
 // stateText says what is waited for.
@@ -255,7 +263,7 @@ func (u commands) awaitRestore(c *cli.Context, api *client.Client, r *core.Volum
 		if now.Name != name || now.State.Over() {
 			return "", nil
 		}
-		return "data of " + r.Service + ": " + stateText(r.State), nil
+		return "data of " + r.Service + ": " + stateText(r.State) + troubleOf(ctx, api, r.Service, r.Volumes[0]), nil
 	}); err != nil {
 		return err
 	}

@@ -210,7 +210,7 @@ func markLost(tx *state.Tx, status core.InstanceStatus, now time.Time) {
 	state.InstanceStatuses.Put(tx, status.ID, status)
 }
 
-// failVolumeJobs ends snapshots and restores of volumes that were in progress when the cluster's snapshot was taken.
+// failVolumeJobs ends the snapshots, restores and moves that were in progress when the cluster's snapshot was taken.
 // They may have ended since, and instances may use the data now.
 func failVolumeJobs(tx *state.Tx, now time.Time) {
 	const why = "the cluster has been restored from a snapshot that was taken meanwhile"
@@ -224,6 +224,12 @@ func failVolumeJobs(tx *state.Tx, now time.Time) {
 		if !r.State.Over() {
 			r.State, r.Ended, r.Failure = core.VolumeFailed, now, why
 			state.VolumeRestores.Put(tx, id, r)
+		}
+	}
+	for id, m := range state.VolumeMoves.All(tx) {
+		if m.IsActive() {
+			m.State, m.Ended, m.Failure = core.VolumeFailed, now, why
+			state.VolumeMoves.Put(tx, id, m)
 		}
 	}
 	for id := range state.VolumeStatuses.All(tx) {

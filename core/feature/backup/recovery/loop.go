@@ -25,7 +25,7 @@ func Loop() loop.Loop {
 		Name: "recovery",
 		Writes: []core.Kind{
 			core.KindRecovery, core.KindFinding, core.KindInstance, core.KindInstanceStatus, core.KindRollout,
-			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus,
+			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove, core.KindVolumeStatus,
 		},
 		DuringRecovery: true,
 		Every:          settleEvery,

@@ -1,0 +1,124 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+func (u commands) volumeMoveCommand() *cli.Command {
+	return &cli.Command{
+		Name: "move", Usage: "move the volumes of a service to another node", ArgsUsage: "SERVICE",
+		Description: "The data is copied while the service runs. Then its instance stops, the rest is copied, and the " +
+			"next instance starts on the other node. Requests wait meanwhile. If the move fails, the volumes stay where " +
+			"they are. Both nodes need rsync. The command waits until the service runs again; the move goes on without it.\n\n" +
+			"Examples:\n  instar volume move db -to n2\n  instar volume move db -cancel",
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "to", Usage: "the `NODE` that gets the volumes"},
+			&cli.BoolFlag{Name: "plan", Usage: "only check whether the move can begin"},
+			&cli.BoolFlag{Name: "cancel", Usage: "end the move that is in progress"},
+			ui.YesFlag(),
+		}, dataFlags()...),
+		Action: connect.OneArgument("service", u.volumeMove),
+	}
+}
+
+func (u commands) volumeMove(c *cli.Context, api *client.Client, service string) error {
+	to := c.String("to")
+	switch {
+	case c.Bool("cancel") == (to != ""), c.Bool("cancel") && c.Bool("plan"):
+		return ui.Usage("give either -to NODE or -cancel").WithHint("instar volume move %s -to NODE", service)
+	case c.Bool("cancel"):
+		a, err := api.CancelVolumeMove(c.Context, connect.Write(c), service)
+		if err != nil {
+			return err
+		}
+		return follow.Applied(u.UI, c, api, a, "the move is cancelled; the volumes of "+service+" stay where they are", nil)
+	}
+	plan, err := api.PlanVolumeMove(c.Context, service, to)
+	if err != nil {
+		return err
+	}
+	names := make([]string, len(plan.Volumes))
+	for i, v := range plan.Volumes {
+		names[i] = core.VolumeID(service, v.Name)
+	}
+	what := fmt.Sprintf("%s from %s to %s", table.List(names), plan.From, plan.To)
+	if c.Bool("plan") {
+		return u.Show(c, plan, func() error { u.Say("would move %s\n", what); return nil })
+	}
+	if err := u.Confirm(c, "Move "+what+"? The service pauses for the last changes."); err != nil {
+		return err
+	}
+	move, err := api.MoveVolumes(c.Context, connect.Write(c), service, to)
+	if err != nil {
+		return err
+	}
+	if err := follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
+		return leftOfMove(ctx, api, &move)
+	}); err != nil {
+		return err
+	}
+	return u.Show(c, move, func() error {
+		u.SayDone("moved %s   %s%s\n", what, table.Size(move.Progress.Total), movePauseText(&move))
+		return nil
+	})
+}
+
+// leftOfMove reads a move again, and says what it waits for; empty: the service runs on the target.
+func leftOfMove(ctx context.Context, api *client.Client, move *core.VolumeMove) (string, error) {
+	now, err := api.VolumeMove(ctx, move.Service)
+	if err != nil {
+		return "", err
+	}
+	if now.Name != move.Name {
+		return "", fmt.Errorf("the move has ended, and one from %s to %s has begun since", now.From, now.To)
+	}
+	*move = now
+	switch {
+	case now.State == core.VolumeFailed:
+		return "", fmt.Errorf("the volumes of %s stay on node %s: %s", now.Service, now.From, now.Failure)
+	case now.IsActive():
+		return "data of " + now.Service + ": " + moveText(&now), nil
+	case now.Stopped.IsZero() || !now.Resumed.IsZero():
+		return "", nil
+	}
+	view, err := api.Service(ctx, now.Service, 0)
+	if b := view.Service.Backoff; err == nil && b != nil && b.Failures > 1 {
+		return "", core.Errorf(core.CodeConflict, "the volumes are on node %s, but service %s does not start there: %s",
+			now.To, now.Service, b.Reason).
+			WithHint("correct that, or move them back: instar volume move %s -to %s", now.Service, now.From)
+	}
+	return "service " + now.Service + " starts on " + now.To, err
+}
+
+// moveText describes a move in its current state.
+func moveText(m *core.VolumeMove) string {
+	switch m.State {
+	case core.VolumeWaiting:
+		return fmt.Sprintf("%s of %s copied to %s", table.Size(m.Progress.Copied), table.Size(m.Progress.Total), m.To)
+	case core.VolumeReady:
+		return "the next instance is prepared on " + m.To + ", and the old one stops"
+	case core.VolumeSending:
+		return "the last changes are copied to " + m.To
+	case core.VolumeMoved:
+		return fmt.Sprintf("moved from %s to %s %s%s", m.From, m.To, table.Ago(m.Ended), movePauseText(m))
+	}
+	return fmt.Sprintf("its move to %s failed %s: %s", m.To, table.Ago(m.Ended), table.Clean(m.Failure))
+}
+
+func movePauseText(m *core.VolumeMove) string {
+	if m.Pause() == 0 {
+		return ""
+	}
+	return ", with a pause of " + m.Pause().Round(10*time.Millisecond).String()
+}

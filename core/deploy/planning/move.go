@@ -1,0 +1,139 @@
+package planning
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/place"
+	"github.com/instarhq/instar/core/decide/rollout"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Move is the question whether the volumes of a service can leave a node.
+type Move struct {
+	Service, From string
+	To            string   // empty: the best node
+	Avoid         []string // nodes that are chosen only if no other fits
+}
+
+// Target returns the node that would get the volumes, or why there is none. It does not know the free space of disks,
+// and ignores what ends by itself, such as a rollout.
+func (m Move) Target(r state.Reader) (string, *core.Error) {
+	if err, is := core.AsError(state.CheckLevel(r, "moving a volume", core.LevelResilience)); is {
+		return "", err
+	}
+	svc, _ := state.Services.Get(r, m.Service)
+	revision, runs := state.Revisions.Get(r, core.RevisionID(m.Service, cmp.Or(svc.Active, svc.Revision)))
+	if err := checkMovable(m.Service, &revision.Spec); err != nil {
+		return "", err
+	}
+	for _, node := range []string{m.From, m.To} {
+		if node != "" && !state.CanTransfer(r, node) {
+			return "", errNoRsync("node " + node + " has no rsync")
+		}
+	}
+	targets := slices.DeleteFunc(slices.Clone(ComputeTargets(r)), func(t place.Target) bool {
+		return t.Node == m.From || m.To != "" && t.Node != m.To ||
+			state.SharedTargets(r)[rollout.Compute{Driver: t.Driver, Target: t.Name}]
+	})
+	others := len(targets)
+	targets = slices.DeleteFunc(targets, func(t place.Target) bool { return !state.CanTransfer(r, t.Node) })
+	if len(targets) == 0 && others > 0 {
+		return "", errNoRsync("no other node has rsync")
+	}
+	request := place.Request{Count: 1}
+	switch {
+	case runs:
+		request = Request(r, m.Service, revision.Number, 1, &revision.Spec)
+	case len(targets) > 0: // the service is deleted, so any node will do
+		request.Driver = targets[0].Driver
+	}
+	request.Volumes, request.Avoid = nil, m.Avoid
+	places, why := derivedLedger.Of(r).Place(request, targets)
+	if len(places) == 0 {
+		where := "no other node can run service " + m.Service
+		if m.To != "" {
+			where = fmt.Sprintf("node %s cannot run service %s", m.To, m.Service)
+		}
+		return "", core.Errorf(core.CodeConflict, "%s: %s", where, why).WithObject(core.KindService, m.Service).
+			WithHint("the target needs the service's driver and room for its resources, and must meet its constraints. " +
+				"To change a constraint: allow both nodes, apply, move, then remove the old node from it")
+	}
+	return places[0].Node, nil
+}
+
+// checkMovable returns an error if a spec has a volume that stays on its node and cannot move.
+func checkMovable(service string, spec *core.Spec) *core.Error {
+	for i := range spec.Volumes {
+		v := &spec.Volumes[i]
+		id := core.VolumeID(service, v.Name)
+		switch {
+		case v.Source != "" && v.StaysOnNode():
+			return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not copy", id, v.Source).
+				WithObject(core.KindVolume, id).WithHint("only volumes without `source` can move")
+		case v.Source == "" && !v.IsExclusive():
+			return core.Errorf(core.CodeUnsupported, "volume %s can have several users at a time", id).
+				WithObject(core.KindVolume, id).WithHint("only volumes without `shared` and `read_only` can move")
+		}
+	}
+	return nil
+}
+
+func errNoRsync(message string) *core.Error {
+	return core.Errorf(core.CodeUnsupported, "%s", message).
+		WithHint("install the package rsync there; instard finds it within five minutes, or after a restart")
+}
+
+// LeavingVolumes returns the services whose volumes a drain moves away from a node, sorted.
+func LeavingVolumes(r state.Reader, node string) []string {
+	if !state.MovesVolumesAway(r, node) {
+		return nil
+	}
+	return slices.DeleteFunc(state.ManagedVolumesOn(r, node), func(service string) bool {
+		return whyVolumesStay(r, service, node) != ""
+	})
+}
+
+// whyVolumesStay returns why a drain cannot move the volumes of a service; empty: it can.
+func whyVolumesStay(r state.Reader, service, node string) string {
+	if move, _ := state.VolumeMoves.Get(r, service); move.IsActive() {
+		return "" // its instance on the target takes the room that Target would look for
+	}
+	if _, err := (Move{Service: service, From: node}).Target(r); err != nil {
+		return err.Message
+	}
+	return ""
+}
+
+// DescribeMove says what a drain waits for while it moves the volumes of a service.
+func DescribeMove(r state.Reader, service string, drain *core.Drain) string {
+	switch move, _ := state.VolumeMoveOf(r, service); {
+	case move.IsActive():
+		return fmt.Sprintf("the move of its volumes to %s: %d of %d MiB",
+			move.To, move.Progress.Copied>>20, move.Progress.Total>>20)
+	case move.State != core.VolumeFailed || move.Ended.Before(drain.Since):
+		return "the move of its volumes"
+	case move.Cancelled:
+		return "instar volume move " + service + ": " + move.Failure
+	default:
+		return "another attempt to move its volumes: " + move.Failure
+	}
+}
+
+// keepDrainedNodeOpen hides the drain of the node that has the service's data from the planner. The move replaces the
+// instance when the data is ready on another node.
+func keepDrainedNodeOpen(r state.Reader, v *rollout.View) {
+	for i := range v.Data.Volumes {
+		vol := &v.Data.Volumes[i]
+		node := v.Nodes[vol.Node]
+		if node.DrainReason == "" || !state.MovesVolumesAway(r, vol.Node) || !state.VolumeView(r, *vol).Declared {
+			continue
+		}
+		node.DrainReason = ""
+		v.Nodes = maps.Clone(v.Nodes) // all services share it
+		v.Nodes[vol.Node] = node
+	}
+}

@@ -1,0 +1,145 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/findings"
+)
+
+// PlanMove returns the move that MoveVolumes would begin, or its refusal. It writes nothing.
+func (f *Feature) PlanMove(service, to string) (core.VolumeMove, error) {
+	view := f.State.View()
+	if err := state.CheckNotFrozen(view); err != nil {
+		return core.VolumeMove{}, err
+	}
+	return requestedMove(view, service, to, f.Now())
+}
+
+// MoveVolumes begins to move the volumes of a service to a node. The service runs while most of the data is copied.
+func (f *Feature) MoveVolumes(ctx context.Context, meta core.Meta, service, to string) (core.VolumeMove, error) {
+	var move core.VolumeMove
+	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) (err error) {
+		move, err = requestedMove(tx, service, to, f.Now())
+		if err != nil {
+			return err
+		}
+		move.By, move.Reason = meta.Principal, meta.Reason
+		state.VolumeMoves.Put(tx, service, move)
+		return nil
+	})
+	if err == nil && receipt.Replayed {
+		move, err = deploy.FirstResult(ctx, f.Engine, receipt, state.VolumeMoves)
+	}
+	return move, err
+}
+
+// CancelMove ends a move before its switch. The volumes stay where they are.
+func (f *Feature) CancelMove(ctx context.Context, meta core.Meta, service string) (core.Applied, error) {
+	receipt, err := f.Engine.Update(ctx, meta, func(tx *state.Tx) error {
+		move, _ := state.VolumeMoves.Get(tx, service)
+		switch {
+		case move.Cancelled:
+			return nil
+		case move.State == core.VolumeMoved:
+			return core.Errorf(core.CodeConflict, "the volumes of %s have already moved to %s", service, move.To).
+				WithObject(core.KindVolumeMove, service).
+				WithHint("to move them back: instar volume move %s -to %s", service, move.From)
+		case move.State == "":
+			return errNoMove(service)
+		}
+		move.Cancelled = true // also one that has failed, because its drain would try again
+		(&step{tx: tx, service: service, now: f.Now().UTC().Round(0)}).failMove(&move, "cancelled by "+meta.Principal)
+		return nil
+	})
+	return core.Applied{Receipt: receipt}, err
+}
+
+func errNoMove(service string) error {
+	return core.Errorf(core.CodeNotFound, "the volumes of %q have never moved", service).
+		WithObject(core.KindVolumeMove, service)
+}
+
+// requestedMove returns the move to a node that an operator has named.
+func requestedMove(r state.Reader, service, to string, now time.Time) (core.VolumeMove, error) {
+	if state.Nodes.Seq(r, to) == 0 || state.IsRemoved(r, to) {
+		return core.VolumeMove{}, core.Errorf(core.CodeNotFound, "no node named %q", to).
+			WithObject(core.KindNode, to).WithHint("`instar node list` lists the nodes")
+	}
+	from, found := "", false
+	for _, vol := range state.Volumes.By(r, state.ByService, service) {
+		found = found || vol.Exists()
+		if vol.Exists() && vol.Node != to && (from == "" || state.VolumeView(r, vol).Declared) {
+			from = vol.Node
+		}
+	}
+	switch {
+	case !found:
+		return core.VolumeMove{}, core.Errorf(core.CodeNotFound, "service %q has no volume", service).
+			WithObject(core.KindService, service).WithHint("`instar volume list` lists the volumes")
+	case from == "":
+		return core.VolumeMove{}, core.Errorf(core.CodeConflict, "the volumes of %s are on node %s already", service, to).
+			WithObject(core.KindService, service)
+	}
+	return newMove(r, planning.Move{Service: service, From: from, To: to}, now)
+}
+
+// newMove returns a move that can begin now, without its author.
+func newMove(r state.Reader, want planning.Move, now time.Time) (core.VolumeMove, error) {
+	if err := checkVolumesIdle(r, want.Service); err != nil {
+		return core.VolumeMove{}, err
+	}
+	if why := whyUnavailable(r, want.From, core.NodeUnreachable); why != "" {
+		return core.VolumeMove{}, core.Errorf(core.CodeConflict, "the data of %s cannot be read: %s", want.Service, why).
+			WithObject(core.KindNode, want.From).WithHint("a volume moves only while its node runs")
+	}
+	for _, f := range findings.Unknown(r) {
+		if f.Service == want.Service {
+			return core.VolumeMove{}, core.Errorf(core.CodeConflict,
+				"%s on node %s is from before the restore of the cluster, and may write to the data", f.Instance, f.Node).
+				WithHint("`instar recovery show` says how to end it")
+		}
+	}
+	to, refusal := want.Target(r)
+	if refusal != nil {
+		return core.VolumeMove{}, refusal
+	}
+	move := core.VolumeMove{
+		Format: core.Format, Service: want.Service, From: want.From, To: to, State: core.VolumeWaiting,
+		Name:    fmt.Sprintf("%d-%s", state.Generation(r), planning.RandomText()),
+		Volumes: volumesOn(r, want.Service, want.From), Created: now.UTC().Round(0),
+	}
+	if len(move.Volumes) == 0 {
+		return core.VolumeMove{}, core.Errorf(core.CodeUnsupported,
+			"the volumes of %s on node %s have a source, which instar does not copy", want.Service, want.From)
+	}
+	return move, nil
+}
+
+// volumesOn returns the volumes that instar manages for a service on a node.
+func volumesOn(r state.Reader, service, node string) (copies []core.VolumeCopy) {
+	for _, vol := range state.Volumes.By(r, state.ByService, service) {
+		if vol.Exists() && vol.Node == node && vol.Source == "" {
+			copies = append(copies, core.VolumeCopy{Name: vol.Name, Number: vol.Number})
+		}
+	}
+	return copies
+}
+
+// whyUnavailable says why a node cannot take part in a job; empty: it can. A node that is unreachable counts only if
+// least is NodeUnreachable, and not NodeDown.
+func whyUnavailable(r state.Reader, node string, least core.NodeState) string {
+	status, _ := state.NodeStatuses.Get(r, node)
+	switch {
+	case state.IsRemoved(r, node) || state.Nodes.Seq(r, node) == 0:
+		return "node " + node + " is not in the cluster any more"
+	case status.State == core.NodeDown || status.State == least:
+		return "node " + node + " is " + status.Text()
+	}
+	return ""
+}

@@ -1,0 +1,230 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumecopy"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/durable"
+)
+
+const (
+	// progressEvery is the interval of the reports of a move. Each is a record of the log.
+	progressEvery = 5 * time.Second
+	// longCopy is the duration of a first copy after which a second one follows, so that less is left for the pause.
+	longCopy = 30 * time.Second
+)
+
+// Copier fetches the data of volumes from other nodes.
+type Copier interface {
+	Size(ctx context.Context, from volumecopy.Source) (int64, error)
+	Pull(
+		ctx context.Context, from volumecopy.Source, to string, since volumedir.Mark, progress func(bytes int64),
+	) (volumedir.Mark, error)
+}
+
+// marks has the moment of the last complete copy into each directory of a move. After a restart there is none, and the
+// next copy compares everything.
+type marks struct {
+	mu sync.Mutex
+	of map[volumedir.Incoming]volumedir.Mark
+}
+
+// take removes a mark: a copy that is interrupted leaves a directory that matches none.
+func (m *marks) take(in volumedir.Incoming) volumedir.Mark {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	defer delete(m.of, in)
+	return m.of[in]
+}
+
+func (m *marks) put(in volumedir.Incoming, mark volumedir.Mark) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.of == nil {
+		m.of = map[volumedir.Incoming]volumedir.Mark{}
+	}
+	m.of[in] = mark
+}
+
+// moveStep returns the work of the target for the current state of a move; nil: none.
+func (a *Agent) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
+	switch m.State {
+	case core.VolumeWaiting:
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			total, err := a.prepareMove(ctx, dir, m)
+			if err != nil {
+				return core.VolumeStatus{}, err
+			}
+			began := time.Now()
+			err = a.copyAhead(ctx, dir, m, total)
+			if err == nil && time.Since(began) > longCopy {
+				err = a.pullVolumes(ctx, dir, m, func(int64) {})
+			}
+			return core.VolumeStatus{State: core.VolumeReady, Progress: &core.VolumeProgress{Copied: total, Total: total}}, err
+		}
+	case core.VolumeSending:
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			return core.VolumeStatus{State: core.VolumeMoved}, a.pullVolumes(ctx, dir, m, func(int64) {})
+		}
+	}
+	return nil
+}
+
+func sourceOf(m *core.VolumeMove, volume string) volumecopy.Source {
+	return volumecopy.Source{Node: m.From, Service: m.Service, Volume: volume, Job: m.Name}
+}
+
+// prepareMove returns the size of the data, or an error if this node has no room for it.
+func (a *Agent) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove) (total int64, err error) {
+	a.removeVolumes() // an earlier move away from this node may have left its directory
+	var copied int64
+	for _, v := range m.Volumes {
+		size, err := a.cfg.Volumes.Copier.Size(ctx, sourceOf(m, v.Name))
+		if err != nil {
+			return 0, err
+		}
+		here, err := volumedir.Size(dir.Incoming(volumedir.Incoming{Service: m.Service, Volume: v.Name, Move: m.Name}))
+		err = errors.Join(err, dir.Prepare(m.Service, v.Name), dir.CheckVacant(m.Service, v.Name, v.Number+1))
+		if err != nil {
+			return 0, fmt.Errorf("node %s: %w", m.To, err)
+		}
+		total, copied = total+size, copied+here
+	}
+	if err := dir.CheckRoom(max(0, total-copied)); err != nil {
+		return 0, fmt.Errorf("node %s has %w; free some space, or choose another node", m.To, err)
+	}
+	return total, nil
+}
+
+// copyAhead makes the first copy, and reports its progress. It ends if another move has replaced this one.
+func (a *Agent) copyAhead(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, total int64) error {
+	var copied atomic.Int64
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	reporting.Go(func() {
+		tick := time.NewTicker(progressEvery)
+		defer tick.Stop()
+		for a.reportProgress(ctx, m, core.VolumeProgress{Copied: min(copied.Load(), total), Total: total}) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+		}
+		cancel()
+	})
+	return a.pullVolumes(ctx, dir, m, copied.Store)
+}
+
+// reportProgress stores the progress of a move, and reports whether the move still needs its first copy.
+func (a *Agent) reportProgress(ctx context.Context, m *core.VolumeMove, progress core.VolumeProgress) (wanted bool) {
+	wanted = true
+	_, err := a.cfg.State.Update(ctx, a.reportMeta(), func(tx *state.Tx) error {
+		current, _ := state.VolumeMoves.Get(tx, m.Service)
+		wanted = current.Name == m.Name && current.IsActive()
+		if before, _ := state.VolumeStatuses.Get(tx, m.ProgressID()); wanted &&
+			(before.Progress == nil || *before.Progress != progress) {
+			state.VolumeStatuses.Put(tx, m.ProgressID(), core.VolumeStatus{
+				Format: core.Format, Node: m.To, Service: m.Service, Job: m.Name, State: m.State, Progress: &progress,
+				At: time.Now().UTC().Round(0),
+			})
+		}
+		return nil
+	})
+	if err != nil {
+		a.log.Debug("cannot report the progress of a move", "service", m.Service, "error", err)
+	}
+	return wanted
+}
+
+func (a *Agent) reportMeta() core.Meta {
+	return core.Meta{Principal: "agent:" + a.cfg.Node, Verb: string(core.VerbAgentReport), Origin: a.cfg.Node}
+}
+
+// pullVolumes brings the directories of a move up to date. progress gets the bytes of all volumes so far.
+func (a *Agent) pullVolumes(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, progress func(int64)) error {
+	var all atomic.Int64
+	for _, v := range m.Volumes {
+		in, before := volumedir.Incoming{Service: m.Service, Volume: v.Name, Move: m.Name}, all.Load()
+		mark, err := a.cfg.Volumes.Copier.Pull(ctx, sourceOf(m, v.Name), dir.Incoming(in), a.marks.take(in), func(n int64) {
+			all.Store(before + n)
+			progress(before + n)
+		})
+		if err != nil {
+			return err
+		}
+		if m.State == core.VolumeWaiting {
+			a.marks.put(in, mark)
+		}
+	}
+	return nil
+}
+
+// fetchSnapshot copies the snapshot of a restore from the node that had the volumes before a move.
+func (a *Agent) fetchSnapshot(ctx context.Context, dir volumedir.Dir, r *core.VolumeRestore) error {
+	if err := dir.PrepareFetch(r); err != nil {
+		return err
+	}
+	for _, name := range r.Volumes {
+		from := volumecopy.Source{Node: r.From, Service: r.Service, Volume: name, Job: r.Name}
+		size, err := a.cfg.Volumes.Copier.Size(ctx, from)
+		if err == nil {
+			err = dir.CheckRoom(size)
+		}
+		if err == nil {
+			to := dir.InSnapshot(r.Service, volumedir.Local(r).Snapshot, name)
+			_, err = a.cfg.Volumes.Copier.Pull(ctx, from, to, volumedir.Mark{}, func(int64) {})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteTransfers deletes what failed moves and ended restores have copied to this node.
+func (a *Agent) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
+	for _, r := range state.VolumeRestores.By(a.view(), state.ByNode, a.cfg.Node) {
+		if r.From != "" && r.State.Over() && !a.runsVolumeJob(r.Service, r.Name) {
+			if err := dir.Remove(r.Service, r.Name); err != nil {
+				a.log.Warn("cannot delete a fetched snapshot", "service", r.Service, "error", err)
+			}
+		}
+	}
+	for _, in := range dir.AllIncoming() {
+		// After the switch, the directory is the only copy. So an old view must not decide.
+		if !a.isAbandoned(a.view(), in) || a.cfg.Current(ctx) != nil || !a.isAbandoned(a.view(), in) {
+			continue
+		}
+		a.marks.take(in)
+		if err := durable.RemoveTree(dir.Incoming(in)); err != nil {
+			a.log.Warn("cannot delete the copy of a move that has failed", "service", in.Service, "error", err)
+		}
+	}
+}
+
+// isAbandoned reports whether the move of a directory has failed. One from before a restore of the cluster may have
+// succeeded, whatever the store says.
+func (a *Agent) isAbandoned(view *state.View, in volumedir.Incoming) bool {
+	move, _ := state.VolumeMoves.Get(view, in.Service)
+	vol, _ := state.Volumes.Get(view, core.VolumeID(in.Service, in.Volume))
+	return strings.HasPrefix(in.Move, fmt.Sprint(state.Generation(view), "-")) && vol.Arrives != in.Move &&
+		(move.Name != in.Move || move.State == core.VolumeFailed) && !a.runsVolumeJob(in.Service, in.Move)
+}
+
+func (a *Agent) runsVolumeJob(service, name string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.volumeJobs[core.VolumeStatusID(a.cfg.Node, service, name)] != nil
+}

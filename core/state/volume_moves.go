@@ -1,0 +1,47 @@
+package state
+
+import "github.com/instarhq/instar/core"
+
+// VolumeMoveOf returns the newest move of a service's volumes, with its current progress.
+func VolumeMoveOf(r Reader, service string) (core.VolumeMove, bool) {
+	move, there := VolumeMoves.Get(r, service)
+	if status, _ := VolumeStatuses.Get(r, move.ProgressID()); move.IsActive() && status.Progress != nil {
+		move.Progress = *status.Progress
+	}
+	return move, there
+}
+
+// MovesVolumesAway reports whether a node is drained, and its drain moves volumes. Until they have moved, the node
+// stays open for their services: otherwise a crash or a failed move would be an outage.
+func MovesVolumesAway(r Reader, node string) bool {
+	member, _ := Members.Get(r, node)
+	described, _ := Nodes.Get(r, node)
+	return member.State == core.MemberActive && member.Drain != nil && !member.Drain.Interrupt && described.Shutdown == nil
+}
+
+// CanTransfer reports whether a node can send and receive volumes.
+func CanTransfer(r Reader, node string) bool {
+	described, _ := Nodes.Get(r, node)
+	return described.Transfers
+}
+
+// ManagedVolumesOn returns the services that have volumes on a node in directories that instar manages, sorted.
+func ManagedVolumesOn(r Reader, node string) (services []string) {
+	for _, vol := range Volumes.All(r) {
+		if vol.Exists() && vol.Node == node && vol.Source == "" &&
+			(len(services) == 0 || services[len(services)-1] != vol.Service) {
+			services = append(services, vol.Service)
+		}
+	}
+	return services
+}
+
+// HasWriter reports whether an instance of a service may use its exclusive volumes. Tasks do not get those.
+func HasWriter(r Reader, service string) bool {
+	for _, inst := range Instances.By(r, ByService, service) {
+		if inst.Run == "" && mayRun(r, &inst) {
+			return true
+		}
+	}
+	return false
+}
