@@ -216,7 +216,7 @@ func TestVolumeMoveSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// A move that is cancelled, or whose target stays away, leaves the volume where it was, and the service runs there.
+// A move that is cancelled, or whose target stays away or has no room, leaves volume and service where they are.
 func TestVolumeMoveThatFails(t *testing.T) {
 	soak.Only(t)
 	t.Parallel() // mostly waits
@@ -242,6 +242,13 @@ func TestVolumeMoveThatFails(t *testing.T) {
 		return err == nil
 	})
 	failOn(t, m.Nodes[to].Continue())
+
+	volumes := filepath.Join(m.Nodes[third].DataDir(), "volumes")
+	failOn(t, os.MkdirAll(volumes, 0o711))
+	inNode := []string{"-t", fmt.Sprint(m.Nodes[third].Pid()), "-m"}
+	execute(t, "nsenter", append(inNode, "mount", "-t", "tmpfs", "-o", "size=1m", "none", volumes)...)
+	m.refuses("no room for a copy", "volume", "move", "db", "-to", m.Names[third], "-yes")
+	execute(t, "nsenter", append(inNode, "umount", volumes)...)
 	end()
 	m.awaitOneCopy()
 	if m.home() != from {
