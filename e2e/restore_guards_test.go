@@ -150,7 +150,7 @@ func TestI11FailedVolumeRestoreKeepsTheServiceWaiting(t *testing.T) {
 	}
 	rename("before")
 	c := startCluster(t, node.Options{Config: config}, func(string) {})
-	c.applyDeclarations(c.lockingWriter("shop", "1", ""))
+	c.applyDeclarations(c.lockingWriter("shop", "1", `snapshot_by = "restart"`))
 	c.awaitStarts("shop", "1")
 	c.must("volume", "snapshot", "shop")
 	c.awaitStarts("shop", "1", "1")

@@ -110,7 +110,7 @@ func TestRenamesKeepTheData(t *testing.T) {
 func TestRollbackRestoresOnlyTheDataOfTheSwitch(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	d := diary{name: "db", volume: "data", word: "one", inVolume: "snapshot = true"}
+	d := diary{name: "db", volume: "data", word: "one", inVolume: "snapshot = true\nsnapshot_by = \"restart\""}
 	c.applyDiary(d)
 	c.must("volume", "snapshot", "db")
 	c.await("the instance has started again", func() bool {

@@ -10,10 +10,14 @@ import (
 )
 
 // requestSnapshot requests a snapshot of the volumes a and b of a running service, in a cluster with a level.
-func requestSnapshot(t *testing.T, level int, a core.SnapshotWay, tasks ...core.TaskSpec) (*Feature, core.VolumeSnapshot) {
+func requestSnapshot(
+	t *testing.T, level int, a core.SnapshotWay, tasks ...core.TaskSpec,
+) (*Feature, core.VolumeSnapshot) {
 	t.Helper()
 	f := newFeature(t)
-	spec := core.Spec{Volumes: []core.VolumeSpec{{Name: "a", Path: "a", SnapshotBy: a}, {Name: "b", Path: "b"}}, Tasks: tasks}
+	spec := core.Spec{
+		Volumes: []core.VolumeSpec{{Name: "a", Path: "a", SnapshotBy: a}, {Name: "b", Path: "b"}}, Tasks: tasks,
+	}
 	f.write(t, func(tx *state.Tx) {
 		state.Clusters.Put(tx, core.ClusterObject, core.Cluster{Format: core.Format, Level: level})
 		state.Revisions.Put(tx, "shop/2", core.Revision{Format: core.Format, Service: "shop", Number: 2, Spec: spec})
@@ -37,11 +41,11 @@ func TestWayOfASnapshot(t *testing.T) {
 		tasks        []core.TaskSpec
 		live, frozen bool
 	}{
-		"the default":        {level: core.LevelResilience, live: true, frozen: true},
-		"an older member":    {level: core.LevelShutdown},
-		"one needs restart":  {level: core.LevelResilience, by: core.SnapshotByRestart},
-		"tasks":              {level: core.LevelResilience, tasks: tasks, live: true},
-		"tasks and a freeze": {level: core.LevelResilience, by: core.SnapshotByFreeze, tasks: tasks, live: true, frozen: true},
+		"the default":       {level: core.LevelResilience, live: true, frozen: true},
+		"an older member":   {level: core.LevelShutdown},
+		"one needs restart": {level: core.LevelResilience, by: core.SnapshotByRestart},
+		"tasks":             {level: core.LevelResilience, tasks: tasks, live: true},
+		"tasks and freeze":  {level: core.LevelResilience, by: core.SnapshotByFreeze, tasks: tasks, live: true, frozen: true},
 	} {
 		if _, s := requestSnapshot(t, c.level, c.by, c.tasks...); s.Live != c.live || s.Frozen != c.frozen {
 			t.Errorf("%s: live is %t, and frozen is %t", name, s.Live, s.Frozen)

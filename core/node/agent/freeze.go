@@ -155,7 +155,9 @@ func markVolumes(dir volumedir.Dir, s *core.VolumeSnapshot) (first volumedir.Mar
 
 // whileFrozen calls do while the instance is frozen. The freeze ends at once when the instance must stop, because a
 // frozen program cannot handle its stop signal.
-func (w *worker) whileFrozen(ctx context.Context, cgroup string, do func(context.Context) error) (time.Duration, error) {
+func (w *worker) whileFrozen(
+	ctx context.Context, cgroup string, do func(context.Context) error,
+) (time.Duration, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(w.wantedCtx, func() { cancel(errors.New("the instance is being stopped")) })()

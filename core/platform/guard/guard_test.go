@@ -54,7 +54,8 @@ func withPrograms(t *testing.T, test func(p *program)) {
 				if _, err := freezerOf(mount); err != nil {
 					continue
 				}
-				if cgroup, err := os.MkdirTemp(mount, "instar-guard-test-"); err == nil {
+				cgroup, err := os.MkdirTemp(mount, "instar-guard-test-") //nolint:usetesting // a control group
+				if err == nil {
 					test(startProgram(t, cgroup))
 					return
 				}

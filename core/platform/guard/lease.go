@@ -74,7 +74,8 @@ func openLease(path string) (*os.File, error) {
 }
 
 func readLease(file *os.File) (l lease, err error) {
-	return l, json.NewDecoder(io.NewSectionReader(file, 0, maxLeaseSize)).Decode(&l)
+	err = json.NewDecoder(io.NewSectionReader(file, 0, maxLeaseSize)).Decode(&l)
+	return l, err
 }
 
 // ThawAll thaws the control groups of all leases in dir, and removes the leases. No process may be freezing with dir.
