@@ -82,7 +82,8 @@ func (w *worker) inspectPatiently(ctx context.Context) (seen sdk.Instance, err e
 	defer cancel()
 	for pause := (retry.Backoff{First: 100 * time.Millisecond, Most: time.Second}); ; {
 		var driver sdk.Compute
-		if driver, err = w.target.driver(); err == nil {
+		driver, err = w.target.driver()
+		if err == nil {
 			seen, err = driver.Inspect(ctx, w.id)
 		}
 		if err == nil || sdk.CodeOf(err) == sdk.CodeNotFound || pause.Wait(ctx) != nil {

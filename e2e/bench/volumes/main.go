@@ -101,7 +101,8 @@ func measure(ctx context.Context, system string, o options, withSmall bool, unti
 	if withSmall {
 		small := o
 		small.scale, small.rounds = 1, 1
-		if _, r.small, err = runOperations(ctx, db, small, []string{"freeze"}, until); err != nil {
+		_, r.small, err = runOperations(ctx, db, small, []string{"freeze"}, until)
+		if err != nil {
 			return r, err
 		}
 	}
