@@ -74,6 +74,7 @@ func (w *writer) describeVolumeMove() {
 	case core.VolumeMoved:
 		w.add(core.TopicService, notable, about, "the data of %s has moved from %s to %s", now.Service, now.From, now.To)
 	case core.VolumeFailed:
-		w.add(core.TopicService, warning, about, "the data of %s stays on %s%s", now.Service, now.From, withReason(now.Failure))
+		w.add(core.TopicService, warning, about, "the data of %s stays on %s%s",
+			now.Service, now.From, withReason(now.Failure))
 	}
 }
