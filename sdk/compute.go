@@ -76,6 +76,9 @@ type InstanceSpec struct {
 	Command []string
 	// Terminal connects the instance to a terminal for Attach, instead of its logs. Only with CapTerminal.
 	Terminal bool
+	// Hosts has IPv4 addresses by host name. The instance resolves each name to that address alone, as by its own
+	// /etc/hosts. The addresses work only through the network stack of the node. Only with CapHosts.
+	Hosts map[string]string
 }
 
 // Port is a port that the instance listens on. In Config and Env the driver replaces ${port.NAME} by the port's number

@@ -49,6 +49,7 @@ const (
 	CapSecrets  Capability = "secrets"  // compute: Create supports Secrets and secret Mounts
 	CapTerminal Capability = "terminal" // compute: the driver is an Attacher
 	CapVolumes  Capability = "volumes"  // compute: Create supports Volumes
+	CapHosts    Capability = "hosts"    // compute: Create supports Hosts
 	// CapExpandMounts: Create replaces the placeholders in a Mount with Expand. A driver needs it only if it chooses
 	// ports.
 	CapExpandMounts Capability = "expand-mounts"

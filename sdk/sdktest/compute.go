@@ -30,6 +30,9 @@ type ComputeFixture struct {
 	// Shows is an instance that writes the value of its environment variable CONFORMANCE to stdout, then the mounted
 	// file conformance/data.txt if it exists, and keeps running.
 	Shows json.RawMessage
+	// ShowsHosts is an instance that writes its /etc/hosts to stdout, and keeps running.
+	ShowsHosts json.RawMessage
+
 	Ports []sdk.Port   // the ports that the instances listen on
 	Gone  sdk.Artifact // an artifact whose source does not exist
 	// Attested is an artifact to which a signature or a bill of materials is attached.
@@ -74,7 +77,7 @@ func ComputeChecks(open func(T) ComputeFixture) []Check {
 		computeArtifacts, computeKeep, computeContent, computeEvidence, computeVersions, computeCreate, computeFailed,
 		computeInterrupted, computeDestroy, computeRead,
 		computeAdopt, computeStreams, computeLogs, computeValues, computeCommand, computeTerminal, computeLimits,
-		computeBackend,
+		computeHosts, computeBackend,
 	} {
 		for _, c := range group {
 			checks = append(checks, Check{c.name, c.promise, func(t T) {

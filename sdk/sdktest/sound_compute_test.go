@@ -62,6 +62,7 @@ func (d *soundCompute) Describe(context.Context) (sdk.Description, error) {
 		Capabilities: []sdk.Capability{
 			sdk.CapLogs, sdk.CapUsage, sdk.CapArtifacts, sdk.CapContents, sdk.CapEvidence, sdk.CapVersions, sdk.CapCheck,
 			sdk.CapCommand, sdk.CapHealthCommand, sdk.CapExpandMounts, sdk.CapTerminal, sdk.CapSecrets, sdk.CapVolumes,
+			sdk.CapHosts,
 		}, Target: targetSchema, Workload: instanceSchema,
 	}), nil
 }

@@ -79,7 +79,13 @@ func (d *soundCompute) Create(ctx context.Context, spec sdk.InstanceSpec) (sdk.I
 	if err != nil && !d.is("makes what it refuses") {
 		return sdk.Instance{}, err
 	}
+	if d.is("ignores hosts") {
+		spec.Hosts = nil
+	}
 	env, wrong := d.check(spec)
+	if wrong == nil && !d.is("takes any host") {
+		wrong = sdk.CheckHosts(spec.Hosts)
+	}
 	if wrong != nil {
 		return sdk.Instance{}, wrong
 	}

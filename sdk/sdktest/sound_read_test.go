@@ -254,7 +254,7 @@ func soundComputeFixture(
 			Gone: sdk.Artifact{Source: "missing"}, Attested: sdk.Artifact{Source: "attested"},
 			Config: behaves("runs"), Exits: behaves("exits"), Talks: behaves("talks"), Fails: behaves("fails"),
 			Stubborn: behaves("stubborn"), Shows: behaves("shows"), Ports: []sdk.Port{{Name: "http"}}, Mounts: true,
-			Reopen: open, Unconfigured: fresh, Crash: open,
+			ShowsHosts: behaves("shows hosts"), Reopen: open, Unconfigured: fresh, Crash: open,
 			Harness: harness,
 			Other: func(t sdktest.T) (sdk.Compute, sdk.ConfigureRequest) {
 				other := request(t)

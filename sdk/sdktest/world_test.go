@@ -123,6 +123,11 @@ func (w *world) start(name, behaviour string) error {
 		line("stderr", "err 1")
 	case "stubborn":
 		line("stdout", "stubborn")
+	case "shows hosts":
+		line("stdout", "127.0.0.1 localhost")
+		for name, address := range t.spec.Hosts {
+			line("stdout", address+" "+name)
+		}
 	case "shows":
 		shown := t.env["CONFORMANCE"]
 		for _, m := range t.spec.Mounts {

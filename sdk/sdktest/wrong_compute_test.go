@@ -114,6 +114,8 @@ var wrongCompute = []wrong{
 	{"a mount may be anywhere", "mount/stays-inside"},
 	{"expands placeholders in mounted files", "mount/unchanged"},
 	{"ignores Expand of mounts", "mount/expanded"},
+	{"ignores hosts", "hosts/given"},
+	{"takes any host", "hosts/invalid"},
 	{"ignores the command", "command/replaces"},
 	{"passes every health command", "health/command"},
 	{"attaches to any instance", "terminal/attach"},

@@ -15,7 +15,8 @@ func (v *verifier) compute(t sdktest.T) sdktest.ComputeFixture {
 	f := sdktest.ComputeFixture{
 		Driver: opened[sdk.Compute](p)(t), Configure: target.request, Artifact: sdk.Artifact{Source: v.options.Artifact},
 		Config: v.options.Workload, Exits: v.options.Exits, Talks: v.options.Talks,
-		Fails: v.options.Fails, Stubborn: v.options.Stubborn, Shows: v.options.Shows, Holds: p.holds(),
+		Fails: v.options.Fails, Stubborn: v.options.Stubborn, Shows: v.options.Shows, ShowsHosts: v.options.ShowsHosts,
+		Holds:   p.holds(),
 		Written: p.written(), Change: p.change(),
 		Reopen: opened[sdk.Compute](p), Unconfigured: launched[sdk.Compute](p), Crash: opened[sdk.Compute](p),
 		Gone: sdk.Artifact{Source: v.options.Missing}, Attested: sdk.Artifact{Source: v.options.Attested},

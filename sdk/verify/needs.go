@@ -61,6 +61,11 @@ var needs = []need{
 		sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs",
 		sdk.CapExpandMounts, "mount/expanded",
 	},
+	{sdk.KindCompute, "-shows-hosts", "an instance that writes its hosts file", sdk.CapHosts, "hosts/given"},
+	{
+		sdk.KindCompute, "-written", "a command that reads the output of an instance, because the driver has no logs",
+		sdk.CapHosts, "hosts/given",
+	},
 	{sdk.KindCompute, "-mounts", "files to mount", "", "mount/unchanged mount/stays-inside"},
 	{sdk.KindCompute, "-holds", "a command that lists the instances at the backend", "", "list/state-lost"},
 	{sdk.KindCompute, "-change", "a command that changes an instance at the backend", "", "fingerprint/drift"},
@@ -99,7 +104,7 @@ func (o Options) given() map[string]bool {
 	return map[string]bool{
 		"-artifact": o.Artifact != "", "-missing": o.Missing != "", "-attested": o.Attested != "",
 		"-exits": o.Exits != nil, "-talks": o.Talks != nil, "-fails": o.Fails != nil,
-		"-stubborn": o.Stubborn != nil, "-shows": o.Shows != nil, "-mounts": o.Mounts,
+		"-stubborn": o.Stubborn != nil, "-shows": o.Shows != nil, "-shows-hosts": o.ShowsHosts != nil, "-mounts": o.Mounts,
 		"-holds": o.Backend.Holds != nil, "-change": o.Backend.Change != nil,
 		"-data-plane": o.DataPlane, "-query": o.Query != "", "-empty-query": o.Empty != "", "-invalid-query": o.Invalid != "",
 		"-want": o.Want != nil, "-stale-query": o.Stale != "",

@@ -26,7 +26,10 @@ type Options struct {
 	Stubborn json.RawMessage
 	// an instance that writes its variable CONFORMANCE to stdout, then the mounted file conformance/data.txt if it
 	// exists, and keeps running
-	Shows  json.RawMessage
+	Shows json.RawMessage
+	// ShowsHosts is an instance that writes its /etc/hosts to stdout, and keeps running.
+	ShowsHosts json.RawMessage
+
 	Ports  []string // names of the ports that instances listen on
 	Mounts bool     // check mounts too
 

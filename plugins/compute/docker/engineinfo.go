@@ -22,6 +22,7 @@ import (
 type engineInfo struct {
 	known      bool // false after a reconnection, until it was read again; the old values stay
 	podman     bool
+	rootless   bool
 	selinux    bool
 	containerd bool // the engine uses the containerd image store
 	attributes map[string]string
@@ -54,6 +55,7 @@ func (t *target) readEngineInfo(ctx context.Context) error {
 	if a.podman {
 		name = "Podman"
 	}
+	a.rootless = slices.Contains(info.SecurityOptions, "name=rootless")
 	a.selinux = usesSELinux(&info, a.podman && t.isLocal())
 	a.containerd = slices.ContainsFunc(info.DriverStatus, func(s [2]string) bool {
 		return s[1] == "io.containerd.snapshotter.v1"

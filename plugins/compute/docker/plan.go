@@ -90,6 +90,10 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 		CapDrop:        names(p.cfg.CapDrop),
 		LogConfig:      container.LogConfig{Type: settings.LogDriver, Config: settings.LogOptions},
 	}
+	host.ExtraHosts, err = t.extraHosts(p)
+	if err != nil {
+		return err
+	}
 	if p.cfg.LogDriver != "" {
 		host.LogConfig = container.LogConfig{Type: p.cfg.LogDriver, Config: p.cfg.LogOptions}
 	}

@@ -16,6 +16,10 @@ func (t *target) CheckWorkload(_ context.Context, spec sdk.InstanceSpec) error {
 	if err := cfg.read(spec.Config, spec.Command); err != nil {
 		return err
 	}
+	err := t.checkHosts(spec.Hosts)
+	if err != nil {
+		return err
+	}
 	settings := t.settings()
 	if os.Geteuid() == 0 && cfg.User == "" && settings.User == "" { // chooseUser would reserve an id of this range
 		first := settings.UIDRange.first

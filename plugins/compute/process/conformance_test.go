@@ -75,9 +75,13 @@ func fixture(t sdktest.T, wrap func(sdktest.T, *process.Driver) sdk.Compute) sdk
 			t.Fatalf("%v", err)
 		}
 	}
+	var showsHosts json.RawMessage
+	if os.Geteuid() == 0 {
+		showsHosts = json.RawMessage(`{"command": ["/bin/sh", "-c", "cat /etc/hosts; exec sleep 3600"]}`)
+	}
 	//nolint:lll // the lines are data
 	return sdktest.ComputeFixture{
-		Driver: driver, Configure: req, Reopen: open, Unconfigured: fresh, Mounts: true,
+		Driver: driver, Configure: req, Reopen: open, Unconfigured: fresh, Mounts: true, ShowsHosts: showsHosts,
 		Other:    func(t sdktest.T) (sdk.Compute, sdk.ConfigureRequest) { return neighbour(t, wrap) },
 		Holds:    func(t sdktest.T) []string { return processesOf(t, req.StateDir) },
 		Harness:  sdktest.Harness{Rounds: 2},

@@ -51,7 +51,9 @@ func (t *target) fill(
 		return nil, err
 	}
 	if t.view.isAvailable() {
-		if err := writeAccounts(dir, plan.UID, plan.GID, rootIn(t.instanceDir(spec.ID))); err != nil {
+		home := rootIn(t.instanceDir(spec.ID))
+		err := errors.Join(writeAccounts(dir, plan.UID, plan.GID, home), writeHosts(dir, spec.Hosts))
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -48,7 +48,7 @@ func (v *inspector) differences(i *instance) ([]difference, error) {
 		found = append(found, d)
 	}
 	found = append(found, v.t.secretDifferences(i)...)
-	found = append(found, i.accountDifferences()...)
+	found = append(found, i.etcDifferences()...)
 	if state, _ := i.status(); state == sdk.StateRunning && i.group.Exists() {
 		if limits := i.group.Settings(); limits != i.rec.Limits {
 			found = append(found, difference{

@@ -29,6 +29,10 @@ func limitsOf(spec sdk.InstanceSpec) cgroup.Limits {
 // decideRecord sets the parts of the record that do not depend on the artifact, and reserves ports and a user. The
 // caller must release them if the instance is not created.
 func (t *target) decideRecord(spec sdk.InstanceSpec, cfg workloadConfig) (_ record, err error) {
+	err = t.checkHosts(spec.Hosts)
+	if err != nil {
+		return record{}, err
+	}
 	rec := record{
 		Format: recordFormat, ID: spec.ID, Cluster: spec.Cluster, Generation: spec.Generation, Service: spec.Service,
 		Revision: spec.Revision, RevisionDigest: spec.RevisionDigest, Created: time.Now().UTC(),

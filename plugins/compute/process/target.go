@@ -50,8 +50,8 @@ type target struct {
 	inUse    sync.RWMutex // read-locked while a tree is used, locked while unused trees are removed
 	programs programs
 
-	waiters      sync.WaitGroup     // goroutines that wait for processes, and watchAccounts
-	stopWatching context.CancelFunc // ends watchAccounts; nil: it does not run
+	waiters      sync.WaitGroup     // goroutines that wait for processes, and watchEtc
+	stopWatching context.CancelFunc // ends watchEtc; nil: it does not run
 
 	mu        sync.RWMutex
 	config    targetConfig
@@ -110,7 +110,7 @@ func openTarget(
 	if t.view.isAvailable() {
 		watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 		t.stopWatching = stop
-		t.waiters.Go(func() { t.watchAccounts(watching) })
+		t.waiters.Go(func() { t.watchEtc(watching) })
 	}
 	return t, nil
 }

@@ -1070,7 +1070,10 @@ type CreateRequest struct {
 	// Connects the instance's standard input, output and error to a terminal, for Attach. Only with capability "terminal".
 	Terminal bool `protobuf:"varint,16,opt,name=terminal,proto3" json:"terminal,omitempty"`
 	// Directories that survive the instance. Only with capability "volumes".
-	Volumes       []*Volume `protobuf:"bytes,17,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []*Volume `protobuf:"bytes,17,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// IPv4 addresses by host name. The instance resolves each name to that address alone, as by its own /etc/hosts. The
+	// addresses work only through the network stack of the node. Only with capability "hosts".
+	Hosts         map[string]string `protobuf:"bytes,18,rep,name=hosts,proto3" json:"hosts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1220,6 +1223,13 @@ func (x *CreateRequest) GetTerminal() bool {
 func (x *CreateRequest) GetVolumes() []*Volume {
 	if x != nil {
 		return x.Volumes
+	}
+	return nil
+}
+
+func (x *CreateRequest) GetHosts() map[string]string {
+	if x != nil {
+		return x.Hosts
 	}
 	return nil
 }
@@ -2574,7 +2584,7 @@ func (x *ListVersionsResponse) GetVersions() []string {
 // CheckWorkloadRequest has the declaration.
 type CheckWorkloadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only with service, artifact, config, ports and resources.
+	// Only with service, artifact, config, ports, resources, and hosts with examples of addresses.
 	Spec          *CreateRequest `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2835,7 +2845,7 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1a.instar.driver.v1.ArtifactR\bartifact\"9\n" +
 	"\rFetchResponse\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x03R\x05total\"\xb5\x06\n" +
+	"\x05total\x18\x02 \x01(\x03R\x05total\"\xb1\a\n" +
 	"\rCreateRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -2856,13 +2866,18 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\acommand\x18\x0e \x03(\tR\acommand\x12F\n" +
 	"\asecrets\x18\x0f \x03(\v2,.instar.driver.v1.CreateRequest.SecretsEntryR\asecrets\x12\x1a\n" +
 	"\bterminal\x18\x10 \x01(\bR\bterminal\x122\n" +
-	"\avolumes\x18\x11 \x03(\v2\x18.instar.driver.v1.VolumeR\avolumes\x1a6\n" +
+	"\avolumes\x18\x11 \x03(\v2\x18.instar.driver.v1.VolumeR\avolumes\x12@\n" +
+	"\x05hosts\x18\x12 \x03(\v2*.instar.driver.v1.CreateRequest.HostsEntryR\x05hosts\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"a\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"HostsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"a\n" +
 	"\rAttachRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x12\n" +
@@ -2982,7 +2997,7 @@ func file_instar_driver_v1_compute_proto_rawDescGZIP() []byte {
 }
 
 var file_instar_driver_v1_compute_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_instar_driver_v1_compute_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_instar_driver_v1_compute_proto_goTypes = []any{
 	(InstanceState)(0),               // 0: instar.driver.v1.InstanceState
 	(EvidenceKind)(0),                // 1: instar.driver.v1.EvidenceKind
@@ -3032,18 +3047,19 @@ var file_instar_driver_v1_compute_proto_goTypes = []any{
 	nil,                              // 45: instar.driver.v1.Instance.AddressesEntry
 	nil,                              // 46: instar.driver.v1.CreateRequest.EnvEntry
 	nil,                              // 47: instar.driver.v1.CreateRequest.SecretsEntry
-	(*timestamppb.Timestamp)(nil),    // 48: google.protobuf.Timestamp
-	(*Resources)(nil),                // 49: instar.driver.v1.Resources
-	(*durationpb.Duration)(nil),      // 50: google.protobuf.Duration
+	nil,                              // 48: instar.driver.v1.CreateRequest.HostsEntry
+	(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
+	(*Resources)(nil),                // 50: instar.driver.v1.Resources
+	(*durationpb.Duration)(nil),      // 51: google.protobuf.Duration
 }
 var file_instar_driver_v1_compute_proto_depIdxs = []int32{
-	48, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
+	49, // 0: instar.driver.v1.Exit.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: instar.driver.v1.Instance.state:type_name -> instar.driver.v1.InstanceState
 	45, // 2: instar.driver.v1.Instance.addresses:type_name -> instar.driver.v1.Instance.AddressesEntry
-	48, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	49, // 3: instar.driver.v1.Instance.created:type_name -> google.protobuf.Timestamp
 	6,  // 4: instar.driver.v1.Instance.exit:type_name -> instar.driver.v1.Exit
 	8,  // 5: instar.driver.v1.Instance.drift:type_name -> instar.driver.v1.Drift
-	48, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
+	49, // 6: instar.driver.v1.Drift.since:type_name -> google.protobuf.Timestamp
 	2,  // 7: instar.driver.v1.ResolveRequest.artifact:type_name -> instar.driver.v1.Artifact
 	10, // 8: instar.driver.v1.ResolveRequest.rule:type_name -> instar.driver.v1.SourceRule
 	2,  // 9: instar.driver.v1.ResolveResponse.artifact:type_name -> instar.driver.v1.Artifact
@@ -3051,66 +3067,67 @@ var file_instar_driver_v1_compute_proto_depIdxs = []int32{
 	2,  // 11: instar.driver.v1.CreateRequest.artifact:type_name -> instar.driver.v1.Artifact
 	46, // 12: instar.driver.v1.CreateRequest.env:type_name -> instar.driver.v1.CreateRequest.EnvEntry
 	3,  // 13: instar.driver.v1.CreateRequest.ports:type_name -> instar.driver.v1.Port
-	49, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
+	50, // 14: instar.driver.v1.CreateRequest.resources:type_name -> instar.driver.v1.Resources
 	4,  // 15: instar.driver.v1.CreateRequest.mounts:type_name -> instar.driver.v1.Mount
-	50, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
+	51, // 16: instar.driver.v1.CreateRequest.grace:type_name -> google.protobuf.Duration
 	47, // 17: instar.driver.v1.CreateRequest.secrets:type_name -> instar.driver.v1.CreateRequest.SecretsEntry
 	5,  // 18: instar.driver.v1.CreateRequest.volumes:type_name -> instar.driver.v1.Volume
-	7,  // 19: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
-	50, // 20: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
-	7,  // 21: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
-	7,  // 22: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
-	7,  // 23: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
-	48, // 24: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
-	50, // 25: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
-	30, // 26: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
-	48, // 27: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
-	2,  // 28: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
-	1,  // 29: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
-	10, // 30: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
-	1,  // 31: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
-	14, // 32: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	14, // 33: instar.driver.v1.RunHealthCommandRequest.spec:type_name -> instar.driver.v1.CreateRequest
-	50, // 34: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
-	9,  // 35: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
-	12, // 36: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
-	14, // 37: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
-	18, // 38: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
-	20, // 39: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
-	22, // 40: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
-	24, // 41: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
-	26, // 42: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
-	28, // 43: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
-	31, // 44: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
-	33, // 45: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
-	35, // 46: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
-	15, // 47: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
-	37, // 48: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
-	39, // 49: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
-	41, // 50: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
-	43, // 51: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
-	11, // 52: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
-	13, // 53: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
-	17, // 54: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
-	19, // 55: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
-	21, // 56: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
-	23, // 57: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
-	25, // 58: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
-	27, // 59: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
-	29, // 60: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
-	32, // 61: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
-	34, // 62: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
-	36, // 63: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
-	16, // 64: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
-	38, // 65: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
-	40, // 66: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
-	42, // 67: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
-	44, // 68: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
-	52, // [52:69] is the sub-list for method output_type
-	35, // [35:52] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	48, // 19: instar.driver.v1.CreateRequest.hosts:type_name -> instar.driver.v1.CreateRequest.HostsEntry
+	7,  // 20: instar.driver.v1.CreateResponse.instance:type_name -> instar.driver.v1.Instance
+	51, // 21: instar.driver.v1.DestroyRequest.grace:type_name -> google.protobuf.Duration
+	7,  // 22: instar.driver.v1.InspectResponse.instance:type_name -> instar.driver.v1.Instance
+	7,  // 23: instar.driver.v1.ListResponse.instances:type_name -> instar.driver.v1.Instance
+	7,  // 24: instar.driver.v1.WatchResponse.instance:type_name -> instar.driver.v1.Instance
+	49, // 25: instar.driver.v1.LogsResponse.time:type_name -> google.protobuf.Timestamp
+	51, // 26: instar.driver.v1.UsageRequest.interval:type_name -> google.protobuf.Duration
+	30, // 27: instar.driver.v1.UsageResponse.samples:type_name -> instar.driver.v1.UsageSample
+	49, // 28: instar.driver.v1.UsageSample.at:type_name -> google.protobuf.Timestamp
+	2,  // 29: instar.driver.v1.FindEvidenceRequest.artifact:type_name -> instar.driver.v1.Artifact
+	1,  // 30: instar.driver.v1.FindEvidenceRequest.kinds:type_name -> instar.driver.v1.EvidenceKind
+	10, // 31: instar.driver.v1.FindEvidenceRequest.rule:type_name -> instar.driver.v1.SourceRule
+	1,  // 32: instar.driver.v1.FindEvidenceResponse.kind:type_name -> instar.driver.v1.EvidenceKind
+	14, // 33: instar.driver.v1.CheckWorkloadRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	14, // 34: instar.driver.v1.RunHealthCommandRequest.spec:type_name -> instar.driver.v1.CreateRequest
+	51, // 35: instar.driver.v1.RunHealthCommandRequest.timeout:type_name -> google.protobuf.Duration
+	9,  // 36: instar.driver.v1.ComputeService.Resolve:input_type -> instar.driver.v1.ResolveRequest
+	12, // 37: instar.driver.v1.ComputeService.Fetch:input_type -> instar.driver.v1.FetchRequest
+	14, // 38: instar.driver.v1.ComputeService.Create:input_type -> instar.driver.v1.CreateRequest
+	18, // 39: instar.driver.v1.ComputeService.Destroy:input_type -> instar.driver.v1.DestroyRequest
+	20, // 40: instar.driver.v1.ComputeService.Inspect:input_type -> instar.driver.v1.InspectRequest
+	22, // 41: instar.driver.v1.ComputeService.List:input_type -> instar.driver.v1.ListRequest
+	24, // 42: instar.driver.v1.ComputeService.Watch:input_type -> instar.driver.v1.WatchRequest
+	26, // 43: instar.driver.v1.ComputeService.Logs:input_type -> instar.driver.v1.LogsRequest
+	28, // 44: instar.driver.v1.ComputeService.Usage:input_type -> instar.driver.v1.UsageRequest
+	31, // 45: instar.driver.v1.ComputeService.Prune:input_type -> instar.driver.v1.PruneRequest
+	33, // 46: instar.driver.v1.ComputeService.ExportArtifact:input_type -> instar.driver.v1.ExportArtifactRequest
+	35, // 47: instar.driver.v1.ComputeService.ImportArtifact:input_type -> instar.driver.v1.ImportArtifactRequest
+	15, // 48: instar.driver.v1.ComputeService.Attach:input_type -> instar.driver.v1.AttachRequest
+	37, // 49: instar.driver.v1.ComputeService.FindEvidence:input_type -> instar.driver.v1.FindEvidenceRequest
+	39, // 50: instar.driver.v1.ComputeService.ListVersions:input_type -> instar.driver.v1.ListVersionsRequest
+	41, // 51: instar.driver.v1.ComputeService.CheckWorkload:input_type -> instar.driver.v1.CheckWorkloadRequest
+	43, // 52: instar.driver.v1.ComputeService.RunHealthCommand:input_type -> instar.driver.v1.RunHealthCommandRequest
+	11, // 53: instar.driver.v1.ComputeService.Resolve:output_type -> instar.driver.v1.ResolveResponse
+	13, // 54: instar.driver.v1.ComputeService.Fetch:output_type -> instar.driver.v1.FetchResponse
+	17, // 55: instar.driver.v1.ComputeService.Create:output_type -> instar.driver.v1.CreateResponse
+	19, // 56: instar.driver.v1.ComputeService.Destroy:output_type -> instar.driver.v1.DestroyResponse
+	21, // 57: instar.driver.v1.ComputeService.Inspect:output_type -> instar.driver.v1.InspectResponse
+	23, // 58: instar.driver.v1.ComputeService.List:output_type -> instar.driver.v1.ListResponse
+	25, // 59: instar.driver.v1.ComputeService.Watch:output_type -> instar.driver.v1.WatchResponse
+	27, // 60: instar.driver.v1.ComputeService.Logs:output_type -> instar.driver.v1.LogsResponse
+	29, // 61: instar.driver.v1.ComputeService.Usage:output_type -> instar.driver.v1.UsageResponse
+	32, // 62: instar.driver.v1.ComputeService.Prune:output_type -> instar.driver.v1.PruneResponse
+	34, // 63: instar.driver.v1.ComputeService.ExportArtifact:output_type -> instar.driver.v1.ExportArtifactResponse
+	36, // 64: instar.driver.v1.ComputeService.ImportArtifact:output_type -> instar.driver.v1.ImportArtifactResponse
+	16, // 65: instar.driver.v1.ComputeService.Attach:output_type -> instar.driver.v1.AttachResponse
+	38, // 66: instar.driver.v1.ComputeService.FindEvidence:output_type -> instar.driver.v1.FindEvidenceResponse
+	40, // 67: instar.driver.v1.ComputeService.ListVersions:output_type -> instar.driver.v1.ListVersionsResponse
+	42, // 68: instar.driver.v1.ComputeService.CheckWorkload:output_type -> instar.driver.v1.CheckWorkloadResponse
+	44, // 69: instar.driver.v1.ComputeService.RunHealthCommand:output_type -> instar.driver.v1.RunHealthCommandResponse
+	53, // [53:70] is the sub-list for method output_type
+	36, // [36:53] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_instar_driver_v1_compute_proto_init() }
@@ -3125,7 +3142,7 @@ func file_instar_driver_v1_compute_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_instar_driver_v1_compute_proto_rawDesc), len(file_instar_driver_v1_compute_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

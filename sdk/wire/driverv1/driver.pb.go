@@ -343,7 +343,7 @@ type DescribeResponse struct {
 	// (CheckWorkload), "versions" (ListVersions), "logs" (Logs), "usage" (Usage), "artifacts"
 	// (ExportArtifact, ImportArtifact), "evidence" (FindEvidence), "command" (CreateRequest.command), "terminal" (Attach),
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
-	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand).
+	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand), "hosts" (CreateRequest.hosts).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
 	// (CountLatencies), "sticky" (Route.sticky). Metrics: "write" (Write). The daemon does not use features that are not
 	// listed, and ignores unknown names.

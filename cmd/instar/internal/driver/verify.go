@@ -150,6 +150,7 @@ func verifyFlags() []cli.Flag {
 		jsonFlag("fails", "compute: an instance whose program does not exist"),
 		jsonFlag("stubborn",
 			`compute: an instance that ignores the signal to stop, and writes "stubborn" to stdout when it is ready`),
+		jsonFlag("shows-hosts", "compute: an instance that writes its /etc/hosts to stdout, and keeps running"),
 		jsonFlag("shows", "compute: an instance that writes its variable CONFORMANCE to stdout, then the mounted "+
 			"file conformance/data.txt if it is there, and runs on"),
 		&cli.StringFlag{Name: "artifact", Usage: "compute: the artifact of the instances, if they have one"},
@@ -256,7 +257,7 @@ func verifyOptions(c *cli.Context) (verify.Options, error) {
 	}
 	for name, into := range map[string]*json.RawMessage{
 		"target": &o.Target, "workload": &o.Workload, "exits": &o.Exits, "talks": &o.Talks, "fails": &o.Fails,
-		"stubborn": &o.Stubborn, "shows": &o.Shows,
+		"stubborn": &o.Stubborn, "shows": &o.Shows, "shows-hosts": &o.ShowsHosts,
 	} {
 		var err error
 		*into, err = configuration(name, c.String(name))

@@ -19,7 +19,10 @@ func (v *View) enter() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("detach the mounts from the host's: %w", err)
 	}
-	showAccounts()
+	err := showEtc()
+	if err != nil {
+		return err
+	}
 	// Open the paths before they are hidden. This must be after Unshare, because a bind mount works only within one
 	// namespace.
 	kept := map[string]*os.File{}

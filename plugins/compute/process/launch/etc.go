@@ -13,38 +13,47 @@ import (
 	"github.com/instarhq/instar/plugins/compute/process/procfs"
 )
 
-// Accounts is a directory in the instance's directory. Its files replace those with the same name in /etc.
-const Accounts = "etc"
+// Etc is a directory in the instance's directory. Its files replace those with the same name in /etc.
+const Etc = "etc"
 
-// AccountFiles are the names of the files in Accounts.
-var AccountFiles = []string{"passwd", "group"}
+// HostsFile is the file in Etc that has the names of other services.
+const HostsFile = "hosts"
 
-// showAccounts mounts the files of Accounts over those in /etc, so that the workload's user has a name. The current
-// directory must be the instance's. It ignores errors, because most programs work without a user name.
-func showAccounts() {
-	for _, name := range AccountFiles {
-		file, err := os.OpenFile(filepath.Join(Accounts, name), unix.O_PATH|unix.O_NOFOLLOW, 0)
-		if err != nil {
-			continue // the user has an account on the machine
+// EtcFiles are the names of the files that Etc may have.
+var EtcFiles = []string{"passwd", "group", HostsFile}
+
+// showEtc mounts the files of Etc over those in /etc. The current directory must be the instance's. Only an error with
+// HostsFile counts, because most programs work without a user name.
+func showEtc() error {
+	for _, name := range EtcFiles {
+		file, err := os.OpenFile(filepath.Join(Etc, name), unix.O_PATH|unix.O_NOFOLLOW, 0)
+		if errors.Is(err, os.ErrNotExist) {
+			continue // the machine's file serves
 		}
-		_ = mountFrom(file, filepath.Join("/etc", name), unix.MS_RDONLY)
-		_ = file.Close() // nothing was written to it
+		if err == nil {
+			err = mountFrom(file, filepath.Join("/etc", name), unix.MS_RDONLY)
+			_ = file.Close() // nothing was written to it
+		}
+		if err != nil && name == HostsFile {
+			return err
+		}
 	}
+	return nil
 }
 
 // restoring keeps two callers from mounting the same file.
 var restoring sync.Mutex
 
-// RestoreAccount mounts a file of Accounts again for a running workload with a View, if the workload sees the machine's
+// RestoreEtcFile mounts a file of Etc again for a running workload with a View, if the workload sees the machine's
 // file. The kernel removes the mount when that file is replaced, as useradd does. dir is the instance's directory.
-func RestoreAccount(dir, name string, workload procfs.Identity) error {
+func RestoreEtcFile(dir, name string, workload procfs.Identity) error {
 	restoring.Lock()
 	defer restoring.Unlock()
-	own, target := filepath.Join(dir, Accounts, name), filepath.Join("/etc", name)
+	own, target := filepath.Join(dir, Etc, name), filepath.Join("/etc", name)
 	proc := fmt.Sprintf("/proc/%d", workload.PID)
 	copied, err := os.Stat(own)
 	if err != nil || !isSameFile(proc+"/root"+target, target) || isSameFile(proc+"/ns/mnt", "/proc/thread-self/ns/mnt") {
-		return nil // the user has an account on the machine, or the mount is there
+		return nil // the machine's file serves, or the mount is there
 	}
 	namespace, err := os.Open(proc + "/ns/mnt")
 	if err == nil {
