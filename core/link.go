@@ -1,19 +1,34 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 )
 
 // A link is a route of a service for the instances of other services. On every node it has a listener of its own, which
 // is for the instances of that node. Links exist since LevelDelivery.
+//
+// The main link of a service leads to its LinkPort, and records what the callers need. Port links lead to the other
+// ports that they need, since LevelResilience.
 
 // Link says who calls a service through a link.
 type Link struct {
 	Callers []string `json:"callers"` // services, sorted
 	// Revision is the only one that the link leads to; 0: the one that has the traffic.
 	Revision int `json:"revision,omitempty"`
+	// Ports are the ports that callers use as ServicePorts, sorted. Each has a port link with its name.
+	Ports []string `json:"ports,omitempty"`
+	// Named means that a caller has the service in Spec.Names. Each CalledNumber then has a port link with that number.
+	Named bool `json:"named,omitempty"`
+	// LastPort is the port to which the main link has led. It keeps that port if the service has no LinkPort any more,
+	// which is allowed once there are port links.
+	LastPort string `json:"last_port,omitempty"`
 }
+
+// HasPortLinks reports whether callers need more than the main link.
+func (l *Link) HasPortLinks() bool { return l.Named || len(l.Ports) > 0 }
 
 // Call is a service that the instances of another service call through a link.
 type Call struct {
@@ -22,7 +37,7 @@ type Call struct {
 	Revision int `json:"revision,omitempty"`
 }
 
-// Link is the name of the link that the call uses.
+// Link is the name of the main link that the call uses.
 func (c *Call) Link() string {
 	if c.Revision == 0 {
 		return LinkName(c.Service)
@@ -45,39 +60,21 @@ func IsLinkTarget(name string) bool {
 // LinkName is the name of a service's link. The dot makes it different from all names of declared routes.
 func LinkName(service string) string { return "service." + service }
 
-// AddressPlaceholder stands for host:port of a service's link in env, commands and configs. The agent of an instance's
-// node replaces it.
-func AddressPlaceholder(service string) string { return "${service." + service + ".address}" }
+// PortLinkName is the name of the port link for one of Link.Ports: "service.db:ports.admin".
+func PortLinkName(main, port string) string { return main + ":ports." + port }
 
-// ExpandedAttributes are the attributes of a compute block in which placeholders are replaced, like in env. In other
-// attributes a literal ${ needs no escape.
-var ExpandedAttributes = []string{"command", "entrypoint"}
+// NumberLinkName is the name of the port link for a CalledNumber: "service.db:5432".
+func NumberLinkName(main string, number int) string { return main + ":" + strconv.Itoa(number) }
 
-// ReplaceAddresses replaces every AddressPlaceholder in a text by what address returns for the service. $${ is a
-// literal ${ and stays, like all other placeholders.
-func ReplaceAddresses(text string, address func(service string) string) string {
-	if !strings.Contains(text, "${service.") {
-		return text
-	}
-	var out strings.Builder
-	for {
-		before, after, found := strings.Cut(text, "${")
-		out.WriteString(before)
-		if !found {
-			return out.String()
-		}
-		name, rest, closed := strings.Cut(after, "}")
-		service, isService := strings.CutPrefix(name, "service.")
-		service, isAddress := strings.CutSuffix(service, ".address")
-		if strings.HasSuffix(before, "$") || !closed || !isService || !isAddress {
-			out.WriteString("${")
-			text = after
-			continue
-		}
-		out.WriteString(address(service))
-		text = rest
-	}
+// SplitNumberLink returns the parts of a NumberLinkName; false for all other routes.
+func SplitNumberLink(name string) (main string, number uint16, ok bool) {
+	main, port, _ := strings.Cut(name, ":")
+	n, err := strconv.ParseUint(port, 10, 16)
+	return main, uint16(n), err == nil
 }
+
+// CalledNumber returns the number at which callers with a name for the service reach the port; 0: they do not.
+func (p Port) CalledNumber() int { return cmp.Or(p.CalledAt, p.Number) }
 
 // LinkPort returns the port at which other services call the instances of a spec: the only one, the only one that has
 // routes, or the one called http. Empty: there is none.

@@ -91,8 +91,13 @@ type Spec struct {
 	// Secrets are the pinned secrets that Env, Mounts and SecretMounts use, sorted by name; since level 5.
 	Secrets      []SecretPin   `json:"secrets,omitempty"`
 	SecretMounts []SecretMount `json:"secret_mounts,omitempty"` // sorted by path
-	// Calls are the services whose address Env, commands and mounts use, sorted; since level 6.
+	// Calls are the services that Names, Env, commands and mounts refer to, sorted; since level 6.
 	Calls []Call `json:"calls,omitempty"`
+	// Names has the services that instances call by a host name, by that name; since level 10.
+	Names map[string]string `json:"names,omitempty"`
+	// ServiceValues are those in Env, commands and mounts, sorted. It is empty if all are addresses and there are no
+	// Names. Since level 10.
+	ServiceValues []ServiceValue `json:"service_values,omitempty"`
 	// AllowFrom are the services that may call this one, sorted. nil: all may. Since level 6.
 	AllowFrom []string `json:"allow_from,omitzero"`
 	// DependsOn are the services that must serve before the first instances of this one start, sorted; since level 6.
@@ -130,6 +135,8 @@ type Compute struct {
 type Port struct {
 	Name   string `json:"name"`
 	Number int    `json:"number,omitempty"`
+	// CalledAt replaces Number for callers that have the service in their Names; since level 10.
+	CalledAt int `json:"called_at,omitempty"`
 }
 
 // Resources are reserved for one instance, and limit it; 0 means unlimited.
@@ -146,6 +153,8 @@ type Mount struct {
 	// Calls are the services whose address the config uses, sorted. With any, $${ in the config is a literal ${. Since
 	// level 6.
 	Calls []string `json:"calls,omitempty"`
+	// ServiceValues are those in the config, sorted. It is empty if all are addresses. Since level 10.
+	ServiceValues []ServiceValue `json:"service_values,omitempty"`
 	// Values are the other placeholders of the config, sorted: "instance.id", "port.NAME", "secret.NAME". Since level 7.
 	Values []string `json:"values,omitempty"`
 	Mode   uint32   `json:"mode,omitempty"` // permission bits; 0: 0444. Since level 7

@@ -53,16 +53,18 @@ func TestLinksOfAnIdleEngine(t *testing.T) {
 	}
 }
 
-func callFromIdleEngine(t *testing.T, engine *dockertest.Engine) {
+// prepareEngine imports the program of examples/calls, and writes the configuration of a node beside the engine.
+func prepareEngine(t *testing.T, engine *dockertest.Engine) (config, image string) {
+	t.Helper()
 	program, err := buildCalls()
 	failOn(t, err)
 	data, err := os.ReadFile(program)
 	failOn(t, err)
-	image := engine.Local("instar/calls:1")
+	image = engine.Local("instar/calls:1")
 	_, err = engine.Import(t.Context(), image, []dockertest.File{{Path: "calls", Data: data, Mode: 0o755}},
 		`ENTRYPOINT ["/calls"]`)
 	failOn(t, err)
-	config := filepath.Join(t.TempDir(), "instard.hcl")
+	config = filepath.Join(t.TempDir(), "instard.hcl")
 	failOn(t, os.WriteFile(config, fmt.Appendf(nil, `node { name = "n1" }
 compute "docker" "local" {
   endpoint = %q
@@ -71,10 +73,21 @@ compute "docker" "local" {
 compute "process" "local" {}
 traffic "proxy" "local" {}
 `, engine.Endpoint, engine.Address), 0o600))
-	beside := func(command []string) []string {
+	return config, image
+}
+
+// besideEngine runs commands in the network namespace of an engine.
+func besideEngine(engine *dockertest.Engine) func([]string) []string {
+	return func(command []string) []string {
 		return append([]string{"nsenter", "--net=" + engine.Namespace()}, command...)
 	}
-	c := startCluster(t, node.Options{Config: config, Wrap: beside}, func(string) {})
+}
+
+func callFromIdleEngine(t *testing.T, engine *dockertest.Engine) {
+	program, err := buildCalls()
+	failOn(t, err)
+	config, image := prepareEngine(t, engine)
+	c := startCluster(t, node.Options{Config: config, Wrap: besideEngine(engine)}, func(string) {})
 	file := filepath.Join(c.dir, "calls.hcl")
 	failOn(t, os.WriteFile(file, fmt.Appendf(nil, containerCallsProcess, program, image, engine.Address), 0o600))
 	c.must("apply", "-yes", file)

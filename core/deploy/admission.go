@@ -112,6 +112,7 @@ var rules = []rule{
 	checkEmpty,           // a service that scales to 0 can wake again
 	checkTasks,           // the compute driver can run tasks,
 	checkHealthCommands,  // run health commands,
+	checkHostNames,       // resolve names,
 	checkConfigPorts,     // write ports into configs,
 	checkSecrets,         // give secrets (and the service may have them),
 	checkVolumes,         // and mount volumes

@@ -46,19 +46,33 @@ func checkCall(r state.Reader, p *proposal, caller, service string) error {
 			caller, service, fmt.Sprintf(format, args...)).
 			WithObject(core.KindService, caller).WithHint("%s", hint)
 	}
-	spec := p.desiredSpec(r, service)
+	own, spec := p.desiredSpec(r, caller), p.desiredSpec(r, service)
 	switch {
 	case spec == nil:
 		return refused("apply that service before, or together with this one", "which does not exist")
 	case spec.AllowFrom != nil && caller != service && !slices.Contains(spec.AllowFrom, caller):
 		return refused(fmt.Sprintf("add %q to allow_from of service %q", caller, service), "which allows calls only from %s",
 			orNone(spec.AllowFrom))
-	case spec.LinkPort() == "":
-		return refused(fmt.Sprintf("declare one port in service %q, or call one of its ports http", service),
+	case own.NeedsLinkPort(service) && spec.LinkPort() == "":
+		return refused(fmt.Sprintf("declare one port in service %q, or call one of its ports http, or use "+
+			"service.%[1]s.host with service.%[1]s.ports.NAME", service),
 			"and it is not clear which of its %d ports that means", len(spec.Ports))
+	case own.HasNameFor(service) && !slices.ContainsFunc(spec.Ports, hasCalledNumber):
+		return refused(fmt.Sprintf(`declare the number that callers use in service %q, as in port "sql" { called_at = 5432 }`,
+			service), "which has no port with a number for calls by name")
+	}
+	for _, port := range own.CalledPorts(service) {
+		if !slices.ContainsFunc(spec.Ports, func(p core.Port) bool { return p.Name == port }) {
+			return refused(fmt.Sprintf("declare port %q {} in service %q, or use one that it has", port, service),
+				"which has no port %q", port)
+		}
 	}
 	return nil
 }
+
+func hasCalledNumber(p core.Port) bool { return p.CalledNumber() != 0 }
+
+func hasCalledAt(p core.Port) bool { return p.CalledAt != 0 }
 
 func orNone(services []string) string {
 	if len(services) == 0 {

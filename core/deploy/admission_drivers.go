@@ -56,6 +56,18 @@ func checkHealthCommands(r state.Reader, p *proposal) error {
 	return nil
 }
 
+// checkHostNames refuses names if the compute driver cannot give them to its instances.
+func checkHostNames(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		driver := s.spec.Compute.Driver
+		if s.action != core.ActionScale && len(s.spec.Names) > 0 && !DriverCan(r, driver, sdk.CapHosts) {
+			return core.Errorf(core.CodeUnsupported, "service %q: the compute driver %s does not support names",
+				s.name, driver).WithObject(core.KindService, s.name).WithHint(sdk.InsteadOfNames)
+		}
+	}
+	return nil
+}
+
 func isCommand(c core.HealthCheck) bool { return c.Type == core.CheckCommand }
 
 // checkConfigPorts refuses a config with a port that the driver chooses, if the driver cannot write it into the file.

@@ -116,6 +116,9 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelPrograms, "a step with the weight 0", isNew && hasWeightZero(rev)},
 		{core.LevelPrograms, "the mode of a config", isNew && hasConfigMode(rev)},
 		{core.LevelPrograms, "a variable with . or - in its name", isNew && hasDottedVariable(rev)},
+		{core.LevelResilience, "names", isNew && len(rev.Names) > 0},
+		{core.LevelResilience, "the host or a port of a service", isNew && len(rev.ServiceValues) > 0},
+		{core.LevelResilience, "called_at in a port", isNew && slices.ContainsFunc(rev.Ports, hasCalledAt)},
 		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
 	}
 }

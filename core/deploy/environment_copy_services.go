@@ -186,10 +186,14 @@ func (c *copier) renamed(s *core.Spec) (out core.Spec, err error) {
 	if err != nil {
 		return out, err
 	}
-	if err := json.Unmarshal([]byte(core.ReplaceAddresses(string(data), c.address)), &out); err != nil {
+	err = json.Unmarshal([]byte(core.ReplaceServiceValues(string(data), c.placeholder)), &out)
+	if err != nil {
 		return out, err
 	}
-	out.Calls = nil // they follow from the addresses
+	out.Calls, out.ServiceValues = nil, nil // they follow from the placeholders and names
+	for name, service := range out.Names {
+		out.Names[name] = c.called(service)
+	}
 	for _, list := range [][]string{out.AllowFrom, out.DependsOn} {
 		for i, service := range list {
 			if c.isCopied(service) {
@@ -200,12 +204,18 @@ func (c *copier) renamed(s *core.Spec) (out core.Spec, err error) {
 	return out, nil
 }
 
-// address returns the placeholder for the address of a service in the copy.
-func (c *copier) address(service string) string {
+// called returns the service that the copy calls where the original calls the given one.
+func (c *copier) called(service string) string {
 	if c.isCopied(service) {
-		service = c.named(service)
+		return c.named(service)
 	}
-	return core.AddressPlaceholder(service)
+	return service
+}
+
+// placeholder returns the placeholder for a value of a service in the copy.
+func (c *copier) placeholder(v core.ServiceValue) string {
+	v.Service = c.called(v.Service)
+	return v.Placeholder()
 }
 
 // mounts gives the copy configs of its own.
@@ -218,12 +228,13 @@ func (c *copier) mounts(s *core.Spec) error {
 		}
 		config.Name = c.named(m.Config)
 		if len(m.Calls) > 0 {
-			config.Data = []byte(core.ReplaceAddresses(string(config.Data), c.address))
+			config.Data = []byte(core.ReplaceServiceValues(string(config.Data), c.placeholder))
 			config.Digest = core.DigestBytes(config.Data)
 			for j, service := range m.Calls {
-				if c.isCopied(service) {
-					m.Calls[j] = c.named(service)
-				}
+				m.Calls[j] = c.called(service)
+			}
+			for j, v := range m.ServiceValues {
+				m.ServiceValues[j].Service = c.called(v.Service)
 			}
 			slices.Sort(m.Calls)
 		}

@@ -130,7 +130,7 @@ func (s *serviceChecker) placeholders(text string, path ...string) {
 			s.fault("Unknown port", s.unknownPort(port), path...)
 		case strings.HasPrefix(name, rootSecret+".") && path[0] != "env":
 			s.fault("Secret in a visible place", `A secret can be used only in env, and as a file with mount "secret".`, path...)
-		case strings.HasPrefix(name, rootService+".") && calledBy("${"+name+"}") == nil:
+		case strings.HasPrefix(name, rootService+".") && serviceValuesIn("${"+name+"}") == nil:
 			s.fault("Unknown placeholder",
 				fmt.Sprintf("${%s} does not exist. The placeholder for the address of a service is %s.",
 					name, core.AddressPlaceholder("NAME")), path...)

@@ -44,22 +44,35 @@ func (e *evaluation) config(block *hcl.Block) {
 // in the form for drivers, and each node completes it for its instances.
 func (e *evaluation) configText(f *fields, name string) string {
 	attr, ok := f.content.Attributes["data"]
-	if !ok || !slices.ContainsFunc(attr.Expr.Variables(), isPlaceholder) {
+	if !ok {
+		return ""
+	}
+	refs := e.scope.references(attr.Expr)
+	if !slices.ContainsFunc(refs, isPlaceholder) {
 		return f.text("data", "")
 	}
 	// The services that mount the config check its ports.
-	f.holders = &placeholders{ports: namesIn(attr.Expr, rootPort), secrets: secretsIn(attr.Expr)}
+	f.holders = allowAll(refs)
 	text, err := f.holders.storeText(f.text("data", ""), true)
 	if err != nil {
 		e.addError("Unsupported use of a value", sentence(err.Error()), attr.Expr.Range())
 		return ""
 	}
-	e.calls[name], e.values[name] = calledBy(text), valuesOf(text)
+	e.calls[name], e.values[name] = servicesOf(serviceValuesIn(text)), valuesOf(text)
 	if e.calls[name] == nil && e.values[name] == nil {
 		// for example, in the unused result of a condition: no node will remove the escapes
 		return strings.ReplaceAll(text, "$${", "${")
 	}
 	return text
+}
+
+// listedValues returns the ServiceValues for a mount of a config.
+func (e *evaluation) listedValues(config string) []core.ServiceValue {
+	i := slices.IndexFunc(e.set.Configs, func(c core.Config) bool { return c.Name == config })
+	if i < 0 || e.calls[config] == nil {
+		return nil
+	}
+	return unlessAddresses(serviceValuesIn(string(e.set.Configs[i].Data)))
 }
 
 func isPlaceholder(ref hcl.Traversal) bool {
@@ -83,11 +96,12 @@ func valuesOf(text string) []string {
 func (s *serviceChecker) mountCalls() {
 	for _, m := range s.spec.Mounts {
 		i := slices.IndexFunc(s.set.Configs, func(c core.Config) bool { return c.Name == m.Config })
-		if i < 0 || !m.HasPlaceholders() {
+		if i < 0 || !m.HasPlaceholders() && len(m.ServiceValues) == 0 {
 			continue
 		}
 		text := string(s.set.Configs[i].Data)
-		if !slices.Equal(m.Calls, calledBy(text)) {
+		used := serviceValuesIn(text)
+		if !slices.Equal(m.Calls, servicesOf(used)) || !slices.Equal(m.ServiceValues, unlessAddresses(used)) {
 			s.fault("Wrong services", fmt.Sprintf("The config %q does not use the addresses of the services %s.",
 				m.Config, names(m.Calls)), "mount", m.Path, "calls")
 		}

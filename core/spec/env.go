@@ -24,8 +24,9 @@ func (s *serviceDecoder) env() {
 			}
 		}
 	}
+	secrets := namesIn(s.scope.references(attr.Expr), rootSecret) // only the cluster knows which ones exist
 	plain, diags := evalPlain(attr.Expr, cty.Map(cty.String), "env",
-		s.reader(&placeholders{ports: s.ports, secrets: secretsIn(attr.Expr)}, func(string) bool { return true }))
+		s.reader(&placeholders{ports: s.ports, secrets: secrets}, func(string) bool { return true }))
 	s.add(diags)
 	env, ok := plain.(map[string]any)
 	if !ok {

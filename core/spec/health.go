@@ -166,7 +166,7 @@ func (s *serviceChecker) healthCommand(command, at []string) {
 		switch {
 		case strings.ContainsRune(word, 0):
 			s.fault("Invalid value", "An argument cannot hold a NUL character.", at...)
-		case len(calledBy(word)) > 0:
+		case len(serviceValuesIn(word)) > 0:
 			s.fault("Another service",
 				"A health check tests its own instance, so its command cannot use the address of another service.", at...)
 		}

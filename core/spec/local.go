@@ -2,6 +2,7 @@ package spec
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
@@ -66,7 +67,9 @@ func (r *localResolver) resolve(name string) {
 		return
 	}
 	r.state[name] = localDone
-	v, diags := r.scope.eval(attr.Expr, nil)
+	refs := r.scope.references(attr.Expr)
+	r.scope.holding[name] = slices.ContainsFunc(refs, isPlaceholder)
+	v, diags := r.scope.eval(attr.Expr, allowAll(refs)) // they are checked where the value is used
 	r.add(diags)
 	r.scope.locals[name] = v
 }

@@ -56,7 +56,7 @@ func (s *serviceDecoder) mounts() {
 			if !ok {
 				s.addError("Unknown config", unknownConfig(s.digests, m.Config), rng)
 			}
-			m.Calls, m.Values = s.calls[m.Config], s.values[m.Config]
+			m.Calls, m.ServiceValues, m.Values = s.calls[m.Config], s.listedValues(m.Config), s.values[m.Config]
 		}
 		s.spec.Mounts = append(s.spec.Mounts, m)
 	}
@@ -163,6 +163,7 @@ func normaliseMounts(s *core.Spec) {
 	s.Mounts = slices.Clone(s.Mounts)
 	for i := range s.Mounts {
 		s.Mounts[i].Path = cleanPath(s.Mounts[i].Path)
+		s.Mounts[i].ServiceValues = sortedValues(s.Mounts[i].ServiceValues)
 	}
 	s.Mounts = sorted(s.Mounts, func(a, b core.Mount) int { return strings.Compare(a.Path, b.Path) })
 }

@@ -1,69 +1,21 @@
 package spec
 
 import (
-	"encoding/json"
-	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
-	"github.com/hashicorp/hcl/v2"
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/instarhq/instar/core"
 )
 
-// What a service declares about other services: whose address it uses (service.NAME.address), who may call it, and
-// which ones must serve before it starts.
+// What a service declares about other services: which ones it calls, who may call it, and which ones must serve before
+// it starts.
 
-// serviceValues returns the value of service in an expression: for each service that the expression names, its address
-// and URL.
-func serviceValues(refs []hcl.Traversal) cty.Value {
-	services := map[string]cty.Value{}
-	for _, ref := range refs {
-		if name, ok := attributeOf(ref); ok && ref.RootName() == rootService {
-			address := marked(core.AddressPlaceholder(name))
-			services[name] = cty.ObjectVal(map[string]cty.Value{
-				"address": cty.StringVal(address), "url": cty.StringVal("http://" + address),
-			})
-		}
-	}
-	return cty.ObjectVal(services)
-}
-
-// checkServiceReference says what is wrong with a reference to a service; empty: nothing.
-func checkServiceReference(ref hcl.Traversal, holders *placeholders) string {
-	if holders == nil {
-		return "The address of a service is known only when an instance is created, so it can be used only in env, " +
-			"in commands and in the data of a config."
-	}
-	name, named := attributeOf(ref)
-	if !named {
-		return `"service" is not a value by itself: write service.NAME.address or service.NAME.url.`
-	}
-	if err := core.CheckName("service", name); err != nil {
-		return sentence(err.Error())
-	}
-	attribute, ok := attributeOf(ref[1:])
-	if !ok || attribute != "address" && attribute != "url" {
-		return fmt.Sprintf("Write service.%[1]s.address for host:port, or service.%[1]s.url for an http URL.", name)
-	}
-	return ""
-}
-
-// calledBy returns the services whose address a text uses, sorted. The text has the form for drivers.
-func calledBy(text string) (services []string) {
-	core.ReplaceAddresses(text, func(service string) string {
-		if core.CheckName("service", service) == nil {
-			services = append(services, service)
-		}
-		return ""
-	})
-	slices.Sort(services)
-	return slices.Compact(services)
-}
-
-// neighbours reads allow_from and depends_on.
+// neighbours reads names, allow_from and depends_on.
 func (s *serviceDecoder) neighbours() {
+	s.hostNames()
 	if list, ok := s.names("allow_from"); ok {
 		s.spec.AllowFrom = list
 	}
@@ -86,6 +38,7 @@ func (f *fields) names(attribute string) ([]string, bool) {
 }
 
 func (s *serviceChecker) neighbours() {
+	s.hostNames()
 	for _, name := range s.spec.AllowFrom {
 		s.checkName("service", name, "service", s.name, "allow_from")
 	}
@@ -97,7 +50,7 @@ func (s *serviceChecker) neighbours() {
 	}
 }
 
-// normaliseNeighbours derives Calls, and sorts the lists of services.
+// normaliseNeighbours derives Calls and ServiceValues, and sorts the lists of services.
 func normaliseNeighbours(s *core.Spec) {
 	if s.AllowFrom != nil {
 		s.AllowFrom = slices.Compact(slices.Sorted(slices.Values(s.AllowFrom)))
@@ -106,21 +59,10 @@ func normaliseNeighbours(s *core.Spec) {
 		}
 	}
 	s.DependsOn = slices.Compact(slices.Sorted(slices.Values(s.DependsOn)))
-	var called []string
-	for _, value := range s.Env {
-		called = append(called, calledBy(value)...)
-	}
-	for _, m := range s.Mounts {
-		called = append(called, m.Calls...)
-	}
-	for i := range s.Tasks {
-		called = append(called, calledBy(strings.Join(s.Tasks[i].Command, "\x00"))...)
-	}
-	var config map[string]any
-	if json.Unmarshal(s.Compute.Config, &config) == nil {
-		for _, name := range core.ExpandedAttributes {
-			eachString(config[name], func(text string) { called = append(called, calledBy(text)...) })
-		}
+	s.ServiceValues = serviceValuesOf(s)
+	called := slices.AppendSeq(servicesOf(s.ServiceValues), maps.Values(s.Names))
+	if len(s.Names) == 0 {
+		s.Names, s.ServiceValues = nil, unlessAddresses(s.ServiceValues)
 	}
 	slices.Sort(called)
 	calls := s.Calls
@@ -137,6 +79,9 @@ func normaliseNeighbours(s *core.Spec) {
 func (f *flattener) neighbours(s *core.Spec) {
 	for _, c := range s.Calls {
 		f.add("calls"+step(c.Service), "through its link")
+	}
+	for _, name := range keysOf(s.Names) {
+		f.add("names"+step(name), "service "+s.Names[name])
 	}
 	if s.AllowFrom != nil {
 		f.add("allow_from", "["+strings.Join(s.AllowFrom, ", ")+"]")

@@ -50,6 +50,9 @@ service "closed" {
 	}; !slices.Equal(web.Calls, want) {
 		t.Errorf("web calls %v, want %v", web.Calls, want)
 	}
+	if web.ServiceValues != nil || web.Mounts[1].ServiceValues != nil {
+		t.Errorf("the digest differs from that of earlier versions: %+v", web)
+	}
 	if !slices.Equal(web.AllowFrom, []string{"a", "b"}) || !slices.Equal(web.DependsOn, []string{"db"}) {
 		t.Errorf("allow_from %v, depends_on %v", web.AllowFrom, web.DependsOn)
 	}

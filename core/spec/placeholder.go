@@ -120,7 +120,7 @@ func (p *placeholders) has(name string) bool {
 		return slices.Contains(p.secrets, secret)
 	}
 	if strings.HasPrefix(name, rootService+".") {
-		return calledBy("${"+name+"}") != nil
+		return serviceValuesIn("${"+name+"}") != nil
 	}
 	port, isPort := strings.CutPrefix(name, rootPort+".")
 	return isPort && slices.Contains(p.ports, port) || name == rootInstance+".id"

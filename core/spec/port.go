@@ -10,13 +10,15 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-var portSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "number"}}}
+var portSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "number"}, {Name: "called_at"}}}
 
 func (s *serviceDecoder) readPorts() {
 	s.each("port", func(name string, block *hcl.Block) {
 		f := s.read(block, portSchema, s.at("port", name)...)
 		s.places.put(block.LabelRanges[0], s.at("port", name, "name")...)
-		s.spec.Ports = append(s.spec.Ports, core.Port{Name: name, Number: int(f.integer("number", 0))})
+		s.spec.Ports = append(s.spec.Ports, core.Port{
+			Name: name, Number: int(f.integer("number", 0)), CalledAt: int(f.integer("called_at", 0)),
+		})
 		s.ports = append(s.ports, name)
 	})
 }
@@ -56,6 +58,30 @@ func (s *serviceChecker) ports() {
 		}
 		numbers[p.Number] = p.Name
 	}
+	s.calledNumbers()
+}
+
+// calledNumbers checks called_at.
+func (s *serviceChecker) calledNumbers() {
+	taken := map[int]string{}
+	for _, p := range s.spec.Ports {
+		if p.CalledAt == 0 {
+			taken[p.Number] = p.Name
+		}
+	}
+	for _, p := range s.spec.Ports {
+		switch {
+		case p.CalledAt == 0:
+			continue
+		case p.CalledAt < 0 || p.CalledAt > 65535:
+			s.fault("Out of range", fmt.Sprintf("The number of a port must be between 1 and 65535, not %d.", p.CalledAt),
+				"port", p.Name, "called_at")
+		case taken[p.CalledAt] != "":
+			s.fault("Declared twice", fmt.Sprintf("The port %q is already called at %d.", taken[p.CalledAt], p.CalledAt),
+				"port", p.Name, "called_at")
+		}
+		taken[p.CalledAt] = p.Name
+	}
 }
 
 func (s *serviceChecker) hasPort(name string) bool {
@@ -80,5 +106,8 @@ func (f *flattener) ports(s *core.Spec) {
 			number = strconv.Itoa(p.Number)
 		}
 		f.word("port"+step(p.Name), number)
+		if p.CalledAt != 0 {
+			f.word("port"+step(p.Name)+".called_at", strconv.Itoa(p.CalledAt))
+		}
 	}
 }

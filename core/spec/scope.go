@@ -18,6 +18,10 @@ type scope struct {
 	variables map[string]cty.Value
 	locals    map[string]cty.Value
 	functions map[string]map[string]function.Function // by directory
+	// holding has the local values that may contain placeholders.
+	holding map[string]bool
+	// unreported says that the search for them has exceeded a limit. The next eval reports it.
+	unreported hcl.Diagnostics
 }
 
 func newScope(sources *Sources) *scope {
@@ -26,6 +30,7 @@ func newScope(sources *Sources) *scope {
 		meter:     sources.newMeter(),
 		variables: map[string]cty.Value{},
 		locals:    map[string]cty.Value{},
+		holding:   map[string]bool{},
 		functions: map[string]map[string]function.Function{},
 	}
 }
@@ -79,13 +84,30 @@ func (s *scope) functionsOf(filename string) map[string]function.Function {
 func (s *scope) checkReferences(refs []hcl.Traversal, holders *placeholders) hcl.Diagnostics {
 	var diags hcl.Diagnostics
 	for _, ref := range refs {
-		if text := s.checkReference(ref, holders); text != "" {
+		text := s.checkReference(ref, holders)
+		if text == "" {
+			text = s.checkHeld(ref, holders)
+		}
+		if text != "" {
 			diags = append(diags, &hcl.Diagnostic{
 				Severity: hcl.DiagError, Summary: "Unknown reference", Detail: text, Subject: ref.SourceRange().Ptr(),
 			})
 		}
 	}
+	diags, s.unreported = append(diags, s.unreported...), nil
 	return diags
+}
+
+// checkHeld says which placeholder in a local value is not allowed here; empty: none.
+func (s *scope) checkHeld(ref hcl.Traversal, holders *placeholders) string {
+	for _, held := range s.heldBy(ref) {
+		text := s.checkReference(held, holders)
+		if text != "" {
+			name, _ := attributeOf(held)
+			return fmt.Sprintf("This value contains %s.%s. %s", held.RootName(), name, text)
+		}
+	}
+	return ""
 }
 
 func (s *scope) checkReference(ref hcl.Traversal, holders *placeholders) string {

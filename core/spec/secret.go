@@ -111,18 +111,17 @@ func (e *evaluation) secretSource(block *hcl.Block, secret string) *core.SecretS
 	return s
 }
 
-// secretsIn returns the names of the secrets in an expression. Only the cluster knows which secrets exist.
-func secretsIn(expr hcl.Expression) []string { return namesIn(expr, rootSecret) }
-
-// namesIn returns NAME of each reference root.NAME in an expression. The result is not nil.
-func namesIn(expr hcl.Expression, root string) []string {
+// namesIn returns NAME of each reference root.NAME, sorted. The result is not nil.
+func namesIn(refs []hcl.Traversal, root string) []string {
 	names := []string{}
-	for _, ref := range expr.Variables() {
-		if name, ok := attributeOf(ref); ok && ref.RootName() == root && !slices.Contains(names, name) {
+	for _, ref := range refs {
+		name, ok := attributeOf(ref)
+		if ok && ref.RootName() == root {
 			names = append(names, name)
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 var secretMountSchema = &hcl.BodySchema{
@@ -133,7 +132,13 @@ var secretMountSchema = &hcl.BodySchema{
 func (s *serviceDecoder) secretMount(f *fields, path string) {
 	m := core.SecretMount{Path: path}
 	if attr, ok := f.content.Attributes["secret"]; ok {
-		if names := secretsIn(attr.Expr); len(names) == 1 { // a reference instead of a name
+		refs := attr.Expr.Variables()
+		whole, diags := hcl.AbsTraversalForExpr(attr.Expr)
+		if !diags.HasErrors() && s.scope.isOneHolder(whole) {
+			refs = s.scope.references(attr.Expr)
+		}
+		names := namesIn(refs, rootSecret)
+		if len(names) == 1 { // a reference instead of a name
 			m.Secret = names[0]
 			f.places.put(attr.Expr.Range(), below(f.path, "secret")...)
 		} else {

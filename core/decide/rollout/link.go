@@ -11,7 +11,7 @@ import (
 // A link is a route that no revision declares: the planner adds it to the specs of all revisions while other services
 // call this one. So it is switched, confirmed and drained like the others.
 
-// addLink adds the link to the specs of the view.
+// addLink adds the links to the specs of the view.
 func (v *View) addLink() {
 	if v.Link == nil {
 		return
@@ -22,11 +22,9 @@ func (v *View) addLink() {
 		if slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.Link != nil }) {
 			continue
 		}
-		if route, ok := LinkRoute(v.Service.Name, s, v.Link); ok {
-			linked := *s
-			linked.Routes = append(slices.Clone(s.Routes), route)
-			specs[revision] = &linked
-		}
+		linked := *s
+		linked.Routes = slices.Concat(s.Routes, LinkRoutes(v.Service.Name, s, v.Link))
+		specs[revision] = &linked
 	}
 	v.Specs = specs
 }
@@ -40,14 +38,35 @@ type linkConfig struct {
 	HTTP2           bool   `json:"http2,omitempty"`
 }
 
-// LinkRoute returns the link to the instances of a spec; false if they have no port for it. The link forwards requests
-// if the instances serve HTTP on that port, according to their health checks and routes. Otherwise it forwards
-// connections.
-func LinkRoute(service string, s *core.Spec, link *core.Link) (core.RouteSpec, bool) {
+// LinkRoutes returns the links to the instances of a spec that callers need, the main link first. It returns none if
+// the instances have no port for that.
+func LinkRoutes(service string, s *core.Spec, link *core.Link) []core.RouteSpec {
 	port := s.LinkPort()
+	if port == "" && len(s.Ports) > 0 && (link.HasPortLinks() || link.LastPort != "") { // port links need a main link
+		last := slices.IndexFunc(s.Ports, func(p core.Port) bool { return p.Name == link.LastPort })
+		port = s.Ports[max(last, 0)].Name
+	}
+	if port == "" {
+		return nil
+	}
+	call := core.Call{Service: service, Revision: link.Revision}
+	routes := []core.RouteSpec{linkRoute(call.Link(), port, s, link)}
+	for _, p := range s.Ports {
+		if slices.Contains(link.Ports, p.Name) {
+			routes = append(routes, linkRoute(core.PortLinkName(call.Link(), p.Name), p.Name, s, link))
+		}
+		if link.Named && p.CalledNumber() != 0 {
+			routes = append(routes, linkRoute(core.NumberLinkName(call.Link(), p.CalledNumber()), p.Name, s, link))
+		}
+	}
+	return routes
+}
+
+// linkRoute returns a link to a port. It forwards requests if the instances serve HTTP on that port, according to their
+// health checks and routes. Otherwise it forwards connections.
+func linkRoute(name, port string, s *core.Spec, link *core.Link) core.RouteSpec {
 	route := core.RouteSpec{
-		Name: core.LinkName(service), Driver: core.LinkDriver, Target: core.LinkTarget, Port: port,
-		Protocol: core.ProtocolTCP, Link: link,
+		Name: name, Driver: core.LinkDriver, Target: core.LinkTarget, Port: port, Protocol: core.ProtocolTCP, Link: link,
 	}
 	config := linkConfig{ResponseTimeout: linkTimeout.String()}
 	for _, c := range s.Health {
@@ -73,13 +92,35 @@ func LinkRoute(service string, s *core.Spec, link *core.Link) (core.RouteSpec, b
 		route.Drain = core.Duration(defaultDrain)
 	}
 	route.Config, _ = json.Marshal(config) // it always can be encoded
-	return route, port != ""
+	return route
 }
 
 // keepsLink reports whether a stored route is a link that callers have the address of, although no revision serves yet
 // or any more.
 func (p *planner) keepsLink(route *core.Route) bool {
-	return route.Spec.Link != nil && route.Spec.Link.Revision == 0 && p.v.Link != nil && !p.service.Deleting
+	if route.Spec.Link == nil || p.v.Link == nil || p.service.Deleting {
+		return false
+	}
+	main := core.LinkName(p.service.Name)
+	return route.Name == main ||
+		slices.ContainsFunc(p.v.Link.Ports, func(port string) bool { return route.Name == core.PortLinkName(main, port) })
+}
+
+// addEmptyLinks adds the port links that have no pool yet. Callers start only when these listen, and this service may
+// need its callers to become healthy.
+func (p *planner) addEmptyLinks(desired map[string]core.Route) {
+	if p.v.Link == nil || p.service.Deleting {
+		return
+	}
+	for _, spec := range slices.Concat(p.v.spec(p.service.Active).Routes, p.v.spec(p.service.Revision).Routes) {
+		_, found := desired[spec.Name]
+		if found || spec.Link == nil || spec.Name == core.LinkName(p.service.Name) {
+			continue
+		}
+		route := core.Route{Format: core.Format, Name: spec.Name, Service: p.service.Name, Spec: spec}
+		route.Hold = p.holdOf(&route)
+		desired[spec.Name] = route
+	}
 }
 
 // addPinnedRoles keeps the revisions that instances of other services call. A revision outlives its callers.
@@ -98,21 +139,17 @@ func (p *planner) pinnedLinks() (links []core.Route) {
 		return nil
 	}
 	for revision, link := range p.v.Pins {
-		spec, ok := LinkRoute(p.service.Name, p.v.spec(revision), link)
-		if !ok {
-			continue
+		for _, spec := range LinkRoutes(p.service.Name, p.v.spec(revision), link) {
+			endpoints := p.endpoints(revision, len(p.servingInstances(revision)) == 0, &spec)
+			route := core.Route{
+				Format: core.Format, Name: spec.Name, Service: p.service.Name, Spec: spec,
+				Pools: []core.Pool{{Revision: revision, Weight: fullWeight, Endpoints: endpoints}},
+			}
+			if revision == p.service.Active { // a waiting call starts an instance of this revision only
+				route.Hold = p.holdOf(&route)
+			}
+			links = append(links, route)
 		}
-		call := core.Call{Service: p.service.Name, Revision: revision}
-		spec.Name = call.Link()
-		endpoints := p.endpoints(revision, len(p.servingInstances(revision)) == 0, &spec)
-		route := core.Route{
-			Format: core.Format, Name: spec.Name, Service: p.service.Name, Spec: spec,
-			Pools: []core.Pool{{Revision: revision, Weight: fullWeight, Endpoints: endpoints}},
-		}
-		if revision == p.service.Active { // a waiting call starts an instance of this revision only
-			route.Hold = p.holdOf(&route)
-		}
-		links = append(links, route)
 	}
 	return links
 }

@@ -127,6 +127,7 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 	for _, route := range slices.Concat(p.pinnedLinks(), p.previewRoutes(roles, desired)) {
 		desired[route.Name] = route
 	}
+	p.addEmptyLinks(desired)
 	p.assignPlaneIDs(desired)
 	p.clearListeners(desired)
 	p.addUndeclared(desired)

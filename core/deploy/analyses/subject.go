@@ -130,8 +130,9 @@ func (s *subject) comparable() (http, latency bool) {
 		rev, exists := state.Revisions.Get(s.view, core.RevisionID(s.rollout.Service, revision))
 		http = false
 		routes := rev.Spec.Routes
-		if link, ok := rollout.LinkRoute(rev.Service, &rev.Spec, nil); ok && len(planning.Callers(s.view, rev.Service)) > 0 {
-			routes = append(slices.Clip(routes), link)
+		link := planning.LinkOf(s.view, rev.Service)
+		if link != nil {
+			routes = slices.Concat(routes, rollout.LinkRoutes(rev.Service, &rev.Spec, link))
 		}
 		for i := range routes {
 			if route := &routes[i]; exists && route.Protocol == core.ProtocolHTTP {

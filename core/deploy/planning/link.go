@@ -11,13 +11,41 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// linkOf returns the link of a service with its present callers, or nil if it has none.
-func linkOf(r state.Reader, service string) *core.Link {
+// LinkOf returns the link of a service with its present callers, or nil if it has none.
+func LinkOf(r state.Reader, service string) *core.Link {
 	callers := Callers(r, service)
 	if len(callers) == 0 {
 		return nil
 	}
-	return &core.Link{Callers: callers}
+	return withNeeds(r, core.Call{Service: service}, callers)
+}
+
+// withNeeds returns the link of a call, with those of its stored port links that the callers still need. PutLinks adds
+// new ones.
+func withNeeds(r state.Reader, call core.Call, callers []string) *core.Link {
+	route, _ := state.Routes.Get(r, call.Link())
+	isNeeded := func(needs func(*core.Spec) bool) bool {
+		return slices.ContainsFunc(callers, func(caller string) bool { return usesSpec(r, caller, needs) })
+	}
+	link := &core.Link{Callers: callers, Revision: call.Revision}
+	link.Named = route.Spec.Link.Named && isNeeded(hasName(call.Service))
+	for _, port := range route.Spec.Link.Ports {
+		if isNeeded(callsPort(call.Service, port)) {
+			link.Ports = append(link.Ports, port)
+		}
+	}
+	if link.HasPortLinks() || route.Spec.Link.LastPort != "" {
+		link.LastPort = route.Spec.Port
+	}
+	return link
+}
+
+func hasName(service string) func(*core.Spec) bool {
+	return func(s *core.Spec) bool { return s.HasNameFor(service) }
+}
+
+func callsPort(service, port string) func(*core.Spec) bool {
+	return func(s *core.Spec) bool { return slices.Contains(s.CalledPorts(service), port) }
 }
 
 // Callers returns the services that call a service.
@@ -112,6 +140,13 @@ func notServing(r state.Reader, name string, together *core.EnvironmentRollout) 
 
 // Calls reports whether instances of a service call another one, or soon may.
 func Calls(r state.Reader, caller, service string) bool {
+	return usesSpec(r, caller, func(s *core.Spec) bool {
+		return slices.ContainsFunc(s.Calls, func(c core.Call) bool { return c.Service == service })
+	})
+}
+
+// usesSpec reports whether a service has instances whose spec matches, or soon may.
+func usesSpec(r state.Reader, caller string, matches func(*core.Spec) bool) bool {
 	svc, ok := state.Services.Get(r, caller)
 	if !ok {
 		return false
@@ -123,7 +158,7 @@ func Calls(r state.Reader, caller, service string) bool {
 		}
 		checked[revision] = true
 		rev, _ := state.Revisions.Get(r, core.RevisionID(caller, revision))
-		return slices.ContainsFunc(rev.Spec.Calls, func(c core.Call) bool { return c.Service == service })
+		return matches(&rev.Spec)
 	}
 	newest, _ := state.Rollouts.Get(r, core.RolloutID(caller, svc.Rollouts))
 	if calls(svc.Active) || calls(svc.Revision) || calls(svc.Previous) ||
@@ -149,27 +184,42 @@ func PutLinks(tx *state.Tx, view *rollout.View) (called []string) {
 			if !Calls(tx, view.Service.Name, call.Service) {
 				continue
 			}
-			changed := putLink(tx, view.Service.Name, core.Call{Service: call.Service})
-			if putLink(tx, view.Service.Name, call) || changed {
+			needs := needsOf(tx, view.Service.Name, spec, call.Service)
+			changed := putLink(tx, core.Call{Service: call.Service}, needs)
+			if putLink(tx, call, needs) || changed {
 				called = append(called, call.Service)
 			}
 		}
 	}
 	slices.Sort(called)
-	return called
+	return slices.Compact(called)
 }
 
-// putLink adds a caller to the link of a call, makes the link if there is none, and reports whether that changed
-// anything.
-func putLink(tx *state.Tx, caller string, call core.Call) bool {
+// needsOf returns what a spec of a caller needs of the link to a service. It leaves out what withNeeds would remove.
+func needsOf(r state.Reader, caller string, s *core.Spec, service string) core.Link {
+	link := core.Link{Callers: []string{caller}, Named: s.HasNameFor(service) && usesSpec(r, caller, hasName(service))}
+	for _, port := range s.CalledPorts(service) {
+		if usesSpec(r, caller, callsPort(service, port)) {
+			link.Ports = append(link.Ports, port)
+		}
+	}
+	return link
+}
+
+// putLink adds a caller and its needs to the main link of a call, makes the link if there is none, and reports whether
+// that changed anything.
+func putLink(tx *state.Tx, call core.Call, link core.Link) bool {
 	name, service := call.Link(), call.Service
 	route, there := state.Routes.Get(tx, name)
-	link := core.Link{Callers: []string{caller}, Revision: call.Revision}
+	link.Revision = call.Revision
 	if there && !route.Removed {
-		if slices.Contains(route.Spec.Link.Callers, caller) {
+		old := route.Spec.Link
+		union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
+		link.Callers, link.Ports = union(link.Callers, old.Callers), union(link.Ports, old.Ports)
+		link.Named, link.LastPort = link.Named || old.Named, old.LastPort
+		if len(link.Callers) == len(old.Callers) && len(link.Ports) == len(old.Ports) && link.Named == old.Named {
 			return false
 		}
-		link.Callers = slices.Sorted(slices.Values(append(link.Callers, route.Spec.Link.Callers...)))
 		route.Spec.Link = &link
 	} else {
 		svc, exists := state.Services.Get(tx, service)
@@ -178,12 +228,11 @@ func putLink(tx *state.Tx, caller string, call core.Call) bool {
 		}
 		revision := cmp.Or(call.Revision, svc.Active, svc.Revision)
 		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, revision))
-		spec, ok := rollout.LinkRoute(service, &rev.Spec, &link)
-		if !ok {
+		specs := rollout.LinkRoutes(service, &rev.Spec, &link)
+		if len(specs) == 0 {
 			return false
 		}
-		spec.Name = name
-		route = core.Route{Format: core.Format, Name: name, Service: service, Generation: route.Generation, Spec: spec}
+		route = core.Route{Format: core.Format, Name: name, Service: service, Generation: route.Generation, Spec: specs[0]}
 	}
 	route.Generation = max(route.Generation, tx.Seq(), state.RouteFloor(tx)) + 1
 	state.Routes.Put(tx, name, route)

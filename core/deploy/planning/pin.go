@@ -13,7 +13,7 @@ import (
 func pinsOf(r state.Reader, v *rollout.View) (pins map[int]*core.Link) {
 	for i := range v.Routes {
 		link := v.Routes[i].Spec.Link
-		if link == nil || link.Revision == 0 {
+		if link == nil || link.Revision == 0 || pins[link.Revision] != nil {
 			continue
 		}
 		held := holder{r: r, seen: map[core.Call]bool{}}
@@ -21,7 +21,7 @@ func pinsOf(r state.Reader, v *rollout.View) (pins map[int]*core.Link) {
 			if pins == nil {
 				pins = map[int]*core.Link{}
 			}
-			pins[link.Revision] = &core.Link{Callers: callers, Revision: link.Revision}
+			pins[link.Revision] = withNeeds(r, core.Call{Service: v.Service.Name, Revision: link.Revision}, callers)
 			AddSpec(r, v, link.Revision)
 		}
 	}

@@ -59,7 +59,8 @@ func ViewWith(
 	v.PreviewHost = previewHostOf(r, name)
 	v.Handover, v.Forbids = readHandover(r, &v), forbidsOf(r, &v)
 	v.FromBlocked = isFromBlocked(r, &v)
-	v.Link, v.Awaits, v.Pins = linkOf(r, name), awaited(r, &v), pinsOf(r, &v)
+	v.Link = LinkOf(r, name)
+	v.Awaits, v.Pins = awaited(r, &v), pinsOf(r, &v)
 	if scaling, ok := state.Scalings.Get(r, name); ok {
 		v.Scaling, v.Schedules = &scaling, scale.Schedules{Spec: &scaling.Spec}
 	}

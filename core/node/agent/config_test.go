@@ -43,7 +43,9 @@ func TestConfigsAreCompleted(t *testing.T) {
 		spec := sdk.InstanceSpec{
 			ID: "web-1", Mounts: []sdk.Mount{{Data: []byte(c.text)}}, Secrets: map[string][]byte{"db": []byte(password)},
 		}
-		if err := fillAddresses(&spec, declared.Mounts, func(string) string { return "127.0.0.1:5" }); err != nil {
+		address := func(core.ServiceValue) string { return "127.0.0.1:5" }
+		err := fillAddresses(&spec, declared.Mounts, address)
+		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if err := fillConfigs(&spec, &declared); err != nil || !reflect.DeepEqual(spec.Mounts[0], c.want) {

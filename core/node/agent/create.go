@@ -104,6 +104,10 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 	if err := w.addAddresses(ctx, &spec); err != nil {
 		return sdk.Instance{}, err
 	}
+	err = w.addNames(ctx, &spec)
+	if err != nil {
+		return sdk.Instance{}, err
+	}
 	if err := w.awaitTurn(ctx); err != nil {
 		return sdk.Instance{}, err
 	}

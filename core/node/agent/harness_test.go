@@ -3,6 +3,7 @@ package agent_test
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 	"testing"
@@ -407,3 +408,7 @@ func (alone) IsOpen(string, string) bool            { return false }
 func (alone) IsBusy(string) bool                    { return true }
 func (alone) Keep(core.EndedOutput) error           { return nil }
 func (alone) Prune() error                          { return nil }
+
+func (alone) NameAddress(context.Context, string, string) (netip.Addr, error) {
+	return netip.Addr{}, errNotKept
+}

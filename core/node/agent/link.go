@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ type Links interface {
 	Move(target, route string) error
 	// IsOpen reports whether a link admits the instances that call it at a target.
 	IsOpen(target, route string) bool
+	// NameAddress returns the address for the names that lead to a main link, and makes calls to it work.
+	NameAddress(ctx context.Context, target, main string) (netip.Addr, error)
 }
 
 const (
@@ -36,25 +39,39 @@ func (w *worker) addAddresses(ctx context.Context, spec *sdk.InstanceSpec) error
 	if len(revision.Spec.Calls) == 0 {
 		return nil
 	}
-	at, err := w.agent.nodeAddress(targetKey{inst.Driver, inst.Target})
+	target, err := w.linkTarget()
 	if err != nil {
 		return err
 	}
+	type calledPort struct{ service, port string }
+	addresses := map[calledPort]string{}
+	for _, call := range revision.Spec.Calls {
+		names := map[string]string{"": call.Link()}
+		for _, port := range revision.Spec.CalledPorts(call.Service) {
+			names[port] = core.PortLinkName(call.Link(), port)
+		}
+		for port, link := range names {
+			addresses[calledPort{call.Service, port}], err = w.agent.awaitLink(ctx, target, call.Service, link)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return fillAddresses(spec, revision.Spec.Mounts, func(v core.ServiceValue) string {
+		return links.ValueAt(v, addresses[calledPort{v.Service, v.Port}])
+	})
+}
+
+// linkTarget returns the target that has the links for the instance.
+func (w *worker) linkTarget() (string, error) {
+	inst := w.instance()
+	at, err := w.agent.nodeAddress(targetKey{inst.Driver, inst.Target})
 	if at == sdk.NoNodeAddress {
-		return sdk.Unsupported("instances of %s/%s cannot call other services, because it is not known at which "+
+		return "", sdk.Unsupported("instances of %s/%s cannot call other services, because it is not known at which "+
 			"address they reach node %s; with the driver docker, set node_address in its target",
 			inst.Driver, inst.Target, w.agent.cfg.Node)
 	}
-	target := links.Target(at)
-	addresses := map[string]string{}
-	for _, call := range revision.Spec.Calls {
-		address, err := w.agent.awaitLink(ctx, target, &call)
-		if err != nil {
-			return err
-		}
-		addresses[call.Service] = address
-	}
-	return fillAddresses(spec, revision.Spec.Mounts, func(service string) string { return addresses[service] })
+	return links.Target(at), err
 }
 
 // nodeAddress is the address at which the instances of a compute target reach this node; empty: through the loopback
@@ -73,12 +90,12 @@ func (a *Agent) nodeAddress(key targetKey) (string, error) {
 }
 
 // awaitLink returns the address of a link when it listens and admits its callers.
-func (a *Agent) awaitLink(ctx context.Context, target string, call *core.Call) (string, error) {
+func (a *Agent) awaitLink(ctx context.Context, target, service, link string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, linkPatience)
 	defer cancel()
 	tick := time.NewTicker(linkPoll)
 	defer tick.Stop()
-	key := carrierKey{targetKey{core.LinkDriver, target}, call.Link()}
+	key := carrierKey{targetKey{core.LinkDriver, target}, link}
 	for {
 		a.mu.Lock()
 		c := a.carriers[key]
@@ -89,7 +106,7 @@ func (a *Agent) awaitLink(ctx context.Context, target string, call *core.Call) (
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return "", a.explainLink(key, call.Service)
+			return "", a.explainLink(key, service)
 		}
 	}
 }
@@ -108,26 +125,26 @@ func (a *Agent) explainLink(key carrierKey, service string) error {
 }
 
 // fillAddresses replaces the placeholders in what the driver gets.
-func fillAddresses(spec *sdk.InstanceSpec, mounts []core.Mount, address func(service string) string) error {
+func fillAddresses(spec *sdk.InstanceSpec, mounts []core.Mount, address func(core.ServiceValue) string) error {
 	env := make(map[string]string, len(spec.Env))
 	for name, value := range spec.Env {
-		env[name] = core.ReplaceAddresses(value, address)
+		env[name] = core.ReplaceServiceValues(value, address)
 	}
 	spec.Env = env
 	spec.Command = slices.Clone(spec.Command)
 	for i := range spec.Command {
-		spec.Command[i] = core.ReplaceAddresses(spec.Command[i], address)
+		spec.Command[i] = core.ReplaceServiceValues(spec.Command[i], address)
 	}
 	for i := range mounts {
 		if len(mounts[i].Calls) > 0 {
-			spec.Mounts[i].Data = []byte(core.ReplaceAddresses(string(spec.Mounts[i].Data), address))
+			spec.Mounts[i].Data = []byte(core.ReplaceServiceValues(string(spec.Mounts[i].Data), address))
 		}
 	}
 	return fillCommands(spec, address)
 }
 
 // fillCommands replaces the placeholders in the attributes of the compute block that drivers expand.
-func fillCommands(spec *sdk.InstanceSpec, address func(service string) string) error {
+func fillCommands(spec *sdk.InstanceSpec, address func(core.ServiceValue) string) error {
 	var config map[string]json.RawMessage
 	if len(spec.Config) == 0 {
 		return nil
@@ -137,7 +154,7 @@ func fillCommands(spec *sdk.InstanceSpec, address func(service string) string) e
 	}
 	for _, name := range core.ExpandedAttributes {
 		if text, there := config[name]; there { // an address needs no escapes in JSON
-			config[name] = json.RawMessage(core.ReplaceAddresses(string(text), address))
+			config[name] = json.RawMessage(core.ReplaceServiceValues(string(text), address))
 		}
 	}
 	filled, err := json.Marshal(config)

@@ -3,10 +3,13 @@ package artifacts
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"maps"
 	"net/http"
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/sdk"
 )
@@ -30,6 +33,7 @@ type checkAnswer struct {
 func (x *Exchange) CheckWorkload(ctx context.Context, node, service string, spec *core.Spec) error {
 	checked := core.Spec{
 		Artifact: spec.Artifact, Compute: spec.Compute, Ports: spec.Ports, Resources: spec.Resources, Volumes: spec.Volumes,
+		Names: spec.Names,
 	}
 	if node == "" || node == x.Node {
 		return x.checkHere(ctx, service, checked)
@@ -48,6 +52,10 @@ func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec
 	if err := x.CheckVolumes(service, spec.Volumes); err != nil {
 		return err
 	}
+	err := x.checkNames(ctx, &spec)
+	if err != nil {
+		return err
+	}
 	driver, err := x.Host.Compute(spec.Compute.Driver, spec.Compute.Target)
 	checker, ok := driver.(sdk.WorkloadChecker)
 	if err != nil || !ok {
@@ -55,16 +63,32 @@ func (x *Exchange) checkHere(ctx context.Context, service string, spec core.Spec
 			x.Node, spec.Compute.Driver)
 	}
 	// Drivers never see placeholders for other services, and their addresses are not known yet.
-	spec.Compute.Config = json.RawMessage(core.ReplaceAddresses(string(spec.Compute.Config),
-		func(string) string { return "127.0.0.1:1" }))
+	spec.Compute.Config = json.RawMessage(core.ReplaceServiceValues(string(spec.Compute.Config),
+		func(v core.ServiceValue) string { return links.ValueAt(v, "127.0.0.1:1") }))
 	workload, err := driverhost.InstanceSpec("", 0, core.Instance{Service: service}, core.Revision{Spec: spec}, nil)
 	if err != nil {
 		return err
+	}
+	workload.Hosts = maps.Clone(spec.Names)
+	for name := range workload.Hosts {
+		workload.Hosts[name] = "127.0.0.1"
 	}
 	if err := driverhost.Error(checker.CheckWorkload(ctx, workload)); err != nil {
 		return core.Errorf(core.CodeOf(err), "compute %q: %w", spec.Compute.Driver, err)
 	}
 	return nil
+}
+
+// checkNames refuses names if they cannot work on this node.
+func (x *Exchange) checkNames(ctx context.Context, spec *core.Spec) error {
+	if len(spec.Names) == 0 {
+		return nil
+	}
+	err := links.CheckNames(ctx)
+	if err == nil || errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return core.Errorf(core.CodeInvalid, "names do not work on node %s: %w; %s", x.Node, err, sdk.InsteadOfNames)
 }
 
 // checkFor answers a checkRequest of another member.

@@ -88,6 +88,7 @@ func Run(ctx context.Context, node Node) []Finding {
 		{"clock", c.checkClock},
 		{"docker", c.checkEngines},
 		{"firewall", c.checkFirewall},
+		{"names", c.checkNames},
 		{"selinux", c.checkSELinux},
 		{"storage", c.checkStorage},
 		{"systemd", c.checkUnits},

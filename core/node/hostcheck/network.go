@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -175,5 +176,23 @@ func (c *checker) addVerdict(result firewall.Result, blocked Status, what string
 		c.add(Unchecked, result.Command, "%s may block %s: %s", result.Firewall, what, why)
 	case firewall.Blocked:
 		c.add(blocked, result.Command, "%s blocks %s", result.Firewall, what)
+	}
+}
+
+// checkNames only warns, because services without names need no nftables.
+func (c *checker) checkNames(ctx context.Context) {
+	if len(c.targetsOf("process"))+len(c.targetsOf("docker")) == 0 {
+		return
+	}
+	err := links.CheckNames(ctx)
+	switch {
+	case err == nil:
+		c.add(OK, "", "services can call each other by name")
+	case errors.Is(err, links.ErrNotRoot):
+		c.unchecked("whether services can call each other by name", os.ErrPermission)
+	case errors.Is(err, links.ErrNoNFT):
+		c.add(Warning, c.install("nftables", "nftables"), "services with names cannot run here: %v", err)
+	default:
+		c.add(Warning, "modprobe -a nft_chain_nat nft_nat nft_reject_ipv4", "services with names cannot run here: %v", err)
 	}
 }

@@ -87,23 +87,45 @@ func (l *Links) calledLinks(view *state.View, at *listeners, targets []core.Targ
 	if len(shared) > 0 {
 		instances = state.Instances.All(view)
 	}
-	for id, inst := range instances {
+	for _, inst := range instances {
 		user := inst.Driver + "/" + inst.Target
 		if !shared[user] && (inst.Node != l.cfg.Node || !slices.Contains(at.Users, user)) {
 			continue
 		}
-		if status, _ := state.InstanceStatuses.Get(view, id); inst.Desired == core.DesiredDestroy && status.Phase.Over() {
-			continue
-		}
-		for _, call := range callsOf(view, &inst) {
-			called = append(called, call.Link())
+		if !hasEnded(view, &inst) {
+			called = append(called, linksOf(view, specOf(view, &inst))...)
 		}
 	}
 	slices.Sort(called)
 	return slices.Compact(called)
 }
 
-func callsOf(view *state.View, inst *core.Instance) []core.Call {
+// linksOf returns the links that the instances of a spec call.
+func linksOf(view *state.View, s *core.Spec) (links []string) {
+	for _, call := range s.Calls {
+		links = append(links, call.Link())
+		for _, port := range s.CalledPorts(call.Service) {
+			links = append(links, core.PortLinkName(call.Link(), port))
+		}
+		if !s.HasNameFor(call.Service) {
+			continue
+		}
+		for name := range state.Routes.By(view, state.ByService, call.Service) {
+			main, _, ok := core.SplitNumberLink(name)
+			if ok && main == call.Link() {
+				links = append(links, name)
+			}
+		}
+	}
+	return links
+}
+
+func hasEnded(view *state.View, inst *core.Instance) bool {
+	status, _ := state.InstanceStatuses.Get(view, inst.ID)
+	return inst.Desired == core.DesiredDestroy && status.Phase.Over()
+}
+
+func specOf(view *state.View, inst *core.Instance) *core.Spec {
 	revision, _ := state.Revisions.Get(view, core.RevisionID(inst.Service, inst.Revision))
-	return revision.Spec.Calls
+	return &revision.Spec
 }

@@ -1,6 +1,6 @@
 // Package links chooses where the links of a node listen, and opens the data planes that have them. A link is the route
 // by which instances of this node call another service. Its listener is for this node alone, and keeps its address
-// while instances may use it.
+// while instances may use it. The package also makes the kernel lead the names of services to their links.
 package links
 
 import (
@@ -57,7 +57,8 @@ type Config struct {
 
 // Links are the listeners of a node's links. Make them with New and run them with Run.
 type Links struct {
-	cfg Config
+	cfg   Config
+	table table
 
 	mu    sync.Mutex
 	saved map[string]*listeners // by target
@@ -84,11 +85,14 @@ type listeners struct {
 	OnDemand bool `json:"on_demand,omitempty"`
 	// Called is Access.Routes.
 	Called []string `json:"called,omitzero"`
+	// Table is the node's table for names, at core.LinkTarget. It is saved before the table is written.
+	Table string `json:"table,omitempty"`
 }
 
 // New reads the listeners that were chosen before.
 func New(cfg Config) (*Links, error) {
 	l := &Links{cfg: cfg, saved: map[string]*listeners{}, attempts: map[string]attempt{}}
+	l.table.changed = make(chan struct{}, 1)
 	if err := durable.ReadJSON(cfg.File, &l.saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("listeners of the links: %w", err)
 	}
@@ -104,6 +108,18 @@ func Target(nodeAddress string) string {
 	return core.LinkTarget + "-" + strings.NewReplacer(".", "-", ":", "-").Replace(nodeAddress)
 }
 
+// ValueAt returns a value of a service whose link listens at an address.
+func ValueAt(v core.ServiceValue, address string) string {
+	host, port, _ := net.SplitHostPort(address) // Listen has joined them
+	switch v.Attribute {
+	case core.ServiceHost:
+		return host
+	case core.ServicePort, core.ServicePorts:
+		return port
+	}
+	return address
+}
+
 // Run opens the targets as soon as there is a link, until ctx ends. They go on after that.
 func (l *Links) Run(ctx context.Context) error {
 	watch := l.cfg.State.Watch()
@@ -111,6 +127,9 @@ func (l *Links) Run(ctx context.Context) error {
 	if err := l.cfg.State.Ready(ctx); err != nil {
 		return err
 	}
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() { l.keepTable(ctx) })
 	needed, warned := false, map[string]bool{}
 	for _, route := range state.Routes.All(l.cfg.State.View()) {
 		needed = needed || route.Spec.Link != nil
@@ -135,7 +154,7 @@ func (l *Links) Run(ctx context.Context) error {
 }
 
 func isLinkChange(c state.Change) bool {
-	return c.Kind == core.KindRoute && c.ID == core.LinkName(c.Service)
+	return c.Kind == core.KindRoute && strings.HasPrefix(c.ID, core.LinkName(c.Service))
 }
 
 // isCallerChange reports whether a change is that of an instance that calls other services.
@@ -145,7 +164,7 @@ func (l *Links) isCallerChange(c state.Change) bool {
 	}
 	view := l.cfg.State.View()
 	inst, ok := state.Instances.Get(view, c.ID)
-	return ok && len(callsOf(view, &inst)) > 0
+	return ok && len(specOf(view, &inst).Calls) > 0
 }
 
 // openTargets opens a target for each address at which instances reach this node. warned has the targets whose failure
@@ -296,6 +315,10 @@ func (l *Links) listen(target, route string, move bool) (string, error) {
 		if err := durable.WriteJSON(l.cfg.File, l.saved); err != nil {
 			return "", fmt.Errorf("listeners of the links: %w", err)
 		}
+		select {
+		case l.table.changed <- struct{}{}:
+		default:
+		}
 	}
 	return net.JoinHostPort(at.Host, strconv.Itoa(port)), nil
 }
@@ -304,8 +327,10 @@ func (l *Links) listen(target, route string, move bool) (string, error) {
 // different ones.
 func (l *Links) freePort(at *listeners, name string, after int) int {
 	taken := map[int]bool{after: true}
-	for _, port := range at.Ports {
-		taken[port] = true
+	for _, other := range l.saved { // the address of a name follows from the port alone
+		for _, port := range other.Ports {
+			taken[port] = true
+		}
 	}
 	host := at.Host
 	if checkLocal(host) != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/guard"
@@ -75,6 +76,7 @@ func (t *teardown) run(ctx context.Context, dataDir string, logger hclog.Logger)
 	}
 	group.Wait()
 	t.note(host.Teardown(ctx))
+	t.note(links.DeleteTable(ctx, dir.File(datadir.Links)))
 	if folder, err := inmemory.OpenShared(dir.File(datadir.Certificates)); err == nil { // else there never were any
 		t.note(folder.Sweep(func(string) bool { return false }))
 	}

@@ -4,7 +4,7 @@ config "site" {
 
 service "web" {
   compute "process" {
-    command = ["./web", service.api, service.api.port, service.Api.url]
+    command = ["./web", service.api, service.api.name, service.Api.url]
   }
   port "http" {}
   env = {

@@ -1,0 +1,181 @@
+package links
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/durable"
+)
+
+// table is what this process knows of the node's table in the kernel. The table outlives instard (I9).
+type table struct {
+	changed chan struct{} // a link has got a port
+
+	mu      sync.Mutex // held while nft runs; before Links.mu
+	written string     // the latest definition
+	listed  string     // what nft has listed after that
+}
+
+// NameAddress returns the address for the names that lead to a main link at a target. When it returns, the kernel
+// translates calls to all its port links that have got an address from Listen.
+func (l *Links) NameAddress(ctx context.Context, target, main string) (netip.Addr, error) {
+	address, err := l.addressOf(target, main)
+	if err != nil {
+		return address, err
+	}
+	l.table.mu.Lock()
+	defer l.table.mu.Unlock()
+	return address, l.writeTable(ctx)
+}
+
+func (l *Links) addressOf(target, main string) (netip.Addr, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.saved[target]
+	switch {
+	case at == nil || at.Ports[main] == 0:
+		return netip.Addr{}, fmt.Errorf("the link %s does not listen", main)
+	case !isIPv4(at.Host):
+		return netip.Addr{}, fmt.Errorf("instances reach the node at %s, which is not an IPv4 address", at.Host)
+	}
+	address := nameAddress(target, at.Ports[main])
+	for name, other := range l.saved { // earlier versions kept ports apart only within a target
+		for link, port := range other.Ports {
+			if name != target && nameAddress(name, port) == address {
+				return netip.Addr{}, fmt.Errorf("the links %s and %s have the same port on two bridges", main, link)
+			}
+		}
+	}
+	return address, nil
+}
+
+// keepTable keeps the table while instances of this node have names, until ctx ends. A firewall that loads its rules
+// may remove it at any time.
+func (l *Links) keepTable(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for warned := false; ; {
+		err := l.updateTable(ctx)
+		if err != nil && !warned && ctx.Err() == nil {
+			l.cfg.Logger.Warn("instances may not reach other services by their names", "error", err)
+		}
+		warned = err != nil
+		select {
+		case <-tick.C:
+		case <-l.table.changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// updateTable writes or deletes the table, if the node has one.
+func (l *Links) updateTable(ctx context.Context) error {
+	l.table.mu.Lock()
+	defer l.table.mu.Unlock()
+	name, view := l.tableName(), l.cfg.State.View()
+	switch {
+	case name == "":
+		return nil
+	case state.IsFrozen(view) || l.hasNames(view): // the restored state may lack instances that run
+		return l.writeTable(ctx)
+	}
+	_, err := nft(ctx, deletion(name))
+	if err != nil {
+		return err
+	}
+	return l.saveTableName("")
+}
+
+// hasNames reports whether an instance of this node has names.
+func (l *Links) hasNames(view *state.View) bool {
+	for _, inst := range state.Instances.By(view, state.ByNode, l.cfg.Node) {
+		if len(specOf(view, &inst).Names) > 0 && !hasEnded(view, &inst) {
+			return true
+		}
+	}
+	return false
+}
+
+// writeTable writes the table, unless the kernel has it already. The caller holds table.mu.
+func (l *Links) writeTable(ctx context.Context) error {
+	name := l.tableName()
+	if name == "" {
+		err := CheckNames(ctx)
+		if err != nil {
+			return err
+		}
+		// Nodes of two clusters on one machine may have the same name.
+		name = fmt.Sprintf("instar-%s-%08x", l.cfg.Node, crc32.ChecksumIEEE([]byte(l.cfg.File)))
+		err = l.saveTableName(name)
+		if err != nil {
+			return err
+		}
+	}
+	l.mu.Lock()
+	wanted := definition(name, l.saved)
+	l.mu.Unlock()
+	list := "list table ip " + name + "\n"
+	if wanted == l.table.written {
+		listed, err := nft(ctx, list)
+		if err == nil && listed == l.table.listed {
+			return nil
+		}
+	}
+	l.table.written = ""
+	_, err := nft(ctx, wanted)
+	if err != nil {
+		return err
+	}
+	l.table.written = wanted
+	l.table.listed, _ = nft(ctx, list) // after an error, the next look writes the table again
+	return nil
+}
+
+// tableName returns the name of the node's table; empty: it has none.
+func (l *Links) tableName() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return tableOf(l.saved)
+}
+
+func tableOf(saved map[string]*listeners) string {
+	return cmp.Or(saved[core.LinkTarget], &listeners{}).Table
+}
+
+func (l *Links) saveTableName(name string) error {
+	l.addTarget(core.LinkTarget, loopback)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := l.saved[core.LinkTarget]
+	before := at.Table
+	at.Table = name
+	err := durable.WriteJSON(l.cfg.File, l.saved)
+	if err != nil {
+		at.Table = before
+		return fmt.Errorf("listeners of the links: %w", err)
+	}
+	return nil
+}
+
+// DeleteTable deletes the table of a node that does not run, if it has one. file is its Config.File.
+func DeleteTable(ctx context.Context, file string) error {
+	var saved map[string]*listeners
+	err := durable.ReadJSON(file, &saved)
+	if err == nil && tableOf(saved) != "" {
+		_, err = nft(ctx, deletion(tableOf(saved)))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("delete the table for names: %w", err)
+	}
+	return nil
+}
