@@ -24,25 +24,22 @@ import (
 // namesNode is a node in a network namespace of its own, whose services run the program of examples/calls.
 type namesNode struct {
 	*cluster
+	callsProgram
 	wrap    func([]string) []string
 	address string
 	visitor *http.Client
-	runs    string // the artifact and compute blocks, with %s for the name of the port
 }
 
 func newNamesNode(t *testing.T) *namesNode {
 	t.Helper()
 	need.Root(t)
-	program, err := buildCalls()
-	failOn(t, err)
 	hosts, err := lab.New(t.Context(), 1)
 	failOn(t, err)
 	t.Cleanup(func() { failOn(t, hosts.Close()) })
 	n := &namesNode{
 		wrap: func(command []string) []string { return hosts.Wrap(1, command) }, address: hosts.Address(1),
-		visitor: &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: hosts.Dial}},
-		runs: fmt.Sprintf(`artifact { source = %q }
-  compute "process" { command = ["./calls", "127.0.0.1:${port.%%s}"] }`, program),
+		visitor:      &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: hosts.Dial}},
+		callsProgram: asProcess(t),
 	}
 	n.cluster = startCluster(t, node.Options{Wrap: n.wrap}, func(string) {})
 	return n
@@ -55,8 +52,8 @@ func newNamesNodeWith(t *testing.T, engine *dockertest.Engine) *namesNode {
 	n := &namesNode{
 		wrap: besideEngine(engine), address: engine.Address,
 		visitor: &http.Client{Timeout: patience, Transport: &http.Transport{}},
-		runs: fmt.Sprintf(`artifact { source = %q }
-  compute "docker" { command = ["0.0.0.0:${port.%%s}"] }`, image),
+		callsProgram: callsProgram(fmt.Sprintf(`artifact { source = %q }
+  compute "docker" { command = ["0.0.0.0:${port.%%s}"] }`, image)),
 	}
 	n.cluster = startCluster(t, node.Options{Config: config, Wrap: n.wrap}, func(string) {})
 	n.onNode("ip link add nowhere up type bridge") // no call that is not translated may leave the namespace
@@ -74,8 +71,19 @@ func (n *namesNode) onNode(line string) string {
 	return string(out)
 }
 
+// callsProgram has the artifact and compute blocks that run examples/calls, with %s for the name of its port.
+type callsProgram string
+
+func asProcess(t *testing.T) callsProgram {
+	t.Helper()
+	program, err := buildCalls()
+	failOn(t, err)
+	return callsProgram(fmt.Sprintf(`artifact { source = %q }
+  compute "process" { command = ["./calls", "127.0.0.1:${port.%%s}"] }`, program))
+}
+
 // declare returns a service that listens at the given port, which its body must declare.
-func (n *namesNode) declare(service, port string, body ...string) string {
+func (p callsProgram) declare(service, port string, body ...string) string {
 	return fmt.Sprintf(`service %q {
   %s
   health "http" {
@@ -88,12 +96,12 @@ func (n *namesNode) declare(service, port string, body ...string) string {
   rollout { bake = "0s" }
   %s
 }
-`, service, fmt.Sprintf(n.runs, port), port, strings.Join(body, "\n  "))
+`, service, fmt.Sprintf(string(p), port), port, strings.Join(body, "\n  "))
 }
 
 // web returns a service with a route, which calls a URL for each request.
-func (n *namesNode) web(service string, listen int, url, more string) string {
-	return n.declare(service, "http", `port "http" {}`, more, `env = { CALLS = "`+url+`" }`,
+func (p callsProgram) web(service string, listen int, url, more string) string {
+	return p.declare(service, "http", `port "http" {}`, more, `env = { CALLS = "`+url+`" }`,
 		fmt.Sprintf(`route %q { listen = ":%d" }`, service, listen))
 }
 
@@ -225,4 +233,29 @@ func TestI8HostAndPorts(t *testing.T) {
 	if strings.Contains(n.onNode("nft list tables"), "instar-") {
 		t.Error("a node without names has a table")
 	}
+}
+
+// TestI8NamesBetweenNodes moves the only instance of a called service, and its callers, from node to node.
+func TestI8NamesBetweenNodes(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	m, ctx := newMembers(t)
+	must := func(args ...string) {
+		t.Helper()
+		out, err := m.Nodes[0].CLI(ctx, args...)
+		if err != nil {
+			t.Fatalf("instar %s: %v\n%s", strings.Join(args, " "), err, out)
+		}
+	}
+	run, file := asProcess(t), filepath.Join(t.TempDir(), "names.hcl")
+	failOn(t, os.WriteFile(file, []byte(run.declare("api", "sql", `port "sql" { called_at = 5432 }`)+
+		run.web("web", 8080, "http://db:5432", "count = 2\nnames = { db = \"api\" }")), 0o600))
+	must("apply", "-yes", file)
+	count, stop := callers(t, m.dial, m.addresses()...)
+	for _, name := range m.Names {
+		must("node", "drain", name, "-wait")
+		must("node", "drain", name, "-undo")
+	}
+	failed := stop()
+	noneFailed(t, count(), failed)
 }

@@ -38,3 +38,24 @@ func TestCheckRefusesWhatTheTargetForbids(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckRefusesNamesWithoutABridge(t *testing.T) {
+	d := docker.New()
+	config := fmt.Appendf(nil, `{"endpoint": %q, "allowed_networks": ["host", "none"]}`,
+		"unix://"+filepath.Join(t.TempDir(), "none"))
+	err := d.Configure(t.Context(), sdk.ConfigureRequest{
+		Target: "local", Node: "n1", Cluster: "test", Generation: 1, StateDir: t.TempDir(), Config: config,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = d.Close(t.Context()) }() // it has created nothing
+	for network, refusal := range map[string]string{"host": sdk.InsteadOfNames, "none": "without a network"} {
+		err := d.CheckWorkload(t.Context(), sdk.InstanceSpec{
+			Config: fmt.Appendf(nil, `{"networks": [%q]}`, network), Hosts: map[string]string{"db": "127.0.0.1"},
+		})
+		if sdk.CodeOf(err) != sdk.CodeInvalidConfig || !strings.Contains(err.Error(), refusal) {
+			t.Errorf("%s: got %v, want %q", network, err, refusal)
+		}
+	}
+}
