@@ -14,7 +14,7 @@ func TestPlaceholdersInLocals(t *testing.T) {
 locals {
   password = secret.pw
   url      = "pg://app:${local.password}@${service.db.host}:${service.db.port}"
-  app      = { count = 2, env = { URL = local.url, OWN = port.http, TEXT = "$${HOME}" }, admin = service.db.ports.admin }
+  app      = { count = 2, env = { URL = local.url, OWN = port.http, RAW = "$${HOME}" }, admin = service.db.ports.admin }
 }
 config "site" { data = %s }
 service "web" {
@@ -36,7 +36,7 @@ service "web" {
 	got := evaluate(t, fmt.Sprintf(declaration, "local.url", "local.app.admin", "merge(local.app.env, {})",
 		"local.password"), spec.Options{})
 	want := evaluate(t, fmt.Sprintf(declaration, url, "service.db.ports.admin",
-		`{ URL = `+url+`, OWN = port.http, TEXT = "$${HOME}" }`, "secret.pw"), spec.Options{})
+		`{ URL = `+url+`, OWN = port.http, RAW = "$${HOME}" }`, "secret.pw"), spec.Options{})
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("through locals: %+v\nwant: %+v", got, want)
 	}
