@@ -47,6 +47,10 @@ builds:
     main: ./cmd/instar-traffic-relay
     binary: instar-traffic-relay
   - <<: *go
+    id: instar-traffic-keepalived
+    main: ./cmd/instar-traffic-keepalived
+    binary: instar-traffic-keepalived
+  - <<: *go
     id: instar-metrics-instar
     dir: plugins/metrics
     main: ./cmd/instar-metrics-instar
@@ -114,6 +118,7 @@ nfpms:
       - instar-traffic-proxy
       - instar-traffic-haproxy
       - instar-traffic-relay
+      - instar-traffic-keepalived
       - instar-metrics-instar
       - instar-metrics-prometheus
       - instar-compute-libvirt
@@ -131,6 +136,7 @@ nfpms:
     license: Apache-2.0
     section: admin
     bindir: /usr/bin
+    suggests: [keepalived] # holds floating addresses
     recommends: [rsync] # moves volumes between nodes
     contents:
       - src: packaging/instard.service

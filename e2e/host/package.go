@@ -13,6 +13,7 @@ import (
 // programs are those of the package that the tests run. The others take long to compile.
 var programs = []string{
 	"instard", "instar", "instar-compute-process", "instar-compute-docker", "instar-traffic-proxy", "instar-traffic-relay",
+	"instar-traffic-keepalived",
 }
 
 // BuildPackage builds the Debian package of a source tree into the file deb, as the tree's .goreleaser.yml describes
