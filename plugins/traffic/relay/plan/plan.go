@@ -35,6 +35,8 @@ type Plan struct {
 	Revoked []string          `json:"revoked,omitempty"` // serial numbers of certificates that are refused
 	Serves  []Endpoint        `json:"serves,omitempty"`  // instances of this node that other members may connect to
 	Reaches []Endpoint        `json:"reaches,omitempty"` // instances of other nodes that this node's proxies connect to
+	// Urgent has the ids of those Reaches whose connections are closed a second after their machine has vanished.
+	Urgent []string `json:"urgent,omitempty"`
 	// Recovering is true after the cluster was restored, while members may still have certificates of the former CA.
 	Recovering bool `json:"recovering,omitempty"`
 }

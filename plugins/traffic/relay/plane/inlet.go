@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"slices"
@@ -112,6 +113,9 @@ func (i *inlet) accept(listener net.Listener) {
 func (i *inlet) serveConn(raw net.Conn) {
 	defer func() { _ = raw.Close() }() // a failed stream has reset the connection already
 	conn, err := i.handshake(raw)
+	if errors.Is(err, io.EOF) {
+		return // a member has tested whether this machine answers
+	}
 	if err != nil {
 		i.log.warn("refused a connection", "from", raw.RemoteAddr(), "error", err)
 		return
@@ -131,7 +135,7 @@ func (i *inlet) serveConn(raw net.Conn) {
 			return // revoked or expired since the last stream; a member with a new certificate connects again
 		}
 		if r.Watch {
-			i.sendUpdates(w)
+			i.sendUpdates(w, r.Quick)
 			return
 		}
 		if !i.stream(w, r) {
@@ -263,12 +267,15 @@ func (i *inlet) setDown(e plan.Endpoint, down bool) bool {
 }
 
 // sendUpdates sends updates to a watcher until the connection ends.
-func (i *inlet) sendUpdates(conn *wire) {
+func (i *inlet) sendUpdates(conn *wire, isQuick bool) {
 	tick := time.NewTicker(updateEvery)
 	defer tick.Stop()
+	if isQuick {
+		tick.Reset(quickEvery)
+	}
 	var sent []string // nil before the first update
 	for {
-		var u update
+		u := update{Quick: isQuick}
 		open, changed := i.openEndpoints()
 		if sent == nil || !slices.Equal(sent, open) {
 			u.Open, sent = &open, open

@@ -51,6 +51,12 @@ type member struct {
 	watchConn net.Conn        // receives updates; nil while not connected
 	spares    []spare
 	filling   bool // a goroutine opens spares
+
+	urgent  map[string]bool // see setUrgent
+	heard   time.Time       // of the last update
+	isQuick bool            // updates come every quickEvery
+	present context.Context // ends when the machine vanishes
+	vanish  context.CancelFunc
 }
 
 // spare is an open connection without a stream. With it a new stream does not wait for a handshake.
@@ -62,7 +68,9 @@ type spare struct {
 func newMember(node, address string, trust *trust, changed func()) *member {
 	m := &member{node: node, address: address, trust: trust, changed: changed}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.present, m.vanish = context.WithCancel(context.Background())
 	go m.watch()
+	go m.watchMachine()
 	return m
 }
 
@@ -175,7 +183,8 @@ func (m *member) readUpdates() (received bool, err error) {
 		m.setWatchConn(nil)
 		_ = conn.NetConn().Close()
 	}()
-	if err := conn.send(request{Watch: true}); err != nil {
+	isQuick := m.hasUrgent()
+	if err := conn.send(request{Watch: true, Quick: isQuick}); err != nil {
 		return false, err
 	}
 	for {
@@ -189,6 +198,9 @@ func (m *member) readUpdates() (received bool, err error) {
 		}
 		received = true
 		m.applyUpdate(u)
+		if isQuick != m.hasUrgent() {
+			return true, nil // the next connection asks for the other interval
+		}
 	}
 }
 
@@ -204,6 +216,7 @@ func (m *member) applyUpdate(u update) {
 	m.mu.Lock()
 	changed := !m.up || u.Open != nil
 	m.known, m.up, m.failure = true, true, nil
+	m.heard, m.isQuick = time.Now(), u.Quick
 	if u.Open != nil {
 		m.open = make(map[string]bool, len(*u.Open))
 		for _, id := range *u.Open {

@@ -187,6 +187,10 @@ func (r *Relay) listen(address string) {
 // applyPlan creates and removes members and outlets. r.mu must be held.
 func (r *Relay) applyPlan(p *plan.Plan) {
 	wanted, nodes := map[string]bool{}, map[string]bool{}
+	urgent := map[string]bool{}
+	for _, id := range p.Urgent {
+		urgent[id] = true
+	}
 	for _, e := range p.Reaches {
 		wanted[e.ID()], nodes[e.Node] = true, true
 		if m := r.members[e.Node]; m != nil {
@@ -211,6 +215,7 @@ func (r *Relay) applyPlan(p *plan.Plan) {
 		}
 	}
 	for node, m := range r.members {
+		m.setUrgent(urgent)
 		if !nodes[node] {
 			m.close()
 			delete(r.members, node)
@@ -307,6 +312,7 @@ func (r *Relay) takeOutlet(e plan.Endpoint, l *net.TCPListener, relay string) {
 
 // forward forwards one connection to an instance.
 func (r *Relay) forward(conn *net.TCPConn, m *member, e plan.Endpoint) {
+	defer m.onVanish(e.ID(), func() { reset(conn) })()
 	far, err := m.stream(context.Background(), request{Instance: e.Instance, Address: e.Address})
 	if err != nil {
 		r.limited.warn("an instance is unreachable", "instance", e.Instance, "node", e.Node, "error", err)

@@ -32,6 +32,7 @@ func newWire(c *tls.Conn) *wire { return &wire{c, bufio.NewReaderSize(c, bufferS
 type request struct {
 	// Watch asks for updates about the endpoints of the node, instead of a stream to an instance.
 	Watch    bool   `json:"watch,omitempty"`
+	Quick    bool   `json:"quick,omitempty"` // with Watch: an update every quickEvery
 	Instance string `json:"instance,omitempty"`
 	Address  string `json:"address,omitempty"`
 }
@@ -45,6 +46,8 @@ type reply struct {
 type update struct {
 	// Open has the ids of all endpoints that accept connections; nil if they have not changed.
 	Open *[]string `json:"open,omitempty"`
+	// Quick confirms that of the request. Older relays do not know it.
+	Quick bool `json:"quick,omitempty"`
 }
 
 // send writes a message as one frame of JSON.
