@@ -10,6 +10,8 @@ type Set struct {
 	Secrets  []DeclaredSecret `json:"secrets,omitempty"`
 	// Environments switch several services together.
 	Environments []DeclaredEnvironment `json:"environments,omitempty"`
+	// Addresses move to another node when theirs fails.
+	Addresses []DeclaredAddress `json:"addresses,omitempty"`
 }
 
 // Declared is one declared service.
@@ -51,6 +53,7 @@ type Plan struct {
 	Secrets  []SecretPlan  `json:"secrets,omitempty"`
 	// Environments are those that the set declares, or of which it changes a service.
 	Environments []EnvironmentPlan `json:"environments,omitempty"`
+	Addresses    []AddressPlan     `json:"addresses,omitempty"`
 }
 
 // Changes reports whether applying would change anything.
@@ -61,6 +64,7 @@ func (p *Plan) Changes() bool {
 		}
 	}
 	return slices.ContainsFunc(p.Secrets, func(s SecretPlan) bool { return s.Action != ActionNone }) ||
+		slices.ContainsFunc(p.Addresses, func(a AddressPlan) bool { return a.Action != ActionNone }) ||
 		slices.ContainsFunc(p.Environments, func(e EnvironmentPlan) bool { return e.Action != ActionNone })
 }
 

@@ -18,6 +18,8 @@ type ClusterStatus struct {
 	Risks     []Risk       `json:"risks"`              // worst first
 	// ReplacingCA is true from the beginning of the CA's replacement until the old one is not trusted any more.
 	ReplacingCA bool `json:"replacing_ca,omitempty"`
+	// Addresses are the floating addresses with their holders.
+	Addresses []AddressView `json:"addresses,omitempty"`
 }
 
 // MemberView is a member with its current state.
@@ -49,6 +51,8 @@ type Replica struct {
 	Expires time.Time `json:"expires,omitzero"` // its certificate
 	CA      bool      `json:"ca"`               // it has the CA's key
 	Clock   time.Time `json:"clock,omitzero"`   // what the clock of its machine shows
+	// Floating are the IPs of its machine that have no subnet. The floating addresses that it holds are among them.
+	Floating []string `json:"floating,omitempty"`
 }
 
 // Risk is a problem that may cause an outage.

@@ -27,6 +27,8 @@ type Node struct {
 	Loopback string `json:"loopback,omitempty"`
 	// Relay is the address at which other members reach instances that listen on the loopback interface: "10.0.0.1:4749".
 	Relay string `json:"relay,omitempty"`
+	// Subnets are the IPs of a member with their prefix lengths: "10.0.0.1/24". Since level 10.
+	Subnets []string `json:"subnets,omitempty"`
 	// Unreached are the nodes whose relay this node cannot reach, with the reason.
 	Unreached map[string]string `json:"unreached,omitempty"`
 	// Scans: a scanner is installed, which makes bills of materials.
@@ -63,6 +65,12 @@ type Target struct {
 	NodeAddress string `json:"node_address,omitempty"`
 	// Unsupported has the features that a traffic target lacks.
 	Unsupported Unsupported `json:"unsupported,omitzero"`
+}
+
+// CarriesRoutes reports whether routes of services can use a target. instard runs the drivers relay and keepalived for
+// purposes of its own.
+func (t *Target) CarriesRoutes() bool {
+	return t.Kind == DriverTraffic && t.Driver != "relay" && t.Driver != "keepalived"
 }
 
 // Unsupported has, for each feature that a traffic target lacks, the reason and the solution. Empty: the feature works.

@@ -34,6 +34,8 @@ type DrainView struct {
 	Drain *Drain      `json:"drain,omitempty"` // nil: the node takes instances
 	Left  []DrainLeft `json:"left"`            // the remaining instances, by service
 	Done  bool        `json:"done"`            // the node is drained, and has no instances
+	// Addresses are the floating addresses that an empty node still holds. Done waits a few seconds for their move.
+	Addresses []string `json:"addresses,omitempty"`
 }
 
 // DrainLeft has the instances of a service on a draining node.

@@ -35,6 +35,12 @@ func (s *RouteSpec) Conflict(other *RouteSpec) string {
 	return ""
 }
 
+// ListensEverywhere reports whether a route listens on all addresses of a node, and so on the floating ones.
+func (s *RouteSpec) ListensEverywhere() bool {
+	colon := strings.LastIndexByte(s.Listen, ':')
+	return s.Link == nil && colon >= 0 && isWildcard(s.Listen[:colon])
+}
+
 // listenersOverlap reports whether two listen addresses are equal, or have the same port and one is for all interfaces.
 func listenersOverlap(a, b string) bool {
 	i, j := strings.LastIndexByte(a, ':'), strings.LastIndexByte(b, ':')

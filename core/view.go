@@ -142,6 +142,8 @@ type Status struct {
 	// AsOf is set while there is no leader: it is the time of the data.
 	AsOf  time.Time `json:"as_of,omitzero"`
 	Risks []Risk    `json:"risks,omitempty"` // what needs an operator, worst first
+	// Addresses are the floating addresses with their holders.
+	Addresses []AddressView `json:"addresses,omitempty"`
 }
 
 // DriverView is a published driver with the targets that use it.

@@ -240,7 +240,7 @@ func declaration(text string, body *hclsyntax.Body) string {
 		has[b.Type] = true
 		has[b.Type+"."+strings.Join(b.Labels, ".")] = true
 	}
-	if !has["service"] && !has["variable"] && !has["locals"] && !has["config"] && !has["environment"] {
+	if !has["service"] && !has["variable"] && !has["locals"] && !has["config"] && !has["environment"] && !has["address"] {
 		around := "service \"around\" {\n"
 		if !has["compute"] {
 			around += "compute \"process\" {\n command = [\"./x\"]\n}\n"

@@ -108,6 +108,8 @@ var nameSources = map[string]nameSource{
 		func(v *core.DriverView, _ string) string { return v.Driver.Name }),
 	"environment": namesOf((*client.Client).Environments,
 		func(v *core.EnvironmentView, _ string) string { return v.Environment.Name }),
+	"address": namesOf((*client.Client).Addresses,
+		func(v *core.AddressView, _ string) string { return v.Address.Name }),
 	"secret": namesOf((*client.Client).Secrets,
 		func(v *core.SecretView, _ string) string { return v.Secret.Name }),
 	"policy": namesOf((*client.Client).Policies,

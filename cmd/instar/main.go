@@ -44,7 +44,7 @@ func main() {
 var helpOrder = []string{
 	"init", "apply", "plan", "validate", "status", "top", "rollback", "logs",
 	"service", "task", "run", "scale", "revision", "rollout", "instance", "route", "volume", "certificate",
-	"environment", "source",
+	"address", "environment", "source",
 	"policy", "sbom", "advisories", "vulnerabilities", "patch", "drift",
 	"node", "cluster", "driver", "audit", "report", "snapshot", "recovery", "checkpoint",
 	"console", "login", "context", "whoami", "token", "secret", "events", "metrics", "debug", "completion", "version",

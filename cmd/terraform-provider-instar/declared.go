@@ -121,6 +121,9 @@ func (d *declaration) service(ctx context.Context, api *client.Client, configs t
 	if len(diags) > 0 {
 		warnings = append(warnings, format(sources, diags))
 	}
+	for _, a := range all.Addresses {
+		warnings = append(warnings, fmt.Sprintf("Terraform does not apply the address %q. Use `instar apply`.", a.Name))
+	}
 	for _, e := range all.Environments {
 		if slices.Contains(e.Services, d.Name.ValueString()) {
 			warnings = append(warnings,

@@ -23,7 +23,9 @@ type renewAnswer struct {
 }
 
 // hostNames returns the host names and addresses of this node's certificate.
-func (c *Cluster) hostNames() []string { return append([]string{c.cfg.Address}, c.cfg.API...) }
+func (c *Cluster) hostNames() []string {
+	return slices.Concat([]string{c.cfg.Address}, c.cfg.API, c.floatingNames())
+}
 
 // requestRenewal has the leader sign this node's next certificate.
 func (c *Cluster) requestRenewal(ctx context.Context, csr []byte) (certificate string, bundle []string, err error) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -61,6 +62,8 @@ type Config struct {
 	// CloseTraffic stops this node's data planes from accepting connections. Leave calls it when the node has no
 	// instances any more and still reaches the other nodes. reopen undoes it.
 	CloseTraffic func(ctx context.Context) (reopen func())
+	// CheckAddress finds out whether this node could hold an IP as a floating address.
+	CheckAddress func(ctx context.Context, ip netip.Addr) core.AddressCheck
 	// DeadAfter and NodeGrace are the settings of a cluster that Init makes.
 	DeadAfter, NodeGrace time.Duration
 	Logger               hclog.Logger

@@ -22,7 +22,7 @@ const followEvery = 5 * time.Second
 // certificates of the other members, renews this node's certificate, and reports a new address of this node to the
 // leader. It returns an error if the node was removed from the cluster.
 func (c *Cluster) Run(ctx context.Context) error {
-	watch := c.cfg.State.Watch(core.KindMember, core.KindCluster)
+	watch := c.cfg.State.Watch(core.KindMember, core.KindCluster, core.KindAddress)
 	defer watch.Stop()
 	if err := c.cfg.State.Ready(ctx); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (c *Cluster) followStore() error {
 		}
 	}
 	m, isMember := state.Members.Get(view, c.cfg.Node)
-	if c.mustReplace(&m) {
+	if c.mustReplace(&m) || c.lacksFloatingName() {
 		select {
 		case c.renewNow <- struct{}{}:
 		default: // requested already

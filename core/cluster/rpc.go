@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
+	"github.com/instarhq/instar/core/platform/subnet"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -22,6 +23,7 @@ const (
 	leavePath     = "/cluster/leave"
 	drainPath     = "/cluster/drain"
 	replicaPath   = "/cluster/replica"
+	floatingPath  = "/cluster/floating"
 	authorityPath = "/cluster/authority"
 )
 
@@ -38,6 +40,7 @@ func (c *Cluster) registerHandlers() {
 	c.cfg.Mesh.HandleFunc("POST "+drainPath, onLeader(c, c.drainPeer))
 	c.cfg.Mesh.HandleFunc("POST "+leavePath, onLeader(c, c.removePeer))
 	c.cfg.Mesh.HandleFunc("POST "+locationPath, c.receiveLocation)
+	c.cfg.Mesh.HandleFunc("POST "+floatingPath, c.serveAddressCheck)
 	c.cfg.Mesh.HandleFunc("PUT "+authorityPath, c.receiveAuthority)
 	c.cfg.Mesh.HandleFunc("GET "+authorityPath, c.serveAuthority)
 }
@@ -230,6 +233,7 @@ func (c *Cluster) Replica() core.Replica {
 	}
 	_, err := c.signer()
 	r.CA = err == nil
+	r.Floating = subnet.Floating()
 	return r
 }
 

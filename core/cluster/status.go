@@ -49,6 +49,7 @@ func (c *Cluster) Status(ctx context.Context) (core.ClusterStatus, error) {
 		}
 	}
 	countVoters(&out)
+	out.Addresses = addressViews(view, out.Members)
 	out.Risks = append(risks(&out, c.now()), rotationRisks(view, &out, c.now())...)
 	return out, nil
 }

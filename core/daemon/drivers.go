@@ -48,7 +48,7 @@ func (d *Daemon) startDrivers(ctx context.Context) (err error) {
 	}
 	record.Targets, err = configure(d.targets(), found)
 	if err == nil {
-		record.Targets = slices.Concat(record.Targets, d.formerRelay(), linked)
+		record.Targets = slices.Concat(record.Targets, d.formerRelay(), d.formerAddresses(), linked)
 		err = d.dir.WriteNode(&record) // before the first process exists
 	}
 	if err != nil {

@@ -32,9 +32,11 @@ func (d *Daemon) startFeatures(context.Context) error {
 		return err
 	}
 	now := d.clock.Now
-	d.engine = deploy.New(deploy.Config{
-		State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: now,
-	})
+	engine := deploy.Config{State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: now}
+	if d.member != nil {
+		engine.CheckAddress = d.member.cluster.CheckAddress
+	}
+	d.engine = deploy.New(engine)
 	d.features = features.Set{
 		ACME: acme.Feature{
 			State: d.state, Engine: d.engine, Sealer: d.secrets, Authority: d.cfg.ACME, Version: d.cfg.Version,

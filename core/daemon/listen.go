@@ -43,6 +43,7 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 	logs.Serve()
 	api := d.apiParts(d.leader, logs)
 	api.Node.Waiting, api.Membership, api.SignClient = d.member.waits, d.member.cluster, d.member.cluster.SignClient
+	api.Addresses = d.member.cluster.FloatingAddresses
 	forwarding := d.forwarding()
 	config := server.Config{
 		Routes: features.Routes(api), State: d.state, VerifyClient: d.member.credentials.VerifyClient,
@@ -65,6 +66,9 @@ func (d *Daemon) startMemberAPI(ctx context.Context) error {
 		return err
 	}
 	d.api.set(handler)
+	if d.address != nil {
+		d.background("API at floating addresses", d.serveAtAddresses)
+	}
 	d.background("catching up", d.catchUp)
 	return nil
 }

@@ -51,6 +51,7 @@ func (d *Daemon) parts() []part {
 		{"links", everyNode, d.startLinks, nil},
 		{"copies of volumes", memberOnly, d.startVolumeCopies, nil},
 		{"agent", everyNode, d.startAgent, nil},
+		{"floating addresses", memberOnly, d.startAddresses, d.stopAddresses},
 		{"machine", everyNode, d.startMachine, nil},
 		{"telemetry", everyNode, d.startTelemetry, d.stopTelemetry},
 		{"API", singleOnly, d.startAPI, d.server.Stop},

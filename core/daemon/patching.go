@@ -8,6 +8,7 @@ import (
 	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/machine"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
+	"github.com/instarhq/instar/core/node/addresses"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/scanner"
 )
@@ -38,10 +39,14 @@ func (d *Daemon) startSBOMs(context.Context) error {
 // startMachine reports the packages of the machine, and updates them when a patch requests it.
 func (d *Daemon) startMachine(context.Context) error {
 	m := &d.cfg.Maintain
+	leave := func() {
+		addresses.AwaitMove(d.ctx, d.state.View()) // the patch has drained this node
+		d.handOver()
+	}
 	reporter := machine.New(machine.Config{
 		Node: d.cfg.Node, State: d.state, SBOMs: d.sboms, Root: m.Root, Command: m.Command, Timeout: m.Timeout,
 		Runner: m.Runner,
-		Dir:    d.dir.File("maintenance"), Leave: d.handOver, IsStopping: d.shutdown.IsStopping, Now: d.clock.Now,
+		Dir:    d.dir.File("maintenance"), Leave: leave, IsStopping: d.shutdown.IsStopping, Now: d.clock.Now,
 		Logger: d.log,
 	})
 	d.background("machine", reporter.Run)

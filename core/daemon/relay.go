@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -74,20 +75,31 @@ func (d *Daemon) openRelay(ctx context.Context) error {
 
 // openOwn opens a target that is not in the configuration, and notes it for a teardown.
 func (d *Daemon) openOwn(ctx context.Context, target datadir.Target) error {
+	if err := d.noteOwn(target); err != nil { // before the process exists
+		return err
+	}
+	return d.host.Open(ctx, driverhost.TargetConfig(target))
+}
+
+// noteOwn records a target with its latest configuration.
+func (d *Daemon) noteOwn(target datadir.Target) error {
 	d.recording.Lock()
 	defer d.recording.Unlock()
 	record, err := d.dir.ReadNode()
 	if err != nil {
 		return err
 	}
-	isNoted := func(t datadir.Target) bool {
+	at := slices.IndexFunc(record.Targets, func(t datadir.Target) bool {
 		return t.Kind == target.Kind && t.Driver == target.Driver && t.Name == target.Name
-	}
-	if !slices.ContainsFunc(record.Targets, isNoted) {
+	})
+	var noted bytes.Buffer
+	switch {
+	case at < 0:
 		record.Targets = append(record.Targets, target)
-		if err := d.dir.WriteNode(record); err != nil { // before the process exists
-			return err
-		}
+	case json.Compact(&noted, record.Targets[at].Config) == nil && bytes.Equal(noted.Bytes(), target.Config):
+		return nil
+	default:
+		record.Targets[at] = target
 	}
-	return d.host.Open(ctx, driverhost.TargetConfig(target))
+	return d.dir.WriteNode(record)
 }

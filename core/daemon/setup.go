@@ -229,7 +229,7 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 		State: d.state, Raft: raftMembers{d.store}, Mesh: m.mesh, Credentials: m.credentials, Registry: m.registry,
 		Record:    m.record,
 		DeadAfter: d.cfg.Membership.DeadAfter, NodeGrace: d.cfg.Membership.NodeGrace, Level: d.cfg.level(),
-		Now: d.wall.Now, Logger: d.log, CloseTraffic: d.departure().Close,
+		Now: d.wall.Now, Logger: d.log, CloseTraffic: d.departure().Close, CheckAddress: d.checkAddress,
 	})
 	if err != nil {
 		return err

@@ -16,6 +16,9 @@ import (
 // services, and config objects that one of them mounts. It is the first step of every change, from the API or from Git.
 func (e *Engine) Authorize(ctx context.Context, set core.Set) error {
 	caller, view := identity.CallerOf(ctx), e.state.View()
+	if err := mayDeclareAddresses(caller, set); err != nil {
+		return err
+	}
 	for i := range set.Services {
 		if err := caller.CheckScope(set.Services[i].Name); err != nil {
 			return err

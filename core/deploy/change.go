@@ -33,15 +33,17 @@ type Change struct {
 	isComplete bool
 	values     []core.SecretValue  // new values of declared secrets; in a plan they are not encrypted
 	warnings   map[string][]string // of the drivers about the artifacts, by service
+
+	addressWarnings map[string][]string // of the nodes, by address
 }
 
 // The stages of a change, in their order. complete asks drivers and registries, so it runs before the transaction.
 // A plan passes them all. Something new that every change needs is a new step here, or a new entry in rules.
 var (
-	stageComplete = stage{authorize, normalise, pinArtifacts, askDrivers, findSignatures, sealValues}
+	stageComplete = stage{authorize, normalise, checkNewAddresses, pinArtifacts, askDrivers, findSignatures, sealValues}
 	stagePlan     = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}
 	stageAdmit    = stage{admitPlan}
-	stageWrite    = stage{putSignatures, beginRollouts, putReaders, checkTxSize}
+	stageWrite    = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
 )
 
 // stage is a list of steps. The first error ends the change.

@@ -37,6 +37,8 @@ type Config struct {
 	Drivers Drivers
 	Secrets Sealer
 	Now     func() time.Time
+	// CheckAddress is needed only on members of a cluster.
+	CheckAddress AddressChecker
 }
 
 // Engine executes commands on the leader. It is safe for concurrent use.
@@ -49,13 +51,15 @@ type Engine struct {
 	schemas   spec.Schemas
 	rules     []rule
 	evaluator compliance.Evaluator
+
+	checkAddress AddressChecker
 }
 
 // New makes an Engine.
 func New(config Config) *Engine {
 	return &Engine{
 		state: config.State, dataDir: config.DataDir, drivers: config.Drivers, sealer: config.Secrets, now: config.Now,
-		schemas: published{config.State}, rules: rules,
+		schemas: published{config.State}, rules: rules, checkAddress: config.CheckAddress,
 	}
 }
 

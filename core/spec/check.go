@@ -50,6 +50,7 @@ func checkSet(set core.Set) []fault {
 	}
 	c.routes()
 	c.environments()
+	c.addresses()
 	c.checkTotal()
 	return c.faults
 }

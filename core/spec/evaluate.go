@@ -37,6 +37,7 @@ var rootSchema = &hcl.BodySchema{Blocks: []hcl.BlockHeaderSchema{
 	{Type: "secret", LabelNames: []string{"name"}},
 	{Type: "service", LabelNames: []string{"name"}},
 	{Type: "environment", LabelNames: []string{"name"}},
+	{Type: "address", LabelNames: []string{"name"}},
 	{Type: "policy", LabelNames: []string{"name"}},
 	{Type: "source", LabelNames: []string{"kind", "name"}},
 	{Type: "test", LabelNames: []string{"name"}},
@@ -48,6 +49,7 @@ var elsewhere = map[string]string{
 	"config":      "Put services and configs in separate files, and apply them with `instar apply`.",
 	"secret":      "Put secrets in separate files, and apply them with `instar apply`.",
 	"environment": "Put environments in separate files, and apply them with `instar apply`.",
+	"address":     "Put addresses in separate files, and apply them with `instar apply`.",
 	"policy":      "Put policies in separate files, and apply them with `instar policy apply`.",
 	"source":      "Put sources in separate files, and apply them with `instar source apply`.",
 	"test":        "Put tests of policies next to the policies, and run them with `instar policy test`.",
@@ -84,7 +86,7 @@ func newEvaluation(s *Sources, opts Options, kinds ...string) *evaluation {
 // Evaluate returns the set that the files declare with these variables, normalised, checked and sorted by name. The Set
 // is empty if there are errors.
 func (s *Sources) Evaluate(opts Options) (core.Set, hcl.Diagnostics) {
-	e := newEvaluation(s, opts, "config", "secret", "service", "environment")
+	e := newEvaluation(s, opts, "config", "secret", "service", "environment", "address")
 	e.run(opts)
 	if e.diags.HasErrors() {
 		return core.Set{}, e.diags
@@ -116,6 +118,8 @@ func (e *evaluation) evaluate(opts Options, blocks []*hcl.Block) {
 			e.service(block)
 		case "environment":
 			e.environment(block)
+		case "address":
+			e.address(block)
 		case "policy":
 			e.policy(block)
 		case "source":
@@ -223,6 +227,7 @@ func (e *evaluation) finish() {
 		Normalise(&e.set.Services[i])
 	}
 	e.set.Secrets = normalSecrets(e.set.Secrets)
+	e.set.Addresses = normalAddresses(e.set.Addresses)
 	e.set.Environments = normalEnvironments(e.set.Environments)
 	slices.SortFunc(e.set.Services, func(a, b core.Declared) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(e.set.Configs, func(a, b core.Config) int { return strings.Compare(a.Name, b.Name) })

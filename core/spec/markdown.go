@@ -33,6 +33,9 @@ func PlanSummary(plan *core.Plan, prunes []string) string {
 	for _, e := range plan.Environments {
 		n[e.Action]++
 	}
+	for _, a := range plan.Addresses {
+		n[a.Action]++
+	}
 	text := fmt.Sprintf("%d to create, %d to change, %d to delete",
 		n[core.ActionCreate], n[core.ActionUpdate]+n[core.ActionReturn]+n[core.ActionScale], len(prunes))
 	if plan.Refused() {
@@ -51,6 +54,14 @@ func PlanMarkdown(plan *core.Plan, prunes []string) string {
 	for i := range plan.Services {
 		for _, warning := range plan.Services[i].Warnings {
 			lines = append(lines, fmt.Sprintf("! service %q: %s", plan.Services[i].Service, warning))
+		}
+	}
+	for _, a := range plan.Addresses {
+		if a.Action != core.ActionNone {
+			lines = appendDiff(lines, fmt.Sprintf("address %q (%s): %s", a.Address, a.IP, a.Action), a.Diff)
+		}
+		for _, warning := range a.Warnings {
+			lines = append(lines, fmt.Sprintf("! address %q: %s", a.Address, warning))
 		}
 	}
 	for _, s := range plan.Secrets {

@@ -290,6 +290,13 @@ groups:
         annotations:
           summary: "The audit log stream {{ $labels.stream }} cannot reach its receiver"
           action: "instar audit stream list has the error"
+      - alert: InstarAddressHolders
+        expr: sum by (job, address) (instar_address_held) != 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The floating address {{ $labels.address }} has {{ $value }} holders instead of one"
+          action: "instar status names them, and what to do"
       - alert: InstarSourceFails
         expr: instar_source_failing == 1
         for: 15m

@@ -265,6 +265,20 @@ tests:
             exp_annotations:
               summary: "The task report of web has run for 50m 0s and will be stopped at its timeout"
               action: "instar task logs web report -f shows its output; for the next run, declare a longer timeout"
+  - name: an address with one holder, and then with two
+    interval: 1m
+    input_series:
+      - {series: 'instar_address_held{job="c",instance="n1",address="public"}', values: '1x10'}
+      - {series: 'instar_address_held{job="c",instance="n2",address="public"}', values: '0x4 1x5'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: InstarAddressHolders, exp_alerts: []}
+      - eval_time: 8m
+        alertname: InstarAddressHolders
+        exp_alerts:
+          - exp_labels: {severity: critical, job: c, address: public}
+            exp_annotations:
+              summary: "The floating address public has 2 holders instead of one"
+              action: "instar status names them, and what to do"
   - name: a Git source that fails
     interval: 1m
     input_series:

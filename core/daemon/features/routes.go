@@ -40,6 +40,8 @@ type API struct {
 	SignClient accessapi.ClientSigner     // nil: the node is standalone
 	SSO        accessapi.IdentityProvider // nil: the configuration has none
 
+	Addresses func(context.Context) []core.AddressView // asks the members; nil: the node is standalone
+
 	Features Set
 }
 
@@ -72,6 +74,7 @@ type Engine interface {
 	deployapi.RebalanceCommands
 	deployapi.EnvironmentCommands
 	deployapi.SecretCommands
+	clusterapi.AddressCommands
 }
 
 // Routes returns all operations of the API.
@@ -85,6 +88,13 @@ func Routes(a API) []route.Route {
 
 func (a *API) views() deployapi.Views {
 	return deployapi.Views{Problems: a.Problems, Waiting: a.Waiting, Now: a.Now}
+}
+
+func (a *API) addresses(ctx context.Context) []core.AddressView {
+	if a.Addresses == nil {
+		return nil
+	}
+	return a.Addresses(ctx)
 }
 
 func (a *API) deployRoutes() []route.Route {
@@ -112,7 +122,9 @@ func (a *API) clusterRoutes() []route.Route {
 		}.Routes(),
 		clusterapi.Nodes{
 			State: a.State, Commands: a.Nodes, Problems: a.Problems, Leader: n.Leader, Steady: a.Steady,
+			Addresses: a.addresses,
 		}.Routes(),
+		clusterapi.Addresses{State: a.State, Commands: a.Engine, Ask: a.addresses}.Routes(),
 		clusterapi.Probes{Node: n.Name, Version: n.Version, State: a.State, Leader: n.Leader, Waiting: n.Waiting}.Routes(),
 		accessapi.SignIn{Node: n.Name, State: a.State, Provider: a.SSO, Now: a.Now}.Routes(),
 		tokens.Routes(),
@@ -124,7 +136,7 @@ func (a *API) statusRoutes() []route.Route {
 	return slices.Concat(
 		statusapi.Status{
 			Node: n.Name, Version: n.Version, Origin: n.Origin, Leader: n.Leader,
-			State: a.State, Views: a.views(), Problems: a.Problems,
+			State: a.State, Views: a.views(), Problems: a.Problems, Addresses: a.addresses,
 		}.Routes(),
 		statusapi.Drift{State: a.State, Problems: a.Problems, Now: a.Now}.Routes(),
 		statusapi.Load{State: a.State, Measure: a.Measured.Load, Now: a.Now}.Routes(),

@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -198,6 +197,8 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 	}
 	resync := time.NewTicker(resyncEvery)
 	defer resync.Stop()
+	subnets := time.NewTicker(subnetsEvery)
+	defer subnets.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -217,6 +218,8 @@ func (a *Agent) followChanges(ctx context.Context, watch *state.Watch, sourcesCh
 		case <-moved:
 			a.publishNode(a.cfg.Host.Targets())
 			a.verifyRoutesOf(a.cfg.Relays.TakeMoved())
+		case <-subnets.C:
+			a.publishSubnets()
 		case <-resync.C:
 			a.publishNode(a.cfg.Host.Targets())
 			a.syncAll(ctx)
@@ -235,7 +238,7 @@ func (a *Agent) syncTargets(ctx context.Context) {
 		case core.DriverCompute:
 			a.ensureComputeTarget(ctx, targetKey{t.Driver, t.Name})
 		case core.DriverTraffic:
-			if t.Driver != plan.Driver { // the relay has no routes of services
+			if t.CarriesRoutes() {
 				a.syncTrafficTarget(ctx, targetKey{t.Driver, t.Name})
 			}
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -22,8 +21,7 @@ type carrierKey struct {
 func (a *Agent) trafficTargets(spec *core.RouteSpec) []targetKey {
 	var keys []targetKey
 	for _, t := range a.cfg.Host.Targets() {
-		if t.Kind == core.DriverTraffic && t.Driver != plan.Driver && spec.IsCarriedBy(t.Driver, t.Name) &&
-			a.mayCarry(targetKey{t.Driver, t.Name}) {
+		if t.CarriesRoutes() && spec.IsCarriedBy(t.Driver, t.Name) && a.mayCarry(targetKey{t.Driver, t.Name}) {
 			keys = append(keys, targetKey{t.Driver, t.Name})
 		}
 	}

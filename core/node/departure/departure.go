@@ -16,6 +16,7 @@ import (
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/plugins/traffic/keepalived/vrrp"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -61,6 +62,13 @@ func (n *Node) Close(ctx context.Context) (reopen func()) {
 	var closed []datadir.Target
 	var group sync.WaitGroup
 	for _, t := range record.Targets {
+		if t.Driver == vrrp.Driver {
+			closed = append(closed, t)
+			n.moveAddresses(ctx, t)
+		}
+	}
+	able[vrrp.Driver] = false
+	for _, t := range record.Targets {
 		if t.Kind == core.DriverTraffic && able[t.Driver] && (!n.KeepsLinks || !core.IsLinkTarget(t.Name)) {
 			closed = append(closed, t)
 			group.Go(func() {
@@ -78,6 +86,15 @@ func (n *Node) Close(ctx context.Context) (reopen func()) {
 					"target", t.Name, "error", err)
 			}
 		}
+	}
+}
+
+// moveAddresses gives the floating addresses to another node while the listeners still serve.
+func (n *Node) moveAddresses(ctx context.Context, t datadir.Target) {
+	ctx, cancel := context.WithTimeout(ctx, vrrp.MoveLimit)
+	defer cancel()
+	if err := n.closeTarget(ctx, t); err != nil {
+		n.Logger.Warn("no other node has taken the floating addresses", "error", err)
 	}
 }
 

@@ -22,7 +22,7 @@ func (r *Relay) isNeeded(view *state.View) bool {
 // planKinds are the kinds of objects that buildPlan reads.
 var planKinds = []core.Kind{
 	core.KindMember, core.KindNode, core.KindNodeStatus, core.KindRecovery, core.KindRoute, core.KindInstance,
-	core.KindInstanceStatus,
+	core.KindInstanceStatus, core.KindAddress,
 }
 
 // affectsPlan reports whether changes of planKinds may lead to another plan.
@@ -101,6 +101,7 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 		}
 	}
 	r.targets = r.cfg.Targets()
+	hasAddress := len(state.AddressIPs(view)) > 0 // its customers must be answered again within two seconds
 	for _, route := range state.Routes.All(view) {
 		if !isCarried(&route.Spec, r.targets) {
 			continue
@@ -109,6 +110,9 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 			for _, e := range route.Pools[i].Endpoints {
 				if remote, ok := r.remoteEndpoint(view, e); ok {
 					p.Reaches = append(p.Reaches, remote)
+					if hasAddress && route.Spec.Protocol == core.ProtocolHTTP {
+						p.Urgent = append(p.Urgent, remote.ID())
+					}
 				}
 			}
 		}
@@ -124,6 +128,7 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 		p.Serves = append(p.Serves, previous.Serves...)
 	}
 	slices.Sort(p.Revoked)
+	slices.Sort(p.Urgent)
 	p.Serves, p.Reaches = sortEndpoints(p.Serves), sortEndpoints(p.Reaches)
 	return p
 }

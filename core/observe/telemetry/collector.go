@@ -71,6 +71,7 @@ func (c *collector) Collect(metrics chan<- prometheus.Metric) {
 	o := output(metrics)
 	o.addStoreMetrics(s.Store())
 	o.addNodeMetrics(s)
+	o.addAddresses(s.View())
 	if s.Leads() {
 		o.addClusterMetrics(s)
 	}

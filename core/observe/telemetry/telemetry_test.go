@@ -142,6 +142,7 @@ func (c *cluster) fill(nodes, services, instances int) {
 		})
 		state.Sources.Put(tx, "prod", core.Source{Format: 1, Name: "prod"})
 		state.SourceStates.Put(tx, "prod", core.SourceStatus{Format: 1, Name: "prod", Applied: &core.AppliedCommit{At: now}})
+		state.Addresses.Put(tx, "public", core.Address{Format: 1, Name: "public", IP: "192.0.2.100"})
 		state.Environments.Put(tx, "market", core.Environment{
 			Format: 1, Name: "market", Services: []string{"s1"}, Rollouts: 1,
 		})

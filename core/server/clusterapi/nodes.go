@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/plugins/traffic/keepalived/vrrp"
 )
 
 // NodeCommands are the commands on nodes.
@@ -28,6 +29,8 @@ type Nodes struct {
 	Problems *problems.Finder
 	Leader   func() string    // the leader's node name, or empty
 	Steady   func() time.Time // the clock of deadlines
+
+	Addresses func(context.Context) []core.AddressView // asks the members which addresses they hold
 }
 
 // NodeInput names a node.
@@ -124,12 +127,20 @@ func (h Nodes) drain(ctx context.Context, meta core.Meta, in *drainInput) (core.
 	return h.Commands.DrainNode(ctx, meta, in.Node, false)
 }
 
-func (h Nodes) showDrain(_ context.Context, in *NodeInput) (core.DrainView, error) {
+func (h Nodes) showDrain(ctx context.Context, in *NodeInput) (core.DrainView, error) {
 	v := h.State.View()
 	view, err := nodes.Drained(v, in.Node, h.Steady())
 	if why := h.Problems.BlockedBy(v); why != "" {
 		for i := range view.Left {
 			view.Left[i].Waiting = why
+		}
+	}
+	if view.Done {
+		for _, address := range h.Addresses(ctx) {
+			if slices.Contains(address.Holders, in.Node) {
+				view.Addresses = append(view.Addresses, address.Address.Name)
+				view.Done = h.Steady().Sub(view.Drain.Since) > vrrp.MoveLimit
+			}
 		}
 	}
 	return view, err

@@ -9,6 +9,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"strconv"
 	"strings"
@@ -51,6 +52,8 @@ type Server struct {
 	SocketGroup string
 
 	servers []*http.Server
+	tcp     *http.Server
+	further map[netip.AddrPort]net.Listener // of tcp, see AlsoAt
 }
 
 // Unix serves a handler at a Unix socket.
@@ -96,6 +99,7 @@ func (s *Server) TCP(
 		}
 	}
 	server.Handler = bounds.LimitTimes(handler, isRestore)
+	s.tcp, s.further = server, map[netip.AddrPort]net.Listener{}
 	s.serve(listener, server)
 	return listener.Addr(), nil
 }

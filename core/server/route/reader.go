@@ -101,7 +101,9 @@ func (r Reader) Narrow(item any) bool {
 		return true
 	}
 	switch v := item.(type) {
-	case *core.Node, *core.NodeView, *core.DriverView, *StoredObject: // the last one needs ReadsStored, with its kind
+	case *core.Node, *core.NodeView, *core.DriverView, *core.AddressView:
+		return true
+	case *StoredObject: // it needs ReadsStored, with its kind
 		return true
 	case *core.EnvironmentView:
 		return r.ReadsAll(v.Environment.Services)

@@ -21,6 +21,8 @@ type Status struct {
 	Problems *problems.Finder
 	Origin   func() string // name/cluster-id/generation of the log, which a restore changes
 	Leader   func() string // the leader's node name, or empty
+
+	Addresses func(context.Context) []core.AddressView // asks the members which addresses they hold
 }
 
 // Routes returns the operations.
@@ -45,6 +47,8 @@ func (h Status) status(ctx context.Context, _ *struct{}) (core.Status, error) {
 	if len(out.Risks) == 0 {
 		out.Risks = route.Readable(caller, h.Problems.All(ctx, v))
 	}
+	out.Addresses = h.Addresses(ctx)
+	out.Risks = append(problems.OfAddresses(out.Addresses), out.Risks...)
 	for _, n := range state.Nodes.All(v) {
 		out.Nodes = append(out.Nodes, n)
 	}

@@ -38,6 +38,7 @@ var describers = map[core.Kind]func(*writer){
 	core.KindMachine:        (*writer).describeMachine,
 	core.KindNode:           (*writer).describeNode,
 	core.KindMember:         (*writer).describeMember,
+	core.KindAddress:        (*writer).describeAddress,
 	core.KindLease:          (*writer).describeLease,
 	core.KindSchedule:       (*writer).describeSchedule,
 	core.KindDrill:          (*writer).describeDrill,

@@ -118,6 +118,9 @@ func (u commands) drainWait(c *cli.Context, api *client.Client, node string) err
 
 // drainText is one line such as "node n2: 3 instances left: shop 2 (1 stopping), hello 1".
 func drainText(v *core.DrainView) string {
+	if len(v.Addresses) > 0 {
+		return "node " + v.Node + " is empty, but no other node has taken the address " + english.And(v.Addresses) + " yet"
+	}
 	if v.Done {
 		return "node " + v.Node + " is empty"
 	}

@@ -159,7 +159,11 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	return follow.Applied(u.UI, c, api, applied, "applied", follow.AsPlanned(&plan))
+	err = follow.Applied(u.UI, c, api, applied, "applied", follow.AsPlanned(&plan))
+	if err != nil || c.Bool("detach") {
+		return err
+	}
+	return u.awaitHolders(c, api, &plan)
 }
 
 // readSecrets reads the values of secrets that a set takes from files, commands or Vault.

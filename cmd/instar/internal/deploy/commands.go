@@ -17,6 +17,7 @@ func Commands(streams *ui.UI) []*cli.Command {
 	return []*cli.Command{
 		u.initCommand(), u.applyCommand(), u.planCommand(), u.validateCommand(), u.statusCommand(),
 		u.rollbackCommand(), u.serviceCommand(), u.scaleCommand(), u.revisionCommand(), u.rolloutCommand(),
-		u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.environmentCommand(), u.sourceCommand(),
+		u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.environmentCommand(),
+		u.addressCommand(), u.sourceCommand(),
 	}
 }

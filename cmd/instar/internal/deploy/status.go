@@ -35,6 +35,9 @@ func (u commands) printStatus(s *core.Status) error {
 		leader = u.Style.Bad("none (no changes are possible)")
 	}
 	u.Say("%s %s   leader %s   instard %s   record %d\n", u.Style.Bold("cluster"), s.Origin, leader, s.Version, s.Seq)
+	for _, v := range s.Addresses {
+		u.Say("%s %s   %s   held by %s\n", u.Style.Bold("address"), v.Address.Name, v.Address.IP, holders(&v))
+	}
 	for i := range s.Risks {
 		u.PrintRisk(&s.Risks[i])
 	}

@@ -34,7 +34,8 @@ func (u *UI) PrintPlan(plan *core.Plan) error {
 		u.Say("%d of %d services   no change\n", unchanged, len(plan.Services))
 	}
 	u.printEnvironmentPlans(plan)
-	if len(plan.Services) == 0 && len(plan.Secrets) == 0 && len(plan.Environments) == 0 {
+	u.printAddressPlans(plan)
+	if len(plan.Services) == 0 && len(plan.Secrets) == 0 && len(plan.Environments) == 0 && len(plan.Addresses) == 0 {
 		u.Say("no services are declared\n")
 	}
 	return nil
@@ -52,6 +53,18 @@ func (u *UI) printSecretPlans(plan *core.Plan) {
 		default:
 			u.Say("%s\n", name)
 			u.PrintDiff(s.Diff)
+		}
+	}
+}
+
+func (u *UI) printAddressPlans(plan *core.Plan) {
+	for _, a := range plan.Addresses {
+		what := map[core.Action]string{core.ActionCreate: "new   ", core.ActionNone: "no change   "}[a.Action]
+		u.Say("%s   %s%s on one of %s\n",
+			u.Style.Bold(fmt.Sprintf("address %q", a.Address)), what, a.IP, strings.Join(a.Nodes, ", "))
+		u.PrintDiff(a.Diff)
+		for _, line := range a.Warnings {
+			u.Say("  %s %s\n", u.Style.Warn("!"), table.Clean(line))
 		}
 	}
 }

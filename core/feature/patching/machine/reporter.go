@@ -39,7 +39,7 @@ type Config struct {
 	// one ends.
 	Runner []string
 	Dir    string // has the files with which Runner and this process communicate
-	// Leave transfers the leadership of the cluster, if this node has it.
+	// Leave transfers the floating addresses and the leadership of the cluster, if this node has them.
 	Leave func()
 	// IsStopping reports whether the machine shuts down.
 	IsStopping func() bool

@@ -6,10 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/state"
-	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -48,7 +46,7 @@ func (c *Collector) pass(ctx context.Context, at time.Time) {
 	var group sync.WaitGroup
 	carried := map[routeKey]bool{}
 	for _, t := range c.cfg.Drivers.Targets() {
-		if t.Kind != core.DriverTraffic || t.Driver == plan.Driver || !c.isOurs(view, &t) {
+		if !t.CarriesRoutes() || !c.isOurs(view, &t) {
 			// requests through a relay were already counted at the sending node
 			continue
 		}

@@ -50,6 +50,7 @@ export function overviewView(page) {
     attention(page, concerns),
     totals(services, nodes),
     serviceCard(page, services, oldest),
+    status.addresses && card('Addresses', h('ul.tiles.padded', status.addresses.map(addressTile))),
     card('Nodes', h('ul.tiles.padded', nodes.map(nodeTile)), link('#/nodes', 'Details')),
   ];
   return { title: 'Overview', polls: true, load, render };
@@ -123,6 +124,13 @@ function serviceCard(page, services, oldest) {
   });
   const onchange = (event) => page.setQuery({ period: event.target.value });
   return card('Services', content, [filterBox(page, 'Filter services'), select(PERIOD_LABELS, { 'aria-label': 'Period', value: period, onchange })]);
+}
+
+function addressTile({ address, holders, unreachable }) {
+  const none = unreachable ? 'holder unknown' : 'no holder';
+  return h('li', { key: address.name },
+    h('div', h('b', address.name), h('p.muted', address.ip)),
+    badge(holders.length > 0 ? `on ${holders.join(', ')}` : none, holders.length === 1 ? 'good' : 'bad'));
 }
 
 function nodeTile(node) {

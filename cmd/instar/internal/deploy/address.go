@@ -1,0 +1,148 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/follow"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+const (
+	addressExample = `address "public" { ip = "10.0.0.100" }`
+	// steadyLooks is how often in a row a new address must have one holder. Nodes that do not hear each other take it
+	// one after the other.
+	steadyLooks = 6
+)
+
+func (u commands) addressCommand() *cli.Command {
+	return &cli.Command{
+		Name: "address", Usage: "IP addresses that move to another node when theirs fails: list, remove",
+		Subcommands: []*cli.Command{
+			{
+				Name: "list", Aliases: []string{"ls"}, Usage: "list floating addresses with the nodes that hold them",
+				Description: "An address is declared with " + addressExample + ".\n\nExample:\n  instar address list",
+				Action:      connect.NoArgument(u.addressList),
+			},
+			{
+				Name: "remove", Aliases: []string{"rm"}, Usage: "remove a floating address", ArgsUsage: "ADDRESS",
+				Description: "Its IP stops answering. The routes go on serving at the nodes' own addresses.\n\n" +
+					"Example:\n  instar address remove public -wait",
+				Flags:  append(follow.WaitFlags("no node has its IP"), ui.YesFlag(), ui.ReasonFlag()),
+				Action: connect.OneArgument("address", u.addressRemove),
+			},
+		},
+	}
+}
+
+func (u commands) addressList(c *cli.Context, api *client.Client) error {
+	items, err := connect.All(c.Context, api.Addresses, client.List{})
+	if err != nil {
+		return err
+	}
+	return u.Show(c, items, func() error {
+		if len(items) == 0 {
+			u.Say("no addresses; declare one with %s\n", addressExample)
+			return nil
+		}
+		t := table.New("ADDRESS", "IP", "HELD BY", "NODES", "ROUTER ID")
+		for _, v := range items {
+			t.Row(v.Address.Name, v.Address.IP, holders(&v), strings.Join(v.Nodes, ", "), strconv.Itoa(v.Address.RouterID))
+		}
+		return t.Write(u.Out, u.Style)
+	})
+}
+
+func holders(v *core.AddressView) string {
+	if len(v.Holders) == 0 && len(v.Unreachable) > 0 {
+		return "no node that answers"
+	}
+	return cmp.Or(strings.Join(v.Holders, ", "), "no node")
+}
+
+func findAddress(ctx context.Context, api *client.Client, name string) (core.AddressView, error) {
+	items, err := connect.All(ctx, api.Addresses, client.List{})
+	if err != nil {
+		return core.AddressView{}, err
+	}
+	at := slices.IndexFunc(items, func(v core.AddressView) bool { return v.Address.Name == name })
+	if at < 0 {
+		return core.AddressView{}, core.Errorf(core.CodeNotFound, "no address named %q", name).
+			WithHint("`instar address list` lists the addresses")
+	}
+	return items[at], nil
+}
+
+func (u commands) addressRemove(c *cli.Context, api *client.Client, name string) error {
+	v, err := findAddress(c.Context, api, name)
+	if err != nil {
+		return err
+	}
+	if err := u.Confirm(c, fmt.Sprintf("Stop answering at %s?", v.Address.IP)); err != nil {
+		return err
+	}
+	applied, err := api.RemoveAddress(c.Context, connect.Write(c), name)
+	if err != nil {
+		return err
+	}
+	left := func(ctx context.Context) (string, error) {
+		status, err := api.ClusterStatus(ctx)
+		for _, m := range status.Members {
+			switch {
+			case m.Replica == nil && slices.Contains(v.Nodes, m.Member.Name):
+				return fmt.Sprintf("%s may have %s until its instard answers again", m.Member.Name, v.Address.IP), nil
+			case m.Replica != nil && (m.Replica.Seq < applied.Receipt.Seq || slices.Contains(m.Replica.Floating, v.Address.IP)):
+				return fmt.Sprintf("waiting for %s to release %s", m.Member.Name, v.Address.IP), nil
+			}
+		}
+		return "", err
+	}
+	return follow.Work{
+		Begun: "address " + name + " is being removed", Shows: "ping " + v.Address.IP, Left: left,
+		Done: "no node has " + v.Address.IP,
+	}.FollowApplied(u.UI, c, applied)
+}
+
+// awaitHolders waits until each address of a plan has one holder.
+func (u commands) awaitHolders(c *cli.Context, api *client.Client, plan *core.Plan) error {
+	for _, p := range plan.Addresses {
+		var v core.AddressView
+		looks := 0
+		err := follow.Until(u.UI, c, func(ctx context.Context) (left string, err error) {
+			v, err = findAddress(ctx, api, p.Address)
+			if err != nil && !core.IsNotFound(err) { // the node may not have the record yet
+				return "", err
+			}
+			looks++
+			if len(v.Holders) != 1 || v.Address.IP != p.IP {
+				looks = 0
+			}
+			switch {
+			case len(v.Holders) > 1:
+				return fmt.Sprintf("address %s is held by %s; if that stays so, let their firewalls pass IP protocol 112",
+					p.Address, english.And(v.Holders)), nil
+			case looks == steadyLooks || looks > 0 && p.Action == core.ActionNone:
+				return "", nil
+			}
+			return "waiting for one node to hold address " + p.Address, nil
+		})
+		if err != nil {
+			return err
+		}
+		if !ui.ForPrograms(c) {
+			u.SayDone("address %s (%s) is held by %s\n", p.Address, p.IP, holders(&v))
+		}
+	}
+	return nil
+}
