@@ -56,6 +56,17 @@ func TestAddressSurvivesItsMachine(t *testing.T) {
 	f.servedBy()
 	f.await("the former IP is free", func() bool { return len(former.holders()) == 0 })
 
+	for host := 2; host <= 3; host++ {
+		f.run(host, "ip", "address", "flush", "to", f.lab.Address6(host))
+	}
+	f.says(2, "only n1 can hold address public", "status")
+	f.stays(f.servedBy(2, 3))
+	f.run(3, "ip", "address", "add", f.lab.Address6(3)+"/64", "dev", "eth0", "nodad")
+	f.says(2, "n1, n3", "address", "list")
+	f.stays(1)
+	f.run(1, "sh", "-c", `curl -s --unix-socket "$0" http://localhost/metrics | grep '^instar_address_held.* 1$'`,
+		filepath.Join(f.Nodes[0].DataDir(), "instar.sock"))
+
 	f.must(2, "address", "remove", "public", "-yes", "-wait")
 	if len(f.holders()) > 0 {
 		t.Errorf("hosts %v have the removed address", f.holders())

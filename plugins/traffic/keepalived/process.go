@@ -78,11 +78,11 @@ func (p process) reconcile(ctx context.Context, addresses []vrrp.Address) error 
 		ips = append(ips, a.IP)
 	}
 	err = p.load(ctx, config)
-	if err != nil {
-		return err
+	if err == nil {
+		err = p.own(ctx, ips)
 	}
-	err = p.own(ctx, ips)
-	if !p.isWorking() {
+	// If the change has failed, for example on a full disk, the former configuration stays in use.
+	if !p.isWorking() && len(p.owned()) > 0 {
 		err = errors.Join(err, p.restart(ctx))
 	}
 	return errors.Join(unplaced, err)
