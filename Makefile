@@ -105,7 +105,7 @@ bench-fleet: programs ## a cluster in network namespaces; needs root. FLAGS="-vo
 
 bench-%: ## store, failover, proxy, switch, rollout, recreate, docker, vm, idle, audit, scale, rush, environment, address, volumes or advisories: measures, writes build/bench-NAME.json
 	@test -d e2e/bench/$* || { echo "there is no benchmark $*" >&2; exit 2; }
-	@case $* in proxy|store|failover|switch|recreate|volumes) .ci/setup .ci/packages-bench ;; docker|vm|address) .ci/setup ;; esac
+	@case $* in proxy|store|failover|switch|recreate|address|volumes) .ci/setup .ci/packages-bench ;; docker|vm) .ci/setup ;; esac
 	$(RUN) ./e2e/bench/$* $(BENCH_FLAGS)
 
 bench-rollout bench-recreate bench-idle bench-docker bench-rush bench-scale bench-environment bench-volumes bench-address: programs
