@@ -170,6 +170,31 @@ func (db *database) removeSnapshots(ctx context.Context) error {
 	return err
 }
 
+// checkRestored takes a snapshot by freeze under load, restores it, and lets PostgreSQL verify all tables and indexes.
+func (db *database) checkRestored(ctx context.Context) error {
+	if err := db.deploy(ctx, "freeze"); err != nil {
+		return err
+	}
+	if _, _, err := db.measureWait(ctx, "volume", "snapshot", service); err != nil {
+		return err
+	}
+	view, err := db.cluster.Nodes[0].API.Volume(ctx, service, "data")
+	if err != nil {
+		return err
+	}
+	if err := db.instar(ctx, "volume", "restore", service, view.LastSnapshot.Name, "-yes"); err != nil {
+		return err
+	}
+	if err := db.runUntilSuccess(ctx, "pg_isready"); err != nil {
+		return err
+	}
+	if err := db.runClient(ctx, "pg_amcheck", "--install-missing", "--heapallindexed", "--jobs=2"); err != nil {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "%s: the restored snapshot passes pg_amcheck\n", db.system)
+	return nil
+}
+
 // otherNode returns the node that does not have the volume.
 func (db *database) otherNode(ctx context.Context) (string, error) {
 	view, err := db.cluster.Nodes[0].API.Volume(ctx, service, "data")

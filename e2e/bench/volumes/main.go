@@ -4,7 +4,7 @@
 //
 // The wait is the longest time in which no transaction ends, from the start of the command until the database answers
 // after its end. So it includes what the copy ahead costs. The benchmark also compares the peak memory of instard for a
-// small and a large volume.
+// small and a large volume. In the end, a snapshot that was taken under load is restored, and must pass pg_amcheck.
 package main
 
 import (
@@ -30,9 +30,9 @@ const (
 	// maxGrowth is how many MiB more instard may need for the large volume. Its garbage collector causes that much noise.
 	maxGrowth = 32
 	// runLimit is the default of -limit. Each file system gets a share of it, and a slow machine runs fewer rounds.
-	runLimit = 345 * time.Second
-	// spareTime is the part of a share that rounds do not use: for the teardown, and for a slower round.
-	spareTime = 10 * time.Second
+	runLimit = 20 * time.Minute
+	// spareTime is the part of a share that rounds do not use: for the check and the teardown.
+	spareTime = time.Minute
 )
 
 type options struct {
@@ -40,6 +40,7 @@ type options struct {
 	scale   int
 	rounds  int
 	move    bool
+	check   bool
 	images  string
 }
 
@@ -49,6 +50,7 @@ func main() {
 	flag.IntVar(&o.scale, "scale", 68, "the size of the database, in units of 15 MiB")
 	flag.IntVar(&o.rounds, "rounds", 3, "snapshots of each kind; the medians count")
 	flag.BoolVar(&o.move, "move", true, "also move the volume")
+	flag.BoolVar(&o.check, "check", true, "also restore a snapshot, and check the database with pg_amcheck")
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
 	limit := flag.Duration("limit", runLimit, "fail after this time")
 	report.ParseFlags("-scale 2 -rounds 1")
@@ -107,6 +109,9 @@ func measure(ctx context.Context, system string, o options, withSmall bool, unti
 		}
 	}
 	r.waits, r.large, err = runOperations(ctx, db, o, []string{"freeze", "restart"}, until)
+	if err == nil && o.check {
+		err = db.checkRestored(ctx)
+	}
 	return r, err
 }
 
