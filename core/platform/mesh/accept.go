@@ -57,6 +57,7 @@ func (m *Mesh) handshake(raw net.Conn) (*Conn, error) {
 		return nil, err
 	}
 	c := &Conn{Conn: conn, mesh: m, state: conn.ConnectionState(), incoming: true}
+	allowBusyPeer(conn.NetConn(), c.state.NegotiatedProtocol)
 	if c.state.NegotiatedProtocol == Join {
 		return c, nil // the join token identifies the machine
 	}

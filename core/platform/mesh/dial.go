@@ -48,6 +48,7 @@ func (m *Mesh) DialAddress(ctx context.Context, address, node, protocol string) 
 // clientHandshake verifies that the other end is the node that the caller means, and speaks the protocol.
 func (m *Mesh) clientHandshake(ctx context.Context, raw net.Conn, node, protocol string) (*Conn, error) {
 	detectDeadPeer(raw)
+	allowBusyPeer(raw, protocol)
 	if protocol == RPC || protocol == Propose {
 		discardOnClose(raw)
 	}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"runtime"
 	"strings"
 	"sync"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/mesh"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // whoami answers with the peer's name.
@@ -346,4 +349,34 @@ func TestCloseLeavesNothing(t *testing.T) {
 			t.Fatalf("%d goroutines before, %d after\n%s", before, runtime.NumGoroutine(), stacks[:runtime.Stack(stacks, true)])
 		}
 	}
+}
+
+// Both ends of a copy of volumes may stop reading for longer than those of other protocols. The clock is the kernel's.
+func TestVolumesWaitForABusyPeer(t *testing.T) {
+	soak.Slow(t)
+	t.Parallel()
+	a, n := newAuthority(t), &network{t: t}
+	var volumes *mesh.Layer
+	n.start("n1", a.issue("n1", nil), mesh.Limits{}, func(m *mesh.Mesh) { volumes = m.Protocol(mesh.Volume) })
+	out, err := n.start("n2", a.issue("n2", nil), mesh.Limits{}, nil).Dial(t.Context(), "n1", mesh.Volume)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in, err := volumes.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var writing sync.WaitGroup
+	for _, c := range []net.Conn{in, out} {
+		writing.Go(func() {
+			err := c.SetWriteDeadline(time.Now().Add(15 * time.Second))
+			for data := make([]byte, 1<<20); err == nil; {
+				_, err = c.Write(data)
+			}
+			if !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("the connection has ended: %v", err)
+			}
+		})
+	}
+	writing.Wait()
 }

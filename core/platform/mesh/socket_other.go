@@ -15,3 +15,6 @@ func detectDeadPeer(c net.Conn) {
 		})
 	}
 }
+
+// allowBusyPeer does nothing: only Linux limits how long a peer may stop reading.
+func allowBusyPeer(net.Conn, string) {}
