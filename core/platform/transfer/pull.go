@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -84,7 +83,7 @@ func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark) (volumedir.
 	if exitStatus(incomplete) == exitPartial {
 		next = since // the next Pull must list the files again that this one could not copy
 	}
-	err = p.runRsync(ctx, nil, "--delete")
+	err = p.runRsync(ctx, nil, "--delete", "--whole-file", "--sparse")
 	switch {
 	case isIncomplete(err):
 		incomplete = err
@@ -104,30 +103,67 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 	if err != nil {
 		return since, err
 	}
-	list, err := os.CreateTemp(p.target.Name(), ".changed-") // the disk of the volumes has room
-	if err != nil {
-		return since, err
+	// In a large file with scattered changes, such as a table, rsync's search for equal blocks is slower than a network.
+	// It also writes small pieces to find holes. So only files that have holes get both.
+	dense, sparse := &fileList{option: "--whole-file"}, &fileList{option: "--sparse"}
+	if since.Time.IsZero() { // all files are listed, and most of those that the target has are equal
+		dense.option = "--no-whole-file"
 	}
-	defer func() { _ = list.Close() }()
-	if err := os.Remove(list.Name()); err != nil {
-		return since, err
-	}
-	paths := bufio.NewWriter(list)
+	defer dense.close()
+	defer sparse.close()
+	dir := p.target.Name()
 	last, err := p.ask(ctx, append([]byte{askChanges}, request...), func(a answer) error {
-		fmt.Fprintf(paths, "./%s\x00", a.Path) // without "./", a name that begins with # would be a comment
-		return clearEnd(p.target.Name(), string(a.Path), a.Zeros)
+		if a.Dense {
+			return dense.add(dir, a.Path)
+		}
+		return errors.Join(sparse.add(dir, a.Path), clearEnd(dir, string(a.Path), a.Zeros))
 	})
-	if err == nil {
-		err = paths.Flush()
-	}
-	if err == nil {
-		_, err = list.Seek(0, io.SeekStart)
-	}
 	if err != nil {
 		return since, err
+	}
+	var incomplete error
+	for _, list := range []*fileList{dense, sparse} {
+		switch err := p.copyList(ctx, list); {
+		case err != nil && !isIncomplete(err):
+			return since, err
+		case incomplete == nil || exitStatus(err) == exitPartial:
+			incomplete = err
+		}
+	}
+	return last.Mark, incomplete
+}
+
+// fileList has the paths for one run of rsync, in a file without a name.
+type fileList struct {
+	option string
+	file   *os.File // nil: the list is empty
+}
+
+func (l *fileList) add(dir string, path []byte) (err error) {
+	if l.file == nil {
+		l.file, err = os.CreateTemp(dir, ".changed-") // the disk of the volumes has room
+		if err != nil {
+			return err
+		}
+		if err := os.Remove(l.file.Name()); err != nil {
+			return err
+		}
+	}
+	_, err = fmt.Fprintf(l.file, "./%s\x00", path) // without "./", a name that begins with # would be a comment
+	return err
+}
+
+func (l *fileList) close() { _ = l.file.Close() } // temporary, or nil
+
+func (p *puller) copyList(ctx context.Context, list *fileList) error {
+	if list.file == nil {
+		return nil
+	}
+	if _, err := list.file.Seek(0, io.SeekStart); err != nil {
+		return err
 	}
 	// --force lets a file replace a directory.
-	return last.Mark, p.runRsync(ctx, list, "--ignore-times", "--force", "--from0", "--files-from=-")
+	return p.runRsync(ctx, list.file, list.option, "--ignore-times", "--force", "--from0", "--files-from=-")
 }
 
 // ask sends a request, and returns the last answer. changed gets the others, and may be nil.
@@ -165,12 +201,28 @@ func (p *puller) runRsync(ctx context.Context, list io.Reader, options ...string
 	if err != nil {
 		return err
 	}
-	cmd := rsync(ctx, append(options, "-aHAXS", "--numeric-ids", "--inplace", "--modify-window=-1", "--blocking-io",
+	cmd := rsync(ctx, append(options, "-aHAX", "--numeric-ids", "--inplace", "--modify-window=-1", "--blocking-io",
 		"--rsh="+remoteShell, "source::"+module+"/", "./")...)
 	cmd.Dir, cmd.Stdin = p.target.Name(), list
-	return runConnected(cmd, conn, func(socket *os.File) {
+	return runConnected(cmd, watchedConn{conn}, func(socket *os.File) {
 		cmd.ExtraFiles = []*os.File{fdProgram - 3: program, fdLock - 3: p.target, fdSocket - 3: socket}
 	})
+}
+
+// maxSilence ends an rsync that hangs, or whose source has vanished.
+const maxSilence = 10 * time.Minute
+
+// watchedConn fails when no byte has passed in either direction for maxSilence.
+type watchedConn struct{ net.Conn }
+
+func (c watchedConn) Read(buffer []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(maxSilence)) // on a closed connection, the read fails
+	return c.Conn.Read(buffer)
+}
+
+func (c watchedConn) Write(data []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(maxSilence))
+	return c.Conn.Write(data)
 }
 
 // exitStatus returns the exit status of the rsync that has caused err, or 0.

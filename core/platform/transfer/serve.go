@@ -70,6 +70,9 @@ func sendChanges(ctx context.Context, in io.Reader, out *json.Encoder, dir strin
 	defer func() { _ = root.Close() }() // only read
 	buffer := make([]byte, 32<<10)
 	return volumedir.ListChanges(ctx, dir, since, func(path string) error {
+		if isDense(root, path) {
+			return out.Encode(answer{Path: []byte(path), Dense: true})
+		}
 		return out.Encode(answer{Path: []byte(path), Zeros: findFinalZeros(root, path, buffer)})
 	})
 }

@@ -38,7 +38,8 @@ const (
 // answer is a message of the source in JSON. The last one has no Path.
 type answer struct {
 	Path        []byte         `json:"path,omitempty"`  // of a changed file; need not be UTF-8
-	Zeros       int64          `json:"zeros,omitempty"` // the offset from which that file has only zeros
+	Dense       bool           `json:"dense,omitempty"` // that file has no holes
+	Zeros       int64          `json:"zeros,omitempty"` // otherwise: the offset from which it has only zeros
 	Mark        volumedir.Mark `json:"mark,omitzero"`
 	Fingerprint uint64         `json:"fingerprint,omitempty"`
 	Error       string         `json:"error,omitempty"`

@@ -118,7 +118,7 @@ func TestPullSendsOnlyWhatHasChanged(t *testing.T) {
 	if p.received < 4<<20 {
 		t.Errorf("the progress ends at %d bytes", p.received)
 	}
-	source.Write("table", "changed"+content[7:])
+	source.Write("log", "changed")
 	target.Write("old", "wrong") // shows whether the file is compared
 	p.pull(t, mark)
 	old, err := os.ReadFile(target.Path("old"))
@@ -126,7 +126,11 @@ func TestPullSendsOnlyWhatHasChanged(t *testing.T) {
 	if p.received > 100<<10 || string(old) != "wrong" && !mark.Time.IsZero() {
 		t.Errorf("the second pull has received %d bytes, and the old file is %s", p.received, old)
 	}
+	source.Write("table", "changed"+content[7:])
 	p.pullExactly(t, volumedir.Mark{})
+	if p.received > 100<<10 {
+		t.Errorf("a pull without a mark has received %d bytes", p.received)
+	}
 }
 
 func TestPullAfterAnInterruption(t *testing.T) {

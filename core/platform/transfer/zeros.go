@@ -6,12 +6,23 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
 // With --inplace and --sparse, rsync 3.2.7 does not write the zeros at the end of a file. The old bytes stay there, and
 // it reports success. So the source says where those zeros begin, and the target writes them before rsync runs.
+
+// isDense reports whether a file uses as much space as it is long, so that a copy without holes needs no more.
+func isDense(root *os.Root, path string) bool {
+	info, err := root.Lstat(path)
+	if err != nil {
+		return false
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && stat.Blocks*512 >= stat.Size
+}
 
 // findFinalZeros returns the offset from which a file has only zeros. After an error it returns 0, so that the whole
 // file is copied.
