@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -28,8 +30,20 @@ func dataIs(kind core.Kind, state core.VolumeState) moment {
 func TestSnapshotsOfVolumesSurviveCrashes(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
+	for _, way := range []core.SnapshotWay{core.SnapshotByFreeze, core.SnapshotByRestart} {
+		t.Run(string(way), func(t *testing.T) {
+			t.Parallel()
+			crashSnapshotsAndRestores(t, way)
+		})
+	}
+}
+
+func crashSnapshotsAndRestores(t *testing.T, way core.SnapshotWay) {
+	if way == core.SnapshotByFreeze {
+		need.Root(t)
+	}
 	c := newCluster(t)
-	r := c.applyRedis("")
+	r := c.applyRedisWith(fmt.Sprintf("volume \"data\" {\n path = \"data\"\n snapshot_by = %q\n}", way), "")
 	type saved struct {
 		name   string
 		writes int64 // that were acknowledged before

@@ -17,6 +17,12 @@ import (
 
 // applyRedis deploys a Redis with a volume as the service shop. more is added to the declaration.
 func (c *cluster) applyRedis(more string) *redisClient {
+	c.Helper()
+	return c.applyRedisWith(`volume "data" { path = "data" }`, more)
+}
+
+// applyRedisWith is applyRedis with another volume block.
+func (c *cluster) applyRedisWith(volume, more string) *redisClient {
 	need.Program(c, "redis-server")
 	c.Helper()
 	file := filepath.Join(c.dir, "redis.hcl")
@@ -28,7 +34,7 @@ func (c *cluster) applyRedis(more string) *redisClient {
   }
   port "redis" {}
   health "tcp" {}
-  volume "data" { path = "data" }
+  %s
   route "shop" {
     listen   = %q
     protocol = "tcp"
@@ -38,7 +44,7 @@ func (c *cluster) applyRedis(more string) *redisClient {
     bake = "0s"
     hold = "3m"
   }
-%s}`, built.hello, c.births.url, c.listen, more)
+%s}`, built.hello, c.births.url, volume, c.listen, more)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		c.Fatal(err)
 	}

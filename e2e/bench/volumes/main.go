@@ -30,7 +30,7 @@ const (
 	// maxGrowth is how many MiB more instard may need for the large volume. Its garbage collector causes that much noise.
 	maxGrowth = 32
 	// runLimit is the default of -limit. Each file system gets a share of it, and a slow machine runs fewer rounds.
-	runLimit = 20 * time.Minute
+	runLimit = 30 * time.Minute
 	// spareTime is the part of a share that rounds do not use: for the check and the teardown.
 	spareTime = time.Minute
 )
@@ -167,7 +167,9 @@ func (r result) rows(system string) (rows []report.Row) {
 	for _, name := range []string{"freeze", "restart", "move"} {
 		if waits := r.waits[name]; waits != nil {
 			add(name, "clients wait", report.Median(waits), "s")
-			add(name, "to restart", report.Median(waits)/report.Median(r.waits["restart"]), "×")
+			if restarts := r.waits["restart"]; restarts != nil {
+				add(name, "to restart", report.Median(waits)/report.Median(restarts), "×")
+			}
 			add(name, "rounds", float64(len(waits)), "")
 		}
 	}
