@@ -1,0 +1,104 @@
+package restic
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+)
+
+var (
+	// ErrNoRepository is in the error of a call if restic cannot read a repository at the address.
+	ErrNoRepository = errors.New("cannot open a repository")
+	// ErrWrongPassword is in the error of a call if no key of the repository fits.
+	ErrWrongPassword = errors.New("wrong password")
+
+	errLocked = errors.New("the repository is locked")
+)
+
+const (
+	keptLines = 3   // of the first messages, and as many of the last
+	maxLine   = 300 // characters
+	minSecret = 8   // shorter values would match ordinary words
+)
+
+// stackFrame matches the lines of the stack that 0.14 prints with some errors.
+var stackFrame = regexp.MustCompile(`^(\t|(github\.com|golang\.org)/\S+$|(main|runtime)\.\S+$)`)
+
+// messages keeps the first lines of restic's standard error, which have the cause, and the last, which have the result.
+type messages struct {
+	lines                []string
+	vanished, unreadable int // files of a backup
+}
+
+func (m *messages) add(line []byte) {
+	var structured struct {
+		Message string
+		Item    string
+		During  string
+		Error   struct{ Message string }
+	}
+	text := string(line)
+	if json.Unmarshal(line, &structured) == nil {
+		text = cmp.Or(structured.Message, structured.Error.Message, "cannot read "+structured.Item)
+	}
+	if structured.Item != "" {
+		if _, err := os.Lstat(structured.Item); errors.Is(err, fs.ErrNotExist) && filepath.IsAbs(structured.Item) {
+			m.vanished++
+		} else if structured.During != "scan" { // the scan only estimates the size
+			m.unreadable++
+		}
+	}
+	if stackFrame.MatchString(text) {
+		return
+	}
+	text = strings.Join(strings.Fields(strings.TrimPrefix(text, "Fatal: ")), " ")
+	if text == "" || len(m.lines) > 0 && strings.Contains(text, "retrying after") {
+		return
+	}
+	m.lines = append(m.lines, text)
+	if len(m.lines) > 2*keptLines {
+		m.lines = slices.Delete(m.lines, keptLines, keptLines+1)
+	}
+}
+
+// explain turns a failed run into an error with a code. It goes by the text, because 0.14 has one exit code for all.
+func (r *Repository) explain(command string, said *messages, exit error) error {
+	var short []string
+	for _, line := range said.lines {
+		short = append(short, fmt.Sprintf("%.*s", maxLine, r.hideSecrets(line)))
+	}
+	text := cmp.Or(strings.Join(short, "; "), exit.Error())
+	switch {
+	case strings.Contains(text, "wrong password"):
+		return core.Errorf(core.CodeInvalid, "%w for the repository %s", ErrWrongPassword, Redact(r.Address))
+	case strings.Contains(text, "unable to open config file"):
+		cause, _, _ := strings.Cut(text, "Is there a repository")
+		return core.Errorf(core.CodeInvalid, "%w at %s: %s", ErrNoRepository, Redact(r.Address),
+			strings.TrimRight(cause, "; ")).
+			WithHint("check the address and the credentials; a directory must be the same on all nodes, as with NFS")
+	case strings.Contains(text, "already locked"):
+		return core.Errorf(core.CodeConflict, "%w: %s", errLocked, text).
+			WithHint("if that process has ended, its lock expires after 30 minutes")
+	}
+	return core.Errorf(core.CodeConflict, "restic %s: %s", command, text)
+}
+
+// hideSecrets removes credentials from a message, which the audit log may keep for ever.
+func (a *Access) hideSecrets(text string) string {
+	text = Redact(text)
+	for name, value := range a.Env {
+		if len(value) >= minSecret && secretVariable.MatchString(name) {
+			text = strings.ReplaceAll(text, value, "$"+name)
+		}
+	}
+	return text
+}

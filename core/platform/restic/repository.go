@@ -1,0 +1,78 @@
+package restic
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+)
+
+// Init creates the repository. It fails if there is one.
+func (r *Repository) Init(ctx context.Context) error { return r.run(ctx, call{args: []string{"init"}}) }
+
+// ID returns the identity of the repository.
+func (r *Repository) ID(ctx context.Context) (string, error) {
+	config, err := readJSON[struct{ ID string }](ctx, r, "cat", "config")
+	return config.ID, err
+}
+
+// AddKey adds a password to the repository, and returns the access with it. user names it in `restic key list`.
+func (r *Repository) AddKey(ctx context.Context, user, password string) (Access, error) {
+	added := *r
+	added.Password, added.KeyHint = password, ""
+	add := call{args: []string{"key", "add", "--user", user}, stdin: password + "\n"}
+	if err := r.runLocked(ctx, add, 0); err != nil {
+		return Access{}, err
+	}
+	keys, err := readJSON[[]struct {
+		ID      string
+		Current bool
+	}](ctx, &added, "key", "list")
+	for _, key := range keys {
+		if key.Current {
+			added.KeyHint = key.ID
+		}
+	}
+	return added.Access, err
+}
+
+// forgetAtOnce limits the arguments of one call.
+const forgetAtOnce = 500
+
+// Forget removes snapshots. Their data stays until Prune.
+func (r *Repository) Forget(ctx context.Context, ids []string) error {
+	for some := range slices.Chunk(ids, forgetAtOnce) {
+		if err := r.runLocked(ctx, call{args: append([]string{"forget"}, some...)}, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Prune deletes the data that no snapshot has. It can be interrupted at any time.
+func (r *Repository) Prune(ctx context.Context) error {
+	return r.runLocked(ctx, call{args: []string{"prune"}, yields: true}, 0)
+}
+
+// Check verifies the structure of the repository, and reads a percentage of its data. Only reading finds a damaged
+// pack.
+func (r *Repository) Check(ctx context.Context, percent int) error {
+	args := []string{"check"}
+	if percent > 0 {
+		args = append(args, fmt.Sprintf("--read-data-subset=%d%%", percent))
+	}
+	uncached := *r
+	uncached.CacheDir = "" // restic would make a new cache in it, which a kill leaves behind
+	return uncached.runLocked(ctx, call{args: args, yields: true}, 0)
+}
+
+func readJSON[T any](ctx context.Context, r *Repository, args ...string) (value T, err error) {
+	out, err := r.read(ctx, append(args, "--json")...)
+	if err != nil {
+		return value, err
+	}
+	if err := json.Unmarshal(out, &value); err != nil {
+		return value, fmt.Errorf("the output of restic %s: %w", args[0], err)
+	}
+	return value, nil
+}

@@ -1,0 +1,150 @@
+// Package restic runs the program restic, 0.14 or newer. Secrets reach it in its environment, never as arguments.
+//
+// Each call costs about half a second, in which restic derives its key from the password.
+package restic
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+const (
+	// exitGrace is the time in which an interrupted restic can remove its lock.
+	exitGrace = 10 * time.Second
+	// staleAfter is a little more than the age at which restic takes the lock of another host for stale.
+	staleAfter = 32 * time.Minute
+	// exitIncomplete is the exit code of a backup that could not read all files.
+	exitIncomplete = 3
+)
+
+// Access has what opens a repository. All of it is secret, because an address can contain a password.
+type Access struct {
+	Address  string            `json:"address"`
+	Password string            `json:"password"`
+	KeyHint  string            `json:"key_hint,omitempty"` // the id of the password's key, so that no other is tried
+	Env      map[string]string `json:"env,omitempty"`      // the credentials of the store
+}
+
+// Repository is a restic repository. Only Address and Password are required.
+type Repository struct {
+	Access
+	CacheDir    string // empty: no cache
+	UploadLimit int    // KiB a second; 0: none
+}
+
+// call is one run of restic.
+type call struct {
+	args   []string
+	dir    string
+	stdin  string
+	stdout io.Writer
+	yields bool // it gets the processor after the services
+	// allowsVanished accepts a snapshot that lacks only files that were deleted before restic could read them.
+	allowsVanished bool
+}
+
+// run runs restic, and returns its messages as an error if it fails.
+func (r *Repository) run(ctx context.Context, c call) error {
+	program, err := exec.LookPath("restic")
+	if err != nil {
+		return core.Errorf(core.CodeUnsupported, "the program restic is not installed").
+			WithHint("install restic 0.14 or newer on every node: apt-get install restic")
+	}
+	args := slices.Concat([]string{program}, r.options(), c.args)
+	if nice, err := exec.LookPath("nice"); err == nil && c.yields {
+		args = append([]string{nice, "-n", "5"}, args...)
+	}
+	var said messages
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.Env = c.dir, r.environment()
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(c.stdin), c.stdout, &lines{each: said.add}
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitGrace
+	err = runAsChild(cmd)
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case c.allowsVanished && cmd.ProcessState.ExitCode() == exitIncomplete && said.vanished > 0 && said.unreadable == 0:
+	case err != nil:
+		return r.explain(c.args[0], &said, err)
+	}
+	return nil
+}
+
+func (r *Repository) options() []string {
+	options := []string{"--no-cache"}
+	if r.CacheDir != "" {
+		options = []string{"--cache-dir", r.CacheDir}
+	}
+	if r.UploadLimit > 0 {
+		options = append(options, "--limit-upload", strconv.Itoa(r.UploadLimit))
+	}
+	if file := r.Env["RESTIC_CACERT"]; file != "" { // 0.14 does not know the variable
+		options = append(options, "--cacert", file)
+	}
+	return options
+}
+
+// environment omits restic's own variables of this process: they may be about another repository.
+func (r *Repository) environment() []string {
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "RESTIC_") })
+	for name, value := range r.Env {
+		env = append(env, name+"="+value)
+	}
+	return append(env, "RESTIC_REPOSITORY="+r.Address, "RESTIC_PASSWORD="+r.Password, "RESTIC_KEY_HINT="+r.KeyHint,
+		"RESTIC_PROGRESS_FPS=1")
+}
+
+// read runs a command that changes nothing, and returns its output. It takes no lock, so it works with a stale lock
+// and with a store that is full or read-only.
+func (r *Repository) read(ctx context.Context, args ...string) ([]byte, error) {
+	var out bytes.Buffer
+	err := r.run(ctx, call{args: append(args, "--no-lock"), stdout: &out})
+	return out.Bytes(), err
+}
+
+// runLocked runs a command that locks the repository. If that is locked already, it removes stale locks and tries
+// again, once and then for the time of patience.
+func (r *Repository) runLocked(ctx context.Context, c call, patience time.Duration) error {
+	deadline, pause := time.Now().Add(patience), retry.Backoff{First: 100 * time.Millisecond, Most: time.Minute}
+	for attempt := 0; ; attempt++ {
+		err := r.run(ctx, c)
+		if !errors.Is(err, errLocked) || attempt > 0 && time.Now().After(deadline) {
+			return err
+		}
+		if err := pause.Wait(ctx); err != nil {
+			return err
+		}
+		if err := r.run(ctx, call{args: []string{"unlock"}}); err != nil {
+			return err
+		}
+	}
+}
+
+// lines is a writer that passes on each line.
+type lines struct {
+	each func(line []byte)
+	rest []byte
+}
+
+func (l *lines) Write(data []byte) (int, error) {
+	l.rest = append(l.rest, data...)
+	for {
+		line, rest, found := bytes.Cut(l.rest, []byte("\n"))
+		if !found {
+			return len(data), nil
+		}
+		l.each(bytes.TrimPrefix(line, []byte("\r\x1b[2K"))) // some versions clear the line without a terminal, too
+		l.rest = rest
+	}
+}

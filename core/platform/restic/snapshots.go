@@ -1,0 +1,139 @@
+package restic
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Snapshot is a snapshot in a repository.
+type Snapshot struct {
+	ID   string
+	Time time.Time
+	Tags []string
+}
+
+// Values returns the values of the tags KEY=VALUE with a key.
+func (s *Snapshot) Values(key string) (values []string) {
+	for _, tag := range s.Tags {
+		if value, has := strings.CutPrefix(tag, key+"="); has {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// Value returns the value of a tag that a snapshot has at most once.
+func (s *Snapshot) Value(key string) string { return strings.Join(s.Values(key), ",") }
+
+// Snapshots returns the snapshots with a tag.
+func (r *Repository) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
+	return readJSON[[]Snapshot](ctx, r, "snapshots", "--tag", tag)
+}
+
+// Source is what Backup saves.
+type Source struct {
+	Dir   string
+	Paths []string // relative to Dir, and so at the root of the snapshot
+	Host  string
+	Tags  []string
+	// Live: programs write to the files, so a file that is deleted during the backup is no error.
+	Live bool
+	// Progress is called about each second with the bytes that were read, and their total. It may be nil.
+	Progress func(done, total int64)
+}
+
+// Summary describes a new snapshot.
+type Summary struct {
+	ID    string `json:"snapshot_id"` // with 0.14 only its first 8 digits
+	Files int64  `json:"total_files_processed"`
+	Bytes int64  `json:"total_bytes_processed"`
+	Added int64  `json:"data_added"` // bytes that the repository did not have, before compression
+}
+
+// Backup makes a snapshot. It reads all files, because size and time do not show each change. It waits for the lock of
+// another process, until that is stale.
+func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err error) {
+	for _, path := range s.Paths { // restic only warns
+		if _, err := os.Lstat(filepath.Join(s.Dir, path)); err != nil {
+			return summary, err
+		}
+	}
+	out := &lines{each: func(line []byte) {
+		var m struct {
+			Summary
+			Type  string `json:"message_type"`
+			Done  int64  `json:"bytes_done"`
+			Total int64  `json:"total_bytes"`
+		}
+		switch {
+		case json.Unmarshal(line, &m) != nil:
+		case m.Type == "summary":
+			summary = m.Summary
+		case m.Type == "status" && s.Progress != nil:
+			s.Progress(m.Done, m.Total)
+		}
+	}}
+	args := []string{"backup", "--json", "--force", "--host", s.Host, "--tag", strings.Join(s.Tags, ","), "--"}
+	c := call{args: slices.Concat(args, s.Paths), dir: s.Dir, stdout: out, yields: true, allowsVanished: s.Live}
+	err = r.runLocked(ctx, c, staleAfter)
+	if err == nil && summary.ID == "" {
+		err = errors.New("restic backup has named no snapshot")
+	}
+	return summary, err
+}
+
+// Restore writes a snapshot into an empty directory. After an error, files there can have wrong content. sparse needs
+// CanRestoreSparse.
+func (r *Repository) Restore(ctx context.Context, id, target string, sparse bool) error {
+	args := []string{"restore", "--no-lock", "--target", target}
+	if sparse {
+		args = append(args, "--sparse")
+	}
+	return r.run(ctx, call{args: append(args, "--", id)})
+}
+
+// CanRestoreSparse reports whether this restic can leave holes in files. 0.14 fills them.
+func (r *Repository) CanRestoreSparse(ctx context.Context) bool {
+	help, _ := r.read(ctx, "restore", "--help") // Restore reports the error
+	return bytes.Contains(help, []byte("--sparse"))
+}
+
+// Dump writes a file of a snapshot, or a directory as a tar archive.
+func (r *Repository) Dump(ctx context.Context, id, path string, w io.Writer) error {
+	return r.run(ctx, call{args: []string{"dump", "--no-lock", "--", id, path}, stdout: w})
+}
+
+// ReadLatest returns a small file of the latest snapshot with all the tags.
+func (r *Repository) ReadLatest(ctx context.Context, path string, tags ...string) ([]byte, error) {
+	return r.read(ctx, "dump", "--tag", strings.Join(tags, ","), "latest", path)
+}
+
+// File is an entry of a snapshot.
+type File struct {
+	Path     string
+	Mode     fs.FileMode
+	UID, GID int
+	Size     int64
+	Modified time.Time `json:"mtime"`
+}
+
+// List returns a file of a snapshot, or a directory and its entries; nothing if the path does not exist.
+func (r *Repository) List(ctx context.Context, id, path string) (files []File, err error) {
+	out := &lines{each: func(line []byte) {
+		var f File
+		if json.Unmarshal(line, &f) == nil && strings.HasPrefix(f.Path, path) {
+			files = append(files, f)
+		}
+	}}
+	err = r.run(ctx, call{args: []string{"ls", "--no-lock", "--json", "--", id, path}, stdout: out})
+	return files, err
+}
