@@ -148,6 +148,23 @@ const (
 	VerbTokenRevoke       Verb = "token.revoke"
 )
 
+// Backups in a restic repository.
+const (
+	VerbBackupAdvance    Verb = "backup.advance" // a transfer has reached its next state
+	VerbBackupCancel     Verb = "backup.cancel"
+	VerbBackupCheck      Verb = "backup.check"
+	VerbBackupCreate     Verb = "backup.create"
+	VerbBackupDone       Verb = "backup.done"
+	VerbBackupFailed     Verb = "backup.failed"
+	VerbBackupInit       Verb = "backup.init"
+	VerbBackupRemove     Verb = "backup.remove"
+	VerbBackupReport     Verb = "backup.report" // of a node
+	VerbBackupRestore    Verb = "backup.restore"
+	VerbBackupResume     Verb = "backup.resume"
+	VerbBackupSchedule   Verb = "backup.schedule"
+	VerbBackupUnschedule Verb = "backup.unschedule"
+)
+
 // Checkpoints, snapshots, and the recovery after a restore.
 const (
 	VerbCheckpointCreate  Verb = "checkpoint.create"

@@ -172,6 +172,8 @@ type VolumeSnapshot struct {
 	Frozen    bool     `json:"frozen,omitempty"`
 	Pause     Duration `json:"pause,omitempty"`
 	NotFrozen string   `json:"not_frozen,omitempty"`
+	// Transfer is the id of the BackupTransfer that sends it. It is removed when that has ended. Since level 10.
+	Transfer string `json:"transfer,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
@@ -235,6 +237,8 @@ type VolumeRestore struct {
 	Created time.Time   `json:"created"`
 	Ended   time.Time   `json:"ended,omitzero"`
 	Failure string      `json:"failure,omitempty"`
+	// Fetched is the name of the BackupTransfer that has brought the data. Snapshot names a backup then. Since level 10.
+	Fetched string `json:"fetched,omitempty"`
 }
 
 // VolumeState is the state of a snapshot or a restore of volumes.

@@ -11,11 +11,13 @@ import (
 var agentKinds = map[core.Kind]bool{
 	core.KindNode: true, core.KindDriver: true, core.KindInstanceStatus: true, core.KindRouteStatus: true,
 	core.KindCheck: true, core.KindFinding: true, core.KindBill: true, core.KindMachine: true,
-	core.KindVolumeStatus: true,
+	core.KindVolumeStatus: true, core.KindBackupStatus: true,
 }
 
 // nodePrefixed are the kinds whose ids begin with the node's name.
-var nodePrefixed = map[core.Kind]bool{core.KindDriver: true, core.KindFinding: true, core.KindVolumeStatus: true}
+var nodePrefixed = map[core.Kind]bool{
+	core.KindDriver: true, core.KindFinding: true, core.KindVolumeStatus: true, core.KindBackupStatus: true,
+}
 
 // Authorize refuses a transaction of another member that contains more than an agent's reports. Only the leader writes
 // decisions. A node that was the leader until a moment ago may still send some.

@@ -99,6 +99,16 @@ var (
 		func(v *core.VolumeStatus) int { return v.Format }, func(v core.VolumeStatus) keys {
 			return keys{service: v.Service, node: v.Node}
 		})
+	BackupRepositories = register(core.KindBackupRepository, core.LevelResilience,
+		func(v *core.BackupRepository) int { return v.Format }, nil)
+	BackupJobs = register(core.KindBackupJob, core.LevelResilience,
+		func(v *core.BackupJob) int { return v.Format }, nil)
+	BackupTransfers = register(core.KindBackupTransfer, core.LevelResilience,
+		func(v *core.BackupTransfer) int { return v.Format }, func(v core.BackupTransfer) keys {
+			return keys{service: v.Service, node: v.Node, parent: v.Job}
+		})
+	BackupStatuses = register(core.KindBackupStatus, core.LevelResilience,
+		func(v *core.BackupStatus) int { return v.Format }, nil)
 	Signatures = register(core.KindSignatures, core.LevelApplications,
 		func(v *core.Signatures) int { return v.Format }, nil)
 	SBOMs      = register(core.KindBill, core.LevelApplications, func(v *core.Bill) int { return v.Format }, nil)

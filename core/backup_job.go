@@ -1,0 +1,103 @@
+package core
+
+import (
+	"strconv"
+	"time"
+)
+
+// BackupAction is what a BackupJob does.
+type BackupAction string
+
+// The actions. Restores run at once, and the other jobs one after the other.
+const (
+	BackupCreate  BackupAction = "create"
+	BackupRestore BackupAction = "restore"
+	BackupCheck   BackupAction = "check"
+	BackupPrune   BackupAction = "prune" // deletes expired backups, and what interrupted ones have left
+)
+
+// BackupJob is work on the repository. The leader runs it, and the next leader continues it.
+type BackupJob struct {
+	Format   int          `json:"format"`
+	Name     string       `json:"name"` // a backup gets the name of its job
+	Action   BackupAction `json:"action"`
+	Schedule string       `json:"schedule,omitempty"` // that has begun it
+	Backup   string       `json:"backup,omitempty"`   // that is restored, or that a prune deletes
+	Service  string       `json:"service,omitempty"`  // that is restored
+	Percent  int          `json:"percent,omitempty"`  // of the data that a check reads
+	By       string       `json:"by"`
+	Reason   string       `json:"reason,omitempty"`
+	Created  time.Time    `json:"created"`
+	Ended    time.Time    `json:"ended,omitzero"`
+	Result   string       `json:"result,omitempty"`  // what it has done, as a sentence
+	Failure  string       `json:"failure,omitempty"` // also for a backup that is saved, but incomplete
+}
+
+// IsRunning reports whether the job exists, and has not ended.
+func (j *BackupJob) IsRunning() bool { return j.Name != "" && j.Ended.IsZero() }
+
+// BackupTransfer is a part that a node sends to the repository, or fetches from it. It exists while its job runs.
+type BackupTransfer struct {
+	Format int    `json:"format"`
+	Job    string `json:"job"`
+	Number int    `json:"number"`
+	// BackupPart has, for a restore, the node and the service that get the data.
+	BackupPart
+	State   TransferState `json:"state"`
+	Failure string        `json:"failure,omitempty"`
+	// Local is the name of the VolumeSnapshot that is sent, or of the VolumeRestore that uses the fetched data.
+	Local     string `json:"local,omitempty"`
+	IfMissing bool   `json:"if_missing,omitempty"` // volumes whose data is on the node stay as they are
+}
+
+// Name identifies the transfer on its node.
+func (t *BackupTransfer) Name() string { return t.Job + "-" + strconv.Itoa(t.Number) }
+
+// ID is the object's id.
+func (t *BackupTransfer) ID() string { return t.Node + "/" + t.Name() }
+
+// TransferState is the state of a BackupTransfer.
+type TransferState string
+
+// The states of a transfer. Its node works in TransferSending and TransferFetching.
+const (
+	TransferWaiting   TransferState = "waiting"
+	TransferSaving    TransferState = "saving" // the snapshot of the volumes is taken
+	TransferSending   TransferState = "sending"
+	TransferFetching  TransferState = "fetching"
+	TransferFetched   TransferState = "fetched"
+	TransferRestoring TransferState = "restoring" // the current data is saved, and replaced
+	TransferDone      TransferState = "done"
+	TransferFailed    TransferState = "failed"
+)
+
+// Over reports whether the transfer has ended.
+func (s TransferState) Over() bool { return s == TransferDone || s == TransferFailed }
+
+// BackupStatus is a node's report about a transfer: its progress, and in the end a result or a failure.
+type BackupStatus struct {
+	Format  int         `json:"format"`
+	Done    int64       `json:"done,omitempty"` // bytes
+	Total   int64       `json:"total,omitempty"`
+	Result  *BackupPart `json:"result,omitempty"` // without a Snapshot if there was nothing to transfer
+	Failure string      `json:"failure,omitempty"`
+}
+
+// IsFinal reports whether the node has ended its work.
+func (s *BackupStatus) IsFinal() bool { return s.Result != nil || s.Failure != "" }
+
+// BackupJobView is a job with its transfers.
+type BackupJobView struct {
+	BackupJob
+	Transfers []BackupTransfer `json:"transfers,omitempty"`
+	Progress  string           `json:"progress,omitempty"` // what a running job does now, as a sentence
+}
+
+// BackupRestoreRequest has the options for restoring the data of a service.
+type BackupRestoreRequest struct {
+	From      string `json:"from,omitempty" doc:"The name of a backup, or a time in RFC 3339; default: the newest with the service"`
+	Node      string `json:"node,omitempty" doc:"The node for volumes whose own node is gone"`
+	As        string `json:"as,omitempty" doc:"The service that gets the data; it need not exist yet"`
+	IfMissing bool   `json:"if_missing,omitempty" doc:"Restore only volumes that exist and have lost their data"`
+	Plan      bool   `json:"plan,omitempty" doc:"Only return what would be restored"`
+}
