@@ -136,6 +136,8 @@ type Applied struct {
 	Note string `json:"note,omitempty"`
 	// Restore is the restore of volumes that belongs to a rollback; nil: the data does not change.
 	Restore *VolumeRestore `json:"restore,omitempty"`
+	// Restores fill the volumes of a copy of an environment.
+	Restores []VolumeRestore `json:"restores,omitempty"`
 	// Policies are those that the change violates, but that do not refuse it.
 	Policies []PolicyVerdict `json:"policies,omitempty"`
 }

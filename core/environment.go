@@ -139,6 +139,8 @@ type EnvironmentCopy struct {
 	Outside *CopyOutside `json:"outside,omitempty"`
 	// Update gives a copy that exists the revisions that serve in the original. Without it, its services stay as they are.
 	Update bool `json:"update,omitempty"`
+	// WithData fills its volumes from the newest snapshots of the original's. Since level 10.
+	WithData bool `json:"with_data,omitempty"`
 	// Plan returns the plan, and changes nothing.
 	Plan bool `json:"plan,omitempty"`
 }

@@ -31,7 +31,8 @@ type Instance struct {
 	// leader ends that; Started is when it did. Since level 5.
 	Waits   bool      `json:"waits,omitempty"`
 	Started time.Time `json:"started,omitzero"`
-	// Interrupted: it must stop without a replacement, because it cannot leave a node that is drained. Since level 8.
+	// Interrupted: it must stop before a replacement serves, because it cannot leave a node that is drained, or its
+	// volumes are copied. Since level 8.
 	Interrupted bool `json:"interrupted,omitempty"`
 }
 

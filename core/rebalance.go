@@ -2,7 +2,9 @@ package core
 
 // Rebalance lists the instances that a rebalancing moves to nodes with more room.
 type Rebalance struct {
-	Moves   []Move         `json:"moves"`
+	Moves []Move `json:"moves"`
+	// Volumes are the instances that move with the volumes of their service, after Moves. They are planned on request.
+	Volumes []Move         `json:"volumes,omitempty"`
 	Skipped []NotMoved     `json:"skipped,omitempty"` // services that are not moved, and why
 	Nodes   map[string]int `json:"nodes,omitempty"`   // how many instances each node would have afterwards
 }

@@ -22,6 +22,9 @@ type VolumeSpec struct {
 	Source   string `json:"source,omitempty"`
 	ReadOnly bool   `json:"read_only,omitempty"`
 	Shared   bool   `json:"shared,omitempty"` // several instances may use it at the same time
+	// From is the service that owns the volume, and declares it with the same name; empty: this one. It implies Shared.
+	// Since level 10.
+	From string `json:"from,omitempty"`
 	// Snapshot: each rollout takes a snapshot before the new revision starts. KeepSnapshots is how many of those stay;
 	// 0: DefaultKeptSnapshots. Since level 6.
 	Snapshot      bool `json:"snapshot,omitempty"`
@@ -142,6 +145,8 @@ type VolumeView struct {
 
 	SnapshotBy   SnapshotWay     `json:"snapshot_by,omitempty"`   // how the next snapshot is taken; empty: it has none
 	LastSnapshot *VolumeSnapshot `json:"last_snapshot,omitempty"` // the newest saved one that has the volume
+	// SharedWith are the other services that declare it.
+	SharedWith []string `json:"shared_with,omitempty"`
 	// Move is the newest move of the volume; nil: none.
 	Move *VolumeMove `json:"move,omitempty"`
 }
@@ -225,6 +230,8 @@ type VolumeRestore struct {
 	Name     string `json:"name"` // never used twice in a service
 	Node     string `json:"node"`
 	Snapshot string `json:"snapshot"` // the name of the snapshot to restore
+	// FromService is the service that has the snapshot, if Service is its copy; empty: Service has it. Since level 10.
+	FromService string `json:"from_service,omitempty"`
 	// From is the node that has the snapshot, if the volumes have moved since; empty: Node has it. Since level 10.
 	From    string   `json:"from,omitempty"`
 	Volumes []string `json:"volumes"` // sorted

@@ -1,8 +1,11 @@
 package core
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
-// KindVolumeMove is the newest VolumeMove of a service, by service.
+// KindVolumeMove is the newest VolumeMove that was requested for a service, by service.
 const KindVolumeMove Kind = "volume_move"
 
 // The states that only moves have. A move goes from VolumeWaiting through VolumeReady and VolumeSending to VolumeMoved,
@@ -16,17 +19,21 @@ const (
 // data on From is the volume. The leader and commands write this object, and To reports in a VolumeStatus. Since level
 // 10.
 type VolumeMove struct {
-	Format  int          `json:"format"`
-	Service string       `json:"service"`
-	Name    string       `json:"name"` // never used twice; it begins with the generation of the cluster and a dash
-	From    string       `json:"from"`
-	To      string       `json:"to"`
-	Volumes []VolumeCopy `json:"volumes"` // sorted by name, with their numbers on From
+	Format  int    `json:"format"`
+	Service string `json:"service"`
+	Name    string `json:"name"` // never used twice; it begins with the generation of the cluster and a dash
+	From    string `json:"from"`
+	To      string `json:"to"`
+	// With are the other services that move, because volumes connect them with Service.
+	With    []string     `json:"with,omitempty"`
+	Volumes []VolumeName `json:"volumes"` // of all these services, with their numbers on From
 	By      string       `json:"by"`
 	Reason  string       `json:"reason,omitempty"`
 	State   VolumeState  `json:"state"`
-	// Rollouts is the number of the service's newest rollout when the move became ready. Another one fails the move.
-	Rollouts int `json:"rollouts,omitempty"`
+	// Awaits names the rollout or the task that must end before the instances stop; empty: none.
+	Awaits string `json:"awaits,omitempty"`
+	// Rollouts has the number of each service's newest rollout when the move became ready. Another one fails the move.
+	Rollouts map[string]int `json:"rollouts,omitempty"`
 	// Progress is stored when a step has ended. The API shows the current one.
 	Progress VolumeProgress `json:"progress,omitzero"`
 
@@ -54,15 +61,18 @@ func (m *VolumeMove) IsActive() bool { return m.State != "" && !m.State.Over() }
 // IsSwitching reports whether the next instance of the service belongs on To, and waits for the data there.
 func (m *VolumeMove) IsSwitching() bool { return m.State == VolumeReady || m.State == VolumeSending }
 
-// Has reports whether a volume is part of the move.
-func (m *VolumeMove) Has(volume string) bool {
-	for i := range m.Volumes {
-		if m.Volumes[i].Name == volume {
-			return true
-		}
-	}
-	return false
+// IsResuming reports whether the volumes have moved, and a service that has stopped for that does not serve yet.
+func (m *VolumeMove) IsResuming() bool {
+	return m.State == VolumeMoved && !m.Stopped.IsZero() && m.Resumed.IsZero()
 }
+
+// Has reports whether the volume with an id is part of the move.
+func (m *VolumeMove) Has(id string) bool {
+	return slices.ContainsFunc(m.Volumes, func(v VolumeName) bool { return v.ID() == id })
+}
+
+// Services returns all services that move.
+func (m *VolumeMove) Services() []string { return append([]string{m.Service}, m.With...) }
 
 // Pause returns for how long the service had no instance because of the move; 0: none ran, or none serves yet.
 func (m *VolumeMove) Pause() time.Duration {

@@ -50,13 +50,13 @@ func TestI11BackupThatOmitsDataIsNotGreen(t *testing.T) {
 		t.Errorf("an incomplete snapshot has replaced an older one: %v", err)
 	}
 	failing := nightly().Failing
-	if failing == nil || strings.Contains(failing.Error, "gone") {
-		t.Fatalf("the schedule fails with %+v; it must save the volume of the deleted service, and name the others", failing)
+	if failing == nil || strings.Contains(failing.Error, "gone") || strings.Contains(failing.Error, "pictures") {
+		t.Fatalf("the schedule fails with %+v; it must save the shared volume, and that of the deleted service", failing)
 	}
-	c.mustContain(failing.Error, "files/data", "pictures/data")
+	c.mustContain(failing.Error, "files/data")
 
 	file := filepath.Join(c.dir, "now.instar")
-	c.mustContain(c.mustFail("snapshot", "save", file, "-volumes"), "lacks data: files/data, pictures/data",
+	c.mustContain(c.mustFail("snapshot", "save", file, "-volumes"), "lacks data: files/data",
 		"not encrypted")
 	c.mustContain(c.must("snapshot", "inspect", file), "not encrypted")
 	for _, path := range []string{file, filepath.Join(backup, nightly().Last.Name)} {
@@ -64,7 +64,7 @@ func TestI11BackupThatOmitsDataIsNotGreen(t *testing.T) {
 			t.Errorf("%s is not private: %v, %v", path, info, err)
 		}
 	}
-	accept := []string{"-accept-missing", "files/data", "-accept-missing", "pictures/data"}
+	accept := []string{"-accept-missing", "files/data"}
 	c.must(append([]string{"snapshot", "save", file, "-volumes"}, accept...)...)
 	c.must(append(set, accept...)...)
 	c.await("the corrected schedule succeeds", func() bool { return nightly().Failing == nil })

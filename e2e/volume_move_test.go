@@ -22,17 +22,25 @@ type moving struct {
 	*maintained
 	t       *testing.T
 	program string
+	service string // that beginUntil moves
 }
 
 func newMoving(t *testing.T) *moving {
 	t.Helper()
+	m := newEmptyMoving(t)
+	m.deploy("1", "")
+	return m
+}
+
+// newEmptyMoving is newMoving without the service db.
+func newEmptyMoving(t *testing.T, more ...func(*node.ClusterOptions)) *moving {
+	t.Helper()
 	inNamespaces := func(t *testing.T, change ...func(*node.ClusterOptions)) (*members, context.Context) {
-		return newMembersOf(t, built.bin, change...)
+		return newMembersOf(t, built.bin, append(change, more...)...)
 	}
-	m := &moving{maintained: newMaintainedBy(t, inNamespaces), t: t}
+	m := &moving{maintained: newMaintainedBy(t, inNamespaces), t: t, service: "db"}
 	failOn(t, node.BuildPackage(m.ctx, built.repository, "./e2e/ledger", m.dir+"/"))
 	m.program = filepath.Join(m.dir, "ledger")
-	m.deploy("1", "")
 	return m
 }
 
@@ -171,7 +179,7 @@ func (m *moving) beginUntil(watcher, to int, state core.VolumeState) {
 	defer cancel()
 	api, after := m.Nodes[watcher].API, m.seq()
 	m.await(m.t, "the move to begin", func() bool { // the last killed node may not be ready yet
-		_, err := api.MoveVolumes(ctx, client.Write{}, "db", m.Names[to])
+		_, err := api.MoveVolumes(ctx, client.Write{}, m.service, m.Names[to])
 		return err == nil
 	})
 	for event, err := range api.Watch(ctx, client.Watch{After: after}) {
@@ -186,7 +194,7 @@ func (m *moving) beginUntil(watcher, to int, state core.VolumeState) {
 func (m *moving) awaitEnd(at int) (move core.VolumeMove) {
 	m.t.Helper()
 	m.await(m.t, "the move to end", func() bool {
-		move, _ = m.Nodes[at].API.VolumeMove(m.ctx, "db") // an error is no match
+		move, _ = m.Nodes[at].API.VolumeMove(m.ctx, m.service) // an error is no match
 		return move.State.Over()
 	})
 	return move
@@ -247,7 +255,11 @@ func TestVolumeMoveThatFails(t *testing.T) {
 	failOn(t, os.MkdirAll(volumes, 0o711))
 	inNode := []string{"-t", fmt.Sprint(m.Nodes[third].Pid()), "-m"}
 	execute(t, "nsenter", append(inNode, "mount", "-t", "tmpfs", "-o", "size=1m", "none", volumes)...)
-	m.refuses("no room for a copy", "volume", "move", "db", "-to", m.Names[third], "-yes")
+	m.refuses("no room for a copy", "volume", "move", "db", "-to", m.Names[third], "-plan")
+	m.beginUntil(third, third, core.VolumeFailed) // without a plan, as in a drain
+	if move := m.awaitEnd(third); !strings.Contains(move.Failure, "no room for a copy") {
+		t.Errorf("the move to a full disk: %+v", move)
+	}
 	execute(t, "nsenter", append(inNode, "umount", volumes)...)
 	end()
 	m.awaitOneCopy()
@@ -306,5 +318,29 @@ func TestVolumeThatStays(t *testing.T) {
 	if out, err := tr.Nodes[0].CLI(tr.ctx, "volume", "snapshot", "hello"); err == nil ||
 		!strings.Contains(out, "has failed: node n2 is down") {
 		t.Errorf("the snapshot on a node that is down: %v\n%s", err, out)
+	}
+}
+
+// Three databases are on one node. Only a rebalance with -volumes spreads them.
+func TestRebalanceMovesVolumes(t *testing.T) {
+	soak.Only(t)
+	t.Parallel() // mostly waits
+	m := newMoving(t)
+	m.must(t, "service", "delete", "hello", "-yes", "-wait")
+	for _, where := range []string{onNode(m.Names[m.home()]), ""} {
+		set := sharingLedger(m.program, "a", "", where) + sharingLedger(m.program, "b", "", where)
+		m.must(t, "apply", "-yes", declare(t, strings.ReplaceAll(set, `user    = "daemon"`, "")))
+	}
+	if out := m.must(t, "service", "rebalance", "-yes"); !strings.Contains(out, "nothing to move") {
+		t.Errorf("without -volumes:\n%s", out)
+	}
+	_, end := m.write(0)
+	t.Log(m.must(t, "service", "rebalance", "-volumes", "-yes", "db", "a"))
+	end()
+	if nodes := m.nodesOf("a", "b", "db"); len(nodes) != 3 {
+		t.Errorf("the databases are on %v", nodes)
+	}
+	if out := m.must(t, "service", "rebalance", "-volumes", "-plan"); !strings.Contains(out, "are balanced") {
+		t.Errorf("afterwards:\n%s", out)
 	}
 }

@@ -79,6 +79,7 @@ func (d *Daemon) startVolumeCopies(context.Context) error {
 		Node: d.cfg.Node, Dir: volumedir.Dir(d.volumesConfig().Dir), State: d.state, Current: d.current,
 		Layer: d.mesh.Protocol(mesh.Volume), Logger: d.log.Named("volumes"),
 	}
+	d.features.Volumes.Disks = d.volumes // the API starts later
 	d.background("copies of volumes", d.volumes.Run)
 	return nil
 }

@@ -42,7 +42,7 @@ func checkDataKept(r state.Reader, p *proposal) error {
 // checkNotRenamed refuses to start instances with a volume whose data has another name now.
 func checkNotRenamed(r state.Reader, s *proposed) error {
 	for _, v := range s.spec.Volumes {
-		vol, _ := state.Volumes.Get(r, core.VolumeID(s.name, v.Name))
+		vol, _ := state.Volumes.Get(r, v.ID(s.name))
 		if vol.RenamedTo != "" && v.Source == "" && s.count > 0 {
 			return core.Errorf(core.CodeConflict, "service %q would start without its data: volume %s was renamed to %s",
 				s.name, vol.ID(), vol.RenamedTo).
@@ -96,7 +96,7 @@ func dataLeftBy(r state.Reader, service string, next *core.Spec) (left []leftDat
 func volumesWithData(r state.Reader, svc *core.Service, service string, next *core.Spec) (had []core.VolumeSpec) {
 	if active, serves := state.Revisions.Get(r, core.RevisionID(service, svc.Active)); serves {
 		return slices.DeleteFunc(slices.Clone(active.Spec.Volumes), func(v core.VolumeSpec) bool {
-			vol, _ := state.Volumes.Get(r, core.VolumeID(service, v.Name))
+			vol, _ := state.Volumes.Get(r, v.ID(service))
 			return v.ReadOnly || v.StaysOnNode() && !vol.Exists()
 		})
 	}
@@ -119,12 +119,12 @@ func volumesWithData(r state.Reader, svc *core.Service, service string, next *co
 }
 
 func isSameData(a, b *core.VolumeSpec) bool {
-	return a.Source == b.Source && (a.Source != "" || a.Name == b.Name)
+	return a.Source == b.Source && (a.Source != "" || a.Name == b.Name && a.From == b.From)
 }
 
 // compareVolume reports whether a service would not find a volume with the next spec, and what it can do.
 func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *core.Spec) (leftData, bool) {
-	id := core.VolumeID(service, had.Name)
+	id := had.ID(service)
 	moved := ""
 	for _, v := range next.Volumes {
 		if isSameData(had, &v) && (v.Path == had.Path || had.Path == "") {
@@ -150,11 +150,11 @@ func compareVolume(r state.Reader, service string, had *core.VolumeSpec, next *c
 		core.WithoutVolume + id, "the data of volume " + id, "to keep the data, keep the volume block as it was",
 	}
 	for _, v := range next.Volumes {
-		if vol, _ := state.Volumes.Get(r, core.VolumeID(service, v.Name)); v.Source == "" &&
+		if vol, _ := state.Volumes.Get(r, v.ID(service)); v.Source == "" && had.From == "" &&
 			(!vol.Exists() || v.Path == had.Path) {
 			left.remedy = fmt.Sprintf(
 				"to keep the data, keep the name, or run `instar service scale %s 0` and `instar volume rename %s %s` first",
-				service, id, core.VolumeID(service, v.Name))
+				service, id, v.ID(service))
 		}
 	}
 	return left, true
@@ -187,7 +187,7 @@ func similarVolumes(r state.Reader, service string, spec *core.Spec) (similar []
 		return nil
 	}
 	for _, v := range spec.Volumes {
-		if own, _ := state.Volumes.Get(r, core.VolumeID(service, v.Name)); v.Source != "" || own.Exists() {
+		if own, _ := state.Volumes.Get(r, v.ID(service)); v.Source != "" || v.From != "" || own.Exists() {
 			continue
 		}
 		for _, vol := range state.Volumes.All(r) {

@@ -120,6 +120,7 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelResilience, "the host or a port of a service", isNew && len(rev.ServiceValues) > 0},
 		{core.LevelResilience, "called_at in a port", isNew && slices.ContainsFunc(rev.Ports, hasCalledAt)},
 		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
+		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
 	}
 }
 
@@ -157,6 +158,10 @@ func hasDottedVariable(s *core.Spec) bool {
 // usesEngineVolume reports whether a service has a named volume of a container engine.
 func usesEngineVolume(s *core.Spec) bool {
 	return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.EngineName() != "" })
+}
+
+func borrowsVolume(s *core.Spec) bool {
+	return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.From != "" })
 }
 
 func hasSnapshotBy(s *core.Spec) bool {

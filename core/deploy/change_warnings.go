@@ -115,7 +115,7 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 // volumesAt lists the nodes of a service's volumes, where its instances must run.
 func volumesAt(r state.Reader, d *core.Declared) (lines []string) {
 	for i := range d.Spec.Volumes {
-		vol, ok := state.Volumes.Get(r, core.VolumeID(d.Name, d.Spec.Volumes[i].Name))
+		vol, ok := state.Volumes.Get(r, d.Spec.Volumes[i].ID(d.Name))
 		if !ok || !vol.Exists() || !d.Spec.Volumes[i].StaysOnNode() {
 			continue
 		}

@@ -84,12 +84,19 @@ func (e *Engine) copyIn(
 	if len(diff) > 0 || !slices.Equal(was.Services, next.Services) {
 		state.Environments.Put(tx, next.Name, next) // first, so that admission knows that the services are those of a copy
 	}
+	data, err := c.fill(tx, meta, e.now().UTC().Round(0))
+	if err != nil {
+		return core.Applied{}, err
+	}
 	change := Change{Meta: meta, Set: set, Reason: "copy of environment " + name, Derived: true}
 	applied, err := e.SubmitIn(ctx, tx, change)
 	if err != nil {
 		return core.Applied{}, err
 	}
-	c.describe(applied.Plan, &next, diff)
+	c.describe(applied.Plan, &next, slices.Concat(diff, data.diff))
+	if asked.WithData {
+		applied.Restores, applied.Note = data.restores, ""
+	}
 	return applied, nil
 }
 
@@ -249,6 +256,8 @@ func (c *copier) unmetFlag(next *core.Environment) string {
 	switch {
 	case !slices.Equal(next.Own, c.was.Own):
 		return "-with"
+	case c.asked.WithData && !c.hasData():
+		return "-with-data"
 	case !hasHost:
 		return "-host"
 	case !hasCount:

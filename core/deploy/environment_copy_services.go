@@ -147,6 +147,15 @@ func (c *copier) checkFree(copied string, s *core.Spec) error {
 func (c *copier) volumes(service string, s *core.Spec) error {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
+		if v.From != "" {
+			if !c.isCopied(v.From) {
+				return core.Errorf(core.CodeInvalid, "service %q has the volume %s, which its copy would share",
+					service, v.ID(service)).WithObject(core.KindService, service).
+					WithHint("give the copy a volume of its own: add -with %s", v.From)
+			}
+			v.From = c.named(v.From)
+			continue
+		}
 		if v.Source != "" && !slices.Contains(c.with, service) {
 			return core.Errorf(core.CodeInvalid, "service %q has the volume %q at %s, which its copy would share",
 				service, v.Name, v.Source).

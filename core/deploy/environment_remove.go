@@ -39,23 +39,16 @@ func (e *Engine) DeleteEnvironmentIn(ctx context.Context, tx *state.Tx, is *core
 	}
 	state.Environments.Delete(tx, is.Name)
 	if is.CopyOf != "" {
-		removeDataOfCopy(tx, is)
+		removeVolumesOfCopy(tx, is, e.now().UTC().Round(0))
+		revokeSecretsOfCopy(tx, is)
 	}
 	return nil
 }
 
-// removeDataOfCopy removes the volumes of a copy and its access to secrets, so that later services with the same names
-// get neither. Volumes that are older than the copy, or belong to a service that was added under another name, stay.
-// So do the secrets that were set for the copy alone: the next copy with its name uses them.
-func removeDataOfCopy(tx *state.Tx, is *core.Environment) {
+// revokeSecretsOfCopy removes the access of a copy to secrets, so that later services with the same names do not get
+// it. The secrets that were set for the copy alone stay: the next copy with its name uses them.
+func revokeSecretsOfCopy(tx *state.Tx, is *core.Environment) {
 	isMember := func(service string) bool { return slices.Contains(is.AllServices(), service) }
-	for id, volume := range state.Volumes.All(tx) {
-		if isMember(volume.Service) && strings.HasPrefix(volume.Service, is.Name+"-") && volume.Exists() &&
-			!volume.Created.Before(is.Created) {
-			volume.Removed = volume.Number
-			state.Volumes.Put(tx, id, volume)
-		}
-	}
 	for name, secret := range state.Secrets.All(tx) {
 		others := slices.DeleteFunc(slices.Clone(secret.Services), isMember)
 		isOwn := len(others) == 0 && strings.HasPrefix(name, is.Name+"-")

@@ -17,12 +17,12 @@ import (
 
 // PlanRebalance returns the moves of instances that would balance the nodes, for the named services or for all.
 func (e *Engine) PlanRebalance(services []string) (core.Rebalance, error) {
-	return rebalance(e.state.View(), services, math.MaxInt)
+	return rebalance(e.state.View(), services, math.MaxInt, false)
 }
 
 // CanRebalance reports whether a rebalance of all services would move an instance.
 func (e *Engine) CanRebalance() bool {
-	plan, err := rebalance(e.state.View(), nil, 1)
+	plan, err := rebalance(e.state.View(), nil, 1, false)
 	return err == nil && len(plan.Moves) > 0
 }
 
@@ -39,7 +39,7 @@ func (e *Engine) Rebalance(ctx context.Context, meta core.Meta, services []strin
 		}
 	}
 	receipt, err := e.Update(ctx, meta, func(tx *state.Tx) error {
-		plan, err := rebalance(tx, services, math.MaxInt)
+		plan, err := rebalance(tx, services, math.MaxInt, false)
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (e *Engine) Rebalance(ctx context.Context, meta core.Meta, services []strin
 }
 
 // rebalance finds at most limit moves. It skips services whose instances are moving already.
-func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, error) {
+func rebalance(r state.Reader, services []string, limit int, withVolumes bool) (core.Rebalance, error) {
 	out := core.Rebalance{Moves: []core.Move{}, Nodes: map[string]int{}}
 	chosen := map[string]core.Service{}
 	for _, name := range services {
@@ -90,15 +90,13 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 		out.Nodes[name] += 0
 	}
 	for move := range ledger.Moves(movable(r, chosen), planning.ComputeTargets(r)) {
-		inst, _ := state.Instances.Get(r, move.ID)
-		out.Moves = append(out.Moves, core.Move{
-			Service: inst.Service, Instance: move.ID, From: move.From.Node, To: move.To.Node,
-		})
-		out.Nodes[move.From.Node]--
-		out.Nodes[move.To.Node]++
+		out.Moves = append(out.Moves, countMove(r, &out, move))
 		if len(out.Moves) == limit {
 			return out, nil
 		}
+	}
+	if withVolumes {
+		addVolumeMoves(r, &out, ledger, movable(r, chosen))
 	}
 	for _, name := range slices.Sorted(maps.Keys(chosen)) {
 		nameMisplaced(r, &out, chosen[name])
@@ -106,10 +104,23 @@ func rebalance(r state.Reader, services []string, limit int) (core.Rebalance, er
 	return out, nil
 }
 
+// countMove updates the numbers of instances in a plan, and returns the entry for a move.
+func countMove(r state.Reader, plan *core.Rebalance, move place.Move) core.Move {
+	inst, _ := state.Instances.Get(r, move.ID)
+	plan.Nodes[move.From.Node]--
+	plan.Nodes[move.To.Node]++
+	return core.Move{Service: inst.Service, Instance: move.ID, From: move.From.Node, To: move.To.Node}
+}
+
 // nameMisplaced adds to a plan which instances of a service violate a constraint, whether they move or not.
 func nameMisplaced(r state.Reader, plan *core.Rebalance, svc core.Service) {
 	for _, m := range planning.MisplacedOf(r, &svc) {
-		if i := slices.IndexFunc(plan.Moves, func(move core.Move) bool { return move.Instance == m.Instance }); i >= 0 {
+		isIts := func(move core.Move) bool { return move.Instance == m.Instance }
+		if i := slices.IndexFunc(plan.Volumes, isIts); i >= 0 {
+			plan.Volumes[i].Violation = m.Reason
+			continue
+		}
+		if i := slices.IndexFunc(plan.Moves, isIts); i >= 0 {
 			plan.Moves[i].Violation = m.Reason
 			continue
 		}

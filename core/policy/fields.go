@@ -126,6 +126,7 @@ var (
 		text("path", "where instances find it", func(v *core.VolumeSpec) string { return v.Path }),
 		text("source", "a directory of the node, or `engine:NAME`; empty: instar manages it",
 			func(v *core.VolumeSpec) string { return v.Source }),
+		text("from", "the service that owns it; empty: this one", func(v *core.VolumeSpec) string { return v.From }),
 		flag("read_only", "", func(v *core.VolumeSpec) bool { return v.ReadOnly }),
 		flag("shared", "", func(v *core.VolumeSpec) bool { return v.Shared }),
 		flag("snapshot", "whether each rollout takes a snapshot", func(v *core.VolumeSpec) bool { return v.Snapshot }),

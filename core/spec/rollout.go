@@ -167,7 +167,7 @@ func (s *serviceChecker) rollout() {
 	s.canary(&r)
 	s.analysis(r.Analysis, "rollout", "analysis")
 	s.approval(r.Approval, "rollout", "approval")
-	if r.Strategy != core.StrategyRecreate && r.Hold != 0 {
+	if r.Strategy != core.StrategyRecreate && r.Hold != 0 && !s.spec.SharesData() {
 		s.fault("Not for this strategy", fmt.Sprintf("hold works only with the strategy %q. With %q, requests do not wait.",
 			core.StrategyRecreate, r.Strategy), at("hold")...)
 	}

@@ -16,6 +16,7 @@ var volumeSchema = &hcl.BodySchema{
 	Attributes: []hcl.AttributeSchema{
 		{Name: "path", Required: true},
 		{Name: "source"},
+		{Name: "from"},
 		{Name: "read_only"},
 		{Name: "shared"},
 		{Name: "snapshot"},
@@ -33,9 +34,10 @@ const maxKeptSnapshots = 1000
 func (s *serviceDecoder) volumes() {
 	s.each("volume", func(name string, block *hcl.Block) {
 		f := s.read(block, volumeSchema, s.at("volume", name)...)
+		from := f.text("from", "")
 		s.spec.Volumes = append(s.spec.Volumes, core.VolumeSpec{
 			Name: name, Path: f.text("path", ""), Source: f.text("source", ""), ReadOnly: f.flag("read_only"),
-			Shared:   f.flag("shared"),
+			From: from, Shared: f.flag("shared") || from != "",
 			Snapshot: f.flag("snapshot"), KeepSnapshots: int(f.integer("keep_snapshots", 0)),
 			SnapshotBy: core.SnapshotWay(f.text("snapshot_by", "")),
 		})
@@ -57,6 +59,7 @@ func normaliseVolumes(s *core.Spec) {
 	s.Volumes = sorted(s.Volumes, func(a, b core.VolumeSpec) int { return strings.Compare(a.Name, b.Name) })
 	for i := range s.Volumes {
 		s.Volumes[i].Path = cleanPath(s.Volumes[i].Path)
+		s.Volumes[i].Shared = s.Volumes[i].Shared || s.Volumes[i].From != ""
 	}
 	s.Single = s.Single || exclusiveVolume(s) != ""
 }
@@ -81,6 +84,8 @@ func (s *serviceChecker) volumes() {
 		}
 		seen[inside] = true
 		switch {
+		case v.From != "":
+			s.volumeFrom(v, at("from"))
 		case v.Source == "" && v.ReadOnly:
 			s.fault("Always empty",
 				"Without a source, the volume is a new empty directory, which would stay empty with read_only. Set a "+
@@ -110,6 +115,22 @@ func (s *serviceChecker) volumes() {
 	}
 }
 
+// volumeFrom checks a volume that belongs to another service.
+func (s *serviceChecker) volumeFrom(v *core.VolumeSpec, at []string) {
+	switch {
+	case core.CheckName("service", v.From) != nil:
+		s.fault("Invalid name", fmt.Sprintf(`from must be the name of a service (example: "web"), not %q. `+
+			"The block has the same name in both services.", v.From), at...)
+	case v.From == s.name:
+		s.fault("Invalid owner", "from names another service. In the one that owns the volume, set shared = true.", at...)
+	case v.Source != "":
+		s.fault("Conflicting attributes", "A volume cannot have both from and source. To share a directory of the node, "+
+			"set the same source and shared = true in both services.", at...)
+	case v.Snapshot || v.KeepSnapshots != 0 || v.SnapshotBy != "":
+		s.fault("Not the owner", fmt.Sprintf("The snapshots of this volume are declared in service %q.", v.From), at...)
+	}
+}
+
 // startWithout rejects entries that cannot match any data.
 func (s *serviceChecker) startWithout(d *core.Declared) {
 	for _, entry := range d.StartWithout {
@@ -129,6 +150,8 @@ func (s *serviceChecker) volumeSnapshots() {
 		v := &s.spec.Volumes[i]
 		at := func(name string) []string { return []string{"volume", v.Name, name} }
 		switch {
+		case v.From != "":
+			continue
 		case v.Snapshot && v.Source != "":
 			s.fault("No snapshots",
 				"instar copies only volumes that it manages, not directories of the node or volumes of an engine. "+
@@ -152,8 +175,8 @@ func (s *serviceChecker) snapshotBy(v *core.VolumeSpec, at []string) {
 	case v.SnapshotBy == "":
 	case v.SnapshotBy != core.SnapshotByFreeze && v.SnapshotBy != core.SnapshotByRestart:
 		s.fault("Invalid value", fmt.Sprintf(`snapshot_by must be "freeze" or "restart", not %q.`, v.SnapshotBy), at...)
-	case v.Source != "" || v.Shared:
-		s.fault("No snapshots", "A volume with source or shared has no snapshots. Remove snapshot_by.", at...)
+	case v.Source != "":
+		s.fault("No snapshots", "A volume with source has no snapshots. Remove snapshot_by.", at...)
 	case v.SnapshotBy == core.SnapshotByRestart && s.spec.HasSnapshotTasks():
 		s.fault("Conflicting snapshots",
 			`With snapshot_by = "restart", the tasks before and after snapshots would not run. Remove them or snapshot_by.`,
@@ -184,8 +207,9 @@ func (f *flattener) volumes(s *core.Spec) {
 		v, at := &s.Volumes[i], "volume."+s.Volumes[i].Name
 		f.add(at+".path", quoted(v.Path))
 		f.word(at+".source", quoted(v.Source))
+		f.word(at+".from", quoted(v.From))
 		for _, name := range slices.Compact([]string{
-			when(v.ReadOnly, "read_only"), when(v.Shared, "shared"), when(v.Snapshot, "snapshot"),
+			when(v.ReadOnly, "read_only"), when(v.Shared && v.From == "", "shared"), when(v.Snapshot, "snapshot"),
 		}) {
 			if name != "" {
 				f.add(at+"."+name, "true")

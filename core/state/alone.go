@@ -40,7 +40,7 @@ func HeldBy(r Reader, svc *core.Service) (Held, bool) {
 	}
 	rev, _ := Revisions.Get(r, core.RevisionID(svc.Name, svc.Revision))
 	for i := range rev.Spec.Volumes {
-		vol, there := Volumes.Get(r, core.VolumeID(svc.Name, rev.Spec.Volumes[i].Name))
+		vol, there := Volumes.Get(r, rev.Spec.Volumes[i].ID(svc.Name))
 		if there && vol.Exists() && rev.Spec.Volumes[i].StaysOnNode() {
 			if node, is := isDown(r, vol.Node); is {
 				return Held{Node: node, Volume: vol.ID()}, true
@@ -76,7 +76,7 @@ func IsUnknownNode(r Reader, node string) bool {
 func LostVolume(r Reader, svc *core.Service) (core.Volume, bool) {
 	rev, _ := Revisions.Get(r, core.RevisionID(svc.Name, svc.Revision))
 	for i := range rev.Spec.Volumes {
-		vol, there := Volumes.Get(r, core.VolumeID(svc.Name, rev.Spec.Volumes[i].Name))
+		vol, there := Volumes.Get(r, rev.Spec.Volumes[i].ID(svc.Name))
 		if there && vol.Exists() && rev.Spec.Volumes[i].StaysOnNode() && Nodes.Seq(r, vol.Node) == 0 {
 			return vol, svc.Count > 0
 		}

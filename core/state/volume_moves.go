@@ -2,9 +2,22 @@ package state
 
 import "github.com/instarhq/instar/core"
 
-// VolumeMoveOf returns the newest move of a service's volumes, with its current progress.
+// derivedMoves has the newest move in which each service takes part.
+var derivedMoves = Derive(func(r Reader) map[string]core.VolumeMove {
+	moves := map[string]core.VolumeMove{}
+	for _, move := range VolumeMoves.All(r) {
+		for _, service := range move.Services() {
+			if other := moves[service]; move.IsActive() || !other.IsActive() && !move.Created.Before(other.Created) {
+				moves[service] = move
+			}
+		}
+	}
+	return moves
+}, core.KindVolumeMove)
+
+// VolumeMoveOf returns the newest move in which a service takes part, with its current progress.
 func VolumeMoveOf(r Reader, service string) (core.VolumeMove, bool) {
-	move, there := VolumeMoves.Get(r, service)
+	move, there := derivedMoves.Of(r)[service]
 	if status, _ := VolumeStatuses.Get(r, move.ProgressID()); move.IsActive() && status.Progress != nil {
 		move.Progress = *status.Progress
 	}
@@ -34,14 +47,4 @@ func ManagedVolumesOn(r Reader, node string) (services []string) {
 		}
 	}
 	return services
-}
-
-// HasWriter reports whether an instance of a service may use its exclusive volumes. Tasks do not get those.
-func HasWriter(r Reader, service string) bool {
-	for _, inst := range Instances.By(r, ByService, service) {
-		if inst.Run == "" && mayRun(r, &inst) {
-			return true
-		}
-	}
-	return false
 }

@@ -1,22 +1,16 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/instarhq/instar/core"
 )
 
-// VolumeUsers returns the ids of the instances that may use a volume: those whose revision declares it, until they are
-// gone or their node was removed from the cluster.
-func VolumeUsers(r Reader, vol *core.Volume) []string {
-	var ids []string
-	for id, inst := range Instances.By(r, ByService, vol.Service) {
-		status, _ := InstanceStatuses.Get(r, id)
-		rev, _ := Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
-		member, _ := Members.Get(r, inst.Node)
-		if status.Phase != core.InstanceGone && member.State != core.MemberRemoved && declares(&rev.Spec, vol.Name) {
-			ids = append(ids, id)
-		}
+// VolumeUsers returns the ids of the DataUsers of a volume, sorted.
+func VolumeUsers(r Reader, vol *core.Volume) (ids []string) {
+	for _, user := range DataUsers(r, vol.Service, OnlyVolume(vol.Name)) {
+		ids = append(ids, user.ID)
 	}
 	slices.Sort(ids)
 	return ids
@@ -28,8 +22,9 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 	svc, _ := Services.Get(r, vol.Service)
 	rev, _ := Revisions.Get(r, core.RevisionID(vol.Service, svc.Revision))
 	view.Declared = declares(&rev.Spec, vol.Name)
+	view.SharedWith = Borrowers(r, vol.Service, OnlyVolume(vol.Name))
 	view.SnapshotBy, view.LastSnapshot = describeSnapshots(r, &vol)
-	if move, _ := VolumeMoveOf(r, vol.Service); move.Has(vol.Name) && !move.Created.Before(vol.Created) {
+	if move, _ := VolumeMoveOf(r, vol.Service); move.Has(vol.ID()) && !move.Created.Before(vol.Created) {
 		view.Move = &move
 	}
 	status, reported := NodeStatuses.Get(r, vol.Node)
@@ -45,48 +40,62 @@ func VolumeView(r Reader, vol core.Volume) core.VolumeView {
 
 // VolumesBusy names the snapshot, restore or move that must end before an instance of a service starts; empty: none.
 func VolumesBusy(r Reader, service string) string {
-	for _, s := range VolumeSnapshots.By(r, ByService, service) {
-		if !s.State.Over() && !s.Live {
+	return cmp.Or(busyWith(r, service, AnyVolume), SharedVolumesBusy(r, service, DeclaredVolumes(r, service)))
+}
+
+// SharedVolumesBusy is VolumesBusy for the shared ones of some volumes of a service. Its tasks have only those.
+func SharedVolumesBusy(r Reader, service string, volumes []core.VolumeSpec) (busy string) {
+	for _, v := range volumes {
+		if busy == "" && v.IsManagedShared() {
+			busy = busyWith(r, v.Owner(service), OnlyVolume(v.Name))
+		}
+	}
+	return busy
+}
+
+func busyWith(r Reader, owner string, selects func(volume string) bool) string {
+	isSelected := func(c core.VolumeCopy) bool { return selects(c.Name) }
+	for _, s := range VolumeSnapshots.By(r, ByService, owner) {
+		if !s.State.Over() && !s.Live && slices.ContainsFunc(s.Volumes, isSelected) {
 			return "snapshot " + s.ID() + " is taken on node " + s.Node
 		}
 	}
-	if restore, there := VolumeRestores.Get(r, service); there && !restore.State.Over() {
+	if restore, _ := VolumeRestores.Get(r, owner); restore.IsActive() && slices.ContainsFunc(restore.Volumes, selects) {
 		return "its data is back from snapshot " + VolumeSnapshotName(&restore) + " on node " + restore.Node
 	}
-	if move, _ := VolumeMoves.Get(r, service); move.IsSwitching() {
+	if move, _ := VolumeMoveOf(r, owner); move.IsSwitching() {
 		return "its data has moved to node " + move.To
 	}
 	return ""
 }
 
+// HasVolumeJob reports whether a snapshot, a restore or a move of a service's volumes is in progress.
+func HasVolumeJob(r Reader, service string) bool {
+	for _, s := range VolumeSnapshots.By(r, ByService, service) {
+		if !s.State.Over() {
+			return true
+		}
+	}
+	restore, _ := VolumeRestores.Get(r, service)
+	move, _ := VolumeMoveOf(r, service)
+	return restore.IsActive() || move.IsActive()
+}
+
 // VolumeSnapshotName is the id of the snapshot that a restore uses.
 func VolumeSnapshotName(r *core.VolumeRestore) string {
-	return core.VolumeSnapshotID(r.Service, r.Snapshot)
+	return core.VolumeSnapshotID(r.SnapshotService(), r.Snapshot)
 }
 
 // VolumesAtRest reports whether no instance uses the volumes of a service. An instance on a node that does not answer
 // may use them.
 func VolumesAtRest(r Reader, service string) bool {
-	for _, inst := range Instances.By(r, ByService, service) {
-		if mayRun(r, &inst) {
-			return false
-		}
-	}
-	return true
+	return len(Started(DataUsers(r, service, AnyVolume))) == 0
 }
 
-func mayRun(r Reader, inst *core.Instance) bool {
-	status, _ := InstanceStatuses.Get(r, inst.ID)
-	return !inst.Waits && status.Phase != core.InstanceGone && !IsRemoved(r, inst.Node)
-}
-
+// declares reports whether a spec has a volume of its own with a name.
 func declares(s *core.Spec, volume string) bool {
-	for i := range s.Volumes {
-		if s.Volumes[i].Name == volume {
-			return true
-		}
-	}
-	return false
+	v, has := s.Volume(volume)
+	return has && v.From == ""
 }
 
 // WithLoss returns a snapshot of volumes, with the state VolumeLost and the reason if its saved data is gone.
@@ -104,8 +113,16 @@ func WithLoss(r Reader, s core.VolumeSnapshot) core.VolumeSnapshot {
 
 // NewestVolumeSnapshot returns the saved snapshot of a service's volumes that a backup needs: the newest one. The
 // snapshot before a restore has data that an operator has rejected, so it counts only if there is no other.
-func NewestVolumeSnapshot(r Reader, service string) (newest core.VolumeSnapshot, there bool) {
+func NewestVolumeSnapshot(r Reader, service string) (core.VolumeSnapshot, bool) {
+	return NewestSnapshotWith(r, service)
+}
+
+// NewestSnapshotWith is NewestVolumeSnapshot among the snapshots that have all of some volumes.
+func NewestSnapshotWith(r Reader, service string, volumes ...string) (newest core.VolumeSnapshot, there bool) {
 	for _, s := range VolumeSnapshots.By(r, ByService, service) {
+		if slices.ContainsFunc(volumes, func(name string) bool { return !s.Has(name) }) {
+			continue
+		}
 		isBetter := !s.Taken.Before(newest.Taken)
 		if there && s.PrecedesRestore() != newest.PrecedesRestore() {
 			isBetter = newest.PrecedesRestore()
@@ -119,35 +136,32 @@ func NewestVolumeSnapshot(r Reader, service string) (newest core.VolumeSnapshot,
 
 // IsSharedVolume reports whether several instances may use a volume at the same time.
 func IsSharedVolume(r Reader, vol *core.Volume) bool {
-	svc, _ := Services.Get(r, vol.Service)
-	rev, _ := Revisions.Get(r, core.RevisionID(vol.Service, svc.Active))
-	return slices.ContainsFunc(rev.Spec.Volumes, func(v core.VolumeSpec) bool { return v.Name == vol.Name && v.Shared })
+	isShared := func(v core.VolumeSpec) bool { return v.ID(vol.Service) == vol.ID() && v.Shared }
+	return slices.ContainsFunc(DeclaredVolumes(r, vol.Service), isShared) ||
+		len(Borrowers(r, vol.Service, OnlyVolume(vol.Name))) > 0
 }
 
-// DeclaredSources returns the volumes with a source that a service declares in the revisions that run or may start: the
-// active one, the desired one, the warm one, and the one to which its rollout may roll back.
-func DeclaredSources(r Reader, service string) (sources []core.VolumeSpec) {
+// DeclaredSources returns those of DeclaredVolumes that have a source.
+func DeclaredSources(r Reader, service string) []core.VolumeSpec {
+	return slices.DeleteFunc(DeclaredVolumes(r, service), func(v core.VolumeSpec) bool { return v.Source == "" })
+}
+
+// DesiredVolumes returns the existing volumes that tie the desired revision of a service to their node.
+func DesiredVolumes(r Reader, service string) (volumes []core.Volume) {
 	svc, _ := Services.Get(r, service)
-	revisions := []int{svc.Active, svc.Revision, svc.Previous}
-	if newest, there := Rollouts.Get(r, core.RolloutID(service, svc.Rollouts)); there && !newest.Phase.Done() {
-		revisions = append(revisions, newest.From, newest.To)
-	}
-	for _, number := range slices.Compact(revisions) {
-		rev, _ := Revisions.Get(r, core.RevisionID(service, number))
-		for _, v := range rev.Spec.Volumes {
-			if v.Source != "" && !slices.Contains(sources, v) {
-				sources = append(sources, v)
-			}
+	rev, _ := Revisions.Get(r, core.RevisionID(service, svc.Revision))
+	for _, v := range rev.Spec.Volumes {
+		if vol, _ := Volumes.Get(r, v.ID(service)); vol.Exists() && v.StaysOnNode() {
+			volumes = append(volumes, vol)
 		}
 	}
-	return sources
+	return volumes
 }
 
 // InterruptedAt returns the node with the data of a service if its drain stops the service; empty: there is none.
 func InterruptedAt(r Reader, service string) string {
-	for _, vol := range Volumes.By(r, ByService, service) {
-		member, _ := Members.Get(r, vol.Node)
-		if vol.Exists() && member.Drain != nil && member.Drain.Interrupt && VolumeView(r, vol).Declared {
+	for _, vol := range DesiredVolumes(r, service) {
+		if member, _ := Members.Get(r, vol.Node); member.Drain != nil && member.Drain.Interrupt {
 			return vol.Node
 		}
 	}

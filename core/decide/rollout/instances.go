@@ -185,6 +185,10 @@ func (p *planner) createMissing(revision, count, expected int) {
 			p.failureDetail(revision))
 		return
 	}
+	if p.isPaused(revision) {
+		p.prepareSuccessors(revision, count-expected)
+		return
+	}
 	if n := min(count-expected, count+p.replacementSurge(revision, count)-p.countPresent(revision, count)); n > 0 {
 		c := Create{Revision: revision, Count: n}
 		for _, i := range p.blockers(revision) {

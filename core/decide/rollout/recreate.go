@@ -31,13 +31,13 @@ func (v *View) isExclusive(a, b int) bool {
 	return v.spec(a).Single || v.spec(b).Single || a != b && v.Rollout != nil && v.Rollout.Recreate
 }
 
-// hasExclusive reports whether any instances of the service may exclude each other.
+// hasExclusive reports whether any instances of the service may exclude each other, or wait for their data.
 func (v *View) hasExclusive() bool {
 	if v.Rollout != nil && v.Rollout.Recreate {
 		return true
 	}
 	for _, s := range v.Specs {
-		if s != nil && s.Single {
+		if s != nil && (s.Single || s.SharesData()) {
 			return true
 		}
 	}
@@ -139,7 +139,7 @@ func (p *planner) prepareRecreate(r *core.Rollout) (entered bool) {
 // replaceSingle drains the only instance of a service, if it must be replaced and the next one is prepared. An instance
 // on a node that does not answer stays.
 func (p *planner) replaceSingle(revision int) {
-	if !p.v.spec(revision).Single || !p.hasPrepared(revision) {
+	if !p.v.spec(revision).Single || !p.hasPrepared(revision) || p.v.Data.Moves {
 		return
 	}
 	g := p.group(revision)

@@ -110,7 +110,7 @@ func (p *planner) drainReplaced(revision, count int) {
 func (p *planner) canDrainFirst(i int, g *group, count int) bool {
 	inst := &p.v.Instances[i]
 	spec := &p.v.spec(inst.Revision).Rollout
-	if !hasNoSurge(spec) || p.budget != nil || p.v.node(&inst.Instance).DrainReason != "" {
+	if !hasNoSurge(spec) || p.budget != nil || p.v.node(&inst.Instance).DrainReason != "" || p.isPaused(inst.Revision) {
 		return false
 	}
 	least := count - max(1, spec.MaxUnavailable.Down(count))

@@ -369,7 +369,7 @@ func (p *planner) recreateHold() *core.Hold {
 	revision := p.service.Active
 	if r := p.currentRollout(); r != nil && r.Recreate {
 		revision = r.To
-	} else if !p.v.spec(revision).Single {
+	} else if !p.v.spec(revision).Single && !p.holdsForData(revision) {
 		return nil
 	}
 	if p.service.Active == 0 || p.service.Count == 0 {

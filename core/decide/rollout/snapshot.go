@@ -15,6 +15,37 @@ type Data struct {
 	Names    []string             // of all snapshots
 	// Busy says which snapshot or restore must end before an instance starts; empty: none.
 	Busy string
+	// Moves: the service stops for a move, after its callers that move, too.
+	Moves bool
+	// Filling: it is a copy, and gets the data of its original.
+	Filling bool
+}
+
+// isPaused reports whether all instances of a revision must be replaced at once, because its shared volumes are copied.
+// The planner prepares the new ones. The old ones stop when they are core.Instance.Interrupted, which is decided for
+// all services that have the volumes.
+func (p *planner) isPaused(revision int) bool {
+	return p.v.Data.Busy != "" && p.v.spec(revision).SharesData()
+}
+
+// holdsForData reports whether requests wait while a revision has no instance, because that may be a pause or the start
+// after one. A service that scales to zero has its own limits for a start.
+func (p *planner) holdsForData(revision int) bool {
+	return p.isPaused(revision) || p.v.spec(revision).SharesData() && !p.v.canScaleToZero()
+}
+
+// prepareSuccessors asks for instances of a paused revision. They need no surge, because they start after all others.
+func (p *planner) prepareSuccessors(revision, count int) {
+	if r := p.currentRollout(); r != nil && r.Phase == core.RolloutRetiring && revision == r.From {
+		return // it is only warm, and must not take the room of those that serve
+	}
+	c := Create{Revision: revision, Count: count, Waits: true}
+	for i := range p.v.Instances {
+		if inst := &p.v.Instances[i]; !inst.Waits {
+			c.After = append(c.After, inst.ID)
+		}
+	}
+	p.out.Create = append(p.out.Create, p.avoidFailedNodes(c)...)
 }
 
 // prepareSnapshot requests a snapshot of the volumes that declare one before each rollout. It reports whether the old
@@ -22,6 +53,9 @@ type Data struct {
 // ended and before the new one starts.
 func (p *planner) prepareSnapshot(r *core.Rollout) (ready bool, failure *core.Failure) {
 	s := p.v.Data.Snapshot
+	if s == nil && p.v.Data.Filling {
+		return true, nil // the data that it would save is missing, or discarded
+	}
 	if s == nil {
 		s = p.newSnapshot(r)
 		if s == nil {

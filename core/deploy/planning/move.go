@@ -1,7 +1,6 @@
 package planning
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +11,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Move is the question whether the volumes of a service can leave a node.
+// Move is the question whether the volumes of a service and its group can leave a node.
 type Move struct {
 	Service, From string
 	To            string   // empty: the best node
@@ -25,10 +24,11 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 	if err, is := core.AsError(state.CheckLevel(r, "moving a volume", core.LevelResilience)); is {
 		return "", err
 	}
-	svc, _ := state.Services.Get(r, m.Service)
-	revision, runs := state.Revisions.Get(r, core.RevisionID(m.Service, cmp.Or(svc.Active, svc.Revision)))
-	if err := checkMovable(m.Service, &revision.Spec); err != nil {
-		return "", err
+	group := state.VolumeGroup(r, m.Service)
+	for _, service := range group {
+		if err := checkMovable(r, service); err != nil {
+			return "", err
+		}
 	}
 	for _, node := range []string{m.From, m.To} {
 		if node != "" && !state.CanTransfer(r, node) {
@@ -44,39 +44,35 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 	if len(targets) == 0 && others > 0 {
 		return "", errNoRsync("no other node has rsync")
 	}
-	request := place.Request{Count: 1}
-	switch {
-	case runs:
-		request = Request(r, m.Service, revision.Number, 1, &revision.Spec)
-	case len(targets) > 0: // the service is deleted, so any node will do
-		request.Driver = targets[0].Driver
-	}
-	request.Volumes, request.Avoid = nil, m.Avoid
-	places, why := derivedLedger.Of(r).Place(request, targets)
-	if len(places) == 0 {
-		where := "no other node can run service " + m.Service
-		if m.To != "" {
-			where = fmt.Sprintf("node %s cannot run service %s", m.To, m.Service)
+	requests := groupRequests(r, group, servingRevision)
+	if len(requests) == 0 { // the service is deleted, so any node will do
+		requests = []place.Request{{Service: m.Service, Count: 1}}
+		if len(targets) > 0 {
+			requests[0].Driver = targets[0].Driver
 		}
-		return "", core.Errorf(core.CodeConflict, "%s: %s", where, why).WithObject(core.KindService, m.Service).
+	}
+	requests[0].Avoid = m.Avoid
+	node, failed := nodeForAll(r, requests, targets)
+	if failed != nil {
+		where := "no other node can run service " + failed.service
+		if m.To != "" {
+			where = fmt.Sprintf("node %s cannot run service %s", m.To, failed.service)
+		}
+		return "", core.Errorf(core.CodeConflict, "%s: %s", where, failed.why).WithObject(core.KindService, failed.service).
 			WithHint("the target needs the service's driver and room for its resources, and must meet its constraints. " +
 				"To change a constraint: allow both nodes, apply, move, then remove the old node from it")
 	}
-	return places[0].Node, nil
+	return node, nil
 }
 
-// checkMovable returns an error if a spec has a volume that stays on its node and cannot move.
-func checkMovable(service string, spec *core.Spec) *core.Error {
-	for i := range spec.Volumes {
-		v := &spec.Volumes[i]
-		id := core.VolumeID(service, v.Name)
-		switch {
-		case v.Source != "" && v.StaysOnNode():
+// checkMovable returns an error if a service has a volume that stays on its node and cannot move.
+func checkMovable(r state.Reader, service string) *core.Error {
+	svc, _ := state.Services.Get(r, service)
+	revision, _ := state.Revisions.Get(r, core.RevisionID(service, servingRevision(&svc)))
+	for _, v := range revision.Spec.Volumes {
+		if id := v.ID(service); v.Source != "" && v.StaysOnNode() {
 			return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not copy", id, v.Source).
 				WithObject(core.KindVolume, id).WithHint("only volumes without `source` can move")
-		case v.Source == "" && !v.IsExclusive():
-			return core.Errorf(core.CodeUnsupported, "volume %s can have several users at a time", id).
-				WithObject(core.KindVolume, id).WithHint("only volumes without `shared` and `read_only` can move")
 		}
 	}
 	return nil
@@ -99,7 +95,7 @@ func LeavingVolumes(r state.Reader, node string) []string {
 
 // whyVolumesStay returns why a drain cannot move the volumes of a service; empty: it can.
 func whyVolumesStay(r state.Reader, service, node string) string {
-	if move, _ := state.VolumeMoves.Get(r, service); move.IsActive() {
+	if move, _ := state.VolumeMoveOf(r, service); move.IsActive() {
 		return "" // its instance on the target takes the room that Target would look for
 	}
 	if _, err := (Move{Service: service, From: node}).Target(r); err != nil {
@@ -111,6 +107,8 @@ func whyVolumesStay(r state.Reader, service, node string) string {
 // DescribeMove says what a drain waits for while it moves the volumes of a service.
 func DescribeMove(r state.Reader, service string, drain *core.Drain) string {
 	switch move, _ := state.VolumeMoveOf(r, service); {
+	case move.IsActive() && move.Awaits != "":
+		return "the end of " + move.Awaits + ", before its volumes move"
 	case move.IsActive():
 		return fmt.Sprintf("the move of its volumes to %s: %d of %d MiB",
 			move.To, move.Progress.Copied>>20, move.Progress.Total>>20)
@@ -126,10 +124,12 @@ func DescribeMove(r state.Reader, service string, drain *core.Drain) string {
 // keepDrainedNodeOpen hides the drain of the node that has the service's data from the planner. The move replaces the
 // instance when the data is ready on another node.
 func keepDrainedNodeOpen(r state.Reader, v *rollout.View) {
-	for i := range v.Data.Volumes {
-		vol := &v.Data.Volumes[i]
+	if len(v.Nodes) == 0 {
+		return
+	}
+	for _, vol := range state.DesiredVolumes(r, v.Service.Name) {
 		node := v.Nodes[vol.Node]
-		if node.DrainReason == "" || !state.MovesVolumesAway(r, vol.Node) || !state.VolumeView(r, *vol).Declared {
+		if node.DrainReason == "" || !state.MovesVolumesAway(r, vol.Node) {
 			continue
 		}
 		node.DrainReason = ""

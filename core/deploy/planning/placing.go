@@ -9,12 +9,20 @@ import (
 
 // Request returns a request for places for new instances of a revision.
 func Request(r state.Reader, service string, revision, count int, spec *core.Spec) place.Request {
-	req := place.Request{
+	req := requestAnywhere(service, revision, count, spec)
+	req.Volumes = volumeNodes(r, service, spec.Volumes)
+	if len(req.Volumes) == 0 && spec.SharesData() {
+		requireGroupNode(r, &req)
+	}
+	return req
+}
+
+// requestAnywhere is Request without regard to volumes.
+func requestAnywhere(service string, revision, count int, spec *core.Spec) place.Request {
+	return place.Request{
 		Service: service, Revision: revision, Count: count, Resources: spec.Resources,
 		Driver: spec.Compute.Driver, Target: spec.Compute.Target, Constraints: spec.Constraints, Spread: spec.Spread,
 	}
-	requireVolumeNodes(r, &req, spec)
-	return req
 }
 
 // RequestFor returns the request for the instances that the planner asks for.

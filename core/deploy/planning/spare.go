@@ -53,7 +53,7 @@ func Pinned(r state.Reader, node string) map[string]string {
 		}
 		for i := range revision.Spec.Volumes {
 			declared := &revision.Spec.Volumes[i]
-			if vol, there := state.Volumes.Get(r, core.VolumeID(inst.Service, declared.Name)); there && vol.Exists() &&
+			if vol, there := state.Volumes.Get(r, declared.ID(inst.Service)); there && vol.Exists() &&
 				vol.Node == node && declared.StaysOnNode() {
 				if why := whyPinned(r, &vol); why != "" {
 					out[inst.Service] = why

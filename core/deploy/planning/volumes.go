@@ -9,26 +9,27 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// requireVolumeNodes makes the placement use only the node that has the data of the service, or is about to get it.
-func requireVolumeNodes(r state.Reader, req *place.Request, spec *core.Spec) {
-	for i := range spec.Volumes {
-		vol, there := state.Volumes.Get(r, core.VolumeID(req.Service, spec.Volumes[i].Name))
-		if !there || !vol.Exists() || !spec.Volumes[i].StaysOnNode() {
+// volumeNodes returns the nodes that have the data of some volumes of a service, or are about to get it.
+func volumeNodes(r state.Reader, service string, declared []core.VolumeSpec) (nodes []place.Volume) {
+	for _, v := range declared {
+		vol, _ := state.Volumes.Get(r, v.ID(service))
+		if !vol.Exists() || !v.StaysOnNode() {
 			continue
 		}
-		if move, _ := state.VolumeMoves.Get(r, req.Service); move.IsSwitching() && move.Has(vol.Name) {
+		if move, _ := state.VolumeMoveOf(r, service); move.IsSwitching() && move.Has(vol.ID()) {
 			vol.Node = move.To
 		}
-		req.Volumes = append(req.Volumes, place.Volume{
+		nodes = append(nodes, place.Volume{
 			Name: vol.ID(), Node: vol.Node, DespiteDrain: state.MovesVolumesAway(r, vol.Node) && answers(r, vol.Node),
 		})
 	}
+	return nodes
 }
 
 // NeedsVolumes reports whether a service has volumes without a node. The node of the first instance becomes their node.
 func NeedsVolumes(r state.Reader, service string, spec *core.Spec) bool {
 	for i := range spec.Volumes {
-		vol, there := state.Volumes.Get(r, core.VolumeID(service, spec.Volumes[i].Name))
+		vol, there := state.Volumes.Get(r, spec.Volumes[i].ID(service))
 		if spec.Volumes[i].StaysOnNode() && (!there || !vol.Exists()) {
 			return true
 		}
@@ -40,23 +41,30 @@ func NeedsVolumes(r state.Reader, service string, spec *core.Spec) bool {
 // Existing volumes are written unchanged, which causes a conflict with a concurrent transaction that removes one.
 func PutVolumes(tx *state.Tx, service, node string, spec *core.Spec, now time.Time) {
 	for i := range spec.Volumes {
-		declared := &spec.Volumes[i]
-		if !declared.StaysOnNode() {
-			continue
+		if spec.Volumes[i].StaysOnNode() {
+			putVolume(tx, service, node, &spec.Volumes[i], now)
 		}
-		vol, there := state.Volumes.Get(tx, core.VolumeID(service, declared.Name))
-		if vol.RenamedTo != "" && declared.Source == "" {
-			continue // the node refuses the instance: it would start without the data
-		}
-		if !there || !vol.Exists() {
-			vol = core.Volume{
-				Format: core.Format, Service: service, Name: declared.Name, Node: node,
-				Number: vol.Removed + 1, Removed: vol.Removed, Created: now.UTC().Round(0),
-			}
-		}
-		vol.Source, vol.Path = declared.Source, declared.Path
-		state.Volumes.Put(tx, vol.ID(), vol)
 	}
+	if spec.SharesData() {
+		putBorrowedVolumes(tx, service, node, now)
+	}
+}
+
+func putVolume(tx *state.Tx, service, node string, declared *core.VolumeSpec, now time.Time) {
+	vol, _ := state.Volumes.Get(tx, declared.ID(service))
+	if vol.RenamedTo != "" && declared.Source == "" {
+		return // the node refuses the instance: it would start without the data
+	}
+	if !vol.Exists() {
+		vol = core.Volume{
+			Format: core.Format, Service: declared.Owner(service), Name: declared.Name, Node: node,
+			Number: vol.Removed + 1, Removed: vol.Removed, Created: now.UTC().Round(0),
+		}
+	}
+	if declared.From == "" {
+		vol.Source, vol.Path = declared.Source, declared.Path
+	}
+	state.Volumes.Put(tx, vol.ID(), vol)
 }
 
 // readData reads the planner's input about the volumes of a service.
@@ -78,7 +86,9 @@ func readData(r state.Reader, v *rollout.View) (data rollout.Data) {
 			data.Restore = &restore
 		}
 	}
-	data.Busy = state.VolumesBusy(r, name)
+	move, _ := state.VolumeMoveOf(r, name)
+	data.Busy, data.Moves = state.VolumesBusy(r, name), move.IsSwitching() && len(move.With) > 0
+	data.Filling = state.IsBeingFilled(r, name)
 	return data
 }
 

@@ -82,6 +82,10 @@ func (c *controller) changed(changes []state.Change) {
 			c.places.update(view, change.ID)
 		case core.KindNode, core.KindNodeStatus, core.KindMember, core.KindLease, core.KindRecovery:
 			c.markAll(change.Seq)
+		case core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeMove:
+			for _, service := range state.VolumeGroup(view, change.Service) {
+				c.queue.Add(service, change.Seq)
+			}
 		}
 		if change.Service != "" {
 			c.queue.Add(change.Service, change.Seq)

@@ -20,6 +20,8 @@ const (
 	lastPause  = time.Minute
 	// roomEvery is how often a run without room searches again.
 	roomEvery = 2 * time.Second
+	// dataEvery is how often a run that waits for data looks again.
+	dataEvery = 500 * time.Millisecond
 	// sessionPatience is how long a session waits for room.
 	sessionPatience = 30 * time.Second
 	// unreachableLimit is how long a run that must end waits for an unreachable node. Then it counts as interrupted.
@@ -83,6 +85,11 @@ func (s *step) begin(run *core.TaskRun) {
 		s.end(run, core.TaskFailed)
 		return
 	}
+	if busy := awaitedData(s.tx, run.Service, &rev.Spec); busy != "" {
+		run.Waiting = "the moment when " + busy
+		s.wakeAt(s.now.Add(dataEvery))
+		return
+	}
 	ledger := place.NewLedger()
 	for id, inst := range state.Instances.All(s.tx) {
 		ledger.Set(id, planning.Claim(s.tx, &inst))
@@ -120,6 +127,17 @@ func (s *step) begin(run *core.TaskRun) {
 	run.Attempts = append(run.Attempts, core.TaskAttempt{Instance: id, Node: keys[0].Node, Begun: s.now})
 	run.State, run.Waiting = core.TaskRunning, ""
 	s.wakeAt(s.now.Add(run.Timeout.Std()))
+}
+
+// awaitedData names the job on volumes that must end before a task begins; empty: none. In a copy, a migration must not
+// run against a database whose data is about to be replaced.
+func awaitedData(r state.Reader, service string, spec *core.Spec) string {
+	for _, needed := range append(state.Needs(spec), service) {
+		if state.IsBeingFilled(r, needed) {
+			return needed + " has the data of its original"
+		}
+	}
+	return state.SharedVolumesBusy(r, service, spec.Volumes)
 }
 
 // failedNodes returns the nodes on which the latest attempt of a run's task has failed, in this run or a stored one.

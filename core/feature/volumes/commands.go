@@ -16,6 +16,7 @@ type Feature struct {
 	State  *state.State
 	Engine *deploy.Engine
 	Now    func() time.Time
+	Disks  Disks // nil: there are no other nodes
 }
 
 // New returns the feature.
@@ -48,16 +49,17 @@ func (f *Feature) RemoveVolume(ctx context.Context, meta core.Meta, id string) (
 
 // checkVolumeUnused returns an error while an instance, a snapshot or a restore uses a volume.
 func checkVolumeUnused(r state.Reader, vol *core.Volume) error {
-	if users := state.VolumeUsers(r, vol); len(users) > 0 {
-		refusal := core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0], vol.ID()).
+	if users := state.DataUsers(r, vol.Service, state.OnlyVolume(vol.Name)); len(users) > 0 {
+		service := users[0].Service
+		refusal := core.Errorf(core.CodeConflict, "instance %s uses the volume %s", users[0].ID, vol.ID()).
 			WithObject(core.KindVolume, vol.ID()).
 			WithHint("end it first, with `instar service scale %s 0 -wait` or `instar service delete %s -wait`",
-				vol.Service, vol.Service)
-		return deploy.ExplainOldUse(r, refusal, vol.Service, func(s *core.Spec) bool {
-			return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.Name == vol.Name })
+				service, service)
+		return deploy.ExplainOldUse(r, refusal, service, func(s *core.Spec) bool {
+			return slices.ContainsFunc(s.Volumes, func(v core.VolumeSpec) bool { return v.ID(service) == vol.ID() })
 		})
 	}
-	if move, _ := state.VolumeMoves.Get(r, vol.Service); move.IsActive() || state.VolumesBusy(r, vol.Service) != "" {
+	if move, _ := state.VolumeMoveOf(r, vol.Service); move.IsActive() || state.VolumesBusy(r, vol.Service) != "" {
 		return checkVolumesIdle(r, vol.Service)
 	}
 	return nil

@@ -26,7 +26,10 @@ func (f *Feature) RestoreVolumes(
 			return err
 		}
 		restore, _, err = f.restoreTo(tx, meta, &from, names, nil)
-		return err
+		if err != nil {
+			return err
+		}
+		return checkUsersCanStop(tx, &restore)
 	})
 	if err == nil && receipt.Replayed {
 		restore, err = deploy.FirstResult(ctx, f.Engine, receipt, state.VolumeRestores)

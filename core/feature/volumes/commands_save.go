@@ -49,7 +49,7 @@ func checkVolumesIdle(r state.Reader, service string) error {
 		return conflict("rollout %s is under way", id).
 			WithHint("follow it with `instar rollout watch %s`, then try again", id)
 	}
-	if move, _ := state.VolumeMoves.Get(r, service); move.IsActive() {
+	if move, _ := state.VolumeMoveOf(r, service); move.IsActive() {
 		return conflict("the volumes of %s are moving to node %s", service, move.To).
 			WithHint("try again afterwards, or end the move: instar volume move %s -cancel", service)
 	}
@@ -87,14 +87,12 @@ func findVolumesToSave(r state.Reader, service string, names []string) (vols []c
 	}
 	for _, vol := range state.Volumes.By(r, state.ByService, service) {
 		if vol.Exists() && vol.Source == "" &&
-			(len(names) == 0 && !state.IsSharedVolume(r, &vol) || slices.Contains(names, vol.Name)) {
+			(len(names) == 0 && state.CanSnapshot(r, &vol) || slices.Contains(names, vol.Name)) {
 			vols = append(vols, vol)
 		}
 	}
 	if len(vols) == 0 {
-		return nil, core.Errorf(core.CodeNotFound, "service %q has no volume of its own that is not shared", service).
-			WithObject(core.KindService, service).
-			WithHint("`instar volume list` shows those there are")
+		return nil, errNothingToSave(r, service)
 	}
 	for i := range vols {
 		if vols[i].Node != vols[0].Node {
@@ -102,14 +100,22 @@ func findVolumesToSave(r state.Reader, service string, names []string) (vols []c
 				vols[0].ID(), vols[0].Node, vols[i].ID(), vols[i].Node).
 				WithObject(core.KindVolume, vols[i].ID()).WithHint("name one of them")
 		}
-		if state.IsSharedVolume(r, &vols[i]) {
-			return nil, core.Errorf(core.CodeUnsupported, "volume %s is shared: other instances may write to it at any time",
-				vols[i].ID()).
-				WithObject(core.KindVolume, vols[i].ID()).
-				WithHint("name another volume, or have a task of the service make the copy")
+		if !state.CanSnapshot(r, &vols[i]) {
+			return nil, state.CheckLevel(r, "a snapshot of a shared volume", core.LevelResilience)
 		}
 	}
 	return vols, nil
+}
+
+func errNothingToSave(r state.Reader, service string) error {
+	err := core.Errorf(core.CodeNotFound, "service %q has no volume of its own that instar can copy", service).
+		WithObject(core.KindService, service)
+	for _, v := range state.DeclaredVolumes(r, service) {
+		if v.From != "" {
+			return err.WithHint("its volume %q belongs to another service: instar volume snapshot %s", v.Name, v.From)
+		}
+	}
+	return err.WithHint("`instar volume list` shows those there are")
 }
 
 func errNoVolume(id string) error {
@@ -147,13 +153,13 @@ func (f *Feature) RemoveVolumeSnapshot(
 		if err != nil {
 			return err
 		}
-		restore, _ := state.VolumeRestores.Get(tx, service)
+		restore, isUsed := state.RestoreUsing(tx, &s)
 		switch {
 		case s.State == core.VolumeRemoving:
 			return nil
-		case restore.State != "" && !restore.State.Over() && (restore.Snapshot == name || restore.Saved == name):
+		case isUsed:
 			return core.Errorf(core.CodeConflict, "the data of %s is being put back to snapshot %s",
-				service, restore.Snapshot).WithObject(core.KindVolumeSnapshot, s.ID())
+				restore.Service, restore.Snapshot).WithObject(core.KindVolumeSnapshot, s.ID())
 		}
 		s.State = core.VolumeRemoving
 		state.VolumeSnapshots.Put(tx, s.ID(), s)

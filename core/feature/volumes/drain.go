@@ -51,7 +51,7 @@ func beginNextMove(tx *state.Tx, node string, now time.Time) (next time.Duration
 	member, _ := state.Members.Get(tx, node)
 	for _, service := range planning.LeavingVolumes(tx, node) {
 		var failed []string
-		if last, _ := state.VolumeMoves.Get(tx, service); last.State == core.VolumeFailed &&
+		if last, _ := state.VolumeMoveOf(tx, service); last.State == core.VolumeFailed &&
 			!last.Ended.Before(member.Drain.Since) {
 			failed = append(slices.Clip(last.Failed), last.To)
 			wait := last.Ended.Add(retry.Delay(firstMoveRetry, lastMoveRetry, len(failed))).Sub(now)

@@ -98,6 +98,9 @@ func (s *step) runTask(v *core.VolumeSnapshot, task *core.TaskSpec) {
 
 // isDisturbed reports whether the prepared instance has ended, or another instance has started, during the copy.
 func (s *step) isDisturbed(v *core.VolumeSnapshot) bool {
+	if v.Frozen && len(s.tasksAt(v, core.TaskBeforeSnapshot)) == 0 && state.HasSharedVolume(s.tx, v) {
+		return false // instances and tasks may come and go: the node has frozen those that ran
+	}
 	running := false
 	for id, inst := range state.Instances.By(s.tx, state.ByService, s.service) {
 		status, _ := state.InstanceStatuses.Get(s.tx, id)

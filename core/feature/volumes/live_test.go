@@ -60,7 +60,9 @@ func TestSnapshotFallsBackToARestart(t *testing.T) {
 	} {
 		f, s := requestSnapshot(t, core.LevelResilience, "")
 		f.write(t, func(tx *state.Tx) {
-			state.VolumeRestores.Put(tx, "shop", core.VolumeRestore{Format: core.Format, Service: "shop", State: restore})
+			state.VolumeRestores.Put(tx, "shop", core.VolumeRestore{
+				Format: core.Format, Service: "shop", State: restore, Volumes: []string{"a"},
+			})
 			(&step{tx: tx, service: "shop"}).acceptReady(&s, &core.VolumeStatus{NotFrozen: "no control group"})
 		})
 		s, _ = state.VolumeSnapshots.Get(f.State.View(), s.ID())

@@ -47,9 +47,15 @@ func (c *controller) servicesWithJobs() map[string]bool {
 
 // dueServices returns those of servicesWithJobs that a round must check.
 func (c *controller) dueServices(due loop.Due) map[string]bool {
-	all, names := c.servicesWithJobs(), map[string]bool{}
+	view, all, names := c.State.View(), c.servicesWithJobs(), map[string]bool{}
 	if due.All {
 		return all
+	}
+	for service := range all {
+		// a job may wait for any service or task of its group
+		if move, _ := state.VolumeMoves.Get(view, service); move.IsResuming() || state.HasVolumeJob(view, service) {
+			names[service] = true
+		}
 	}
 	for _, change := range due.Changes {
 		if change.Kind == core.KindMember || change.Kind == core.KindNodeStatus || change.Kind == core.KindNode {

@@ -31,8 +31,8 @@ func (s *step) advanceMove(m *core.VolumeMove) {
 		s.stopForMove(m)
 		return
 	}
-	if m.State == core.VolumeWaiting && deploy.CurrentRollout(s.tx, s.service) != "" {
-		return // the report stays until the rollout has ended
+	if m.State == core.VolumeWaiting && s.awaitCalm(m) {
+		return // the report stays
 	}
 	status, done := s.takeStatus(m.To, m.Name)
 	if status.Progress != nil {
@@ -52,6 +52,33 @@ func (s *step) advanceMove(m *core.VolumeMove) {
 	}
 }
 
+// awaitCalm reports whether a rollout or a task must end before the instances stop, and stores which.
+func (s *step) awaitCalm(m *core.VolumeMove) bool {
+	awaits := ""
+	if run := runningTask(s.usersOf(m)); run != "" {
+		awaits = "task " + run
+	}
+	for _, service := range m.Services() {
+		if id := deploy.CurrentRollout(s.tx, service); id != "" {
+			awaits = "rollout " + id
+		}
+	}
+	if awaits != m.Awaits {
+		m.Awaits = awaits
+		s.putMove(m, core.VerbVolumeUpdate, "the move waits for "+cmp.Or(awaits, "its copy"))
+	}
+	return awaits != ""
+}
+
+// usersOf returns the instances that have volumes of a move, on both nodes.
+func (s *step) usersOf(m *core.VolumeMove) (users []state.DataUser) {
+	for _, v := range m.Volumes {
+		users = append(users, state.DataUsers(s.tx, v.Service, state.OnlyVolume(v.Name))...)
+	}
+	slices.SortFunc(users, func(a, b state.DataUser) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(users, func(a, b state.DataUser) bool { return a.ID == b.ID })
+}
+
 // intolerable returns the state of a node that fails a move. The first copy outlasts a short absence. Later, requests
 // wait.
 func intolerable(m *core.VolumeMove) core.NodeState {
@@ -63,31 +90,48 @@ func intolerable(m *core.VolumeMove) core.NodeState {
 
 // obstacle returns why a move must fail, even if the target has all the data; empty: it need not.
 func (s *step) obstacle(m *core.VolumeMove) string {
-	svc, _ := state.Services.Get(s.tx, s.service)
 	target, _ := state.Nodes.Get(s.tx, m.To)
 	switch {
 	case target.Shutdown != nil:
 		return "node " + m.To + " shuts down"
-	case !slices.Equal(m.Volumes, volumesOn(s.tx, s.service, m.From)):
+	case !slices.Equal(m.Volumes, volumesOn(s.tx, m.Services(), m.From)):
 		return "the service has other volumes now"
-	case m.IsSwitching() && svc.Rollouts != m.Rollouts && svc.Rollouts != 0:
-		return "rollout " + core.RolloutID(s.service, svc.Rollouts) + " has begun"
-	case m.State == core.VolumeSending && state.HasWriter(s.tx, s.service):
+	case m.State == core.VolumeSending && len(state.Started(s.usersOf(m))) > 0:
 		return "an instance has started while the data was copied"
-	case m.State == core.VolumeReady:
-		return cmp.Or(whyUnavailable(s.tx, m.To, intolerable(m)), whyUnavailable(s.tx, m.From, intolerable(m)),
-			s.whyNotPrepared(m, &svc))
 	}
-	return whyUnavailable(s.tx, m.To, intolerable(m))
+	why := whyUnavailable(s.tx, m.To, intolerable(m))
+	if m.State == core.VolumeReady {
+		why = cmp.Or(why, whyUnavailable(s.tx, m.From, intolerable(m)))
+	}
+	for _, service := range m.Services() {
+		why = cmp.Or(why, s.obstacleOf(m, service))
+	}
+	return why
+}
+
+// obstacleOf returns why one of its services fails a move; empty: it does not.
+func (s *step) obstacleOf(m *core.VolumeMove, service string) string {
+	for _, member := range state.VolumeGroup(s.tx, service) {
+		if !slices.Contains(m.Services(), member) {
+			return "service " + member + " shares the volumes now"
+		}
+	}
+	switch svc, _ := state.Services.Get(s.tx, service); {
+	case m.IsSwitching() && svc.Rollouts != m.Rollouts[service] && svc.Rollouts != 0:
+		return "rollout " + core.RolloutID(service, svc.Rollouts) + " has begun"
+	case m.State == core.VolumeReady:
+		return s.whyNotPrepared(m, &svc)
+	}
+	return ""
 }
 
 // whyNotPrepared returns why the target has no instance that could start; empty: it has one, or may get one.
 func (s *step) whyNotPrepared(m *core.VolumeMove, svc *core.Service) string {
 	if svc.Unplaced != nil && !svc.Unplaced.Since.Before(m.Ready) {
-		return "the next instance has no place: " + svc.Unplaced.Reason
+		return "the next instance of " + svc.Name + " has no place: " + svc.Unplaced.Reason
 	}
 	if b := svc.Backoff; b != nil && b.Until.After(m.Ready) && slices.Contains(b.AvoidedNodes(), m.To) {
-		return "the next instance has failed: " + b.Reason
+		return "the next instance of " + svc.Name + " has failed: " + b.Reason
 	}
 	return ""
 }
@@ -98,43 +142,61 @@ func (s *step) beginSwitch(m *core.VolumeMove) {
 		s.failMove(m, err.Message)
 		return
 	}
-	svc, exists := state.Services.Get(s.tx, s.service)
-	if exists {
-		svc.Backoff = nil // earlier failures must neither delay the next instance nor count against the target
-		state.Services.Put(s.tx, s.service, svc)
+	s.guardData(s.service)
+	s.clearBackoff(m.Services()) // earlier failures must neither delay the next instance nor count against the target
+	m.State, m.Ready, m.Rollouts = core.VolumeReady, s.now, map[string]int{}
+	for _, service := range m.Services() {
+		svc, _ := state.Services.Get(s.tx, service)
+		m.Rollouts[service] = svc.Rollouts
 	}
-	m.State, m.Ready, m.Rollouts = core.VolumeReady, s.now, svc.Rollouts
 	s.putMove(m, core.VerbVolumeReady, "node "+m.To+" has a first copy")
 }
 
 func moveReason(m *core.VolumeMove) string { return "its data moves to node " + m.To }
 
-// stopForMove asks for the replacement of the instance, and begins the last copy when it has ended.
+// stopForMove asks for the replacement of the instances, stops them when all successors are prepared, and begins the
+// last copy when they have ended.
 func (s *step) stopForMove(m *core.VolumeMove) {
-	for id, inst := range state.Instances.By(s.tx, state.ByService, s.service) {
-		switch {
-		case inst.Run != "" || inst.Node == m.To:
-		case inst.Desired == core.DesiredRun && inst.Reason == "":
-			inst.Reason = moveReason(m)
-			state.Instances.Put(s.tx, id, inst)
-			s.tx.Describe(core.VerbInstanceReplace, inst.Reason)
-		case inst.Desired != core.DesiredRun && !inst.Waits && m.Stopped.IsZero():
+	old := slices.DeleteFunc(s.usersOf(m), func(u state.DataUser) bool { return u.Node == m.To })
+	s.replaceUsers(old, moveReason(m))
+	started, arePrepared := state.Started(old), true
+	for _, user := range started {
+		svc, _ := state.Services.Get(s.tx, user.Service)
+		if user.Run != "" || user.Revision != svc.Active || svc.Deleting {
+			continue
+		}
+		arePrepared = arePrepared && s.countPrepared(user.Service, m.To) >= svc.Count
+		if user.Desired != core.DesiredRun && m.Stopped.IsZero() {
 			m.Stopped = s.now
-			s.putMove(m, core.VerbVolumeUpdate, id+" stops")
+			s.putMove(m, core.VerbVolumeUpdate, user.ID+" stops")
 		}
 	}
-	if !state.HasWriter(s.tx, s.service) {
-		s.guardService()
+	switch {
+	case len(started) == 0:
+		s.guardData(s.service)
 		m.State = core.VolumeSending
 		s.putMove(m, core.VerbVolumeSend, "no instance uses the data")
+	case arePrepared:
+		s.stopUsers(started, moveReason(m))
 	}
+}
+
+// countPrepared returns how many instances of a service can start at once on a node.
+func (s *step) countPrepared(service, node string) (n int) {
+	for id, inst := range state.Instances.By(s.tx, state.ByService, service) {
+		status, _ := state.InstanceStatuses.Get(s.tx, id)
+		if inst.Node == node && inst.Waits && inst.Desired == core.DesiredRun && status.Prepared && !status.Phase.Over() {
+			n++
+		}
+	}
+	return n
 }
 
 // switchVolumes gives the volumes to the target. The higher numbers make the old node delete its directories.
 func (s *step) switchVolumes(m *core.VolumeMove) {
-	s.guardService()
+	s.guardData(s.service)
 	for _, c := range m.Volumes {
-		vol, _ := state.Volumes.Get(s.tx, core.VolumeID(s.service, c.Name))
+		vol, _ := state.Volumes.Get(s.tx, c.ID())
 		vol.Node, vol.Restored, vol.Former, vol.Arrives = m.To, true, nil, m.Name
 		vol.Removed, vol.Number = vol.Number, vol.Number+1
 		state.Volumes.Put(s.tx, vol.ID(), vol)
@@ -146,7 +208,8 @@ func (s *step) switchVolumes(m *core.VolumeMove) {
 
 // noteResumed stores when the service serves again after a move.
 func (s *step) noteResumed(m *core.VolumeMove) {
-	if m.Stopped.IsZero() || !m.Resumed.IsZero() || state.IsAbsent(s.tx, s.service, nil) {
+	isAbsent := func(service string) bool { return state.IsAbsent(s.tx, service, nil) }
+	if !m.IsResuming() || slices.ContainsFunc(m.Services(), isAbsent) {
 		return
 	}
 	m.Resumed = s.now
@@ -156,20 +219,22 @@ func (s *step) noteResumed(m *core.VolumeMove) {
 // failMove ends a move. An instance that still serves stays. One that waits on the target is dropped, so that the
 // planner starts the next one beside the data.
 func (s *step) failMove(m *core.VolumeMove, why string) {
-	for id, inst := range state.Instances.By(s.tx, state.ByService, s.service) {
+	for _, inst := range s.usersOf(m) {
 		switch {
-		case !m.IsSwitching() || inst.Run != "" || inst.Desired != core.DesiredRun:
+		case !m.IsSwitching() || inst.Run != "" || inst.Interrupted || inst.Desired != core.DesiredRun:
 			continue
 		case inst.Node == m.To:
 			inst.Reason = "its data stays on node " + m.From
 		case inst.Reason == moveReason(m):
 			inst.Reason = ""
 		}
-		state.Instances.Put(s.tx, id, inst)
+		state.Instances.Put(s.tx, inst.ID, inst.Instance)
 	}
-	if svc, exists := state.Services.Get(s.tx, s.service); exists && m.IsSwitching() {
-		svc.Backoff, svc.Unplaced = nil, nil // they are about the target
-		state.Services.Put(s.tx, s.service, svc)
+	for _, service := range m.Services() {
+		if svc, exists := state.Services.Get(s.tx, service); exists && m.IsSwitching() {
+			svc.Backoff, svc.Unplaced = nil, nil // they are about the target
+			state.Services.Put(s.tx, service, svc)
+		}
 	}
 	m.State, m.Ended, m.Failure = core.VolumeFailed, s.now, why
 	state.VolumeStatuses.Delete(s.tx, m.ProgressID())

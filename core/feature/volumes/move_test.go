@@ -38,16 +38,15 @@ func withDatabase(t *testing.T, change func(*core.Spec, map[string]*core.Node)) 
 func TestMoveIsRefusedInItsPlan(t *testing.T) {
 	type nodes = map[string]*core.Node
 	for want, change := range map[string]func(*core.Spec, nodes){
-		"node n1 has no rsync":      func(_ *core.Spec, n nodes) { n["n1"].Transfers = false },
-		"node n2 has no rsync":      func(_ *core.Spec, n nodes) { n["n2"].Transfers = false },
-		"no node has driver":        func(_ *core.Spec, n nodes) { n["n2"].Targets[0].Driver = "libvirt" },
-		"has the source /srv/shop":  func(s *core.Spec, _ nodes) { s.Volumes[0].Source = "/srv/shop" },
-		"can have several users at": func(s *core.Spec, _ nodes) { s.Volumes[0].Shared = true },
+		"node n1 has no rsync":     func(_ *core.Spec, n nodes) { n["n1"].Transfers = false },
+		"node n2 has no rsync":     func(_ *core.Spec, n nodes) { n["n2"].Transfers = false },
+		"no node has driver":       func(_ *core.Spec, n nodes) { n["n2"].Targets[0].Driver = "libvirt" },
+		"has the source /srv/shop": func(s *core.Spec, _ nodes) { s.Volumes[0].Source = "/srv/shop" },
 		"memory: 2MiB needed": func(s *core.Spec, n nodes) {
 			s.Resources.Memory, n["n2"].Targets[0].Capacity.Memory = 2<<20, 1<<20
 		},
 	} {
-		_, err := withDatabase(t, change).PlanMove("shop", "n2")
+		_, err := withDatabase(t, change).PlanMove(t.Context(), "shop", "n2")
 		if e, is := core.AsError(err); !is || !strings.Contains(e.Message, want) || e.Hint == "" {
 			t.Errorf("%v, want %q and a remedy", err, want)
 		}

@@ -179,8 +179,8 @@ func (f *Feature) moveRoutes() []route.Route {
 			ID: "plan-volume-move", Path: "GET /v1/services/{service}/volume-move/plan",
 			Summary: "The move that would begin, or why it is refused",
 			Roles:   route.Operators, Scope: route.PathService, Runs: route.OnLeader,
-		}, func(_ context.Context, in *planMoveInput) (core.VolumeMove, error) {
-			return f.PlanMove(in.Service, in.To)
+		}, func(ctx context.Context, in *planMoveInput) (core.VolumeMove, error) {
+			return f.PlanMove(ctx, in.Service, in.To)
 		}),
 		route.Write(route.Operation{
 			ID: "move-volumes", Path: "POST /v1/services/{service}/volume-move",

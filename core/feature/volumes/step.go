@@ -33,7 +33,7 @@ func (s *step) run() {
 	if there && !restore.State.Over() {
 		s.advanceRestore(&restore)
 	}
-	s.prune(all, &restore)
+	s.prune(all)
 	move, _ := state.VolumeMoves.Get(s.tx, s.service)
 	s.advanceMove(&move)
 }
@@ -66,7 +66,7 @@ func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
 			s.prepareLive(v)
 		} else if why := s.obsoleteReason(v); why != "" {
 			s.endVolumeSnapshot(v, core.VolumeFailed, why)
-		} else if s.freeData("snapshot " + v.ID() + " of its data") {
+		} else if s.freeData(v.Has, "snapshot "+v.ID()+" of its data") {
 			v.State, v.Taken = core.VolumeSaving, s.now
 			s.putVolumeSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
 		}
@@ -120,38 +120,6 @@ func (s *step) obsoleteReason(v *core.VolumeSnapshot) string {
 	return "rollout " + v.Rollout + " has ended before the new revision started"
 }
 
-// freeData reports whether no instance uses the data. Otherwise it requests the replacement of the instance; the new
-// one waits for the snapshot or restore.
-func (s *step) freeData(why string) bool {
-	svc, exists := state.Services.Get(s.tx, s.service)
-	if state.VolumesAtRest(s.tx, s.service) {
-		s.guardService()
-		return true
-	}
-	r, _ := state.Rollouts.Get(s.tx, core.RolloutID(s.service, svc.Rollouts))
-	if !exists || svc.Deleting || !r.Phase.Done() { // the instances end without a request
-		return false
-	}
-	for id, inst := range state.Instances.By(s.tx, state.ByService, s.service) {
-		if inst.Desired == core.DesiredRun && !inst.Waits && inst.Reason == "" {
-			inst.Reason = why
-			state.Instances.Put(s.tx, id, inst)
-			s.tx.Describe(core.VerbInstanceReplace, inst.Reason)
-		}
-	}
-	return false
-}
-
-// guardService writes the service unchanged. That causes a conflict with a concurrent transaction that starts an
-// instance.
-func (s *step) guardService() {
-	if svc, exists := state.Services.Get(s.tx, s.service); exists {
-		state.Services.Put(s.tx, s.service, svc)
-	} else {
-		state.Services.RequireAbsent(s.tx, s.service)
-	}
-}
-
 // advanceRestore does the next step of a restore, if that can be done now.
 func (s *step) advanceRestore(r *core.VolumeRestore) {
 	before := *r
@@ -168,7 +136,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 		case r.Saved != "" && (!there || saved.State == core.VolumeFailed):
 			r.State, r.Failure = core.VolumeFailed, fmt.Sprintf("the data that it would replace is not saved: %s", saved.Failure)
 		case r.Saved != "" && saved.State != core.VolumeSaved:
-		case s.freeData("its data goes back to snapshot " + state.VolumeSnapshotName(r)):
+		case s.freeData(r.Has, "its data goes back to snapshot "+state.VolumeSnapshotName(r)):
 			r.State, reason = core.VolumeRestoring, "no instance uses the data"
 		}
 	case core.VolumeWaiting, core.VolumeRestoring:
@@ -182,9 +150,8 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	if r.State.Over() {
 		r.Ended, reason = s.now, r.Failure
 	}
-	if svc, _ := state.Services.Get(s.tx, s.service); r.State == core.VolumeRestored && svc.Backoff != nil {
-		svc.Backoff = nil // its instances have failed with other data, or without any
-		state.Services.Put(s.tx, s.service, svc)
+	if r.State == core.VolumeRestored {
+		s.clearBackoff(state.VolumeGroup(s.tx, s.service)) // instances have failed with other data, or without any
 	}
 	state.VolumeRestores.Put(s.tx, s.service, *r)
 	s.tx.Describe(stateVerbs[r.State], reason)
@@ -211,7 +178,7 @@ func kindOf(v *core.VolumeSnapshot) volumeSnapshotKind {
 
 // prune deletes the oldest snapshots of rollouts, the oldest ones of schedules, and the failed snapshots that are older
 // than a successful one of these. Successful snapshots of users stay until a user deletes them.
-func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
+func (s *step) prune(all []core.VolumeSnapshot) {
 	limit, newer := s.volumeSnapshotLimit(), map[volumeSnapshotKind]int{}
 	for _, v := range slices.Backward(all) {
 		kind := kindOf(&v)
@@ -219,7 +186,7 @@ func (s *step) prune(all []core.VolumeSnapshot, restore *core.VolumeRestore) {
 		if kind != byUser && state.WithLoss(s.tx, v).State == core.VolumeSaved {
 			newer[kind]++
 		}
-		needed := !restore.State.Over() && restore.State != "" && (restore.Snapshot == v.Name || restore.Saved == v.Name)
+		_, needed := state.RestoreUsing(s.tx, &v)
 		if old && !needed && (v.State == core.VolumeSaved || v.State == core.VolumeFailed) {
 			v.State = core.VolumeRemoving
 			state.VolumeSnapshots.Put(s.tx, v.ID(), v)

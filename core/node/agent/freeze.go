@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -21,10 +22,21 @@ const (
 	shortPass      = 200 * time.Millisecond
 	// maxFreeze ends a freeze whose copy hangs.
 	maxFreeze = 10 * time.Minute
+	// settleLimit is how long the snapshot of a shared volume waits for a moment in which no writer starts or stops.
+	settleLimit = 2 * time.Minute
 )
 
 // notFreezableError says why the instance of a service cannot be frozen, although its driver answers.
 type notFreezableError struct{ error }
+
+// errUnsettled means that a writer cannot be frozen at this moment.
+var errUnsettled = errors.New("an instance is starting or stopping")
+
+// freezable is a running instance with its control group.
+type freezable struct {
+	*worker
+	cgroup string
+}
 
 // thawAll thaws the instances that are still frozen because the previous daemon and its guards were killed.
 func (a *Agent) thawAll() {
@@ -36,7 +48,10 @@ func (a *Agent) thawAll() {
 // prepareFreeze reports whether the instance can be frozen for a snapshot. If not, the leader replaces it instead,
 // unless the service demands a freeze.
 func (a *Agent) prepareFreeze(ctx context.Context, s *core.VolumeSnapshot) (core.VolumeStatus, error) {
-	_, _, err := a.findFreezable(ctx, s.Service)
+	err := a.repeatWhileUnsettled(ctx, s, func() error {
+		_, err := a.findFreezable(ctx, s)
+		return err
+	})
 	if !errors.As(err, new(notFreezableError)) {
 		return core.VolumeStatus{State: core.VolumeReady}, err
 	}
@@ -47,33 +62,72 @@ func (a *Agent) prepareFreeze(ctx context.Context, s *core.VolumeSnapshot) (core
 	return core.VolumeStatus{State: core.VolumeReady, NotFrozen: err.Error()}, nil
 }
 
-// findFreezable returns the only instance that can write to the volumes of a service, and its control group.
-func (a *Agent) findFreezable(ctx context.Context, service string) (w *worker, cgroup string, err error) {
-	view, writers := a.view(), 0
-	for id, inst := range state.Instances.By(view, state.ByService, service) {
-		status, _ := state.InstanceStatuses.Get(view, id)
-		if !inst.Waits && inst.Run == "" && status.Phase != core.InstanceGone {
-			w, writers = a.workerOf(id), writers+1
+// repeatWhileUnsettled calls try. A shared volume has writers that come and go, such as tasks, so it gets more
+// attempts.
+func (a *Agent) repeatWhileUnsettled(ctx context.Context, s *core.VolumeSnapshot, try func() error) error {
+	err := try()
+	ctx, cancel := context.WithTimeout(ctx, settleLimit)
+	defer cancel()
+	pause := retry.Backoff{First: 100 * time.Millisecond, Most: 2 * time.Second}
+	for errors.Is(err, errUnsettled) && state.HasSharedVolume(a.view(), s) && pause.Wait(ctx) == nil {
+		err = try()
+	}
+	return err
+}
+
+// writersOf returns the ids of the instances and tasks that can write to the volumes of a snapshot.
+func (a *Agent) writersOf(s *core.VolumeSnapshot) (ids []string) {
+	for _, user := range state.Started(state.DataUsers(a.view(), s.Service, s.Has)) {
+		if user.Writes {
+			ids = append(ids, user.ID)
 		}
 	}
-	if writers != 1 || w == nil || !w.isServing() {
-		return nil, "", notFreezableError{
-			fmt.Errorf("%s does not have exactly one running instance on node %s", service, a.cfg.Node),
+	return ids
+}
+
+// findFreezable returns the writers of a snapshot's volumes, or why one of them cannot be frozen.
+func (a *Agent) findFreezable(ctx context.Context, s *core.VolumeSnapshot) (all []freezable, err error) {
+	for _, id := range a.writersOf(s) {
+		w := a.workerOf(id)
+		cgroup, err := "", errUnsettled
+		if w != nil && w.isServing() {
+			cgroup, err = w.findCgroup(ctx)
 		}
+		if errors.Is(err, errUnsettled) && !state.HasSharedVolume(a.view(), s) {
+			return nil, notFreezableError{fmt.Errorf("instance %s does not run on node %s", id, a.cfg.Node)}
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, freezable{w, cgroup})
 	}
+	return all, nil
+}
+
+// findCgroup returns the control group with which the instance can be frozen.
+func (w *worker) findCgroup(ctx context.Context) (string, error) {
 	seen, err := w.inspectPatiently(ctx)
-	if err != nil {
-		return nil, "", fmt.Errorf("inspect instance %s: %w", w.id, err)
+	switch {
+	case err != nil && sdk.CodeOf(err) != sdk.CodeNotFound:
+		return "", fmt.Errorf("inspect instance %s: %w", w.id, err)
+	case seen.Cgroup == "":
+		err = fmt.Errorf("the driver %s reports no control group", w.target.key.driver)
+	default:
+		err = guard.Check(seen.Cgroup)
 	}
-	if seen.Cgroup == "" {
-		return nil, "", notFreezableError{
-			fmt.Errorf("the driver %s reports no control group for instance %s", w.target.key.driver, w.id),
-		}
+	switch {
+	case err == nil:
+		return seen.Cgroup, nil
+	case w.hasStopped(ctx):
+		return "", errUnsettled
 	}
-	if err := guard.Check(seen.Cgroup); err != nil {
-		return nil, "", notFreezableError{fmt.Errorf("instance %s cannot be frozen: %w", w.id, err)}
-	}
-	return w, seen.Cgroup, nil
+	return "", notFreezableError{fmt.Errorf("instance %s cannot be frozen: %w", w.id, err)}
+}
+
+// hasStopped reports whether the instance has ended, or must end.
+func (w *worker) hasStopped(ctx context.Context) bool {
+	seen, err := w.inspectPatiently(ctx)
+	return w.wantedCtx.Err() != nil || sdk.CodeOf(err) == sdk.CodeNotFound || err == nil && seen.State != sdk.StateRunning
 }
 
 // inspectPatiently asks the driver for the instance. It waits for a driver that is being restarted.
@@ -101,24 +155,68 @@ func (a *Agent) saveFrozen(
 			_ = dir.Remove(s.Service, s.Name) // the partial copy; DeletePartial retries
 		}
 	}()
-	w, cgroup, err := a.findFreezable(ctx, s.Service)
-	if err != nil {
-		return status, err
-	}
 	since, err := copyAhead(ctx, dir, s)
 	if err != nil {
 		return status, err
 	}
-	pause, err := w.whileFrozen(ctx, cgroup, func(ctx context.Context) (err error) {
-		status.Taken = time.Now().UTC().Round(0)
-		status.Volumes, err = dir.Refresh(ctx, s, since)
+	err = a.repeatWhileUnsettled(ctx, s, func() error {
+		pause, err := a.whileWritersFrozen(ctx, s, func(ctx context.Context) (err error) {
+			status.Taken = time.Now().UTC().Round(0)
+			status.Volumes, err = dir.Refresh(ctx, s, since)
+			return err
+		})
+		status.Pause = max(status.Pause, core.Duration(pause))
 		return err
 	})
 	if err != nil {
-		return status, fmt.Errorf("freeze instance %s: %w", w.id, err)
+		return status, err
 	}
-	status.State, status.Pause = core.VolumeSaved, core.Duration(pause)
+	status.State = core.VolumeSaved
 	return status, dir.Complete(s)
+}
+
+// whileWritersFrozen calls do while nothing can write to the volumes of a snapshot. It fails if a writer has started
+// meanwhile, even one that has ended again.
+func (a *Agent) whileWritersFrozen(
+	ctx context.Context, s *core.VolumeSnapshot, do func(context.Context) error,
+) (time.Duration, error) {
+	uses := a.volumeUses(s.Service, false, blocksOf(s))
+	starts := a.starting.count(uses)
+	writers, err := a.findFreezable(ctx, s)
+	if err != nil {
+		return 0, err
+	}
+	pause, err := whileAllFrozen(ctx, writers, do)
+	switch {
+	case err != nil && slices.ContainsFunc(writers, func(w freezable) bool { return w.hasStopped(ctx) }):
+		return pause, fmt.Errorf("%w: %w", errUnsettled, err)
+	case err == nil && starts != a.starting.count(uses):
+		return pause, errUnsettled
+	}
+	return pause, err
+}
+
+func blocksOf(s *core.VolumeSnapshot) (blocks []core.VolumeSpec) {
+	for _, v := range s.Volumes {
+		blocks = append(blocks, core.VolumeSpec{Name: v.Name})
+	}
+	return blocks
+}
+
+// whileAllFrozen freezes one writer after the other, and calls do. It returns the pause of the first, the longest one.
+func whileAllFrozen(ctx context.Context, writers []freezable, do func(context.Context) error) (time.Duration, error) {
+	if len(writers) == 0 {
+		return 0, do(ctx)
+	}
+	var inner error
+	pause, err := writers[0].whileFrozen(ctx, writers[0].cgroup, func(ctx context.Context) error {
+		_, inner = whileAllFrozen(ctx, writers[1:], do)
+		return inner
+	})
+	if err != nil && (len(writers) == 1 || !errors.Is(err, inner)) {
+		err = fmt.Errorf("freeze instance %s: %w", writers[0].id, err)
+	}
+	return pause, err
 }
 
 // copyAhead copies volumes while they are written. It returns the mark for the next pass.

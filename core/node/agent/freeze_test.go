@@ -22,15 +22,15 @@ func TestInstanceThatCannotBeFrozen(t *testing.T) {
 			n.start()
 			inst := instance("web-a")
 			rev := revision(func(s *core.Spec) { s.Volumes = []core.VolumeSpec{{Name: "data", Path: "data", SnapshotBy: by}} })
-			n.deploy(revision(nil), inst.ID)
-			n.after(time.Minute)
 			n.update(func(tx *state.Tx) {
-				rev.Number = 2
-				state.Revisions.Put(tx, core.RevisionID(inst.Service, 2), rev)
 				vol := core.Volume{Format: core.Format, Service: inst.Service, Name: "data", Node: inst.Node, Number: 1}
 				state.Volumes.Put(tx, vol.ID(), vol)
+			})
+			n.deploy(rev, inst.ID)
+			n.after(time.Minute)
+			n.update(func(tx *state.Tx) {
 				s := core.VolumeSnapshot{
-					Format: core.Format, Service: inst.Service, Name: "s1", Node: inst.Node, Revision: 2, Live: true, Frozen: true,
+					Format: core.Format, Service: inst.Service, Name: "s1", Node: inst.Node, Revision: 1, Live: true, Frozen: true,
 					State: core.VolumeWaiting, Volumes: []core.VolumeCopy{{Name: "data", Number: 1}},
 				}
 				state.VolumeSnapshots.Put(tx, s.ID(), s)

@@ -49,11 +49,11 @@ func (a *Agent) prepareVolumes(
 			continue
 		}
 		managed := v.Source == ""
-		if move, _ := state.VolumeMoves.Get(view, inst.Service); inst.Waits && managed && move.To == a.cfg.Node &&
-			move.Has(v.Name) && move.IsSwitching() {
+		if move, _ := state.VolumeMoveOf(view, inst.Service); inst.Waits && managed && move.To == a.cfg.Node &&
+			move.Has(v.ID(inst.Service)) && move.IsSwitching() {
 			continue // the instance waits for the move, and asks again before it starts
 		}
-		source, err := a.findSource(ctx, view, inst.Service, v)
+		source, err := a.findSource(ctx, view, v.Owner(inst.Service), v)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
 		}

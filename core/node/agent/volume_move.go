@@ -79,8 +79,8 @@ func (a *Agent) moveStep(dir volumedir.Dir, m *core.VolumeMove) volumeStep {
 	return nil
 }
 
-func sourceOf(m *core.VolumeMove, volume string) volumecopy.Source {
-	return volumecopy.Source{Node: m.From, Service: m.Service, Volume: volume, Job: m.Name}
+func sourceOf(m *core.VolumeMove, v core.VolumeName) volumecopy.Source {
+	return volumecopy.Source{Node: m.From, Service: v.Service, Volume: v.Name, Job: m.Name}
 }
 
 // prepareMove returns the size of the data, or an error if this node has no room for it.
@@ -88,12 +88,12 @@ func (a *Agent) prepareMove(ctx context.Context, dir volumedir.Dir, m *core.Volu
 	a.removeVolumes() // an earlier move away from this node may have left its directory
 	var copied int64
 	for _, v := range m.Volumes {
-		size, err := a.cfg.Volumes.Copier.Size(ctx, sourceOf(m, v.Name))
+		size, err := a.cfg.Volumes.Copier.Size(ctx, sourceOf(m, v))
 		if err != nil {
 			return 0, err
 		}
-		here, err := volumedir.Size(dir.Incoming(volumedir.Incoming{Service: m.Service, Volume: v.Name, Move: m.Name}))
-		err = errors.Join(err, dir.Prepare(m.Service, v.Name), dir.CheckVacant(m.Service, v.Name, v.Number+1))
+		here, err := volumedir.Size(dir.Incoming(volumedir.Incoming{Service: v.Service, Volume: v.Name, Move: m.Name}))
+		err = errors.Join(err, dir.Prepare(v.Service, v.Name), dir.CheckVacant(v.Service, v.Name, v.Number+1))
 		if err != nil {
 			return 0, fmt.Errorf("node %s: %w", m.To, err)
 		}
@@ -156,8 +156,8 @@ func (a *Agent) reportMeta() core.Meta {
 func (a *Agent) pullVolumes(ctx context.Context, dir volumedir.Dir, m *core.VolumeMove, progress func(int64)) error {
 	var all atomic.Int64
 	for _, v := range m.Volumes {
-		in, before := volumedir.Incoming{Service: m.Service, Volume: v.Name, Move: m.Name}, all.Load()
-		mark, err := a.cfg.Volumes.Copier.Pull(ctx, sourceOf(m, v.Name), dir.Incoming(in), a.marks.take(in), func(n int64) {
+		in, before := volumedir.Incoming{Service: v.Service, Volume: v.Name, Move: m.Name}, all.Load()
+		mark, err := a.cfg.Volumes.Copier.Pull(ctx, sourceOf(m, v), dir.Incoming(in), a.marks.take(in), func(n int64) {
 			all.Store(before + n)
 			progress(before + n)
 		})
@@ -217,10 +217,10 @@ func (a *Agent) deleteTransfers(ctx context.Context, dir volumedir.Dir) {
 // isAbandoned reports whether the move of a directory has failed. One from before a restore of the cluster may have
 // succeeded, whatever the store says.
 func (a *Agent) isAbandoned(view *state.View, in volumedir.Incoming) bool {
-	move, _ := state.VolumeMoves.Get(view, in.Service)
+	move, _ := state.VolumeMoveOf(view, in.Service)
 	vol, _ := state.Volumes.Get(view, core.VolumeID(in.Service, in.Volume))
 	return strings.HasPrefix(in.Move, fmt.Sprint(state.Generation(view), "-")) && vol.Arrives != in.Move &&
-		(move.Name != in.Move || move.State == core.VolumeFailed) && !a.runsVolumeJob(in.Service, in.Move)
+		(move.Name != in.Move || move.State == core.VolumeFailed) && !a.runsVolumeJob(move.Service, in.Move)
 }
 
 func (a *Agent) runsVolumeJob(service, name string) bool {

@@ -87,7 +87,7 @@ func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep
 	switch r.State {
 	case core.VolumeWaiting:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
-			if err := a.cfg.Volumes.Unpacker.AwaitVolumes(ctx, r.Service, r.Snapshot); err != nil {
+			if err := a.cfg.Volumes.Unpacker.AwaitVolumes(ctx, r.SnapshotService(), r.Snapshot); err != nil {
 				return core.VolumeStatus{}, err
 			}
 			if err := a.checkUnknownWriters(ctx, r.Service, r.Volumes...); err != nil {
@@ -103,6 +103,7 @@ func (a *Agent) restoreStep(dir volumedir.Dir, r *core.VolumeRestore) volumeStep
 		}
 	case core.VolumeRestoring:
 		return func(ctx context.Context) (core.VolumeStatus, error) {
+			defer a.removeVolumes() // a copy of an environment may be removed meanwhile
 			return core.VolumeStatus{State: core.VolumeRestored}, dir.Restore(ctx, volumedir.Local(r), a.volumeNumbers(r))
 		}
 	}

@@ -61,7 +61,7 @@ func (a *Agent) volumeUses(service string, isTask bool, declared []core.VolumeSp
 		}
 		source := resolveLinks(v.Source)
 		if v.Source == "" {
-			source = resolveLinks(filepath.Join(a.cfg.Volumes.Dir, service, v.Name))
+			source = resolveLinks(filepath.Join(a.cfg.Volumes.Dir, v.Owner(service), v.Name))
 		}
 		uses = append(uses, volumeUse{Source: source, Shared: v.Shared})
 	}
@@ -93,6 +93,7 @@ func errInUse(view *state.View, source, instance string) error {
 type startingWriters struct {
 	mu   sync.Mutex
 	byID map[string]*writer
+	ever map[string]int // how many have begun to start, by source
 }
 
 // add registers a writer, unless it conflicts with another one of its service.
@@ -105,10 +106,23 @@ func (s *startingWriters) add(view *state.View, id string, w *writer) error {
 		}
 	}
 	if s.byID == nil {
-		s.byID = map[string]*writer{}
+		s.byID, s.ever = map[string]*writer{}, map[string]int{}
 	}
 	s.byID[id] = w
+	for _, use := range w.Volumes {
+		s.ever[use.Source]++
+	}
 	return nil
+}
+
+// count returns a number that increases whenever a writer of one of the volumes starts.
+func (s *startingWriters) count(uses []volumeUse) (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, use := range uses {
+		n += s.ever[use.Source]
+	}
+	return n
 }
 
 func (s *startingWriters) remove(id string) {

@@ -79,8 +79,8 @@ func whyUnsaved(r state.Reader, vol *core.Volume) string {
 	switch {
 	case vol.Source != "":
 		return notCopied(vol.Source)
-	case state.IsSharedVolume(r, vol):
-		return "is shared, and instar does not copy shared volumes"
+	case !state.CanSnapshot(r, vol):
+		return "is shared, and instar copies shared volumes only when all nodes are upgraded"
 	case !slices.ContainsFunc(s.Volumes, isCopy):
 		return "has no snapshot; take one with `instar volume snapshot " + vol.Service + "`"
 	}

@@ -48,7 +48,8 @@ type Source struct {
 // request begins each connection. After the answer, it belongs to package transfer.
 type request struct {
 	Source
-	Measure bool `json:"measure,omitempty"` // only answer with the size
+	Measure bool      `json:"measure,omitempty"` // only answer with the size
+	Plan    *question `json:"plan,omitempty"`    // only answer this; there is no job yet
 }
 
 type answer struct {
@@ -95,7 +96,7 @@ func (x *Exchange) open(ctx context.Context, asked request) (conn net.Conn, got 
 	}
 	if err != nil {
 		_ = conn.Close()
-		return conn, got, fmt.Errorf("node %s does not send volume %s: %w", asked.Node, asked.Volume, err)
+		return conn, got, fmt.Errorf("node %s: %w", asked.Node, err)
 	}
 	return conn, got, nil
 }
@@ -130,6 +131,9 @@ func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 		return err
 	}
 	_ = conn.SetReadDeadline(time.Time{})
+	if asked.Plan != nil {
+		return write(conn, x.answerPlan(asked.Plan))
+	}
 	var dir string
 	var got answer
 	if err = x.Current(limited); err == nil {
@@ -149,17 +153,17 @@ func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 
 // find returns the directory that a peer may read. Its path comes from the store, and not from the request.
 func (x *Exchange) find(r state.Reader, peer string, s *Source) (string, error) {
-	if move, _ := state.VolumeMoves.Get(r, s.Service); move.IsActive() && move.Name == s.Job && move.From == x.Node &&
+	if move, _ := state.VolumeMoveOf(r, s.Service); move.IsActive() && move.Name == s.Job && move.From == x.Node &&
 		move.To == peer {
 		for _, v := range move.Volumes {
-			if v.Name == s.Volume {
-				return volumedir.Existing(x.Dir.Volume(move.Service, v.Name, v.Number))
+			if v.Service == s.Service && v.Name == s.Volume {
+				return volumedir.Existing(x.Dir.Volume(v.Service, v.Name, v.Number))
 			}
 		}
 	}
 	if restore, _ := state.VolumeRestores.Get(r, s.Service); !restore.State.Over() && restore.Name == s.Job &&
 		restore.From == x.Node && restore.Node == peer && slices.Contains(restore.Volumes, s.Volume) {
-		return volumedir.Existing(x.Dir.InSnapshot(restore.Service, restore.Snapshot, s.Volume))
+		return volumedir.Existing(x.Dir.InSnapshot(restore.SnapshotService(), restore.Snapshot, s.Volume))
 	}
 	return "", fmt.Errorf("no move or restore gives that volume to node %s", peer)
 }

@@ -29,7 +29,7 @@ func TestOnlyTheTargetOfAJobGetsData(t *testing.T) {
 		} {
 			state.VolumeMoves.Put(tx, service, core.VolumeMove{
 				Format: core.Format, Service: service, Name: "1-a", From: "n1", To: "n2", State: s,
-				Volumes: []core.VolumeCopy{{Name: "data", Number: 1}},
+				Volumes: []core.VolumeName{{Service: service, Name: "data", Number: 1}},
 			})
 		}
 		state.VolumeRestores.Put(tx, "shop", core.VolumeRestore{

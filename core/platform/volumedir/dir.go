@@ -176,10 +176,10 @@ func (d Dir) CheckSnapshot(service, name string) error {
 
 // CheckRestore returns an error if a restore cannot succeed, so that the instance need not stop for it.
 func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
-	if err := d.CheckSnapshot(r.Service, r.Snapshot); err != nil {
+	if err := d.CheckSnapshot(r.SnapshotService(), r.Snapshot); err != nil {
 		return err
 	}
-	whole, _ := d.snapshotPaths(r.Service, r.Snapshot)
+	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
 	var copied []string
 	for _, name := range r.Volumes {
 		path := d.Volume(r.Service, name, numbers[name])
@@ -196,7 +196,7 @@ func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
 // all of its old data or all of the snapshot's. After a crash, call Restore again. numbers has the current number of
 // each volume.
 func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[string]int) error {
-	whole, _ := d.snapshotPaths(r.Service, r.Snapshot)
+	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
 	for _, name := range r.Volumes {
 		staging := d.stagingPath(r, name)
 		err := durable.RemoveTree(staging)

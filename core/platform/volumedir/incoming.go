@@ -72,7 +72,7 @@ func (d Dir) PrepareFetch(r *core.VolumeRestore) error {
 func Local(r *core.VolumeRestore) *core.VolumeRestore {
 	local := *r
 	if r.From != "" {
-		local.Snapshot = "." + r.Name
+		local.Snapshot, local.FromService = "."+r.Name, ""
 	}
 	return &local
 }

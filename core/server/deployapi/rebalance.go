@@ -10,6 +10,7 @@ import (
 // RebalanceCommands move instances to nodes with more free capacity. No services: all.
 type RebalanceCommands interface {
 	PlanRebalance(services []string) (core.Rebalance, error)
+	PlanRebalanceWithVolumes(services []string) (core.Rebalance, error)
 	Rebalance(ctx context.Context, meta core.Meta, services []string) (core.Applied, error)
 }
 
@@ -18,6 +19,7 @@ type Rebalancing struct{ Commands RebalanceCommands }
 
 type planRebalanceInput struct {
 	Service []string `query:"service,explode" maxItems:"10000" doc:"Only these services; empty: all"`
+	Volumes bool     `query:"volumes" doc:"Also plan moves of volumes, which move-volumes makes"`
 }
 
 type rebalanceInput struct {
@@ -50,6 +52,9 @@ func (h Rebalancing) plan(ctx context.Context, in *planRebalanceInput) (core.Reb
 	if caller.LimitReads && !caller.ReadsAll(in.Service) {
 		err := core.Errorf(core.CodeDenied, "%s may plan a rebalance only of %s", caller.Principal, caller.ServiceList())
 		return core.Rebalance{}, err.WithHint("name services of your token: instar service rebalance NAME…")
+	}
+	if in.Volumes {
+		return h.Commands.PlanRebalanceWithVolumes(in.Service)
 	}
 	return h.Commands.PlanRebalance(in.Service)
 }

@@ -50,6 +50,9 @@ func (w *writer) describeVolumeRestore() {
 		return
 	}
 	about := core.Notice{Service: now.Service, Node: now.Node}
+	if now.FromService != "" {
+		now.Snapshot = state.VolumeSnapshotName(&now)
+	}
 	switch now.State {
 	case core.VolumeRestored:
 		w.add(core.TopicService, notable, about, "the data of %s is that of snapshot %s", now.Service, now.Snapshot)

@@ -51,6 +51,9 @@ func (u commands) environmentCommand() *cli.Command {
 					&cli.StringSliceFlag{
 						Name: "with", Usage: "also copy this `SERVICE` outside the environment, with new volumes (may be repeated)",
 					},
+					&cli.BoolFlag{
+						Name: "with-data", Usage: "fill its volumes from the newest snapshots of the original; with -update: again",
+					},
 					&cli.StringSliceFlag{
 						Name: "share", Usage: "let tasks of the copy use this `SERVICE` outside it, or secret.NAME (may be repeated)",
 					},
@@ -150,7 +153,8 @@ func (u commands) environmentCopy(c *cli.Context, api *client.Client, name strin
 	asked := core.EnvironmentCopy{
 		As: c.String("as"), Host: c.String("host"), Count: c.Int("count"), Update: c.Bool("update"), Plan: true,
 		TTL: core.Duration(c.Duration("ttl")), Forever: c.IsSet("ttl") && c.Duration("ttl") == 0,
-		Outside: &core.CopyOutside{With: c.StringSlice("with"), Share: c.StringSlice("share")},
+		Outside:  &core.CopyOutside{With: c.StringSlice("with"), Share: c.StringSlice("share")},
+		WithData: c.Bool("with-data"),
 	}
 	planned, err := api.CopyEnvironment(c.Context, connect.Write(c), name, asked)
 	switch {
@@ -169,6 +173,11 @@ func (u commands) environmentCopy(c *cli.Context, api *client.Client, name strin
 	a, err := api.CopyEnvironment(c.Context, connect.Write(c), name, asked)
 	if err != nil {
 		return err
+	}
+	for i := 0; i < len(a.Restores) && !c.Bool("detach"); i++ {
+		if err := u.awaitRestore(c, api, &a.Restores[i]); err != nil {
+			return err
+		}
 	}
 	return follow.Applied(u.UI, c, api, a, "environment "+asked.As+" is changed", nil)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) volumeCommand() *cli.Command {
@@ -83,6 +84,9 @@ func (u commands) volumeTable(items []core.VolumeView) error {
 	for i := range items {
 		if items[i].Trouble != "" {
 			u.Say("%s %s: %s\n", u.Style.Warn("!"), items[i].Volume.ID(), table.Clean(items[i].Trouble))
+		}
+		if others := items[i].SharedWith; len(others) > 0 {
+			u.Say("%s: shared with %s\n", items[i].Volume.ID(), english.And(others))
 		}
 		if move := items[i].Move; move != nil && (move.IsActive() || len(items) == 1) {
 			u.Say("%s: %s\n", items[i].Volume.ID(), moveText(move))

@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) volumeMoveCommand() *cli.Command {
@@ -20,7 +21,8 @@ func (u commands) volumeMoveCommand() *cli.Command {
 		Name: "move", Usage: "move the volumes of a service to another node", ArgsUsage: "SERVICE",
 		Description: "The data is copied while the service runs. Then its instance stops, the rest is copied, and the " +
 			"next instance starts on the other node. Requests wait meanwhile. If the move fails, the volumes stay where " +
-			"they are. Both nodes need rsync. The command waits until the service runs again; the move goes on without it.\n\n" +
+			"they are. Both nodes need rsync. The command waits until the service runs again; the move goes on without it.\n" +
+			"Services that share volumes move together.\n\n" +
 			"Examples:\n  instar volume move db -to n2\n  instar volume move db -cancel",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "to", Usage: "the `NODE` that gets the volumes"},
@@ -48,30 +50,45 @@ func (u commands) volumeMove(c *cli.Context, api *client.Client, service string)
 	if err != nil {
 		return err
 	}
-	names := make([]string, len(plan.Volumes))
-	for i, v := range plan.Volumes {
-		names[i] = core.VolumeID(service, v.Name)
-	}
-	what := fmt.Sprintf("%s from %s to %s", table.List(names), plan.From, plan.To)
 	if c.Bool("plan") {
-		return u.Show(c, plan, func() error { u.Say("would move %s\n", what); return nil })
+		return u.Show(c, plan, func() error { u.Say("would move %s\n", describeMove(&plan)); return nil })
 	}
-	if err := u.Confirm(c, "Move "+what+"? The service pauses for the last changes."); err != nil {
+	if err := u.Confirm(c, "Move "+describeMove(&plan)+"? Requests wait for the last changes."); err != nil {
 		return err
 	}
-	move, err := api.MoveVolumes(c.Context, connect.Write(c), service, to)
+	move, err := u.moveAndWait(c, api, service, to)
 	if err != nil {
 		return err
 	}
-	if err := follow.Until(u.UI, c, func(ctx context.Context) (string, error) {
-		return leftOfMove(ctx, api, &move)
-	}); err != nil {
-		return err
+	return u.Show(c, move, func() error { return nil })
+}
+
+// describeMove says what moves where: "db/data (1 GiB) from n1 to n2".
+func describeMove(m *core.VolumeMove) string {
+	ids := make([]string, len(m.Volumes))
+	for i, v := range m.Volumes {
+		ids[i] = v.ID()
 	}
-	return u.Show(c, move, func() error {
-		u.SayDone("moved %s   %s%s\n", what, table.Size(move.Progress.Total), movePauseText(&move))
-		return nil
-	})
+	what := english.And(ids)
+	if m.Progress.Total > 0 {
+		what += " (" + table.Size(m.Progress.Total) + ")"
+	}
+	if len(m.With) > 0 {
+		what += " with the services " + english.And(m.Services())
+	}
+	return fmt.Sprintf("%s from %s to %s", what, m.From, m.To)
+}
+
+// moveAndWait moves the volumes of a service, and says when it runs on the target.
+func (u commands) moveAndWait(c *cli.Context, api *client.Client, service, to string) (core.VolumeMove, error) {
+	move, err := api.MoveVolumes(c.Context, connect.Write(c), service, to)
+	if err == nil {
+		err = follow.Until(u.UI, c, func(ctx context.Context) (string, error) { return leftOfMove(ctx, api, &move) })
+	}
+	if err == nil && !ui.ForPrograms(c) {
+		u.SayDone("moved %s%s\n", describeMove(&move), movePauseText(&move))
+	}
+	return move, err
 }
 
 // leftOfMove reads a move again, and says what it waits for; empty: the service runs on the target.
@@ -89,22 +106,30 @@ func leftOfMove(ctx context.Context, api *client.Client, move *core.VolumeMove) 
 		return "", fmt.Errorf("the volumes of %s stay on node %s: %s", now.Service, now.From, now.Failure)
 	case now.IsActive():
 		return "data of " + now.Service + ": " + moveText(&now), nil
-	case now.Stopped.IsZero() || !now.Resumed.IsZero():
+	case !now.IsResuming():
 		return "", nil
 	}
-	view, err := api.Service(ctx, now.Service, 0)
-	if b := view.Service.Backoff; err == nil && b != nil && b.Failures > 1 {
-		return "", core.Errorf(core.CodeConflict, "the volumes are on node %s, but service %s does not start there: %s",
-			now.To, now.Service, b.Reason).
-			WithHint("correct that, or move them back: instar volume move %s -to %s", now.Service, now.From)
+	for _, service := range now.Services() {
+		view, err := api.Service(ctx, service, 0)
+		if err != nil && !core.IsNotFound(err) {
+			return "", err
+		}
+		if b := view.Service.Backoff; b != nil && b.Failures > 1 {
+			return "", core.Errorf(core.CodeConflict, "the volumes are on node %s, but service %s does not start there: %s",
+				now.To, service, b.Reason).
+				WithHint("correct that, or move them back: instar volume move %s -to %s", now.Service, now.From)
+		}
 	}
-	return "service " + now.Service + " starts on " + now.To, err
+	return "starting " + english.And(now.Services()) + " on " + now.To, nil
 }
 
 // moveText describes a move in its current state.
 func moveText(m *core.VolumeMove) string {
 	switch m.State {
 	case core.VolumeWaiting:
+		if m.Awaits != "" {
+			return "the move to " + m.To + " waits for the end of " + m.Awaits
+		}
 		return fmt.Sprintf("%s of %s copied to %s", table.Size(m.Progress.Copied), table.Size(m.Progress.Total), m.To)
 	case core.VolumeReady:
 		return "the next instance is prepared on " + m.To + ", and the old one stops"

@@ -17,16 +17,13 @@ import (
 // and the newest one that is there goes into the snapshot of the cluster.
 func (s *scheduler) saveVolumes(ctx context.Context, schedule string) (failures error) {
 	services := map[string]bool{}
-	for _, vol := range state.Volumes.All(s.State.View()) {
-		svc, exists := state.Services.Get(s.State.View(), vol.Service)
-		if !exists && vol.Exists() && vol.Source == "" { // the data outlives a deleted service
+	view := s.State.View()
+	for _, vol := range state.Volumes.All(view) {
+		svc, exists := state.Services.Get(view, vol.Service) // the data outlives a deleted service
+		rev, _ := state.Revisions.Get(view, core.RevisionID(vol.Service, svc.Active))
+		_, isDeclared := rev.Spec.Volume(vol.Name)
+		if state.CanSnapshot(view, &vol) && (!exists || isDeclared || state.IsSharedVolume(view, &vol)) {
 			services[vol.Service] = true
-		}
-		rev, _ := state.Revisions.Get(s.State.View(), core.RevisionID(vol.Service, svc.Active))
-		for i := range rev.Spec.Volumes {
-			if v := &rev.Spec.Volumes[i]; v.Name == vol.Name && vol.Exists() && v.Source == "" && v.IsExclusive() {
-				services[vol.Service] = true
-			}
 		}
 	}
 	meta := core.VerbVolumeSnapshot.By(loop.Principal, "for the schedule "+schedule)

@@ -55,8 +55,22 @@ service "copied" {
   }
   volume "with" {
     path        = "with"
-    shared      = true
+    source      = "/srv/with"
     snapshot_by = "freeze"
+  }
+  volume "x-id" {
+    path = "x-id"
+    from = "web/uploads"
+  }
+  volume "x-owner" {
+    path        = "x-owner"
+    from        = "web"
+    snapshot_by = "freeze"
+  }
+  volume "x-source" {
+    path   = "x-source"
+    from   = "web"
+    source = "/srv/x"
   }
 }
 

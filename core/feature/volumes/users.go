@@ -1,0 +1,110 @@
+package volumes
+
+import (
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/state"
+)
+
+// runningTask returns a run of a task that is among the users; empty: none.
+func runningTask(users []state.DataUser) string {
+	for i := range users {
+		if users[i].Run != "" {
+			return users[i].Run
+		}
+	}
+	return ""
+}
+
+// stopUsers stops the next of the started users of some data. Callers end before the services that they call, because
+// their last requests need those. Tasks are not interrupted, and no instance stops before they have ended.
+func (s *step) stopUsers(users []state.DataUser, why string) {
+	if len(users) == 0 || runningTask(users) != "" {
+		return
+	}
+	calls := state.CallsOf(s.tx)
+	for _, user := range users {
+		if user.Desired != core.DesiredRun || user.Interrupted {
+			continue
+		}
+		isCaller := func(other state.DataUser) bool {
+			return calls.Reached(other.Service)[user.Service] && !calls.Reached(user.Service)[other.Service]
+		}
+		if !slices.ContainsFunc(users, isCaller) {
+			user.Interrupted, user.Reason = true, why
+			state.Instances.Put(s.tx, user.ID, user.Instance)
+			s.tx.Describe(core.VerbInstanceReplace, why)
+		}
+	}
+}
+
+// freeData reports whether no instance uses the selected volumes. Otherwise it requests the replacement of their users;
+// the new instances wait for the snapshot or restore.
+func (s *step) freeData(selects func(volume string) bool, why string) bool {
+	users := state.Started(state.DataUsers(s.tx, s.service, selects))
+	svc, exists := state.Services.Get(s.tx, s.service)
+	switch {
+	case len(users) == 0:
+		s.guardData(s.service)
+		return true
+	case state.AnyShares(users), state.IsBeingFilled(s.tx, s.service):
+		s.stopUsers(users, why)
+	case exists && !svc.Deleting && deploy.CurrentRollout(s.tx, s.service) == "": // else they end without a request
+		s.replaceUsers(users, why)
+	}
+	return false
+}
+
+// replaceUsers lets the planner prepare the successors of instances.
+func (s *step) replaceUsers(users []state.DataUser, why string) {
+	for _, user := range users {
+		if user.Run == "" && user.Desired == core.DesiredRun && user.Reason == "" {
+			user.Reason = why
+			state.Instances.Put(s.tx, user.ID, user.Instance)
+			s.tx.Describe(core.VerbInstanceReplace, why)
+		}
+	}
+}
+
+// guardData writes the services of a group and their volumes unchanged. That causes a conflict with a concurrent
+// transaction that starts an instance or a task.
+func (s *step) guardData(service string) {
+	for _, name := range state.VolumeGroup(s.tx, service) {
+		if svc, exists := state.Services.Get(s.tx, name); exists {
+			state.Services.Put(s.tx, name, svc)
+		} else {
+			state.Services.RequireAbsent(s.tx, name)
+		}
+		for id, vol := range state.Volumes.By(s.tx, state.ByService, name) {
+			if state.IsSharedVolume(s.tx, &vol) {
+				state.Volumes.Put(s.tx, id, vol)
+			}
+		}
+	}
+}
+
+// clearBackoff lets services start instances at once, because the cause of their failures may be gone.
+func (s *step) clearBackoff(services []string) {
+	for _, name := range services {
+		if svc, _ := state.Services.Get(s.tx, name); svc.Backoff != nil {
+			svc.Backoff = nil
+			state.Services.Put(s.tx, name, svc)
+		}
+	}
+}
+
+// checkUsersCanStop refuses a restore while a task has the volumes, or another service that has them rolls out.
+func checkUsersCanStop(r state.Reader, restore *core.VolumeRestore) error {
+	if run := runningTask(state.DataUsers(r, restore.Service, restore.Has)); run != "" {
+		return core.Errorf(core.CodeConflict, "task %s uses the volumes of %s", run, restore.Service).
+			WithObject(core.KindTaskRun, run).WithHint("wait for its end, or cancel it with `instar task cancel`")
+	}
+	for _, service := range state.Borrowers(r, restore.Service, restore.Has) {
+		if deploy.CurrentRollout(r, service) != "" {
+			return checkVolumesIdle(r, service)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/soak"
+	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
+)
+
+// A database in a container moves to another engine and back under load, with a container that uses its shared volume.
+func TestVolumeMovesWithDocker(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	dir := t.TempDir()
+	failOn(t, node.BuildPackage(t.Context(), built.repository, "./e2e/ledger", dir+"/"))
+	program, err := os.ReadFile(filepath.Join(dir, "ledger"))
+	failOn(t, err)
+	var engines [2]*dockertest.Engine
+	for i := range engines {
+		engines[i], err = dockertest.StartSparing(context.Background())
+		dockertest.Need(t, err)
+		t.Cleanup(func() { failOn(t, engines[i].Stop()) })
+	}
+	const image = "127.0.0.1:1/ledger:1" // an engine that lacks it asks only its own namespace
+	_, err = engines[0].Import(t.Context(), image, []dockertest.File{{Path: "ledger", Data: program, Mode: 0o755}},
+		`ENTRYPOINT ["/ledger"]`)
+	failOn(t, err)
+	saved, err := engines[0].API.ImageSave(t.Context(), []string{image})
+	failOn(t, err)
+	loaded, err := engines[1].API.ImageLoad(t.Context(), saved)
+	failOn(t, err)
+	_, err = io.Copy(io.Discard, loaded)
+	failOn(t, errors.Join(err, loaded.Close(), saved.Close()))
+	cluster, ctx := neighbours(t, func(o *node.ClusterOptions) {
+		o.Voters, o.Workers = 1, 1
+		o.NodeConfig = func(i int) string {
+			return fmt.Sprintf("compute \"docker\" \"local\" {\n endpoint = %q\n address = %q\n}\n"+
+				"traffic \"proxy\" \"edge%d\" {}\n", engines[i-1].Endpoint, engines[i-1].Address, i)
+		}
+	})
+	m := &moving{maintained: &maintained{members: cluster, ctx: ctx, dir: dir}, t: t}
+	listen, err := node.FreeAddress()
+	failOn(t, err)
+	m.must(t, "apply", "-yes", declare(t, fmt.Sprintf(`service "db" {
+  artifact { source = %[1]q }
+  compute "docker" {
+    command = [":8080", "/data/ledger"]
+    user    = "999"
+  }
+  port "http" { number = 8080 }
+  volume "data" { path = "/data" }
+  volume "exports" {
+    path   = "/exports"
+    shared = true
+  }
+  health "http" {
+    interval = "500ms"
+    failures = 20
+  }
+  route "db" {
+    listen = %[2]q
+    target = "edge1"
+  }
+  rollout {
+    bake = "0s"
+    hold = "3m"
+  }
+}
+service "exporter" {
+  artifact { source = %[1]q }
+  compute "docker" { command = [":8080", "/out/ledger"] }
+  volume "exports" {
+    path = "/out"
+    from = "db"
+  }
+  rollout { bake = "0s" }
+}`, image, listen)))
+	w := &writers{url: "http://" + listen, stop: make(chan struct{})}
+	w.group.Go(func() { w.write("new", false) })
+	w.group.Go(func() { w.write("kept", true) })
+	for range 2 {
+		to := m.Names[1-m.home()]
+		t.Log(m.must(t, "volume", "move", "db", "-to", to, "-yes"))
+		m.awaitOneCopy()
+		if nodes := m.nodesOf("db", "exporter"); !slices.Equal(nodes, []string{to}) {
+			t.Errorf("the containers are on %v, want %s", nodes, to)
+		}
+		before := w.count()
+		m.await(t, "more writes", func() bool { return w.count() > before+20 })
+	}
+	if out := m.must(t, "volume", "snapshot", "db"); !strings.Contains(out, "was frozen") {
+		t.Errorf("the containers were not frozen:\n%s", out)
+	}
+	close(w.stop)
+	w.group.Wait()
+	w.judge(t)
+}
