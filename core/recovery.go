@@ -67,8 +67,6 @@ type Schedule struct {
 	Failing   *Failing `json:"failing,omitempty"`   // since when it fails, and why
 	// Accepted is what its snapshots may lack; nil: nothing. Since LevelGuards.
 	Accepted *AcceptedMissing `json:"accepted,omitempty"`
-	// Encrypt: its files are encrypted to the recovery key. Since level 10.
-	Encrypt bool `json:"encrypt,omitempty"`
 }
 
 // AcceptedMissing is the data that an operator saves in another way, or does not need. A snapshot without it counts as
@@ -81,12 +79,11 @@ type AcceptedMissing struct {
 type SnapshotParts struct {
 	Artifacts bool // what revisions in use run
 	Volumes   bool // the newest snapshot of each service's volumes
-	Encrypt   bool // the whole file, to the recovery key
 }
 
 // Parts are the parts of the schedule's snapshots in addition to the state.
 func (s *Schedule) Parts() SnapshotParts {
-	return SnapshotParts{Artifacts: s.Artifacts, Volumes: s.Volumes, Encrypt: s.Encrypt}
+	return SnapshotParts{Artifacts: s.Artifacts, Volumes: s.Volumes}
 }
 
 // Place returns the URL in a form that is equal for the usual spellings of one directory.
@@ -225,7 +222,7 @@ type Manifest struct {
 	Secrets *SnapshotSecrets `json:"secrets,omitempty"`
 }
 
-// HasVolumes reports whether the snapshot contains data of volumes. It is encrypted only if the whole file is.
+// HasVolumes reports whether the snapshot contains data of volumes. That data is not encrypted.
 func (m *Manifest) HasVolumes() bool {
 	return slices.ContainsFunc(m.Artifacts, func(a SnapshotArtifact) bool { return a.Driver == VolumesDriver })
 }
