@@ -148,6 +148,9 @@ const (
 	VerbTokenRevoke       Verb = "token.revoke"
 )
 
+// VerbAddressRemove removes a floating address.
+const VerbAddressRemove Verb = "address.remove"
+
 // Backups in a restic repository.
 const (
 	VerbBackupAdvance    Verb = "backup.advance" // a transfer has reached its next state

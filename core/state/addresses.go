@@ -61,6 +61,3 @@ func AddressIPs(r Reader) []string {
 	slices.Sort(ips)
 	return ips
 }
-
-// Addresses are the floating addresses.
-var Addresses = register(core.KindAddress, core.LevelResilience, func(v *core.Address) int { return v.Format }, nil)

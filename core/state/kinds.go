@@ -109,6 +109,7 @@ var (
 		})
 	BackupStatuses = register(core.KindBackupStatus, core.LevelResilience,
 		func(v *core.BackupStatus) int { return v.Format }, nil)
+	Addresses  = register(core.KindAddress, core.LevelResilience, func(v *core.Address) int { return v.Format }, nil)
 	Signatures = register(core.KindSignatures, core.LevelApplications,
 		func(v *core.Signatures) int { return v.Format }, nil)
 	SBOMs      = register(core.KindBill, core.LevelApplications, func(v *core.Bill) int { return v.Format }, nil)

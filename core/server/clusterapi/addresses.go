@@ -36,7 +36,7 @@ func (h Addresses) Routes() []route.Route {
 		route.Write(route.Operation{
 			ID: "remove-address", Path: "DELETE /v1/addresses/{address}",
 			Summary: "Remove a floating address",
-			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbServiceApply,
+			Roles:   route.Operators, Scope: route.WholeCluster, Verb: core.VerbAddressRemove,
 		}, func(ctx context.Context, meta core.Meta, in *removeAddressInput) (core.Applied, error) {
 			return h.Commands.RemoveAddress(ctx, meta, in.Address)
 		}),
