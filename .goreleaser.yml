@@ -137,7 +137,7 @@ nfpms:
     section: admin
     bindir: /usr/bin
     suggests: [keepalived] # holds floating addresses
-    recommends: [rsync] # moves volumes between nodes
+    recommends: [rsync, nftables] # for moves of volumes, and for names of services
     contents:
       - src: packaging/instard.service
         dst: /usr/lib/systemd/system/instard.service
