@@ -137,7 +137,7 @@ nfpms:
     section: admin
     bindir: /usr/bin
     suggests: [keepalived] # holds floating addresses
-    recommends: [rsync, nftables] # for moves of volumes, and for names of services
+    recommends: [rsync, nftables, restic] # for moves of volumes, names of services, and backups
     contents:
       - src: packaging/instard.service
         dst: /usr/lib/systemd/system/instard.service

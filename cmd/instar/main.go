@@ -46,7 +46,7 @@ var helpOrder = []string{
 	"service", "task", "run", "scale", "revision", "rollout", "instance", "route", "volume", "certificate",
 	"address", "environment", "source",
 	"policy", "sbom", "advisories", "vulnerabilities", "patch", "drift",
-	"node", "cluster", "driver", "audit", "report", "snapshot", "recovery", "checkpoint",
+	"node", "cluster", "driver", "audit", "report", "backup", "snapshot", "recovery", "checkpoint",
 	"console", "login", "context", "whoami", "token", "secret", "events", "metrics", "debug", "completion", "version",
 }
 

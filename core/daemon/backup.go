@@ -127,3 +127,9 @@ func (s *setup) restore(
 		return core.Receipt{}, core.Errorf(core.CodeUnavailable, "instard ends: %w", context.Cause(s.daemon.ctx))
 	}
 }
+
+// startTransfers sends this node's data to the repository of backups, and fetches it from there.
+func (d *Daemon) startTransfers(context.Context) error {
+	d.background("transfers of backups", d.features.Backup.Backups.Node.Run)
+	return nil
+}

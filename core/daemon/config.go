@@ -55,6 +55,9 @@ type Config struct {
 	// binary.
 	Scanner string
 
+	// Files has the content of the files of this configuration, by name, for backups.
+	Files map[string][]byte
+
 	// StrictLoops is for tests: the daemon ends with an error if a loop of the leader writes a kind that it has not
 	// declared.
 	StrictLoops bool

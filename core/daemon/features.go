@@ -17,7 +17,9 @@ import (
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/feature/volumes"
+	"github.com/instarhq/instar/core/node/backups"
 	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
 // analyses is what the analysis of rollouts needs of this node.
@@ -60,10 +62,15 @@ func (d *Daemon) startFeatures(context.Context) error {
 		},
 		Volumes: volumes.New(d.state, d.engine, now),
 	}
+	transfers := &backups.Worker{
+		Node: d.cfg.Node, ClusterID: d.store.ClusterID, State: d.state, CatchUp: d.current, Access: d.secrets.BackupAccess,
+		Volumes: volumedir.Dir(d.volumesConfig().Dir), ConfigFiles: d.cfg.Files, CacheDir: d.dir.File(datadir.ResticCache),
+		TempDir: d.dir.File(datadir.Scratch), Logger: d.log.Named("backups"),
+	}
 	d.features.Backup, err = backup.New(backup.Config{
 		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
 		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
-		Volumes: d.features.Volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut,
+		Volumes: d.features.Volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut, Transfers: transfers,
 		CatchUp: d.current, Stopping: d.ctx.Done(), Now: now, Wall: d.wall.Now, Logger: d.log,
 	})
 	return err

@@ -52,6 +52,7 @@ func (d *Daemon) parts() []part {
 		{"copies of volumes", memberOnly, d.startVolumeCopies, nil},
 		{"agent", everyNode, d.startAgent, nil},
 		{"floating addresses", memberOnly, d.startAddresses, d.stopAddresses},
+		{"transfers of backups", everyNode, d.startTransfers, nil},
 		{"machine", everyNode, d.startMachine, nil},
 		{"telemetry", everyNode, d.startTelemetry, d.stopTelemetry},
 		{"API", singleOnly, d.startAPI, d.server.Stop},

@@ -167,3 +167,16 @@ func InterruptedAt(r Reader, service string) string {
 	}
 	return ""
 }
+
+// WhyUnavailable says why a node cannot take part in a job; empty: it can. A node that is unreachable counts only if
+// least is NodeUnreachable, and not NodeDown.
+func WhyUnavailable(r Reader, node string, least core.NodeState) string {
+	status, _ := NodeStatuses.Get(r, node)
+	switch {
+	case IsRemoved(r, node) || Nodes.Seq(r, node) == 0:
+		return "node " + node + " is not in the cluster any more"
+	case status.State == core.NodeDown || status.State == least:
+		return "node " + node + " is " + status.Text()
+	}
+	return ""
+}

@@ -263,6 +263,19 @@ groups:
         annotations:
           summary: "{{ $value }} vulnerabilities in running services have exceeded their deadline"
           action: "instar vulnerabilities lists them; patch the services, or accept the vulnerabilities for a while"
+      - alert: InstarBackupFails
+        expr: instar_backup_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The latest job to {{ $labels.action }} backups has failed"
+          action: "instar backup status has the error"
+      - alert: InstarBackupOverdue
+        expr: time() > instar_backup_deadline_timestamp_seconds
+        labels: {severity: critical}
+        annotations:
+          summary: "A complete backup is overdue"
+          action: "instar backup status shows the latest jobs"
       - alert: InstarSnapshotsFail
         expr: instar_snapshot_failing == 1
         for: 10m

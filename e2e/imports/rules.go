@@ -137,6 +137,8 @@ var outerRules = []Rule{
 			"core/decide/calendar", "core/decide/crontab",
 			// Snapshots are inspected and verified offline, like exports of the log.
 			"core/platform/snapshotfile",
+			// A lost cluster has no API that could read its backup.
+			"core/platform/restic", "core/platform/backupindex",
 			// driver install and remove work on the local machine, with or without a daemon.
 			"core/platform/driverhost/lockfile", "core/platform/driverhost/description", "core/daemon/nodeconfig",
 			"core/platform/identity", "core/platform/identity/sso",

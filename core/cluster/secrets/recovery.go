@@ -47,6 +47,13 @@ func (k *Service) Export(ctx context.Context) *core.SnapshotSecrets {
 	if !k.keeps() {
 		return k.exportOfOthers(ctx, out)
 	}
+	return k.ExportTo(ctx, recovery.Recipient)
+}
+
+// ExportTo is Export for any age recipient, on a voter.
+func (k *Service) ExportTo(ctx context.Context, recipient string) *core.SnapshotSecrets {
+	ids := needed(k.cfg.State.View())
+	out := &core.SnapshotSecrets{Values: len(ids)}
 	err := k.fetch(ctx, ids)
 	if missing := len(k.lacks(ids)); missing > 0 {
 		out.Problem = fmt.Sprintf("%d of %d keys are not available", missing, len(ids))
@@ -60,12 +67,12 @@ func (k *Service) Export(ctx context.Context) *core.SnapshotSecrets {
 			keys = append(keys, key.SecretKey)
 		}
 	}
-	out.Sealed, err = sealFor(recovery.Recipient, keys)
+	out.Sealed, err = sealFor(recipient, keys)
 	if err != nil {
 		out.Problem = err.Error()
 		return out
 	}
-	out.Recipient = recovery.Recipient
+	out.Recipient = recipient
 	return out
 }
 

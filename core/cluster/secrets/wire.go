@@ -18,6 +18,7 @@ const (
 	valuesPath      = "/secrets/values"
 	exportPath      = "/secrets/export"
 	certificatePath = "/secrets/certificate"
+	backupPath      = "/secrets/backup"
 	maxBody         = 64 << 20
 )
 
@@ -85,6 +86,10 @@ func (k *Service) handle() {
 		}
 		value, err := k.certificateFor(ctx, peer, in.Host, in.Number)
 		return message{Values: map[string][]byte{in.Host: value}}, err
+	})
+	k.serve("POST "+backupPath, func(ctx context.Context, _ string, in message) (message, error) {
+		value, err := k.openBackupAccess(ctx, in.Number)
+		return message{Values: map[string][]byte{core.BackupSecret: value}}, err
 	})
 }
 

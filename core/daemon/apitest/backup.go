@@ -13,8 +13,10 @@ import (
 	"github.com/instarhq/instar/core/feature/backup"
 	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/feature/backup/recovery"
+	"github.com/instarhq/instar/core/feature/backup/repository"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/node/backups"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/state"
 )
@@ -28,6 +30,7 @@ func (f *Fixture) newBackup(t testing.TB, engine *deploy.Engine, signer note.Sig
 		Signers:  []note.Signer{signer}, Keys: []string{key}, TempDir: t.TempDir(), Now: time.Now,
 	}
 	return backup.Feature{
+		Backups:     &repository.Service{State: f.State, Engine: engine, Node: &backups.Worker{State: f.State}, Now: time.Now},
 		Checkpoints: &checkpoint.Commands{State: f.State, Engine: engine, History: f.Store, Now: time.Now},
 		Snapshots: &snapshot.Service{
 			Repository: &snapshot.Repository{Maker: maker, Patience: bucket.Patience},

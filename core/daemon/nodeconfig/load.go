@@ -50,6 +50,15 @@ func Load(path string) (*Config, error) {
 	return c, nil
 }
 
+// Files returns the content of the files that were read, by their names without the directory.
+func (c *Config) Files() map[string][]byte {
+	files := map[string][]byte{}
+	for name, file := range c.files {
+		files[filepath.Base(name)] = file.Bytes
+	}
+	return files
+}
+
 // FindDataDir returns data_dir of a configuration that may have errors elsewhere; empty: it cannot be read.
 func FindDataDir(path string) string {
 	names, _ := filesOf(path) // Load reports the errors

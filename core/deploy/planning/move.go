@@ -137,3 +137,20 @@ func keepDrainedNodeOpen(r state.Reader, v *rollout.View) {
 		v.Nodes[vol.Node] = node
 	}
 }
+
+// NodeForData returns the best node for the data of a service whose own node is gone, or why there is none.
+func NodeForData(r state.Reader, service string) (node, why string) {
+	svc, _ := state.Services.Get(r, service)
+	targets, request := ComputeTargets(r), place.Request{Count: 1}
+	if revision, runs := state.Revisions.Get(r, core.RevisionID(service, svc.Revision)); runs {
+		request = Request(r, service, revision.Number, 1, &revision.Spec)
+		request.Volumes = nil
+	} else if len(targets) > 0 {
+		request.Driver = targets[0].Driver
+	}
+	places, why := derivedLedger.Of(r).Place(request, targets)
+	if len(places) == 0 {
+		return "", why
+	}
+	return places[0].Node, ""
+}

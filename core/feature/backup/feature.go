@@ -16,9 +16,11 @@ import (
 	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/feature/backup/checkpoint"
 	"github.com/instarhq/instar/core/feature/backup/recovery"
+	"github.com/instarhq/instar/core/feature/backup/repository"
 	"github.com/instarhq/instar/core/feature/backup/restore"
 	"github.com/instarhq/instar/core/feature/backup/snapshot"
 	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/node/backups"
 	"github.com/instarhq/instar/core/platform/bucket"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/server/route"
@@ -38,6 +40,12 @@ type Store interface {
 	Snapshot(ctx context.Context, w io.Writer) (core.TreeHead, error)
 }
 
+// Volumes saves and restores the data of services.
+type Volumes interface {
+	snapshot.VolumeSaver
+	repository.Volumes
+}
+
 // Config configures the feature. All fields are required.
 type Config struct {
 	Node    string
@@ -51,7 +59,8 @@ type Config struct {
 	State     *state.State
 	Store     Store
 	Engine    *deploy.Engine
-	Volumes   snapshot.VolumeSaver
+	Volumes   Volumes
+	Transfers *backups.Worker
 	Artifacts *artifacts.Exchange
 	Secrets   *secrets.Service
 	Scratch   snapshot.Scratch
@@ -66,6 +75,7 @@ type Config struct {
 
 // Feature has the parts of the feature.
 type Feature struct {
+	Backups     *repository.Service
 	Checkpoints *checkpoint.Commands
 	Snapshots   *snapshot.Service
 	Restore     restore.Func
@@ -89,6 +99,10 @@ func New(c Config) (Feature, error) {
 		State: c.State, LoadArtifacts: c.Artifacts.Load, Stopping: c.Stopping,
 	}
 	return Feature{
+		Backups: &repository.Service{
+			State: c.State, Engine: c.Engine, Node: c.Transfers, Secrets: c.Secrets, Volumes: c.Volumes, Maker: maker,
+			Now: c.Wall,
+		},
 		Checkpoints: &checkpoint.Commands{State: c.State, Engine: c.Engine, History: c.Store, Now: c.Now},
 		Snapshots: &snapshot.Service{
 			Repository: &snapshot.Repository{Maker: maker, Scratch: c.Scratch, Patience: bucket.Patience},
@@ -99,12 +113,15 @@ func New(c Config) (Feature, error) {
 	}, nil
 }
 
-// Loops returns the loop over schedules, and the one over the recovery.
-func (f Feature) Loops() []loop.Loop { return []loop.Loop{f.Snapshots.Loop(), recovery.Loop()} }
+// Loops returns the loops over backups, schedules of snapshots, and the recovery.
+func (f Feature) Loops() []loop.Loop {
+	return []loop.Loop{f.Backups.Loop(), f.Snapshots.Loop(), recovery.Loop()}
+}
 
 // Routes returns the operations of all parts.
 func (f Feature) Routes() []route.Route {
-	return slices.Concat(f.Checkpoints.Routes(), f.Snapshots.Routes(), restore.Routes(f.Restore), f.Recovery.Routes())
+	return slices.Concat(f.Checkpoints.Routes(), f.Snapshots.Routes(), restore.Routes(f.Restore), f.Recovery.Routes(),
+		f.Backups.Routes())
 }
 
 // writeState writes the state for a snapshot.

@@ -108,7 +108,7 @@ func checkRename(r state.Reader, id string, old, target *core.Volume) error {
 	case old.Source != "":
 		return core.Errorf(core.CodeUnsupported, "volume %s has the source %s, which instar does not move", id, old.Source).
 			WithObject(core.KindVolume, id).WithHint("declare the same source in the new volume")
-	case old.Arrives != "" && whyUnavailable(r, old.Node, core.NodeUnreachable) != "":
+	case old.Arrives != "" && state.WhyUnavailable(r, old.Node, core.NodeUnreachable) != "":
 		return core.Errorf(core.CodeConflict, "volume %s has moved to node %s, which does not answer", id, old.Node).
 			WithObject(core.KindVolume, id).WithHint("try again when the node is ready")
 	case target.Exists():

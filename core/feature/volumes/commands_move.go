@@ -139,7 +139,7 @@ func newMove(r state.Reader, want planning.Move, now time.Time) (core.VolumeMove
 			return core.VolumeMove{}, err
 		}
 	}
-	if why := whyUnavailable(r, want.From, core.NodeUnreachable); why != "" {
+	if why := state.WhyUnavailable(r, want.From, core.NodeUnreachable); why != "" {
 		return core.VolumeMove{}, core.Errorf(core.CodeConflict, "the data of %s cannot be read: %s", want.Service, why).
 			WithObject(core.KindNode, want.From).WithHint("a volume moves only while its node runs")
 	}
@@ -176,17 +176,4 @@ func volumesOn(r state.Reader, services []string, node string) (names []core.Vol
 		}
 	}
 	return names
-}
-
-// whyUnavailable says why a node cannot take part in a job; empty: it can. A node that is unreachable counts only if
-// least is NodeUnreachable, and not NodeDown.
-func whyUnavailable(r state.Reader, node string, least core.NodeState) string {
-	status, _ := state.NodeStatuses.Get(r, node)
-	switch {
-	case state.IsRemoved(r, node) || state.Nodes.Seq(r, node) == 0:
-		return "node " + node + " is not in the cluster any more"
-	case status.State == core.NodeDown || status.State == least:
-		return "node " + node + " is " + status.Text()
-	}
-	return ""
 }

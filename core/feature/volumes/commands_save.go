@@ -21,16 +21,11 @@ func (f *Feature) SaveVolumes(
 		if err := checkVolumesIdle(tx, service); err != nil {
 			return err
 		}
-		vols, err := findVolumesToSave(tx, service, names)
+		planned, err := f.planSnapshot(tx, meta, service, names)
 		if err != nil {
 			return err
 		}
-		s = f.newVolumeSnapshot(tx, meta, service, vols)
-		rev, _ := state.Revisions.Get(tx, core.RevisionID(service, s.Revision))
-		if !state.VolumesAtRest(tx, service) {
-			way := state.SnapshotWay(tx, &rev.Spec, s.Has)
-			s.Live, s.Frozen = way != core.SnapshotByRestart, way == core.SnapshotByFreeze
-		}
+		s = planned
 		state.VolumeSnapshots.Put(tx, s.ID(), s)
 		return nil
 	})
@@ -40,14 +35,36 @@ func (f *Feature) SaveVolumes(
 	return s, err
 }
 
+// planSnapshot returns the snapshot that SaveVolumes requests.
+func (f *Feature) planSnapshot(
+	r state.Reader, meta core.Meta, service string, names []string,
+) (s core.VolumeSnapshot, err error) {
+	vols, err := findVolumesToSave(r, service, names)
+	if err != nil {
+		return s, err
+	}
+	s = f.newVolumeSnapshot(r, meta, service, vols)
+	rev, _ := state.Revisions.Get(r, core.RevisionID(service, s.Revision))
+	if !state.VolumesAtRest(r, service) {
+		way := state.SnapshotWay(r, &rev.Spec, s.Has)
+		s.Live, s.Frozen = way != core.SnapshotByRestart, way == core.SnapshotByFreeze
+	}
+	return s, nil
+}
+
 // checkVolumesIdle returns an error while a rollout, a snapshot or a restore of the service is in progress.
 func checkVolumesIdle(r state.Reader, service string) error {
+	if id := deploy.CurrentRollout(r, service); id != "" {
+		return core.Errorf(core.CodeConflict, "rollout %s is under way", id).WithObject(core.KindService, service).
+			WithHint("follow it with `instar rollout watch %s`, then try again", id)
+	}
+	return checkNoVolumeJob(r, service)
+}
+
+// checkNoVolumeJob returns an error while a move, a snapshot or a restore of the service is in progress.
+func checkNoVolumeJob(r state.Reader, service string) error {
 	conflict := func(format string, args ...any) *core.Error {
 		return core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindService, service)
-	}
-	if id := deploy.CurrentRollout(r, service); id != "" {
-		return conflict("rollout %s is under way", id).
-			WithHint("follow it with `instar rollout watch %s`, then try again", id)
 	}
 	if move, _ := state.VolumeMoveOf(r, service); move.IsActive() {
 		return conflict("the volumes of %s are moving to node %s", service, move.To).

@@ -40,7 +40,7 @@ func (s *step) advanceMove(m *core.VolumeMove) {
 	}
 	switch {
 	case !done:
-		if why := whyUnavailable(s.tx, m.From, intolerable(m)); why != "" {
+		if why := state.WhyUnavailable(s.tx, m.From, intolerable(m)); why != "" {
 			s.failMove(m, why)
 		}
 	case status.State == core.VolumeReady:
@@ -99,9 +99,9 @@ func (s *step) obstacle(m *core.VolumeMove) string {
 	case m.State == core.VolumeSending && len(state.Started(s.usersOf(m))) > 0:
 		return "an instance has started while the data was copied"
 	}
-	why := whyUnavailable(s.tx, m.To, intolerable(m))
+	why := state.WhyUnavailable(s.tx, m.To, intolerable(m))
 	if m.State == core.VolumeReady {
-		why = cmp.Or(why, whyUnavailable(s.tx, m.From, intolerable(m)))
+		why = cmp.Or(why, state.WhyUnavailable(s.tx, m.From, intolerable(m)))
 	}
 	for _, service := range m.Services() {
 		why = cmp.Or(why, s.obstacleOf(m, service))

@@ -55,7 +55,7 @@ func (s *step) takeStatus(node, job string) (core.VolumeStatus, bool) {
 
 // advanceVolumeSnapshot does the next step of a snapshot, if that can be done now.
 func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
-	if why := whyUnavailable(s.tx, v.Node, core.NodeDown); why != "" && !v.State.Over() {
+	if why := state.WhyUnavailable(s.tx, v.Node, core.NodeDown); why != "" && !v.State.Over() {
 		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(v.Node, s.service, v.Name))
 		s.endVolumeSnapshot(v, core.VolumeFailed, why)
 		return
@@ -125,7 +125,7 @@ func (s *step) advanceRestore(r *core.VolumeRestore) {
 	before := *r
 	reason := ""
 	// Once the node replaces the data, only it knows which data the volumes have. So that step waits for its return.
-	if why := whyUnavailable(s.tx, r.Node, core.NodeDown); why != "" && r.State != core.VolumeRestoring {
+	if why := state.WhyUnavailable(s.tx, r.Node, core.NodeDown); why != "" && r.State != core.VolumeRestoring {
 		state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(r.Node, s.service, r.Name))
 		r.State, r.Failure = core.VolumeFailed, why
 	}
@@ -183,7 +183,9 @@ func (s *step) prune(all []core.VolumeSnapshot) {
 	for _, v := range slices.Backward(all) {
 		kind := kindOf(&v)
 		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
-		if kind != byUser && state.WithLoss(s.tx, v).State == core.VolumeSaved {
+		if v.Transfer != "" { // it is only there for the upload of a backup
+			old = !isBeingSent(s.tx, &v)
+		} else if kind != byUser && state.WithLoss(s.tx, v).State == core.VolumeSaved {
 			newer[kind]++
 		}
 		_, needed := state.RestoreUsing(s.tx, &v)

@@ -31,8 +31,8 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 		}
 	}
 	remedy := "Mount its disk, or copy the data there"
-	if s, there := state.NewestVolumeSnapshot(view, vol.Service); there && s.Has(vol.Name) {
-		remedy = fmt.Sprintf("Mount its disk, or restore it with `instar volume restore %s %s`", vol.Service, s.Name)
+	if command := state.RestoreCommand(view, vol); command != "" {
+		remedy = fmt.Sprintf("Mount its disk, or restore it with `%s`", command)
 	}
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
 		"directory", a.cfg.Node, path, remedy)

@@ -108,6 +108,7 @@ func (f *Finder) OfServices(v *state.View) []core.Risk {
 		sourceRisks(v),
 		taskRisks(v),
 		snapshotRisks(v),
+		backupRisks(v, now),
 		recoveryRisks(v, f.LostSecrets(v)),
 		vulnerabilityRisks(v, now),
 		policyRisks(v, now),

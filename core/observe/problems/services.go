@@ -48,8 +48,8 @@ func serviceRisks(v *state.View) []core.Risk {
 // lostVolumeHint recommends a snapshot only if its data exists.
 func lostVolumeHint(v *state.View, vol *core.Volume) string {
 	empty := "begin with an empty volume: instar volume remove " + vol.ID()
-	if s, there := state.NewestVolumeSnapshot(v, vol.Service); there && s.Has(vol.Name) {
-		return fmt.Sprintf("restore its data with `instar volume restore %s %s`, or %s", vol.Service, s.Name, empty)
+	if command := state.RestoreCommand(v, vol); command != "" {
+		return fmt.Sprintf("restore its data with `%s`, or %s", command, empty)
 	}
 	return "no snapshot in the cluster has its data; to " + empty
 }

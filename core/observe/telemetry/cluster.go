@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/retention"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -21,6 +22,10 @@ var (
 		"1 for the node that manages a cluster-scoped target; 0 with an empty node if there is none. From the leader only.",
 		"kind", "driver", "target", "node")
 
+	backupFailing = gauge("instar_backup_failing",
+		"Whether the latest job of an action (create, check, prune) has failed. From the leader only.", "action")
+	backupDeadline = gauge("instar_backup_deadline_timestamp_seconds",
+		"When a scheduled backup is overdue, unless a complete one is made. From the leader only.")
 	snapshotLast = gauge("instar_snapshot_last_success_timestamp_seconds",
 		"When a schedule's newest snapshot was taken. From the leader only.", "schedule")
 	snapshotBytes = gauge("instar_snapshot_last_size_bytes",
@@ -72,6 +77,14 @@ func (o output) addClusterMetrics(s *Sources) {
 		if sched.Last != nil {
 			o.addTime(snapshotLast, sched.Last.Time, name)
 			o.add(snapshotBytes, float64(sched.Last.Bytes), name)
+		}
+	}
+	if repository, err := state.BackupRepository(view); err == nil {
+		for _, action := range []core.BackupAction{core.BackupCreate, core.BackupCheck, core.BackupPrune} {
+			o.addBool(backupFailing, repository.Failing[action].Error != "", string(action))
+		}
+		if deadline := retention.Deadline(&repository); !deadline.IsZero() {
+			o.addTime(backupDeadline, deadline)
 		}
 	}
 	if drill, done := state.Drills.Get(view, core.DrillObject); done {

@@ -120,6 +120,10 @@ func (c *cluster) fill(nodes, services, instances int) {
 			Volumes: []core.VolumeSpec{{Name: "data", Path: "data", Shared: true}},
 			Tasks:   []core.TaskSpec{{Name: "nightly", Schedule: "0 9 * * *"}},
 		}})
+		state.BackupRepositories.Put(tx, core.BackupRepositoryObject, core.BackupRepository{
+			Format: 1, Schedules: []core.BackupSchedule{{Name: "nightly", At: "@daily", Since: now}},
+			Failing: map[core.BackupAction]core.Failing{core.BackupCheck: {Error: "damaged"}},
+		})
 		state.VolumeSnapshots.Put(tx, "s1/r1", core.VolumeSnapshot{
 			Format: 1, Service: "s1", Name: "r1", Node: "n1", State: core.VolumeSaved, Created: now, Taken: now,
 			Volumes: []core.VolumeCopy{{Name: "data", Bytes: 7}, {Name: "logs", Bytes: 5}},
@@ -260,6 +264,7 @@ func TestFigures(t *testing.T) {
 		`instar_cluster_members{role="voter",state="active"} 3`,
 		`instar_lease_held{driver="ec2",kind="compute",node="n1",target="eu"} 1`,
 		`instar_snapshot_last_success_timestamp_seconds{schedule="daily"} 1.8e+09`,
+		`instar_backup_failing{action="check"} 1`, `instar_backup_failing{action="create"} 0`,
 		`instar_snapshot_failing{schedule="daily"} 0`,
 		`instar_volume_snapshots{service="s1"} 1`, `instar_volume_snapshots_size_bytes{service="s1"} 12`,
 		`instar_volume_snapshot_failing{service="s1"} 1`,

@@ -116,6 +116,9 @@ const Advisories = "advisories"
 // Certificates is the name that the certificates of routes are kept under, in memory: see agent.Certificates.
 const Certificates = "certificates"
 
+// ResticCache is the directory of restic's cache.
+const ResticCache = "restic"
+
 // Freezes is the directory with a lease for each instance that is frozen for a snapshot.
 const Freezes = "freezes"
 

@@ -2,6 +2,7 @@ package snapshotfile
 
 import (
 	"archive/tar"
+	"bufio"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -29,21 +30,30 @@ type Reader struct {
 	Manifest core.Manifest
 	SignedBy []string // names of the trusted keys that have signed the manifest and the head
 
-	zstd *zstd.Decoder
-	tar  *tar.Reader
-	next int // next index in Manifest.Artifacts; -1: the state
-	part *partReader
+	archive io.ReadCloser
+	tar     *tar.Reader
+	next    int // next index in Manifest.Artifacts; -1: the state
+	part    *partReader
 }
 
 // Open reads the manifest and checks its signatures. If trust has keys, at least one of them must have signed,
 // otherwise the error is CodeDenied. If it has none, the origin of the file is not checked. CodeCorrupt: the file is
 // not a snapshot, or it is damaged. CodeUnsupported: it is from a newer version of instar. Close the reader.
 func Open(r io.Reader, trust audit.Trust) (*Reader, error) {
-	decoder, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
-	if err != nil {
-		return nil, fmt.Errorf("snapshot: %w", err)
+	file := bufio.NewReader(r)
+	s := &Reader{archive: io.NopCloser(file), next: -1}
+	start, err := file.Peek(len(manifestName))
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, damaged(err)
 	}
-	s := &Reader{zstd: decoder, tar: tar.NewReader(decoder), next: -1}
+	if string(start) != manifestName { // the file in a backup is not compressed
+		decoder, err := zstd.NewReader(file, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
+		if err != nil {
+			return nil, fmt.Errorf("snapshot: %w", err)
+		}
+		s.archive = decoder.IOReadCloser()
+	}
+	s.tar = tar.NewReader(s.archive)
 	if err := s.begin(trust); err != nil {
 		s.Close()
 		return nil, err
@@ -52,7 +62,7 @@ func Open(r io.Reader, trust audit.Trust) (*Reader, error) {
 }
 
 // Close frees the resources of the Reader. It does not close the file.
-func (s *Reader) Close() { s.zstd.Close() }
+func (s *Reader) Close() { _ = s.archive.Close() }
 
 func (s *Reader) begin(trust audit.Trust) error {
 	text, err := s.small(manifestName, maxManifest)
@@ -152,7 +162,7 @@ func (s *Reader) finish() error {
 	case !errors.Is(err, io.EOF):
 		return damaged(err)
 	}
-	if _, err := io.Copy(io.Discard, s.zstd); err != nil { // the checksum is at the end
+	if _, err := io.Copy(io.Discard, s.archive); err != nil { // the checksum is at the end
 		return damaged(err)
 	}
 	return io.EOF

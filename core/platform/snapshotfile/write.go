@@ -2,6 +2,7 @@ package snapshotfile
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -137,4 +138,23 @@ func (i *interruptible) Write(data []byte) (int, error) {
 		return 0, err
 	}
 	return i.w.Write(data)
+}
+
+// Decompress passes the file that write produces to w as a plain tar archive, which Open reads, too.
+func Decompress(w io.Writer, write func(io.Writer) error) error {
+	from, to := io.Pipe()
+	decoder, err := zstd.NewReader(from, zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return fmt.Errorf("snapshot: %w", err)
+	}
+	defer decoder.Close()
+	copied := make(chan error)
+	go func() {
+		_, err := io.Copy(w, decoder)
+		from.CloseWithError(err)
+		copied <- err
+	}()
+	err = write(to)
+	to.CloseWithError(err)
+	return cmp.Or(err, <-copied)
 }

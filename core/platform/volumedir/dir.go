@@ -176,26 +176,38 @@ func (d Dir) CheckSnapshot(service, name string) error {
 
 // CheckRestore returns an error if a restore cannot succeed, so that the instance need not stop for it.
 func (d Dir) CheckRestore(r *core.VolumeRestore, numbers map[string]int) error {
+	if r.Fetched != "" {
+		return d.checkFetched(r, numbers)
+	}
 	if err := d.CheckSnapshot(r.SnapshotService(), r.Snapshot); err != nil {
 		return err
 	}
 	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
 	var copied []string
 	for _, name := range r.Volumes {
-		path := d.Volume(r.Service, name, numbers[name])
-		if info, err := os.Lstat(path); err == nil && !info.IsDir() {
-			return core.Errorf(core.CodeUnsupported,
-				"%s is a link, which a restore would replace: link or mount its parent directory instead", path)
+		if err := checkReplaceable(d.Volume(r.Service, name, numbers[name])); err != nil {
+			return err
 		}
 		copied = append(copied, filepath.Join(whole, name))
 	}
 	return d.CheckSpace(copied...)
 }
 
+func checkReplaceable(path string) error {
+	if info, err := os.Lstat(path); err == nil && !info.IsDir() {
+		return core.Errorf(core.CodeUnsupported,
+			"%s is a link, which a restore would replace: link or mount its parent directory instead", path)
+	}
+	return nil
+}
+
 // Restore replaces the data of volumes with that of a snapshot. No instance may use the volumes. Each volume has either
 // all of its old data or all of the snapshot's. After a crash, call Restore again. numbers has the current number of
 // each volume.
 func (d Dir) Restore(ctx context.Context, r *core.VolumeRestore, numbers map[string]int) error {
+	if r.Fetched != "" {
+		return d.restoreFetched(ctx, r, numbers)
+	}
 	whole, _ := d.snapshotPaths(r.SnapshotService(), r.Snapshot)
 	for _, name := range r.Volumes {
 		staging := d.stagingPath(r, name)

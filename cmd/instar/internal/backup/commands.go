@@ -1,4 +1,4 @@
-// Package backup saves and restores the state of a cluster: snapshots, the recovery after a restore, and checkpoints.
+// Package backup saves and restores a cluster: backups, snapshots, the recovery after a restore, and checkpoints.
 package backup
 
 import (
@@ -13,5 +13,5 @@ type commands struct{ *ui.UI }
 // Commands returns the commands of this package.
 func Commands(streams *ui.UI) []*cli.Command {
 	u := commands{streams}
-	return []*cli.Command{u.snapshotCommand(), u.recoveryCommand(), u.checkpointCommand()}
+	return []*cli.Command{u.backupCommand(), u.snapshotCommand(), u.recoveryCommand(), u.checkpointCommand()}
 }

@@ -90,6 +90,11 @@ func Open(u *ui.UI, c *cli.Context, sealed *core.SnapshotSecrets) ([]core.Secret
 	if err != nil {
 		return nil, ui.Usage("this is not a recovery key: %v", err)
 	}
+	return Decrypt(sealed, identities)
+}
+
+// Decrypt is Open with the recovery key at hand.
+func Decrypt(sealed *core.SnapshotSecrets, identities []age.Identity) ([]core.SecretKey, error) {
 	r, err := age.Decrypt(bytes.NewReader(sealed.Sealed), identities...)
 	if err != nil {
 		return nil, ui.Denied("the snapshot needs another recovery key: that of %s", sealed.Recipient)

@@ -172,7 +172,11 @@ func (n *Node) replace(
 		if err != nil {
 			return nil, err
 		}
-		ops = slices.Concat(ops, moved, paused)
+		backups, err := pauseBackups(ctx, snapshot)
+		if err != nil {
+			return nil, err
+		}
+		ops = slices.Concat(ops, moved, paused, backups)
 		recovery := core.Recovery{Format: core.Format, Since: time.Now().UTC().Round(0), Rebuild: rebuild}
 		recovery.Tokens, err = cluster.CountRestoredTokens(ctx, snapshot, ops)
 		if err != nil {

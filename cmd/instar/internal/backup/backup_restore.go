@@ -1,0 +1,61 @@
+package backup
+
+import (
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
+	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/api/client"
+)
+
+func (u commands) backupRestoreCommand() *cli.Command {
+	return &cli.Command{
+		Name: "restore", Usage: "restore the data of a service, or with -all a lost cluster", ArgsUsage: "[SERVICE]",
+		Description: "The current data of the service is saved as a snapshot first.\n\n" +
+			"Examples:\n  instar backup restore db -from 2026-12-24\n" +
+			"  instar backup restore -all -repository s3:https://store.example/backups -password-file password",
+		Flags: slices.Concat([]cli.Flag{
+			fromFlag(),
+			&cli.StringFlag{Name: "node", Usage: "the `NODE` that gets the data if its own one is gone"},
+			&cli.StringFlag{Name: "as", Usage: "give the data to another `SERVICE`, which you can apply afterwards"},
+			&cli.BoolFlag{Name: "all", Usage: "on an empty node: restore the cluster, its secrets and all data"},
+			&cli.StringFlag{Name: "repository", Usage: "with -all: the `ADDRESS` of the repository"},
+			&cli.BoolFlag{Name: "without-secrets", Usage: "with -all: do not restore the secrets; you must set them again"},
+			ui.YesFlag(),
+		}, accessFlags(), jobFlags()),
+		Action: connect.Action(u.backupRestore),
+	}
+}
+
+func (u commands) backupRestore(c *cli.Context, api *client.Client) error {
+	if c.Bool("all") {
+		return u.restoreSite(c, api)
+	}
+	if slices.ContainsFunc([]string{"repository", "password-file", "env-file", "without-secrets"}, c.IsSet) {
+		return ui.Usage("only -all opens a repository; a service is restored from that of the cluster")
+	}
+	service, err := ui.OneArgument(c, "service")
+	if err != nil {
+		return err
+	}
+	how := core.BackupRestoreRequest{
+		From: backupChoice(c.String("from")), Node: c.String("node"), As: c.String("as"), Plan: true,
+	}
+	plan, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
+	if err != nil {
+		return err
+	}
+	for _, t := range plan.Transfers {
+		u.Say("%s on node %s gets the data of %s (%s)\n", t.Text(), t.Node, localTime(t.Taken), table.Size(t.Bytes))
+	}
+	if err := u.Confirm(c, "Restore "+plan.Service+" from backup "+plan.Backup+"?"); err != nil {
+		return err
+	}
+	how.From, how.Plan = plan.Backup, false
+	job, err := api.RestoreFromBackup(c.Context, connect.Write(c), service, how)
+	return u.followJob(c, api, job, err)
+}

@@ -1,0 +1,92 @@
+// Package retention decides when a backup is due, and which backups have expired. restic's own policies would judge
+// each part of a backup by itself.
+package retention
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/crontab"
+)
+
+// Expired returns the names of the backups that their schedules do not keep. backups has the newest first. Those
+// without a schedule stay.
+//
+// A backup that lacks something never displaces one that has it. So the rules apply to all backups, again to the
+// complete ones, and again to those that have what the newest one lacks.
+func Expired(schedules []core.BackupSchedule, backups []core.BackupSummary) (names []string) {
+	for _, s := range schedules {
+		own := where(backups, func(b core.BackupSummary) bool { return b.Schedule == s.Name })
+		zone, err := time.LoadLocation(s.Zone)
+		if err != nil || len(own) == 0 || s.Keep == (core.BackupKeep{}) {
+			continue
+		}
+		kept := slices.Concat(keep(s.Keep, zone, own),
+			keep(s.Keep, zone, where(own, func(b core.BackupSummary) bool { return len(b.Lacks) == 0 })))
+		for _, what := range own[0].Lacks {
+			having := where(own, func(b core.BackupSummary) bool { return !slices.Contains(b.Lacks, what) })
+			kept = append(kept, keep(s.Keep, zone, having)...)
+		}
+		for _, b := range own {
+			if !slices.Contains(kept, b.Name) {
+				names = append(names, b.Name)
+			}
+		}
+	}
+	return names
+}
+
+func where(all []core.BackupSummary, passes func(core.BackupSummary) bool) []core.BackupSummary {
+	return slices.DeleteFunc(slices.Clone(all), func(b core.BackupSummary) bool { return !passes(b) })
+}
+
+// keep returns the names of the backups that one of the rules keeps.
+func keep(k core.BackupKeep, zone *time.Location, backups []core.BackupSummary) (names []string) {
+	left := [...]int{k.Last, k.Daily, k.Weekly, k.Monthly, k.Yearly}
+	var previous [len(left)]string
+	for _, b := range backups {
+		at := b.Time.In(zone)
+		periods := [...]string{
+			b.Name, at.Format(time.DateOnly), fmt.Sprint(at.ISOWeek()), at.Format("2006-01"), at.Format("2006"),
+		}
+		for rule, period := range periods {
+			if left[rule] > 0 && period != previous[rule] {
+				left[rule]--
+				names = append(names, b.Name)
+			}
+		}
+		previous = periods
+	}
+	return names
+}
+
+// Next returns when a schedule begins its next backup. If times were missed, that has passed, and one backup makes up
+// for all of them. Zero: the schedule is not valid.
+func Next(s *core.BackupSchedule) time.Time { return firstAfter(s, s.Began) }
+
+func firstAfter(s *core.BackupSchedule, at time.Time) time.Time {
+	times, err := crontab.ParseSchedule(s.At, s.Zone)
+	if err != nil {
+		return time.Time{}
+	}
+	if at.Before(s.Since) {
+		at = s.Since
+	}
+	return times.Next(at)
+}
+
+// grace is the time that a backup may take before it is overdue.
+const grace = 6 * time.Hour
+
+// Deadline returns when a backup is overdue, unless a complete one is made; zero: there is no schedule.
+func Deadline(r *core.BackupRepository) (deadline time.Time) {
+	for i := range r.Schedules {
+		due := firstAfter(&r.Schedules[i], r.Complete)
+		if !due.IsZero() && (deadline.IsZero() || due.Add(grace).Before(deadline)) {
+			deadline = due.Add(grace)
+		}
+	}
+	return deadline
+}

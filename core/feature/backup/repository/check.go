@@ -1,0 +1,40 @@
+package repository
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// check lets restic verify the repository. It also looks for the parts of each backup, because restic does not know
+// that they belong together.
+func (r *runner) check(ctx context.Context, job *core.BackupJob) error {
+	repository, catalog, err := r.list(ctx)
+	if err == nil {
+		err = repository.Check(ctx, job.Percent)
+	}
+	if err != nil {
+		return err
+	}
+	own := catalog.Backups(r.Node.ClusterID())
+	for _, summary := range own {
+		backup, err := backupindex.Read(ctx, repository, summary.Name)
+		if err != nil {
+			return err
+		}
+		_, ids := catalog.Snapshots(backup.Name)
+		for _, part := range backup.Parts {
+			if !slices.ContainsFunc(ids, func(id string) bool { return strings.HasPrefix(id, part.Snapshot) }) {
+				return core.Errorf(core.CodeCorrupt, "backup %s has lost the %s", backup.Name, part.Text()).
+					WithHint("make a new backup, then: instar backup remove %s", backup.Name)
+			}
+		}
+	}
+	job.Result = fmt.Sprintf("no errors in %s; %d %% of the data was read", english.Count(len(own), "backup"), job.Percent)
+	return nil
+}

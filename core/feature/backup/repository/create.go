@@ -1,0 +1,191 @@
+package repository
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/feature/backup/snapshot"
+	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// create makes a backup. It returns both the backup and an error if that is saved, but lacks something.
+func (r *runner) create(ctx context.Context, job *core.BackupJob) (*core.Backup, error) {
+	err := r.write(ctx, func(tx *state.Tx) error {
+		current, _ := state.BackupJobs.Get(tx, job.Name)
+		if current.IsRunning() && len(transfersOf(tx, job.Name)) == 0 {
+			state.BackupJobs.Put(tx, job.Name, current) // conflicts with a cancellation
+			for _, t := range planBackup(tx, job.Name) {
+				state.BackupTransfers.Put(tx, t.ID(), t)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	transfers, err := r.runTransfers(ctx, job)
+	if err != nil {
+		return nil, err
+	}
+	if len(transfers) == 0 {
+		return nil, errors.New("the job was cancelled")
+	}
+	repository, secret, err := r.Node.Open(ctx)
+	if err == nil {
+		err = r.confirmParts(ctx, repository, job.Name, transfers)
+	}
+	if err != nil {
+		return nil, err
+	}
+	backup, added := newIndex(job, transfers)
+	backup.Omitted = excludedVolumes(r.State.View())
+	index, err := r.saveIndex(ctx, repository, &secret, backup)
+	if err != nil {
+		return nil, err
+	}
+	job.Result = fmt.Sprintf("backup %s is saved: %.1f MiB, of which %.1f MiB are new", job.Name,
+		float64(backup.Bytes)/(1<<20), float64(min(added+index.Added, backup.Bytes))/(1<<20))
+	if len(backup.Missing) == 0 {
+		return backup, nil
+	}
+	var gaps []string
+	for _, gap := range backup.Missing {
+		gaps = append(gaps, gap.What+": "+gap.Reason)
+	}
+	return backup, fmt.Errorf("backup %s is saved, but lacks %s", job.Name, strings.Join(english.Shorten(gaps, 5), "; "))
+}
+
+// confirmParts fails the transfers that have gone into another copy of a directory than that of this node.
+func (r *runner) confirmParts(
+	ctx context.Context, repo *restic.Repository, name string, all []core.BackupTransfer,
+) error {
+	isForeign := func(t core.BackupTransfer) bool { return t.Node != r.Node.Node && t.Snapshot != "" }
+	if !filepath.IsAbs(repo.Address) || !slices.ContainsFunc(all, isForeign) {
+		return nil
+	}
+	catalog, err := backupindex.List(ctx, repo)
+	_, parts := catalog.Snapshots(name)
+	for i, t := range all {
+		if isForeign(t) && !slices.ContainsFunc(parts, func(id string) bool { return strings.HasPrefix(id, t.Snapshot) }) {
+			all[i].Failure = fmt.Sprintf("%s is not the same directory on the nodes %s and %s",
+				repo.Address, t.Node, r.Node.Node)
+		}
+	}
+	return err
+}
+
+// newIndex returns the index for ended transfers, and the bytes that they have added to the repository.
+func newIndex(job *core.BackupJob, transfers []core.BackupTransfer) (b *core.Backup, added int64) {
+	b = &core.Backup{Format: core.Format}
+	b.Name, b.Time, b.Schedule = job.Name, job.Created, job.Schedule
+	for _, t := range transfers {
+		switch {
+		case t.Failure != "":
+			for _, what := range t.Contents() {
+				lack(b, what, t.Failure)
+			}
+		case t.Snapshot != "":
+			b.Parts, b.Bytes, added = append(b.Parts, t.BackupPart), b.Bytes+t.Bytes, added+t.Added
+			if t.Service != "" && !slices.Contains(b.Services, t.Service) {
+				b.Services = append(b.Services, t.Service)
+			}
+		}
+	}
+	return b, added
+}
+
+func lack(b *core.Backup, what, why string) {
+	b.Missing = append(b.Missing, core.BackupGap{What: what, Reason: why})
+	if !slices.Contains(b.Lacks, what) {
+		b.Lacks = append(b.Lacks, what)
+	}
+}
+
+// saveIndex completes an index, and saves it with the state.
+func (r *runner) saveIndex(
+	ctx context.Context, repository *restic.Repository, secret *backupindex.Secret, b *core.Backup,
+) (saved restic.Summary, err error) {
+	dir := filepath.Join(r.Maker.TempDir, "index")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return saved, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }() // the next start deletes it, too
+	if err := r.writeState(ctx, filepath.Join(dir, backupindex.StateFile), secret.Recipient, b); err != nil {
+		return saved, err
+	}
+	index, err := json.MarshalIndent(b, "", "  ")
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, backupindex.IndexFile), append(index, '\n'), 0o600),
+		os.WriteFile(filepath.Join(dir, backupindex.KeyFile), secret.LockedKey, 0o600))
+	if err != nil {
+		return saved, err
+	}
+	saved, err = repository.Backup(ctx, restic.Source{
+		Dir: dir, Paths: []string{backupindex.IndexFile, backupindex.StateFile, backupindex.KeyFile},
+		Host: b.Cluster, Tags: backupindex.Tags(&b.BackupSummary),
+	})
+	if err == nil {
+		r.recent.Store(&recentIndex{address: repository.Address, backup: *b})
+	}
+	return saved, err
+}
+
+// writeState writes the snapshot file of a backup, and notes in the index what that has and lacks.
+func (r *runner) writeState(ctx context.Context, path, recipient string, b *core.Backup) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	maker := r.Maker
+	maker.Artifacts = notingExporter{Artifacts: maker.Artifacts, inUse: state.Artifacts(r.State.View()), backup: b}
+	maker.Secrets = func(ctx context.Context) *core.SnapshotSecrets { return r.Secrets.ExportTo(ctx, recipient) }
+	var manifest core.Manifest
+	err = snapshotfile.Decompress(file, func(w io.Writer) (err error) {
+		manifest, err = maker.Write(ctx, w, core.SnapshotParts{Artifacts: true})
+		return err
+	})
+	size, _ := file.Seek(0, io.SeekCurrent) // only shown
+	if err := errors.Join(err, file.Close()); err != nil {
+		return err
+	}
+	b.Cluster, b.ClusterID, b.Records, b.Bytes = manifest.Cluster, manifest.ClusterID, manifest.Head.Size, b.Bytes+size
+	if lost := r.Secrets.LostNames(r.State.View()); len(lost) > 0 {
+		lack(b, "secrets", "no voter has given the keys of "+english.Some(lost, 5))
+	} else if len(manifest.Secrets.Sealed) == 0 {
+		lack(b, "secrets", manifest.Secrets.Problem)
+	}
+	return nil
+}
+
+// notingExporter notes the artifacts that a backup does not get. It is incomplete only without one that is in use, and
+// whose driver can export it.
+type notingExporter struct {
+	snapshot.Artifacts
+	inUse  state.ArtifactSet
+	backup *core.Backup
+}
+
+func (n notingExporter) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
+	err := n.Artifacts.Export(ctx, driver, digest, w)
+	if err == nil {
+		return nil
+	}
+	why := fmt.Sprintf("%.19s of %s: %v", digest, driver, err)
+	if _, isUsed := n.inUse[driver][digest]; isUsed && core.CodeOf(err) != core.CodeUnsupported {
+		lack(n.backup, "artifacts", why)
+	} else {
+		n.backup.Omitted = append(n.backup.Omitted, core.BackupGap{What: "artifacts", Reason: why})
+	}
+	return err
+}

@@ -1,0 +1,86 @@
+package repository
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// dataVolumes returns the volumes with data that services write, also those of deleted services. A shared source has
+// no object, so it gets one here, with the node of one of its instances.
+func dataVolumes(r state.Reader) (all []core.Volume) {
+	for _, vol := range state.Volumes.All(r) {
+		if vol.Exists() {
+			all = append(all, vol)
+		}
+	}
+	for name, svc := range state.Services.All(r) {
+		revision, _ := state.Revisions.Get(r, core.RevisionID(name, svc.Active))
+		for _, v := range revision.Spec.Volumes {
+			if v.StaysOnNode() || v.ReadOnly {
+				continue
+			}
+			shared := core.Volume{Service: name, Name: v.Name, Source: v.Source}
+			for id, inst := range state.Instances.By(r, state.ByService, name) {
+				status, _ := state.InstanceStatuses.Get(r, id)
+				if inst.Revision == svc.Active && status.Phase == core.InstanceRunning &&
+					state.WhyUnavailable(r, inst.Node, core.NodeUnreachable) == "" {
+					shared.Node = inst.Node
+				}
+			}
+			all = append(slices.DeleteFunc(all, func(old core.Volume) bool { return old.ID() == shared.ID() }), shared)
+		}
+	}
+	return all
+}
+
+// planBackup returns the transfers of a backup. Those that cannot work have failed already.
+func planBackup(r state.Reader, job string) (all []core.BackupTransfer) {
+	stored, _ := state.BackupRepository(r)
+	add := func(part core.BackupPart, failure string) {
+		t := core.BackupTransfer{
+			Format: core.Format, Job: job, Number: len(all) + 1, BackupPart: part, State: core.TransferWaiting,
+		}
+		if failure != "" {
+			t.State, t.Failure = core.TransferFailed, failure
+		}
+		all = append(all, t)
+	}
+	for name := range state.Nodes.All(r) {
+		if !state.IsRemoved(r, name) {
+			add(core.BackupPart{Node: name}, "")
+		}
+	}
+	for _, vol := range dataVolumes(r) {
+		part := core.BackupPart{Node: vol.Node, Service: vol.Service, Volumes: []string{vol.Name}, Source: vol.Source}
+		sibling := slices.IndexFunc(all, func(t core.BackupTransfer) bool {
+			return t.IsManaged() && t.Service == vol.Service && t.Node == vol.Node
+		})
+		switch {
+		case stored.Excludes(vol.ID()):
+		case strings.HasPrefix(vol.Source, core.EngineVolume):
+			add(part, "only the container engine can read it; save it in another way, and exclude it")
+		case vol.Node == "":
+			part.Node = "-"
+			add(part, "no instance runs that shows which node has "+vol.Source)
+		case part.IsManaged() && sibling >= 0:
+			all[sibling].Volumes = append(all[sibling].Volumes, vol.Name)
+		default:
+			add(part, "")
+		}
+	}
+	return all
+}
+
+// excludedVolumes returns what a backup omits on purpose.
+func excludedVolumes(r state.Reader) (gaps []core.BackupGap) {
+	stored, _ := state.BackupRepository(r)
+	for _, vol := range dataVolumes(r) {
+		if stored.Excludes(vol.ID()) {
+			gaps = append(gaps, core.BackupGap{What: "volume " + vol.ID(), Reason: "it is excluded"})
+		}
+	}
+	return gaps
+}

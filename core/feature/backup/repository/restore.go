@@ -1,0 +1,136 @@
+package repository
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+)
+
+// Restore requests that the volumes of a service get their data from a backup. The node fetches it while the service
+// runs. Then the current data is saved as a snapshot, and replaced.
+func (s *Service) Restore(
+	ctx context.Context, meta core.Meta, service string, want core.BackupRestoreRequest,
+) (view core.BackupJobView, err error) {
+	job := s.newJob(meta, core.BackupRestore)
+	job.Service = cmp.Or(want.As, service)
+	if err := core.CheckName("service", job.Service); err != nil {
+		return view, err
+	}
+	backup, err := s.open(ctx, want.From, service)
+	if err != nil {
+		return view, err
+	}
+	job.Backup = backup.Name
+	parts := slices.DeleteFunc(slices.Clone(backup.Parts), func(p core.BackupPart) bool {
+		return p.Service != service || !p.IsManaged()
+	})
+	if len(parts) == 0 && !want.IfMissing {
+		return view, core.Errorf(core.CodeUnsupported, "the volumes of %s in backup %s have a source, which instar "+
+			"does not change", service, backup.Name).WithHint("fetch their files: instar backup files volumes/%s", service)
+	}
+	view.BackupJob = job
+	for i, part := range parts {
+		t := core.BackupTransfer{
+			Format: core.Format, Job: job.Name, Number: i + 1, BackupPart: part, State: core.TransferWaiting,
+			IfMissing: want.IfMissing,
+		}
+		t.Service = job.Service
+		if err := s.State.Rehearse(func(tx *state.Tx) error { return s.planFetch(tx, &job, &t, want.Node) }); err != nil {
+			return view, err
+		}
+		if len(t.Volumes) > 0 {
+			view.Transfers = append(view.Transfers, t)
+		}
+	}
+	if want.Plan {
+		return view, checkBegin(s.State.View(), &job)
+	}
+	return s.request(ctx, meta, job, view.Transfers...)
+}
+
+// planFetch chooses the volumes and the node of a transfer, and returns why its restore would be refused. tx is not
+// committed.
+func (s *Service) planFetch(tx *state.Tx, job *core.BackupJob, t *core.BackupTransfer, asked string) (err error) {
+	t.Volumes = slices.DeleteFunc(slices.Clone(t.Volumes), func(name string) bool {
+		vol, _ := state.Volumes.Get(tx, core.VolumeID(t.Service, name))
+		return t.IfMissing && (!vol.Exists() || vol.Source != "")
+	})
+	if len(t.Volumes) == 0 {
+		return nil
+	}
+	t.Node, err = chooseNode(tx, t, asked)
+	if err != nil {
+		return err
+	}
+	_, err = s.Volumes.RestoreFetched(tx, core.Meta{}, job.Backup, t)
+	if busy, _ := core.AsError(err); busy != nil && busy.Code == core.CodeUnavailable {
+		if t.IfMissing {
+			return nil
+		}
+		busy.Code = core.CodeConflict // the operator decides whether to replace the data afterwards
+	}
+	return err
+}
+
+// chooseNode returns the node that has the volumes, or else the other ones of their service. If that is gone, it
+// returns the node that was asked for, or the best one.
+func chooseNode(r state.Reader, t *core.BackupTransfer, asked string) (string, error) {
+	current := ""
+	for _, vol := range state.Volumes.By(r, state.ByService, t.Service) {
+		if vol.Exists() && state.Nodes.Seq(r, vol.Node) != 0 && (current == "" || slices.Contains(t.Volumes, vol.Name)) {
+			current = vol.Node
+		}
+	}
+	if state.IsRemoved(r, current) {
+		return "", core.Errorf(core.CodeUnavailable, "node %s is being removed", current).WithHint("try again in a moment")
+	}
+	why := state.WhyUnavailable(r, cmp.Or(current, asked), core.NodeUnreachable)
+	switch {
+	case current != "" && why != "":
+		return "", core.Errorf(core.CodeConflict, "the data of %s is on its node, and %s", t.Service, why).
+			WithObject(core.KindNode, current).
+			WithHint("if it is lost for good, and is off: instar cluster remove %s -wait; then restore again", current)
+	case current != "" && asked != "" && asked != current && !t.IfMissing:
+		return "", core.Errorf(core.CodeConflict, "the volumes of %s are on node %s, which runs", t.Service, current).
+			WithHint("restore without -node; `instar volume move %s -to %s` moves them", t.Service, asked)
+	case current != "":
+		return current, nil
+	case asked != "" && why != "":
+		return "", core.Errorf(core.CodeConflict, "node %q is not a ready node of the cluster", asked).
+			WithHint("`instar node list` lists the nodes")
+	case asked != "":
+		return asked, nil
+	}
+	node, why := planning.NodeForData(r, t.Service)
+	if node == "" {
+		return "", core.Errorf(core.CodeConflict, "no node can run service %s: %s", t.Service, why).
+			WithHint("add a node that can, or name one for the data: -node NODE")
+	}
+	return node, nil
+}
+
+// restore runs the transfers of a restore.
+func (r *runner) restore(ctx context.Context, job *core.BackupJob) error {
+	transfers, err := r.runTransfers(ctx, job)
+	for _, t := range transfers {
+		switch {
+		case t.Failure != "":
+			err = errors.Join(err, fmt.Errorf("%s is not restored: %s", t.Text(), t.Failure))
+		case t.Snapshot != "":
+			job.Result = fmt.Sprintf("%s has the data of backup %s on node %s", job.Service, job.Backup, t.Node)
+			if restore, _ := state.VolumeRestores.Get(r.State.View(), t.Service); restore.Saved != "" && !t.IfMissing {
+				job.Result += fmt.Sprintf("; to undo that: instar volume restore %s %s", t.Service, restore.Saved)
+			}
+		}
+	}
+	if err == nil && job.Result == "" {
+		job.Result = job.Service + " has no volume to restore"
+	}
+	return err
+}

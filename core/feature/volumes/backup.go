@@ -1,0 +1,68 @@
+package volumes
+
+import (
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// SaveForTransfer requests the snapshot that a backup sends, and returns its name. A freeze does not wait for a
+// rollout, because a canary can take days. CodeUnavailable: other work on the volumes must end first.
+func (f *Feature) SaveForTransfer(tx *state.Tx, meta core.Meta, t *core.BackupTransfer) (string, error) {
+	s, err := f.planSnapshot(tx, meta, t.Service, t.Volumes)
+	if err == nil {
+		err = checkTurn(tx, t.Service, s.Frozen)
+	}
+	if err != nil {
+		return "", err
+	}
+	s.Transfer = t.ID()
+	state.VolumeSnapshots.Put(tx, s.ID(), s)
+	return s.Name, nil
+}
+
+// RestoreFetched is RestoreVolumes for data that a node has fetched from a backup, and returns the name of the restore.
+// While no instance runs, it does not wait for a rollout, which may itself wait for the data. It writes nothing if it
+// returns CodeUnavailable; after another error, tx must not be committed.
+func (f *Feature) RestoreFetched(tx *state.Tx, meta core.Meta, backup string, t *core.BackupTransfer) (string, error) {
+	if err := checkTurn(tx, t.Service, state.VolumesAtRest(tx, t.Service)); err != nil {
+		return "", err
+	}
+	if err := checkUsersCanStop(tx, &core.VolumeRestore{Service: t.Service, Volumes: t.Volumes}); err != nil {
+		return "", asBusy(err)
+	}
+	from := core.VolumeSnapshot{Service: t.Service, Name: backup, Node: t.Node, State: core.VolumeSaved}
+	for _, name := range t.Volumes {
+		from.Volumes = append(from.Volumes, core.VolumeCopy{Name: name})
+	}
+	if node := nodeAfterMove(tx, &from); node != "" {
+		return "", core.Errorf(core.CodeConflict, "the volumes of %s have moved to node %s", t.Service, node).
+			WithHint("restore again")
+	}
+	restore, _, err := f.restoreTo(tx, meta, &from, nil, nil)
+	if err != nil {
+		return "", err
+	}
+	restore.Fetched = t.Name()
+	state.VolumeRestores.Put(tx, t.Service, restore)
+	return restore.Name, nil
+}
+
+func checkTurn(r state.Reader, service string, despiteRollout bool) error {
+	if despiteRollout {
+		return asBusy(checkNoVolumeJob(r, service))
+	}
+	return asBusy(checkVolumesIdle(r, service))
+}
+
+func asBusy(err error) error {
+	if conflict, is := core.AsError(err); is {
+		conflict.Code = core.CodeUnavailable
+	}
+	return err
+}
+
+// isBeingSent reports whether a backup still needs its snapshot.
+func isBeingSent(r state.Reader, s *core.VolumeSnapshot) bool {
+	t, _ := state.BackupTransfers.Get(r, s.Transfer)
+	return t.Local == s.Name && !t.State.Over()
+}

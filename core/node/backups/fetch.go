@@ -1,0 +1,67 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+)
+
+// fetch writes a part beside the volumes, while their service runs. The part keeps the volumes that must be restored.
+func (w *Worker) fetch(ctx context.Context, r *restic.Repository, t *core.BackupTransfer, part *core.BackupPart) error {
+	part.Volumes = slices.DeleteFunc(slices.Clone(t.Volumes), func(name string) bool {
+		return t.IfMissing && w.hasData(t.Service, name)
+	})
+	if len(part.Volumes) == 0 {
+		part.Snapshot = ""
+		return nil
+	}
+	// Other files keep their zeros, because a database reserves space with them.
+	hasHoles := t.OnDisk < t.Bytes-t.Bytes/100
+	leavesHoles, needs := hasHoles && r.CanRestoreSparse(ctx), t.Bytes
+	if leavesHoles {
+		needs = t.OnDisk
+	}
+	return w.Volumes.Fetch(t.Name(), needs, func(dir string) error {
+		defer w.reportProgress(ctx, t, func() (int64, int64) {
+			written, _ := volumedir.Size(dir) // restic 0.14 reports none
+			return written, needs
+		})()
+		if err := r.Restore(ctx, t.Snapshot, dir, leavesHoles); err != nil || !hasHoles || leavesHoles {
+			return err
+		}
+		return volumedir.DigHoles(ctx, dir)
+	})
+}
+
+func (w *Worker) hasData(service, name string) bool {
+	vol, _ := state.Volumes.Get(w.State.View(), core.VolumeID(service, name))
+	_, err := os.Lstat(w.Volumes.Volume(service, name, vol.Number))
+	return vol.Node == w.Node && !errors.Is(err, fs.ErrNotExist)
+}
+
+// removeFetched deletes the fetched data that no transfer and no restore needs.
+func (w *Worker) removeFetched(ctx context.Context, view func() *state.View) {
+	all := w.Volumes.AllFetched()
+	if len(all) == 0 || persist(ctx, w.CatchUp) != nil {
+		return
+	}
+	v, needed := view(), map[string]bool{}
+	for _, t := range state.BackupTransfers.By(v, state.ByNode, w.Node) {
+		needed[t.Name()] = true
+	}
+	for _, restore := range state.VolumeRestores.By(v, state.ByNode, w.Node) {
+		needed[restore.Fetched] = needed[restore.Fetched] || !restore.State.Over()
+	}
+	for _, name := range slices.DeleteFunc(all, func(name string) bool { return needed[name] }) {
+		if err := w.Volumes.RemoveFetched(name); err != nil {
+			w.Logger.Warn("cannot delete data that was fetched from a backup", "transfer", name, "error", err)
+		}
+	}
+}

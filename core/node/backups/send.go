@@ -1,0 +1,85 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+)
+
+// send saves a part in the repository, and completes its description.
+func (w *Worker) send(ctx context.Context, r *restic.Repository, t *core.BackupTransfer, part *core.BackupPart) error {
+	var done, total atomic.Int64
+	source := restic.Source{
+		Host: w.Node, Tags: backupindex.PartTags(w.ClusterID(), t.Job, part),
+		Progress: func(d, t int64) {
+			done.Store(d)
+			total.Store(t)
+		},
+	}
+	switch {
+	case part.IsManaged():
+		source.Dir, source.Paths = w.Volumes.InSnapshot(t.Service, t.Local, ""), t.Volumes
+	case part.Source != "":
+		dir, err := w.findSource(part)
+		if err != nil {
+			return err
+		}
+		part.Directory, part.Taken = filepath.Base(dir), time.Now().UTC().Round(0)
+		source.Dir, source.Paths, source.Live = filepath.Dir(dir), []string{part.Directory}, true
+	case len(w.ConfigFiles) == 0:
+		return nil
+	default:
+		source.Dir, part.Taken = filepath.Join(w.TempDir, "configuration"), time.Now().UTC().Round(0)
+		defer func() { _ = os.RemoveAll(source.Dir) }() // the next start deletes it, too
+		if err := w.writeConfig(&source); err != nil {
+			return err
+		}
+	}
+	defer w.reportProgress(ctx, t, func() (int64, int64) { return done.Load(), total.Load() })()
+	saved, err := r.Backup(ctx, source)
+	part.Snapshot, part.Files, part.Bytes, part.Added = saved.ID, saved.Files, saved.Bytes, saved.Added
+	return err
+}
+
+// writeConfig writes the configuration that the node runs with. The files in /etc may be half edited.
+func (w *Worker) writeConfig(to *restic.Source) error {
+	if err := os.MkdirAll(to.Dir, 0o700); err != nil {
+		return err
+	}
+	for name, content := range w.ConfigFiles {
+		to.Paths = append(to.Paths, name)
+		if err := os.WriteFile(filepath.Join(to.Dir, name), content, 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findSource returns the directory that an instance has got for a source. So the node has allowed it.
+func (w *Worker) findSource(part *core.BackupPart) (string, error) {
+	vol, _ := state.Volumes.Get(w.State.View(), core.VolumeID(part.Service, part.Volumes[0]))
+	for _, use := range w.Volumes.Uses() {
+		if use.Service != part.Service || use.Volume != part.Volumes[0] || use.Source != part.Source ||
+			use.Number != 0 && use.Number != vol.Number {
+			continue
+		}
+		if dir, err := volumedir.Existing(use.Resolved); err != nil || dir != use.Resolved {
+			return "", fmt.Errorf("%s is missing, or has become a link", use.Resolved)
+		}
+		found, err := volumedir.FileSystemOf(use.Resolved)
+		if err == nil && use.FileSystem != nil && !use.FileSystem.IsSame(found) {
+			err = fmt.Errorf("%s is on another file system than before: mount its disk", part.Source)
+		}
+		return use.Resolved, err
+	}
+	return "", fmt.Errorf("no instance has used %s here", part.Source)
+}

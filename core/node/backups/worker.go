@@ -1,0 +1,181 @@
+// Package backups sends a node's data to the restic repository, and fetches it from there. The leader requests that
+// with a core.BackupTransfer, and the node answers with a core.BackupStatus. Each transfer can be repeated, so after a
+// crash it starts again.
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/core/platform/restic"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+// Worker runs the transfers of a node. All fields but ConfigFiles are required.
+type Worker struct {
+	Node      string
+	ClusterID func() string
+	State     *state.State
+	// CatchUp returns when the state has everything that was committed before the call.
+	CatchUp func(context.Context) error
+	// Access returns a value of core.BackupSecret.
+	Access      func(ctx context.Context, number int) ([]byte, error)
+	Volumes     volumedir.Dir
+	ConfigFiles map[string][]byte // that the node has started with, by name
+	CacheDir    string            // for restic
+	TempDir     string
+	Logger      hclog.Logger
+}
+
+// Open returns the repository of the cluster as this node reaches it, and its secret.
+func (w *Worker) Open(ctx context.Context) (*restic.Repository, backupindex.Secret, error) {
+	var secret backupindex.Secret
+	stored, err := state.BackupRepository(w.State.View())
+	if err != nil {
+		return nil, secret, err
+	}
+	data, err := w.Access(ctx, stored.Value)
+	if err == nil {
+		err = json.Unmarshal(data, &secret)
+	}
+	return &restic.Repository{Access: secret.Access, CacheDir: w.CacheDir, UploadLimit: stored.UploadLimit}, secret, err
+}
+
+// Run runs the requested transfers until ctx ends.
+func (w *Worker) Run(ctx context.Context) error { return w.State.RunUnfrozen(ctx, w.run) }
+
+func (w *Worker) run(ctx context.Context, view func() *state.View) error {
+	watch := w.State.Watch(core.KindBackupTransfer, core.KindVolumeRestore)
+	defer watch.Stop()
+	var group sync.WaitGroup
+	defer group.Wait()
+	running, ended := map[string]context.CancelFunc{}, make(chan string)
+	for {
+		for id, cancel := range running {
+			if !isRequested(view(), id) {
+				cancel()
+			}
+		}
+		for id, t := range state.BackupTransfers.By(view(), state.ByNode, w.Node) {
+			if running[id] != nil || !isRequested(view(), id) {
+				continue
+			}
+			work, cancel := context.WithCancel(ctx)
+			running[id] = cancel
+			group.Go(func() {
+				defer cancel()
+				w.transfer(work, &t)
+				select {
+				case ended <- id:
+				case <-ctx.Done():
+				}
+			})
+		}
+		if len(running) == 0 {
+			w.removeFetched(ctx, view)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case id := <-ended:
+			delete(running, id)
+		case <-watch.Changed():
+			watch.Take()
+		}
+	}
+}
+
+// isRequested reports whether a transfer waits for the result of its node.
+func isRequested(r state.Reader, id string) bool {
+	t, _ := state.BackupTransfers.Get(r, id)
+	status, _ := state.BackupStatuses.Get(r, id)
+	return (t.State == core.TransferSending || t.State == core.TransferFetching) && !status.IsFinal()
+}
+
+// transfer does a transfer, and reports its result. It needs a current view first: a fetch that was reported before a
+// restart must not run again, because a restore may use its data.
+func (w *Worker) transfer(ctx context.Context, t *core.BackupTransfer) {
+	if persist(ctx, w.CatchUp) != nil || !isRequested(w.State.View(), t.ID()) {
+		return
+	}
+	var repository *restic.Repository
+	var failure error
+	err := persist(ctx, func(ctx context.Context) error {
+		repository, _, failure = w.Open(ctx)
+		if core.Retryable(failure) {
+			return failure
+		}
+		return nil
+	})
+	part := t.BackupPart
+	switch {
+	case err != nil, failure != nil:
+	case t.State == core.TransferSending:
+		failure = w.send(ctx, repository, t, &part)
+	default:
+		failure = w.fetch(ctx, repository, t, &part)
+	}
+	status := core.BackupStatus{Result: &part}
+	if failure != nil {
+		status = core.BackupStatus{Failure: "node " + w.Node + ": " + Describe(failure)}
+	}
+	_ = persist(ctx, func(ctx context.Context) error { return w.report(ctx, t, status) }) // only ctx ends it
+}
+
+// Describe returns the message of an error with its remedy, for a stored failure.
+func Describe(err error) string {
+	if e, ok := core.AsError(err); ok && e.Hint != "" {
+		return err.Error() + " (" + e.Hint + ")"
+	}
+	return err.Error()
+}
+
+// persist repeats a call until it succeeds or ctx ends.
+func persist(ctx context.Context, call func(context.Context) error) error {
+	pause := retry.Backoff{First: 200 * time.Millisecond, Most: 10 * time.Second}
+	for ctx.Err() == nil && call(ctx) != nil {
+		_ = pause.Wait(ctx) // the error is that of ctx
+	}
+	return ctx.Err()
+}
+
+func (w *Worker) report(ctx context.Context, t *core.BackupTransfer, status core.BackupStatus) error {
+	status.Format = core.Format
+	meta := core.Meta{Principal: "agent:" + w.Node, Verb: string(core.VerbBackupReport), Origin: w.Node}
+	_, err := w.State.Update(ctx, meta, func(tx *state.Tx) error {
+		if isRequested(tx, t.ID()) {
+			state.BackupStatuses.Put(tx, t.ID(), status)
+		}
+		return nil
+	})
+	return err
+}
+
+// firstProgress is the first pause between two reports of progress. It grows, because each one stays in the log.
+const firstProgress = 2 * time.Second
+
+// reportProgress reports what measure returns, until stop is called.
+func (w *Worker) reportProgress(
+	ctx context.Context, t *core.BackupTransfer, measure func() (done, total int64),
+) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	group.Go(func() {
+		for began := time.Now(); retry.Pause(ctx, max(firstProgress, time.Since(began)/10)) == nil; {
+			done, total := measure()
+			_ = w.report(ctx, t, core.BackupStatus{Done: min(done, total), Total: total}) // the next one replaces it
+		}
+	})
+	return func() {
+		cancel()
+		group.Wait()
+	}
+}

@@ -1,0 +1,177 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/soak"
+)
+
+// resticPlace returns the address of a repository, and a file with its password as Windows saves it.
+func resticPlace(t *testing.T) (repository, passwordFile string) {
+	need.Program(t, "restic")
+	dir := t.TempDir()
+	failOn(t, os.WriteFile(filepath.Join(dir, "password"), []byte("\ufeffopen sesame\r\n"), 0o600))
+	return filepath.Join(dir, "repository"), filepath.Join(dir, "password")
+}
+
+func scriptIn(t *testing.T, dir, script string) string {
+	t.Helper()
+	command := exec.Command("sh", "-ec", script)
+	command.Dir = dir
+	out, err := command.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return string(out)
+}
+
+func TestBackupOfOneNode(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	need.Root(t)
+	c := newCluster(t)
+	repository, password := resticPlace(t)
+	c.setSecretValue("word", "hidden", "db")
+	c.applyDiary(diary{name: "db", volume: "data", word: "$WORD", more: `env = { WORD = secret.word }`})
+	volume := filepath.Join(c.node.DataDir(), "volumes/db/data/1")
+	scriptIn(t, volume, `mkdir t; cd t; head -c 3000000 /dev/urandom >a; ln a b; ln -s a c; chmod 640 a; truncate -s 50M d`)
+	tree := func() string {
+		return scriptIn(t, volume, `find t -printf '%p %y %m %n %l %T@\n' | sort; cksum t/*; du -m t/d`)
+	}
+	before, running := tree(), c.running("db")
+
+	c.failsSaying([]string{"backup", "create"}, "instar backup init")
+	c.must("backup", "init", repository, "-password-file", password)
+	c.must("backup", "create")
+	c.unchanged("db", running)
+	c.await("the snapshot of the backup to be removed", func() bool { return len(c.volumeSnapshots()) == 0 })
+	c.mustContain(scriptIn(t, repository,
+		`RESTIC_PASSWORD='open sesame' restic --no-cache -r . dump --tag service=db latest /data/log`), "hidden")
+	c.must("backup", "files", "volumes/db/data/log", "-to", filepath.Join(c.dir, "log"))
+	c.mustContain(scriptIn(t, c.dir, "cat log"), "hidden")
+
+	scriptIn(t, volume, "rm -r t; echo later >>log")
+	c.mustContain(c.must("backup", "restore", "db", "-yes"), "to undo that: instar volume restore db")
+	if after := tree(); after != before {
+		t.Errorf("restored:\n%s\nsaved:\n%s", after, before)
+	}
+	all := []string{"backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password}
+	c.failsSaying(all, "not empty")
+
+	failOn(t, c.node.Teardown(t.Context()))
+	failOn(t, os.RemoveAll(c.node.DataDir()))
+	scriptIn(t, repository, `restic --no-cache -r . -p ../password dump --tag index latest /state.instar >../state`)
+	c.restore(filepath.Join(repository, "../state"))
+	c.mustContain(c.mustFail("backup", "restore", "-all", "-repository", repository,
+		"-password-file", filepath.Join(c.dir, "log")), "wrong password")
+	c.must(all...)
+	c.await("a start with data and secret", func() bool { return scriptIn(t, volume, "cat log") == "hidden\nhidden\n" })
+	scriptIn(t, volume, "echo new >>log")
+	c.mustContain(c.must(all...), "no volume to restore")
+	c.failsSaying([]string{"backup", "create"}, "instar backup resume")
+	c.must("backup", "resume")
+
+	scriptIn(t, repository, `dd if=/dev/zero of="$(ls -S data/*/* | head -1)" seek=2000 count=1 conv=notrunc`)
+	c.failsSaying([]string{"backup", "restore", "db", "-yes"}, "is not restored")
+	c.wantDiary("db/data/1", "hidden hidden new")
+	c.failsSaying([]string{"backup", "check"}, "restic check")
+	_, status := c.instar("status")
+	c.mustContain(status, "the check of the backups fails")
+}
+
+func TestBackupsOfAScheduleExpire(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	c := newCluster(t)
+	repository, password := resticPlace(t)
+	c.applyDiary(diary{name: "db", volume: "data", word: "one"})
+	c.must("backup", "init", repository, "-password-file", password)
+	c.must("backup", "schedule", "often", "-at", "* * * * *", "-keep-last", "1")
+	for _, result := range []string{"no backup has expired", "deleted 1 backup"} {
+		c.await(result, func() bool {
+			jobs, err := c.node.API.BackupJobs(t.Context(), client.List{})
+			failOn(t, err)
+			for _, job := range jobs.Items {
+				if job.Result == result && job.Failure == "" {
+					return true
+				}
+			}
+			return false
+		})
+	}
+	c.must("backup", "schedule", "often", "-delete")
+	c.mustContain(c.must("backup", "check"), "no errors")
+	c.must("backup", "restore", "db", "-as", "old", "-yes")
+	c.wantDiary("old/data/1", "one")
+}
+
+func TestBackupOutlivesLeaderNodeAndSite(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	m := newMoving(t)
+	repository, password := resticPlace(t)
+	at := func(i int, args ...string) string {
+		t.Helper()
+		out, err := m.Nodes[i].CLI(m.ctx, args...)
+		if err != nil {
+			t.Fatalf("instar %v: %v\n%s", args, err, out)
+		}
+		return out
+	}
+	if m.home() != 2 {
+		at(0, "volume", "move", "db", "-to", "n3", "-yes")
+	}
+	_, end := m.write(0)
+	end()
+	rows := m.lines()
+	hasRows := func(i int) bool {
+		files, _ := filepath.Glob(filepath.Join(m.Nodes[i].DataDir(), "volumes/db/data/[0-9]*/ledger"))
+		return len(files) == 1 && scriptIn(t, "/", "cat "+files[0]) == rows
+	}
+	at(1, "backup", "init", repository, "-password-file", password)
+
+	leader, err := m.Leader(m.ctx)
+	failOn(t, err)
+	job, err := m.Nodes[leader].API.CreateBackup(m.ctx, client.Write{})
+	failOn(t, err)
+	failOn(t, m.Nodes[leader].Kill())
+	failOn(t, m.Nodes[leader].StartAgain(m.ctx))
+	m.await(t, "the end of the backup", func() bool {
+		now, err := m.Nodes[0].API.BackupJob(m.ctx, job.Name)
+		return err == nil && !now.IsRunning()
+	})
+	if out := at(0, "backup", "show"); strings.Contains(out, "lacks") || !strings.Contains(out, "configuration of n3") {
+		t.Fatal(out)
+	}
+
+	failOn(t, m.Nodes[2].Teardown(m.ctx))
+	m.refuses("volume db/data: node n3", "backup", "create")
+	m.refuses("instar cluster remove n3", "backup", "restore", "db", "-yes")
+	at(0, "cluster", "remove", "n3", "-wait", "-yes")
+	m.await(t, "the advice", func() bool {
+		status, _ := m.Nodes[0].CLI(m.ctx, "status")
+		return strings.Contains(status, "instar backup restore db")
+	})
+	at(0, "backup", "restore", "db", "-yes")
+	if !hasRows(m.home()) {
+		t.Fatal("the rows are not back on another node")
+	}
+
+	for _, n := range m.Nodes[:2] {
+		failOn(t, n.Teardown(m.ctx))
+	}
+	failOn(t, os.RemoveAll(m.Nodes[0].DataDir()))
+	failOn(t, os.Remove(m.program))
+	failOn(t, m.Nodes[0].Start(m.ctx))
+	at(0, "backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password)
+	at(0, "service", "scale", "db", "1", "-wait", "-timeout", "2m")
+	if !hasRows(0) || m.lines() != rows {
+		t.Error("the rows are not back on an empty machine")
+	}
+}
