@@ -40,7 +40,7 @@ func TestBackupOfOneNode(t *testing.T) {
 	c.setSecretValue("word", "hidden", "db")
 	c.applyDiary(diary{name: "db", volume: "data", word: "$WORD", more: `env = { WORD = secret.word }`})
 	volume := filepath.Join(c.node.DataDir(), "volumes/db/data/1")
-	scriptIn(t, volume, `mkdir t; cd t; head -c 3000000 /dev/urandom >a; ln a b; ln -s a c; chmod 640 a; truncate -s 50M d`)
+	scriptIn(t, volume, `mkdir t; cd t; head -c 3M /dev/urandom >a; ln a b; ln -s a c; chmod 640 a; truncate -s 50M d`)
 	tree := func() string {
 		return scriptIn(t, volume, `find t -printf '%p %y %m %n %l %T@\n' | sort; cksum t/*; du -m t/d`)
 	}
@@ -77,7 +77,7 @@ func TestBackupOfOneNode(t *testing.T) {
 	c.failsSaying([]string{"backup", "create"}, "instar backup resume")
 	c.must("backup", "resume")
 
-	scriptIn(t, repository, `dd if=/dev/zero of="$(ls -S data/*/* | head -1)" seek=2000 count=1 conv=notrunc`)
+	scriptIn(t, repository, `find data -type f -size +500k -exec dd if=/dev/zero of={} seek=900 count=1 conv=notrunc ';'`)
 	c.failsSaying([]string{"backup", "restore", "db", "-yes"}, "is not restored")
 	c.wantDiary("db/data/1", "hidden hidden new")
 	c.failsSaying([]string{"backup", "check"}, "restic check")

@@ -30,7 +30,9 @@ func (f *Fixture) newBackup(t testing.TB, engine *deploy.Engine, signer note.Sig
 		Signers:  []note.Signer{signer}, Keys: []string{key}, TempDir: t.TempDir(), Now: time.Now,
 	}
 	return backup.Feature{
-		Backups:     &repository.Service{State: f.State, Engine: engine, Node: &backups.Worker{State: f.State}, Now: time.Now},
+		Backups: &repository.Service{
+			State: f.State, Engine: engine, Node: &backups.Worker{State: f.State}, Now: time.Now,
+		},
 		Checkpoints: &checkpoint.Commands{State: f.State, Engine: engine, History: f.Store, Now: time.Now},
 		Snapshots: &snapshot.Service{
 			Repository: &snapshot.Repository{Maker: maker, Patience: bucket.Patience},

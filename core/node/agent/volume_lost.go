@@ -32,7 +32,7 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 	}
 	remedy := "Mount its disk, or copy the data there"
 	if command := state.RestoreCommand(view, vol); command != "" {
-		remedy = fmt.Sprintf("Mount its disk, or restore it with `%s`", command)
+		remedy = fmt.Sprintf("Mount its disk, or restore it with %#q", command)
 	}
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
 		"directory", a.cfg.Node, path, remedy)

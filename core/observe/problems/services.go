@@ -49,7 +49,7 @@ func serviceRisks(v *state.View) []core.Risk {
 func lostVolumeHint(v *state.View, vol *core.Volume) string {
 	empty := "begin with an empty volume: instar volume remove " + vol.ID()
 	if command := state.RestoreCommand(v, vol); command != "" {
-		return fmt.Sprintf("restore its data with `%s`, or %s", command, empty)
+		return fmt.Sprintf("restore its data with %#q, or %s", command, empty)
 	}
 	return "no snapshot in the cluster has its data; to " + empty
 }
