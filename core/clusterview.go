@@ -1,6 +1,10 @@
 package core
 
-import "time"
+import (
+	"slices"
+	"strings"
+	"time"
+)
 
 // ClusterStatus is an overview of the members: the leader, members that lag behind, and risks.
 type ClusterStatus struct {
@@ -52,8 +56,12 @@ type Replica struct {
 	CA      bool      `json:"ca"`               // it has the CA's key
 	Clock   time.Time `json:"clock,omitzero"`   // what the clock of its machine shows
 	// Floating are the IPs of its machine that have no subnet. The floating addresses that it holds are among them.
-	Floating []string `json:"floating,omitempty"`
+	// Spaces separate them, because a Replica must stay comparable.
+	Floating string `json:"floating,omitempty"`
 }
+
+// Holds reports whether the machine has a floating IP.
+func (r *Replica) Holds(ip string) bool { return slices.Contains(strings.Fields(r.Floating), ip) }
 
 // Risk is a problem that may cause an outage.
 type Risk struct {

@@ -36,7 +36,7 @@ func addressViews(r state.Reader, members []core.MemberView) (views []core.Addre
 		v := core.AddressView{Address: address, Holders: []string{}, Nodes: state.AddressNodes(r, address.IP)}
 		for _, m := range members {
 			switch {
-			case m.Replica != nil && slices.Contains(m.Replica.Floating, address.IP):
+			case m.Replica != nil && m.Replica.Holds(address.IP):
 				v.Holders = append(v.Holders, m.Member.Name)
 			case m.Replica == nil && slices.Contains(v.Nodes, m.Member.Name):
 				v.Unreachable = append(v.Unreachable, m.Member.Name)

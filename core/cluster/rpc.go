@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -233,7 +234,7 @@ func (c *Cluster) Replica() core.Replica {
 	}
 	_, err := c.signer()
 	r.CA = err == nil
-	r.Floating = subnet.Floating()
+	r.Floating = strings.Join(subnet.Floating(), " ")
 	return r
 }
 

@@ -102,7 +102,7 @@ func (u commands) addressRemove(c *cli.Context, api *client.Client, name string)
 			switch {
 			case m.Replica == nil && slices.Contains(v.Nodes, m.Member.Name):
 				return fmt.Sprintf("%s may have %s until its instard answers again", m.Member.Name, v.Address.IP), nil
-			case m.Replica != nil && (m.Replica.Seq < applied.Receipt.Seq || slices.Contains(m.Replica.Floating, v.Address.IP)):
+			case m.Replica != nil && (m.Replica.Seq < applied.Receipt.Seq || m.Replica.Holds(v.Address.IP)):
 				return fmt.Sprintf("waiting for %s to release %s", m.Member.Name, v.Address.IP), nil
 			}
 		}
