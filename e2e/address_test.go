@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/sdk/kit/waittest"
@@ -256,6 +257,12 @@ func TestAddressMovesBeforeMaintenance(t *testing.T) {
 	n := f.Nodes[holder-1]
 	f.movesFirst(holder, n.Binary("instard"), "shutdown", "-config", n.DataDir()+".hcl")
 	failOn(t, errors.Join(n.Restart(f.ctx), f.AwaitVoters(f.ctx, 3)))
+	f.await("the leader to count the node as alive", func() bool { // until then it lets no other voter leave
+		status, err := f.Nodes[holder%len(f.Nodes)].API.ClusterStatus(f.ctx)
+		return err == nil && !slices.ContainsFunc(status.Members, func(m core.MemberView) bool {
+			return m.Status != nil && m.Status.State != core.NodeReady
+		})
+	})
 
 	left := f.servedBy(holder)
 	f.movesFirst(left, n.Binary("instar"), "cluster", "leave", "-drain")
