@@ -71,10 +71,10 @@ func openDir(path, node string) (*dir, error) {
 	}
 	d.lock = lock
 	if err := d.acquire(); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, d.close())
 	}
 	if err := d.checkNode(node); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, d.close())
 	}
 	return d, nil
 }
@@ -98,7 +98,11 @@ func (d *dir) has(name string) bool {
 	return err == nil
 }
 
-func (d *dir) close() error { return d.lock.Close() }
+// close unlocks first, because a child that another goroutine is starting shares the open file.
+func (d *dir) close() error {
+	_ = unix.Flock(int(d.lock.Fd()), unix.LOCK_UN) // fails only if the file is closed, which Close reports
+	return d.lock.Close()
+}
 
 // checkNode reads node.json. In an empty directory it writes the file.
 func (d *dir) checkNode(node string) error {

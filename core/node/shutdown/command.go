@@ -13,6 +13,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/platform/driverhost"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/platform/systemd"
 )
 
@@ -49,7 +50,7 @@ func (c *Command) Run(ctx context.Context) error {
 	now := time.Now()
 	req := request{Boot: systemd.BootID("/"), Began: now, Deadline: now.Add(c.Timeout)}
 	if err == nil { // the shutdown works without the lock
-		defer func() { _ = lock.Close() }() // nothing was written
+		defer func() { _ = lockfile.Release(lock) }() // nothing was written
 	}
 	unasked := write(files, requestFile, req)
 	defer func() {

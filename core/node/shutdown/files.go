@@ -160,7 +160,7 @@ func (f files) moveAllToDisk() error {
 
 var errLocked = errors.New("another `instard shutdown` is running")
 
-// lock takes the lock of the command, or returns errLocked. Closing the file releases it.
+// lock takes the lock of the command, or returns errLocked. lockfile.Release releases it.
 func (f files) lock() (*os.File, error) {
 	file, err := f.openLock()
 	if err != nil {
@@ -196,7 +196,7 @@ func (f files) createLock() error {
 func (f files) hasCommand() bool {
 	file, err := f.lock()
 	if err == nil {
-		_ = file.Close() // nothing was written
+		_ = lockfile.Release(file) // nothing was written
 	}
 	return errors.Is(err, errLocked)
 }

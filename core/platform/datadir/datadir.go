@@ -82,7 +82,7 @@ func orUnknown(pid string) string {
 }
 
 // Close unlocks the directory. The file stays: if it were deleted, two daemons could lock two different files.
-func (d *Dir) Close() error { return d.lock.Close() }
+func (d *Dir) Close() error { return lockfile.Release(d.lock) }
 
 // Node is node.json.
 type Node struct {

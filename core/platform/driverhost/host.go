@@ -83,7 +83,7 @@ func New(cfg Config) (*Host, error) {
 	}
 	sockets, err := socketDir(cfg.StateDir)
 	if err != nil {
-		_ = guard.Close() // nothing was written
+		_ = lockfile.Release(guard) // nothing was written
 		return nil, err
 	}
 	h := &Host{
@@ -228,7 +228,7 @@ func (h *Host) Close() error {
 	if !h.shut() {
 		return nil
 	}
-	return h.guard.Close()
+	return lockfile.Release(h.guard)
 }
 
 // EndOthers ends the processes of targets that have not been opened, because they are not configured any more. Call it
@@ -250,7 +250,7 @@ func (h *Host) Teardown(ctx context.Context) error {
 		return core.Errorf(core.CodeConflict, "the driver host is closed; its processes run on")
 	}
 	err := h.end(ctx, func(targetKey) bool { return true })
-	return errors.Join(err, h.guard.Close())
+	return errors.Join(err, lockfile.Release(h.guard))
 }
 
 // end ends the processes of unsupervised targets.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/platform/systemd"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/durable"
@@ -350,7 +351,7 @@ func lock(dir string) (unlock func(), err error) {
 		}
 		return nil, err
 	}
-	return func() { _ = file.Close() }, nil
+	return func() { _ = lockfile.Release(file) }, nil
 }
 
 // isLocked reports whether a process runs the command.

@@ -21,3 +21,10 @@ func OpenToLock(path string, create bool) (*os.File, error) {
 	}
 	return file, err
 }
+
+// Release unlocks and closes a file. Closing alone is not enough: a child that another goroutine is starting shares the
+// lock until it has loaded its program.
+func Release(file *os.File) error {
+	_ = syscall.Flock(int(file.Fd()), syscall.LOCK_UN) // fails only if the file is closed, which Close reports
+	return file.Close()
+}
