@@ -67,6 +67,8 @@ type Schedule struct {
 	Failing   *Failing `json:"failing,omitempty"`   // since when it fails, and why
 	// Accepted is what its snapshots may lack; nil: nothing. Since LevelGuards.
 	Accepted *AcceptedMissing `json:"accepted,omitempty"`
+	// Encrypt encrypts its files to the recovery key. Since level 10.
+	Encrypt bool `json:"encrypt,omitempty"`
 }
 
 // AcceptedMissing is the data that an operator saves in another way, or does not need. A snapshot without it counts as
@@ -79,11 +81,12 @@ type AcceptedMissing struct {
 type SnapshotParts struct {
 	Artifacts bool // what revisions in use run
 	Volumes   bool // the newest snapshot of each service's volumes
+	Encrypt   bool // the whole file is encrypted to the recovery key
 }
 
 // Parts are the parts of the schedule's snapshots in addition to the state.
 func (s *Schedule) Parts() SnapshotParts {
-	return SnapshotParts{Artifacts: s.Artifacts, Volumes: s.Volumes}
+	return SnapshotParts{Artifacts: s.Artifacts, Volumes: s.Volumes, Encrypt: s.Encrypt}
 }
 
 // Place returns the URL in a form that is equal for the usual spellings of one directory.
