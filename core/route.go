@@ -25,6 +25,10 @@ type Route struct {
 	// PlaneID is the id of the route in the data planes; empty: Name. A route keeps the id of the one whose address it
 	// has taken over. Since level 8.
 	PlaneID string `json:"plane_id,omitempty"`
+	// Maintenance: the route answers with its maintenance page. Since level 10.
+	Maintenance bool `json:"maintenance,omitempty"`
+	// Users is the value of the secret of basic authentication; nil: the route has none. Since level 10.
+	Users *SecretPin `json:"users,omitempty"`
 }
 
 // Sticky distributes clients, and not each of their requests.

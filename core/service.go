@@ -24,6 +24,8 @@ type Service struct {
 	Backoff *Backoff `json:"backoff,omitempty"`
 	// Unplaced describes why no node has room for some of the desired instances; nil: all have a node.
 	Unplaced *Unplaced `json:"unplaced,omitempty"`
+	// Maintenance: its HTTP routes answer with the maintenance page. Since level 10.
+	Maintenance bool `json:"maintenance,omitempty"`
 }
 
 // Backoff is the replacement delay after consecutive instance failures of one revision: 1s, 2s, 4s … 5m.
@@ -88,7 +90,7 @@ type Spec struct {
 	Metrics *MetricsSpec `json:"metrics,omitempty"`
 	// Tasks are in the order declared. Tasks for the same moment run in this order; since level 5.
 	Tasks []TaskSpec `json:"tasks,omitempty"`
-	// Secrets are the pinned secrets that Env, Mounts and SecretMounts use, sorted by name; since level 5.
+	// Secrets are the pinned secrets that Env, Mounts, SecretMounts and Routes use, sorted by name; since level 5.
 	Secrets      []SecretPin   `json:"secrets,omitempty"`
 	SecretMounts []SecretMount `json:"secret_mounts,omitempty"` // sorted by path
 	// Calls are the services that Names, Env, commands and mounts refer to, sorted; since level 6.
@@ -215,7 +217,7 @@ type RouteSpec struct {
 	Target   string          `json:"target,omitempty"` // empty: every target of the driver
 	Listen   string          `json:"listen"`           // "host:port" or ":port"
 	Protocol Protocol        `json:"protocol"`
-	Host     string          `json:"host,omitempty"` // http: exact host name to match; empty: any
+	Host     string          `json:"host,omitempty"` // http: host name or wildcard to match; empty: any
 	Path     string          `json:"path,omitempty"` // http: path prefix to match; empty: any
 	Port     string          `json:"port"`           // the instances' port, by name
 	TLS      *TLS            `json:"tls,omitempty"`
@@ -224,7 +226,12 @@ type RouteSpec struct {
 	// Link is set for the route by which other services call this one. It has no Listen: each node chooses its own.
 	// Since level 6.
 	Link *Link `json:"link,omitempty"`
+	// Filters are what the route does besides forwarding; nil: nothing. Since level 10.
+	Filters *Filters `json:"filters,omitempty"`
 }
+
+// ShowsMaintenance reports whether the route answers with a page while its service is in maintenance.
+func (s *RouteSpec) ShowsMaintenance() bool { return s.Protocol == ProtocolHTTP && s.Link == nil }
 
 // IsCarriedBy reports whether a traffic target serves the route: it is a target of the route's driver, and the named
 // one if the route names one. Links have targets of their own.

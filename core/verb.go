@@ -24,6 +24,7 @@ func (m Meta) HasVerb(verbs ...Verb) bool { return slices.Contains(verbs, Verb(m
 const (
 	VerbServiceApply         Verb = "service.apply"
 	VerbServiceDelete        Verb = "service.delete" // an operator's command
+	VerbServiceMaintenance   Verb = "service.maintenance"
 	VerbServicePatch         Verb = "service.patch"
 	VerbServiceRebalance     Verb = "service.rebalance"
 	VerbServiceRemove        Verb = "service.remove" // its instances and routes are gone

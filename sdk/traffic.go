@@ -54,13 +54,16 @@ type Route struct {
 	Generation uint64 // from 1
 	Listen     string // host:port; several HTTP routes may share one listener
 	Protocol   Protocol
-	Host       string // http: exact host name without port; empty: any. The most exact match wins
+	Host       string // http: host name without port, or *.NAME for one label; empty: any. The most exact match wins
 	Path       string // http: path prefix at segment borders; empty: any. The longest wins
 	TLS        *TLS   // nil: plain. Routes on one listener all have TLS, or none
 	Drain      time.Duration
 	Config     json.RawMessage // of the driver's workload schema
 	Pools      []Pool
 	Sticky     *Sticky // http: clients stay at a revision; nil: each request is distributed by itself. Only with CapSticky
+
+	// Filters are what the route does besides forwarding; nil: nothing. Only with the capabilities that Needs returns.
+	Filters *Filters `json:",omitempty"`
 }
 
 // The cookies of sticky routes. ClientCookie has a random number from FirstClient to LastClient, which decides on the

@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"net"
 	"strconv"
 )
@@ -29,7 +30,7 @@ func CheckRoute(r Route) error {
 	if err := CheckAddress(r.Listen); err != nil {
 		return InvalidConfig("listen", "%q is not a valid address (example: 127.0.0.1:8080): %w", r.Listen, err)
 	}
-	return CheckPools(r.Pools)
+	return cmp.Or(r.Filters.Check(r.Protocol), CheckPools(r.Pools))
 }
 
 // CheckPools validates the pools of a route: one pool for each revision, valid weights, and endpoints with unique ids

@@ -123,6 +123,7 @@ var rules = []rule{
 	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
 	checkNotCalled,       // no service loses one that it calls
 	checkSticky,          // the traffic driver can keep clients at a revision
+	checkFilters,         // and has the settings of the routes
 	checkRequests,        // a canary gets requests
 	checkTrafficTargets,  // the traffic targets can split and count requests
 }

@@ -177,7 +177,7 @@ func writtenAddresses(texts []string) (found []writtenAddress) {
 // listeners.
 func (a writtenAddress) leadsTo(r state.Reader, route *core.RouteSpec, s *core.Spec) bool {
 	if route.Host != "" {
-		return a.host == route.Host
+		return a.host == route.Host || core.WildcardOf(a.host) == route.Host
 	}
 	host, port, err := net.SplitHostPort(route.Listen)
 	if err != nil || a.port != port ||

@@ -6,6 +6,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/cluster/secrets"
+	"github.com/instarhq/instar/core/internal/filters"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -92,7 +93,8 @@ func checkSecrets(r state.Reader, p *proposal) error {
 		if len(s.spec.Secrets) == 0 || s.action == core.ActionScale {
 			continue
 		}
-		if driver := s.spec.Compute.Driver; !DriverCan(r, driver, sdk.CapSecrets) {
+		driver := s.spec.Compute.Driver
+		if len(s.spec.InstanceSecrets()) > 0 && !DriverCan(r, driver, sdk.CapSecrets) {
 			return core.Errorf(core.CodeUnsupported,
 				"service %q uses secrets, and its compute driver %s does not support them on every node", s.name, driver).
 				WithObject(core.KindService, s.name).
@@ -159,6 +161,33 @@ func checkSticky(r state.Reader, p *proposal) error {
 					s.name, route.Driver).
 					WithObject(core.KindRoute, route.Name).
 					WithHint("remove sticky, or use a driver that lists the capability \"sticky\" on every node: instar driver list")
+			}
+		}
+	}
+	return nil
+}
+
+// checkFilters refuses routes with a setting that their traffic driver lacks.
+func checkFilters(r state.Reader, p *proposal) error {
+	for s := range p.changes {
+		svc, _ := state.Services.Get(r, s.name)
+		err := checkRouteNeeds(r, s.spec.Routes, svc.Maintenance)
+		if err != nil && s.action != core.ActionScale {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRouteNeeds refuses the routes of a service if a traffic driver lacks a capability for them.
+func checkRouteNeeds(r state.Reader, routes []core.RouteSpec, maintenance bool) error {
+	for i := range routes {
+		route := &routes[i]
+		for _, need := range filters.Needs(route, maintenance && route.ShowsMaintenance()) {
+			if !can(r, core.DriverTraffic, route.Driver, need) {
+				return core.Errorf(core.CodeUnsupported, "route %q needs the capability %q, which the traffic driver %s lacks",
+					route.BlockName(), need, route.Driver).WithObject(core.KindRoute, route.Name).
+					WithHint("remove the setting, or use a driver that lists the capability on every node: instar driver list")
 			}
 		}
 	}

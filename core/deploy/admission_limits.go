@@ -116,12 +116,17 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelPrograms, "a step with the weight 0", isNew && hasWeightZero(rev)},
 		{core.LevelPrograms, "the mode of a config", isNew && hasConfigMode(rev)},
 		{core.LevelPrograms, "a variable with . or - in its name", isNew && hasDottedVariable(rev)},
+		{core.LevelResilience, "hosts or a setting of a route", isNew && slices.ContainsFunc(rev.Routes, hasHostsOrFilters)},
 		{core.LevelResilience, "names", isNew && len(rev.Names) > 0},
 		{core.LevelResilience, "the host or a port of a service", isNew && len(rev.ServiceValues) > 0},
 		{core.LevelResilience, "called_at in a port", isNew && slices.ContainsFunc(rev.Ports, hasCalledAt)},
 		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
 		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
 	}
+}
+
+func hasHostsOrFilters(r core.RouteSpec) bool {
+	return r.Filters != nil || r.HasWildcard() || r.Name != r.BlockName()
 }
 
 // hasWeightZero reports whether a canary begins without requests. Weights increase, so only the first one can be 0.

@@ -47,9 +47,11 @@ func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec
 		return nil
 	}
 	paths := []string{route.Path}
-	for _, other := range l.byHost[""] { // a host takes precedence over any path
-		if route.Host != "" && isBelow(other.Route.Path, route.Path) {
-			paths = append(paths, other.Route.Path)
+	for _, wider := range matchingHosts(route.Host)[1:] { // a host takes precedence over any path
+		for _, other := range l.byHost[wider] {
+			if isBelow(other.Route.Path, route.Path) {
+				paths = append(paths, other.Route.Path)
+			}
 		}
 	}
 	targets := l.targets
@@ -69,10 +71,15 @@ func (t requestTable) losers(taker spec.OwnedRoute, without bool) (losers []spec
 	return losers
 }
 
+// matchingHosts returns the hosts of the routes that can get the requests for a host, by precedence.
+func matchingHosts(host string) []string {
+	return slices.Compact([]string{host, core.WildcardOf(host), ""})
+}
+
 // find returns the route that gets a request at a target, as traffic drivers choose it. Of two equal routes it prefers
 // that of service.
 func (l *sharedListener) find(target string, request hostPath, service string, without bool) (found spec.OwnedRoute) {
-	for _, host := range []string{request.host, ""} {
+	for _, host := range matchingHosts(request.host) {
 		for _, other := range l.byHost[host] {
 			route, own := other.Route, other.Service == service
 			if own && without || route.Target != "" && route.Target != target || !isBelow(request.path, route.Path) {

@@ -152,7 +152,7 @@ func ownedRoutes(service string, s *core.Spec) (routes []spec.OwnedRoute) {
 
 // previewRoutes returns the routes that the planner derives for a preview host.
 func previewRoutes(service string, s *core.Spec, host string) (routes []spec.OwnedRoute) {
-	for _, route := range s.Routes {
+	for _, route := range core.MainRoutes(s.Routes) {
 		if host != "" && route.Protocol == core.ProtocolHTTP {
 			route.Name, route.Host = core.PreviewRouteName(route.Name), host
 			routes = append(routes, spec.OwnedRoute{Service: service, Route: &route})

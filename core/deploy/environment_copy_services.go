@@ -259,13 +259,21 @@ func (c *copier) mounts(s *core.Spec) error {
 // routes gives the routes of the copy names and hosts of their own. TCP routes have no host, so the copy has none.
 func (c *copier) routes(s *core.Spec) {
 	s.Routes = slices.DeleteFunc(s.Routes, func(r core.RouteSpec) bool { return r.Protocol != core.ProtocolHTTP })
+	names := map[string]string{}
+	for _, r := range s.Routes {
+		names[r.Name] = c.named(r.BlockName())
+	}
+	s.Routes = core.MainRoutes(s.Routes)
 	for i := range s.Routes {
 		r := &s.Routes[i]
-		r.Name = c.named(r.Name)
-		r.Host = cmp.Or(c.asked.Host, c.asked.As+"."+cmp.Or(r.Host, "localhost"))
+		host := c.asked.As + "." + cmp.Or(r.Host, "localhost")
+		if r.HasWildcard() {
+			host = "*." + c.asked.As + r.Host[1:] // the original's wildcard does not match these hosts
+		}
+		r.Name, r.Host = names[r.Name], cmp.Or(c.asked.Host, host)
 	}
 	for i := range s.Rollout.Smoke {
-		s.Rollout.Smoke[i].Route = c.named(s.Rollout.Smoke[i].Route)
+		s.Rollout.Smoke[i].Route = names[s.Rollout.Smoke[i].Route]
 	}
 	s.Rollout.Smoke = slices.DeleteFunc(s.Rollout.Smoke, func(check core.SmokeCheck) bool {
 		return !slices.ContainsFunc(s.Routes, func(r core.RouteSpec) bool { return r.Name == check.Route })
@@ -290,6 +298,11 @@ func (c *copier) secrets(service string, s *core.Spec) error {
 			name = own.Name
 			for key, value := range s.Env {
 				s.Env[key] = strings.ReplaceAll(value, core.SecretPlaceholder(pin.Name), core.SecretPlaceholder(name))
+			}
+			for _, route := range s.Routes {
+				if route.Filters.UsersSecret() == pin.Name {
+					route.Filters.BasicAuth.Secret = name
+				}
 			}
 			for i := range s.SecretMounts {
 				if s.SecretMounts[i].Secret == pin.Name {

@@ -118,6 +118,10 @@ func (i *input) countElements() int {
 			n += len(s.Spec.Env) + len(s.Spec.Ports) + len(s.Spec.Mounts) + len(s.Spec.Health) + len(s.Spec.Routes) +
 				len(s.Spec.Constraints)
 			n += len(s.Spec.Volumes) + len(s.Spec.Secrets) + len(s.Spec.Tasks) + len(s.Spec.Calls)
+			for j := range s.Spec.Routes {
+				f := filtersOf(&s.Spec.Routes[j])
+				n += len(f.Allow) + len(f.Redirects) + len(f.RequestHeaders) + len(f.ResponseHeaders)
+			}
 		}
 	}
 	return n

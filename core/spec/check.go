@@ -102,7 +102,7 @@ func (c *checker) routes() {
 				c.add("Declared twice",
 					fmt.Sprintf("The service %q already has a route named %q. Names of routes must be unique in the cluster.",
 						first, r.Name),
-					"service", d.Name, "route", r.Name)
+					"service", d.Name, "route", declaredName(r))
 				continue
 			}
 			names[r.Name] = d.Name
@@ -112,7 +112,7 @@ func (c *checker) routes() {
 			if other, reason := table.Conflict(r, ""); reason != "" {
 				c.add("Conflicting listeners",
 					fmt.Sprintf("It conflicts with the route %q of service %q: %s.", other.Route.Name, other.Service, reason),
-					"service", d.Name, "route", r.Name, "listen")
+					below(pathOf("service", d.Name, "route", declaredName(r)), listenPath(r)...)...)
 			}
 			table.Add(d.Name, r)
 		}

@@ -197,9 +197,7 @@ func (f *flattener) healthCheck(at string, h *core.HealthCheck) {
 	f.word(at+".port", h.Port)
 	f.word(at+".path", quoted(h.Path))
 	f.status(at+".status", h.Status)
-	for _, name := range keysOf(h.Headers) {
-		f.add(at+".headers"+step(name), quote(h.Headers[name]))
-	}
+	f.headers(at+".headers", h.Headers)
 	for n, word := range h.Command {
 		f.add(fmt.Sprintf("%s.command[%d]", at, n), quote(word))
 	}

@@ -28,11 +28,28 @@ var routeSchema = &hcl.BodySchema{
 		{Name: "path"},
 		{Name: "port"},
 		{Name: "drain"},
+		{Name: "hosts"},
+		{Name: "allow"},
+		{Name: "strip_prefix"},
+		{Name: "request_headers"},
+		{Name: "response_headers"},
+		{Name: "compress"},
+		{Name: "proxy_protocol"},
 	},
-	Blocks: []hcl.BlockHeaderSchema{{Type: "tls"}, {Type: "config"}},
+	Blocks: []hcl.BlockHeaderSchema{
+		{Type: "tls"},
+		{Type: "config"},
+		{Type: "redirect"},
+		{Type: "rate_limit"},
+		{Type: "basic_auth"},
+		{Type: "forward_auth"},
+		{Type: "pages"},
+	},
 }
 
-var tlsSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "certificate"}, {Name: "key"}, {Name: "acme"}}}
+var tlsSchema = &hcl.BodySchema{Attributes: []hcl.AttributeSchema{
+	{Name: "certificate"}, {Name: "key"}, {Name: "acme"}, {Name: "redirect_from"},
+}}
 
 const (
 	defaultDrain   = 30 * time.Second
@@ -54,12 +71,14 @@ func (s *serviceDecoder) routes() {
 			Port:     s.portOf(f),
 			Drain:    f.duration("drain", defaultDrain, false),
 		}
+		redirectFrom := ""
 		if block := f.one("tls"); block != nil {
 			t := s.read(block, tlsSchema, s.at("route", name, "tls")...)
 			r.TLS = &core.TLS{Certificate: t.text("certificate", ""), Key: t.text("key", ""), ACME: t.text("acme", "")}
+			redirectFrom = t.text("redirect_from", "")
 		}
 		r.Config = s.routeConfig(f, r.Driver)
-		s.spec.Routes = append(s.spec.Routes, r)
+		s.spec.Routes = append(s.spec.Routes, s.expandRoute(f, r, redirectFrom)...)
 	})
 }
 
@@ -102,6 +121,7 @@ func normaliseRoute(r *core.RouteSpec) {
 	}
 	r.Drain = defaulted(r.Drain, defaultDrain)
 	r.Config = normalConfig(r.Config)
+	r.Filters = normalFilters(r.Filters)
 }
 
 // normalHost formats a host name like in requests: in lower case, without a trailing dot, and with letters outside
@@ -114,22 +134,29 @@ func normalHost(host string) string {
 	if !strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return host
 	}
-	if ascii, err := idna.Lookup.ToASCII(host); err == nil {
-		return ascii
+	name := strings.TrimPrefix(host, "*.")
+	ascii, err := idna.Lookup.ToASCII(name)
+	if err != nil {
+		return host
 	}
-	return host
+	return strings.TrimSuffix(host, name) + ascii
 }
 
 func (s *serviceChecker) routeSpecs() {
+	isFaulty := map[string]bool{} // the routes of one block would repeat its faults
 	for i := range s.spec.Routes {
-		s.routeSpec(&s.spec.Routes[i])
+		r, before := &s.spec.Routes[i], len(s.faults)
+		if !isFaulty[r.BlockName()] {
+			s.routeSpec(r)
+			isFaulty[r.BlockName()] = len(s.faults) > before
+		}
 	}
 }
 
 func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
-	at := func(steps ...string) []string { return append([]string{"route", r.Name}, steps...) }
+	at := func(steps ...string) []string { return append([]string{"route", declaredName(r)}, steps...) }
 	in := func(steps ...string) []string { return append([]string{"service", s.name}, at(steps...)...) }
-	s.checkName("route", r.Name, in("name")...)
+	s.checkName("route", declaredName(r), in("name")...)
 	s.checkName("driver", r.Driver, in("driver")...)
 	if r.Target != "" {
 		s.checkName("target", r.Target, in("target")...)
@@ -137,7 +164,7 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 	if _, ok := listenPort(r.Listen); !ok {
 		s.fault("Invalid listen address",
 			fmt.Sprintf(`%q is not a valid listen address. Write "host:port" or ":port" with a port from 1 to 65535. `+
-				`Examples: ":8080", "127.0.0.1:8080", "[::1]:8080".`, r.Listen), at("listen")...)
+				`Examples: ":8080", "127.0.0.1:8080", "[::1]:8080".`, r.Listen), at(listenPath(r)...)...)
 	}
 	if !s.hasPort(r.Port) {
 		s.fault("Unknown port", s.unknownPort(r.Port), at("port")...)
@@ -154,9 +181,9 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 			fmt.Sprintf("The protocol of a route must be http (which includes HTTP/2 and WebSocket) or tcp, not %q.",
 				r.Protocol), at("protocol")...)
 	}
-	if r.Host != "" && !validHost(r.Host) {
+	if r.Host != "" && !validHost(strings.TrimPrefix(r.Host, "*.")) {
 		s.fault("Invalid host",
-			fmt.Sprintf("%q is not a valid host. Write one name without port and wildcard, for example shop.example.", r.Host),
+			fmt.Sprintf("%q is not a valid host. Write one name without port: shop.example, or *.shop.example.", r.Host),
 			at("host")...)
 	}
 	if r.Path != "" && !validPrefix(r.Path) {
@@ -165,6 +192,7 @@ func (s *serviceChecker) routeSpec(r *core.RouteSpec) {
 				". or .. segments.", r.Path), at("path")...)
 	}
 	s.routeTLS(r, at)
+	s.routeFilters(r, at)
 	s.duration("drain", r.Drain, time.Millisecond, 24*time.Hour, at("drain")...)
 	s.config(r.Config, false, at("config")...)
 }
@@ -268,6 +296,7 @@ func (f *flattener) route(at string, r *core.RouteSpec) {
 		f.add(at+".tls.certificate", quote(r.TLS.Certificate))
 		f.add(at+".tls.key", quote(r.TLS.Key))
 	}
+	f.filters(at, r.Filters)
 	f.duration(at+".drain", r.Drain)
 	f.config(at+".config", r.Config)
 }

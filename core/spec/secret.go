@@ -130,23 +130,27 @@ var secretMountSchema = &hcl.BodySchema{
 
 // secretMount reads the attributes of a secret that is a file.
 func (s *serviceDecoder) secretMount(f *fields, path string) {
-	m := core.SecretMount{Path: path}
-	if attr, ok := f.content.Attributes["secret"]; ok {
-		refs := attr.Expr.Variables()
-		whole, diags := hcl.AbsTraversalForExpr(attr.Expr)
-		if !diags.HasErrors() && s.scope.isOneHolder(whole) {
-			refs = s.scope.references(attr.Expr)
-		}
-		names := namesIn(refs, rootSecret)
-		if len(names) == 1 { // a reference instead of a name
-			m.Secret = names[0]
-			f.places.put(attr.Expr.Range(), below(f.path, "secret")...)
-		} else {
-			m.Secret = f.text("secret", "")
-		}
-	}
-	m.Mode = f.mode()
+	m := core.SecretMount{Path: path, Secret: s.secretName(f), Mode: f.mode()}
 	s.spec.SecretMounts = append(s.spec.SecretMounts, m)
+}
+
+// secretName reads the attribute secret, which is a name or a reference.
+func (s *serviceDecoder) secretName(f *fields) string {
+	attr, ok := f.content.Attributes["secret"]
+	if !ok {
+		return ""
+	}
+	refs := attr.Expr.Variables()
+	whole, diags := hcl.AbsTraversalForExpr(attr.Expr)
+	if !diags.HasErrors() && s.scope.isOneHolder(whole) {
+		refs = s.scope.references(attr.Expr)
+	}
+	names := namesIn(refs, rootSecret)
+	if len(names) != 1 {
+		return f.text("secret", "")
+	}
+	f.places.put(attr.Expr.Range(), below(f.path, "secret")...)
+	return names[0]
 }
 
 // secretsOf returns the names of the secrets in a text with placeholders.
@@ -187,6 +191,11 @@ func normaliseSecrets(s *core.Spec) {
 	}
 	for i := range s.Mounts {
 		names = append(names, s.Mounts[i].Secrets()...)
+	}
+	for _, route := range s.Routes {
+		if route.Filters != nil && route.Filters.BasicAuth != nil {
+			names = append(names, route.Filters.BasicAuth.Secret)
+		}
 	}
 	slices.Sort(names)
 	pinned := s.Secrets

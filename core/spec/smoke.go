@@ -47,15 +47,19 @@ func (s *serviceDecoder) firstPath(route string) string {
 
 // routeOf reads the attribute route, which a service with one route may leave out.
 func (s *serviceDecoder) routeOf(f *fields) string {
+	routes, name := core.MainRoutes(s.spec.Routes), f.text("route", "")
+	known := make([]string, 0, len(routes))
+	for _, r := range routes {
+		if r.BlockName() == name {
+			return r.Name
+		}
+		known = append(known, r.BlockName())
+	}
 	if f.given("route") {
-		return f.text("route", "")
+		return name
 	}
-	known := make([]string, 0, len(s.spec.Routes))
-	for _, r := range s.spec.Routes {
-		known = append(known, r.Name)
-	}
-	if len(known) == 1 {
-		return known[0]
+	if len(routes) == 1 {
+		return routes[0].Name
 	}
 	advice := "A smoke check needs a route, and the service has none."
 	if len(known) > 1 {
@@ -89,7 +93,7 @@ func takeBlocks(body hcl.Body, typ string) ([]*hclsyntax.Block, hcl.Body) {
 // ends before a /.
 func takes(r *core.RouteSpec, target string) bool {
 	requested, _, _ := strings.Cut(target, "?")
-	return r.Path == "" || requested == r.Path || strings.HasPrefix(requested, r.Path+"/")
+	return r.Path == "" || isBelow(requested, r.Path)
 }
 
 var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"}
@@ -111,6 +115,10 @@ func (s *serviceChecker) smoke(i int, c *core.SmokeCheck) {
 	case through.Protocol != core.ProtocolHTTP:
 		s.fault("Not for TCP", fmt.Sprintf("A smoke check is an HTTP request, and the route %q has protocol %q.",
 			c.Route, through.Protocol), at("route")...)
+	case guardAgainstSmoke(through) != "":
+		s.fault("Guarded route", fmt.Sprintf("The route %q has %s, so it would refuse the smoke check. "+
+			"Check through another route, for example one that listens on 127.0.0.1.",
+			through.BlockName(), guardAgainstSmoke(through)), at("route")...)
 	case !takes(through, c.Path):
 		s.fault("Wrong path for the route",
 			fmt.Sprintf("The route %q matches only requests below %s, not %q.", c.Route, through.Path, c.Path), at("path")...)

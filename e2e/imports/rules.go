@@ -20,6 +20,7 @@ var wings = []wing{
 	{[]string{"core/state/..."}, "state is the typed view of the log"},
 	{[]string{"core/platform/..."}, "platform knows no stored state"},
 	{public, "programs of others import the public packages, and must not get the daemon with them"},
+	{[]string{"core/internal/..."}, "internal has what public packages share with the daemon, and do not export"},
 	{pure, "decisions are pure, so that tables and properties can test every situation"},
 	{[]string{"core"}, "core has the nouns that all packages use"},
 }
@@ -134,7 +135,7 @@ var outerRules = []Rule{
 			"core", "cmd/instar/...", "cmd/internal/...",
 			// A declaration is validated by the packages that use it.
 			"core/scale", "core/policy", "core/decide/measure", "core/decide/signature", "core/decide/patch",
-			"core/decide/calendar", "core/decide/crontab",
+			"core/decide/calendar", "core/decide/crontab", "core/internal/filters",
 			// Snapshots are inspected and verified offline, like exports of the log.
 			"core/platform/snapshotfile",
 			// A lost cluster has no API that could read its backup.

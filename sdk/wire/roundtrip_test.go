@@ -52,6 +52,7 @@ func TestTrafficRoundTrip(t *testing.T) {
 				{Revision: 2, Weight: 0, Preview: true},
 			},
 		},
+		{ID: "web", Generation: 3, Filters: &sdk.Filters{RateLimit: &sdk.RateLimit{Requests: 5, Per: time.Minute}}},
 		{ID: "db", Generation: 2, Protocol: sdk.ProtocolTCP},
 	} {
 		if err := client.Apply(t.Context(), r); err != nil || !reflect.DeepEqual(d.route, r) {

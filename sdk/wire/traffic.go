@@ -1,7 +1,9 @@
 package wire
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"time"
 
 	"google.golang.org/grpc"
@@ -85,7 +87,10 @@ type trafficServer struct {
 
 // Apply answers driverv1.TrafficService.
 func (s *trafficServer) Apply(ctx context.Context, req *driverv1.ApplyRequest) (*driverv1.ApplyResponse, error) {
-	err := s.impl.Apply(ctx, routeFromWire(req.GetRoute()))
+	route, err := routeFromWire(req.GetRoute())
+	if err == nil {
+		err = s.impl.Apply(ctx, route)
+	}
 	return &driverv1.ApplyResponse{}, toStatus(ctx, err)
 }
 
@@ -156,10 +161,13 @@ func routeToWire(r sdk.Route) *driverv1.Route {
 	if r.Sticky != nil {
 		w.Sticky = &driverv1.Sticky{Revision: int64(r.Sticky.Revision), MaxAge: durationToWire(r.Sticky.MaxAge)}
 	}
+	if r.Filters != nil {
+		w.Filters, _ = json.Marshal(r.Filters) // cannot fail for these types
+	}
 	return w
 }
 
-func routeFromWire(w *driverv1.Route) sdk.Route {
+func routeFromWire(w *driverv1.Route) (sdk.Route, error) {
 	r := sdk.Route{
 		ID: w.GetId(), Generation: w.GetGeneration(), Listen: w.GetListen(), Protocol: protocols.fromWire(w.GetProtocol()),
 		Host: w.GetHost(), Path: w.GetPath(), Drain: w.GetDrain().AsDuration(), Config: jsonFromWire(w.GetConfig()),
@@ -171,7 +179,16 @@ func routeFromWire(w *driverv1.Route) sdk.Route {
 	if s := w.GetSticky(); s != nil {
 		r.Sticky = &sdk.Sticky{Revision: int(s.GetRevision()), MaxAge: s.GetMaxAge().AsDuration()}
 	}
-	return r
+	if len(w.GetFilters()) == 0 {
+		return r, nil
+	}
+	decoder := json.NewDecoder(bytes.NewReader(w.GetFilters()))
+	decoder.DisallowUnknownFields() // an unknown one may be a guard
+	err := decoder.Decode(&r.Filters)
+	if err != nil {
+		return r, sdk.Unsupported("this driver cannot read the filters of route %s: %w", r.ID, err)
+	}
+	return r, nil
 }
 
 func poolToWire(p sdk.Pool) *driverv1.Pool {

@@ -52,7 +52,7 @@ func (k *Service) valuesFor(ctx context.Context, node, instance string) (map[str
 		return nil, err
 	}
 	values := make(map[string][]byte, len(revision.Spec.Secrets))
-	for _, pin := range revision.Spec.Secrets {
+	for _, pin := range revision.Spec.InstanceSecrets() {
 		value, err := Pinned(view, inst.Service, pin)
 		if err != nil {
 			return nil, err

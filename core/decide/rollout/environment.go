@@ -260,11 +260,18 @@ func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Rout
 	if p.v.PreviewHost == "" {
 		return nil
 	}
+	var declared, future []core.RouteSpec // a host that only the new revision has must not displace the preview
 	for _, name := range sortedKeys(desired) {
-		route := desired[name]
-		if route.Spec.Protocol != core.ProtocolHTTP || route.Spec.Link != nil || route.Removed {
-			continue
+		switch route := desired[name]; {
+		case route.Spec.Protocol != core.ProtocolHTTP || route.Spec.Link != nil || route.Removed:
+		case p.v.routeSpec(p.service.Active, name) == nil:
+			future = append(future, route.Spec)
+		default:
+			declared = append(declared, route.Spec)
 		}
+	}
+	for _, spec := range core.MainRoutes(append(declared, future...)) {
+		name, route := spec.Name, desired[spec.Name]
 		var shown []core.Pool
 		for _, pool := range route.Pools {
 			if r := roles[pool.Revision]; r.preview && len(pool.Endpoints) > 0 ||

@@ -103,10 +103,10 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 				if revision != active && !r.preview && p.v.routeSpec(active, spec.Name) == nil {
 					continue // only an old revision declares it: a rollback would write it again
 				}
-				route = core.Route{Format: core.Format, Name: spec.Name, Service: p.service.Name, Spec: *spec}
+				route = core.Route{Format: core.Format, Name: spec.Name, Service: p.service.Name}
 			}
-			if revision == active {
-				route.Spec = *spec
+			if !found || revision == active {
+				route.Spec, route.Users = *spec, p.v.spec(revision).UsersPin(spec)
 			}
 			route.Pools = append(route.Pools, core.Pool{
 				Revision: revision, Preview: r.preview, Endpoints: p.endpoints(revision, r.serves && noneServes, spec),
@@ -122,6 +122,7 @@ func (p *planner) desiredRoutes(roles map[int]role) map[string]core.Route {
 		route.Pools = p.setWeights(route.Pools, roles)
 		route.Hold = p.holdOf(&route)
 		route.Sticky = p.stickyOf(&route)
+		route.Maintenance = p.service.Maintenance && route.Spec.ShowsMaintenance()
 		desired[name] = route
 	}
 	for _, route := range slices.Concat(p.pinnedLinks(), p.previewRoutes(roles, desired)) {

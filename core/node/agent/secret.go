@@ -19,7 +19,7 @@ import (
 func (w *worker) addSecrets(ctx context.Context, spec *sdk.InstanceSpec) error {
 	inst := w.instance()
 	revision, _ := state.Revisions.Get(w.agent.view(), core.RevisionID(inst.Service, inst.Revision))
-	if len(revision.Spec.Secrets) == 0 {
+	if len(revision.Spec.InstanceSecrets()) == 0 {
 		return fillConfigs(spec, &revision.Spec)
 	}
 	values, err := w.secrets(ctx)
@@ -60,7 +60,7 @@ func (w *worker) hider(ctx context.Context) (*strings.Replacer, error) {
 
 func (a *Agent) usesSecrets(service string, revision int) bool {
 	r, _ := state.Revisions.Get(a.view(), core.RevisionID(service, revision))
-	return len(r.Spec.Secrets) > 0
+	return len(r.Spec.InstanceSecrets()) > 0
 }
 
 // withoutSecrets removes the instance's secrets from its output, because these lines are stored.

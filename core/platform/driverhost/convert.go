@@ -8,6 +8,7 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/internal/filters"
 	"github.com/instarhq/instar/core/platform/driverhost/description"
 	"github.com/instarhq/instar/sdk"
 )
@@ -115,6 +116,7 @@ func Route(r core.Route) sdk.Route {
 	out := sdk.Route{
 		ID: r.DataPlaneID(), Generation: r.Generation, Listen: r.Spec.Listen, Protocol: sdk.Protocol(r.Spec.Protocol),
 		Host: r.Spec.Host, Path: r.Spec.Path, Drain: r.Spec.Drain.Std(), Config: r.Spec.Config,
+		Filters: filters.ForDriver(r.Spec.Filters, r.Maintenance),
 	}
 	if r.Spec.TLS != nil {
 		out.TLS = &sdk.TLS{CertificateFile: r.Spec.TLS.Certificate, KeyFile: r.Spec.TLS.Key}

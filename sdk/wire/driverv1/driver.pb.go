@@ -345,7 +345,9 @@ type DescribeResponse struct {
 	// "secrets" (CreateRequest.secrets, Mount.secret), "volumes" (CreateRequest.volumes), "engine-volumes" (Volume.source),
 	// "health-command" (RunHealthCommand), "expand-mounts" (Mount.expand), "hosts" (CreateRequest.hosts).
 	// Traffic: "http" and "tcp" (listeners), "tls" (listeners with TLS), "hold" (Hold, Release), "latencies"
-	// (CountLatencies), "sticky" (Route.sticky). Metrics: "write" (Write). The daemon does not use features that are not
+	// (CountLatencies), "sticky" (Route.sticky), "wildcard-hosts" (Route.host); for Route.filters "allow", "rate-limit",
+	// "redirect", "maintenance", "basic-auth", "forward-auth", "strip-prefix", "headers", "compress", "pages" and
+	// "proxy-protocol". Metrics: "write" (Write). The daemon does not use features that are not
 	// listed, and ignores unknown names.
 	Capabilities []string `protobuf:"bytes,6,rep,name=capabilities,proto3" json:"capabilities,omitempty"`
 	// Schema of the target block's body in the daemon's configuration.

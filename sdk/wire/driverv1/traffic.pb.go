@@ -145,7 +145,8 @@ type Route struct {
 	// The protocol there. Routes that share a listener have the same one.
 	Protocol Protocol `protobuf:"varint,4,opt,name=protocol,proto3,enum=instar.driver.v1.Protocol" json:"protocol,omitempty"`
 	// HTTP: exact host name without port, in upper or lower case; empty: any host. Among the routes of a listener, those
-	// with the request's host take precedence over those for any host.
+	// with the request's host take precedence over those for any host. With capability "wildcard-hosts", "*.b.example"
+	// matches one label, and ranks between the two.
 	Host string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
 	// HTTP: path prefix at segment borders ("/a" matches "/a" and "/a/b", not "/ab"); empty: any path. Among the routes of
 	// a host the longest matching path decides. If none matches, the routes for any host are used.
@@ -159,7 +160,10 @@ type Route struct {
 	// At most one for each revision. If no pool has weight and endpoints, requests are refused with 503.
 	Pools []*Pool `protobuf:"bytes,10,rep,name=pools,proto3" json:"pools,omitempty"`
 	// HTTP: clients stay at a revision. Absent: each request is distributed by itself. Only with capability "sticky".
-	Sticky        *Sticky `protobuf:"bytes,11,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	Sticky *Sticky `protobuf:"bytes,11,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	// What the route does besides forwarding, as a JSON object; empty: nothing. The type Filters of the Go package sdk
+	// describes the keys. Each one needs a capability. The driver must refuse a route with a key that it does not know.
+	Filters       []byte `protobuf:"bytes,12,opt,name=filters,proto3" json:"filters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -267,6 +271,13 @@ func (x *Route) GetPools() []*Pool {
 func (x *Route) GetSticky() *Sticky {
 	if x != nil {
 		return x.Sticky
+	}
+	return nil
+}
+
+func (x *Route) GetFilters() []byte {
+	if x != nil {
+		return x.Filters
 	}
 	return nil
 }
@@ -1654,7 +1665,7 @@ var File_instar_driver_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\n" +
-	"\x1einstar/driver/v1/traffic.proto\x12\x10instar.driver.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x81\x03\n" +
+	"\x1einstar/driver/v1/traffic.proto\x12\x10instar.driver.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x03\n" +
 	"\x05Route\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -1669,7 +1680,8 @@ const file_instar_driver_v1_traffic_proto_rawDesc = "" +
 	"\x06config\x18\t \x01(\fR\x06config\x12,\n" +
 	"\x05pools\x18\n" +
 	" \x03(\v2\x16.instar.driver.v1.PoolR\x05pools\x120\n" +
-	"\x06sticky\x18\v \x01(\v2\x18.instar.driver.v1.StickyR\x06sticky\"X\n" +
+	"\x06sticky\x18\v \x01(\v2\x18.instar.driver.v1.StickyR\x06sticky\x12\x18\n" +
+	"\afilters\x18\f \x01(\fR\afilters\"X\n" +
 	"\x06Sticky\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x122\n" +
 	"\amax_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06maxAge\"K\n" +

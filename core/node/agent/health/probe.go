@@ -133,7 +133,7 @@ func hostsOf(check core.HealthCheck, address string, routes []core.RouteSpec) []
 	}
 	for i := range routes {
 		if route := &routes[i]; route.Port == check.Port && route.Host != "" {
-			return []string{address, route.Host}
+			return []string{address, route.ExampleHost()}
 		}
 	}
 	return []string{address}

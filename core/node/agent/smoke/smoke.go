@@ -110,7 +110,7 @@ func request(ctx context.Context, c *Check, address string) (*http.Request, erro
 		return nil, fmt.Errorf("smoke check of route %q: %w", c.Route.Name, err)
 	}
 	if c.Route.Host != "" {
-		req.Host = c.Route.Host
+		req.Host = c.Route.ExampleHost()
 	}
 	req.Header.Set("User-Agent", "instar-smoke")
 	req.Header.Set(sdk.PreviewHeader, strconv.Itoa(c.Revision))
