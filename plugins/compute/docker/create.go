@@ -120,6 +120,10 @@ func (t *target) makeInstance(ctx context.Context, p plan) (found, error) {
 		return found{}, err
 	}
 	p.body.Config.Image = image
+	err = t.fillVolumes(ctx, p)
+	if err != nil {
+		return found{}, t.cleanUp(ctx, p, err)
+	}
 	if err := errors.Join(p.giveVolumes(), t.writeMounts(p)); err != nil {
 		return found{}, err
 	}

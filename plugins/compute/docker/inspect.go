@@ -232,7 +232,8 @@ func (t *target) addressesOf(c found) map[string]string {
 			continue
 		}
 		for _, b := range c.NetworkSettings.Ports[tcpPort(number)] {
-			if host := b.HostIP; host.IsValid() && !host.IsUnspecified() {
+			host := b.HostIP // publish can add bindings at other addresses
+			if host.IsValid() && !host.IsUnspecified() && (addresses[name] == "" || host.String() == address) {
 				addresses[name] = net.JoinHostPort(host.String(), b.HostPort)
 			}
 		}

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -130,7 +131,7 @@ func (t *target) describe(p *plan, settings targetConfig, at endpoint) error {
 	p.body = client.ContainerCreateOptions{
 		Name: containerName(p.spec.Cluster, p.spec.ID), Config: config, HostConfig: host,
 	}
-	return nil
+	return cmp.Or(p.tune(config, host), p.grant(host, settings), p.publishFixed(config, host, settings))
 }
 
 func (t *target) containerConfig(p *plan) (*container.Config, error) {

@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
 	"github.com/instarhq/instar/sdk"
@@ -26,7 +25,7 @@ func (t *target) makePublished(ctx context.Context, p plan) (string, error) {
 			return "", err
 		}
 		defer unlock()
-		if err := t.assignPorts(ctx, p.body.HostConfig.PortBindings); err != nil {
+		if err := t.assignPorts(ctx, p); err != nil {
 			return "", err
 		}
 	}
@@ -42,21 +41,21 @@ func (t *target) choosesPorts(ctx context.Context, p plan) (bool, error) {
 
 // assignPorts assigns random free ports of the range to a container. They are random because another program may use a
 // port, and the next attempt needs another one.
-func (t *target) assignPorts(ctx context.Context, ports network.PortMap) error {
+func (t *target) assignPorts(ctx context.Context, p plan) error {
 	taken, err := t.publishedPorts(ctx)
 	if err != nil {
 		return err
 	}
 	from := t.settings().PortRange
 	free := from.without(taken)
-	if len(free) < len(ports) {
+	if len(free) < len(p.ports) {
 		return sdk.Unavailable(retryAfter, "the instance needs %d ports, but port_range %s has only %d free ones",
-			len(ports), from, len(free))
+			len(p.ports), from, len(free))
 	}
 	rand.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	n := 0
-	for _, bindings := range ports {
-		bindings[0].HostPort = strconv.Itoa(free[n])
+	for _, number := range p.ports {
+		p.body.HostConfig.PortBindings[tcpPort(number)][0].HostPort = strconv.Itoa(free[n])
 		n++
 	}
 	return nil

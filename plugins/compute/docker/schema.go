@@ -68,6 +68,26 @@ var targetSchema = sdk.Schema{
 		Doc: "Options of log drivers that services may set although they name files or sockets of the machine, such " +
 			"as syslog-tls-ca-cert.",
 	},
+	{
+		Name: "allowed_sysctls", Type: cty.List(cty.String),
+		Doc: "Kernel parameters that services may set, such as net.core.somaxconn or net.*.",
+	},
+	{
+		Name: "allowed_devices", Type: cty.List(cty.String),
+		Doc: "Devices that services may use, such as /dev/dri or /dev/ttyUSB*.",
+	},
+	{
+		Name: "allowed_gpus", Type: cty.List(cty.String),
+		Doc: "GPUs that services may use: indexes, UUIDs, or all.",
+	},
+	{
+		Name: "allowed_node_files", Type: cty.List(cty.String),
+		Doc: "Files and sockets that services may mount. With :ro after the path, only read-only.",
+	},
+	{
+		Name: "allowed_publish", Type: cty.List(cty.String),
+		Doc: "Ports of the machine that services may publish, such as 25, 53/udp or 10000-10100/udp.",
+	},
 	{Name: "log_driver", Type: cty.String, Doc: "Log driver for services without their own. Default: that of the engine."},
 	{Name: "log_options", Type: cty.Map(cty.String), Doc: "Options of log_driver."},
 }
@@ -121,6 +141,47 @@ var workloadSchema = sdk.Schema{
 		Name: "immutable", Type: cty.Bool, Default: cty.False,
 		Doc: "Every change of a file outside of tmpfs is drift, even by the program itself.",
 	},
+	{
+		Name: "hostname", Type: cty.String,
+		Doc: "Host name of the container. Default: its id.",
+	},
+	{
+		Name: "extra_hosts", Type: cty.Map(cty.String),
+		Doc: "Entries for /etc/hosts: names with an IP address, or with host-gateway for the machine.",
+	},
+	{
+		Name: "shm_size", Type: cty.String,
+		Doc: "Size of /dev/shm, such as 256MiB. Default: that of the engine.",
+	},
+	{
+		Name: "ulimits", Type: cty.Map(cty.String),
+		Doc: "Limits of processes, such as nofile: a number, or SOFT:HARD. -1 is no limit.",
+	},
+	{
+		Name: "fill_volumes", Type: cty.Bool,
+		Doc: "Copy the image's files and their owners into an empty volume without source. Not with Podman.",
+	},
+	{
+		Name: "sysctls", Type: cty.Map(cty.String),
+		Doc: "Kernel parameters of the container. The target must allow them.",
+	},
+	{
+		Name: "devices", Type: cty.List(cty.String),
+		Doc: "Devices of the machine: PATH[:PATH-IN-CONTAINER][:rwm]. The target must allow them.",
+	},
+	{
+		Name: "gpus", Type: cty.List(cty.String),
+		Doc: "GPUs by index or UUID, or all. The target must allow them.",
+	},
+	{
+		Name: "node_files", Type: cty.List(cty.String),
+		Doc: "Files or sockets of the machine: PATH[:PATH-IN-CONTAINER][:ro]. The target must allow them.",
+	},
+	{
+		Name: "publish", Type: cty.List(cty.String),
+		Doc: "Ports of the machine that lead to the container without a route: [IP:]PORT:PORT-IN-CONTAINER[/udp]. " +
+			"The target must allow them. Only one instance on a machine can have them.",
+	},
 }
 
 // targetConfig is what targetSchema describes.
@@ -138,6 +199,11 @@ type targetConfig struct {
 	AllowedCapabilities []capability      `json:"allowed_capabilities"`
 	AllowedNetworks     []string          `json:"allowed_networks"`
 	AllowedLogOptions   []string          `json:"allowed_log_options"`
+	AllowedSysctls      []string          `json:"allowed_sysctls"`
+	AllowedDevices      []string          `json:"allowed_devices"`
+	AllowedGPUs         []string          `json:"allowed_gpus"`
+	AllowedNodeFiles    []string          `json:"allowed_node_files"`
+	AllowedPublish      []allowedPorts    `json:"allowed_publish"`
 	LogDriver           string            `json:"log_driver"`
 	LogOptions          map[string]string `json:"log_options"`
 }
@@ -160,4 +226,14 @@ type workloadConfig struct {
 	LogDriver       string            `json:"log_driver"`
 	LogOptions      map[string]string `json:"log_options"`
 	Immutable       bool              `json:"immutable"`
+	Hostname        string            `json:"hostname"`
+	ExtraHosts      map[string]string `json:"extra_hosts"`
+	ShmSize         string            `json:"shm_size"`
+	Ulimits         map[string]string `json:"ulimits"`
+	FillVolumes     bool              `json:"fill_volumes"`
+	Sysctls         map[string]string `json:"sysctls"`
+	Devices         []nodePath        `json:"devices"`
+	GPUs            []string          `json:"gpus"`
+	NodeFiles       []nodePath        `json:"node_files"`
+	Publish         []fixedPorts      `json:"publish"`
 }

@@ -41,6 +41,7 @@ type target struct {
 	learning   sync.Mutex   // held while the engine's description is read
 	records    sync.Mutex   // held while a record is changed
 	publishing keyed.Mutex  // held while ports of port_range are chosen
+	filling    keyed.Mutex  // while volumes get the files of an image
 
 	mu     sync.RWMutex
 	config targetConfig
