@@ -66,7 +66,7 @@ type Redirect struct {
 
 // BasicAuth answers with 401 unless a request has the name and the password of a user.
 type BasicAuth struct {
-	// UsersFile has lines NAME:HASH, with hashes of bcrypt. Its content never changes, and must not be copied to a disk.
+	// UsersFile has lines NAME:HASH, with hashes of bcrypt. Its content never changes, and is as secret as a private key.
 	// It may appear later: until then, requests get 503.
 	UsersFile string `json:"users_file"`
 	Realm     string `json:"realm"`

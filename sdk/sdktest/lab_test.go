@@ -113,6 +113,11 @@ func (l *lab) spoil(desc sdk.Description) sdk.Description {
 	switch l.fault {
 	case "holds without saying so":
 		desc.Capabilities = slices.DeleteFunc(desc.Capabilities, func(c sdk.Capability) bool { return c == sdk.CapHold })
+	case "ignores filters":
+		desc.Capabilities = append(desc.Capabilities,
+			sdk.CapWildcardHosts, sdk.CapAllow, sdk.CapRateLimit, sdk.CapRedirect, sdk.CapMaintenance, sdk.CapBasicAuth,
+			sdk.CapForwardAuth, sdk.CapStripPrefix, sdk.CapHeaders, sdk.CapCompress, sdk.CapPages, sdk.CapProxyProtocol,
+		)
 	case "describes itself anew each time":
 		desc.Version = fmt.Sprintf("1.0.%d", n)
 	case "has a capability of another kind":

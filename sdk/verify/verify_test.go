@@ -163,7 +163,7 @@ func TestASoundDriverPasses(t *testing.T) {
 		t.Errorf("report: %s", table(t, r))
 	}
 	for _, result := range r.Results {
-		wantReason(t, result, "give -data-plane", `"hold"`, `"latencies"`, `"sticky"`, "is sensitive",
+		wantReason(t, result, "give -data-plane", `"hold"`, "does not declare capability", "is sensitive",
 			"give -backend-stop and -backend-start", "give -backend-slow")
 	}
 }

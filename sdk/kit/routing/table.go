@@ -29,16 +29,19 @@ func NewTable[R comparable](routes map[R]Match) *Table[R] {
 			t.hosts[m.Host] = append(t.hosts[m.Host], e)
 		}
 	}
-	longest := func(a, b entry[R]) int { return len(b.path) - len(a.path) }
-	slices.SortStableFunc(t.any, longest)
+	sortByLength(t.any)
 	for _, entries := range t.hosts {
-		slices.SortStableFunc(entries, longest)
+		sortByLength(entries)
 	}
 	return t
 }
 
+func sortByLength[R comparable](entries []entry[R]) {
+	slices.SortStableFunc(entries, func(a, b entry[R]) int { return len(b.path) - len(a.path) })
+}
+
 // Find returns the route of a request, or the zero R. authority and path are the Host and the URL.EscapedPath() of an
-// http.Request. Routes with the request's host take precedence over routes for any host, then the longest path decides.
+// http.Request. The request's host wins over its wildcard, and that over any host; then the longest path decides.
 // Find decodes the path and resolves dot segments, as the endpoint will do.
 func (t *Table[R]) Find(authority, path []byte) (route R) {
 	if t == nil {
@@ -49,7 +52,12 @@ func (t *Table[R]) Find(authority, path []byte) (route R) {
 	}
 	if len(t.hosts) > 0 {
 		var room [256]byte
-		if r, ok := find(t.hosts[string(hostname(room[:0], authority))], path); ok {
+		name := hostname(room[:0], authority)
+		r, ok := find(t.hosts[string(name)], path)
+		if !ok {
+			r, ok = find(t.hosts[string(toWildcard(name))], path)
+		}
+		if ok {
 			return r
 		}
 	}
@@ -82,19 +90,40 @@ func hostname(dst, authority []byte) []byte {
 	return dst
 }
 
-// normal decodes a path and resolves its dot segments (RFC 3986 sections 2.1 and 5.2.4). The caller has refused invalid
-// escapes.
-func normal(path []byte) []byte {
+// toWildcard overwrites the first label of a host with *. A host with one label stays as it is.
+func toWildcard(host []byte) []byte {
+	dot := bytes.IndexByte(host, '.')
+	if dot < 1 {
+		return host
+	}
+	host[dot-1] = '*'
+	return host[dot-1:]
+}
+
+// isEscape reports whether a text begins with % and two hexadecimal digits.
+func isEscape[T string | []byte](text T) bool {
+	const digits = "0123456789abcdefABCDEF"
+	return len(text) > 2 && text[0] == '%' && strings.IndexByte(digits, text[1]) >= 0 &&
+		strings.IndexByte(digits, text[2]) >= 0
+}
+
+// decode replaces the valid escapes of a path (RFC 3986 section 2.1).
+func decode(path []byte) []byte {
 	decoded := make([]byte, 0, len(path))
 	for i := 0; i < len(path); i++ {
-		if path[i] == '%' && i+2 < len(path) {
+		if isEscape(path[i:]) {
 			decoded = append(decoded, unhex(path[i+1])<<4|unhex(path[i+2]))
 			i += 2
 			continue
 		}
 		decoded = append(decoded, path[i])
 	}
-	segments := strings.Split(string(decoded), "/")
+	return decoded
+}
+
+// normal decodes a path and resolves its dot segments (RFC 3986 section 5.2.4).
+func normal(path []byte) []byte {
+	segments := strings.Split(string(decode(path)), "/")
 	kept := segments[:0]
 	for i, s := range segments {
 		last := i == len(segments)-1
