@@ -50,12 +50,14 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Cluster: d.store.ClusterID(), Generation: d.store.Generation(),
 			State: d.state, Host: d.artifacts.Drivers(), Leases: d.beats.client, Current: d.current,
 			Scans: d.scanner.Installed, Secrets: d.secrets.ForInstance, Logger: d.log.Named("agent"),
-			Certificates: agent.Certificates{Get: d.secrets.Certificate, Dir: d.dir.File(datadir.Certificates)},
-			Archive:      d.archive(),
-			Links:        d.links,
-			Volumes:      d.volumesConfig(),
-			Stopped:      d.shutdown.Stopped(),
-			Booted:       d.shutdown.HasBooted(),
+			Certificates: agent.Certificates{
+				Get: d.secrets.Certificate, Users: d.secrets.RouteUsers, Dir: d.dir.File(datadir.Certificates),
+			},
+			Archive: d.archive(),
+			Links:   d.links,
+			Volumes: d.volumesConfig(),
+			Stopped: d.shutdown.Stopped(),
+			Booted:  d.shutdown.HasBooted(),
 		}
 		if d.volumes != nil {
 			config.Volumes.Copier = d.volumes

@@ -18,6 +18,7 @@ const (
 	valuesPath      = "/secrets/values"
 	exportPath      = "/secrets/export"
 	certificatePath = "/secrets/certificate"
+	usersPath       = "/secrets/users"
 	backupPath      = "/secrets/backup"
 	maxBody         = 64 << 20
 )
@@ -29,6 +30,8 @@ type message struct {
 	Instance string                `json:"instance,omitempty"`
 	Host     string                `json:"host,omitempty"`   // of a certificate
 	Number   int                   `json:"number,omitempty"` // of its value
+	Route    string                `json:"route,omitempty"`
+	Pin      core.SecretPin        `json:"pin,omitzero"` // of its users
 	Values   map[string][]byte     `json:"values,omitempty"`
 	Export   *core.SnapshotSecrets `json:"export,omitempty"`
 	Error    *fault                `json:"error,omitempty"`
@@ -86,6 +89,13 @@ func (k *Service) handle() {
 		}
 		value, err := k.certificateFor(ctx, peer, in.Host, in.Number)
 		return message{Values: map[string][]byte{in.Host: value}}, err
+	})
+	k.serve("POST "+usersPath, func(ctx context.Context, peer string, in message) (message, error) {
+		if !k.keeps() {
+			return message{}, core.Errorf(core.CodeUnavailable, "node %q does not vote: it has no keys of secrets", k.cfg.Node)
+		}
+		value, err := k.usersFor(ctx, peer, in.Route, in.Pin)
+		return message{Values: map[string][]byte{in.Route: value}}, err
 	})
 	k.serve("POST "+backupPath, func(ctx context.Context, _ string, in message) (message, error) {
 		value, err := k.openBackupAccess(ctx, in.Number)

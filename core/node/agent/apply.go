@@ -1,13 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -15,6 +15,17 @@ import (
 // ensureRoute applies the route to the data plane if it differs, and reads it back. The observation is nil when the
 // route was removed completely.
 func (c *carrier) ensureRoute(stored *core.Route) (*sdk.Observation, error) {
+	var noUsers error
+	c.usersFile, noUsers = c.agent.updateUsersFile(c.ctx, stored)
+	if noUsers != nil && c.usersFile == "" {
+		return nil, noUsers
+	}
+	seen, err := c.ensureApplied(stored) // also without users, or an open route would get its requests
+	return seen, cmp.Or(err, noUsers)
+}
+
+// ensureApplied is ensureRoute after the file of the users was written.
+func (c *carrier) ensureApplied(stored *core.Route) (*sdk.Observation, error) {
 	stored, outdated := c.addCertificate(stored)
 	if stored == nil {
 		return nil, outdated
@@ -79,7 +90,7 @@ func (c *carrier) applyRoute(route *core.Route) (*sdk.Observation, error) {
 		if route.Removed {
 			return driver.Remove(ctx, c.planeID, route.Generation, route.Spec.Drain.Std())
 		}
-		return driver.Apply(ctx, driverhost.Route(*route))
+		return c.applyFiltered(ctx, driver, route)
 	})
 	if err != nil {
 		return nil, err

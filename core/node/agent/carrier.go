@@ -60,6 +60,8 @@ type carrier struct {
 	ignored  map[string]sdk.EndpointObservation // by instance: the counts at the end of a rollout's suspension
 	held     bool                               // counted in Agent.heldRoutes
 	outdated bool                               // the renewed certificate is not available yet
+
+	usersFile string // of basic authentication
 }
 
 func newCarrier(ctx context.Context, a *Agent, key carrierKey, service, planeID string) *carrier {

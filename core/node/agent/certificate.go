@@ -22,11 +22,13 @@ import (
 	"github.com/instarhq/instar/sdk/kit/inmemory"
 )
 
-// Certificates configures how a node gets the certificates of its routes.
+// Certificates configures how a node gets the certificates of its routes, and their other secret files.
 type Certificates struct {
 	// Get gives the value with this number of the certificate for a host: the chain and its private key, in PEM.
 	Get func(ctx context.Context, host string, number int) ([]byte, error)
-	Dir string // names the folder in memory that has the files; the directory itself is not created
+	// Users gives the users of a route's basic authentication.
+	Users func(ctx context.Context, route string, pin core.SecretPin) ([]byte, error)
+	Dir   string // names the folder in memory that has the files; the directory itself is not created
 }
 
 // certificates are the files that drivers read. They are in memory. A renewed certificate replaces the content of its
@@ -180,6 +182,9 @@ func (a *Agent) removeUnusedCertificates(view *state.View) {
 	for _, route := range state.Routes.All(view) {
 		if route.Spec.TLS.IsManaged() {
 			used[route.Spec.Host] = true
+		}
+		if route.Users != nil {
+			used[usersFileID(route.Users)] = true
 		}
 		if route.IsTLSChallenge() {
 			used[challengeFile(&route)] = true
