@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/htpasswd"
+	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 	"github.com/instarhq/instar/plugins/traffic/proxy/state"
@@ -19,7 +21,11 @@ func (d *Driver) Apply(_ context.Context, spec sdk.Route) error {
 	if err != nil {
 		return err
 	}
-	options.Sticky = spec.Sticky
+	err = htpasswd.Check(spec.Filters)
+	if err != nil {
+		return err
+	}
+	options.Sticky, options.Filter = spec.Sticky, filter.New(spec.Filters)
 	return d.submit(&request{id: spec.ID, apply: spec, options: options})
 }
 

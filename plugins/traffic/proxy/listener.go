@@ -89,7 +89,7 @@ func (d *Driver) listenerRules(here []sdk.Route, objects map[string]*route.Route
 			}
 		}
 	}
-	rules.Table = routing.NewTable(matches)
+	rules.Table, rules.Guards = routing.NewTable(matches), routing.NewGuards(here)
 	rules.Certs = front.NewCertificates(certs, challenges, d.logger)
 	return rules, nil
 }

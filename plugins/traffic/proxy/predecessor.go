@@ -28,7 +28,8 @@ type predecessor struct {
 	reports chan report
 	gone    chan struct{} // closed when it has ended
 
-	generations generations // guarded by Driver.mu; nil unless the process is limited
+	generations  generations // guarded by Driver.mu; nil unless the process is limited
+	knowsFilters bool        // guarded by Driver.mu
 
 	mu   sync.Mutex
 	last map[string]sdk.Observation // its latest observation of each route, for the counters after its end
@@ -149,6 +150,9 @@ func (d *Driver) forward(o command) error {
 	if d.predecessor == nil {
 		return nil
 	}
+	if o.Apply != nil && !d.predecessor.knowsFilters && len(o.Apply.Needs()) > 0 {
+		o = closeRoute(*o.Apply)
+	}
 	if o.Apply != nil && d.predecessor.generations != nil {
 		o.Apply = d.predecessor.generations.raise(*o.Apply)
 	}
@@ -157,4 +161,14 @@ func (d *Driver) forward(o command) error {
 		err = sdk.Unavailable(time.Second, "%s", r.Error)
 	}
 	return err
+}
+
+// closeRoute returns the command for a process that would serve a route without its filters. The route stays there
+// without pools, so that no other one gets its requests. The refusal ends the connection, and the client comes here.
+func closeRoute(r sdk.Route) command {
+	r.Filters, r.Pools = nil, nil
+	if len(r.Needs()) > 0 { // it knows no wildcards, either
+		return command{Remove: &removal{r.ID, r.Generation, r.Drain}}
+	}
+	return command{Apply: &r}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 	"github.com/instarhq/instar/plugins/traffic/trusted"
@@ -98,9 +99,10 @@ func (d *Driver) describe() sdk.Description {
 		Doc: "A reverse proxy inside the driver itself: HTTP/1.1, HTTP/2 with and without TLS, WebSocket, TLS termination " +
 			"with certificate files that are read again when they change, and plain TCP. A request is in flight on exactly " +
 			"one revision; a switch loses none. It needs no other program.",
-		Capabilities: []sdk.Capability{
+		Capabilities: append([]sdk.Capability{
 			sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapTLSChallenge, sdk.CapHold, sdk.CapLatencies, sdk.CapSticky,
-		},
+			sdk.CapWildcardHosts,
+		}, filter.Capabilities()...),
 		Target:   targetSchema,
 		Workload: routeSchema,
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
@@ -135,7 +136,7 @@ func (d *Driver) optionsOf(spec sdk.Route) *route.Options {
 			options = &route.Options{ResponseTimeout: time.Minute}
 		}
 	}
-	options.Sticky = spec.Sticky
+	options.Sticky, options.Filter = spec.Sticky, filter.New(spec.Filters)
 	return options
 }
 
@@ -196,6 +197,7 @@ func (d *Driver) takeOver(dir string, link *handover.Link) error {
 		d.abortTakeOver()
 		return err
 	}
+	d.predecessor.knowsFilters = got.Filters
 	if isLimited {
 		d.adoptLimited()
 	}

@@ -269,7 +269,7 @@ func TestInvalidRoutes(t *testing.T) {
 		"port 0":          {change(func(r *sdk.Route) { r.Listen = "127.0.0.1:0" }), sdk.CodeInvalidConfig, "listen"},
 		"protocol":        {change(func(r *sdk.Route) { r.Protocol = "udp" }), sdk.CodeInvalidConfig, "protocol"},
 		"host with port":  {change(func(r *sdk.Route) { r.Host = "a:80" }), sdk.CodeInvalidConfig, "host"},
-		"wildcard":        {change(func(r *sdk.Route) { r.Host = "*.example" }), sdk.CodeInvalidConfig, "host"},
+		"wildcard":        {change(func(r *sdk.Route) { r.Host = "a.*.example" }), sdk.CodeInvalidConfig, "host"},
 		"relative path":   {change(func(r *sdk.Route) { r.Path = "a" }), sdk.CodeInvalidConfig, "path"},
 		"path with query": {change(func(r *sdk.Route) { r.Path = "/a?b" }), sdk.CodeInvalidConfig, "path"},
 		"tcp with host": {

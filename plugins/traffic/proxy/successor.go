@@ -29,7 +29,8 @@ type (
 		Refusal   string                    `json:"refusal,omitempty"`
 		State     json.RawMessage           `json:"state"`
 		Listeners []string                  `json:"listeners"`
-		Holds     map[string]sdk.HoldLimits `json:"holds,omitempty"` // with the time that is left
+		Holds     map[string]sdk.HoldLimits `json:"holds,omitempty"`   // with the time that is left
+		Filters   bool                      `json:"filters,omitempty"` // the process knows filters and wildcards
 	}
 	serving struct{}
 	retired struct{}
@@ -94,7 +95,7 @@ func (d *Driver) sendOffer(link *handover.Link) error {
 	if err != nil {
 		return err
 	}
-	o := offer{State: encoded, Holds: make(map[string]sdk.HoldLimits)}
+	o := offer{State: encoded, Filters: true, Holds: make(map[string]sdk.HoldLimits)}
 	for id, r := range d.routes {
 		if limits, left := r.Held(); left > 0 {
 			o.Holds[id] = sdk.HoldLimits{Requests: limits.Requests, Timeout: left}

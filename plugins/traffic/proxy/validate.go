@@ -13,7 +13,7 @@ func validate(r sdk.Route) error {
 	if err := sdk.CheckRoute(r); err != nil {
 		return err
 	}
-	host := routing.MatchOf(r).Host
+	host := strings.TrimPrefix(routing.MatchOf(r).Host, "*.")
 	literal := strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]")
 	if !http1.ValidHost([]byte(host)) || strings.Contains(host, ":") && !literal || strings.Contains(host, "*") {
 		return sdk.InvalidConfig("host", "%q is not a valid host name (example: shop.example, without a port)", r.Host)

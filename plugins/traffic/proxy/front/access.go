@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,8 +19,17 @@ var (
 	errOutside     = errors.New("the client is not on a bridge of this machine")
 )
 
-// refusalLogEvery limits how often refused connections are logged.
+// refusalLogEvery limits how often refusals are logged.
 const refusalLogEvery = time.Minute
+
+// lastLogged is the time at which a refusal was last logged.
+type lastLogged struct{ at atomic.Pointer[time.Time] }
+
+// isDue reports whether the caller may log another one now.
+func (l *lastLogged) isDue() bool {
+	now, last := time.Now(), l.at.Load()
+	return (last == nil || now.Sub(*last) > refusalLogEvery) && l.at.CompareAndSwap(last, &now)
+}
 
 // admit reports whether the listener may serve a new connection. Otherwise it resets the connection.
 func (l *Listener) admit(c *client, rules *Rules) bool {
@@ -27,8 +37,7 @@ func (l *Listener) admit(c *client, rules *Rules) bool {
 	if err == nil {
 		return true
 	}
-	now, last := time.Now(), l.refusalLogged.Load()
-	if (last == nil || now.Sub(*last) > refusalLogEvery) && l.refusalLogged.CompareAndSwap(last, &now) {
+	if l.refusalLogged.isDue() {
 		l.server.logger.Warn("refusing a connection", "listener", c.LocalAddr().String(),
 			"client", c.RemoteAddr().String(), "reason", err)
 	}

@@ -13,6 +13,12 @@ import (
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 )
 
+// response is an answer that no endpoint has given.
+type response interface {
+	append(dst []byte, headRequest, end bool) []byte
+	write(w http.ResponseWriter)
+}
+
 // answer is a response of the proxy itself. The text says what happened, without details of the instances.
 type answer struct {
 	status int
@@ -24,6 +30,7 @@ var (
 	noRoute     = &answer{404, false, "no route matches this host and path"}
 	noPreview   = &answer{404, false, "no preview of this revision"}
 	tooLarge    = &answer{413, false, "the request body is larger than this route allows"}
+	ambiguous   = &answer{400, false, "the host or the path is ambiguous"}
 	badBody     = &answer{400, false, "malformed request body"}
 	slowRequest = &answer{408, false, "the request took too long to arrive"}
 	badGateway  = &answer{502, false, "the service gave no valid answer"}

@@ -82,7 +82,8 @@ func (p *attempt) interim(res *http1.Response) error {
 
 // relay passes the final answer on.
 func (p *attempt) relay() error {
-	res, now := &p.x.up.Response, time.Now()
+	res, gzip := p.x.finalHead()
+	now := time.Now()
 	framing := answerFraming{minor: p.req.Minor, headRequest: p.headRequest, end: p.req.Close || p.listener.ending()}
 	if p.pump != nil && !p.pumpDone.Load() {
 		// The endpoint may not read the rest of the body, and then the client's connection cannot be reused.
@@ -96,7 +97,13 @@ func (p *attempt) relay() error {
 	defer p.returnBuffer()
 	out := framing.appendResponse(p.buf[:0], res, now)
 	p.started, p.end = true, framing.end
-	if err := p.relayBody(out, framing.chunked, now); err != nil {
+	var err error
+	if gzip {
+		err = p.relayCompressed(out, framing.chunked)
+	} else {
+		err = p.relayBody(out, framing.chunked, now)
+	}
+	if err != nil {
 		if p.exchanged {
 			return nil // only the client has failed to read the last bytes
 		}
@@ -119,14 +126,8 @@ func (p *attempt) relayBody(out []byte, chunked bool, now time.Time) error {
 		p.write.push(p.nc, now)
 		out = p.frame(out, start, n, chunked, errors.Is(err, io.EOF), body)
 		done := body.Done()
-		if done && (p.pump == nil || p.pumpDone.Load()) {
-			// Before the last bytes are sent: a client that has them must not find the request in flight.
-			p.finishExchange(p.pump == nil || <-p.pump == nil)
-		}
-		if len(out) > 0 {
-			if _, werr := p.nc.Write(out); werr != nil {
-				return errClient
-			}
+		if !p.writePart(out, done) {
+			return errClient
 		}
 		if done {
 			return nil
@@ -137,6 +138,19 @@ func (p *attempt) relayBody(out []byte, chunked bool, now time.Time) error {
 		n, err = p.next(body, n >= bulk)
 		out, start, now = p.buf[:0], http1.ChunkRoom, time.Now()
 	}
+}
+
+// writePart sends a part of the answer, and reports whether the client has taken it. done: it is the last one.
+func (p *attempt) writePart(out []byte, done bool) bool {
+	if done && (p.pump == nil || p.pumpDone.Load()) {
+		// Before the last bytes are sent: a client that has them must not find the request in flight.
+		p.finishExchange(p.pump == nil || <-p.pump == nil)
+	}
+	if len(out) == 0 {
+		return true
+	}
+	_, err := p.nc.Write(out)
+	return err == nil
 }
 
 // first reads the part of the body that has arrived already, without waiting.
@@ -249,5 +263,5 @@ func (p *attempt) fail(err error) bool {
 	if p.started || reply == nil || errors.Is(err, errClient) {
 		return false
 	}
-	return p.refuse(reply)
+	return p.refuse(p.x.withPages(reply))
 }

@@ -143,15 +143,16 @@ func (c *Certificates) answerChallenge(hello *tls.ClientHelloInfo) (*tls.Certifi
 
 var errNoCertificate = errors.New("no certificate for this name")
 
-// Choose returns the certificate for a handshake: that of the route with exactly this host, else that of a route for
+// Choose returns the certificate for a handshake: that of the route with this host, with its wildcard, or for
 // any host, else one that is valid for the name. A client that sends no name gets the first certificate.
 func (c *Certificates) Choose(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	name := strings.TrimSuffix(strings.ToLower(hello.ServerName), ".")
-	if cert, ok := c.byHost[name]; ok {
-		return cert.current(c.logger), nil
-	}
-	if cert, ok := c.byHost[""]; ok {
-		return cert.current(c.logger), nil
+	_, parent, _ := strings.Cut(name, ".")
+	for _, host := range []string{name, "*." + parent, ""} {
+		cert, ok := c.byHost[host]
+		if ok {
+			return cert.current(c.logger), nil
+		}
 	}
 	for _, cert := range c.all {
 		if pair := cert.current(c.logger); pair.Leaf.VerifyHostname(name) == nil {

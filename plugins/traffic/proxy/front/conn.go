@@ -175,7 +175,7 @@ func (c *conn) refuseHead(err error) {
 }
 
 // reply sends an answer of the proxy itself.
-func (c *conn) reply(a *answer, end bool) bool {
+func (c *conn) reply(a response, end bool) bool {
 	c.write.push(c.nc, time.Now())
 	_, err := c.nc.Write(a.append(nil, c.headRequest, end))
 	return err == nil
@@ -200,7 +200,7 @@ func (c *conn) linger() {
 
 // refuse answers a request that is not sent to an endpoint, or whose endpoint failed before its answer began. It
 // reports whether the connection can be used for another request.
-func (c *conn) refuse(a *answer) bool {
+func (c *conn) refuse(a response) bool {
 	rest := c.req.Length
 	if c.taken { // part of the body was read, so the rest may not have arrived yet
 		rest = 0
@@ -226,9 +226,9 @@ func (c *conn) serveRequest() bool {
 	if a := c.listener.server.check(c.req.Path); a != nil {
 		return c.refuse(a)
 	}
-	r := c.listener.find(&c.req)
+	r, unrouted := c.listener.find(&c.req)
 	if r == nil {
-		return c.refuse(noRoute)
+		return c.refuse(unrouted)
 	}
 	ask := route.ClaimOptions{Now: c.x.began, ClientGone: c.clientGone}
 	if !askPreview(&ask, c.req.Preview) {
@@ -242,8 +242,12 @@ func (c *conn) serveRequest() bool {
 // one has certainly not received the request.
 func (c *conn) pass(r *route.Route, ask route.ClaimOptions) bool {
 	options := r.Options()
+	refused := c.x.runFilter(r, options.Filter, &c.peer, &c.req)
+	if refused != nil {
+		return c.refuse(refused)
+	}
 	if options.MaxBody > 0 && c.req.Length > options.MaxBody {
-		return c.refuse(tooLarge)
+		return c.refuse(c.x.withPages(tooLarge))
 	}
 	c.x.askCookies(&ask, &c.req, options)
 	p := &c.attempt
@@ -262,10 +266,11 @@ func (c *conn) pass(r *route.Route, ask route.ClaimOptions) bool {
 				return false
 			}
 			// The route may have been replaced since the look-up.
-			if next := c.listener.find(&c.req); errors.Is(err, route.ErrGone) && next != nil && next != r {
+			next, _ := c.listener.find(&c.req)
+			if errors.Is(err, route.ErrGone) && next != nil && next != r {
 				return c.pass(next, ask)
 			}
-			return c.refuse(refusal(err))
+			return c.refuse(c.x.withPages(refusal(err)))
 		}
 		p.begin(options)
 		if whole {

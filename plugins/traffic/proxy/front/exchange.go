@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 	"github.com/instarhq/instar/plugins/traffic/proxy/upstream"
@@ -34,6 +35,8 @@ type exchange struct {
 	first  time.Time     // first byte of the answer
 	headBy time.Time     // the deadline of the answer's head; zero: it has arrived
 	wait   time.Duration // for the head, from the end of the request
+	// passage is nil unless the route has filters.
+	passage *filter.Passage
 	// sending is true while the request's body is being sent.
 	sending atomic.Bool
 	// patience is how long the request waits after all endpoints have refused a connection, and until is the end of that
@@ -58,6 +61,7 @@ func (x *exchange) init(s *Server, patience time.Duration, closeClient, silent f
 // begin prepares x for the next request.
 func (x *exchange) begin(now time.Time) {
 	x.began, x.first, x.headBy, x.until = now, time.Time{}, time.Time{}, time.Time{}
+	x.passage = nil
 }
 
 // abort closes both connections; see route.Flight.

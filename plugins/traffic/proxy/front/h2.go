@@ -185,15 +185,20 @@ func (s *stream) serve() {
 		return
 	}
 	defer s.x.flight.Reset()
+	var filtered *route.Route // a repeated request must not count twice
 	for repeats := 0; ; repeats++ {
-		r := s.listener.find(&s.req)
+		r, unrouted := s.listener.find(&s.req)
 		if r == nil {
-			noRoute.write(s.w)
+			unrouted.write(s.w)
 			return
 		}
 		options := r.Options()
+		if r != filtered && !s.passesFilter(r, options) {
+			return
+		}
+		filtered = r
 		if options.MaxBody > 0 && s.req.Length > options.MaxBody {
-			tooLarge.write(s.w)
+			s.x.withPages(tooLarge).write(s.w)
 			s.linger()
 			return
 		}
@@ -204,7 +209,7 @@ func (s *stream) serve() {
 			if errors.Is(err, route.ErrGone) && repeats < maxRepeats {
 				continue
 			}
-			refusal(err).write(s.w)
+			s.x.withPages(refusal(err)).write(s.w)
 			return
 		}
 		s.send(empty, options)
@@ -219,9 +224,22 @@ func (s *stream) serve() {
 	}
 }
 
+// passesFilter reports whether the request may go to an endpoint. Otherwise it answers the request.
+func (s *stream) passesFilter(r *route.Route, options *route.Options) bool {
+	refused := s.x.runFilter(r, options.Filter, &s.peer, &s.req)
+	if refused == nil {
+		return true
+	}
+	refused.write(s.w)
+	if s.req.Length != 0 {
+		s.linger()
+	}
+	return false
+}
+
 func (s *stream) send(empty bool, options *route.Options) {
 	up := s.x.up
-	_, _ = up.Write(s.peer.appendRequest(nil, &s.req))
+	_, _ = up.Write(s.peer.appendRequest(nil, s.x.outgoing(&s.req)))
 	if empty {
 		return
 	}

@@ -52,7 +52,12 @@ func (s *stream) setEnd() {
 }
 
 func (s *stream) relay(headRequest bool) error {
-	res := &s.x.up.Response
+	res, gzip := s.x.finalHead()
+	var packer *compressor
+	if gzip {
+		packer = newCompressor()
+		defer compressors.Put(packer)
+	}
 	s.header(res)
 	h := s.w.Header()
 	s.setEnd()
@@ -83,8 +88,13 @@ func (s *stream) relay(headRequest bool) error {
 			s.writeBy = now.Add(stallTimeout)
 			_ = s.control.SetWriteDeadline(s.writeBy)
 		}
-		if n > 0 {
-			if _, werr := s.w.Write(buf[:n]); werr != nil {
+		part := buf[:n]
+		if gzip {
+			part = packer.compress(part, body.Done())
+		}
+		if len(part) > 0 {
+			_, werr := s.w.Write(part)
+			if werr != nil {
 				return errClient
 			}
 		}
@@ -156,7 +166,7 @@ func (s *stream) end(err error) {
 	if s.started {
 		panic(http.ErrAbortHandler) // the only way to tell the client that the answer is incomplete
 	}
-	reply.write(s.w)
+	s.x.withPages(reply).write(s.w)
 	if early {
 		s.linger()
 	}

@@ -55,9 +55,11 @@ func (p *peer) appendRequest(dst []byte, r *http1.Request) []byte {
 					before = f.Value
 				}
 			}
-		case http1.KindForwarded:
-			if p.trusted {
-				dst = http1.AppendField(dst, f.Name, f.Value)
+		case http1.KindForwarded, http1.KindDeclared:
+			if p.trusted || f.Kind == http1.KindDeclared {
+				if f.Kind != http1.KindDeclared || len(f.Value) > 0 {
+					dst = http1.AppendField(dst, f.Name, f.Value)
+				}
 				proto = proto || http1.EqualFold(f.Name, "x-forwarded-proto")
 				host = host || http1.EqualFold(f.Name, "x-forwarded-host")
 			} else if !realIP && trusted.IsSpelling(f.Name, trusted.RealIP) {

@@ -18,10 +18,11 @@ import (
 
 // Rules determine how a listener serves its clients.
 type Rules struct {
-	TCP   bool // plain connections instead of HTTP
-	TLS   bool // terminates TLS
-	Table *routing.Table[*route.Route]
-	Certs *Certificates // with TLS
+	TCP    bool // plain connections instead of HTTP
+	TLS    bool // terminates TLS
+	Table  *routing.Table[*route.Route]
+	Guards *routing.Guards
+	Certs  *Certificates // with TLS
 }
 
 // Listener accepts clients at one address.
@@ -34,7 +35,7 @@ type Listener struct {
 	closed bool // guarded by Server.mu
 	done   chan struct{}
 
-	refusalLogged atomic.Pointer[time.Time] // when admit last logged
+	refusalLogged lastLogged
 
 	h2once  sync.Once
 	h2queue *handoff
@@ -77,9 +78,13 @@ func (l *Listener) Start() { go l.accept() }
 // Set changes the rules, for new requests and new connections.
 func (l *Listener) Set(rules Rules) { l.rules.Store(&rules) }
 
-// find returns the route of a request, or nil.
-func (l *Listener) find(r *http1.Request) *route.Route {
-	return l.rules.Load().Table.Find(r.Host, r.Path)
+// find returns the route of a request, or nil and the answer to it.
+func (l *Listener) find(r *http1.Request) (*route.Route, *answer) {
+	rules := l.rules.Load()
+	if rules.Guards.Refuses(r.Host, r.Path) {
+		return nil, ambiguous
+	}
+	return rules.Table.Find(r.Host, r.Path), noRoute
 }
 
 // Socket returns the listening socket, to be handed to another process.

@@ -13,7 +13,7 @@ import (
 func (p *attempt) sendWhole() {
 	p.borrowBuffer()
 	defer p.returnBuffer()
-	out := p.peer.appendRequest(p.buf[:0], &p.req)
+	out := p.peer.appendRequest(p.buf[:0], p.x.outgoing(&p.req))
 	if p.req.Length > 0 {
 		out = append(out, p.in.Bytes()[:p.req.Length]...)
 	}
@@ -24,7 +24,7 @@ func (p *attempt) sendWhole() {
 // the body has ended.
 func (p *attempt) sendStream() {
 	p.borrowBuffer()
-	_, _ = p.x.up.Write(p.peer.appendRequest(p.buf[:0], &p.req))
+	_, _ = p.x.up.Write(p.peer.appendRequest(p.buf[:0], p.x.outgoing(&p.req)))
 	p.returnBuffer()
 	p.taken = true
 	p.pump = make(chan error, 1)

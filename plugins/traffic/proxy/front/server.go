@@ -19,6 +19,8 @@ type Server struct {
 	retiring atomic.Bool // every answer closes its connection
 	bridges  bridge.Guard
 
+	filterLogged lastLogged
+
 	mu        sync.Mutex
 	cond      sync.Cond
 	clients   map[*client]struct{}

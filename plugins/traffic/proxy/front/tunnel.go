@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
+	"github.com/instarhq/instar/plugins/traffic/proxy/proxyheader"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
 )
 
@@ -17,7 +18,7 @@ const upgradeLinger = 30 * time.Second
 
 // upgrade turns the exchange into a tunnel after 101 Switching Protocols.
 func (p *attempt) upgrade() error {
-	res := &p.x.up.Response
+	res, _ := p.x.finalHead()
 	if p.req.Upgrade == nil || res.Upgrade == nil {
 		return errUnrequestedUpgrade
 	}
@@ -59,13 +60,24 @@ func (l *Listener) serveTCP(c *client, conn net.Conn, r *route.Route) {
 	x.init(l.server, l.server.settings.Load().ConnectPatience, func() { _ = c.Close() }, nil)
 	now := time.Now()
 	x.begin(now)
+	var from peer
+	from.setAddress(c.RemoteAddr().String(), l.server.settings.Load())
+	if x.runFilter(r, r.Options().Filter, &from, &http1.Request{}) != nil {
+		return
+	}
 	if err := x.reach(context.Background(), r, route.ClaimOptions{Now: now}, true); err != nil {
 		l.server.logger.Debug("a TCP connection found no endpoint", "route", r.ID, "error", err)
 		return
 	}
 	x.flight.MarkLongLived()
 	t := tunnel{client: conn, up: x.up.Socket}
-	t.run(nil, nil)
+	var header []byte
+	if x.passage != nil && x.passage.ProxyProtocol != 0 {
+		header = proxyheader.Header{
+			Source: c.RemoteAddr().(*net.TCPAddr).AddrPort(), Destination: c.LocalAddr().(*net.TCPAddr).AddrPort(),
+		}.Encode(x.passage.ProxyProtocol)
+	}
+	t.run(header, nil)
 	x.finish(route.Outcome{Now: time.Now()}, false)
 }
 

@@ -20,6 +20,7 @@ const (
 	KindForwardedFor              // X-Forwarded-For: replaced
 	KindForwarded                 // other fields that only trusted proxies may send: replaced or removed
 	KindPreview                   // the preview header: read and dropped
+	KindDeclared                  // set by the route: passed on unless it is empty, and replaces the proxy's own
 	kindConnection
 	kindTransferEncoding
 	kindUpgrade

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -13,11 +14,12 @@ const DefaultDrain = 30 * time.Second
 // Options are the settings of a route beside its pools.
 type Options struct {
 	Balance         Balance
-	ResponseTimeout time.Duration // for the first byte of an answer
-	MaxBody         int64         // of a request; 0: no limit
-	HTTP2           bool          // endpoints support only HTTP/2
-	Sticky          *sdk.Sticky   // nil: each request is distributed by itself
-	HasPreview      bool          // a pool has a preview; Apply sets it
+	ResponseTimeout time.Duration  // for the first byte of an answer
+	MaxBody         int64          // of a request; 0: no limit
+	HTTP2           bool           // endpoints support only HTTP/2
+	Sticky          *sdk.Sticky    // nil: each request is distributed by itself
+	Filter          *filter.Filter // nil: the route has no filters
+	HasPreview      bool           // a pool has a preview; Apply sets it
 }
 
 // Route is one route with its pools. The zero value is not usable; New makes one.
@@ -53,6 +55,7 @@ func (r *Route) Apply(spec sdk.Route, options *Options) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	own := *options
+	own.Filter = own.Filter.OrPrevious(r.options.Filter)
 	r.generation, r.options, r.balance = spec.Generation, &own, options.Balance
 	old := r.endpoints
 	r.endpoints = make(map[sdk.Endpoint]*Endpoint)

@@ -17,8 +17,12 @@ import (
 	"github.com/instarhq/instar/sdk/kit/routing"
 )
 
-// Format is the number of the file format that this version writes, and the only one it reads.
-const Format = 1
+// The numbers of the file formats. A state in which a route has filters or a wildcard is written as formatFilters.
+// Earlier versions refuse that, and so cannot serve a route without its guard.
+const (
+	Format        = 1
+	formatFilters = 2
+)
 
 // fileName is the state's file in the target's private directory.
 const fileName = "state.json"
@@ -100,6 +104,18 @@ func Load(dir string) (State, error) {
 	return s, nil
 }
 
+// MarshalJSON encodes the state in the oldest format that can hold its routes.
+func (s State) MarshalJSON() ([]byte, error) {
+	type plain State
+	s.Format = Format
+	for _, r := range s.Routes {
+		if len(r.Needs()) > 0 {
+			s.Format = formatFilters
+		}
+	}
+	return json.Marshal(plain(s))
+}
+
 // Decode reads an encoded state.
 func Decode(data []byte) (State, error) {
 	s := New()
@@ -108,8 +124,8 @@ func Decode(data []byte) (State, error) {
 	if err := d.Decode(&s); err != nil {
 		return State{}, err
 	}
-	if s.Format != Format {
-		return State{}, fmt.Errorf("format %d is unknown to this version, which reads %d", s.Format, Format)
+	if s.Format != Format && s.Format != formatFilters {
+		return State{}, fmt.Errorf("format %d is unknown to this version, which reads up to %d", s.Format, formatFilters)
 	}
 	if s.Routes == nil || s.Removed == nil {
 		return State{}, errors.New("routes or removed is null")

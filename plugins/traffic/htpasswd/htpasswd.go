@@ -1,0 +1,52 @@
+// Package htpasswd reads the users of basic authentication for the traffic drivers.
+package htpasswd
+
+import (
+	"errors"
+	"io/fs"
+	"regexp"
+	"strings"
+
+	"github.com/instarhq/instar/sdk"
+	"github.com/instarhq/instar/sdk/textfile"
+)
+
+// userLine allows the costs 4 to 14. With a higher one, each wrong password would occupy a processor for seconds.
+var userLine = regexp.MustCompile(`^([^:[:cntrl:]]{1,255}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$`)
+
+// Read returns the hashes of a file by user. Its errors contain nothing of the file.
+func Read(path string) (map[string]string, error) {
+	data, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	users := map[string]string{}
+	for i, line := range strings.Split(string(data), "\n") {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
+			continue
+		}
+		parts := userLine.FindStringSubmatch(line)
+		if parts == nil {
+			return nil, sdk.InvalidConfig("basic_auth",
+				"line %d of the secret is not NAME:HASH with bcrypt of cost 4 to 14; make it with `htpasswd -nB NAME`", i+1)
+		}
+		users[parts[1]] = parts[2]
+	}
+	if len(users) == 0 {
+		return nil, sdk.InvalidConfig("basic_auth", "the secret has no user; make one with `htpasswd -nB NAME`")
+	}
+	return users, nil
+}
+
+// Check returns an error if filters name a file of users that exists and is not valid. f may be nil.
+func Check(f *sdk.Filters) error {
+	if f == nil || f.BasicAuth == nil {
+		return nil
+	}
+	_, err := Read(f.BasicAuth.UsersFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
