@@ -19,6 +19,7 @@ var settings = []struct {
 	newStep    func(*sdk.Filters) step
 }{
 	{sdk.CapAllow, allow},
+	{sdk.CapRateLimit, limitRate},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
