@@ -20,6 +20,7 @@ var settings = []struct {
 }{
 	{sdk.CapAllow, allow},
 	{sdk.CapRateLimit, limitRate},
+	{sdk.CapRedirect, redirect},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
