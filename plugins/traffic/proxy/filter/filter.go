@@ -21,6 +21,7 @@ var settings = []struct {
 	{sdk.CapAllow, allow},
 	{sdk.CapRateLimit, limitRate},
 	{sdk.CapRedirect, redirect},
+	{sdk.CapMaintenance, showMaintenance},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
