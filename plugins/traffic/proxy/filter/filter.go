@@ -22,6 +22,7 @@ var settings = []struct {
 	{sdk.CapRateLimit, limitRate},
 	{sdk.CapRedirect, redirect},
 	{sdk.CapMaintenance, showMaintenance},
+	{sdk.CapBasicAuth, askPassword},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
