@@ -23,6 +23,7 @@ var settings = []struct {
 	{sdk.CapRedirect, redirect},
 	{sdk.CapMaintenance, showMaintenance},
 	{sdk.CapBasicAuth, askPassword},
+	{sdk.CapForwardAuth, askServer},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
