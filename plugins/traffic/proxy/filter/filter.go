@@ -24,6 +24,7 @@ var settings = []struct {
 	{sdk.CapMaintenance, showMaintenance},
 	{sdk.CapBasicAuth, askPassword},
 	{sdk.CapForwardAuth, askServer},
+	{sdk.CapStripPrefix, stripPrefix},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
