@@ -25,6 +25,7 @@ var settings = []struct {
 	{sdk.CapBasicAuth, askPassword},
 	{sdk.CapForwardAuth, askServer},
 	{sdk.CapStripPrefix, stripPrefix},
+	{sdk.CapHeaders, setHeaders},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
