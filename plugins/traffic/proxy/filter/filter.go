@@ -26,6 +26,7 @@ var settings = []struct {
 	{sdk.CapForwardAuth, askServer},
 	{sdk.CapStripPrefix, stripPrefix},
 	{sdk.CapHeaders, setHeaders},
+	{sdk.CapCompress, compress},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
