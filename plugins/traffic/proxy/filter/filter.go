@@ -27,6 +27,7 @@ var settings = []struct {
 	{sdk.CapStripPrefix, stripPrefix},
 	{sdk.CapHeaders, setHeaders},
 	{sdk.CapCompress, compress},
+	{sdk.CapPages, usePages},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
