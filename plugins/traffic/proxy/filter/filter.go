@@ -28,6 +28,7 @@ var settings = []struct {
 	{sdk.CapHeaders, setHeaders},
 	{sdk.CapCompress, compress},
 	{sdk.CapPages, usePages},
+	{sdk.CapProxyProtocol, announceClient},
 }
 
 // Capabilities returns those of the settings that a Filter applies.
