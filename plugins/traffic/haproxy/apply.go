@@ -96,11 +96,16 @@ func (d *Driver) newChange(ctx context.Context, t *target, all []*request) *chan
 		if err == nil {
 			err = t.placeCertificate(r.spec.TLS)
 		}
+		hasUsers := false
+		if err == nil {
+			hasUsers, err = t.placeUsers(r.spec.Filters)
+		}
 		if err != nil {
 			r.answer(err)
 			return true
 		}
 		c.placeRoute(t, r)
+		c.next.Routes[r.spec.ID].HasUsers = hasUsers
 		return false
 	})
 	return c

@@ -114,13 +114,7 @@ func (d *Driver) renewCertificates(ctx context.Context, p plane, state layout.St
 		}
 		t.certificates[*files] = now
 	}
-	have, err := filepath.Glob(filepath.Join(t.settings.Directory, layout.CertificateFiles))
-	for _, path := range have {
-		if !used[filepath.Base(path)] {
-			err = errors.Join(err, os.Remove(path))
-		}
-	}
-	return err
+	return t.removeUnused(layout.CertificateFiles, func(name string) bool { return used[name] })
 }
 
 // renewCertificate replaces a certificate in HAProxy's memory, and then on disk: what comes between is done again.

@@ -42,6 +42,10 @@ func (d *Driver) convergeOnce(ctx context.Context) error {
 	}
 	settled := t.known.worker // the worker that had this process's map
 	t.forgetKnown()           // compare everything with the files and with HAProxy
+	err = d.updateUsers(t)
+	if err != nil {
+		return err
+	}
 	state := d.store.state()
 	if err := t.writeFiles(state); err != nil {
 		return err
@@ -70,8 +74,9 @@ func (d *Driver) convergeOnce(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := errors.Join(d.renewCertificates(ctx, p, state), t.removeOtherLists(rendering)); err != nil {
-		return sdk.Unavailable(time.Second, "certificates of HAProxy: %w", err)
+	err = errors.Join(d.renewCertificates(ctx, p, state), t.removeOtherLists(rendering), t.removeOtherUsers(state))
+	if err != nil {
+		return sdk.Unavailable(time.Second, "files of HAProxy: %w", err)
 	}
 	var edited map[string][]string
 	if settled != 0 && settled == p.pid {

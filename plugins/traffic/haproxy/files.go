@@ -44,11 +44,18 @@ func (t *target) writeConfig(r layout.Rendering) error {
 	return t.writeIfChanged(layout.ConfigFile, r.Text)
 }
 
-// removeOtherLists removes the lists of certificates that the configuration on disk does not name.
+// removeOtherLists removes the lists of certificates and the data files that the configuration on disk does not name.
 func (t *target) removeOtherLists(r layout.Rendering) error {
-	have, err := filepath.Glob(filepath.Join(t.settings.Directory, layout.ListFiles))
+	isUsed := func(name string) bool { return r.Lists[name] != "" }
+	return errors.Join(t.removeUnused(layout.ListFiles, isUsed), t.removeUnused(layout.DataFiles, isUsed))
+}
+
+// removeUnused removes the generated files that match a pattern, except the used ones.
+func (t *target) removeUnused(pattern string, isUsed func(name string) bool) error {
+	have, err := filepath.Glob(filepath.Join(t.settings.Directory, pattern))
 	for _, path := range have {
-		if name := filepath.Base(path); r.Lists[name] == "" {
+		name := filepath.Base(path)
+		if !isUsed(name) {
 			delete(t.known.files, name)
 			err = errors.Join(err, os.Remove(path))
 		}

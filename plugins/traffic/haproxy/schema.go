@@ -239,11 +239,12 @@ func describe() sdk.Description {
 		Doc: "HAProxy 2.4 and later on the same machine, through its master socket. The driver owns a generated " +
 			"part of the " +
 			"configuration beside yours. Switches, weights, and instances that come and go are runtime commands; HAProxy is " +
-			"reloaded, without losing a request, only for a new or removed route or listener. Certificates come from " +
-			"the tls blocks of routes, or from your own parameters in binds.",
-		Capabilities: []sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapLatencies, sdk.CapSticky},
-		Target:       targetSchema,
-		Workload:     routeSchema,
-		Guide:        guide,
+			"reloaded, without losing a request, only for a new or removed route or listener, and for changed filters. " +
+			"Certificates come from the tls blocks of routes, or from your own parameters in binds.",
+		Capabilities: append([]sdk.Capability{sdk.CapHTTP, sdk.CapTCP, sdk.CapTLS, sdk.CapLatencies, sdk.CapSticky},
+			layout.Capabilities()...),
+		Target:   targetSchema,
+		Workload: routeSchema,
+		Guide:    guide,
 	}
 }

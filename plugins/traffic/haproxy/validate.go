@@ -5,6 +5,7 @@ import (
 	"net"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/sdk"
@@ -23,10 +24,15 @@ func validateRoute(r sdk.Route) error {
 	if err := sdk.CheckRoute(r); err != nil {
 		return err
 	}
+	for _, need := range r.Needs() {
+		if !slices.Contains(layout.Capabilities(), need) {
+			return sdk.Unsupported("the driver haproxy lacks the capability %q; the traffic driver proxy has it", need)
+		}
+	}
 	if err := checkListener(r.Listen); err != nil {
 		return sdk.InvalidConfig("listen", "%q is not a valid address (example: 127.0.0.1:8080): %w", r.Listen, err)
 	}
-	if len(r.Host) > 255 || !hostName.MatchString(r.Host) && !ipv6Host.MatchString(r.Host) {
+	if len(r.Host) > 255 || !hostName.MatchString(strings.TrimPrefix(r.Host, "*.")) && !ipv6Host.MatchString(r.Host) {
 		return sdk.InvalidConfig("host", "%q is not a valid host name (example: shop.example, without a port)", r.Host)
 	}
 	if r.Path != "" && (len(r.Path) > 1024 || !pathPrefix.MatchString(r.Path)) {

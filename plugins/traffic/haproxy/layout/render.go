@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/instarhq/instar/plugins/traffic/trusted"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -50,7 +49,7 @@ type Rendering struct {
 	// Marker is the name of a backend that identifies the shape of the configuration: everything that HAProxy must
 	// reload to change. The content of the slots is not part of the shape.
 	Marker string
-	// Lists has the content of the files that name the certificates of a listener, by the name of the file.
+	// Lists has the content of the files with lists of certificates and of DataFiles, by the name of the file.
 	Lists map[string]string
 
 	subjects []Subject // of all parts except the last one
@@ -91,6 +90,7 @@ func (c *Renderer) Render(state State) Rendering {
 	routes := state.Ordered()
 	head := c.newWriter()
 	head.writeHead()
+	head.writeReserve(routes)
 	text, subjects := []string{head.String()}, []Subject{{}}
 	shape := sha256.New()
 	shape.Write([]byte(c.settings.Directory + "\n" + head.String()))
@@ -98,6 +98,9 @@ func (c *Renderer) Render(state State) Rendering {
 	for _, f := range listFrontends(routes) {
 		if f.certificates != "" {
 			lists[listFile(f.certificates)] = f.listCertificates(c.settings.Directory)
+		}
+		if f.guards != "" {
+			lists[dataFile(f.guards)] = f.guards
 		}
 		written, known := c.frontends[f]
 		if !known {
@@ -113,6 +116,7 @@ func (c *Renderer) Render(state State) Rendering {
 	for _, r := range routes {
 		backends := c.renderBackends(r)
 		text, subjects = append(text, backends.text), append(subjects, Subject{Route: r.Spec.ID})
+		maps.Copy(lists, backends.files)
 		shape.Write(backends.shape[:])
 	}
 	marker := shapePrefix + hex.EncodeToString(shape.Sum(nil)[:8])
@@ -130,6 +134,7 @@ type backendText struct {
 	by      *Renderer
 	version string
 	text    string
+	files   map[string]string
 	shape   [sha256.Size]byte // the hash of the text with empty slots
 }
 
@@ -138,15 +143,18 @@ func (c *Renderer) renderBackends(r *Route) *backendText {
 	if known := r.derived.config.Load(); known != nil && known.by == c && known.version == c.version {
 		return known
 	}
+	files := map[string]string{}
 	render := func(emptySlots bool) string {
 		w := c.newWriter()
-		w.emptySlots = emptySlots
+		w.emptySlots, w.files = emptySlots, files
+		w.writeGate(r)
 		for i := range r.Backends {
 			w.writeBackend(r, i)
 		}
 		return w.String()
 	}
 	written := &backendText{by: c, version: c.version, text: render(false), shape: sha256.Sum256([]byte(render(true)))}
+	written.files = files
 	r.derived.config.Store(written)
 	return written
 }
@@ -156,7 +164,7 @@ func (c *Renderer) newWriter() *writer {
 	// when it knows the version.
 	w := &writer{
 		settings: c.settings, options: c.options, lacksIdleClose: c.version == "" || !knowsIdleClose(c.version),
-		peerRule: "connection",
+		peerRule: "connection", files: map[string]string{},
 	}
 	if c.version == "" || !knowsPeerVariables(c.version) {
 		w.peerRule = "session" // these rules run after the PROXY header, if there is one
@@ -169,7 +177,8 @@ type writer struct {
 	strings.Builder
 	settings   Settings
 	options    func(sdk.Route) Options
-	emptySlots bool // render all slots as empty
+	emptySlots bool              // render all slots as empty
+	files      map[string]string // that the text names: their content by name
 
 	lacksIdleClose bool   // HAProxy does not support the option idle-close-on-response
 	peerRule       string // the keyword of the earliest tcp-request rules that can set a variable
@@ -190,52 +199,6 @@ func (w *writer) writeHead() {
 
 // poolDefaults is the name of the defaults section with the rules that all HTTP backends share.
 const poolDefaults = "instar-pool"
-
-// frontend has the inputs of the part of the configuration for one listener.
-type frontend struct {
-	address  string
-	protocol sdk.Protocol
-	route    string // the name of the route of a TCP listener
-	paths    bool   // any of its routes has a path
-	sticky   bool   // clients of any of its routes stay at a revision
-	// the certificate files of its routes, sorted and separated by spaces; empty: only binds can set TLS
-	certificates string
-}
-
-// listFrontends gives the frontends for the listeners of routes, sorted by address.
-func listFrontends(routes []*Route) []frontend {
-	at, certificates := make(map[string]frontend), make(map[string][]string)
-	for _, r := range routes {
-		before := at[r.Spec.Listen]
-		f := frontend{
-			address: r.Spec.Listen, protocol: r.Spec.Protocol, paths: before.paths || r.Spec.Path != "",
-			sticky: before.sticky || r.Spec.Sticky != nil,
-		}
-		if f.protocol == sdk.ProtocolTCP {
-			f.route = r.Name
-		}
-		if r.Spec.TLS != nil {
-			certificates[f.address] = append(certificates[f.address], CertificateFile(r.Spec.TLS))
-		}
-		at[f.address] = f
-	}
-	for address, files := range certificates {
-		slices.Sort(files)
-		f := at[address]
-		f.certificates = strings.Join(slices.Compact(files), " ")
-		at[address] = f
-	}
-	return slices.SortedFunc(maps.Values(at), func(a, b frontend) int { return strings.Compare(a.address, b.address) })
-}
-
-// listCertificates gives the content of a frontend's crt-list. A bind line has room for fewer than 30 certificates.
-func (f frontend) listCertificates(directory string) string {
-	var list strings.Builder
-	for file := range strings.FieldsSeq(f.certificates) {
-		list.WriteString(filepath.Join(directory, file) + "\n")
-	}
-	return list.String()
-}
 
 func milliseconds(d time.Duration) int64 { return max(1, d.Milliseconds()) }
 
@@ -263,138 +226,6 @@ func (w *writer) writeDefaults() {
 		w.line("    retries 3")
 		w.line("    option redispatch 1")
 	}
-}
-
-// writeBind writes the two bind lines of a frontend: its address, and the inner address, to which a worker that a
-// reload has replaced forwards the requests that it still gets.
-func (w *writer) writeBind(f frontend) {
-	address := f.address
-	at := address
-	if strings.HasPrefix(address, ":") {
-		at = "*" + address
-		if w.settings.DualStack {
-			at = "[::]" + address + " v4v6"
-		}
-	}
-	if f.certificates != "" { // the parameters of binds come later and take precedence
-		at += " ssl crt-list " + filepath.Join(w.settings.Directory, listFile(f.certificates))
-		if f.protocol == sdk.ProtocolHTTP {
-			at += " alpn h2,http/1.1"
-		}
-	}
-	w.line("    bind %s", strings.TrimSpace(at+" "+w.settings.Binds[address]))
-	w.line("    bind %s accept-proxy name %s", w.findInnerAddress(address), innerName)
-}
-
-// innerName is the name of the inner bind line. It identifies connections from a replaced worker.
-const innerName = "instar-next"
-
-// writeForwardedRules writes the rules that drop the headers that only trusted proxies may send, and replace X-Real-Ip
-// of other clients. Requests from a replaced worker have passed these rules already.
-func (w *writer) writeForwardedRules() {
-	const perLine = 16 // HAProxy accepts 64 words in a line
-	for networks := range slices.Chunk(w.settings.TrustedProxies, perLine) {
-		var list strings.Builder
-		for _, n := range networks {
-			list.WriteString(" " + n.String())
-		}
-		w.line("    tcp-request %s set-var(sess.instar_front) bool(true) if { src%s }", w.peerRule, list.String())
-	}
-	untrusted := "!{ so_name " + innerName + " }"
-	if len(w.settings.TrustedProxies) > 0 {
-		untrusted += " !{ var(sess.instar_front) -m bool }"
-	}
-	w.line("    http-request set-var(txn.instar_real) bool(true) if { req.fhdr(%s) -m found } %s",
-		trusted.RealIP, untrusted)
-	w.line("    http-request del-header '%s' -m reg if %s", trusted.Pattern(), untrusted)
-	w.line("    http-request set-header %s %%[src] if { var(txn.instar_real) -m found }", trusted.RealIP)
-}
-
-// findInnerAddress gives the inner address of a listener: a loopback address of its own, with the listener's port. An
-// abstract socket does not work: HAProxy 2.6 cannot pause it, and exits if a reload fails because an address is in use.
-func (w *writer) findInnerAddress(address string) string {
-	sum := sha256.Sum256([]byte(w.settings.Token + " " + address))
-	port := address[strings.LastIndexByte(address, ':')+1:]
-	return fmt.Sprintf("127.%d.%d.%d:%s", 1+sum[0]%254, sum[1], 1+sum[2]%254, port)
-}
-
-func (w *writer) writeFrontend(f frontend) {
-	name := Listener(f.address)
-	w.line("\nfrontend %s from instar-%s", name, f.protocol)
-	w.writeBind(f)
-	if f.protocol == sdk.ProtocolTCP {
-		w.writeTCPRules(name, f.route)
-	} else {
-		w.writeForwardedRules()
-		w.writeHTTPRules(name, f.address, f.paths, f.sticky)
-	}
-	w.line("    use_backend %%[var(txn.instar_to)]")
-	w.line("\nbackend %s-next from instar-%s", name, f.protocol)
-	w.line("    server next %s send-proxy-v2", w.findInnerAddress(f.address))
-}
-
-// writeHTTPRules writes the rules that choose the backend of a request by the map. Each decision is one lookup in the
-// map, so no request sees half of a change.
-func (w *writer) writeHTTPRules(name, address string, paths, sticky bool) {
-	file := filepath.Join(w.settings.Directory, MapFile)
-	rule := func(format string, args ...any) { w.line("    http-request "+format, args...) }
-	const open, unrouted = "unless { var(txn.instar_to) -m found }", "unless { var(txn.instar_to) -m found } || { " +
-		"var(txn.instar_route) -m found }"
-	rule("set-var(txn.instar_to) str(%s-next) if { stopping }", name)
-	if paths {
-		rule("return status 400 content-type text/plain string \"The path has dot segments.\\n\" if { " +
-			"path,url_dec,concat(/) -m sub /../ /./ } !{ var(txn.instar_to) -m found }")
-		rule("set-var(txn.instar_path) path,url_dec,concat(/) %s", open)
-	} else {
-		rule("set-var(txn.instar_path) str(/) %s", open)
-	}
-	rule(`set-var(txn.instar_host) 'req.hdr(host),lower,regsub("[.]?(:[0-9]*)?$","")' %s`, open)
-	rule("set-var(txn.instar_route) str(@%s/),concat(,txn.instar_host),concat(,txn.instar_path),map_beg(%s) %s",
-		address, file, open)
-	rule("set-var(txn.instar_route) str(@%s/*),concat(,txn.instar_path),map_beg(%s) %s", address, file, unrouted)
-	rule("return status 404 content-type text/plain string \"No route.\\n\" %s", unrouted)
-	rule("set-var(txn.instar_preview) req.hdr(%s) %s", sdk.PreviewHeader, open)
-	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/preview-,txn.instar_preview),map_str(%s) if { "+
-		"var(txn.instar_preview) -m found }", file)
-	rule("return status 404 content-type text/plain string \"No such preview.\\n\" if { var(txn.instar_preview) -m "+
-		"found } !{ var(txn.instar_preview) -m str %s } !{ var(txn.instar_to) -m found }", nextPreview)
-	rule("set-var(txn.instar_tester) req.cook(%s) %s", sdk.PreviewHeader, open)
-	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/preview-,txn.instar_tester),map_str(%s) if { "+
-		"var(txn.instar_tester) -m found }", file)
-	if sticky {
-		w.writeStickyRules(file)
-	}
-	rule("set-var(txn.instar_draw) rand(%d),add(%d) unless { var(txn.instar_to) -m found } || { var(txn.instar_draw) "+
-		"-m found }", parts, parts)
-	rule("set-var(txn.instar_to) var(txn.instar_route),concat(/,txn.instar_draw),map_beg(%s) %s", file, open)
-	rule("return status 503 content-type text/plain string \"No instance.\\n\" %s", open)
-}
-
-// writeStickyRules writes the rules that use the cookies of clients instead of a draw for each request. The first
-// answer to a client sets its cookie. The map says which routes are sticky, and for how long.
-func (w *writer) writeStickyRules(file string) {
-	rule := func(format string, args ...any) { w.line("    http-request "+format, args...) }
-	const sticky, open = "{ var(txn.instar_sticky) -m found }", "!{ var(txn.instar_to) -m found }"
-	rule("set-var(txn.instar_sticky) var(txn.instar_route),concat(%s),map_str(%s) if %s", stickyKey, file, open)
-	rule("set-var(txn.instar_draw) req.cook(%s) if %s %s { req.cook(%s) -m reg ^1[0-9][0-9][0-9][0-9]$ }",
-		sdk.ClientCookie, sticky, open, sdk.ClientCookie)
-	rule("set-var(txn.instar_new) bool(true) if %s %s !{ var(txn.instar_draw) -m found }", sticky, open)
-	w.line("    http-response add-header Set-Cookie \"%s=%%[var(txn.instar_draw)]; "+
-		"Max-Age=%%[var(txn.instar_sticky)]; Path=/; HttpOnly; SameSite=Lax\" if { var(txn.instar_new) -m found }",
-		sdk.ClientCookie)
-	// else a shared cache could give all its clients the same number
-	w.line("    http-response add-header Cache-Control private if { var(txn.instar_new) -m found }")
-}
-
-// writeTCPRules writes the rules that choose the backend of a TCP connection by the map.
-func (w *writer) writeTCPRules(name, route string) {
-	file := filepath.Join(w.settings.Directory, MapFile)
-	rule := func(format string, args ...any) { w.line("    tcp-request content "+format, args...) }
-	const open = "unless { var(txn.instar_to) -m found }"
-	rule("set-var(txn.instar_to) str(%s-next) if { stopping }", name)
-	rule("set-var(txn.instar_draw) rand(%d),add(%d) %s", parts, parts, open)
-	rule("set-var(txn.instar_to) str(%s/),concat(,txn.instar_draw),map_beg(%s) %s", route, file, open)
-	rule("reject %s", open)
 }
 
 // computeTableSize gives the number of entries in the table of latencies: 200 for each slot, and at most 100,000.
@@ -431,6 +262,7 @@ func (w *writer) writeBackend(r *Route, index int) {
 			w.writeGRPCErrors()
 		}
 	}
+	w.writeFilters(r)
 	w.writeFailOpen(r.BackendName(index), r.Spec.Protocol)
 	if options.CheckPath != "" {
 		w.line("    option httpchk")
@@ -482,7 +314,7 @@ func findCheckHost(r sdk.Route) string {
 	if r.Host == "" {
 		return "instar"
 	}
-	return r.Host
+	return strings.Replace(r.Host, "*", "instar-check", 1)
 }
 
 // writeServer writes the line of a slot. Its server starts disabled if the slot is empty or no check of its endpoint

@@ -12,8 +12,12 @@ import (
 	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
-// Format is the number of the state file's format.
-const Format = 1
+// The numbers of the state file's formats. A state in which a route has filters or a wildcard is written as
+// formatFilters. Earlier versions refuse that, and so cannot write a configuration without a route's guard.
+const (
+	Format        = 1
+	formatFilters = 2
+)
 
 // StateFile is the state file's name in the state directory.
 const StateFile = "state.json"
@@ -32,14 +36,20 @@ func Load(dir string) (State, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return s, fmt.Errorf("%s: %w", path, err)
 	}
-	if s.Format != Format {
-		return s, fmt.Errorf("%s has format %d; this driver knows format %d", path, s.Format, Format)
+	if s.Format != Format && s.Format != formatFilters {
+		return s, fmt.Errorf("%s has format %d; this driver knows formats up to %d", path, s.Format, formatFilters)
 	}
 	return s, nil
 }
 
 // Save writes the state of a directory.
 func Save(dir string, s State) error {
+	s.Format = Format
+	for _, r := range s.Routes {
+		if len(r.Spec.Needs()) > 0 {
+			s.Format = formatFilters
+		}
+	}
 	data, err := encode(s)
 	if err != nil {
 		return err

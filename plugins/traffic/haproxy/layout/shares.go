@@ -69,6 +69,9 @@ func (r *Route) Decisions() []socket.Entry {
 			backends[0], backends[first], weights[0], weights[first] = backends[first], backends[0], weights[first], weights[0]
 		}
 	}
+	if len(backends) == 0 && r.hasGate() {
+		backends, weights = []string{r.gateName()}, []int{1}
+	}
 	for _, share := range toPrefixes(backends, divide(weights)) {
 		entries = append(entries, socket.Entry{Key: r.Name + "/" + share.Key, Value: share.Value})
 	}

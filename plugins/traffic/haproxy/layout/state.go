@@ -32,6 +32,7 @@ type Route struct {
 	Spec     sdk.Route
 	Name     string // as part of names in HAProxy
 	Backends []Backend
+	HasUsers bool `json:",omitempty"` // its UserFile exists
 
 	derived derived
 }
@@ -120,7 +121,7 @@ func (s State) Reuse(old State) {
 
 // Clone returns a copy whose backends and slots can be modified.
 func (r *Route) Clone() *Route {
-	next := &Route{Spec: r.Spec, Name: r.Name, Backends: slices.Clone(r.Backends)}
+	next := &Route{Spec: r.Spec, Name: r.Name, Backends: slices.Clone(r.Backends), HasUsers: r.HasUsers}
 	for i := range next.Backends {
 		next.Backends[i].Slots = slices.Clone(next.Backends[i].Slots)
 		for j := range next.Backends[i].Slots {
