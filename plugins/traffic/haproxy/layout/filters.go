@@ -18,6 +18,7 @@ var filterWriters = []struct {
 	write      func(*writer, *Route)
 }{
 	{sdk.CapAllow, (*writer).writeAllow},
+	{sdk.CapRateLimit, (*writer).writeRateLimit},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
