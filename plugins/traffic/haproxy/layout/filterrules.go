@@ -2,6 +2,7 @@ package layout
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/instarhq/instar/sdk"
@@ -29,4 +30,24 @@ func (w *writer) writeRateLimit(r *Route) {
 	w.refuse(429, "Too many requests.",
 		fmt.Sprintf("hdr Retry-After %.0f if { sc1_gpc0_rate ge %d }", limit.Per.Seconds(), limit.Requests))
 	w.rule("sc-inc-gpc0(1)")
+}
+
+func (w *writer) writeRedirects(r *Route) {
+	f := r.Spec.Filters
+	if f.HTTPSPort != 0 {
+		w.refuse(400, "Use HTTPS.", "unless { var(txn.instar_host) -m len gt 0 } { path -m beg / }")
+		w.rule("return status 308 hdr Location https://%%[var(txn.instar_host)]%s%%[pathq]",
+			strings.TrimSuffix(":"+strconv.Itoa(f.HTTPSPort), ":443"))
+		return
+	}
+	const query = `%[pathq,regsub("^[^?]*","")]`
+	for _, to := range f.Redirects {
+		matches := isBelow(to.Path)
+		w.rule("return status %d hdr Location '%s%s' if %s { path,url_dec -m len %d }",
+			to.Status, literal(to.To), query, matches, len(to.Path))
+		// Browsers read //host and /\host as another host.
+		w.rule(`set-var(txn.instar_rest) '%s,regsub("^[/\\\\]+","")' if %s`, pathAfter(to.Path), matches)
+		w.rule("return status %d hdr Location '%s/%%[var(txn.instar_rest)]%s' if %s",
+			to.Status, literal(strings.TrimRight(to.To, "/")), query, matches)
+	}
 }

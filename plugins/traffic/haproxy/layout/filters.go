@@ -19,6 +19,7 @@ var filterWriters = []struct {
 }{
 	{sdk.CapAllow, (*writer).writeAllow},
 	{sdk.CapRateLimit, (*writer).writeRateLimit},
+	{sdk.CapRedirect, (*writer).writeRedirects},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
