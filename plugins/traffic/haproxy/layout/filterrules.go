@@ -51,3 +51,10 @@ func (w *writer) writeRedirects(r *Route) {
 			to.Status, literal(strings.TrimRight(to.To, "/")), query, matches)
 	}
 }
+
+func (w *writer) writeMaintenance(r *Route) {
+	if r.Spec.Filters.Maintenance {
+		w.rule("return status 503 %s hdr Retry-After 60 unless { var(txn.instar_preview) -m reg ^[0-9]+$ }",
+			w.page(r.Spec.Filters.MaintenancePage()))
+	}
+}

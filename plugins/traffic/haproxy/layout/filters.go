@@ -20,6 +20,7 @@ var filterWriters = []struct {
 	{sdk.CapAllow, (*writer).writeAllow},
 	{sdk.CapRateLimit, (*writer).writeRateLimit},
 	{sdk.CapRedirect, (*writer).writeRedirects},
+	{sdk.CapMaintenance, (*writer).writeMaintenance},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
