@@ -58,3 +58,13 @@ func (w *writer) writeMaintenance(r *Route) {
 			w.page(r.Spec.Filters.MaintenancePage()))
 	}
 }
+
+func (w *writer) writeBasicAuth(r *Route) {
+	auth := r.Spec.Filters.BasicAuth
+	if !r.HasUsers {
+		w.refuse(503, "Authentication is not available right now.", "if TRUE")
+		return
+	}
+	w.refuse(401, "This needs a name and a password.", fmt.Sprintf("hdr WWW-Authenticate %s unless { http_auth(%s) }",
+		literal(`Basic realm="`+auth.Realm+`", charset="UTF-8"`), userList(auth)))
+}

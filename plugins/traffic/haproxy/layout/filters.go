@@ -21,6 +21,7 @@ var filterWriters = []struct {
 	{sdk.CapRateLimit, (*writer).writeRateLimit},
 	{sdk.CapRedirect, (*writer).writeRedirects},
 	{sdk.CapMaintenance, (*writer).writeMaintenance},
+	{sdk.CapBasicAuth, (*writer).writeBasicAuth},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
