@@ -68,3 +68,11 @@ func (w *writer) writeBasicAuth(r *Route) {
 	w.refuse(401, "This needs a name and a password.", fmt.Sprintf("hdr WWW-Authenticate %s unless { http_auth(%s) }",
 		literal(`Basic realm="`+auth.Realm+`", charset="UTF-8"`), userList(auth)))
 }
+
+func (w *writer) writeStripPrefix(r *Route) {
+	prefix := r.Spec.Filters.StripPrefix
+	w.refuse(400, ambiguousText, "if "+isUnclear)
+	w.rule("set-header X-Forwarded-Prefix %s if %s", literal(prefix), isBelow(prefix))
+	w.rule("set-var(txn.instar_rest) '%s'", pathAfter(prefix))
+	w.rule("set-path /%%[var(txn.instar_rest)] if %s", isBelow(prefix))
+}

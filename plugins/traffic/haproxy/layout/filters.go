@@ -22,6 +22,7 @@ var filterWriters = []struct {
 	{sdk.CapRedirect, (*writer).writeRedirects},
 	{sdk.CapMaintenance, (*writer).writeMaintenance},
 	{sdk.CapBasicAuth, (*writer).writeBasicAuth},
+	{sdk.CapStripPrefix, (*writer).writeStripPrefix},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
