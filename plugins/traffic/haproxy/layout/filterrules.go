@@ -2,6 +2,8 @@ package layout
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,4 +77,22 @@ func (w *writer) writeStripPrefix(r *Route) {
 	w.rule("set-header X-Forwarded-Prefix %s if %s", literal(prefix), isBelow(prefix))
 	w.rule("set-var(txn.instar_rest) '%s'", pathAfter(prefix))
 	w.rule("set-path /%%[var(txn.instar_rest)] if %s", isBelow(prefix))
+}
+
+// writeHeaders removes all spellings of a header, because many frameworks read X_User as X-User.
+func (w *writer) writeHeaders(r *Route) {
+	spellings := strings.NewReplacer("-", "[^a-z0-9]", "_", "[^a-z0-9]")
+	write := func(rules string, headers map[string]string) {
+		for _, name := range slices.Sorted(maps.Keys(headers)) {
+			if rules == "http-request" && strings.EqualFold(name, "host") {
+				w.rule("set-header X-Forwarded-Host %%[req.fhdr(host)]")
+			}
+			w.line("    %s del-header '^%s$' -m reg", rules, spellings.Replace(strings.ToLower(name)))
+			if headers[name] != "" {
+				w.line("    %s set-header %s %s", rules, name, literal(headers[name]))
+			}
+		}
+	}
+	write("http-request", r.Spec.Filters.RequestHeaders)
+	write("http-after-response", r.Spec.Filters.ResponseHeaders)
 }

@@ -23,6 +23,7 @@ var filterWriters = []struct {
 	{sdk.CapMaintenance, (*writer).writeMaintenance},
 	{sdk.CapBasicAuth, (*writer).writeBasicAuth},
 	{sdk.CapStripPrefix, (*writer).writeStripPrefix},
+	{sdk.CapHeaders, (*writer).writeHeaders},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
