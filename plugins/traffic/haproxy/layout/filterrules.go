@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/instarhq/instar/plugins/traffic/compressible"
 	"github.com/instarhq/instar/sdk"
 )
 
@@ -95,4 +96,9 @@ func (w *writer) writeHeaders(r *Route) {
 	}
 	write("http-request", r.Spec.Filters.RequestHeaders)
 	write("http-after-response", r.Spec.Filters.ResponseHeaders)
+}
+
+func (w *writer) writeCompression(*Route) {
+	w.line("    compression algo gzip")
+	w.line("    compression type %s", strings.Join(compressible.Types, " "))
 }

@@ -24,6 +24,7 @@ var filterWriters = []struct {
 	{sdk.CapBasicAuth, (*writer).writeBasicAuth},
 	{sdk.CapStripPrefix, (*writer).writeStripPrefix},
 	{sdk.CapHeaders, (*writer).writeHeaders},
+	{sdk.CapCompress, (*writer).writeCompression},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
