@@ -102,3 +102,13 @@ func (w *writer) writeCompression(*Route) {
 	w.line("    compression algo gzip")
 	w.line("    compression type %s", strings.Join(compressible.Types, " "))
 }
+
+func (w *writer) writePages(r *Route) {
+	pages := r.Spec.Filters.Pages
+	if pages.BadGateway != "" {
+		w.line("    http-error status 502 %s", w.page(pages.BadGateway))
+	}
+	if pages.Unavailable != "" {
+		w.line("    http-error status 503 %s", w.page(pages.Unavailable))
+	}
+}

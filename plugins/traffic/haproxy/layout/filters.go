@@ -25,6 +25,7 @@ var filterWriters = []struct {
 	{sdk.CapStripPrefix, (*writer).writeStripPrefix},
 	{sdk.CapHeaders, (*writer).writeHeaders},
 	{sdk.CapCompress, (*writer).writeCompression},
+	{sdk.CapPages, (*writer).writePages},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
