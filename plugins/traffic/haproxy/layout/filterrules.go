@@ -112,3 +112,11 @@ func (w *writer) writePages(r *Route) {
 		w.line("    http-error status 503 %s", w.page(pages.Unavailable))
 	}
 }
+
+func (w *writer) writeSendProxy(r *Route) {
+	option := "send-proxy"
+	if r.Spec.Filters.ProxyProtocol == 2 {
+		option = "send-proxy-v2"
+	}
+	w.line("    default-server %s", option)
+}

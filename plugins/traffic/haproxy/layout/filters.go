@@ -26,6 +26,7 @@ var filterWriters = []struct {
 	{sdk.CapHeaders, (*writer).writeHeaders},
 	{sdk.CapCompress, (*writer).writeCompression},
 	{sdk.CapPages, (*writer).writePages},
+	{sdk.CapProxyProtocol, (*writer).writeSendProxy},
 }
 
 // Capabilities returns those for the hosts and filters that a configuration can have.
