@@ -87,6 +87,12 @@ func (c *Client) Scale(ctx context.Context, w Write, service string, count int) 
 		map[string]any{"count": count})
 }
 
+// SetMaintenance makes the HTTP routes of a service answer with their maintenance page, or ends that.
+func (c *Client) SetMaintenance(ctx context.Context, w Write, service string, on bool) (core.Applied, error) {
+	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/maintenance", w,
+		map[string]bool{"on": on})
+}
+
 // Restart replaces every instance of a service by a new one of its revision.
 func (c *Client) Restart(ctx context.Context, w Write, service string) (core.Applied, error) {
 	return c.write(ctx, http.MethodPost, "/v1/services/"+url.PathEscape(service)+"/restart", w, nil)

@@ -32,6 +32,10 @@ func serviceRisks(v *state.View) []core.Risk {
 				"start missing nodes or add some, scale services down, or lower the requirements of this one",
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
 		}
+		if svc.Maintenance {
+			out = append(out, serviceRisk(name, core.SeverityWarning, "instar service maintenance "+name+" off",
+				"service %s shows its maintenance page", name))
+		}
 		for _, m := range planning.MisplacedOf(v, &svc) {
 			out = append(out, serviceRisk(name, core.SeverityWarning,
 				"correct the node's labels, or move the instance: instar service rebalance "+name,

@@ -15,6 +15,7 @@ type ServiceCommands interface {
 	Rollback(ctx context.Context, meta core.Meta, service string, to int) (core.Applied, error)
 	Scale(ctx context.Context, meta core.Meta, service string, count int) (core.Applied, error)
 	Restart(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
+	SetMaintenance(ctx context.Context, meta core.Meta, service string, on bool) (core.Applied, error)
 	Retire(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
 	Delete(ctx context.Context, meta core.Meta, service string) (core.Applied, error)
 }
@@ -76,6 +77,14 @@ type scaleInput struct {
 	route.ServiceInput
 	Body struct {
 		Count int `json:"count" minimum:"0" maximum:"100000"`
+	}
+}
+
+type maintenancePageInput struct {
+	route.WriteInput
+	route.ServiceInput
+	Body struct {
+		On bool `json:"on" doc:"Whether the HTTP routes of the service answer with their maintenance page"`
 	}
 }
 
@@ -149,6 +158,13 @@ func (h Services) Routes() []route.Route {
 			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceRetire,
 		}, func(ctx context.Context, meta core.Meta, in *changeServiceInput) (core.Applied, error) {
 			return h.Commands.Retire(ctx, meta, in.Service)
+		}),
+		route.Write(route.Operation{
+			ID: "set-service-maintenance", Path: "POST /v1/services/{service}/maintenance",
+			Summary: "Switch the maintenance page on or off",
+			Roles:   route.Deployers, Scope: route.PathService, Verb: core.VerbServiceMaintenance,
+		}, func(ctx context.Context, meta core.Meta, in *maintenancePageInput) (core.Applied, error) {
+			return h.Commands.SetMaintenance(ctx, meta, in.Service, in.Body.On)
 		}),
 		route.Write(route.Operation{
 			ID: "delete-service", Path: "DELETE /v1/services/{service}",

@@ -70,6 +70,7 @@ func (u commands) serviceCommand() *cli.Command {
 				Flags:  append(follow.WaitFlags("its instances have stopped"), reason),
 				Action: connect.OneArgument("service", u.serviceRetire),
 			},
+			u.maintenanceCommand(reason),
 			u.rebalanceCommand(),
 		},
 	}
@@ -113,6 +114,9 @@ func (u commands) serviceTable(items []core.ServiceView) error {
 		routes := make([]string, 0, len(v.Routes))
 		for _, r := range v.Routes {
 			routes = append(routes, ui.RouteAddress(r.Host, r.Listen, r.Path))
+		}
+		if s.Maintenance {
+			routes = slices.Insert(routes, 0, u.Style.Warn("in maintenance"))
 		}
 		row := []string{s.Name, table.Number(s.Active), healthy, table.Number(s.Previous), roll, table.List(routes)}
 		if scaled {
