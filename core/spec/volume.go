@@ -105,7 +105,9 @@ func (s *serviceChecker) volumes() {
 	s.volumeSnapshots()
 	for i := range s.spec.Volumes {
 		v := &s.spec.Volumes[i]
-		s.notInVolume(seen, path.Dir(strings.TrimPrefix(v.Path, "/")), "another volume", "volume", v.Name, "path")
+		if !s.canNestMounts() {
+			s.notInVolume(seen, path.Dir(strings.TrimPrefix(v.Path, "/")), "another volume", "volume", v.Name, "path")
+		}
 	}
 	for _, m := range s.spec.Mounts {
 		s.notInVolume(seen, m.Path, "a config", "mount", m.Path)
@@ -184,10 +186,14 @@ func (s *serviceChecker) snapshotBy(v *core.VolumeSpec, at []string) {
 	}
 }
 
-// notInVolume rejects a path that is a volume or below one.
+// canNestMounts reports whether files and volumes can be below a volume. A container engine mounts them there, so the
+// volume gets only an empty mount point.
+func (s *serviceChecker) canNestMounts() bool { return s.spec.Compute.Driver == "docker" }
+
+// notInVolume rejects a path that is a volume, or below one where that is not possible.
 func (s *serviceChecker) notInVolume(volumes map[string]bool, name, what string, at ...string) {
 	for dir := name; dir != "." && dir != "/"; dir = path.Dir(dir) {
-		if volumes[dir] {
+		if volumes[dir] && (dir == name || !s.canNestMounts()) {
 			s.fault("Conflicting mounts", fmt.Sprintf("%q is a volume, so %s cannot be there.", dir, what), at...)
 			return
 		}
