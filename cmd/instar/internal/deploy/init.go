@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/deploy/compose"
 	"github.com/instarhq/instar/cmd/instar/internal/deploy/project"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/core"
@@ -38,6 +39,11 @@ func (u commands) init(c *cli.Context) error {
 		}
 	}
 	programs, err := project.Detect(path)
+	composeFiles := compose.Find(path)
+	if err != nil && composeFiles != nil {
+		return ui.Failed("%s is a file of Docker Compose, which instar can import", composeFiles[0]).
+			WithHint("instar import compose %s -out deploy", path)
+	}
 	if err != nil {
 		return err
 	}
@@ -65,10 +71,16 @@ func (u commands) init(c *cli.Context) error {
 		return err
 	}
 	result := map[string]any{"file": o.File, "service": o.Name, "program": programs[0]}
-	return u.Show(c, result, func() error { return u.printInit(o, programs) })
+	return u.Show(c, result, func() error {
+		u.printInit(o, programs)
+		if composeFiles != nil {
+			u.Say("or, for all services of %s:  instar import compose %s -out deploy\n", composeFiles[0], path)
+		}
+		return nil
+	})
 }
 
-func (u commands) printInit(o project.Options, programs []project.Program) error {
+func (u commands) printInit(o project.Options, programs []project.Program) {
 	u.SayDone("%s declares service %s: %s\n", o.File, o.Name, programs[0].What)
 	for _, other := range programs[1:] {
 		u.Say("  not used: %s\n", other.What)
@@ -77,5 +89,4 @@ func (u commands) printInit(o project.Options, programs []project.Program) error
 		u.Say("next:  docker build -t %s:1 %s\n", o.Name, programs[0].Path)
 	}
 	u.Say("next:  instar apply %s\n", o.File)
-	return nil
 }

@@ -1,0 +1,265 @@
+// Package compose converts the files of Docker Compose into a declaration.
+//
+// compose-go loads and merges the files (load.go). Variables pass it as markers in the texts (reference.go). The
+// converter first learns what concerns several services: passwords, tasks, volumes and ports. Then it writes one
+// service after the other. Every key is converted, or gets a note with its position (keys.go).
+package compose
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/hashicorp/hcl/v2/hclwrite"
+)
+
+// Options say what to import.
+type Options struct {
+	Files       []string // at least one; later ones override
+	Out         string   // the directory of the declaration
+	Name        string   // of the project; default: as in Compose
+	Profiles    []string
+	EnvFiles    []string          // instead of .env
+	Variables   map[string]string // they override EnvFiles
+	KeepVolumes bool              // use the engine's volumes with their data
+}
+
+// Result is a declaration, and what its user must know.
+type Result struct {
+	File     string    `json:"file"`
+	HCL      []byte    `json:"-"`
+	Services []string  `json:"services"`
+	Notes    []Note    `json:"notes,omitempty"`
+	Secrets  []*Secret `json:"secrets,omitempty"` // those that the declaration has no source for
+	// Required has the variables without a default, each with an example that is valid.
+	Required map[string]string `json:"required_variables,omitempty"`
+	// NodeConfig has the blocks that the configuration of the nodes needs.
+	NodeConfig string `json:"node_config,omitempty"`
+}
+
+// Note tells about a key that is not converted, or that works in another way. It never has a password.
+type Note struct {
+	File string `json:"file"`
+	Line int    `json:"line"`
+	Key  string `json:"key"`
+	Text string `json:"text"`
+
+	service string
+}
+
+func (n Note) String() string {
+	return oneLine(fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.Key, n.Text))
+}
+
+// converter is the state of one import.
+type converter struct {
+	*input
+	result   Result
+	prefix   string     // of all names
+	services []*service // in the order of the files
+	traefik  traefik
+
+	variables map[string]*variable
+	passwords map[string]bool      // the names of variables that hold one
+	literals  map[string]reference // known passwords by value
+	secrets   []*Secret
+	configs   []config
+	volumes   []*volume
+	listeners []listener
+	allowed   map[string][]string // what nodes must allow, by attribute
+
+	serviceNames, variableNames, secretNames, configNames, routeNames namespace
+}
+
+// service is a service of the compose file.
+type service struct {
+	types.ServiceConfig
+	name      string            // in instar
+	env       map[string]string // marked
+	isOneShot bool
+	isSingle  bool
+	tasks     []*service // one-shot services that have become its tasks
+	ports     []*port    // the best known is first
+	mentions  []string   // the host names in its texts
+
+	coolifyRoutes []coolifyRoute
+	routers       []*router // of Traefik
+
+	block, compute *block
+}
+
+func (s *service) key(more ...string) key { return key{"services", s.Name}.with(more...) }
+
+// Import converts compose files. It writes nothing.
+func Import(ctx context.Context, o Options) (*Result, error) {
+	in, err := load(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	c := &converter{
+		input: in, prefix: namespace{}.take(in.project.Name),
+		variables: map[string]*variable{}, passwords: map[string]bool{}, literals: map[string]reference{},
+		allowed: map[string][]string{}, serviceNames: namespace{}, variableNames: namespace{},
+		secretNames: namespace{}, configNames: namespace{}, routeNames: namespace{},
+	}
+	c.result = Result{File: filepath.Join(o.Out, c.prefix+".hcl"), Required: map[string]string{}}
+	err = c.readServices()
+	if err != nil {
+		return nil, err
+	}
+	c.readCoolify()
+	c.findPasswords()
+	c.readTraefik()
+	c.findTasks()
+	c.findVolumes()
+	c.findPorts()
+	for _, s := range c.services {
+		c.writeService(s)
+	}
+	locals := c.writeEnvironments()
+	c.noteKeys()
+	c.noteNetworks()
+	c.noteBlankVariables()
+	c.writeFile(locals)
+	return &c.result, nil
+}
+
+func (c *converter) readServices() error {
+	var names []string
+	for _, e := range c.positions.entries {
+		if e.key.matches("services.*") {
+			names = append(names, e.key[1])
+		}
+	}
+	for _, name := range append(names, c.project.ServiceNames()...) {
+		config, isActive := c.project.Services[name]
+		if !isActive || c.service(name) != nil {
+			continue
+		}
+		s := &service{ServiceConfig: config, name: c.serviceNames.inProject(c.prefix, name)}
+		s.Deploy = cmp.Or(s.Deploy, &types.DeployConfig{})
+		if s.Image == "" && s.Build == nil {
+			return c.positions.find(s.key()).errorf("it has neither image nor build; name an override after its main file")
+		}
+		err := cmp.Or(c.readEnv(s), c.readLabels(s), c.checkFiles(s))
+		if err != nil {
+			return err
+		}
+		c.services = append(c.services, s)
+	}
+	if len(c.services) == 0 {
+		return c.positions.find(key{"services"}).errorf("there is no service; if all have profiles, use -profile")
+	}
+	return c.checkDependencies()
+}
+
+// service returns a service by its name in the compose file, or nil.
+func (c *converter) service(name string) *service {
+	return first(c.services, func(s *service) bool { return s.Name == name })
+}
+
+// first returns the first item that matches, or the zero value.
+func first[T any](items []T, matches func(T) bool) (none T) {
+	i := slices.IndexFunc(items, matches)
+	if i < 0 {
+		return none
+	}
+	return items[i]
+}
+
+func (c *converter) remove(s *service) {
+	c.services = slices.DeleteFunc(c.services, func(other *service) bool { return other == s })
+	for _, other := range c.services {
+		delete(other.DependsOn, s.Name)
+	}
+}
+
+func (c *converter) note(k key, format string, args ...any) {
+	e := c.positions.find(k)
+	e.key = k
+	c.noteAt(e, format, args...)
+}
+
+func (c *converter) noteAt(e entry, format string, args ...any) {
+	n := Note{File: e.file, Line: e.line, Key: e.key.String(), Text: fmt.Sprintf(format, args...)}
+	if len(e.key) > 1 && e.key[0] == "services" {
+		n.service = e.key[1]
+	}
+	if !slices.Contains(c.result.Notes, n) {
+		c.result.Notes = append(c.result.Notes, n)
+	}
+}
+
+// allowVolumes is the attribute of a node's block volumes. All others that allow something belong to the driver.
+const allowVolumes = "allow"
+
+func (c *converter) allow(attribute string, entries ...string) {
+	c.allowed[attribute] = append(c.allowed[attribute], entries...)
+}
+
+func (c *converter) nodeConfig() string {
+	target, volumes := newBlock("compute", "docker", "local"), newBlock("volumes")
+	for attribute, entries := range inOrder(c.allowed) {
+		b := target
+		if attribute == allowVolumes {
+			b = volumes
+		}
+		b.set(attribute, texts(sortedSet(entries)))
+	}
+	blocks := slices.DeleteFunc([]*block{target, volumes}, (*block).isEmpty)
+	return string(hclwrite.Format([]byte(strings.Join(each(blocks, (*block).String), "\n"))))
+}
+
+func (c *converter) writeFile(locals *block) {
+	r := &c.result
+	slices.SortStableFunc(r.Notes, func(a, b Note) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line) })
+	head := comment("Imported from " + strings.Join(each(c.Files, filepath.Base), ", ") + ".")
+	for _, n := range r.Notes {
+		n.File = relativePath(c.dir, n.File)
+		s := c.service(n.service)
+		if s == nil {
+			head += comment(n.String())
+			continue
+		}
+		s.block.comments = append(s.block.comments, n.String())
+	}
+	r.NodeConfig = c.nodeConfig()
+	if r.NodeConfig != "" {
+		head += "#\n# The configuration of the nodes needs:\n#   " + strings.ReplaceAll(r.NodeConfig, "\n", "\n#   ") + "\n"
+	}
+	var blocks []*block
+	for _, v := range inOrder(c.variables) {
+		blocks = append(blocks, v.block)
+	}
+	if !locals.isEmpty() {
+		blocks = append(blocks, locals)
+	}
+	for _, s := range c.secrets {
+		blocks = append(blocks, s.block())
+		if s.file == "" {
+			r.Secrets = append(r.Secrets, s)
+		}
+	}
+	for _, f := range c.configs {
+		blocks = append(blocks, newBlock("config", f.name).set(f.attribute, f.data))
+	}
+	for _, s := range c.services {
+		blocks, r.Services = append(blocks, s.block), append(r.Services, s.name)
+	}
+	r.HCL = hclwrite.Format([]byte(head + "\n" + paragraphs(each(blocks, (*block).String)) + "\n"))
+}
+
+// relativePath returns a file as seen from a directory, or else its absolute path.
+func relativePath(dir, file string) string {
+	dir, _ = filepath.Abs(dir) // the loader has got the working directory
+	file, _ = filepath.Abs(file)
+	relative, err := filepath.Rel(dir, file)
+	if err != nil {
+		return file
+	}
+	return filepath.ToSlash(relative)
+}

@@ -1,0 +1,233 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/instarhq/instar/sdk/textfile"
+)
+
+// maxConfig is the size of the largest file that both a config and a secret can have.
+const maxConfig = 512 << 10
+
+var (
+	// fileNameRE tells a file from a directory if this machine has neither.
+	fileNameRE = regexp.MustCompile(`(?i)(\.(conf|cnf|cfg|ini|json5?|ya?ml|toml|xml|env|sh|sql|js|ts|py|php|rb|txt|html|css|` +
+		`pem|crt|key|properties|template|log|db|sqlite3?|sock|socket|png|ico|svg|hcl|lua)|[a-z]file|htpasswd|_socket|` +
+		`^/etc/(localtime|timezone|hosts|hostname|passwd|group|machine-id|os-release))$`)
+	dataFileRE   = regexp.MustCompile(`(\.(db|sqlite3?|log)|acme\.json)$`)
+	secretFileRE = regexp.MustCompile(`(\.(env|key)|htpasswd)$`)
+)
+
+// config is a config of the declaration.
+type config struct{ name, attribute, data string }
+
+// readSmall returns the content of a file that fits into a config, or nothing.
+func readSmall(file string) string {
+	if !isFile(file) {
+		return ""
+	}
+	data, err := textfile.ReadBytes(file, maxConfig)
+	if err != nil {
+		return ""
+	}
+	return string(data)
+}
+
+func (c *converter) isBoundFile(m types.ServiceVolumeConfig) bool {
+	info, err := os.Stat(c.absolute(m.Source))
+	switch {
+	case m.Extensions["x-content"] != nil:
+		return true
+	case m.Extensions["x-is_directory"] == true || m.Extensions["x-isDirectory"] == true:
+		return false
+	case err == nil:
+		return !info.IsDir()
+	}
+	return fileNameRE.MatchString(m.Source) || fileNameRE.MatchString(m.Target)
+}
+
+// isInProject reports whether a bound path belongs to the project, and not to the node.
+func (c *converter) isInProject(source string) bool {
+	return !path.IsAbs(source) && !strings.HasPrefix(source, "~") || strings.HasPrefix(source, c.project.WorkingDir+"/")
+}
+
+// fileTexts returns the configuration files of a service, which may have the addresses of others.
+func (c *converter) fileTexts(s *service) (all []string) {
+	var dirs []string
+	for _, m := range s.Volumes {
+		if m.Type == types.VolumeTypeBind && c.isInProject(m.Source) {
+			content, _ := m.Extensions["x-content"].(string)
+			all, dirs = append(all, content, readSmall(c.absolute(m.Source))), append(dirs, c.absolute(m.Source))
+		}
+	}
+	for _, use := range s.Configs {
+		all = append(all, c.project.Configs[use.Source].Content, readSmall(c.absolute(c.project.Configs[use.Source].File)))
+	}
+	if s.Build != nil {
+		dirs = append(dirs, c.absolute(s.Build.Context))
+	}
+	for _, dir := range dirs {
+		files, _ := os.ReadDir(dir) // it may be a file, or only on the node
+		for _, f := range files {
+			if settingsFileRE.MatchString(f.Name()) {
+				all = append(all, readSmall(filepath.Join(dir, f.Name())))
+			}
+		}
+	}
+	return all
+}
+
+var settingsFileRE = regexp.MustCompile(`(conf|\.cfg|\.template|Caddyfile|(prometheus|datasources?|config)\.ya?ml)$`)
+
+// checkFiles refuses configs and secrets that the project does not define.
+func (c *converter) checkFiles(s *service) error {
+	for _, use := range s.Configs {
+		if c.project.Configs[use.Source].Name == "" {
+			return c.positions.find(s.key("configs", use.Source)).errorf("no config named %q", use.Source)
+		}
+	}
+	for _, use := range s.Secrets {
+		if c.project.Secrets[use.Source].Name == "" {
+			return c.positions.find(s.key("secrets", use.Source)).errorf("no secret named %q", use.Source)
+		}
+	}
+	return nil
+}
+
+func (c *converter) writeFiles(s *service) {
+	var nodeFiles []string
+	for _, m := range c.mounts(s) {
+		if m.Type == types.VolumeTypeBind && c.isBoundFile(m) && !c.mountBound(s, m) {
+			nodeFiles = append(nodeFiles, c.nodeFile(s, m))
+		}
+	}
+	s.compute.set("node_files", texts(nodeFiles))
+	for _, use := range s.Configs {
+		f, target := c.project.Configs[use.Source], cmp.Or(use.Target, use.Source)
+		isProgram := use.Mode != nil && *use.Mode&0o111 != 0
+		switch {
+		case f.Environment != "":
+			c.mountText(s, use.Source, target, c.mark("${"+f.Environment+"?}", c.env.Resolve), isProgram)
+		case f.File == "" && !bool(f.External):
+			c.mountText(s, use.Source, target, f.Content, isProgram)
+		case isFile(c.absolute(f.File)):
+			c.mountFile(s, c.absolute(f.File), target, isProgram)
+		default:
+			v := c.require(use.Source+" config", "string", "the content of the config", "example")
+			c.note(key{"configs", use.Source}, "its content is not here. Set the variable %s, or use file(…)", v.name)
+			c.mountConfig(s, config{use.Source, "data", v.String()}, target, isProgram)
+		}
+	}
+	for _, use := range s.Secrets {
+		f, target := c.project.Secrets[use.Source], cmp.Or(use.Target, use.Source)
+		secret := Secret{Origin: cmp.Or(f.Environment, use.Source), Value: f.Content}
+		switch content := readSmall(c.absolute(f.File)); {
+		case !utf8.ValidString(content): // apply reads only text
+			secret.Value = content
+		case content != "":
+			secret.file = relativePath(c.Out, c.absolute(f.File))
+		}
+		if !path.IsAbs(target) {
+			target = "/run/secrets/" + target
+		}
+		c.mountSecret(s, secret, target)
+	}
+}
+
+// mountBound mounts a bound file as a config or a secret, unless it must stay a file of the node.
+func (c *converter) mountBound(s *service, m types.ServiceVolumeConfig) bool {
+	file := c.absolute(m.Source)
+	content, isInline := c.inlineContent(m.Source)
+	switch {
+	case isInline:
+		c.mountText(s, path.Base(file), m.Target, content, strings.HasPrefix(content, "#!"))
+	case !c.isInProject(m.Source) || readSmall(file) == "" || !m.ReadOnly && dataFileRE.MatchString(file):
+		return false
+	default:
+		c.mountFile(s, file, m.Target, false)
+	}
+	if !m.ReadOnly {
+		c.note(s.key("volumes", m.Target), "the file is read-only now. If the program writes to it, use a volume or node_files")
+	}
+	return true
+}
+
+// inlineContent returns Coolify's content of a file, which only one of its users needs to have.
+func (c *converter) inlineContent(source string) (string, bool) {
+	for _, s := range c.services {
+		for _, m := range s.Volumes {
+			if m.Source == source && m.Extensions["x-content"] != nil {
+				return fmt.Sprint(m.Extensions["x-content"]), true
+			}
+		}
+	}
+	return "", false
+}
+
+func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
+	file, at, mode := c.absolute(m.Source), s.key("volumes", m.Target), ""
+	if m.ReadOnly {
+		mode = "ro"
+	}
+	switch {
+	case path.Base(file) == "docker.sock":
+		c.note(at, "this socket gives root on the node. Containers have other names and labels than under Compose, "+
+			"and instar replaces those that a program changes")
+	case c.isInProject(m.Source):
+		c.note(at, "the node must have this file. It is no config, because it is missing, empty or large, or has data")
+	}
+	s.isSingle = s.isSingle || !m.ReadOnly
+	c.allow("allowed_node_files", nodePath(file, file, mode))
+	return nodePath(file, path.Join("/", m.Target), mode)
+}
+
+func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
+	content, relative, name := readSmall(file), relativePath(c.Out, file), path.Base(file)
+	info, err := os.Stat(file)
+	isProgram = isProgram || err == nil && info.Mode()&0o111 != 0 && (strings.HasPrefix(content, "#!") || !utf8.ValidString(content))
+	isSecret := secretFileRE.MatchString(name) || strings.Contains(content, "PRIVATE KEY-----") || c.hasPassword("", content)
+	isText := utf8.ValidString(content) && norm.NFC.IsNormalString(content) && !strings.Contains(content, "\x00")
+	if isSecret && isText && !isProgram {
+		c.mountSecret(s, Secret{Origin: name, file: relative}, target)
+		return
+	}
+	if isSecret {
+		c.note(s.key("volumes", target), "the file seems to have a password, and every user of the cluster can read "+
+			"a config. Move the password to a secret")
+	}
+	f := config{name, "data", "file(" + quote(relative) + ")"}
+	if !isText {
+		f = config{name, "data_base64", "filebase64(" + quote(relative) + ")"}
+	}
+	c.mountConfig(s, f, target, isProgram)
+}
+
+func (c *converter) mountText(s *service, name, target, text string, isProgram bool) {
+	c.mountConfig(s, config{name, "data", c.expression(s, c.conceal(text, true), heredoc)}, target, isProgram)
+}
+
+func (c *converter) mountConfig(s *service, want config, target string, isProgram bool) {
+	name := first(c.configs, func(f config) bool { return f.data == want.data }).name
+	if name == "" {
+		name = c.configNames.take(c.prefix, want.name)
+		c.configs = append(c.configs, config{name, want.attribute, want.data})
+	}
+	b := s.block.add("mount", "config").text("config", name).text("path", path.Join("/", target)[1:])
+	if isProgram {
+		b.text("mode", "0555")
+	}
+}
+
+func (c *converter) mountSecret(s *service, secret Secret, target string) {
+	s.block.add("mount", "secret").text("secret", c.addSecret(s, secret).Name).text("path", path.Join("/", target)[1:])
+}

@@ -1,0 +1,92 @@
+package compose
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// Docker's defaults, and instar's limit.
+const (
+	dockerCheckTime = 30 * time.Second
+	dockerRetries   = 3
+	maxFailures     = 100
+)
+
+// fetchRE matches a test that only fetches a URL of the container itself, and fails with an error status.
+var fetchRE = regexp.MustCompile(`^(?:curl(?: -[sS]+)* (?:-[sS]*f[sS]*|--fail)(?: -[sS]+)*|` +
+	`wget(?: -q| --quiet| --spider| -q?O ?(?:-|/dev/null))*) ` +
+	`http://((?:localhost|127\.0\.0\.1)(?::(\d+))?)(/[\w./-]*)?(?: \|\| exit 1)?$`)
+
+func timeOr(d *types.Duration, otherwise time.Duration) time.Duration {
+	if d == nil || *d <= 0 {
+		return otherwise
+	}
+	return time.Duration(*d)
+}
+
+func retriesOf(h *types.HealthCheckConfig) int {
+	return int(min(cmp.Or(*cmp.Or(h.Retries, new(uint64)), dockerRetries), maxFailures))
+}
+
+// startTime returns how long Docker waits for a new container to become healthy.
+func startTime(h *types.HealthCheckConfig) time.Duration {
+	if h == nil {
+		return 0
+	}
+	return timeOr(h.StartPeriod, 0) + time.Duration(retriesOf(h))*timeOr(h.Interval, 0)
+}
+
+func (s *service) healthTest() []string {
+	if s.HealthCheck == nil {
+		return nil
+	}
+	return s.HealthCheck.Test
+}
+
+func (c *converter) writeHealth(s *service) {
+	h, test, at := s.HealthCheck, s.healthTest(), s.key("healthcheck", "test")
+	isValid := len(test) == 0 || len(test) > 1 && (test[0] == "CMD" || test[0] == "CMD-SHELL")
+	if !isValid && test[0] != "NONE" {
+		c.note(at, "not converted: a list must begin with CMD or CMD-SHELL, and have a command")
+	}
+	if h == nil || h.Disable || !isValid {
+		if len(s.ports) > 0 && s.ports[0].isUsed { // otherwise requests could come before the program listens
+			s.block.add("health", "tcp").text("port", s.portName(s.ports[0].number))
+		}
+		return
+	}
+	b := c.healthBlock(s, at, test)
+	if h.Interval != nil {
+		b.text("interval", duration(min(max(timeOr(h.Interval, dockerCheckTime), 100*time.Millisecond), time.Hour)))
+	}
+	b.text("timeout", duration(min(timeOr(h.Timeout, dockerCheckTime), time.Hour)))
+	if retriesOf(h) != dockerRetries {
+		b.set("failures", strconv.Itoa(retriesOf(h)))
+	}
+}
+
+func (c *converter) healthBlock(s *service, at key, test []string) *block {
+	if len(test) == 0 {
+		return s.block.add("health", "command") // that of the image
+	}
+	command := test[1:]
+	// With an HTTP check, the calls of other services switch between two requests, and no connection is cut.
+	m := fetchRE.FindStringSubmatch(strings.Join(command, " "))
+	if m != nil && len(s.ports) == 1 && s.ports[0].isUsed && strconv.Itoa(s.ports[0].number) == cmp.Or(m[2], "80") {
+		return s.block.add("health", "http").text("path", m[3]).set("headers", object(map[string]string{"Host": m[1]}, quote))
+	}
+	if test[0] == "CMD-SHELL" {
+		command = append([]string{"/bin/sh", "-c"}, command...)
+	}
+	command = c.moveSecrets(s, at, command)
+	if slices.ContainsFunc(command, c.hasSecret) {
+		command = c.throughShell(s, at, command)
+	}
+	return s.block.add("health", "command").set("command", c.arguments(s, command))
+}

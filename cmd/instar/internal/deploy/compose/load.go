@@ -1,0 +1,289 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/schema"
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/tree"
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/sirupsen/logrus"
+	"gopkg.in/yaml.v3"
+
+	"github.com/instarhq/instar/sdk/kit/english"
+)
+
+// markedPaths are the texts whose variables stay variables. Compose splits those of splitPaths into arguments.
+var (
+	splitPaths  = []tree.Path{"services.*.command", "services.*.entrypoint"}
+	markedPaths = append([]tree.Path{
+		"services.*.image", "services.*.environment.*", "services.*.command.*", "services.*.entrypoint.*",
+		"services.*.healthcheck.test", "services.*.healthcheck.test.*", "configs.*.content",
+	}, splitPaths...)
+)
+
+// inlineFilePath is Coolify's content of a bound file, which is not interpolated.
+const inlineFilePath tree.Path = "services.*.volumes.*.content"
+
+func (k key) matches(pattern tree.Path) bool {
+	return slices.EqualFunc(k, pattern.Parts(), func(name, p string) bool { return p == "*" || p == name })
+}
+
+// Find returns the compose file of a directory with its override, as Compose chooses them, or nil.
+func Find(dir string) (files []string) {
+	for _, suffix := range []string{"", ".override"} {
+		for _, name := range []string{"compose%s.yaml", "compose%s.yml", "docker-compose%s.yml", "docker-compose%s.yaml"} {
+			file := filepath.Join(dir, fmt.Sprintf(name, suffix))
+			if isFile(file) {
+				files = append(files, file)
+				break
+			}
+		}
+		if files == nil {
+			return nil
+		}
+	}
+	return files
+}
+
+// input is the loaded project.
+type input struct {
+	Options
+	references
+	dir       string // of the project
+	env       types.Mapping
+	positions positions
+	project   *types.Project
+	skipped   []key               // keys that are not converted
+	inserted  map[string][]string // by the text of a command: the variables that were replaced by their values
+}
+
+func load(ctx context.Context, o Options) (*input, error) {
+	logrus.SetOutput(io.Discard) // compose-go warns there; the notes say the same with a position
+	in := &input{
+		Options: o, dir: filepath.Dir(o.Files[0]), env: types.Mapping{}, inserted: map[string][]string{},
+		references: references{numbers: map[reference]int{}},
+	}
+	err := in.readEnvironment()
+	if err != nil {
+		return nil, err
+	}
+	in.positions = positions{env: in.env, files: map[string][]*yaml.Node{}}
+	var files []types.ConfigFile
+	for _, file := range o.Files {
+		text, err := readText(file)
+		if err == nil {
+			err = in.positions.add(file)
+		}
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, types.ConfigFile{Filename: file, Content: text})
+	}
+	if !slices.ContainsFunc(in.positions.entries, func(e entry) bool { return e.key[0] == "services" || e.key[0] == "include" }) {
+		return nil, fmt.Errorf("%s:1: not a compose file: it has no key services", o.Files[0])
+	}
+	in.project, err = in.loadProject(ctx, files)
+	if err != nil {
+		return nil, in.locate(ctx, err)
+	}
+	return in, nil
+}
+
+// readEnvironment ignores the shell's variables, so that the same files always give the same result.
+func (in *input) readEnvironment() error {
+	files := in.EnvFiles
+	if len(files) == 0 && isFile(filepath.Join(in.dir, ".env")) {
+		files = []string{filepath.Join(in.dir, ".env")}
+	}
+	in.env["PWD"], _ = filepath.Abs(in.dir)
+	for _, file := range files {
+		err := readEnvFile(in.env, file, "", types.Mapping(in.Variables).Resolve)
+		if err != nil {
+			return err
+		}
+	}
+	maps.Copy(in.env, in.Variables)
+	if len(in.Profiles) == 0 {
+		in.Profiles = splitList(in.env["COMPOSE_PROFILES"])
+	}
+	return nil
+}
+
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+// readEnvFile adds the variables of a file to values. Its texts can use those of lookup, and else of values.
+func readEnvFile(values map[string]string, file, format string, lookup dotenv.LookupFn) error {
+	text, err := readText(file)
+	if err != nil {
+		return err
+	}
+	if format != "raw" {
+		return dotenv.ParseWithFormat(bytes.NewReader(text), file, values, lookup, format)
+	}
+	for line := range strings.SplitSeq(string(text), "\n") {
+		name, value, ok := strings.Cut(strings.TrimLeft(line, " \t"), "=")
+		if !ok {
+			value, ok = lookup(name)
+		}
+		if ok && !strings.HasPrefix(name, "#") {
+			values[name] = value
+		}
+	}
+	return nil
+}
+
+// loadProject validates after it has removed the keys that are not converted, so unknown keys get a note.
+func (in *input) loadProject(ctx context.Context, files []types.ConfigFile) (_ *types.Project, err error) {
+	defer func() {
+		if recover() != nil { // without validation, the loader trusts the types
+			err = errors.New("the value has the wrong type, or lacks a required key")
+		}
+	}()
+	dir, err := filepath.Abs(in.dir)
+	if err != nil {
+		return nil, err
+	}
+	details := types.ConfigDetails{WorkingDir: dir, ConfigFiles: files, Environment: in.env}
+	var options *loader.Options
+	model, err := loader.LoadModelWithContext(ctx, details, func(o *loader.Options) {
+		options = o
+		o.SkipValidation, o.SkipConsistencyCheck, o.SkipResolveEnvironment, o.SkipResolveLabels = true, true, true, true
+		o.ResolvePaths, o.Profiles = false, in.Profiles
+		name := cmp.Or(in.Name, in.env["COMPOSE_PROJECT_NAME"])
+		o.SetProjectName(cmp.Or(loader.NormalizeProjectName(cmp.Or(name, filepath.Base(dir))), "app"), name != "")
+		in.keepVariables(o)
+	})
+	if err != nil {
+		return nil, err
+	}
+	in.skipped = prune(nil, model)
+	err = schema.Validate(model)
+	if err != nil {
+		return nil, err
+	}
+	return loader.ModelToProject(model, options, details)
+}
+
+// keepVariables makes the loader return marked texts at markedPaths. Its Substitute does not know the path, and its
+// casts get only the result. But each cast directly follows its substitution.
+func (in *input) keepVariables(o *loader.Options) {
+	var text string
+	var lookup template.Mapping
+	o.Interpolate.Substitute = func(t string, m template.Mapping) (string, error) {
+		text, lookup = t, m
+		value, err := template.Substitute(t, m)
+		if err != nil && in.isTolerated(t, err) {
+			return "", nil
+		}
+		return value, err
+	}
+	casts := maps.Clone(o.Interpolate.TypeCastMapping)
+	for _, path := range markedPaths {
+		casts[path] = func(string) (any, error) {
+			marked := in.mark(text, lookup)
+			if slices.Contains(splitPaths, path) {
+				marked, in.inserted[text] = in.keepSplitting(marked)
+			}
+			return marked, nil
+		}
+	}
+	casts[inlineFilePath] = func(string) (any, error) { return text, nil }
+	o.Interpolate.TypeCastMapping = casts
+}
+
+// isTolerated reports whether a text that cannot be interpolated stands only where its value is not needed.
+func (in *input) isTolerated(text string, err error) bool {
+	_, isMissing := errors.AsType[*template.MissingRequiredError](err)
+	return !slices.ContainsFunc(in.positions.entries, func(e entry) bool {
+		return e.value.Value == text && !e.key.matches(inlineFilePath) && !slices.ContainsFunc(e.key, isExtension) &&
+			(!isMissing || !slices.ContainsFunc(markedPaths, e.key.matches))
+	})
+}
+
+// locate adds a position to an error of the loader. It loads the keys one by one, and names the one that fails alone.
+func (in *input) locate(ctx context.Context, failure error) error {
+	if strings.HasPrefix(failure.Error(), "failed to parse") {
+		return failure // it has file and line
+	}
+	var fallback error
+	for _, depth := range []int{3, 2, 1} {
+		for _, e := range in.positions.entries {
+			if len(e.key) != depth || isExtension(e.key[0]) || slices.Contains(e.key, item) {
+				continue
+			}
+			err := in.loadAlone(ctx, e)
+			switch {
+			case err == nil:
+			case err.Error() == failure.Error() || depth == 3 && e.key[2] != "extends":
+				return e.errorf("%w%s", err, in.unsetBelow(e.key))
+			case fallback == nil:
+				fallback = e.errorf("%w", failure)
+			}
+		}
+	}
+	return cmp.Or(fallback, fmt.Errorf("%s: %w", in.Files[0], failure))
+}
+
+func (in *input) loadAlone(ctx context.Context, e entry) error {
+	var value any
+	err := e.value.Decode(&value)
+	if err != nil || e.value.Tag == "!reset" {
+		return err
+	}
+	for _, name := range slices.Backward(e.key) {
+		value = map[string]any{name: value}
+	}
+	text, err := yaml.Marshal(value)
+	if err == nil {
+		_, err = in.loadProject(ctx, []types.ConfigFile{{Filename: e.file, Content: text}})
+	}
+	return err
+}
+
+// unsetBelow returns advice if a key uses variables without a value.
+func (in *input) unsetBelow(k key) string {
+	var unset []string
+	for _, e := range in.positions.entries {
+		if !e.key.hasPrefix(k) || slices.ContainsFunc(markedPaths, e.key.matches) {
+			continue
+		}
+		for _, ref := range in.split(in.mark(e.value.Value, in.env.Resolve)) {
+			if ref != nil && ref.presence != known {
+				unset = append(unset, ref.name)
+			}
+		}
+	}
+	if unset == nil {
+		return ""
+	}
+	return "; set " + english.And(sortedSet(unset)) + " in .env, or with -var NAME=VALUE"
+}
+
+func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
+
+// inOrder yields the entries of a map, sorted by key.
+func inOrder[M ~map[string]V, V any](m M) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for _, name := range slices.Sorted(maps.Keys(m)) {
+			if !yield(name, m[name]) {
+				return
+			}
+		}
+	}
+}

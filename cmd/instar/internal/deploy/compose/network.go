@@ -1,0 +1,110 @@
+package compose
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var hostNameRE = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?$`)
+
+// isDetached reports whether a service is in no network of containers.
+func (s *service) isDetached() bool { return s.NetworkMode == "host" || s.NetworkMode == "none" }
+
+// hostNames returns the names at which a caller reaches a service under Compose.
+func (c *converter) hostNames(caller, s *service) (names []string) {
+	if caller.isDetached() || s.isDetached() {
+		return nil
+	}
+	networks := cmp.Or(c.service(strings.TrimPrefix(caller.NetworkMode, "service:")), caller).Networks
+	for network, config := range s.Networks {
+		_, isShared := networks[network]
+		if isShared {
+			names = append(names, s.Name, s.ContainerName, s.Hostname)
+		}
+		if isShared && config != nil {
+			names = append(names, config.Aliases...)
+		}
+	}
+	for _, link := range caller.Links {
+		name, alias, _ := strings.Cut(link, ":")
+		if name == s.Name {
+			names = append(names, name, alias)
+		}
+	}
+	return slices.DeleteFunc(sortedSet(each(names, strings.ToLower)), func(name string) bool {
+		return !hostNameRE.MatchString(name) || name == "localhost" || caller.ExtraHosts[name] != nil
+	})
+}
+
+// names returns all siblings, because images have such names built in. A data store gets only those that it mentions,
+// so that a drain stops it last.
+func (c *converter) names(s *service) map[string]string {
+	names := map[string]string{}
+	isStore := c.knownImage(s).isStore
+	for _, other := range c.services {
+		if other == s || len(other.ports) == 0 {
+			continue
+		}
+		for _, name := range c.hostNames(s, other) {
+			switch {
+			case name == s.Hostname, isStore && !slices.Contains(s.mentions, name) && s.DependsOn[other.Name].Condition == "":
+			case names[name] != "":
+				c.note(other.key(), "the name %s leads only to %s, which has it too. Rename one of them", name, names[name])
+			default:
+				names[name] = other.name
+			}
+		}
+	}
+	return names
+}
+
+func (c *converter) writeNetwork(s *service) {
+	switch s.NetworkMode {
+	case "", "bridge", "default":
+	case "host":
+		s.isSingle = true
+		c.allow("allowed_networks", "host")
+		c.note(s.key("network_mode"), "its ports have no routes, so they are closed while the instance is replaced")
+		fallthrough
+	case "none":
+		s.compute.set("networks", texts([]string{s.NetworkMode}))
+	default:
+		s.Scale = new(0)
+		c.note(s.key("network_mode"), "not converted: the container would have its own network, and would bypass a VPN "+
+			"of the other one. So count is 0. Call the other service by name instead of localhost, and set count")
+	}
+	hosts := map[string]string{}
+	for name, addresses := range inOrder(s.ExtraHosts) {
+		if len(addresses) != 1 {
+			c.note(s.key("extra_hosts", name), "a name can have only one address. Check the one in extra_hosts")
+		}
+		if len(addresses) > 0 {
+			hosts[name] = addresses[0]
+		}
+	}
+	hostname := s.Hostname
+	for _, name := range c.hostNames(s, s) { // a program that calls itself must not wait until it is healthy
+		switch {
+		case !slices.Contains(s.mentions, name) || strings.EqualFold(name, hostname):
+		case hostname == "":
+			hostname = name
+		default:
+			hosts[name] = "127.0.0.1"
+		}
+	}
+	s.compute.text("hostname", hostname).set("extra_hosts", object(hosts, quote))
+}
+
+func (c *converter) noteNetworks() {
+	if len(c.project.Networks) > 1 {
+		c.note(key{"networks"}, "they decide only which names a service knows. All containers are in the engine's "+
+			"default bridge, so keep passwords in front of confidential data")
+	}
+	for name, n := range inOrder(c.project.Networks) {
+		if !slices.Contains([]string{"", "bridge", "overlay"}, n.Driver) {
+			c.note(key{"networks", name, "driver"}, "not converted: create the network in the engine, and add it to networks")
+		}
+	}
+}

@@ -1,0 +1,230 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+	"gopkg.in/yaml.v3"
+
+	"github.com/instarhq/instar/sdk/textfile"
+)
+
+// maxEntries stops aliases that multiply or contain themselves. maxDepth is more than any key of Compose has.
+const (
+	maxEntries = 500_000
+	maxDepth   = 12
+)
+
+// item stands for any element of a list in a key.
+const item = "[]"
+
+// key is the path to a value, such as services, web, ports.
+type key []string
+
+func (k key) String() string { return strings.ReplaceAll(strings.Join(k, "."), "."+item, "") }
+
+func (k key) with(more ...string) key { return slices.Concat(k, more) }
+
+func (k key) hasPrefix(prefix key) bool {
+	return len(k) >= len(prefix) && slices.Equal(k[:len(prefix)], prefix)
+}
+
+// entry is a key or an element of a list, as it stands in a file.
+type entry struct {
+	key   key
+	file  string
+	line  int
+	value *yaml.Node
+}
+
+func (e entry) errorf(format string, args ...any) error {
+	return fmt.Errorf("%s:%d: %s: %w", e.file, e.line, e.key, fmt.Errorf(format, args...))
+}
+
+// positions knows where keys stand, which compose-go does not keep.
+type positions struct {
+	env     types.Mapping
+	entries []entry // later ones win
+	files   map[string][]*yaml.Node
+	visits  int
+}
+
+func readText(file string) ([]byte, error) {
+	text, err := textfile.Read(file)
+	return textfile.Lines(text), err
+}
+
+// parse returns the documents of a file.
+func (p *positions) parse(file string) ([]*yaml.Node, error) {
+	if p.files[file] != nil {
+		return p.files[file], nil
+	}
+	text, err := readText(file)
+	if err != nil {
+		return nil, err
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	for {
+		var document yaml.Node
+		err := decoder.Decode(&document)
+		if errors.Is(err, io.EOF) {
+			return p.files[file], nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: invalid %w", file, syntaxLine(text, err), err)
+		}
+		p.files[file] = append(p.files[file], document.Content...)
+	}
+}
+
+// syntaxLine returns the first line with which a text has an error. The parser's own number is often that of the
+// enclosing block, or is missing.
+func syntaxLine(text []byte, failure error) int {
+	lines := bytes.SplitAfter(text, []byte("\n"))
+	return min(len(lines), sort.Search(len(lines), func(n int) bool {
+		decoder := yaml.NewDecoder(bytes.NewReader(bytes.Join(lines[:n], nil)))
+		for {
+			err := decoder.Decode(new(yaml.Node))
+			if err != nil {
+				return err.Error() == failure.Error()
+			}
+		}
+	}))
+}
+
+// add indexes a file, and those that it includes or extends.
+func (p *positions) add(file string) error {
+	documents, err := p.parse(file)
+	for _, root := range documents {
+		if root.Kind != yaml.MappingNode {
+			return fmt.Errorf("%s:%d: not a compose file: expected keys such as services", file, root.Line)
+		}
+		err = cmp.Or(err, p.walk(file, nil, root, 0))
+	}
+	return err
+}
+
+func resolveAlias(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+// child returns the value of a key of a mapping, or an empty node.
+func child(n *yaml.Node, name string) *yaml.Node {
+	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		if n.Content[i].Value == name {
+			return resolveAlias(n.Content[i+1])
+		}
+	}
+	return new(yaml.Node)
+}
+
+// walk indexes what is below a node. hops counts the merges and extensions that have led to it.
+func (p *positions) walk(file string, at key, n *yaml.Node, hops int) error {
+	p.visits++
+	if p.visits > maxEntries {
+		return fmt.Errorf("%s:%d: the files have more than %d values with their aliases", file, n.Line, maxEntries)
+	}
+	if len(at) > maxDepth || hops > maxDepth {
+		return nil // the loader reports cycles
+	}
+	err := p.walkInherited(file, at, n, hops+1)
+	for i := 0; i < len(n.Content) && err == nil; i++ {
+		name, line := item, n.Content[i].Line
+		if n.Kind == yaml.MappingNode {
+			name = n.Content[i].Value
+			i++
+		}
+		if name != "<<" {
+			e := entry{key: at.with(name), file: file, line: line, value: resolveAlias(n.Content[i])}
+			p.entries = append(p.entries, e)
+			err = p.walk(file, e.key, e.value, hops)
+		}
+	}
+	return err
+}
+
+// walkInherited indexes what a node gets by include, extends and <<. The loader reports missing files.
+func (p *positions) walkInherited(file string, at key, n *yaml.Node, hops int) (err error) {
+	beside := func(name string) string {
+		name, _ = template.Substitute(name, p.env.Resolve)
+		return joinPath(filepath.Dir(file), name)
+	}
+	isIncluded := at.String() == "include" || at.String() == "include.path"
+	if isIncluded && isFile(beside(n.Value)) && p.files[beside(n.Value)] == nil {
+		return p.add(beside(n.Value))
+	}
+	extends := child(n, "extends")
+	if len(at) == 2 && !extends.IsZero() {
+		other := beside(child(extends, "file").Value)
+		if !isFile(other) {
+			other = file
+		}
+		var documents []*yaml.Node
+		documents, err = p.parse(other)
+		for _, root := range documents {
+			base := child(child(root, "services"), cmp.Or(extends.Value, child(extends, "service").Value))
+			err = cmp.Or(err, p.walk(other, at, base, hops))
+		}
+	}
+	merged := []*yaml.Node{child(n, "<<")}
+	if merged[0].Kind == yaml.SequenceNode {
+		merged = merged[0].Content
+	}
+	for _, m := range slices.Backward(merged) {
+		if err == nil && !m.IsZero() {
+			err = p.walk(file, at, resolveAlias(m), hops)
+		}
+	}
+	return err
+}
+
+// find returns the entry of a key, or of its nearest parent. A name below a list finds the element that contains it.
+func (p *positions) find(k key) entry {
+	for ; len(k) > 0; k = k[:len(k)-1] {
+		list, name := k[:len(k)-1].with(item), k[len(k)-1]
+		var similar entry
+		for _, e := range slices.Backward(p.entries) {
+			isElement := e.key.hasPrefix(list)
+			if slices.Equal(e.key, k) || isElement && strings.HasPrefix(e.value.Value+"=", name+"=") {
+				return e
+			}
+			if isElement && strings.Contains(e.value.Value, name) {
+				similar = e
+			}
+		}
+		if similar.key != nil {
+			return similar
+		}
+	}
+	return p.entries[0]
+}
+
+// joinPath returns a path of a compose file as seen from the working directory.
+func joinPath(dir, name string) string {
+	home, err := os.UserHomeDir()
+	if err == nil && strings.HasPrefix(name+"/", "~/") {
+		return filepath.Join(home, name[1:])
+	}
+	if filepath.IsAbs(name) {
+		return filepath.Clean(name)
+	}
+	return filepath.Join(dir, name)
+}
+
+func isFile(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular()
+}

@@ -1,0 +1,119 @@
+package compose
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/instarhq/instar/core"
+)
+
+// listener is a route as far as it can conflict with others.
+type listener struct {
+	core.RouteSpec
+	owner *service
+}
+
+// claim reserves the address of a route, or writes a note if another route has it.
+func (c *converter) claim(s *service, at key, r core.RouteSpec) bool {
+	r.Driver = "proxy"
+	for _, l := range c.listeners {
+		if l.Conflict(&r) != "" {
+			c.note(at, "not converted: a route of %s has this address. Add a route with another port, host or path", l.owner.Name)
+			return false
+		}
+	}
+	c.listeners = append(c.listeners, listener{r, s})
+	return true
+}
+
+// isRouted reports whether a published port becomes a route. UDP, large ranges and mode host do not.
+func (s *service) isRouted(p types.ServicePortConfig) bool {
+	neighbours := 0
+	for _, other := range s.Ports {
+		if other.Protocol == p.Protocol && max(other.Target, p.Target)-min(other.Target, p.Target) <= maxRange {
+			neighbours++
+		}
+	}
+	return strings.EqualFold(p.Protocol, "tcp") && p.Mode != "host" && neighbours <= maxRange
+}
+
+// span is a range of ports that are published without a route.
+type span struct {
+	ip, protocol          string
+	outside, inner, count int
+}
+
+func (s span) from(start int) string {
+	if s.count == 1 {
+		return strconv.Itoa(start)
+	}
+	return fmt.Sprintf("%d-%d", start, start+s.count-1)
+}
+
+func (s span) String() string {
+	return strings.TrimPrefix(net.JoinHostPort(s.ip, s.from(s.outside)), ":") + ":" + s.from(s.inner) + "/" + s.protocol
+}
+
+// addSpan appends one port, which may continue the last range.
+func addSpan(spans []span, next span) []span {
+	if len(spans) > 0 {
+		last := &spans[len(spans)-1]
+		if next == (span{last.ip, last.protocol, last.outside + last.count, last.inner + last.count, 1}) {
+			last.count++
+			return spans
+		}
+	}
+	return append(spans, next)
+}
+
+func (c *converter) writePublished(s *service) {
+	if s.isDetached() {
+		return // the engine ignores them, too
+	}
+	var spans []span
+	for _, p := range s.Ports {
+		inner := int(p.Target)
+		at := s.key("ports", strconv.Itoa(inner))
+		outside, _, isRange := strings.Cut(p.Published, "-")
+		if isRange {
+			c.note(at, "all instances are behind the first port of the range, %s", outside)
+		}
+		switch {
+		case portNumber(outside) == 0 || inner == 0:
+			c.note(at, "it has no fixed port on the node. For clients outside of the cluster, add a route")
+		case s.isRouted(p):
+			c.writePortRoute(s, at, net.JoinHostPort(p.HostIP, outside), s.port(inner))
+		default:
+			spans = addSpan(spans, span{p.HostIP, strings.ToLower(p.Protocol), portNumber(outside), inner, 1})
+		}
+	}
+	for _, p := range spans {
+		s.isSingle = true
+		c.allow("allowed_publish", p.from(p.outside)+"/"+p.protocol)
+		c.note(s.key("ports"), "those in publish have no route, so they are closed while the instance is replaced")
+	}
+	s.compute.set("publish", texts(each(spans, span.String)))
+}
+
+func (c *converter) writePortRoute(s *service, at key, listen string, p *port) {
+	r := core.RouteSpec{Listen: listen, Protocol: core.ProtocolTCP}
+	if p.isHTTP {
+		r.Protocol = core.ProtocolHTTP
+	}
+	if !c.claim(s, at, r) {
+		return
+	}
+	b := s.block.add("route", c.routeNames.take(s.name, s.portName(p.number)))
+	b.text("listen", listen).text("port", s.portName(p.number))
+	if p.isHTTP {
+		return
+	}
+	b.text("protocol", "tcp")
+	if !c.knownImage(s).isStore && p.number > 1024 {
+		c.note(at, "the route passes TCP connections, which end with a release. If this is plain HTTP, remove its protocol")
+	}
+}

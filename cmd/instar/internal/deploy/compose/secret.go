@@ -1,0 +1,237 @@
+package compose
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// Secret is a secret of the declaration.
+type Secret struct {
+	Name     string   `json:"name"`
+	Services []string `json:"services"`
+	Origin   string   `json:"origin"` // its name in the compose file
+	Value    string   `json:"-"`      // empty: the files do not have it
+
+	file string // from which apply reads it, relative to the declaration
+}
+
+func (s *Secret) block() *block {
+	b := newBlock("secret", s.Name).set("services", texts(s.Services))
+	if s.file != "" {
+		b.add("from", "file").text("path", s.file)
+	}
+	return b
+}
+
+// addSecret opens a secret to a service. Equal values share one secret.
+func (c *converter) addSecret(s *service, want Secret) *Secret {
+	secret := first(c.secrets, func(have *Secret) bool {
+		return have.Value == want.Value && have.file == want.file && (want.Value != "" || have.Origin == want.Origin)
+	})
+	if secret == nil {
+		prefix := c.prefix
+		if unicode.IsDigit(rune(prefix[0])) {
+			prefix = "s" + prefix // secret.NAME needs a letter
+		}
+		want.Name = c.secretNames.take(prefix, want.Origin)
+		secret, c.secrets = &want, append(c.secrets, &want)
+	}
+	secret.Services = sortedSet(append(secret.Services, s.name))
+	return secret
+}
+
+func (c *converter) secretFor(s *service, ref reference) *Secret {
+	return c.addSecret(s, Secret{Origin: cmp.Or(c.literals[ref.value].name, ref.name), Value: ref.value})
+}
+
+// passwordWords are the endings of names that announce a password inside of a text.
+const passwordWords = `password|passwd|passphrase|requirepass|masterauth|[_.-]pass|pwd|secret|token|` +
+	`(?:api|secret|master|access|auth|encryption)[_-]?key`
+
+var (
+	passwordNameRE = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|^SERVICE_(REAL)?(BASE64|HEX)_|` +
+		`(pass|.pwd|_pw|token|keys?|salt|pepper|credentials?|_psk)([_.\d-]|$)|_auth$`)
+	// settingNameRE matches names that are about a password.
+	settingNameRE = regexp.MustCompile(`(?i)[_.-](file|path|dir|url|uri|endpoint|host|port|user|username|name|id|type|` +
+		`enabled?|length|size|ttl|timeout|expiry|expiration|lifetime|algorithm|method|header|prefix|policy|limit|realm)$|` +
+		`(file|host)name$|_expir|public_?key|bypass|proxy_pass|valkey_`)
+	switchRE = regexp.MustCompile(`(?i)^(true|false|yes|no|on|off|none|null|0|1|/run/secrets/.*)$`)
+	// placeREs find a password by its place in a text. The first group names it, and the second is its value.
+	placeREs = []*regexp.Regexp{
+		regexp.MustCompile(`(\w+)://[^\s:/@"']*:([^\s/"']+)@`),
+		regexp.MustCompile(`()[^\s:]+:([^\s"']+)@tcp\(`),
+		regexp.MustCompile(`(?i)([\w.-]*(?:` + passwordWords + `))["']?\]?[ \t]*[=:][ \t]*` + valuePattern),
+		regexp.MustCompile(`(?im)(?:^|[\s\x00])(--?[\w.-]*(?:` + passwordWords + `)|--pass|requirepass)[ \x00]+` + valuePattern),
+		regexp.MustCompile(`(redis|valkey|keydb)-cli\b[^|;&\n]*?[ \x00]-a[ \x00]+` + valuePattern),
+		regexp.MustCompile(`(mysql|mariadb)[^|;&\n]*?[ \x00]-p` + valuePattern),
+		regexp.MustCompile(`(curl)\b[^|;&\n]*?[ \x00](?:-u|--user)[ \x00]+["']?\w+:` + valuePattern),
+		regexp.MustCompile(`(?i)(authorization): (?:bearer|basic) ` + valuePattern),
+		regexp.MustCompile(`(?i)(password|identified by) ('[^'\n]+')`),
+	}
+	// computedRE matches what a script or a template evaluates, a path, and the next option.
+	computedRE = regexp.MustCompile("^[-/=%]|^env:|^\\./|\\$[{(A-Za-z_]|[`(\\[{\\\\]")
+)
+
+const valuePattern = `("[^"\n\x00]+"|'[^'\n\x00]+'|[^\s\x00"';&|,<>)]+)`
+
+func isPasswordName(name string) bool {
+	isStrong := strings.HasPrefix(name, "SERVICE_PASSWORD") || strings.HasSuffix(strings.ToUpper(name), "PASSWORD")
+	return isStrong || passwordNameRE.MatchString(name) && !settingNameRE.MatchString(name)
+}
+
+// isDistinctive reports whether a password is unlikely to be a name of something else, as "postgres" is.
+func isDistinctive(value string) bool {
+	return len(value) >= 16 || len(value) >= 6 && strings.ContainsFunc(value, unicode.IsLetter) &&
+		strings.Trim(value, "abcdefghijklmnopqrstuvwxyz_-") != ""
+}
+
+func isSecret(ref reference) bool { return ref.isSecret }
+
+// findPasswords replaces the passwords in the texts of all services by markers of secrets. The second round finds the
+// other uses of those that the first one has learnt.
+func (c *converter) findPasswords() {
+	for name, value := range inOrder(c.env) { // they can be a part of other variables, or of a label
+		if isPasswordName(name) {
+			c.password(name, value)
+		}
+	}
+	for range 2 {
+		for _, s := range c.services {
+			for name, value := range inOrder(s.env) {
+				c.concealEnv(s, name, value)
+			}
+		}
+		for _, s := range c.services {
+			s.Command, s.Entrypoint = c.concealArguments(s.Command), c.concealArguments(s.Entrypoint)
+			if s.HealthCheck != nil {
+				s.HealthCheck.Test = c.concealArguments(s.HealthCheck.Test)
+			}
+		}
+	}
+}
+
+func (c *converter) concealEnv(s *service, name, value string) {
+	ref, isOnly := c.only(value)
+	switch {
+	case !isPasswordName(name):
+		s.env[name] = c.conceal(value, false)
+	case isOnly && ref.value == "" && (ref.presence == known || ref.presence == omitted):
+		s.env[name] = ""
+		if ref.presence == omitted {
+			delete(s.env, name)
+		}
+		c.note(s.key("environment", name), "it has no value. To give it one, declare a secret, and use it in env")
+	default:
+		s.env[name] = c.password(name, value)
+	}
+}
+
+// password returns the marked text for a value that is a password as a whole.
+func (c *converter) password(name, value string) string {
+	ref, isOnly := c.only(value)
+	if !isOnly && c.contains(value, isUnset) {
+		return c.replace(value, func(ref reference) string { return c.password(name, c.marker(ref)) })
+	}
+	if !isOnly {
+		ref = reference{name: name, value: c.plain(value)}
+	}
+	switch {
+	case ref.isSecret || switchRE.MatchString(ref.value):
+		return value
+	case ref.value == "" && ref.presence == known:
+		return ""
+	}
+	if isOnly {
+		c.passwords[ref.name] = true
+	}
+	ref.isSecret = true
+	if ref.value != "" && (c.literals[ref.value].name == "" || isOnly) {
+		c.literals[ref.value] = ref
+	}
+	return c.marker(ref)
+}
+
+// conceal replaces the passwords inside of a text. In code, such as a script, a value can be an expression.
+func (c *converter) conceal(text string, isCode bool) string {
+	text = c.replace(text, func(ref reference) string {
+		if ref.isSecret || c.passwords[ref.name] || isPasswordName(ref.name) {
+			return c.password(ref.name, c.marker(ref))
+		}
+		inner := c.concealLiterals(ref.value, isCode)
+		if inner != ref.value {
+			return inner // the default of the variable would have a password
+		}
+		return c.marker(ref)
+	})
+	return c.concealLiterals(text, isCode)
+}
+
+func (c *converter) concealLiterals(text string, isCode bool) string {
+	for i, place := range placeREs {
+		for _, m := range slices.Backward(place.FindAllStringSubmatchIndex(text, -1)) {
+			name, from, to := strings.TrimLeft(text[m[2]:m[3]], "-"), m[4], m[5]
+			if text[from] == '"' || text[from] == '\'' {
+				from, to = from+1, to-1
+			}
+			value, isURL := text[from:to], i < 2
+			if (isCode || !isURL) && computedRE.MatchString(value) || strings.Contains(value, "\x00") {
+				continue
+			}
+			if !isPasswordName(name) {
+				name += " password"
+			}
+			text = text[:from] + c.password(name, value) + text[to:]
+		}
+	}
+	values := slices.SortedFunc(maps.Keys(c.literals), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
+	for _, value := range values {
+		if isDistinctive(value) {
+			text = strings.ReplaceAll(text, value, c.marker(c.literals[value]))
+		}
+	}
+	return text
+}
+
+// concealArguments looks at all arguments together, because an option can announce a password in the next one.
+func (c *converter) concealArguments(arguments []string) []string {
+	if len(arguments) == 0 {
+		return arguments
+	}
+	arguments = slices.Clone(arguments)
+	for i, argument := range arguments { // the whole value of an option, whatever characters it has
+		option, value, isJoined := strings.Cut(argument, "=")
+		switch {
+		case !optionRE.MatchString(option):
+		case isJoined:
+			arguments[i] = option + "=" + c.password(strings.TrimLeft(option, "-"), value)
+		case i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "-"):
+			arguments[i+1] = c.password(strings.TrimLeft(option, "-"), arguments[i+1])
+		}
+	}
+	return strings.Split(c.conceal(strings.Join(arguments, "\x00"), true), "\x00")
+}
+
+var optionRE = regexp.MustCompile(`(?i)^-[\w.-]*(` + passwordWords + `)$`)
+
+// hasPassword reports whether a setting that cannot have a secret has a password.
+func (c *converter) hasPassword(name, value string) bool {
+	return isPasswordName(name) && value != "" && !switchRE.MatchString(value) ||
+		c.contains(c.concealLiterals(value, true), isSecret) || strings.Contains(value, "$2a$")
+}
+
+// withoutPasswords returns the labels or options that have no password, and names the others.
+func (c *converter) withoutPasswords(at key, values map[string]string) map[string]string {
+	out := map[string]string{}
+	for name, value := range inOrder(values) {
+		if c.hasPassword(name, value) {
+			c.note(at.with(name), "not converted: it seems to have a password, and cannot use a secret. If it has none, add it")
+			continue
+		}
+		out[name] = value
+	}
+	return out
+}

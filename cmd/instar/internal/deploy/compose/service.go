@@ -1,0 +1,169 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+var (
+	// schedulerRE matches the usual names of services that would do their work twice with a second instance.
+	schedulerRE  = regexp.MustCompile(`(?i)(beat|cron|scheduler|clock)($|[_-])`)
+	constraintRE = regexp.MustCompile(`^\s*(node\.hostname|node\.labels\.[\w.-]+)\s*(=|!)=\s*(\S+)\s*$`)
+)
+
+func (c *converter) writeService(s *service) {
+	s.block = newBlock("service", s.name)
+	s.block.add("artifact").set("source", c.image(s))
+	s.compute = s.block.add("compute", "docker")
+	s.isSingle = c.knownImage(s).isStore || schedulerRE.MatchString(s.Name)
+	tasks := c.writeProgram(s)
+	c.writeContainer(s)
+	writeResources(s)
+	for _, p := range s.ports {
+		s.block.add("port", p.name).set("number", strconv.Itoa(p.number))
+	}
+	c.writeVolumes(s)
+	c.writeFiles(s)
+	if !s.isOneShot {
+		c.writeHealth(s)
+		c.writePublished(s)
+		c.writeTraefikRoutes(s)
+		c.writeCoolifyRoutes(s)
+	}
+	s.block.blocks = append(s.block.blocks, tasks...)
+	c.writeDeploy(s)
+	var waits []string
+	for name := range inOrder(s.DependsOn) {
+		waits = append(waits, c.service(name).name)
+	}
+	s.block.set("depends_on", texts(waits)).set("names", object(c.names(s), quote))
+}
+
+// image returns the expression for the image. Services with the same build share a variable.
+func (c *converter) image(s *service) string {
+	if s.Build == nil {
+		for _, ref := range c.split(s.Image) {
+			if ref != nil && ref.presence == blank && !imageRE.MatchString(c.plain(s.Image)) {
+				c.marker(reference{name: ref.name, presence: required})
+			}
+		}
+		return c.expression(s, s.Image, quote)
+	}
+	owner := first(c.services, func(o *service) bool { return o.Image == s.Image && reflect.DeepEqual(o.Build, s.Build) })
+	tag := cmp.Or(c.plain(s.Image), c.project.Name+"-"+strings.ToLower(owner.Name))
+	if owner == s {
+		c.note(s.key("build"), "instar builds no images. Run: %s", c.buildCommand(s.Build, tag))
+	}
+	if s.Image != "" {
+		return c.expression(s, s.Image, quote)
+	}
+	return c.declare(owner.Name+" image", "string", func(v *variable) { v.block.text("default", tag) }).String()
+}
+
+var imageRE = regexp.MustCompile(`^\w+([-.:/@]-*\w+)*$`)
+
+func (c *converter) buildCommand(b *types.BuildConfig, tag string) string {
+	words := []string{"docker", "build", "-t", tag}
+	if b.Dockerfile != "" && b.Dockerfile != "Dockerfile" {
+		words = append(words, "-f", joinPath(b.Context, b.Dockerfile))
+	}
+	if b.Target != "" {
+		words = append(words, "--target", b.Target)
+	}
+	for name, value := range inOrder(b.Args) {
+		if value != nil && !c.hasPassword(name, *value) {
+			name += "=" + *value
+		}
+		words = append(words, "--build-arg", name)
+	}
+	dir := c.replace(c.concealLiterals(b.Context, false), func(reference) string { return "PASSWORD" })
+	return strings.Join(each(append(words, dir), shellQuote), " ")
+}
+
+func writeResources(s *service) {
+	limits := cmp.Or(s.Deploy.Resources.Limits, &types.Resource{})
+	b := newBlock("resources")
+	cores := cmp.Or(float32(limits.NanoCPUs), s.CPUS)
+	if cores > 0 {
+		b.set("cpu", fmt.Sprintf("%.0f", cores*1000))
+	}
+	b.text("memory", size(int64(cmp.Or(limits.MemoryBytes, s.MemLimit))))
+	if !b.isEmpty() {
+		s.block.blocks = append(s.block.blocks, b)
+	}
+}
+
+// writeDeploy sets how many instances run, where, and how they are replaced.
+func (c *converter) writeDeploy(s *service) {
+	s.isSingle = s.isSingle && s.GetScale() <= 1 && !s.isOneShot
+	switch {
+	case s.isOneShot:
+		s.block.set("count", "0")
+	case s.GetScale() != 1:
+		s.block.set("count", strconv.Itoa(s.GetScale()))
+	}
+	if s.isSingle {
+		s.block.text("instances", "single")
+	}
+	if s.StopGracePeriod != nil {
+		s.block.text("grace", duration(max(time.Duration(*s.StopGracePeriod), time.Millisecond)))
+	}
+	if strings.HasPrefix(s.Deploy.Mode, "global") {
+		c.note(s.key("deploy", "mode"), "not converted: set count to the number of nodes, over which instances are spread")
+	}
+	for _, text := range s.Deploy.Placement.Constraints {
+		m := constraintRE.FindStringSubmatch(text)
+		if m == nil {
+			c.note(s.key("deploy", "placement", "constraints", text), "not converted: label the nodes, and add a constraint")
+			continue
+		}
+		b := s.block.add("constraint").text("attribute", strings.Replace(m[1], "node.hostname", "node.name", 1))
+		if m[2] == "!" {
+			b.text("operator", "!=")
+		}
+		b.text("value", m[3])
+	}
+	rollout := rolloutOf(s)
+	if !rollout.isEmpty() {
+		s.block.blocks = append(s.block.blocks, rollout)
+	}
+}
+
+// The default of progress_deadline, which is also the limit of hold, and the default of hold.
+const (
+	defaultDeadline = 10 * time.Minute
+	defaultHold     = time.Minute
+)
+
+func rolloutOf(s *service) *block {
+	b := newBlock("rollout")
+	update := cmp.Or(s.Deploy.UpdateConfig, &types.UpdateConfig{})
+	step := *cmp.Or(update.Parallelism, new(uint64))
+	switch {
+	case s.isSingle || s.isOneShot:
+	case update.Order == "stop-first" && s.GetScale() == 1:
+		b.text("strategy", "recreate")
+	case update.Order == "stop-first":
+		b.text("strategy", "rolling").set("max_surge", "0").set("max_unavailable", strconv.FormatUint(max(step, 1), 10))
+	case step > 0:
+		b.text("strategy", "rolling").set("max_surge", strconv.FormatUint(step, 10))
+	}
+	if update.Monitor > 0 {
+		b.text("bake", duration(time.Duration(update.Monitor)))
+	}
+	start := startTime(s.HealthCheck)
+	if s.isSingle && start > defaultHold {
+		b.text("hold", duration(min(start, defaultDeadline)))
+	}
+	if start > defaultDeadline {
+		b.text("progress_deadline", duration(start))
+	}
+	return b
+}
