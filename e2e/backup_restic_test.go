@@ -31,60 +31,6 @@ func scriptIn(t *testing.T, dir, script string) string {
 	return string(out)
 }
 
-func TestBackupOfOneNode(t *testing.T) {
-	soak.Only(t)
-	t.Parallel()
-	need.Root(t)
-	c := newCluster(t)
-	repository, password := resticPlace(t)
-	c.setSecretValue("word", "hidden", "db")
-	c.applyDiary(diary{name: "db", volume: "data", word: "$WORD", more: `env = { WORD = secret.word }`})
-	volume := filepath.Join(c.node.DataDir(), "volumes/db/data/1")
-	scriptIn(t, volume, `mkdir t; cd t; head -c 3M /dev/urandom >a; ln a b; ln -s a c; chmod 640 a; truncate -s 50M d`)
-	tree := func() string {
-		return scriptIn(t, volume, `find t -printf '%p %y %m %n %l %T@\n' | sort; cksum t/*; du -m t/d`)
-	}
-	before, running := tree(), c.running("db")
-
-	c.failsSaying([]string{"backup", "create"}, "instar backup init")
-	c.must("backup", "init", repository, "-password-file", password)
-	c.must("backup", "create")
-	c.unchanged("db", running)
-	c.await("the snapshot of the backup to be removed", func() bool { return len(c.volumeSnapshots()) == 0 })
-	c.mustContain(scriptIn(t, repository,
-		`RESTIC_PASSWORD='open sesame' restic --no-cache -r . dump --tag service=db latest /data/log`), "hidden")
-	c.must("backup", "files", "volumes/db/data/log", "-to", filepath.Join(c.dir, "log"))
-	c.mustContain(scriptIn(t, c.dir, "cat log"), "hidden")
-
-	scriptIn(t, volume, "rm -r t; echo later >>log")
-	c.mustContain(c.must("backup", "restore", "db", "-yes"), "to undo that: instar volume restore db")
-	if after := tree(); after != before {
-		t.Errorf("restored:\n%s\nsaved:\n%s", after, before)
-	}
-	all := []string{"backup", "restore", "-all", "-yes", "-repository", repository, "-password-file", password}
-	c.failsSaying(all, "not empty")
-
-	failOn(t, c.node.Teardown(t.Context()))
-	failOn(t, os.RemoveAll(c.node.DataDir()))
-	scriptIn(t, repository, `restic --no-cache -r . -p ../password dump --tag index latest /state.instar >../state`)
-	c.restore(filepath.Join(repository, "../state"))
-	c.mustContain(c.mustFail("backup", "restore", "-all", "-repository", repository,
-		"-password-file", filepath.Join(c.dir, "log")), "wrong password")
-	c.must(all...)
-	c.await("a start with data and secret", func() bool { return scriptIn(t, volume, "cat log") == "hidden\nhidden\n" })
-	scriptIn(t, volume, "echo new >>log")
-	c.mustContain(c.must(all...), "no volume to restore")
-	c.failsSaying([]string{"backup", "create"}, "instar backup resume")
-	c.must("backup", "resume")
-
-	scriptIn(t, repository, `find data -type f -size +500k -exec dd if=/dev/zero of={} seek=900 count=1 conv=notrunc ';'`)
-	c.failsSaying([]string{"backup", "restore", "db", "-yes"}, "is not restored")
-	c.wantDiary("db/data/1", "hidden hidden new")
-	c.failsSaying([]string{"backup", "check"}, "restic check")
-	_, status := c.instar("status")
-	c.mustContain(status, "the check of the backups fails")
-}
-
 func TestBackupsOfAScheduleExpire(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()

@@ -94,6 +94,14 @@ type Lister interface {
 func (s *Store) RestoreAnd(
 	ctx context.Context, r io.Reader, meta core.Meta, besides func(then Lister) ([]core.Op, error),
 ) (core.Receipt, error) {
+	return s.RestoreOver(ctx, r, meta, func() bool { return s.Seq() == 0 }, besides)
+}
+
+// RestoreOver is RestoreAnd that also accepts the snapshot of another cluster if isEmpty, which it calls when it has
+// read the snapshot, reports that this store has nothing of value.
+func (s *Store) RestoreOver(
+	ctx context.Context, r io.Reader, meta core.Meta, isEmpty func() bool, besides func(then Lister) ([]core.Op, error),
+) (core.Receipt, error) {
 	if !s.IsLeader() {
 		return core.Receipt{}, s.notLeader()
 	}
@@ -102,7 +110,7 @@ func (s *Store) RestoreAnd(
 		return core.Receipt{}, err
 	}
 	defer incoming.Remove() //nolint:errcheck // the next one replaces it
-	identity, err := s.identityAfter(incoming)
+	identity, err := s.identityAfter(incoming, isEmpty)
 	if err != nil {
 		return core.Receipt{}, err
 	}
@@ -166,7 +174,7 @@ func (s *Store) receive(ctx context.Context, r io.Reader) (*fsm.Incoming, core.D
 }
 
 // identityAfter returns the identity with which the restored log continues.
-func (s *Store) identityAfter(incoming *fsm.Incoming) (fsm.Identity, error) {
+func (s *Store) identityAfter(incoming *fsm.Incoming, isEmpty func() bool) (fsm.Identity, error) {
 	identity, _, err := incoming.Head()
 	if err != nil {
 		return identity, err
@@ -175,7 +183,7 @@ func (s *Store) identityAfter(incoming *fsm.Incoming) (fsm.Identity, error) {
 		return identity, core.Errorf(core.CodeInvalid, "the snapshot is of a store that never belonged to a cluster")
 	}
 	now := s.machine.Identity()
-	if now.ID != identity.ID && s.Seq() > 0 {
+	if now.ID != identity.ID && !isEmpty() {
 		return identity, core.Errorf(core.CodeConflict,
 			"the snapshot is of cluster %s/%s, this store is of %s/%s and has %d records",
 			identity.Cluster, identity.ID, now.Cluster, now.ID, s.Seq()).

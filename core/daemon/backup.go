@@ -39,11 +39,12 @@ func (d *Daemon) signer() (note.Signer, string, error) {
 // backupStore implements backup.Store.
 type backupStore struct{ *raftstore.Store }
 
-// RestoreAnd implements restore.Store.
-func (s backupStore) RestoreAnd(
-	ctx context.Context, content io.Reader, meta core.Meta, corrections func(restore.Lister) ([]core.Op, error),
+// RestoreOver implements restore.Store.
+func (s backupStore) RestoreOver(
+	ctx context.Context, content io.Reader, meta core.Meta, isEmpty func() bool,
+	corrections func(restore.Lister) ([]core.Op, error),
 ) (core.Receipt, error) {
-	return s.Store.RestoreAnd(ctx, content, meta,
+	return s.Store.RestoreOver(ctx, content, meta, isEmpty,
 		func(snapshot raftstore.Lister) ([]core.Op, error) { return corrections(snapshot) })
 }
 

@@ -71,6 +71,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
 		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
 		Volumes: d.features.Volumes, Artifacts: d.artifacts, Secrets: d.secrets, Scratch: tryOut, Transfers: transfers,
+		Restart: func() { d.cancel(ErrRestored) },
 		CatchUp: d.current, Stopping: d.ctx.Done(), Now: now, Wall: d.wall.Now, Logger: d.log,
 	})
 	return err

@@ -98,7 +98,7 @@ func (d *Daemon) apiParts(leader func() string, logs *output.Source) features.AP
 	return features.API{
 		Node: features.Node{
 			Name: d.cfg.Node, Version: d.cfg.Version, Origin: d.store.Origin,
-			Leader: leader, Waiting: func() string { return "" },
+			Leader: leader, Waiting: d.waitsForRestart,
 			Metrics: d.telemetry.Handler(), Diagnostics: d.writeDiagnostics, Observe: d.observeRoute,
 		},
 		State: d.state, Store: d.store, Now: d.wall.Now, Steady: d.clock.Now,

@@ -13,6 +13,9 @@ import (
 
 func (d *Daemon) openDir(context.Context) (err error) {
 	d.dir, err = datadir.Open(d.cfg.DataDir, true)
+	if err == nil && d.dir.HasStore() && d.dir.IsRenamed(d.cfg.Cluster) {
+		d.cfg.Cluster = ""
+	}
 	return err
 }
 
@@ -84,4 +87,12 @@ func (d *Daemon) current(ctx context.Context) error {
 		return err
 	}
 	return d.state.Wait(ctx, seq)
+}
+
+// waitsForRestart keeps a daemon that is about to start again from reporting that it is ready.
+func (d *Daemon) waitsForRestart() string {
+	if errors.Is(context.Cause(d.ctx), ErrRestored) {
+		return "its restart with the restored state"
+	}
+	return ""
 }

@@ -75,10 +75,14 @@ func (c *Client) DownloadSnapshot(ctx context.Context, w io.Writer, artifacts bo
 
 // DownloadSnapshotParts is DownloadSnapshot with a selection of the parts in addition to the state.
 func (c *Client) DownloadSnapshotParts(ctx context.Context, w io.Writer, parts core.SnapshotParts) error {
-	resp, err := c.send(ctx, call{
-		method: http.MethodGet, path: "/v1/snapshot",
-		query: url.Values{"artifacts": {strconv.FormatBool(parts.Artifacts)}, "volumes": {strconv.FormatBool(parts.Volumes)}},
-	})
+	query := url.Values{"artifacts": {strconv.FormatBool(parts.Artifacts)}, "volumes": {strconv.FormatBool(parts.Volumes)}}
+	if parts.Encrypt {
+		if _, err := c.SnapshotRecipient(ctx); err != nil { // an older node would ignore the parameter
+			return err
+		}
+		query.Set("encrypt", "true")
+	}
+	resp, err := c.send(ctx, call{method: http.MethodGet, path: "/v1/snapshot", query: query})
 	if err != nil {
 		return err
 	}
@@ -90,6 +94,12 @@ func (c *Client) DownloadSnapshotParts(ctx context.Context, w io.Writer, parts c
 	return nil
 }
 
+// SnapshotRecipient returns the public part of the recovery key, to which snapshots are encrypted.
+func (c *Client) SnapshotRecipient(ctx context.Context) (string, error) {
+	out, err := get[struct{ Recipient string }](ctx, c, "/v1/snapshots/recipient", nil)
+	return out.Recipient, err
+}
+
 // SaveSnapshot makes the node save a snapshot to one of its directories, or to a bucket.
 func (c *Client) SaveSnapshot(ctx context.Context, w Write, to string, artifacts bool) (core.SnapshotSaved, error) {
 	return c.SaveSnapshotParts(ctx, w, to, core.SnapshotParts{Artifacts: artifacts})
@@ -99,9 +109,12 @@ func (c *Client) SaveSnapshot(ctx context.Context, w Write, to string, artifacts
 func (c *Client) SaveSnapshotParts(
 	ctx context.Context, w Write, to string, parts core.SnapshotParts,
 ) (core.SnapshotSaved, error) {
-	return post[core.SnapshotSaved](ctx, c, http.MethodPost, "/v1/snapshots", w, map[string]any{
-		"to": to, "artifacts": parts.Artifacts, "volumes": parts.Volumes,
-	})
+	return post[core.SnapshotSaved](ctx, c, http.MethodPost, "/v1/snapshots", w, struct {
+		To        string `json:"to"`
+		Artifacts bool   `json:"artifacts"`
+		Volumes   bool   `json:"volumes"`
+		Encrypt   bool   `json:"encrypt,omitempty"` // an older node refuses it
+	}{to, parts.Artifacts, parts.Volumes, parts.Encrypt})
 }
 
 // Snapshots lists the snapshots in a directory of the node, or in a bucket.
@@ -168,6 +181,9 @@ type RestoreOptions struct {
 	// AcceptLostSecrets restores a running cluster although it lacks keys of the snapshot's secrets. The caller sends them
 	// afterwards with AdoptSecretKeys, or sets the secrets again. Without it the answer is CodeConflict.
 	AcceptLostSecrets bool
+	// IfUnused restores only on a node that nobody has changed since its first start. The snapshot may then be of another
+	// cluster. Nodes before level 10 ignore it.
+	IfUnused bool
 }
 
 // RestoreWith is Restore with more options.
@@ -177,6 +193,9 @@ func (c *Client) RestoreWith(
 	query := url.Values{"rebuild": {strconv.FormatBool(options.Rebuild)}}
 	if options.AcceptLostSecrets {
 		query.Set("accept_lost_secrets", "true")
+	}
+	if options.IfUnused {
+		query.Set("if_unused", "true")
 	}
 	if from != "" {
 		query.Set("from", from)

@@ -67,6 +67,7 @@ type Config struct {
 	// CatchUp returns when the store has everything that was committed before the call.
 	CatchUp  func(context.Context) error
 	Stopping <-chan struct{} // closed when the daemon ends
+	Restart  func()          // ends the daemon, and starts it again
 
 	Now    func() time.Time // the clock of the engine
 	Wall   func() time.Time // the clock of records
@@ -91,12 +92,13 @@ func New(c Config) (Feature, error) {
 	maker := snapshot.Maker{
 		State: c.writeState, Manifest: c.manifest, Artifacts: c.Artifacts, Secrets: c.Secrets.Export,
 		Signers: []note.Signer{c.Signer}, Keys: []string{c.Key}, TempDir: scratch, Now: c.Wall,
+		Recipient: func() (string, error) { return snapshot.Recipient(c.State.View()) },
 	}
 	running := &restore.Running{
 		Node: restore.Node{
 			Name: c.Node, Address: c.Address, Dir: c.Dir, Store: c.Store, Keys: c.Secrets, Logger: c.Logger,
 		},
-		State: c.State, LoadArtifacts: c.Artifacts.Load, Stopping: c.Stopping,
+		State: c.State, LoadArtifacts: c.Artifacts.Load, Stopping: c.Stopping, Restart: c.Restart,
 	}
 	return Feature{
 		Backups: &repository.Service{

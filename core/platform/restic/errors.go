@@ -33,6 +33,16 @@ const (
 // stackFrame matches the lines of the stack that 0.14 prints with some errors.
 var stackFrame = regexp.MustCompile(`^(\t|(github\.com|golang\.org)/\S+$|(main|runtime)\.\S+$)`)
 
+// restic writes these texts before and after the reason why it cannot read a repository.
+const (
+	noConfig    = "unable to open config file"
+	noConfigEnd = "Is there a repository"
+)
+
+// finalRefusal matches a missing bucket and wrong credentials, after which restic 0.18 would retry for 15 minutes.
+var finalRefusal = regexp.MustCompile(
+	`^Stat\(<config/>\) returned error, retrying after \S+: (.*(?i:does not exist|denied|signature).*)`)
+
 // messages keeps the first lines of restic's standard error, which have the cause, and the last, which have the result.
 type messages struct {
 	lines                []string
@@ -80,8 +90,8 @@ func (r *Repository) explain(command string, said *messages, exit error) error {
 	switch {
 	case strings.Contains(text, "wrong password"):
 		return core.Errorf(core.CodeInvalid, "%w for the repository %s", ErrWrongPassword, Redact(r.Address))
-	case strings.Contains(text, "unable to open config file"):
-		cause, _, _ := strings.Cut(text, "Is there a repository")
+	case strings.Contains(text, noConfig):
+		cause, _, _ := strings.Cut(text, noConfigEnd)
 		return core.Errorf(core.CodeInvalid, "%w at %s: %s", ErrNoRepository, Redact(r.Address),
 			strings.TrimRight(cause, "; ")).
 			WithHint("check the address and the credentials; a directory must be the same on all nodes, as with NFS")

@@ -66,9 +66,18 @@ func (r *Repository) run(ctx context.Context, c call) error {
 		args = append([]string{nice, "-n", "5"}, args...)
 	}
 	var said messages
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	attempt, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	note := func(line []byte) {
+		if refusal := finalRefusal.FindSubmatch(line); refusal != nil {
+			line = []byte(noConfig + ": " + string(refusal[1]) + "; " + noConfigEnd)
+			giveUp()
+		}
+		said.add(line)
+	}
+	cmd := exec.CommandContext(attempt, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = c.dir, r.environment()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(c.stdin), c.stdout, &lines{each: said.add}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(c.stdin), c.stdout, &lines{each: note}
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitGrace
 	err = runAsChild(cmd)
 	switch {

@@ -46,7 +46,13 @@ func Open(r io.Reader, trust audit.Trust) (*Reader, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, damaged(err)
 	}
-	if string(start) != manifestName { // the file in a backup is not compressed
+	isCompressed := string(start) != manifestName
+	if IsEncrypted(file) {
+		return nil, core.Errorf(core.CodeInvalid, "%w, and instard has no recovery key", ErrEncrypted).
+			WithHint("give a local copy to `instar snapshot verify` or `restore` with -recovery-key FILE, or decrypt it: " +
+				"age -d -i FILE")
+	}
+	if isCompressed { // the file in a backup is not compressed
 		decoder, err := zstd.NewReader(file, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return nil, fmt.Errorf("snapshot: %w", err)

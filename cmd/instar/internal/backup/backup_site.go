@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -45,7 +46,7 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 	}
 	s := &site{commands: u, c: c, api: api, repository: &restic.Repository{Access: access}}
 	for _, step := range []func(context.Context) error{
-		s.checkEmpty, s.chooseBackup, s.restoreCluster, s.approveRecovery, s.restoreData,
+		s.findBegun, s.chooseBackup, s.restoreCluster, s.approveRecovery, s.giveUpLostInstances, s.restoreData,
 	} {
 		if err := step(c.Context); err != nil {
 			return err
@@ -59,26 +60,23 @@ func (u commands) restoreSite(c *cli.Context, api *client.Client) error {
 	})
 }
 
-// checkEmpty refuses a node with a state, unless that is from a backup.
-func (s *site) checkEmpty(ctx context.Context) error {
+// findBegun finds out whether an earlier command has restored the state. Otherwise the node itself checks that it is
+// empty, when it gets the state.
+func (s *site) findBegun(ctx context.Context) error {
 	health, err := s.api.Health(ctx)
 	if err != nil {
 		return err
 	}
 	s.node = health.Node
-	if strings.Contains(health.Waiting, "instar cluster init") {
+	if health.Seq == 0 {
 		return nil
 	}
-	if _, err := follow.UntilReady(s.UI, s.c, s.api, follow.InitTimeout); err != nil {
-		return err
-	}
-	if stored, err := s.api.BackupRepository(ctx); err == nil && stored.RestoredFrom != "" {
-		s.begun = stored.RestoredFrom
+	stored, err := s.api.BackupRepository(ctx)
+	s.begun = stored.RestoredFrom
+	if core.IsNotFound(err) {
 		return nil
 	}
-	return ui.Failed("node %s is not empty: it has the state of a cluster", s.node).
-		WithHint("-all needs an instard with an empty data directory and a cluster block in its configuration; " +
-			"`instar backup restore SERVICE` restores data into a running cluster")
+	return err
 }
 
 func (s *site) chooseBackup(ctx context.Context) (err error) {
@@ -124,9 +122,10 @@ func (s *site) restoreCluster(ctx context.Context) error {
 	if err := s.repository.Restore(ctx, indexes[0], dir, false); err != nil {
 		return err
 	}
-	keys, err := s.readKeys(ctx, dir)
+	state := secretkeys.NewSnapshot(s.UI, s.c, filepath.Join(dir, backupindex.StateFile))
+	keys, err := s.readKeys(state, dir)
 	if err == nil && s.begun == "" {
-		_, err = s.restore(s.c, s.api, filepath.Join(dir, backupindex.StateFile), true)
+		_, err = s.restore(s.c, s.api, state, client.RestoreOptions{AcceptLostSecrets: true, IfUnused: true})
 	}
 	if err == nil {
 		_, err = follow.UntilReady(s.UI, s.c, s.api, follow.InitTimeout)
@@ -142,8 +141,8 @@ func (s *site) restoreCluster(ctx context.Context) error {
 	return err
 }
 
-func (s *site) readKeys(ctx context.Context, dir string) ([]core.SecretKey, error) {
-	sealed, err := secretkeys.Sealed(ctx, s.api, filepath.Join(dir, backupindex.StateFile))
+func (s *site) readKeys(state *secretkeys.Snapshot, dir string) ([]core.SecretKey, error) {
+	sealed, err := state.Sealed(s.api)
 	if err != nil || sealed == nil || s.c.Bool("without-secrets") {
 		return nil, err
 	}
@@ -186,6 +185,30 @@ func (s *site) approveRecovery(context.Context) error {
 	})
 }
 
+// giveUpLostInstances removes the lost nodes that only instances still name, because a standalone node has restored no
+// members. A service with data would wait for them.
+func (s *site) giveUpLostInstances(ctx context.Context) error {
+	nodes, err := connect.All(ctx, s.api.Nodes, client.List{})
+	if err != nil {
+		return err
+	}
+	instances, err := connect.All(ctx, s.api.Instances, client.List{})
+	lost := map[string]bool{}
+	for _, view := range instances {
+		lost[view.Instance.Node] = true
+	}
+	for _, node := range nodes {
+		delete(lost, node.Name)
+	}
+	for name := range lost {
+		_, err := s.api.RemoveMember(ctx, connect.Write(s.c), name, false)
+		if err != nil && !core.IsNotFound(err) && core.CodeOf(err) != core.CodeUnsupported { // those: they are gone already
+			return err
+		}
+	}
+	return err
+}
+
 // restoreData restores each service whose data is missing. If one fails, the others still get theirs.
 func (s *site) restoreData(ctx context.Context) (failures error) {
 	err := follow.Until(s.UI, s.c, func(ctx context.Context) (string, error) {
@@ -202,17 +225,18 @@ func (s *site) restoreData(ctx context.Context) (failures error) {
 	if err != nil {
 		return err
 	}
-	restored := map[string]bool{}
+	lost := map[string][]string{} // by service: its volumes, as a backup names them
 	for _, view := range volumes {
-		v := &view.Volume
-		switch {
-		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == "volume "+v.ID() }):
-			s.Say("%s volume %s was excluded; `instar status` says how to start without it\n", s.Style.Warn("!"), v.ID())
-		case v.Source == "" && !restored[v.Service]:
-			restored[v.Service] = true
-			if err := s.restoreService(ctx, v); err != nil {
-				failures = errors.Join(failures, fmt.Errorf("%s: %w", v.Service, err))
-			}
+		switch v, what := &view.Volume, "volume "+view.Volume.ID(); {
+		case slices.ContainsFunc(s.backup.Omitted, func(g core.BackupGap) bool { return g.What == what }):
+			s.Say("%s %s was excluded; `instar status` says how to start without it\n", s.Style.Warn("!"), what)
+		case v.Source == "":
+			lost[v.Service] = append(lost[v.Service], what)
+		}
+	}
+	for _, service := range slices.Sorted(maps.Keys(lost)) {
+		if err := s.restoreService(ctx, service, lost[service]); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", service, err))
 		}
 	}
 	for _, p := range s.backup.Parts {
@@ -228,15 +252,24 @@ func (s *site) restoreData(ctx context.Context) (failures error) {
 	return nil
 }
 
-// restoreService restores the service of a volume from the chosen backup, or from an earlier one if that lacks it.
-func (s *site) restoreService(ctx context.Context, v *core.Volume) error {
+// restoreService restores a service from the chosen backup, or from an earlier one if that lacks one of its volumes.
+func (s *site) restoreService(ctx context.Context, service string, volumes []string) error {
 	for _, b := range s.catalog.Backups(s.backup.ClusterID) {
-		if b.Time.After(s.backup.Time) || !slices.Contains(b.Services, v.Service) ||
-			slices.Contains(b.Lacks, "volume "+v.ID()) {
+		if b.Time.After(s.backup.Time) || !slices.Contains(b.Services, service) {
+			continue
+		}
+		index, err := s.backup, error(nil)
+		if b.Name != index.Name {
+			index, err = backupindex.Read(ctx, s.repository, b.Name)
+		}
+		if err != nil {
+			return err
+		}
+		if !hasAll(&index, volumes) {
 			continue
 		}
 		how := core.BackupRestoreRequest{From: b.Name, Node: s.node, IfMissing: true}
-		job, err := s.api.RestoreFromBackup(ctx, connect.Write(s.c), v.Service, how)
+		job, err := s.api.RestoreFromBackup(ctx, connect.Write(s.c), service, how)
 		if err == nil {
 			job, err = s.awaitJob(s.c, s.api, job.Name)
 		}
@@ -245,5 +278,13 @@ func (s *site) restoreService(ctx context.Context, v *core.Volume) error {
 		}
 		return err
 	}
-	return fmt.Errorf("no backup up to %s has volume %s", s.backup.Time.Format(time.RFC3339), v.ID())
+	return fmt.Errorf("no backup up to %s has %s", s.backup.Time.Format(time.RFC3339), strings.Join(volumes, " and "))
+}
+
+func hasAll(b *core.Backup, volumes []string) bool {
+	var has []string
+	for _, part := range b.Parts {
+		has = append(has, part.Contents()...)
+	}
+	return !slices.ContainsFunc(volumes, func(v string) bool { return !slices.Contains(has, v) })
 }

@@ -1,10 +1,10 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +18,7 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
@@ -62,7 +63,8 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	receipt, keys, err := u.restoreState(c, api, path)
+	snapshot := secretkeys.NewSnapshot(u.UI, c, path)
+	receipt, keys, err := u.restoreState(c, api, snapshot)
 	if err != nil {
 		return err
 	}
@@ -71,8 +73,8 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 		return err
 	}
 	// Only now, because a node without a cluster reads no buckets for the client.
-	if strings.Contains(path, "://") && !c.Bool("without-secrets") && len(keys) == 0 {
-		keys, err = secretkeys.ReadAfterRestore(u.UI, c, api, path)
+	if snapshot.InBucket() && !c.Bool("without-secrets") && len(keys) == 0 {
+		keys, err = snapshot.KeysAfterRestore(api)
 		if err != nil {
 			return err
 		}
@@ -109,49 +111,57 @@ func (u commands) snapshotRestore(c *cli.Context) error {
 // restoreState restores a snapshot, and returns the keys of its secrets if it has read them. A running cluster refuses
 // a snapshot whose keys it lacks, unless the client has them or the operator accepts the loss.
 func (u commands) restoreState(
-	c *cli.Context, api *client.Client, path string,
+	c *cli.Context, api *client.Client, snapshot *secretkeys.Snapshot,
 ) (receipt core.Receipt, keys []core.SecretKey, err error) {
-	inBucket, withSecrets, hasAllKeys := strings.Contains(path, "://"), !c.Bool("without-secrets"), false
+	inBucket, withSecrets, hasAllKeys := snapshot.InBucket(), !c.Bool("without-secrets"), false
 	if !inBucket && withSecrets {
-		keys, hasAllKeys, err = secretkeys.Read(u.UI, c, api, path)
+		keys, hasAllKeys, err = snapshot.Keys(api)
 		if err != nil {
 			return receipt, nil, err
 		}
 	}
-	receipt, err = u.restore(c, api, path, hasAllKeys || c.Bool("accept-lost-secrets"))
+	options := client.RestoreOptions{
+		Rebuild: c.Bool("rebuild"), AcceptLostSecrets: hasAllKeys || c.Bool("accept-lost-secrets") || c.Bool("empty"),
+		IfUnused: c.Bool("empty"),
+	}
+	receipt, err = u.restore(c, api, snapshot, options)
 	refusal, _ := core.AsError(err)
 	if !inBucket || !withSecrets || refusal == nil || !strings.HasPrefix(refusal.Object, string(core.KindSecret)+"/") {
 		return receipt, keys, err
 	}
 	// the node is in a cluster, so it reads the bucket for the client
-	keys, hasAllKeys, err = secretkeys.Read(u.UI, c, api, path)
+	keys, hasAllKeys, err = snapshot.Keys(api)
 	if err != nil {
 		return receipt, nil, err
 	}
 	if !hasAllKeys {
 		return receipt, nil, refusal
 	}
-	receipt, err = u.restore(c, api, path, true)
+	options.AcceptLostSecrets = true
+	receipt, err = u.restore(c, api, snapshot, options)
 	return receipt, keys, err
 }
 
-func (u commands) restore(c *cli.Context, api *client.Client, path string, mayLackKeys bool) (core.Receipt, error) {
-	write := connect.Write(c)
-	var file io.Reader
-	from := path
-	if !strings.Contains(path, "://") {
-		f, err := os.Open(path)
-		if err != nil {
-			return core.Receipt{}, fmt.Errorf("restore: %w", err)
-		}
-		defer func() { _ = f.Close() }() // only read
-		file, from = f, ""
+func (u commands) restore(
+	c *cli.Context, api *client.Client, snapshot *secretkeys.Snapshot, options client.RestoreOptions,
+) (receipt core.Receipt, err error) {
+	send := func(file io.Reader, from string) (err error) {
+		defer u.Waiting("restoring " + snapshot.Path)()
+		receipt, err = api.RestoreWith(c.Context, connect.Write(c), file, from, options)
+		return err
 	}
-	done := u.Waiting("restoring " + path)
-	defer done()
-	return api.RestoreWith(c.Context, write, file, from, client.RestoreOptions{
-		Rebuild: c.Bool("rebuild"), AcceptLostSecrets: mayLackKeys,
-	})
+	if snapshot.InBucket() {
+		err = send(nil, snapshot.Path)
+		return receipt, err
+	}
+	err = snapshot.Read(func(file io.Reader) error { return send(file, "") })
+	if snapshot.Encrypted && core.Retryable(err) { // a part that does not decrypt looks like a broken connection
+		err = cmp.Or(snapshot.Read(func(file io.Reader) error {
+			_, _, err := readSnapshot(file, audit.Trust{}, true)
+			return err
+		}), err)
+	}
+	return receipt, err
 }
 
 // reports waits until every target has reported its instances, or until timeout.

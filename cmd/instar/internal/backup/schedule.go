@@ -26,9 +26,9 @@ func (u commands) scheduleCommand(artifacts, keep, keepFor cli.Flag) *cli.Comman
 				artifacts, keep, keepFor,
 				&cli.BoolFlag{
 					Name:  "volumes",
-					Usage: "include the data of services, not encrypted; each time, a snapshot of their volumes is taken first",
+					Usage: "include the data of services; each time, a snapshot of their volumes is taken first",
 				},
-				acceptMissingFlag(),
+				acceptMissingFlag(), encryptFlag(),
 			},
 			Action: connect.OneArgument("schedule", u.scheduleSet),
 		},
@@ -48,7 +48,7 @@ func (u commands) scheduleSet(c *cli.Context, api *client.Client, name string) e
 	schedule := core.Schedule{
 		Format: core.Format, Name: name, Every: core.Duration(c.Duration("every")), URL: c.String("to"),
 		Keep: c.Int("keep"), KeepFor: core.Duration(c.Duration("keep-for")), Artifacts: c.Bool("artifacts"),
-		Volumes: c.Bool("volumes"),
+		Volumes: c.Bool("volumes"), Encrypt: c.Bool("encrypt"),
 	}
 	if accepted := ui.ListFlag(c, "accept-missing"); len(accepted) > 0 {
 		schedule.Accepted = &core.AcceptedMissing{Volumes: accepted}
@@ -57,7 +57,7 @@ func (u commands) scheduleSet(c *cli.Context, api *client.Client, name string) e
 	if err != nil {
 		return err
 	}
-	if schedule.Volumes {
+	if schedule.Volumes && !schedule.Encrypt {
 		u.SayErr("%s %s\n", u.Style.Warn("!"), notEncrypted)
 	}
 	return u.Done(c, receipt, "one snapshot every %s, to %s", c.Duration("every"), c.String("to"))
@@ -75,6 +75,9 @@ func (u commands) scheduleList(c *cli.Context, api *client.Client) error {
 			last, state := "none yet", u.Style.Good("ok")
 			if s.Last != nil {
 				last = table.Ago(s.Last.Time) + ", " + table.Size(s.Last.Bytes)
+			}
+			if s.Encrypt {
+				state += ", encrypted"
 			}
 			if s.Accepted != nil {
 				state += ", without " + table.Clean(strings.Join(s.Accepted.Volumes, ", "))

@@ -1,8 +1,6 @@
 package backup
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -21,14 +19,13 @@ import (
 	"github.com/instarhq/instar/core/api/client"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
-	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) snapshotCommand() *cli.Command {
 	artifacts := &cli.BoolFlag{Name: "artifacts", Usage: "include the artifacts of all revisions in use"}
 	volumes := &cli.BoolFlag{
-		Name: "volumes", Usage: "include the latest snapshot of the volumes of each service, not encrypted",
+		Name: "volumes", Usage: "include the latest snapshot of the volumes of each service",
 	}
 	keys := &cli.StringSliceFlag{Name: "key", Usage: "the trusted public `KEY` of a node (may be repeated)"}
 	place := &cli.StringFlag{
@@ -48,7 +45,7 @@ func (u commands) snapshotCommand() *cli.Command {
 					"  instar snapshot save -to s3://backups?region=eu-central-1 -artifacts",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "to", Usage: "save it to a directory of the node, or to a bucket, instead of a local file"},
-					artifacts, volumes, acceptMissingFlag(),
+					artifacts, volumes, acceptMissingFlag(), encryptFlag(),
 				},
 				Action: connect.Action(u.snapshotSave),
 			},
@@ -56,7 +53,7 @@ func (u commands) snapshotCommand() *cli.Command {
 				Name: "inspect", Usage: "show the contents of a snapshot file", ArgsUsage: "FILE",
 				Description: "Example:\n  instar snapshot inspect before-the-move.instar\n\n" +
 					"Reads only the beginning of the file; instar snapshot verify reads all of it.",
-				Flags: []cli.Flag{keys}, Action: u.snapshotInspect,
+				Flags: []cli.Flag{keys, secretkeys.Flag()}, Action: u.snapshotInspect,
 			},
 			{
 				Name: "verify", Usage: "verify a snapshot file", ArgsUsage: "FILE",
@@ -64,7 +61,9 @@ func (u commands) snapshotCommand() *cli.Command {
 					"  instar snapshot verify s3://backups/main-g1-s2041-….instar -deep\n\n" +
 					"A local file is verified without a daemon. With -deep, the node restores the snapshot into a " +
 					"temporary directory, which verifies every record.",
-				Flags:  []cli.Flag{keys, &cli.BoolFlag{Name: "deep", Usage: "restore it into a temporary directory of the node"}},
+				Flags: []cli.Flag{
+					keys, secretkeys.Flag(), &cli.BoolFlag{Name: "deep", Usage: "restore it into a temporary directory of the node"},
+				},
 				Action: u.snapshotVerify,
 			},
 			{
@@ -81,6 +80,9 @@ func (u commands) snapshotCommand() *cli.Command {
 					},
 					&cli.BoolFlag{Name: "approve", Usage: "wait for the reports of all nodes, show them, and ask for approval"},
 					&cli.BoolFlag{Name: "wait", Usage: "with -approve: wait until the recovery has ended"},
+					&cli.BoolFlag{
+						Name: "empty", Usage: "for a new node without a cluster block: replace the unused cluster that it has founded",
+					},
 					ui.YesFlag(),
 					secretkeys.Flag(),
 					&cli.BoolFlag{
@@ -118,95 +120,6 @@ func (u commands) snapshotCommand() *cli.Command {
 	}
 }
 
-// notEncrypted is shown wherever a snapshot gets or has the data of volumes.
-const notEncrypted = "the data of volumes is not encrypted, also not with a recovery key: anyone who can read the " +
-	"snapshot can read it"
-
-func acceptMissingFlag() cli.Flag {
-	return &cli.StringSliceFlag{
-		Name: "accept-missing", Usage: "with -volumes: a `SERVICE/VOLUME` that the snapshot may lack (may be repeated)",
-	}
-}
-
-func snapshotParts(c *cli.Context) core.SnapshotParts {
-	return core.SnapshotParts{Artifacts: c.Bool("artifacts"), Volumes: c.Bool("volumes")}
-}
-
-func (u commands) snapshotSave(c *cli.Context, api *client.Client) error {
-	to := c.String("to")
-	if (to == "") == (c.Args().Len() != 1) {
-		return ui.Usage("expected either a local FILE, or -to with a directory of the node or a bucket")
-	}
-	if to == "" {
-		return u.download(c, api, c.Args().First())
-	}
-	done := u.Waiting("saving a snapshot to " + to)
-	saved, err := api.SaveSnapshotParts(c.Context, client.Write{}, to, snapshotParts(c))
-	done()
-	if err != nil {
-		return err
-	}
-	return u.saved(c, &saved)
-}
-
-// download saves a snapshot to a local file, and verifies it.
-func (u commands) download(c *cli.Context, api *client.Client, path string) error {
-	file, err := os.CreateTemp(filepath.Dir(path), ".snapshot-*")
-	if err != nil {
-		return fmt.Errorf("snapshot: %w", err)
-	}
-	defer func() { _ = os.Remove(file.Name()) }() // it has been renamed, unless there was an error
-	done := u.Waiting("saving a snapshot to " + path)
-	err = api.DownloadSnapshotParts(c.Context, file, snapshotParts(c))
-	done()
-	if local := new(*os.PathError); errors.As(err, local) {
-		err = *local // the connection is not the cause
-	}
-	if err == nil {
-		err = file.Sync()
-	}
-	var saved core.SnapshotSaved
-	if err == nil {
-		saved.File.Bytes, err = file.Seek(0, io.SeekCurrent)
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err == nil {
-		saved.Manifest, _, err = readSnapshot(file, audit.Trust{}, true)
-	}
-	err = errors.Join(err, file.Close())
-	if err == nil {
-		err = durable.Rename(file.Name(), path)
-	}
-	if err != nil {
-		return fmt.Errorf("snapshot: %w", err)
-	}
-	saved.File.Name, saved.File.Seq, saved.File.Time = path, saved.Manifest.Head.Size, saved.Manifest.Created
-	return u.saved(c, &saved)
-}
-
-// saved shows a new snapshot. It returns an error if the snapshot lacks data that was requested.
-func (u commands) saved(c *cli.Context, s *core.SnapshotSaved) error {
-	m, accepted := &s.Manifest, ui.ListFlag(c, "accept-missing")
-	err := u.Show(c, s, func() error {
-		u.Say("%s %s   %s   %d records of %s\n", u.completeMark(m, accepted...), s.File.Name, table.Size(s.File.Bytes),
-			m.Head.Size, m.Head.Origin)
-		u.printMissing(m)
-		return nil
-	})
-	var lacks []string
-	for _, missing := range m.MissingVolumes(accepted...) {
-		lacks = append(lacks, cmp.Or(missing.Volume, missing.Reason))
-	}
-	if err != nil || len(lacks) == 0 {
-		return err
-	}
-	return ui.Failed("the snapshot is saved, but lacks data: %s", table.Clean(strings.Join(lacks, ", "))).
-		WithHint("take the missing snapshots of volumes; for a volume that you save in another way, add " +
-			"-accept-missing SERVICE/VOLUME")
-}
-
 // completeMark is green only for a snapshot that lacks no data of volumes, except the accepted ones.
 func (u commands) completeMark(m *core.Manifest, accepted ...string) string {
 	if len(m.MissingVolumes(accepted...)) > 0 {
@@ -216,8 +129,8 @@ func (u commands) completeMark(m *core.Manifest, accepted ...string) string {
 }
 
 // printMissing shows what cannot be restored from a snapshot, and what it does not protect.
-func (u commands) printMissing(manifest *core.Manifest) {
-	if manifest.HasVolumes() {
+func (u commands) printMissing(manifest *core.Manifest, isEncrypted bool) {
+	if manifest.HasVolumes() && !isEncrypted {
 		u.Say("  %s %s\n", u.Style.Warn("!"), notEncrypted)
 	}
 	if x := manifest.Secrets; x != nil && x.Problem != "" {
@@ -277,7 +190,7 @@ func (u commands) snapshotVerify(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return u.Show(c, report, func() error { return u.report(&report) })
+	return u.Show(c, report, func() error { return u.report(&report, false) })
 }
 
 // examine shows a local snapshot file, and with whole verifies it.
@@ -290,29 +203,28 @@ func (u commands) examine(c *cli.Context, whole bool) error {
 	if err != nil {
 		return err
 	}
-	file, err := os.Open(path)
+	snapshot, report := secretkeys.NewSnapshot(u.UI, c, path), core.SnapshotReport{File: path}
+	err = snapshot.Read(func(file io.Reader) (err error) {
+		began := time.Now()
+		report.Manifest, report.SignedBy, err = readSnapshot(file, trust, whole)
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		report.Records, report.Took = report.Manifest.Head.Size, core.Duration(time.Since(began).Round(time.Millisecond))
+		return nil
+	})
 	if err != nil {
-		return fmt.Errorf("snapshot: %w", err)
-	}
-	defer func() { _ = file.Close() }() // only read
-	began := time.Now()
-	manifest, signed, err := readSnapshot(file, trust, whole)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	report := core.SnapshotReport{
-		File: path, Manifest: manifest, SignedBy: signed, Records: manifest.Head.Size,
-		Took: core.Duration(time.Since(began).Round(time.Millisecond)),
+		return err
 	}
 	return u.Show(c, report, func() error {
 		if whole {
 			u.SayDone("the file is complete and unchanged\n")
 		}
-		return u.report(&report)
+		return u.report(&report, snapshot.Encrypted)
 	})
 }
 
-func (u commands) report(r *core.SnapshotReport) error {
+func (u commands) report(r *core.SnapshotReport, isEncrypted bool) error {
 	m := &r.Manifest
 	t := table.New("", "")
 	t.Row("cluster", m.Cluster+" "+m.ClusterID+", generation "+fmt.Sprint(m.Generation))
@@ -349,7 +261,7 @@ func (u commands) report(r *core.SnapshotReport) error {
 	if r.Restored {
 		t.Row("restored", u.Style.Good(fmt.Sprintf("%d services, every record verified, in %s", r.Services, r.Took)))
 	}
-	defer u.printMissing(m)
+	defer u.printMissing(m, isEncrypted)
 	return t.Write(u.Out, u.Style)
 }
 
@@ -393,6 +305,6 @@ func (u commands) snapshotDrill(c *cli.Context, api *client.Client) error {
 		if report.Unrecorded != "" {
 			u.SayErr("%s\n", u.Style.Warn("this drill is not recorded in the audit log: "+report.Unrecorded))
 		}
-		return u.report(&report)
+		return u.report(&report, false)
 	})
 }

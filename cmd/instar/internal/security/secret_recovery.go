@@ -69,7 +69,8 @@ func (u commands) recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			sealed, err := secretkeys.Sealed(c.Context, api, path)
+			snapshot := secretkeys.NewSnapshot(u.UI, c, path)
+			sealed, err := snapshot.Sealed(api)
 			if err != nil {
 				return err
 			}
@@ -77,7 +78,7 @@ func (u commands) recoverCommand() *cli.Command {
 				return ui.Failed("%s contains no keys of secrets", path).
 					WithHint("set the secrets again; instar secret list shows them")
 			}
-			keys, err := secretkeys.Open(u.UI, c, sealed)
+			keys, err := snapshot.Unseal(sealed)
 			if err != nil {
 				return err
 			}

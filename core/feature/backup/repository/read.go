@@ -59,6 +59,17 @@ func (s *Service) open(ctx context.Context, from, service string) (o opened, err
 	return o, err
 }
 
+// indexFor is open for a restore. The request after a plan names the backup that was just read, and needs no restic.
+func (s *Service) indexFor(ctx context.Context, from, service string) (core.Backup, error) {
+	repository, _, err := s.Node.Open(ctx)
+	if recent := s.recent.Load(); err == nil && recent != nil && recent.address == repository.Address &&
+		recent.backup.Name == from && slices.Contains(recent.backup.Services, service) {
+		return recent.backup, nil
+	}
+	o, err := s.open(ctx, from, service)
+	return o.Backup, err
+}
+
 // mount puts a directory of a restic snapshot into the tree that users see.
 type mount struct{ at, snapshot, dir string }
 

@@ -22,7 +22,7 @@ func (s *Service) Restore(
 	if err := core.CheckName("service", job.Service); err != nil {
 		return view, err
 	}
-	backup, err := s.open(ctx, want.From, service)
+	backup, err := s.indexFor(ctx, want.From, service)
 	if err != nil {
 		return view, err
 	}

@@ -32,10 +32,12 @@ type Store interface {
 	ClusterID() string
 	Generation() uint64
 	Origin() string
-	// RestoreAnd replaces the content by that of a snapshot, and writes the operations that corrections returns in the
-	// next record.
-	RestoreAnd(
-		ctx context.Context, content io.Reader, meta core.Meta, corrections func(snapshot Lister) ([]core.Op, error),
+	Record(ctx context.Context, seq uint64) (core.Record, error)
+	// RestoreOver replaces the content by that of a snapshot, and writes the operations that corrections returns in the
+	// next record. The snapshot may be of another cluster only if isEmpty says so.
+	RestoreOver(
+		ctx context.Context, content io.Reader, meta core.Meta, isEmpty func() bool,
+		corrections func(snapshot Lister) ([]core.Op, error),
 	) (core.Receipt, error)
 }
 
@@ -52,6 +54,8 @@ type Node struct {
 	Store   Store
 	Keys    Keys // nil: the operator accepts that the restore loses secrets
 	Logger  hclog.Logger
+
+	replacesUnused bool // see Options.IfUnused
 }
 
 // Begun is the result of Begin.
@@ -154,7 +158,8 @@ func (n *Node) replace(
 	if err != nil {
 		return core.Receipt{}, err
 	}
-	return n.Store.RestoreAnd(ctx, content, meta, func(snapshot Lister) ([]core.Op, error) {
+	isEmpty := func() bool { return n.Store.Seq() == 0 || n.replacesUnused && n.checkUnused(ctx) == nil }
+	return n.Store.RestoreOver(ctx, content, meta, isEmpty, func(snapshot Lister) ([]core.Op, error) {
 		if n.Keys != nil {
 			if err := n.checkSecrets(ctx, snapshot); err != nil {
 				return nil, err
@@ -188,6 +193,11 @@ func (n *Node) replace(
 		}
 		if err := artifacts.Keep(n.Dir.Path(), io.NewSectionReader(file, 0, math.MaxInt64)); err != nil {
 			return nil, err
+		}
+		if name := n.Store.ClusterName(); n.Address == "" && name != r.Manifest.Cluster {
+			if err := n.Dir.NoteRename(name, r.Manifest.Cluster); err != nil {
+				return nil, err
+			}
 		}
 		return append(ops, core.Op{Kind: core.KindRecovery, ID: core.RecoveryObject, Value: value, IfSeq: core.AnySeq}), nil
 	})

@@ -16,12 +16,14 @@ type restoreInput struct {
 	Rebuild bool   `query:"rebuild" doc:"Approve the recovery as soon as every node has reported its instances"`
 
 	AcceptLostSecrets bool `query:"accept_lost_secrets" doc:"Restore although the cluster lacks keys of the snapshot's secrets"`
+	IfUnused          bool `query:"if_unused" doc:"Restore only on a node that nobody has changed since its first start; the snapshot may be of another cluster"`
 }
 
 // Options are the options of a restore.
 type Options struct {
 	Rebuild           bool // approve the recovery when every node has reported its instances
 	AcceptLostSecrets bool // restore although the running cluster lacks keys of the snapshot's secrets
+	IfUnused          bool // restore only on a node that nobody has changed; the snapshot may be of another cluster
 }
 
 // Func restores a snapshot file.
@@ -41,7 +43,7 @@ func Routes(restore Func) []route.Route {
 }
 
 func (restore Func) handle(ctx context.Context, meta core.Meta, in *restoreInput) (core.Receipt, error) {
-	options := Options{Rebuild: in.Rebuild, AcceptLostSecrets: in.AcceptLostSecrets}
+	options := Options{Rebuild: in.Rebuild, AcceptLostSecrets: in.AcceptLostSecrets, IfUnused: in.IfUnused}
 	if in.From == "" {
 		return restore(ctx, meta, in.File(), options)
 	}

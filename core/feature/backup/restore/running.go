@@ -23,6 +23,7 @@ type Running struct {
 	// LoadArtifacts finds the artifacts that a restore has stored in the data directory.
 	LoadArtifacts func() error
 	Stopping      <-chan struct{} // closed when the daemon ends
+	Restart       func()          // ends the daemon, and starts it again
 }
 
 // Restore replaces the state of the cluster by a snapshot, on the leader. After CodeTimeout it may be in place.
@@ -31,8 +32,18 @@ func (r *Running) Restore(ctx context.Context, meta core.Meta, file io.Reader, o
 	if options.AcceptLostSecrets {
 		node.Keys = nil
 	}
-	before := node.Store.Origin()
+	if options.IfUnused {
+		if err := node.checkUnused(ctx); err != nil {
+			return core.Receipt{}, err
+		}
+		node.replacesUnused = true
+	}
+	before, cluster := node.Store.Origin(), node.Store.ClusterID()
 	receipt, err := node.restoreRunning(ctx, meta, file, options.Rebuild)
+	if node.Store.ClusterID() != cluster { // the drivers and other parts have the former identity
+		r.Restart()
+		return receipt, err
+	}
 	if origin := node.Store.Origin(); origin != before { // also after an error, such as a client that has disconnected
 		r.awaitOrigin(origin)
 		err = errors.Join(err, r.LoadArtifacts())

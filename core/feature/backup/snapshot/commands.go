@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/audit"
 	"github.com/instarhq/instar/core/platform/bucket"
+	"github.com/instarhq/instar/core/platform/snapshotfile"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -92,7 +94,7 @@ func (s *Service) Drill(
 	}
 	file, report, err := s.Repository.Drill(ctx, address, s.Cluster, trust)
 	report.File = file.Name
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !errors.Is(err, snapshotfile.ErrEncrypted) { // otherwise nothing was tested
 		if failed := s.noteDrill(ctx, meta, address, &report, err); failed != nil {
 			report.Unrecorded = failed.Error()
 		}
@@ -149,6 +151,9 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Schedu
 		if err := checkAccepted(tx, &want); err != nil {
 			return err
 		}
+		if err := checkEncrypt(tx, &want); err != nil {
+			return err
+		}
 		if want.Volumes {
 			if err := state.CheckLevel(tx, "a schedule with volumes", core.LevelDelivery); err != nil {
 				return err
@@ -159,6 +164,17 @@ func (s *Service) Schedule(ctx context.Context, meta core.Meta, want core.Schedu
 		state.Schedules.Put(tx, want.Name, want)
 		return nil
 	})
+}
+
+// checkEncrypt needs the level, because an older leader would write the files of the schedule unencrypted.
+func checkEncrypt(r state.Reader, schedule *core.Schedule) error {
+	if !schedule.Encrypt {
+		return nil
+	}
+	if _, err := Recipient(r); err != nil {
+		return err
+	}
+	return state.CheckLevel(r, "a schedule that encrypts", core.LevelResilience)
 }
 
 // checkAccepted checks the volumes that the snapshots of a schedule may lack.

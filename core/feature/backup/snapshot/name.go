@@ -15,11 +15,44 @@ import (
 
 const timeLayout = "20060102T150405Z"
 
-var nameRE = regexp.MustCompile(`^(.+)-g(\d+)-s(\d+)-(\d{8}T\d{6}Z)\.instar$`)
+var nameRE = regexp.MustCompile(`^(.+)-g(\d+)-s(\d+)-(\d{8}T\d{6}Z)(?:\.instar|-(state|data|incomplete)\.instar\.age)$`)
 
 // Name is the file name of a snapshot: "dev-g1-s2041-20261123T015000Z.instar".
 func Name(m *core.Manifest) string {
 	return fmt.Sprintf("%s-g%d-s%d-%s.instar", m.Cluster, m.Generation, m.Head.Size, m.Created.UTC().Format(timeLayout))
+}
+
+// content says what a snapshot has of the volumes. It is in the name of an encrypted file, which the cluster cannot
+// read.
+type content string
+
+const (
+	stateOnly  content = "state"
+	allData    content = "data"
+	incomplete content = "incomplete"
+)
+
+func contentOf(m *core.Manifest) content {
+	switch {
+	case len(m.MissingVolumes()) > 0:
+		return incomplete
+	case m.HasVolumes():
+		return allData
+	}
+	return stateOnly
+}
+
+// encryptedName is Name for an encrypted file: "dev-g1-s2041-20261123T015000Z-data.instar.age".
+func encryptedName(m *core.Manifest) string {
+	return strings.TrimSuffix(Name(m), ".instar") + "-" + string(contentOf(m)) + ".instar.age"
+}
+
+// contentInName returns the content of an encrypted file; empty for other files.
+func contentInName(name string) content {
+	if m := nameRE.FindStringSubmatch(name); m != nil {
+		return content(m[5])
+	}
+	return ""
 }
 
 // parseName parses a file name; false if the file is not a snapshot of the cluster.

@@ -60,6 +60,9 @@ func (k *Repository) Save(
 	file := core.SnapshotFile{
 		Name: Name(&manifest), Bytes: size, Time: manifest.Created.Truncate(time.Second), Seq: manifest.Head.Size,
 	}
+	if parts.Encrypt {
+		file.Name = encryptedName(&manifest)
+	}
 	return file, manifest, place.Put(ctx, file.Name, size, spool)
 }
 

@@ -68,25 +68,34 @@ func retention(schedules []core.Schedule) (keep int, keepFor time.Duration) {
 // empty string. files are sorted, the newest first.
 func findLastComplete(ctx context.Context, place *bucket.Bucket, files []core.SnapshotFile) (string, error) {
 	for i, f := range files {
-		file, err := place.Get(ctx, f.Name)
-		if err != nil {
+		switch has, err := readContent(ctx, place, f.Name); {
+		case err != nil:
 			return "", err
-		}
-		var manifest core.Manifest // of a damaged file: it has no data, and lacks none
-		if r, err := snapshotfile.Open(file, audit.Trust{}); err == nil {
-			manifest = r.Manifest
-			r.Close()
-		}
-		_ = file.Close() // only read
-		switch {
-		case len(manifest.MissingVolumes()) > 0:
+		case has == incomplete:
 		case i == 0:
 			return "", nil
-		case manifest.HasVolumes():
+		case has == allData:
 			return f.Name, nil
 		}
 	}
 	return "", nil
+}
+
+func readContent(ctx context.Context, place *bucket.Bucket, name string) (content, error) {
+	if has := contentInName(name); has != "" {
+		return has, nil
+	}
+	file, err := place.Get(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = file.Close() }() // only read
+	var manifest core.Manifest          // of a damaged file: it has no data, and lacks none
+	if r, err := snapshotfile.Open(file, audit.Trust{}); err == nil {
+		manifest = r.Manifest
+		r.Close()
+	}
+	return contentOf(&manifest), nil
 }
 
 // spareLastComplete removes the result of findLastComplete from the expired files.

@@ -14,6 +14,11 @@ import (
 type downloadInput struct {
 	Artifacts bool `query:"artifacts"`
 	Volumes   bool `query:"volumes"`
+	Encrypt   bool `query:"encrypt" doc:"Encrypt the file to the recovery key"`
+}
+
+type snapshotRecipient struct {
+	Recipient string `json:"recipient" doc:"A public key of age"`
 }
 
 type listInput struct {
@@ -30,6 +35,7 @@ type placeInput struct {
 	To        string `json:"to" maxLength:"2048" doc:"A directory of the node, file:///…, s3://… or azblob://…"`
 	Artifacts bool   `json:"artifacts,omitempty" doc:"Include the artifacts of revisions in use"`
 	Volumes   bool   `json:"volumes,omitempty" doc:"Include the latest snapshot of the volumes of each service"`
+	Encrypt   bool   `json:"encrypt,omitempty" doc:"Encrypt the file to the recovery key"`
 }
 
 type pruneInput struct {
@@ -76,6 +82,14 @@ func (s *Service) Routes() []route.Route {
 			Summary: "Make a snapshot and download it",
 			Roles:   route.Operators, Scope: route.WholeCluster,
 		}, s.download),
+		route.JSON(route.Operation{
+			ID: "show-snapshot-recipient", Path: "GET /v1/snapshots/recipient",
+			Summary: "The public part of the recovery key, to which snapshots are encrypted",
+			Roles:   route.Operators, Scope: route.WholeCluster,
+		}, func(context.Context, *struct{}) (snapshotRecipient, error) {
+			recipient, err := Recipient(s.State.View())
+			return snapshotRecipient{recipient}, err
+		}),
 		route.JSON(route.Operation{
 			ID: "save-snapshot", Path: "POST /v1/snapshots",
 			Summary: "Make a snapshot in a directory or bucket",
@@ -133,14 +147,18 @@ func (s *Service) Routes() []route.Route {
 }
 
 func (s *Service) download(_ context.Context, in *downloadInput) (*huma.StreamResponse, error) {
+	if _, err := Recipient(s.State.View()); in.Encrypt && err != nil {
+		return nil, err
+	}
+	parts := core.SnapshotParts{Artifacts: in.Artifacts, Volumes: in.Volumes, Encrypt: in.Encrypt}
 	return route.Download("application/octet-stream", func(ctx context.Context, w io.Writer) error {
-		_, err := s.Repository.Maker.Write(ctx, w, core.SnapshotParts{Artifacts: in.Artifacts, Volumes: in.Volumes})
+		_, err := s.Repository.Maker.Write(ctx, w, parts)
 		return err
 	}), nil
 }
 
 func (s *Service) save(ctx context.Context, in *saveInput) (core.SnapshotSaved, error) {
-	parts := core.SnapshotParts{Artifacts: in.Body.Artifacts, Volumes: in.Body.Volumes}
+	parts := core.SnapshotParts{Artifacts: in.Body.Artifacts, Volumes: in.Body.Volumes, Encrypt: in.Body.Encrypt}
 	file, manifest, err := s.Repository.Save(ctx, in.Body.To, parts)
 	return core.SnapshotSaved{File: file, Manifest: manifest}, err
 }

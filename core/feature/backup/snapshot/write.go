@@ -14,6 +14,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/snapshotfile"
+	"github.com/instarhq/instar/core/state"
 )
 
 // Artifacts exports the artifacts of drivers.
@@ -36,11 +37,37 @@ type Maker struct {
 	TempDir   string   // for temporary files; it needs space for all parts
 	Manifest  func() core.Manifest
 	Secrets   func(context.Context) *core.SnapshotSecrets // the encrypted keys of secrets; nil if there are none
+	Recipient func() (string, error)                      // to whom files are encrypted
 	Now       func() time.Time
 }
 
+// Recipient returns the public part of the recovery key.
+func Recipient(r state.Reader) (string, error) {
+	key, exists := state.RecoveryKeys.Get(r, core.RecoveryKeyObject)
+	if !exists {
+		return "", core.Errorf(core.CodeConflict, "snapshots are encrypted to the recovery key, and the cluster has none").
+			WithHint("create one, and keep it outside the cluster: instar secret recovery-key")
+	}
+	return key.Recipient, nil
+}
+
 // Write creates a snapshot of the current state.
-func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts) (core.Manifest, error) {
+func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts) (manifest core.Manifest, err error) {
+	if !parts.Encrypt {
+		return m.writePlain(ctx, w, parts)
+	}
+	recipient, err := m.Recipient()
+	if err != nil {
+		return manifest, err
+	}
+	err = snapshotfile.Encrypt(w, recipient, func(w io.Writer) (err error) {
+		manifest, err = m.writePlain(ctx, w, parts)
+		return err
+	})
+	return manifest, err
+}
+
+func (m *Maker) writePlain(ctx context.Context, w io.Writer, parts core.SnapshotParts) (core.Manifest, error) {
 	if err := os.MkdirAll(m.TempDir, 0o700); err != nil {
 		return core.Manifest{}, fmt.Errorf("snapshot: %w", err)
 	}
@@ -61,7 +88,7 @@ func (m *Maker) Write(ctx context.Context, w io.Writer, parts core.SnapshotParts
 	}
 	manifest.Secrets = m.Secrets(ctx) // after the state, so that it has the keys of new secrets
 	var files []string
-	if parts != (core.SnapshotParts{}) {
+	if parts.Artifacts || parts.Volumes {
 		files, err = m.collect(ctx, dir, parts, &manifest)
 		if err != nil {
 			return manifest, err
