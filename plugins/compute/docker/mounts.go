@@ -71,7 +71,7 @@ func (t *target) placeOf(p *plan, n int) string {
 }
 
 // mountRecords returns the data to detect changes of the files later.
-func (p plan) mountRecords() []mountRecord {
+func (p *plan) mountRecords() []mountRecord {
 	var records []mountRecord
 	for n, f := range p.mounts {
 		if f.secret {

@@ -85,7 +85,7 @@ func (t *target) checkImageVolumes(p plan, declared map[string]struct{}) error {
 }
 
 // giveVolumes makes the container's user the owner of its volumes, if the service has the numeric user.
-func (p plan) giveVolumes() error {
+func (p *plan) giveVolumes() error {
 	uid, gid, known := numericUser(p.cfg.User)
 	for _, v := range p.volumes {
 		if !v.Own || !known {

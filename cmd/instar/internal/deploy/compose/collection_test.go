@@ -102,7 +102,9 @@ func compareTexts(t *testing.T, files ...string) {
 	}
 	maps.Copy(in.env, o.Variables)
 	want, err := loader.LoadWithContext(t.Context(),
-		types.ConfigDetails{WorkingDir: in.project.WorkingDir, ConfigFiles: types.ToConfigFiles(o.Files), Environment: in.env},
+		types.ConfigDetails{
+			WorkingDir: in.project.WorkingDir, ConfigFiles: types.ToConfigFiles(o.Files), Environment: in.env,
+		},
 		func(o *loader.Options) {
 			o.SkipValidation, o.SkipConsistencyCheck = true, true
 			o.SetProjectName("app", true)

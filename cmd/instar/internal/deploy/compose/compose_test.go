@@ -88,7 +88,7 @@ func TestBrokenFileNamesItsLine(t *testing.T) {
 		web + "  db:\n":                    ":4: services.db",
 		web + "  db: {user: a}\n":          ":4: services.db: it has neither image nor build",
 		web + "   user: a\n":               ":4: invalid yaml",
-		web + "\tuser: a\n":                ":4: invalid yaml",
+		web + "\tuser: a\n":                "replace the tabs",
 		web + "    user: *none\n":          ":4: invalid yaml",
 		web + "    image: again\n":         "line 4",
 		web + "    ports: 80\n":            ":4: services.web.ports",
@@ -107,6 +107,10 @@ func TestBrokenFileNamesItsLine(t *testing.T) {
 		web + "include: [none.yaml]\n":     ":4: include",
 		web + "include: [compose.yaml]\n":  ":4: include",
 		web + "x-a: &a [*a, *a, *a, *a]\n": "compose.yaml:4",
+		web + "  db: &db {<<: *db}\n":      ":4: the anchor db contains itself",
+		web + "  db: &db {dns: *db}\n":     ":4: the anchor db contains itself",
+		web + "  1: {}\n":                  ":4: the key 1 is not a text",
+		web + "-- .env --\nA=1\nB=a${\n":   ".env:2:",
 		web + "-- .env --\nA=1\nB C=2\n":   ".env: line 2",
 	} {
 		_, err := importFiles(t, text, Options{})
@@ -130,6 +134,8 @@ func TestLostGuardLeavesNoRoute(t *testing.T) {
 		guard + "ipallowlist.sourcerange=::1 routers.admin.rule=Host(`a.example`)":         false,
 		guard + "ipallowlist.sourcerange=::1 routers.admin.rule=PathPrefix(`/admin`)":      false,
 		guard + "ipallowlist.sourcerange=::1 routers.admin.rule=PathRegexp(`admin`)":       false,
+		"routers.admin.middlewares[0]=sso@file":                                            false,
+		"routers.admin.middleware=sso":                                                     false,
 		"routers.admin.middlewares=sso@file":                                               false,
 		"routers.admin.tls.options=mutual@file":                                            false,
 	} {
@@ -142,7 +148,8 @@ func TestLostGuardLeavesNoRoute(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(r.HCL), `route "`) != hasRoutes || strings.Contains(fmt.Sprint(r.Notes), "NO ROUTE") == hasRoutes {
+		if strings.Contains(string(r.HCL), `route "`) != hasRoutes ||
+			strings.Contains(fmt.Sprint(r.Notes), "NO ROUTE") == hasRoutes {
 			t.Errorf("%s gives\n%s", labels, r.HCL)
 		}
 	}

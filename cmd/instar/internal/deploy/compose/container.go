@@ -95,8 +95,8 @@ func (c *converter) writeDevices(s *service) {
 			c.note(s.key("devices", d.Source), "not converted: use the path of the device, or gpus")
 			continue
 		}
-		source := path.Clean(d.Source)
-		devices = append(devices, nodePath(source, path.Clean(cmp.Or(d.Target, source)), strings.TrimPrefix(d.Permissions, "rwm")))
+		source, target := path.Clean(d.Source), path.Clean(cmp.Or(d.Target, d.Source))
+		devices = append(devices, nodePath(source, target, strings.TrimPrefix(d.Permissions, "rwm")))
 		c.allow("allowed_devices", source)
 		s.isSingle = true // many devices can be opened only once
 	}

@@ -12,7 +12,8 @@ import (
 
 // Coolify generates the values of variables with such names. An address in environment also asks for a route.
 var (
-	coolifyRE        = regexp.MustCompile(`^SERVICE_(URL|FQDN|(LOWERCASE)?USER|PASSWORD\w*|(REAL)?BASE64|HEX|SUPABASE\w+)_`)
+	coolifyRE = regexp.MustCompile(
+		`^SERVICE_(URL|FQDN|(LOWERCASE)?USER|PASSWORD\w*|(REAL)?BASE64|HEX|SUPABASE\w+)_`)
 	coolifyAddressRE = regexp.MustCompile(`^SERVICE_(URL|FQDN)_(.+?)(?:_(\d+))?$`)
 	coolifyPortRE    = regexp.MustCompile(`(?m)^# port: *(\d+)`)
 )
@@ -95,7 +96,7 @@ func (c *converter) findCoolifyPorts(s *service) {
 		case r.port != 0:
 		case web != nil:
 			r.port = web.number
-		case header != nil && portNumber(header[1]) != 0:
+		case len(header) > 1 && portNumber(header[1]) != 0:
 			r.port = portNumber(header[1])
 		default:
 			r.port = 80

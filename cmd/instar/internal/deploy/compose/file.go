@@ -21,9 +21,9 @@ const maxConfig = 512 << 10
 
 var (
 	// fileNameRE tells a file from a directory if this machine has neither.
-	fileNameRE = regexp.MustCompile(`(?i)(\.(conf|cnf|cfg|ini|json5?|ya?ml|toml|xml|env|sh|sql|js|ts|py|php|rb|txt|html|css|` +
-		`pem|crt|key|properties|template|log|db|sqlite3?|sock|socket|png|ico|svg|hcl|lua)|[a-z]file|htpasswd|_socket|` +
-		`^/etc/(localtime|timezone|hosts|hostname|passwd|group|machine-id|os-release))$`)
+	fileNameRE = regexp.MustCompile(`(?i)(\.(conf|cnf|cfg|ini|json5?|ya?ml|toml|xml|env|sh|sql|js|ts|py|php|rb|txt|` +
+		`html|css|pem|crt|key|properties|template|log|db|sqlite3?|sock|socket|png|ico|svg|hcl|lua)|[a-z]file|` +
+		`htpasswd|_socket|^/etc/(localtime|timezone|hosts|hostname|passwd|group|machine-id|os-release))$`)
 	dataFileRE   = regexp.MustCompile(`(\.(db|sqlite3?|log)|acme\.json)$`)
 	secretFileRE = regexp.MustCompile(`(\.(env|key)|htpasswd)$`)
 )
@@ -157,7 +157,8 @@ func (c *converter) mountBound(s *service, m types.ServiceVolumeConfig) bool {
 		c.mountFile(s, file, m.Target, false)
 	}
 	if !m.ReadOnly {
-		c.note(s.key("volumes", m.Target), "the file is read-only now. If the program writes to it, use a volume or node_files")
+		c.note(s.key("volumes", m.Target),
+			"the file is read-only now. If the program writes to it, use a volume or node_files")
 	}
 	return true
 }
@@ -194,8 +195,10 @@ func (c *converter) nodeFile(s *service, m types.ServiceVolumeConfig) string {
 func (c *converter) mountFile(s *service, file, target string, isProgram bool) {
 	content, relative, name := readSmall(file), relativePath(c.Out, file), path.Base(file)
 	info, err := os.Stat(file)
-	isProgram = isProgram || err == nil && info.Mode()&0o111 != 0 && (strings.HasPrefix(content, "#!") || !utf8.ValidString(content))
-	isSecret := secretFileRE.MatchString(name) || strings.Contains(content, "PRIVATE KEY-----") || c.hasPassword("", content)
+	isProgram = isProgram || err == nil && info.Mode()&0o111 != 0 &&
+		(strings.HasPrefix(content, "#!") || !utf8.ValidString(content))
+	isSecret := secretFileRE.MatchString(name) || strings.Contains(content, "PRIVATE KEY-----") ||
+		c.hasPassword("", content)
 	isText := utf8.ValidString(content) && norm.NFC.IsNormalString(content) && !strings.Contains(content, "\x00")
 	if isSecret && isText && !isProgram {
 		c.mountSecret(s, Secret{Origin: name, file: relative}, target)

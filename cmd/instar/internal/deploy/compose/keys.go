@@ -133,10 +133,14 @@ func (c *converter) noteKeys() {
 		}
 	}
 	for name, s := range inOrder(c.project.DisabledServices) {
-		c.note(key{"services", name, "profiles"}, "the service is left out. To get it, import with -profile %s", s.Profiles[0])
+		c.note(key{"services", name, "profiles"}, "the service is left out. To get it, import with -profile %s",
+			s.Profiles[0])
 	}
 	seen := map[string]bool{"PWD": true, "COMPOSE_PROJECT_NAME": true}
 	for _, e := range c.positions.entries {
+		if strings.Contains(e.value.Value, noBreakSpace) {
+			c.noteAt(e, "it has a no-break space, which separates no words. If that is a slip, replace it, and import again")
+		}
 		names := variablesOf(e.value.Value)
 		if names == nil || isExtension(e.key[0]) || isLeftOut(e.key) || e.key.matches(inlineFilePath) {
 			continue

@@ -93,7 +93,8 @@ func load(ctx context.Context, o Options) (*input, error) {
 		}
 		files = append(files, types.ConfigFile{Filename: file, Content: text})
 	}
-	if !slices.ContainsFunc(in.positions.entries, func(e entry) bool { return e.key[0] == "services" || e.key[0] == "include" }) {
+	hasServices := func(e entry) bool { return e.key[0] == "services" || e.key[0] == "include" }
+	if !slices.ContainsFunc(in.positions.entries, hasServices) {
 		return nil, fmt.Errorf("%s:1: not a compose file: it has no key services", o.Files[0])
 	}
 	in.project, err = in.loadProject(ctx, files)
@@ -134,7 +135,14 @@ func readEnvFile(values map[string]string, file, format string, lookup dotenv.Lo
 		return err
 	}
 	if format != "raw" {
-		return dotenv.ParseWithFormat(bytes.NewReader(text), file, values, lookup, format)
+		err := dotenv.ParseWithFormat(bytes.NewReader(text), file, values, lookup, format)
+		invalid, ok := errors.AsType[*template.InvalidTemplateError](err)
+		if !ok {
+			return err
+		}
+		before, _, _ := strings.Cut(string(text), invalid.Template) // the error has no line, and may have a password
+		return fmt.Errorf("%s:%d: a ${ begins no variable: put the value in single quotes", file,
+			strings.Count(before, "\n")+1)
 	}
 	for line := range strings.SplitSeq(string(text), "\n") {
 		name, value, ok := strings.Cut(strings.TrimLeft(line, " \t"), "=")

@@ -65,6 +65,10 @@ func (c *converter) readMiddleware(r *router, name string) {
 			}
 			c.readMiddleware(r, inner)
 		}
+		if len(options) > 0 {
+			f.isGuard = true
+			r.refuse("the chain %s has unknown options", name)
+		}
 	case "compress":
 		f.compress = all.isOn(kind)
 	case "redirectscheme":
@@ -154,10 +158,12 @@ func (c *converter) readHeaders(r *router, options settings) {
 	if (options.take("forcestsheader") == "true" || r.hasTLS) && seconds != "" {
 		f.response["Strict-Transport-Security"] = "max-age=" + seconds + more
 	}
-	for section, headers := range map[string]map[string]string{"customrequestheaders": f.request, "customresponseheaders": f.response} {
+	custom := map[string]map[string]string{"customrequestheaders": f.request, "customresponseheaders": f.response}
+	for section, headers := range inOrder(custom) {
 		for name, value := range inOrder(options.below(section)) {
 			options.take(section + "." + name)
-			if name == "authorization" && value != "" || c.hasPassword(name, value) && !strings.HasPrefix(name, "access-control") {
+			if name == "authorization" && value != "" ||
+				c.hasPassword(name, value) && !strings.HasPrefix(name, "access-control") {
 				f.isGuard = true // a client could send the header itself
 				r.refuse("the header %s seems to have a password", name)
 			}

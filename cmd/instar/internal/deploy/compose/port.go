@@ -34,7 +34,7 @@ var images = []image{
 	{"memcached", []int{11211}, true},
 	{"rabbitmq", []int{5672, 15672}, true},
 	{"nats", []int{4222}, true},
-	{"eclipse-mosquitto", []int{1883}, true},
+	{"eclipse-mosquitto", []int{1883}, true}, //nolint:misspell // its name
 	{"elasticsearch opensearch", []int{9200, 9300}, true},
 	{"clickhouse clickhouse-server", []int{8123, 9000}, true},
 	{"meilisearch", []int{7700}, true},
@@ -169,7 +169,8 @@ func (c *converter) findOwnPorts(s *service) {
 			s.addPort(port{number: n})
 		}
 	}
-	for _, m := range addressRE.FindAllStringSubmatch(c.plain(strings.Join(slices.Concat(s.healthTest(), s.Command), " ")), -1) {
+	commands := c.plain(strings.Join(slices.Concat(s.healthTest(), s.Command), " "))
+	for _, m := range addressRE.FindAllStringSubmatch(commands, -1) {
 		if slices.Contains([]string{"localhost", "127.0.0.1", "0.0.0.0"}, m[2]) {
 			s.addPort(port{number: portNumber(cmp.Or(m[3], schemePorts[m[1]])), isHTTP: m[1] == "http"})
 		}
@@ -216,7 +217,8 @@ func (c *converter) findCalls(caller *service) {
 	}
 	for name, value := range inOrder(caller.env) {
 		stem := hostKeyRE.ReplaceAllString(name, "")
-		search(value, stem != name, c.plain(cmp.Or(caller.env[stem+"PORT"], caller.env[stem+"port"], caller.env[name+"_PORT"])))
+		number := cmp.Or(caller.env[stem+"PORT"], caller.env[stem+"port"], caller.env[name+"_PORT"])
+		search(value, stem != name, c.plain(number))
 	}
 	for _, s := range append([]*service{caller}, caller.tasks...) {
 		search(strings.Join(slices.Concat(s.Entrypoint, s.Command, s.healthTest()), " "), true, "")

@@ -19,11 +19,14 @@ import (
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
-// maxEntries stops aliases that multiply or contain themselves. maxDepth is more than any key of Compose has.
+// maxEntries stops aliases that multiply. maxDepth is more than any key of Compose has.
 const (
 	maxEntries = 500_000
 	maxDepth   = 12
 )
+
+// noBreakSpace comes with texts that were copied from web pages.
+const noBreakSpace = "\u00a0"
 
 // item stands for any element of a list in a key.
 const item = "[]"
@@ -81,17 +84,33 @@ func (p *positions) parse(file string) ([]*yaml.Node, error) {
 			return p.files[file], nil
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s:%d: invalid %w", file, syntaxLine(text, err), err)
+			return nil, syntaxError(file, text, err)
+		}
+		alias := findCycle(&document, nil)
+		if alias != nil {
+			return nil, fmt.Errorf("%s:%d: the anchor %s contains itself", file, alias.Line, alias.Value)
 		}
 		p.files[file] = append(p.files[file], document.Content...)
 	}
 }
 
-// syntaxLine returns the first line with which a text has an error. The parser's own number is often that of the
+// findCycle returns an alias that is inside of its own anchor, or nil. The loader would need many seconds to notice.
+func findCycle(n *yaml.Node, parents []*yaml.Node) (alias *yaml.Node) {
+	if slices.Contains(parents, n.Alias) {
+		return n
+	}
+	parents = append(parents, n)
+	for _, inner := range n.Content {
+		alias = cmp.Or(alias, findCycle(inner, parents))
+	}
+	return alias
+}
+
+// syntaxError names the first line with which a text has an error. The parser's own number is often that of the
 // enclosing block, or is missing.
-func syntaxLine(text []byte, failure error) int {
+func syntaxError(file string, text []byte, failure error) error {
 	lines := bytes.SplitAfter(text, []byte("\n"))
-	return min(len(lines), sort.Search(len(lines), func(n int) bool {
+	line := max(1, sort.Search(len(lines), func(n int) bool {
 		decoder := yaml.NewDecoder(bytes.NewReader(bytes.Join(lines[:n], nil)))
 		for {
 			err := decoder.Decode(new(yaml.Node))
@@ -100,6 +119,11 @@ func syntaxLine(text []byte, failure error) int {
 			}
 		}
 	}))
+	cause := ""
+	if bytes.ContainsAny(bytes.Join(lines[max(line-2, 0):line], nil), "\t"+noBreakSpace) {
+		cause = "; replace the tabs and no-break spaces in this line and the one before by spaces"
+	}
+	return fmt.Errorf("%s:%d: invalid %w%s", file, line, failure, cause)
 }
 
 // add indexes a file, and those that it includes or extends.
@@ -145,6 +169,9 @@ func (p *positions) walk(file string, at key, n *yaml.Node, hops int) error {
 		name, line := item, n.Content[i].Line
 		if n.Kind == yaml.MappingNode {
 			name = n.Content[i].Value
+			if n.Content[i].ShortTag() != "!!str" && name != "<<" {
+				return fmt.Errorf("%s:%d: the key %s is not a text: put it in quotes", file, line, name)
+			}
 			i++
 		}
 		if name != "<<" {

@@ -117,7 +117,7 @@ func (r *references) mark(text string, lookup template.Mapping) string {
 		if text[0] == '$' {
 			m = variableRE.FindStringSubmatch(text)
 		}
-		if m == nil || m[0] == "$$" {
+		if len(m) == 0 || m[0] == "$$" {
 			b.WriteByte(text[0])
 			text = text[1:]
 			if m != nil {

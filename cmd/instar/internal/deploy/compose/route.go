@@ -22,7 +22,8 @@ func (c *converter) claim(s *service, at key, r core.RouteSpec) bool {
 	r.Driver = "proxy"
 	for _, l := range c.listeners {
 		if l.Conflict(&r) != "" {
-			c.note(at, "not converted: a route of %s has this address. Add a route with another port, host or path", l.owner.Name)
+			c.note(at, "not converted: a route of %s has this address. Add a route with another port, host or path",
+				l.owner.Name)
 			return false
 		}
 	}

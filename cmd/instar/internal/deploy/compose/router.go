@@ -122,6 +122,8 @@ func (c *converter) readRouters(s *service) {
 	}
 }
 
+var harmlessOptionRE = regexp.MustCompile(`^(tls\.domains|observability\.|rulesyntax$)`)
+
 func (c *converter) readRouter(s *service, name, entryPoint string) *router {
 	labels, entry := s.traefikLabels(), c.traefik.own.below("entrypoints."+entryPoint+".http")
 	own := labels.below("http.routers." + name)
@@ -161,7 +163,12 @@ func (c *converter) readRouter(s *service, name, entryPoint string) *router {
 	}
 	r.port = portNumber(backends[backend+".loadbalancer.server.port"])
 	for rest := range inOrder(own) {
-		if rest != "tls" && rest != "entrypoints" {
+		switch {
+		case rest == "tls" || rest == "entrypoints":
+		case !harmlessOptionRE.MatchString(rest):
+			r.filters.isGuard = true
+			r.refuse("its option %s is unknown, and may be a guard", rest)
+		default:
 			c.note(s.labelKey("http.routers."+name+"."+rest), "not converted: check whether the route works without it")
 		}
 	}

@@ -65,7 +65,8 @@ var (
 		regexp.MustCompile(`(\w+)://[^\s:/@"']*:([^\s/"']+)@`),
 		regexp.MustCompile(`()[^\s:]+:([^\s"']+)@tcp\(`),
 		regexp.MustCompile(`(?i)([\w.-]*(?:` + passwordWords + `))["']?\]?[ \t]*[=:][ \t]*` + valuePattern),
-		regexp.MustCompile(`(?im)(?:^|[\s\x00])(--?[\w.-]*(?:` + passwordWords + `)|--pass|requirepass)[ \x00]+` + valuePattern),
+		regexp.MustCompile(`(?im)(?:^|[\s\x00])(--?[\w.-]*(?:` + passwordWords + `)|--pass|requirepass)[ \x00]+` +
+			valuePattern),
 		regexp.MustCompile(`(redis|valkey|keydb)-cli\b[^|;&\n]*?[ \x00]-a[ \x00]+` + valuePattern),
 		regexp.MustCompile(`(mysql|mariadb)[^|;&\n]*?[ \x00]-p` + valuePattern),
 		regexp.MustCompile(`(curl)\b[^|;&\n]*?[ \x00](?:-u|--user)[ \x00]+["']?\w+:` + valuePattern),
@@ -187,7 +188,9 @@ func (c *converter) concealLiterals(text string, isCode bool) string {
 			text = text[:from] + c.password(name, value) + text[to:]
 		}
 	}
-	values := slices.SortedFunc(maps.Keys(c.literals), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
+	values := slices.SortedFunc(maps.Keys(c.literals), func(a, b string) int {
+		return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) // a password can contain a shorter one
+	})
 	for _, value := range values {
 		if isDistinctive(value) {
 			text = strings.ReplaceAll(text, value, c.marker(c.literals[value]))

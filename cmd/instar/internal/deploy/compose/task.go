@@ -50,7 +50,9 @@ func (c *converter) waitsFor(s, other *service, seen map[*service]bool) bool {
 }
 
 func (c *converter) dependents(s *service) []*service {
-	return slices.DeleteFunc(slices.Clone(c.services), func(d *service) bool { return d.DependsOn[s.Name].Condition == "" })
+	return slices.DeleteFunc(slices.Clone(c.services), func(d *service) bool {
+		return d.DependsOn[s.Name].Condition == ""
+	})
 }
 
 // findTasks marks the services that end, and makes them tasks of a dependent where that is the same.
@@ -75,6 +77,9 @@ func (c *converter) findTasks() {
 			c.note(s.key(), "it seems to end, so it is a task. If it keeps running, import with restart: always")
 		case mayEnd && restart != "" && !serves:
 			c.note(s.key("restart"), "instar always replaces an instance that ends. If the program should end, make it a task")
+		}
+		if s.isOneShot && len(s.Ports)+len(s.routers) > 0 {
+			c.note(s.key("ports"), "not converted: a task has no ports and no routes")
 		}
 	}
 	for more := true; more; {

@@ -47,6 +47,18 @@ func (s settings) isOn(name string) bool {
 	return !strings.EqualFold(value, "false") && (exists || len(s.below(name)) > 0)
 }
 
+var indexRE = regexp.MustCompile(`(\[\d+\]|\.\d+)$`)
+
+// joinLists turns settings such as middlewares[0] into one with commas.
+func (s settings) joinLists() {
+	for name := range inOrder(s) {
+		list := indexRE.ReplaceAllString(name, "")
+		if list != name {
+			s[list] = strings.TrimPrefix(s[list]+","+s.take(name), ",")
+		}
+	}
+}
+
 // addYAML adds the decoded content of a configuration file.
 func (s settings) addYAML(name string, value any) {
 	switch v := value.(type) {
@@ -85,6 +97,7 @@ func (s *service) traefikLabels() settings {
 	for name, value := range inOrder(s.Labels) {
 		all[strings.ToLower(name)] = value
 	}
+	all.joinLists()
 	return all.below("traefik")
 }
 
@@ -130,6 +143,7 @@ func (c *converter) readProxy(s *service) {
 			own.addYAML("", content)
 		}
 	}
+	own.joinLists()
 	for _, name := range own.below("entrypoints").sections() {
 		address := strings.TrimSuffix(own["entrypoints."+name+".address"], "/tcp")
 		_, number, _ := net.SplitHostPort(address)
@@ -153,8 +167,11 @@ func (t traefik) entryPoints(hasTLS bool) []string {
 			defaults = append(defaults, name)
 		}
 		// Traefik serves HTTP and HTTPS on one port, and instar only one of them.
-		isSecure := hasTLS || t.own.isOn("entrypoints."+name+".http.tls")
-		if listen != "" && name != "traefik" && !strings.HasSuffix(listen, map[bool]string{true: ":80", false: ":443"}[isSecure]) {
+		otherPort := ":443"
+		if hasTLS || t.own.isOn("entrypoints."+name+".http.tls") {
+			otherPort = ":80"
+		}
+		if listen != "" && name != "traefik" && !strings.HasSuffix(listen, otherPort) {
 			all = append(all, name)
 		}
 	}

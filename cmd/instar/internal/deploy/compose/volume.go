@@ -146,7 +146,7 @@ func (c *converter) isShared(v *volume) bool {
 
 func (c *converter) writeVolumes(s *service) {
 	names := namespace{}
-	var fills, staysEmpty bool
+	var fills, staysEmpty, isWriter bool
 	for _, v := range c.volumes {
 		names[v.name] = true
 	}
@@ -163,8 +163,7 @@ func (c *converter) writeVolumes(s *service) {
 				b.flag("shared", !m.ReadOnly && c.isShared(v))
 			}
 			b.flag("read_only", m.ReadOnly)
-			// Compose never runs the old and the new container together, and a database would not survive that.
-			s.isSingle = s.isSingle || !m.ReadOnly
+			isWriter = isWriter || !m.ReadOnly
 			switch {
 			case v.source != "":
 				c.allow(allowVolumes, v.source)
@@ -175,6 +174,11 @@ func (c *converter) writeVolumes(s *service) {
 			}
 		}
 	}
+	if c.knownImage(s).isStore && !isWriter {
+		c.note(s.key(), "it has no volume, so its data is LOST when the instance is replaced. Add one unless it is a cache")
+	}
+	// Compose never runs the old and the new container together, and a database would not survive that.
+	s.isSingle = s.isSingle || isWriter
 	if fills && staysEmpty {
 		c.note(s.key("volumes"), "nocopy is not converted: fill_volumes holds for all volumes of the service")
 	}
