@@ -29,7 +29,17 @@ import (
 func Pull(ctx context.Context, dial func(context.Context) (net.Conn, error), to string, since volumedir.Mark,
 	progress func(bytes int64),
 ) (volumedir.Mark, error) {
-	p := &puller{dial: dial, progress: progress}
+	return (&puller{dial: dial, progress: progress}).run(ctx, to, since)
+}
+
+// PullBlocks is Pull for transfers that are repeated all the time. Of a changed file it receives only the blocks that
+// differ, which saves bandwidth and costs processor time.
+func PullBlocks(ctx context.Context, dial func(context.Context) (net.Conn, error), to string, since volumedir.Mark,
+) (volumedir.Mark, error) {
+	return (&puller{dial: dial, onlyBlocks: true}).run(ctx, to, since)
+}
+
+func (p *puller) run(ctx context.Context, to string, since volumedir.Mark) (volumedir.Mark, error) {
 	next, err := p.pull(ctx, to, since)
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -42,6 +52,8 @@ type puller struct {
 	progress func(bytes int64)
 	received int64
 	target   *os.File // locked
+
+	onlyBlocks bool
 }
 
 func (p *puller) pull(ctx context.Context, to string, since volumedir.Mark) (next volumedir.Mark, err error) {
@@ -80,7 +92,7 @@ func (p *puller) copyOnce(ctx context.Context, since volumedir.Mark) (volumedir.
 	if incomplete != nil && !isIncomplete(incomplete) {
 		return since, incomplete
 	}
-	if exitStatus(incomplete) == exitPartial {
+	if isPartial(incomplete) {
 		next = since // the next Pull must list the files again that this one could not copy
 	}
 	err = p.runRsync(ctx, nil, "--delete", "--whole-file", "--sparse")
@@ -106,7 +118,7 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 	// In a large file with scattered changes, such as a table, rsync's search for equal blocks is slower than a network.
 	// It also writes small pieces to find holes. So only files that have holes get both.
 	dense, sparse := &fileList{option: "--whole-file"}, &fileList{option: "--sparse"}
-	if since.Time.IsZero() { // all files are listed, and most of those that the target has are equal
+	if p.onlyBlocks || since.Time.IsZero() { // without a mark all files are listed, and most of them are equal
 		dense.option = "--no-whole-file"
 	}
 	defer dense.close()
@@ -126,7 +138,7 @@ func (p *puller) copyChanged(ctx context.Context, since volumedir.Mark) (volumed
 		switch err := p.copyList(ctx, list); {
 		case err != nil && !isIncomplete(err):
 			return since, err
-		case incomplete == nil || exitStatus(err) == exitPartial:
+		case incomplete == nil || isPartial(err):
 			incomplete = err
 		}
 	}
@@ -201,28 +213,16 @@ func (p *puller) runRsync(ctx context.Context, list io.Reader, options ...string
 	if err != nil {
 		return err
 	}
-	cmd := rsync(ctx, append(options, "-aHAX", "--numeric-ids", "--inplace", "--modify-window=-1", "--blocking-io",
-		"--rsh="+remoteShell, "source::"+module+"/", "./")...)
-	cmd.Dir, cmd.Stdin = p.target.Name(), list
-	return runConnected(cmd, watchedConn{conn}, func(socket *os.File) {
-		cmd.ExtraFiles = []*os.File{fdProgram - 3: program, fdLock - 3: p.target, fdSocket - 3: socket}
+	// With incremental recursion, rsync waits forever for the other names of a file that it could not read twice.
+	options = append(options, "-aHAX", "--no-inc-recursive", "--numeric-ids", "--inplace", "--modify-window=-1",
+		"--blocking-io", "--rsh="+remoteShell, "source::"+module+"/", "./")
+	return LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
+		cmd := rsync(ctx, options...)
+		cmd.Dir, cmd.Stdin = p.target.Name(), list
+		return runConnected(cmd, conn, func(socket *os.File) {
+			cmd.ExtraFiles = []*os.File{fdProgram - 3: program, fdLock - 3: p.target, fdSocket - 3: socket}
+		})
 	})
-}
-
-// maxSilence ends an rsync that hangs, or whose source has vanished.
-const maxSilence = 10 * time.Minute
-
-// watchedConn fails when no byte has passed in either direction for maxSilence.
-type watchedConn struct{ net.Conn }
-
-func (c watchedConn) Read(buffer []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(maxSilence)) // on a closed connection, the read fails
-	return c.Conn.Read(buffer)
-}
-
-func (c watchedConn) Write(data []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(maxSilence))
-	return c.Conn.Write(data)
 }
 
 // exitStatus returns the exit status of the rsync that has caused err, or 0.
@@ -235,7 +235,12 @@ func exitStatus(err error) int {
 
 // isIncomplete reports whether rsync has come to its end, but has left out some files.
 func isIncomplete(err error) bool {
-	return exitStatus(err) == exitPartial || exitStatus(err) == exitVanished
+	return isPartial(err) || exitStatus(err) == exitVanished
+}
+
+// isPartial reports whether files that rsync has left out may still exist.
+func isPartial(err error) bool {
+	return exitStatus(err) == exitPartial || exitStatus(err) == exitProtocol
 }
 
 // connect dials and sends a request. The connection ends with ctx.

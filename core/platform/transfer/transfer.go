@@ -50,6 +50,7 @@ const module = "volume"
 
 // The exit statuses of rsync after it has copied all files except some.
 const (
+	exitProtocol = 2 // also when three or more names of one file vanish
 	exitPartial  = 23
 	exitVanished = 24
 )
