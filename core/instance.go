@@ -121,6 +121,8 @@ type InstanceStatus struct {
 	// a success.
 	Run  string `json:"run,omitempty"`
 	Exit *Exit  `json:"exit,omitempty"`
+	// Guarded: its node kills it when it cannot reach a quorum, even without instard. Since level 10.
+	Guarded bool `json:"guarded,omitempty"`
 }
 
 // Exit is the result of a task's command.

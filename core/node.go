@@ -39,6 +39,9 @@ type Node struct {
 	Transfers bool `json:"transfers,omitempty"`
 	// Shutdown is set from the time when the machine begins to shut down until instard starts again. Since level 9.
 	Shutdown *Shutdown `json:"shutdown,omitempty"`
+	// Away is when instard exited and gave its guarded instances FenceAfterAway. The next instard clears it when they
+	// have FenceAfter again. Since level 10.
+	Away time.Time `json:"away,omitzero"`
 }
 
 // Shutdown is the planned stop of a node's machine.

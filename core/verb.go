@@ -188,7 +188,10 @@ const (
 
 // Volumes.
 const (
+	VerbVolumeCopies         Verb = "volume.copies"
 	VerbVolumeFailed         Verb = "volume.failed"
+	VerbVolumeFailedOver     Verb = "volume.failover.done"
+	VerbVolumeFailover       Verb = "volume.failover"
 	VerbVolumeForget         Verb = "volume.forget"
 	VerbVolumeMove           Verb = "volume.move"
 	VerbVolumeMoveCancel     Verb = "volume.move.cancel"

@@ -144,6 +144,8 @@ type Status struct {
 	Risks []Risk    `json:"risks,omitempty"` // what needs an operator, worst first
 	// Addresses are the floating addresses with their holders.
 	Addresses []AddressView `json:"addresses,omitempty"`
+	// Copies are the copies of volumes with their ages.
+	Copies []VolumeReplicaView `json:"copies,omitempty"`
 }
 
 // DriverView is a published driver with the targets that use it.

@@ -31,6 +31,12 @@ type VolumeSpec struct {
 	KeepSnapshots int  `json:"keep_snapshots,omitempty"`
 	// SnapshotBy is SnapshotByFreeze or SnapshotByRestart; empty: see Spec.SnapshotWay. Since level 10.
 	SnapshotBy SnapshotWay `json:"snapshot_by,omitempty"`
+	// Copies is the number of nodes that have the data. Replication returns these four with their defaults. Since level
+	// 10.
+	Copies    int          `json:"copies,omitempty"`
+	Failover  FailoverMode `json:"failover,omitempty"`
+	CopyEvery Duration     `json:"copy_every,omitempty"`
+	MaxLoss   Duration     `json:"max_loss,omitempty"`
 }
 
 // DefaultKeptSnapshots is the default of VolumeSpec.KeepSnapshots.
@@ -149,6 +155,9 @@ type VolumeView struct {
 	SharedWith []string `json:"shared_with,omitempty"`
 	// Move is the newest move of the volume; nil: none.
 	Move *VolumeMove `json:"move,omitempty"`
+	// Replication is set if the volume should have copies, and Copies are those on other nodes.
+	Replication *Replication        `json:"replication,omitempty"`
+	Copies      []VolumeReplicaView `json:"copies,omitempty"`
 }
 
 // VolumeSnapshot is a copy of volumes of one service, all from the same moment. It is stored on the node of the
@@ -179,6 +188,8 @@ type VolumeSnapshot struct {
 	NotFrozen string   `json:"not_frozen,omitempty"`
 	// Transfer is the id of the BackupTransfer that sends it. It is removed when that has ended. Since level 10.
 	Transfer string `json:"transfer,omitempty"`
+	// Abandoned: it is the data that a failover has left on the former node. Since level 10.
+	Abandoned bool `json:"abandoned,omitempty"`
 }
 
 // VolumeCopy is one volume in a snapshot.
@@ -269,7 +280,7 @@ const (
 // Over reports whether instances do not have to wait for the snapshot or restore any more.
 func (s VolumeState) Over() bool {
 	return s == VolumeSaved || s == VolumeRestored || s == VolumeFailed || s == VolumeRemoving || s == VolumeLost ||
-		s == VolumeMoved
+		s == VolumeMoved || s == VolumeAbandoned
 }
 
 // VolumeStatus is a node's report of a finished step of a snapshot or restore. The leader deletes it after reading it.

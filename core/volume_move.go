@@ -30,7 +30,8 @@ type VolumeMove struct {
 	By      string       `json:"by"`
 	Reason  string       `json:"reason,omitempty"`
 	State   VolumeState  `json:"state"`
-	// Awaits names the rollout or the task that must end before the instances stop; empty: none.
+	// Awaits names the rollout or the task that must end before the instances stop, or says why a failover needs an
+	// operator; empty: none.
 	Awaits string `json:"awaits,omitempty"`
 	// Rollouts has the number of each service's newest rollout when the move became ready. Another one fails the move.
 	Rollouts map[string]int `json:"rollouts,omitempty"`
@@ -47,6 +48,8 @@ type VolumeMove struct {
 	Cancelled bool   `json:"cancelled,omitempty"` // by an operator, so the same drain does not try again
 	// Failed has the targets of the moves of one drain that have failed before this one, the oldest first.
 	Failed []string `json:"failed,omitempty"`
+	// Failover is set if the data comes from a copy, and not from From. To is empty until the copy is chosen.
+	Failover *Failover `json:"failover,omitempty"`
 }
 
 // VolumeProgress says how much of a move's data has reached the target.

@@ -41,6 +41,14 @@ func newMembers(t *testing.T) (*members, context.Context) {
 // newMembersOf is like newMembers, with the binaries in a folder and changed options.
 func newMembersOf(t *testing.T, bin string, change ...func(*node.ClusterOptions)) (*members, context.Context) {
 	t.Helper()
+	return newMembersBy(t, bin, (*lab.Lab).Wrap, change...)
+}
+
+// newMembersBy also chooses how a daemon gets to its host.
+func newMembersBy(
+	t *testing.T, bin string, wrap func(*lab.Lab, int, []string) []string, change ...func(*node.ClusterOptions),
+) (*members, context.Context) {
+	t.Helper()
 	need.Root(t)
 	need.Processor(t)
 	ctx, cancel := context.WithTimeout(context.Background(), membersLimit)
@@ -59,7 +67,8 @@ func newMembersOf(t *testing.T, bin string, change ...func(*node.ClusterOptions)
 		}
 	})
 	c := startMembers(ctx, t, bin, append([]func(*node.ClusterOptions){func(o *node.ClusterOptions) {
-		o.Host, o.Port, o.Wrap = hosts.Address, 4748, hosts.Wrap
+		o.Host, o.Port = hosts.Address, 4748
+		o.Wrap = func(i int, command []string) []string { return wrap(hosts, i, command) }
 	}}, change...)...)
 	t.Cleanup(func() {
 		if err := hosts.Heal(context.Background()); err != nil {

@@ -44,6 +44,8 @@ else
   # A mount point cannot be deleted, and that is no failure. find enters no other file system, and follows no link.
   cd "$state"
   if [ "$volumes_answer" = true ]; then
+    # Volumes with copies are subvolumes of btrfs, which find does not enter. btrfs refuses all other directories.
+    find volumes -xdev -mindepth 3 -type d -inum 256 -exec btrfs subvolume delete {} + >/dev/null 2>&1 || true
     find volumes -xdev -mindepth 1 -delete 2>/dev/null || true
   fi
   if has_volumes; then

@@ -6,10 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core/node/agent"
-	"github.com/instarhq/instar/core/node/volumecopy"
 	"github.com/instarhq/instar/core/platform/datadir"
-	"github.com/instarhq/instar/core/platform/mesh"
-	"github.com/instarhq/instar/core/platform/volumedir"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -60,7 +57,7 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Booted:  d.shutdown.HasBooted(),
 		}
 		if d.volumes != nil {
-			config.Volumes.Copier = d.volumes
+			config.Volumes.Copier, config.Volumes.Replicas, config.Fences = d.volumes, d.replicas, d.fences
 		}
 		if d.relay != nil {
 			config.Relays = d.relay
@@ -73,17 +70,6 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		}
 		d.log.Info("the store has been restored; the new agent only observes until the recovery is approved")
 	}
-}
-
-// startVolumeCopies answers the nodes that fetch volumes from this one.
-func (d *Daemon) startVolumeCopies(context.Context) error {
-	d.volumes = &volumecopy.Exchange{
-		Node: d.cfg.Node, Dir: volumedir.Dir(d.volumesConfig().Dir), State: d.state, Current: d.current,
-		Layer: d.mesh.Protocol(mesh.Volume), Logger: d.log.Named("volumes"),
-	}
-	d.features.Volumes.Disks = d.volumes // the API starts later
-	d.background("copies of volumes", d.volumes.Run)
-	return nil
 }
 
 // volumesConfig configures the agent's volumes.

@@ -31,6 +31,8 @@ type Config struct {
 	Volumes []string          // directories that services may use as sources of volumes, including their subdirectories
 	// ReservedVolumes has sources of volumes that only the listed services may use.
 	ReservedVolumes map[string][]string
+	// VolumeBandwidth limits the copies of volumes, in bytes a second; 0: no limit.
+	VolumeBandwidth int64
 	PluginDirs      []string // searched before DataDir/plugins and the directory of this binary
 	AutoLock        bool     // accept new driver binaries without a lock entry
 	Socket          string   // of the API; default DataDir/instar.sock

@@ -17,8 +17,10 @@ import (
 	"github.com/instarhq/instar/core/feature/patching/advisories"
 	"github.com/instarhq/instar/core/feature/patching/sbom"
 	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/node/fence"
 	"github.com/instarhq/instar/core/node/links"
 	"github.com/instarhq/instar/core/node/relay"
+	"github.com/instarhq/instar/core/node/replica"
 	"github.com/instarhq/instar/core/node/shutdown"
 	"github.com/instarhq/instar/core/node/volumecopy"
 	"github.com/instarhq/instar/core/observe/measurements/collect"
@@ -58,6 +60,8 @@ type Daemon struct {
 	recording  sync.Mutex // held while targets are added to the node's record
 	artifacts  *artifacts.Exchange
 	volumes    *volumecopy.Exchange // nil on a single node
+	replicas   *replica.Node        // nil on a single node
+	fences     *fence.Renewer       // nil on a single node
 	scanner    *scanner.Scanner
 	sboms      *sbom.Maker
 	advisories *advisories.Library

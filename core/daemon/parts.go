@@ -35,6 +35,7 @@ func (d *Daemon) parts() []part {
 		{"store", everyNode, d.openStore, func() error { return d.store.Close() }},
 		{"identity of the cluster", memberOnly, d.awaitIdentity, nil},
 		{"state", everyNode, d.startState, nil},
+		{"fences", memberOnly, d.startFences, nil},
 		{"drivers", everyNode, d.startDrivers, func() error { return d.host.Close() }},
 		{"departure", memberOnly, func(context.Context) error { return nil }, d.endTraffic},
 		{"members", memberOnly, d.startCluster, nil},

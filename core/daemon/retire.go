@@ -12,9 +12,10 @@ const (
 	retireGrace = time.Second
 )
 
-// retire prepares a stop. It first hands over the leadership, which avoids an election. Then it waits for running
-// requests.
+// retire prepares a stop. It asks for time for guarded instances, and hands over the leadership, which avoids an
+// election. Then it waits for running requests.
 func (d *Daemon) retire() {
+	d.leaveFences()
 	d.handOver()
 	ctx, cancel := context.WithTimeout(context.Background(), retireGrace)
 	defer cancel()

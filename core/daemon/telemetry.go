@@ -68,7 +68,7 @@ func (d *Daemon) startTelemetry(context.Context) error {
 	d.telemetry.Attach(telemetry.Sources{
 		Store: d.storeFigures, View: d.state.View, Leads: d.store.IsLeader, Ready: d.waits, Drivers: d.driverFigures,
 		Look: d.beats.tracker.Look, Acknowledged: d.beats.client.Acknowledged, Certificates: d.certificates,
-		Streams: d.streamFigures, Loops: d.loops.Figures,
+		Streams: d.streamFigures, Loops: d.loops.Figures, Copies: d.heldCopies,
 	})
 	return nil
 }

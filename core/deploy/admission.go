@@ -119,6 +119,7 @@ var rules = []rule{
 	checkDataKept,        // no service starts without its data
 	checkSharedSources,   // no two volumes overlap, unless they are shared
 	checkSharedVolumes,   // the owner of a volume shares it, and its users fit on one node
+	checkFailover,        // an automatic failover has enough voters
 	checkCertificates,    // the traffic driver can use certificates from ACME
 	checkNeighbours,      // called services exist and allow the calls; dependencies have no circle
 	checkNotCalled,       // no service loses one that it calls

@@ -121,6 +121,7 @@ func newerAttributes(s *proposed) []attribute {
 		{core.LevelResilience, "the host or a port of a service", isNew && len(rev.ServiceValues) > 0},
 		{core.LevelResilience, "called_at in a port", isNew && slices.ContainsFunc(rev.Ports, hasCalledAt)},
 		{core.LevelResilience, "snapshot_by in a volume", isNew && hasSnapshotBy(rev)},
+		{core.LevelResilience, "copies in a volume", isNew && hasCopies(rev)},
 		{core.LevelResilience, "from in a volume", isNew && borrowsVolume(rev)},
 	}
 }

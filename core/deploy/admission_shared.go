@@ -19,13 +19,18 @@ type sharing struct {
 	specs map[string]*core.Spec // of the services in the proposal
 }
 
-// checkSharedVolumes refuses a change after which a service would have a volume that its owner does not share with it,
-// or services that share volumes could not run on one node.
-func checkSharedVolumes(r state.Reader, p *proposal) error {
+func newSharing(r state.Reader, p *proposal) *sharing {
 	c := sharing{r: r, p: p, specs: map[string]*core.Spec{}}
 	for i := range p.services {
 		c.specs[p.services[i].name] = p.services[i].spec
 	}
+	return &c
+}
+
+// checkSharedVolumes refuses a change after which a service would have a volume that its owner does not share with it,
+// or services that share volumes could not run on one node.
+func checkSharedVolumes(r state.Reader, p *proposal) error {
+	c := newSharing(r, p)
 	for s := range p.changes {
 		if !isReplacing(*s) {
 			continue

@@ -164,6 +164,7 @@ func (c *copier) volumes(service string, s *core.Spec) error {
 					"own with -with %s", service)
 		}
 		v.Source, v.ReadOnly = "", false
+		v.Copies, v.Failover, v.CopyEvery, v.MaxLoss = 0, "", 0, 0 // its data is disposable
 	}
 	return nil
 }

@@ -55,4 +55,6 @@ type State struct {
 	// Contents returns the vulnerabilities of the artifact. It is called only if a policy needs them. nil: they are not
 	// known.
 	Contents func() Contents
+	// CopiesBehind is the number of copies of its volumes that are not current. It is 0 for what a change declares.
+	CopiesBehind int
 }

@@ -22,6 +22,10 @@ var volumeSchema = &hcl.BodySchema{
 		{Name: "snapshot"},
 		{Name: "keep_snapshots"},
 		{Name: "snapshot_by"},
+		{Name: "copies"},
+		{Name: "failover"},
+		{Name: "copy_every"},
+		{Name: "max_loss"},
 	},
 }
 
@@ -40,6 +44,8 @@ func (s *serviceDecoder) volumes() {
 			From: from, Shared: f.flag("shared") || from != "",
 			Snapshot: f.flag("snapshot"), KeepSnapshots: int(f.integer("keep_snapshots", 0)),
 			SnapshotBy: core.SnapshotWay(f.text("snapshot_by", "")),
+			Copies:     f.copies(), Failover: core.FailoverMode(f.text("failover", "")),
+			CopyEvery: f.duration("copy_every", 0, false), MaxLoss: f.duration("max_loss", 0, false),
 		})
 	})
 	s.spec.Single = s.spec.Single || exclusiveVolume(s.spec) != ""
@@ -103,6 +109,7 @@ func (s *serviceChecker) volumes() {
 		}
 	}
 	s.volumeSnapshots()
+	s.volumeCopies()
 	for i := range s.spec.Volumes {
 		v := &s.spec.Volumes[i]
 		if !s.canNestMounts() {
@@ -225,6 +232,7 @@ func (f *flattener) volumes(s *core.Spec) {
 		if v.KeepSnapshots != 0 {
 			f.number(at+".keep_snapshots", int64(v.KeepSnapshots))
 		}
+		f.volumeCopies(at, v)
 	}
 }
 

@@ -95,6 +95,10 @@ var (
 		func(v *core.VolumeMove) int { return v.Format }, func(v core.VolumeMove) keys {
 			return keys{service: v.Service, node: v.To}
 		})
+	VolumeReplicas = register(core.KindVolumeReplica, core.LevelResilience,
+		func(v *core.VolumeReplica) int { return v.Format }, func(v core.VolumeReplica) keys {
+			return keys{service: v.Service, node: v.Node}
+		})
 	VolumeStatuses = register(core.KindVolumeStatus, core.LevelDelivery,
 		func(v *core.VolumeStatus) int { return v.Format }, func(v core.VolumeStatus) keys {
 			return keys{service: v.Service, node: v.Node}

@@ -63,7 +63,9 @@ func busyWith(r Reader, owner string, selects func(volume string) bool) string {
 	if restore, _ := VolumeRestores.Get(r, owner); restore.IsActive() && slices.ContainsFunc(restore.Volumes, selects) {
 		return "its data is back from snapshot " + VolumeSnapshotName(&restore) + " on node " + restore.Node
 	}
-	if move, _ := VolumeMoveOf(r, owner); move.IsSwitching() {
+	move, _ := VolumeMoveOf(r, owner)
+	// A silent node starts nothing anyway, and its instances must stay if it returns in time.
+	if move.IsSwitching() || move.State == core.VolumeFencing && move.Failover.Silent.IsZero() {
 		return "its data has moved to node " + move.To
 	}
 	return ""
@@ -120,7 +122,7 @@ func NewestVolumeSnapshot(r Reader, service string) (core.VolumeSnapshot, bool) 
 // NewestSnapshotWith is NewestVolumeSnapshot among the snapshots that have all of some volumes.
 func NewestSnapshotWith(r Reader, service string, volumes ...string) (newest core.VolumeSnapshot, there bool) {
 	for _, s := range VolumeSnapshots.By(r, ByService, service) {
-		if slices.ContainsFunc(volumes, func(name string) bool { return !s.Has(name) }) {
+		if s.Abandoned || slices.ContainsFunc(volumes, func(name string) bool { return !s.Has(name) }) {
 			continue
 		}
 		isBetter := !s.Taken.Before(newest.Taken)

@@ -296,6 +296,13 @@ groups:
         annotations:
           summary: "The latest snapshot of the volumes of {{ $labels.service }} has failed"
           action: "instar volume snapshot list {{ $labels.service }} has the error"
+      - alert: InstarVolumeCopyBehind
+        expr: instar_volume_copies_current < instar_volume_copies_desired
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A copy of the volumes of {{ $labels.service }} is missing, or older than max_loss"
+          action: "instar status has the age of each copy, and the cause"
       - alert: InstarAuditStreamFails
         expr: instar_audit_stream_failing == 1
         for: 10m

@@ -190,6 +190,20 @@ tests:
             exp_annotations:
               summary: "The latest snapshot of the volumes of redis has failed"
               action: "instar volume snapshot list redis has the error"
+  - name: a copy of volumes that falls behind
+    interval: 1m
+    input_series:
+      - {series: 'instar_volume_copies_desired{job="c",instance="n1",service="db"}', values: '2x20'}
+      - {series: 'instar_volume_copies_current{job="c",instance="n1",service="db"}', values: '2x10 1x10'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: InstarVolumeCopyBehind, exp_alerts: []}
+      - eval_time: 15m
+        alertname: InstarVolumeCopyBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, job: c, instance: n1, service: db}
+            exp_annotations:
+              summary: "A copy of the volumes of db is missing, or older than max_loss"
+              action: "instar status has the age of each copy, and the cause"
   - name: a policy that is not kept, and one that only observes
     interval: 1m
     input_series:

@@ -104,6 +104,11 @@ func (l *Lab) Wrap(i int, command []string) []string {
 	return append([]string{"ip", "netns", "exec", l.namespace(i)}, command...)
 }
 
+// Enter is Wrap with the mounts of this process. Wrap hides the control groups, which freezes and guards need.
+func (l *Lab) Enter(i int, command []string) []string {
+	return append([]string{"nsenter", "--net=/run/netns/" + l.namespace(i)}, command...)
+}
+
 // WrapClient returns the command line that runs a command in the network of the clients.
 func (l *Lab) WrapClient(command []string) []string { return l.Wrap(clients, command) }
 

@@ -1,6 +1,6 @@
 // Command ledger is a small database that must run once: ledger ADDRESS FILE. It stores the body of each POST request
 // as a line, and answers when that is on disk. GET returns all lines. If another process already uses the file, it
-// writes that to FILE.twice and exits.
+// writes that to FILE.twice and exits. The header Process of each answer has its pid.
 //
 // With -shared, several processes may append to the file. Each line also goes to the address in NEXT, if set.
 package main
@@ -13,6 +13,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -47,6 +48,7 @@ func serve(address, path string, shared bool) error {
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			mu.Lock()
 			defer mu.Unlock()
+			w.Header().Set("Process", strconv.Itoa(os.Getpid()))
 			if r.Method == http.MethodGet {
 				http.ServeFile(w, r, path)
 				return

@@ -55,3 +55,19 @@ func (c *Client) CancelVolumeMove(ctx context.Context, w Write, service string) 
 func volumeMovePath(service string) string {
 	return "/v1/services/" + url.PathEscape(service) + "/volume-move"
 }
+
+// PlanVolumeFailover returns the failover to the copy on a node, with its loss. Without a node it chooses the newest
+// copy.
+func (c *Client) PlanVolumeFailover(ctx context.Context, service, to string) (core.VolumeMove, error) {
+	return get[core.VolumeMove](ctx, c, volumeFailoverPath(service)+"/plan", url.Values{"to": {to}})
+}
+
+// FailOverVolumes starts a service from the copy on a node. Unless the plan is core.Failover.Fenced, the caller must
+// know that a silent node is off. VolumeMove and CancelVolumeMove also apply to a failover.
+func (c *Client) FailOverVolumes(ctx context.Context, w Write, service, to string) (core.VolumeMove, error) {
+	return post[core.VolumeMove](ctx, c, http.MethodPost, volumeFailoverPath(service), w, map[string]string{"to": to})
+}
+
+func volumeFailoverPath(service string) string {
+	return "/v1/services/" + url.PathEscape(service) + "/volume-failover"
+}

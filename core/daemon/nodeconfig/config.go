@@ -31,6 +31,8 @@ type Config struct {
 	Volumes    []string     // directories that services may name as sources of volumes
 	// ReservedVolumes has sources of volumes that only the listed services may name.
 	ReservedVolumes map[string][]string
+	// VolumeBandwidth limits the copies of volumes, in bytes a second; 0: no limit.
+	VolumeBandwidth int64
 	SocketGroup     string   // its members may use Socket
 	ACME            ACME     // where certificates of routes come from
 	Targets         []Target // in the order of the file

@@ -144,7 +144,8 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 		c.LogLevel, c.LogJSON = r.Log.Level, r.Log.JSON
 	}
 	c.ACME = acmeOf(&r)
-	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r))
+	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r),
+		c.decodeBandwidth(r.Volumes))
 	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r))
 	seen := map[string]hcl.Range{}
 	for _, group := range []struct {

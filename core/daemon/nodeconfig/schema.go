@@ -154,8 +154,12 @@ type maintenanceBlock struct {
 type volumesBlock struct {
 	// Directories that all services may use, with their subdirectories.
 	Allow []string `hcl:"allow,optional"`
+	// The most that [copies of volumes](failover.md#copies) send from this node in a second, and the most that they
+	// receive, such as `"20MiB"`. Default: no limit.
+	Bandwidth string `hcl:"bandwidth,optional"`
 	// Reserves a directory, or a volume of the container engine such as `engine:pgdata`, for some services.
 	Sources []reservedSource `hcl:"source,block"`
+	Range   hcl.Range        `hcl:",def_range"`
 }
 
 type reservedSource struct {

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+
+	"github.com/instarhq/instar/core/spec"
 )
 
 var (
@@ -39,4 +42,21 @@ func (c *Config) decodeReserved(r *root) (diags hcl.Diagnostics) {
 		c.ReservedVolumes[source] = block.Services
 	}
 	return diags
+}
+
+// minBandwidth keeps a number without a unit from stopping all copies.
+const minBandwidth = 64 << 10
+
+// decodeBandwidth reads the limit for the copies of volumes.
+func (c *Config) decodeBandwidth(block *volumesBlock) hcl.Diagnostics {
+	if block == nil || block.Bandwidth == "" {
+		return nil
+	}
+	bytes, err := spec.ParseBytes(strings.TrimSuffix(block.Bandwidth, "/s"))
+	if err != nil || bytes < minBandwidth {
+		return hcl.Diagnostics{problem(block.Range, "Invalid bandwidth", fmt.Sprintf(
+			`bandwidth is the bytes in a second, at least "64KiB" (example: "20MiB"), not %q.`, block.Bandwidth))}
+	}
+	c.VolumeBandwidth = bytes
+	return nil
 }

@@ -115,7 +115,11 @@ func RunningService(r state.Reader, name string, now time.Time) (policy.Service,
 	if !ok || svc.Deleting || svc.Active == 0 {
 		return policy.Service{}, false
 	}
-	return serviceWith(r, &svc, svc.Active, now)
+	out, runs := serviceWith(r, &svc, svc.Active, now)
+	// Only here: a copy that is behind must keep no revision from starting.
+	group, _ := state.ReplicatedOf(r, name)
+	out.Declared.CopiesBehind = max(0, group.Copies-state.CurrentCopies(r, name))
+	return out, runs
 }
 
 // StartingService returns a service with the revision that a rollout starts beside the active one, and false if there

@@ -16,6 +16,8 @@ type Move struct {
 	Service, From string
 	To            string   // empty: the best node
 	Avoid         []string // nodes that are chosen only if no other fits
+	Except        []string // nodes that are never chosen
+	FromCopy      bool     // the target has the data already, so From sends nothing
 }
 
 // Target returns the node that would get the volumes, or why there is none. It does not know the free space of disks,
@@ -31,12 +33,12 @@ func (m Move) Target(r state.Reader) (string, *core.Error) {
 		}
 	}
 	for _, node := range []string{m.From, m.To} {
-		if node != "" && !state.CanTransfer(r, node) {
+		if node != "" && !m.FromCopy && !state.CanTransfer(r, node) {
 			return "", errNoRsync("node " + node + " has no rsync")
 		}
 	}
 	targets := slices.DeleteFunc(slices.Clone(ComputeTargets(r)), func(t place.Target) bool {
-		return t.Node == m.From || m.To != "" && t.Node != m.To ||
+		return t.Node == m.From || m.To != "" && t.Node != m.To || slices.Contains(m.Except, t.Node) ||
 			state.SharedTargets(r)[rollout.Compute{Driver: t.Driver, Target: t.Name}]
 	})
 	others := len(targets)
@@ -107,6 +109,8 @@ func whyVolumesStay(r state.Reader, service, node string) string {
 // DescribeMove says what a drain waits for while it moves the volumes of a service.
 func DescribeMove(r state.Reader, service string, drain *core.Drain) string {
 	switch move, _ := state.VolumeMoveOf(r, service); {
+	case move.State == core.VolumeFencing:
+		return "the failover of its volumes"
 	case move.IsActive() && move.Awaits != "":
 		return "the end of " + move.Awaits + ", before its volumes move"
 	case move.IsActive():
@@ -153,4 +157,13 @@ func NodeForData(r state.Reader, service string) (node, why string) {
 		return "", why
 	}
 	return places[0].Node, ""
+}
+
+// SuitsCopy reports whether a copy should stay on its node. A short absence is no reason to send all data again.
+func SuitsCopy(r state.Reader, g *state.Replicated, node string) bool {
+	if state.WhyClosed(r, node) == string(core.NodeUnreachable) {
+		return true
+	}
+	_, err := Move{Service: g.Service, From: g.Node, To: node}.Target(r)
+	return err == nil
 }

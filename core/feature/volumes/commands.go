@@ -13,10 +13,11 @@ import (
 
 // Feature has the commands, loops and routes for volumes.
 type Feature struct {
-	State  *state.State
-	Engine *deploy.Engine
-	Now    func() time.Time
-	Disks  Disks // nil: there are no other nodes
+	State   *state.State
+	Engine  *deploy.Engine
+	Now     func() time.Time
+	Disks   Disks   // nil: there are no other nodes
+	Holders Holders // nil, too
 }
 
 // New returns the feature.

@@ -32,7 +32,8 @@ func (f *Feature) PlanMove(ctx context.Context, service, to string) (core.Volume
 		return core.VolumeMove{}, err
 	}
 	move, err := requestedMove(view, service, to, f.Now())
-	if err == nil && f.Disks != nil {
+	_, hasCopy := state.ReplicaForMove(view, &move)
+	if err == nil && f.Disks != nil && !hasCopy {
 		move.Progress.Total, err = f.checkRoom(ctx, &move)
 	}
 	return move, err
@@ -156,7 +157,7 @@ func newMove(r state.Reader, want planning.Move, now time.Time) (core.VolumeMove
 	}
 	move := core.VolumeMove{
 		Format: core.Format, Service: want.Service, From: want.From, To: to, State: core.VolumeWaiting,
-		Name:    fmt.Sprintf("%d-%s", state.Generation(r), planning.RandomText()),
+		Name:    newMoveName(r),
 		With:    slices.DeleteFunc(group, func(service string) bool { return service == want.Service }),
 		Created: now.UTC().Round(0),
 	}
@@ -166,6 +167,22 @@ func newMove(r state.Reader, want planning.Move, now time.Time) (core.VolumeMove
 			"the volumes of %s on node %s have a source, which instar does not copy", want.Service, want.From)
 	}
 	return move, nil
+}
+
+func newMoveName(r state.Reader) string {
+	return fmt.Sprintf("%d-%s", state.Generation(r), planning.RandomText())
+}
+
+// newMoveToCopy is newMove to a node with a current copy, which needs only the last changes.
+func newMoveToCopy(r state.Reader, service, from string, now time.Time) (core.VolumeMove, error) {
+	g, _ := state.ReplicatedOf(r, service)
+	for _, replica := range g.Replicas(r) {
+		move, err := newMove(r, planning.Move{Service: service, From: from, To: replica.Node}, now)
+		if err == nil && replica.State == core.ReplicaCurrent {
+			return move, nil
+		}
+	}
+	return core.VolumeMove{}, errNoCopy(service, "", "none is current on a node that can run it now")
 }
 
 // volumesOn returns the volumes that instar manages for some services on a node.

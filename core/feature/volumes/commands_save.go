@@ -66,7 +66,12 @@ func checkNoVolumeJob(r state.Reader, service string) error {
 	conflict := func(format string, args ...any) *core.Error {
 		return core.Errorf(core.CodeConflict, format, args...).WithObject(core.KindService, service)
 	}
-	if move, _ := state.VolumeMoveOf(r, service); move.IsActive() {
+	move, _ := state.VolumeMoveOf(r, service)
+	if move.State == core.VolumeFencing {
+		return conflict("the volumes of %s are failing over from node %s", service, move.From).
+			WithHint("try again afterwards, or end that: instar volume failover %s -cancel", service)
+	}
+	if move.IsActive() {
 		return conflict("the volumes of %s are moving to node %s", service, move.To).
 			WithHint("try again afterwards, or end the move: instar volume move %s -cancel", service)
 	}
@@ -151,13 +156,21 @@ func (f *Feature) newVolumeSnapshot(
 		Reason: meta.Reason,
 		State:  core.VolumeWaiting, Created: now,
 	}
-	for at := now; s.Name == "" || state.VolumeSnapshots.Seq(r, s.ID()) != 0; at = at.Add(time.Second) {
-		s.Name = strings.ToLower(at.Format("20060102T150405Z"))
-	}
+	s.Name = freeSnapshotName(r, service, now)
 	for i := range vols {
 		s.Volumes = append(s.Volumes, core.VolumeCopy{Name: vols[i].Name, Number: vols[i].Number})
 	}
 	return s
+}
+
+// freeSnapshotName returns the name of a time, or of the next second that no snapshot of the service has.
+func freeSnapshotName(r state.Reader, service string, at time.Time) string {
+	for ; ; at = at.Add(time.Second) {
+		name := strings.ToLower(at.Format("20060102T150405Z"))
+		if state.VolumeSnapshots.Seq(r, core.VolumeSnapshotID(service, name)) == 0 {
+			return name
+		}
+	}
 }
 
 // RemoveVolumeSnapshot requests the removal of a snapshot of volumes. Its node deletes the data, when the node is

@@ -28,9 +28,7 @@ func (c *controller) moveFromDrained(ctx context.Context) (next time.Duration, e
 		}
 		_, err := c.State.Update(ctx, core.VerbVolumeMove.By(loop.Principal, "node "+node+" is drained"),
 			func(tx *state.Tx) error {
-				if wait := beginNextMove(tx, node, c.Now()); wait > 0 && (next == 0 || wait < next) {
-					next = wait
-				}
+				next = sooner(next, beginNextMove(tx, node, c.Now()))
 				return nil
 			})
 		if err != nil {
@@ -62,7 +60,10 @@ func beginNextMove(tx *state.Tx, node string, now time.Time) (next time.Duration
 				continue
 			}
 		}
-		move, err := newMove(tx, planning.Move{Service: service, From: node, Avoid: nodesToAvoid(failed)}, now)
+		move, err := newMoveToCopy(tx, service, node, now)
+		if err != nil || len(failed) > 0 {
+			move, err = newMove(tx, planning.Move{Service: service, From: node, Avoid: nodesToAvoid(failed)}, now)
+		}
 		if err != nil {
 			continue // the end of its rollout or snapshot is a change, which begins another round
 		}

@@ -21,14 +21,19 @@ func (*Feature) Loops() []loop.Loop {
 		Writes: []core.Kind{
 			core.KindVolumeSnapshot, core.KindVolumeRestore, core.KindVolumeStatus, core.KindTaskRun,
 			core.KindInstance, core.KindService, core.KindVolumeMove, core.KindVolume,
+			core.KindVolumeReplica, core.KindInstanceStatus,
 		},
 		Every: checkEvery,
 		Retry: retry.Backoff{First: 200 * time.Millisecond, Most: checkEvery},
-		Start: func(term *loop.Term) loop.Reconciler { return &controller{term} },
+		Start: func(term *loop.Term) loop.Reconciler { return &controller{Term: term} },
 	}}
 }
 
-type controller struct{ *loop.Term }
+type controller struct {
+	*loop.Term
+	// fencingSince has, by the name of a failover, when this leader first saw its record, on the monotonic clock.
+	fencingSince map[string]time.Time
+}
 
 // servicesWithJobs returns the services that have a snapshot, a restore or a move of volumes.
 func (c *controller) servicesWithJobs() map[string]bool {
@@ -58,7 +63,7 @@ func (c *controller) dueServices(due loop.Due) map[string]bool {
 		}
 	}
 	for _, change := range due.Changes {
-		if change.Kind == core.KindMember || change.Kind == core.KindNodeStatus || change.Kind == core.KindNode {
+		if isAboutNode(change) {
 			return all
 		}
 		if all[change.Service] {
@@ -68,20 +73,41 @@ func (c *controller) dueServices(due loop.Due) map[string]bool {
 	return names
 }
 
-// Round advances the snapshots, restores and moves of services, each service in its own transaction.
+func isAboutNode(change state.Change) bool {
+	return change.Kind == core.KindMember || change.Kind == core.KindNodeStatus || change.Kind == core.KindNode
+}
+
+// Round advances the snapshots, restores, moves and copies of services, each service in its own transaction.
 func (c *controller) Round(ctx context.Context, due loop.Due) (time.Duration, error) {
 	for name := range c.dueServices(due) {
-		_, err := c.State.Update(ctx, core.VerbVolumeUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
-			s := &step{tx: tx, service: name, now: c.Now().UTC().Round(0)}
-			s.run()
-			return nil
-		})
-		if err != nil {
+		if err := c.update(ctx, name, (*step).run); err != nil {
 			return 0, err
 		}
+	}
+	fence, err := c.keepCopies(ctx, due)
+	if err != nil {
+		return 0, err
 	}
 	if err := c.interrupt(ctx); err != nil {
 		return 0, err
 	}
-	return c.moveFromDrained(ctx)
+	next, err := c.moveFromDrained(ctx)
+	return sooner(next, fence), err
+}
+
+// update runs one step for a service as a transaction.
+func (c *controller) update(ctx context.Context, service string, do func(*step)) error {
+	_, err := c.State.Update(ctx, core.VerbVolumeUpdate.By(loop.Principal, ""), func(tx *state.Tx) error {
+		do(&step{tx: tx, service: service, now: c.Now().UTC().Round(0)})
+		return nil
+	})
+	return err
+}
+
+// sooner returns the shorter of two waits, of which 0 is none.
+func sooner(a, b time.Duration) time.Duration {
+	if a == 0 || b == 0 {
+		return a + b
+	}
+	return min(a, b)
 }

@@ -20,8 +20,9 @@ import (
 // cluster is a state with the service db, whose instance uses a volume, and the loop over it. The test is planner, task
 // runner and node.
 type cluster struct {
-	t     *testing.T
-	state *state.State
+	t      *testing.T
+	state  *state.State
+	resign func() // ends the term of the leader
 }
 
 func newCluster(t *testing.T, tasks ...core.TaskSpec) *cluster {
@@ -48,8 +49,20 @@ func newCluster(t *testing.T, tasks ...core.TaskSpec) *cluster {
 		})
 		c.phase(tx, core.InstanceRunning)
 	})
-	group.Go(func() { looptest.Run(ctx, t, c.state, new(volumes.Feature).Loops()...) })
+	c.lead()
 	return c
+}
+
+// lead runs the loop as a new leader.
+func (c *cluster) lead() {
+	if c.resign != nil {
+		c.resign()
+	}
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var group sync.WaitGroup
+	group.Go(func() { looptest.Run(ctx, c.t, c.state, new(volumes.Feature).Loops()...) })
+	c.resign = func() { cancel(); group.Wait() }
+	c.t.Cleanup(c.resign)
 }
 
 func (c *cluster) phase(tx *state.Tx, phase core.InstancePhase) {

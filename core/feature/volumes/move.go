@@ -20,7 +20,7 @@ func (s *step) advanceMove(m *core.VolumeMove) {
 	if m.State == core.VolumeMoved {
 		s.noteResumed(m)
 	}
-	if !m.IsActive() {
+	if !m.IsActive() || m.State == core.VolumeFencing {
 		return
 	}
 	if why := s.obstacle(m); why != "" {
@@ -196,14 +196,21 @@ func (s *step) countPrepared(service, node string) (n int) {
 func (s *step) switchVolumes(m *core.VolumeMove) {
 	s.guardData(s.service)
 	for _, c := range m.Volumes {
-		vol, _ := state.Volumes.Get(s.tx, c.ID())
-		vol.Node, vol.Restored, vol.Former, vol.Arrives = m.To, true, nil, m.Name
-		vol.Removed, vol.Number = vol.Number, vol.Number+1
+		vol := movedVolume(s.tx, m, c)
+		vol.Removed = c.Number
 		state.Volumes.Put(s.tx, vol.ID(), vol)
 	}
 	m.State, m.Ended = core.VolumeMoved, s.now
 	state.VolumeStatuses.Delete(s.tx, m.ProgressID())
 	s.putMove(m, core.VerbVolumeMoved, fmt.Sprintf("from node %s to node %s", m.From, m.To))
+}
+
+// movedVolume returns a volume as it is on the target of a move.
+func movedVolume(r state.Reader, m *core.VolumeMove, name core.VolumeName) core.Volume {
+	vol, _ := state.Volumes.Get(r, name.ID())
+	vol.Node, vol.Restored, vol.Former, vol.Arrives = m.To, true, nil, m.Name
+	vol.Number++
+	return vol
 }
 
 // noteResumed stores when the service serves again after a move.
@@ -237,6 +244,7 @@ func (s *step) failMove(m *core.VolumeMove, why string) {
 		}
 	}
 	m.State, m.Ended, m.Failure = core.VolumeFailed, s.now, why
+	s.deleteReports(m)
 	state.VolumeStatuses.Delete(s.tx, m.ProgressID())
 	state.VolumeStatuses.Delete(s.tx, core.VolumeStatusID(m.To, s.service, m.Name))
 	state.VolumeMoves.Put(s.tx, s.service, *m)

@@ -63,7 +63,7 @@ type restoreVolumesInput struct {
 
 // Routes returns the operations on volumes and their snapshots.
 func (f *Feature) Routes() []route.Route {
-	return slices.Concat(f.volumeRoutes(), f.volumeSnapshotRoutes(), f.moveRoutes())
+	return slices.Concat(f.volumeRoutes(), f.volumeSnapshotRoutes(), f.moveRoutes(), f.failoverRoutes())
 }
 
 func (f *Feature) volumeRoutes() []route.Route {
@@ -71,7 +71,7 @@ func (f *Feature) volumeRoutes() []route.Route {
 		route.JSON(route.Operation{
 			ID: "list-volumes", Path: "GET /v1/volumes",
 			Summary: "Volumes of services, with their nodes",
-			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindVolume},
+			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindVolume, core.KindVolumeReplica},
 		}, f.listVolumes),
 		route.JSON(route.Operation{
 			ID: "show-volume", Path: "GET /v1/volumes/{service}/{volume}",
@@ -191,10 +191,34 @@ func (f *Feature) moveRoutes() []route.Route {
 		}),
 		route.Write(route.Operation{
 			ID: "cancel-volume-move", Path: "DELETE /v1/services/{service}/volume-move",
-			Summary: "End a move of volumes before its switch",
+			Summary: "End a move or a failover of volumes before its switch",
 			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeMoveCancel,
 		}, func(ctx context.Context, meta core.Meta, in *cancelMoveInput) (core.Applied, error) {
 			return f.CancelMove(ctx, meta, in.Service)
+		}),
+	}
+}
+
+type planFailoverInput struct {
+	route.ServiceInput
+	To string `query:"to" maxLength:"63" doc:"The node of the copy; empty: that of the newest one"`
+}
+
+func (f *Feature) failoverRoutes() []route.Route {
+	return []route.Route{
+		route.JSON(route.Operation{
+			ID: "plan-volume-failover", Path: "GET /v1/services/{service}/volume-failover/plan",
+			Summary: "The failover that would begin, with the writes that it loses",
+			Roles:   route.Operators, Scope: route.PathService, Runs: route.OnLeader,
+		}, func(ctx context.Context, in *planFailoverInput) (core.VolumeMove, error) {
+			return f.PlanFailover(ctx, in.Service, in.To)
+		}),
+		route.Write(route.Operation{
+			ID: "fail-over-volumes", Path: "POST /v1/services/{service}/volume-failover",
+			Summary: "Start a service from a copy of its volumes; a silent node without guards must be off",
+			Roles:   route.Operators, Scope: route.PathService, Verb: core.VerbVolumeFailover,
+		}, func(ctx context.Context, meta core.Meta, in *moveVolumesInput) (core.VolumeMove, error) {
+			return f.FailOver(ctx, meta, in.Service, in.Body.To)
 		}),
 	}
 }
@@ -203,16 +227,20 @@ func (f *Feature) listVolumes(ctx context.Context, in *route.ListInput) (core.Pa
 	v := f.State.View()
 	existing := route.Filter(state.Volumes.All(v), func(vol core.Volume) bool { return vol.Exists() })
 	view := func(vol core.Volume) core.VolumeView { return state.VolumeView(v, vol) }
-	return route.Page(ctx, *in, v.Seq(), route.Map(existing, view)), nil
+	page := route.Page(ctx, *in, v.Seq(), route.Map(existing, view))
+	f.addCopies(ctx, v, page.Items)
+	return page, nil
 }
 
-func (f *Feature) showVolume(_ context.Context, in *VolumeInput) (core.VolumeView, error) {
+func (f *Feature) showVolume(ctx context.Context, in *VolumeInput) (core.VolumeView, error) {
 	v, id := f.State.View(), core.VolumeID(in.Service, in.Volume)
 	vol, ok := state.Volumes.Get(v, id)
 	if !ok || !vol.Exists() {
 		return core.VolumeView{}, core.Errorf(core.CodeNotFound, "no volume %q", id).WithObject(core.KindVolume, id)
 	}
-	return state.VolumeView(v, vol), nil
+	views := []core.VolumeView{state.VolumeView(v, vol)}
+	f.addCopies(ctx, v, views)
+	return views[0], nil
 }
 
 func (f *Feature) listVolumeSnapshots(

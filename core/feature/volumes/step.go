@@ -70,7 +70,7 @@ func (s *step) advanceVolumeSnapshot(v *core.VolumeSnapshot) {
 			v.State, v.Taken = core.VolumeSaving, s.now
 			s.putVolumeSnapshot(v, core.VerbVolumeSave, "no instance uses the data")
 		}
-	case core.VolumeWaiting, core.VolumeSaving:
+	case core.VolumeWaiting, core.VolumeSaving, core.VolumeAbandoned:
 		status, done := s.takeStatus(v.Node, v.Name)
 		switch {
 		case !done:
@@ -181,6 +181,9 @@ func kindOf(v *core.VolumeSnapshot) volumeSnapshotKind {
 func (s *step) prune(all []core.VolumeSnapshot) {
 	limit, newer := s.volumeSnapshotLimit(), map[volumeSnapshotKind]int{}
 	for _, v := range slices.Backward(all) {
+		if v.Abandoned { // it may have the only copy of some writes
+			continue
+		}
 		kind := kindOf(&v)
 		old := newer[kind] >= limit || len(newer) > 0 && v.State == core.VolumeFailed
 		if v.Transfer != "" { // it is only there for the upload of a backup

@@ -58,6 +58,7 @@ type Config struct {
 	// Scans reports whether a scanner is installed on this node.
 	Scans   func() bool
 	Volumes Volumes
+	Fences  Fences  // nil: the node is standalone
 	Archive Archive // keeps the last lines of destroyed instances
 	// Stopped has the ids of the instances that the last shutdown of the machine has stopped.
 	Stopped map[string]bool
@@ -91,6 +92,7 @@ type Agent struct {
 	blocked      blockedCalls
 
 	volumeSync     sync.Mutex // serialises removeVolumes and moveVolume
+	createSync     sync.Mutex // serialises createVolume
 	marks          marks
 	sourceSync     sync.Mutex                           // serialises the checks of the sources of volumes
 	sourceProblems atomic.Pointer[[]core.VolumeProblem] // nil: not checked yet

@@ -128,6 +128,9 @@ func (w *worker) createOnce(ctx context.Context) (sdk.Instance, error) {
 		return sdk.Instance{}, err
 	}
 	defer release()
+	if err := w.askForTime(ctx); err != nil {
+		return sdk.Instance{}, err
+	}
 	defer w.reportIfSlow(core.InstanceCreating)() // after the wait for other calls
 	made, err := driver.Create(ctx, spec)
 	if err != nil {
@@ -153,7 +156,11 @@ func (w *worker) confirmVolumes(ctx context.Context, spec *sdk.InstanceSpec) (re
 			return nil, sdk.Unavailable(0, "the restore of its data has not ended: %w", err)
 		}
 	}
-	return w.claimVolumes(ctx, view, &revision.Spec)
+	release, err = w.claimVolumes(ctx, view, &revision.Spec)
+	if err == nil {
+		w.makeSubvolumes(ctx, view, &revision.Spec)
+	}
+	return release, err
 }
 
 // awaitTurn waits until the instance may start. It reports that the instance is prepared.
@@ -188,9 +195,10 @@ func (w *worker) reportCreated(ctx context.Context, made sdk.Instance, version s
 		w.exited(ctx, made.Exit)
 		return
 	}
+	isGuarded := w.guardCreated(ctx) // before a route can know the instance
 	w.advance(core.InstanceRunning, func(s *core.InstanceStatus) {
 		s.Addresses, s.Fingerprint, s.FingerprintBy = made.Addresses, made.Fingerprint, version
-		s.Unhealthy = ""
+		s.Unhealthy, s.Guarded = "", isGuarded
 	})
 }
 

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -160,7 +161,7 @@ func (a *Agent) saveFrozen(
 		return status, err
 	}
 	err = a.repeatWhileUnsettled(ctx, s, func() error {
-		pause, err := a.whileWritersFrozen(ctx, s, func(ctx context.Context) (err error) {
+		pause, err := a.whileWritersFrozen(ctx, []*core.VolumeSnapshot{s}, func(ctx context.Context) (err error) {
 			status.Taken = time.Now().UTC().Round(0)
 			status.Volumes, err = dir.Refresh(ctx, s, since)
 			return err
@@ -175,17 +176,26 @@ func (a *Agent) saveFrozen(
 	return status, dir.Complete(s)
 }
 
-// whileWritersFrozen calls do while nothing can write to the volumes of a snapshot. It fails if a writer has started
-// meanwhile, even one that has ended again.
+// whileWritersFrozen calls do while nothing can write to the volumes of some snapshots. It fails if a writer has
+// started meanwhile, even one that has ended again.
 func (a *Agent) whileWritersFrozen(
-	ctx context.Context, s *core.VolumeSnapshot, do func(context.Context) error,
+	ctx context.Context, all []*core.VolumeSnapshot, do func(context.Context) error,
 ) (time.Duration, error) {
-	uses := a.volumeUses(s.Service, false, blocksOf(s))
-	starts := a.starting.count(uses)
-	writers, err := a.findFreezable(ctx, s)
-	if err != nil {
-		return 0, err
+	var uses []volumeUse
+	for _, s := range all {
+		uses = append(uses, a.volumeUses(s.Service, false, blocksOf(s))...)
 	}
+	starts := a.starting.count(uses)
+	var writers []freezable
+	for _, s := range all {
+		found, err := a.findFreezable(ctx, s)
+		if err != nil {
+			return 0, err
+		}
+		writers = append(writers, found...)
+	}
+	slices.SortFunc(writers, func(a, b freezable) int { return cmp.Compare(a.id, b.id) }) // the order of their locks
+	writers = slices.Compact(writers)
 	pause, err := whileAllFrozen(ctx, writers, do)
 	switch {
 	case err != nil && slices.ContainsFunc(writers, func(w freezable) bool { return w.hasStopped(ctx) }):
@@ -257,6 +267,8 @@ func markVolumes(dir volumedir.Dir, s *core.VolumeSnapshot) (first volumedir.Mar
 func (w *worker) whileFrozen(
 	ctx context.Context, cgroup string, do func(context.Context) error,
 ) (time.Duration, error) {
+	w.freezing.Lock()
+	defer w.freezing.Unlock()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(w.wantedCtx, func() { cancel(errors.New("the instance is being stopped")) })()

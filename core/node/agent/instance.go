@@ -45,7 +45,9 @@ type worker struct {
 
 	hidden atomic.Pointer[strings.Replacer] // see hider
 
-	freezes health.Freezes // for snapshots of volumes
+	freezes  health.Freezes // for snapshots of volumes
+	freezing sync.Mutex     // a snapshot and the round of a copy take turns
+	deadline time.Duration  // see askForTime; used by create, and then by keepGuarded
 
 	mu      sync.Mutex
 	inst    core.Instance

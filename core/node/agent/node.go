@@ -29,7 +29,14 @@ func (a *Agent) publishNode(targets []core.Target) {
 		// After a restart of this process, the address of the running relay is not known yet.
 		node.Relay = cmp.Or(node.Relay, before.Relay)
 	}
-	publish(a, state.Nodes, core.KindNode, node.Name, node)
+	write := func(tx *state.Tx) {
+		stored, _ := state.Nodes.Get(tx, node.Name)
+		node.Away = stored.Away // core/node/fence writes it
+		if string(jsonOf(stored)) != string(jsonOf(node)) {
+			state.Nodes.Put(tx, node.Name, node)
+		}
+	}
+	a.reporter.Report(report.Observation{Kind: core.KindNode, ID: node.Name, Size: len(jsonOf(node)), Write: write})
 }
 
 // keepReasons returns the targets with their stored reasons, where these describe the same failure.

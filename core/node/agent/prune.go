@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 )
 
@@ -54,10 +52,7 @@ func (a *Agent) prune(ctx context.Context) {
 		a.log.Warn("cannot prune artifacts", "error", err)
 		return
 	}
-	a.mu.Lock()
-	computes := slices.Collect(maps.Values(a.computeTargets))
-	a.mu.Unlock()
-	for _, c := range computes {
+	for _, c := range a.allComputeTargets() {
 		driver, err := c.driver()
 		if err != nil || c.activeContext() == nil {
 			continue

@@ -18,6 +18,7 @@ func (w *worker) serve(ctx context.Context) {
 	defer checks.Wait()
 	defer cancel()
 	checks.Go(func() { _, _ = w.hider(ctx) }) // after a restart of the daemon; withoutSecrets reports an error
+	checks.Go(func() { w.keepGuarded(ctx) })
 	if !w.isTask() {
 		checks.Go(func() { w.check(ctx) })
 	}

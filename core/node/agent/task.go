@@ -48,7 +48,7 @@ func (w *worker) exited(ctx context.Context, exit *sdk.Exit) {
 		w.status.Exit = &core.Exit{Code: exit.Code, Signal: exit.Signal}
 		w.mu.Unlock()
 	}
-	w.fail(ctx, core.InstanceFailed, core.Failure{Message: exitMessage(exit)})
+	w.fail(ctx, core.InstanceFailed, core.Failure{Message: w.withFence(exitMessage(exit))})
 }
 
 // keepTaskOutput reads the last lines of a running task before it is destroyed, and returns a function that adds them

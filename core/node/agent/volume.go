@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,8 @@ type Volumes struct {
 	Dir      string   // has a directory for each volume: SERVICE/NAME/NUMBER; empty: this node can have none
 	Allow    []string // directories of the node that services may use, and "engine:NAME" or "engine:*"
 	Unpacker Unpacker
-	Copier   Copier // nil: there are no other nodes
+	Copier   Copier   // nil: there are no other nodes
+	Replicas Replicas // nil, too
 	// Reserved has sources that only the listed services may use. A name can end with *.
 	Reserved map[string][]string
 	DataDir  string // of instard, which services must not use; empty: only Dir
@@ -95,7 +97,8 @@ func (a *Agent) findSource(ctx context.Context, view *state.View, service string
 	if err := a.checkVolumeData(ctx, view, &vol); err != nil {
 		return "", err
 	}
-	if err := createVolume(dir, v.Shared); err != nil {
+	_, hasCopies := state.ReplicatedOf(view, service)
+	if err := a.createVolume(ctx, dir, v.Shared, hasCopies); err != nil {
 		return "", err
 	}
 	if err := root.MarkCreated(&vol); err != nil {
@@ -105,7 +108,9 @@ func (a *Agent) findSource(ctx context.Context, view *state.View, service string
 }
 
 // createVolume creates the directory of a volume, unless it exists.
-func createVolume(dir string, shared bool) error {
+func (a *Agent) createVolume(ctx context.Context, dir string, shared, hasCopies bool) error {
+	a.createSync.Lock()
+	defer a.createSync.Unlock()
 	mode := os.FileMode(0o700)
 	if shared {
 		mode = 0o777 | os.ModeSticky // the instances run as different users
@@ -115,6 +120,9 @@ func createVolume(dir string, shared bool) error {
 		return nil
 	case err != nil:
 		return err
+	}
+	if hasCopies {
+		_ = volumedir.MakeSubvolume(ctx, dir) // else rsync copies it
 	}
 	return errors.Join(os.Chmod(dir, mode), durable.SyncDir(filepath.Dir(dir))) // the mode is independent of the umask
 }
@@ -131,6 +139,7 @@ func (a *Agent) removeVolumes() {
 	root := volumedir.Dir(a.cfg.Volumes.Dir)
 	view := a.view()
 	unmoved := a.moveVolumes(view)
+	maps.Copy(unmoved, a.abandonedVolumes(view))
 	a.forgetSources(view)
 	for id, vol := range state.Volumes.All(view) {
 		if err := root.UpdateMarkers(&vol); err != nil {

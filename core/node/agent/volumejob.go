@@ -42,9 +42,7 @@ func (a *Agent) syncVolumeJobs(ctx context.Context) {
 	if a.cfg.Volumes.Copier == nil {
 		return
 	}
-	for _, m := range state.VolumeMoves.By(view, state.ByNode, a.cfg.Node) {
-		a.syncVolumeJob(ctx, view, m.Service, m.Name, m.State, a.moveStep(dir, &m))
-	}
+	a.syncMoves(ctx, view, dir)
 	a.group.Go(func() { a.deleteTransfers(ctx, dir) })
 }
 
@@ -75,8 +73,19 @@ func (a *Agent) volumeSnapshotStep(dir volumedir.Dir, s *core.VolumeSnapshot) vo
 			copies, err := dir.Save(ctx, s, s.Live)
 			return core.VolumeStatus{State: core.VolumeSaved, Volumes: copies}, err
 		}
+	case core.VolumeAbandoned:
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			if err := a.destroyReplaced(ctx, s); err != nil {
+				return core.VolumeStatus{}, err
+			}
+			copies, err := dir.Abandon(ctx, s)
+			return core.VolumeStatus{State: core.VolumeSaved, Volumes: copies}, err
+		}
 	case core.VolumeRemoving:
-		return func(context.Context) (core.VolumeStatus, error) {
+		return func(ctx context.Context) (core.VolumeStatus, error) {
+			if err := a.deleteAbandoned(ctx, dir, s); err != nil {
+				return core.VolumeStatus{}, err
+			}
 			return core.VolumeStatus{State: core.VolumeRemoving}, dir.Remove(s.Service, s.Name)
 		}
 	}

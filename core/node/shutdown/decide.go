@@ -40,6 +40,13 @@ func successor(r state.Reader, node string) string {
 // moving says what is worth waiting for before a node stops its instances; empty: nothing. mayMove reports whether the
 // leader can still replace some on other nodes.
 func moving(r state.Reader, node string) (what string, mayMove bool) {
+	for _, g := range state.AllReplicated(r) {
+		move, _ := state.VolumeMoveOf(r, g.Service)
+		_, isToCopy := state.ReplicaForMove(r, &move)
+		if move.IsActive() && move.From == node && isToCopy {
+			return "the move of " + g.Service + " to its copy on " + move.To, true
+		}
+	}
 	hasOthers := false
 	for name := range state.Nodes.All(r) {
 		hasOthers = hasOthers || name != node && isOpen(r, name)

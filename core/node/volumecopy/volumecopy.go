@@ -35,6 +35,8 @@ type Exchange struct {
 	Current func(context.Context) error // waits until State has everything that was committed
 	Layer   *mesh.Layer                 // of the protocol mesh.Volume
 	Logger  hclog.Logger
+	// Replicas gets the connections of DialReplicas, and checks itself what their peer may read.
+	Replicas func(ctx context.Context, conn net.Conn, peer string) error
 }
 
 // Source names the data of one volume on another node.
@@ -50,6 +52,7 @@ type request struct {
 	Source
 	Measure bool      `json:"measure,omitempty"` // only answer with the size
 	Plan    *question `json:"plan,omitempty"`    // only answer this; there is no job yet
+	Replica bool      `json:"replica,omitempty"` // the connection belongs to Exchange.Replicas, without an answer
 }
 
 type answer struct {
@@ -81,15 +84,27 @@ func (x *Exchange) Pull(
 	return mark, nil
 }
 
+// DialReplicas connects to Exchange.Replicas of a node.
+func (x *Exchange) DialReplicas(ctx context.Context, node string) (net.Conn, error) {
+	conn, err := x.Layer.DialContext(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	if err := Write(conn, request{Replica: true}); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
 func (x *Exchange) open(ctx context.Context, asked request) (conn net.Conn, got answer, err error) {
 	conn, err = x.Layer.DialContext(ctx, asked.Node)
 	if err != nil {
 		return nil, got, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
-	err = write(conn, asked)
+	err = Write(conn, asked)
 	if err == nil {
-		got, err = read[answer](conn)
+		got, err = Read[answer](conn)
 	}
 	if err == nil && got.Refusal != "" {
 		err = errors.New(got.Refusal)
@@ -126,13 +141,16 @@ func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	_ = conn.SetReadDeadline(time.Now().Add(requestTimeout)) // on a closed connection, the read fails
-	asked, err := read[request](conn)
+	asked, err := Read[request](conn)
 	if err != nil {
 		return err
 	}
 	_ = conn.SetReadDeadline(time.Time{})
+	if asked.Replica {
+		return x.Replicas(ctx, conn, conn.Peer.Node)
+	}
 	if asked.Plan != nil {
-		return write(conn, x.answerPlan(asked.Plan))
+		return Write(conn, x.answerPlan(asked.Plan))
 	}
 	var dir string
 	var got answer
@@ -145,7 +163,7 @@ func (x *Exchange) send(ctx context.Context, conn *mesh.Conn) error {
 	if err != nil {
 		got.Refusal = err.Error()
 	}
-	if err := errors.Join(err, write(conn, got)); err != nil || asked.Measure {
+	if err := errors.Join(err, Write(conn, got)); err != nil || asked.Measure {
 		return err
 	}
 	return transfer.Serve(ctx, conn, dir)
@@ -168,8 +186,8 @@ func (x *Exchange) find(r state.Reader, peer string, s *Source) (string, error) 
 	return "", fmt.Errorf("no move or restore gives that volume to node %s", peer)
 }
 
-// write sends a message after its length, so that read takes no byte of what follows.
-func write[T request | answer](w io.Writer, message T) error {
+// Write sends a message in JSON after its length, so that Read takes no byte of what follows.
+func Write[T any](w io.Writer, message T) error {
 	data, err := json.Marshal(message)
 	if err != nil || len(data) > math.MaxUint16 {
 		return errors.Join(err, errors.New("the message cannot be encoded"))
@@ -178,7 +196,8 @@ func write[T request | answer](w io.Writer, message T) error {
 	return err
 }
 
-func read[T request | answer](r io.Reader) (message T, err error) {
+// Read reads what Write has sent.
+func Read[T any](r io.Reader) (message T, err error) {
 	var size uint16
 	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
 		return message, err

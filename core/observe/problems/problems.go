@@ -100,6 +100,7 @@ func (f *Finder) All(ctx context.Context, v *state.View) []core.Risk {
 func (f *Finder) OfServices(v *state.View) []core.Risk {
 	now := f.Now()
 	return slices.Concat(
+		replicaRisks(v),
 		serviceRisks(v),
 		deploy.CopyRisks(v, now),
 		deploy.RouteRisks(v, now),

@@ -15,6 +15,9 @@ import (
 func serviceRisks(v *state.View) []core.Risk {
 	var out []core.Risk
 	for name, svc := range state.Services.All(v) {
+		if canFailOver(v, name) {
+			continue // replicaRisks has a better remedy than the removal of its node or its volume
+		}
 		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
 			out = append(out, serviceRisk(name, core.SeverityCritical,
 				"if you have made sure that it is off: instar cluster remove "+held.Node.Node,

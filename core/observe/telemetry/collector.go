@@ -72,6 +72,7 @@ func (c *collector) Collect(metrics chan<- prometheus.Metric) {
 	o.addStoreMetrics(s.Store())
 	o.addNodeMetrics(s)
 	o.addAddresses(s.View())
+	o.addCopies(s.Copies())
 	if s.Leads() {
 		o.addClusterMetrics(s)
 	}

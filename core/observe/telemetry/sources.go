@@ -26,6 +26,8 @@ type Sources struct {
 	Streams func() map[string]Stream
 	// Loops returns the figures of the leader's loops by name.
 	Loops func() map[string]loop.Figures
+	// Copies returns the copies of volumes that this node holds.
+	Copies func() []core.VolumeReplicaView
 }
 
 // Store holds the figures of this node's store.

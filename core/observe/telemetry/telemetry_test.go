@@ -48,6 +48,9 @@ func newCluster(t testing.TB, leads bool) *cluster {
 	}
 	c := &cluster{TB: t, State: st, telemetry: made, leads: leads}
 	made.Attach(telemetry.Sources{
+		Copies: func() []core.VolumeReplicaView {
+			return []core.VolumeReplicaView{{Service: "s2", Age: core.Duration(time.Second)}}
+		},
 		Store: func() telemetry.Store {
 			return telemetry.Store{State: "leader", Leader: "n1", Term: 3, Voters: 3, Records: 7, Queued: 2, QueuedBytes: 99}
 		},
@@ -132,7 +135,10 @@ func (c *cluster) fill(nodes, services, instances int) {
 			Format: 1, Service: "s1", Name: "r2", State: core.VolumeFailed, Created: now.Add(1),
 		})
 		state.Volumes.Put(tx, "s1/data", core.Volume{Format: 1, Service: "s1", Name: "data", Node: "n2", Number: 1})
-		state.Revisions.Put(tx, "s2/2", core.Revision{Format: 1, Service: "s2", Number: 2, Spec: core.Spec{Single: true}})
+		state.Revisions.Put(tx, "s2/2", core.Revision{Format: 1, Service: "s2", Number: 2, Spec: core.Spec{
+			Single: true, Volumes: []core.VolumeSpec{{Name: "data", Copies: 2}},
+		}})
+		state.Volumes.Put(tx, "s2/data", core.Volume{Format: 1, Service: "s2", Name: "data", Node: "n1", Number: 1})
 		state.Scalings.Put(tx, "s1", core.Scaling{Format: 1, Service: "s1", Spec: core.ScaleSpec{Min: 2, Max: 9}})
 		state.Decisions.Put(tx, "s1", core.ScaleDecision{
 			Format: 1, Service: "s1", At: now, Mode: core.ScaleActs, From: 3, To: 4, Wanted: 4,

@@ -16,10 +16,29 @@ var (
 		"Of when the newest snapshot of a service's volumes is. From the leader only.", "service")
 	volumeSnapshotFailed = gauge("instar_volume_snapshot_failing",
 		"Whether the newest snapshot of a service's volumes has failed. From the leader only.", "service")
+	volumeCopiesDesired = gauge("instar_volume_copies_desired",
+		"Nodes that should have the volumes of a service, if it declares copies. From the leader only.", "service")
+	volumeCopiesCurrent = gauge("instar_volume_copies_current",
+		"The node of the volumes, and those whose copy is not older than max_loss. From the leader only.", "service")
+	volumeCopyAge = gauge("instar_volume_copy_age_seconds",
+		"Age of the data in this node's copy of a service's volumes.", "service")
 )
 
-// addVolumes adds the metrics of snapshots of volumes.
+// addCopies adds the ages of this node's copies of volumes.
+func (o output) addCopies(copies []core.VolumeReplicaView) {
+	for _, c := range copies {
+		if c.Age > 0 {
+			o.add(volumeCopyAge, c.Age.Std().Seconds(), c.Service)
+		}
+	}
+}
+
+// addVolumes adds the metrics of copies and snapshots of volumes.
 func (o output) addVolumes(view *state.View) {
+	for _, g := range state.AllReplicated(view) {
+		o.add(volumeCopiesDesired, float64(g.Copies), g.Service)
+		o.add(volumeCopiesCurrent, float64(state.CurrentCopies(view, g.Service)), g.Service)
+	}
 	type sum struct {
 		count, bytes  float64
 		newest, saved time.Time
@@ -37,11 +56,11 @@ func (o output) addVolumes(view *state.View) {
 			for i := range s.Volumes {
 				v.bytes += float64(s.Volumes[i].Bytes)
 			}
-			if s.Taken.After(v.saved) {
+			if s.Taken.After(v.saved) && !s.Abandoned {
 				v.saved = s.Taken
 			}
 		}
-		if s.State != core.VolumeSaved && s.State != core.VolumeFailed || s.Created.Before(v.newest) {
+		if s.State != core.VolumeSaved && s.State != core.VolumeFailed || s.Created.Before(v.newest) || s.Abandoned {
 			continue
 		}
 		v.newest, v.failed = s.Created, 0

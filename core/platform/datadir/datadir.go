@@ -122,6 +122,9 @@ const ResticCache = "restic"
 // Freezes is the directory with a lease for each instance that is frozen for a snapshot.
 const Freezes = "freezes"
 
+// Fences is the directory with a lease for each instance that must end if the node loses the quorum.
+const Fences = "fences"
+
 // Output is the directory of the last lines of destroyed instances.
 const Output = "output"
 

@@ -6,4 +6,6 @@
 //   - If the freezing process ends, or hangs past the deadline, the guard thaws the group.
 //   - If the guard ends, the freezing process thaws the group.
 //   - If both end, the lease stays, and ThawAll thaws the group at the next start.
+//
+// A fence is a lease whose guard kills the group at the deadline. That guard outlives the process that has started it.
 package guard

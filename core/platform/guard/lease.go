@@ -23,16 +23,17 @@ const (
 	maxLeaseSize = 64 << 10
 )
 
-// lease is the content of the file that allows a control group to be frozen. It is never synced, because a crash of
-// the machine ends every freeze.
+// lease is the content of the file that allows a control group to be frozen, or to run. It is never synced, because a
+// crash of the machine ends both, and a busy disk must not delay it.
 type lease struct {
 	Cgroup   string        `json:"cgroup"`
+	Service  string        `json:"service,omitempty"`
 	Boot     string        `json:"boot"`
 	Deadline time.Duration `json:"deadline"` // after the boot
 }
 
-// sinceBoot reads a clock that all processes share, and that cannot be set.
-func sinceBoot() time.Duration {
+// SinceBoot reads a clock that all processes share, and that cannot be set.
+func SinceBoot() time.Duration {
 	var t unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // every kernel that Go supports has it
 	return time.Duration(t.Nano())
@@ -54,9 +55,14 @@ func createLease(dir, cgroup string) (*os.File, *lease, error) {
 	return file, l, nil
 }
 
-// renew moves the deadline. It writes in place, so that it needs no new file on a full disk. The text never shrinks.
+// renew moves the deadline of a freeze.
 func (l *lease) renew(file *os.File) error {
-	l.Deadline = sinceBoot() + leaseTime
+	l.Deadline = SinceBoot() + leaseTime
+	return l.write(file)
+}
+
+// write writes in place, so that it needs no new file on a full disk. readLease ignores the rest of a longer text.
+func (l *lease) write(file *os.File) error {
 	data, err := json.Marshal(l)
 	if err == nil {
 		_, err = file.WriteAt(data, 0)

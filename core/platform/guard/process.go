@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -25,10 +26,14 @@ const (
 
 // The guard runs before main, in every program that can freeze, including tests.
 func init() {
-	if len(os.Args) != 2 || os.Args[0] != processName {
+	if len(os.Args) < 2 || os.Args[0] != processName {
 		return
 	}
-	if runGuard(os.Args[1]) != nil {
+	run := runGuard
+	if slices.Contains(os.Args[2:], fenceArgument) {
+		run = runFence
+	}
+	if run(os.Args[1]) != nil {
 		os.Exit(1)
 	}
 	os.Exit(0)
@@ -54,7 +59,7 @@ func runGuard(path string) error {
 		defer cancel()
 		_, _ = io.Copy(io.Discard, os.Stdin) // ends with the freezing process
 	}()
-	for sinceBoot() < held.Deadline && retry.Pause(ctx, pollEvery) == nil {
+	for SinceBoot() < held.Deadline && retry.Pause(ctx, pollEvery) == nil {
 		if renewed, err := readLease(file); err == nil { // else it is being written
 			held.Deadline = renewed.Deadline
 		}
@@ -73,9 +78,9 @@ type process struct {
 }
 
 // startGuard starts the guard of a lease in a session of its own, and returns when it is ready.
-func startGuard(ctx context.Context, lease string) (*process, error) {
+func startGuard(ctx context.Context, args ...string) (*process, error) {
 	cmd := &exec.Cmd{
-		Path: ownBinary, Args: []string{processName, lease}, Env: []string{"GOMAXPROCS=1"}, Dir: "/",
+		Path: ownBinary, Args: append([]string{processName}, args...), Env: []string{"GOMAXPROCS=1"}, Dir: "/",
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	input, err := cmd.StdinPipe()

@@ -44,11 +44,15 @@ func (d Dir) CheckVacant(service, name string, number int) error {
 	return nil
 }
 
-// Arrive gives the directory of a move the number of its volume. It does nothing if that is done.
+// Arrive gives the directory of a move, or else the copy that is reserved for it, the number of its volume. It does
+// nothing if that is done.
 func (d Dir) Arrive(v *core.Volume) error {
 	from := d.Incoming(Incoming{v.Service, v.Name, v.Arrives})
-	if v.Arrives == "" || !isPresent(from) {
+	if v.Arrives == "" {
 		return nil
+	}
+	if !isPresent(from) {
+		return d.promote(v)
 	}
 	if err := d.CheckVacant(v.Service, v.Name, v.Number); err != nil {
 		return err

@@ -22,7 +22,7 @@ func (d Dir) CheckSpace(dirs ...string) error {
 		return err
 	}
 	needs := int64(0)
-	if !d.sharesBlocks() {
+	if !sharesBlocks(d.snapshotRoot()) {
 		for _, dir := range dirs {
 			used, err := diskUsage(dir)
 			if err != nil {
@@ -39,25 +39,29 @@ func (d Dir) CheckRoom(needs int64) error {
 	if err := d.prepareSnapshots(); err != nil {
 		return err
 	}
+	return checkRoom(d.snapshotRoot(), needs)
+}
+
+func checkRoom(dir string, needs int64) error {
 	var system unix.Statfs_t
-	if err := unix.Statfs(d.snapshotRoot(), &system); err != nil {
-		return fmt.Errorf("%s: %w", d.snapshotRoot(), err)
+	if err := unix.Statfs(dir, &system); err != nil {
+		return fmt.Errorf("%s: %w", dir, err)
 	}
 	if free := int64(system.Bavail) * system.Bsize; free < needs+reservedSpace { //nolint:gosec // no disk has 8 EiB
 		return core.Errorf(core.CodeUnavailable, "no room for a copy: it needs %d MiB, and %d MiB are free below %s",
-			(needs+reservedSpace)>>20, free>>20, d)
+			(needs+reservedSpace)>>20, free>>20, filepath.Dir(dir))
 	}
 	return nil
 }
 
-// sharesBlocks reports whether copies share blocks with their source on the file system of the volumes.
-func (d Dir) sharesBlocks() bool {
-	from, err := os.CreateTemp(d.snapshotRoot(), ".try-")
+// sharesBlocks reports whether copies share blocks with their source on the file system of a directory.
+func sharesBlocks(dir string) bool {
+	from, err := os.CreateTemp(dir, ".try-")
 	if err != nil {
 		return false
 	}
 	defer func() { _, _ = from.Close(), os.Remove(from.Name()) }()
-	to, err := os.CreateTemp(d.snapshotRoot(), ".try-")
+	to, err := os.CreateTemp(dir, ".try-")
 	if err != nil {
 		return false
 	}

@@ -22,7 +22,8 @@ type Status struct {
 	Origin   func() string // name/cluster-id/generation of the log, which a restore changes
 	Leader   func() string // the leader's node name, or empty
 
-	Addresses func(context.Context) []core.AddressView // asks the members which addresses they hold
+	Addresses func(context.Context) []core.AddressView       // asks the members which addresses they hold
+	Copies    func(context.Context) []core.VolumeReplicaView // asks them for the ages of their copies of volumes
 }
 
 // Routes returns the operations.
@@ -56,5 +57,6 @@ func (h Status) status(ctx context.Context, _ *struct{}) (core.Status, error) {
 		out.Services = append(out.Services, h.Views.Service(v, svc))
 	}
 	out.Services = route.Readable(caller, out.Services)
+	out.Copies = route.Readable(caller, h.Copies(ctx))
 	return out, nil
 }

@@ -62,6 +62,7 @@ var describers = map[core.Kind]func(*writer){
 	core.KindCertificate:    (*writer).describeCertificate,
 	core.KindVolumeSnapshot: (*writer).describeVolumeSnapshot,
 	core.KindVolumeMove:     (*writer).describeVolumeMove,
+	core.KindVolumeReplica:  (*writer).describeVolumeReplica,
 	core.KindVolumeRestore:  (*writer).describeVolumeRestore,
 	core.KindStream:         (*writer).describeStream,
 	core.KindStreamStatus:   (*writer).describeStreamStatus,

@@ -66,10 +66,15 @@ func (w *writer) describeVolumeRestore() {
 func (w *writer) describeVolumeMove() {
 	now, ok := newObject(w, state.VolumeMoves)
 	before := oldObject[core.VolumeMove](w)
-	if !ok || before != nil && before.Name == now.Name && before.State == now.State {
+	if !ok || before != nil && before.Name == now.Name && before.State == now.State &&
+		(now.Failover == nil || now.Awaits == before.Awaits) {
 		return
 	}
 	about := core.Notice{Service: now.Service, Node: now.To}
+	if now.Failover != nil {
+		w.describeFailover(&now)
+		return
+	}
 	switch now.State {
 	case core.VolumeWaiting:
 		w.add(core.TopicService, notable, about, "the data of %s is copied from %s to %s%s",
@@ -80,4 +85,37 @@ func (w *writer) describeVolumeMove() {
 		w.add(core.TopicService, warning, about, "the data of %s stays on %s%s",
 			now.Service, now.From, withReason(now.Failure))
 	}
+}
+
+// describeFailover describes a new state of a failover.
+func (w *writer) describeFailover(m *core.VolumeMove) {
+	about := core.Notice{Service: m.Service, Node: m.From}
+	switch {
+	case m.State == core.VolumeMoved:
+		w.add(core.TopicService, warning, about, "%s has failed over from %s to %s; lost: %s",
+			m.Service, m.From, m.To, m.LossText())
+	case m.State == core.VolumeFailed:
+		w.add(core.TopicService, notable, about, "%s stays on %s%s", m.Service, m.From, withReason(m.Failure))
+	case m.Awaits != "":
+		w.add(core.TopicService, warning, about, "the failover of %s needs an operator: %s", m.Service, m.Awaits)
+	case m.Failover.Away:
+		w.add(core.TopicService, notable, about, "%s waits for the return of instard on %s", m.Service, m.From)
+	default:
+		w.add(core.TopicService, warning, about, "%s begins to fail over from %s%s", m.Service, m.From, withReason(m.Reason))
+	}
+}
+
+// describeVolumeReplica describes a copy of volumes that falls behind, or becomes current.
+func (w *writer) describeVolumeReplica() {
+	now, ok := newObject(w, state.VolumeReplicas)
+	before := oldObject[core.VolumeReplica](w)
+	if !ok || before == nil || before.State == now.State {
+		return
+	}
+	level := warning
+	if now.State == core.ReplicaCurrent {
+		level = notable
+	}
+	w.add(core.TopicService, level, core.Notice{Service: now.Service, Node: now.Node},
+		"the copy of the volumes of %s on %s is %s", now.Service, now.Node, now.State)
 }

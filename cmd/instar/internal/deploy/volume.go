@@ -17,7 +17,7 @@ import (
 
 func (u commands) volumeCommand() *cli.Command {
 	return &cli.Command{
-		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, move, rename, remove",
+		Name: "volume", Usage: "volumes of services: list, show, snapshot, restore, move, failover, rename, remove",
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list volumes with their node and instances",
@@ -45,7 +45,7 @@ func (u commands) volumeCommand() *cli.Command {
 				Flags:  []cli.Flag{ui.YesFlag(), ui.ReasonFlag()},
 				Action: connect.Action(u.volumeRename),
 			},
-			u.volumeSnapshotCommand(), u.volumeRestoreCommand(), u.volumeMoveCommand(),
+			u.volumeSnapshotCommand(), u.volumeRestoreCommand(), u.volumeMoveCommand(), u.volumeFailoverCommand(),
 		},
 	}
 }
@@ -65,7 +65,7 @@ func (u commands) volumeList(c *cli.Context, api *client.Client) error {
 }
 
 func (u commands) volumeTable(items []core.VolumeView) error {
-	t := table.New("VOLUME", "NODE", "DIRECTORY", "USED BY", "SINCE")
+	t := table.New("VOLUME", "NODE", "DIRECTORY", "USED BY", "SINCE", "COPIES")
 	for i := range items {
 		v := &items[i]
 		node := v.Volume.Node
@@ -76,7 +76,7 @@ func (u commands) volumeTable(items []core.VolumeView) error {
 		if directory == "" {
 			directory = "managed by instar"
 		}
-		t.Row(v.Volume.ID(), node, directory, table.List(v.Instances), table.Ago(v.Volume.Created))
+		t.Row(v.Volume.ID(), node, directory, table.List(v.Instances), table.Ago(v.Volume.Created), copiesCell(v))
 	}
 	if err := t.Write(u.Out, u.Style); err != nil {
 		return err
@@ -143,6 +143,7 @@ func (u commands) volumeShow(c *cli.Context, api *client.Client, service, name s
 			return err
 		}
 		u.saySnapshots(&v)
+		u.sayCopies(&v)
 		return nil
 	})
 }

@@ -125,10 +125,16 @@ func leftOfMove(ctx context.Context, api *client.Client, move *core.VolumeMove) 
 
 // moveText describes a move in its current state.
 func moveText(m *core.VolumeMove) string {
+	if m.Failover != nil {
+		return failoverText(m)
+	}
 	switch m.State {
 	case core.VolumeWaiting:
 		if m.Awaits != "" {
 			return "the move to " + m.To + " waits for the end of " + m.Awaits
+		}
+		if m.Progress.Total == 0 {
+			return "the data is copied to " + m.To
 		}
 		return fmt.Sprintf("%s of %s copied to %s", table.Size(m.Progress.Copied), table.Size(m.Progress.Total), m.To)
 	case core.VolumeReady:

@@ -1,0 +1,69 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/fence"
+	"github.com/instarhq/instar/core/node/replica"
+	"github.com/instarhq/instar/core/node/volumecopy"
+	"github.com/instarhq/instar/core/platform/datadir"
+	"github.com/instarhq/instar/core/platform/guard"
+	"github.com/instarhq/instar/core/platform/mesh"
+	"github.com/instarhq/instar/core/platform/volumedir"
+)
+
+// startFences renews the deadlines of guarded instances. It starts early, because after a crash they are near.
+func (d *Daemon) startFences(context.Context) error {
+	d.fences = &fence.Renewer{
+		Node: d.cfg.Node, State: d.state, Current: d.current,
+		Guards: guard.Fences{Dir: d.dir.File(datadir.Fences), Logger: d.log.Named("fence")},
+	}
+	d.background("fences", d.fences.Run)
+	return nil
+}
+
+// leaveFences gives guarded instances the time for a restart of the daemon.
+func (d *Daemon) leaveFences() {
+	if d.fences == nil {
+		return
+	}
+	if err := d.fences.Leave(d.ctx); err != nil {
+		d.log.Warn(`instances with failover = "auto" get no extra time, and are killed unless instard returns at once`,
+			"error", err)
+	}
+}
+
+// startVolumeCopies answers the nodes that fetch volumes from this one, and keeps its copies of theirs.
+func (d *Daemon) startVolumeCopies(context.Context) error {
+	dir, logger := volumedir.Dir(d.volumesConfig().Dir), d.log.Named("volumes")
+	d.volumes = &volumecopy.Exchange{
+		Node: d.cfg.Node, Dir: dir, State: d.state, Current: d.current, Layer: d.mesh.Protocol(mesh.Volume), Logger: logger,
+	}
+	d.replicas = replica.New(replica.Config{
+		Node: d.cfg.Node, Dir: dir, State: d.state, Current: d.current, Dial: d.volumes.DialReplicas,
+		Agent: d.managingAgent, Bandwidth: d.cfg.VolumeBandwidth, Logger: logger,
+	})
+	d.volumes.Replicas = d.replicas.Serve
+	d.features.Volumes.Disks, d.features.Volumes.Holders = d.volumes, d.replicas // the API starts later
+	d.background("transfers of volumes", d.volumes.Run)
+	d.background("copies of volumes", func(ctx context.Context) error { return d.state.RunUnfrozen(ctx, d.replicas.Run) })
+	return nil
+}
+
+func (d *Daemon) managingAgent() (replica.Agent, error) {
+	a := d.beats.agent.Load()
+	if a == nil || !a.IsManaging() {
+		return nil, errors.New("instard is starting")
+	}
+	return a, nil
+}
+
+// heldCopies describes the copies of volumes on this node.
+func (d *Daemon) heldCopies() []core.VolumeReplicaView {
+	if d.replicas == nil {
+		return nil
+	}
+	return d.replicas.Held()
+}

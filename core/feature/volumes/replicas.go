@@ -1,0 +1,171 @@
+package volumes
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/core/state/loop"
+)
+
+// keepCopies places the copies of volumes, and begins and advances failovers. It returns when the next fence is
+// complete; 0: none waits.
+func (c *controller) keepCopies(ctx context.Context, due loop.Due) (time.Duration, error) {
+	for service := range c.dueReplicated(due) {
+		for _, do := range []func(*step){(*step).placeReplicas, (*step).leaveNode} {
+			if err := c.update(ctx, service, do); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return c.advanceFailovers(ctx)
+}
+
+// dueReplicated returns the services that have or need copies, and that a round must check.
+func (c *controller) dueReplicated(due loop.Due) map[string]bool {
+	view, all, names := c.State.View(), map[string]bool{}, map[string]bool{}
+	for _, g := range state.AllReplicated(view) {
+		all[g.Service] = true
+	}
+	for _, replica := range state.VolumeReplicas.All(view) {
+		all[replica.Service] = true
+	}
+	if due.All || len(all) == 0 || slices.ContainsFunc(due.Changes, isAboutNode) {
+		return all
+	}
+	for _, change := range due.Changes {
+		for _, service := range state.VolumeGroup(view, change.Service) {
+			if all[service] {
+				names[service] = true
+			}
+		}
+	}
+	return names
+}
+
+// placeReplicas gives the volumes of a service the copies that it declares.
+func (s *step) placeReplicas() {
+	g, _ := state.ReplicatedOf(s.tx, s.service)
+	if g.Service != s.service {
+		s.dropReplicas()
+		return
+	}
+	isSilent := isSilent(s.tx, g.Node)
+	var replicas []core.VolumeReplica
+	for _, replica := range replicasOf(s.tx, s.service) {
+		if replica.Node == g.Node || state.IsRemoved(s.tx, replica.Node) || state.Nodes.Seq(s.tx, replica.Node) == 0 {
+			s.deleteReplica(&replica)
+			continue
+		}
+		s.acceptState(&replica)
+		s.followSource(&replica, &g, isSilent)
+		replicas = append(replicas, replica)
+	}
+	move, _ := state.VolumeMoveOf(s.tx, s.service)
+	if !isSilent && !move.IsActive() { // else no copy could be filled, or a switch may need one
+		s.replaceReplicas(&g, replicas)
+	}
+}
+
+// acceptState stores the state that the node of a copy has reported.
+func (s *step) acceptState(replica *core.VolumeReplica) {
+	reported := state.TakeReplicaReport(s.tx, replica)
+	if reported != replica.State {
+		replica.State = reported
+		state.VolumeReplicas.Put(s.tx, replica.ID(), *replica)
+		s.tx.Describe(core.VerbVolumeCopies, "the copy on "+replica.Node+" is "+string(reported))
+	}
+}
+
+// followSource tells a copy where the volumes are, and since when that node is silent.
+func (s *step) followSource(replica *core.VolumeReplica, g *state.Replicated, isSilent bool) {
+	if replica.Source == g.Node && slices.Equal(replica.Volumes, g.Volumes) && isSilent != replica.Silent.IsZero() {
+		return
+	}
+	if !core.HasAllVolumes(replica.Volumes, g.Volumes) {
+		replica.State = core.ReplicaEmpty
+	}
+	switch {
+	case !isSilent:
+		replica.Silent = time.Time{}
+	case replica.Silent.IsZero() || replica.Source != g.Node:
+		replica.Silent = s.now
+	}
+	replica.Source, replica.Volumes = g.Node, g.Volumes
+	state.VolumeReplicas.Put(s.tx, replica.ID(), *replica)
+	s.tx.Describe(core.VerbVolumeCopies, "the volumes or their node have changed")
+}
+
+// replaceReplicas adds copies until enough are on suitable nodes. The others stay until those are current.
+func (s *step) replaceReplicas(g *state.Replicated, replicas []core.VolumeReplica) {
+	var kept, surplus []core.VolumeReplica
+	var nodes []string
+	for _, best := range []core.ReplicaState{core.ReplicaCurrent, core.ReplicaBehind, core.ReplicaEmpty} {
+		for _, replica := range replicas {
+			switch {
+			case replica.State != best:
+				continue
+			case len(kept) < g.Copies-1 && planning.SuitsCopy(s.tx, g, replica.Node):
+				kept = append(kept, replica)
+			default:
+				surplus = append(surplus, replica)
+			}
+			nodes = append(nodes, replica.Node)
+		}
+	}
+	for len(kept) < g.Copies-1 {
+		node, err := planning.Move{Service: g.Service, From: g.Node, Except: nodes}.Target(s.tx)
+		if err != nil {
+			return // the status says why
+		}
+		replica := core.VolumeReplica{
+			Format: core.Format, Service: g.Service, Node: node, Source: g.Node, Volumes: g.Volumes, State: core.ReplicaEmpty,
+		}
+		kept, nodes = append(kept, replica), append(nodes, node)
+		state.VolumeReplicas.Put(s.tx, replica.ID(), replica)
+		s.tx.Describe(core.VerbVolumeCopies, "copies are on "+strings.Join(nodes, ", "))
+	}
+	areCurrent := !slices.ContainsFunc(kept, func(r core.VolumeReplica) bool { return r.State != core.ReplicaCurrent })
+	if !areCurrent {
+		return
+	}
+	for i := range surplus {
+		s.deleteReplica(&surplus[i])
+	}
+}
+
+// dropReplicas deletes the copies of a service that declares none. While the node of the volumes is silent they stay,
+// because they may be all that is left.
+func (s *step) dropReplicas() {
+	for _, replica := range replicasOf(s.tx, s.service) {
+		isWanted := func(name core.VolumeName) bool {
+			vol, _ := state.Volumes.Get(s.tx, name.ID())
+			return vol.Exists() && vol.Number == name.Number
+		}
+		if !isSilent(s.tx, replica.Source) || !slices.ContainsFunc(replica.Volumes, isWanted) {
+			s.deleteReplica(&replica)
+		}
+	}
+}
+
+func (s *step) deleteReplica(replica *core.VolumeReplica) {
+	state.TakeReplicaReport(s.tx, replica)
+	state.VolumeReplicas.Delete(s.tx, replica.ID())
+	s.tx.Describe(core.VerbVolumeCopies, "the copy on "+replica.Node+" is not needed any more")
+}
+
+// replicasOf returns the copies of a service as they are stored.
+func replicasOf(r state.Reader, service string) (all []core.VolumeReplica) {
+	for _, replica := range state.VolumeReplicas.By(r, state.ByService, service) {
+		all = append(all, replica)
+	}
+	return all
+}
+
+func isSilent(r state.Reader, node string) bool {
+	return state.WhyUnavailable(r, node, core.NodeUnreachable) != ""
+}

@@ -1,0 +1,136 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumecopy"
+)
+
+// requestTimeout limits a connect, the wait for a request, and that for the store.
+const requestTimeout = 10 * time.Second
+
+// question is what a connection is for.
+type question string
+
+const (
+	askAge     question = "age"     // any member, of a holder
+	askCapture question = "capture" // begins a round
+	askData    question = "data"    // of one volume; the stream of btrfs or package transfer follows the answer
+	askEnd     question = "end"     // whether the data of the round has stayed unchanged
+)
+
+// The methods of a round.
+const (
+	byRsync = "rsync"
+	byBtrfs = "btrfs"
+)
+
+// request begins each connection.
+type request struct {
+	Ask     question          `json:"ask"`
+	Service string            `json:"service"`
+	Volumes []core.VolumeName `json:"volumes,omitempty"` // as the holder knows them
+	Round   string            `json:"round,omitempty"`   // the holder chooses it
+	Btrfs   bool              `json:"btrfs,omitempty"`   // the holder can receive snapshots
+	Parent  string            `json:"parent,omitempty"`  // the round whose snapshots it has
+	Volume  int               `json:"volume,omitempty"`  // for askData: an index of Volumes
+}
+
+type answer struct {
+	Refusal string                 `json:"refusal,omitempty"`
+	View    core.VolumeReplicaView `json:"view,omitzero"`
+	Method  string                 `json:"method,omitempty"`
+	After   time.Duration          `json:"after,omitempty"` // from the request to the instant of the data, at least
+	Bytes   []int64                `json:"bytes,omitempty"` // of each volume; 0 for the differences to Parent
+}
+
+// open sends a request, and returns the connection after the answer. It is closed when ctx ends.
+func (n *Node) open(ctx context.Context, node string, asked *request) (conn net.Conn, got answer, err error) {
+	dialing, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	conn, err = n.cfg.Dial(dialing, node)
+	if err != nil {
+		return nil, got, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	err = volumecopy.Write(conn, asked)
+	if err == nil {
+		got, err = volumecopy.Read[answer](conn)
+	}
+	if err == nil && got.Refusal != "" {
+		err = errors.New(got.Refusal)
+	}
+	if err != nil {
+		_ = conn.Close()
+		return conn, got, fmt.Errorf("node %s: %w", node, cmp.Or(ctx.Err(), err))
+	}
+	return conn, got, nil
+}
+
+// ask is open for a request that needs only its answer.
+func (n *Node) ask(ctx context.Context, node string, asked *request) (answer, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	_, got, err := n.open(ctx, node, asked)
+	return got, err
+}
+
+// bandwidth limits what all rounds of a node send together, and what they receive. The zero value has no limit.
+type bandwidth struct{ sent, received *rate.Limiter }
+
+// burst is the most that passes at once.
+const burst = 64 << 10
+
+func newBandwidth(bytesPerSecond int64) bandwidth {
+	if bytesPerSecond == 0 {
+		return bandwidth{}
+	}
+	limit := rate.Limit(bytesPerSecond)
+	return bandwidth{sent: rate.NewLimiter(limit, burst), received: rate.NewLimiter(limit, burst)}
+}
+
+// limit returns a connection for the data of a copy. During a move to that copy it has no limit, because clients wait.
+func (n *Node) limit(ctx context.Context, conn net.Conn, replica *core.VolumeReplica) net.Conn {
+	if n.bandwidth == (bandwidth{}) {
+		return conn
+	}
+	wait := func(l *rate.Limiter, bytes int) {
+		if !isMovingTo(n.cfg.State.View(), replica) {
+			_ = l.WaitN(ctx, bytes) // the connection ends with ctx
+		}
+	}
+	return &limitedConn{Conn: conn, bandwidth: n.bandwidth, wait: wait}
+}
+
+type limitedConn struct {
+	net.Conn
+	bandwidth
+	wait func(l *rate.Limiter, bytes int)
+}
+
+func (c *limitedConn) Read(buffer []byte) (int, error) {
+	n, err := c.Conn.Read(buffer[:min(len(buffer), burst)])
+	c.wait(c.received, n)
+	return n, err
+}
+
+func (c *limitedConn) Write(data []byte) (written int, err error) {
+	for part := range slices.Chunk(data, burst) {
+		c.wait(c.sent, len(part))
+		n, err := c.Conn.Write(part)
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}

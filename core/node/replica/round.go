@@ -1,0 +1,164 @@
+package replica
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http/httputil"
+	"time"
+
+	"github.com/instarhq/instar/core/platform/btrfs"
+	"github.com/instarhq/instar/core/platform/transfer"
+	"github.com/instarhq/instar/core/platform/volumedir"
+)
+
+// The two slots in which rsync writes in turn. A snapshot of btrfs has the name of its round.
+const (
+	slotA = "a"
+	slotB = "b"
+)
+
+// maxFailures is how often btrfs may refuse a stream. Then the holder asks for all data instead of the differences,
+// and after as many further failures for rsync.
+const maxFailures = 3
+
+// pull runs one round, and returns the new whole copy. It never writes to the slot of the old one.
+func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.Held, error) {
+	asked, err := h.prepare(ctx, before)
+	if err != nil {
+		return volumedir.Held{}, err
+	}
+	began := time.Now()
+	got, err := h.ask(ctx, h.replica.Source, &asked)
+	if err == nil && len(got.Bytes) != len(asked.Volumes) {
+		err = errors.New("the source has captured other volumes")
+	}
+	if err != nil {
+		return volumedir.Held{}, err
+	}
+	next := volumedir.Held{
+		Service: asked.Service, Volumes: asked.Volumes, Slot: slotA, Taken: began.Add(got.After), Method: got.Method,
+	}
+	if got.Method == byBtrfs {
+		next.Slot = asked.Round
+	} else if before.Slot == slotA {
+		next.Slot = slotB
+	}
+	for i, v := range asked.Volumes {
+		asked.Ask, asked.Volume = askData, i
+		if err := h.pullVolume(ctx, &asked, before.Slot, &next, got.Bytes[i]); err != nil {
+			return volumedir.Held{}, fmt.Errorf("volume %s: %w", v.ID(), err)
+		}
+	}
+	asked.Ask = askEnd
+	_, err = h.ask(ctx, h.replica.Source, &asked)
+	if err != nil {
+		return volumedir.Held{}, err
+	}
+	if got.Method == byBtrfs {
+		h.failures = 0
+	}
+	err = h.cfg.Dir.WriteHeld(&next)
+	if err != nil && h.cfg.Dir.ReadHeld(next.Service).Slot != next.Slot { // the file decides which slot is whole
+		return volumedir.Held{}, err
+	}
+	return next, nil
+}
+
+// prepare creates the directories, and returns the request that begins a round.
+func (h *holder) prepare(ctx context.Context, before *volumedir.Held) (request, error) {
+	dir := h.cfg.Dir
+	asked := request{
+		Ask: askCapture, Service: h.replica.Service, Volumes: h.replica.Volumes, Round: rand.Text(),
+		Btrfs: h.failures < 2*maxFailures,
+	}
+	if before.Method == byBtrfs && h.failures < maxFailures && dir.Holds(before, asked.Volumes) {
+		asked.Parent = before.Slot
+	}
+	for _, v := range asked.Volumes {
+		slots := dir.ReplicaSlots(v)
+		err := dir.Prepare(v.Service, v.Name)
+		if err == nil {
+			err = slots.KeepOnly(ctx, before.Slot, slotA, slotB)
+		}
+		if err == nil {
+			err = slots.CheckRoom(0) // the source need not freeze its programs for a full disk
+		}
+		if err != nil {
+			return asked, err
+		}
+		asked.Btrfs = asked.Btrfs && btrfs.IsUsable(string(slots))
+	}
+	return asked, nil
+}
+
+// pullVolume writes one volume into the slot of next, and syncs it.
+func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, next *volumedir.Held, size int64) error {
+	slots := h.cfg.Dir.ReplicaSlots(asked.Volumes[asked.Volume])
+	to := slots.Path(next.Slot)
+	has, err := volumedir.Size(to)
+	err = errors.Join(err, slots.KeepOnly(ctx, whole, next.Slot), slots.CheckRoom(max(0, size-has)))
+	if err != nil {
+		return err
+	}
+	dial := func(ctx context.Context) (net.Conn, error) {
+		conn, _, err := h.open(ctx, h.replica.Source, asked)
+		if err != nil {
+			return nil, err
+		}
+		return h.limit(ctx, conn, &h.replica), nil
+	}
+	if next.Method == byBtrfs {
+		clear(h.marks)
+		conn, err := dial(ctx)
+		if err != nil {
+			return err
+		}
+		err = transfer.LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
+			return h.receive(ctx, conn, slots)
+		})
+		return errors.Join(err, slots.Sync())
+	}
+	// Each directory has its own mark, so the list of changed files reaches back two rounds.
+	since := h.marks[to]
+	delete(h.marks, to) // an interrupted transfer leaves a directory that matches no mark
+	if !slots.Has(next.Slot) && slots.Has(whole) {
+		since = h.marks[slots.Path(whole)]
+		if err := slots.Copy(ctx, whole, next.Slot); err != nil {
+			return err
+		}
+	}
+	mark, err := transfer.PullBlocks(ctx, dial, to, since)
+	if err == nil {
+		h.marks[to] = mark
+	}
+	return err
+}
+
+// receive reads a stream of btrfs. It comes in chunks, so that one without its end is an error.
+func (h *holder) receive(ctx context.Context, conn net.Conn, slots volumedir.Slots) error {
+	defer func() { _ = conn.Close() }()
+	stream := &checkedReader{Reader: httputil.NewChunkedReader(conn)}
+	err := btrfs.Receive(ctx, stream, string(slots))
+	switch {
+	case stream.end != nil && !errors.Is(stream.end, io.EOF):
+		return fmt.Errorf("the stream from node %s has broken: %w", h.replica.Source, stream.end)
+	case err != nil:
+		h.failures++
+	}
+	return err
+}
+
+// checkedReader remembers how a stream has ended.
+type checkedReader struct {
+	io.Reader
+	end error
+}
+
+func (r *checkedReader) Read(buffer []byte) (n int, err error) {
+	n, r.end = r.Reader.Read(buffer)
+	return n, r.end
+}

@@ -1,0 +1,164 @@
+package replica
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http/httputil"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/volumecopy"
+	"github.com/instarhq/instar/core/platform/btrfs"
+	"github.com/instarhq/instar/core/platform/transfer"
+	"github.com/instarhq/instar/core/platform/volumedir"
+	"github.com/instarhq/instar/core/state"
+	"github.com/instarhq/instar/sdk/kit/retry"
+)
+
+const (
+	// mirrorSlot is the slot of a mirror. Each holder has its own, so that a slow one delays no other.
+	mirrorSlot = "files"
+	// pausesApart is the least time between two freezes, in lengths of the first. It limits what copies cost.
+	pausesApart = 10
+	// longPass is the duration of a pass ahead after which a second one follows, so that less is left for the freeze.
+	longPass = 10 * time.Second
+)
+
+// roundName matches the name of a round, which becomes that of a directory.
+var roundName = regexp.MustCompile(`^[A-Z2-7]{26,64}$`)
+
+// source captures the volumes of one service for its holders.
+type source struct {
+	capturing sync.Mutex // guards the following two fields
+	notBefore time.Time  // of the next freeze
+	mirrors   map[volumedir.Slots]*volumedir.Mirror
+
+	captures map[string]capture // the last one of each holder; guarded by Node.mu
+}
+
+// capture is one instant of all volumes.
+type capture struct {
+	round, method string
+	parent        string // the round of which both nodes have snapshots; empty: none
+	taken         time.Time
+	bytes         []int64
+}
+
+func (c *capture) slot() string {
+	if c.method == byRsync {
+		return mirrorSlot
+	}
+	return c.round
+}
+
+func (n *Node) sourceOf(service string) *source {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.sources[service] == nil {
+		n.sources[service] = &source{mirrors: map[volumedir.Slots]*volumedir.Mirror{}, captures: map[string]capture{}}
+	}
+	return n.sources[service]
+}
+
+// Serve answers one connection of a member. The peer gets only the data of which the store says that it holds a copy.
+func (n *Node) Serve(ctx context.Context, conn net.Conn, peer string) error {
+	_ = conn.SetReadDeadline(time.Now().Add(requestTimeout)) // on a closed connection, the read fails
+	asked, err := volumecopy.Read[request](conn)
+	if err != nil {
+		return err
+	}
+	_ = conn.SetReadDeadline(time.Time{})
+	if asked.Ask == askAge {
+		got := answer{Refusal: "it does not keep the copy at this moment"}
+		h := n.holderOf(asked.Service)
+		if h != nil {
+			got = answer{View: h.describe()}
+		}
+		return volumecopy.Write(conn, got)
+	}
+	began := time.Now()
+	replica, _ := state.VolumeReplicas.Get(n.cfg.State.View(), core.VolumeReplicaID(asked.Service, peer))
+	c, err := n.findCapture(ctx, &replica, &asked)
+	if err != nil {
+		return volumecopy.Write(conn, answer{Refusal: fmt.Sprintf("%.1000s", err)}) // the holder reports it
+	}
+	err = volumecopy.Write(conn, answer{Method: c.method, After: c.taken.Sub(began), Bytes: c.bytes})
+	if err != nil || asked.Ask != askData {
+		return err
+	}
+	return c.send(ctx, n.limit(ctx, conn, &replica), n.cfg.Dir.MirrorSlots(replica.Volumes[asked.Volume], peer))
+}
+
+// findCapture returns the capture of a request's round. For askCapture it makes one.
+func (n *Node) findCapture(ctx context.Context, replica *core.VolumeReplica, asked *request) (capture, error) {
+	view := n.cfg.State.View()
+	switch {
+	case replica.Source != n.cfg.Node || !slices.Equal(replica.Volumes, asked.Volumes) || !isAtSource(view, replica):
+		return capture{}, errors.New("it knows no such copy of its volumes")
+	case !roundName.MatchString(asked.Round), asked.Parent != "" && !roundName.MatchString(asked.Parent),
+		asked.Volume < 0, asked.Volume >= len(asked.Volumes):
+		return capture{}, errors.New("the request is not valid")
+	case state.IsFrozen(view):
+		return capture{}, state.CheckNotFrozen(view)
+	}
+	s := n.sourceOf(replica.Service)
+	if asked.Ask == askCapture {
+		return n.capture(ctx, s, replica, asked)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	c := s.captures[replica.Node]
+	isDeleted := func(v core.VolumeName) bool { return !n.cfg.Dir.MirrorSlots(v, replica.Node).Has(c.slot()) }
+	if c.round != asked.Round || slices.ContainsFunc(replica.Volumes, isDeleted) {
+		return c, errors.New("the data of this round has been replaced")
+	}
+	return c, nil
+}
+
+// capture captures the volumes for one holder, and ends its previous round.
+func (n *Node) capture(ctx context.Context, s *source, replica *core.VolumeReplica, asked *request) (capture, error) {
+	s.capturing.Lock()
+	defer s.capturing.Unlock()
+	publish := func(c capture) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		s.captures[replica.Node] = c
+	}
+	publish(capture{})
+	for time.Now().Before(s.notBefore) && !isMovingTo(n.cfg.State.View(), replica) {
+		if err := retry.Pause(ctx, 50*time.Millisecond); err != nil {
+			return capture{}, err
+		}
+	}
+	job := &captureJob{Node: n, source: s, replica: replica, result: capture{round: asked.Round}}
+	if err := job.run(ctx, asked); err != nil {
+		return capture{}, err
+	}
+	publish(job.result)
+	return job.result, nil
+}
+
+// send sends one volume of a capture.
+func (c *capture) send(ctx context.Context, conn net.Conn, slots volumedir.Slots) error {
+	if c.method == byRsync {
+		return transfer.Serve(ctx, conn, slots.Path(mirrorSlot))
+	}
+	parent := ""
+	if c.parent != "" {
+		parent = slots.Path(c.parent)
+	}
+	return transfer.LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
+		buffer := bufio.NewWriterSize(conn, burst)
+		stream := httputil.NewChunkedWriter(buffer)
+		if err := btrfs.Send(ctx, stream, slots.Path(c.round), parent); err != nil {
+			return err
+		}
+		return errors.Join(stream.Close(), buffer.Flush())
+	})
+}

@@ -1,0 +1,247 @@
+package volumedir
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/btrfs"
+	"github.com/instarhq/instar/sdk/kit/durable"
+)
+
+const (
+	heldDir      = ".replicas"
+	replicaDir   = ".replica"
+	mirrorPrefix = ".mirror-"
+)
+
+// Held describes the whole copy that a node has of the volumes of a service and its group. One file decides for all
+// volumes, so they always have the same instant.
+type Held struct {
+	Service string            `json:"service"`
+	Volumes []core.VolumeName `json:"volumes"`
+	Slot    string            `json:"slot"`  // the directory in each volume's Slots
+	Taken   time.Time         `json:"taken"` // by this node's clock; the data is not older
+	Method  string            `json:"method"`
+	Move    string            `json:"move,omitempty"` // that may make the volumes out of it
+}
+
+// Slots is a private directory with versions of one volume: directories, or read-only snapshots of btrfs.
+type Slots string
+
+// ReplicaSlots returns the place for the copy of another node's volume. It is on the file system that the volume would
+// have here.
+func (d Dir) ReplicaSlots(v core.VolumeName) Slots {
+	return Slots(filepath.Join(string(d), v.Service, v.Name, replicaDir))
+}
+
+// MirrorSlots returns the place for the versions of a volume that this node sends to another one.
+func (d Dir) MirrorSlots(v core.VolumeName, peer string) Slots {
+	return Slots(filepath.Join(string(d), v.Service, v.Name, mirrorPrefix+peer))
+}
+
+// AllSlots returns the ReplicaSlots and MirrorSlots that exist.
+func (d Dir) AllSlots() (all []Slots) {
+	for _, name := range []string{replicaDir, mirrorPrefix + "*"} {
+		paths, _ := filepath.Glob(filepath.Join(string(d), "[^.]*", "*", name)) // the pattern is valid
+		for _, path := range paths {
+			all = append(all, Slots(path))
+		}
+	}
+	return all
+}
+
+// Path returns the directory of a slot.
+func (s Slots) Path(slot string) string { return filepath.Join(string(s), slot) }
+
+// Has reports whether a slot exists.
+func (s Slots) Has(slot string) bool { return slot != "" && isPresent(s.Path(slot)) }
+
+// KeepOnly creates the directory if it is missing, and deletes all other slots.
+func (s Slots) KeepOnly(ctx context.Context, slots ...string) error {
+	if err := makeDirectory(string(s), 0o700); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(string(s))
+	for _, entry := range entries {
+		switch path := s.Path(entry.Name()); {
+		case slices.Contains(slots, entry.Name()):
+		case btrfs.IsSubvolume(path):
+			err = errors.Join(err, btrfs.Delete(ctx, path))
+		default:
+			err = errors.Join(err, durable.RemoveTree(path))
+		}
+	}
+	return err
+}
+
+// Delete deletes the directory with all slots. It renames it first, so that no round reads a part of it.
+func (s Slots) Delete(ctx context.Context) error {
+	trash := filepath.Join(filepath.Dir(string(s)), mirrorPrefix+".deleted-"+rand.Text()) // AllSlots finds it again
+	if err := os.Rename(string(s), trash); err != nil {
+		return err
+	}
+	return errors.Join(Slots(trash).KeepOnly(ctx), os.Remove(trash))
+}
+
+// Copy creates a slot from another one.
+func (s Slots) Copy(ctx context.Context, from, to string) error {
+	_, err := copyTree(ctx, s.Path(from), s.Path(to), false)
+	return err
+}
+
+// CheckRoom returns an error if the file system has too little free space for more bytes.
+func (s Slots) CheckRoom(needs int64) error { return checkRoom(string(s), needs) }
+
+// Sync writes all slots to the disk.
+func (s Slots) Sync() error { return syncAll(string(s)) }
+
+func (d Dir) heldFile(service string) string {
+	return filepath.Join(string(d), heldDir, service+".json")
+}
+
+// ReadHeld returns the description of a service's copy; the zero value: there is no whole one.
+func (d Dir) ReadHeld(service string) (h Held) {
+	if durable.ReadJSON(d.heldFile(service), &h) != nil {
+		return Held{}
+	}
+	return h
+}
+
+// AllHeld returns the descriptions of all copies.
+func (d Dir) AllHeld() (all []Held) {
+	paths, _ := filepath.Glob(d.heldFile("*")) // the pattern is valid
+	for _, path := range paths {
+		service := strings.TrimSuffix(filepath.Base(path), ".json")
+		h := d.ReadHeld(service)
+		h.Service = service
+		all = append(all, h)
+	}
+	return all
+}
+
+// WriteHeld declares a slot as the whole one. Its data must be on the disk.
+func (d Dir) WriteHeld(h *Held) error {
+	data, err := json.Marshal(h)
+	if err == nil {
+		err = d.makeDirectories(0o700, heldDir)
+	}
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(d.heldFile(h.Service), data, 0o600)
+}
+
+// ForgetHeld deletes the description of a copy. Call it before the data is deleted.
+func (d Dir) ForgetHeld(service string) error {
+	return errors.Join(os.Remove(d.heldFile(service)), durable.SyncDir(filepath.Join(string(d), heldDir)))
+}
+
+// Holds reports whether a copy has the data of all the given volumes.
+func (d Dir) Holds(h *Held, volumes []core.VolumeName) bool {
+	isMissing := func(v core.VolumeName) bool { return !d.ReplicaSlots(v).Has(h.Slot) }
+	return h.Slot != "" && core.HasAllVolumes(h.Volumes, volumes) && !slices.ContainsFunc(volumes, isMissing)
+}
+
+// promote makes a volume out of the copy that was reserved for its move. It does nothing without one.
+func (d Dir) promote(v *core.Volume) error {
+	former := core.VolumeName{Service: v.Service, Name: v.Name, Number: v.Number - 1}
+	for _, h := range d.AllHeld() {
+		if h.Move != v.Arrives || !d.Holds(&h, []core.VolumeName{former}) {
+			continue
+		}
+		from, to := d.ReplicaSlots(former).Path(h.Slot), d.Volume(v.Service, v.Name, v.Number)
+		switch {
+		case isPresent(to): // it was vacant when the copy was reserved, so this is done
+			return nil
+		case btrfs.IsSubvolume(from):
+			return btrfs.Clone(context.Background(), from, to)
+		}
+		return durable.Rename(from, to)
+	}
+	return nil
+}
+
+// Abandon turns the directories that a failover has left into their snapshot. It can be repeated after a crash.
+func (d Dir) Abandon(ctx context.Context, s *core.VolumeSnapshot) ([]core.VolumeCopy, error) {
+	whole, _ := d.snapshotPaths(s.Service, s.Name)
+	if err := d.prepareSnapshots(s.Service, s.Name); err != nil {
+		return nil, err
+	}
+	for _, v := range s.Volumes {
+		to := filepath.Join(whole, v.Name)
+		if isPresent(to) {
+			continue
+		}
+		if err := moveTree(ctx, d.Volume(s.Service, v.Name, v.Number), to); err != nil {
+			return nil, err
+		}
+	}
+	if err := d.DeleteAbandoned(s); err != nil {
+		return nil, err
+	}
+	return d.measureSnapshot(s)
+}
+
+// moveTree renames a directory. Between file systems, or from a link, it copies instead. to exists only when it is
+// complete.
+func moveTree(ctx context.Context, from, to string) error {
+	path, err := Existing(from)
+	if err != nil {
+		return err
+	}
+	if checkReplaceable(from) == nil && durable.Rename(from, to) == nil {
+		return nil
+	}
+	partial := to + ".partial"
+	err = durable.RemoveTree(partial)
+	if err == nil {
+		_, err = copyTree(ctx, path, partial, false)
+	}
+	if err == nil {
+		err = syncAll(partial)
+	}
+	if err != nil {
+		return errors.Join(err, durable.RemoveTree(partial))
+	}
+	return durable.Rename(partial, to)
+}
+
+// DeleteAbandoned deletes the directories that a failover has left, unless they are in their snapshot.
+func (d Dir) DeleteAbandoned(s *core.VolumeSnapshot) (err error) {
+	for _, v := range s.Volumes {
+		err = errors.Join(err, durable.RemoveTree(d.Volume(s.Service, v.Name, v.Number)))
+	}
+	return err
+}
+
+// MakeSubvolume replaces the directory of a volume on btrfs by a subvolume with the same files, which share their
+// blocks. Elsewhere it does nothing. No program may use the volume.
+func MakeSubvolume(ctx context.Context, dir string) error {
+	info, err := os.Lstat(dir)
+	if err != nil || info.Mode()&fs.ModeSymlink != 0 || !btrfs.IsUsable(dir) || btrfs.IsSubvolume(dir) {
+		return err
+	}
+	staging := filepath.Join(filepath.Dir(dir), restorePrefix+"subvolume") // DeletePartial finds it after a crash
+	err = errors.Join(durable.RemoveTree(staging), btrfs.Create(ctx, staging))
+	if err == nil {
+		err = new(refresher).refreshTree(ctx, dir, staging)
+	}
+	if err == nil {
+		err = syncAll(staging)
+	}
+	if err == nil { // not replaceDirectory, whose second way is not atomic
+		err = unix.Renameat2(unix.AT_FDCWD, staging, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
+	}
+	return errors.Join(err, syncAll(dir), durable.RemoveTree(staging))
+}
