@@ -42,6 +42,7 @@ func (d *Driver) convergeOnce(ctx context.Context) error {
 	}
 	settled := t.known.worker // the worker that had this process's map
 	t.forgetKnown()           // compare everything with the files and with HAProxy
+	d.startAccessLog(t)
 	err = d.updateUsers(t)
 	if err != nil {
 		return err

@@ -45,6 +45,9 @@ type Driver struct {
 
 	requests    requests
 	needsReload atomic.Bool // HAProxy has listeners or backends that the state no longer has
+
+	isLogging bool // the access log is received; guarded by the lock of the store
+	warnOfLog sync.Once
 }
 
 // Option changes how a driver is made.
@@ -91,6 +94,9 @@ func (d *Driver) Configure(ctx context.Context, req sdk.ConfigureRequest) error 
 	}
 	sum := sha256.Sum256([]byte(req.StateDir))
 	t.settings.Token = hex.EncodeToString(sum[:4])
+	if t.AccessLog != "" {
+		t.settings.LogAddress = findLogAddress(t.settings.Token)
+	}
 	t.settings.DualStack = hasIPv6()
 	t.turns = make(chan struct{}, maxExchanges)
 	t.renderer = layout.NewRenderer(t.settings, storedOptions)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/haproxy/layout"
 	"github.com/instarhq/instar/plugins/traffic/trusted"
 	"github.com/instarhq/instar/sdk"
@@ -62,6 +63,7 @@ var targetSchema = sdk.Schema{
 		Name: "connect_timeout", Type: cty.String, Default: cty.StringVal("2s"),
 		Doc: "How long connecting to an instance, or a check of it, may take.",
 	},
+	accesslog.Attribute,
 	{
 		Name: "read_header_timeout", Type: cty.String, Default: cty.StringVal("10s"),
 		Doc: "How long a client may take to send the headers of a request.",
@@ -105,6 +107,7 @@ type target struct {
 	Directory         string            `json:"directory"`
 	Binds             map[string]string `json:"binds"`
 	TrustedProxies    []string          `json:"trusted_proxies"`
+	AccessLog         string            `json:"access_log"`
 	ReloadCommand     []string          `json:"reload_command"`
 	Slots             int               `json:"slots"`
 	Pools             int               `json:"pools"`
@@ -155,7 +158,10 @@ func decodeTarget(config json.RawMessage) (*target, error) {
 		}
 		t.settings.Binds[address] = strings.TrimSpace(parameters)
 	}
-	var err error
+	err := accesslog.CheckPath(t.AccessLog)
+	if err != nil {
+		return nil, err
+	}
 	t.settings.TrustedProxies, err = trusted.Networks(t.TrustedProxies)
 	if err != nil {
 		return nil, err

@@ -29,6 +29,7 @@ func (d *Driver) Close(ctx context.Context) error {
 	if d.server.Drained(ctx) != nil {
 		d.server.CloseAll()
 	}
+	d.server.FlushAccessLog()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.predecessor != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/front"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
@@ -27,6 +28,7 @@ var targetSchema = sdk.Schema{
 			"X-Real-Ip and similar " +
 			"fields are forwarded.",
 	},
+	accesslog.Attribute,
 	{
 		Name: "read_header_timeout", Type: cty.String, Default: cty.StringVal("10s"),
 		Doc: "Time limit for the head of a request, and for a TLS handshake.",
@@ -112,6 +114,7 @@ func (d *Driver) describe() sdk.Description {
 type targetConfig struct {
 	MaxConnections    int      `json:"max_connections"`
 	TrustedProxies    []string `json:"trusted_proxies"`
+	AccessLog         string   `json:"access_log"`
 	ReadHeaderTimeout string   `json:"read_header_timeout"`
 	IdleTimeout       string   `json:"idle_timeout"`
 	ConnectPatience   string   `json:"connect_patience"`
@@ -133,7 +136,11 @@ func decodeTarget(config json.RawMessage) (front.Settings, error) {
 	}
 	s.MaxConnections = c.MaxConnections
 	s.Access = front.Access{BridgeOnly: c.BridgeOnly, Routes: c.OpenRoutes}
-	var err error
+	s.AccessLog = c.AccessLog
+	err := accesslog.CheckPath(c.AccessLog)
+	if err != nil {
+		return s, err
+	}
 	s.ReadHeaderTimeout, err = parseDuration("read_header_timeout", c.ReadHeaderTimeout)
 	if err != nil {
 		return s, err

@@ -122,6 +122,7 @@ func (w *writer) writeFrontend(f frontend) {
 		w.writeTCPRules(name, f.route)
 	} else {
 		w.writeForwardedRules()
+		w.writeAccessLog()
 		w.writeHTTPRules(name, f)
 	}
 	w.line("    use_backend %%[var(txn.instar_to)]")

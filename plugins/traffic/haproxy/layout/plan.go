@@ -33,7 +33,7 @@ func Place(old *Route, spec sdk.Route, sizes Sizes, now time.Time, addresses map
 		pool := wanted[b.Revision]
 		for j := range b.Slots {
 			if s := &b.Slots[j]; s.Serving() && !slices.Contains(pool.Endpoints, sdk.Endpoint{ID: s.ID, Address: s.Wanted}) {
-				s.Left, s.Leaves = now, now.Add(spec.Drain)
+				s.Left, s.Leaves, s.Revision = now, now.Add(spec.Drain), b.Revision
 			}
 		}
 		if _, ok := wanted[b.Revision]; !ok {

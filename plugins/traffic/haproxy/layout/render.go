@@ -27,6 +27,7 @@ type Settings struct {
 	DualStack      bool              // listeners without a host accept IPv6, too
 	TrustedProxies []netip.Prefix    // their X-Forwarded headers are passed on
 	Token          string            // makes the names of internal sockets unique on this machine
+	LogAddress     string            // where the driver receives the access log; empty: there is none
 	ConnectTimeout time.Duration
 	HeadTimeout    time.Duration
 	IdleTimeout    time.Duration

@@ -54,6 +54,8 @@ type Slot struct {
 	Checked bool      `json:",omitempty"` // a check of HAProxy has succeeded once, so the server may start as up
 	Leaves  time.Time `json:",omitzero"`  // the drain deadline of an endpoint that has left the route
 	Left    time.Time `json:",omitzero"`  // when it left
+	// Revision is that of an endpoint that has left; its backend may have another one by now.
+	Revision int `json:",omitempty"`
 	// Expires is the deadline of TCP connections and WebSockets, set when new ones go to another revision.
 	Expires time.Time     `json:",omitzero"`
 	Base    map[int]Count `json:",omitempty"` // by worker: the counters when the endpoint got the slot

@@ -15,6 +15,7 @@ import (
 
 // response is an answer that no endpoint has given.
 type response interface {
+	summary() (status, size int)
 	append(dst []byte, headRequest, end bool) []byte
 	write(w http.ResponseWriter)
 }
@@ -75,7 +76,9 @@ func malformed(err error) *answer {
 	return &answer{status: 400, text: "malformed request"}
 }
 
-// appendAnswer appends the whole answer as HTTP/1.1.
+func (a *answer) summary() (status, size int) { return a.status, len(a.text) + 1 }
+
+// append appends the whole answer as HTTP/1.1.
 func (a *answer) append(dst []byte, headRequest, end bool) []byte {
 	dst = http1.AppendStatus(dst, a.status, []byte(http.StatusText(a.status)))
 	dst = append(dst, "Content-Type: text/plain; charset=utf-8\r\n"...)

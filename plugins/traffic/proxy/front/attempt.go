@@ -124,6 +124,7 @@ func (p *attempt) relayBody(out []byte, chunked bool, now time.Time) error {
 	}
 	for {
 		p.write.push(p.nc, now)
+		p.x.noteBytes(n)
 		out = p.frame(out, start, n, chunked, errors.Is(err, io.EOF), body)
 		done := body.Done()
 		if !p.writePart(out, done) {

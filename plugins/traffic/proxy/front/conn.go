@@ -176,6 +176,9 @@ func (c *conn) refuseHead(err error) {
 
 // reply sends an answer of the proxy itself.
 func (c *conn) reply(a response, end bool) bool {
+	status, size := a.summary()
+	c.x.noteStatus(status)
+	c.x.noteBytes(size)
 	c.write.push(c.nc, time.Now())
 	_, err := c.nc.Write(a.append(nil, c.headRequest, end))
 	return err == nil
@@ -225,6 +228,10 @@ func (c *conn) serveRequest() bool {
 	c.taken, c.headRequest = false, string(c.req.Method) == "HEAD"
 	if a := c.listener.server.check(c.req.Path); a != nil {
 		return c.refuse(a)
+	}
+	if c.settings.AccessLog != "" {
+		c.x.beginEntry(&c.peer, &c.req)
+		defer c.x.endEntry(c.settings.AccessLog)
 	}
 	r, unrouted := c.listener.find(&c.req)
 	if r == nil {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/proxy/filter"
 	"github.com/instarhq/instar/plugins/traffic/proxy/http1"
 	"github.com/instarhq/instar/plugins/traffic/proxy/route"
@@ -37,6 +38,8 @@ type exchange struct {
 	wait   time.Duration // for the head, from the end of the request
 	// passage is nil unless the route has filters.
 	passage *filter.Passage
+	// entry is nil unless there is an access log.
+	entry *accesslog.Entry
 	// sending is true while the request's body is being sent.
 	sending atomic.Bool
 	// patience is how long the request waits after all endpoints have refused a connection, and until is the end of that
@@ -336,6 +339,9 @@ func (x *exchange) takeBack() {
 func (x *exchange) finish(o route.Outcome, keep bool) {
 	if !x.first.IsZero() {
 		o.Latency = max(x.first.Sub(x.began), time.Microsecond)
+	}
+	if x.entry != nil {
+		x.entry.Revision, x.entry.Instance = x.flight.Revision, x.flight.Endpoint.ID
 	}
 	x.detach(keep, o.Now)
 	x.flight.Done(o)

@@ -15,6 +15,9 @@ import (
 
 // runFilter applies the filters of a route to a request. It returns nil if the request may go to an endpoint.
 func (x *exchange) runFilter(r *route.Route, f *filter.Filter, from *peer, req *http1.Request) response {
+	if x.entry != nil {
+		x.entry.Route = r.ID
+	}
 	x.passage = nil
 	if f == nil {
 		return nil
@@ -40,6 +43,7 @@ func (x *exchange) outgoing(req *http1.Request) *http1.Request {
 
 // finalHead returns the head of the endpoint's final answer as the client gets it, and whether to compress the body.
 func (x *exchange) finalHead() (head *http1.Response, gzip bool) {
+	x.noteStatus(x.up.Response.Status)
 	if x.passage == nil {
 		return &x.up.Response, false
 	}
@@ -94,6 +98,8 @@ func (p *peer) scheme(r *http1.Request) string {
 
 // filterAnswer is a response with any headers and body.
 type filterAnswer filter.Answer
+
+func (a *filterAnswer) summary() (status, size int) { return a.Status, len(a.Body) }
 
 func (a *filterAnswer) append(dst []byte, headRequest, end bool) []byte {
 	framing := answerFraming{minor: 1, headRequest: headRequest, end: end}

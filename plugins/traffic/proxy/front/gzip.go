@@ -49,6 +49,7 @@ func (p *attempt) relayCompressed(head []byte, chunked bool) error {
 		n, err := gather(body, p.buf[:], wait)
 		done := body.Done()
 		part := c.compress(p.buf[:n], done)
+		p.x.noteBytes(len(part))
 		if chunked {
 			out = fmt.Appendf(out, "%x\r\n%s\r\n", len(part), part)
 		} else {

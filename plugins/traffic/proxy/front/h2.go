@@ -112,7 +112,7 @@ func (h *h2Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	stop := context.AfterFunc(r.Context(), s.x.closeUpstream)
 	defer stop()
-	s.serve()
+	s.serve(settings)
 }
 
 // isGRPC reports whether a request is one of gRPC, which needs HTTP/2.
@@ -174,10 +174,15 @@ func (s *stream) convert() error {
 	return nil
 }
 
-func (s *stream) serve() {
+func (s *stream) serve(settings *Settings) {
 	if a := s.listener.server.check(s.req.Path); a != nil {
 		a.write(s.w)
 		return
+	}
+	if settings.AccessLog != "" {
+		s.x.beginEntry(&s.peer, &s.req)
+		s.w = loggedWriter{s.w, &s.x}
+		defer s.x.endEntry(settings.AccessLog)
 	}
 	ask := route.ClaimOptions{Now: s.x.began, ClientGone: s.r.Context().Done}
 	if !askPreview(&ask, s.req.Preview) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/proxy/bridge"
 )
 
@@ -20,6 +21,7 @@ type Server struct {
 	bridges  bridge.Guard
 
 	filterLogged lastLogged
+	accessLog    accesslog.Log
 
 	mu        sync.Mutex
 	cond      sync.Cond
@@ -30,6 +32,7 @@ type Server struct {
 // NewServer makes a server without listeners.
 func NewServer(logger hclog.Logger) *Server {
 	s := &Server{logger: logger, clients: make(map[*client]struct{}), listeners: make(map[*Listener]struct{})}
+	s.accessLog.Logger = logger
 	s.cond.L = &s.mu
 	s.Set(DefaultSettings())
 	return s

@@ -16,6 +16,7 @@ type Settings struct {
 	Access          Access
 	Departure       Departure
 	CheckGrace      time.Duration // how long checks fail before the listeners close
+	AccessLog       string        // the path of its file; empty: none
 }
 
 // DefaultSettings are in force until Configure.
