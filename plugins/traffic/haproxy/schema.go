@@ -63,6 +63,7 @@ var targetSchema = sdk.Schema{
 		Name: "connect_timeout", Type: cty.String, Default: cty.StringVal("2s"),
 		Doc: "How long connecting to an instance, or a check of it, may take.",
 	},
+	trusted.ProxyProtocol,
 	accesslog.Attribute,
 	{
 		Name: "read_header_timeout", Type: cty.String, Default: cty.StringVal("10s"),
@@ -107,6 +108,7 @@ type target struct {
 	Directory         string            `json:"directory"`
 	Binds             map[string]string `json:"binds"`
 	TrustedProxies    []string          `json:"trusted_proxies"`
+	ProxyProtocolFrom []string          `json:"proxy_protocol_from"`
 	AccessLog         string            `json:"access_log"`
 	ReloadCommand     []string          `json:"reload_command"`
 	Slots             int               `json:"slots"`
@@ -162,7 +164,11 @@ func decodeTarget(config json.RawMessage) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.settings.TrustedProxies, err = trusted.Networks(t.TrustedProxies)
+	t.settings.ProxyProtocolFrom, err = trusted.Networks(trusted.ProxyProtocol.Name, t.ProxyProtocolFrom)
+	if err != nil {
+		return nil, err
+	}
+	t.settings.TrustedProxies, err = trusted.Networks(trusted.Attribute, t.TrustedProxies)
 	if err != nil {
 		return nil, err
 	}

@@ -28,6 +28,7 @@ var targetSchema = sdk.Schema{
 			"X-Real-Ip and similar " +
 			"fields are forwarded.",
 	},
+	trusted.ProxyProtocol,
 	accesslog.Attribute,
 	{
 		Name: "read_header_timeout", Type: cty.String, Default: cty.StringVal("10s"),
@@ -114,6 +115,7 @@ func (d *Driver) describe() sdk.Description {
 type targetConfig struct {
 	MaxConnections    int      `json:"max_connections"`
 	TrustedProxies    []string `json:"trusted_proxies"`
+	ProxyProtocolFrom []string `json:"proxy_protocol_from"`
 	AccessLog         string   `json:"access_log"`
 	ReadHeaderTimeout string   `json:"read_header_timeout"`
 	IdleTimeout       string   `json:"idle_timeout"`
@@ -157,7 +159,11 @@ func decodeTarget(config json.RawMessage) (front.Settings, error) {
 	if err != nil {
 		return s, err
 	}
-	s.TrustedProxies, err = trusted.Networks(c.TrustedProxies)
+	s.ProxyProtocolFrom, err = trusted.Networks(trusted.ProxyProtocol.Name, c.ProxyProtocolFrom)
+	if err != nil {
+		return s, err
+	}
+	s.TrustedProxies, err = trusted.Networks(trusted.Attribute, c.TrustedProxies)
 	return s, err
 }
 

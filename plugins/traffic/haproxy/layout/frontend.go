@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -85,17 +86,22 @@ func (w *writer) writeBind(f frontend) {
 // innerName is the name of the inner bind line. It identifies connections from a replaced worker.
 const innerName = "instar-next"
 
-// writeForwardedRules writes the rules that drop the headers that only trusted proxies may send, and replace X-Real-Ip
-// of other clients. Requests from a replaced worker have passed these rules already.
-func (w *writer) writeForwardedRules() {
+// writeForPeers writes a tcp-request rule for connections from some networks.
+func (w *writer) writeForPeers(rule string, peers []netip.Prefix) {
 	const perLine = 16 // HAProxy accepts 64 words in a line
-	for networks := range slices.Chunk(w.settings.TrustedProxies, perLine) {
+	for networks := range slices.Chunk(peers, perLine) {
 		var list strings.Builder
 		for _, n := range networks {
 			list.WriteString(" " + n.String())
 		}
-		w.line("    tcp-request %s set-var(sess.instar_front) bool(true) if { src%s }", w.peerRule, list.String())
+		w.line("    tcp-request %s if { src%s }", rule, list.String())
 	}
+}
+
+// writeForwardedRules writes the rules that drop the headers that only trusted proxies may send, and replace X-Real-Ip
+// of other clients. Requests from a replaced worker have passed these rules already.
+func (w *writer) writeForwardedRules() {
+	w.writeForPeers(w.peerRule+" set-var(sess.instar_front) bool(true)", w.settings.TrustedProxies)
 	untrusted := "!{ so_name " + innerName + " }"
 	if len(w.settings.TrustedProxies) > 0 {
 		untrusted += " !{ var(sess.instar_front) -m bool }"
@@ -118,6 +124,7 @@ func (w *writer) writeFrontend(f frontend) {
 	name := Listener(f.address)
 	w.line("\nfrontend %s from instar-%s", name, f.protocol)
 	w.writeBind(f)
+	w.writeForPeers("connection expect-proxy layer4", w.settings.ProxyProtocolFrom)
 	if f.protocol == sdk.ProtocolTCP {
 		w.writeTCPRules(name, f.route)
 	} else {

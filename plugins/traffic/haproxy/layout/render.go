@@ -22,17 +22,18 @@ const (
 
 // Settings are the inputs of the configuration beside the state.
 type Settings struct {
-	Directory      string
-	Binds          map[string]string // parameters of bind lines, by address
-	DualStack      bool              // listeners without a host accept IPv6, too
-	TrustedProxies []netip.Prefix    // their X-Forwarded headers are passed on
-	Token          string            // makes the names of internal sockets unique on this machine
-	LogAddress     string            // where the driver receives the access log; empty: there is none
-	ConnectTimeout time.Duration
-	HeadTimeout    time.Duration
-	IdleTimeout    time.Duration
-	TunnelTimeout  time.Duration
-	CheckInterval  time.Duration
+	Directory         string
+	Binds             map[string]string // parameters of bind lines, by address
+	DualStack         bool              // listeners without a host accept IPv6, too
+	TrustedProxies    []netip.Prefix    // their X-Forwarded headers are passed on
+	ProxyProtocolFrom []netip.Prefix    // these peers send a PROXY header
+	Token             string            // makes the names of internal sockets unique on this machine
+	LogAddress        string            // where the driver receives the access log; empty: there is none
+	ConnectTimeout    time.Duration
+	HeadTimeout       time.Duration
+	IdleTimeout       time.Duration
+	TunnelTimeout     time.Duration
+	CheckInterval     time.Duration
 }
 
 // Options are the decoded configuration of a route.
@@ -167,7 +168,7 @@ func (c *Renderer) newWriter() *writer {
 		settings: c.settings, options: c.options, lacksIdleClose: c.version == "" || !knowsIdleClose(c.version),
 		peerRule: "connection", files: map[string]string{},
 	}
-	if c.version == "" || !knowsPeerVariables(c.version) {
+	if c.version == "" || !knowsPeerVariables(c.version) || len(c.settings.ProxyProtocolFrom) > 0 {
 		w.peerRule = "session" // these rules run after the PROXY header, if there is one
 	}
 	w.canShareRules = c.version != "" && sharesRules(c.version)

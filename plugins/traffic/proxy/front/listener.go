@@ -146,7 +146,7 @@ func (l *Listener) accept() {
 func (l *Listener) serve(c *client) {
 	var conn net.Conn = c
 	rules := l.rules.Load()
-	if !l.admit(c, rules) {
+	if !l.admit(c, rules) || !l.server.readProxyHeader(c) {
 		return
 	}
 	if rules.TLS {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/instarhq/instar/plugins/traffic/accesslog"
 	"github.com/instarhq/instar/plugins/traffic/proxy/bridge"
+	"github.com/instarhq/instar/plugins/traffic/proxy/proxyheader"
 )
 
 // Server has the state that all listeners share.
@@ -21,6 +22,7 @@ type Server struct {
 	bridges  bridge.Guard
 
 	filterLogged lastLogged
+	headerLogged lastLogged
 	accessLog    accesslog.Log
 
 	mu        sync.Mutex
@@ -52,6 +54,8 @@ type client struct {
 	server *Server
 	idle   atomic.Bool // between two requests of HTTP/1.1
 	once   sync.Once
+
+	announced *proxyheader.Header // by a balancer; nil: the peer is the client
 }
 
 // Close closes the connection, which then no longer counts.

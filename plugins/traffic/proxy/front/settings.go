@@ -9,8 +9,9 @@ import (
 type Settings struct {
 	MaxConnections    int // of clients, over all listeners
 	TrustedProxies    []netip.Prefix
-	ReadHeaderTimeout time.Duration // for a request's head, and for a TLS handshake
-	IdleTimeout       time.Duration // of a keep-alive connection
+	ProxyProtocolFrom []netip.Prefix // these peers send a PROXY header
+	ReadHeaderTimeout time.Duration  // for a request's head, and for a TLS handshake
+	IdleTimeout       time.Duration  // of a keep-alive connection
 	// how long a request waits after all endpoints have refused a connection; 0: not at all
 	ConnectPatience time.Duration
 	Access          Access
