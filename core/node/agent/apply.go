@@ -87,6 +87,10 @@ func withGeneration(route *core.Route, generation uint64) *core.Route {
 // applyRoute applies the route and reads it back.
 func (c *carrier) applyRoute(route *core.Route) (*sdk.Observation, error) {
 	err := c.withDriver(c.ctx, func(ctx context.Context, driver sdk.Traffic) error {
+		err := c.checkOrder(ctx, driver, route)
+		if err != nil {
+			return err
+		}
 		if route.Removed {
 			return driver.Remove(ctx, c.planeID, route.Generation, route.Spec.Drain.Std())
 		}
