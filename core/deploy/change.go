@@ -40,10 +40,12 @@ type Change struct {
 // The stages of a change, in their order. complete asks drivers and registries, so it runs before the transaction.
 // A plan passes them all. Something new that every change needs is a new step here, or a new entry in rules.
 var (
-	stageComplete = stage{authorize, normalise, checkNewAddresses, pinArtifacts, askDrivers, findSignatures, sealValues}
-	stagePlan     = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}
-	stageAdmit    = stage{admitPlan}
-	stageWrite    = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
+	stageComplete = stage{
+		authorize, normalise, checkNewAddresses, checkUsers, pinArtifacts, askDrivers, findSignatures, sealValues,
+	}
+	stagePlan  = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}
+	stageAdmit = stage{admitPlan}
+	stageWrite = stage{putAddresses, putSignatures, beginRollouts, putReaders, checkTxSize}
 )
 
 // stage is a list of steps. The first error ends the change.

@@ -25,6 +25,10 @@ func (e *Engine) SetSecret(
 	if err := maySet(ctx, e.state.View(), name, set.Services); err != nil {
 		return core.Applied{}, err
 	}
+	err := checkUsersValue(servicesUsing(e.state.View(), name), name, set.Value)
+	if err != nil {
+		return core.Applied{}, err
+	}
 	value, same, err := e.sealed(ctx, meta, name, set.Value)
 	if err != nil {
 		return core.Applied{}, err

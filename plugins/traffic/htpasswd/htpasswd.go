@@ -4,6 +4,7 @@ package htpasswd
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"regexp"
 	"strings"
 
@@ -14,11 +15,20 @@ import (
 // userLine allows the costs 4 to 14. With a higher one, each wrong password would occupy a processor for seconds.
 var userLine = regexp.MustCompile(`^([^:[:cntrl:]]{1,255}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$`)
 
-// Read returns the hashes of a file by user. Its errors contain nothing of the file.
+// Read returns the hashes of a file by user.
 func Read(path string) (map[string]string, error) {
-	data, err := textfile.Read(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
+	}
+	return Parse(data)
+}
+
+// Parse returns the hashes of a text by user. Its errors contain nothing of the text.
+func Parse(data []byte) (map[string]string, error) {
+	data, err := textfile.Decode(data)
+	if err != nil {
+		return nil, sdk.InvalidConfig("basic_auth", "the secret is not a text in UTF-8")
 	}
 	users := map[string]string{}
 	for i, line := range strings.Split(string(data), "\n") {
