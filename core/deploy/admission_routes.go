@@ -154,7 +154,7 @@ func ownedRoutes(service string, s *core.Spec) (routes []spec.OwnedRoute) {
 func previewRoutes(service string, s *core.Spec, host string) (routes []spec.OwnedRoute) {
 	for _, route := range core.MainRoutes(s.Routes) {
 		if host != "" && route.Protocol == core.ProtocolHTTP {
-			route.Name, route.Host = core.PreviewRouteName(route.Name), host
+			route.Name, route.Host = core.PreviewRouteName(route.BlockName()), host
 			routes = append(routes, spec.OwnedRoute{Service: service, Route: &route})
 		}
 	}

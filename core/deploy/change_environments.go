@@ -187,7 +187,7 @@ func (e *environments) checkPreviews(set *core.Set) error {
 		if environment.PreviewHost == "" {
 			continue
 		}
-		for _, route := range set.Services[i].Spec.Routes {
+		for _, route := range core.MainRoutes(set.Services[i].Spec.Routes) {
 			if route.Protocol != core.ProtocolHTTP {
 				continue
 			}

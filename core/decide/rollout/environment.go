@@ -254,7 +254,7 @@ func Rejoin(v View, number int, now time.Time) (Change, bool) {
 	return Change{Service: v.Service, Ended: &joined}, true
 }
 
-// previewRoutes returns a second route for each HTTP route, with the preview host of the environment. It leads to the
+// previewRoutes returns a second route for each HTTP block, with the preview host of the environment. It leads to the
 // new revision while that is verified, and at other times to the one that has the traffic.
 func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Route) (previews []core.Route) {
 	if p.v.PreviewHost == "" {
@@ -271,7 +271,7 @@ func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Rout
 		}
 	}
 	for _, spec := range core.MainRoutes(append(declared, future...)) {
-		name, route := spec.Name, desired[spec.Name]
+		route := desired[spec.Name]
 		var shown []core.Pool
 		for _, pool := range route.Pools {
 			if r := roles[pool.Revision]; r.preview && len(pool.Endpoints) > 0 ||
@@ -279,7 +279,7 @@ func (p *planner) previewRoutes(roles map[int]role, desired map[string]core.Rout
 				shown = []core.Pool{{Revision: pool.Revision, Weight: fullWeight, Endpoints: pool.Endpoints}}
 			}
 		}
-		route.Name = core.PreviewRouteName(name)
+		route.Name = core.PreviewRouteName(spec.BlockName())
 		route.Spec.Name, route.Spec.Host, route.Pools = route.Name, p.v.PreviewHost, shown
 		previews = append(previews, route)
 	}

@@ -52,7 +52,7 @@ func missingRoutes(v *rollout.View) (missing []*core.RouteSpec) {
 			route := &s.Routes[i]
 			has := stored[route.Name]
 			if has == nil || !has.Spec.HasAddressOf(route) ||
-				v.PreviewHost != "" && stored[core.PreviewRouteName(route.Name)] == nil {
+				v.PreviewHost != "" && stored[core.PreviewRouteName(route.BlockName())] == nil {
 				missing = append(missing, route)
 			}
 		}
