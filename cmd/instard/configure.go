@@ -62,7 +62,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	config.Membership = membership(file)
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Maintain = maintenance(file)
-	config.ACME = acme.Authority(file.ACME) // with -dev there is none
+	config.ACME = authorityOf(file.ACME) // with -dev there is none
 	if c.Bool("dev") {
 		config.Targets = daemon.DevTargets()
 	}
@@ -148,4 +148,15 @@ func quietLibraries(sub hclog.Logger) hclog.Logger {
 		}
 	}
 	return sub
+}
+
+func authorityOf(block nodeconfig.ACME) acme.Authority {
+	authority := acme.Authority{
+		Directory: block.Directory, Root: block.Root, Listen: block.Listen, KeyID: block.KeyID, KeyFile: block.KeyFile,
+		Challenge: block.Challenge,
+	}
+	for _, dns := range block.DNS {
+		authority.DNS = append(authority.DNS, acme.DNS(dns))
+	}
+	return authority
 }

@@ -101,9 +101,13 @@ func describeMissingCertificates(r state.Reader, s *core.Spec) (lines []string) 
 			continue
 		case c.Failure != "":
 			line = fmt.Sprintf("route %s has no certificate for %s yet: %s", route.Name, route.Host, c.Failure)
+		case route.HasWildcard():
+			line = fmt.Sprintf("route %s waits for a certificate for %s: the acme block of the voters must have a dns "+
+				"block for that zone", route.Name, route.Host)
 		default:
 			line = fmt.Sprintf("route %s waits for a certificate for %s: the certificate authority must reach the "+
-				"traffic nodes by that name, at port 80, or at 443 for the challenge tls-alpn-01", route.Name, route.Host)
+				"traffic nodes by that name, at port 80, or at 443 for the challenge tls-alpn-01, unless a dns block "+
+				"has its zone", route.Name, route.Host)
 		}
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)

@@ -46,6 +46,8 @@ type Config struct {
 // ACME is an acme block. Without one Directory is that of Let's Encrypt.
 type ACME struct {
 	Directory, Root, Listen, KeyID, KeyFile, Challenge string
+
+	DNS []DNS
 }
 
 // Member is a cluster block.

@@ -145,7 +145,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	}
 	c.ACME = acmeOf(&r)
 	diags := slices.Concat(c.checkPaths(body), c.checkACME(body), c.decodeSSO(r.SSO), c.decodeReserved(&r),
-		c.decodeBandwidth(r.Volumes))
+		c.decodeBandwidth(r.Volumes), c.decodeDNS(r.ACME))
 	diags = slices.Concat(diags, c.decodeMember(body, &r), c.decodeMaintenance(body, &r))
 	seen := map[string]hcl.Range{}
 	for _, group := range []struct {
@@ -278,7 +278,7 @@ func (c *Config) checkACME(body hcl.Body) hcl.Diagnostics {
 	}
 	if !slices.Contains([]string{"", "http-01", "tls-alpn-01"}, c.ACME.Challenge) {
 		wrong("challenge = %q is not a type of challenge that instar can answer: \"http-01\" (the default) or "+
-			"\"tls-alpn-01\".", c.ACME.Challenge)
+			"\"tls-alpn-01\". For dns-01, add a dns block instead.", c.ACME.Challenge)
 	}
 	if (c.ACME.KeyID == "") != (c.ACME.KeyFile == "") {
 		wrong("an external account needs both key_id and key_file.")

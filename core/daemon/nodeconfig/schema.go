@@ -183,6 +183,23 @@ type acmeBlock struct {
 	KeyFile string `hcl:"key_file,optional"`
 	// The type of challenge: `"http-01"` (the default), or `"tls-alpn-01"` if port 80 is not reachable.
 	Challenge string `hcl:"challenge,optional"`
+	// Answers the challenges for some zones [by DNS](certificates.md#by-dns). The method is `"rfc2136"` or `"command"`.
+	DNS []dnsBlock `hcl:"dns,block"`
+}
+
+type dnsBlock struct {
+	Method string `hcl:"method,label"`
+	// Domains, each with all names below it. Of several blocks, the one with the longest match is used.
+	Zones []string `hcl:"zones"`
+	// `rfc2136`: the primary name server, as `HOST` or `HOST:PORT`.
+	Server string `hcl:"server,optional"`
+	// `rfc2136`: a file with the TSIG key, as `tsig-keygen` writes it.
+	KeyFile string `hcl:"key_file,optional"`
+	// `command`: a program with its arguments. It also gets `present` or `cleanup`, the record's name, and its value.
+	Command []string `hcl:"command,optional"`
+	// The time until all name servers have a new record; at most `"5m"`. Default: `"1m"`.
+	Propagation string    `hcl:"propagation,optional"`
+	Range       hcl.Range `hcl:",def_range"`
 }
 
 type logBlock struct {

@@ -33,6 +33,8 @@ type Authority struct {
 	// Challenge is the type of challenge for routes whose traffic driver supports it: acme.ChallengeTypeTLSALPN01.
 	// Other routes, and all if it is empty, have acme.ChallengeTypeHTTP01.
 	Challenge string
+	// DNS answers the challenges for the hosts in its zones, whatever Challenge says.
+	DNS []DNS
 }
 
 // defaultListen has the port that authorities connect to for HTTP-01 challenges.

@@ -77,7 +77,7 @@ const challengeDrain = core.Duration(time.Second)
 // plain HTTP route at the same listener needs a challenge route of its own, because a route with the exact host wins
 // over one for any host.
 //
-// For challenges of the type tls-alpn-01, each host has a route at its own listener.
+// For challenges of the type tls-alpn-01, each host has a route at its own listener. Those of dns-01 need none.
 func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Authority) map[string]core.RouteSpec {
 	listen := cmp.Or(authority.Listen, defaultListen)
 	routes := map[string]core.RouteSpec{}
@@ -91,7 +91,11 @@ func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Au
 	}
 	for i := range managed {
 		m := &managed[i]
-		if authority.challengeType(r, managed, m.Host) == acme.ChallengeTypeTLSALPN01 {
+		kind := authority.challengeType(r, managed, m.Host)
+		if kind == acme.ChallengeTypeDNS01 {
+			continue
+		}
+		if kind == acme.ChallengeTypeTLSALPN01 {
 			name := challengeRouteName(m, m.Listen, m.Host)
 			routes[name] = core.RouteSpec{
 				Name: name, Driver: m.Driver, Target: m.Target, Listen: m.Listen, Protocol: core.ProtocolHTTP,
@@ -106,7 +110,7 @@ func planChallengeRoutes(r state.Reader, managed []core.RouteSpec, authority *Au
 		}
 		for _, other := range plain {
 			add(m, other.Listen, "")
-			if other.Host == m.Host {
+			if other.Host != "" && (other.Host == m.Host || other.Host == core.WildcardOf(m.Host)) {
 				add(m, other.Listen, m.Host)
 			}
 		}
@@ -132,6 +136,10 @@ func challengeRouteName(m *core.RouteSpec, listener, host string) string {
 // challengeType returns the type of the challenges for a host. All traffic drivers that carry the host must support
 // tls-alpn-01.
 func (a *Authority) challengeType(r state.Reader, managed []core.RouteSpec, host string) string {
+	dns, _ := a.findDNS(host)
+	if dns != nil || strings.HasPrefix(host, "*.") {
+		return acme.ChallengeTypeDNS01
+	}
 	if a.Challenge != acme.ChallengeTypeTLSALPN01 || slices.ContainsFunc(managed, func(m core.RouteSpec) bool {
 		return m.Host == host && (m.Protocol != core.ProtocolHTTP ||
 			!state.HasCapability(r, core.DriverTraffic, m.Driver, string(sdk.CapTLSChallenge)))

@@ -103,6 +103,12 @@ func TestChallengeRoutes(t *testing.T) {
 			":80",
 			[]string{"acme.proxy.:80"},
 		},
+		{
+			what:   "beside its wildcard",
+			routes: []core.RouteSpec{managed("", ":443", "a.example"), plain("to-https", ":80", "*.example")},
+			want:   []string{"acme.proxy.:80", "acme.proxy.:80.a.example"},
+		},
+		{"by DNS", []core.RouteSpec{managed("", ":443", "*.a.example")}, ":80", nil},
 		{"none is needed", []core.RouteSpec{plain("all", ":80", "")}, ":80", nil},
 	} {
 		view := newState(t, c.routes...).View()

@@ -78,6 +78,10 @@ func (c *controller) obtainCertificate(ctx context.Context, host, email string) 
 		return nil, core.Errorf(core.CodeUnsupported,
 			"no certificate authority is configured: add an acme block to the configuration of the nodes")
 	}
+	solvers, err := c.chooseSolver(host)
+	if err != nil {
+		return nil, err
+	}
 	account, err := c.ensureAccount(ctx, email)
 	if err != nil {
 		return nil, err
@@ -95,9 +99,7 @@ func (c *controller) obtainCertificate(ctx context.Context, host, email string) 
 		return nil, err
 	}
 	params.Replaces = c.openCurrentLeaf(ctx, host)
-	view := c.State.View()
-	kind := c.Authority.challengeType(view, state.ManagedRoutes(view), host)
-	client := acmez.Client{Client: c.client, ChallengeSolvers: map[string]acmez.Solver{kind: &solver{c, host}}}
+	client := acmez.Client{Client: c.client, ChallengeSolvers: solvers}
 	chains, err := client.ObtainCertificate(ctx, params)
 	if params.Replaces != nil && isAboutOrder(err) {
 		// the authority may not know the replaced certificate, or it belongs to another account
@@ -111,6 +113,22 @@ func (c *controller) obtainCertificate(ctx context.Context, host, email string) 
 		return nil, core.Errorf(core.CodeUnavailable, "%s has issued no certificate", c.Authority.displayName())
 	}
 	return c.checkCertificate(host, key, &chains[0])
+}
+
+// chooseSolver returns the solver for a host, under the type of its challenge.
+func (c *controller) chooseSolver(host string) (map[string]acmez.Solver, error) {
+	view := c.State.View()
+	kind := c.Authority.challengeType(view, state.ManagedRoutes(view), host)
+	if kind != acme.ChallengeTypeDNS01 {
+		return map[string]acmez.Solver{kind: &solver{c, host}}, nil
+	}
+	dns, zone := c.Authority.findDNS(host)
+	if dns == nil {
+		return nil, core.Errorf(core.CodeUnsupported,
+			"a wildcard needs a DNS challenge: add a dns block for %s to the acme block of the voters",
+			strings.TrimPrefix(host, "*."))
+	}
+	return map[string]acmez.Solver{kind: &dnsSolver{dns, zone, c.log}}, nil
 }
 
 // isAboutOrder reports whether the authority has refused the order itself, before any challenge.

@@ -1,0 +1,103 @@
+package acme
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/instarhq/instar/sdk/textfile"
+)
+
+const (
+	recordTTL = 60  // seconds
+	tsigFudge = 300 // seconds by which the server's clock may differ
+)
+
+// sendUpdate adds or removes one TXT record by RFC 2136.
+func (s *dnsSolver) sendUpdate(ctx context.Context, name, value string, add bool) error {
+	key, err := readTSIGKey(s.KeyFile)
+	if err != nil {
+		return err
+	}
+	zone, err := s.findZone(ctx, key, name)
+	if err != nil {
+		return err
+	}
+	record := []dns.RR{&dns.TXT{
+		Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: recordTTL}, Txt: []string{value},
+	}}
+	update := new(dns.Msg).SetUpdate(zone)
+	if add {
+		update.Insert(record)
+	} else {
+		update.Remove(record)
+	}
+	answer, err := s.exchange(ctx, key, update)
+	if err == nil && answer.Rcode != dns.RcodeSuccess {
+		return fmt.Errorf("%s answers %s: it must be the primary of the zone %s, and let the key %s update TXT records",
+			s.Server, dns.RcodeToString[answer.Rcode], zone, key.name)
+	}
+	return err
+}
+
+// findZone asks the server for the zone of a name, because the configured domain may be only a part of one.
+func (s *dnsSolver) findZone(ctx context.Context, key tsigKey, name string) (string, error) {
+	question := new(dns.Msg).SetQuestion(name, dns.TypeSOA)
+	question.RecursionDesired = false
+	answer, err := s.exchange(ctx, key, question)
+	if err != nil {
+		return "", err
+	}
+	for _, record := range slices.Concat(answer.Answer, answer.Ns) {
+		switch record.(type) {
+		case *dns.CNAME: // the server would ignore the update without an error
+			return "", fmt.Errorf(`%s has a CNAME with this name: remove it, or use dns "command"`, s.Server)
+		case *dns.SOA:
+			return record.Header().Name, nil
+		}
+	}
+	return dns.Fqdn(s.zone), nil // a hidden primary may refuse queries
+}
+
+// exchange signs and sends a message.
+func (s *dnsSolver) exchange(ctx context.Context, key tsigKey, m *dns.Msg) (*dns.Msg, error) {
+	client := dns.Client{Net: "tcp", Timeout: 10 * time.Second, TsigSecret: map[string]string{key.name: key.secret}}
+	answer, _, err := client.ExchangeContext(ctx, m.SetTsig(key.name, key.algorithm, tsigFudge, time.Now().Unix()),
+		s.Server)
+	switch {
+	case answer != nil && answer.IsTsig() != nil && answer.IsTsig().Error != 0:
+		return nil, fmt.Errorf("%s refuses the key %s (%s): compare %s with the server's key, and both clocks",
+			s.Server, key.name, dns.RcodeToString[int(answer.IsTsig().Error)], s.KeyFile)
+	case answer != nil && answer.Rcode == dns.RcodeNotAuth: // the library takes this for a wrong signature
+		return answer, nil
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", s.Server, err)
+	}
+	return answer, nil
+}
+
+type tsigKey struct{ name, algorithm, secret string }
+
+var (
+	keyName      = regexp.MustCompile(`(?m)^\s*key\s+"?([^"\s{]+)`)
+	keyAlgorithm = regexp.MustCompile(`(?i)\balgorithm\s+"?(hmac-sha\d+)"?\s*;`)
+	keySecret    = regexp.MustCompile(`\bsecret\s+"([A-Za-z0-9+/=]+)"`)
+)
+
+// readTSIGKey reads a key in the format of BIND. It is read for each update, so a new key needs no restart.
+func readTSIGKey(path string) (tsigKey, error) {
+	data, err := textfile.Read(path)
+	if err != nil {
+		return tsigKey{}, err
+	}
+	name, algorithm, secret := keyName.FindSubmatch(data), keyAlgorithm.FindSubmatch(data), keySecret.FindSubmatch(data)
+	if name == nil || algorithm == nil || secret == nil {
+		return tsigKey{}, fmt.Errorf(
+			`%s has no key as tsig-keygen writes it: key "NAME" { algorithm hmac-sha256; secret "BASE64"; };`, path)
+	}
+	return tsigKey{dns.CanonicalName(string(name[1])), dns.CanonicalName(string(algorithm[1])), string(secret[1])}, nil
+}
