@@ -125,7 +125,7 @@ func TestCertificatesByDNS(t *testing.T) {
 }`, name, settings)))
 	}
 	_, err := m.Nodes[0].API.SetSecret(ctx, client.Write{}, "users",
-		core.NewSecretValue{Value: []byte(htpasswdLine(t, "ann", "one")), Services: []string{"web"}})
+		core.NewSecretValue{Value: []byte(annsLine(t, "one")), Services: []string{"web"}})
 	failOn(t, err)
 	s.must(0, "apply", "-yes", declare("web", `hosts = ["b.example", "*.b.example", "*.c.example", "shop.example"]
 basic_auth { secret = "users" }`))

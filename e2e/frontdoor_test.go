@@ -111,10 +111,11 @@ func (d *frontDoor) logged(path string) (entries []accesslog.Entry) {
 	return entries
 }
 
-func htpasswdLine(t *testing.T, name, password string) string {
+// annsLine returns a line of htpasswd for the user ann.
+func annsLine(t *testing.T, password string) string {
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
 	failOn(t, err)
-	return name + ":" + string(hash)
+	return "ann:" + string(hash)
 }
 
 func TestFrontDoorKnowsItsClients(t *testing.T) {
@@ -149,7 +150,7 @@ func TestFrontDoorPasswords(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	eachFrontDoor(t, func(d *frontDoor) {
-		line := htpasswdLine(d.T, "ann", "one")
+		line := annsLine(d.T, "one")
 		d.setSecretValue("users", line, "web")
 		d.applyDeclarations(d.declared(`host = "a.example"`))
 		d.applyDeclarations(d.declared("hosts = [\"a.example\", \"b.example\"]\nbasic_auth { secret = \"users\" }"))
@@ -172,7 +173,7 @@ func TestFrontDoorPasswords(t *testing.T) {
 		})
 		d.want(doorOffice, "a.example/", "401")
 
-		d.setSecretValue("users", htpasswdLine(d.T, "ann", "two"), "web")
+		d.setSecretValue("users", annsLine(d.T, "two"), "web")
 		d.must("rollout", "watch", "web/3")
 		d.want(doorOffice, "ann:one@a.example/", "401")
 		d.want(doorOffice, "ann:two@a.example/", "200")
@@ -220,7 +221,7 @@ func TestFrontDoorInPlansPreviewsAndCopies(t *testing.T) {
 	t.Parallel()
 	eachFrontDoor(t, func(d *frontDoor) {
 		const environment = "environment \"shop\" {\nservices = [\"web\"]\npreview { host = \"next.example\" }\n}\n"
-		d.setSecretValue("users", htpasswdLine(d.T, "ann", "one"), "web")
+		d.setSecretValue("users", annsLine(d.T, "one"), "web")
 		for _, hosts := range []string{`"m.example", "*.w.example"`, `"m.example", "*.w.example", "a.example"`} {
 			d.applyDeclarations(environment + d.declared("hosts = ["+hosts+"]\nbasic_auth { secret = \"users\" }"))
 		}

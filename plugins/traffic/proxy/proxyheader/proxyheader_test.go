@@ -23,7 +23,8 @@ func TestReadsOnlyTheHeader(t *testing.T) {
 
 func TestRefusesMalformedHeaders(t *testing.T) {
 	for _, text := range []string{
-		"GET / HTTP/1.1\r\n", "PROXY       \r\n", "PROXY TCP4 a b 1 2\r\n", "PROXY UNKNOWN" + strings.Repeat(" ", 99) + "\r\n",
+		"GET / HTTP/1.1\r\n", "PROXY       \r\n", "PROXY TCP4 a b 1 2\r\n",
+		"PROXY UNKNOWN" + strings.Repeat(" ", 99) + "\r\n",
 		signature + "\x21\x11\x00\x02ab", signature + "\x21\x11\x00\x0c", signature + "\x31\x00\x00\x00",
 	} {
 		_, err := Read(strings.NewReader(text))
