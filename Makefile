@@ -16,7 +16,7 @@ GOBENCH  = CGO_ENABLED=0 $(SCRATCH) $(GO) test -trimpath -run '^$$'
 TOUR     = $(addprefix ./cmd/,instard instar instar-compute-process instar-traffic-proxy instar-traffic-relay)
 
 .DEFAULT_GOAL := build
-.PHONY: help build scanner programs shop tour demo demo-patching test soak lint proto proto-released screenshots generate chaos release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
+.PHONY: help build scanner programs shop tour demo demo-patching test soak lint proto proto-released screenshots generate chaos simulate release release-snapshot package require-sdk tidy clean bench-fleet bench-haproxy bench-metrics bench-policy benchmarks-short
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -119,6 +119,11 @@ chaos: programs ## three hosts under faults at random: DURATION=10m, SEED=N repe
 	@.ci/setup
 	@mkdir -p build/chaos && $(STATIC) -o build/chaos/ ./examples/shop ./e2e/announce
 	$(RUN) ./e2e/chaos/run -bin build/bin -shop build/chaos -duration $(DURATION) -seed $(SEED)
+
+simulate: programs ## a random operator: DURATION=10m, SEED=N repeats the commands, REPLAY=FILE plays one history; needs root
+	@.ci/setup
+	@$(STATIC) -ldflags "-s -w" -o build/witness/ ./e2e/simulate/witness
+	@$(RUN) ./e2e/simulate/run -duration $(DURATION) -seed $(SEED) -replay "$(REPLAY)" $(FLAGS)
 
 # Releases are signed if INSTAR_SIGNING_KEY names the file of an SSH key.
 UNSIGNED = $(if $(INSTAR_SIGNING_KEY),,--skip sign)

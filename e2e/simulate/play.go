@@ -1,0 +1,220 @@
+package simulate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The exit codes of the client that the operator tells apart.
+const (
+	exitFailed = 1
+	exitUsage  = 2
+	exitDenied = 4
+)
+
+// Outcome is what a history has done.
+type Outcome struct {
+	Steps     int
+	Succeeded []Step
+	Logs      string // after a failure: the status, the events, and the logs of the daemons
+}
+
+// player plays one history.
+type player struct {
+	world
+	Outcome
+	judge     *judge
+	out       io.Writer
+	variables map[string]string
+	running   []command // in the background
+	patience  time.Duration
+	visits    int
+	answers   map[string]bool // by service: its last customer has got an answer
+	// hasUnfinished: a command has returned before its work was done, and that may still stop a service.
+	hasUnfinished bool
+}
+
+// command is a step that has begun.
+type command struct {
+	Step
+	ended chan result
+}
+
+// Play plays a history on a new cluster, and writes each step to config.Out. A broken promise is a *Violation.
+func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p := &player{judge: newJudge(), out: config.Out, variables: map[string]string{}, answers: map[string]bool{}}
+	p.patience = cmp.Or(config.Patience, patience)
+	defer func() { err = errors.Join(err, p.close()) }()
+	if err := p.start(ctx, &config, h); err != nil {
+		return Outcome{Logs: p.logs()}, err
+	}
+	for ; err == nil && p.Steps < len(h.Steps); p.Steps++ {
+		err = p.step(ctx, h.Steps[p.Steps])
+	}
+	if err == nil {
+		err = p.comeToRest(ctx)
+	}
+	if ctx.Err() != nil {
+		return p.Outcome, ctx.Err()
+	}
+	if err != nil {
+		for _, line := range []string{"status", "instance list", "volume list", "audit list -limit 150"} {
+			r := p.instar(ctx, p.sound(0), parseStep(line), commandLimit)
+			p.Logs += "--- instar " + line + "\n" + r.stdout + r.stderr
+		}
+		p.Logs += p.logs()
+	}
+	return p.Outcome, err
+}
+
+func (p *player) say(s Step, end string) {
+	_, _ = fmt.Fprintf(p.out, "%s  %-70s # %.200s\n", time.Now().UTC().Format("04:05.0"), s, end)
+}
+
+func (p *player) step(ctx context.Context, s Step) error {
+	if err := p.collect(false); err != nil {
+		return err
+	}
+	o, c := operationOf(s), &claim{}
+	typed, isPossible := p.expand(ctx, s)
+	var err error
+	switch {
+	case !isPossible:
+		p.say(s, "skipped")
+		return nil
+	case o.cause != nil:
+		p.say(s, strings.Join(typed.Words, " "))
+		p.judge.wasDisturbed = p.judge.wasDisturbed || o.name != "sleep" && o.name != "heal"
+		err = o.cause(&p.world, ctx, typed.Words[len(typed.Words)-1])
+		p.Succeeded = append(p.Succeeded, s)
+	default:
+		c, err = p.typeCommand(ctx, s, typed)
+	}
+	if err != nil {
+		return err
+	}
+	for i, n := range p.nodes {
+		if p.faults[i] == "" && !n.Running() {
+			return violated("daemon", "instard has ended:\n%s", n.Log(20))
+		}
+	}
+	return p.visitAll(ctx, c)
+}
+
+// expand replaces the variables of a step.
+func (p *player) expand(ctx context.Context, s Step) (_ Step, isPossible bool) {
+	s.Words = slices.Clone(s.Words)
+	for i, word := range s.Words {
+		switch kind, service, _ := strings.Cut(word, "-of-"); {
+		case kind == "$instance" && p.judge.services[service] != nil:
+			s.Words[i] = p.judge.services[service].last.Instance
+		case kind == "$node":
+			short, cancel := context.WithTimeout(ctx, commandLimit)
+			view, _ := p.nodes[p.sound(0)].API.Volume(short, service, "data") // without an answer it is not set
+			cancel()
+			s.Words[i] = view.Volume.Node
+		case strings.HasPrefix(word, "$DIR"):
+			s.Words[i] = p.file(word[len("$DIR"):])
+		case word[0] == '$':
+			s.Words[i] = p.variables[word[1:]]
+		}
+	}
+	if s.Keep != "" {
+		s.Words = append(s.Words, "-o", "json")
+	}
+	// An operator must make sure that the machine is off.
+	isRash := s.has("failover") && !slices.Equal(slices.Collect(maps.Values(p.faults)), []string{"vanish"})
+	return s, !isRash && !slices.Contains(s.Words, "")
+}
+
+// typeCommand runs a command, and returns what it has promised.
+func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error) {
+	o, at, isAlone := operationOf(s), p.sound(p.index(s.Node)), len(p.running) == 0
+	if o.name == "snapshot restore" && len(p.faults) == 0 { // it needs the leader, and begins another log
+		health, _ := p.nodes[at].API.Health(ctx) // without an answer, any node will do
+		at = p.index(health.Leader)
+		if err := p.judgeLog(ctx); errors.As(err, new(*Violation)) {
+			return nil, err
+		}
+	}
+	p.promise(&claim{judge: p.judge, Step: s})
+	for _, other := range p.running { // it may take effect after this one
+		p.promise(&claim{judge: p.judge, Step: other.Step})
+	}
+	if s.Background {
+		begun := command{s, make(chan result, 1)}
+		go func() { begun.ended <- p.instar(ctx, at, typed, commandLimit) }()
+		p.running, p.hasUnfinished = append(p.running, begun), true
+		p.say(s, "begun")
+		return &claim{}, nil
+	}
+	stop := func() error { return nil }
+	if o.isSeamless && p.answers[web] && !p.judge.wasDisturbed && !p.hasUnfinished {
+		stop = p.keepAsking(ctx)
+	}
+	r := p.instar(ctx, at, typed, commandLimit)
+	unanswered := stop()
+	c, err := p.finish(s, r, isAlone)
+	if err == nil && unanswered != nil && c.isFinal {
+		err = violated("requests", "a request to %s has failed: %v", web, unanswered)
+	}
+	return c, err
+}
+
+func (p *player) promise(c *claim) {
+	if promise := operationOf(c.Step).promise; promise != nil && !isForeign(c.Step) {
+		promise(c)
+	}
+}
+
+// finish judges the end of a command.
+func (p *player) finish(s Step, r result, isAlone bool) (*claim, error) {
+	_, cause, _ := strings.Cut(r.stderr, "error: ")
+	p.say(s, fmt.Sprint("exit ", r.exit, " ", strings.Join(strings.Fields(cause), " ")))
+	c := &claim{judge: p.judge, Step: s, isFinal: r.exit == 0 && isAlone && !s.has("-detach")}
+	if !slices.Contains([]int{0, exitFailed, exitDenied}, r.exit) || s.has("-detach") || s.has("recovery") {
+		p.hasUnfinished = true
+	}
+	switch {
+	case strings.Contains(r.stderr, "\ngoroutine "):
+		return c, violated("panic", "%s", r.stderr)
+	case r.exit == exitUsage && !strings.Contains(cause, "has no rollout"):
+		return c, fmt.Errorf("the operator has mistyped %q: %s", s, r.stderr)
+	case r.exit != 0:
+		return c, nil
+	case isForeign(s):
+		return c, violated("teams", "%s exits with 0", s)
+	case s.Keep != "":
+		var printed struct{ Name string }
+		if err := json.Unmarshal([]byte(r.stdout), &printed); err != nil || printed.Name == "" {
+			return c, violated("exit", "%s prints no name: %s", s, r.stdout)
+		}
+		p.variables[s.Keep] = printed.Name
+	}
+	p.Succeeded = append(p.Succeeded, s)
+	p.promise(c)
+	return c, c.broken
+}
+
+// collect finishes the commands in the background that have ended; with all, it waits for them.
+func (p *player) collect(all bool) (failures error) {
+	p.running = slices.DeleteFunc(p.running, func(c command) bool {
+		if !all && len(c.ended) == 0 {
+			return false
+		}
+		_, err := p.finish(c.Step, <-c.ended, false)
+		failures = errors.Join(failures, err)
+		return true
+	})
+	return failures
+}

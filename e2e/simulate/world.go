@@ -1,0 +1,157 @@
+package simulate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/e2e/lab"
+	"github.com/instarhq/instar/e2e/node"
+)
+
+const (
+	// patience is the limit for what must happen. Only a failure reaches it.
+	patience = 2 * time.Minute
+	// commandLimit is when the operator stops waiting for a command.
+	commandLimit = 20 * time.Second
+	targets      = "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n"
+)
+
+// world is the cluster of one history. Each node has its own network, so that all use the same ports.
+type world struct {
+	dir    string
+	lab    *lab.Lab
+	nodes  []*node.Node
+	tokens map[string]string // by team
+	faults map[int]string    // by the index of a node: the name of its fault
+}
+
+// start leaves a world that the caller must close, also after an error.
+func (w *world) start(ctx context.Context, config *Config, h History) (err error) {
+	w.tokens, w.faults = map[string]string{}, map[int]string{}
+	w.dir, err = node.TempDir()
+	if err == nil {
+		err = w.writeFiles(config.Witness, h)
+	}
+	if err == nil {
+		w.lab, err = lab.New(ctx, h.Nodes)
+	}
+	if err == nil {
+		err = w.startNodes(ctx, config.Bin, h.Nodes)
+	}
+	for _, team := range []string{"shop", "blog"} {
+		if err == nil {
+			err = w.addTeam(ctx, team)
+		}
+	}
+	return err
+}
+
+func (w *world) file(name string) string { return filepath.Join(w.dir, name) }
+
+func (w *world) read(name string) string {
+	text, _ := os.ReadFile(w.file(name)) // nobody has written it yet
+	return string(text)
+}
+
+func (w *world) writeFiles(witness string, h History) error {
+	err := errors.Join(os.CopyFS(w.file("witness"), os.DirFS(witness)), os.Mkdir(w.file("notes"), 0o700),
+		os.Chmod(w.file("notes"), 0o777), //nolint:gosec // instances run as other users
+		os.WriteFile(w.file("password"), []byte("open sesame"), 0o600))
+	for _, file := range h.Files {
+		text := strings.ReplaceAll(string(file.Data), "$DIR", w.dir)
+		err = errors.Join(err, os.WriteFile(w.file(filepath.Base(file.Name)), []byte(text), 0o600))
+	}
+	return err
+}
+
+func (w *world) startNodes(ctx context.Context, bin string, count int) error {
+	if count > 1 {
+		cluster, err := node.StartCluster(ctx, node.ClusterOptions{
+			Bin: bin, Dir: w.dir, Voters: count, Host: w.lab.Address, Port: 4748, Wrap: w.lab.Wrap, Config: targets,
+			Member: `node_grace = "8s"`,
+		})
+		if cluster != nil {
+			w.nodes = cluster.Nodes
+		}
+		return err
+	}
+	if err := os.WriteFile(w.file("n1.hcl"), []byte("node { name = \"n1\" }\n"+targets), 0o600); err != nil {
+		return err
+	}
+	only, err := node.Start(ctx, node.Options{
+		Bin: bin, DataDir: w.file("n1"), Config: w.file("n1.hcl"),
+		Wrap: func(command []string) []string { return w.lab.Wrap(1, command) },
+	})
+	if only != nil {
+		w.nodes = []*node.Node{only}
+	}
+	return err
+}
+
+// addTeam makes the token and the secret of a team.
+func (w *world) addTeam(ctx context.Context, team string) error {
+	var token struct{ Text string }
+	users := ""
+	for _, service := range append([]string{thief}, services...) {
+		if teamOf(service) == team {
+			users += " -service " + service
+		}
+	}
+	for _, line := range []string{
+		"secret set TEAM-key" + users + " -o json < TEAM-0", "token create TEAM -role deployer -service TEAM* -o json",
+	} {
+		r := w.instar(ctx, 0, parseStep(strings.ReplaceAll(line, "TEAM", team)), patience)
+		if r.exit != 0 || json.Unmarshal([]byte(r.stdout), &token) != nil {
+			return fmt.Errorf("instar %s: %s%s", line, r.stdout, r.stderr)
+		}
+	}
+	w.tokens[team] = token.Text
+	return nil
+}
+
+// result is the end of a command.
+type result struct {
+	exit           int // -1: it has not ended within its limit
+	stdout, stderr string
+}
+
+func (w *world) instar(ctx context.Context, at int, s Step, limit time.Duration) result {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	command := exec.CommandContext(ctx, w.nodes[at].Binary("instar"), s.Words...)
+	command.Dir, command.Env = w.dir, append(w.nodes[at].Environment(), "INSTAR_TOKEN="+w.tokens[s.Who])
+	command.Stdin, command.Stdout, command.Stderr = strings.NewReader(s.Input), &stdout, &stderr
+	if err := command.Run(); command.ProcessState == nil {
+		stderr.WriteString(err.Error())
+	}
+	return result{command.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+}
+
+func (w *world) logs() (all string) {
+	for _, n := range w.nodes {
+		name := filepath.Base(n.LogPath())
+		all += "--- " + name + "\n" + w.read(name)
+	}
+	return all
+}
+
+func (w *world) close() (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	for i, n := range w.nodes {
+		// The teardown removes the control groups, which outlive the processes.
+		err = errors.Join(err, w.powerOff(ctx, i), n.Teardown(ctx))
+	}
+	if w.lab != nil {
+		err = errors.Join(err, w.lab.Close())
+	}
+	return errors.Join(err, os.RemoveAll(w.dir))
+}

@@ -1,0 +1,34 @@
+package e2e
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/instarhq/instar/e2e/need"
+	"github.com/instarhq/instar/e2e/node"
+	"github.com/instarhq/instar/e2e/simulate"
+)
+
+// TestHistoriesOfTheRandomOperator replays what `make simulate` has found. A seed would mean other commands after each
+// new operation.
+func TestHistoriesOfTheRandomOperator(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	witness := t.TempDir()
+	failOn(t, node.BuildPackage(t.Context(), built.repository, "./e2e/simulate/witness", filepath.Join(witness, "witness")))
+	files, err := filepath.Glob("simulate/testdata/*.txtar")
+	if len(files) == 0 {
+		t.Fatal("no histories: ", err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			history, err := simulate.Load(file)
+			failOn(t, err)
+			outcome, err := simulate.Play(t.Context(), simulate.Config{Bin: built.bin, Witness: witness, Out: t.Output()}, history)
+			if err != nil || len(outcome.Succeeded) == 0 {
+				t.Errorf("%d steps have succeeded: %v\n%s", len(outcome.Succeeded), err, outcome.Logs)
+			}
+		})
+	}
+}
