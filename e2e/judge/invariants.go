@@ -2,6 +2,8 @@ package judge
 
 import (
 	"fmt"
+	"maps"
+	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
@@ -173,6 +175,9 @@ func Immutable(records []core.Record) ([]string, error) {
 	err := replay(records, func(w *World, r *core.Record) {
 		for i := range r.Txn.Ops {
 			op := &r.Txn.Ops[i]
+			if op.Delete && op.Kind == core.KindService { // a new service with its name counts from 1 again
+				maps.DeleteFunc(origins, func(key, _ string) bool { return strings.HasPrefix(key, "revision/"+op.ID+"/") })
+			}
 			if op.Delete {
 				continue
 			}
