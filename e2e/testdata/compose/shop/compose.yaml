@@ -1,4 +1,4 @@
-# PostgreSQL with a migration, and a password from .env.
+# PostgreSQL with a migration, a password from .env, and a container with parts of the node.
 x-app: &app
   image: 127.0.0.1:1/app:${TAG:-1}
   init: true
@@ -26,6 +26,21 @@ services:
       test: pg_isready -h $${PGHOST:-127.0.0.1}
       interval: 1s
       retries: 100
+  tuned:
+    image: 127.0.0.1:1/app:1
+    init: true
+    command:
+      - sh
+      - -c
+      - |
+        echo $$HOSTNAME $$(ulimit -n) $$(cat /proc/sys/net/core/somaxconn) $$(ls /dev/modem /release) >/www/settings
+        exec httpd -f -h /www
+    hostname: box
+    ulimits: {nofile: 500}
+    sysctls: {net.core.somaxconn: 777}
+    devices: ["/dev/zero:/dev/modem"]
+    volumes: ["/etc/os-release:/release:ro"]
+    ports: [{target: 80, published: 8083, mode: host}]
 
 volumes:
   data:
