@@ -68,7 +68,7 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 		return p.Outcome, ctx.Err()
 	}
 	if err != nil {
-		for _, line := range []string{"status", "instance list", "volume list", "audit list -limit 150"} {
+		for _, line := range []string{"status", "instance list", "volume list", "audit list -n 150"} {
 			r := p.instar(ctx, p.sound(0), parseStep(line), commandLimit)
 			p.Logs += "--- instar " + line + "\n" + r.stdout + r.stderr
 		}

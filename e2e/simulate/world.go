@@ -74,7 +74,7 @@ func (w *world) writeFiles(witness string, h History) error {
 func (w *world) startNodes(ctx context.Context, bin string, count int) error {
 	if count > 1 {
 		cluster, err := node.StartCluster(ctx, node.ClusterOptions{
-			Bin: bin, Dir: w.dir, Voters: count, Host: w.lab.Address, Port: 4748, Wrap: w.lab.Wrap, Config: targets,
+			Bin: bin, Dir: w.dir, Voters: count, Host: w.lab.Address, Port: 4748, Wrap: w.lab.Enter, Config: targets,
 			Member: `node_grace = "8s"`,
 		})
 		if cluster != nil {
@@ -87,7 +87,7 @@ func (w *world) startNodes(ctx context.Context, bin string, count int) error {
 	}
 	only, err := node.Start(ctx, node.Options{
 		Bin: bin, DataDir: w.file("n1"), Config: w.file("n1.hcl"),
-		Wrap: func(command []string) []string { return w.lab.Wrap(1, command) },
+		Wrap: func(command []string) []string { return w.lab.Enter(1, command) },
 	})
 	if only != nil {
 		w.nodes = []*node.Node{only}

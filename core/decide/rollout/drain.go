@@ -77,7 +77,7 @@ func (p *planner) isDrainedNow(i int) bool {
 
 // latestGeneration returns a number that no stored route's generation exceeds, and that each new one will.
 func (p *planner) latestGeneration() uint64 {
-	latest := max(p.v.Seq, p.v.Floor)
+	latest := p.v.Floor + p.v.Seq
 	for i := range p.v.Routes {
 		latest = max(latest, p.v.Routes[i].Generation)
 	}

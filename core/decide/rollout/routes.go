@@ -21,7 +21,7 @@ func (p *planner) planRoutes(roles map[int]role) {
 		if restored && p.keepsRestoredRoutes(roles) {
 			continue
 		}
-		route.Generation = max(p.v.Seq, p.v.Floor)
+		route.Generation = p.v.Floor + p.v.Seq
 		if old != nil {
 			route.Generation = max(route.Generation, old.Generation)
 			p.markUnlisted(&old.Route, &route)

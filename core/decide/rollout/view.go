@@ -47,7 +47,7 @@ type View struct {
 	// DeferDrift: enough other services replace drifted instances now. This one must wait for its turn.
 	DeferDrift bool
 	// Floor is set after a restore. A route with a generation up to Floor was written before the restore, and a data
-	// plane may have a newer one. New generations are greater than Floor.
+	// plane may have a newer one. New generations are greater than Floor + Seq: see state.RouteClock.
 	Floor uint64
 	// KeepRoutesUntil is set after a restore. Until then, routes from before the restore are not written again while the
 	// active revision has too few healthy instances: the data planes may send to instances that the restored state lacks.

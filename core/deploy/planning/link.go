@@ -234,7 +234,7 @@ func putLink(tx *state.Tx, call core.Call, link core.Link) bool {
 		}
 		route = core.Route{Format: core.Format, Name: name, Service: service, Generation: route.Generation, Spec: specs[0]}
 	}
-	route.Generation = max(route.Generation, tx.Seq(), state.RouteFloor(tx)) + 1
+	route.Generation = max(route.Generation, state.RouteClock(tx, tx.Seq())) + 1
 	state.Routes.Put(tx, name, route)
 	return true
 }

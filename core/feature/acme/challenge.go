@@ -40,7 +40,7 @@ func (c *controller) reconcileRoutes(r state.Reader, tx *state.Tx, managed []cor
 	put := func(old *core.Route, next core.Route) {
 		changed = true
 		if tx != nil {
-			next.Generation = max(old.Generation, tx.Seq(), state.RouteFloor(tx)) + 1
+			next.Generation = max(old.Generation, state.RouteClock(tx, tx.Seq())) + 1
 			state.Routes.Put(tx, next.Name, next)
 		}
 	}

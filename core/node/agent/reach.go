@@ -154,7 +154,7 @@ func (c *carrier) renumber(route *core.Route) (*core.Route, error) {
 	if now, ok := state.Routes.Get(view, route.Name); !ok || now.Generation > route.Generation {
 		return nil, errSuperseded
 	}
-	next := max(route.Generation+1, view.Seq()) // the next generation in the state will be higher
+	next := max(route.Generation+1, state.RouteClock(view, view.Seq())) // the next generation in the state will be higher
 	if seen != nil {
 		next = max(next, seen.Generation+1)
 	}

@@ -157,7 +157,7 @@ func (w *waiter) retryable(ctx context.Context, id string, err error) error {
 	case core.IsNotFound(err) && !w.seen[id] && time.Since(w.began) < replicationDelay:
 		return nil
 	case core.IsNotFound(err) && w.seen[id]:
-		return ui.Failed("rollout %s was deleted together with its service", id)
+		return ui.Failed("rollout %s was deleted together with its service, or by a restore of the cluster", id)
 	case !core.Retryable(err):
 		return err
 	}
