@@ -22,8 +22,12 @@ const warmUp = 1500 * time.Millisecond
 
 // client returns a program of PostgreSQL that connects through the route.
 func (db *database) client(ctx context.Context, name string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, filepath.Join(db.bin, name), args...)
-	cmd.Env = []string{"PGHOST=127.0.0.1", "PGPORT=" + strconv.Itoa(db.port), "PGUSER=bench", "PGDATABASE=postgres"}
+	line, host := append([]string{filepath.Join(db.bin, name)}, args...), "127.0.0.1"
+	if db.hosts != nil {
+		line, host = db.hosts.WrapClient(line), db.hosts.Address(db.entry+1)
+	}
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
+	cmd.Env = []string{"PGHOST=" + host, "PGPORT=" + strconv.Itoa(db.port), "PGUSER=bench", "PGDATABASE=postgres"}
 	return cmd
 }
 

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/node"
 )
 
@@ -31,30 +32,33 @@ const declaration = `service "db" {
   port "db" {}
   health "tcp" {}
   volume "data" {
-    path        = "data"
-    snapshot_by = %[3]q
+    path = "data"
+    %[3]s
   }
   route "db" {
-    listen   = "127.0.0.1:%[4]d"
+    listen   = "%[5]s:%[4]d"
     protocol = "tcp"
     drain    = "100ms" # the clients of a database never close their connections
   }
   rollout { bake = "0s" }
 }`
 
-// database is PostgreSQL on two nodes, each with a new file system for its volumes. The first has the proxy.
+// database is PostgreSQL in a cluster whose nodes each have a new file system for their volumes.
 type database struct {
 	system  string
 	dir     string
 	bin     string // of PostgreSQL
 	port    int    // of the route
-	way     string // the current snapshot_by
+	volume  string // the current attributes of the volume
 	cluster *node.Cluster
 	mounts  []string
+	hosts   *lab.Lab // nil: the nodes are on the loopback interface
+	entry   int      // the node whose proxy the clients use
 }
 
-// startDatabase always returns a database, which the caller must close.
-func startDatabase(ctx context.Context, system, images string) (db *database, err error) {
+// startDatabase always returns a database, which the caller must close. It has two nodes, of which the first has the
+// proxy; with onHosts three voters, each with a proxy and a host that can die.
+func startDatabase(ctx context.Context, system, images string, onHosts bool) (db *database, err error) {
 	db = &database{system: system}
 	servers, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
 	if len(servers) == 0 {
@@ -71,15 +75,24 @@ func startDatabase(ctx context.Context, system, images string) (db *database, er
 	if err != nil {
 		return db, err
 	}
-	db.cluster, err = node.StartCluster(ctx, node.ClusterOptions{
+	options := node.ClusterOptions{
 		Bin: filepath.Join(repository, "build/bin"), Dir: db.dir, Voters: 1, Workers: 1,
 		NodeConfig: func(i int) string {
-			if i == 1 {
+			if i == 1 || onHosts {
 				return "compute \"process\" \"local\" {}\ntraffic \"proxy\" \"local\" {}\n"
 			}
 			return "compute \"process\" \"local\" {}\n"
 		},
-	})
+	}
+	if onHosts {
+		db.hosts, err = lab.New(ctx, 3)
+		if err != nil {
+			return db, err
+		}
+		options.Voters, options.Workers = 3, 0
+		options.Host, options.Port, options.Wrap = db.hosts.Address, 4748, db.hosts.Enter
+	}
+	db.cluster, err = node.StartCluster(ctx, options)
 	if err != nil {
 		return db, err
 	}
@@ -129,6 +142,9 @@ func (db *database) close() (err error) {
 	if db.cluster != nil {
 		err = db.cluster.Teardown(ctx)
 	}
+	if db.hosts != nil {
+		err = errors.Join(err, db.hosts.Close())
+	}
 	for _, at := range db.mounts {
 		err = errors.Join(err, unix.Unmount(at, unix.MNT_DETACH))
 	}
@@ -144,12 +160,21 @@ func (db *database) instar(ctx context.Context, args ...string) error {
 
 // deploy sets snapshot_by, and returns when the database answers.
 func (db *database) deploy(ctx context.Context, way string) error {
-	if way == db.way {
+	return db.declare(ctx, fmt.Sprintf("snapshot_by = %q", way))
+}
+
+// declare sets the attributes of the volume, and returns when the database answers.
+func (db *database) declare(ctx context.Context, volume string) error {
+	if volume == db.volume {
 		return nil
 	}
-	db.way = way
+	db.volume = volume
+	listen := "127.0.0.1"
+	if db.hosts != nil {
+		listen = "0.0.0.0" // of a network namespace
+	}
 	file := filepath.Join(db.dir, "db.hcl")
-	text := fmt.Sprintf(declaration, filepath.Join(db.dir, "artifact"), db.bin, way, db.port)
+	text := fmt.Sprintf(declaration, filepath.Join(db.dir, "artifact"), db.bin, volume, db.port, listen)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return err
 	}
@@ -188,10 +213,15 @@ func (db *database) checkRestored(ctx context.Context) error {
 	if err := db.runUntilSuccess(ctx, "pg_isready"); err != nil {
 		return err
 	}
+	return db.verify(ctx, "the restored snapshot")
+}
+
+// verify lets PostgreSQL check all tables and indexes.
+func (db *database) verify(ctx context.Context, what string) error {
 	if err := db.runClient(ctx, "pg_amcheck", "--install-missing", "--heapallindexed", "--jobs=2"); err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "%s: the restored snapshot passes pg_amcheck\n", db.system)
+	fmt.Fprintf(os.Stderr, "%s: %s passes pg_amcheck\n", db.system, what)
 	return nil
 }
 

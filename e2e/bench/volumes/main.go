@@ -5,6 +5,10 @@
 // The wait is the longest time in which no transaction ends, from the start of the command until the database answers
 // after its end. So it includes what the copy ahead costs. The benchmark also compares the peak memory of instard for a
 // small and a large volume. In the end, a snapshot that was taken under load is restored, and must pass pg_amcheck.
+//
+// A second part has three voters in network namespaces. It compares the throughput with and without copies in turn.
+// Then it kills all processes of the database's host under load, and measures the lost writes and the time until the
+// next commit. The survivor must have the writes without a gap, and pass pg_amcheck.
 package main
 
 import (
@@ -30,13 +34,15 @@ const (
 	// maxGrowth is how many MiB more instard may need for the large volume. Its garbage collector causes that much noise.
 	maxGrowth = 32
 	// runLimit is the default of -limit. Each file system gets a share of it, and a slow machine runs fewer rounds.
-	runLimit = 30 * time.Minute
+	runLimit = 45 * time.Minute
 	// spareTime is the part of a share that rounds do not use: for the check and the teardown.
 	spareTime = time.Minute
 )
 
 type options struct {
 	systems string
+	copies  string
+	load    time.Duration
 	scale   int
 	rounds  int
 	move    bool
@@ -47,13 +53,15 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.systems, "systems", "ext4,btrfs,xfs", "the file systems; the memory is compared on the first")
+	flag.StringVar(&o.copies, "copies", "btrfs,ext4", "the file systems for copies and a failover")
+	flag.DurationVar(&o.load, "load", 30*time.Second, "the length of each measurement of the throughput")
 	flag.IntVar(&o.scale, "scale", 68, "the size of the database, in units of 15 MiB")
-	flag.IntVar(&o.rounds, "rounds", 3, "snapshots of each kind; the medians count")
+	flag.IntVar(&o.rounds, "rounds", 3, "snapshots of each kind, and turns with and without copies; the medians count")
 	flag.BoolVar(&o.move, "move", true, "also move the volume")
 	flag.BoolVar(&o.check, "check", true, "also restore a snapshot, and check the database with pg_amcheck")
 	flag.StringVar(&o.images, "images", "/var/tmp", "a folder on a disk for the loop files")
 	limit := flag.Duration("limit", runLimit, "fail after this time")
-	report.ParseFlags("-scale 2 -rounds 1")
+	report.ParseFlags("-scale 2 -rounds 1 -load 4s -copies btrfs")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("not finished after %s: raise -limit", *limit))
@@ -70,7 +78,16 @@ func run(ctx context.Context, o options) error {
 	}
 	var rows []report.Row
 	var failures []error
-	systems := strings.Split(o.systems, ",")
+	isComma := func(r rune) bool { return r == ',' }
+	for _, system := range strings.FieldsFunc(o.copies, isComma) {
+		f, err := measureFailover(ctx, system, o)
+		if err != nil {
+			failures = append(failures, fmt.Errorf("copies on %s: %w", system, errors.Join(err, context.Cause(ctx))))
+			break
+		}
+		rows, failures = append(rows, f.rows(system)...), append(failures, f.judge(system))
+	}
+	systems := strings.FieldsFunc(o.systems, isComma)
 	for i, system := range systems {
 		deadline, _ := ctx.Deadline()
 		share := time.Until(deadline) / time.Duration(len(systems)-i)
@@ -95,7 +112,7 @@ type result struct {
 
 // measure runs all operations on one file system. withSmall: it first runs them on a small volume, for the memory.
 func measure(ctx context.Context, system string, o options, withSmall bool, until time.Time) (r result, err error) {
-	db, err := startDatabase(ctx, system, o.images)
+	db, err := startDatabase(ctx, system, o.images, false)
 	defer func() { err = errors.Join(err, db.close()) }()
 	if err != nil {
 		return r, err
