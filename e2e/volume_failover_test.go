@@ -85,10 +85,11 @@ func TestVolumeFencing(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
 	sideBySide(t, map[string]func(*replicated){
-		"instard stops":  outlastsAStop,
-		"machine stops":  movesAtShutdown,
-		"no quorum":      endsWithoutQuorum,
-		"shared volumes": failOverTogether,
+		"instard stops":       outlastsAStop,
+		"machine stops":       movesAtShutdown,
+		"no quorum":           endsWithoutQuorum,
+		"shared volumes":      failOverTogether,
+		"restore and rollout": outlastsARestore,
 	})
 }
 
@@ -162,6 +163,32 @@ func endsWithoutQuorum(r *replicated) {
 	if process == 0 || r.process(home) != process {
 		r.t.Error(`with failover = "manual", the instance has ended without a quorum`)
 	}
+}
+
+// outlastsARestore keeps the instance while a restored cluster is frozen. Then a failover meets a rollout.
+func outlastsARestore(r *replicated) {
+	r.deploy(automatic)
+	c := r.startClerks()
+	home, holder := r.awaitCopies()
+	leader, err := r.Leader(r.ctx)
+	failOn(r.t, err)
+	r.at = leader
+	process, file := r.process(home), filepath.Join(r.dir, "cluster.snap")
+	r.must("snapshot", "save", file)
+	r.must("snapshot", "restore", file, "-yes")
+	r.says("the cluster was restored", "status")
+	failOn(r.t, retry.Pause(r.ctx, core.FenceAfter+core.FenceMargin))
+	r.must("recovery", "approve", "-yes")
+	r.awaitCopies()
+	if r.process(home) != process {
+		r.t.Fatal("the instance was replaced")
+	}
+	r.vanish(home)
+	r.at = holder
+	_, err = r.Leader(r.ctx, r.Names[home])
+	failOn(r.t, err)
+	r.deploy(automatic + "snapshot = true")
+	c.judge(r.awaitMoveFrom(home).Failover.Taken)
 }
 
 // failOverTogether has a second service that runs already when the owner of its volume declares the failover.

@@ -11,15 +11,17 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/instarhq/instar/e2e/node"
 	"github.com/instarhq/instar/e2e/soak"
 	"github.com/instarhq/instar/plugins/compute/docker/dockertest"
 )
 
-// A database in a container moves to another engine and back under load, with a container that uses its shared volume.
-func TestVolumeMovesWithDocker(t *testing.T) {
-	soak.Only(t)
-	t.Parallel()
+const movedImage = "127.0.0.1:1/ledger:1" // an engine that lacks it asks only its own namespace
+
+// newMovingWithDocker starts a cluster whose first two nodes have an engine with the image.
+func newMovingWithDocker(t *testing.T, voters, workers int) *moving {
 	dir := t.TempDir()
 	failOn(t, node.BuildPackage(t.Context(), built.repository, "./e2e/ledger", dir+"/"))
 	program, err := os.ReadFile(filepath.Join(dir, "ledger"))
@@ -30,24 +32,33 @@ func TestVolumeMovesWithDocker(t *testing.T) {
 		dockertest.Need(t, err)
 		t.Cleanup(func() { failOn(t, engines[i].Stop()) })
 	}
-	const image = "127.0.0.1:1/ledger:1" // an engine that lacks it asks only its own namespace
-	_, err = engines[0].Import(t.Context(), image, []dockertest.File{{Path: "ledger", Data: program, Mode: 0o755}},
+	_, err = engines[0].Import(t.Context(), movedImage, []dockertest.File{{Path: "ledger", Data: program, Mode: 0o755}},
 		`ENTRYPOINT ["/ledger"]`)
 	failOn(t, err)
-	saved, err := engines[0].API.ImageSave(t.Context(), []string{image})
+	saved, err := engines[0].API.ImageSave(t.Context(), []string{movedImage})
 	failOn(t, err)
 	loaded, err := engines[1].API.ImageLoad(t.Context(), saved)
 	failOn(t, err)
 	_, err = io.Copy(io.Discard, loaded)
 	failOn(t, errors.Join(err, loaded.Close(), saved.Close()))
 	cluster, ctx := neighbours(t, func(o *node.ClusterOptions) {
-		o.Voters, o.Workers = 1, 1
+		o.Voters, o.Workers = voters, workers
 		o.NodeConfig = func(i int) string {
+			if i > len(engines) {
+				return "traffic \"proxy\" \"edge3\" {}\n"
+			}
 			return fmt.Sprintf("compute \"docker\" \"local\" {\n endpoint = %q\n address = %q\n}\n"+
 				"traffic \"proxy\" \"edge%d\" {}\n", engines[i-1].Endpoint, engines[i-1].Address, i)
 		}
 	})
-	m := &moving{maintained: &maintained{members: cluster, ctx: ctx, dir: dir}, t: t}
+	return &moving{maintained: &maintained{members: cluster, ctx: ctx, dir: dir}, t: t}
+}
+
+// A database in a container moves to another engine and back under load, with a container that uses its shared volume.
+func TestVolumeMovesWithDocker(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	m := newMovingWithDocker(t, 1, 1)
 	listen, err := node.FreeAddress()
 	failOn(t, err)
 	m.must(t, "apply", "-yes", declare(t, fmt.Sprintf(`service "db" {
@@ -83,7 +94,7 @@ service "exporter" {
     from = "db"
   }
   rollout { bake = "0s" }
-}`, image, listen)))
+}`, movedImage, listen)))
 	w := &writers{url: "http://" + listen, stop: make(chan struct{})}
 	w.group.Go(func() { w.write("new", false) })
 	w.group.Go(func() { w.write("kept", true) })
@@ -103,4 +114,43 @@ service "exporter" {
 	close(w.stop)
 	w.group.Wait()
 	w.judge(t)
+}
+
+// The guard kills a container whose instard has died, and the database starts from its copy in another engine.
+func TestVolumeFailsOverWithDocker(t *testing.T) {
+	soak.Only(t)
+	t.Parallel()
+	m := newMovingWithDocker(t, 3, 0)
+	r := &replicated{members: m.members, t: t, ctx: m.ctx, dir: m.dir, at: 2}
+	defer r.logIfFailed()
+	r.must("apply", "-yes", r.file(fmt.Sprintf(`service "db" {
+  artifact { source = %q }
+  compute "docker" {
+    command = [":8080", "/data/db"]
+    user    = "999"
+  }
+  port "http" { number = 8080 }
+  health "tcp" {}
+  volume "data" {
+    path = "/data"
+    %s
+  }
+  rollout { bake = "0s" }
+}`, movedImage, automatic)))
+	home, holder := r.awaitCopies()
+	old, err := os.OpenFile(r.volumes(home, "db/data/1/db"), os.O_WRONLY, 0)
+	failOn(t, err)
+	defer func() { _ = old.Close() }()
+	hasEnded := func() bool { return unix.Flock(int(old.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil }
+	_, err = old.WriteString("kept\n")
+	if err != nil || hasEnded() {
+		t.Fatalf("the ledger does not hold its file: %v", err)
+	}
+	r.awaitCopies()
+	failOn(t, r.Nodes[home].Kill())
+	r.awaitMoveFrom(home)
+	data, err := os.ReadFile(r.volumes(holder, "db/data/2/db"))
+	if string(data) != "kept\n" || !hasEnded() {
+		t.Errorf("the survivor has %q (%v); the old container has ended: %t", data, err, hasEnded())
+	}
 }

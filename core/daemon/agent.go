@@ -64,6 +64,7 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 		}
 		a := agent.New(config)
 		d.beats.agent.Store(a)
+		d.hasAgent.Store(true)
 		err = a.Run(ctx)
 		if !errors.Is(err, agent.ErrRestored) {
 			return err

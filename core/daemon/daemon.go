@@ -54,6 +54,7 @@ type Daemon struct {
 	features   features.Set
 	mesh       *mesh.Mesh // nil: no other nodes
 	beats      *beats
+	hasAgent   atomic.Bool  // beats has one; for the parts that start before
 	relay      *relay.Relay // nil: no other nodes
 	links      *links.Links
 	shutdown   *shutdown.Node

@@ -17,11 +17,15 @@ import (
 // startFences renews the deadlines of guarded instances. It starts early, because after a crash they are near.
 func (d *Daemon) startFences(context.Context) error {
 	d.fences = &fence.Renewer{
-		Node: d.cfg.Node, State: d.state, Current: d.current,
+		Node: d.cfg.Node, State: d.state, Current: d.current, HasStarted: d.hasSettledAgent,
 		Guards: guard.Fences{Dir: d.dir.File(datadir.Fences), Logger: d.log.Named("fence")},
 	}
 	d.background("fences", d.fences.Run)
 	return nil
+}
+
+func (d *Daemon) hasSettledAgent() bool {
+	return d.hasAgent.Load() && d.beats.agent.Load().Settled()
 }
 
 // leaveFences gives guarded instances the time for a restart of the daemon.
@@ -29,7 +33,8 @@ func (d *Daemon) leaveFences() {
 	if d.fences == nil {
 		return
 	}
-	if err := d.fences.Leave(d.ctx); err != nil {
+	err := d.fences.Leave(d.ctx)
+	if err != nil {
 		d.log.Warn(`instances with failover = "auto" get no extra time, and are killed unless instard returns at once`,
 			"error", err)
 	}

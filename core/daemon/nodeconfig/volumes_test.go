@@ -32,3 +32,12 @@ func TestReservedSources(t *testing.T) {
 		}
 	}
 }
+
+func TestBandwidth(t *testing.T) {
+	for text, want := range map[string]int64{"20MiB": 20 << 20, "20MiB/s": 20 << 20, "20": 0, "100Mbit": 0, "-1MiB": 0} {
+		c, err := nodeconfig.Load(write(t, map[string]string{"volumes.hcl": `volumes { bandwidth = "` + text + `" }`}))
+		if (err != nil) != (want == 0) || err == nil && c.VolumeBandwidth != want {
+			t.Errorf("%s: %v, want %d", text, err, want)
+		}
+	}
+}

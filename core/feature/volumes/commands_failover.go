@@ -89,7 +89,8 @@ func (f *Feature) addCopies(ctx context.Context, r state.Reader, volumes []core.
 // writes nothing.
 func (f *Feature) PlanFailover(ctx context.Context, service, to string) (core.VolumeMove, error) {
 	view := f.State.View()
-	if err := state.CheckNotFrozen(view); err != nil {
+	err := state.CheckNotFrozen(view)
+	if err != nil {
 		return core.VolumeMove{}, err
 	}
 	m, g, err := requestedFailover(view, service, f.Now())

@@ -17,7 +17,8 @@ import (
 func (c *controller) keepCopies(ctx context.Context, due loop.Due) (time.Duration, error) {
 	for service := range c.dueReplicated(due) {
 		for _, do := range []func(*step){(*step).placeReplicas, (*step).leaveNode} {
-			if err := c.update(ctx, service, do); err != nil {
+			err := c.update(ctx, service, do)
+			if err != nil {
 				return 0, err
 			}
 		}

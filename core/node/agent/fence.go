@@ -35,7 +35,8 @@ func (w *worker) askForTime(ctx context.Context) error {
 		return nil
 	}
 	fences := w.agent.cfg.Fences
-	if err := fences.Confirm(ctx); err != nil {
+	err := fences.Confirm(ctx)
+	if err != nil {
 		return &notCurrentError{err}
 	}
 	deadline, mayRun := fences.Deadline(w.instance().Service)

@@ -34,6 +34,11 @@ func (a *Agent) checkVolumeData(ctx context.Context, view *state.View, vol *core
 	if command := state.RestoreCommand(view, vol); command != "" {
 		remedy = fmt.Sprintf("Mount its disk, or restore it with %#q", command)
 	}
+	g, hasCopies := state.ReplicatedOf(view, vol.Service)
+	if hasCopies && g.HasWholeCopy(view) { // an empty directory would empty the copies, too
+		return sdk.NotFound("its data is missing: node %s has no directory %s. Mount its disk, or start from a copy with "+
+			"`instar volume failover %s`", a.cfg.Node, path, vol.Service)
+	}
 	return sdk.NotFound("its data is missing: node %s has no directory %s. %s. To start without data, create the "+
 		"directory", a.cfg.Node, path, remedy)
 }

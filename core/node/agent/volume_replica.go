@@ -32,7 +32,8 @@ func (a *Agent) WhileAtRest(
 ) (time.Duration, error) {
 	var all []*core.VolumeSnapshot
 	for _, v := range volumes {
-		if err := a.checkUnknownWriters(ctx, v.Service, v.Name); err != nil {
+		err := a.checkUnknownWriters(ctx, v.Service, v.Name)
+		if err != nil {
 			return 0, err
 		}
 		all = append(all, &core.VolumeSnapshot{Service: v.Service, Volumes: []core.VolumeCopy{{Name: v.Name}}})
@@ -122,7 +123,8 @@ func (a *Agent) syncMoves(ctx context.Context, view *state.View, dir volumedir.D
 func (a *Agent) destroyReplaced(ctx context.Context, s *core.VolumeSnapshot) error {
 	for pause := (retry.Backoff{First: 200 * time.Millisecond, Most: 10 * time.Second}); ; {
 		for _, c := range a.allComputeTargets() {
-			if err := c.destroyReplaced(ctx, state.VolumeGroup(a.view(), s.Service)); err != nil {
+			err := c.destroyReplaced(ctx, state.VolumeGroup(a.view(), s.Service))
+			if err != nil {
 				c.log.Debug("cannot destroy the instances that a failover has replaced", "error", err)
 			}
 		}
@@ -139,7 +141,8 @@ func (a *Agent) deleteAbandoned(ctx context.Context, dir volumedir.Dir, s *core.
 	if !s.Abandoned {
 		return nil
 	}
-	if err := a.destroyReplaced(ctx, s); err != nil {
+	err := a.destroyReplaced(ctx, s)
+	if err != nil {
 		return err
 	}
 	return dir.DeleteAbandoned(s)

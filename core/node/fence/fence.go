@@ -37,6 +37,8 @@ type Renewer struct {
 	State   *state.State
 	Current func(context.Context) error // waits until State has everything that was committed before the call
 	Guards  guard.Fences
+	// HasStarted reports whether the daemon works as a whole. Until then, instances keep the time for its restart.
+	HasStarted func() bool
 
 	away sync.Mutex // serialises the changes of core.Node.Away
 
@@ -58,7 +60,8 @@ func (n *Renewer) Run(ctx context.Context) error {
 		if isFailing {
 			pause = retryAfter
 		}
-		if err := retry.Pause(ctx, pause); err != nil {
+		err = retry.Pause(ctx, pause)
+		if err != nil {
 			return err
 		}
 	}
@@ -87,7 +90,8 @@ func (n *Renewer) Confirm(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	began := guard.SinceBoot()
-	if err := n.Current(ctx); err != nil {
+	err := n.Current(ctx)
+	if err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -119,6 +123,7 @@ func (n *Renewer) deadline(service string) (time.Duration, bool) {
 
 // renew moves all deadlines that may move, and removes the leases that are not needed.
 func (n *Renewer) renew(ctx context.Context) (err error) {
+	isBack := n.HasStarted() && state.WhyUnavailable(n.State.View(), n.Node, core.NodeUnreachable) == ""
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, f := range n.Guards.All() {
@@ -131,7 +136,7 @@ func (n *Renewer) renew(ctx context.Context) (err error) {
 		case isEmpty, mayRun && !g.IsAuto() && !status.Guarded:
 			err = errors.Join(err, n.Guards.Release(f.Name))
 		default:
-			if mayRun && !f.HasExpired() {
+			if mayRun && !f.HasExpired() && (next > f.Deadline || isBack) {
 				f.Deadline = next
 			}
 			err = errors.Join(err, n.Guards.Set(ctx, &f))
@@ -164,7 +169,8 @@ func (n *Renewer) Leave(ctx context.Context) error {
 	}
 	n.away.Lock()
 	defer n.away.Unlock()
-	if err := n.setAway(ctx, time.Now().UTC().Round(0)); err != nil {
+	err := n.setAway(ctx, time.Now().UTC().Round(0))
+	if err != nil {
 		return err
 	}
 	n.mu.Lock()

@@ -48,7 +48,8 @@ func TestDeadline(t *testing.T) {
 			var group sync.WaitGroup
 			group.Go(func() { _ = st.Run(t.Context()) })
 			t.Cleanup(group.Wait)
-			if err := st.Ready(t.Context()); err != nil {
+			err := st.Ready(t.Context())
+			if err != nil {
 				t.Fatal(err)
 			}
 			var asked time.Duration
@@ -58,7 +59,7 @@ func TestDeadline(t *testing.T) {
 				return err
 			}}
 			began := guard.SinceBoot()
-			err := n.Confirm(t.Context())
+			err = n.Confirm(t.Context())
 			deadline, mayRun := n.Deadline("db")
 			if mayRun != c.mayRun || mayRun && (deadline < began+core.FenceAfter || deadline > asked+core.FenceAfter) {
 				t.Errorf("may run: %t, until %s after the question (%v)", mayRun, deadline-asked, err)

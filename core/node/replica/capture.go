@@ -79,7 +79,8 @@ func (j *captureJob) restores() (seq uint64, isRestoring bool) {
 func (j *captureJob) forEach(ctx context.Context, do func(context.Context, capturedVolume) error) error {
 	j.result.taken = time.Now()
 	for _, v := range j.volumes {
-		if err := do(ctx, v); err != nil {
+		err := do(ctx, v)
+		if err != nil {
 			return err
 		}
 	}
@@ -125,7 +126,8 @@ func (j *captureJob) refreshMirrors(ctx context.Context) error {
 	j.result.method = byRsync
 	mirrors := j.source.mirrors
 	for _, v := range j.volumes {
-		if err := v.slots.KeepOnly(ctx, mirrorSlot); err != nil {
+		err := v.slots.KeepOnly(ctx, mirrorSlot)
+		if err != nil {
 			return err
 		}
 		if mirrors[v.slots] == nil || mirrors[v.slots].From != v.dir {

@@ -74,7 +74,8 @@ func (n *Node) Run(ctx context.Context, view func() *state.View) error {
 	defer n.stopHolders(func(*holder) bool { return true })
 	for {
 		next := sweepEvery
-		if err := n.sync(ctx, view); err != nil {
+		err := n.sync(ctx, view)
+		if err != nil {
 			n.cfg.Logger.Debug("cannot delete former copies of volumes", "error", err)
 			next = sweepEvery / 10
 		}
@@ -139,12 +140,14 @@ func (n *Node) sweep(ctx context.Context, view func() *state.View) error {
 		return err
 	}
 	services, slots = n.findUnused(view())
-	if err := agent.AdoptVolumes(); err != nil {
+	err = agent.AdoptVolumes()
+	if err != nil {
 		return err
 	}
 	n.stopHolders(func(h *holder) bool { return slices.Contains(services, h.replica.Service) })
 	for _, service := range services {
-		if err := n.cfg.Dir.ForgetHeld(service); err != nil {
+		err := n.cfg.Dir.ForgetHeld(service)
+		if err != nil {
 			return err
 		}
 	}

@@ -49,7 +49,8 @@ func (h *holder) pull(ctx context.Context, before *volumedir.Held) (volumedir.He
 	}
 	for i, v := range asked.Volumes {
 		asked.Ask, asked.Volume = askData, i
-		if err := h.pullVolume(ctx, &asked, before.Slot, &next, got.Bytes[i]); err != nil {
+		err := h.pullVolume(ctx, &asked, before.Slot, &next, got.Bytes[i])
+		if err != nil {
 			return volumedir.Held{}, fmt.Errorf("volume %s: %w", v.ID(), err)
 		}
 	}
@@ -127,7 +128,8 @@ func (h *holder) pullVolume(ctx context.Context, asked *request, whole string, n
 	delete(h.marks, to) // an interrupted transfer leaves a directory that matches no mark
 	if !slots.Has(next.Slot) && slots.Has(whole) {
 		since = h.marks[slots.Path(whole)]
-		if err := slots.Copy(ctx, whole, next.Slot); err != nil {
+		err := slots.Copy(ctx, whole, next.Slot)
+		if err != nil {
 			return err
 		}
 	}

@@ -132,12 +132,14 @@ func (n *Node) capture(ctx context.Context, s *source, replica *core.VolumeRepli
 	}
 	publish(capture{})
 	for time.Now().Before(s.notBefore) && !isMovingTo(n.cfg.State.View(), replica) {
-		if err := retry.Pause(ctx, 50*time.Millisecond); err != nil {
+		err := retry.Pause(ctx, 50*time.Millisecond)
+		if err != nil {
 			return capture{}, err
 		}
 	}
 	job := &captureJob{Node: n, source: s, replica: replica, result: capture{round: asked.Round}}
-	if err := job.run(ctx, asked); err != nil {
+	err := job.run(ctx, asked)
+	if err != nil {
 		return capture{}, err
 	}
 	publish(job.result)
@@ -156,7 +158,8 @@ func (c *capture) send(ctx context.Context, conn net.Conn, slots volumedir.Slots
 	return transfer.LimitSilence(ctx, conn, func(ctx context.Context, conn net.Conn) error {
 		buffer := bufio.NewWriterSize(conn, burst)
 		stream := httputil.NewChunkedWriter(buffer)
-		if err := btrfs.Send(ctx, stream, slots.Path(c.round), parent); err != nil {
+		err := btrfs.Send(ctx, stream, slots.Path(c.round), parent)
+		if err != nil {
 			return err
 		}
 		return errors.Join(stream.Close(), buffer.Flush())

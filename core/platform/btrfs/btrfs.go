@@ -76,7 +76,8 @@ func run(ctx context.Context, in io.Reader, out io.Writer, args ...string) error
 	var messages bytes.Buffer
 	cmd := exec.CommandContext(ctx, "btrfs", args...)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = []string{"LC_ALL=C"}, in, out, &messages
-	if err := cmd.Run(); err != nil {
+	err := cmd.Run()
+	if err != nil {
 		return fmt.Errorf("btrfs %s: %w: %.600s", args[0], err, strings.Join(strings.Fields(messages.String()), " "))
 	}
 	return nil

@@ -81,7 +81,8 @@ func (z Fences) Set(ctx context.Context, f *Fence) error {
 	}
 	defer func() { _ = file.Close() }() // its content is not needed after a crash of the machine
 	l := lease{Cgroup: f.Cgroup, Service: f.Service, Boot: systemd.BootID("/"), Deadline: f.Deadline}
-	if err := l.write(file); err != nil {
+	err = l.write(file)
+	if err != nil {
 		return fmt.Errorf("write the lease of a guard: %w", err)
 	}
 	if errors.Is(unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {

@@ -51,7 +51,8 @@ func TestReleasedFenceKillsNothing(t *testing.T) {
 func TestFencesOfAnEarlierBootAreForgotten(t *testing.T) {
 	z := Fences{Dir: t.TempDir()}
 	for name, text := range map[string]string{"old": `{"cgroup":"/nowhere","boot":"other","deadline":1}`, "torn": ""} {
-		if err := os.WriteFile(filepath.Join(z.Dir, name), []byte(text), 0o600); err != nil {
+		err := os.WriteFile(filepath.Join(z.Dir, name), []byte(text), 0o600)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

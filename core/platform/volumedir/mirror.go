@@ -18,7 +18,8 @@ type Mirror struct {
 
 // CopyAhead is a pass during which programs may write. It refuses to fill the disk.
 func (m *Mirror) CopyAhead(ctx context.Context) error {
-	if err := m.checkRoom(); err != nil {
+	err := m.checkRoom()
+	if err != nil {
 		return err
 	}
 	next, err := NewMark(m.From)
@@ -35,12 +36,13 @@ func (m *Mirror) CopyAhead(ctx context.Context) error {
 func (m *Mirror) CopyRest(ctx context.Context) error {
 	r := &refresher{since: m.since.validated(), known: m.known}
 	m.known = nil // the pass after an interrupted one compares everything
-	if err := r.refreshTree(ctx, m.From, m.To); err != nil {
+	err := r.refreshTree(ctx, m.From, m.To)
+	if err != nil {
 		return err
 	}
 	slices.Sort(r.seen)
 	m.known, m.Bytes = r.seen, r.sum.Bytes
-	_, err := Existing(m.From) // refreshTree takes a missing volume for an empty one
+	_, err = Existing(m.From) // refreshTree takes a missing volume for an empty one
 	return err
 }
 

@@ -69,7 +69,8 @@ func (s Slots) Has(slot string) bool { return slot != "" && isPresent(s.Path(slo
 
 // KeepOnly creates the directory if it is missing, and deletes all other slots.
 func (s Slots) KeepOnly(ctx context.Context, slots ...string) error {
-	if err := makeDirectory(string(s), 0o700); err != nil {
+	err := makeDirectory(string(s), 0o700)
+	if err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(string(s))
@@ -88,7 +89,8 @@ func (s Slots) KeepOnly(ctx context.Context, slots ...string) error {
 // Delete deletes the directory with all slots. It renames it first, so that no round reads a part of it.
 func (s Slots) Delete(ctx context.Context) error {
 	trash := filepath.Join(filepath.Dir(string(s)), mirrorPrefix+".deleted-"+rand.Text()) // AllSlots finds it again
-	if err := os.Rename(string(s), trash); err != nil {
+	err := os.Rename(string(s), trash)
+	if err != nil {
 		return err
 	}
 	return errors.Join(Slots(trash).KeepOnly(ctx), os.Remove(trash))
@@ -175,7 +177,8 @@ func (d Dir) promote(v *core.Volume) error {
 // Abandon turns the directories that a failover has left into their snapshot. It can be repeated after a crash.
 func (d Dir) Abandon(ctx context.Context, s *core.VolumeSnapshot) ([]core.VolumeCopy, error) {
 	whole, _ := d.snapshotPaths(s.Service, s.Name)
-	if err := d.prepareSnapshots(s.Service, s.Name); err != nil {
+	err := d.prepareSnapshots(s.Service, s.Name)
+	if err != nil {
 		return nil, err
 	}
 	for _, v := range s.Volumes {
@@ -183,11 +186,13 @@ func (d Dir) Abandon(ctx context.Context, s *core.VolumeSnapshot) ([]core.Volume
 		if isPresent(to) {
 			continue
 		}
-		if err := moveTree(ctx, d.Volume(s.Service, v.Name, v.Number), to); err != nil {
+		err := moveTree(ctx, d.Volume(s.Service, v.Name, v.Number), to)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if err := d.DeleteAbandoned(s); err != nil {
+	err = d.DeleteAbandoned(s)
+	if err != nil {
 		return nil, err
 	}
 	return d.measureSnapshot(s)

@@ -51,7 +51,8 @@ func (u commands) volumeFailover(c *cli.Context, api *client.Client, service str
 	if needsPowerOff(&plan) {
 		question = "Node " + plan.From + " is off: fail over?"
 	}
-	if err := u.Confirm(c, question); err != nil {
+	err = u.Confirm(c, question)
+	if err != nil {
 		return err
 	}
 	move, err := api.FailOverVolumes(c.Context, connect.Write(c), service, plan.To)
