@@ -202,7 +202,7 @@ func failOverTogether(r *replicated) {
 	c := r.startClerks()
 	home, holder := r.awaitCopies()
 	r.at = holder
-	waittest.Until(r.t, "all instances have guards", func() bool { return !strings.Contains(r.must("status"), "no guard") })
+	waittest.Until(r.t, "all have guards", func() bool { return !strings.Contains(r.must("status"), "no guard") })
 	failOn(r.t, r.hosts.Isolate(r.ctx, home+1))
 	move := r.awaitMoveFrom(home)
 	running, err := r.hosts.ProcessesOf(r.ctx, holder+1, "ledger")

@@ -179,5 +179,6 @@ func requestedFailover(r state.Reader, service string, now time.Time) (core.Volu
 					"when the copies are behind", service, replica.Node)
 		}
 	}
-	return newFailover(r, &g, now.UTC().Round(0)), g, nil
+	move := newFailover(r, &g, now.UTC().Round(0))
+	return move, g, nil
 }
