@@ -31,7 +31,9 @@ func BuildPackage(ctx context.Context, source, version, deb string) error {
 	bin := filepath.Join(tree, description.Bindir) + "/"
 	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w -X main.version="+version, "-o", bin)
 	for _, name := range programs {
-		build.Args = append(build.Args, "./cmd/"+name)
+		if _, err := os.Stat(filepath.Join(source, "cmd", name)); err == nil { // an earlier release lacks some
+			build.Args = append(build.Args, "./cmd/"+name)
+		}
 	}
 	build.Dir, build.Env = source, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
