@@ -15,7 +15,7 @@ func TestHistoriesOfTheRandomOperator(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	witness := t.TempDir()
-	failOn(t, node.BuildPackage(t.Context(), built.repository, "./e2e/simulate/witness", filepath.Join(witness, "witness")))
+	failOn(t, node.BuildPackage(t.Context(), built.repository, "./e2e/simulate/witness", witness+"/witness"))
 	files, err := filepath.Glob("simulate/testdata/*.txtar")
 	if len(files) == 0 {
 		t.Fatal("no histories: ", err)
@@ -25,7 +25,8 @@ func TestHistoriesOfTheRandomOperator(t *testing.T) {
 			t.Parallel()
 			history, err := simulate.Load(file)
 			failOn(t, err)
-			outcome, err := simulate.Play(t.Context(), simulate.Config{Bin: built.bin, Witness: witness, Out: t.Output()}, history)
+			config := simulate.Config{Bin: built.bin, Witness: witness, Out: t.Output()}
+			outcome, err := simulate.Play(t.Context(), config, history)
 			if err != nil || len(outcome.Succeeded) == 0 {
 				t.Errorf("%d steps have succeeded: %v\n%s", len(outcome.Succeeded), err, outcome.Logs)
 			}

@@ -36,8 +36,8 @@ const floorShift = 40
 // there never was a restore.
 func RouteFloor(r Reader) uint64 { return (Generation(r) - 1) << floorShift }
 
-// RouteClock returns a number that grows with each record, also across a restore. A route gets a generation above it, so
-// it is newer than a deleted route with its name, which data planes remember.
+// RouteClock returns a number that grows with each record, also across a restore. A route gets a generation above it,
+// so it is newer than a deleted route with its name, which data planes remember.
 func RouteClock(r Reader, seq uint64) uint64 { return RouteFloor(r) + seq }
 
 // Generation returns the generation of the cluster: 1, and one more after each restore.

@@ -11,7 +11,7 @@ import (
 	"github.com/instarhq/instar/sdk/textfile"
 )
 
-// History is what an operator does with a new cluster. Its text is a txtar file: one step a line, then the declarations.
+// History is what an operator does with a new cluster. Its text is a txtar file: one step a line, then declarations.
 //
 //	nodes 3
 //	admin@n1 instar volume snapshot shop-db > $s1

@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// Violation is a broken promise of instar. Other errors are those of the machine, or of this package.
-type Violation struct {
+// ViolationError is a broken promise of instar. Other errors are those of the machine, or of this package.
+type ViolationError struct {
 	Check string // a history is shrunk as long as the same check fails
 	Text  string
 }
 
-func (v *Violation) Error() string { return v.Check + ": " + v.Text }
+func (v *ViolationError) Error() string { return v.Check + ": " + v.Text }
 
 func violated(check, format string, args ...any) error {
-	return &Violation{Check: check, Text: fmt.Sprintf(format, args...)}
+	return &ViolationError{Check: check, Text: fmt.Sprintf(format, args...)}
 }
 
 // answer is what the program witness tells a customer.

@@ -11,7 +11,7 @@ import (
 
 func wantCheck(t *testing.T, name string, err error, want string) {
 	t.Helper()
-	v := &Violation{}
+	v := &ViolationError{}
 	if err != nil && !errors.As(err, &v) || v.Check != want {
 		t.Errorf("%s: got %v, want the check %q", name, err, want)
 	}

@@ -48,7 +48,7 @@ type command struct {
 	ended chan result
 }
 
-// Play plays a history on a new cluster, and writes each step to config.Out. A broken promise is a *Violation.
+// Play plays a history on a new cluster, and writes each step to config.Out. A broken promise is a *ViolationError.
 func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -143,7 +143,7 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 	if o.name == "snapshot restore" && len(p.faults) == 0 { // it needs the leader, and begins another log
 		health, _ := p.nodes[at].API.Health(ctx) // without an answer, any node will do
 		at = p.index(health.Leader)
-		if err := p.judgeLog(ctx); errors.As(err, new(*Violation)) {
+		if err := p.judgeLog(ctx); errors.As(err, new(*ViolationError)) {
 			return nil, err
 		}
 	}

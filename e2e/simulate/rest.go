@@ -115,7 +115,8 @@ func isNamed(status *core.Status, service string) bool {
 func waitsForPerson(status *core.Status, service string) bool {
 	together := []string{web, api}
 	return slices.ContainsFunc(status.Services, func(v core.ServiceView) bool {
-		matters := v.Service.Name == service || slices.Contains(together, service) && slices.Contains(together, v.Service.Name)
+		matters := v.Service.Name == service ||
+			slices.Contains(together, service) && slices.Contains(together, v.Service.Name)
 		if !matters || v.Rollout == nil {
 			return false
 		}

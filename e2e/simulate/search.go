@@ -92,7 +92,7 @@ func (s *Search) try(ctx context.Context, seed uint64) {
 
 // shrink returns a shorter history in which the same check fails.
 func (s *Search) shrink(ctx context.Context, h History, failure error) History {
-	var first *Violation
+	var first *ViolationError
 	if !errors.As(failure, &first) {
 		return h
 	}
@@ -101,7 +101,7 @@ func (s *Search) shrink(ctx context.Context, h History, failure error) History {
 	config := s.Config
 	config.Out, config.Patience = io.Discard, commandLimit
 	return shrink(ctx, h, func(shorter History) bool {
-		var again *Violation
+		var again *ViolationError
 		_, err := Play(ctx, config, shorter)
 		return errors.As(err, &again) && again.Check == first.Check
 	})

@@ -136,9 +136,9 @@ func (s *site) backUp(ctx context.Context, _ string) (time.Duration, error) {
 	defer cancel()
 	saved := make(chan time.Time, 1)
 	go func() {
-		for event := range s.node.API.Watch(ctx, client.Watch{After: health.Seq}) {
+		for event, err := range s.node.API.Watch(ctx, client.Watch{After: health.Seq}) {
 			var snapshot core.VolumeSnapshot
-			if event.Kind == core.KindVolumeSnapshot && json.Unmarshal(event.Object, &snapshot) == nil &&
+			if err == nil && event.Kind == core.KindVolumeSnapshot && json.Unmarshal(event.Object, &snapshot) == nil &&
 				snapshot.State == core.VolumeSaved {
 				saved <- time.Now()
 				return

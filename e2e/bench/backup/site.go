@@ -162,7 +162,8 @@ func (s *site) loseAndRestore(ctx context.Context, repository string) (time.Dura
 	began := time.Now()
 	err = s.node.Start(ctx)
 	if err == nil {
-		err = s.instar(ctx, append([]string{"backup", "restore", "-all", "-yes", "-repository", repository}, s.access()...)...)
+		restore := []string{"backup", "restore", "-all", "-yes", "-repository", repository}
+		err = s.instar(ctx, append(restore, s.access()...)...)
 	}
 	if err == nil {
 		err = s.awaitAnswer(ctx, "select id from noise limit 1")

@@ -58,9 +58,10 @@ func run(address string) error {
 		}
 	}
 	if os.Getenv("MODE") == "late" {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) //nolint:forbidigo // a slow start, as declared
 	}
-	return (&http.Server{Addr: address, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(answer)}).ListenAndServe()
+	server := http.Server{Addr: address, ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(answer)}
+	return server.ListenAndServe()
 }
 
 func answer(w http.ResponseWriter, r *http.Request) {
