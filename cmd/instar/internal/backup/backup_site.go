@@ -176,7 +176,7 @@ func (s *site) approveRecovery(context.Context) error {
 			if lost.Name == s.node {
 				continue
 			}
-			if _, err := s.api.RemoveMember(ctx, connect.Write(s.c), lost.Name, true); err != nil && !core.IsNotFound(err) {
+			if err := s.removeLost(ctx, lost.Name); err != nil {
 				return "", err
 			}
 		}
@@ -201,10 +201,20 @@ func (s *site) giveUpLostInstances(ctx context.Context) error {
 		delete(lost, node.Name)
 	}
 	for name := range lost {
-		_, err := s.api.RemoveMember(ctx, connect.Write(s.c), name, false)
-		if err != nil && !core.IsNotFound(err) && core.CodeOf(err) != core.CodeUnsupported { // those: they are gone already
+		if err := s.removeLost(ctx, name); err != nil {
 			return err
 		}
+	}
+	return err
+}
+
+// removeLost removes a node, unless that is done already. A cluster answers that with a conflict about the member, and
+// a standalone node says that it has no members.
+func (s *site) removeLost(ctx context.Context, name string) error {
+	_, err := s.api.RemoveMember(ctx, connect.Write(s.c), name, true)
+	if e, ok := core.AsError(err); ok && (e.Code == core.CodeNotFound || e.Code == core.CodeUnsupported ||
+		e.Code == core.CodeConflict && e.Object == string(core.KindMember)+"/"+name) {
+		return nil
 	}
 	return err
 }
