@@ -125,7 +125,7 @@ func (s *site) restoreCluster(ctx context.Context) error {
 	state := secretkeys.NewSnapshot(s.UI, s.c, filepath.Join(dir, backupindex.StateFile))
 	keys, err := s.readKeys(state, dir)
 	if err == nil && s.begun == "" {
-		_, err = s.restore(s.c, s.api, state, client.RestoreOptions{AcceptLostSecrets: true, IfUnused: true})
+		_, err = s.restore(s.c, s.api, state, client.RestoreOptions{IfUnused: true})
 	}
 	if err == nil {
 		_, err = follow.UntilReady(s.UI, s.c, s.api, follow.InitTimeout)

@@ -121,7 +121,7 @@ func (u commands) restoreState(
 		}
 	}
 	options := client.RestoreOptions{
-		Rebuild: c.Bool("rebuild"), AcceptLostSecrets: hasAllKeys || c.Bool("accept-lost-secrets") || c.Bool("empty"),
+		Rebuild: c.Bool("rebuild"), AcceptLostSecrets: hasAllKeys || c.Bool("accept-lost-secrets"),
 		IfUnused: c.Bool("empty"),
 	}
 	receipt, err = u.restore(c, api, snapshot, options)
