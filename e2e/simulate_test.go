@@ -25,9 +25,9 @@ func TestHistoriesOfTheRandomOperator(t *testing.T) {
 			t.Parallel()
 			history, err := simulate.Load(file)
 			failOn(t, err)
-			config := simulate.Config{Bin: built.bin, Witness: witness, Out: t.Output()}
+			config := simulate.Config{Bin: built.bin, Witness: witness, CommandLimit: patience, Out: t.Output()}
 			outcome, err := simulate.Play(t.Context(), config, history)
-			if err != nil || len(outcome.Succeeded) == 0 {
+			if err != nil || len(outcome.Succeeded) != len(history.Steps) {
 				t.Errorf("%d steps have succeeded: %v\n%s", len(outcome.Succeeded), err, outcome.Logs)
 			}
 		})

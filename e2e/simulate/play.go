@@ -36,6 +36,7 @@ type player struct {
 	variables map[string]string
 	running   []command // in the background
 	patience  time.Duration
+	stepLimit time.Duration
 	visits    int
 	answers   map[string]bool // by service: its last customer has got an answer
 	// hasUnfinished: a command has returned before its work was done, and that may still stop a service.
@@ -53,6 +54,7 @@ func Play(ctx context.Context, config Config, h History) (_ Outcome, err error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p := &player{judge: newJudge(), out: config.Out, variables: map[string]string{}, answers: map[string]bool{}}
+	p.stepLimit = cmp.Or(config.CommandLimit, commandLimit)
 	p.patience = cmp.Or(config.Patience, patience)
 	defer func() { err = errors.Join(err, p.close()) }()
 	if err := p.start(ctx, &config, h); err != nil {
@@ -153,7 +155,7 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 	}
 	if s.Background {
 		begun := command{s, make(chan result, 1)}
-		go func() { begun.ended <- p.instar(ctx, at, typed, commandLimit) }()
+		go func() { begun.ended <- p.instar(ctx, at, typed, p.stepLimit) }()
 		p.running, p.hasUnfinished = append(p.running, begun), true
 		p.say(s, "begun")
 		return &claim{}, nil
@@ -162,7 +164,7 @@ func (p *player) typeCommand(ctx context.Context, s, typed Step) (*claim, error)
 	if o.isSeamless && p.answers[web] && !p.judge.wasDisturbed && !p.hasUnfinished {
 		stop = p.keepAsking(ctx)
 	}
-	r := p.instar(ctx, at, typed, commandLimit)
+	r := p.instar(ctx, at, typed, p.stepLimit)
 	unanswered := stop()
 	c, err := p.finish(s, r, isAlone)
 	if err == nil && unanswered != nil && c.isFinal {

@@ -15,10 +15,11 @@ import (
 
 // Config says how histories are played.
 type Config struct {
-	Bin      string        // the folder with the binaries
-	Witness  string        // the folder with the program witness
-	Patience time.Duration // in which the cluster must come to rest; 0: two minutes
-	Out      io.Writer
+	Bin          string        // the folder with the binaries
+	Witness      string        // the folder with the program witness
+	Patience     time.Duration // in which the cluster must come to rest; 0: two minutes
+	CommandLimit time.Duration // after which the operator stops waiting for a step; 0: 20 seconds
+	Out          io.Writer
 }
 
 // Search plays the histories of consecutive seeds.
