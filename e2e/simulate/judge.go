@@ -78,7 +78,7 @@ func (j *judge) see(service, number string, a answer) error {
 		return nil
 	case a.Service != service:
 		return violated("teams", "%s answers the customers of %s", a.Service, service)
-	case !slices.Contains([]string{"", "nobody", db}, a.Callee):
+	case !slices.Contains([]string{"", "unreachable", db}, a.Callee):
 		return violated("calls", "%s calls %s, and reaches %s", service, db, a.Callee)
 	case isStale:
 	case !s.version.see(a.Version, a.Version):

@@ -97,7 +97,7 @@ func TestJudgeAtRest(t *testing.T) {
 		"another revision":  {func(_ *core.ServiceView, a *answer) { a.Revision = 2 }, "status"},
 		"stuck":             {func(v *core.ServiceView, _ *answer) { v.Rollout = in(core.RolloutSwitching) }, "rollout"},
 		"needs an approval": {func(v *core.ServiceView, _ *answer) { v.Rollout = in(core.RolloutApproving) }, ""},
-		"no callee":         {func(_ *core.ServiceView, a *answer) { a.Callee = "nobody" }, "calls"},
+		"no callee":         {func(_ *core.ServiceView, a *answer) { a.Callee = "unreachable" }, "calls"},
 	} {
 		j, err := tell("")
 		view := core.ServiceView{Service: core.Service{Name: db, Count: 1, Active: 1}, Healthy: 1}

@@ -99,7 +99,7 @@ func (j *judge) seeAtRest(status *core.Status, service string, a answer) error {
 		return violated("version", "%s has version %s; allowed: %v", service, a.Version, s.version.allowed())
 	case !slices.Contains(s.secret.allowed(), a.Secret):
 		return violated("secret", "%s has the secret %s; allowed: %v", service, a.Secret, s.secret.allowed())
-	case a.Callee == "nobody" && slices.ContainsFunc(status.Services, isHealthyDatabase) && !isExplained:
+	case a.Callee == "unreachable" && slices.ContainsFunc(status.Services, isHealthyDatabase) && !isExplained:
 		return violated("calls", "%s does not reach %s, which is healthy", service, db)
 	}
 	return nil

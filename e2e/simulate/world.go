@@ -56,7 +56,7 @@ func (w *world) start(ctx context.Context, config *Config, h History) (err error
 func (w *world) file(name string) string { return filepath.Join(w.dir, name) }
 
 func (w *world) read(name string) string {
-	text, _ := os.ReadFile(w.file(name)) // nobody has written it yet
+	text, _ := os.ReadFile(w.file(name)) // it may not exist yet
 	return string(text)
 }
 

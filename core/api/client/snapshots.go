@@ -181,8 +181,8 @@ type RestoreOptions struct {
 	// AcceptLostSecrets restores a running cluster although it lacks keys of the snapshot's secrets. The caller sends them
 	// afterwards with AdoptSecretKeys, or sets the secrets again. Without it the answer is CodeConflict.
 	AcceptLostSecrets bool
-	// IfUnused restores only on a node that nobody has changed since its first start. The snapshot may then be of another
-	// cluster. Nodes before level 10 ignore it.
+	// IfUnused restores only on a node that no user has changed since its first start. The snapshot may then be of
+	// another cluster. Nodes before level 10 ignore it.
 	IfUnused bool
 }
 

@@ -88,9 +88,9 @@ func answer(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(a) // the customer notices
 }
 
-// call returns the name of the service that answers at CALLS, or "nobody".
+// call returns the name of the service that answers at CALLS, or "unreachable".
 func call(ctx context.Context) (string, error) {
-	callee := struct{ Service string }{"nobody"}
+	callee := struct{ Service string }{"unreachable"}
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", os.Getenv("CALLS"))
 	if err != nil {
 		return callee.Service, err

@@ -16,14 +16,14 @@ type restoreInput struct {
 	Rebuild bool   `query:"rebuild" doc:"Approve the recovery as soon as every node has reported its instances"`
 
 	AcceptLostSecrets bool `query:"accept_lost_secrets" doc:"Restore although the cluster lacks keys of the snapshot's secrets"`
-	IfUnused          bool `query:"if_unused" doc:"Restore only on a node that nobody has changed since its first start; the snapshot may be of another cluster"`
+	IfUnused          bool `query:"if_unused" doc:"Restore only on a node that no user has changed since its first start; the snapshot may be of another cluster"`
 }
 
 // Options are the options of a restore.
 type Options struct {
 	Rebuild           bool // approve the recovery when every node has reported its instances
 	AcceptLostSecrets bool // restore although the running cluster lacks keys of the snapshot's secrets
-	IfUnused          bool // restore only on a node that nobody has changed; the snapshot may be of another cluster
+	IfUnused          bool // restore only on a node that no user has changed; the snapshot may be of another cluster
 }
 
 // Func restores a snapshot file.
