@@ -54,7 +54,7 @@ func TestFullStoreCostsOneBackup(t *testing.T) {
 	b.failsSaying([]string{"backup", "create"}, "no space left")
 	_, status := b.instar("status")
 	b.mustContain(status, "no space left")
-	b.await("the snapshot of the backup to be removed", func() bool { return len(b.volumeSnapshots()) == 0 })
+	b.await("the snapshot of the backup to be removed", func() bool { return len(b.snapshotsOf("db")) == 0 })
 
 	failOn(t, unix.Mount("store", b.repository, "tmpfs", unix.MS_REMOUNT, "size=100m"))
 	b.must("backup", "create")

@@ -22,7 +22,7 @@ func TestBackupOfOneNode(t *testing.T) {
 		b.initBackups()
 		b.must("backup", "create")
 		b.unchanged("db", running)
-		b.await("the snapshot of the backup to be removed", func() bool { return len(b.volumeSnapshots()) == 0 })
+		b.await("the snapshot of the backup to be removed", func() bool { return len(b.snapshotsOf("db")) == 0 })
 		b.mustContain(b.restic("dump --tag service=db latest /data/log"), "hidden")
 		b.must("backup", "files", "nodes/first/instard.hcl", "-to", filepath.Join(b.dir, "fetched"))
 		b.mustContain(scriptIn(b.T, b.dir, "cat fetched"), `cluster = "shop"`)

@@ -61,7 +61,7 @@ func TestEncryptedSnapshotFiles(t *testing.T) {
 	failOn(t, c.node.Start(t.Context()))
 	c.must("snapshot", "restore", file, "-yes", "-recovery-key", key, "-empty")
 	c.approveWhenReported()
-	for _, snapshot := range c.volumeSnapshots() {
+	for _, snapshot := range c.snapshotsOf("db") {
 		c.must("volume", "restore", "db", snapshot.Name, "-yes")
 	}
 	c.mustContain(scriptIn(t, c.node.DataDir(), "cat volumes/db/data/[0-9]*/log"), "hidden\nhidden\n")

@@ -167,9 +167,11 @@ func (c *cluster) loseMachine() {
 }
 
 // volumeSnapshots returns the snapshots of the shop by name. They must not be in progress.
-func (c *cluster) volumeSnapshots() map[string]core.VolumeSnapshot {
+func (c *cluster) volumeSnapshots() map[string]core.VolumeSnapshot { return c.snapshotsOf("shop") }
+
+func (c *cluster) snapshotsOf(service string) map[string]core.VolumeSnapshot {
 	c.Helper()
-	page, err := c.node.API.VolumeSnapshots(c.Context(), client.List{Limit: 1000})
+	page, err := c.node.API.VolumeSnapshots(c.Context(), client.List{Service: service, Limit: 1000})
 	if err != nil {
 		c.Fatal(err)
 	}
