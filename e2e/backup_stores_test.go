@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -85,9 +86,14 @@ func TestBackupSurvivesKills(t *testing.T) {
 			}
 			return job.Name
 		}
-		b.initBackups("-upload-limit", "1000")
+		b.initBackups("-upload-limit", "5") // the upload would take ten minutes
 		first := killAt("the middle of an upload", func(e core.Event) bool {
-			return e.Kind == core.KindBackupStatus && strings.Contains(string(e.Object), `"total"`)
+			var status core.BackupStatus
+			isMiddle := e.Kind == core.KindBackupStatus && json.Unmarshal(e.Object, &status) == nil && status.Total > 1<<20
+			if isMiddle {
+				b.initBackups("-upload-limit", "0") // for the attempt after the kill
+			}
+			return isMiddle
 		}, "backup", "create")
 		for _, state := range []core.TransferState{core.TransferWaiting, core.TransferSaving, core.TransferDone} {
 			killAt(string(state), transferIs(state), "backup", "create")
