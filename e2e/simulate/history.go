@@ -84,7 +84,8 @@ func parse(text []byte) (History, error) {
 	archive := txtar.Parse(text)
 	h := History{Nodes: 1, Files: archive.Files}
 	for i, line := range strings.Split(string(archive.Comment), "\n") {
-		switch line = strings.TrimSpace(line); {
+		line = strings.TrimSpace(line)
+		switch {
 		case line == "" || line[0] == '#':
 		case line == "nodes 3":
 			h.Nodes = 3
