@@ -168,7 +168,9 @@ func (d *Daemon) openTargets(ctx context.Context, targets []datadir.Target) {
 	for _, t := range targets {
 		group.Go(func() {
 			err := d.host.Open(ctx, driverhost.TargetConfig(t))
-			if err != nil {
+			if err != nil && ctx.Err() != nil { // it is only slow; its supervisor logs a failure
+				d.log.Warn("a target is still starting", "kind", t.Kind, "driver", t.Driver, "target", t.Name)
+			} else if err != nil {
 				d.log.Error("a target is not up, trying on", "kind", t.Kind, "driver", t.Driver, "target", t.Name, "error", err)
 			}
 		})
