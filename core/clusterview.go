@@ -26,6 +26,11 @@ type ClusterStatus struct {
 	Addresses []AddressView `json:"addresses,omitempty"`
 }
 
+// ClusterCheck says what the loss of each node would cost now, and how old the backups are.
+type ClusterCheck struct {
+	Risks []Risk `json:"risks"` // by node; those of the whole cluster come last
+}
+
 // MemberView is a member with its current state.
 type MemberView struct {
 	Member    Member      `json:"member"`

@@ -28,6 +28,11 @@ func (c *Client) ClusterStatus(ctx context.Context) (core.ClusterStatus, error) 
 	return get[core.ClusterStatus](ctx, c, "/v1/cluster/status", nil)
 }
 
+// ClusterCheck returns what the loss of each node would cost.
+func (c *Client) ClusterCheck(ctx context.Context) (core.ClusterCheck, error) {
+	return get[core.ClusterCheck](ctx, c, "/v1/cluster/check", nil)
+}
+
 // CreateJoinToken creates a token with which machines can join.
 func (c *Client) CreateJoinToken(ctx context.Context, w Write, want core.JoinTokenRequest) (core.JoinTokenView, error) {
 	return post[core.JoinTokenView](ctx, c, http.MethodPost, "/v1/cluster/tokens", w, want)

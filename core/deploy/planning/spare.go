@@ -93,6 +93,15 @@ func Alone(r state.Reader, node string) string {
 	for _, service := range slices.Sorted(maps.Keys(pinned)) {
 		return fmt.Sprintf("service %s cannot leave node %s, as %s", service, node, pinned[service])
 	}
+	routes := SoleRoutes(r, node)
+	if len(routes) == 0 {
+		return ""
+	}
+	return "no other node carries route " + routes[0]
+}
+
+// SoleRoutes returns the sorted names of the routes that only this node carries.
+func SoleRoutes(r state.Reader, node string) []string {
 	targets := trafficTargets(r)
 	var routes []string
 	for name, route := range state.Routes.All(r) {
@@ -111,8 +120,35 @@ func Alone(r state.Reader, node string) string {
 			routes = append(routes, name)
 		}
 	}
-	if len(routes) == 0 {
-		return ""
+	slices.Sort(routes)
+	return routes
+}
+
+// Unplaced places the instances of a node on the other nodes, without regard to volumes. For each service with an
+// instance that finds no place, it returns the reason.
+func Unplaced(r state.Reader, node string) map[string]string {
+	ledger, shared := place.NewLedger(), state.SharedTargets(r)
+	lost := map[string]core.Instance{}
+	for id, inst := range state.Instances.All(r) {
+		if inst.Node != node || shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}] {
+			ledger.Set(id, Claim(r, &inst))
+		} else if inst.Run == "" && inst.Desired == core.DesiredRun {
+			lost[id] = inst
+		}
 	}
-	return fmt.Sprintf("no other node carries route %s", slices.Min(routes))
+	others := slices.DeleteFunc(slices.Clone(ComputeTargets(r)), func(t place.Target) bool { return t.Node == node })
+	out := map[string]string{}
+	for _, id := range slices.Sorted(maps.Keys(lost)) {
+		inst := lost[id]
+		revision, _ := state.Revisions.Get(r, core.RevisionID(inst.Service, inst.Revision))
+		places, why := ledger.Place(requestAnywhere(inst.Service, inst.Revision, 1, &revision.Spec), others)
+		if len(places) == 0 {
+			out[inst.Service] = why
+			continue
+		}
+		claim := Claim(r, &inst)
+		claim.Key = places[0]
+		ledger.Set(id, claim)
+	}
+	return out
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/observe/losses"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state"
@@ -68,6 +69,11 @@ func (h Members) Routes() []route.Route {
 			Summary: "Leader and members, with risks",
 			Roles:   route.Everyone, Scope: route.NoService, Shows: []core.Kind{core.KindCluster, core.KindLease},
 		}, h.status),
+		route.JSON(route.Operation{
+			ID: "cluster-check", Path: "GET /v1/cluster/check",
+			Summary: "What the loss of each node would cost, and the age of backups",
+			Roles:   route.AdminsAndAuditors, Scope: route.WholeCluster,
+		}, h.check),
 		route.Write(initOperation, ofMember(h, h.init)),
 		route.Write(joinOperation, h.join),
 		route.JSON(route.Operation{
@@ -141,6 +147,17 @@ func (h Members) status(ctx context.Context, _ *struct{}) (core.ClusterStatus, e
 		status.Risks = append(status.Risks, route.Readable(route.ReaderOf(ctx), h.Problems.OfServices(v))...)
 	}
 	return status, err
+}
+
+func (h Members) check(ctx context.Context, _ *struct{}) (core.ClusterCheck, error) {
+	if h.Membership == nil {
+		return core.ClusterCheck{}, h.errStandalone()
+	}
+	status, err := h.Membership.Status(ctx)
+	if err != nil {
+		return core.ClusterCheck{}, err
+	}
+	return core.ClusterCheck{Risks: losses.Check(h.State.View(), &status, h.Problems.Now())}, nil
 }
 
 // init begins a cluster with the state of this node.

@@ -20,7 +20,7 @@ import (
 func (u commands) clusterCommand() *cli.Command {
 	reason := ui.ReasonFlag()
 	return &cli.Command{
-		Name: "cluster", Usage: "members of the cluster: init, join, token, certificate, status, leave, remove",
+		Name: "cluster", Usage: "members of the cluster: init, join, token, certificate, status, check, leave, remove",
 		Subcommands: []*cli.Command{
 			{
 				Name: "init", Usage: "create a cluster with this node as its first voter",
@@ -43,6 +43,7 @@ func (u commands) clusterCommand() *cli.Command {
 				Name: "status", Usage: "show the leader, the members with their lag, and risks",
 				Description: "Example:\n  instar cluster status", Action: connect.NoArgument(u.clusterStatus),
 			},
+			u.clusterCheckCommand(),
 			{
 				Name: "leave", Usage: "remove this node from its cluster",
 				Description: "Example:\n  instar cluster leave -drain\n\n" +
