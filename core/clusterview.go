@@ -68,18 +68,6 @@ type Replica struct {
 // Holds reports whether the machine has a floating IP.
 func (r *Replica) Holds(ip string) bool { return slices.Contains(strings.Fields(r.Floating), ip) }
 
-// Risk is a problem that may cause an outage.
-type Risk struct {
-	Severity Severity `json:"severity"`
-	Node     string   `json:"node,omitempty"`
-	Message  string   `json:"message"`
-	Hint     string   `json:"hint,omitempty"`
-	// Service and Host say what it is about: one service, or the certificate of one host. A token with limited reads
-	// sees it only if that is its own.
-	Service string `json:"service,omitempty"`
-	Host    string `json:"host,omitempty"`
-}
-
 // Severity orders risks.
 type Severity string
 

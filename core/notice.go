@@ -35,5 +35,6 @@ const (
 	TopicAudit    Topic = "audit"
 	TopicPatching Topic = "patching"
 	TopicTask     Topic = "task"
+	TopicProblem  Topic = "problem"
 	TopicSource   Topic = "source"
 )

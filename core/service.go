@@ -37,6 +37,18 @@ type Backoff struct {
 	Reason   string    `json:"reason,omitempty"` // of the last failure
 	// Avoid has the nodes that may be the cause; nil: none. Older members ignore it.
 	Avoid *AvoidedNodes `json:"avoid,omitempty"`
+	// Since is the time of the first failure, and Last is the latest one with its output. Only the back-off of a service
+	// has them. Older members ignore them.
+	Since time.Time `json:"since,omitzero"`
+	Last  *Failure  `json:"last,omitempty"`
+}
+
+// BackoffMemory is the time after the end of a delay in which a failure continues the count.
+const BackoffMemory = 10 * time.Minute
+
+// IsRecent reports whether the failures still count. b may be nil.
+func (b *Backoff) IsRecent(now time.Time) bool {
+	return b != nil && !now.After(b.Until.Add(BackoffMemory))
 }
 
 // AvoidedNodes are nodes on which instances have failed. They get a replacement only if no other node has room.

@@ -47,6 +47,7 @@ const (
 	VerbRouteRemove          Verb = "route.remove"
 	VerbRouteUpdate          Verb = "route.update"
 	VerbAgentReport          Verb = "agent.report"
+	VerbProblemObserve       Verb = "problem.observe"
 	VerbStatusCollect        Verb = "status.collect"
 )
 

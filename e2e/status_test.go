@@ -100,10 +100,9 @@ func TestStatusSaysWhatCanBeReached(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s = awaitStatus(ctx, t, c.Nodes[0], "3 healthy again", healthy(3))
-	if !s.AsOf.IsZero() || len(s.Risks) > 0 {
-		t.Errorf("with a leader status says %v %+v", s.AsOf, s.Risks)
-	}
+	awaitStatus(ctx, t, c.Nodes[0], "3 healthy again, and no problem", func(s *core.Status) bool {
+		return healthy(3)(s) && s.AsOf.IsZero() && len(s.Risks) == 0
+	})
 }
 
 // All instances are on one node because the others were drained, and rebalance distributes them again. Then a node

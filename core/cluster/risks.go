@@ -21,16 +21,18 @@ const (
 // risks returns what an operator should know about the cluster, worst first.
 func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 	out := []core.Risk{}
-	add := func(severity core.Severity, node, hint, format string, args ...any) {
-		out = append(out, core.Risk{Severity: severity, Node: node, Message: fmt.Sprintf(format, args...), Hint: hint})
+	add := func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any) {
+		out = append(out, core.Risk{
+			Code: code, Severity: severity, Node: node, Message: fmt.Sprintf(format, args...), Hint: hint,
+		})
 	}
 	if s.Leader == "" {
 		message, hint := explainNoLeader(s)
 		if _, removed := removalReason(s); removed {
-			add(core.SeverityCritical, s.Node, hint, "%s", message)
+			add(core.ProblemMember, core.SeverityCritical, s.Node, hint, "%s", message)
 			return out
 		}
-		add(core.SeverityCritical, "", hint,
+		add(core.ProblemNoLeader, core.SeverityCritical, "", hint,
 			"%s: no changes and no replacements until there is one; running instances keep running", message)
 	}
 	for i := range s.Members {
@@ -40,15 +42,14 @@ func risks(s *core.ClusterStatus, now time.Time) []core.Risk {
 	versionRisks(s, add)
 	clockRisks(s, add)
 	if s.Recovery != nil && s.Recovery.Approved.IsZero() {
-		add(core.SeverityWarning, "", "instar recovery show lists what was found",
+		add(core.ProblemRecovery, core.SeverityWarning, "", "instar recovery show lists what was found",
 			"the cluster was restored and changes nothing until the recovery is approved")
 	}
-	order := map[core.Severity]int{core.SeverityCritical: 0, core.SeverityWarning: 1, core.SeverityNotice: 2}
-	slices.SortStableFunc(out, func(a, b core.Risk) int { return order[a.Severity] - order[b.Severity] })
+	core.SortRisks(out)
 	return out
 }
 
-type addRisk func(severity core.Severity, node, hint, format string, args ...any)
+type addRisk func(code core.ProblemCode, severity core.Severity, node, hint, format string, args ...any)
 
 func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk) {
 	name := m.Member.Name
@@ -59,36 +60,38 @@ func memberRisks(m *core.MemberView, hasLeader bool, now time.Time, add addRisk)
 	remedy += "; if it runs, instard check there prints the rule that its firewall lacks"
 	switch {
 	case m.Member.State == core.MemberLeaving:
-		add(core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
+		add(core.ProblemMember, core.SeverityNotice, name, "", "%s is leaving: %s", name, m.Member.Reason)
 	case !m.Reachable && m.Status != nil && m.Status.Planned:
-		add(core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
+		add(core.ProblemNodeDown, core.SeverityNotice, name, remedy, "%s is %s", name, m.Status.Text())
 	case !m.Reachable && m.Voter:
-		add(core.SeverityWarning, name, remedy, "voter %s cannot be reached%s", name, since(m))
+		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "voter %s cannot be reached%s", name, since(m))
 	case !m.Reachable:
-		add(core.SeverityWarning, name, remedy, "%s cannot be reached%s", name, since(m))
+		add(core.ProblemNodeDown, core.SeverityWarning, name, remedy, "%s cannot be reached%s", name, since(m))
 	case m.Lag > riskyLag:
-		add(core.SeverityWarning, name, "", "%s is %d records behind", name, m.Lag)
+		add(core.ProblemMember, core.SeverityWarning, name, "", "%s is %d records behind", name, m.Lag)
 	}
 	if m.Reachable && !m.Voter && m.Member.Role == core.RoleVoter && m.Member.State == core.MemberActive {
-		add(core.SeverityNotice, name, "",
+		add(core.ProblemMember, core.SeverityNotice, name, "",
 			"%s is not a voter yet: it becomes one when it has kept up with the leader for a while", name)
 	}
 	if m.Reachable && m.Voter && m.Replica != nil && !m.Replica.CA {
-		add(core.SeverityWarning, name,
+		add(core.ProblemMember, core.SeverityWarning, name,
 			"it gets the key from another voter when it becomes the leader; if none has it, no machine can join",
 			"voter %s does not have the CA's key", name)
 	}
 	switch {
 	case m.Expires.IsZero():
 	case now.After(m.Expires):
-		add(core.SeverityCritical, name, expiredRemedy(m), "the certificate of %s has expired on %s",
+		add(core.ProblemNodeCertificate, core.SeverityCritical,
+			name, expiredRemedy(m), "the certificate of %s has expired on %s",
 			name, m.Expires.Format(time.DateOnly))
 	case m.Expires.Sub(now) < riskyExpiry:
-		add(core.SeverityWarning, name, "it is renewed automatically while there is a leader; see the log of instard there",
+		add(core.ProblemNodeCertificate, core.SeverityWarning,
+			name, "it is renewed automatically while there is a leader; see the log of instard there",
 			"the certificate of %s expires on %s", name, m.Expires.Format(time.DateOnly))
 	}
 	if m.Member.Drain != nil {
-		add(core.SeverityNotice, name, "instar node drain -undo "+name, "%s is drained since %s",
+		add(core.ProblemNodeDrained, core.SeverityNotice, name, "instar node drain -undo "+name, "%s is drained since %s",
 			name, m.Member.Drain.Since.Format("2006-01-02 15:04"))
 	}
 }
@@ -111,14 +114,15 @@ func since(m *core.MemberView) string {
 func quorumRisks(s *core.ClusterStatus, add addRisk) {
 	switch {
 	case s.Voters == 1:
-		add(core.SeverityWarning, "", "let two more voters join: instar cluster token create",
+		add(core.ProblemSingleVoter, core.SeverityWarning, "", "let two more voters join: instar cluster token create",
 			"there is only one voter: if it is lost, the changes since the last snapshot are lost, too")
 	case s.Leader != "" && s.Tolerates == 0:
-		add(core.SeverityCritical, "", "start the missing voters again, or let new ones join",
+		add(core.ProblemQuorum, core.SeverityCritical, "", "start the missing voters again, or let new ones join",
 			"no further voter may fail: %d of %d must agree", s.Quorum, s.Voters)
 	}
 	if s.Voters > 1 && s.Voters%2 == 0 {
-		add(core.SeverityNotice, "", "add or remove one", "%d voters tolerate no more failures than %d", s.Voters, s.Voters-1)
+		add(core.ProblemQuorum, core.SeverityNotice,
+			"", "add or remove one", "%d voters tolerate no more failures than %d", s.Voters, s.Voters-1)
 	}
 }
 
@@ -136,7 +140,8 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 	}
 	if len(versions) > 1 {
 		slices.Sort(versions)
-		add(core.SeverityNotice, "", "finish the upgrade", "several versions of instard are running: %s",
+		add(core.ProblemVersions, core.SeverityNotice,
+			"", "finish the upgrade", "several versions of instard are running: %s",
 			strings.Join(versions, ", "))
 	}
 	for _, m := range s.Members {
@@ -145,7 +150,7 @@ func versionRisks(s *core.ClusterStatus, add addRisk) {
 		}
 	}
 	if len(old) > 0 {
-		add(core.SeverityNotice, "", "", "stored formats stay at level %d until %s can read newer ones",
+		add(core.ProblemVersions, core.SeverityNotice, "", "", "stored formats stay at level %d until %s can read newer ones",
 			s.Level, strings.Join(old, ", "))
 	}
 }
@@ -162,7 +167,8 @@ func clockRisks(s *core.ClusterStatus, add addRisk) {
 	for _, r := range replicas {
 		median := replicas[(len(replicas)-1)/2]
 		if offset := r.Clock.Sub(median.Clock); offset.Abs() > riskyOffset {
-			add(core.SeverityWarning, r.Node, "synchronize the clocks, for example with systemd-timesyncd or chrony",
+			add(core.ProblemClock, core.SeverityWarning,
+				r.Node, "synchronize the clocks, for example with systemd-timesyncd or chrony",
 				"the clock of %s is %s that of %s", r.Node, clock.DescribeOffset(offset), median.Node)
 		}
 	}

@@ -230,9 +230,10 @@ func rotationRisks(r state.Reader, s *core.ClusterStatus, now time.Time) []core.
 		return nil
 	}
 	notice := func(hint, format string, args ...any) []core.Risk {
-		return []core.Risk{
-			{Severity: core.SeverityNotice, Message: "the CA is being replaced: " + fmt.Sprintf(format, args...), Hint: hint},
-		}
+		return []core.Risk{{
+			Code: core.ProblemNodeCertificate, Severity: core.SeverityNotice,
+			Message: "the CA is being replaced: " + fmt.Sprintf(format, args...), Hint: hint,
+		}}
 	}
 	const unreachable = "an unreachable member gets it when it is back; if it is lost: instar cluster remove NODE"
 	signing, err := digestOf(cluster.CA[0])

@@ -14,6 +14,15 @@ const statusTimeout = time.Second
 
 // Status returns the state of all members, and asks each one for its Replica.
 func (c *Cluster) Status(ctx context.Context) (core.ClusterStatus, error) {
+	return c.status(ctx, true)
+}
+
+// Overview is Status, but does not wait for the members that the leader has found to be unreachable.
+func (c *Cluster) Overview(ctx context.Context) (core.ClusterStatus, error) {
+	return c.status(ctx, c.cfg.Raft.Leader() == "")
+}
+
+func (c *Cluster) status(ctx context.Context, asksAll bool) (core.ClusterStatus, error) {
 	view := c.cfg.State.View()
 	own := c.Replica()
 	out := core.ClusterStatus{
@@ -37,7 +46,9 @@ func (c *Cluster) Status(ctx context.Context) (core.ClusterStatus, error) {
 			out.Members = append(out.Members, c.memberView(view, name, m, servers, out.Leader))
 		}
 	}
-	c.probeAll(ctx, out.Members, own)
+	c.probe(ctx, out.Members, own, func(m *core.MemberView) bool {
+		return asksAll || m.Member.Name == own.Node || m.Status == nil || m.Status.State == core.NodeReady
+	})
 	for _, m := range out.Members {
 		if m.Replica != nil && m.Replica.Origin == out.Origin {
 			out.Seq = max(out.Seq, m.Replica.Seq)
@@ -62,6 +73,7 @@ func standaloneStatus(out core.ClusterStatus, own core.Replica, address string) 
 	})
 	countVoters(&out)
 	out.Risks = []core.Risk{{
+		Code:     core.ProblemSingleVoter,
 		Severity: core.SeverityNotice, Node: own.Node, Message: "this node is standalone: other machines cannot join it",
 		Hint: "instar cluster init makes it a cluster; instard needs a cluster block in its configuration for that",
 	}}
@@ -96,11 +108,21 @@ func (c *Cluster) memberView(
 
 // probeAll asks every member for its Replica, all at the same time. own is the Replica of this node.
 func (c *Cluster) probeAll(ctx context.Context, members []core.MemberView, own core.Replica) {
+	c.probe(ctx, members, own, func(*core.MemberView) bool { return true })
+}
+
+// probe is probeAll for some of the members. The others count as unreachable.
+func (c *Cluster) probe(
+	ctx context.Context, members []core.MemberView, own core.Replica, isAsked func(*core.MemberView) bool,
+) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var group sync.WaitGroup
 	for i := range members {
 		m := &members[i]
+		if !isAsked(m) {
+			continue
+		}
 		group.Go(func() {
 			r, err := own, error(nil)
 			if m.Member.Name != c.cfg.Node {

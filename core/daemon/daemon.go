@@ -26,6 +26,7 @@ import (
 	"github.com/instarhq/instar/core/observe/measurements/collect"
 	"github.com/instarhq/instar/core/observe/measurements/export"
 	"github.com/instarhq/instar/core/observe/measurements/query"
+	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/platform/datadir"
@@ -69,6 +70,7 @@ type Daemon struct {
 	loops      loop.Metrics
 	secrets    *secrets.Service
 	measures   *collect.Collector
+	problems   *problems.Finder
 	exporter   *export.Exporter
 	queries    *query.Asker
 	api        swap // the current handler of the API

@@ -27,7 +27,9 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 
 // startLeader runs the loops of the leader whenever this node leads.
 func (d *Daemon) startLeader(context.Context) error {
-	config := features.Leader{Engine: d.engine, Liveness: d.beats.tracker, Analyses: d.analyses(), Features: d.features}
+	config := features.Leader{
+		Engine: d.engine, Liveness: d.beats.tracker, Analyses: d.analyses(), Problems: d.problems, Features: d.features,
+	}
 	if m := d.cfg.Membership; m != nil {
 		config.Members = &members.Config{
 			Node: d.cfg.Node, Cluster: d.member.cluster, State: d.state, Raft: raftMembers{d.store}, Level: m.Level,

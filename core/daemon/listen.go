@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/node/output"
-	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/server"
 )
@@ -102,14 +101,11 @@ func (d *Daemon) apiParts(leader func() string, logs *output.Source) features.AP
 			Metrics: d.telemetry.Handler(), Diagnostics: d.writeDiagnostics, Observe: d.observeRoute,
 		},
 		State: d.state, Store: d.store, Now: d.wall.Now, Steady: d.clock.Now,
-		Problems: &problems.Finder{
-			Node: d.cfg.Node, Leader: leader, Heard: d.heard, Now: d.wall.Now, Steady: d.clock.Now,
-			LostSecrets: d.secrets.LostNames, CanRebalance: d.engine.CanRebalance, Unread: d.exporter.Risks,
-		},
-		Engine:  d.engine,
-		Tasks:   &tasks.Commands{State: d.state, Engine: d.engine, Now: d.clock.Now},
-		Nodes:   &nodes.Commands{Engine: d.engine, Now: d.clock.Now},
-		Waiting: d.waiting, Output: logs, SecretKeys: d.secrets, SSO: d.cfg.Console.provider,
+		Problems: d.problems,
+		Engine:   d.engine,
+		Tasks:    &tasks.Commands{State: d.state, Engine: d.engine, Now: d.clock.Now},
+		Nodes:    &nodes.Commands{Engine: d.engine, Now: d.clock.Now},
+		Waiting:  d.waiting, Output: logs, SecretKeys: d.secrets, SSO: d.cfg.Console.provider,
 		Measured: features.Measured{
 			Load: d.measures.Load, Query: d.queries.Query, Interim: analyses.New(d.analyses()).Interim,
 		},

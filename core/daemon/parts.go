@@ -48,6 +48,7 @@ func (d *Daemon) parts() []part {
 		{"features", everyNode, d.startFeatures, nil},
 		{"heartbeat", everyNode, d.startHeartbeat, nil},
 		{"shutdown", everyNode, d.startShutdown, nil},
+		{"problems", everyNode, d.startProblems, nil},
 		{"leader", everyNode, d.startLeader, nil},
 		{"links", everyNode, d.startLinks, nil},
 		{"copies of volumes", memberOnly, d.startVolumeCopies, nil},

@@ -41,11 +41,13 @@ func RouteRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 	const hint = "`instar route list` shows all; if that is not intended, give one of the routes another host or port"
 	if len(foreign) > 0 {
 		risks = append(risks, core.Risk{
+			Code:     core.ProblemRouteOverlap,
 			Severity: core.SeverityWarning, Message: "routes overlap: " + joinSome(foreign), Hint: hint,
 		})
 	}
 	if len(others) > 0 {
 		risks = append(risks, core.Risk{
+			Code:     core.ProblemRouteOverlap,
 			Severity: core.SeverityNotice, Message: "routes overlap: " + joinSome(others), Hint: hint,
 		})
 	}
@@ -79,6 +81,7 @@ func lostAddressRisks(r state.Reader, stored []spec.OwnedRoute) (risks []core.Ri
 				return o.Service != name && o.Route.HasAddressOf(claim.Route)
 			}); i >= 0 {
 				risks = append(risks, core.Risk{
+					Code:     core.ProblemRouteOverlap,
 					Severity: core.SeverityWarning, Service: name,
 					Hint: "apply the service that must not have the address without its route",
 					Message: fmt.Sprintf("route %s of service %s gets no requests: service %s has its address",
@@ -100,6 +103,7 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 		if !is.Until.IsZero() && now.After(is.Until) {
 			if e, refused := core.AsError(checkNotCalled(r, &proposal{deletes: is.AllServices()})); refused {
 				risks = append(risks, core.Risk{
+					Code:     core.ProblemEnvironmentCopy,
 					Severity: core.SeverityWarning, Service: strings.TrimPrefix(e.Object, string(core.KindService)+"/"),
 					Message: fmt.Sprintf("the copy %s stays although its time is over: %s", name, e.Message), Hint: e.Hint,
 				})
@@ -113,6 +117,7 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 				secrets, outsider := inheritedSecrets(r, &rev.Spec, original), outsiderOf(callers, service, original)
 				if len(secrets) > 0 && outsider != "" {
 					risks = append(risks, core.Risk{
+						Code:     core.ProblemEnvironmentCopy,
 						Severity: core.SeverityWarning, Service: service,
 						Message: fmt.Sprintf("service %s of the copy %s has the secret %s of service %s, and %s may change only the copy",
 							service, name, strings.Join(secrets, ", "), original, outsider),
@@ -124,6 +129,7 @@ func CopyRisks(r state.Reader, now time.Time) (risks []core.Risk) {
 			if task := automaticTask(&rev.Spec); task != "" {
 				if e, refused := core.AsError(CheckTaskOfCopy(r, service, &rev.Spec, task)); refused {
 					risks = append(risks, core.Risk{
+						Code:     core.ProblemEnvironmentCopy,
 						Severity: core.SeverityWarning, Service: service, Message: e.Message, Hint: e.Hint,
 					})
 				}

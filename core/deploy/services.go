@@ -104,6 +104,8 @@ func (e *Engine) Restart(ctx context.Context, meta core.Meta, service string) (c
 				WithObject(core.KindService, service).
 				WithHint("apply it with a changed environment variable, which replaces all of them")
 		}
-		return rollout.Change{Service: s.View.Service}, nil
+		svc := s.View.Service
+		svc.Backoff = nil // the operator may have removed the cause of failures, so the next attempt does not wait
+		return rollout.Change{Service: svc}, nil
 	})
 }

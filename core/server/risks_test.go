@@ -68,7 +68,7 @@ func TestRisks(t *testing.T) {
 		}, "service shop waits for node n1, which is down since 00:00:00 UTC: shop-", "instar cluster remove n1"},
 		"several, on a node that is down": {func(tx *state.Tx) {
 			state.NodeStatuses.Put(tx, "n1", core.NodeStatus{Format: 1, Node: "n1", State: core.NodeDown})
-		}, "", ""},
+		}, "service shop is down: node n1 does not answer", "start the node again"},
 		"a schedule fails": {func(tx *state.Tx) {
 			state.Schedules.Put(tx, "nightly", core.Schedule{
 				Format: 1, Name: "nightly", Failing: &core.Failing{Error: "no space left"},

@@ -113,6 +113,8 @@ var (
 		})
 	BackupStatuses = register(core.KindBackupStatus, core.LevelResilience,
 		func(v *core.BackupStatus) int { return v.Format }, nil)
+	Problems = register(core.KindProblem, core.LevelResilience,
+		func(v *core.LastingProblem) int { return v.Format }, nil)
 	Addresses  = register(core.KindAddress, core.LevelResilience, func(v *core.Address) int { return v.Format }, nil)
 	Signatures = register(core.KindSignatures, core.LevelApplications,
 		func(v *core.Signatures) int { return v.Format }, nil)

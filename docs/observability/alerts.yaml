@@ -317,6 +317,12 @@ groups:
         annotations:
           summary: "The floating address {{ $labels.address }} has {{ $value }} holders instead of one"
           action: "instar status names them, and what to do"
+      - alert: InstarProblem # it keeps the label severity of the metric
+        expr: >
+          instar_problem{code!~"crash_loop|unhealthy|instance_unreachable|not_serving|no_room|waits_for_node|task_.*|source_fails|address|copy_.*|volume_snapshot|backup_fails|backup_overdue|vulnerabilities|audit_stream|node_down|node_certificate|driver|machine|single_voter|maintenance"}
+        annotations:
+          summary: "The problem {{ $labels.code }} lasts"
+          action: "instar status has the cause, and what to do"
       - alert: InstarSourceFails
         expr: instar_source_failing == 1
         for: 15m

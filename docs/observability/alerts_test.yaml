@@ -306,3 +306,16 @@ tests:
             exp_annotations:
               summary: "The cluster does not follow the Git source prod"
               action: "instar source show prod has the reason"
+  - name: a problem without a rule of its own, and one with a rule
+    interval: 1m
+    input_series:
+      - {series: 'instar_problem{code="disk_full",severity="critical",node="n1"}', values: '1x3'}
+      - {series: 'instar_problem{code="node_down",severity="warning",node="n2"}', values: '1x3'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: InstarProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, code: disk_full, node: n1}
+            exp_annotations:
+              summary: "The problem disk_full lasts"
+              action: "instar status has the cause, and what to do"

@@ -107,8 +107,18 @@ func (j *judge) seeAtRest(status *core.Status, service string, a answer) error {
 
 func isHealthyDatabase(v core.ServiceView) bool { return v.Service.Name == db && v.Healthy > 0 }
 
+// symptoms only say that a service does not work. After all faults are healed, they excuse nothing.
+var symptoms = []core.ProblemCode{
+	core.ProblemCrashLoop, core.ProblemUnhealthy, core.ProblemInstanceUnreachable, core.ProblemCalleeDown,
+	core.ProblemRequestsFail, core.ProblemRolloutFailed, core.ProblemRolloutWaits, core.ProblemRouteFails,
+	core.ProblemTaskFailed, core.ProblemTaskMissed, core.ProblemVolumeSnapshot, core.ProblemDrift,
+	core.ProblemNotServing,
+}
+
 func isNamed(status *core.Status, service string) bool {
-	return slices.ContainsFunc(status.Risks, func(r core.Risk) bool { return strings.Contains(r.Message, service) })
+	return slices.ContainsFunc(status.Risks, func(r core.Risk) bool {
+		return strings.Contains(r.Message, service) && !slices.Contains(symptoms, r.Code)
+	})
 }
 
 // waitsForPerson reports whether the rollout of a service, or of its environment, is paused or needs an approval.

@@ -34,6 +34,7 @@ import (
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/feature/volumes"
+	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/platform/identity"
 	"github.com/instarhq/instar/core/server"
@@ -148,6 +149,7 @@ func (f *Fixture) newAPI(keys *secrets.Service) features.API {
 		Problems: &problems.Finder{
 			Node: "n1", Leader: f.leader, Heard: f.heard, Now: time.Now, Steady: time.Now,
 			LostSecrets: keys.LostNames, CanRebalance: func() bool { return true },
+			Hosts:  func(context.Context) []hosts.Report { return nil },
 			Unread: func(context.Context) []core.Risk { return nil },
 		},
 		Engine: f.Ops, Nodes: f.Ops, Tasks: &tasks.Commands{State: f.State, Engine: f.Ops.Engine, Now: time.Now},

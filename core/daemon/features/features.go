@@ -21,6 +21,7 @@ import (
 	"github.com/instarhq/instar/core/feature/policies"
 	"github.com/instarhq/instar/core/feature/scaling"
 	"github.com/instarhq/instar/core/feature/volumes"
+	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/route"
 	"github.com/instarhq/instar/core/state/loop"
 )
@@ -53,6 +54,7 @@ type Leader struct {
 	Liveness nodes.Liveness
 	Members  *members.Config // nil: a single node without a cluster
 	Analyses analyses.Config
+	Problems *problems.Finder
 	Features Set
 }
 
@@ -63,6 +65,7 @@ func Loops(l Leader) []loop.Loop {
 	for _, f := range l.Features.list() {
 		all = append(all, f.Loops()...)
 	}
+	all = append(all, problems.Loop(l.Problems))
 	if l.Members != nil {
 		all = append(all, members.Loop(*l.Members))
 	}

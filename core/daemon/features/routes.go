@@ -136,8 +136,7 @@ func (a *API) statusRoutes() []route.Route {
 	return slices.Concat(
 		statusapi.Status{
 			Node: n.Name, Version: n.Version, Origin: n.Origin, Leader: n.Leader,
-			State: a.State, Views: a.views(), Problems: a.Problems, Addresses: a.addresses,
-			Copies: a.Features.Volumes.Copies,
+			State: a.State, Views: a.views(), Problems: a.Problems, Copies: a.Features.Volumes.Copies,
 		}.Routes(),
 		statusapi.Drift{State: a.State, Problems: a.Problems, Now: a.Now}.Routes(),
 		statusapi.Load{State: a.State, Measure: a.Measured.Load, Now: a.Now}.Routes(),

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,11 +12,9 @@ import (
 )
 
 // After a failure the replacement is delayed by minDelay. Each further failure doubles the delay, up to maxDelay.
-// After forgetAfter without a failure the count starts again.
 const (
-	minDelay    = time.Second
-	maxDelay    = 5 * time.Minute
-	forgetAfter = 10 * time.Minute
+	minDelay = time.Second
+	maxDelay = 5 * time.Minute
 )
 
 // backoff returns the back-off of a revision, or nil.
@@ -41,7 +40,7 @@ func (p *planner) backoffEnd(revision int) (end time.Time, delayed bool) {
 
 // recentBackoff returns the back-off of a revision unless it is forgotten.
 func (p *planner) recentBackoff(revision int) *core.Backoff {
-	if b := p.backoff(revision); b != nil && !p.now.After(b.Until.Add(forgetAfter)) {
+	if b := p.backoff(revision); b.IsRecent(p.now) {
 		return b
 	}
 	return nil
@@ -70,8 +69,10 @@ func (p *planner) countFailure(i int) {
 	}
 	switch r := p.currentRollout(); {
 	case inst.Revision == p.service.Active:
+		next.Since, next.Last = cmp.Or(next.Since, p.now), p.instanceFailure(i)
 		p.service.Backoff = &next
 	case r != nil:
+		next.Last = nil
 		r.Backoff = &next
 	}
 }

@@ -36,7 +36,7 @@ func (w *worker) notify(ctx context.Context, b batch) error {
 			object, err := w.Store.Get(ctx, kind, id, record.Seq-1)
 			return object.Value, err == nil
 		}) {
-			if n.Severity != core.SeverityNotice {
+			if n.Severity != core.SeverityNotice || n.Topic == core.TopicProblem { // the end of a problem, too
 				notices = append(notices, receiver.NewNotice(w.origin, n))
 			}
 		}

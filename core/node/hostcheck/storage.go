@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/volumedir"
 )
 
@@ -24,9 +25,6 @@ var unfit = map[uint32]string{
 	unix.V9FS_MAGIC:            "9p, where locks and fsync depend on the server",
 	unix.FUSE_SUPER_MAGIC:      "FUSE, where locks and fsync depend on its program",
 }
-
-// The free space below which a file system is full, and the percentage below which it is nearly full.
-const minFreeBytes, minFreePercent = 64 << 20, 10
 
 func (c *checker) checkStorage(context.Context) {
 	dirs := append([]string{c.DataDir}, c.Volumes...)
@@ -68,13 +66,14 @@ func (c *checker) checkFileSystem(dir, existing string, stat *unix.Statfs_t) {
 			"%s is mounted with noexec, so programs in it cannot start; change /etc/fstab, too", dir)
 	}
 	free, usage := stat.Bavail*uint64(stat.Bsize), "du -xh -d 2 "+point+" | sort -h | tail"
+	disk := core.Disk{Size: stat.Blocks * uint64(stat.Bsize), Free: free, Inodes: stat.Files, FreeInodes: stat.Ffree}
 	switch {
 	case stat.Blocks == 0: // it has no size
-	case free < minFreeBytes:
+	case disk.IsFull():
 		c.add(Problem, usage, "%s is full: %d MiB are free; delete files, or enlarge it", dir, free>>20)
-	case stat.Bavail*100 < stat.Blocks*minFreePercent:
+	case disk.IsNearlyFull():
 		c.add(Warning, usage, "%s is nearly full: %d MiB are free; delete files, or enlarge it", dir, free>>20)
-	case stat.Ffree*100 < stat.Files:
+	case disk.LacksInodes():
 		c.add(Warning, "du -x --inodes -d 2 "+point+" | sort -n | tail", "%s has only %d inodes left; delete files",
 			dir, stat.Ffree)
 	}

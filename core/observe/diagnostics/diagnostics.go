@@ -128,7 +128,14 @@ func (n *Node) secrets(view *state.View, record *datadir.Node, schema redact.Sch
 
 // state adds the objects of the state, without what instances wrote and what configs have in them.
 func (n *Node) state(b *redact.Bundle, view *state.View, schema redact.Schema) {
-	b.JSON("state/services.json", listed(view, state.Services, nil))
+	b.JSON("state/services.json", listed(view, state.Services, func(s core.Service) core.Service {
+		if s.Backoff != nil {
+			backoff := *s.Backoff
+			backoff.Reason, backoff.Last = core.WithoutExcerpts(backoff.Reason), withoutLogs(backoff.Last)
+			s.Backoff = &backoff
+		}
+		return s
+	}))
 	b.JSON("state/revisions.json", listed(view, state.Revisions, func(r core.Revision) core.Revision {
 		r.Spec = redact.Spec(r.Spec, schema)
 		return r

@@ -15,18 +15,20 @@ func replicaRisks(v *state.View) (out []core.Risk) {
 		command := "instar volume failover " + g.Service
 		switch silence := state.WhyUnavailable(v, g.Node, core.NodeUnreachable); {
 		case move.State == core.VolumeFencing && move.Awaits != "":
-			out = append(out, serviceRisk(g.Service, core.SeverityCritical,
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
 				"bring node "+g.Node+" back, or see what would be lost: "+command,
 				"service %s does not fail over by itself: %s", g.Service, move.Awaits))
 		case move.State == core.VolumeFencing && move.Failover.Away:
-			out = append(out, serviceRisk(g.Service, core.SeverityWarning, "start instard there",
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityWarning, "start instard there",
 				"service %s is killed %s after the stop of instard on node %s",
 				g.Service, core.Duration(core.FenceAfterAway), g.Node))
 		case move.State == core.VolumeFencing:
-			out = append(out, serviceRisk(g.Service, core.SeverityCritical, "to prevent that: "+command+" -cancel",
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
+				"to prevent that: "+command+" -cancel",
 				"service %s fails over as soon as no instance can write on node %s", g.Service, g.Node))
 		case canFailOver(v, g.Service):
-			out = append(out, serviceRisk(g.Service, core.SeverityCritical, "this says what it loses, and asks: "+command,
+			out = append(out, serviceRisk(g.Service, core.ProblemFailover, core.SeverityCritical,
+				"this says what it loses, and asks: "+command,
 				"service %s can start from a copy of its volumes: %s", g.Service, silence))
 		default:
 			out = slices.Concat(out, copyRisks(v, &g), guardRisks(v, &g))
@@ -49,11 +51,11 @@ func copyRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 		nodes = append(nodes, replica.Node)
 		switch replica.State {
 		case core.ReplicaEmpty:
-			out = append(out, serviceRisk(g.Service, core.SeverityWarning, hint,
-				"service %s: the copy of its volumes on %s is not complete yet", g.Service, replica.Node))
+			out = append(out, about(replica.Node, serviceRisk(g.Service, core.ProblemCopyMissing, core.SeverityWarning, hint,
+				"service %s: the copy of its volumes on %s is not complete yet", g.Service, replica.Node)))
 		case core.ReplicaBehind:
-			out = append(out, serviceRisk(g.Service, core.SeverityCritical, hint,
-				"service %s: the copy of its volumes on %s is behind (max_loss is %s)", g.Service, replica.Node, g.MaxLoss))
+			out = append(out, about(replica.Node, serviceRisk(g.Service, core.ProblemCopyStale, core.SeverityCritical, hint,
+				"service %s: the copy of its volumes on %s is behind (max_loss is %s)", g.Service, replica.Node, g.MaxLoss)))
 		}
 	}
 	// A copy on a node that cannot start the service is only kept for lack of a better one.
@@ -67,7 +69,7 @@ func copyRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 	if err != nil {
 		why = err.Message
 	}
-	return append(out, serviceRisk(g.Service, core.SeverityWarning,
+	return append(out, serviceRisk(g.Service, core.ProblemCopyMissing, core.SeverityWarning,
 		"each copy needs a member of a cluster that has rsync and can run the service",
 		"service %s has %d of %d copies of its volumes on nodes that can run it: %s",
 		g.Service, 1+len(usable), g.Copies, why))
@@ -80,13 +82,14 @@ func guardRisks(v *state.View, g *state.Replicated) (out []core.Risk) {
 	}
 	id := g.Unguarded(v)
 	if id != "" {
-		out = append(out, serviceRisk(g.Service, core.SeverityWarning,
+		out = append(out, serviceRisk(g.Service, core.ProblemNoFailover, core.SeverityWarning,
 			"a guard needs a member of a cluster, and a control group of the instance that instard may write to",
 			"service %s would not fail over by itself: instance %s has no guard", g.Service, id))
 	}
 	voters := state.CountVoters(v)
 	if voters > 0 && voters < core.MinFailoverVoters {
-		out = append(out, serviceRisk(g.Service, core.SeverityWarning, `add voters, or set failover = "manual"`,
+		out = append(out, serviceRisk(g.Service, core.ProblemNoFailover, core.SeverityWarning,
+			`add voters, or set failover = "manual"`,
 			`service %s is killed if one voter stops: failover = "auto" needs %d, and the cluster has %d`,
 			g.Service, core.MinFailoverVoters, voters))
 	}

@@ -16,9 +16,9 @@ func volumeRisks(v *state.View) (out []core.Risk) {
 	for name, node := range state.Nodes.All(v) {
 		for _, p := range node.VolumeProblems {
 			service, _, _ := strings.Cut(p.Volume, "/")
-			out = append(out, serviceRisk(service, core.SeverityCritical,
+			out = append(out, about(p.Volume, serviceRisk(service, core.ProblemVolumeSource, core.SeverityCritical,
 				"its instance on node "+name+" goes on running with the directory that it has started with",
-				"volume %s: %s", p.Volume, p.Message))
+				"volume %s: %s", p.Volume, p.Message)))
 		}
 	}
 	users := planning.SourceUsers(v)
@@ -26,14 +26,15 @@ func volumeRisks(v *state.View) (out []core.Risk) {
 		for j := range users[:i] {
 			a, b := &users[j], &users[i]
 			if (a.Volume.IsExclusive() || b.Volume.IsExclusive()) && planning.ShareFiles(v, a, b) {
-				out = append(out, risk(core.SeverityWarning, "give each its own source, or set shared or read_only in both",
-					"the sources of the volumes %s (%s) and %s (%s) overlap", a.ID(), a.Volume.Source, b.ID(), b.Volume.Source))
+				out = append(out, about(b.ID(), risk(core.ProblemVolumeSource, core.SeverityWarning,
+					"give each its own source, or set shared or read_only in both",
+					"the sources of the volumes %s (%s) and %s (%s) overlap", a.ID(), a.Volume.Source, b.ID(), b.Volume.Source)))
 			}
 		}
 	}
 	for name, svc := range state.Services.All(v) {
 		if node := state.InterruptedAt(v, name); node != "" && svc.Count > 0 && state.VolumesAtRest(v, name) {
-			out = append(out, serviceRisk(name, core.SeverityWarning,
+			out = append(out, serviceRisk(name, core.ProblemWaitsForNode, core.SeverityWarning,
 				"it starts when the drain ends: instar node drain -undo "+node,
 				"service %s is stopped: its data is on node %s, which is drained", name, node))
 		}
@@ -47,7 +48,8 @@ func snapshotRisks(v *state.View) (out []core.Risk) {
 	for name, schedule := range state.Schedules.All(v) {
 		if other, shared := places[schedule.Place()]; shared &&
 			(other.Keep+schedule.Keep > 0 || other.KeepFor+schedule.KeepFor > 0) {
-			out = append(out, risk(core.SeverityWarning, "give each schedule its own directory, or its own prefix in the bucket",
+			out = append(out, risk(core.ProblemSnapshots, core.SeverityWarning,
+				"give each schedule its own directory, or its own prefix in the bucket",
 				"the snapshot schedules %s and %s have the same place, so the longer retention applies to both", other.Name, name))
 		}
 		places[schedule.Place()] = schedule
@@ -56,15 +58,15 @@ func snapshotRisks(v *state.View) (out []core.Risk) {
 			if schedule.Volumes {
 				hint += "; for a volume that you save in another way, set the schedule again with -accept-missing SERVICE/VOLUME"
 			}
-			out = append(out, risk(core.SeverityWarning, hint,
-				"the snapshot schedule %s fails since %s: %s", name, f.Since.Format("2006-01-02 15:04:05 MST"), f.Error))
+			out = append(out, about(name, risk(core.ProblemSnapshots, core.SeverityWarning, hint,
+				"the snapshot schedule %s fails since %s: %s", name, f.Since.Format("2006-01-02 15:04:05 MST"), f.Error)))
 		}
 	}
 	if _, there := state.RecoveryKeys.Get(v, core.RecoveryKeyObject); there || len(places) == 0 {
 		return out
 	}
 	for range state.Secrets.All(v) {
-		return append(out, risk(core.SeverityWarning, "instar secret recovery-key > recovery.key",
+		return append(out, risk(core.ProblemSnapshots, core.SeverityWarning, "instar secret recovery-key > recovery.key",
 			"secrets cannot be restored from the scheduled snapshots: the cluster has no recovery key"))
 	}
 	return out
@@ -73,22 +75,41 @@ func snapshotRisks(v *state.View) (out []core.Risk) {
 // recoveryRisks returns what a restore has left for an operator: lost secrets, unknown instances and paused sources.
 func recoveryRisks(v *state.View, lostSecrets []string) (out []core.Risk) {
 	for _, name := range lostSecrets {
-		out = append(out, risk(core.SeverityCritical,
+		out = append(out, about(name, risk(core.ProblemSecretLost, core.SeverityCritical,
 			"instar secret recover SNAPSHOT -recovery-key FILE, or set it again: instar secret set "+name+" < FILE",
-			"secret %s is lost: its key is missing, so no instance that uses it can start", name))
+			"secret %s is lost: its key is missing, so no instance that uses it can start", name)))
 	}
 	byService := map[string][]string{}
 	for _, f := range findings.Unknown(v) {
 		byService[f.Service] = append(byService[f.Service], f.Instance+" on "+f.Node)
 	}
 	for _, service := range slices.Sorted(maps.Keys(byService)) {
-		out = append(out, serviceRisk(service, core.SeverityWarning,
+		out = append(out, serviceRisk(service, core.ProblemUnknownInstances, core.SeverityWarning,
 			"to stop all unknown instances: "+findings.StopUnknownCommand,
 			"service %s has running instances that are unknown since a restore: %s", service, listSome(byService[service])))
 	}
 	for _, name := range findings.PausedSources(v) {
-		out = append(out, risk(core.SeverityWarning, "to apply its branch again: instar source resume "+name,
-			"source %s is paused since a restore", name))
+		out = append(out, about(name, risk(core.ProblemSourcePaused, core.SeverityWarning,
+			"to apply its branch again: instar source resume "+name,
+			"source %s is paused since a restore", name)))
 	}
 	return out
+}
+
+// volumeSnapshotRisks returns a risk if the latest snapshot of a service's volumes has failed.
+func volumeSnapshotRisks(v *state.View, service string) []core.Risk {
+	var latest core.VolumeSnapshot
+	for _, s := range state.VolumeSnapshots.By(v, state.ByService, service) {
+		if !s.Abandoned && s.Ended.After(latest.Ended) {
+			latest = s
+		}
+	}
+	if latest.State != core.VolumeFailed {
+		return nil
+	}
+	r := serviceRisk(service, core.ProblemVolumeSnapshot, core.SeverityWarning,
+		"remove the cause, then: instar volume snapshot "+service,
+		"service %s: the latest snapshot of its volumes has failed: %s", service, latest.Failure)
+	r.Since = latest.Ended
+	return []core.Risk{r}
 }

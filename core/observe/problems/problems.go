@@ -1,5 +1,5 @@
-// Package problems finds what needs an operator, and what services wait for. The status shows each problem as a
-// core.Risk.
+// Package problems finds what needs an operator, and what services wait for. Each problem is a core.Risk.
+// Finder.List is the one list that the status and the console show, and that Loop records for events and metrics.
 //
 // A token with limited reads sees only the problems of its services, so a problem of one service is a serviceRisk.
 package problems
@@ -7,13 +7,12 @@ package problems
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/deploy"
 	"github.com/instarhq/instar/core/deploy/planning"
+	"github.com/instarhq/instar/core/observe/hosts"
 	"github.com/instarhq/instar/core/platform/clock"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/english"
@@ -25,10 +24,13 @@ type Finder struct {
 	Leader       func() string    // the leader's node name, or empty
 	Heard        func() time.Time // when this node last had a leader
 	Now          func() time.Time
-	Steady       func() time.Time                  // the clock of schedules and deadlines
-	LostSecrets  func(*state.View) []string        // the names of the secrets whose keys are missing
-	CanRebalance func() bool                       // whether a rebalance would move instances
-	Unread       func(context.Context) []core.Risk // the services with metrics that cannot be read
+	Steady       func() time.Time                     // the clock of schedules and deadlines
+	LostSecrets  func(*state.View) []string           // the names of the secrets whose keys are missing
+	CanRebalance func() bool                          // whether a rebalance would move instances
+	Unread       func(context.Context) []core.Risk    // the services with metrics that cannot be read
+	Hosts        func(context.Context) []hosts.Report // asks the nodes about their machines
+	// Members asks the members of the cluster; nil: the node is standalone.
+	Members func(context.Context) (core.ClusterStatus, error)
 
 	movable movable
 }
@@ -75,46 +77,21 @@ func unplaced(u *core.Unplaced) string {
 	return english.Count(u.Instances, "instance") + ": " + u.Reason
 }
 
-// Blocking returns the problems that stop all changes. The other problems cannot be solved before them.
-func (f *Finder) Blocking(v *state.View) []core.Risk {
+// blocking returns the problems that stop all changes. The other problems cannot be solved before them.
+func (f *Finder) blocking(v *state.View) []core.Risk {
 	var out []core.Risk
 	if since := f.AsOf(); !since.IsZero() {
-		out = append(out, risk(core.SeverityCritical, "instar cluster status names the missing voters, and what to do",
+		out = append(out, risk(core.ProblemNoLeader, core.SeverityCritical,
+			"instar cluster status names the missing voters, and what to do",
 			"no leader since %s: no changes and no replacements, and this status is from then",
 			since.Format("2006-01-02 15:04:05 MST")))
 	}
 	if state.IsFrozen(v) {
-		out = append(out, risk(core.SeverityCritical,
+		out = append(out, risk(core.ProblemRecovery, core.SeverityCritical,
 			"instar recovery show lists what was found; then: instar recovery approve; "+core.WrongRestoreHint,
 			"the cluster was restored: no changes and no replacements until the recovery is approved"))
 	}
 	return out
-}
-
-// All returns the problems that are not Blocking.
-func (f *Finder) All(ctx context.Context, v *state.View) []core.Risk {
-	return slices.Concat(f.clockRisk(), f.OfServices(v), outdatedSecretRisks(v), f.Unread(ctx))
-}
-
-// OfServices returns the problems in the state. A new kind of problems has its place in this list.
-func (f *Finder) OfServices(v *state.View) []core.Risk {
-	now := f.Now()
-	return slices.Concat(
-		replicaRisks(v),
-		serviceRisks(v),
-		deploy.CopyRisks(v, now),
-		deploy.RouteRisks(v, now),
-		certificateRisks(v, now),
-		volumeRisks(v),
-		sourceRisks(v),
-		taskRisks(v),
-		snapshotRisks(v),
-		backupRisks(v, now),
-		recoveryRisks(v, f.LostSecrets(v)),
-		vulnerabilityRisks(v, now),
-		policyRisks(v, now),
-		f.imbalanceRisk(v),
-	)
 }
 
 // clockRisk returns a risk if this node's clock was corrected by so much that schedules would need long to follow it.
@@ -124,22 +101,46 @@ func (f *Finder) clockRisk() []core.Risk {
 		return nil
 	}
 	return []core.Risk{
-		risk(core.SeverityWarning, "if the clock is right now, restart instard there; instances keep running",
+		about(f.Node, risk(core.ProblemClock, core.SeverityWarning,
+			"if the clock is right now, restart instard there; instances keep running",
 			"the clock of %s was set while instard ran: schedules and deadlines are %s the clock",
-			f.Node, clock.DescribeOffset(offset)),
+			f.Node, clock.DescribeOffset(offset))),
 	}
 }
 
 // risk returns a problem of the cluster, or of several services.
-func risk(severity core.Severity, hint, format string, args ...any) core.Risk {
-	return core.Risk{Severity: severity, Message: fmt.Sprintf(format, args...), Hint: hint}
+func risk(code core.ProblemCode, severity core.Severity, hint, format string, args ...any) core.Risk {
+	return core.Risk{Code: code, Severity: severity, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
 // serviceRisk returns a problem of one service.
-func serviceRisk(service string, severity core.Severity, hint, format string, args ...any) core.Risk {
-	r := risk(severity, hint, format, args...)
+func serviceRisk(
+	service string, code core.ProblemCode, severity core.Severity, hint, format string, args ...any,
+) core.Risk {
+	r := risk(code, severity, hint, format, args...)
 	r.Service = service
 	return r
+}
+
+// nodeRisk returns a problem of one node.
+func nodeRisk(node string, code core.ProblemCode, severity core.Severity, hint, format string, args ...any) core.Risk {
+	r := risk(code, severity, hint, format, args...)
+	r.Node = node
+	return r
+}
+
+// about gives a problem its subject, which distinguishes it from others with the same code.
+func about(subject string, r core.Risk) core.Risk {
+	r.Subject = subject
+	return r
+}
+
+// criticalIf returns the severity of a problem that is a warning until something has stopped.
+func criticalIf(hasStopped bool) core.Severity {
+	if hasStopped {
+		return core.SeverityCritical
+	}
+	return core.SeverityWarning
 }
 
 // listSome returns a text such as "web, api, shop and 4 more". It names a fourth one instead of "and 1 more".

@@ -22,17 +22,17 @@ func certificateRisks(v *state.View, now time.Time) []core.Risk {
 		var r core.Risk
 		switch {
 		case c.Value == 0:
-			r = risk(core.SeverityWarning, hint, "no certificate for %s yet: %s", host, c.Failure)
+			r = risk(core.ProblemCertificate, core.SeverityWarning, hint, "no certificate for %s yet: %s", host, c.Failure)
 		case !c.Valid(now):
-			r = risk(core.SeverityCritical, hint,
+			r = risk(core.ProblemCertificate, core.SeverityCritical, hint,
 				"the certificate for %s has expired on %s and cannot be renewed: %s",
 				host, c.Until.Format(time.DateOnly), c.Failure)
 		default:
-			r = risk(core.SeverityWarning, hint,
+			r = risk(core.ProblemCertificate, core.SeverityWarning, hint,
 				"the certificate for %s cannot be renewed, and is valid until %s: %s",
 				host, c.Until.Format("2006-01-02 15:04 MST"), c.Failure)
 		}
-		r.Host = host
+		r.Host, r.Next, r.NextAt = host, "orders it again", c.Again
 		out = append(out, r)
 	}
 	return out
@@ -64,19 +64,21 @@ func policyRisks(v *state.View, now time.Time) []core.Risk {
 	for _, name := range order {
 		f := by[name]
 		if len(f.services) == 1 {
-			out = append(out, serviceRisk(f.first.Service, core.SeverityWarning, "instar policy show "+name,
+			out = append(out, about(name, serviceRisk(f.first.Service, core.ProblemPolicyViolated, core.SeverityWarning,
+				"instar policy show "+name,
 				"service %s violates policy %s since %s: %s",
-				f.first.Service, name, f.first.Since.UTC().Format("2006-01-02 15:04 MST"), f.first.Message))
+				f.first.Service, name, f.first.Since.UTC().Format("2006-01-02 15:04 MST"), f.first.Message)))
 			continue
 		}
-		out = append(out, risk(core.SeverityWarning, "instar policy violations -policy "+name,
-			"%d services violate policy %s: %s", len(f.services), name, listSome(f.services)))
+		out = append(out, about(name, risk(core.ProblemPolicyViolated, core.SeverityWarning,
+			"instar policy violations -policy "+name,
+			"%d services violate policy %s: %s", len(f.services), name, listSome(f.services))))
 	}
 	for _, r := range state.Refusals.All(v) {
 		if r.By == "autoscaler" && now.Sub(r.At) < refusalAge {
-			out = append(out, serviceRisk(r.Service, core.SeverityWarning,
+			out = append(out, about(r.Policy, serviceRisk(r.Service, core.ProblemPolicyBlocksScaling, core.SeverityWarning,
 				fmt.Sprintf("instar policy except %s %s -for 24h -reason TEXT lets it scale", r.Policy, r.Service),
-				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message))
+				"policy %s prevents service %s from scaling: %s", r.Policy, r.Service, r.Message)))
 		}
 	}
 	return out
@@ -106,7 +108,8 @@ func vulnerabilityRisks(v *state.View, now time.Time) []core.Risk {
 		severity = core.SeverityCritical
 	}
 	return []core.Risk{
-		risk(severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s",
+		risk(core.ProblemVulnerabilities,
+			severity, "instar vulnerabilities", "vulnerabilities: %d exploited, %d overdue (%s), in %s",
 			all.Counts.Exploited, all.Counts.Overdue, listSome(which), listSome(urgent)),
 	}
 }
@@ -121,9 +124,29 @@ func outdatedSecretRisks(v *state.View) []core.Risk {
 			severity, hint = core.SeverityNotice, "a rollout of the newest value is in progress: instar rollout watch "+
 				use.Rollout
 		}
-		out = append(out, serviceRisk(use.Service, severity, hint,
+		out = append(out, about(use.Secret, serviceRisk(use.Service, core.ProblemSecretOutdated, severity, hint,
 			"service %s serves value %d of secret %s, but the newest is value %d",
-			use.Service, use.Value, use.Secret, use.Newest))
+			use.Service, use.Value, use.Secret, use.Newest)))
+	}
+	return out
+}
+
+// feedRisks returns the streams of the audit log that cannot send, and the advisories that cannot be updated.
+func feedRisks(v *state.View) (out []core.Risk) {
+	for name := range state.Streams.All(v) {
+		if status, _ := state.StreamStates.Get(v, name); status.Failing != nil {
+			r := risk(core.ProblemAuditStream, core.SeverityWarning,
+				"check its receiver; `instar audit stream list` shows the address and the cause",
+				"the audit stream %s cannot deliver", name) // not all readers of the status may see the receiver's address
+			r.Subject, r.Since, r.Next = name, status.Failing.Since, "retries, and continues where it has stopped"
+			out = append(out, r)
+		}
+	}
+	for name, source := range state.Advisories.All(v) {
+		if source.Failure != "" {
+			out = append(out, about(name, risk(core.ProblemAdvisories, core.SeverityWarning, "instar advisories list",
+				"the advisories %s cannot be updated, so new vulnerabilities stay unknown: %s", name, source.Failure)))
+		}
 	}
 	return out
 }

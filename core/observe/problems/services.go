@@ -19,34 +19,38 @@ func serviceRisks(v *state.View) []core.Risk {
 			continue // replicaRisks has a better remedy than the removal of its node or its volume
 		}
 		if held, is := state.HeldBy(v, &svc); is && held.Instance != "" {
-			out = append(out, serviceRisk(name, core.SeverityCritical,
+			out = append(out, serviceRisk(name, core.ProblemWaitsForNode, core.SeverityCritical,
 				"if you have made sure that it is off: instar cluster remove "+held.Node.Node,
 				"service %s waits for node %s, which is %s: %s may still run there, and no other instance may run beside it",
 				name, held.Node.Node, held.Node.Text(), held.Instance))
 		} else if vol, is := state.LostVolume(v, &svc); is {
-			out = append(out, serviceRisk(name, core.SeverityCritical, lostVolumeHint(v, &vol),
+			out = append(out, about(vol.ID(), serviceRisk(name, core.ProblemVolumeLost, core.SeverityCritical,
+				lostVolumeHint(v, &vol),
 				"service %s waits for volume %s, which was on node %s: that is not in the cluster any more",
-				name, vol.ID(), vol.Node))
+				name, vol.ID(), vol.Node)))
 		} else if waits := planning.AwaitedAfterRestore(v, &svc); len(waits) > 0 && state.IsAbsent(v, name, nil) {
-			out = append(out, serviceRisk(name, core.SeverityWarning, "it starts anyway after its progress_deadline",
+			out = append(out, serviceRisk(name, core.ProblemServiceWaiting, core.SeverityWarning,
+				"it starts anyway after its progress_deadline",
 				"service %s waits for %s", name, strings.Join(waits, "; ")))
 		} else if svc.Unplaced != nil {
-			out = append(out, serviceRisk(name, core.SeverityWarning,
+			out = append(out, serviceRisk(name, core.ProblemNoRoom, criticalIf(healthOf(v, &svc).isDown()),
 				"start missing nodes or add some, scale services down, or lower the requirements of this one",
 				"service %s has no room for %s", name, unplaced(svc.Unplaced)))
 		}
 		if svc.Maintenance {
-			out = append(out, serviceRisk(name, core.SeverityWarning, "instar service maintenance "+name+" off",
+			out = append(out, serviceRisk(name, core.ProblemMaintenance, core.SeverityWarning,
+				"instar service maintenance "+name+" off",
 				"service %s shows its maintenance page", name))
 		}
 		for _, m := range planning.MisplacedOf(v, &svc) {
-			out = append(out, serviceRisk(name, core.SeverityWarning,
+			out = append(out, serviceRisk(name, core.ProblemMisplaced, core.SeverityWarning,
 				"correct the node's labels, or move the instance: instar service rebalance "+name,
 				"service %s: %s violates a constraint: %s", name, m.Instance, m.Reason))
 		}
 		revision, _ := state.Revisions.Get(v, core.RevisionID(name, svc.Revision))
 		for _, line := range core.LimitsNotKept(&revision.Spec, state.Nodes.All(v)) {
-			out = append(out, serviceRisk(name, core.SeverityWarning, "", "service %s: %s", name, line))
+			out = append(out, serviceRisk(name, core.ProblemLimitNotEnforced, core.SeverityWarning,
+				"", "service %s: %s", name, line))
 		}
 	}
 	return out
@@ -59,17 +63,6 @@ func lostVolumeHint(v *state.View, vol *core.Volume) string {
 		return fmt.Sprintf("restore its data with %#q, or %s", command, empty)
 	}
 	return "no snapshot in the cluster has its data; to " + empty
-}
-
-// taskRisks returns a risk for each paused task, because nothing else ends a pause.
-func taskRisks(v *state.View) (out []core.Risk) {
-	for _, t := range state.Tasks.All(v) {
-		if t.Paused != nil {
-			out = append(out, serviceRisk(t.Service, core.SeverityWarning, "instar task resume "+t.Service+" "+t.Name,
-				"service %s: task %s is paused since %s", t.Service, t.Name, t.Paused.Since.Format("2006-01-02 15:04 MST")))
-		}
-	}
-	return out
 }
 
 // imbalanceRisk reports that one node has far more instances than another, if a rebalance would move some.
@@ -106,7 +99,8 @@ func (f *Finder) imbalanceRisk(v *state.View) []core.Risk {
 	if !f.movable.helps(f.CanRebalance) {
 		return nil
 	}
-	return []core.Risk{risk(core.SeverityNotice, "instar service rebalance lists the moves, and makes them",
+	return []core.Risk{risk(core.ProblemImbalance, core.SeverityNotice,
+		"instar service rebalance lists the moves, and makes them",
 		"instances are spread unevenly: %s has %d, %s has %d", fullest, on[fullest], emptiest, on[emptiest])}
 }
 
@@ -134,14 +128,16 @@ func sourceRisks(v *state.View) (out []core.Risk) {
 	for name, source := range state.Sources.All(v) {
 		view := state.SourceView(v, source)
 		if view.State.IsFailure() {
-			out = append(out, risk(core.SeverityWarning, "instar source show "+name, "source %s: %s", name, view.Message))
+			out = append(out, about(name, risk(core.ProblemSourceFails, core.SeverityWarning,
+				"instar source show "+name, "source %s: %s", name, view.Message)))
 		}
 		hint := "change its declaration in Git, or apply the whole branch again: instar source sync " + name
 		if view.State == core.SourcePaused {
 			hint = "to apply the whole branch again: instar source resume " + name
 		}
 		for _, d := range view.Differences {
-			differs := risk(core.SeverityWarning, hint, "%s %s differs from source %s: %s", d.Kind, d.Name, name, d.Message)
+			differs := about(name, risk(core.ProblemSourceDiffers, core.SeverityWarning,
+				hint, "%s %s differs from source %s: %s", d.Kind, d.Name, name, d.Message))
 			if d.Kind == core.KindService {
 				differs.Service = d.Name
 			}

@@ -51,6 +51,7 @@ var nodeStates = []core.NodeState{core.NodeReady, core.NodeUnreachable, core.Nod
 // addClusterMetrics adds the metrics of the cluster's state. Only the leader exports them.
 func (o output) addClusterMetrics(s *Sources) {
 	view := s.View()
+	o.addProblems(view)
 	o.addServices(view)
 	o.addScaling(view, time.Now())
 	o.addAges(view, time.Now())

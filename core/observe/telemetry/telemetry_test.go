@@ -101,6 +101,7 @@ func (c *cluster) fill(nodes, services, instances int) {
 		state.Schedules.Put(tx, "daily", core.Schedule{
 			Format: 1, Name: "daily", Every: core.Duration(24 * time.Hour), Last: &core.Taken{Time: now, Bytes: 5},
 		})
+		state.Problems.Put(tx, "disk", core.LastingProblem{Format: 1, Risk: core.Risk{Code: core.ProblemDiskFull}})
 		state.Drills.Put(tx, core.DrillObject, core.Drill{Format: 1, At: now, Place: "file:///backup"})
 		state.Advisories.Put(tx, "osv", core.AdvisorySource{
 			Format: 1, Name: "osv", Location: "https://advisories.example.com/all.zip", Built: now, Checked: now,

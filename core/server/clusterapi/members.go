@@ -141,10 +141,8 @@ func (h Members) status(ctx context.Context, _ *struct{}) (core.ClusterStatus, e
 		return core.ClusterStatus{}, h.errStandalone()
 	}
 	status, err := h.Membership.Status(ctx)
-	status.Risks = append(status.Risks, problems.OfAddresses(status.Addresses)...)
-	v := h.State.View()
-	if err == nil && h.Problems.BlockedBy(v) == "" {
-		status.Risks = append(status.Risks, route.Readable(route.ReaderOf(ctx), h.Problems.OfServices(v))...)
+	if err == nil {
+		status.Risks = h.Problems.ListWith(ctx, h.State.View(), &status).For(route.ReaderOf(ctx))
 	}
 	return status, err
 }

@@ -26,24 +26,14 @@ func (h Views) Service(v *state.View, svc core.Service) core.ServiceView {
 	if rev, ok := state.Revisions.Get(v, core.RevisionID(svc.Name, max(svc.Active, svc.Revision))); ok {
 		out.Routes = rev.Spec.Routes
 	}
-	newest, rolled := state.Rollouts.Get(v, core.RolloutID(svc.Name, svc.Rollouts))
-	serving, standings := append(newest.ServeToo(), svc.Active), state.StandingsOf(v)
-	for _, inst := range state.Instances.By(v, state.ByService, svc.Name) {
-		if !slices.Contains(serving, inst.Revision) || inst.Desired != core.DesiredRun {
-			continue
-		}
-		status, _ := standings.Of(&inst)
-		if status.Runs {
-			out.Running++
-			out.Drifts.Add(&status.InstanceStatus)
-		}
-		if status.Healthy {
-			out.Healthy++
-		} else if t, is := troubleOf(inst, status.InstanceStatus); is {
+	serving := state.ServingOf(v, &svc)
+	out.Running, out.Healthy, out.Drifts = serving.Running, serving.Healthy, serving.Drifts
+	for _, inst := range serving.Unwell {
+		if t, is := troubleOf(inst.Instance, inst.Status.InstanceStatus); is {
 			out.Troubles = append(out.Troubles, t)
 		}
 	}
-	if rolled {
+	if newest, rolled := state.Rollouts.Get(v, core.RolloutID(svc.Name, svc.Rollouts)); rolled {
 		view := h.Rollout(v, newest)
 		out.Rollout = &view
 	}

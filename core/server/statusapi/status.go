@@ -12,7 +12,7 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
-// Status has the operation that summarizes the cluster.
+// Status has the operations that summarize the cluster.
 type Status struct {
 	Node     string
 	Version  string // of instard
@@ -22,8 +22,7 @@ type Status struct {
 	Origin   func() string // name/cluster-id/generation of the log, which a restore changes
 	Leader   func() string // the leader's node name, or empty
 
-	Addresses func(context.Context) []core.AddressView       // asks the members which addresses they hold
-	Copies    func(context.Context) []core.VolumeReplicaView // asks them for the ages of their copies of volumes
+	Copies func(context.Context) []core.VolumeReplicaView // asks the members for the ages of their copies of volumes
 }
 
 // Routes returns the operations.
@@ -34,6 +33,16 @@ func (h Status) Routes() []route.Route {
 			Summary: "Summary of the cluster",
 			Roles:   route.Everyone, Scope: route.EachItem,
 		}, h.status),
+		route.JSON(route.Operation{
+			ID: "list-problems", Path: "GET /v1/problems",
+			Summary: "What needs an operator, worst first",
+			Roles:   route.Everyone, Scope: route.EachItem, Shows: []core.Kind{core.KindProblem},
+		}, h.problems),
+		route.JSON(route.Operation{
+			ID: "list-usage", Path: "GET /v1/usage",
+			Summary: "CPU, memory and disks of the machines that answer",
+			Roles:   route.Everyone, Scope: route.NoService,
+		}, h.usage),
 	}
 }
 
@@ -43,13 +52,9 @@ func (h Status) status(ctx context.Context, _ *struct{}) (core.Status, error) {
 	out := core.Status{
 		Node: h.Node, Version: h.Version, Origin: h.Origin(), Leader: h.Leader(), Seq: v.Seq(),
 		Nodes: []core.Node{}, Services: []core.ServiceView{}, AsOf: h.Problems.AsOf(),
-		Risks: h.Problems.Blocking(v), // they concern all services, so every caller sees them
 	}
-	if len(out.Risks) == 0 {
-		out.Risks = route.Readable(caller, h.Problems.All(ctx, v))
-	}
-	out.Addresses = h.Addresses(ctx)
-	out.Risks = append(problems.OfAddresses(out.Addresses), out.Risks...)
+	list := h.Problems.List(ctx, v)
+	out.Addresses, out.Risks = list.Addresses, list.For(caller)
 	for _, n := range state.Nodes.All(v) {
 		out.Nodes = append(out.Nodes, n)
 	}
@@ -58,5 +63,31 @@ func (h Status) status(ctx context.Context, _ *struct{}) (core.Status, error) {
 	}
 	out.Services = route.Readable(caller, out.Services)
 	out.Copies = route.Readable(caller, h.Copies(ctx))
+	return out, nil
+}
+
+type problemsInput struct {
+	Service string `query:"service" maxLength:"63" doc:"Only those that affect this service; empty: all"`
+}
+
+func (h Status) problems(ctx context.Context, in *problemsInput) (core.Page[core.Risk], error) {
+	v, caller := h.State.View(), route.ReaderOf(ctx)
+	if err := caller.CheckRead(in.Service); err != nil {
+		return core.Page[core.Risk]{}, err
+	}
+	out := core.Page[core.Risk]{Items: h.Problems.List(ctx, v).For(caller), Seq: v.Seq()}
+	if in.Service == "" {
+		return out, nil
+	}
+	svc, err := state.Services.Find(v, in.Service)
+	out.Items = problems.Affecting(v, &svc, out.Items)
+	return out, err
+}
+
+func (h Status) usage(ctx context.Context, _ *struct{}) (core.Page[core.MachineUsage], error) {
+	out := core.Page[core.MachineUsage]{Items: []core.MachineUsage{}, Seq: h.State.View().Seq()}
+	for _, report := range h.Problems.Hosts(ctx) {
+		out.Items = append(out.Items, report.Usage)
+	}
 	return out, nil
 }

@@ -68,6 +68,7 @@ var describers = map[core.Kind]func(*writer){
 	core.KindStreamStatus:   (*writer).describeStreamStatus,
 	core.KindSource:         (*writer).describeSource,
 	core.KindSourceStatus:   (*writer).describeSourceStatus,
+	core.KindProblem:        (*writer).describeProblem,
 	core.KindBill:           (*writer).describeSBOM,
 	core.KindAdvisories:     (*writer).describeAdvisories,
 	core.KindMatching:       (*writer).describeMatching,

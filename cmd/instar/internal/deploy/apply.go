@@ -160,6 +160,7 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	err = follow.Applied(u.UI, c, api, applied, "applied", follow.AsPlanned(&plan))
+	u.reportUnwell(c, api, &plan)
 	if err != nil || c.Bool("detach") {
 		return err
 	}

@@ -28,7 +28,7 @@ func (u commands) serviceCommand() *cli.Command {
 				Description: "Example:\n  instar service list -o json", Action: connect.NoArgument(u.serviceList),
 			},
 			{
-				Name: "show", Usage: "show a service with its instances", ArgsUsage: "SERVICE",
+				Name: "show", Usage: "show a service with its problems and instances", ArgsUsage: "SERVICE",
 				Description: "Example:\n  instar service show shop",
 				Flags:       []cli.Flag{atFlag()}, Action: connect.OneArgument("service", u.serviceShow),
 			},
@@ -108,6 +108,9 @@ func (u commands) serviceTable(items []core.ServiceView) error {
 		if v.Rollout != nil {
 			roll = fmt.Sprintf("%d %s", v.Rollout.Rollout.Number, rolloutPhase(u.Style, v.Rollout.Rollout.Phase))
 		}
+		if v.Healthy == 0 && s.Count > 0 && v.Rollout != nil && v.Rollout.Rollout.Phase.Good() {
+			roll = fmt.Sprintf("%d %s, %s", v.Rollout.Rollout.Number, v.Rollout.Rollout.Phase, u.Style.Bad("now down"))
+		}
 		if s.Deleting {
 			roll = u.Style.Warn("deleting")
 		}
@@ -136,11 +139,33 @@ func (u commands) serviceShow(c *cli.Context, api *client.Client, name string) e
 	if err != nil {
 		return err
 	}
-	return u.Show(c, v, func() error { return u.serviceDetail(c, api, &v) })
+	var risks []core.Risk
+	if c.Uint64("at") == 0 {
+		risks, err = problemsOf(c.Context, api, name)
+		if err != nil {
+			return err
+		}
+	}
+	if c.Bool("check") {
+		return u.check(c, risks)
+	}
+	return u.Show(c, serviceStatus{v, risks}, func() error { return u.serviceDetail(c, api, &v, risks) })
 }
 
-func (u commands) serviceDetail(c *cli.Context, api *client.Client, v *core.ServiceView) error {
+// serviceStatus is a service with the problems that affect it.
+type serviceStatus struct {
+	core.ServiceView
+	Risks []core.Risk `json:"risks,omitempty"`
+}
+
+func (u commands) serviceDetail(c *cli.Context, api *client.Client, v *core.ServiceView, risks []core.Risk) error {
+	for i := range risks {
+		u.PrintRiskInFull(&risks[i])
+	}
 	u.printWaiting([]core.ServiceView{*v})
+	if len(risks) > 0 {
+		u.Say("\n")
+	}
 	if err := u.serviceTable([]core.ServiceView{*v}); err != nil {
 		return err
 	}

@@ -1,30 +1,53 @@
 package deploy
 
 import (
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
+	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/progress"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/sdk/kit/english"
 )
 
 func (u commands) statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "show the state of the cluster",
-		Description: "Example:\n  instar status",
-		Action:      connect.NoArgument(u.status),
+		Name: "status", Usage: "show the problems and the state of the cluster, or of one service", ArgsUsage: "[SERVICE]",
+		Description: "Each problem comes with its cause, what instar does next, and what you can do.\n\n" +
+			"Example:\n  instar status\n  instar status shop\n  instar status -check -ignore single_voter",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "check", Usage: "for monitoring: print only problems, and exit with 1 if there are any"},
+			&cli.StringFlag{
+				Name: "severity", Value: string(core.SeverityWarning),
+				Usage: "with -check: the lowest `SEVERITY` that counts: notice, warning or critical",
+			},
+			&cli.StringSliceFlag{Name: "ignore", Usage: "with -check: problems with this `CODE` do not count"},
+		},
+		Action: connect.Action(u.status),
 	}
 }
 
 func (u commands) status(c *cli.Context, api *client.Client) error {
+	switch {
+	case c.NArg() > 1:
+		return ui.Usage("expected at most one service").WithHint("instar status shop")
+	case core.Severity(c.String("severity")).Compare(core.SeverityNotice) < 0:
+		return ui.Usage("%q is not a severity: use notice, warning or critical", c.String("severity"))
+	case !c.Bool("check") && (c.IsSet("severity") || c.IsSet("ignore")):
+		return ui.Usage("-severity and -ignore need -check")
+	case c.NArg() == 1:
+		return u.serviceShow(c, api, c.Args().First())
+	}
 	s, err := api.Status(c.Context)
 	if err != nil {
 		return err
+	}
+	if c.Bool("check") {
+		return u.check(c, s.Risks)
 	}
 	return u.Show(c, s, func() error { return u.printStatus(&s) })
 }
@@ -35,21 +58,14 @@ func (u commands) printStatus(s *core.Status) error {
 		leader = u.Style.Bad("none (no changes are possible)")
 	}
 	u.Say("%s %s   leader %s   instard %s   record %d\n", u.Style.Bold("cluster"), s.Origin, leader, s.Version, s.Seq)
+	for i := range s.Risks {
+		u.PrintRisk(&s.Risks[i])
+	}
 	for _, v := range s.Addresses {
 		u.Say("%s %s   %s   held by %s\n", u.Style.Bold("address"), v.Address.Name, v.Address.IP, holders(&v))
 	}
 	for i := range s.Copies {
 		u.Say("%s of %s %s\n", u.Style.Bold("copy"), s.Copies[i].Service, u.copyText(&s.Copies[i]))
-	}
-	for i := range s.Risks {
-		u.PrintRisk(&s.Risks[i])
-	}
-	for _, n := range s.Nodes {
-		for _, t := range n.Targets {
-			if !t.Healthy || t.Reason != "" { // a healthy target can have a reason, too: an old version of its driver runs
-				u.Say("%s %s %s %q on %s: %s\n", u.Style.Bad("!"), t.Kind, t.Driver, t.Name, n.Name, table.Clean(t.Reason))
-			}
-		}
 	}
 	u.Say("\n")
 	if err := u.serviceTable(s.Services); err != nil {
@@ -61,7 +77,7 @@ func (u commands) printStatus(s *core.Status) error {
 			u.Say("\n")
 			u.printRollout(v.Rollout)
 		}
-		u.printTroubles(v)
+		u.printTroubles(v, s.Risks)
 	}
 	return nil
 }
@@ -81,21 +97,13 @@ func (u commands) printWaiting(items []core.ServiceView) {
 	}
 }
 
-func (u commands) printTroubles(v *core.ServiceView) {
-	for i := range v.Drifts {
-		u.Say("%s %s: %s\n", u.Style.Warn("!"), v.Service.Name, table.Clean(v.Drifts[i].Sentence(time.Now())))
+// printTroubles prints the instances that are not healthy, unless a problem explains them.
+func (u commands) printTroubles(v *core.ServiceView, risks []core.Risk) {
+	if slices.ContainsFunc(risks, func(r core.Risk) bool { return r.Service == v.Service.Name && r.Cause != nil }) {
+		return
 	}
 	for _, t := range v.Troubles[:min(5, len(v.Troubles))] {
 		u.Say("%s %s on %s: %s\n", u.Style.Bad("!"), t.Instance, t.Node, table.Clean(t.Message))
-	}
-	if b := v.Service.Backoff; b != nil && b.Until.After(time.Now()) {
-		why := ""
-		if b.Reason != "" {
-			why = ": " + table.Clean(b.Reason)
-		}
-		u.Say("%s revision %d of %s has failed %s; next attempt in %s%s\n",
-			u.Style.Warn("!"), b.Revision, v.Service.Name, english.Count(b.Failures, "time"),
-			table.Span(time.Until(b.Until)), why)
 	}
 }
 

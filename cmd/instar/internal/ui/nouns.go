@@ -13,22 +13,6 @@ import (
 	"github.com/instarhq/instar/core"
 )
 
-// PrintRisk prints a risk of the cluster as one line.
-func (u *UI) PrintRisk(r *core.Risk) {
-	mark := u.Style.Faint("·")
-	switch r.Severity {
-	case core.SeverityCritical:
-		mark = u.Style.Bad("!")
-	case core.SeverityWarning:
-		mark = u.Style.Warn("!")
-	}
-	u.Say("%s %s", mark, table.Clean(r.Message))
-	if r.Hint != "" {
-		u.Say(" %s", u.Style.Faint("("+table.Clean(r.Hint)+")"))
-	}
-	u.Say("\n")
-}
-
 // PrintInstances prints a table of instances.
 func (u *UI) PrintInstances(items []core.InstanceView) error {
 	t := table.New("INSTANCE", "REVISION", "NODE", "STATE", "DESIRED", "ADDRESSES", "AGE", "NOTE")

@@ -102,6 +102,7 @@ func (e *Exporter) Risks(ctx context.Context) []core.Risk {
 		b := sums[service]
 		instances := english.Count(b.Instances, "instance")
 		out = append(out, core.Risk{
+			Code:     core.ProblemMetricsUnread,
 			Severity: core.SeverityWarning,
 			Service:  service,
 			Message:  fmt.Sprintf("service %s: the metrics of %s cannot be read: %s", service, instances, b.Reason),

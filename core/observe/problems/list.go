@@ -1,0 +1,130 @@
+package problems
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/deploy"
+	"github.com/instarhq/instar/core/observe/hosts"
+	"github.com/instarhq/instar/core/server/route"
+	"github.com/instarhq/instar/core/state"
+)
+
+// List has all problems at one moment.
+type List struct {
+	Addresses []core.AddressView // the floating addresses, as the members have reported them
+
+	shared []core.Risk // of the cluster and its nodes, which every caller may read
+	others []core.Risk
+}
+
+// For returns the problems that a caller may read, worst first. Those of nodes are before those of services, which they
+// often cause.
+func (l List) For(caller route.Reader) []core.Risk {
+	out := append([]core.Risk{}, l.shared...)
+	out = append(out, route.Readable(caller, l.others)...)
+	core.SortRisks(out)
+	return out
+}
+
+// All returns all problems, worst first.
+func (l List) All() []core.Risk { return l.For(route.Reader{}) }
+
+// List finds all problems. It asks the other nodes, and waits for them for at most a second.
+func (f *Finder) List(ctx context.Context, v *state.View) List { return f.ListWith(ctx, v, nil) }
+
+// ListWith is List for a caller that has asked the members already.
+func (f *Finder) ListWith(ctx context.Context, v *state.View, members *core.ClusterStatus) List {
+	blocking := f.blocking(v)
+	var reports []hosts.Report
+	var unread []core.Risk
+	var group sync.WaitGroup
+	group.Go(func() { reports = f.Hosts(ctx) })
+	group.Go(func() { unread = f.Unread(ctx) })
+	if members == nil {
+		members = f.askMembers(ctx)
+	}
+	group.Wait()
+
+	l := List{Addresses: members.Addresses}
+	l.shared = slices.Concat(memberRisks(v, blocking, members.Risks), addressRisks(l.Addresses), usageRisks(reports),
+		nodeRisks(v))
+	if len(blocking) == 0 { // otherwise the state is old, and nothing can be done about its problems
+		l.others = slices.Concat(f.clockRisk(), f.inState(v), certificateFileRisks(v, reports, f.Now()),
+			requestRisks(v, reports), unread)
+		l.others = append(l.others, unexplainedRisks(v, l.others, f.Steady())...)
+	}
+	addSince(v, l.shared)
+	addSince(v, l.others)
+	return l
+}
+
+func (f *Finder) askMembers(ctx context.Context) *core.ClusterStatus {
+	if f.Members == nil {
+		return &core.ClusterStatus{}
+	}
+	status, _ := f.Members(ctx) // fails only while the store closes
+	return &status
+}
+
+// inState returns the problems that the state shows. A new kind of problems has its place in this list.
+func (f *Finder) inState(v *state.View) []core.Risk {
+	now := f.Now()
+	return slices.Concat(
+		recoveryRisks(v, f.LostSecrets(v)),
+		replicaRisks(v),
+		serviceRisks(v),
+		healthRisks(v, f.Steady()),
+		routeRisks(v),
+		deploy.CopyRisks(v, now),
+		deploy.RouteRisks(v, now),
+		certificateRisks(v, now),
+		volumeRisks(v),
+		sourceRisks(v),
+		taskRisks(v),
+		snapshotRisks(v),
+		backupRisks(v, now),
+		vulnerabilityRisks(v, now),
+		policyRisks(v, now),
+		outdatedSecretRisks(v),
+		feedRisks(v),
+		f.imbalanceRisk(v),
+	)
+}
+
+// Affecting keeps the problems of a service, and of what it needs: a leader, its nodes, certificates and secrets.
+func Affecting(v *state.View, svc *core.Service, risks []core.Risk) []core.Risk {
+	nodes := slices.Clone(svc.Backoff.AvoidedNodes())
+	for _, inst := range state.Instances.By(v, state.ByService, svc.Name) {
+		nodes = append(nodes, inst.Node)
+	}
+	for _, vol := range state.Volumes.By(v, state.ByService, svc.Name) {
+		nodes = append(nodes, vol.Node)
+	}
+	spec := activeSpec(v, svc)
+	affects := func(r *core.Risk) bool {
+		switch {
+		case r.Service != "":
+			return r.Service == svc.Name
+		case r.Node != "":
+			return r.Severity != core.SeverityNotice && slices.Contains(nodes, r.Node)
+		case r.Host != "":
+			return slices.ContainsFunc(state.CertificateRoutes(v, r.Host), func(name string) bool {
+				stored, _ := state.Routes.Get(v, name)
+				return stored.Service == svc.Name
+			})
+		case r.Code == core.ProblemSecretLost:
+			return slices.ContainsFunc(spec.Secrets, func(pin core.SecretPin) bool { return pin.Name == r.Subject })
+		}
+		return r.Code == core.ProblemNoLeader || r.Code == core.ProblemRecovery
+	}
+	return slices.DeleteFunc(risks, func(r core.Risk) bool { return !affects(&r) })
+}
+
+// activeSpec returns the spec of the revision that has the traffic; it is empty before the first switch.
+func activeSpec(v *state.View, svc *core.Service) *core.Spec {
+	revision, _ := state.Revisions.Get(v, core.RevisionID(svc.Name, svc.Active))
+	return &revision.Spec
+}

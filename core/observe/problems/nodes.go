@@ -1,0 +1,129 @@
+package problems
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/observe/hosts"
+	"github.com/instarhq/instar/core/state"
+)
+
+// minAvailablePercent is the share of a machine's memory below which the kernel will soon kill processes.
+const minAvailablePercent = 5
+
+// memberRisks joins the problems that stop all changes with those that the members report, and names none twice.
+func memberRisks(v *state.View, blocking, reported []core.Risk) []core.Risk {
+	out := slices.Clone(blocking)
+	for _, r := range reported {
+		if status, _ := state.NodeStatuses.Get(v, r.Node); r.Code == core.ProblemNodeDown && status.State != core.NodeReady {
+			r.Since = status.Since
+		}
+		switch i := slices.IndexFunc(blocking, func(b core.Risk) bool { return b.Code == r.Code }); {
+		case i < 0:
+			out = append(out, r)
+		case r.Code == core.ProblemNoLeader:
+			out[i].Cause, out[i].Hint = &core.Failure{Message: r.Message}, r.Hint
+		}
+	}
+	return out
+}
+
+// isAnswering reports whether the stored reports of a node are current.
+func isAnswering(v *state.View, node string) bool {
+	return state.WhyUnavailable(v, node, core.NodeUnreachable) == ""
+}
+
+// nodeRisks returns the problems that nodes have reported of their drivers, their network and their machines.
+func nodeRisks(v *state.View) (out []core.Risk) {
+	callers, reasons := map[string][]string{}, map[string]string{} // by the node that is not reached
+	for name, node := range state.Nodes.All(v) {
+		if !isAnswering(v, name) {
+			continue
+		}
+		out = slices.Concat(out, driverRisks(&node), machineRisks(v, name))
+		for other, reason := range node.Unreached {
+			if isAnswering(v, other) {
+				callers[other], reasons[other] = append(callers[other], name), reason
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(callers)) {
+		r := nodeRisk(name, core.ProblemFirewall, core.SeverityWarning, firewallHint(name),
+			"requests from %s do not reach the instances on %s", listSome(callers[name]), name)
+		r.Cause = &core.Failure{Message: reasons[name]}
+		out = append(out, r)
+	}
+	return out
+}
+
+func firewallHint(node string) string {
+	return "`instard check` on " + node + " prints the rule that its firewall lacks"
+}
+
+func driverRisks(node *core.Node) (out []core.Risk) {
+	for _, t := range node.Targets {
+		if t.Healthy && t.Reason == "" { // a healthy target has a reason if an old version of its driver runs
+			continue
+		}
+		r := nodeRisk(node.Name, core.ProblemDriver, core.SeverityWarning,
+			"`instard check` on "+node.Name+" tests what the driver needs",
+			"%s %s %q on %s: %s", t.Kind, t.Driver, t.Name, node.Name, t.Reason)
+		if !t.Healthy {
+			r.Next = "retries, and uses the target again when it works"
+		}
+		out = append(out, about(fmt.Sprintf("%s/%s/%s", t.Kind, t.Driver, t.Name), r))
+	}
+	return out
+}
+
+func machineRisks(v *state.View, node string) []core.Risk {
+	m, _ := state.Machines.Get(v, node)
+	r := core.Risk{Code: core.ProblemMachine, Severity: core.SeverityWarning, Node: node}
+	switch {
+	case m.Run != nil && m.Run.Failure != nil:
+		r.Message, r.Hint = "the update of machine "+node+" has failed", "instar patch show "+m.Run.Patch
+		r.Since, r.Cause = m.Run.Ended, m.Run.Failure
+	case len(m.Restart) > 0:
+		r.Message = "machine " + node + " needs a restart: " + strings.Join(m.Restart, "; ")
+		r.Severity, r.Hint = core.SeverityNotice, "move its instances first: instar node drain "+node
+	default:
+		return nil
+	}
+	return []core.Risk{r}
+}
+
+// usageRisks returns the machines that are short of disk space or memory.
+func usageRisks(reports []hosts.Report) (out []core.Risk) {
+	for i := range reports {
+		u := &reports[i].Usage
+		for j := range u.Disks {
+			out = append(out, diskRisks(u.Node, &u.Disks[j])...)
+		}
+		if u.MemoryAvailable*100 < u.Memory*minAvailablePercent {
+			out = append(out, nodeRisk(u.Node, core.ProblemMemoryLow, core.SeverityWarning,
+				"`instar top` shows what instances use; give them memory limits, or add a node",
+				"node %s is short of memory: %d of %d MiB are available", u.Node, u.MemoryAvailable>>20, u.Memory>>20))
+		}
+	}
+	return out
+}
+
+func diskRisks(node string, d *core.Disk) []core.Risk {
+	what, hasStopped := "", false
+	switch {
+	case d.IsNearlyFull() && d.IsFull():
+		what, hasStopped = fmt.Sprintf("is full: %d of %d MiB are free", d.Free>>20, d.Size>>20), true
+	case d.LacksInodes():
+		what, hasStopped = fmt.Sprintf("has only %d inodes left", d.FreeInodes), d.FreeInodes == 0
+	case d.IsNearlyFull():
+		what = fmt.Sprintf("is nearly full: %d of %d MiB are free", d.Free>>20, d.Size>>20)
+	default:
+		return nil
+	}
+	return []core.Risk{about(d.Path, nodeRisk(node, core.ProblemDiskFull, criticalIf(hasStopped),
+		"delete files, or enlarge it; `instar volume snapshot list` shows the snapshots that take space",
+		"the disk of %s on %s %s", d.Path, node, what))}
+}

@@ -1,0 +1,45 @@
+package problems
+
+import (
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/state"
+)
+
+// failedRolloutAge is how long a failed rollout is a problem if the previous revision serves.
+const failedRolloutAge = 24 * time.Hour
+
+// rolloutRisks returns a problem if the latest rollout of a service has failed, or waits for a person.
+func rolloutRisks(v *state.View, svc *core.Service, now time.Time) []core.Risk {
+	r, found := state.Rollouts.Get(v, core.RolloutID(svc.Name, svc.Rollouts))
+	if !found {
+		return nil
+	}
+	id, isCanary := r.ID(), r.Phase == core.RolloutCanary && r.Canary != nil
+	waits := func(verb, what string) []core.Risk {
+		p := serviceRisk(svc.Name, core.ProblemRolloutWaits, core.SeverityNotice, "instar rollout "+verb+" "+id,
+			"rollout %s %s", id, what)
+		p.Subject, p.Since = id, r.PhaseAt
+		return []core.Risk{p}
+	}
+	switch {
+	case r.Phase == core.RolloutApproving, isCanary && r.Current().Approval != nil:
+		return waits("approve", "waits for an approval")
+	case isCanary && r.Canary.Paused != "":
+		return waits("resume", "is paused")
+	case isCanary && r.Current().Manual:
+		return waits("promote", "waits for a promotion")
+	case r.Phase != core.RolloutFailed && r.Phase != core.RolloutRolledBack,
+		svc.Active > 0 && (r.AbortAsked != "" || now.Sub(r.PhaseAt) > failedRolloutAge):
+		return nil
+	}
+	p := serviceRisk(svc.Name, core.ProblemRolloutFailed, core.SeverityNotice,
+		"correct the declaration, and apply it again; details: instar rollout show "+id,
+		"rollout %s has failed, so service %s stays at revision %d", id, svc.Name, svc.Active)
+	if svc.Active == 0 {
+		p.Severity, p.Message = core.SeverityWarning, "service "+svc.Name+" has never served: rollout "+id+" has failed"
+	}
+	p.Subject, p.Since, p.Cause = id, r.PhaseAt, r.Failure
+	return []core.Risk{p}
+}

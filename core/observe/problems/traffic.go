@@ -1,0 +1,88 @@
+package problems
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/observe/hosts"
+	"github.com/instarhq/instar/core/state"
+)
+
+const (
+	// Failed requests are a problem from this number and share on, during hosts.RequestWindow.
+	minFailedRequests, minFailedShare, criticalFailedShare = 10, 0.1, 0.5
+	// expiryWarning is how long before its end a certificate file is a problem.
+	expiryWarning = 14 * 24 * time.Hour
+)
+
+// routeRisks returns the routes that a traffic target cannot put into effect.
+func routeRisks(v *state.View) (out []core.Risk) {
+	for name, route := range state.Routes.All(v) {
+		var nodes []string
+		why, works := "", false
+		for _, status := range state.RouteStatuses.By(v, state.ByParent, name) {
+			switch {
+			case !isAnswering(v, status.Node):
+			case status.Failure == "":
+				works = true
+			default:
+				nodes, why = append(nodes, status.Node), status.Failure
+			}
+		}
+		if len(nodes) == 0 || route.Removed {
+			continue
+		}
+		r := serviceRisk(route.Service, core.ProblemRouteFails, criticalIf(!works),
+			"remove the cause there; details: instar route show "+name, "route %s is not in effect on %s", name, listSome(nodes))
+		r.Subject, r.Cause, r.Next = name, &core.Failure{Message: why}, "retries every few seconds"
+		out = append(out, r)
+	}
+	return out
+}
+
+// certificateFileRisks returns the routes with a certificate file that has expired on a node, or soon will.
+func certificateFileRisks(v *state.View, reports []hosts.Report, now time.Time) (out []core.Risk) {
+	for name, route := range state.Routes.All(v) {
+		var nodes []string
+		var first time.Time
+		for i := range reports {
+			if until, has := reports[i].Expiries[name]; has && until.Sub(now) < expiryWarning {
+				nodes = append(nodes, reports[i].Usage.Node)
+				if first.IsZero() || until.Before(first) {
+					first = until
+				}
+			}
+		}
+		if len(nodes) == 0 || route.Spec.TLS == nil {
+			continue
+		}
+		verb, since := "expires", time.Time{}
+		if now.After(first) {
+			verb, since = "has expired", first
+		}
+		r := serviceRisk(route.Service, core.ProblemCertificate, criticalIf(now.After(first)),
+			fmt.Sprintf("replace %s and its key on %s, or let instar renew it: acme in the tls block",
+				route.Spec.TLS.Certificate, listSome(nodes)),
+			"the certificate of route %s %s on %s", name, verb, first.UTC().Format("2006-01-02 15:04 MST"))
+		r.Subject, r.Since = name, since
+		out = append(out, r)
+	}
+	return out
+}
+
+// requestRisks returns the services that answer many requests with errors, whatever their health checks say.
+func requestRisks(v *state.View, reports []hosts.Report) (out []core.Risk) {
+	for name := range state.Services.All(v) {
+		var total, failed float64
+		for i := range reports {
+			total, failed = total+reports[i].Requests[name].Total, failed+reports[i].Requests[name].Failed
+		}
+		if failed >= minFailedRequests && failed >= total*minFailedShare {
+			out = append(out, serviceRisk(name, core.ProblemRequestsFail, criticalIf(failed >= total*criticalFailedShare),
+				fmt.Sprintf("read `instar logs %s`; if a deploy has caused it: instar rollback %s", name, name),
+				"service %s: %.0f %% of the requests of the last minute got a 5xx answer, or none", name, 100*failed/total))
+		}
+	}
+	return out
+}

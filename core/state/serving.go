@@ -1,0 +1,44 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/instarhq/instar/core"
+)
+
+// Serving is the state of the instances that must serve a service: those of the active revision, and in a rolling
+// update also those that are replaced.
+type Serving struct {
+	Running int
+	Healthy int
+	Unwell  []UnwellInstance
+	Drifts  core.DriftCauses
+}
+
+// UnwellInstance is an instance that is not healthy, or not yet.
+type UnwellInstance struct {
+	core.Instance
+	Status Standing
+}
+
+// ServingOf returns the state of a service's instances.
+func ServingOf(r Reader, svc *core.Service) (out Serving) {
+	newest, _ := Rollouts.Get(r, core.RolloutID(svc.Name, svc.Rollouts))
+	revisions, standings := append(newest.ServeToo(), svc.Active), StandingsOf(r)
+	for _, inst := range Instances.By(r, ByService, svc.Name) {
+		if !slices.Contains(revisions, inst.Revision) || inst.Desired != core.DesiredRun {
+			continue
+		}
+		status, _ := standings.Of(&inst)
+		if status.Runs {
+			out.Running++
+			out.Drifts.Add(&status.InstanceStatus)
+		}
+		if status.Healthy {
+			out.Healthy++
+		} else {
+			out.Unwell = append(out.Unwell, UnwellInstance{Instance: inst, Status: status})
+		}
+	}
+	return out
+}
