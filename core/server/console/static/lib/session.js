@@ -87,6 +87,7 @@ export async function restoreSession() {
 
 export const canOperate = () => ['admin', 'operator'].includes(session.user.role);
 export const canAudit = () => canOperate() || session.user.role === 'auditor';
-export const canDeploy = () => canOperate() || session.user.role === 'deployer';
+const matches = (pattern, service) => (pattern.endsWith('*') ? service.startsWith(pattern.slice(0, -1)) : pattern === service);
+export const canDeploy = (service) => canOperate() || (session.user.role === 'deployer' && session.user.services?.some((pattern) => matches(pattern, service)));
 export const canReadAll = () => !session.user.limit_reads;
 export const canReadLogs = () => session.user.role !== 'viewer';

@@ -60,6 +60,6 @@ export function table({ label, rows, columns, key, none = 'None.' }) {
         spacer(first),
         rows.slice(first, end).map((row, i) =>
           h('tr', { key: key?.(row) ?? first + i, 'aria-rowindex': first + i + 2 },
-            shown.map(([, cell, layout]) => h('td', { class: layout }, fit(cell(row), layout))))),
+            shown.map(([title, cell, layout]) => h('td', { class: layout, 'data-title': title }, fit(cell(row), layout))))),
         spacer(rows.length - end))));
 }

@@ -105,7 +105,7 @@ export function logsView(page, id) {
         state: badge(isGone ? 'gone' : instanceState(view)),
         about: [serviceLink(instance.service), ' ', revision(instance.revision), ` · on ${instance.node} · `,
           instance.ended ? ['ended ', ago(instance.ended)] : ['created ', ago(instance.created)]],
-        actions: canDeploy() && !isGone && changeButton({
+        actions: canDeploy(instance.service) && !isGone && changeButton({
           label: 'Replace',
           title: `Replace ${id}`,
           effect: 'A new instance of the same revision takes its place.',

@@ -2,22 +2,23 @@
 
 import { get, list, optional, queryString, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
-import { count, NONE } from '../lib/format.js';
+import { bytes, count, NONE, number } from '../lib/format.js';
 import { canOperate } from '../lib/session.js';
 import { changeButton } from '../ui/dialog.js';
 import { nodeState } from '../ui/objects.js';
-import { ago, badge, callout, card, figures, heading, link, toneOf } from '../ui/parts.js';
+import { ago, badge, card, code, figures, heading, link } from '../ui/parts.js';
+import { riskCallout } from '../ui/problems.js';
 import { table } from '../ui/table.js';
 
 /** @returns {import('../lib/page.js').View} */
 export function nodesView() {
-  const load = () => Promise.all([list('cluster/nodes'), optional(get('cluster/status'))]);
+  const load = () => Promise.all([list('cluster/nodes'), optional(get('cluster/status')), optional(get('usage'))]);
   return { title: 'Nodes', kinds: ['node', 'node_status', 'member'], polls: true, load, render };
 }
 
-const render = ([rows, cluster]) => [
+const render = ([rows, cluster, usage]) => [
   heading('Nodes', { about: 'Every node has the whole state. The voters elect the leader.' }),
-  cluster?.risks?.map(({ severity, message, hint }) => callout(toneOf(severity) ?? 'info', message, h('p', hint))),
+  cluster?.risks?.filter((risk) => !risk.service).map(riskCallout),
   cluster && figures(
     ['Leader', cluster.leader || 'none', `term ${cluster.term}`],
     ['Voters', cluster.voters, `quorum ${cluster.quorum}`],
@@ -36,6 +37,16 @@ const render = ([rows, cluster]) => [
       ['Version', (row) => row.node?.version],
       ['Started', (row) => ago(row.node?.started)],
       canOperate() && ['Action', (row) => row.member?.state === 'active' && drainButton(row), 'number'],
+    ],
+  })),
+  usage && card('Machines', table({
+    label: 'Machines',
+    rows: usage.items,
+    columns: [
+      ['Node', (row) => h('b', row.node)],
+      ['Busy cores', (row) => `${number(row.cpu)} of ${row.cores}`],
+      ['Used memory', (row) => `${bytes(row.memory - row.memory_available)} of ${bytes(row.memory)}`],
+      ['Disks', (row) => row.disks.map(({ path, free, size }) => h('p', `${bytes(free)} of ${bytes(size)} free in `, code(path))), 'wide'],
     ],
   })),
 ];

@@ -10,6 +10,7 @@ import { filterBox, filtered, select } from '../ui/form.js';
 import { icon } from '../ui/icons.js';
 import { nodeState, serviceBadge, serviceLink, serviceState } from '../ui/objects.js';
 import { badge, button, callout, card, code, figures, heading, link, muted, spoken, toneOf } from '../ui/parts.js';
+import { riskDetails } from '../ui/problems.js';
 import { bands } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
 
@@ -32,14 +33,14 @@ export function overviewView(page) {
   }
 
   async function load() {
-    const [status, nodes, cluster, measured, vulnerable] = await Promise.all([
-      get('status'), list('cluster/nodes'), optional(get('cluster/status')), optional(get('load')), optional(get('vulnerabilities')),
+    const [status, nodes, measured, vulnerable] = await Promise.all([
+      get('status'), list('cluster/nodes'), optional(get('load')), optional(get('vulnerabilities')),
     ]);
     const rollouts = await loadRollouts(status);
     return {
       status,
       nodes: nodes.filter((node) => nodeState(node) !== 'removed'),
-      concerns: findConcerns(status, cluster),
+      concerns: findConcerns(status),
       services: joinServices(status, rollouts, measured, vulnerable),
       oldest: rollouts.reduce((time, rollout) => Math.min(time, Date.parse(rollout.started)), now()),
     };
@@ -72,11 +73,12 @@ function joinServices(status, rollouts, measured, vulnerable) {
 function attention(page, concerns) {
   if (concerns.length === 0) return callout('good', 'Nothing needs your attention.');
   const shown = page.query.concerns ? concerns : concerns.slice(0, FIRST_CONCERNS);
-  function item({ severity, message, hint, href }) {
+  function item(concern) {
+    const { severity, message, href } = concern;
     const tone = toneOf(severity);
     return h('li', { key: message },
       h('span.symbol', { class: tone }, icon(tone ?? 'info'), spoken(severity)),
-      h('div', h('p', message), hint && h('p.muted', hint)),
+      h('div', h('p', h('strong', message)), riskDetails(concern, 3)),
       href && h('a.button', { href, class: severity === 'decision' && 'primary' }, severity === 'decision' ? 'Review' : 'Open', spoken(`: ${message}`)));
   }
   return card('Needs attention', h('ul.concerns', shown.map(item)),

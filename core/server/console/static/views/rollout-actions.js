@@ -5,11 +5,12 @@ import { canDeploy } from '../lib/session.js';
 import { currentStep, hasFailed, isDone, isGood, isPaused, missingApprovals, rolloutID, stepIndex } from '../model/rollout.js';
 import { changeButton } from '../ui/dialog.js';
 import { checkbox } from '../ui/form.js';
+import { rollbackButton } from './rollback.js';
 
 /** The buttons for the newest rollout of a service. */
 export function rolloutActions(rollout) {
-  if (!canDeploy() || hasFailed(rollout)) return [];
-  if (isDone(rollout)) return isGood(rollout) && rollout.from > 0 && changeButton(undo(rollout));
+  if (!canDeploy(rollout.service) || hasFailed(rollout)) return [];
+  if (isDone(rollout)) return isGood(rollout) && rollout.from > 0 && rollbackButton('Roll back', rollout.service, rollout.from, openRollout);
 
   const id = rolloutID(rollout);
   const command = (verb) => (options) => write('POST', `rollouts/${id}/${verb}`, options);
@@ -44,17 +45,6 @@ function advance(seen, verb) {
   };
 }
 
-/** @returns {import('../ui/dialog.js').Change} */
-function undo({ service, from }) {
-  return {
-    label: 'Roll back',
-    kind: 'danger',
-    title: `Roll ${service} back to revision ${from}`,
-    effect: `A new rollout gives the traffic to revision ${from} when its instances are healthy.`,
-    async send(options) {
-      const applied = await write('POST', `services/${service}/rollback`, { ...options, body: { to: from } });
-      if (applied.rollouts?.length) location.hash = `#/rollouts/${applied.rollouts[0]}`;
-      return applied;
-    },
-  };
+function openRollout({ rollouts }) {
+  if (rollouts?.length) location.hash = `#/rollouts/${rollouts[0]}`;
 }

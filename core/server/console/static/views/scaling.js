@@ -46,7 +46,7 @@ export function scalingView(page, service) {
         parent: link('#/scaling', 'Scaling'),
         state: scalingBadge(scaling),
         about: `Scales between ${min} and ${max} instances.`,
-        actions: [h('a.button', { href: `#/services/${service}` }, 'Service'), canDeploy() && overrideButton(scaling)],
+        actions: [h('a.button', { href: `#/services/${service}` }, 'Service'), canDeploy(service) && overrideButton(scaling)],
       }),
       callout('info', decision.text, override && h('p', `Suspended by ${override.by} until ${dateTime(override.until)}. `, override.reason)),
       card('Load and instances', history(simulation, isTrial),

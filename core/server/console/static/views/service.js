@@ -8,41 +8,44 @@ import { failureSentence, hasFailed, isRollingOut, waitingSentence } from '../mo
 import { changeButton } from '../ui/dialog.js';
 import { input } from '../ui/form.js';
 import { instanceTable, loadByInstance, newestRollouts, rolloutLink, rolloutTable, serviceBadge } from '../ui/objects.js';
-import { ago, badge, callout, card, code, figures, heading, link, padded } from '../ui/parts.js';
+import { ago, badge, callout, card, code, empty, figures, heading, link, padded } from '../ui/parts.js';
+import { riskCallout } from '../ui/problems.js';
 import { bands, revision, trafficBar } from '../ui/revisions.js';
 import { table } from '../ui/table.js';
+import { environmentOf, rollbackButton } from './rollback.js';
 
 /** @returns {import('../lib/page.js').View} */
 export function serviceView(page, service) {
   async function load() {
-    const [view, revisions, instances, rollouts, routes, measured] = await Promise.all([
+    const [view, revisions, instances, rollouts, routes, measured, risks, environment] = await Promise.all([
       get(`services/${service}`), get(`services/${service}/revisions`),
       list('instances', { service }), list('rollouts', { service }), list('routes', { service }), optional(get('load', { service })),
+      get('problems', { service }), environmentOf(service),
     ]);
-    return { view, revisions: revisions.items, instances, rollouts: newestRollouts(rollouts), routes, measured };
+    return { view, revisions: revisions.items, instances, rollouts: newestRollouts(rollouts), routes, measured, risks: risks.items, environment };
   }
   return { title: service, polls: true, load, render };
 }
 
-function render({ view, revisions, instances, rollouts, routes, measured }) {
+function render({ view, revisions, instances, rollouts, routes, measured, risks, environment }) {
   const { service } = view;
   const load = measured?.services?.[0] ?? {};
   return [
     heading(service.name, { parent: link('#/', 'Overview'), state: serviceBadge(view), actions: actions(view) }),
+    risks.filter((risk) => !/^(rollout_|policy_violated)/.test(risk.code)).map(riskCallout), // those have more details below
     view.rollout && rolloutCallout(view),
-    view.waiting && callout('warn', `Waits for ${view.waiting}`),
-    view.troubles?.slice(0, 3).map(({ instance, node, message, logs }) =>
-      callout('bad', `${instance} on ${node}: ${message}`, logs && h('pre', logs.join('\n')))),
     view.violations?.map(({ policy, message }) => callout('warn', `Violates the policy ${policy}`, h('p', message))),
-    view.drifts?.map(({ message }) => callout('warn', 'Drift', h('p', message))),
     figures(
       ['Healthy instances', view.healthy, `of ${service.count}`],
       ['Requests per second', number(load.requests), load.errors > 0 && `${number(load.errors)} fail`],
       ['Latency, p99', seconds(load.latency)],
       ['CPU cores', number(load.cpu), load.memory !== undefined && `${bytes(load.memory)} memory`]),
-    routes.length > 0 && card('Traffic', padded(routes.map(({ route }) => trafficBar(route)))),
+    routes.length > 0 && card('Traffic', view.healthy === 0 && service.count > 0
+      ? empty('No healthy instance of the active revision answers requests.')
+      : padded(routes.map(({ route }) => trafficBar(route)))),
     card('Instances', instanceTable(instances, loadByInstance(measured))),
-    card('Revisions', [rollouts.length > 0 && timeline(rollouts), revisionTable(service, revisions)]),
+    card('Revisions', [rollouts.length > 0 && timeline(rollouts), revisionTable(service, revisions, environment)],
+      environment?.services.every(canDeploy) && rollbackButton('Roll back the environment', service.name)),
     card('Rollouts', rolloutTable('Rollouts', rollouts)),
   ];
 }
@@ -65,14 +68,14 @@ function actions({ service: { name, count }, scaling }) {
     h('a.button', { href: `#/events?service=${name}` }, 'Events'),
     canAudit() && h('a.button', { href: `#/audit?object=service/${name}` }, 'Audit log'),
     scaling && h('a.button', { href: `#/scaling/${name}` }, 'Scaling'),
-    canDeploy() && !scaling && changeButton({
+    canDeploy(name) && !scaling && changeButton({
       label: 'Scale',
       title: `Scale ${name}`,
       effect: 'New instances get requests when they are healthy. Surplus instances drain first.',
       details: input('Instances', 'count', { type: 'number', min: 0, required: true, value: count }),
       send: (options, values) => write('POST', `services/${name}/scale`, { ...options, body: { count: Number(values.count) } }),
     }),
-    canDeploy() && changeButton({
+    canDeploy(name) && changeButton({
       label: 'Restart',
       title: `Restart ${name}`,
       effect: 'Every instance is replaced by a new one of the same revision.',
@@ -81,17 +84,11 @@ function actions({ service: { name, count }, scaling }) {
   ];
 }
 
-function revisionTable(service, rows) {
+function revisionTable(service, rows, environment) {
   function use({ number: to }) {
     if (to === service.active) return badge('active', 'good');
     if (to === service.revision) return badge('desired', 'info');
-    const isOlder = to < service.active;
-    return canDeploy() && changeButton({
-      label: `${isOlder ? 'Roll back' : 'Switch'} to r${to}`,
-      title: isOlder ? `Roll ${service.name} back to revision ${to}` : `Switch ${service.name} to revision ${to}`,
-      effect: `Revision ${to} gets the traffic when its instances are healthy.`,
-      send: (options) => write('POST', `services/${service.name}/rollback`, { ...options, body: { to } }),
-    });
+    return !environment && canDeploy(service.name) && rollbackButton(`${to < service.active ? 'Roll back' : 'Switch'} to r${to}`, service.name, to);
   }
   return table({
     label: 'Revisions',
