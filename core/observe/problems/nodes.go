@@ -112,7 +112,8 @@ func usageRisks(reports []hosts.Report) (out []core.Risk) {
 }
 
 func diskRisks(node string, d *core.Disk) []core.Risk {
-	what, hasStopped := "", false
+	var what string
+	var hasStopped bool
 	switch {
 	case d.IsNearlyFull() && d.IsFull():
 		what, hasStopped = fmt.Sprintf("is full: %d of %d MiB are free", d.Free>>20, d.Size>>20), true
