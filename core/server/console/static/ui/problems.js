@@ -1,6 +1,7 @@
 /** @file A problem of the API's list: its cause, what instar does next, and what a person can do. */
 
 import { h } from '../lib/dom.js';
+import { now, SECOND } from '../lib/time.js';
 import { ago, callout, code, toneOf } from './parts.js';
 
 /** A hint has its commands between backticks. */
@@ -11,7 +12,7 @@ export function riskDetails({ cause, since, next, next_at: nextAt, hint }, maxLi
   return [
     cause && h('p', cause.message),
     cause?.logs && h('pre', cause.logs.slice(-maxLines).join('\n')),
-    (since || next) && h('p.muted', since && ['Began ', ago(since), '. '], next && [`instar ${next}`, nextAt && [' ', ago(nextAt)], '.']),
+    (since || next) && h('p.muted', since && ['Began ', ago(since), '. '], next && [`instar ${next}`, Date.parse(nextAt) > now() + SECOND && [' ', ago(nextAt)], '.']),
     hint && h('p.muted', withCommands(hint)),
   ];
 }
