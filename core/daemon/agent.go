@@ -50,7 +50,7 @@ func (d *Daemon) runAgent(ctx context.Context) error {
 			Certificates: agent.Certificates{
 				Get: d.secrets.Certificate, Users: d.secrets.RouteUsers, Dir: d.dir.File(datadir.Certificates),
 			},
-			Archive: d.archive(),
+			Archive: d.archive,
 			Links:   d.links,
 			Volumes: d.volumesConfig(),
 			Stopped: d.shutdown.Stopped(),

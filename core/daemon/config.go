@@ -16,6 +16,8 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/node/output/archive"
+	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/driverhost/lockfile"
 	"github.com/instarhq/instar/core/platform/scanner"
@@ -31,6 +33,9 @@ type Config struct {
 	Volumes []string          // directories that services may use as sources of volumes, including their subdirectories
 	// ReservedVolumes has sources of volumes that only the listed services may use.
 	ReservedVolumes map[string][]string
+	// OutputLimits bound the kept output of instances. OutputReceiver gets a copy, unless it is nil.
+	OutputLimits   archive.Limits
+	OutputReceiver *forward.Receiver
 	// VolumeBandwidth limits the copies of volumes, in bytes a second; 0: no limit.
 	VolumeBandwidth int64
 	PluginDirs      []string // searched before DataDir/plugins and the directory of this binary

@@ -19,6 +19,7 @@ import (
 	"github.com/instarhq/instar/core/node/artifacts"
 	"github.com/instarhq/instar/core/node/fence"
 	"github.com/instarhq/instar/core/node/links"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/node/relay"
 	"github.com/instarhq/instar/core/node/replica"
 	"github.com/instarhq/instar/core/node/shutdown"
@@ -57,6 +58,7 @@ type Daemon struct {
 	beats      *beats
 	hasAgent   atomic.Bool  // beats has one; for the parts that start before
 	relay      *relay.Relay // nil: no other nodes
+	archive    *archive.Archive
 	links      *links.Links
 	shutdown   *shutdown.Node
 	recording  sync.Mutex // held while targets are added to the node's record

@@ -11,7 +11,6 @@ import (
 	"github.com/instarhq/instar/core/deploy/nodes"
 	"github.com/instarhq/instar/core/deploy/tasks"
 	"github.com/instarhq/instar/core/node/output"
-	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/server"
 )
 
@@ -83,13 +82,6 @@ func (d *Daemon) startTCP(ctx context.Context, handler http.Handler, secure *tls
 		d.address, err = d.server.TCP(ctx, d.cfg.Listen, handler, secure, d.cfg.AutoLock)
 	}
 	return err
-}
-
-func (d *Daemon) archive() output.Archive { return output.Archive{Dir: d.dir.File(datadir.Output)} }
-
-// output returns the output of this node's instances.
-func (d *Daemon) output() *output.Source {
-	return &output.Source{Node: d.cfg.Node, State: d.state, Host: d.host, Archive: d.archive()}
 }
 
 // apiParts returns the parts of the API that a standalone node has, too.

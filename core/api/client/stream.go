@@ -25,7 +25,7 @@ const maxLine = 8 << 20
 // tail is the maximum number of existing lines; 0: all.
 func (c *Client) Logs(ctx context.Context, instance string, follow bool, tail int) iter.Seq2[core.LogLine, error] {
 	q := url.Values{"follow": {strconv.FormatBool(follow)}, "tail": {strconv.Itoa(tail)}}
-	return c.lines(ctx, instance, call{
+	return decodeLines[core.LogLine](ctx, c, instance, call{
 		method: http.MethodGet, path: "/v1/instances/" + url.PathEscape(instance) + "/logs", query: q,
 	})
 }
@@ -37,18 +37,41 @@ func (c *Client) EndedLogs(ctx context.Context, service, instance string) (core.
 		url.Values{"instance": {instance}})
 }
 
-// lines yields the lines of an answer. Errors name what as their source.
-func (c *Client) lines(ctx context.Context, what string, req call) iter.Seq2[core.LogLine, error] {
-	return func(yield func(core.LogLine, error) bool) {
+// SearchLogs yields the matching lines that the nodes keep of a service, oldest first, and an entry for each node whose
+// lines may be missing. An interrupted answer ends with an error.
+func (c *Client) SearchLogs(ctx context.Context, s core.LogSearch) iter.Seq2[core.LogEntry, error] {
+	q := url.Values{
+		"instance": {s.Instance}, "revision": {strconv.Itoa(s.Revision)}, "text": {s.Text}, "tail": {strconv.Itoa(s.Tail)},
+	}
+	for name, at := range map[string]time.Time{"since": s.Since, "until": s.Until} {
+		if !at.IsZero() {
+			q.Set(name, at.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	req := call{method: http.MethodGet, path: "/v1/services/" + url.PathEscape(s.Service) + "/logs", query: q}
+	return func(yield func(core.LogEntry, error) bool) {
+		for entry, err := range decodeLines[core.LogEntry](ctx, c, s.Service, req) {
+			if entry.End || !yield(entry, err) || err != nil {
+				return
+			}
+		}
+		yield(core.LogEntry{}, core.Errorf(core.CodeUnavailable, "the search in the output of %s was interrupted", s.Service))
+	}
+}
+
+// decodeLines yields the lines of an answer. Errors name what as their source.
+func decodeLines[T any](ctx context.Context, c *Client, what string, req call) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
 		resp, err := c.send(ctx, req)
 		if err != nil {
-			yield(core.LogLine{}, err)
+			var none T
+			yield(none, err)
 			return
 		}
 		defer func() { _ = resp.Body.Close() }() // a stream's end is seen by reading it
 		dec := json.NewDecoder(resp.Body)
 		for {
-			var line core.LogLine
+			var line T
 			err := dec.Decode(&line)
 			if errors.Is(err, io.EOF) {
 				return

@@ -388,3 +388,8 @@ func noVerdict(context.Context, string) (core.Verdict, error) {
 }
 
 func origin() string { return "test/0000000000000000/1" }
+
+// Search implements deployapi.Output. The nodes keep nothing.
+func (logSource) Search(_ context.Context, _ core.LogSearch, entry func(core.LogEntry) error) error {
+	return entry(core.LogEntry{End: true})
+}

@@ -40,6 +40,8 @@ type root struct {
 	// The authority that issues [certificates of routes](certificates.md#another-authority). Every voter needs the same
 	// block.
 	ACME *acmeBlock `hcl:"acme,block"`
+	// How much [output of instances](logs.md) the node keeps, and where it sends a copy.
+	Output *outputBlock `hcl:"output,block"`
 	// The log of instard, which goes to standard error.
 	Log *logBlock `hcl:"log,block"`
 
@@ -200,6 +202,19 @@ type dnsBlock struct {
 	// The time until all name servers have a new record; at most `"5m"`. Default: `"1m"`.
 	Propagation string    `hcl:"propagation,optional"`
 	Range       hcl.Range `hcl:",def_range"`
+}
+
+type outputBlock struct {
+	// The disk space for the output of all instances of this node; `"0"`: keep none. Default: `"1GiB"`.
+	MaxSize string `hcl:"max_size,optional"`
+	// How long a line is kept. Default: `"7d"`.
+	MaxAge string `hcl:"max_age,optional"`
+	// Also sends each line to [the journal or a syslog server](logs.md#journal-and-syslog), for example `"journal"` or
+	// `"tls://logs.example.com"`.
+	Forward string `hcl:"forward,optional"`
+	// A file with the CA of a `tls://` server, if the system does not trust it.
+	Root  string    `hcl:"root,optional"`
+	Range hcl.Range `hcl:",def_range"`
 }
 
 type logBlock struct {

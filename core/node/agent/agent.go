@@ -10,6 +10,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/node/agent/report"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 )
@@ -58,8 +59,8 @@ type Config struct {
 	// Scans reports whether a scanner is installed on this node.
 	Scans   func() bool
 	Volumes Volumes
-	Fences  Fences  // nil: the node is standalone
-	Archive Archive // keeps the last lines of destroyed instances
+	Fences  Fences           // nil: the node is standalone
+	Archive *archive.Archive // keeps the output of instances
 	// Stopped has the ids of the instances that the last shutdown of the machine has stopped.
 	Stopped map[string]bool
 	// Booted: the machine has just started, so instances wait for the services that they need.

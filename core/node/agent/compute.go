@@ -20,8 +20,6 @@ const (
 	// the end of the grace period.
 	maxCreates  = 16
 	maxDestroys = 128
-	// maxArchiving limits the concurrent reads of output for the archive.
-	maxArchiving = 8
 
 	// compareEvery is the interval at which the instances of a target are compared with the store, and recheckAfter the
 	// delay after a comparison that found a difference.
@@ -41,8 +39,6 @@ type computeTarget struct {
 	log        hclog.Logger
 	creates    chan struct{} // one value for each running call
 	destroys   chan struct{}
-	archiving  chan struct{}
-	lastBusy   atomic.Pointer[busyService] // see isArchiveBusy
 	fetches    fetches
 	compareNow chan struct{} // requests a comparison
 	shared     bool          // of cluster scope
@@ -57,7 +53,7 @@ func newComputeTarget(a *Agent, key targetKey) *computeTarget {
 	return &computeTarget{
 		agent: a, key: key, log: a.log.With("driver", key.driver, "target", key.name),
 		creates: make(chan struct{}, maxCreates), destroys: make(chan struct{}, maxDestroys),
-		archiving: make(chan struct{}, maxArchiving), compareNow: make(chan struct{}, 1),
+		compareNow: make(chan struct{}, 1),
 	}
 }
 

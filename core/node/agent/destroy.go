@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk/kit/retry"
 )
@@ -18,11 +19,12 @@ const (
 
 // destroy retries until the driver has destroyed the instance. This succeeds also for an instance that was never
 // created, so it does not matter where a previous daemon has crashed.
-func (w *worker) destroy(ctx context.Context) {
+func (w *worker) destroy(ctx context.Context, recording *archive.Recording) {
 	began, grace := time.Now(), w.grace()
 	last := w.keepTaskOutput(ctx)
-	archived := w.archiveOutput(ctx)
-	defer archived()
+	if recording != nil {
+		recording.BeforeDestroy(ctx, w.isServing())
+	}
 	pause := retry.Backoff{First: 500 * time.Millisecond, Most: 30 * time.Second}
 	for {
 		killed, err := w.destroyOnce(ctx, grace)
@@ -30,7 +32,9 @@ func (w *worker) destroy(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			archived() // a client that sees the end finds the output
+			if recording != nil {
+				recording.AfterDestroy() // a client that sees the end finds the output
+			}
 			w.advance(core.InstanceGone, func(s *core.InstanceStatus) {
 				if last != nil {
 					last(s)

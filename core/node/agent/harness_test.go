@@ -15,6 +15,7 @@ import (
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/coretest"
 	"github.com/instarhq/instar/core/node/agent"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/sdktest"
@@ -35,7 +36,6 @@ type node struct {
 	quiet   bool // log nothing
 
 	certificates agent.Certificates
-	archive      agent.Archive
 	volumes      agent.Volumes
 
 	stop func()
@@ -80,7 +80,6 @@ func (n *node) start() {
 	config := newConfig("n1", n.state, n.host, hclog.New(&hclog.LoggerOptions{Level: level, Output: n.t.Output()}))
 	config.Volumes = n.volumes
 	config.Volumes.Unpacker = cmp.Or(n.volumes.Unpacker, agent.Unpacker(unpacking("")))
-	config.Archive = cmp.Or(n.archive, config.Archive)
 	if n.certificates.Dir != "" {
 		config.Certificates = n.certificates
 	}
@@ -386,7 +385,8 @@ func newConfig(name string, st *state.State, host agent.Host, log hclog.Logger) 
 	noCertificate := func(context.Context, string, int) ([]byte, error) { return nil, errNotKept }
 	return agent.Config{
 		Node: name, Version: "1.0.0", Level: core.Level, Cluster: cluster, Generation: 1, State: st, Host: host,
-		Leases: alone{}, Links: alone{}, Archive: alone{}, Logger: log,
+		Leases: alone{}, Links: alone{}, Logger: log,
+		Archive:      archive.New(archive.Config{Limits: archive.Limits{Disabled: true}, Logger: log}),
 		Certificates: agent.Certificates{Get: noCertificate},
 		Volumes:      agent.Volumes{Unpacker: unpacking("")},
 		Current:      func(context.Context) error { return nil },
@@ -397,7 +397,7 @@ func newConfig(name string, st *state.State, host agent.Host, log hclog.Logger) 
 
 var errNotKept = sdk.Unsupported("this node has no secrets, certificates or links")
 
-// alone has leases that never end, no links, and an archive that keeps nothing.
+// alone has leases that never end, and no links.
 type alone struct{}
 
 func (alone) Until(string, uint64) time.Time        { return time.Now().Add(time.Hour) }
@@ -405,9 +405,6 @@ func (alone) Answered() <-chan struct{}             { return nil }
 func (alone) Listen(string, string) (string, error) { return "", errNotKept }
 func (alone) Move(string, string) error             { return errNotKept }
 func (alone) IsOpen(string, string) bool            { return false }
-func (alone) IsBusy(string) bool                    { return true }
-func (alone) Keep(core.EndedOutput) error           { return nil }
-func (alone) Prune() error                          { return nil }
 
 func (alone) NameAddress(context.Context, string, string) (netip.Addr, error) {
 	return netip.Addr{}, errNotKept

@@ -87,12 +87,16 @@ func (w *worker) run() {
 		w.awaitNeeds(w.wantedCtx)
 		w.create(w.wantedCtx)
 	}
+	recording := w.record()
+	if recording != nil {
+		defer recording.Close()
+	}
 	if w.isServing() && !w.stops.Load() {
 		w.serve(w.wantedCtx)
 	}
 	<-w.wantedCtx.Done()
 	if w.instance().Desired == core.DesiredDestroy || w.stops.Load() {
-		w.destroy(w.droppedCtx)
+		w.destroy(w.droppedCtx, recording)
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package output reads the output of instances: on this node from the drivers, and otherwise from the other node.
-// It keeps the last lines of destroyed instances for a day.
+// It also searches the archives of all nodes.
 package output
 
 import (
@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/output/archive"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
@@ -24,7 +25,7 @@ type Source struct {
 	Node    string
 	State   *state.State
 	Host    *driverhost.Host
-	Archive Archive
+	Archive *archive.Archive
 	Mesh    *mesh.Mesh // nil: only this node's instances
 }
 
@@ -68,6 +69,7 @@ func (s *Source) Serve() {
 	s.Mesh.HandleFunc("POST "+terminalPath, func(w http.ResponseWriter, r *http.Request) { speak(w, r, own) })
 	s.Mesh.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { send(w, r, own) })
 	s.Mesh.HandleFunc("GET "+endedPath, s.sendEnded)
+	s.Mesh.HandleFunc("POST "+searchPath, s.sendSearch)
 }
 
 // send sends the lines of an instance to another member, and then the result.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -25,6 +26,8 @@ type Output interface {
 	Logs(ctx context.Context, instance string, follow bool, tail int, line func(core.LogLine) error) error
 	// Ended returns the last lines of the service's instances that were destroyed last, or those of one instance.
 	Ended(ctx context.Context, service, instance string) core.EndedOutputs
+	// Search calls entry for the matching lines that the nodes keep, oldest first, and then for the end.
+	Search(ctx context.Context, search core.LogSearch, entry func(core.LogEntry) error) error
 	// Attach connects the program with in and out until it ends; then it returns nil. If ctx ends before, it ends the
 	// program.
 	Attach(ctx context.Context, instance string, in <-chan core.TerminalInput, out func([]byte) error) error
@@ -59,6 +62,16 @@ type logsInput struct {
 type endedLogsInput struct {
 	route.ServiceInput
 	Instance string `query:"instance" maxLength:"255" doc:"Only of this instance"`
+}
+
+type searchLogsInput struct {
+	route.ServiceInput
+	Instance string    `query:"instance" maxLength:"255" doc:"Only of this instance"`
+	Revision int       `query:"revision" minimum:"0" doc:"Only of this revision; 0: any"`
+	Since    time.Time `query:"since" doc:"No older lines"`
+	Until    time.Time `query:"until" doc:"No newer lines"`
+	Text     string    `query:"text" maxLength:"1024" doc:"Only lines with this text; in any case if it is lower case"`
+	Tail     int       `query:"tail" minimum:"0" maximum:"100000" doc:"Only the last n matching lines; 0: all"`
 }
 
 type showInstanceInput struct {
@@ -99,9 +112,14 @@ func (h Instances) Routes() []route.Route {
 			Summary: "Output of an instance, one JSON object (LogLine) a line",
 			Roles:   route.OutputReaders, Scope: own,
 		}, h.logs),
+		route.Stream(route.Operation{
+			ID: "search-logs", Path: "GET /v1/services/{service}/logs",
+			Summary: "Kept output of a service from all nodes, oldest first, one JSON object (LogEntry) a line",
+			Roles:   route.OutputReaders, Scope: route.PathService,
+		}, h.searchLogs),
 		route.JSON(route.Operation{
 			ID: "ended-logs", Path: "GET /v1/services/{service}/ended-logs",
-			Summary: "Last output of the ten instances that were destroyed last, within a day",
+			Summary: "Last output of the ten instances that were destroyed last",
 			Roles:   route.OutputReaders, Scope: route.PathService,
 		}, func(ctx context.Context, in *endedLogsInput) (core.EndedOutputs, error) {
 			return h.Output.Ended(ctx, in.Service, in.Instance), nil
@@ -191,5 +209,14 @@ func (h Instances) logs(_ context.Context, in *logsInput) (*huma.StreamResponse,
 	}
 	return route.Lines(func(ctx context.Context, line func(core.LogLine) error) error {
 		return h.Output.Logs(ctx, in.Instance, in.Follow, in.Tail, line)
+	}), nil
+}
+
+func (h Instances) searchLogs(_ context.Context, in *searchLogsInput) (*huma.StreamResponse, error) {
+	return route.Lines(func(ctx context.Context, entry func(core.LogEntry) error) error {
+		return h.Output.Search(ctx, core.LogSearch{
+			Service: in.Service, Instance: in.Instance, Revision: in.Revision,
+			Since: in.Since, Until: in.Until, Text: in.Text, Tail: in.Tail,
+		}, entry)
 	}), nil
 }

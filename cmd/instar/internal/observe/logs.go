@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,13 +23,19 @@ func (u commands) logsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "logs", Usage: "show the output of an instance, or of all instances of a service",
 		ArgsUsage: "INSTANCE|SERVICE",
-		Description: "With -f, a service is followed through its rollouts. The last 1,000 lines of destroyed " +
-			"instances stay for a day.\n\n" +
-			"Examples:\n  instar logs shop -f -tail 20\n  instar logs shop -ended -timestamps",
+		Description: "Without flags, it shows the current instances, or else the one that ended last. With -f, a " +
+			"service is followed through its rollouts.\n\n" +
+			"-since, -until, -grep, -revision and -all search the output that the nodes keep, also of ended instances " +
+			"and deleted services, in the order of time. With -f, -since and -grep filter the current instances.\n\n" +
+			"Examples:\n  instar logs shop -f -tail 20\n  instar logs shop -since 2d -grep timeout -timestamps",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "f", Aliases: []string{"follow"}, Usage: "keep printing new output"},
 			&cli.IntFlag{Name: "tail", Usage: "begin with the last `N` lines; 0: all"},
-			&cli.DurationFlag{Name: "since", Usage: "leave out lines that are older (example: 10m)", DefaultText: "all"},
+			&cli.StringFlag{Name: "since", Usage: "leave out lines before this `TIME` (examples: 2d, \"2026-03-01 14:00\")"},
+			&cli.StringFlag{Name: "until", Usage: "leave out lines after this `TIME`"},
+			&cli.StringFlag{Name: "grep", Usage: "only lines that contain `TEXT`; case matters if it has a capital letter"},
+			&cli.IntFlag{Name: "revision", Usage: "only instances of revision `N`", DefaultText: "all"},
+			&cli.BoolFlag{Name: "all", Usage: "show all output that the nodes keep"},
 			&cli.BoolFlag{Name: "timestamps", Usage: "print the time of each line"},
 			&cli.BoolFlag{Name: "ended", Usage: "show the ten instances of the service that were destroyed last"},
 		},
@@ -39,23 +46,26 @@ func (u commands) logsCommand() *cli.Command {
 // logReader prints the output of instances.
 type logReader struct {
 	*ui.UI
-	c     *cli.Context
-	api   *client.Client
-	since time.Time
+	c      *cli.Context
+	api    *client.Client
+	filter core.LogSearch
 
 	mu      sync.Mutex // one line at a time
 	isNamed bool       // each line begins with its instance
+	hasRead bool       // a line was read, whether or not it has matched
 }
 
 func (u commands) logs(c *cli.Context, api *client.Client, name string) error {
-	r := &logReader{UI: u.UI, c: c, api: api}
-	if c.Duration("since") > 0 {
-		r.since = time.Now().Add(-c.Duration("since"))
+	filter, err := logFilter(c)
+	if err != nil {
+		return err
 	}
-	if c.Bool("ended") && c.Bool("f") {
-		return ui.Usage("-f does not work with -ended")
+	r := &logReader{UI: u.UI, c: c, api: api, filter: filter}
+	read := r.read
+	if isSearch(c) {
+		read = r.search
 	}
-	if err := r.read(name); c.Err() == nil {
+	if err := read(name); c.Err() == nil {
 		return err
 	}
 	return nil // interrupted
@@ -97,7 +107,7 @@ func (r *logReader) read(name string) error {
 
 func (r *logReader) printEnded(name string, ended core.EndedOutputs) error {
 	if len(ended.Instances) == 0 {
-		r.SayErr("no instance of %s with output was destroyed within a day\n", name)
+		r.SayErr("the nodes keep no output of ended instances of %s\n", name)
 	}
 	if len(ended.Unreachable) > 0 {
 		r.SayErr("unreachable nodes may have more: %s\n", strings.Join(ended.Unreachable, ", "))
@@ -109,7 +119,7 @@ func (r *logReader) printEnded(name string, ended core.EndedOutputs) error {
 			lines = lines[max(len(lines)-tail, 0):]
 		}
 		for _, line := range lines {
-			if err := r.print(output.Instance, line); err != nil {
+			if err := r.print(core.LogEntry{Instance: output.Instance, Line: line}); err != nil {
 				return err
 			}
 		}
@@ -148,12 +158,36 @@ func (r *logReader) readService(service string) error {
 		}
 	}
 	if follow {
+		if len(begun) == 0 {
+			r.printLastEnded(service)
+		}
 		err = r.watchStarts(ctx, service, first.Seq, func(id string) { begin(id, 0) })
 		cancel()
 		_ = group.Wait() // the streams were cancelled
 		return err
 	}
-	return group.Wait()
+	if err := group.Wait(); err != nil || r.hasRead {
+		return err
+	}
+	if !slices.ContainsFunc(items, func(v core.InstanceView) bool { return v.Status != nil && v.Status.Healthy }) {
+		r.printLastEnded(service)
+	}
+	return nil
+}
+
+// printLastEnded shows why a service has no running instance. That is an addition, so it ignores errors.
+func (r *logReader) printLastEnded(service string) {
+	ended, _ := r.api.EndedLogs(r.c.Context, service, "")
+	if len(ended.Instances) == 0 {
+		r.SayErr("%s has no healthy instance and no output: `instar status %[1]s` says why\n", service)
+		return
+	}
+	ended.Instances = ended.Instances[len(ended.Instances)-1:]
+	last := ended.Instances[0]
+	r.SayErr("%s has no healthy instance. This is the output of %s (r%d), which ended at %s.\n"+
+		"`instar logs %[1]s -all` shows earlier output, and `instar status %[1]s` what happens next.\n",
+		service, last.Instance, last.Revision, last.Ended.Local().Format(time.DateTime))
+	_ = r.printEnded(last.Instance, ended)
 }
 
 // watchStarts calls started for the instances of a service that report after a record that they were created.
@@ -189,7 +223,7 @@ func (r *logReader) streamOneOfMany(ctx context.Context, id string, tail int) er
 func (r *logReader) stream(ctx context.Context, id string, tail int) error {
 	for line, err := range r.api.Logs(ctx, id, r.c.Bool("f"), tail) {
 		if err == nil {
-			err = r.print(id, line)
+			err = r.print(core.LogEntry{Instance: id, Line: line})
 		}
 		if err != nil {
 			return err
@@ -198,17 +232,16 @@ func (r *logReader) stream(ctx context.Context, id string, tail int) error {
 	return nil
 }
 
-func (r *logReader) print(id string, line core.LogLine) error {
-	if !line.Time.IsZero() && line.Time.Before(r.since) {
-		return nil
-	}
+func (r *logReader) print(entry core.LogEntry) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.hasRead = true
+	id, line := entry.Instance, entry.Line
+	if !r.filter.Matches(line) {
+		return nil
+	}
 	if ui.ForPrograms(r.c) {
-		return r.Show(r.c, struct {
-			Instance string       `json:"instance"`
-			Line     core.LogLine `json:"line"`
-		}{id, line}, nil)
+		return r.Show(r.c, entry, nil)
 	}
 	text := line.Text
 	if r.IsTerminal {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"sort"
 	"time"
@@ -19,13 +20,15 @@ const maxLine = 64 << 10
 // lines reads one stream line by line. It can continue after the file has grown.
 type lines struct {
 	name, path, index string
-	file              *os.File // nil until the file exists
-	pos               int64    // position of the end of buf in the file
-	end               int64    // size of the file at the last refresh
-	buf               []byte   // read but not returned yet
-	cut               bool     // buf starts within a line that was already returned, or began in a hole
-	flush             bool     // the stream is complete: return a last line without newline
-	marks             []mark
+	file              *os.File     // nil until the file exists
+	pos               int64        // position of the end of buf in the file
+	end               int64        // size of the file at the last refresh
+	buf               []byte       // read but not returned yet
+	cut               bool         // buf starts within a line that was already returned, or began in a hole
+	flush             bool         // the stream is complete: return a last line without newline
+	marks             []mark       // of the lines that were not returned yet
+	indexFile         *os.File     // nil until the index exists
+	indexPos          int64        // how much of it was read
 	next              *sdk.LogLine // returned by peek but not taken
 }
 
@@ -37,7 +40,7 @@ func newLines(dir, name string) *lines {
 
 // refresh makes newly written lines available.
 func (l *lines) refresh() {
-	l.marks = readMarks(l.index)
+	l.refreshMarks()
 	if l.file == nil {
 		l.file, _ = os.Open(l.path) // retried at the next refresh
 	}
@@ -52,7 +55,26 @@ func (l *lines) refresh() {
 	}
 }
 
+// refreshMarks reads only the new entries of the index, because a follower calls it after each batch of lines.
+func (l *lines) refreshMarks() {
+	open, _ := l.indexFile.Stat()
+	if current, err := os.Stat(l.index); err == nil && !os.SameFile(open, current) {
+		_ = l.indexFile.Close()           // only read from, or nil
+		l.indexFile, _ = os.Open(l.index) // retried at the next refresh
+		l.marks, l.indexPos = nil, 0
+	}
+	if l.indexFile == nil {
+		return
+	}
+	returned := l.pos - int64(len(l.buf))
+	l.marks = l.marks[sort.Search(len(l.marks), func(i int) bool { return l.marks[i].offset >= returned }):]
+	data, _ := io.ReadAll(io.NewSectionReader(l.indexFile, l.indexPos, math.MaxInt32))
+	added := decodeMarks(data)
+	l.marks, l.indexPos = append(l.marks, added...), l.indexPos+int64(len(added))*markSize
+}
+
 func (l *lines) close() {
+	_ = l.indexFile.Close() // only read from, or nil
 	if l.file != nil {
 		_ = l.file.Close() // only read from
 	}

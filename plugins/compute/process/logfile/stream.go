@@ -166,6 +166,10 @@ func readMarks(path string) []mark {
 	if err != nil {
 		return nil
 	}
+	return decodeMarks(data)
+}
+
+func decodeMarks(data []byte) []mark {
 	marks := make([]mark, len(data)/markSize)
 	for i := range marks {
 		entry := data[i*markSize:]
