@@ -160,6 +160,14 @@ type NodeTarget struct {
 	Target Target `json:"target"`
 }
 
+// Export is the declaration of a service.
+type Export struct {
+	Service  string   `json:"service"`
+	Revision int      `json:"revision"`
+	HCL      string   `json:"hcl"` // the service, and the configs that it mounts
+	Warnings []string `json:"warnings,omitempty"`
+}
+
 // LogLine is one line of an instance's output.
 type LogLine struct {
 	Time   time.Time `json:"time,omitzero"`

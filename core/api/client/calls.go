@@ -230,6 +230,12 @@ type Diff struct {
 	Changes []core.Diff `json:"changes"`
 }
 
+// ExportService returns the declaration of a service as HCL. Revision 0 is the desired one.
+func (c *Client) ExportService(ctx context.Context, service string, revision int) (core.Export, error) {
+	q := url.Values{"revision": {strconv.Itoa(revision)}}
+	return get[core.Export](ctx, c, "/v1/services/"+url.PathEscape(service)+"/export", q)
+}
+
 // Diff compares two revisions. 0 means the desired revision for to, and the one before to for from.
 func (c *Client) Diff(ctx context.Context, service string, from, to int) (Diff, error) {
 	q := url.Values{"from": {strconv.Itoa(from)}, "to": {strconv.Itoa(to)}}

@@ -126,6 +126,11 @@ func (h Services) Routes() []route.Route {
 			Roles:   route.Everyone, Scope: route.PathService,
 		}, h.diff),
 		route.JSON(route.Operation{
+			ID: "export-service", Path: "GET /v1/services/{service}/export",
+			Summary: "The declaration of a service as HCL",
+			Roles:   route.Everyone, Scope: route.PathService,
+		}, h.export),
+		route.JSON(route.Operation{
 			ID: "show-config", Path: "GET /v1/configs/{id}",
 			Summary: "One config object",
 			Roles:   route.Everyone, Scope: route.PathStored(state.Configs, "id", mountsConfig),

@@ -55,7 +55,7 @@ var (
 )
 
 // declaredFields have the words of a declaration or the output of an instance. They only look like authors.
-var declaredFields = []string{"spec", "env", "config", "labels", "diff", "changes", "logs", "lines"}
+var declaredFields = []string{"spec", "env", "config", "labels", "diff", "changes", "logs", "lines", "hcl"}
 
 // WithoutAuthors hides who has made changes and why, and the command lines of sessions. The caller's own changes stay.
 func WithoutAuthors(data []byte, caller string) []byte {
