@@ -42,7 +42,7 @@ func main() {
 
 // helpOrder has every command, in the order of the help.
 var helpOrder = []string{
-	"init", "import", "export", "apply", "plan", "validate", "status", "top", "rollback", "logs",
+	"init", "import", "export", "fmt", "apply", "plan", "validate", "status", "top", "rollback", "logs",
 	"service", "task", "run", "scale", "revision", "rollout", "instance", "route", "volume", "certificate",
 	"address", "environment", "source",
 	"policy", "sbom", "advisories", "vulnerabilities", "patch", "drift",
