@@ -25,11 +25,12 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		fmt.Fprint(out, candidates)
 		return ui.ExitDone
 	}
+	args = expandShortcut(app, args)
 	line := cmdline.Parse(app, args[1:])
 	u.Begin(&line)
 	err := checkLine(&line)
 	if err == nil {
-		err = app.RunContext(ctx, flagsFirst(app, args))
+		err = app.RunContext(ctx, spellID(&line, flagsFirst(app, args)))
 	}
 	err = u.Finish(err)
 	code := u.ReportError(err)
@@ -42,7 +43,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 // checkLine refuses mistakes that a command would notice only after its change, or not at all.
 func checkLine(l *cmdline.Line) error {
 	if l.Pending != nil { // flagsFirst would make an argument its value
-		return ui.Usage("the flag -%s needs a value", l.Pending.Names()[0]).WithHint("-h shows the flags, and an example")
+		return ui.Usage("the flag -%s needs a value", l.Pending.Names()[0]).WithHint(flagsHint)
 	}
 	formats := ui.FormatsOf(l)
 	if format, isSet := l.Values["o"]; isSet && formats != nil && !slices.Contains(formats, format) {
@@ -65,7 +66,7 @@ func newApp(u *ui.UI) *cli.App {
 		Description: "instar is the client of instard: it declares services, follows rollouts, rolls back, and reads " +
 			"the audit log.\n" +
 			"Start with: instar status",
-		Version: version, HideVersion: true,
+		Version: version, HideVersion: true, CustomAppHelpTemplate: topHelp(),
 		Reader: u.In, Writer: &u.Result, ErrWriter: u.Err,
 		Suggest:                   true,
 		DisableSliceFlagSeparator: true, // values keep their commas and spaces: see verbatim
@@ -73,13 +74,14 @@ func newApp(u *ui.UI) *cli.App {
 		Commands:                  commands(u),
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return ui.Usage("unknown command %q", c.Args().First()).WithHint("instar -h lists them")
+				return unknownCommand(c)
 			}
 			return cli.ShowAppHelp(c)
 		},
 		OnUsageError:   badUsage,
 		ExitErrHandler: func(*cli.Context, error) {}, // run prints errors
 	}
+	addAliases(app.Commands)
 	inherit(app.Commands)
 	cmdline.AcceptYes(app.Commands)
 	return app
@@ -107,11 +109,9 @@ func inherit(commands []*cli.Command) {
 		c.HideHelpCommand = true
 		inherit(c.Subcommands)
 		if len(c.Subcommands) > 0 && c.Action == nil {
-			group := c
 			c.Action = func(ctx *cli.Context) error {
 				if ctx.Args().Present() {
-					return ui.Usage("%s has no command %q", group.Name, ctx.Args().First()).
-						WithHint("instar %s -h lists them", group.Name)
+					return unknownCommand(ctx)
 				}
 				return cli.ShowSubcommandHelp(ctx)
 			}
@@ -152,12 +152,14 @@ func checkRequired(c *cli.Command) {
 	}
 }
 
-func badUsage(_ *cli.Context, err error, _ bool) error {
+const flagsHint = "-h shows the flags, and an example"
+
+func badUsage(c *cli.Context, err error, _ bool) error {
 	message := strings.TrimSuffix(strings.TrimPrefix(err.Error(), "flag "), ": parse error")
 	if name, unknown := strings.CutPrefix(message, "provided but not defined: "); unknown {
-		message = "unknown flag " + name
+		return ui.Usage("unknown flag %s", name).WithHint("%s", flagHint(c.Command, strings.TrimLeft(name, "-")))
 	}
-	return ui.Usage("%s", message).WithHint("-h shows the flags, and an example")
+	return ui.Usage("%s", message).WithHint(flagsHint)
 }
 
 func versionCommand(u *ui.UI) *cli.Command {

@@ -18,7 +18,7 @@ func flagsFirst(app *cli.App, args []string) []string {
 	}
 	out := []string{args[0]}
 	flags, commands := app.Flags, app.Commands
-	rest := args[1:]
+	rest, needsCommand := args[1:], true
 	for len(rest) > 0 {
 		n := leadingFlags(flags, rest)
 		leading, _ := partition(flags, rest[:n])
@@ -28,12 +28,16 @@ func flagsFirst(app *cli.App, args []string) []string {
 			return append(out, rest...)
 		}
 		cmd := find(commands, rest[0])
+		if cmd == nil && needsCommand {
+			return append(out, rest...) // the error must be about this word, not about its flags
+		}
 		if cmd == nil {
 			break
 		}
 		out = append(out, rest[0])
 		rest = rest[1:]
 		flags, commands = cmd.Flags, cmd.Subcommands
+		needsCommand = len(commands) > 0 && !hasFlag(cmd, "o") // see inherit
 	}
 	moved, positional := partition(flags, rest)
 	return append(append(out, moved...), positional...)

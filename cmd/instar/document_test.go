@@ -58,10 +58,6 @@ func allCommands() map[string]*cli.Command {
 	return all
 }
 
-func hasFlag(c *cli.Command, name string) bool {
-	return slices.ContainsFunc(c.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
-}
-
 // sampleLine returns a command with its required arguments. It does not wait, and uses only the folder and the API of
 // the test.
 func sampleLine(name string, c *cli.Command, address string) []string {
@@ -72,7 +68,7 @@ func sampleLine(name string, c *cli.Command, address string) []string {
 		}
 	}
 	samples := map[string]string{
-		"SERVICE/NUMBER": "shop/2", "INSTANCE": "shop-a", "NODE": "n1", "COUNT": "1", "NUMBER": "1", "SEQ": "1",
+		"SERVICE[/NUMBER]": "shop/2", "INSTANCE": "shop-a", "NODE": "n1", "COUNT": "1", "NUMBER": "1", "SEQ": "1",
 		"FILE|DIR…": "set.hcl",
 		"ADDRESS":   address, "bash|zsh|fish": "bash", "--": "--",
 	}

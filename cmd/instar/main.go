@@ -40,16 +40,6 @@ func main() {
 	os.Exit(code)
 }
 
-// helpOrder has every command, in the order of the help.
-var helpOrder = []string{
-	"init", "import", "export", "fmt", "apply", "plan", "validate", "status", "top", "rollback", "logs",
-	"service", "task", "run", "scale", "revision", "rollout", "instance", "route", "volume", "certificate",
-	"address", "environment", "source",
-	"policy", "sbom", "advisories", "vulnerabilities", "patch", "drift",
-	"node", "cluster", "driver", "audit", "report", "backup", "snapshot", "recovery", "checkpoint",
-	"console", "login", "context", "whoami", "token", "secret", "events", "metrics", "debug", "completion", "version",
-}
-
 // commands returns the commands of all subjects.
 func commands(u *ui.UI) []*cli.Command {
 	all := slices.Concat(
@@ -64,8 +54,9 @@ func commands(u *ui.UI) []*cli.Command {
 		access.Commands(u),
 		[]*cli.Command{completionCommand(u), versionCommand(u)},
 	)
+	order := helpOrder()
 	slices.SortFunc(all, func(a, b *cli.Command) int {
-		return slices.Index(helpOrder, a.Name) - slices.Index(helpOrder, b.Name)
+		return slices.Index(order, a.Name) - slices.Index(order, b.Name)
 	})
 	return all
 }

@@ -89,7 +89,16 @@ func TestHelpOrderHasEveryCommand(t *testing.T) {
 	for _, c := range commands(ui.New(strings.NewReader(""), io.Discard, io.Discard)) {
 		names = append(names, c.Name)
 	}
-	if !slices.Equal(names, helpOrder) {
-		t.Errorf("the commands are\n%v, but helpOrder is\n%v", names, helpOrder)
+	if !slices.Equal(names, helpOrder()) {
+		t.Errorf("the commands are\n%v, but helpGroups has\n%v", names, helpOrder())
+	}
+}
+
+func TestHelpFitsAScreen(t *testing.T) {
+	help := runLine(t.Context(), "-h").stdout
+	lines := strings.Split(help, "\n")
+	isWide := func(line string) bool { return len(line) > 80 }
+	if len(lines) > 24 || slices.ContainsFunc(lines, isWide) || !strings.Contains(help, "whoami") {
+		t.Errorf("the help must list the commands in 24 lines of 80 columns:\n%s", help)
 	}
 }

@@ -28,7 +28,8 @@ func TestCommandsThatStartWorkCanWait(t *testing.T) {
 	visit = func(path string, commands []*cli.Command) {
 		for _, command := range commands {
 			has := func(name string) bool {
-				return slices.ContainsFunc(command.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
+				return slices.ContainsFunc(command.VisibleFlags(),
+					func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
 			}
 			name := path + command.Name
 			canWait := has("wait") || has("detach") || has("timeout")

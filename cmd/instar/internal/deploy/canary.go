@@ -19,17 +19,18 @@ func (u commands) canaryCommands() []*cli.Command {
 	flags := func() []cli.Flag { return append(follow.WaitFlags("the rollout has ended"), reason) }
 	return []*cli.Command{
 		{
-			Name: "pause", Usage: "keep a canary in its current step", ArgsUsage: "SERVICE", Flags: []cli.Flag{reason},
+			Name: "pause", Usage: "keep a canary in its current step", ArgsUsage: "SERVICE[/NUMBER]",
+			Flags:       []cli.Flag{reason},
 			Description: "Until instar rollout resume, promote or abort.\n\nExample:\n  instar rollout pause shop",
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "paused", (*client.Client).PauseRollout) },
 		},
 		{
-			Name: "resume", Usage: "end the pause of a canary", ArgsUsage: "SERVICE", Flags: flags(),
+			Name: "resume", Usage: "end the pause of a canary", ArgsUsage: "SERVICE[/NUMBER]", Flags: flags(),
 			Description: "A step with pause = \"manual\" ends, too.\n\nExample:\n  instar rollout resume shop",
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "resumed", (*client.Client).ResumeRollout) },
 		},
 		{
-			Name: "promote", Usage: "end the current step of a canary now", ArgsUsage: "SERVICE",
+			Name: "promote", Usage: "end the current step of a canary now", ArgsUsage: "SERVICE[/NUMBER]",
 			Flags: append(flags(),
 				&cli.BoolFlag{Name: "full", Usage: "end all steps: the new revision gets every request"}),
 			Description: "Examples:\n  instar rollout promote shop\n  instar rollout promote shop -full",
@@ -41,14 +42,14 @@ func (u commands) canaryCommands() []*cli.Command {
 			},
 		},
 		{
-			Name: "approve", Usage: "approve the new revision of a rollout that waits for it", ArgsUsage: "SERVICE",
+			Name: "approve", Usage: "approve the new revision of a rollout that waits for it", ArgsUsage: "SERVICE[/NUMBER]",
 			Flags:       flags(),
 			Description: "Example:\n  instar rollout approve shop -reason 'tested with the sales team'",
 			Action:      func(c *cli.Context) error { return u.changeCanary(c, "approved", (*client.Client).ApproveRollout) },
 		},
 		{
 			Name: "reject", Usage: "reject the new revision of a rollout that waits for an approval",
-			ArgsUsage: "SERVICE", Flags: flags(),
+			ArgsUsage: "SERVICE[/NUMBER]", Flags: flags(),
 			Description: "The old revision keeps its requests, or gets them again.\n\nExample:\n" +
 				"  instar rollout reject shop -reason 'the prices are wrong'",
 			Action: func(c *cli.Context) error { return u.changeCanary(c, "rejected", (*client.Client).RejectRollout) },

@@ -15,7 +15,7 @@ type commands struct{ *ui.UI }
 func Commands(streams *ui.UI) []*cli.Command {
 	u := commands{streams}
 	return []*cli.Command{
-		u.initCommand(), u.applyCommand(), u.planCommand(), u.validateCommand(), u.statusCommand(),
+		u.initCommand(), u.applyCommand(), u.planCommand(), u.validateCommand(), u.statusCommand(), u.waitCommand(),
 		u.rollbackCommand(), u.serviceCommand(), u.scaleCommand(), u.revisionCommand(), u.rolloutCommand(),
 		u.instanceCommand(), u.routeCommand(), u.volumeCommand(), u.environmentCommand(),
 		u.addressCommand(), u.sourceCommand(), u.importCommand(), u.exportCommand(), u.fmtCommand(),

@@ -14,9 +14,13 @@ import (
 )
 
 func (u commands) revisionCommand() *cli.Command {
-	return &cli.Command{Name: "revision", Usage: "revisions: show", Subcommands: []*cli.Command{
+	return &cli.Command{Name: "revision", Usage: "revisions: list, show", Subcommands: []*cli.Command{
 		{
-			Name: "show", Usage: "show a revision", ArgsUsage: "SERVICE NUMBER",
+			Name: "list", Usage: "list the revisions of a service, as service history does", ArgsUsage: "SERVICE",
+			Description: "Example:\n  instar revision list shop", Action: connect.OneArgument("service", u.serviceHistory),
+		},
+		{
+			Name: "show", Usage: "show a revision, by default the newest", ArgsUsage: "SERVICE [NUMBER]",
 			Description: "Example:\n  instar revision show shop 2 -o json", Action: connect.Action(u.revisionShow),
 		},
 	}}
@@ -24,7 +28,13 @@ func (u commands) revisionCommand() *cli.Command {
 
 func (u commands) revisionShow(c *cli.Context, api *client.Client) error {
 	n, err := strconv.Atoi(c.Args().Get(1))
-	if c.NArg() != 2 || err != nil || n < 1 {
+	if c.NArg() == 1 {
+		service, err := api.Service(c.Context, c.Args().First(), 0)
+		if err != nil {
+			return err
+		}
+		n = service.Service.Revisions
+	} else if c.NArg() != 2 || err != nil || n < 1 {
 		return ui.Usage("expected a service and a revision number").WithHint("instar revision show shop 2")
 	}
 	r, err := api.Revision(c.Context, c.Args().First(), n)

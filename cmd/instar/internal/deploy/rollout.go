@@ -26,11 +26,11 @@ func (u commands) rolloutCommand() *cli.Command {
 				Action:      connect.Action(u.rolloutList),
 			},
 			{
-				Name: "show", Usage: "show a rollout with its history", ArgsUsage: "SERVICE/NUMBER",
+				Name: "show", Usage: "show a rollout with its history", ArgsUsage: "SERVICE[/NUMBER]",
 				Description: "Example:\n  instar rollout show shop/3", Action: oneRollout(u.rolloutShow),
 			},
 			{
-				Name: "watch", Usage: "follow a rollout to its end", ArgsUsage: "SERVICE/NUMBER",
+				Name: "watch", Usage: "follow a rollout to its end", ArgsUsage: "SERVICE[/NUMBER]",
 				Description: "Example:\n  instar rollout watch shop/3",
 				Flags:       []cli.Flag{&cli.DurationFlag{Name: "timeout", Usage: "how long to wait (exit code 3)"}},
 				Action:      oneRollout(u.rolloutWatch),
@@ -49,9 +49,16 @@ func (u commands) rolloutCommand() *cli.Command {
 
 var rolloutID = regexp.MustCompile(`^[a-z0-9-]+/[1-9][0-9]*$`)
 
-// oneRollout makes the action of a command that takes the id of a rollout.
+// oneRollout makes the action of a command that takes the id of a rollout, or a service for its newest one.
 func oneRollout(do func(c *cli.Context, api *client.Client, id string) error) cli.ActionFunc {
 	return connect.OneArgument("rollout", func(c *cli.Context, api *client.Client, id string) error {
+		if core.CheckName("service", id) == nil {
+			service, err := api.Service(c.Context, id, 0)
+			if err != nil {
+				return err
+			}
+			id = core.RolloutID(id, service.Service.Rollouts)
+		}
 		if !rolloutID.MatchString(id) {
 			return ui.Usage("%q is not the id of a rollout", id).
 				WithHint("an id is SERVICE/NUMBER, for example shop/3; instar rollout list shows them")
