@@ -49,6 +49,8 @@ const (
 
 // Plan is what applying a Set would do.
 type Plan struct {
+	// Cluster is the name of the cluster. Only the operation plan sets it.
+	Cluster  string        `json:"cluster,omitempty"`
 	Services []ServicePlan `json:"services"` // sorted by name
 	Secrets  []SecretPlan  `json:"secrets,omitempty"`
 	// Environments are those that the set declares, or of which it changes a service.
@@ -121,6 +123,8 @@ type Diff struct {
 	Path string `json:"path"` // "env.BANNER", "artifact.digest"
 	Old  string `json:"old,omitempty"`
 	New  string `json:"new,omitempty"`
+	// Text has the changed lines of a mounted config, as a unified diff for people. Long ones are cut.
+	Text string `json:"text,omitempty"`
 }
 
 // Applied is the result of a change by an operator.

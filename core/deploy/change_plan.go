@@ -48,10 +48,21 @@ func planServices(_ context.Context, a *attempt) error {
 			limits := core.LimitsNotKept(&d.Spec, state.Nodes.All(a.r))
 			sp.Warnings = slices.Concat(sp.Warnings, a.warnings[d.Name], limits)
 			warnOfSource(a.r, a.Meta.Principal, &sp)
+			spec.AddConfigTexts(sp.Diff, a.findConfig)
 		}
 		a.plan.Services, a.declared = append(a.plan.Services, sp), append(a.declared, d.Name)
 	}
 	return nil
+}
+
+// findConfig returns a config of the set or of the store.
+func (a *attempt) findConfig(id string) (core.Config, bool) {
+	for _, c := range a.Set.Configs {
+		if core.ConfigID(c.Name, c.Digest) == id {
+			return c, true
+		}
+	}
+	return state.Configs.Get(a.r, id)
 }
 
 // checkExpected refuses a change whose plan is outdated. That does not matter for a service that is as declared.

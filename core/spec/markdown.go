@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/instarhq/instar/core"
 )
@@ -81,7 +82,8 @@ func PlanMarkdown(plan *core.Plan, prunes []string) string {
 	for i := range plan.Services {
 		lines = appendServicePlan(lines, &plan.Services[i])
 	}
-	return "**Plan: " + PlanSummary(plan, prunes) + "**\n" + codeBlock("diff", lines)
+	return "**Plan: " + PlanSummary(plan, prunes) + "**" + when(plan.Cluster != "", " in cluster "+plan.Cluster) + "\n" +
+		codeBlock("diff", lines)
 }
 
 // ErrorMarkdown formats the reason why declarations cannot be applied.
@@ -124,6 +126,11 @@ func appendDiff(lines []string, title string, diff []core.Diff) []string {
 		}
 		if d.New != "" {
 			lines = append(lines, "+ "+d.Path+" = "+d.New)
+		}
+		for line := range strings.Lines(d.Text) {
+			// The bar keeps a line of the config from ending the code block.
+			mark, size := utf8.DecodeRuneInString(line)
+			lines = append(lines, string(mark)+"   | "+strings.TrimSuffix(line[size:], "\n"))
 		}
 	}
 	return lines

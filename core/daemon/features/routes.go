@@ -100,7 +100,7 @@ func (a *API) addresses(ctx context.Context) []core.AddressView {
 func (a *API) deployRoutes() []route.Route {
 	sessions := &deployapi.Sessions{Node: a.Node.Name, State: a.State, Commands: a.Tasks, Output: a.Output}
 	return slices.Concat(
-		deployapi.Sets{Commands: a.Engine, Query: a.Measured.Query, Now: a.Now}.Routes(),
+		deployapi.Sets{Commands: a.Engine, Origin: a.Node.Origin, Query: a.Measured.Query, Now: a.Now}.Routes(),
 		deployapi.Services{State: a.State, Views: a.views(), Commands: a.Engine, Volumes: a.Features.Volumes}.Routes(),
 		deployapi.Rollouts{State: a.State, Views: a.views(), Commands: a.Engine, Interim: a.Measured.Interim}.Routes(),
 		deployapi.Instances{State: a.State, Commands: a.Engine, Output: a.Output}.Routes(),

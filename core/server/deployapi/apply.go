@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ type SetCommands interface {
 // Sets has the operations that plan and apply a declared set of services.
 type Sets struct {
 	Commands SetCommands
+	Origin   func() string                                                              // of the log: "NAME/ID/GENERATION"
 	Query    func(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error) // asks the metrics targets
 	Now      func() time.Time
 }
@@ -66,6 +68,7 @@ func (h Sets) plan(ctx context.Context, meta core.Meta, in *planInput) (core.Pla
 	if err != nil {
 		return core.Plan{}, err
 	}
+	plan.Cluster, _, _ = strings.Cut(h.Origin(), "/")
 	h.checkQueries(ctx, &in.Body.Set, &plan)
 	return plan, nil
 }

@@ -259,6 +259,7 @@ func (h Services) diff(_ context.Context, in *diffInput) (RevisionDiff, error) {
 	}
 	sensitive := spec.Sensitive(schemas{v}, &older.Spec, &newer.Spec)
 	changes := spec.Diff(&older.Spec, &newer.Spec, sensitive)
+	spec.AddConfigTexts(changes, func(id string) (core.Config, bool) { return state.Configs.Get(v, id) })
 	return RevisionDiff{Service: in.Service, From: from, To: to, Changes: changes}, nil
 }
 

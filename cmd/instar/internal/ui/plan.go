@@ -15,6 +15,9 @@ const manyServices = 20
 
 // PrintPlan shows what a plan changes, service by service.
 func (u *UI) PrintPlan(plan *core.Plan) error {
+	if plan.Cluster != "" {
+		u.Say("%s\n", u.Style.Bold(fmt.Sprintf("cluster %q", plan.Cluster)))
+	}
 	u.printSecretPlans(plan)
 	unchanged := 0
 	for i := range plan.Services {
@@ -117,6 +120,7 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 		u.Say("%s   %s   %s\n", name, Transition(p.From, p.To), p.Strategy)
 	}
 	if p.Action == core.ActionCreate {
+		u.printNewService(p.Diff)
 		u.PrintDiff(slices.DeleteFunc(slices.Clone(p.Diff), func(d core.Diff) bool {
 			return !strings.HasPrefix(d.Path, "scale.") && !strings.HasPrefix(d.Path, "patch.") && d.Path != "rollout.max_age"
 		}))
@@ -193,6 +197,20 @@ func (u *UI) PrintDiff(diff []core.Diff) {
 			mark = u.Style.Bad("-")
 		}
 		u.Say("  %s %s  %s\n", mark, table.Pad(d.Path, width), change(d))
+		u.printTextDiff(d.Text)
+	}
+}
+
+func (u *UI) printTextDiff(text string) {
+	for line := range strings.Lines(text) {
+		paint := u.Style.Faint
+		switch line[0] {
+		case '+':
+			paint = u.Style.Good
+		case '-':
+			paint = u.Style.Bad
+		}
+		u.Say("      %s\n", paint(table.Clean(strings.TrimSuffix(line, "\n"))))
 	}
 }
 
