@@ -16,6 +16,9 @@ import (
 	"github.com/instarhq/instar/core/spec"
 )
 
+// DefaultFile is read if a command line names no declarations.
+const DefaultFile = "instar.hcl"
+
 // Flags are the flags of commands that read declarations.
 func Flags() []cli.Flag {
 	return []cli.Flag{
@@ -44,15 +47,19 @@ func FetchDrivers(ctx context.Context, c *client.Client) (Drivers, error) {
 
 // Evaluate reads the declarations that the command line names. Without schemas, driver blocks are not checked.
 func Evaluate(u *ui.UI, c *cli.Context, schemas spec.Schemas) (core.Set, error) {
-	if !c.Args().Present() {
-		return core.Set{}, ui.Usage("expected a file or directory with declarations").
-			WithHint("instar %s shop.hcl", c.Command.Name)
+	paths := c.Args().Slice()
+	if len(paths) == 0 {
+		if _, err := os.Stat(DefaultFile); err != nil {
+			return core.Set{}, ui.Usage("expected a file or directory with declarations, or %s in this folder", DefaultFile).
+				WithHint("%s shop.hcl; instar init writes a first declaration", c.Command.HelpName)
+		}
+		paths = []string{DefaultFile}
 	}
 	variables, err := Variables(c)
 	if err != nil {
 		return core.Set{}, err
 	}
-	sources, diags := spec.Load(c.Args().Slice())
+	sources, diags := spec.Load(paths)
 	var set core.Set
 	if !diags.HasErrors() {
 		var more hcl.Diagnostics
