@@ -37,6 +37,9 @@ func New(in io.Reader, out, errOut io.Writer) *UI {
 	if u.IsTerminal {
 		u.Out, u.Style = table.Guard(out), table.Style{Color: wantsColor(), Guarded: true}
 	}
+	if f, ok := out.(*os.File); ok && u.IsTerminal {
+		u.Style.Columns, _, _ = term.GetSize(int(f.Fd())) // 0 if it is unknown
+	}
 	if f, ok := in.(*os.File); ok {
 		u.CanPrompt = u.IsTerminal && term.IsTerminal(int(f.Fd()))
 	}

@@ -13,6 +13,7 @@ import (
 type Style struct {
 	Color   bool
 	Guarded bool // the text is written to a Guard
+	Columns int  // the width of the terminal; 0: lines may have any length
 }
 
 // The colours that have a meaning in every table.
@@ -93,7 +94,8 @@ func (t *Table) Row(cells ...string) {
 // Len is the number of rows.
 func (t *Table) Len() int { return len(t.rows) }
 
-// Write prints the table; columns are as wide as their widest cell, two blanks apart.
+// Write prints the table; columns are as wide as their widest cell, two blanks apart. Those that the terminal has no
+// room for continue below each row.
 func (t *Table) Write(w io.Writer, style Style) error {
 	widths := make([]int, len(t.header))
 	for _, row := range append([][]string{t.header}, t.rows...) {
@@ -107,16 +109,21 @@ func (t *Table) Write(w io.Writer, style Style) error {
 	for i, h := range t.header {
 		head[i] = style.Faint(h)
 	}
-	for _, row := range append([][]string{head}, t.rows...) {
+	shown := fitting(widths, style.Columns)
+	for n, row := range append([][]string{head}, t.rows...) {
 		var line strings.Builder
-		for i := range widths {
+		for i := range shown {
 			cell := ""
 			if i < len(row) {
 				cell = row[i]
 			}
-			line.WriteString(Pad(cell, widths[i]+2))
+			line.WriteString(Pad(cell, widths[i]+gap))
 		}
-		if _, err := fmt.Fprintln(w, strings.TrimRight(line.String(), " ")); err != nil {
+		lines := []string{strings.TrimRight(line.String(), " ")}
+		if n > 0 {
+			lines = append(lines, t.overflow(row, shown, style)...)
+		}
+		if _, err := fmt.Fprintln(w, strings.Join(lines, "\n")); err != nil {
 			return err
 		}
 	}
