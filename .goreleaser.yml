@@ -96,6 +96,7 @@ archives:
       - CHANGELOG.md
       - docs/**/*.md
       - docs/images/*.png
+      - packaging/help/*
       - examples/kubernetes/setup.yaml
       - src: packaging/instard.hcl
       - src: packaging/instard.service
@@ -160,6 +161,30 @@ nfpms:
         type: config|noreplace
         file_info:
           mode: 0640
+      - src: packaging/help/instar.1
+        dst: /usr/share/man/man1/instar.1
+      - src: packaging/help/instar.bash
+        dst: /usr/share/bash-completion/completions/instar
+      - src: packaging/help/instar.fish
+        dst: /usr/share/fish/vendor_completions.d/instar.fish
+      - src: packaging/help/instar.zsh
+        dst: /usr/share/zsh/vendor-completions/_instar
+        packager: deb
+      - src: packaging/help/instar.zsh
+        dst: /usr/share/zsh/site-functions/_instar
+        packager: rpm
+      - src: packaging/help/instard.8
+        dst: /usr/share/man/man8/instard.8
+      - src: packaging/help/instard.bash
+        dst: /usr/share/bash-completion/completions/instard
+      - src: packaging/help/instard.fish
+        dst: /usr/share/fish/vendor_completions.d/instard.fish
+      - src: packaging/help/instard.zsh
+        dst: /usr/share/zsh/vendor-completions/_instard
+        packager: deb
+      - src: packaging/help/instard.zsh
+        dst: /usr/share/zsh/site-functions/_instard
+        packager: rpm
       - src: LICENSE
         dst: /usr/share/doc/instar/copyright
       - src: README.md

@@ -13,4 +13,5 @@ import (
 func TestReferenceIsCurrent(t *testing.T) {
 	app := newApp(ui.New(strings.NewReader(""), io.Discard, io.Discard))
 	generated.Section(t, "../../docs/instar.md", clitest.Reference(app))
+	clitest.PackagedHelp(t, app, 1)
 }

@@ -9,4 +9,5 @@ import (
 
 func TestReferenceIsCurrent(t *testing.T) {
 	generated.Section(t, "../../docs/instard.md", clitest.Reference(newApp()))
+	clitest.PackagedHelp(t, newApp(), 8)
 }
