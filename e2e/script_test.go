@@ -10,6 +10,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/instarhq/instar/core/api/client"
+	"github.com/instarhq/instar/e2e/soak"
 )
 
 // TestScripts runs the scripts of testdata/script, each with its own daemon. TERRAFORM is the path of OpenTofu or
@@ -25,6 +26,9 @@ func TestScripts(t *testing.T) {
 	for _, script := range scripts {
 		name := strings.TrimSuffix(filepath.Base(script), ".txtar")
 		t.Run(name, func(t *testing.T) {
+			if name == "day_two" {
+				soak.Only(t)
+			}
 			t.Parallel()
 			c := newCluster(t)
 			spec, err := filepath.Abs("testdata/shop.hcl")

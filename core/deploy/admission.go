@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/platform/identity"
+	"github.com/instarhq/instar/core/spec"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -50,6 +52,19 @@ func requesterOf(ctx context.Context, meta core.Meta) requester {
 	return requester{
 		principal: cmp.Or(meta.Principal, identity.Principal(ctx)), role: caller.Role, reason: meta.Reason, caller: caller,
 	}
+}
+
+// maxRolloutReason is how many characters of the caller's reason a rollout keeps. The audit log has all.
+const maxRolloutReason = 100
+
+// describe returns the reason of a rollout. In this form, the API hides author and reason from callers who may not
+// read the audit log, wherever the text is repeated.
+func (r *requester) describe(action string) string {
+	text := action + " requested by " + r.principal
+	if first, _, _ := strings.Cut(strings.TrimSpace(r.reason), "\n"); first != "" {
+		text += ": " + spec.Line(strings.TrimSpace(first), maxRolloutReason)
+	}
+	return text
 }
 
 // newProposal returns the proposal of a command, without services.

@@ -147,7 +147,7 @@ func (s *ServiceTx) Rollback(to int) (rollout.Change, error) {
 		planning.AddSpec(s.Tx, s.View, history[i].From)
 	}
 	planning.AddSpec(s.Tx, s.View, to)
-	c, err := rollout.Rollback(*s.View, to, history, "rollback requested by "+by.principal, s.engine.now())
+	c, err := rollout.Rollback(*s.View, to, history, by.describe("rollback"), s.engine.now())
 	if err != nil {
 		return c, err
 	}

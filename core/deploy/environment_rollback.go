@@ -53,7 +53,7 @@ func (e *Engine) rollBackTogether(
 		return applied, errNoEnvironment(name)
 	}
 	w := planning.NewWriter(e.now())
-	back, err := changeBack(tx, w, &is, "rollback requested by "+asked.requester.principal, asked)
+	back, err := changeBack(tx, w, &is, asked.requester.describe("rollback"), asked)
 	if err != nil {
 		return applied, err
 	}

@@ -21,7 +21,11 @@ func (e *Engine) Plan(ctx context.Context, meta core.Meta, set core.Set) (core.P
 func (e *Engine) Apply(
 	ctx context.Context, meta core.Meta, set core.Set, expect map[string]uint64,
 ) (core.Applied, error) {
-	return e.Submit(ctx, Change{Meta: meta, Set: set, Reason: "apply", Expect: expect})
+	reason := "apply"
+	if by := requesterOf(ctx, meta); by.reason != "" {
+		reason = by.describe(reason)
+	}
+	return e.Submit(ctx, Change{Meta: meta, Set: set, Reason: reason, Expect: expect})
 }
 
 // Rollback rolls a service back to revision to; 0: undoes the newest deploy. Before the end of a rollout's bake it is

@@ -9,7 +9,6 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
-	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
 )
 
@@ -49,37 +48,6 @@ func (u commands) revisionShow(c *cli.Context, api *client.Client) error {
 		u.Say("\n")
 		return u.PrintYAML(r.Spec)
 	})
-}
-
-func (u commands) serviceHistory(c *cli.Context, api *client.Client, name string) error {
-	revisions, err := api.Revisions(c.Context, name)
-	if err != nil {
-		return err
-	}
-	svc, err := api.Service(c.Context, name, 0)
-	if err != nil {
-		return err
-	}
-	return u.Show(c, revisions.Items, func() error {
-		t := table.New("REVISION", "STATE", "DIGEST", "ARTIFACT", "CREATED")
-		for _, r := range revisions.Items {
-			t.Row(strconv.Itoa(r.Number), u.revisionState(&svc.Service, r.Number), r.Digest.Short(),
-				r.Spec.Artifact.Digest.Short(), table.Ago(r.Created))
-		}
-		return t.Write(u.Out, u.Style)
-	})
-}
-
-func (u commands) revisionState(s *core.Service, revision int) string {
-	switch revision {
-	case s.Active:
-		return u.Style.Good("active")
-	case s.Previous:
-		return u.Style.Warn("warm")
-	case s.Revision:
-		return u.Style.Warn("desired")
-	}
-	return ""
 }
 
 func (u commands) serviceDiff(c *cli.Context, api *client.Client) error {

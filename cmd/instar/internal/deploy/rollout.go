@@ -92,15 +92,16 @@ func (u commands) rolloutList(c *cli.Context, api *client.Client) error {
 		return err
 	}
 	return u.Show(c, items, func() error {
-		t := table.New("ROLLOUT", "KIND", "REVISION", "PHASE", "STARTED", "REASON")
+		t := table.New("ROLLOUT", "KIND", "REVISION", "PHASE", "STARTED", "REASON", "BY", "FAILURE")
 		for i := range items {
 			r := &items[i].Rollout
-			why := r.Reason
+			author, reason := authorAndReason(r)
+			failure := ""
 			if r.Failure != nil {
-				why = r.Failure.Message
+				failure = r.Failure.Message
 			}
 			t.Row(r.ID(), string(r.Kind), fmt.Sprintf("%s → %d", table.Number(r.From), r.To),
-				rolloutPhase(u.Style, r.Phase), table.Ago(r.Started), table.Abbreviate(why))
+				rolloutPhase(u.Style, r.Phase), table.Ago(r.Started), reason, author, table.Abbreviate(failure))
 		}
 		return t.Write(u.Out, u.Style)
 	})
