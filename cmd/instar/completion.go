@@ -140,7 +140,8 @@ var nameSources = map[string]nameSource{
 
 // completeNames returns the names for a flag or an argument. After an error it returns none.
 func completeNames(ctx context.Context, app *cli.App, l *cmdline.Line, what string) []string {
-	if strings.Contains(l.Command.ArgsUsage, "SERVICE[/") && strings.HasPrefix(what, "SERVICE/") {
+	readsRollout := l.Name() == "rollout show" || l.Name() == "rollout watch" // these also take earlier ones
+	if !readsRollout && strings.Contains(l.Command.ArgsUsage, "SERVICE[/") && strings.HasPrefix(what, "SERVICE/") {
 		what = "SERVICE" // the rest is optional
 	}
 	kind := nameKind(l, what)

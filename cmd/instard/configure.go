@@ -11,6 +11,8 @@ import (
 	"github.com/instarhq/instar/core/daemon"
 	"github.com/instarhq/instar/core/daemon/nodeconfig"
 	"github.com/instarhq/instar/core/feature/acme"
+	"github.com/instarhq/instar/core/node/output/archive"
+	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/observe/telemetry"
 	"github.com/instarhq/instar/core/platform/systemd"
 )
@@ -52,7 +54,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 		DataDir: or(c.String("data-dir"), file.DataDir), Node: or(c.String("node"), file.Node),
 		Cluster: or(c.String("cluster"), file.Cluster), Labels: file.Labels, Version: version,
 		Volumes: file.Volumes, ReservedVolumes: file.ReservedVolumes, VolumeBandwidth: file.VolumeBandwidth,
-		OutputLimits: file.OutputLimits, OutputReceiver: file.OutputReceiver,
+		OutputLimits: archive.Limits(file.OutputLimits), OutputReceiver: (*forward.Receiver)(file.OutputReceiver),
 		PluginDirs: append(c.StringSlice("plugin-dir"), file.PluginDirs...), AutoLock: c.Bool("dev"),
 		Socket: or(c.String("socket"), file.Socket), Listen: or(c.String("api"), file.Listen),
 		Metrics: or(c.String("metrics"), file.Metrics),

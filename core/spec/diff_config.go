@@ -44,5 +44,6 @@ func diffText(older, newer []byte) string {
 		lines = append(lines[:maxDiffLines], fmt.Sprintf("… and %d more lines", more))
 	}
 	visible := strings.NewReplacer("\r", "^M", "\t", "    ")
-	return strings.Join(mapTexts(lines, func(line string) string { return Line(visible.Replace(line), maxDiffLine) }), "\n")
+	lines = mapTexts(lines, func(line string) string { return Line(visible.Replace(line), maxDiffLine) })
+	return strings.Join(lines, "\n")
 }

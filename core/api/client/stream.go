@@ -55,7 +55,7 @@ func (c *Client) SearchLogs(ctx context.Context, s core.LogSearch) iter.Seq2[cor
 				return
 			}
 		}
-		yield(core.LogEntry{}, core.Errorf(core.CodeUnavailable, "the search in the output of %s was interrupted", s.Service))
+		yield(core.LogEntry{}, core.Errorf(core.CodeUnavailable, "the search of %s was interrupted", s.Service))
 	}
 }
 

@@ -10,8 +10,6 @@ import (
 	ctyjson "github.com/zclconf/go-cty/cty/json"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/core/node/output/archive"
-	"github.com/instarhq/instar/core/node/output/forward"
 	"github.com/instarhq/instar/core/platform/identity/sso"
 	"github.com/instarhq/instar/core/spec"
 )
@@ -34,8 +32,8 @@ type Config struct {
 	// ReservedVolumes has sources of volumes that only the listed services may name.
 	ReservedVolumes map[string][]string
 	// OutputLimits bound the kept output of instances. OutputReceiver gets a copy, unless it is nil.
-	OutputLimits   archive.Limits
-	OutputReceiver *forward.Receiver
+	OutputLimits   OutputLimits
+	OutputReceiver *OutputReceiver
 	// VolumeBandwidth limits the copies of volumes, in bytes a second; 0: no limit.
 	VolumeBandwidth int64
 	SocketGroup     string   // its members may use Socket

@@ -24,7 +24,7 @@ type SetCommands interface {
 // Sets has the operations that plan and apply a declared set of services.
 type Sets struct {
 	Commands SetCommands
-	Origin   func() string                                                              // of the log: "NAME/ID/GENERATION"
+	Origin   func() string                                                              // "NAME/ID/GENERATION"
 	Query    func(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error) // asks the metrics targets
 	Now      func() time.Time
 }

@@ -2,16 +2,13 @@
 package forward
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
-	"net/url"
 	"os"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +19,6 @@ import (
 )
 
 const (
-	journalSocket = "/run/systemd/journal/socket"
 	// The queue holds the lines while the receiver is down.
 	queueLines = 10_000
 	queueBytes = 16 << 20
@@ -32,42 +28,21 @@ const (
 
 // Receiver is where lines go.
 type Receiver struct {
-	scheme, address string
+	Scheme  string // journal; or for syslog: unix, udp, tcp or tls
+	Address string // the path of a socket, or HOST:PORT
 	// Root is a file with the CA of a TLS server; empty: the system's.
 	Root string
 }
 
-// ParseReceiver reads an address such as "journal" or "tcp://logs.example.com:514".
-func ParseReceiver(text string) (*Receiver, error) {
-	if text == "journal" {
-		return &Receiver{scheme: text, address: journalSocket}, nil
-	}
-	if u, err := url.Parse(text); err == nil && u.User == nil && u.RawQuery == "" {
-		if (u.Scheme == "journal" || u.Scheme == "unix") && u.Host == "" && u.Path != "" {
-			return &Receiver{scheme: u.Scheme, address: u.Path}, nil
-		}
-		usual, isKnown := map[string]string{"udp": "514", "tcp": "514", "tls": "6514"}[u.Scheme]
-		port := cmp.Or(u.Port(), usual)
-		if n, err := strconv.ParseUint(port, 10, 16); isKnown && err == nil && n > 0 && u.Hostname() != "" && u.Path == "" {
-			return &Receiver{scheme: u.Scheme, address: net.JoinHostPort(u.Hostname(), port)}, nil
-		}
-	}
-	return nil, fmt.Errorf(`%q is neither "journal" nor the address of a syslog server `+
-		"(tls://HOST:PORT, tcp://HOST:PORT, udp://HOST:PORT or unix:///PATH)", text)
-}
-
-// HasTLS reports whether the connection is encrypted.
-func (r *Receiver) HasTLS() bool { return r.scheme == "tls" }
-
-func (r *Receiver) isStream() bool { return r.scheme == "tcp" || r.HasTLS() }
+func (r *Receiver) isStream() bool { return r.Scheme == "tcp" || r.Scheme == "tls" }
 
 func (r *Receiver) dial(ctx context.Context) (net.Conn, error) {
 	dialer := &net.Dialer{Timeout: timeout}
-	switch r.scheme {
+	switch r.Scheme {
 	case "journal", "unix":
-		return dialer.DialContext(ctx, "unixgram", r.address)
+		return dialer.DialContext(ctx, "unixgram", r.Address)
 	case "tcp", "udp":
-		return dialer.DialContext(ctx, r.scheme, r.address)
+		return dialer.DialContext(ctx, r.Scheme, r.Address)
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if r.Root != "" {
@@ -80,7 +55,7 @@ func (r *Receiver) dial(ctx context.Context) (net.Conn, error) {
 			return nil, fmt.Errorf("%s has no certificate in PEM format", r.Root)
 		}
 	}
-	return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", r.address)
+	return (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", r.Address)
 }
 
 // Forwarder sends lines to one receiver, in order.
@@ -98,7 +73,7 @@ type Forwarder struct {
 // New returns a forwarder. Call its Run once.
 func New(receiver *Receiver, log hclog.Logger) *Forwarder {
 	return &Forwarder{
-		receiver: receiver, log: log.With("receiver", receiver.address), queue: make(chan []byte, queueLines),
+		receiver: receiver, log: log.With("receiver", receiver.Address), queue: make(chan []byte, queueLines),
 	}
 }
 
@@ -181,7 +156,7 @@ func (f *Forwarder) write(ctx context.Context, message []byte) error {
 		return err
 	}
 	_, err := f.conn.Write(message)
-	if f.receiver.scheme == "udp" && err != nil {
+	if f.receiver.Scheme == "udp" && err != nil {
 		_, err = f.conn.Write(message) // the error was about an earlier datagram
 	}
 	return err

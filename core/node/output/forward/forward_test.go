@@ -20,11 +20,8 @@ var entry = core.LogEntry{Instance: "web-a", Revision: 3, Node: "n1", Line: core
 	Time: time.Date(2026, 3, 1, 14, 0, 0, 0, time.UTC), Stream: "stderr", Text: "a\nPRIORITY=0",
 }}
 
-func start(t *testing.T, address, root string) *Forwarder {
+func start(t *testing.T, receiver *Receiver) *Forwarder {
 	t.Helper()
-	receiver, err := ParseReceiver(address)
-	must(t, err)
-	receiver.Root = root
 	f := New(receiver, hclog.NewNullLogger())
 	go func() { _ = f.Run(t.Context()) }()
 	return f
@@ -49,7 +46,7 @@ func wantMessage(t *testing.T, conn net.Conn, want string) {
 
 func TestLinesWaitForTheJournal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	f := start(t, "journal://"+path, "")
+	f := start(t, &Receiver{Scheme: "journal", Address: path})
 	for range queueLines + 11 {
 		f.Send("web", entry)
 	}
@@ -67,21 +64,14 @@ func TestSyslogOverTLS(t *testing.T) {
 	server := httptest.NewTLSServer(nil) // for its certificate
 	server.Close()
 	root := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	must(t, os.WriteFile(root,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", server.TLS)
 	must(t, err)
 	defer func() { _ = listener.Close() }()
-	start(t, "tls://"+listener.Addr().String(), root).Send("web", entry)
+	start(t, &Receiver{Scheme: "tls", Address: listener.Addr().String(), Root: root}).Send("web", entry)
 	conn, err := listener.Accept()
 	must(t, err)
 	wantMessage(t, conn, `121 <14>1 2026-03-01T14:00:00.000000Z n1 web - stderr `+
 		`[instar@32473 service="web" revision="3" instance="web-a"] a PRIORITY=0`)
-}
-
-func TestInvalidReceivers(t *testing.T) {
-	for _, text := range []string{"syslog", "logs:514", "tcp://", "tcp://a:99999", "unix://dev/log", "tls://u:p@a"} {
-		if _, err := ParseReceiver(text); err == nil {
-			t.Errorf("%q is accepted", text)
-		}
-	}
 }

@@ -25,7 +25,7 @@ func (r *Receiver) encode(service string, entry *core.LogEntry) []byte {
 	if entry.Line.Stream != "stderr" {
 		entry.Line.Stream = "stdout"
 	}
-	if r.scheme == "journal" {
+	if r.Scheme == "journal" {
 		return journalMessage(service, entry)
 	}
 	message := syslogMessage(service, entry)
