@@ -33,6 +33,8 @@ type Declared struct {
 	NoPatch bool       `json:"no_patch,omitempty"`
 	// StartWithout names the data without which the service may start: see WithoutVolume. It is not stored.
 	StartWithout []string `json:"start_without,omitempty"`
+	// Upload replaces the source of the artifact. It is not stored.
+	Upload *Upload `json:"upload,omitempty"`
 }
 
 // Action is what a plan does with a service.
@@ -106,6 +108,8 @@ type ServicePlan struct {
 	Volumes []string `json:"volumes,omitempty"`
 	// Certificates say which certificates its routes must wait for.
 	Certificates []string `json:"certificates,omitempty"`
+	// Origin says where the artifact comes from, if the nodes do not read it from its declared source.
+	Origin string `json:"origin,omitempty"`
 }
 
 // Refused reports whether a policy refuses the plan.

@@ -62,6 +62,7 @@ func configure(c *cli.Context) (daemon.Config, error) {
 	}
 	config.SocketGroup = or(file.SocketGroup, os.Getenv(envSocketGroup))
 	config.StrictLoops = os.Getenv(envStrictLoops) != ""
+	config.MaxUploadBytes = file.UploadLimit()
 	config.Membership = membership(file)
 	config.Console = daemon.Console{SSO: file.SSO, Certificate: file.Certificate, Key: file.Key}
 	config.Maintain = maintenance(file)

@@ -55,6 +55,9 @@ type Config struct {
 	// may be nil.
 	AwaitsMembership func()
 
+	// MaxUploadBytes limits the uploads of clients; 0 refuses all.
+	MaxUploadBytes int64
+
 	// ACME is the certificate authority for routes. Without a Directory, there is none.
 	ACME acme.Authority
 

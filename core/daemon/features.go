@@ -35,6 +35,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 	}
 	now := d.clock.Now
 	engine := deploy.Config{State: d.state, DataDir: d.cfg.DataDir, Drivers: d.artifacts, Secrets: d.secrets, Now: now}
+	engine.Uploads = d.artifacts
 	if d.member != nil {
 		engine.CheckAddress = d.member.cluster.CheckAddress
 	}

@@ -7,16 +7,23 @@ import (
 	"github.com/instarhq/instar/core/daemon/features"
 	"github.com/instarhq/instar/core/deploy/planning"
 	"github.com/instarhq/instar/core/node/artifacts"
+	"github.com/instarhq/instar/core/node/uploads"
+	"github.com/instarhq/instar/core/platform/datadir"
 	"github.com/instarhq/instar/core/state"
 	"github.com/instarhq/instar/core/state/loop"
 )
 
 // startArtifacts starts the exchange of artifacts between drivers, snapshots and other nodes.
 func (d *Daemon) startArtifacts(context.Context) (err error) {
+	received, err := uploads.Open(d.dir.File(datadir.Uploads), d.cfg.MaxUploadBytes)
+	if err != nil {
+		return err
+	}
+	d.background("uploads", received.Run)
 	allowed := d.volumesConfig()
 	d.artifacts, err = artifacts.New(artifacts.Config{
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, State: d.state, Host: d.host, Mesh: d.mesh, Logger: d.log,
-		CheckVolumes: allowed.CheckDeclared,
+		CheckVolumes: allowed.CheckDeclared, Uploads: received,
 	})
 	if err != nil {
 		return err

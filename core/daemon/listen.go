@@ -95,6 +95,7 @@ func (d *Daemon) apiParts(leader func() string, logs *output.Source) features.AP
 		State: d.state, Store: d.store, Now: d.wall.Now, Steady: d.clock.Now,
 		Problems: d.problems,
 		Engine:   d.engine,
+		Uploads:  d.artifacts.Uploads,
 		Tasks:    &tasks.Commands{State: d.state, Engine: d.engine, Now: d.clock.Now},
 		Nodes:    &nodes.Commands{Engine: d.engine, Now: d.clock.Now},
 		Waiting:  d.waiting, Output: logs, SecretKeys: d.secrets, SSO: d.cfg.Console.provider,

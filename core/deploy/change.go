@@ -35,13 +35,17 @@ type Change struct {
 	warnings   map[string][]string // of the drivers about the artifacts, by service
 
 	addressWarnings map[string][]string // of the nodes, by address
+
+	origins        map[string]string                // of uploaded artifacts, by service
+	sentSignatures map[core.Digest][]core.Signature // that came with uploads
 }
 
 // The stages of a change, in their order. complete asks drivers and registries, so it runs before the transaction.
 // A plan passes them all. Something new that every change needs is a new step here, or a new entry in rules.
 var (
 	stageComplete = stage{
-		authorize, normalise, checkNewAddresses, checkUsers, pinArtifacts, askDrivers, findSignatures, sealValues,
+		authorize, normalise, checkNewAddresses, checkUsers, pinArtifacts, pinUploads, askDrivers, findSignatures,
+		sealValues,
 	}
 	stagePlan  = stage{planDeclaredSecrets, planServices, checkExpected, planEnvironments}
 	stageAdmit = stage{admitPlan}

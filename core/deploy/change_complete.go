@@ -47,13 +47,17 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 	for i := range a.Set.Services {
 		d := &a.Set.Services[i]
 		keepPatched(a.r, d)
-		if d.Spec.Artifact.Source == "" {
-			continue // the driver needs no artifact
+		if d.Spec.Artifact.Source == "" || d.Upload != nil {
+			continue // the driver needs no artifact, or pinUploads pins it
 		}
 		key := planning.ArtifactKey{Driver: d.Spec.Compute.Driver, Target: d.Spec.Compute.Target, Artifact: d.Spec.Artifact}
 		if _, is := known[key]; !is {
 			pinning, warned := sdk.WithWarnings(ctx)
 			pinned, err := a.engine.pinArtifact(pinning, d)
+			if earlier, ok := earlierUpload(a.r, d); ok && core.IsNotFound(err) {
+				d.Spec.Artifact = earlier
+				continue
+			}
 			if err != nil {
 				return err
 			}
@@ -68,20 +72,29 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 func (e *Engine) pinArtifact(ctx context.Context, d *core.Declared) (core.Artifact, error) {
 	source := d.Spec.Artifact.Source
 	pinned, err := e.drivers.Resolve(ctx, d.Spec.Compute, d.Spec.Artifact)
-	if cause, ok := core.AsError(err); ok {
-		wrapped := *cause
-		wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, cause.Error()), nil
-		return core.Artifact{}, &wrapped
-	}
 	if err != nil {
-		return core.Artifact{}, core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w",
-			d.Name, source, err)
+		return core.Artifact{}, pinError(d, err)
 	}
 	if pinned.Digest == "" {
 		return core.Artifact{}, core.Errorf(core.CodeInternal, "service %q: driver %s pinned artifact %q without a digest",
 			d.Name, d.Spec.Compute.Driver, source)
 	}
 	return pinned, nil
+}
+
+// pinError names the artifact that cannot be pinned. Its Object tells the client which source it may upload.
+func pinError(d *core.Declared, err error) error {
+	source := d.Spec.Artifact.Source
+	cause, ok := core.AsError(err)
+	if !ok {
+		return core.Errorf(core.CodeUnavailable, "service %q, artifact %q cannot be pinned: %w", d.Name, source, err)
+	}
+	wrapped := *cause
+	wrapped.Message, wrapped.Err = fmt.Sprintf("service %q, artifact %q: %s", d.Name, source, cause.Error()), nil
+	if wrapped.Object == "" {
+		wrapped.Object = core.ArtifactObject(d.Name)
+	}
+	return &wrapped
 }
 
 func askDrivers(ctx context.Context, a *attempt) error {
@@ -156,7 +169,7 @@ func askTargets(ctx context.Context, drivers Drivers, d *core.Declared, targets 
 }
 
 func findSignatures(ctx context.Context, a *attempt) error {
-	a.Signatures = a.engine.FindSignatures(ctx, &a.Set)
+	a.Signatures = a.engine.searchSignatures(ctx, &a.Set, a.sentSignatures)
 	return nil
 }
 

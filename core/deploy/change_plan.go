@@ -44,6 +44,7 @@ func planServices(_ context.Context, a *attempt) error {
 		if err != nil {
 			return err
 		}
+		sp.Origin = a.origins[d.Name]
 		if a.onlyPlan && !a.Derived {
 			limits := core.LimitsNotKept(&d.Spec, state.Nodes.All(a.r))
 			sp.Warnings = slices.Concat(sp.Warnings, a.warnings[d.Name], limits)

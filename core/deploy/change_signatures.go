@@ -29,6 +29,13 @@ type Signatures map[string]*core.Signatures
 // FindSignatures searches the signatures of a set's artifacts. It also does so without a policy that needs them, so
 // that a later policy can be evaluated for running services; then signatures in the store are enough.
 func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
+	return e.searchSignatures(ctx, set, nil)
+}
+
+// searchSignatures is FindSignatures with the signatures that came with uploads.
+func (e *Engine) searchSignatures(
+	ctx context.Context, set *core.Set, sent map[core.Digest][]core.Signature,
+) Signatures {
 	view := e.state.View()
 	if state.CheckLevel(view, "a signature", core.LevelApplications) != nil {
 		return nil
@@ -57,6 +64,10 @@ func (e *Engine) FindSignatures(ctx context.Context, set *core.Set) Signatures {
 			Source: spec.Artifact.Source, At: e.now().UTC().Round(0),
 		}
 		out[id] = now
+		if found, uploaded := sent[spec.Artifact.Digest]; uploaded {
+			now.Found = found
+			continue
+		}
 		group.Go(func() {
 			places <- struct{}{}
 			defer func() { <-places }()

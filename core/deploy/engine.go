@@ -35,6 +35,7 @@ type Config struct {
 	State   *state.State
 	DataDir string // routes must not use files in it
 	Drivers Drivers
+	Uploads Uploads // nil: uploads are refused
 	Secrets Sealer
 	Now     func() time.Time
 	// CheckAddress is needed only on members of a cluster.
@@ -46,6 +47,7 @@ type Engine struct {
 	state     *state.State
 	dataDir   string
 	drivers   Drivers
+	uploads   Uploads
 	sealer    Sealer
 	now       func() time.Time
 	schemas   spec.Schemas
@@ -59,6 +61,7 @@ type Engine struct {
 func New(config Config) *Engine {
 	return &Engine{
 		state: config.State, dataDir: config.DataDir, drivers: config.Drivers, sealer: config.Secrets, now: config.Now,
+		uploads: config.Uploads,
 		schemas: published{config.State}, rules: rules, checkAddress: config.CheckAddress,
 	}
 }

@@ -145,6 +145,8 @@ var outerRules = []Rule{
 			"core/platform/identity", "core/platform/identity/sso",
 			// driver new writes the .proto files, and driver verify runs the conformance suites.
 			"proto", "sdk/...",
+			// An uploaded folder has the same digest as on a node.
+			"plugins/compute/process/pack",
 		}),
 		Reason: "the client uses only the API, so that others can write their own",
 	},

@@ -59,6 +59,7 @@ type call struct {
 	method, path string
 	query        url.Values
 	body         any       // nil: none
+	data         []byte    // the body, instead of the JSON in body
 	file         io.Reader // the body, instead of the JSON in body; such a call is never repeated
 	write        *Write
 	reason       string // of a call that writes nothing
@@ -136,6 +137,9 @@ func (c *Client) once(ctx context.Context, req call, payload []byte) (*http.Resp
 		target += "?" + req.query.Encode()
 	}
 	var body io.Reader = bytes.NewReader(payload)
+	if req.data != nil {
+		body = bytes.NewReader(req.data)
+	}
 	if req.file != nil {
 		body = req.file
 	}

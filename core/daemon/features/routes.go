@@ -9,6 +9,7 @@ import (
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/decide/measure"
+	"github.com/instarhq/instar/core/node/uploads"
 	"github.com/instarhq/instar/core/observe/problems"
 	"github.com/instarhq/instar/core/server/accessapi"
 	"github.com/instarhq/instar/core/server/clusterapi"
@@ -35,6 +36,7 @@ type API struct {
 	Output     deployapi.Output
 	SecretKeys deployapi.SecretKeys
 	Measured   Measured
+	Uploads    *uploads.Store
 
 	Membership clusterapi.Membership      // nil: the node is standalone
 	SignClient accessapi.ClientSigner     // nil: the node is standalone
@@ -110,6 +112,7 @@ func (a *API) deployRoutes() []route.Route {
 		deployapi.Tasks{State: a.State, Commands: a.Tasks, Output: a.Output, Now: a.Now}.Routes(),
 		deployapi.Secrets{State: a.State, Commands: a.Engine, Keys: a.SecretKeys}.Routes(),
 		sessions.Routes(),
+		a.Uploads.Routes(),
 	)
 }
 

@@ -36,6 +36,7 @@ type Config struct {
 	OutputReceiver *OutputReceiver
 	// VolumeBandwidth limits the copies of volumes, in bytes a second; 0: no limit.
 	VolumeBandwidth int64
+	maxUploadBytes  *int64
 	SocketGroup     string   // its members may use Socket
 	ACME            ACME     // where certificates of routes come from
 	Targets         []Target // in the order of the file
@@ -137,4 +138,12 @@ func (e *Error) Error() string {
 // Print writes every problem with its line and a caret under the place.
 func (e *Error) Print(w io.Writer, color bool, width int) error {
 	return spec.Format(w, e.Diagnostics, e.files, color, width)
+}
+
+// UploadLimit returns max_upload_bytes, or its default.
+func (c *Config) UploadLimit() int64 {
+	if c.maxUploadBytes == nil {
+		return 10 << 30
+	}
+	return max(0, *c.maxUploadBytes)
 }

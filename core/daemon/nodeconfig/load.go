@@ -132,7 +132,7 @@ func (c *Config) decode(body hcl.Body) hcl.Diagnostics {
 	}
 	if r.API != nil {
 		c.Socket, c.Listen, c.Certificate, c.Key = r.API.Socket, r.API.Listen, r.API.Certificate, r.API.Key
-		c.SocketGroup = r.API.SocketGroup
+		c.SocketGroup, c.maxUploadBytes = r.API.SocketGroup, r.API.MaxUploadBytes
 	}
 	if r.Telemetry != nil {
 		c.Metrics = r.Telemetry.Listen

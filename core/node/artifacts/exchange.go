@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/node/uploads"
 	"github.com/instarhq/instar/core/platform/driverhost"
 	"github.com/instarhq/instar/core/platform/mesh"
 	"github.com/instarhq/instar/core/state"
@@ -30,6 +31,7 @@ type Config struct {
 	State   *state.State
 	Host    *driverhost.Host
 	Mesh    *mesh.Mesh // nil: no other nodes
+	Uploads *uploads.Store
 	Logger  hclog.Logger
 
 	// CheckVolumes refuses sources of volumes that this node does not allow for a service.

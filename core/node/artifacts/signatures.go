@@ -47,11 +47,15 @@ func (x *Exchange) Signatures(
 func (a asker) signatures(
 	ctx context.Context, dataDir string, driver sdk.Compute, artifact core.Artifact,
 ) ([]core.Signature, error) {
+	ctx, _ = sdk.WithSourceRule(ctx, sdk.SourceRule{Private: []string{dataDir}, Public: a.Public, Held: a.Held})
+	return findSignatures(ctx, driver, artifact)
+}
+
+func findSignatures(ctx context.Context, driver sdk.Compute, artifact core.Artifact) ([]core.Signature, error) {
 	finder, ok := driver.(sdk.EvidenceFinder)
 	if !ok {
 		return nil, sdk.Unsupported("the driver does not look for signatures")
 	}
-	ctx, _ = sdk.WithSourceRule(ctx, sdk.SourceRule{Private: []string{dataDir}, Public: a.Public, Held: a.Held})
 	var found []core.Signature
 	err := finder.FindEvidence(ctx, driverhost.Artifact(artifact), []sdk.EvidenceKind{sdk.EvidenceSignature},
 		func(e sdk.Evidence) error {

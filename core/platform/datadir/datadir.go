@@ -116,6 +116,9 @@ const Advisories = "advisories"
 // Certificates is the name that the certificates of routes are kept under, in memory: see agent.Certificates.
 const Certificates = "certificates"
 
+// Uploads is the directory of the pieces that clients have uploaded.
+const Uploads = "uploads"
+
 // ResticCache is the directory of restic's cache.
 const ResticCache = "restic"
 

@@ -22,7 +22,7 @@ const (
 // returned function after the last write.
 func WithRoom(ctx context.Context, dir string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if err := room(dir); err != nil {
+	if err := CheckRoom(dir); err != nil {
 		cancel(err)
 		return ctx, func() {}
 	}
@@ -34,7 +34,7 @@ func WithRoom(ctx context.Context, dir string) (context.Context, context.CancelF
 			case <-ctx.Done():
 				return
 			case <-tick.C:
-				if err := room(dir); err != nil {
+				if err := CheckRoom(dir); err != nil {
 					cancel(err)
 				}
 			}
@@ -43,7 +43,8 @@ func WithRoom(ctx context.Context, dir string) (context.Context, context.CancelF
 	return ctx, func() { cancel(nil) }
 }
 
-func room(dir string) error {
+// CheckRoom returns an error if the disk of a directory is nearly full.
+func CheckRoom(dir string) error {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return nil //nolint:nilerr // the writer gets the error

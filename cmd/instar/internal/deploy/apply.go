@@ -26,7 +26,7 @@ func (u commands) applyCommand() *cli.Command {
 			"Example:\n  instar apply shop.hcl -var version=2",
 		Flags: append(declaration.Flags(), append(follow.RolloutFlags(),
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y", "auto-approve"}, Usage: "do not ask"},
-			ui.ReasonFlag())...),
+			uploadFlag(), ui.ReasonFlag())...),
 		Action: connect.Action(u.apply),
 	}
 }
@@ -38,7 +38,7 @@ func (u commands) planCommand() *cli.Command {
 			"declaration has no count.\n" +
 			"-o markdown prints the plan, or its error, for a comment on a merge request.\n\nExample:\n" +
 			"  instar plan shop.hcl -var version=2",
-		Flags: append(declaration.Flags(), &cli.StringFlag{
+		Flags: append(declaration.Flags(), uploadFlag(), &cli.StringFlag{
 			Name: "reason", Usage: "the reason that apply will have: policies may require one",
 		}), Action: connect.Action(u.plan),
 	}
@@ -107,9 +107,7 @@ func (u commands) planned(c *cli.Context, api *client.Client) (core.Set, core.Pl
 	if err != nil {
 		return set, core.Plan{}, err
 	}
-	stop := u.ExplainDelay(&set)
-	plan, err := api.PlanFor(c.Context, c.String("reason"), set)
-	stop()
+	plan, err := u.planUploading(c, api, &set)
 	if !core.IsConflict(err) {
 		return set, plan, err
 	}

@@ -140,6 +140,9 @@ func (u *UI) PrintServicePlan(p *core.ServicePlan) {
 	if p.Count == 0 {
 		u.Say("    the count is 0, so no instance will run; to start one: instar service scale %s 1\n", p.Service)
 	}
+	if p.Origin != "" {
+		u.Say("    %s\n", table.Clean(p.Origin))
+	}
 	for _, line := range slices.Concat(p.Volumes, p.Certificates) {
 		u.Say("    %s\n", table.Clean(line))
 	}

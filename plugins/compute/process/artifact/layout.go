@@ -2,48 +2,14 @@ package artifact
 
 import (
 	"archive/tar"
-	"fmt"
 	"path"
 	"strings"
 
-	"github.com/instarhq/instar/sdk/kit/english"
+	"github.com/instarhq/instar/plugins/compute/process/pack"
 )
 
 // maxLinks is the largest number of symbolic links in a path, as in the kernel.
 const maxLinks = 40
-
-// copyLinked is the advice for a link to a file outside of the tree, such as a package of the same workspace.
-const copyLinked = "list such links in " + ignoreFile + ", or deploy a copy that has the files instead " +
-	"(rsync -a --copy-unsafe-links DIR/ COPY/)"
-
-// copyPython is the advice for a link to the interpreter of a Python environment.
-const copyPython = "create the environment again with `python3 -m venv --copies`, or leave it out with a line in " +
-	ignoreFile
-
-func remedyFor(link string) string {
-	if strings.HasPrefix(path.Base(link), "python") {
-		return copyPython
-	}
-	return copyLinked
-}
-
-// leadsOut reports whether a link certainly leads out of the tree. checkLinks also finds those that do so through other
-// links.
-func leadsOut(link *tar.Header) bool {
-	return path.IsAbs(link.Linkname) ||
-		strings.HasPrefix(link.Linkname+"/", strings.Repeat("../", strings.Count(link.Name, "/")+1))
-}
-
-// refuseLinks names the links of a directory that lead out of it, so that the user can handle all of them at once.
-func refuseLinks(links []*tar.Header) error {
-	var list []string
-	for _, link := range links {
-		list = append(list, fmt.Sprintf("%q links to %q", link.Name, link.Linkname))
-	}
-	list = english.Shorten(list, 10)
-	return refuse("links must be relative and stay in the tree, but %s; %s",
-		strings.Join(list, ", "), remedyFor(links[0].Name))
-}
 
 // node is one entry of an archive.
 type node struct {
@@ -107,7 +73,8 @@ func (l *layout) checkEntry(h *tar.Header) (node, error) {
 		return node{kind: tar.TypeReg, exec: h.Mode&0o111 != 0, size: h.Size}, nil
 	case tar.TypeSymlink:
 		if h.Linkname == "" || path.IsAbs(h.Linkname) {
-			return node{}, refuse("entry %q links to %q: links must be relative and stay in the tree; "+remedyFor(h.Name),
+			return node{}, refuse("entry %q links to %q: links must be relative and stay in the tree; "+
+				pack.RemedyFor(h.Name),
 				h.Name, h.Linkname)
 		}
 		return node{kind: tar.TypeSymlink, target: h.Linkname}, nil
@@ -166,7 +133,8 @@ func (l *layout) checkLinks() error {
 		}
 		budget := maxLinks
 		if _, ok := l.resolve(name, &budget); !ok {
-			return refuse("entry %q links to %q, which leads out of the tree or in a circle; "+copyLinked, name, n.target)
+			return refuse("entry %q links to %q, which leads out of the tree or in a circle; "+pack.CopyLinked,
+				name, n.target)
 		}
 	}
 	return nil

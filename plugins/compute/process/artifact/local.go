@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/instarhq/instar/plugins/compute/process/pack"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/nodefile"
 )
@@ -104,7 +105,7 @@ func (f file) stream(ctx context.Context, w io.Writer, progress Progress) error 
 		return sourceError(f.path, err)
 	}
 	if !info.Mode().IsRegular() {
-		return changing(f.path, errors.New("it is not a file any more"))
+		return pack.Changing(f.path, errors.New("it is not a file any more"))
 	}
 	return copyLimited(ctx, w, in, info.Size(), f.limits, progress)
 }

@@ -1,4 +1,4 @@
-package artifact
+package pack
 
 import (
 	"bytes"
@@ -29,8 +29,8 @@ type ignored struct {
 }
 
 // readIgnored reads the ignore file of a directory, if it has one.
-func readIgnored(root *os.Root, dir string) (ignored, error) {
-	path := filepath.Join(dir, ignoreFile)
+func (f Folder) readIgnored(root *os.Root) (ignored, error) {
+	path := filepath.Join(f.Path, ignoreFile)
 	file, err := root.OpenFile(ignoreFile, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe must not block the driver
 	if errors.Is(err, fs.ErrNotExist) {
 		return ignored{}, nil
@@ -41,14 +41,14 @@ func readIgnored(root *os.Root, dir string) (ignored, error) {
 	defer func() { _ = file.Close() }() // only read
 	info, err := file.Stat()
 	if err != nil {
-		return ignored{}, sourceError(path, err)
+		return ignored{}, f.Explain(path, err)
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxIgnoreFile {
 		return ignored{}, refuse("%s must be a file of at most %d bytes", path, maxIgnoreFile)
 	}
 	data, err := io.ReadAll(io.LimitReader(file, maxIgnoreFile))
 	if err != nil {
-		return ignored{}, sourceError(path, err)
+		return ignored{}, f.Explain(path, err)
 	}
 	if text, err := textfile.Decode(data); err == nil { // otherwise the patterns are bytes, like the names of files
 		data = textfile.Lines(text)
