@@ -178,7 +178,7 @@ func check(t *testing.T, text string, drivers schemas) {
 	path := filepath.Join(dir, "block.hcl")
 	first := body.Blocks[0]
 	configuration := len(body.Attributes) > 0 ||
-		slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso"}, first.Type) ||
+		slices.Contains([]string{"telemetry", "volumes", "maintenance", "acme", "api", "sso", "output"}, first.Type) ||
 		len(first.Labels) == 2 && first.Type != "source"
 	ofPolicies := first.Type == "policy" || first.Type == "test"
 	if !configuration && !ofPolicies && first.Type != "source" {

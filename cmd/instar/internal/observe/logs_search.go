@@ -14,8 +14,14 @@ import (
 
 // isSearch reports whether the flags of `instar logs` ask for the output that the nodes keep.
 func isSearch(c *cli.Context) bool {
-	return !c.Bool("f") && !c.Bool("ended") &&
-		(c.Bool("all") || slices.ContainsFunc([]string{"since", "until", "grep", "revision"}, c.IsSet))
+	switch {
+	case c.Bool("f") || c.Bool("ended"):
+		return false
+	case c.Bool("all") || slices.ContainsFunc([]string{"until", "grep", "revision"}, c.IsSet):
+		return true
+	}
+	// Scripts rely on -since with -tail giving the last lines of each current instance.
+	return c.IsSet("since") && c.Int("tail") == 0
 }
 
 // logFilter reads the flags that select lines.

@@ -46,6 +46,15 @@ func (d *driver) write(texts ...string) {
 	d.changed = make(chan struct{})
 }
 
+// takeCounts returns the current followers, and the calls and lines since it was last called.
+func (d *driver) takeCounts() (followers, calls, sent int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	followers, calls, sent = d.followers, d.calls, d.sent
+	d.calls, d.sent = 0, 0
+	return followers, calls, sent
+}
+
 func (d *driver) logs(ctx context.Context, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -175,14 +184,14 @@ func TestOnlyInstancesThatWriteAreFollowed(t *testing.T) {
 			d.write(make([]string, 100)...)
 			pass(10 * time.Second)
 		}
-		if d.followers != 1 {
-			t.Errorf("an active instance has %d followers", d.followers)
+		if followers, _, _ := d.takeCounts(); followers != 1 {
+			t.Errorf("an active instance has %d followers", followers)
 		}
 		pass(time.Hour)
-		d.calls, d.sent = 0, 0
+		d.takeCounts()
 		pass(time.Hour)
-		if d.followers != 0 || d.calls > 6 || d.sent > d.calls*shortTail {
-			t.Errorf("a quiet hour has cost %d followers, %d calls and %d lines", d.followers, d.calls, d.sent)
+		if followers, calls, sent := d.takeCounts(); followers != 0 || calls > 6 || sent > calls*shortTail {
+			t.Errorf("a quiet hour has cost %d followers, %d calls and %d lines", followers, calls, sent)
 		}
 		d.write(make([]string, 3*shortTail)...)
 		if got := len(found(t.Context(), a, core.LogSearch{Service: "web"})); got != len(d.lines) {
