@@ -90,6 +90,7 @@ func (c *Config) complete() error {
 const (
 	heartbeat       = 500 * time.Millisecond
 	maxAppend       = 64
+	cachedEntries   = 8 // a leader reads its newest entry for each request to each member
 	snapshotEvery   = 10 * time.Second
 	snapshotEntries = 1024   // entries after which Raft's log is truncated
 	trailingEntries = 20_000 // entries that are kept for slow followers

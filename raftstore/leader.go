@@ -147,12 +147,9 @@ func (s *Store) Lead(ctx context.Context, fn func(ctx context.Context) error) er
 	}
 }
 
-// leadAlone makes a single voter the leader immediately. When the timeout becomes shorter, Raft checks its election
-// timer again, and detects that there was never a leader.
+// leadAlone makes a single voter the leader immediately. Raft detects that there was never a leader.
 func (s *Store) leadAlone(ctx context.Context) error {
-	sooner := s.raft.ReloadableConfig()
-	sooner.HeartbeatTimeout -= time.Millisecond
-	if err := s.raft.ReloadConfig(sooner); err != nil {
+	if err := s.checkElectionTimer(); err != nil {
 		return fmt.Errorf("start an election: %w", err)
 	}
 	return s.awaitLeadership(ctx)

@@ -182,8 +182,12 @@ func (s *Store) start() (err error) {
 	if s.raftStopped {
 		return core.Errorf(core.CodeUnavailable, "the store stopped while it was opened: %w", <-s.failed)
 	}
+	cached, err := raft.NewLogCache(cachedEntries, s.log)
+	if err != nil {
+		return err
+	}
 	err = s.makeRaft(func() (err error) {
-		s.raft, err = raft.NewRaft(s.config.raft(notify), s.adapter, s.log, s.log, s.adapter,
+		s.raft, err = raft.NewRaft(s.config.raft(notify), s.adapter, cached, s.log, s.adapter,
 			quiet(s.transport, s.stopping.Done()))
 		return err
 	})
@@ -195,6 +199,7 @@ func (s *Store) start() (err error) {
 	if s.config.Forward != nil {
 		s.work.Go(s.watch)
 		s.work.Go(s.watchElections)
+		s.work.Go(s.watchVacancy)
 	}
 	return nil
 }

@@ -211,7 +211,7 @@ func (t quietTransport) AppendEntriesPipeline(
 	if err != nil {
 		return nil, err
 	}
-	return newDrainedPipeline(p), nil
+	return &restingPipeline{AppendPipeline: newDrainedPipeline(p)}, nil
 }
 
 // SetHeartbeatHandler implements raft.Transport. It ignores the handler: see above.
