@@ -135,16 +135,7 @@ func (d *Daemon) trustBundled() error {
 	if err != nil {
 		return fmt.Errorf("look for bundled drivers: %w", err)
 	}
-	lock := lockfile.Open(d.dir.File(lockfile.Name))
-	for _, binary := range binaries {
-		if d.shadowed(filepath.Base(binary)) {
-			continue
-		}
-		if _, err := lock.Lock(binary); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.host.Trust(slices.DeleteFunc(binaries, func(binary string) bool { return d.shadowed(filepath.Base(binary)) }))
 }
 
 // shadowed reports whether an earlier plugin directory has a binary with the same name.
