@@ -21,7 +21,7 @@ const (
 
 // The defaults of VolumeSpec.CopyEvery and VolumeSpec.MaxLoss.
 const (
-	DefaultCopyEvery = 5 * time.Second
+	DefaultCopyEvery = 8 * time.Second
 	DefaultMaxLoss   = time.Minute
 )
 
