@@ -180,6 +180,8 @@ type Exit struct {
 type LogOptions struct {
 	Follow bool
 	Tail   int // only the last n existing lines; 0: all
+	// WholeLines leaves out a last line that the instance is still writing. A driver that cannot tell ignores it.
+	WholeLines bool
 }
 
 // LogLine is one line of output, without its newline.

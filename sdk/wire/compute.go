@@ -93,7 +93,9 @@ func (c *computeClient) Watch(ctx context.Context, event func(sdk.Instance) erro
 // Logs implements sdk.Compute.
 func (c *computeClient) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
 	return drain(ctx, func(ctx context.Context) (grpc.ServerStreamingClient[driverv1.LogsResponse], error) {
-		return c.compute.Logs(ctx, &driverv1.LogsRequest{Id: id, Follow: opts.Follow, Tail: int32(opts.Tail)})
+		return c.compute.Logs(ctx, &driverv1.LogsRequest{
+			Id: id, Follow: opts.Follow, Tail: int32(opts.Tail), WholeLines: opts.WholeLines,
+		})
 	}, func(m *driverv1.LogsResponse) error { return line(lineFromWire(m)) })
 }
 
@@ -175,7 +177,7 @@ func (s *computeServer) Watch(
 func (s *computeServer) Logs(
 	req *driverv1.LogsRequest, stream grpc.ServerStreamingServer[driverv1.LogsResponse],
 ) error {
-	opts := sdk.LogOptions{Follow: req.GetFollow(), Tail: int(req.GetTail())}
+	opts := sdk.LogOptions{Follow: req.GetFollow(), Tail: int(req.GetTail()), WholeLines: req.GetWholeLines()}
 	err := s.impl.Logs(stream.Context(), req.GetId(), opts, func(l sdk.LogLine) error {
 		return stream.Send(lineToWire(l))
 	})

@@ -1766,7 +1766,9 @@ type LogsRequest struct {
 	// Continue with new lines.
 	Follow bool `protobuf:"varint,2,opt,name=follow,proto3" json:"follow,omitempty"`
 	// Only the last n existing lines; 0: all.
-	Tail          int32 `protobuf:"varint,3,opt,name=tail,proto3" json:"tail,omitempty"`
+	Tail int32 `protobuf:"varint,3,opt,name=tail,proto3" json:"tail,omitempty"`
+	// Leave out a last line that the instance is still writing. A driver that cannot tell ignores this.
+	WholeLines    bool `protobuf:"varint,4,opt,name=whole_lines,json=wholeLines,proto3" json:"whole_lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1820,6 +1822,13 @@ func (x *LogsRequest) GetTail() int32 {
 		return x.Tail
 	}
 	return 0
+}
+
+func (x *LogsRequest) GetWholeLines() bool {
+	if x != nil {
+		return x.WholeLines
+	}
+	return false
 }
 
 // LogsResponse is one line of output, without its newline.
@@ -2901,11 +2910,13 @@ const file_instar_driver_v1_compute_proto_rawDesc = "" +
 	"\tinstances\x18\x01 \x03(\v2\x1a.instar.driver.v1.InstanceR\tinstances\"\x0e\n" +
 	"\fWatchRequest\"G\n" +
 	"\rWatchResponse\x126\n" +
-	"\binstance\x18\x01 \x01(\v2\x1a.instar.driver.v1.InstanceR\binstance\"I\n" +
+	"\binstance\x18\x01 \x01(\v2\x1a.instar.driver.v1.InstanceR\binstance\"j\n" +
 	"\vLogsRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06follow\x18\x02 \x01(\bR\x06follow\x12\x12\n" +
-	"\x04tail\x18\x03 \x01(\x05R\x04tail\"j\n" +
+	"\x04tail\x18\x03 \x01(\x05R\x04tail\x12\x1f\n" +
+	"\vwhole_lines\x18\x04 \x01(\bR\n" +
+	"wholeLines\"j\n" +
 	"\fLogsResponse\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x12\n" +

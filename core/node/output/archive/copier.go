@@ -108,7 +108,8 @@ func (c *copier) copy(ctx context.Context, follow bool, attached func()) (err er
 		tails = []int{0}
 	}
 	for _, tail := range tails {
-		err = c.read(ctx, sdk.LogOptions{Follow: follow, Tail: tail}, &from, attached)
+		// The beginning of a line may end in the middle of a secret, which the hider would not recognize.
+		err = c.read(ctx, sdk.LogOptions{Follow: follow, Tail: tail, WholeLines: true}, &from, attached)
 		if !errors.Is(err, errGap) {
 			break
 		}

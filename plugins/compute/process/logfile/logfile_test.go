@@ -157,6 +157,14 @@ func TestOddLines(t *testing.T) {
 	}
 }
 
+func TestWholeLines(t *testing.T) {
+	l := newLog(t, t.TempDir(), 8<<20)
+	fmt.Fprint(l.out, "first\npassword: hun")
+	if lines := texts(l.read(sdk.LogOptions{WholeLines: true})); !slices.Equal(lines, []string{"first"}) {
+		t.Errorf("lines are %q", lines)
+	}
+}
+
 // A fast writer is never blocked and loses no lines within the limit. The used space stays below its maximum.
 func TestFastWriter(t *testing.T) {
 	const most, total = 1 << 20, 30 << 20

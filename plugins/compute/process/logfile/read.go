@@ -12,7 +12,7 @@ var ErrGone = errors.New("no such log")
 
 // Read calls line for the lines of an instance's log, oldest first, with both streams merged by time. With Follow it
 // continues until ctx ends, or returns nil when the log is removed. running reports whether the instance still runs;
-// then a last line without newline is not returned yet.
+// then Follow and WholeLines hold back a last line without newline.
 func (k *Logs) Read(ctx context.Context, id string, opts sdk.LogOptions, running func() bool,
 	line func(sdk.LogLine) error,
 ) error {
@@ -39,7 +39,8 @@ func (k *Logs) Read(ctx context.Context, id string, opts sdk.LogOptions, running
 		k.catchUp()
 		r.out.refresh()
 		r.err.refresh()
-		r.out.flush, r.err.flush = ended || !opts.Follow, ended || !opts.Follow
+		flush := ended || !opts.Follow && !opts.WholeLines
+		r.out.flush, r.err.flush = flush, flush
 		if err := r.drain(ctx, emit); err != nil {
 			return err
 		}
