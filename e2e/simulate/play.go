@@ -190,6 +190,8 @@ func (p *player) finish(s Step, r result, isAlone bool) (*claim, error) {
 	switch {
 	case strings.Contains(r.stderr, "\ngoroutine "):
 		return c, violated("panic", "%s", r.stderr)
+	case s.has("secret") && strings.Contains(r.stderr, "needs a confirmation"):
+		return c, nil // a deployer has chosen services that would get the value, and the operator declines
 	case r.exit == exitUsage && !strings.Contains(cause, "has no rollout"):
 		return c, fmt.Errorf("the operator has mistyped %q: %s", s, r.stderr)
 	case r.exit != 0:

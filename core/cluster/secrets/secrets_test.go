@@ -250,3 +250,29 @@ func TestCertificatesAreForNodesThatServeTheHost(t *testing.T) {
 		}
 	}
 }
+
+// A rotation between the check of a restore and its end must leave the keys of the snapshot.
+func TestHeldKeysOutlastARotation(t *testing.T) {
+	k, now := secretService(t, newState(t)), time.Now()
+	k.cfg.Now = func() time.Time { return now }
+	old := value(t, k, "hunter2")
+	release := k.Hold()
+	rotated := old
+	rotated.Turn++
+	if err := k.Seal(t.Context(), &rotated, []byte("hunter2")); err != nil {
+		t.Fatal(err)
+	}
+	put(t, k.cfg.State, func(tx *state.Tx) { state.SecretValues.Put(tx, "db/1", rotated) })
+	check := func(after time.Duration, isGone bool) {
+		t.Helper()
+		now = now.Add(after)
+		complete, err := k.sync(t.Context(), k.cfg.State.View())
+		if err != nil || complete != isGone || k.Lost(&old) != isGone {
+			t.Errorf("after %s: complete %v, lost %v, want %v; %v", after, complete, k.Lost(&old), isGone, err)
+		}
+	}
+	check(time.Hour, false)
+	release()
+	check(time.Second, false)
+	check(holdLingers, true)
+}

@@ -46,9 +46,10 @@ type Config struct {
 
 // Service stores the keys of a voter. On other nodes it requests values from the voters.
 type Service struct {
-	cfg  Config
-	log  hclog.Logger
-	ring *Ring
+	cfg   Config
+	log   hclog.Logger
+	ring  *Ring
+	holds holds
 }
 
 // New returns the Service of a node. From then on it also answers other members. Call its Run once.
@@ -252,36 +253,42 @@ func (k *Service) sync(ctx context.Context, view *state.View) (complete bool, er
 	if !k.keeps() {
 		return true, nil
 	}
-	if err := k.destroy(view); err != nil {
+	isPostponed, err := k.destroy(view)
+	if err != nil {
 		return false, err
 	}
 	ids := needed(view)
 	if len(k.lacks(ids)) == 0 {
-		return true, nil
+		return !isPostponed, nil
 	}
 	if err := k.fetch(ctx, ids); err != nil {
 		return false, err
 	}
-	return len(k.lacks(ids)) == 0, nil
+	return len(k.lacks(ids)) == 0 && !isPostponed, nil
 }
 
-// destroy destroys the keys of destroyed values, and replaced keys.
-func (k *Service) destroy(r state.Reader) error {
+// destroy destroys the keys of destroyed values, and replaced keys, unless there is a hold.
+func (k *Service) destroy(r state.Reader) (isPostponed bool, err error) {
 	keys := k.ring.All()
 	if len(keys) == 0 {
-		return nil
+		return false, nil
 	}
 	values := map[string]core.SecretValue{}
 	for _, v := range state.SecretValues.All(r) {
 		values[v.ID] = v
 	}
-	return k.ring.Destroy(func(key Key) bool {
+	err = k.ring.Destroy(func(key Key) bool {
+		if k.holds.isActive(k.cfg.Now()) { // asked with the ring's lock, so a key that a holder has seen stays
+			isPostponed = true
+			return false
+		}
 		v, known := values[key.Value]
 		if !known {
 			return k.cfg.Now().Sub(key.Since) > strayFor
 		}
 		return !v.Destroyed.IsZero() || key.Turn < v.Turn
 	})
+	return isPostponed, err
 }
 
 // Lost reports whether this node does not have the key of a value. If that lasts, no voter has it.

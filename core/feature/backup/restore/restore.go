@@ -158,6 +158,9 @@ func (n *Node) replace(
 	if err != nil {
 		return core.Receipt{}, err
 	}
+	if n.Keys != nil {
+		defer n.Keys.Hold()()
+	}
 	isEmpty := func() bool { return n.Store.Seq() == 0 || n.replacesUnused && n.checkUnused(ctx) == nil }
 	return n.Store.RestoreOver(ctx, content, meta, isEmpty, func(snapshot Lister) ([]core.Op, error) {
 		if n.Keys != nil {

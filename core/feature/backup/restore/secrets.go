@@ -13,6 +13,8 @@ import (
 type Keys interface {
 	// WithoutKeys returns the values that cannot be decrypted.
 	WithoutKeys(ctx context.Context, values []core.SecretValue) []core.SecretValue
+	// Hold prevents the destruction of keys.
+	Hold() (release func())
 }
 
 // checkSecrets refuses a snapshot whose secrets the cluster cannot decrypt, because their keys were rotated or
