@@ -31,3 +31,19 @@ func BuildImage(ctx context.Context, repository, suite string) (Image, error) {
 }
 
 func (i Image) file(name string) string { return filepath.Join(string(i), name) }
+
+// copyRoot returns a copy of the root disk. The kernel's own copy-on-write files do not survive a power cut. The copy
+// is in the cache, because temporary files may be in memory. It has no name, so it ends with this process.
+func (i Image) copyRoot(ctx context.Context) (*os.File, error) {
+	disk, err := os.CreateTemp(string(i), "root-")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(disk.Name()); err != nil {
+		return nil, err
+	}
+	return disk, run(ctx, "cp", "--sparse=always", i.file("root.img"), pathOf(disk))
+}
+
+// pathOf returns the path by which other processes open a file that has no name.
+func pathOf(file *os.File) string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), file.Fd()) }

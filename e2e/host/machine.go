@@ -25,6 +25,7 @@ type Machine struct {
 	number int
 	image  Image
 	dir    string
+	root   *os.File      // the root disk
 	off    chan struct{} // is closed while the kernel does not run
 }
 
@@ -42,6 +43,11 @@ func New(ctx context.Context, l *lab.Lab, number int, image Image, dir string) (
 	if err := run(ctx, l.Wrap(number, []string{"sh", "-c", bridge})...); err != nil {
 		return nil, err
 	}
+	root, err := image.copyRoot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m.root = root
 	return m, run(ctx, "mkfs.ext4", "-q", m.file("data.img"), "1G")
 }
 
@@ -88,11 +94,11 @@ func (m *Machine) Boot(ctx context.Context, withData bool) error {
 	return m.connect(ctx)
 }
 
-// kernel returns the command line of the kernel. Writes to the root disk go to a copy-on-write file.
+// kernel returns the command line of the kernel.
 func (m *Machine) kernel(withData bool) []string {
 	args := []string{
 		m.image.file("linux.uml"), "mem=2048M", "umid=uml", "uml_dir=" + m.dir,
-		"ubda=" + m.file("root.cow") + "," + m.image.file("root.img"), "root=/dev/ubda", "rw",
+		"ubda=" + pathOf(m.root), "root=/dev/ubda", "rw",
 		fmt.Sprintf("vec0:transport=tap,ifname=tap0,mac=02:00:00:00:00:%02x", m.number),
 		"con=null", "con0=null,fd:1", "ssl=null", "loglevel=3", "systemd.show_status=yes", "systemd.log_color=no",
 		"systemd.hostname=" + m.Name(), "ip=" + m.Address() + ":::255.255.255.0::vec0:none",
