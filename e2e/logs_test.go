@@ -18,7 +18,8 @@ func TestOutputIsSearchedOnAllNodes(t *testing.T) {
 	file := filepath.Join(tr.dir, "w.hcl")
 	words := func(flags ...string) (all string) {
 		for line := range strings.Lines(tr.must(t, 1, append([]string{"logs", "w"}, flags...)...)) {
-			all += line[strings.Index(line, " "):]
+			_, text, _ := strings.Cut(line, " ")
+			all += " " + text
 		}
 		return strings.Join(strings.Fields(all), " ")
 	}

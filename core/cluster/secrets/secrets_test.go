@@ -255,11 +255,11 @@ func TestCertificatesAreForNodesThatServeTheHost(t *testing.T) {
 func TestHeldKeysOutlastARotation(t *testing.T) {
 	k, now := secretService(t, newState(t)), time.Now()
 	k.cfg.Now = func() time.Time { return now }
-	old := value(t, k, "hunter2")
+	old := value(t, k, "held")
 	release := k.Hold()
 	rotated := old
 	rotated.Turn++
-	if err := k.Seal(t.Context(), &rotated, []byte("hunter2")); err != nil {
+	if err := k.Seal(t.Context(), &rotated, []byte("held")); err != nil {
 		t.Fatal(err)
 	}
 	put(t, k.cfg.State, func(tx *state.Tx) { state.SecretValues.Put(tx, "db/1", rotated) })

@@ -26,7 +26,9 @@ func (i *instar) deploy(ctx context.Context, version string, count int) error {
 		"-var", "program="+i.site.shop(version), "-var", fmt.Sprint("count=", count))
 }
 
-func (i *instar) rollBack(ctx context.Context) error { return i.command(ctx, "rollback", "shop", "-yes") }
+func (i *instar) rollBack(ctx context.Context) error {
+	return i.command(ctx, "rollback", "shop", "-yes")
+}
 
 func (i *instar) command(ctx context.Context, args ...string) error {
 	out, err := i.cluster.Nodes[0].CLI(ctx, args...)

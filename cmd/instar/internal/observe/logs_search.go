@@ -103,8 +103,8 @@ func (r *logReader) resolve(name string) (service, instance string) {
 }
 
 func (r *logReader) hasKept(service, instance string) bool {
-	for entry := range r.api.SearchLogs(r.c.Context, core.LogSearch{Service: service, Instance: instance, Tail: 1}) {
-		if entry.Instance != "" {
+	for entry, err := range r.api.SearchLogs(r.c.Context, core.LogSearch{Service: service, Instance: instance, Tail: 1}) {
+		if err == nil && entry.Instance != "" {
 			return true
 		}
 	}
