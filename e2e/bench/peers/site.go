@@ -65,16 +65,17 @@ func (s *site) overhead(ctx context.Context) (process.Total, error) {
 }
 
 // awaitServing returns when count instances of a version have answered, with no failure or other version in between.
+// That needs two turns of a round robin, because old instances may follow all new ones.
 func (s *site) awaitServing(ctx context.Context, version string, count int) error {
 	customer := &http.Client{Timeout: time.Second, Transport: &http.Transport{}}
 	defer customer.CloseIdleConnections()
-	for seen := map[string]bool{}; len(seen) < count; {
+	for seen, streak := map[string]bool{}, 0; len(seen) < count || streak < 2*count; streak++ {
 		pause := time.Millisecond
 		if answer := s.ask(ctx, customer); answer.Get("Shop-Version") == version {
 			seen[answer.Get("Shop-Instance")] = true
 		} else {
 			clear(seen)
-			pause = 20 * time.Millisecond
+			streak, pause = -1, 20*time.Millisecond
 		}
 		if err := retry.Pause(ctx, pause); err != nil {
 			return fmt.Errorf("%d of %d instances of version %s answer: %w", len(seen), count, version, err)

@@ -273,19 +273,17 @@ func (i *inlet) sendUpdates(conn *wire, isQuick bool) {
 	if isQuick {
 		tick.Reset(quickEvery)
 	}
-	var sent []string // nil before the first update
-	for {
-		u := update{Quick: isQuick}
-		open, changed := i.openEndpoints()
-		if sent == nil || !slices.Equal(sent, open) {
-			u.Open, sent = &open, open
-		}
+	open, changed := i.openEndpoints()
+	for u := (update{Open: &open, Quick: isQuick}); ; {
 		if errors.Join(conn.SetWriteDeadline(time.Now().Add(maxSilence)), conn.send(u)) != nil {
 			return
 		}
 		select {
 		case <-tick.C:
+			u.Open = nil
 		case <-changed:
+			open, changed = i.openEndpoints()
+			u.Open = &open
 		case <-i.active.Done(): // members connect to the new process
 			return
 		}
