@@ -37,3 +37,21 @@ type Figures struct {
 	InFlight *float64 `json:"in_flight,omitempty"` // requests, or connections
 	Latency  *float64 `json:"latency,omitempty"`   // seconds that 99 of 100 requests stay under
 }
+
+// LoadHistory is the load of a service during a period.
+type LoadHistory struct {
+	Service string      `json:"service"`
+	From    time.Time   `json:"from"`
+	To      time.Time   `json:"to"`
+	Points  []LoadPoint `json:"points"` // oldest first; a time without measurements has no point
+	// Step is the largest distance between two points. A larger one is a gap.
+	Step Duration `json:"step"`
+	// Missing are the nodes that did not answer, with the reason.
+	Missing map[string]string `json:"missing,omitempty"`
+}
+
+// LoadPoint is the load of all instances of a service together, at one time.
+type LoadPoint struct {
+	At time.Time `json:"at"`
+	Figures
+}

@@ -142,7 +142,7 @@ func (a *API) statusRoutes() []route.Route {
 			State: a.State, Views: a.views(), Problems: a.Problems, Copies: a.Features.Volumes.Copies,
 		}.Routes(),
 		statusapi.Drift{State: a.State, Problems: a.Problems, Now: a.Now}.Routes(),
-		statusapi.Load{State: a.State, Measure: a.Measured.Load, Now: a.Now}.Routes(),
+		statusapi.Load{State: a.State, Measure: a.Measured.Load, Query: a.Measured.Query, Now: a.Now}.Routes(),
 		statusapi.Metrics{Own: n.Metrics, Query: a.Measured.Query, Diagnostics: n.Diagnostics, Now: a.Now}.Routes(),
 		statusapi.Changes{Store: a.Store, Now: a.Now}.Routes(),
 	)

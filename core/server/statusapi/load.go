@@ -14,11 +14,12 @@ import (
 // maxAge is the maximum age of a measurement that is shown as current.
 const maxAge = 6 * measure.Step
 
-// Load has the operation that shows the current measurements of instances.
+// Load has the operations that show the measurements of instances.
 type Load struct {
 	State *state.State
 	// Measure returns the measurements of all nodes after from and up to to; services nil: all services.
 	Measure func(ctx context.Context, services []string, from, to time.Time) (measure.Load, error)
+	Query   func(ctx context.Context, q core.MetricsQuery) (core.MetricsAnswer, error) // asks the metrics targets
 	Now     func() time.Time
 }
 
@@ -34,6 +35,11 @@ func (h Load) Routes() []route.Route {
 			Summary: "Current CPU, memory and requests of instances",
 			Roles:   route.Everyone, Scope: route.EachItem,
 		}, h.show),
+		route.JSON(route.Operation{
+			ID: "show-load-history", Path: "GET /v1/services/{service}/load",
+			Summary: "CPU, memory and requests of a service over time",
+			Roles:   route.Everyone, Scope: route.PathService,
+		}, h.history),
 	}
 }
 

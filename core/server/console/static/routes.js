@@ -2,13 +2,17 @@
 
 import { card, empty, heading, link } from './ui/parts.js';
 import { auditView } from './views/audit.js';
+import { backupsView } from './views/backups.js';
+import { certificatesView } from './views/certificates.js';
 import { driverView } from './views/driver.js';
 import { driversView } from './views/drivers.js';
+import { environmentsView } from './views/environments.js';
 import { eventsView } from './views/events.js';
 import { instancesView } from './views/instances.js';
 import { logsView } from './views/logs.js';
 import { nodesView } from './views/nodes.js';
 import { overviewView } from './views/overview.js';
+import { patchesView } from './views/patches.js';
 import { policiesView } from './views/policies.js';
 import { recordView } from './views/record.js';
 import { reportsView } from './views/reports.js';
@@ -26,6 +30,8 @@ import { vulnerabilitiesView } from './views/vulnerabilities.js';
 const routes = new Map([
   ['', overviewView],
   ['services/*', serviceView],
+  ['services/*/*', serviceView],
+  ['environments', environmentsView],
   ['rollouts', rolloutsView],
   ['rollouts/*/*', rolloutView],
   ['scaling', scalingsView],
@@ -39,8 +45,11 @@ const routes = new Map([
   ['audit/*', recordView],
   ['policies', policiesView],
   ['vulnerabilities', vulnerabilitiesView],
+  ['patches', patchesView],
   ['reports', reportsView],
   ['nodes', nodesView],
+  ['certificates', certificatesView],
+  ['backups', backupsView],
   ['snapshots', snapshotsView],
   ['drivers', driversView],
   ['drivers/*/*', driverView],

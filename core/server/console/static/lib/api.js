@@ -118,6 +118,28 @@ export async function objects(kind, query) {
 /** Resolves to undefined if a request fails: for data without which a view is still useful. */
 export const optional = (promise) => promise.catch(() => undefined);
 
+/** Resolves to undefined if the object does not exist. */
+export const ifExists = (promise) =>
+  promise.catch((error) => (error.status === 404 ? undefined : Promise.reject(error)));
+
+/** Resolves to `{error}` if a request fails: for a part of a view that shows its own failure. */
+export const attempt = (promise) => promise.catch((error) => ({ error }));
+
+/**
+ * Returns a function that repeats a costly read only for another argument, or after maxAge milliseconds.
+ * @template Argument
+ * @param {(argument: Argument) => Promise<object>} read
+ * @returns {(argument: Argument, maxAge: number) => Promise<object>}
+ */
+export function cached(read) {
+  let last = { key: '', at: 0, answer: {} };
+  return async (argument, maxAge) => {
+    const key = JSON.stringify(argument);
+    if (key !== last.key || Date.now() - last.at > maxAge) last = { key, answer: await read(argument), at: Date.now() };
+    return last.answer;
+  };
+}
+
 /**
  * Changes the cluster. It repeats the request while there is no leader or no answer; the change still happens once.
  * @param {string} method
@@ -125,12 +147,12 @@ export const optional = (promise) => promise.catch(() => undefined);
  * @param {Options} options
  */
 export async function write(method, path, { requestID = randomText(), signal, ...options }) {
-  for (let attempt = 1; ; attempt++) {
+  for (let sent = 1; ; sent++) {
     signal?.throwIfAborted();
     try {
       return await (await request(method, path, { ...options, requestID, signal })).json();
     } catch (error) {
-      if (!isTemporary(error) || attempt === WRITE_ATTEMPTS) throw error;
+      if (!isTemporary(error) || sent === WRITE_ATTEMPTS) throw error;
     }
     await sleep(SECOND);
   }

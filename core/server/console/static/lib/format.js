@@ -36,6 +36,12 @@ export function duration(ms) {
 /** Shortens a duration of the API: "1h" for "1h0m0s". */
 export const period = (text) => text.replace(/(?<=[hm])(0m)?0s$/, '').replace(/(\.\d)\d+/, '$1');
 
+/** Returns the milliseconds of a duration in whole seconds, such as "1h30m0s". */
+export function parseDuration(text) {
+  const sizes = { h: HOUR, m: MINUTE, s: SECOND };
+  return [...text.matchAll(/(\d+)([hms])/g)].reduce((sum, [, n, unit]) => sum + n * sizes[unit], 0);
+}
+
 const UTC_KEY = 'instar.utc';
 let isUTC = Boolean(localStorage.getItem(UTC_KEY));
 

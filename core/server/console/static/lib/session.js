@@ -88,6 +88,9 @@ export async function restoreSession() {
 export const canOperate = () => ['admin', 'operator'].includes(session.user.role);
 export const canAudit = () => canOperate() || session.user.role === 'auditor';
 const matches = (pattern, service) => (pattern.endsWith('*') ? service.startsWith(pattern.slice(0, -1)) : pattern === service);
-export const canDeploy = (service) => canOperate() || (session.user.role === 'deployer' && session.user.services?.some((pattern) => matches(pattern, service)));
+const isOwn = (service) => session.user.services?.some((pattern) => matches(pattern, service));
+export const canDeploy = (service) => canOperate() || (session.user.role === 'deployer' && isOwn(service));
 export const canReadAll = () => !session.user.limit_reads;
+export const canRead = (service) => canReadAll() || isOwn(service);
+export const canCheckCluster = () => ['admin', 'auditor'].includes(session.user.role);
 export const canReadLogs = () => session.user.role !== 'viewer';

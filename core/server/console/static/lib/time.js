@@ -16,6 +16,9 @@ export function adjustClock(header) {
   skew = Math.abs(difference) > 5 * SECOND ? difference : 0;
 }
 
+/** Returns items sorted by the time in a field. */
+export const newestFirst = (items, field) => items.toSorted((a, b) => Date.parse(b[field]) - Date.parse(a[field]));
+
 /** Resolves after some milliseconds. */
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -11,12 +11,21 @@ const VIEWS = new Map([
   ['source', '#/sources'],
   ['snapshots', '#/snapshots'],
   ['quorum', '#/nodes'],
+  ['advisories', '#/vulnerabilities'],
+  ['backup', '#/backups'],
+  ['certificate', '#/certificates'],
+  ['environment', '#/environments'],
+  ['machine', '#/patches'],
 ]);
+
+/** The tab of its service for a problem, by the first word of its code. */
+const TABS = { task: 'tasks', secret: 'declaration', volume: 'data', copy: 'data', failover: 'data' };
 
 function concernOf(risk, services) {
   const [topic] = (risk.code ?? '').split('_');
   const view = topic === 'rollout' && services.find(({ service }) => service.name === risk.service)?.rollout;
-  if (!view) return { ...risk, href: VIEWS.get(topic) ?? (risk.service ? `#/services/${risk.service}` : risk.node && '#/nodes') };
+  const subject = risk.service ? `#/services/${risk.service}/${TABS[topic] ?? ''}` : risk.node && '#/nodes';
+  if (!view) return { ...risk, href: VIEWS.get(topic) ?? subject };
   const { rollout, progress } = view;
   const href = `#/rollouts/${rolloutID(rollout)}`;
   if (!needsPerson(rollout)) return { ...risk, href, cause: risk.cause && { ...risk.cause, message: failureSentence(rollout) } };

@@ -16,7 +16,8 @@ const TOAST_TIME = 6 * SECOND;
  * @property {string} effect What will happen.
  * @property {import('../lib/dom.js').Content} [details] A plan, or more fields.
  * @property {'primary' | 'danger'} [kind]
- * @property {(options: import('../lib/api.js').Options, values: object) => Promise<object>} send Gets the options for write().
+ * @property {(options: import('../lib/api.js').Options, values: object) => Promise<object>} [send]
+ * Gets the options for write(). Without it, the dialog only informs.
  */
 
 /** @type {{change: Change, task: Task, requestID: string, closed: AbortController} | undefined} */
@@ -28,8 +29,9 @@ export function confirmChange(change) {
   const requestID = randomText();
   const closed = new AbortController();
   const task = new Task(async (/** @type {Object<string, string>} */ values) => {
+    if (!change.send) return;
     const { note, receipt } = await change.send({ requestID, reason: values.reason, signal: closed.signal }, values);
-    outcome = { text: note ?? (receipt?.seq ? `Done, as record ${receipt.seq} of the audit log.` : 'Done.'), until: Date.now() + TOAST_TIME };
+    outcome = { text: note ?? (receipt?.seq ? `Done, as record ${receipt.seq} of the audit log.` : 'Accepted.'), until: Date.now() + TOAST_TIME };
     if (!closed.signal.aborted) closeDialog();
   });
   current = { change, task, requestID, closed };
@@ -37,6 +39,22 @@ export function confirmChange(change) {
 
 /** A button that opens the dialog. @param {Change} change */
 export const changeButton = (change) => button(change.label, () => confirmChange(change), change.kind);
+
+/**
+ * A button that reads the plan of a change, and shows it in the dialog. Without a plan, nothing can be confirmed.
+ * @param {string} label
+ * @param {() => Promise<Omit<Change, 'label'>>} plan
+ * @param {Change['kind']} [kind]
+ */
+export function plannedButton(label, plan, kind) {
+  return button(label, async () => {
+    confirmChange({ label, title: label, effect: 'Reading the plan…' });
+    const waiting = current;
+    const refusal = (error) => ({ title: label, effect: 'This is not possible now.', details: problem(error) });
+    const change = await plan().catch(refusal);
+    if (waiting) Object.assign(waiting.change, { kind }, change);
+  });
+}
 
 /** Closes the dialog, and stops repeating its request. */
 export function closeDialog() {
@@ -55,9 +73,10 @@ export function dialog() {
       h('h2', { id: 'dialog-title' }, change.title),
       h('p.muted', change.effect),
       change.details,
-      input('Reason, for the audit log', 'reason', { maxlength: 300 }),
+      change.send && input('Reason, for the audit log', 'reason', { maxlength: 300 }),
       problem(task.error),
-      h('div.row.end', button(task.isRunning ? 'Stop waiting' : 'Cancel', closeDialog), submit(change.label, task, change.kind))));
+      h('div.row.end', button(task.isRunning ? 'Stop waiting' : 'Cancel', closeDialog),
+        change.send && submit(change.label, task, change.kind))));
 }
 
 /** The outcome of the latest change, for some seconds. */

@@ -11,6 +11,17 @@ export const checkbox = (label, name, props) => h('label.checkbox', h('input', {
 /** A choice among labels by value. */
 export const select = (labels, props) => h('select', props, Object.entries(labels).map(([value, label]) => h('option', { value }, label)));
 
+const PERIODS = { '15m': 'Last 15 minutes', '1h': 'Last hour', '24h': 'Last day', '168h': 'Last week' };
+
+/** Returns the period that the page's periodSelect has. */
+export const periodOf = (page, fallback) => (Object.hasOwn(PERIODS, page.query.since) ? page.query.since : fallback);
+
+/** A choice of the period until now, which it keeps in the address of the page. */
+export function periodSelect(page, fallback, reload = (query) => page.reload(query)) {
+  const onchange = (event) => reload({ since: event.target.value });
+  return select(PERIODS, { name: 'since', 'aria-label': 'Period', value: periodOf(page, fallback), onchange });
+}
+
 /** The main button of a form. It keeps the focus while its task runs. */
 export function submit(label, task, kind = 'primary') {
   return h('button.button', { type: 'submit', class: kind, 'aria-disabled': String(Boolean(task?.isRunning)) }, label);

@@ -1,12 +1,18 @@
 /** @file How several views show the same objects: services, instances, rollouts and nodes. */
 
+import { h } from '../lib/dom.js';
 import { bytes, NONE, number } from '../lib/format.js';
+import { canRead } from '../lib/session.js';
+import { newestFirst } from '../lib/time.js';
 import { isGood, isPaused, isRollingOut, rolloutID } from '../model/rollout.js';
 import { ago, badge, code, link } from './parts.js';
 import { revision, transition } from './revisions.js';
 import { table } from './table.js';
 
-export const serviceLink = (name) => link(`#/services/${name}`, name);
+const linkIfReadable = (name, path) => (canRead(name) ? link(`#/services/${path}`, name) : name);
+export const serviceLink = (name) => linkIfReadable(name, name);
+export const serviceLinks = (names, tab = '') =>
+  h('div.row', names.map((name) => h('span', linkIfReadable(name, `${name}/${tab}`))));
 export const instanceLink = (id) => link(`#/instances/${id}`, code(id));
 /**
  * @param {object} rollout
@@ -78,7 +84,7 @@ export function instanceTable(rows, loads) {
 }
 
 /** Returns the Rollout of each RolloutView, newest first. */
-export const newestRollouts = (views) => views.map((view) => view.rollout).sort((a, b) => Date.parse(b.started) - Date.parse(a.started));
+export const newestRollouts = (views) => newestFirst(views.map((view) => view.rollout), 'started');
 
 /** A table of Rollout. */
 export function rolloutTable(label, rows, none) {

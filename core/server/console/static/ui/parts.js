@@ -9,9 +9,17 @@ import { icon } from './icons.js';
 
 /** The states of the API by their tone. All others are grey. */
 const STATES = {
-  good: ['healthy', 'ready', 'succeeded', 'applied', 'pass', 'added', 'created', 'create'],
-  info: ['provisioning', 'verifying', 'canary', 'switching', 'baking', 'rolling_out', 'starting', 'decision', 'changed', 'return', 'scale', 'update'],
-  warn: ['warning', 'warn', 'approving', 'paused', 'draining', 'shutting down', 'shut down', 'degraded', 'unreachable', 'inconclusive', 'rolling_back', 'medium'],
+  good: [
+    'healthy', 'ready', 'succeeded', 'applied', 'pass', 'added', 'created', 'create', 'current', 'saved', 'patched',
+  ],
+  info: [
+    'provisioning', 'verifying', 'canary', 'switching', 'baking', 'rolling_out', 'starting', 'decision', 'changed',
+    'return', 'scale', 'update', 'running', 'planned', 'saving', 'scanning', 'updating',
+  ],
+  warn: [
+    'warning', 'warn', 'approving', 'paused', 'draining', 'shutting down', 'shut down', 'degraded', 'unreachable',
+    'inconclusive', 'rolling_back', 'medium', 'outdated', 'behind', 'empty', 'interrupted',
+  ],
   bad: ['critical', 'high', 'deny', 'refused', 'failed', 'fail', 'error', 'rolled_back', 'unhealthy', 'not serving', 'down', 'lost', 'removed', 'deleted'],
 };
 
@@ -61,6 +69,13 @@ export const problem = (error) => error && callout('bad', error.message, error.h
 /** Large numbers, each as [label, value, note]. */
 export function figures(...all) {
   return h('dl.figures', all.map(([label, value, note]) => h('div', h('dt', label), h('dd', h('b', value), ' ', muted(note)))));
+}
+
+/** A bar for the used share of something, with a text that has the numbers. */
+export function meter(share, ...text) {
+  const width = `${Math.min(100 * share, 100)}%`;
+  return h('div.meter', h('p', text),
+    h('div.track', h('span.fill', { class: share > 0.9 && 'bad', style: { width } })));
 }
 
 /** Values by their labels. Empty values are left out. */

@@ -15,6 +15,7 @@ const MENU = {
   Services: [
     { path: '', label: 'Overview', symbol: 'overview' },
     { path: 'rollouts', label: 'Rollouts' },
+    { path: 'environments', label: 'Environments' },
     { path: 'scaling', label: 'Scaling' },
     { path: 'instances', label: 'Instances and logs' },
     { path: 'sources', label: 'Git sources', isAllowed: canReadAll },
@@ -27,10 +28,13 @@ const MENU = {
   Compliance: [
     { path: 'policies', label: 'Policies' },
     { path: 'vulnerabilities', label: 'Vulnerabilities', symbol: 'warn' },
+    { path: 'patches', label: 'Patches' },
     { path: 'reports', label: 'Reports', isAllowed: canAudit },
   ],
   Cluster: [
     { path: 'nodes', label: 'Nodes' },
+    { path: 'certificates', label: 'Certificates' },
+    { path: 'backups', label: 'Backups', isAllowed: canReadAll },
     { path: 'snapshots', label: 'Snapshots', isAllowed: canReadAll },
     { path: 'drivers', label: 'Drivers' },
   ],

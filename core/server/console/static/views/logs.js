@@ -1,28 +1,20 @@
 /** @file One instance with its output, live. */
 
 import { get, lines, optional, statusOf, write } from '../lib/api.js';
-import { h, redraw } from '../lib/dom.js';
+import { redraw } from '../lib/dom.js';
 import { saveFile } from '../lib/files.js';
-import { clock, count, dateTime } from '../lib/format.js';
 import { connection, keepReading, untilPolling } from '../lib/live.js';
 import { canDeploy, canReadLogs } from '../lib/session.js';
 import { changeButton } from '../ui/dialog.js';
 import { filterBox, filtered } from '../ui/form.js';
+import { LogBox, logText, MAX_LINES, plainLine } from '../ui/log.js';
 import { instanceState, serviceLink } from '../ui/objects.js';
-import { ago, badge, button, callout, card, empty, heading, link, muted, problem } from '../ui/parts.js';
+import { ago, badge, button, callout, card, empty, heading, link, problem } from '../ui/parts.js';
 import { revision } from '../ui/revisions.js';
-
-const MAX_LINES = 1000;
-/** Of a line on the screen. A thousand lines of 64 KiB would freeze the browser. */
-const MAX_CHARACTERS = 2000;
-/** Colours and cursor movements for terminals. */
-const ESCAPES = /\x1b\[[0-?]*[ -/]*[@-~]/g; // eslint-disable-line no-control-regex -- they begin with one
-
-const plainLine = (line, key) => ({ ...line, key, text: line.text.replace(ESCAPES, '') });
 
 /** Keeps the latest lines of an instance in the returned object. */
 function followOutput(id, signal) {
-  /** @type {{lines: {key: number, text: string, time?: string, stream?: string}[], error?: Error}} */
+  /** @type {{lines: import('../ui/log.js').Line[], error?: Error}} */
   const output = { lines: [], error: undefined };
   async function read(closed) {
     const received = []; // each connection begins with the tail, so it replaces the lines of the previous one
@@ -43,31 +35,10 @@ function followOutput(id, signal) {
   return output;
 }
 
-function logLine({ key, time, stream, text }) {
-  const hidden = text.length - MAX_CHARACTERS;
-  return h('p', { key, class: stream },
-    time && h('time', { title: dateTime(time) }, clock(time)),
-    h('span', text.slice(0, MAX_CHARACTERS), hidden > 0 && muted(` … ${count(hidden, 'more character')} in the download`)));
-}
-
 /** @returns {import('../lib/page.js').View} */
 export function logsView(page, id) {
   const output = canReadLogs() && followOutput(id, page.signal);
-  /** The lines that stay on the screen while the user has scrolled up. */
-  let held;
-  let followedTop = 0;
-
-  function onscroll({ target }) {
-    const isAtEnd = target.scrollHeight - target.scrollTop - target.clientHeight < 8;
-    if (isAtEnd) held = undefined;
-    else if (output && target.scrollTop < followedTop) held ??= [...output.lines]; // a narrower window also moves the end away
-  }
-
-  function rendered(element) {
-    if (held) return;
-    element.scrollTop = element.scrollHeight;
-    followedTop = element.scrollTop;
-  }
+  const box = new LogBox();
 
   /** A link to an instance may be opened after its end. The nodes keep the last output for a day. */
   async function load() {
@@ -84,14 +55,12 @@ export function logsView(page, id) {
 
   /** @param {ReturnType<typeof followOutput>} output */
   function logCard(output) {
-    const shown = filtered(page, held ?? output.lines, (line) => line.text);
-    const content = h('div.log', { role: 'log', 'aria-live': 'off', 'aria-label': 'Output', tabindex: 0, onscroll, rendered },
-      shown.map(logLine),
-      shown.length === 0 && empty(output.lines.length > 0 ? 'No line matches the filter.' : 'No output yet.'));
-    return card('Logs', content, [
-      held && button('Follow', () => (held = undefined), 'primary'),
+    const shown = filtered(page, box.held ?? output.lines, (line) => line.text);
+    const none = output.lines.length > 0 ? 'No line matches the filter.' : 'No output yet.';
+    return card('Logs', box.render(output.lines, none, shown), [
+      box.followButton(),
       filterBox(page, 'Filter lines'),
-      button('Download', () => saveFile(`${id}.log`, shown.map((line) => `${line.time ? `${line.time} ` : ''}${line.text}\n`).join(''))),
+      button('Download', () => saveFile(`${id}.log`, logText(shown))),
     ]);
   }
 

@@ -1,22 +1,27 @@
-/** @file The nodes of the cluster, with their targets. */
+/** @file The nodes of the cluster, with their targets, their machines, and what the loss of each would cost. */
 
-import { get, list, optional, queryString, write } from '../lib/api.js';
+import { attempt, cached, get, list, optional, queryString, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { bytes, count, NONE, number } from '../lib/format.js';
-import { canOperate } from '../lib/session.js';
-import { changeButton } from '../ui/dialog.js';
+import { canCheckCluster, canOperate } from '../lib/session.js';
+import { SECOND } from '../lib/time.js';
+import { changeButton, plannedButton } from '../ui/dialog.js';
 import { nodeState } from '../ui/objects.js';
-import { ago, badge, card, code, figures, heading, link } from '../ui/parts.js';
+import { ago, badge, card, code, figures, heading, link, meter, padded, problem } from '../ui/parts.js';
 import { riskCallout } from '../ui/problems.js';
 import { table } from '../ui/table.js';
 
 /** @returns {import('../lib/page.js').View} */
 export function nodesView() {
-  const load = () => Promise.all([list('cluster/nodes'), optional(get('cluster/status')), optional(get('usage'))]);
+  const check = cached(() => get('cluster/check')); // it plans the placement once for each node
+  const load = () => Promise.all([
+    list('cluster/nodes'), optional(get('cluster/status')), optional(get('usage')),
+    canCheckCluster() && attempt(check('', 10 * SECOND)),
+  ]);
   return { title: 'Nodes', kinds: ['node', 'node_status', 'member'], polls: true, load, render };
 }
 
-const render = ([rows, cluster, usage]) => [
+const render = ([rows, cluster, usage, losses]) => [
   heading('Nodes', { about: 'Every node has the whole state. The voters elect the leader.' }),
   cluster?.risks?.filter((risk) => !risk.service).map(riskCallout),
   cluster && figures(
@@ -44,12 +49,28 @@ const render = ([rows, cluster, usage]) => [
     rows: usage.items,
     columns: [
       ['Node', (row) => h('b', row.node)],
-      ['Busy cores', (row) => `${number(row.cpu)} of ${row.cores}`],
-      ['Used memory', (row) => `${bytes(row.memory - row.memory_available)} of ${bytes(row.memory)}`],
-      ['Disks', (row) => row.disks.map(({ path, free, size }) => h('p', `${bytes(free)} of ${bytes(size)} free in `, code(path))), 'wide'],
+      ['CPU', ({ cpu, cores }) => meter(cpu / cores, `${number(cpu)} of ${count(cores, 'core')} busy`)],
+      ['Memory', ({ memory, memory_available: free }) => spaceUsed(free, memory)],
+      ['Disks', (row) => row.disks?.map(({ path, free, size }) => spaceUsed(free, size, ' in ', code(path))), 'wide'],
     ],
   })),
+  losses && card('If a node is lost', lossTable(losses), code('instar cluster check')),
 ];
+
+const spaceUsed = (free, size, ...more) => meter(1 - free / size, `${bytes(size - free)} of ${bytes(size)} used`, more);
+
+function lossTable({ risks, error }) {
+  if (error) return padded(problem(error));
+  return table({
+    label: 'Losses',
+    rows: risks,
+    columns: [
+      ['Node', (row) => h('b', row.node ?? 'all')],
+      ['Severity', (row) => badge(row.severity)],
+      ['Consequence', (row) => [h('p', row.message), row.hint && h('p.muted', row.hint)], 'wide'],
+    ],
+  });
+}
 
 function targetLink({ kind, driver, name, healthy }) {
   return link(`#/drivers/${kind}/${driver}`, `${driver}/${name}`, !healthy && [' ', badge('unhealthy')]);
@@ -58,5 +79,12 @@ function targetLink({ kind, driver, name, healthy }) {
 function drainButton({ name, member }) {
   const send = (options) => write(member.drain ? 'DELETE' : 'POST', `nodes/${name}/drain`, options);
   if (member.drain) return changeButton({ label: 'End drain', title: `End the drain of ${name}`, effect: 'The node gets new instances again.', send });
-  return changeButton({ label: 'Drain', title: `Drain ${name}`, effect: 'Its instances are replaced on other nodes, and it gets no new ones.', send });
+  const line = ({ service, instances, pinned }) =>
+    h('p', h('b', service), `: ${count(instances, 'instance')}`, pinned && ` cannot move: ${pinned}`);
+  return plannedButton('Drain', async () => ({
+    title: `Drain ${name}`,
+    effect: 'Its instances are replaced on other nodes, and it gets no new ones.',
+    details: h('div', (await get(`nodes/${name}/drain`)).left?.map(line)),
+    send,
+  }));
 }

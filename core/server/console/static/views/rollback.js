@@ -3,9 +3,9 @@
 import { get, list, write } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { failureSentence, hasFailed, isDone } from '../model/rollout.js';
-import { confirmChange } from '../ui/dialog.js';
+import { plannedButton } from '../ui/dialog.js';
 import { newestRollouts } from '../ui/objects.js';
-import { button, callout, diff, problem } from '../ui/parts.js';
+import { callout, diff } from '../ui/parts.js';
 
 /** Returns the Environment whose other services switch together with a service, if there is one. */
 export async function environmentOf(service) {
@@ -55,15 +55,18 @@ async function planTogether({ name, services }) {
  * @param {(applied: object) => void} [onApplied]
  */
 export function rollbackButton(label, service, to, onApplied) {
-  const plan = () => environmentOf(service).then((environment) => (environment ? planTogether(environment) : planAlone(service, to)));
-  const withoutPlan = (error) => ({ title: label, effect: 'The plan cannot be read. Cancel, and try again.', details: problem(error), send: () => Promise.reject(error) });
-  return button(label, async () => {
-    const change = await plan().catch(withoutPlan);
+  return plannedButton(label, async () => {
+    const environment = await environmentOf(service);
+    const change = await (environment ? planTogether(environment) : planAlone(service, to));
     async function send(options) {
       const applied = await change.send(options);
       onApplied?.(applied);
       return applied;
     }
-    confirmChange({ ...change, label, kind: 'danger', send });
-  });
+    return { ...change, send };
+  }, 'danger');
+}
+
+export function environmentRollbackButton(environment) {
+  return plannedButton('Roll back', () => planTogether(environment), 'danger');
 }

@@ -7,11 +7,10 @@ import { canDeploy } from '../lib/session.js';
 import { recentVersions } from '../model/history.js';
 import { chart } from '../ui/chart.js';
 import { changeButton } from '../ui/dialog.js';
-import { form, input, select, submit } from '../ui/form.js';
+import { form, input, periodSelect, submit } from '../ui/form.js';
 import { badge, callout, card, empty, figures, heading, link, muted, padded, problem } from '../ui/parts.js';
 import { table } from '../ui/table.js';
 
-const PERIODS = { '15m': 'Last 15 minutes', '1h': 'Last hour', '24h': 'Last day', '168h': 'Last week' };
 const DEFAULT_PERIOD = '15m';
 /** By measure. The API has CPU and memory as shares of the limit. */
 const FORMATS = { cpu: percent, memory: percent, latency: seconds };
@@ -40,7 +39,6 @@ export function scalingView(page, service) {
 
   function render({ scaling, decision, simulation, isTrial }) {
     const { override, min, max } = scaling;
-    const onchange = (event) => page.reload({ since: event.target.value });
     return [
       heading(service, {
         parent: link('#/scaling', 'Scaling'),
@@ -49,8 +47,7 @@ export function scalingView(page, service) {
         actions: [h('a.button', { href: `#/services/${service}` }, 'Service'), canDeploy(service) && overrideButton(scaling)],
       }),
       callout('info', decision.text, override && h('p', `Suspended by ${override.by} until ${dateTime(override.until)}. `, override.reason)),
-      card('Load and instances', history(simulation, isTrial),
-        select(PERIODS, { 'aria-label': 'Period', value: page.query.since ?? DEFAULT_PERIOD, onchange })),
+      card('Load and instances', history(simulation, isTrial), periodSelect(page, DEFAULT_PERIOD)),
       card('Simulator',
         padded(simulatorForm(page, trialSpec(scaling.spec, page.query)), isTrial && (problem(simulation.error) ?? outcome(simulation))),
         isTrial ? link(`#/scaling/${service}`, 'Reset') : muted('Replays the recorded load with other settings. It changes nothing.')),

@@ -3,10 +3,12 @@
 import { get } from '../lib/api.js';
 import { h } from '../lib/dom.js';
 import { NONE } from '../lib/format.js';
+import { canDeploy } from '../lib/session.js';
 import { filterBox, filtered } from '../ui/form.js';
 import { serviceLink } from '../ui/objects.js';
 import { ago, badge, callout, card, code, figures, heading } from '../ui/parts.js';
 import { table } from '../ui/table.js';
+import { planButton } from './patches.js';
 
 const KINDS = ['service', 'bill', 'assessment', 'advisory_source', 'matching', 'triage', 'patch_deadlines'];
 
@@ -16,7 +18,13 @@ const owner = ({ service, node }) => (service ? serviceLink(service) : `node ${n
 export function vulnerabilitiesView(page) {
   const { service } = page.query;
   const title = service ? `Vulnerabilities of ${service}` : 'Vulnerabilities';
+  const { load, render } = vulnerabilitiesTab(page, service);
+  const about = 'Advisories that match the packages of running services and nodes.';
+  return { title, kinds: KINDS, load, render: (data) => [heading(title, { about }), render(data)] };
+}
 
+/** The findings of one service, or without one of the cluster. */
+export function vulnerabilitiesTab(page, service) {
   async function load() {
     const { counts, sources, artifacts, vulnerabilities } = await get('vulnerabilities', { service });
     return {
@@ -29,17 +37,22 @@ export function vulnerabilitiesView(page) {
 
   const textOf = ({ vulnerability: { id, aliases, severity }, ...row }) => [id, aliases, severity, row.service, row.node, row.package].join(' ');
   const render = ({ counts, sources, findings, unknown }) => [
-    heading(title, { about: 'Advisories that match the packages of running services and nodes.' }),
+    sources?.map(({ name, failure }) => failure &&
+      callout('warn', `The advisories ${name} cannot be updated.`, h('p', failure))),
     !sources?.length && callout('warn', 'There are no advisories, so nothing can be found.', h('p', 'Import some with ', code('instar advisories import'), '.')),
     figures(['Critical', counts.severities.critical], ['High', counts.severities.high], ['Exploited', counts.exploited], ['Overdue', counts.overdue]),
-    card('Findings', findingTable(filtered(page, findings, textOf)), filterBox(page, 'Filter findings')),
+    card('Findings', findingTable(filtered(page, findings, textOf)), [
+      filterBox(page, 'Filter findings'),
+      service && findings.length > 0 && canDeploy(service) &&
+        planButton('Plan a patch', service, { services: [service] }),
+    ]),
     unknown.length > 0 && card('Not fully assessed', table({
       label: 'Artifacts that are not fully assessed',
       rows: unknown,
       columns: [['Where', owner], ['Reason', (row) => row.unknown.join('; '), 'wide']],
     })),
   ];
-  return { title, kinds: KINDS, load, render };
+  return { load, render };
 }
 
 function findingTable(rows) {
