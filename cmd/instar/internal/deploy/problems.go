@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -17,10 +18,10 @@ import (
 // problemsOf returns the problems that affect a service which exists.
 func problemsOf(ctx context.Context, api *client.Client, service string) ([]core.Risk, error) {
 	page, err := api.Problems(ctx, service)
-	if e, refused := core.AsError(err); !refused || e.Code != core.CodeNotFound && e.Code != core.CodeUnsupported {
+	if !lacksProblems(err) {
 		return page.Items, err
 	}
-	status, err := api.Status(ctx) // an older instard has only this
+	status, err := statusWithProblems(ctx, api)
 	return slices.DeleteFunc(status.Risks, func(r core.Risk) bool { return r.Service != service }), err
 }
 
@@ -33,8 +34,9 @@ func (u commands) check(c *cli.Context, risks []core.Risk) error {
 			continue
 		}
 		counted = append(counted, r)
-		if !slices.Contains(codes, string(r.Code)) {
-			codes = append(codes, string(r.Code))
+		code := cmp.Or(string(r.Code), "other") // an older instard has no codes
+		if !slices.Contains(codes, code) {
+			codes = append(codes, code)
 		}
 	}
 	err := u.Show(c, counted, func() error {

@@ -18,7 +18,7 @@ func (u commands) statusCommand() *cli.Command {
 	return &cli.Command{
 		Name: "status", Usage: "show the problems and the state of the cluster, or of one service", ArgsUsage: "[SERVICE]",
 		Description: "Each problem comes with its cause, what instar does next, and what you can do.\n\n" +
-			"Example:\n  instar status\n  instar status shop\n  instar status -check -ignore single_voter",
+			"Example:\n  instar status\n  instar status shop\n  instar status -check -ignore maintenance",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "for monitoring: print only problems, and exit with 1 if there are any"},
 			&cli.StringFlag{
@@ -42,7 +42,7 @@ func (u commands) status(c *cli.Context, api *client.Client) error {
 	case c.NArg() == 1:
 		return u.serviceShow(c, api, c.Args().First())
 	}
-	s, err := api.Status(c.Context)
+	s, err := statusWithProblems(c.Context, api)
 	if err != nil {
 		return err
 	}
