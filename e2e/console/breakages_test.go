@@ -6,8 +6,10 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,51 +22,106 @@ import (
 
 // breakages are ways in which a running cluster breaks, with the cause and the next step that a user must see.
 var breakages = []struct {
-	name  string
-	cause func(*cluster, *testing.T)
-	texts []string
+	name        string
+	options     func(*testing.T) node.ClusterOptions
+	happen      func(*cluster, *testing.T)
+	cause, step string // " … " separates the parts of a cause
 }{
-	{"memory", (*cluster).exhaustMemory, []string{"service hog", "ran out of memory", "raise memory"}},
-	{"health check", (*cluster).failCheck, []string{"sick is down: its health check fails", "instar logs sick"}},
-	{"dead callee", (*cluster).breakCallee, []string{"front calls back, which is down", "instar status back"}},
-	{"errors", (*cluster).failRequests, []string{"got a 5xx answer", "instar rollback faulty"}},
-	{"certificate", (*cluster).expireCertificate, []string{"route secure has expired", "and its key on n1"}},
-	{"task", (*cluster).failTask, []string{"task report has failed", "no mail server", "instar task run cron report"}},
-	{"full disk", (*cluster).fillDisk, []string{"volumes on n1 is full", "delete files, or enlarge it"}},
-	{"snapshots", (*cluster).failSnapshots, []string{"not a directory", "instar snapshot schedule list"}},
+	{"crash loop", oneNode, (*cluster).crash, "service w is down … FATAL: no database", "instar logs w"},
+	{"memory", oneNode, (*cluster).exhaustMemory, "service hog … ran out of memory", "raise memory"},
+	{"health check", oneNode, (*cluster).failCheck, "sick is down: its health check fails", "instar logs sick"},
+	{"dead callee", oneNode, (*cluster).breakCallee, "front calls back, which is down", "instar status back"},
+	{"errors", oneNode, (*cluster).failRequests, "got a 5xx answer", "instar rollback faulty"},
+	{"rollout", oneNode, (*cluster).failRollout, "rollout mail/2 has failed … no database", "instar rollout show mail/2"},
+	{"task", oneNode, (*cluster).failTask, "task report has failed … no mail server", "instar task run cron report"},
+	{"certificate", oneNode, (*cluster).expireCertificate, "route secure has expired", "and its key on n1"},
+	{
+		"authority", withDeadAuthority, (*cluster).orderCertificate,
+		"no certificate for shop.example.com … refused", "instar certificate renew",
+	},
+	{"route", oneNode, (*cluster).takePort, "route shop is not in effect … in use", "instar route show shop"},
+	{
+		"firewall", twoHosts, (*cluster).closeFirewall,
+		"do not reach the instances on n2", "the rule that its firewall lacks",
+	},
+	{"full disk", oneNode, (*cluster).fillDisk, "volumes on n1 is full", "delete files, or enlarge it"},
+	{"stale copy", withWorker, (*cluster).stopCopy, "its volumes on n2 is behind", "instar volume show db/data"},
+	{"node with data", withWorker, (*cluster).loseData, "db can start from a copy … n2", "instar volume failover db"},
+	{"snapshots", oneNode, (*cluster).failSnapshots, "not a directory", "instar snapshot schedule list"},
+	{"backups", oneNode, (*cluster).loseRepository, "backups fail … repository", "instar backup create"},
+	{"lost secret", oneNode, (*cluster).loseSecret, "secret db is lost: its key is missing", "instar secret recover"},
+	{"audit stream", oneNode, (*cluster).failStream, "stream siem cannot deliver", "instar audit stream list"},
+	{"source", oneNode, (*cluster).breakSource, "source prod … idle.hcl", "instar source show prod"},
+	{
+		"machine", withFailingUpdate, (*cluster).failUpdate,
+		"machine n2 has failed … dpkg was interrupted", "instar patch show",
+	},
+	{
+		"node", threeVoters, (*cluster).loseNode,
+		"voter n3 cannot be reached … no further voter may fail", "instar cluster remove n3",
+	},
+	{
+		"quorum", threeVoters, (*cluster).loseQuorum,
+		"no leader since … n2 and n3 do not answer", "start instard on n2 and n3 again",
+	},
 }
 
 func TestBreakages(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	c, b := startCluster(t, node.ClusterOptions{Voters: 1}), startBrowser(t)
+	b := startBrowser(t)
 	for _, breakage := range breakages {
 		t.Run(breakage.name, func(t *testing.T) {
-			status, err := c.api.Status(t.Context())
-			check(t, err)
-			for _, v := range status.Services {
-				_, _ = c.Nodes[0].CLI(t.Context(), "service", "scale", v.Service.Name, "0") // clears the first screen
-			}
-			breakage.cause(c, t)
-			c.seeProblem(b.open(t, c.console(0)+"#token="+c.admin), breakage.texts...)
+			t.Parallel()
+			c := startCluster(t, breakage.options(t))
+			breakage.happen(c, t)
+			// The browser does not reach other hosts, so it uses the socket.
+			p := b.open(t, c.consoleBehind(t, func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+				node.ServeHTTP(w, r)
+			}))
+			c.seeProblem(p, append(strings.Split(breakage.cause, " … "), breakage.step)...)
+			p.saveToGallery()
+			p.visit(p.eval(`document.querySelector('.concerns a')?.hash.slice(2) ?? ''`))
+			p.checkLayouts()
 		})
 	}
 }
 
 // applyScript deploys a shell script as a service with further HCL.
-func (c *cluster) applyScript(t *testing.T, name, script, more string) {
+func (c *cluster) applyScript(t *testing.T, name, script, more string, flags ...string) {
 	t.Helper()
-	c.instar(t, "apply", "-yes", declare(t, fmt.Sprintf(`service %q {
+	file := declare(t, fmt.Sprintf(`service %q {
   compute "process" { command = ["/bin/sh", "-c", %q] }
   rollout { bake = "0s" }
   %s
-}`, name, script, more)))
+}`, name, script, more))
+	c.instar(t, append([]string{"apply", "-yes", file}, flags...)...)
+}
+
+// applyShop deploys the example shop with a route in HCL.
+func (c *cluster) applyShop(t *testing.T, name, route string, flags ...string) {
+	t.Helper()
+	c.applyScript(t, name, "exec ./shop -listen 127.0.0.1:${port.http}",
+		fmt.Sprintf("artifact { source = %q }\nport \"http\" {}\n%s", service{}.Program(), route), flags...)
 }
 
 // trigger returns the beginning of a script that waits, and the function that lets it go on.
 func (c *cluster) trigger(t *testing.T, name string) (script string, pull func()) {
 	path := filepath.Join(c.dir, name)
 	return "until [ -e " + path + " ]; do sleep 0.2; done; ", func() { check(t, os.WriteFile(path, nil, 0o600)) }
+}
+
+func (c *cluster) crash(t *testing.T) {
+	wait, pull := c.trigger(t, "w")
+	c.applyScript(t, "w", wait+"echo FATAL: no database; seq 8; exit 1", "")
+	pull()
+}
+
+func (c *cluster) failRollout(t *testing.T) {
+	c.apply(t, service{Name: "mail", Version: "1", Count: 1})
+	c.apply(t, service{
+		Name: "mail", Version: "2", Count: 1, Env: `SHOP_CRASH = "no database"`, Rollout: `progress_deadline = "10s"`,
+	}, "-detach")
 }
 
 func (c *cluster) exhaustMemory(t *testing.T) {
@@ -112,22 +169,17 @@ func (c *cluster) expireCertificate(t *testing.T) {
 		check(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: data}), 0o600))
 		return path
 	}
-	c.applyScript(t, "secure", "exec ./shop -listen 127.0.0.1:${port.http}", fmt.Sprintf(`artifact { source = %q }
-  port "http" {}
-  route "secure" {
+	c.applyShop(t, "secure", fmt.Sprintf(`route "secure" {
     listen = "127.0.0.1:%d"
     tls {
       certificate = %q
       key         = %q
     }
-  }`, service{}.Program(), freePort(t), write("crt", "CERTIFICATE", certificate), write("key", "PRIVATE KEY", key)))
+  }`, freePort(t), write("crt", "CERTIFICATE", certificate), write("key", "PRIVATE KEY", key)))
 }
 
 func (c *cluster) failTask(t *testing.T) {
-	c.applyScript(t, "cron", "exec sleep 3600", `task "report" {
-    schedule = "0 0 1 1 *"
-    command  = ["/bin/sh", "-c", "echo no mail server; exit 1"]
-  }`)
+	c.applyScript(t, "cron", "exec sleep 3600", reportTask)
 	c.instar(t, "task", "run", "-detach", "cron", "report")
 }
 

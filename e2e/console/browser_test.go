@@ -147,6 +147,20 @@ func (p *tab) see(texts ...string) {
 	}
 }
 
+// firstScreen is the text of the paragraphs that are completely in the window without scrolling.
+const firstScreen = `[...document.querySelectorAll('main :is(p, pre)')]
+	.filter((element) => element.checkVisibility() && element.getBoundingClientRect().bottom + scrollY <= innerHeight)
+	.map((element) => element.innerText).join(' ').replace(/\s+/g, ' ')`
+
+// seeFirst waits until the first screen has all texts at the same time, on a phone and on a desktop.
+func (p *tab) seeFirst(texts ...string) {
+	p.t.Helper()
+	for _, size := range []screen{phone, desktop} {
+		p.emulate(size, "light")
+		p.await(`%q.split('\n').every((text) => `+firstScreen+`.includes(text))`, strings.Join(texts, "\n"))
+	}
+}
+
 func (p *tab) seeNo(text string) {
 	p.t.Helper()
 	p.await("!"+pageText+".includes(%q)", text)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,8 +26,9 @@ type cluster struct {
 	*node.Cluster
 	api   *client.Client // at the socket of the first node
 	dir   string
-	port  int    // of the API on each node
-	admin string // a token
+	port  int                                    // of the API on each node
+	admin string                                 // a token
+	wrap  func(i int, command []string) []string // runs a command on the host of node i; nil: all are on this one
 }
 
 func startCluster(t *testing.T, options node.ClusterOptions) *cluster {
@@ -34,7 +36,7 @@ func startCluster(t *testing.T, options node.ClusterOptions) *cluster {
 	need.Processor(t)
 	dir, err := node.TempDir()
 	check(t, err)
-	c := &cluster{dir: dir, port: freePort(t)}
+	c := &cluster{dir: dir, port: freePort(t), wrap: options.Wrap}
 	options.Bin, options.Dir, options.API = cmp.Or(options.Bin, built.bin), dir, c.port
 	options.NodeConfig = func(i int) string {
 		targets := "compute \"process\" \"local\" {}\n"
@@ -115,6 +117,25 @@ func (c *cluster) instar(t *testing.T, args ...string) {
 	if out, err := c.Nodes[0].CLI(ctx, args...); err != nil {
 		t.Fatalf("instar %v: %v\n%s", args, err, out)
 	}
+}
+
+func (c *cluster) setSecret(t *testing.T, name, value string, flags ...string) {
+	t.Helper()
+	set := exec.CommandContext(t.Context(), c.Nodes[0].Binary("instar"), "secret", "set", name)
+	set.Args = append(set.Args, flags...)
+	set.Env, set.Stdin = c.Nodes[0].Environment(), strings.NewReader(value)
+	check(t, set.Run())
+}
+
+// binWith returns a folder with the usual programs, and those of another module.
+func binWith(t *testing.T, build func(ctx context.Context, repository, out string) error) string {
+	t.Helper()
+	bin, err := node.TempDir()
+	check(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(bin) })
+	check(t, node.Link(bin, built.bin))
+	check(t, build(t.Context(), "../..", bin))
+	return bin
 }
 
 // records returns the records with a verb, newest first.

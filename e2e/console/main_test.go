@@ -73,9 +73,10 @@ func prepare() (err error) {
 		append([]string{"build", "-trimpath", "-ldflags=-s -w", "-o", built.bin + "/"}, programs...)...); err != nil {
 		return err
 	}
-	// This downloads the modules from which TestVulnerabilities builds the scanner
-	if _, err := output("../../plugins/scanner", "go", "list", "-deps", "./cmd/..."); err != nil {
-		return err
+	for _, module := range []string{"scanner", "metrics"} { // this downloads what binWith needs
+		if _, err := output("../../plugins/"+module, "go", "list", "-deps", "./cmd/..."); err != nil {
+			return err
+		}
 	}
 	built.axe, err = output("axe", "./install")
 	return err

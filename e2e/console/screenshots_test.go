@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -15,6 +17,8 @@ import (
 )
 
 var images = flag.String("images", "", "the `folder` for the screenshots; default: none are saved")
+
+var gallery = flag.String("gallery", "", "the `folder` for a screenshot of each view that a test checks")
 
 // measuredCanary has wide limits, because the machine of a test is busy.
 const measuredCanary = `strategy = "canary"
@@ -95,6 +99,10 @@ func TestScreenshots(t *testing.T) {
 
 	p.visit("rollouts/shop/3")
 	p.screenshot("rollout", "light")
+
+	p.visit("services/shop")
+	p.await(`document.querySelectorAll('.plot').length === 4`)
+	p.screenshot("service", "light")
 }
 
 func (p *tab) screenshot(name, theme string) {
@@ -115,4 +123,28 @@ func (p *tab) screenshot(name, theme string) {
 	if out, err := reduce.CombinedOutput(); err != nil {
 		p.t.Fatalf("pngquant (Debian: apt-get install pngquant): %v\n%s", err, out)
 	}
+}
+
+// checkLayouts checks the view on a phone, where no table may be cut off, and on a desktop.
+func (p *tab) checkLayouts() {
+	p.t.Helper()
+	p.emulate(phone, "dark")
+	p.await(`[...document.querySelectorAll('.table, dialog')].every((box) => box.scrollWidth <= box.clientWidth)`)
+	p.checkAccessibility()
+	p.saveToGallery()
+	p.emulate(desktop, "light")
+	p.checkAccessibility()
+	p.saveToGallery()
+}
+
+func (p *tab) saveToGallery() {
+	p.t.Helper()
+	if *gallery == "" {
+		return
+	}
+	name := p.t.Name() + p.eval(`[location.hash, document.querySelector('dialog [type=submit]')?.textContent, innerWidth]`)
+	name = regexp.MustCompile(`\W+`).ReplaceAllString(name, "-")
+	captured, err := chromedp.Run(p.ctx, chromedp.FullScreenshot(100))
+	check(p.t, err)
+	check(p.t, os.WriteFile(filepath.Join(*gallery, name+".png"), captured, 0o600))
 }

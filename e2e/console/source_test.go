@@ -2,9 +2,6 @@ package console
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -23,15 +20,16 @@ const idleService = `service "idle" {
   rollout { bake = "0s" }
 }`
 
+// follow declares the source prod.
+func (c *cluster) follow(t *testing.T, url, ca string) {
+	c.setSecret(t, "git-token", gittest.Token)
+	c.instar(t, "source", "apply", "-yes", declare(t, fmt.Sprintf(sourceBlock, url, ca)))
+}
+
 func (s *stage) testSource(t *testing.T) {
 	repository := gittest.New(t)
 	repository.Push(userText, gittest.Files{"idle.hcl": idleService})
-	secret := exec.CommandContext(t.Context(), s.Nodes[0].Binary("instar"), "secret", "set", "git-token")
-	secret.Env, secret.Stdin = s.Nodes[0].Environment(), strings.NewReader(gittest.Token)
-	check(t, secret.Run())
-	file := filepath.Join(t.TempDir(), "source.hcl")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, sourceBlock, repository.URL, repository.CA), 0o600))
-	s.instar(t, "source", "apply", "-yes", file)
+	s.follow(t, repository.URL, repository.CA)
 
 	p := s.openView(t, "sources")
 	p.see("prod applied", userText, "Services idle")

@@ -104,6 +104,13 @@ func (s *stage) testViews(t *testing.T) {
 		{fmt.Sprint("audit/", s.records(t, "service.apply")[0].Seq), userText},
 		{"policies", "shop violation"},
 		{"vulnerabilities", "There are no advisories"},
+		{"environments", "No environments"},
+		{"patches", "No patches"},
+		{"certificates", "No route uses a certificate file"},
+		{"backups", "Nothing is backed up"},
+		{"services/shop/tasks", "declares no task"},
+		{"services/shop/data", "has no volume"},
+		{"services/shop?since=24h", "no node has a metrics target"},
 		{"reports", "Create report"},
 		{"nodes", "n1 ready leader"},
 		{"snapshots", "No drill has run yet"},
@@ -114,10 +121,7 @@ func (s *stage) testViews(t *testing.T) {
 	} {
 		p.visit(view.address)
 		p.see(view.text)
-		p.checkAccessibility()
-		p.emulate(phone, "dark")
-		p.checkAccessibility()
-		p.emulate(desktop, "light")
+		p.checkLayouts()
 	}
 	p.emulate(phone, "dark")
 	p.click("Menu")
@@ -172,12 +176,7 @@ func (s *stage) testSnapshotsAndReports(t *testing.T) {
 func TestVulnerabilities(t *testing.T) {
 	soak.Only(t)
 	t.Parallel()
-	bin, err := node.TempDir()
-	check(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(bin) })
-	check(t, node.Link(bin, built.bin))
-	check(t, node.BuildScanner(t.Context(), "../..", bin))
-	c := startCluster(t, node.ClusterOptions{Voters: 1, Bin: bin})
+	c := startCluster(t, node.ClusterOptions{Voters: 1, Bin: binWith(t, node.BuildScanner)})
 	p := startBrowser(t).open(t, c.console(0)+"#token="+c.admin)
 	p.see("No services yet")
 
