@@ -18,6 +18,7 @@ builds:
     id: instar
     main: ./cmd/instar
     binary: instar
+    goos: [linux, darwin]
   - <<: *go
     id: instar-compute-process
     main: ./cmd/instar-compute-process
@@ -90,6 +91,7 @@ archives:
   - name_template: "{{ .ProjectName }}_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
     formats: [tar.gz]
     wrap_in_directory: true
+    allow_different_binary_count: true # macOS gets only the client
     files:
       - LICENSE
       - README.md

@@ -137,7 +137,7 @@ release-snapshot: ## archives and packages of the working tree into dist/
 
 package: ## Debian and RPM packages for this machine's processor alone, into dist/
 	@mkdir -p build
-	@sed 's/goarch: .*/goarch: [$(shell $(GO) env GOARCH)]/' .goreleaser.yml > build/goreleaser.yml
+	@sed 's/goarch: .*/goarch: [$(shell $(GO) env GOARCH)]/; s/, darwin]/]/' .goreleaser.yml > build/goreleaser.yml
 	"$$(.ci/tool goreleaser)" release --snapshot --clean --skip archive --skip sbom $(UNSIGNED) --config build/goreleaser.yml
 
 require-sdk: ## after a change of sdk/ that is on main, and before a release: go.mod requires that sdk

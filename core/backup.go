@@ -120,8 +120,16 @@ type Backup struct {
 	Records uint64       `json:"records"` // of the audit log in it
 	Parts   []BackupPart `json:"parts,omitempty"`
 	Missing []BackupGap  `json:"missing,omitempty"`
-	// Omitted is what it lacks without being incomplete, such as excluded volumes and the images of a registry.
-	Omitted []BackupGap `json:"omitted,omitempty"`
+	// Omitted is what it lacks without being incomplete, such as excluded volumes.
+	Omitted []BackupGap   `json:"omitted,omitempty"`
+	Images  []BackupImage `json:"images,omitempty"`
+}
+
+// BackupImage is the restic snapshot of a container image in a backup.
+type BackupImage struct {
+	Digest   Digest `json:"digest"`
+	Snapshot string `json:"snapshot"` // restic's id
+	Bytes    int64  `json:"bytes"`
 }
 
 // BackupGap is something that a backup lacks.

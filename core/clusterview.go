@@ -63,6 +63,8 @@ type Replica struct {
 	// Floating are the IPs of its machine that have no subnet. The floating addresses that it holds are among them.
 	// Spaces separate them, because a Replica must stay comparable.
 	Floating string `json:"floating,omitempty"`
+	// Artifacts are those of which it keeps a verified copy: the first 12 digits of each digest, with spaces between.
+	Artifacts string `json:"artifacts,omitempty"`
 }
 
 // Holds reports whether the machine has a floating IP.

@@ -99,6 +99,7 @@ const (
 	ProblemVolumeSnapshot   ProblemCode = "volume_snapshot"
 	ProblemCopyStale        ProblemCode = "copy_stale"
 	ProblemCopyMissing      ProblemCode = "copy_missing"
+	ProblemArtifactCopies   ProblemCode = "artifact_copies"
 	ProblemFailover         ProblemCode = "failover"
 	ProblemNoFailover       ProblemCode = "no_failover"
 	ProblemBackupFails      ProblemCode = "backup_fails"

@@ -71,6 +71,8 @@ type Config struct {
 	Now func() time.Time
 	// Level is the newest level of stored formats that this node reads.
 	Level int
+	// Artifacts returns those of which this node has a verified copy. It may be nil.
+	Artifacts func() []core.Digest
 }
 
 // Cluster is the membership of one node. Make it with New, which registers the handlers for requests of other members,

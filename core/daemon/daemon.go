@@ -63,6 +63,7 @@ type Daemon struct {
 	shutdown   *shutdown.Node
 	recording  sync.Mutex // held while targets are added to the node's record
 	artifacts  *artifacts.Exchange
+	copies     artifacts.Copies
 	volumes    *volumecopy.Exchange // nil on a single node
 	replicas   *replica.Node        // nil on a single node
 	fences     *fence.Renewer       // nil on a single node

@@ -63,11 +63,7 @@ func (d *Daemon) startFeatures(context.Context) error {
 		},
 		Volumes: volumes.New(d.state, d.engine, now),
 	}
-	transfers := &backups.Worker{
-		Node: d.cfg.Node, ClusterID: d.store.ClusterID, State: d.state, CatchUp: d.current, Access: d.secrets.BackupAccess,
-		Volumes: volumedir.Dir(d.volumesConfig().Dir), ConfigFiles: d.cfg.Files, CacheDir: d.dir.File(datadir.ResticCache),
-		TempDir: d.dir.File(datadir.Scratch), Logger: d.log.Named("backups"),
-	}
+	transfers := d.backupWorker()
 	d.features.Backup, err = backup.New(backup.Config{
 		Node: d.cfg.Node, Address: d.memberAddress(), Version: d.cfg.Version, Level: d.cfg.level(), Dir: d.dir,
 		Signer: signer, Key: public, State: d.state, Store: backupStore{d.store}, Engine: d.engine,
@@ -76,4 +72,13 @@ func (d *Daemon) startFeatures(context.Context) error {
 		CatchUp: d.current, Stopping: d.ctx.Done(), Now: now, Wall: d.wall.Now, Logger: d.log,
 	})
 	return err
+}
+
+// backupWorker returns the access of this node to the repository of backups.
+func (d *Daemon) backupWorker() *backups.Worker {
+	return &backups.Worker{
+		Node: d.cfg.Node, ClusterID: d.store.ClusterID, State: d.state, CatchUp: d.current, Access: d.secrets.BackupAccess,
+		Volumes: volumedir.Dir(d.volumesConfig().Dir), ConfigFiles: d.cfg.Files, CacheDir: d.dir.File(datadir.ResticCache),
+		TempDir: d.dir.File(datadir.Scratch), Logger: d.log.Named("backups"),
+	}
 }

@@ -23,12 +23,13 @@ func (d *Daemon) startArtifacts(context.Context) (err error) {
 	allowed := d.volumesConfig()
 	d.artifacts, err = artifacts.New(artifacts.Config{
 		Node: d.cfg.Node, DataDir: d.cfg.DataDir, State: d.state, Host: d.host, Mesh: d.mesh, Logger: d.log,
-		CheckVolumes: allowed.CheckDeclared, Uploads: received,
+		CheckVolumes: allowed.CheckDeclared, Uploads: received, ReadBackup: d.backupWorker().ReadImage,
 	})
 	if err != nil {
 		return err
 	}
 	d.background("artifacts", d.artifacts.Run)
+	d.background("copies of artifacts", func(ctx context.Context) error { return d.artifacts.KeepCopies(ctx, &d.copies) })
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 // startProblems lets this node find problems, and answer the other nodes that do.
 func (d *Daemon) startProblems(context.Context) error {
 	reporter := hosts.New(hosts.Config{
-		Node: d.cfg.Node, State: d.state, Mesh: d.mesh, History: d.measures.History(),
+		Node: d.cfg.Node, State: d.state, Mesh: d.mesh, History: d.measures.History(), Uncopied: d.copies.Failures,
 		Dirs: slices.Concat([]string{d.dir.Path(), d.dir.File("volumes")}, d.cfg.Volumes,
 			slices.Sorted(maps.Keys(d.cfg.ReservedVolumes))),
 	})

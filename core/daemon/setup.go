@@ -230,6 +230,7 @@ func (d *Daemon) startCluster(ctx context.Context) (err error) {
 		Record:    m.record,
 		DeadAfter: d.cfg.Membership.DeadAfter, NodeGrace: d.cfg.Membership.NodeGrace, Level: d.cfg.level(),
 		Now: d.wall.Now, Logger: d.log, CloseTraffic: d.departure().Close, CheckAddress: d.checkAddress,
+		Artifacts: d.copies.Verified,
 	})
 	if err != nil {
 		return err

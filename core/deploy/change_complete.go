@@ -54,7 +54,8 @@ func pinArtifacts(ctx context.Context, a *attempt) error {
 		if _, is := known[key]; !is {
 			pinning, warned := sdk.WithWarnings(ctx)
 			pinned, err := a.engine.pinArtifact(pinning, d)
-			if earlier, ok := earlierUpload(a.r, d); ok && core.IsNotFound(err) {
+			// The engines know the id of an uploaded image once it runs, and that must cause no rollout.
+			if earlier, ok := earlierUpload(a.r, d); ok && (core.IsNotFound(err) || pinned.Digest == earlier.Digest) {
 				d.Spec.Artifact = earlier
 				continue
 			}

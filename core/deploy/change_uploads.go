@@ -43,16 +43,17 @@ func pinUploads(ctx context.Context, a *attempt) error {
 }
 
 // earlierUpload returns the artifact of a declaration that names an upload of the service's desired or serving
-// revision, as an exported declaration does.
+// revision, as an exported declaration does, or the id of such an image.
 func earlierUpload(r state.Reader, d *core.Declared) (core.Artifact, bool) {
 	artifact := d.Spec.Artifact
 	svc, _ := state.Services.Get(r, d.Name)
 	for _, number := range []int{svc.Revision, svc.Active} {
 		revision, _ := state.Revisions.Get(r, core.RevisionID(d.Name, number))
 		had := revision.Spec.Artifact
-		if had.IsUploaded() && had.Source == artifact.Source && revision.Spec.Compute.Driver == d.Spec.Compute.Driver &&
+		isNamed := artifact.Source == had.Source || artifact.Source == string(had.Digest)
+		if had.IsUploaded() && isNamed && revision.Spec.Compute.Driver == d.Spec.Compute.Driver &&
 			(artifact.Checksum == "" || artifact.Checksum == string(had.Digest)) {
-			artifact.Digest = had.Digest
+			artifact.Source, artifact.Digest = had.Source, had.Digest
 			return artifact, true
 		}
 	}

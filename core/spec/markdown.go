@@ -108,6 +108,9 @@ func appendServicePlan(lines []string, p *core.ServicePlan) []string {
 		diff = append(slices.Clone(diff), core.Diff{Path: "count", Old: fmt.Sprint(p.FromCount), New: fmt.Sprint(p.Count)})
 	}
 	lines = appendDiff(lines, fmt.Sprintf("service %q: %s", p.Service, title), diff)
+	if p.Origin != "" {
+		lines = append(lines, "# "+p.Origin)
+	}
 	for _, note := range slices.Concat(mapTexts(p.Tasks, func(task string) string { return "task " + task }), p.Volumes,
 		p.Certificates) {
 		lines = append(lines, "# "+note)

@@ -272,5 +272,10 @@ func (n *Node) CLI(ctx context.Context, args ...string) (string, error) {
 // Binary returns the path of a binary.
 func (n *Node) Binary(name string) string { return filepath.Join(n.options.Bin, name) }
 
-// Environment returns the environment of the test, with the address of this daemon for the client.
-func (n *Node) Environment() []string { return append(os.Environ(), client.EnvAddress+"="+n.Address) }
+// Environment returns the environment of the test, with the address of this daemon for the client. The client
+// must not look for images in the engine of this machine.
+func (n *Node) Environment() []string {
+	none := "unix://" + filepath.Join(n.DataDir(), "no-engine")
+	return append(os.Environ(), client.EnvAddress+"="+n.Address, "DOCKER_HOST="+none, "DOCKER_CONTEXT=",
+		"CONTAINER_HOST="+none)
+}

@@ -80,6 +80,8 @@ func describeType(goType reflect.Type) string {
 	switch goType.Kind() {
 	case reflect.Slice:
 		return "list of " + describeType(goType.Elem()) + "s"
+	case reflect.Pointer:
+		return describeType(goType.Elem())
 	case reflect.Map:
 		return "map of " + describeType(goType.Elem()) + "s"
 	}

@@ -97,7 +97,7 @@ type apiBlock struct {
 	Certificate string `hcl:"certificate,optional"`
 	// The file with the key of `certificate`.
 	Key string `hcl:"key,optional"`
-	// The limit for all [uploads](drivers.md#uploads) together, in bytes. 0 refuses them. Without it, it is 10 GiB.
+	// The limit for all [uploads](artifacts.md#uploads) together, in bytes. 0 refuses them. Without it, it is 10 GiB.
 	MaxUploadBytes *int64 `hcl:"max_upload_bytes,optional"`
 }
 

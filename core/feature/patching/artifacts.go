@@ -48,6 +48,9 @@ func (f *Feature) newer(ctx context.Context, rev *core.Revision, follow string) 
 	switch {
 	case artifact.Source == "":
 		return artifact, core.Errorf(core.CodeUnsupported, "it has no artifact that could be newer")
+	case artifact.IsUploaded():
+		return artifact, core.Errorf(core.CodeUnsupported, "its artifact was uploaded, so it has no source of newer ones").
+			WithHint("build it again, and apply that")
 	case artifact.Checksum != "":
 		return artifact, core.Errorf(core.CodeUnsupported,
 			"its artifact is declared with a checksum, which nothing newer has").

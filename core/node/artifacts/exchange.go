@@ -36,6 +36,8 @@ type Config struct {
 
 	// CheckVolumes refuses sources of volumes that this node does not allow for a service.
 	CheckVolumes func(service string, volumes []core.VolumeSpec) error
+	// ReadBackup calls use with the export of an image, if a backup has one.
+	ReadBackup func(ctx context.Context, image core.Digest, use func(io.Reader) error) (found bool, err error)
 }
 
 // Exchange transfers the artifacts of one node.
@@ -153,6 +155,11 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 		if openErr != nil {
 			continue
 		}
+		// Another node's copy of an image spares the registry, and the engine need not unpack it. It is also the only way
+		// if the engine has the image and the registry is gone.
+		if driver == core.ImageDriver && x.supplyTarget(ctx, target, key) == nil {
+			return driverhost.Error(x.export(ctx, key, out))
+		}
 		artifact := state.RollbackArtifacts(x.State.View())[driver][digest]
 		if err = client.Fetch(ctx, driverhost.Artifact(artifact), nil); err == nil {
 			return driverhost.Error(x.export(ctx, key, out))
@@ -162,6 +169,9 @@ func (x *Exchange) exportFromAnyNode(ctx context.Context, driver string, digest 
 		return driverhost.Error(err)
 	}
 	return driverhost.Error(x.fromOthers(ctx, key, func(r io.Reader) error {
+		if out.n > 0 {
+			return sdk.Unavailable(0, "the transfer from another node was interrupted")
+		}
 		_, err := io.Copy(out, r)
 		return err
 	}))

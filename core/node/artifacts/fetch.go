@@ -80,7 +80,7 @@ func elsewhere(err error) bool {
 	return code == sdk.CodeNotFound || code == sdk.CodeUnavailable
 }
 
-// supply imports an artifact into a driver; NotFound if no node has it.
+// supply imports an artifact into a driver; NotFound if no node and no backup has it.
 func (x *Exchange) supply(ctx context.Context, keeper sdk.ArtifactKeeper, key artifactKey) error {
 	if err := x.importKept(ctx, keeper, key); err == nil || ctx.Err() != nil {
 		return err
@@ -88,7 +88,27 @@ func (x *Exchange) supply(ctx context.Context, keeper sdk.ArtifactKeeper, key ar
 		x.log.Warn("an artifact of the restored snapshot cannot be imported", "driver", key.driver,
 			"artifact", key.digest, "error", err)
 	}
-	return x.fromOthers(ctx, key, func(r io.Reader) error { return keeper.ImportArtifact(ctx, string(key.digest), r) })
+	use := func(r io.Reader) error { return keeper.ImportArtifact(ctx, string(key.digest), r) }
+	err := x.fromOthers(ctx, key, use)
+	if err == nil || key.driver != core.ImageDriver {
+		return err
+	}
+	switch found, backupErr := x.ReadBackup(ctx, key.digest, use); {
+	case found:
+		x.log.Info("fetched from a backup", "driver", key.driver, "artifact", key.digest)
+		return nil
+	case backupErr != nil:
+		return sdk.Unavailable(0, "%v; read the backups: %v", err, backupErr)
+	}
+	return err
+}
+
+func (x *Exchange) supplyTarget(ctx context.Context, target string, key artifactKey) error {
+	keeper, err := x.keeper(key.driver, target)
+	if err != nil {
+		return err
+	}
+	return x.supply(ctx, keeper, key)
 }
 
 // fromOthers requests an artifact from one node after the other until use has read it. NotFound if all nodes have

@@ -156,6 +156,10 @@ type lively struct {
 // Read implements io.Reader.
 func (l *lively) Read(p []byte) (int, error) {
 	n, err := l.r.Read(p)
-	l.timer.Reset(artifactStall)
+	if err == nil {
+		l.timer.Reset(artifactStall)
+	} else {
+		l.timer.Stop() // the driver may need long to verify a large artifact
+	}
 	return n, err
 }

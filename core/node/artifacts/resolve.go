@@ -25,7 +25,7 @@ const (
 )
 
 // Resolve implements deploy.Drivers: it pins an artifact with this node's drivers. If the source is not on this
-// node, the node that has received the client's request pins it.
+// node, the node that has received the client's request pins it, or any node that has the image.
 func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact core.Artifact) (core.Artifact, error) {
 	driver, err := x.Host.Compute(compute.Driver, compute.Target)
 	if err != nil {
@@ -37,6 +37,9 @@ func (x *Exchange) Resolve(ctx context.Context, compute core.Compute, artifact c
 		if there, askErr := x.resolveAt(ctx, from, compute, artifact, asker); askErr == nil {
 			return there, nil
 		}
+	}
+	if sdk.CodeOf(err) == sdk.CodeNotFound && artifact.NamesImage(compute) {
+		return x.searchImage(ctx, compute, artifact, asker, driverhost.Error(err))
 	}
 	return pinned, driverhost.Error(err)
 }

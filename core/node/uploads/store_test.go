@@ -1,8 +1,10 @@
 package uploads
 
 import (
+	"errors"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 )
@@ -38,4 +40,25 @@ func TestOnlyCompleteUploadsAreJoined(t *testing.T) {
 	path, _ := s.path("web", piece)
 	want("damage", os.WriteFile(path, nil, 0o600), "")
 	want("damaged on disk", join("web", "app"), core.CodeNotFound)
+}
+
+func TestPiecesExpire(t *testing.T) {
+	for name, c := range map[string]struct {
+		age   time.Duration
+		limit int64
+		stays bool
+	}{
+		"within a week":           {keepFor - time.Hour, minCharge, true},
+		"after a week":            {keepFor + time.Hour, minCharge, false},
+		"over the limit":          {2 * activeFor, 1, false},
+		"over the limit, but new": {activeFor / 2, 1, true},
+	} {
+		s, piece := &Store{dir: t.TempDir(), limit: minCharge}, core.DigestBytes([]byte("ab"))
+		path, err := s.path("web", piece)
+		used := time.Now().Add(-c.age)
+		err = errors.Join(err, s.Put("web", piece, []byte("ab")), os.Chtimes(path, used, used), s.collect(c.limit))
+		if missing, _ := s.Missing("web", []core.Digest{piece}); err != nil || (len(missing) == 0) != c.stays {
+			t.Errorf("%s: %v is missing: %v", name, missing, err)
+		}
+	}
 }

@@ -32,6 +32,8 @@ type Report struct {
 	Expiries map[string]time.Time `json:"expiries,omitempty"`
 	// Requests are those that this node has sent during RequestWindow, by service.
 	Requests map[string]Requests `json:"requests,omitempty"`
+	// Uncopied says why this node has no copy of artifacts that it must keep.
+	Uncopied map[core.Digest]string `json:"uncopied,omitempty"`
 }
 
 // Requests counts requests.
@@ -47,6 +49,8 @@ type Config struct {
 	Mesh    *mesh.Mesh // nil: the node is standalone
 	History *measure.History
 	Dirs    []string // whose file systems are measured
+	// Uncopied returns that field of the Report. It may be nil.
+	Uncopied func() map[core.Digest]string
 }
 
 // Reporter makes the report of this node, and asks for those of the others.
@@ -122,6 +126,9 @@ func (r *Reporter) own(ctx context.Context) *Report {
 		if time.Since(r.at) > maxAge {
 			view := r.cfg.State.View()
 			r.latest = &Report{Usage: r.usage(view), Expiries: r.expiries(view), Requests: r.requests()}
+			if r.cfg.Uncopied != nil {
+				r.latest.Uncopied = r.cfg.Uncopied()
+			}
 			r.at = time.Now()
 		}
 		return r.latest, nil

@@ -21,7 +21,7 @@ func Check(v *state.View, status *core.ClusterStatus, now time.Time) (out []core
 		if len(found) == 0 {
 			found = finding(core.SeverityNotice, "", "the other nodes can take over its work")
 		}
-		for _, risk := range found {
+		for _, risk := range slices.Concat(found, ofArtifacts(v, status, node)) {
 			risk.Node = node
 			out = append(out, risk)
 		}

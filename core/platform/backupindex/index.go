@@ -51,6 +51,17 @@ func PartTags(clusterID, backup string, p *core.BackupPart) []string {
 	return append(tags, "service="+p.Service)
 }
 
+// ImageFile is the only file in the part of an image: the export of its driver.
+const ImageFile = "image.tar"
+
+// ImageTag returns the tag of all parts that have an image.
+func ImageTag(image core.Digest) string { return "image=" + string(image) }
+
+// ImageTags returns the tags of the part of an image.
+func ImageTags(s *core.BackupSummary, image core.Digest) []string {
+	return []string{ownTag, "cluster-id=" + s.ClusterID, "backup=" + s.Name, ImageTag(image)}
+}
+
 // Tags returns the tags of an index.
 func Tags(s *core.BackupSummary) []string {
 	tags := []string{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 )
 
@@ -20,7 +21,10 @@ func (r *Repository) ID(ctx context.Context) (string, error) {
 func (r *Repository) AddKey(ctx context.Context, user, password string) (Access, error) {
 	added := *r
 	added.Password, added.KeyHint = password, ""
-	add := call{args: []string{"key", "add", "--user", user}, stdin: password + "\n"}
+	add := call{args: []string{"key", "add", "--user", user}, feed: func(_ context.Context, w io.Writer) error {
+		_, err := io.WriteString(w, password+"\n")
+		return err
+	}}
 	if err := r.runLocked(ctx, add, 0); err != nil {
 		return Access{}, err
 	}

@@ -47,7 +47,8 @@ type Repository struct {
 type call struct {
 	args   []string
 	dir    string
-	stdin  string
+	stdin  io.Reader
+	feed   Stream // writes the input, instead of stdin
 	stdout io.Writer
 	yields bool // it gets the processor after the services
 	// allowsVanished accepts a snapshot that lacks only files that were deleted before restic could read them.
@@ -56,6 +57,9 @@ type call struct {
 
 // run runs restic, and returns its messages as an error if it fails.
 func (r *Repository) run(ctx context.Context, c call) error {
+	if c.feed != nil {
+		return r.runFed(ctx, c)
+	}
 	program, err := exec.LookPath("restic")
 	if err != nil {
 		return core.Errorf(core.CodeUnsupported, "the program restic is not installed").
@@ -77,7 +81,7 @@ func (r *Repository) run(ctx context.Context, c call) error {
 	}
 	cmd := exec.CommandContext(attempt, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = c.dir, r.environment()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(c.stdin), c.stdout, &lines{each: note}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, c.stdout, &lines{each: note}
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitGrace
 	err = runAsChild(cmd)
 	switch {

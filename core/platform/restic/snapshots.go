@@ -45,6 +45,8 @@ type Source struct {
 	Paths []string // relative to Dir, and so at the root of the snapshot
 	Host  string
 	Tags  []string
+	// Stream provides the content of the only path, instead of a file. It may be nil.
+	Stream Stream
 	// Live: programs write to the files, so a file that is deleted during the backup is no error.
 	Live bool
 	// Progress is called about each second with the bytes that were read, and their total. It may be nil.
@@ -63,7 +65,7 @@ type Summary struct {
 // another process, until that is stale.
 func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err error) {
 	for _, path := range s.Paths { // restic only warns
-		if _, err := os.Lstat(filepath.Join(s.Dir, path)); err != nil {
+		if _, err := os.Lstat(filepath.Join(s.Dir, path)); err != nil && s.Stream == nil {
 			return summary, err
 		}
 	}
@@ -82,8 +84,15 @@ func (r *Repository) Backup(ctx context.Context, s Source) (summary Summary, err
 			s.Progress(m.Done, m.Total)
 		}
 	}}
-	args := []string{"backup", "--json", "--force", "--host", s.Host, "--tag", strings.Join(s.Tags, ","), "--"}
-	c := call{args: slices.Concat(args, s.Paths), dir: s.Dir, stdout: out, yields: true, allowsVanished: s.Live}
+	args := []string{"backup", "--json", "--force", "--host", s.Host, "--tag", strings.Join(s.Tags, ",")}
+	if s.Stream != nil {
+		args = append(args, "--stdin", "--stdin-filename")
+	} else {
+		args = append(args, "--")
+	}
+	c := call{
+		args: slices.Concat(args, s.Paths), dir: s.Dir, feed: s.Stream, stdout: out, yields: true, allowsVanished: s.Live,
+	}
 	err = r.runLocked(ctx, c, staleAfter)
 	if err == nil && summary.ID == "" {
 		err = errors.New("restic backup has named no snapshot")

@@ -18,8 +18,8 @@ package docker
 // doc is the first paragraph of `instar driver docs docker`.
 const doc = "Runs instances as containers of a Docker Engine (20.10 and later), or of Podman with its compatible " +
 	"socket. The " +
-	"artifact's source is an image. NAME:TAG is pinned to the digest in the registry, and an image that exists only " +
-	"in the engine " +
+	"artifact's source is an image or its archive. NAME:TAG is pinned to the digest in the registry, and an image " +
+	"that exists only in the engine " +
 	"to its id. Ports are published on an address of the target: set the number of each port to the one on which the " +
 	"program in " +
 	"the container listens, or pass ${port.NAME} to the program. There is no restart policy: ended instances are replaced."

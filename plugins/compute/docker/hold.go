@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -95,6 +96,10 @@ func (t *target) holdImageOf(ctx context.Context, c found) {
 	}
 	if _, err := os.Stat(t.digestFile(holdsDir, d)); err == nil {
 		return
+	}
+	isHold := func(tag string) bool { return strings.HasPrefix(tag, t.holdName("")) }
+	if img, err := t.image(ctx, d); err == nil && slices.ContainsFunc(img.RepoTags, isHold) {
+		return // it was loaded from a copy, so its id is not the pinned digest
 	}
 	if err := t.holdIfPresent(ctx, d); err != nil {
 		t.logger.Warn("cannot tag the image of an instance; a new build with its name may delete it",

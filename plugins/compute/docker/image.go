@@ -21,10 +21,11 @@ const podmanLocal = "localhost"
 
 var digestRE = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
-// source is an artifact's source: an image's id, or a name with a tag, a digest or both.
+// source is an artifact's source: an image's id, the path of an archive, or a name with a tag, a digest or both.
 type source struct {
-	id  string          // "sha256:…"
-	ref reference.Named // nil for an id
+	id   string          // "sha256:…"
+	ref  reference.Named // nil for an id or a path
+	path string
 }
 
 // parse parses a source like Docker: a name without a registry is at Docker Hub, and a name without a tag has the tag
@@ -34,6 +35,8 @@ func parse(text string) (source, error) {
 	case text == "":
 		return source{}, sdk.InvalidConfig("artifact.source",
 			"required: the name or id of an image (example: registry.example/web:1.2)")
+	case strings.HasPrefix(text, "/"):
+		return source{path: text}, nil
 	case digestRE.MatchString(text):
 		return source{id: text}, nil
 	case strings.HasPrefix(text, "sha256:"):
@@ -63,13 +66,17 @@ func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, err
 	if err != nil {
 		return sdk.Artifact{}, err
 	}
-	if s.ref == nil {
-		img, err := t.image(ctx, s.id)
-		if err != nil {
-			return sdk.Artifact{}, err
-		}
+	switch {
+	case s.path != "":
+		a.Digest, err = t.copyFromArchive(ctx, s.path)
+	case s.ref != nil:
+		a.Digest, err = t.digestOf(ctx, s)
+	default:
+		var img image.InspectResponse
+		img, err = t.image(ctx, s.id)
 		a.Digest = img.ID
-	} else if a.Digest, err = t.digestOf(ctx, s); err != nil {
+	}
+	if err != nil {
 		return sdk.Artifact{}, err
 	}
 	if a.Checksum != "" && a.Checksum != a.Digest {
@@ -78,7 +85,10 @@ func (t *target) Resolve(ctx context.Context, a sdk.Artifact) (sdk.Artifact, err
 	if err := t.holdIfPresent(ctx, a.Digest); err != nil {
 		return sdk.Artifact{}, err
 	}
-	return a, nil
+	if _, err := t.image(ctx, a.Digest); err == nil && !t.engineInfo().containerd {
+		s = source{id: a.Digest} // no registry knows a classic id
+	}
+	return a, t.notePin(ctx, s, a.Digest, false)
 }
 
 // digestOf returns the current digest of an image in its registry. For an image that was built or loaded at the engine
@@ -88,7 +98,7 @@ func (t *target) digestOf(ctx context.Context, s source) (string, error) {
 	if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound {
 		return "", err
 	}
-	if d, ok := s.ref.(reference.Digested); ok && local.ID != "" {
+	if d, ok := s.ref.(reference.Digested); ok && (local.ID != "" || t.hasCopyOf(s, d.Digest().String())) {
 		return d.Digest().String(), nil // the name has the digest
 	}
 	if local.ID != "" {
@@ -196,10 +206,20 @@ func (t *target) Fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fe
 	return err
 }
 
-// fetch pulls an image if necessary and holds it. It returns its name or id for creating containers.
+// fetch loads or pulls an image if necessary and holds it. It returns its name or id for creating containers.
 func (t *target) fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) (string, error) {
-	name, err := t.pullIfMissing(ctx, a, progress)
+	s, err := parse(a.Source)
 	if err != nil {
+		return "", err
+	}
+	name, err := t.pullIfMissing(ctx, s, a, progress)
+	if err != nil {
+		return "", err
+	}
+	if name == a.Digest && !t.engineInfo().containerd {
+		s = source{id: name}
+	}
+	if err := t.notePin(ctx, s, a.Digest, true); err != nil {
 		return "", err
 	}
 	return name, t.hold(ctx, a.Digest, name)
@@ -209,11 +229,10 @@ func (t *target) fetch(ctx context.Context, a sdk.Artifact, progress func(sdk.Fe
 const otherStore = "; an image has another id in Docker's other image store, so after a change of the store load it " +
 	"and apply again"
 
-func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress func(sdk.FetchProgress)) (string, error) {
-	s, err := parse(a.Source)
-	if err != nil {
-		return "", err
-	}
+// pullIfMissing gives the engine an image that it lacks: from the driver's copy, or else from the source.
+func (t *target) pullIfMissing(
+	ctx context.Context, s source, a sdk.Artifact, progress func(sdk.FetchProgress),
+) (string, error) {
 	if !digestRE.MatchString(a.Digest) {
 		return "", sdk.InvalidConfig("artifact.digest", "%q is not pinned: Resolve does that", a.Digest)
 	}
@@ -225,9 +244,20 @@ func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress fun
 	if name, err := t.present(ctx, s, a.Digest); err == nil || sdk.CodeOf(err) != sdk.CodeNotFound {
 		return name, err
 	}
-	if s.ref == nil {
-		return "", sdk.NotFound(
-			"the engine has no image %s: load an image without a registry on every node that may run it%s", a.Digest, otherStore)
+	if s.path != "" && !t.copies.Has(digest.Digest(a.Digest)) {
+		if _, err := t.copyFromArchive(ctx, s.path); err != nil {
+			return "", sdk.NotFound("this node has no copy of image %s: %v", a.Digest, err) // another node may have one
+		}
+	}
+	switch err := t.load(ctx, a.Digest); {
+	case err == nil:
+		return t.present(ctx, s, a.Digest)
+	case s.id != "" && sdk.CodeOf(err) == sdk.CodeNotFound:
+		return "", sdk.NotFound("the engine has no image %s: build or load it again%s", a.Digest, otherStore)
+	case s.ref == nil:
+		return "", err
+	case sdk.CodeOf(err) != sdk.CodeNotFound:
+		t.logger.Warn("cannot load the copy of an image; pulling it", "image", a.Digest, "error", err)
 	}
 	name := s.pinned(a.Digest)
 	if err := t.noteImage(a.Digest, name); err != nil {
@@ -239,7 +269,7 @@ func (t *target) pullIfMissing(ctx context.Context, a sdk.Artifact, progress fun
 			_ = os.Remove(t.digestFile(imagesDir, a.Digest))
 		}
 		if sdk.CodeOf(err) == sdk.CodeNotFound {
-			return "", sdk.NotFound("%w; if the image was built on another node, load it on this one, too%s", err, otherStore)
+			return "", sdk.NotFound("%w; if it was a local image, build or load it again%s", err, otherStore)
 		}
 		return "", err
 	}

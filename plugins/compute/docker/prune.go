@@ -36,18 +36,20 @@ func (t *target) hasPulled(d string) bool {
 	return err == nil
 }
 
-// Prune implements shell.Target. It holds the images in keep, and removes the driver's own names of the others.
+// Prune implements shell.Target. It holds the images in keep, and removes the driver's own names and copies of
+// the others.
 func (t *target) Prune(ctx context.Context, keep []string) (int64, error) {
 	if err := statedir.PruneDestroyed(t.dir); err != nil {
 		return 0, err
 	}
+	freed, err := t.pruneCopies(ctx, keep) // first, because keep gets old while the engine is slow
+	failed := []error{err}
 	if err := t.sweep(ctx); err != nil {
-		return 0, err
+		return freed, err
 	}
 	// No container may be created at the same time, because its image would look unused.
 	t.images.Lock()
 	defer t.images.Unlock()
-	var failed []error
 	for _, d := range keep {
 		if digestRE.MatchString(d) {
 			failed = append(failed, t.holdIfPresent(ctx, d))
@@ -56,7 +58,6 @@ func (t *target) Prune(ctx context.Context, keep []string) (int64, error) {
 	pulled, err := t.digestsIn(imagesDir)
 	held, heldErr := t.digestsIn(holdsDir)
 	failed = append(failed, err, heldErr)
-	var freed int64
 	for _, d := range slices.Compact(sorted(slices.Concat(pulled, held))) {
 		if !slices.Contains(keep, d) {
 			size, err := t.releaseImage(ctx, d)
@@ -142,7 +143,7 @@ func (t *target) imageBytes(ctx context.Context, d string) (int64, error) {
 	err := t.engine.call(ctx, changeTimeout, "measure image "+d, func(ctx context.Context, api *client.Client) error {
 		list, err := api.ImageList(ctx, client.ImageListOptions{SharedSize: true})
 		for _, img := range list.Items {
-			if hasDigest(img, d) {
+			if hasDigest(img, d) || slices.Contains(img.RepoTags, t.holdName(d)) {
 				size = img.Size - max(img.SharedSize, 0)
 			}
 		}

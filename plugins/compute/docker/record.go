@@ -21,6 +21,8 @@ const (
 	imagesDir    = "images"
 	holdsDir     = "holds"
 	publishedDir = "published"
+	pinsDir      = "pins"
+	copiesDir    = "copies"
 	recordFile   = "record.json"
 	mountsDir    = "mounts"
 )

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/instarhq/instar/plugins/compute/docker/blobs"
 	"github.com/instarhq/instar/sdk"
 	"github.com/instarhq/instar/sdk/kit/durable"
 	"github.com/instarhq/instar/sdk/kit/inmemory"
@@ -35,8 +36,10 @@ type target struct {
 	connection *connection
 	sessions   sessions
 	checks     healthCommands
+	copies     *blobs.Store
+	copying    keyed.Mutex  // held while the copy of an image is made
 	pulls      keyed.Mutex  // one pull of an image at a time
-	holding    keyed.Mutex  // held while the hold of an image is set or removed
+	holding    keyed.Mutex  // held while the hold or the pinRecord of an image is set or removed
 	images     sync.RWMutex // read-locked while an image is used, locked while unused images are removed
 	learning   sync.Mutex   // held while the engine's description is read
 	records    sync.Mutex   // held while a record is changed
@@ -82,13 +85,14 @@ func openTarget(s *shell.Session[*target], req sdk.ConfigureRequest, cfg targetC
 }
 
 // makeFolders creates the directories in the state directory.
-func (t *target) makeFolders() error {
-	for _, folder := range []string{instancesDir, imagesDir, holdsDir, publishedDir} {
+func (t *target) makeFolders() (err error) {
+	for _, folder := range []string{instancesDir, imagesDir, holdsDir, publishedDir, pinsDir} {
 		if err := os.MkdirAll(filepath.Join(t.dir, folder), 0o700); err != nil {
 			return err
 		}
 	}
-	return nil
+	t.copies, err = blobs.Open(filepath.Join(t.dir, copiesDir))
+	return err
 }
 
 // reconfigure applies a configuration to later calls.

@@ -23,7 +23,7 @@ func (t *target) ListVersions(ctx context.Context, source string) ([]string, err
 		return nil, err
 	}
 	if s.ref == nil {
-		return nil, sdk.InvalidConfig("artifact.source", "%s is an image id, which has no versions", source)
+		return nil, sdk.InvalidConfig("artifact.source", "%s is an image id or an archive, which has no versions", source)
 	}
 	repository, _, err := t.repository(ctx, s.ref, retry.DefaultPolicy)
 	if err != nil {

@@ -77,7 +77,7 @@ func (u commands) validate(c *cli.Context) error {
 }
 
 func (u commands) plan(c *cli.Context, api *client.Client) error {
-	_, plan, err := u.planned(c, api)
+	_, plan, err := u.planned(c, api, u.newUploader(api))
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (u commands) plan(c *cli.Context, api *client.Client) error {
 	return nil
 }
 
-func (u commands) planned(c *cli.Context, api *client.Client) (core.Set, core.Plan, error) {
+func (u commands) planned(c *cli.Context, api *client.Client, uploads *uploader) (core.Set, core.Plan, error) {
 	drivers, err := declaration.FetchDrivers(c.Context, api)
 	if err != nil {
 		return core.Set{}, core.Plan{}, err
@@ -104,10 +104,18 @@ func (u commands) planned(c *cli.Context, api *client.Client) (core.Set, core.Pl
 	if err == nil {
 		err = readSecrets(c.Context, &set)
 	}
+	if err == nil && c.Bool("upload") {
+		err = uploads.uploadAll(c.Context, &set)
+	}
 	if err != nil {
 		return set, core.Plan{}, err
 	}
-	plan, err := u.planUploading(c, api, &set)
+	var plan core.Plan
+	send := func() (err error) {
+		plan, err = api.PlanFor(c.Context, c.String("reason"), set)
+		return err
+	}
+	err = uploads.request(c.Context, &set, false, send)
 	if !core.IsConflict(err) {
 		return set, plan, err
 	}
@@ -118,12 +126,13 @@ func (u commands) planned(c *cli.Context, api *client.Client) (core.Set, core.Pl
 	case !waited:
 		return set, plan, err
 	}
-	plan, err = api.PlanFor(c.Context, c.String("reason"), set)
+	err = uploads.request(c.Context, &set, false, send)
 	return set, plan, err
 }
 
 func (u commands) apply(c *cli.Context, api *client.Client) error {
-	set, plan, err := u.planned(c, api)
+	uploads := u.newUploader(api)
+	set, plan, err := u.planned(c, api, uploads)
 	if err != nil {
 		return err
 	}
@@ -142,16 +151,19 @@ func (u commands) apply(c *cli.Context, api *client.Client) error {
 		expect[plan.Services[i].Service] = plan.Services[i].Seq
 	}
 	write := connect.Write(c)
-	stop := u.ExplainDelay(&set)
-	applied, err := api.Apply(c.Context, write, set, expect)
-	stop()
+	var applied core.Applied
+	send := func() (err error) {
+		applied, err = api.Apply(c.Context, write, set, expect)
+		return err
+	}
+	err = uploads.request(c.Context, &set, true, send)
 	if core.IsConflict(err) {
 		waited, waitErr := u.untilRolledBack(c, api, &plan)
 		switch {
 		case waitErr != nil:
 			return waitErr
 		case waited:
-			applied, err = api.Apply(c.Context, write, set, expect)
+			err = uploads.request(c.Context, &set, true, send)
 		}
 	}
 	if err != nil {

@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
-	"os"
-	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/restic/chunker"
 	"github.com/urfave/cli/v2"
@@ -18,108 +17,133 @@ import (
 	"github.com/instarhq/instar/cmd/instar/internal/ui/table"
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
-	"github.com/instarhq/instar/plugins/compute/process/pack"
 )
 
 // polynomial decides where pieces end. It is fixed, so that all clients cut the same content in the same way.
 const polynomial = chunker.Pol(0x3DA3358B4DC173)
 
 func uploadFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "upload", Usage: "upload this machine's files and folders, even if a node has their path"}
+	return &cli.BoolFlag{Name: "upload", Usage: "upload this machine's files and images, even if nodes can get their own"}
 }
 
-// planUploading makes a plan. It uploads the sources that the nodes lack, and adds them to the set.
-func (u commands) planUploading(c *cli.Context, api *client.Client, set *core.Set) (core.Plan, error) {
+// maxUploads is how often one request uploads the same source. Each new leader needs it again.
+const maxUploads = 3
+
+// uploader uploads the sources of one command.
+type uploader struct {
+	*ui.UI
+	api    *client.Client
+	images map[string]string // the ids of the uploaded images, by service
+}
+
+func (u commands) newUploader(api *client.Client) *uploader {
+	return &uploader{u.UI, api, map[string]string{}}
+}
+
+// uploadAll uploads every source of a set that this machine has.
+func (u *uploader) uploadAll(ctx context.Context, set *core.Set) error {
 	for i := range set.Services {
-		if d := &set.Services[i]; c.Bool("upload") && canUpload(d) {
-			if err := u.upload(c.Context, api, d); err != nil {
-				return core.Plan{}, err
-			}
+		d := &set.Services[i]
+		source, err := findSource(ctx, &d.Spec)
+		if err != nil {
+			u.SayErr("%s is not uploaded: %s\n", table.Clean(d.Spec.Artifact.Source), table.Clean(err.Error()))
+		}
+		if source == nil {
+			continue
+		}
+		if err := u.upload(ctx, d, source); err != nil {
+			return err
 		}
 	}
-	for {
-		stop := u.ExplainDelay(set)
-		plan, err := api.PlanFor(c.Context, c.String("reason"), *set)
-		stop()
-		cause, ok := core.AsError(err)
-		at := slices.IndexFunc(set.Services, func(d core.Declared) bool {
-			return ok && cause.Code == core.CodeNotFound && cause.Object == core.ArtifactObject(d.Name) && canUpload(&d)
-		})
-		if at < 0 {
-			return plan, err
-		}
-		if err := u.upload(c.Context, api, &set.Services[at]); err != nil {
-			return core.Plan{}, err
-		}
-	}
-}
-
-func canUpload(d *core.Declared) bool {
-	info, err := os.Stat(d.Spec.Artifact.Source)
-	return d.Upload == nil && d.Spec.Compute.TakesUploads() && filepath.IsAbs(d.Spec.Artifact.Source) &&
-		err == nil && (info.IsDir() || info.Mode().IsRegular())
-}
-
-// upload sends the source of a service, and sets its Upload.
-func (u commands) upload(ctx context.Context, api *client.Client, d *core.Declared) error {
-	path := filepath.Clean(d.Spec.Artifact.Source)
-	content, name, err := openSource(ctx, path)
-	if err != nil {
-		return ui.Failed("upload: %v", err)
-	}
-	defer func() { _ = content.Close() }() // only read
-	upload := &core.Upload{Name: name}
-	for suffix, into := range map[string]*[]byte{".sig": &upload.Signature, ".sigstore.json": &upload.Bundle} {
-		*into, err = os.ReadFile(path + suffix)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return ui.Failed("upload: %v", err)
-		}
-	}
-	s := sender{api: api, service: d.Name}
-	done := u.Waiting("uploading " + table.Clean(path))
-	upload.List, err = s.sendAll(ctx, content)
-	done()
-	if err != nil {
-		return fmt.Errorf("upload %s: %w", path, err)
-	}
-	if s.sent > 0 {
-		u.SayErr("uploaded %s: sent %s of %s\n", table.Clean(path), table.Size(s.sent), table.Size(s.total))
-	}
-	d.Upload = upload
 	return nil
 }
 
-// openSource opens a file, or the tar file of a folder. All folders have one name, so that another checkout causes no
-// rollout.
-func openSource(ctx context.Context, path string) (content io.ReadCloser, name string, err error) {
-	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		file, err := os.Open(path)
-		return file, filepath.Base(path), err
+// request makes a request with a set. If the leader lacks a source that this machine has, it uploads that, and
+// repeats the request. After the plan was shown, it only repeats uploads, and only with the same content.
+func (u *uploader) request(ctx context.Context, set *core.Set, isPlanned bool, send func() error) error {
+	for uploads := map[string]int{}; ; {
+		stop := u.ExplainDelay(set)
+		err := send()
+		stop()
+		cause, ok := core.AsError(err)
+		at := slices.IndexFunc(set.Services, func(d core.Declared) bool {
+			return ok && cause.Object == core.ArtifactObject(d.Name) && (d.Upload != nil || !isPlanned)
+		})
+		if at < 0 {
+			return err
+		}
+		d := &set.Services[at]
+		source, lack := findSource(ctx, &d.Spec)
+		if source == nil || cause.Code != core.CodeNotFound || uploads[d.Name] == maxUploads {
+			return hintUpload(cause, d, source, lack)
+		}
+		uploads[d.Name]++
+		if err := u.upload(ctx, d, source); err != nil {
+			return err
+		}
 	}
-	root, err := os.OpenRoot(path)
+}
+
+// hintUpload adds to the error about an artifact why it was not uploaded. source and lack are from findSource.
+func hintUpload(cause *core.Error, d *core.Declared, source *localSource, lack error) error {
+	switch {
+	case cause.Hint != "" || d.Upload != nil:
+	case source != nil && cause.Code == core.CodeUnavailable:
+		return cause.WithHint("this machine has %s; to send it, add -upload", d.Spec.Artifact.Source)
+	case lack != nil && cause.Code == core.CodeNotFound && !errors.Is(lack, fs.ErrNotExist):
+		return cause.WithHint("this machine cannot upload it: %v", lack)
+	}
+	return cause
+}
+
+// upload sends the source of a service, and sets its Upload.
+func (u *uploader) upload(ctx context.Context, d *core.Declared, source *localSource) error {
+	shown := table.Clean(d.Spec.Artifact.Source)
+	upload, err := source.newUpload()
 	if err != nil {
-		return nil, "", err
+		return ui.Failed("upload %s: %v", shown, err)
 	}
-	folder := pack.Folder{
-		Path: path, MaxBytes: math.MaxInt64, // the leader has the limit
-		Check: func(name string, _ fs.FileInfo) error {
-			if filepath.Base(name) == "instard.lock" {
-				return errors.New("instard's data directory cannot be deployed")
-			}
-			return nil
-		},
-		Explain: func(path string, err error) error { return fmt.Errorf("%s: %w", path, err) },
+	s := &sender{api: u.api, service: d.Name}
+	done := u.Progress(func() string {
+		read := table.Size(s.total.Load())
+		if source.size > 0 {
+			read += " of " + table.Size(source.size)
+		}
+		return fmt.Sprintf("uploading for %s: read %s, sent %s", d.Name, read, table.Size(s.sent.Load()))
+	})
+	upload.List, err = s.sendSource(ctx, source)
+	done()
+	if err != nil {
+		return fmt.Errorf("upload %s: %w", shown, err)
 	}
-	r, w := io.Pipe()
-	go func() { w.CloseWithError(errors.Join(folder.Write(ctx, root, w), root.Close())) }()
-	return r, "folder", nil
+	if sent := s.sent.Load(); sent > 0 {
+		u.SayErr("uploaded %s: sent %s of %s\n", shown, table.Size(sent), table.Size(s.total.Load()))
+	}
+	// An engine may save the same image with other bytes.
+	if d.Upload != nil && d.Upload.List != upload.List && (source.image == "" || source.image != u.images[d.Name]) {
+		return ui.Failed("%s has changed while the command ran", shown).WithHint("repeat the command")
+	}
+	d.Upload, u.images[d.Name] = upload, source.image
+	return nil
 }
 
 // sender sends the pieces that the leader lacks, and counts their bytes.
 type sender struct {
 	api         *client.Client
 	service     string
-	sent, total int64
+	sent, total atomic.Int64
+}
+
+// sendSource is sendAll for the content of a source.
+func (s *sender) sendSource(ctx context.Context, source *localSource) (core.Digest, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	r, w := io.Pipe()
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer cancel()
+	defer func() { _ = r.Close() }() // ends the writer
+	group.Go(func() { w.CloseWithError(source.write(ctx, w)) })
+	return s.sendAll(ctx, r)
 }
 
 // sendAll returns the digest of the list of pieces.
@@ -144,11 +168,11 @@ func (s *sender) sendAll(ctx context.Context, content io.Reader) (core.Digest, e
 
 func (s *sender) send(ctx context.Context, data []byte) (core.Digest, error) {
 	digest := core.DigestBytes(data)
-	s.total += int64(len(data))
+	s.total.Add(int64(len(data)))
 	missing, err := s.api.MissingPieces(ctx, s.service, []core.Digest{digest})
 	if err != nil || len(missing) == 0 {
 		return digest, err
 	}
-	s.sent += int64(len(data))
+	s.sent.Add(int64(len(data)))
 	return digest, s.api.UploadPiece(ctx, s.service, digest, data)
 }

@@ -97,23 +97,41 @@ func (u *UI) Waiting(what string) (done func()) {
 	if !u.IsTerminal || u.Result.isForPrograms() {
 		return func() {}
 	}
-	began, stop := time.Now(), make(chan struct{})
+	return u.Progress(func() string { return what })
+}
+
+// Progress is Waiting with a text that changes. Without a terminal, it prints a line every 10 seconds.
+func (u *UI) Progress(text func() string) (done func()) {
+	if !u.IsTerminal || u.Result.isForPrograms() {
+		return repeat(10*time.Second, func() { u.SayErr("%s\n", text()) })
+	}
+	const step = 100 * time.Millisecond
+	began := time.Now()
+	stop := repeat(step, func() {
+		u.Say(u.Style.Own("\x1b[G%s %s … %s\x1b[K"), u.Style.Faint("●"), text(), time.Since(began).Round(step))
+	})
+	return sync.OnceFunc(func() {
+		stop()
+		u.Say("%s", u.Style.Own("\x1b[G\x1b[K"))
+	})
+}
+
+// repeat calls show at an interval. No call runs after stop has returned.
+func repeat(interval time.Duration, show func()) (stop func()) {
+	stopped := make(chan struct{})
 	var group sync.WaitGroup
 	group.Go(func() {
-		tick := time.NewTicker(100 * time.Millisecond)
-		defer tick.Stop()
 		for {
 			select {
-			case <-stop:
-				u.Say("%s", u.Style.Own("\x1b[G\x1b[K"))
+			case <-stopped:
 				return
-			case now := <-tick.C:
-				u.Say(u.Style.Own("\x1b[G%s %s … %s\x1b[K"), u.Style.Faint("●"), what, now.Sub(began).Round(100*time.Millisecond))
+			case <-time.After(interval):
+				show()
 			}
 		}
 	})
 	return sync.OnceFunc(func() {
-		close(stop)
+		close(stopped)
 		group.Wait()
 	})
 }

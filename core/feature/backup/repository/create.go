@@ -125,6 +125,7 @@ func (r *runner) saveIndex(
 	if err := r.writeState(ctx, filepath.Join(dir, backupindex.StateFile), secret.Recipient, b); err != nil {
 		return saved, err
 	}
+	added := r.saveImages(ctx, repository, r.exporter(b)) // after the state, so that none of its images is missing
 	index, err := json.MarshalIndent(b, "", "  ")
 	err = errors.Join(err, os.WriteFile(filepath.Join(dir, backupindex.IndexFile), append(index, '\n'), 0o600),
 		os.WriteFile(filepath.Join(dir, backupindex.KeyFile), secret.LockedKey, 0o600))
@@ -138,6 +139,7 @@ func (r *runner) saveIndex(
 	if err == nil {
 		r.recent.Store(&recentIndex{address: repository.Address, backup: *b})
 	}
+	saved.Added += added
 	return saved, err
 }
 
@@ -148,7 +150,7 @@ func (r *runner) writeState(ctx context.Context, path, recipient string, b *core
 		return err
 	}
 	maker := r.Maker
-	maker.Artifacts = notingExporter{Artifacts: maker.Artifacts, inUse: state.Artifacts(r.State.View()), backup: b}
+	maker.Artifacts = r.exporter(b)
 	maker.Secrets = func(ctx context.Context) *core.SnapshotSecrets { return r.Secrets.ExportTo(ctx, recipient) }
 	var manifest core.Manifest
 	err = snapshotfile.Decompress(file, func(w io.Writer) (err error) {
@@ -176,16 +178,23 @@ type notingExporter struct {
 	backup *core.Backup
 }
 
+func (r *runner) exporter(b *core.Backup) notingExporter {
+	return notingExporter{Artifacts: r.Maker.Artifacts, inUse: state.Artifacts(r.State.View()), backup: b}
+}
+
 func (n notingExporter) Export(ctx context.Context, driver string, digest core.Digest, w io.Writer) error {
 	err := n.Artifacts.Export(ctx, driver, digest, w)
-	if err == nil {
-		return nil
+	if err != nil {
+		n.noteGap(driver, digest, err)
 	}
+	return err
+}
+
+func (n notingExporter) noteGap(driver string, digest core.Digest, err error) {
 	why := fmt.Sprintf("%.19s of %s: %v", digest, driver, err)
 	if _, isUsed := n.inUse[driver][digest]; isUsed && core.CodeOf(err) != core.CodeUnsupported {
 		lack(n.backup, "artifacts", why)
 	} else {
 		n.backup.Omitted = append(n.backup.Omitted, core.BackupGap{What: "artifacts", Reason: why})
 	}
-	return err
 }

@@ -87,6 +87,9 @@ func (o *opened) mounts() []mount {
 			all = append(all, m)
 		}
 	}
+	for _, image := range o.Images {
+		all = append(all, mount{"images/" + string(image.Digest), image.Snapshot, "/"})
+	}
 	return all
 }
 
@@ -149,5 +152,5 @@ func (s *Service) Download(ctx context.Context, from, at string) (func(context.C
 
 func (o *opened) errNoFile(at string) error {
 	return core.Errorf(core.CodeNotFound, "backup %s has no file %q", o.Name, at).
-		WithHint("a path begins with volumes/SERVICE/VOLUME, nodes/NODE or cluster; `instar backup files` lists these")
+		WithHint("a path begins with volumes/SERVICE/VOLUME, nodes/NODE, images or cluster; see `instar backup files`")
 }

@@ -59,7 +59,7 @@ func (c *converter) image(s *service) string {
 	owner := first(c.services, func(o *service) bool { return o.Image == s.Image && reflect.DeepEqual(o.Build, s.Build) })
 	tag := cmp.Or(c.plain(s.Image), c.project.Name+"-"+strings.ToLower(owner.Name))
 	if owner == s {
-		c.note(s.key("build"), "instar builds no images. Run: %s", c.buildCommand(s.Build, tag))
+		c.note(s.key("build"), "instar apply uploads the image. Build it first: %s", c.buildCommand(s.Build, tag))
 	}
 	if s.Image != "" {
 		return c.expression(s, s.Image, quote)

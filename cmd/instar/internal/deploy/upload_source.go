@@ -1,0 +1,129 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/plugins/compute/process/pack"
+)
+
+// inspectLimit is how long the engine of this machine may take to find an image.
+const inspectLimit = 20 * time.Second
+
+// localSource is a file, a folder or an image of this machine.
+type localSource struct {
+	name  string // of the upload
+	path  string // empty for an image
+	image string // its id
+	size  int64  // 0: unknown
+	write func(context.Context, io.Writer) error
+}
+
+// findSource returns the source of a service on this machine. It returns nil for a kind of source that is never
+// uploaded, and an error if this machine lacks it.
+func findSource(ctx context.Context, spec *core.Spec) (*localSource, error) {
+	source := spec.Artifact.Source
+	// A saved image can have another digest than the one in its name.
+	if spec.Artifact.NamesImage(spec.Compute) && !strings.Contains(source, "@") {
+		return findImage(ctx, source)
+	}
+	if !spec.Compute.TakesUploads() || !filepath.IsAbs(source) {
+		return nil, nil
+	}
+	path := filepath.Clean(source)
+	switch info, err := os.Stat(path); {
+	case err != nil:
+		return nil, err
+	case info.Mode().IsRegular():
+		write := func(_ context.Context, w io.Writer) error { return writeFile(path, w) }
+		return &localSource{name: filepath.Base(path), path: path, size: info.Size(), write: write}, nil
+	case info.IsDir() && spec.Compute.Driver != core.ImageDriver:
+		// All folders have one name, so that another checkout causes no rollout.
+		write := func(ctx context.Context, w io.Writer) error { return writeFolder(ctx, path, w) }
+		return &localSource{name: "folder", path: path, write: write}, nil
+	}
+	return nil, fmt.Errorf("%s is not a regular file", path)
+}
+
+// newUpload returns the upload with the signatures beside the source, and without its pieces.
+func (s *localSource) newUpload() (upload *core.Upload, err error) {
+	upload = &core.Upload{Name: s.name}
+	if s.path == "" {
+		return upload, nil
+	}
+	for suffix, into := range map[string]*[]byte{".sig": &upload.Signature, ".sigstore.json": &upload.Bundle} {
+		*into, err = os.ReadFile(s.path + suffix)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return upload, nil
+}
+
+func writeFile(path string, w io.Writer) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, file)
+	return errors.Join(err, file.Close())
+}
+
+func writeFolder(ctx context.Context, path string, w io.Writer) error {
+	root, err := os.OpenRoot(path)
+	if err != nil {
+		return err
+	}
+	folder := pack.Folder{
+		Path: path, MaxBytes: math.MaxInt64, // the leader has the limit
+		Check: func(name string, _ fs.FileInfo) error {
+			if filepath.Base(name) == "instard.lock" {
+				return errors.New("instard's data directory cannot be deployed")
+			}
+			return nil
+		},
+		Explain: func(path string, err error) error { return fmt.Errorf("%s: %w", path, err) },
+	}
+	return errors.Join(folder.Write(ctx, root, w), root.Close())
+}
+
+func findImage(ctx context.Context, name string) (*localSource, error) {
+	ctx, cancel := context.WithTimeout(ctx, inspectLimit)
+	defer cancel()
+	var out strings.Builder
+	if err := runEngine(ctx, &out, "image", "inspect", "--format", "{{.Id}}", "--", name); err != nil {
+		return nil, err
+	}
+	id := strings.TrimSpace(out.String())
+	return &localSource{name: filepath.Base(name), image: id, write: func(ctx context.Context, w io.Writer) error {
+		return runEngine(ctx, w, "save", id) // a name without a tag would save all its tags
+	}}, nil
+}
+
+// runEngine runs docker, or else podman. Only these programs know the user's contexts and virtual machines.
+func runEngine(ctx context.Context, out io.Writer, args ...string) error {
+	for _, program := range []string{"docker", "podman"} {
+		var said bytes.Buffer
+		cmd := exec.CommandContext(ctx, program, args...)
+		cmd.Stdout, cmd.Stderr = out, &said
+		err := cmd.Run()
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, exec.ErrNotFound) {
+			return fmt.Errorf("%s: %s (%w)", program, bytes.TrimSpace(said.Bytes()), err)
+		}
+	}
+	return errors.New("neither docker nor podman is installed")
+}

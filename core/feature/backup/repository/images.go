@@ -1,0 +1,39 @@
+package repository
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/platform/backupindex"
+	"github.com/instarhq/instar/core/platform/restic"
+)
+
+func isImage(a core.SnapshotArtifact) bool { return a.Driver == core.ImageDriver }
+
+// Needed leaves the images out of the state file, because the leader's disk would need room for all of them at once.
+func (n notingExporter) Needed(parts core.SnapshotParts) []core.SnapshotArtifact {
+	return slices.DeleteFunc(n.Artifacts.Needed(parts), isImage)
+}
+
+// saveImages streams each image into a part of its own, and returns the bytes that were new to the repository.
+func (r *runner) saveImages(ctx context.Context, repository *restic.Repository, n notingExporter) (added int64) {
+	b := n.backup
+	for _, a := range n.Artifacts.Needed(core.SnapshotParts{Artifacts: true}) {
+		if !isImage(a) {
+			continue
+		}
+		saved, err := repository.Backup(ctx, restic.Source{
+			Paths: []string{backupindex.ImageFile}, Host: b.Cluster, Tags: backupindex.ImageTags(&b.BackupSummary, a.Digest),
+			Stream: func(ctx context.Context, w io.Writer) error { return n.Artifacts.Export(ctx, a.Driver, a.Digest, w) },
+		})
+		if err != nil {
+			n.noteGap(a.Driver, a.Digest, err)
+			continue
+		}
+		b.Images = append(b.Images, core.BackupImage{Digest: a.Digest, Snapshot: saved.ID, Bytes: saved.Bytes})
+		b.Bytes, added = b.Bytes+saved.Bytes, added+saved.Added
+	}
+	return added
+}
