@@ -8,10 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	membership "github.com/instarhq/instar/core/cluster"
 	"github.com/instarhq/instar/core/platform/git/gittest"
+	"github.com/instarhq/instar/e2e/clock"
 	"github.com/instarhq/instar/e2e/lab"
 	"github.com/instarhq/instar/e2e/need"
 	"github.com/instarhq/instar/e2e/node"
@@ -137,4 +140,45 @@ func (c *cluster) breakSource(t *testing.T) {
 	c.follow(t, repository.URL, repository.CA)
 	repository.Push("Forget a brace", gittest.Files{"idle.hcl": strings.TrimSuffix(idleService, "}")})
 	c.expectExit(t, 1, "refused", "source", "sync", "prod")
+}
+
+func withScanner(t *testing.T) node.ClusterOptions {
+	return node.ClusterOptions{Voters: 1, Bin: binWith(t, node.BuildScanner)}
+}
+
+// withScannerAndClock keeps the setting of the clock beside the programs.
+func withScannerAndClock(t *testing.T) node.ClusterOptions {
+	if !clock.Supported() {
+		t.Skip("the wall clock of a process can be set on linux with amd64 only")
+	}
+	repository, err := filepath.Abs("../..")
+	check(t, err)
+	bin := filepath.Join(t.TempDir(), "bin")
+	check(t, clock.Build(t.Context(), repository, node.Variant{Bin: withScanner(t).Bin, Out: bin}))
+	return node.ClusterOptions{Voters: 1, Bin: bin, Wrap: clock.New(bin).Wrap}
+}
+
+func (c *cluster) failAdvisories(t *testing.T) {
+	var isDown atomic.Bool
+	feed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isDown.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		http.ServeFile(w, r, "testdata/advisory.json")
+	}))
+	t.Cleanup(feed.Close)
+	c.instar(t, "advisories", "import", feed.URL+"/advisory.json", "-name", "osv", "-every", "10m")
+	isDown.Store(true)
+	check(t, c.Nodes[0].Kill())
+	check(t, clock.New(c.Nodes[0].Binary("")).Set(1, 11*time.Minute))
+	check(t, c.Nodes[0].StartAgain(t.Context()))
+	check(t, c.Nodes[0].AwaitReady(t.Context()))
+}
+
+func (c *cluster) missDeadline(t *testing.T) {
+	c.apply(t, service{Name: "shop", Version: "1", Count: 1})
+	c.instar(t, "vulnerabilities", "deadlines", "-high", "1s")
+	c.instar(t, "sbom", "import", "testdata/bill.cdx.json", "-of", "shop")
+	c.instar(t, "advisories", "import", "testdata/advisory.json")
 }

@@ -51,6 +51,14 @@ var breakages = []struct {
 	{"backups", oneNode, (*cluster).loseRepository, "backups fail … repository", "instar backup create"},
 	{"lost secret", oneNode, (*cluster).loseSecret, "secret db is lost: its key is missing", "instar secret recover"},
 	{"audit stream", oneNode, (*cluster).failStream, "stream siem cannot deliver", "instar audit stream list"},
+	{
+		"advisories", withScannerAndClock, (*cluster).failAdvisories,
+		"advisories osv cannot be updated … 503", "instar advisories list",
+	},
+	{
+		"vulnerability", withScanner, (*cluster).missDeadline,
+		"1 overdue (TEST-2026-0001), in shop", "instar vulnerabilities",
+	},
 	{"source", oneNode, (*cluster).breakSource, "source prod … idle.hcl", "instar source show prod"},
 	{
 		"machine", withFailingUpdate, (*cluster).failUpdate,

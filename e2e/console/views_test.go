@@ -186,4 +186,10 @@ func TestVulnerabilities(t *testing.T) {
 	p.click("1 vulnerability")
 	p.see("TEST-2026-0001 high shop example-parser 1.0.0 1.0.1 open")
 	p.checkAccessibility()
+	p.visit("services/shop/vulnerabilities")
+	p.see("TEST-2026-0001 high")
+	p.checkLayouts()
+	p.change("Plan a patch")
+	p.see("shop refused") // its file has not changed
+	p.checkLayouts()
 }
