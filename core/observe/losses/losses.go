@@ -13,11 +13,37 @@ import (
 	"github.com/instarhq/instar/core/state"
 )
 
+const addVoters = "bring unreachable voters back, or add voters until there are 3 or 5"
+
+// Facts are what is known of a cluster now.
+type Facts struct {
+	View   *state.View
+	Status *core.ClusterStatus
+	Copies []core.VolumeReplicaView // with the ages that their nodes have measured
+	Now    time.Time
+}
+
+// loss is the loss of one node.
+type loss struct {
+	*Facts
+	node       string
+	endsQuorum bool
+}
+
+// survives reports whether a node would still answer.
+func (l *loss) survives(node string) bool {
+	return node != l.node && slices.ContainsFunc(l.Status.Members, func(m core.MemberView) bool {
+		return m.Member.Name == node && m.Reachable
+	})
+}
+
 // Check returns at least one finding for each member, and then those of the whole cluster.
-func Check(v *state.View, status *core.ClusterStatus, now time.Time) (out []core.Risk) {
-	for i := range status.Members {
-		node := status.Members[i].Member.Name
-		found := slices.Concat(ofQuorum(status, &status.Members[i]), ofTraffic(v, status, node), ofServices(v, node))
+func Check(f *Facts) (out []core.Risk) {
+	v, status := f.View, f.Status
+	for _, m := range status.Members {
+		node := m.Member.Name
+		l := &loss{Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0}
+		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices())
 		if len(found) == 0 {
 			found = finding(core.SeverityNotice, "", "the other nodes can take over its work")
 		}
@@ -29,20 +55,20 @@ func Check(v *state.View, status *core.ClusterStatus, now time.Time) (out []core
 	if status.Leader == "" {
 		out = append(out, finding(core.SeverityCritical, "bring voters back", "the cluster has no leader")...)
 	}
-	return append(out, ofSchedules(v, now)...)
+	return append(out, f.ofBackups()...)
 }
 
 func finding(severity core.Severity, hint, format string, args ...any) []core.Risk {
 	return []core.Risk{{Severity: severity, Hint: hint, Message: fmt.Sprintf(format, args...)}}
 }
 
-func ofQuorum(status *core.ClusterStatus, m *core.MemberView) []core.Risk {
+func (l *loss) ofQuorum(m *core.MemberView) []core.Risk {
 	switch {
 	case !m.Reachable:
 		return finding(core.SeverityWarning, "bring it back, or: instar cluster remove "+m.Member.Name,
 			"the node is unreachable already")
-	case m.Voter && status.Tolerates <= 0:
-		return finding(core.SeverityCritical, "bring unreachable voters back, or add voters until there are 3 or 5",
+	case l.endsQuorum:
+		return finding(core.SeverityCritical, addVoters,
 			"the cluster would have no quorum: nothing would be deployed or replaced")
 	}
 	return nil
@@ -63,17 +89,19 @@ func ofTraffic(v *state.View, status *core.ClusterStatus, node string) (out []co
 	return out
 }
 
-func ofServices(v *state.View, node string) (out []core.Risk) {
+func (l *loss) ofServices() (out []core.Risk) {
+	v, node := l.View, l.node
 	found, shared := map[string][]core.Risk{}, state.SharedTargets(v)
 	for _, inst := range state.Instances.By(v, state.ByNode, node) {
 		isShared := shared[rollout.Compute{Driver: inst.Driver, Target: inst.Target}]
-		if isServing(&inst) && !isShared && found[inst.Service] == nil {
-			found[inst.Service] = ofInstance(v, &inst)
+		svc, _ := state.Services.Get(v, inst.Service)
+		if isServing(&inst) && inst.Revision == svc.Active && !isShared && found[inst.Service] == nil {
+			found[inst.Service] = l.ofInstance(&inst)
 		}
 	}
 	// The data decides how a service with volumes comes back, so this finding replaces that of its instance.
 	for name, svc := range state.Services.All(v) {
-		if data := ofVolumes(v, &svc, node); data != nil {
+		if data := l.ofVolumes(&svc); data != nil {
 			found[name] = data
 		}
 	}
@@ -95,70 +123,63 @@ func isServing(inst *core.Instance) bool {
 	return inst.Run == "" && inst.Desired == core.DesiredRun && !inst.Waits
 }
 
-func ofInstance(v *state.View, inst *core.Instance) []core.Risk {
-	if state.RunsAlone(v, inst) {
+func (l *loss) ofInstance(inst *core.Instance) []core.Risk {
+	if state.RunsAlone(l.View, inst) {
 		return finding(core.SeverityWarning, "when you are sure that the node is off: instar cluster remove "+inst.Node,
 			"service %s must run once, and would wait for a person", inst.Service)
 	}
-	for _, other := range state.Instances.By(v, state.ByService, inst.Service) {
-		if isServing(&other) && other.Node != inst.Node &&
-			state.WhyUnavailable(v, other.Node, core.NodeUnreachable) == "" {
+	hint := "run instances on two nodes"
+	for _, other := range state.Instances.By(l.View, state.ByService, inst.Service) {
+		if !isServing(&other) || other.Revision != inst.Revision || !l.survives(other.Node) {
+			continue
+		}
+		if status, _ := state.InstanceStatuses.Get(l.View, other.ID); status.Healthy {
 			return nil
 		}
+		hint = "its instances on other nodes are not healthy: instar service show " + inst.Service
 	}
-	return finding(core.SeverityWarning, "run instances on two nodes",
+	return finding(core.SeverityWarning, hint,
 		"service %s would be down until it has started on another node", inst.Service)
 }
 
-func ofVolumes(v *state.View, svc *core.Service, node string) []core.Risk {
-	if g, has := state.ReplicatedOf(v, svc.Name); has && g.Node == node {
-		return ofCopies(v, &g)
+func (l *loss) ofVolumes(svc *core.Service) []core.Risk {
+	switch g, has := state.ReplicatedOf(l.View, svc.Name); {
+	case has && g.Node == l.node:
+		return l.ofCopies(svc.Name, &g)
+	case has && l.endsQuorum && g.IsAuto() && l.survives(g.Node):
+		return finding(core.SeverityCritical, addVoters,
+			`service %s would be stopped on %s: failover = "auto" needs a quorum`, svc.Name, g.Node)
 	}
-	rev, _ := state.Revisions.Get(v, core.RevisionID(svc.Name, svc.Revision))
-	for i := range rev.Spec.Volumes {
-		vol, there := state.Volumes.Get(v, rev.Spec.Volumes[i].ID(svc.Name))
-		if there && vol.Exists() && vol.Node == node && rev.Spec.Volumes[i].StaysOnNode() {
+	spec := state.ServingSpec(l.View, svc.Name)
+	for i := range spec.Volumes {
+		vol, there := state.Volumes.Get(l.View, spec.Volumes[i].ID(svc.Name))
+		if there && vol.Exists() && vol.Node == l.node && spec.Volumes[i].StaysOnNode() {
 			return finding(core.SeverityCritical, "set copies = 2 in the volume",
-				"service %s would lose all data since its last backup: volume %s has no copy", svc.Name, vol.ID())
+				"service %s would be down until the node returns: volume %s has no copy, and %s",
+				svc.Name, vol.ID(), l.describeBackup(vol.ID()))
 		}
 	}
 	return nil
 }
 
-func ofCopies(v *state.View, g *state.Replicated) []core.Risk {
-	for _, replica := range g.Replicas(v) {
-		if replica.State != core.ReplicaCurrent ||
-			!planning.SuitsCopy(v, g, replica.Node) || state.WhyUnavailable(v, replica.Node, core.NodeUnreachable) != "" {
-			continue
+func (l *loss) ofCopies(service string, g *state.Replicated) []core.Risk {
+	var ages []time.Duration
+	for _, c := range l.Copies {
+		if c.Service == g.Service && c.State == core.ReplicaCurrent && c.Age > 0 && l.survives(c.Node) &&
+			planning.SuitsCopy(l.View, g, c.Node) {
+			ages = append(ages, (c.Age.Std() + time.Second - 1).Truncate(time.Second))
 		}
-		if g.IsAuto() && g.Unguarded(v) == "" {
-			return finding(core.SeverityNotice, "max_loss sets this limit",
-				"service %s would fail over, and lose up to %s of data", g.Service, g.MaxLoss)
-		}
-		return finding(core.SeverityWarning, "after the loss: instar volume failover "+g.Service,
-			"service %s would wait for a person, and lose up to %s of data", g.Service, g.MaxLoss)
 	}
-	return finding(core.SeverityCritical, "instar volume show "+g.Volumes[0].ID()+" says why",
-		"service %s has no current copy of its volumes on a node that can run it", g.Service)
-}
-
-func ofSchedules(v *state.View, now time.Time) (out []core.Risk) {
-	schedules := maps.Collect(state.Schedules.All(v))
-	if len(schedules) == 0 {
-		return finding(core.SeverityWarning, "add one with instar snapshot schedule set", "no schedule takes snapshots")
+	switch {
+	case len(ages) == 0:
+		return finding(core.SeverityCritical, "instar volume show "+g.Volumes[0].ID()+" says why",
+			"service %s has no current copy of its volumes on a node that can run it", service)
+	case l.endsQuorum:
+		return finding(core.SeverityCritical, addVoters, "service %s would be down: a failover needs a quorum", service)
+	case g.IsAuto() && g.Unguarded(l.View) == "":
+		return finding(core.SeverityNotice, fmt.Sprintf("max_loss limits this to %s", g.MaxLoss),
+			"service %s would fail over, and lose up to %s of data", service, slices.Min(ages))
 	}
-	const inspect = "instar snapshot schedule list shows its state"
-	for _, name := range slices.Sorted(maps.Keys(schedules)) {
-		s := schedules[name]
-		if s.Last == nil {
-			out = append(out, finding(core.SeverityWarning, inspect, "schedule %s has no snapshot yet", name)...)
-			continue
-		}
-		severity, hint, age := core.SeverityNotice, "", now.Sub(s.Last.Time).Round(time.Second)
-		if s.Failing != nil || age > 2*time.Duration(s.Every) {
-			severity, hint = core.SeverityWarning, inspect
-		}
-		out = append(out, finding(severity, hint, "the last snapshot of schedule %s is %s old", name, age)...)
-	}
-	return out
+	return finding(core.SeverityWarning, "after the loss: instar volume failover "+g.Service,
+		"service %s would wait for a person, and lose up to %s of data", service, slices.Min(ages))
 }

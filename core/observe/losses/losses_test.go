@@ -22,7 +22,63 @@ func TestCheck(t *testing.T) {
 			})
 		}
 	}
+	backup := func(age time.Duration, edit func(*core.BackupRepository)) change {
+		return func(tx *state.Tx, _ *core.ClusterStatus) {
+			r := core.BackupRepository{
+				Format: core.Format, Complete: now.Add(-age), Schedules: []core.BackupSchedule{{At: "0 * * * *"}},
+			}
+			if edit != nil {
+				edit(&r)
+			}
+			state.BackupRepositories.Put(tx, core.BackupRepositoryObject, r)
+		}
+	}
+	failing := func(action core.BackupAction) change {
+		return backup(time.Minute, func(r *core.BackupRepository) {
+			r.Failing = map[core.BackupAction]core.Failing{action: {}}
+		})
+	}
+	drill := func(failure string) change {
+		return func(tx *state.Tx, _ *core.ClusterStatus) {
+			state.Drills.Put(tx, core.DrillObject, core.Drill{Format: core.Format, At: now.Add(-time.Hour), Failure: failure})
+		}
+	}
+	// The service has a healthy instance of its active revision 2 on n1, and another instance on n2.
+	survivor := func(service string, revision int, isHealthy, isReachable bool) change {
+		return func(tx *state.Tx, s *core.ClusterStatus) {
+			s.Members = append(s.Members, core.MemberView{Member: core.Member{Name: "n2"}, Reachable: isReachable})
+			state.Services.Put(tx, service, core.Service{Format: core.Format, Name: service, Active: 2})
+			for node, revision := range map[string]int{"n1": 2, "n2": revision} {
+				state.Instances.Put(tx, node, core.Instance{
+					Format: core.Format, ID: node, Service: service, Revision: revision, Node: node, Desired: core.DesiredRun,
+				})
+				state.InstanceStatuses.Put(tx, node, core.InstanceStatus{
+					Format: core.Format, Phase: core.InstanceRunning, Healthy: isHealthy || node == "n1",
+				})
+			}
+		}
+	}
 	for want, arrange := range map[string]change{
+		"n1 warning service sick would be down": survivor("sick", 2, false, true),
+		"n1 warning service warm would be down": survivor("warm", 1, true, true),
+		"n1 warning service cut would be down":  survivor("cut", 2, true, false),
+		"not: would be down":                    survivor("web", 2, true, true),
+
+		"warning no backups are set up":            func(*state.Tx, *core.ClusterStatus) {},
+		"not: warning":                             backup(time.Minute, nil),
+		"notice the last complete backup is 1m":    backup(time.Minute, nil),
+		"critical the last complete backup is 20h": backup(20*time.Hour, nil),
+
+		"backups are paused":            backup(0, func(r *core.BackupRepository) { r.Paused = true }),
+		"there is no schedule":          backup(0, func(r *core.BackupRepository) { r.Schedules = nil }),
+		"has made no complete backup":   backup(0, func(r *core.BackupRepository) { r.Complete = time.Time{} }),
+		"the last attempt has failed":   failing(core.BackupCreate),
+		"check of the repository fails": failing(core.BackupCheck),
+
+		"notice no drill": snapshot(time.Hour),
+		"notice the last drill restored a snapshot 1h":      drill(""),
+		"warning the last drill failed 1h0m0s ago: damaged": drill("damaged"),
+
 		"n1 notice the other nodes can take over":      func(*state.Tx, *core.ClusterStatus) {},
 		"n1 critical the cluster would have no quorum": func(_ *state.Tx, s *core.ClusterStatus) { s.Tolerates = 0 },
 		"critical the cluster has no leader":           func(_ *state.Tx, s *core.ClusterStatus) { s.Leader = "" },
@@ -53,10 +109,11 @@ func TestCheck(t *testing.T) {
 				return nil
 			})
 			var got strings.Builder
-			for _, r := range losses.Check(s.View(), &status, now) {
+			for _, r := range losses.Check(&losses.Facts{View: s.View(), Status: &status, Now: now}) {
 				fmt.Fprintln(&got, r.Node, r.Severity, r.Message)
 			}
-			if err != nil || !strings.Contains(got.String(), want) {
+			text, isAbsent := strings.CutPrefix(want, "not: ")
+			if err != nil || strings.Contains(got.String(), text) == isAbsent {
 				t.Errorf("error %v, findings:\n%s", err, &got)
 			}
 		})

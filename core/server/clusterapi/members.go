@@ -31,6 +31,7 @@ type Members struct {
 	Membership Membership // nil: this node is standalone
 	Commands   NodeCommands
 	Problems   *problems.Finder
+	Copies     func(context.Context) []core.VolumeReplicaView // asks the members for the ages of their copies
 }
 
 type tokenInput struct {
@@ -155,7 +156,8 @@ func (h Members) check(ctx context.Context, _ *struct{}) (core.ClusterCheck, err
 	if err != nil {
 		return core.ClusterCheck{}, err
 	}
-	return core.ClusterCheck{Risks: losses.Check(h.State.View(), &status, h.Problems.Now())}, nil
+	facts := losses.Facts{Status: &status, Copies: h.Copies(ctx), View: h.State.View(), Now: h.Problems.Now()}
+	return core.ClusterCheck{Risks: losses.Check(&facts)}, nil
 }
 
 // init begins a cluster with the state of this node.

@@ -1,0 +1,96 @@
+package losses
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/instarhq/instar/core"
+	"github.com/instarhq/instar/core/decide/retention"
+	"github.com/instarhq/instar/core/state"
+)
+
+// ofBackups says what would be left after the loss of all nodes.
+func (f *Facts) ofBackups() []core.Risk {
+	out := append(f.ofRepository(), f.ofSchedules()...)
+	if len(out) == 0 {
+		out = finding(core.SeverityWarning, "instar backup init ADDRESS, then instar backup schedule",
+			"no backups are set up")
+	}
+	return append(out, f.ofDrill()...)
+}
+
+func (f *Facts) age(since time.Time) core.Duration {
+	return core.Duration(max(0, f.Now.Sub(since).Round(time.Second)))
+}
+
+// describeBackup says how old the last backup of a volume is.
+func (f *Facts) describeBackup(volume string) string {
+	repository, _ := state.BackupRepository(f.View) // without one, nothing is saved
+	if saved, has := repository.Saved[volume]; has {
+		return fmt.Sprintf("its last backup is %s old", f.age(saved))
+	}
+	return "no backup in a repository"
+}
+
+func (f *Facts) ofRepository() []core.Risk {
+	r, there := state.BackupRepositories.Get(f.View, core.BackupRepositoryObject)
+	if !there {
+		return nil
+	}
+	const inspect = "instar backup status says why"
+	last := fmt.Sprintf("the last complete backup is %s old", f.age(r.Complete))
+	if r.Complete.IsZero() {
+		last = "the cluster has made no complete backup"
+	}
+	_, checkFails := r.Failing[core.BackupCheck]
+	_, backupFails := r.Failing[core.BackupCreate]
+	switch deadline := retention.Deadline(&r); {
+	case checkFails:
+		return finding(core.SeverityCritical, inspect, "%s, and the check of the repository fails", last)
+	case r.Paused:
+		return finding(core.SeverityWarning, "instar backup resume", "%s, and backups are paused", last)
+	case !deadline.IsZero() && f.Now.After(deadline):
+		return finding(core.SeverityCritical, inspect, "%s, and the next one is overdue", last)
+	case backupFails:
+		return finding(core.SeverityWarning, inspect, "%s, and the last attempt has failed", last)
+	case r.Complete.IsZero():
+		return finding(core.SeverityWarning, "instar backup create", "%s", last)
+	case len(r.Schedules) == 0:
+		return finding(core.SeverityWarning, "add one with instar backup schedule", "%s, and there is no schedule", last)
+	}
+	return finding(core.SeverityNotice, "", "%s", last)
+}
+
+func (f *Facts) ofSchedules() (out []core.Risk) {
+	schedules := maps.Collect(state.Schedules.All(f.View))
+	const inspect = "instar snapshot schedule list shows its state"
+	for _, name := range slices.Sorted(maps.Keys(schedules)) {
+		s := schedules[name]
+		if s.Last == nil {
+			out = append(out, finding(core.SeverityWarning, inspect, "schedule %s has no snapshot yet", name)...)
+			continue
+		}
+		severity, hint, age := core.SeverityNotice, "", f.age(s.Last.Time)
+		if s.Failing != nil || age > 2*s.Every {
+			severity, hint = core.SeverityWarning, inspect
+		}
+		out = append(out, finding(severity, hint, "the last snapshot of schedule %s is %s old", name, age)...)
+	}
+	return out
+}
+
+func (f *Facts) ofDrill() []core.Risk {
+	const command = "instar snapshot drill -in PLACE"
+	switch drill, isDone := state.Drills.Get(f.View, core.DrillObject); {
+	case drill.Failure != "":
+		return finding(core.SeverityWarning, "remove the cause, then: "+command,
+			"the last drill failed %s ago: %s", f.age(drill.At), drill.Failure)
+	case isDone:
+		return finding(core.SeverityNotice, "", "the last drill restored a snapshot %s ago", f.age(drill.At))
+	case len(f.ofSchedules()) > 0:
+		return finding(core.SeverityNotice, command, "no drill has tested a snapshot")
+	}
+	return nil
+}
