@@ -247,7 +247,8 @@ signs:
     args: ["-q", "-Y", "sign", "-n", "file", "-f", "{{ .Env.INSTAR_SIGNING_KEY }}", "$artifact"]
 
 snapshot:
-  version_template: "{{ incpatch .Version }}-dev.{{ .ShortCommit }}"
+  # With the time, dpkg and rpm know which of two commits is the newer one.
+  version_template: "{{ incpatch .Version }}-git.{{ .CommitTimestamp }}.g{{ .ShortCommit }}"
 
 changelog:
   disable: true # CHANGELOG.md is written by hand

@@ -1,7 +1,7 @@
 // Command instar is the client of instard. It uses only the API.
 //
 // The commands are in internal, in one package for each subject: see commands. Subjects do not import each other. They
-// share the packages ui, connect, follow, declaration, evidence, secretkeys and secretsource.
+// share the packages ui, connect, follow, declaration, evidence, remote, secretkeys and secretsource.
 package main
 
 //go:generate go test -run TestReferenceIsCurrent . -update

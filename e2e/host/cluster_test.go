@@ -2,22 +2,12 @@ package host_test
 
 import (
 	"errors"
-	"fmt"
-	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/instarhq/instar/core"
-	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/soak"
 )
-
-const memberConfig = `data_dir = "/var/lib/instar"
-cluster { listen = "%s:4748" }
-api { socket = "/run/instar/instar.sock" }
-compute "process" "local" {}
-traffic "proxy" "local" {}
-`
 
 // TestLeaderPowersOff powers off the leader of three machines while clients call another one. The others take over its
 // leadership and its instances first, and no request fails. After its boot it is a member that gets instances again.
@@ -25,8 +15,7 @@ traffic "proxy" "local" {}
 func TestLeaderPowersOff(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
-	servers := newServers(t, host.Debian13, 3)
-	formCluster(servers)
+	servers := newCluster(t)
 	i := slices.IndexFunc(servers, func(s *server) bool { return s.status().Leader == s.Name() })
 	if i < 0 {
 		t.Fatal("the cluster has no leader")
@@ -76,28 +65,4 @@ func (s *server) status() core.Status {
 	status, err := s.api.Status(s.patiently())
 	failOn(s.t, err)
 	return status
-}
-
-// formCluster installs the package on all machines, and waits until all of them vote.
-func formCluster(servers []*server) {
-	for i, s := range servers {
-		s.boot(false)
-		s.run(`systemctl disable --now docker.socket docker containerd`) // they would only need the processor
-		s.install(s.current)
-		failOn(s.t, s.Write(s.patiently(), "/etc/instar/instard.hcl", fmt.Sprintf(memberConfig, s.Address())))
-		s.run(`systemctl enable --now instard`)
-		if i == 0 {
-			s.run(`instar cluster init -name main`)
-			continue
-		}
-		token := regexp.MustCompile(`instarjoin_\S+`).FindString(servers[0].run(`instar cluster token create`))
-		s.run(`instar cluster join ` + token)
-	}
-	servers[0].await("all members to vote", func() error {
-		status, err := servers[0].api.ClusterStatus(servers[0].patiently())
-		if err == nil && status.Tolerates == 0 {
-			return fmt.Errorf("%d voters tolerate no failure", status.Voters)
-		}
-		return err
-	})
 }

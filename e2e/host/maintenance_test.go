@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/instarhq/instar/e2e/host"
 	"github.com/instarhq/instar/e2e/soak"
 )
 
@@ -32,8 +31,7 @@ ExecStart=true
 func TestMaintenanceOfAMachine(t *testing.T) {
 	soak.Only(t, soak.Host)
 	t.Parallel()
-	servers := newServers(t, host.Debian13, 3)
-	formCluster(servers)
+	servers := newCluster(t)
 	s := servers[1]
 	failOn(t, s.Write(s.patiently(), "/root/update", updateScript))
 	s.run(`chmod +x /root/update; echo 'maintenance { command = ["/root/update"] }' >>/etc/instar/instard.hcl

@@ -172,6 +172,12 @@ func (s *server) awaitScript(what, script string) {
 func (s *server) boot(withData bool) {
 	s.t.Helper()
 	failOn(s.t, s.Boot(s.patiently(), withData))
+	s.connect()
+}
+
+// connect makes the client of the daemon on a machine that has booted.
+func (s *server) connect() {
+	s.t.Helper()
 	socket, err := s.Forward(s.patiently(), "/run/instar/instar.sock")
 	failOn(s.t, err)
 	s.api, err = client.New("unix://" + socket)
@@ -220,7 +226,8 @@ func (s *server) records() []core.Record {
 	s.t.Helper()
 	records, err := judge.Read(s.patiently(), s.api)
 	failOn(s.t, err)
-	broken, err := judge.All(records)
+	// The leader's clock for deadlines may differ by 100 ms from that of the records, and on these machines it does.
+	broken, err := judge.AllWithClocks(records, 200*time.Millisecond)
 	failOn(s.t, err)
 	for _, line := range slices.Compact(broken) {
 		s.t.Error(line)

@@ -14,9 +14,12 @@ import (
 // connectionLost is the exit status of ssh for its own errors.
 const connectionLost = 255
 
+// Key is the file with the private key of root.
+func (m *Machine) Key() string { return m.image.file("key") }
+
 // SSH returns the command line that runs its further arguments on the machine as root, or a shell without them.
 func (m *Machine) SSH(options ...string) []string {
-	args := []string{"ssh", "-F", "none", "-i", m.image.file("key"), "-S", m.file("ssh")}
+	args := []string{"ssh", "-F", "none", "-i", m.Key(), "-S", m.file("ssh")}
 	for _, option := range []string{
 		"BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=error",
 	} {

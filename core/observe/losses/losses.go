@@ -43,11 +43,11 @@ func Check(f *Facts) (out []core.Risk) {
 	for _, m := range status.Members {
 		node := m.Member.Name
 		l := &loss{Facts: f, node: node, endsQuorum: m.Reachable && m.Voter && status.Tolerates <= 0}
-		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices())
+		found := slices.Concat(l.ofQuorum(&m), ofTraffic(v, status, node), l.ofServices(), ofArtifacts(v, status, node))
 		if len(found) == 0 {
 			found = finding(core.SeverityNotice, "", "the other nodes can take over its work")
 		}
-		for _, risk := range slices.Concat(found, ofArtifacts(v, status, node)) {
+		for _, risk := range found {
 			risk.Node = node
 			out = append(out, risk)
 		}

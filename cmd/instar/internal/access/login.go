@@ -76,6 +76,9 @@ func (u commands) login(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if earlier, err := store.Load(name); err == nil && earlier.Trusts(who.CA) {
+		s.SSH = earlier.SSH
+	}
 	if err := store.Save(name, s); err != nil {
 		return err
 	}

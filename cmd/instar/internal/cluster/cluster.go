@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/instarhq/instar/cmd/instar/internal/cluster/setup"
 	"github.com/instarhq/instar/cmd/instar/internal/connect"
 	"github.com/instarhq/instar/cmd/instar/internal/follow"
 	"github.com/instarhq/instar/cmd/instar/internal/ui"
@@ -20,8 +21,8 @@ import (
 func (u commands) clusterCommand() *cli.Command {
 	reason := ui.ReasonFlag()
 	return &cli.Command{
-		Name: "cluster", Usage: "members of the cluster: init, join, token, certificate, status, check, leave, remove",
-		Subcommands: []*cli.Command{
+		Name: "cluster", Usage: "the members: up, upgrade, init, join, token, certificate, status, check, leave, remove",
+		Subcommands: slices.Concat(setup.Commands(u.UI), []*cli.Command{
 			{
 				Name: "init", Usage: "create a cluster with this node as its first voter",
 				Description: "Example:\n  instar cluster init -name main\n\n" +
@@ -62,7 +63,7 @@ func (u commands) clusterCommand() *cli.Command {
 					&cli.BoolFlag{Name: "force", Usage: "also remove a node that is reachable"}, reason),
 				Action: connect.OneArgument("node", u.clusterRemove),
 			},
-		},
+		}),
 	}
 }
 

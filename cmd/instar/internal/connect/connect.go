@@ -37,23 +37,26 @@ func Client(c *cli.Context) (*client.Client, error) {
 // target finds the address of the daemon and the credentials for it: flags first, then the environment, then the
 // current context, then the usual sockets. The secrets of a context are sent only to the address of that context.
 func target(c *cli.Context) (client.Options, error) {
-	name, options, err := chosen(c)
+	login, err := ChosenLogin(c)
 	if err != nil {
 		return client.Options{}, err
 	}
-	if name != "" {
-		store, err := OpenContexts()
-		if err != nil {
-			return client.Options{}, err
-		}
-		s, err := store.Load(name)
-		if err != nil {
-			return client.Options{}, err
-		}
-		options = s.Options()
-	}
+	options := login.Options()
 	err = environment(&options)
 	return options, err
+}
+
+// ChosenLogin returns the context that a command uses, or else a login that has only an address.
+func ChosenLogin(c *cli.Context) (Login, error) {
+	name, options, err := chosen(c)
+	if err != nil || name == "" {
+		return Login{Address: options.Address}, err
+	}
+	store, err := OpenContexts()
+	if err != nil {
+		return Login{}, err
+	}
+	return store.Load(name)
 }
 
 // chosen returns the name of the context to use, or an address.

@@ -23,6 +23,13 @@ type Login struct {
 	Token       string `json:"token,omitempty"`
 	Certificate string `json:"certificate,omitempty"` // PEM
 	Key         string `json:"key,omitempty"`         // PEM
+	// SSH has the ssh destination of each node that instar cluster up has seen.
+	SSH map[string]string `json:"ssh,omitempty"`
+}
+
+// Trusts reports whether the login has one of these CAs, and so belongs to their cluster.
+func (s Login) Trusts(authorities []string) bool {
+	return slices.ContainsFunc(authorities, func(ca string) bool { return strings.Contains(s.CA, ca) })
 }
 
 // Options returns the options of a client that uses the login.
