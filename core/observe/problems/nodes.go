@@ -50,13 +50,14 @@ func nodeRisks(v *state.View) (out []core.Risk) {
 			}
 		}
 	}
+	var firewalls []core.Risk // first, because they also make the relays of other nodes unhealthy
 	for _, name := range slices.Sorted(maps.Keys(callers)) {
 		r := nodeRisk(name, core.ProblemFirewall, core.SeverityWarning, firewallHint(name),
 			"requests from %s do not reach the instances on %s", listSome(callers[name]), name)
 		r.Cause = &core.Failure{Message: reasons[name]}
-		out = append(out, r)
+		firewalls = append(firewalls, r)
 	}
-	return out
+	return append(firewalls, out...)
 }
 
 func firewallHint(node string) string {
