@@ -114,7 +114,7 @@ func since(m *core.MemberView) string {
 func quorumRisks(s *core.ClusterStatus, add addRisk) {
 	switch {
 	case s.Voters == 1:
-		add(core.ProblemSingleVoter, core.SeverityNotice, "", "let two more voters join: instar cluster token create",
+		add(core.ProblemSingleVoter, core.SeverityWarning, "", "let two more voters join: instar cluster token create",
 			"there is only one voter: if it is lost, the changes since the last snapshot are lost, too")
 	case s.Leader != "" && s.Tolerates == 0:
 		add(core.ProblemQuorum, core.SeverityCritical, "", "start the missing voters again, or let new ones join",

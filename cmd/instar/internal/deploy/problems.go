@@ -30,6 +30,9 @@ func (u commands) check(c *cli.Context, risks []core.Risk) error {
 	counted := []core.Risk{}
 	var codes []string
 	for _, r := range risks {
+		if r.Code == core.ProblemSingleVoter {
+			r.Severity = core.SeverityNotice // that is a choice of the operator, so it must not keep monitoring red
+		}
 		if r.Severity.Compare(core.Severity(c.String("severity"))) < 0 || isIgnored(c, r.Code) {
 			continue
 		}
