@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/api/client"
@@ -125,6 +126,7 @@ func (f *fixture) head() core.TreeHead {
 // open runs a daemon with the data directory that prepare creates, compares the content, and stops it.
 func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, prepare func(dataDir string)) {
 	t.Helper()
+	started := time.Now()
 	c := startCluster(t, node.Options{Args: []string{"-node", "n1"}, Wrap: alone}, prepare)
 	answers, err := filepath.Glob(filepath.Join(dir, "answers", "*.json"))
 	failOn(t, err)
@@ -132,8 +134,11 @@ func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, 
 		question := strings.TrimSuffix(filepath.Base(path), ".json")
 		then, err := os.ReadFile(path)
 		failOn(t, err)
-		if missing := lacks(decoded(t, c.must(append(strings.Fields(question), "-o", "json")...)),
-			decoded(t, string(then))); missing != "" {
+		now := c.must(append(strings.Fields(question), "-o", "json")...)
+		if question == "task history" { // in one hour of each night, the schedule of the fixture starts a run
+			now = runsBefore(t, now, started)
+		}
+		if missing := lacks(decoded(t, now), decoded(t, string(then))); missing != "" {
 			t.Errorf("instar %s answered something else then: %s", question, missing)
 		}
 	}
@@ -147,6 +152,20 @@ func (f *fixture) open(t *testing.T, dir string, alone func([]string) []string, 
 	if err := c.node.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+// runsBefore removes the later runs from a list in JSON.
+func runsBefore(t *testing.T, list string, limit time.Time) string {
+	t.Helper()
+	var runs []json.RawMessage
+	failOn(t, json.Unmarshal([]byte(list), &runs))
+	earlier, err := json.Marshal(slices.DeleteFunc(runs, func(text json.RawMessage) bool {
+		var run struct{ Created time.Time }
+		failOn(t, json.Unmarshal(text, &run))
+		return run.Created.After(limit)
+	}))
+	failOn(t, err)
+	return string(earlier)
 }
 
 // compare checks everything that the fixture describes.

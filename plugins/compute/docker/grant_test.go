@@ -36,7 +36,7 @@ func TestContainerGetsItsSettings(t *testing.T) {
 	for command, want := range map[string]string{
 		"busybox hostname":                 "stock_db",
 		"cat /proc/mounts":                 "size=98304k",
-		"echo $(ulimit -Sn) $(ulimit -Hn)": "500 600",
+		"echo $(cat /proc/1/limits)":       "open files 500 600", // an exec of runc sometimes has other limits
 		"cat /etc/hosts":                   "192.0.2.7\tmail",
 		"cat /proc/sys/net/core/somaxconn": "777",
 		"test -c /dev/modem && echo yes":   "yes",
