@@ -1,8 +1,8 @@
 package relay
 
 import (
+	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/instarhq/instar/core"
 	"github.com/instarhq/instar/core/state"
@@ -19,29 +19,51 @@ func (r *Relay) isNeeded(view *state.View) bool {
 	return false
 }
 
-// planKinds are the kinds of objects that buildPlan reads.
+// planKinds are the kinds of objects from which the plan is made.
 var planKinds = []core.Kind{
 	core.KindMember, core.KindNode, core.KindNodeStatus, core.KindRecovery, core.KindRoute, core.KindInstance,
 	core.KindInstanceStatus, core.KindAddress,
 }
 
-// affectsPlan reports whether changes of planKinds may lead to another plan.
-func (r *Relay) affectsPlan(changes []state.Change) bool {
-	view, targets := r.cfg.State.View(), r.cfg.Targets()
-	return slices.ContainsFunc(changes, func(c state.Change) bool {
+// outdated says which parts of the plan must be made again.
+type outdated struct {
+	members, everything bool
+	routes, instances   map[string]bool
+}
+
+func newOutdated(everything bool) outdated {
+	return outdated{everything: everything, routes: map[string]bool{}, instances: map[string]bool{}}
+}
+
+func (o *outdated) isAny() bool {
+	return o.members || o.everything || len(o.routes)+len(o.instances) > 0
+}
+
+// noteChanges marks the parts of the plan that changes of planKinds may affect.
+func (r *Relay) noteChanges(changes []state.Change) {
+	view, services := r.cfg.State.View(), map[string]bool{}
+	for _, c := range changes {
 		switch c.Kind {
 		case core.KindRoute:
-			route, there := state.Routes.Get(view, c.ID)
-			return !there || isCarried(&route.Spec, targets)
+			r.outdated.routes[c.ID] = true
 		case core.KindInstanceStatus:
-			status, there := state.InstanceStatuses.Get(view, c.ID)
-			return !there || status.Node == r.cfg.Node || r.isReached(c.ID)
+			r.outdated.instances[c.ID] = true
 		case core.KindInstance: // another node may manage it now
-			return hasCarriedRoute(view, c.Service, targets)
+			services[c.Service] = true
+		case core.KindNodeStatus:
+			r.outdated.members = true
 		default:
-			return true
+			r.outdated.everything = true
 		}
-	})
+	}
+	for service := range services {
+		for name := range state.Routes.By(view, state.ByService, service) {
+			r.outdated.routes[name] = true
+		}
+	}
+	if r.outdated.everything { // also while no relay is needed
+		r.outdated = newOutdated(true)
+	}
 }
 
 // hasNewTarget reports whether a target was opened since the last plan, such as the one for links.
@@ -51,35 +73,50 @@ func (r *Relay) hasNewTarget() bool {
 	})
 }
 
-// isCarried reports whether one of the targets carries a route.
-func isCarried(route *core.RouteSpec, targets []core.Target) bool {
-	return (&core.Node{Targets: targets}).Carries(route)
-}
-
-// hasCarriedRoute reports whether one of the targets carries a route of a service.
-func hasCarriedRoute(view *state.View, service string, targets []core.Target) bool {
-	for _, route := range state.Routes.By(view, state.ByService, service) {
-		if isCarried(&route.Spec, targets) {
-			return true
-		}
+// updatePlan makes the outdated parts of the plan again. It keeps endpoints that may still get connections.
+func (r *Relay) updatePlan(view *state.View) {
+	o := r.outdated
+	r.outdated = newOutdated(false)
+	if o.everything || r.hasNewTarget() {
+		r.targets = r.cfg.Targets()
+		r.markEverything(view, &o)
 	}
-	return false
-}
-
-// isReached reports whether the applied plan has an endpoint of an instance.
-func (r *Relay) isReached(instance string) bool {
-	if r.applied == nil {
-		return false
+	if o.everything || o.members {
+		members := r.planMembers(view)
+		r.isSent = r.isSent && reflect.DeepEqual(members, r.members)
+		r.members = members
 	}
-	_, found := slices.BinarySearchFunc(r.applied.Reaches, instance, func(e plan.Endpoint, id string) int {
-		return strings.Compare(e.Instance, id)
-	})
-	return found
+	for id := range o.instances {
+		r.planned.setServed(id, r.planServed(view, id))
+	}
+	hasAddress := len(state.AddressIPs(view)) > 0 // its customers must be answered again within two seconds
+	for name := range o.routes {
+		route, _ := state.Routes.Get(view, name)
+		r.planned.setRouted(name, routed{r.planReached(view, &route), hasAddress && route.Spec.Protocol == core.ProtocolHTTP})
+	}
+	if !r.members.Recovering {
+		r.planned.dropLingering(func(instance string) bool { return !mayGetConnections(view, instance) })
+	}
 }
 
-// buildPlan returns the plan for the driver. It keeps endpoints of the previous plan that may still get connections.
-func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
-	p := plan.Plan{Members: map[string]plan.Member{}}
+func (r *Relay) markEverything(view *state.View, o *outdated) {
+	for id := range state.InstanceStatuses.By(view, state.ByNode, r.cfg.Node) {
+		o.instances[id] = true
+	}
+	for id := range r.planned.served {
+		o.instances[id] = true
+	}
+	for name := range state.Routes.All(view) {
+		o.routes[name] = true
+	}
+	for name := range r.planned.routes {
+		o.routes[name] = true
+	}
+}
+
+// planMembers returns the plan without its endpoints.
+func (r *Relay) planMembers(view *state.View) plan.Plan {
+	p := plan.Plan{Members: map[string]plan.Member{}, Recovering: !state.CurrentRecovery(view).Since.IsZero()}
 	for name, m := range state.Members.All(view) {
 		for _, c := range m.Certificates {
 			if c.Revoked {
@@ -93,44 +130,41 @@ func (r *Relay) buildPlan(view *state.View, previous *plan.Plan) plan.Plan {
 			}
 		}
 	}
-	for id, status := range state.InstanceStatuses.By(view, state.ByNode, r.cfg.Node) {
-		for _, address := range status.Addresses {
-			if state.IsLoopback(address) && !status.Phase.Over() {
-				p.Serves = append(p.Serves, plan.Endpoint{Instance: id, Address: address})
-			}
-		}
-	}
-	r.targets = r.cfg.Targets()
-	hasAddress := len(state.AddressIPs(view)) > 0 // its customers must be answered again within two seconds
-	for _, route := range state.Routes.All(view) {
-		if !isCarried(&route.Spec, r.targets) {
-			continue
-		}
-		for i := range route.Pools {
-			for _, e := range route.Pools[i].Endpoints {
-				if remote, ok := r.remoteEndpoint(view, e); ok {
-					p.Reaches = append(p.Reaches, remote)
-					if hasAddress && route.Spec.Protocol == core.ProtocolHTTP {
-						p.Urgent = append(p.Urgent, remote.ID())
-					}
-				}
-			}
-		}
-	}
-	recovering := !state.CurrentRecovery(view).Since.IsZero()
-	for _, e := range previous.Reaches {
-		if recovering || mayGetConnections(view, e.Instance) {
-			p.Reaches = append(p.Reaches, e)
-		}
-	}
-	p.Recovering = recovering
-	if recovering {
-		p.Serves = append(p.Serves, previous.Serves...)
-	}
 	slices.Sort(p.Revoked)
-	slices.Sort(p.Urgent)
-	p.Serves, p.Reaches = sortEndpoints(p.Serves), sortEndpoints(p.Reaches)
 	return p
+}
+
+// planServed returns the ports of an instance to which other members may connect through this node.
+func (r *Relay) planServed(view *state.View, instance string) (served []plan.Endpoint) {
+	if r.members.Recovering {
+		served = slices.Clone(r.planned.served[instance])
+	}
+	status, _ := state.InstanceStatuses.Get(view, instance)
+	if status.Node != r.cfg.Node || status.Phase.Over() {
+		return served
+	}
+	for _, address := range status.Addresses {
+		e := plan.Endpoint{Instance: instance, Address: address}
+		if state.IsLoopback(address) && !slices.Contains(served, e) {
+			served = append(served, e)
+		}
+	}
+	return served
+}
+
+// planReached returns the endpoints of a route for which the targets of this node need the relay.
+func (r *Relay) planReached(view *state.View, route *core.Route) (reached []plan.Endpoint) {
+	if !(&core.Node{Targets: r.targets}).Carries(&route.Spec) {
+		return nil
+	}
+	for i := range route.Pools {
+		for _, e := range route.Pools[i].Endpoints {
+			if remote, ok := r.remoteEndpoint(view, e); ok {
+				reached = append(reached, remote)
+			}
+		}
+	}
+	return reached
 }
 
 // remoteEndpoint returns the entry of the plan for an endpoint that listens on the loopback interface of another node.
@@ -151,15 +185,4 @@ func (r *Relay) remoteEndpoint(view state.Reader, e core.Endpoint) (plan.Endpoin
 func mayGetConnections(view *state.View, instance string) bool {
 	status, ok := state.InstanceStatuses.Get(view, instance)
 	return ok && !status.Phase.Over()
-}
-
-func sortEndpoints(all []plan.Endpoint) []plan.Endpoint {
-	compare := func(a, b plan.Endpoint) int {
-		if c := strings.Compare(a.Instance, b.Instance); c != 0 {
-			return c
-		}
-		return strings.Compare(a.Address, b.Address)
-	}
-	slices.SortStableFunc(all, compare) // of two equal ones, the one of the current route stays
-	return slices.CompactFunc(all, func(a, b plan.Endpoint) bool { return compare(a, b) == 0 })
 }

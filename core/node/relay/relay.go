@@ -2,12 +2,9 @@ package relay
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -25,14 +22,12 @@ const (
 	syncInterval = time.Second
 	// pendingInterval is the same while the driver has not reported every endpoint of the plan yet.
 	pendingInterval = 20 * time.Millisecond
-	// Every read returns all endpoints. So both intervals double at endpointsPerInterval, triple at twice that, and so on.
-	endpointsPerInterval = 2000
 	// syncTimeout is the timeout of all calls to the driver in one sync.
 	syncTimeout = 20 * time.Second
 	// startTimeout is the time after which a relay that does not start makes the other nodes unreachable.
 	startTimeout = 10 * time.Second
 	// planPause is the pause after a plan was built, as a multiple of the time that this took. It bounds the share of the
-	// processor that is spent on going through all routes.
+	// processor that is spent on plans.
 	planPause = 10
 )
 
@@ -59,14 +54,19 @@ type Relay struct {
 
 	// Used by Run's goroutine only.
 	open       bool
-	stale      bool          // the plan must be built again
-	targets    []core.Target // for which the last plan was built
-	pending    bool          // the driver has not reported every endpoint of the plan yet
-	someDown   bool          // it reports an endpoint as down
-	appliedAt  time.Time     // of the last plan
-	planTime   time.Duration // how long it took to build the last plan
-	applied    *plan.Plan    // nil: not known
+	outdated   outdated
+	targets    []core.Target // for which the plan was made
+	members    plan.Plan     // the plan without its endpoints
+	planned    *endpoints
+	planTime   time.Duration // how long the last update of the plan took
+	isAdopted  bool          // the plan has the endpoints and the generation that the driver had
+	isSent     bool          // the driver has the plan, except for the changes in planned
 	generation uint64
+	appliedAt  time.Time       // of the last plan
+	since      string          // the route to observe next
+	readAt     time.Time       // of the last observation
+	awaited    map[string]bool // endpoints of the plan that are not up
+	pending    bool            // the driver has not reported every endpoint of the plan yet
 
 	mu           sync.Mutex
 	address      string                   // where other members connect; empty: not known yet
@@ -87,7 +87,8 @@ type localEndpoint struct {
 // New returns a Relay for Run.
 func New(cfg Config) *Relay {
 	return &Relay{
-		cfg: cfg, changed: make(chan struct{}, 1), missed: make(chan struct{}, 1), updated: make(chan struct{}), stale: true,
+		cfg: cfg, changed: make(chan struct{}, 1), missed: make(chan struct{}, 1), updated: make(chan struct{}),
+		outdated: newOutdated(true), planned: newEndpoints(), since: plan.Since, awaited: map[string]bool{},
 		endpoints: map[string]localEndpoint{}, moved: map[string]struct{}{},
 	}
 }
@@ -146,21 +147,18 @@ func (r *Relay) Run(ctx context.Context) error {
 	}
 }
 
-// awaitWork waits until the plan is stale, or it is time to read from the driver.
+// awaitWork waits until the plan is outdated, or it is time to read from the driver.
 func (r *Relay) awaitWork(ctx context.Context, watch *state.Watch) error {
-	due := time.After(r.readInterval())
+	due := time.After(r.readInterval() - time.Since(r.readAt))
 	for {
 		select {
 		case <-watch.Changed():
-			if !r.affectsPlan(watch.Take()) {
-				continue
-			}
-			r.stale = true
+			r.noteChanges(watch.Take())
 		case <-r.missed:
 			if !r.hasNewTarget() {
 				continue
 			}
-			r.stale = true
+			r.outdated.everything = true
 		case <-due:
 		case <-ctx.Done():
 			return ctx.Err()
@@ -172,22 +170,21 @@ func (r *Relay) awaitWork(ctx context.Context, watch *state.Watch) error {
 // readInterval returns the time until the next read from the driver. A new endpoint is often down for a moment, because
 // its own node has not applied its plan yet. A rollout waits for it, so the interval begins short and doubles.
 func (r *Relay) readInterval() time.Duration {
-	r.mu.Lock()
-	factor := 1 + len(r.endpoints)/endpointsPerInterval
-	r.mu.Unlock()
-	shortest, longest := time.Duration(factor)*pendingInterval, time.Duration(factor)*syncInterval
 	switch {
 	case r.pending:
-		return shortest
-	case r.someDown:
-		return min(max(time.Since(r.appliedAt), shortest), longest)
+		return pendingInterval
+	case len(r.awaited) > 0:
+		return min(max(r.readAt.Sub(r.appliedAt), pendingInterval), syncInterval)
 	}
-	return longest
+	return syncInterval
 }
 
 // sync applies a new plan if the state has changed, and reads from the driver which endpoints it reaches.
 func (r *Relay) sync(ctx context.Context) error {
-	view := r.cfg.State.View()
+	view, isReadDue := r.cfg.State.View(), time.Since(r.readAt) >= r.readInterval()
+	if isReadDue {
+		r.readAt = time.Now() // also after an error, which is retried at this interval
+	}
 	if !r.open {
 		if !r.isNeeded(view) {
 			return nil
@@ -203,121 +200,26 @@ func (r *Relay) sync(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	if r.applied == nil {
-		if err := r.readAppliedPlan(ctx, driver); err != nil {
+	if !r.isAdopted {
+		if err := r.adoptPlan(ctx, driver); err != nil {
 			return err
 		}
 	}
+	before := r.generation
 	r.planTime = 0
-	if r.stale && !state.IsFrozen(view) { // traffic stays as it is until the recovery knows what runs
+	if (r.outdated.isAny() || !r.isSent) && !state.IsFrozen(view) { // traffic stays until the recovery knows what runs
 		began := time.Now()
-		p := r.buildPlan(view, r.applied)
+		r.updatePlan(view)
 		r.planTime = time.Since(began)
-		if err := r.applyPlan(ctx, driver, p); err != nil {
+		if err := r.applyPlan(ctx, driver); err != nil {
 			return err
 		}
-		r.stale = false
 	}
+	if !isReadDue && r.generation == before {
+		return nil
+	}
+	r.readAt = time.Now()
 	return r.readEndpoints(ctx, driver)
-}
-
-// readAppliedPlan reads the plan that the driver has had since before this start of instard.
-func (r *Relay) readAppliedPlan(ctx context.Context, driver sdk.Traffic) error {
-	seen, err := driver.Observe(ctx, plan.Route)
-	if err != nil && sdk.CodeOf(err) != sdk.CodeNotFound {
-		return err
-	}
-	r.generation, r.applied, r.stale = seen.Generation, &plan.Plan{}, true
-	for _, pool := range seen.Pools {
-		for _, e := range pool.Endpoints {
-			if remote, ok := plan.ParseID(e.ID); ok {
-				inst, _ := state.Instances.Get(r.cfg.State.View(), remote.Instance)
-				remote.Node = inst.Node
-				r.applied.Reaches = append(r.applied.Reaches, remote)
-			}
-		}
-	}
-	return nil
-}
-
-// applyPlan sends a plan to the driver if it differs from the one that is in effect.
-func (r *Relay) applyPlan(ctx context.Context, driver sdk.Traffic, p plan.Plan) error {
-	if r.generation > 0 && reflect.DeepEqual(&p, r.applied) {
-		return nil
-	}
-	config, err := json.Marshal(p)
-	if err != nil {
-		return fmt.Errorf("encode the relay's plan: %w", err)
-	}
-	err = driver.Apply(ctx, sdk.Route{
-		ID: plan.Route, Generation: r.generation + 1, Protocol: sdk.ProtocolTCP, Config: config,
-	})
-	if sdk.CodeOf(err) == sdk.CodeConflict {
-		r.applied = nil // the next sync reads the driver's generation
-	}
-	if err != nil {
-		return err
-	}
-	r.generation++
-	r.applied, r.appliedAt = &p, time.Now()
-	return nil
-}
-
-// readEndpoints reads from the driver at which local addresses the endpoints of the plan are reached.
-func (r *Relay) readEndpoints(ctx context.Context, driver sdk.Traffic) error {
-	seen, err := driver.Observe(ctx, plan.Route)
-	if sdk.CodeOf(err) == sdk.CodeNotFound {
-		r.applied = nil // the driver has lost its state: the next sync applies the plan again
-	}
-	if err != nil {
-		return err
-	}
-	address, endpoints := "", make(map[string]localEndpoint, len(r.applied.Reaches))
-	var unreached map[string]string
-	for _, pool := range seen.Pools {
-		for _, e := range pool.Endpoints {
-			if node, ok := plan.ParseUnreached(e.ID); ok {
-				if unreached == nil {
-					unreached = map[string]string{}
-				}
-				unreached[node] = e.Reason
-				continue
-			}
-			if e.ID == plan.Inlet {
-				if _, port, err := net.SplitHostPort(e.Address); err == nil {
-					address = net.JoinHostPort(r.cfg.Host, port)
-				}
-				continue
-			}
-			endpoints[e.ID] = localEndpoint{e.Address, e.State == sdk.EndpointUp}
-		}
-	}
-	r.pending, r.someDown = false, false
-	for _, e := range r.applied.Reaches {
-		local, known := endpoints[e.ID()]
-		r.pending, r.someDown = r.pending || !known, r.someDown || !local.up
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.failure == nil && r.address == address && maps.Equal(endpoints, r.endpoints) &&
-		maps.Equal(unreached, r.unreached) {
-		return nil
-	}
-	r.markMoved(endpoints, r.endpoints)
-	r.markMoved(r.endpoints, endpoints)
-	r.address, r.endpoints, r.unreached, r.failure = address, endpoints, unreached, nil
-	r.notify()
-	return nil
-}
-
-// markMoved marks the instances whose endpoints in a are different or missing in b. r.mu must be held.
-func (r *Relay) markMoved(a, b map[string]localEndpoint) {
-	for id, local := range a {
-		if other, known := b[id]; !known || other != local {
-			e, _ := plan.ParseID(id)
-			r.moved[e.Instance] = struct{}{}
-		}
-	}
 }
 
 // recordFailure keeps the reason for Reach. If the relay never worked, it reports all other machines' nodes as

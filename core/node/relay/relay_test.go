@@ -25,11 +25,14 @@ import (
 type driver struct {
 	sdk.Traffic // the calls that this test does not make
 
-	mu         sync.Mutex
-	generation uint64
-	plan       plan.Plan
-	opened     int
-	downUntil  time.Time // no endpoint is up before
+	mu           sync.Mutex
+	generation   uint64
+	plan         plan.Plan
+	opened       int
+	sent         int       // bytes of plans and changes
+	isOld        bool      // it knows only whole plans
+	losesAnswers bool      // a change has its effect, but fails
+	downUntil    time.Time // no endpoint is up before
 }
 
 func (d *driver) Apply(_ context.Context, r sdk.Route) error {
@@ -38,14 +41,35 @@ func (d *driver) Apply(_ context.Context, r sdk.Route) error {
 	if r.Generation <= d.generation {
 		return sdk.Conflict("generation %d after %d", r.Generation, d.generation)
 	}
+	d.sent += len(r.Config)
+	if r.ID == plan.Changes {
+		return d.change(&r)
+	}
 	d.generation, d.plan = r.Generation, plan.Plan{}
 	return json.Unmarshal(r.Config, &d.plan)
 }
 
-func (d *driver) Observe(context.Context, string) (sdk.Observation, error) {
+func (d *driver) change(r *sdk.Route) error {
+	if d.isOld || r.Generation != d.generation+1 {
+		return sdk.Unsupported("change %d after %d", r.Generation, d.generation)
+	}
+	var c plan.Change
+	if err := json.Unmarshal(r.Config, &c); err != nil {
+		return err
+	}
+	members, endpoints := d.plan.Split()
+	endpoints.Apply(c)
+	d.generation, d.plan = r.Generation, members.With(endpoints)
+	if d.losesAnswers {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+func (d *driver) Observe(_ context.Context, route string) (sdk.Observation, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.generation == 0 {
+	if d.generation == 0 || d.isOld && route != plan.Route {
 		return sdk.Observation{}, sdk.NotFound("there is no plan yet")
 	}
 	inlet := sdk.PoolObservation{Endpoints: []sdk.EndpointObservation{{ID: plan.Inlet, Address: "0.0.0.0:4749"}}}
@@ -60,7 +84,7 @@ func (d *driver) Observe(context.Context, string) (sdk.Observation, error) {
 			ID: e.ID(), Address: "127.75.0.1:" + port, State: state,
 		})
 	}
-	return sdk.Observation{Generation: d.generation, Pools: []sdk.PoolObservation{reaches, inlet}}, nil
+	return sdk.Observation{Route: route, Generation: d.generation, Pools: []sdk.PoolObservation{reaches, inlet}}, nil
 }
 
 func (d *driver) current() (plan.Plan, int) {

@@ -45,7 +45,7 @@ type Driver struct {
 
 	mu     sync.Mutex // held during calls that change something
 	dir    string     // the state directory; empty until Configure
-	saved  plane.Cache
+	saved  *plane.Store
 	worker *plane.Worker
 
 	healthMu sync.Mutex
@@ -83,14 +83,13 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	desired, err := plane.Load(req.StateDir)
-	if err != nil {
+	saved := plane.NewStore(req.StateDir)
+	if _, _, err := saved.Refresh(); err != nil {
 		d.log.Error("the relay's saved state cannot be read; instard will send it again", "error", err)
-		desired = plane.Desired{}
 	}
-	if desired.Settings != settings {
-		desired.Settings = settings
-		if err := d.saved.Save(req.StateDir, desired); err != nil {
+	if saved.Settings != settings {
+		saved.Settings = settings
+		if err := saved.Save(saved.Whole()); err != nil {
 			return sdk.Unavailable(time.Second, "the settings cannot be saved: %w", err)
 		}
 	}
@@ -101,10 +100,11 @@ func (d *Driver) Configure(_ context.Context, req sdk.ConfigureRequest) error {
 	if d.dir != req.StateDir {
 		return sdk.Conflict("this process serves %s and cannot be configured for %s", d.dir, req.StateDir)
 	}
+	d.saved = saved
 	if err := d.worker.Upgrade(); err != nil {
 		return sdk.Unavailable(time.Second, "start the relay: %w", err)
 	}
-	report, err := d.worker.Reload()
+	report, err := d.worker.Reload(true)
 	if err != nil {
 		return sdk.Unavailable(time.Second, "the relay does not answer: %w", err)
 	}
@@ -164,31 +164,43 @@ func (d *Driver) Probe(ctx context.Context, report func(sdk.Health) error) error
 
 // Apply implements sdk.Traffic for the relay's own route. Observe reports an endpoint as soon as its state is known.
 func (d *Driver) Apply(_ context.Context, route sdk.Route) error {
-	if route.ID != plan.Route {
+	var (
+		whole  plan.Plan
+		change plan.Change
+		err    error
+	)
+	switch route.ID {
+	case plan.Route:
+		err = json.Unmarshal(route.Config, &whole)
+	case plan.Changes:
+		err = json.Unmarshal(route.Config, &change)
+	default:
 		return sdk.Unsupported("the relay carries no routes of services; use another driver for route %s", route.ID)
 	}
-	var p plan.Plan
-	if err := json.Unmarshal(route.Config, &p); err != nil {
+	if err != nil {
 		return sdk.InvalidConfig("config", "the config is not a valid relay plan: %w", err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	desired, err := d.load()
-	if err != nil {
+	isWhole := true
+	switch {
+	case err != nil || route.Generation == desired.Generation:
 		return err
-	}
-	if route.Generation < desired.Generation {
+	case route.Generation < desired.Generation:
 		return sdk.Conflict("generation %d of the plan is older than %d, which is in effect",
 			route.Generation, desired.Generation)
+	case route.ID == plan.Route:
+		err = d.saved.Save(plane.Desired{Settings: desired.Settings, Generation: route.Generation, Plan: whole})
+	case route.Generation == desired.Generation+1:
+		isWhole, err = d.saved.Add(change)
+	default:
+		return sdk.Conflict("change %d does not follow generation %d of the plan", route.Generation, desired.Generation)
 	}
-	if route.Generation == desired.Generation {
-		return nil
-	}
-	desired.Generation, desired.Plan = route.Generation, p
-	if err := d.saved.Save(d.dir, desired); err != nil {
+	if err != nil {
 		return sdk.Unavailable(time.Second, "the plan cannot be saved: %w", err)
 	}
-	report, err := d.worker.Reload()
+	report, err := d.worker.Reload(isWhole)
 	if err != nil {
 		return sdk.Unavailable(time.Second, "the relay does not answer: %w", err)
 	}
@@ -196,15 +208,15 @@ func (d *Driver) Apply(_ context.Context, route sdk.Route) error {
 	return nil
 }
 
+// load returns the desired state without its endpoints.
 func (d *Driver) load() (plane.Desired, error) {
 	if d.worker == nil {
 		return plane.Desired{}, sdk.Unavailable(0, "the driver is not configured")
 	}
-	desired, err := d.saved.Load(d.dir)
-	if err != nil {
-		return desired, sdk.Unavailable(time.Second, "the plan cannot be read: %w", err)
+	if _, _, err := d.saved.Refresh(); err != nil {
+		return plane.Desired{}, sdk.Unavailable(time.Second, "the plan cannot be read: %w", err)
 	}
-	return desired, nil
+	return d.saved.Desired, nil
 }
 
 // Observe implements sdk.Traffic. The address of an endpoint is where this node reaches the instance.
@@ -215,15 +227,22 @@ func (d *Driver) Observe(_ context.Context, route string) (sdk.Observation, erro
 	if err != nil {
 		return sdk.Observation{}, err
 	}
-	if route != plan.Route || desired.Generation == 0 {
+	cursor, isSince := strings.CutPrefix(route, plan.Since)
+	if route != plan.Route && !isSince || desired.Generation == 0 {
 		return sdk.Observation{}, sdk.NotFound("no route named %q", route)
 	}
-	report, err := d.worker.Report()
+	report, err := d.worker.Report(cursor)
 	if err != nil {
 		return sdk.Observation{}, sdk.Unavailable(time.Second, "the relay does not answer: %w", err)
 	}
 	d.note(report, nil)
-	pool := sdk.PoolObservation{Revision: 1, Weight: 1}
+	pool := sdk.PoolObservation{Revision: plan.PoolAll, Weight: 1}
+	if isSince {
+		route = plan.Since + report.Cursor
+	}
+	if report.IsPart {
+		pool.Revision = plan.PoolChanged
+	}
 	for _, r := range report.Reaches {
 		state := sdk.EndpointDown
 		if r.Up {
@@ -232,7 +251,7 @@ func (d *Driver) Observe(_ context.Context, route string) (sdk.Observation, erro
 		pool.Endpoints = append(pool.Endpoints, sdk.EndpointObservation{ID: r.ID, Address: r.Address, State: state})
 	}
 	members := sdk.PoolObservation{
-		Revision: 2, Endpoints: []sdk.EndpointObservation{{ID: plan.Inlet, Address: report.Listen}},
+		Revision: plan.PoolMembers, Endpoints: []sdk.EndpointObservation{{ID: plan.Inlet, Address: report.Listen}},
 	}
 	for _, node := range slices.Sorted(maps.Keys(report.Unreached)) {
 		members.Endpoints = append(members.Endpoints, sdk.EndpointObservation{
@@ -273,10 +292,11 @@ func (d *Driver) Remove(_ context.Context, route string, _ uint64, _ time.Durati
 func (d *Driver) Close(context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.worker != nil {
-		d.worker.Detach()
+	if d.worker == nil {
+		return nil
 	}
-	return nil
+	d.worker.Detach()
+	return d.saved.Compact()
 }
 
 // Hold implements sdk.Traffic.

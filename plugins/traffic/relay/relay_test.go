@@ -326,12 +326,7 @@ func (n *node) pid() int {
 func TestCrashKeepsAddresses(t *testing.T) {
 	p := newPair(t, newAuthority(t))
 	for _, n := range []*node{p.n1, p.n2} {
-		pid := 0
-		waittest.Until(t, "a process serves", func() bool { pid = n.pid(); return pid != 0 })
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
-		waittest.Until(t, "another process serves", func() bool { now := n.pid(); return now != 0 && now != pid })
+		n.crash()
 		// in tests a new process has another port
 		p.n1.plan.Members["n2"] = plan.Member{Relay: p.n2.endpoint(plan.Inlet).Address}
 		p.n1.apply()

@@ -40,6 +40,7 @@ type inlet struct {
 	served  map[string]plan.Endpoint
 	down    map[string]bool // endpoints that refuse connections
 	changed chan struct{}   // closed when served or down changes
+	changes changeLog
 	conns   *conns
 
 	active context.Context // done when a new process has taken over
@@ -56,15 +57,30 @@ func newInlet(trust *trust, conns *conns, log *limitedLog) *inlet {
 }
 
 // setServed sets the endpoints that members may connect to.
-func (i *inlet) setServed(endpoints []plan.Endpoint) {
-	serves := make(map[string]plan.Endpoint, len(endpoints))
-	for _, e := range endpoints {
-		serves[e.ID()] = e
-	}
+func (i *inlet) setServed(serves map[string]plan.Endpoint) {
+	i.mu.Lock()
+	ids := keysOf(serves, i.served)
+	i.mu.Unlock()
+	i.changeServed(serves, ids)
+}
+
+// changeServed is setServed for some ids.
+func (i *inlet) changeServed(serves map[string]plan.Endpoint, ids []string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if !maps.Equal(serves, i.served) {
-		i.served = serves
+	before := i.changes.end()
+	for _, id := range ids {
+		e, isServed := serves[id]
+		if e == i.served[id] {
+			continue
+		}
+		i.changes.add(id)
+		i.served[id] = e
+		if !isServed {
+			delete(i.served, id)
+		}
+	}
+	if i.changes.end() > before {
 		i.wake()
 	}
 }
@@ -75,19 +91,31 @@ func (i *inlet) wake() {
 	i.changed = make(chan struct{})
 }
 
-// openEndpoints returns the sorted ids of the endpoints that accept connections, and a channel that is closed when they
-// change.
-func (i *inlet) openEndpoints() (ids []string, changed <-chan struct{}) {
+// nothingSent is a position that no changeLog has.
+const nothingSent = -1
+
+// updateSince returns the update for a watcher that knows the changes up to a position, the next position, and a
+// channel that is closed at the next change.
+func (i *inlet) updateSince(position int) (u update, next int, changed <-chan struct{}) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	ids = []string{}
-	for id := range i.served {
-		if !i.down[id] {
-			ids = append(ids, id)
+	ids, isPart := i.changes.since(position)
+	if !isPart {
+		ids = slices.Sorted(maps.Keys(i.served))
+	}
+	open := []string{}
+	for _, id := range ids {
+		if _, isServed := i.served[id]; isServed && !i.down[id] {
+			open = append(open, id)
+		} else {
+			u.Closed = append(u.Closed, id)
 		}
 	}
-	slices.Sort(ids)
-	return ids, i.changed
+	u.Opened = open
+	if !isPart {
+		u = update{Open: &open}
+	}
+	return u, i.changes.end(), i.changed
 }
 
 // accept serves connections until the listener is closed.
@@ -135,7 +163,7 @@ func (i *inlet) serveConn(raw net.Conn) {
 			return // revoked or expired since the last stream; a member with a new certificate connects again
 		}
 		if r.Watch {
-			i.sendUpdates(w, r.Quick)
+			i.sendUpdates(w, r)
 			return
 		}
 		if !i.stream(w, r) {
@@ -262,28 +290,31 @@ func (i *inlet) setDown(e plan.Endpoint, down bool) bool {
 	} else {
 		delete(i.down, e.ID())
 	}
+	i.changes.add(e.ID())
 	i.wake()
 	return true
 }
 
 // sendUpdates sends updates to a watcher until the connection ends.
-func (i *inlet) sendUpdates(conn *wire, isQuick bool) {
+func (i *inlet) sendUpdates(conn *wire, r request) {
 	tick := time.NewTicker(updateEvery)
 	defer tick.Stop()
-	if isQuick {
+	if r.Quick {
 		tick.Reset(quickEvery)
 	}
-	open, changed := i.openEndpoints()
-	for u := (update{Open: &open, Quick: isQuick}); ; {
+	for u, position, changed := i.updateSince(nothingSent); ; {
+		u.Quick = r.Quick
 		if errors.Join(conn.SetWriteDeadline(time.Now().Add(maxSilence)), conn.send(u)) != nil {
 			return
 		}
 		select {
 		case <-tick.C:
-			u.Open = nil
+			u = update{}
 		case <-changed:
-			open, changed = i.openEndpoints()
-			u.Open = &open
+			if !r.Changes {
+				position = nothingSent
+			}
+			u, position, changed = i.updateSince(position)
 		case <-i.active.Done(): // members connect to the new process
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -37,7 +38,8 @@ var errRefused = errors.New("refused")
 type member struct {
 	node    string
 	trust   *trust
-	changed func() // called when the reachable endpoints have changed
+	changed func(ids []string) // gets the endpoints that have become reachable or unreachable; nil: any
+	outlets int                // how many lead to it; guarded by the mutex of the Relay
 	ctx     context.Context
 	cancel  context.CancelFunc
 
@@ -65,8 +67,10 @@ type spare struct {
 	since time.Time
 }
 
-func newMember(node, address string, trust *trust, changed func()) *member {
-	m := &member{node: node, address: address, trust: trust, changed: changed}
+func newMember(node, address string, trust *trust, changed func([]string)) *member {
+	m := &member{
+		node: node, address: address, trust: trust, changed: changed, open: map[string]bool{}, urgent: map[string]bool{},
+	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.present, m.vanish = context.WithCancel(context.Background())
 	go m.watch()
@@ -166,7 +170,7 @@ func (m *member) markDown(err error) {
 	m.dropSpares()
 	m.mu.Unlock()
 	if changed {
-		m.changed()
+		m.changed(nil)
 	}
 }
 
@@ -184,7 +188,7 @@ func (m *member) readUpdates() (received bool, err error) {
 		_ = conn.NetConn().Close()
 	}()
 	isQuick := m.hasUrgent()
-	if err := conn.send(request{Watch: true, Quick: isQuick}); err != nil {
+	if err := conn.send(request{Watch: true, Quick: isQuick, Changes: true}); err != nil {
 		return false, err
 	}
 	for {
@@ -223,10 +227,18 @@ func (m *member) applyUpdate(u update) {
 			m.open[id] = true
 		}
 	}
+	for _, id := range u.Opened {
+		m.open[id] = true
+	}
+	for _, id := range u.Closed {
+		delete(m.open, id)
+	}
 	m.fillSpares()
 	m.mu.Unlock()
 	if changed {
-		m.changed()
+		m.changed(nil)
+	} else if ids := slices.Concat(u.Opened, u.Closed); len(ids) > 0 {
+		m.changed(ids)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"syscall"
-	"time"
 
 	"github.com/instarhq/instar/plugins/traffic/relay/plan"
 )
@@ -23,8 +22,7 @@ type outlet struct {
 	address  netip.AddrPort
 	reserved *os.File         // bound, not listening; nil while listener is set
 	listener *net.TCPListener // nil while connections are refused
-	made     time.Time
-	used     bool // a report has contained it
+	member   *member
 }
 
 // newOutlet reserves the wanted port, or another one if that is in use.
@@ -36,7 +34,7 @@ func newOutlet(e plan.Endpoint, wanted netip.AddrPort) (*outlet, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reserve a port of %s: %w", localHost, err)
 	}
-	return &outlet{endpoint: e, address: address, reserved: reserved, made: time.Now()}, nil
+	return &outlet{endpoint: e, address: address, reserved: reserved}, nil
 }
 
 // reserve binds a socket that does not listen, so that connections to the port are refused. SO_REUSEADDR lets a

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/instarhq/instar/plugins/traffic/proxy/handover"
-	"github.com/instarhq/instar/sdk/kit/durable"
 )
 
 const (
@@ -28,6 +27,9 @@ type call struct {
 	End       bool `json:"end,omitempty"`       // the process must end
 	Reload    bool `json:"reload,omitempty"`    // the process must read the desired state again
 	Brief     bool `json:"brief,omitempty"`     // the report needs no Reaches
+	// Changed limits a reload to the new changes. Since is the Cursor of an earlier report.
+	Changed bool   `json:"changed,omitempty"`
+	Since   string `json:"since,omitempty"`
 }
 
 // offer is the answer to a new process. The lock, the listener for members and the listeners of the outlets follow in
@@ -150,12 +152,17 @@ func (r *Relay) unlock() error {
 
 // restore applies the saved state.
 func (r *Relay) restore() error {
-	err := durable.ReadJSON(filepath.Join(r.dir, addressesFile), &r.addresses)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.addresses.load(); err != nil {
 		r.log.Error("cannot read the addresses of the outlets; they change", "error", err)
-		clear(r.addresses)
 	}
-	return r.reload()
+	for id, o := range r.outlets { // from the previous process
+		r.addresses.set(id, o.address)
+	}
+	r.isRestored = true
+	r.desired.Forget()
+	return r.refresh()
 }
 
 // takeOver receives the listeners of the running process, serves them, and makes that process stop accepting. It also
@@ -177,11 +184,11 @@ func (r *Relay) takeOver(link *handover.Link, lock bool) (err error) {
 			return err
 		}
 	}
-	d, err := Load(r.dir)
-	if err != nil {
+	d := r.desired
+	if _, _, err := d.Refresh(); err != nil {
 		return err
 	}
-	r.desired.Settings.Listen = o.Listen
+	r.listensAt = o.Listen
 	if o.Listen != "" {
 		r.listener, err = link.ReceiveSocket()
 		if err != nil {
@@ -199,18 +206,16 @@ func (r *Relay) takeOver(link *handover.Link, lock bool) (err error) {
 		return err
 	}
 	r.trust.revoke(&d.Plan)
-	r.inlet.setServed(d.Plan.Serves) // before the first connection, so that members get complete updates
+	r.inlet.setServed(d.Endpoints.Serves) // before the first connection, so that members get complete updates
 	if r.listener != nil {
 		go r.inlet.accept(r.listener)
 	}
-	for _, e := range d.Plan.Reaches {
-		if l := listeners[e.ID()]; l != nil {
-			r.takeOutlet(e, l, d.Plan.Members[e.Node].Relay)
-			delete(listeners, e.ID())
+	for id, l := range listeners {
+		if e, isWanted := d.Endpoints.Reaches[id]; isWanted {
+			r.takeOutlet(e, l)
+		} else {
+			_ = l.Close()
 		}
-	}
-	for _, l := range listeners {
-		_ = l.Close() // its endpoint is no longer in the plan
 	}
 	if err := errors.Join(link.Send(serving{}), link.Receive(&retired{})); err != nil {
 		r.log.Warn("the previous process has ended during the takeover", "error", err)
@@ -256,12 +261,16 @@ func (r *Relay) serveCaller(link *handover.Link) error {
 		case c.End:
 			r.end()
 			return link.Send(retired{})
+		case c.Reload && c.Changed:
+			if err := r.reloadIfChanged(); err != nil {
+				return err
+			}
 		case c.Reload:
 			if err := r.reload(); err != nil {
 				return err
 			}
 		}
-		if err := link.Send(r.report(c.Brief)); err != nil {
+		if err := link.Send(r.report(c)); err != nil {
 			return err
 		}
 	}
@@ -283,10 +292,11 @@ func (r *Relay) handOver(link *handover.Link, lock bool) error {
 	if !r.retired.IsZero() {
 		return errors.New("another process has already taken over")
 	}
+	_ = r.addresses.compact() // without it, an earlier version gives closed outlets other ports
 	o := offer{Lock: lock}
 	var sockets []*net.TCPListener
 	if r.listener != nil {
-		o.Listen = r.desired.Settings.Listen
+		o.Listen = r.listensAt
 		sockets = append(sockets, r.listener)
 	}
 	for id, out := range r.outlets {
@@ -347,9 +357,8 @@ func (r *Relay) end() {
 	}
 	r.retired = time.Now()
 	r.stopListening()
-	for _, name := range []string{desiredFile, addressesFile} {
-		_ = os.Remove(filepath.Join(r.dir, name)) // a new relay writes its own
-	}
+	_, _ = os.Remove(filepath.Join(r.dir, desiredFile)), r.addresses.remove() // a new relay writes its own
+	removeChanges(r.dir)
 	_ = r.control.Close()
 	_ = r.unlock()
 	close(r.ended)

@@ -22,11 +22,15 @@ const (
 
 var errVanished = errors.New("its machine does not answer")
 
-// setUrgent sets the ids of the endpoints whose streams must not wait for a machine that has vanished.
-func (m *member) setUrgent(ids map[string]bool) {
+// setUrgent sets whether the streams of an endpoint must not wait for a machine that has vanished.
+func (m *member) setUrgent(id string, isUrgent bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.urgent = ids
+	if isUrgent {
+		m.urgent[id] = true
+	} else {
+		delete(m.urgent, id)
+	}
 }
 
 func (m *member) hasUrgent() bool {

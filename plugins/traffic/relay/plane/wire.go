@@ -32,7 +32,8 @@ func newWire(c *tls.Conn) *wire { return &wire{c, bufio.NewReaderSize(c, bufferS
 type request struct {
 	// Watch asks for updates about the endpoints of the node, instead of a stream to an instance.
 	Watch    bool   `json:"watch,omitempty"`
-	Quick    bool   `json:"quick,omitempty"` // with Watch: an update every quickEvery
+	Quick    bool   `json:"quick,omitempty"`   // with Watch: an update every quickEvery
+	Changes  bool   `json:"changes,omitempty"` // with Watch: the watcher knows Opened and Closed
 	Instance string `json:"instance,omitempty"`
 	Address  string `json:"address,omitempty"`
 }
@@ -46,6 +47,9 @@ type reply struct {
 type update struct {
 	// Open has the ids of all endpoints that accept connections; nil if they have not changed.
 	Open *[]string `json:"open,omitempty"`
+	// Opened and Closed change that list instead.
+	Opened []string `json:"opened,omitempty"`
+	Closed []string `json:"closed,omitempty"`
 	// Quick confirms that of the request. Older relays do not know it.
 	Quick bool `json:"quick,omitempty"`
 }

@@ -75,14 +75,16 @@ func (w *Worker) Upgrade() error {
 	return errors.Join(fmt.Errorf("the new process %d has not taken over in time", pid), err)
 }
 
-// Reload makes the process read the desired state again. It returns the same as Check.
-func (w *Worker) Reload() (Report, error) { return w.callWithRetry(call{Reload: true, Brief: true}) }
+// Reload makes the process read the whole desired state again, or only new changes. It returns the same as Check.
+func (w *Worker) Reload(isWhole bool) (Report, error) {
+	return w.callWithRetry(call{Reload: true, Changed: !isWhole, Brief: true})
+}
 
 // Check is like Report, but without Reaches, so its cost does not grow with the instances.
 func (w *Worker) Check() (Report, error) { return w.callWithRetry(call{Brief: true}) }
 
-// Report returns the state of the process. It starts the process again if it has ended.
-func (w *Worker) Report() (Report, error) { return w.callWithRetry(call{}) }
+// Report returns the state of the process. It starts the process again if it has ended. cursor may be empty.
+func (w *Worker) Report(cursor string) (Report, error) { return w.callWithRetry(call{Since: cursor}) }
 
 // Detach closes the connection to the process. The process continues.
 func (w *Worker) Detach() {
