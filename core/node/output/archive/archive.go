@@ -66,14 +66,14 @@ type Archive struct {
 	written atomic.Int64 // bytes since the last Prune
 
 	mu         sync.Mutex
-	recordings map[string]*Recording // by instance
+	recordings map[string]map[string]*Recording // by service and instance
 }
 
 // New returns the archive in a directory, which need not exist.
 func New(cfg Config) *Archive {
 	cfg.Size, cfg.Age = cmp.Or(cfg.Size, DefaultSize), cmp.Or(cfg.Age, DefaultAge)
 	a := &Archive{
-		cfg: cfg, recordings: map[string]*Recording{},
+		cfg: cfg, recordings: map[string]map[string]*Recording{},
 		reads: make(chan struct{}, maxReads), stopping: make(chan struct{}, maxStopping),
 	}
 	if cfg.Dir != "" {
@@ -93,7 +93,12 @@ func (a *Archive) countWritten(size int64) error {
 	if a.written.Add(size) < a.segmentSize() {
 		return nil
 	}
-	return a.Prune()
+	a.pruning.Lock()
+	defer a.pruning.Unlock()
+	if a.written.Load() < a.segmentSize() {
+		return nil // another writer has pruned meanwhile
+	}
+	return a.pruneLocked()
 }
 
 // usage is what a service has in the archive.
@@ -113,6 +118,10 @@ func (u *usage) removeOldest() (freed int64, err error) {
 func (a *Archive) Prune() error {
 	a.pruning.Lock()
 	defer a.pruning.Unlock()
+	return a.pruneLocked()
+}
+
+func (a *Archive) pruneLocked() error {
 	a.written.Store(0)
 	services, _ := os.ReadDir(a.cfg.Dir) // a missing directory is empty
 	var (
@@ -170,9 +179,28 @@ func (a *Archive) removeExpired(service string) (u *usage, failed error) {
 func (a *Archive) recordingsOf(service string) map[string]*Recording {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	found := maps.Clone(a.recordings)
-	maps.DeleteFunc(found, func(_ string, r *Recording) bool { return r.source.Service != service })
-	return found
+	return maps.Clone(a.recordings[service])
+}
+
+func (a *Archive) addRecording(r *Recording) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.recordings[r.source.Service] == nil {
+		a.recordings[r.source.Service] = map[string]*Recording{}
+	}
+	a.recordings[r.source.Service][r.source.Instance] = r
+}
+
+func (a *Archive) removeRecording(r *Recording) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ofService := a.recordings[r.source.Service]
+	if ofService[r.source.Instance] == r {
+		delete(ofService, r.source.Instance)
+	}
+	if len(ofService) == 0 {
+		delete(a.recordings, r.source.Service)
+	}
 }
 
 func remove(path string) error {

@@ -65,9 +65,7 @@ func (a *Archive) Record(ctx context.Context, source Source) *Recording {
 		close(r.done)
 		return r
 	}
-	a.mu.Lock()
-	a.recordings[source.Instance] = r
-	a.mu.Unlock()
+	a.addRecording(r)
 	go func() {
 		defer close(r.done)
 		r.run(ctx)
@@ -98,11 +96,7 @@ func (r *Recording) Close() {
 		r.copier.close(r.isDestroyed.Load())
 		r.copier = nil
 	}
-	r.archive.mu.Lock()
-	defer r.archive.mu.Unlock()
-	if r.archive.recordings[r.source.Instance] == r {
-		delete(r.archive.recordings, r.source.Instance)
-	}
+	r.archive.removeRecording(r)
 }
 
 var errSlow = errors.New("the driver has not sent the output in time")
