@@ -29,7 +29,8 @@ func CallsOf(r Reader) Calls {
 		if !newest.Phase.Over() {
 			numbers = append(numbers, newest.From, newest.To)
 		}
-		for _, number := range numbers {
+		slices.Sort(numbers)
+		for _, number := range slices.Compact(numbers) {
 			revision, _ := Revisions.Get(r, core.RevisionID(name, number))
 			calls.Add(name, &revision.Spec)
 		}

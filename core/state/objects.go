@@ -41,7 +41,7 @@ func (o *objects) draft() *objects {
 func (o *objects) freeze() { o.own = nil }
 
 func (o *objects) get(kind core.Kind, id string) *entry {
-	e, _ := o.tables[kind].byID.Get(&entry{id: id})
+	e, _ := o.tables[kind].byID.Get(id)
 	return e
 }
 
@@ -85,7 +85,7 @@ func (o *objects) readable(kind core.Kind) *table {
 
 // table has the objects of one kind, by id and by their index keys.
 type table struct {
-	byID    *btree.BTreeG[*entry]
+	byID    *btree.Map[string, *entry]
 	indexes [len(indexes)]*btree.BTreeG[*entry]
 }
 
@@ -99,9 +99,12 @@ var indexes = [...]struct {
 	{ByParent, func(e *entry) string { return e.keys.parent }},
 }
 
+// degree is half the number of entries in a node of a tree. It is small, because a write copies the nodes on its path.
+const degree = 8
+
 func newTable() *table {
-	options := btree.Options{NoLocks: true}
-	t := &table{byID: btree.NewBTreeGOptions(func(a, b *entry) bool { return a.id < b.id }, options)}
+	options := btree.Options{NoLocks: true, Degree: degree}
+	t := &table{byID: btree.NewMap[string, *entry](degree)}
 	for i := range indexes {
 		key := indexes[i].key
 		t.indexes[i] = btree.NewBTreeGOptions(func(a, b *entry) bool {
@@ -123,7 +126,7 @@ func (t *table) copy() *table {
 }
 
 func (t *table) put(e *entry) {
-	old, replaced := t.byID.Set(e)
+	old, replaced := t.byID.Set(e.id, e)
 	for i := range indexes {
 		key := indexes[i].key(e)
 		if replaced {
@@ -138,7 +141,7 @@ func (t *table) put(e *entry) {
 }
 
 func (t *table) delete(id string) *entry {
-	old, found := t.byID.Delete(&entry{id: id})
+	old, found := t.byID.Delete(id)
 	if !found {
 		return nil
 	}
@@ -153,9 +156,7 @@ func (t *table) delete(id string) *entry {
 // prefixed yields the entries whose id starts with prefix, ordered by id.
 func (t *table) prefixed(prefix string) iter.Seq[*entry] {
 	return func(yield func(*entry) bool) {
-		t.byID.Ascend(&entry{id: prefix}, func(e *entry) bool {
-			return strings.HasPrefix(e.id, prefix) && yield(e)
-		})
+		t.byID.Ascend(prefix, func(id string, e *entry) bool { return strings.HasPrefix(id, prefix) && yield(e) })
 	}
 }
 

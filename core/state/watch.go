@@ -94,6 +94,11 @@ func (w *Watch) Wait(ctx context.Context, d time.Duration, concerns func([]Chang
 	}
 }
 
+// WaitAny is Wait for any change.
+func (w *Watch) WaitAny(ctx context.Context, d time.Duration) error {
+	return w.Wait(ctx, d, func(changes []Change) bool { return len(changes) > 0 })
+}
+
 // Stop stops the collection.
 func (w *Watch) Stop() { w.stop() }
 

@@ -213,7 +213,7 @@ func (k *Service) HandOver(ctx context.Context, node string) error {
 func (k *Service) Run(ctx context.Context) error { return k.cfg.State.RunUnfrozen(ctx, k.run) }
 
 func (k *Service) run(ctx context.Context, view func() *state.View) error {
-	watch := k.cfg.State.Watch()
+	watch := k.cfg.State.Watch(core.KindSecretValue, core.KindMember)
 	defer watch.Stop()
 	pause := retry.Backoff{First: firstRetry, Most: lastRetry}
 	for {
@@ -227,25 +227,10 @@ func (k *Service) run(ctx context.Context, view func() *state.View) error {
 		} else {
 			pause.Reset()
 		}
-		timer := time.NewTimer(again)
-		for waiting := true; waiting; {
-			select {
-			case <-ctx.Done():
-				timer.Stop()
-				return ctx.Err()
-			case <-timer.C:
-				waiting = false
-			case <-watch.Changed():
-				waiting = !slices.ContainsFunc(watch.Take(), isOurs)
-			}
+		if err := watch.WaitAny(ctx, again); err != nil {
+			return err
 		}
-		timer.Stop()
 	}
-}
-
-// isOurs reports whether a change can affect the keys of this node.
-func isOurs(c state.Change) bool {
-	return c.Kind == core.KindSecretValue || c.Kind == core.KindMember
 }
 
 // sync does one round of Run. complete reports that nothing remains to do until the state changes.

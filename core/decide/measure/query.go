@@ -102,6 +102,32 @@ func (h *History) Read(q Query) []Part {
 	return parts
 }
 
+// Requests are numbers of requests.
+type Requests struct{ Total, Failed float64 }
+
+// CountRequests returns what this node has sent to each service after from, up to and including to. Both must be
+// within Fine.
+func (h *History) CountRequests(from, to time.Time) map[string]Requests {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	sums := map[string]Requests{}
+	for _, s := range h.series {
+		t := s.Traffic
+		if t == nil {
+			continue
+		}
+		for index := max(indexOf(from)+1, t.First, t.Last-t.capacity()+1); index <= min(indexOf(to), t.Last); index++ {
+			if row := t.row(index); row[0] > 0 && row[1] >= 0 { // false for NaN, which was not measured
+				sum := sums[s.About.Service]
+				sum.Total += float64(row[0]) * Step.Seconds()
+				sum.Failed += float64(row[1]) * Step.Seconds()
+				sums[s.About.Service] = sum
+			}
+		}
+	}
+	return sums
+}
+
 func (s *Span) some() bool { return s != nil && (len(s.Values) > 0 || s.Before || s.After) }
 
 // span returns a track's data for the points of a query.

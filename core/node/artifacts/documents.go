@@ -127,7 +127,7 @@ func (x *Exchange) HasDocument(digest core.Digest) bool {
 
 // KeepDocuments fetches the documents that a voter lacks, and deletes unreferenced ones.
 func (x *Exchange) KeepDocuments(ctx context.Context) error {
-	watch := x.State.Watch()
+	watch := x.State.Watch(core.KindBill, core.KindAdvisories, core.KindMember)
 	defer watch.Stop()
 	again := retry.Backoff{First: time.Second, Most: time.Minute}
 	for {
@@ -138,21 +138,9 @@ func (x *Exchange) KeepDocuments(ctx context.Context) error {
 		} else {
 			pause = again.Next()
 		}
-		wait := time.NewTimer(pause)
-		for due := false; !due; {
-			select {
-			case <-ctx.Done():
-				wait.Stop()
-				return ctx.Err()
-			case <-wait.C:
-				due = true
-			case <-watch.Changed():
-				for _, change := range watch.Take() {
-					due = due || change.Kind == core.KindBill || change.Kind == core.KindAdvisories || change.Kind == core.KindMember
-				}
-			}
+		if err := watch.WaitAny(ctx, pause); err != nil {
+			return err
 		}
-		wait.Stop()
 	}
 }
 

@@ -122,7 +122,7 @@ func ValueAt(v core.ServiceValue, address string) string {
 
 // Run opens the targets as soon as there is a link, until ctx ends. They go on after that.
 func (l *Links) Run(ctx context.Context) error {
-	watch := l.cfg.State.Watch()
+	watch := l.cfg.State.Watch(core.KindRoute, core.KindInstance)
 	defer watch.Stop()
 	if err := l.cfg.State.Ready(ctx); err != nil {
 		return err

@@ -141,7 +141,7 @@ func (n *Node) ReportStopped(ctx context.Context) {
 
 // Run performs each requested shutdown until ctx ends, and keeps the file with the order of services current.
 func (n *Node) Run(ctx context.Context) error {
-	watch := n.cfg.State.Watch()
+	watch := n.cfg.State.Watch(core.KindService, core.KindInstance)
 	defer watch.Stop()
 	revisions := n.cfg.State.Watch(core.KindRevision)
 	defer revisions.Stop()
@@ -161,9 +161,7 @@ func (n *Node) Run(ctx context.Context) error {
 			n.saveOrder()
 		case <-tick.C:
 		}
-		if slices.ContainsFunc(watch.Take(), func(c state.Change) bool {
-			return c.Kind == core.KindService || c.Kind == core.KindInstance
-		}) {
+		if len(watch.Take()) > 0 {
 			n.saveOrder()
 		}
 		req, asked := read[request](n.files, requestFile)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/instarhq/instar/core/decide/measure"
 	"github.com/instarhq/instar/core/state"
 )
 
@@ -16,16 +15,8 @@ const RequestWindow = time.Minute
 // requests counts what the traffic targets of this node have sent to each service.
 func (r *Reporter) requests() map[string]Requests {
 	now, out := time.Now(), map[string]Requests{}
-	query := measure.NewQuery(nil, now.Add(-RequestWindow), now, now)
-	for _, inst := range measure.Merge(query, map[string][]measure.Part{r.cfg.Node: r.cfg.History.Read(query)}) {
-		for _, p := range inst.Points {
-			if p.Requests > 0 && p.Errors >= 0 { // false for NaN, which was not measured
-				sum := out[inst.Service]
-				sum.Total += p.Requests * measure.Step.Seconds()
-				sum.Failed += p.Errors * measure.Step.Seconds()
-				out[inst.Service] = sum
-			}
-		}
+	for service, sum := range r.cfg.History.CountRequests(now.Add(-RequestWindow), now) {
+		out[service] = Requests{Total: sum.Total, Failed: sum.Failed}
 	}
 	return out
 }

@@ -65,7 +65,7 @@ type outcomeCounter struct {
 // Follow counts outcomes until ctx ends, while leads returns true. It does not count what had ended before it was
 // called.
 func (t *Telemetry) Follow(ctx context.Context, st *state.State, leads func() bool) error {
-	watch := st.Watch()
+	watch := st.Watch(core.KindRollout, core.KindInstanceStatus, core.KindSchedule, core.KindService)
 	defer watch.Stop()
 	c := &outcomeCounter{
 		Telemetry: t, done: map[string]bool{}, judged: map[string]int{}, failed: map[string]bool{},

@@ -74,7 +74,7 @@ func New(config Config) *Reporter {
 func (r *Reporter) Run(ctx context.Context) error { return r.State.RunUnfrozen(ctx, r.run) }
 
 func (r *Reporter) run(ctx context.Context, view func() *state.View) error {
-	watch := r.State.Watch()
+	watch := r.State.Watch(core.KindPatch, core.KindCluster)
 	defer watch.Stop()
 	again := retry.Backoff{First: time.Second, Most: checkEvery}
 	for {
@@ -85,31 +85,10 @@ func (r *Reporter) run(ctx context.Context, view func() *state.View) error {
 		} else {
 			again.Reset()
 		}
-		timer := time.NewTimer(wait)
-		for waits := true; waits && ctx.Err() == nil; {
-			select {
-			case <-watch.Changed():
-				waits = !concerns(watch.Take())
-			case <-timer.C:
-				waits = false
-			case <-ctx.Done():
-			}
-		}
-		timer.Stop()
-		if ctx.Err() != nil {
-			return ctx.Err()
+		if err := watch.WaitAny(ctx, wait); err != nil {
+			return err
 		}
 	}
-}
-
-// concerns reports whether the Reporter must react to changes.
-func concerns(changes []state.Change) bool {
-	for i := range changes {
-		if kind := changes[i].Kind; kind == core.KindPatch || kind == core.KindCluster {
-			return true
-		}
-	}
-	return false
 }
 
 // round checks the machine once, and returns the pause until the next round.

@@ -3,9 +3,11 @@ package sbom
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,9 +82,9 @@ func (m *Maker) run(ctx context.Context, view func() *state.View) error {
 	for {
 		watch.Take()
 		due, wait := m.next(view())
-		if due != nil {
-			if err := m.make(ctx, due); err != nil && ctx.Err() == nil {
-				m.log.Warn("a bill of materials cannot be stored, retrying", "artifact", due.artifact.Source, "error", err)
+		if len(due) > 0 {
+			if err := m.makeSome(ctx, due); err != nil && ctx.Err() == nil {
+				m.log.Warn("a bill of materials cannot be stored, retrying", "error", err)
 				wait = again.Next()
 			} else {
 				again.Reset()
@@ -106,8 +108,8 @@ func (m *Maker) run(ctx context.Context, view func() *state.View) error {
 	}
 }
 
-// next returns the artifact whose SBOM is due; nil: none now.
-func (m *Maker) next(view *state.View) (due *wanted, wait time.Duration) {
+// next returns the artifacts whose SBOM is due, by id.
+func (m *Maker) next(view *state.View) (due []*wanted, wait time.Duration) {
 	now := m.Now()
 	if !state.HasLevel(view, core.LevelApplications) {
 		return nil, every
@@ -115,14 +117,30 @@ func (m *Maker) next(view *state.View) (due *wanted, wait time.Duration) {
 	wait = every
 	for _, w := range openOf(view, m.Node) {
 		is, at := w.isDue(view, m.Node, now)
-		if is && (due == nil || w.id() < due.id()) {
-			due = w
+		if is {
+			due = append(due, w)
 		}
 		if !is && !at.IsZero() {
 			wait = min(wait, at.Sub(now))
 		}
 	}
+	slices.SortFunc(due, func(a, b *wanted) int { return strings.Compare(a.id(), b.id()) })
 	return due, max(wait, rest)
+}
+
+// makeSome creates SBOMs until the list may be outdated. Without a scanner that is many, so the state is not searched
+// again for each.
+func (m *Maker) makeSome(ctx context.Context, due []*wanted) error {
+	began := time.Now()
+	for _, w := range due {
+		if err := m.make(ctx, w); err != nil {
+			return fmt.Errorf("%s: %w", w.artifact.Source, err)
+		}
+		if time.Since(began) > rest {
+			break
+		}
+	}
+	return nil
 }
 
 // make creates an SBOM and stores it, or the reason why there is none.
