@@ -52,17 +52,21 @@ func (b *NoopBackend) remove(id string) {
 
 func (b *NoopBackend) tell(i sdk.Instance) {
 	for w := range b.watchers {
-		w.push(i)
+		if w.only == "" || w.only == i.ID {
+			w.push(i)
+		}
 	}
 }
 
-// watch registers a watcher, which first gets every existing instance.
-func (b *NoopBackend) watch() (*watcher, func()) {
+// watch registers a watcher for the changes of one instance. Without an id it gets all, and first the existing ones.
+func (b *NoopBackend) watch(id string) (*watcher, func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	w := &watcher{ready: make(chan struct{}, 1)}
-	for _, i := range b.instances {
-		w.push(i)
+	w := &watcher{only: id, ready: make(chan struct{}, 1)}
+	if id == "" {
+		for _, i := range b.instances {
+			w.push(i)
+		}
 	}
 	if b.watchers == nil {
 		b.watchers = map[*watcher]struct{}{}
@@ -90,6 +94,7 @@ func (b *NoopBackend) list(match func(sdk.Instance) bool) []sdk.Instance {
 
 // watcher is an unbounded queue of events, so that a slow caller of Watch does not block the driver.
 type watcher struct {
+	only  string // the id of an instance; empty: all
 	mu    sync.Mutex
 	queue []sdk.Instance
 	ready chan struct{}

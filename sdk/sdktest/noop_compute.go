@@ -226,7 +226,7 @@ func (d *NoopCompute) List(_ context.Context, cluster string) ([]sdk.Instance, e
 
 // Watch implements sdk.Compute.
 func (d *NoopCompute) Watch(ctx context.Context, event func(sdk.Instance) error) error {
-	w, stop := d.Backend.watch()
+	w, stop := d.Backend.watch("")
 	defer stop()
 	for {
 		for _, i := range w.take() {
@@ -244,7 +244,7 @@ func (d *NoopCompute) Watch(ctx context.Context, event func(sdk.Instance) error)
 
 // Logs implements sdk.Compute. Every instance has written one line to each stream.
 func (d *NoopCompute) Logs(ctx context.Context, id string, opts sdk.LogOptions, line func(sdk.LogLine) error) error {
-	w, stop := d.Backend.watch()
+	w, stop := d.Backend.watch(id)
 	defer stop()
 	i, err := d.Inspect(ctx, id)
 	if err != nil {
@@ -264,7 +264,7 @@ func (d *NoopCompute) Logs(ctx context.Context, id string, opts sdk.LogOptions, 
 	}
 	for opts.Follow {
 		for _, i := range w.take() {
-			if i.ID == id && i.State == sdk.StateDestroyed {
+			if i.State == sdk.StateDestroyed {
 				return nil
 			}
 		}
